@@ -49,13 +49,13 @@ class RoutedBatch(Protocol):
 
     @property
     def summary(self) -> RunSummary:
-        """The batch's counts, and its duration so far."""
+        """The numbers of messages routed and rejected in this batch, and its duration so far."""
 
     def outcomes(self, *, missing_only: bool) -> Results:
-        """Return the rows for `outcomes`; with `missing_only`, those not stored yet."""
+        """Return each routed message's result row; with `missing_only`, those not yet stored."""
 
     def rejected(self, *, missing_only: bool) -> Results:
-        """Return the rows for `rejected_messages`; with `missing_only`, unstored ones."""
+        """Return a row per rejected message; with `missing_only`, those not yet stored."""
 
     def saved_states(self) -> DataFrame | Dataset | pa.Table | None:
         """Return the senders' end-of-day routing states; None if none began a new day."""
@@ -76,10 +76,10 @@ class _Write:
 
 
 def commit_batch(lake: Lake, run: Run, batch: RoutedBatch, *, may_grow: bool = False) -> RunSummary:
-    """Write a routed batch's results and routing state to the lake, and mark its run DONE.
+    """Store a batch of routed messages and the new round-robin state; mark the run DONE.
 
-    `may_grow` means that a killed attempt may have committed fewer messages under the same
-    transactions.
+    Return its message counts. `may_grow` means that a killed attempt may have committed fewer
+    messages under the same Delta transactions.
     """
     run, summary = write_batch(lake, run, batch, may_grow=may_grow)
     finish(lake, run, summary)
@@ -89,7 +89,10 @@ def commit_batch(lake: Lake, run: Run, batch: RoutedBatch, *, may_grow: bool = F
 def write_batch(
     lake: Lake, run: Run, batch: RoutedBatch, *, may_grow: bool = False
 ) -> tuple[Run, RunSummary]:
-    """Write a routed batch's results and state; return the run, not yet DONE, and its counts."""
+    """Store a batch of routed messages and the new round-robin state in their Delta tables.
+
+    Return the run, which is not marked DONE yet, and its message counts.
+    """
     lake.check_writable([*_STATE, *([REJECTED_MESSAGES.name] if batch.summary.rejected else [])])
     for table in _RESULTS:
         once = _unused_transaction(lake, run, table) if may_grow else run.once(table)
@@ -110,7 +113,7 @@ def commit_lost(lake: Lake, run: Run, batch: RoutedBatch, lost: Container[str]) 
 
 
 def _unused_transaction(lake: Lake, run: Run, table: str) -> Transaction:
-    """Return the Delta transaction ID for a batch's write; a new one if the table has it."""
+    """Return a Delta transaction ID for a batch's write that the table has not recorded yet."""
     once = run.once(table)
     if not lake.has_transaction(table, once):
         return once
@@ -118,7 +121,7 @@ def _unused_transaction(lake: Lake, run: Run, table: str) -> Transaction:
 
 
 def _write_results(lake: Lake, run: Run, batch: RoutedBatch, table: str, write: _Write) -> None:
-    """Write a batch's outcomes or rejected messages, unless the table has its transaction."""
+    """Store a batch's routing results or rejected messages, unless already committed."""
     summary = batch.summary
     count, supply = summary.rejected, batch.rejected
     if table == OUTCOMES.name:
@@ -142,7 +145,7 @@ def _write_results(lake: Lake, run: Run, batch: RoutedBatch, table: str, write: 
 
 
 def _write_state(lake: Lake, run: Run, batch: RoutedBatch, *, is_repeated: bool) -> Run:
-    """Write the senders' routing states and counters to the lake; doing it twice is harmless."""
+    """Store each queue manager's round-robin state after a batch; a repeat is harmless."""
     if run.restates is not None:
         run = _rewind(lake, run, run.restates, starting_states(lake, run))
 
@@ -185,7 +188,7 @@ def _rewind(lake: Lake, run: Run, period: Period, states: Mapping[str, bytes]) -
 
 
 def summarize_blocks(run: Run, figures_of_blocks: Iterable[str]) -> RunSummary:
-    """Build a run's summary by adding up the JSON counts of each block of routed messages."""
+    """Total a routing run's message counts, given as one JSON text per group of messages."""
     reasons: Counter[str] = Counter()
     totals: Counter[str] = Counter()
     peak = 0.0
@@ -209,7 +212,10 @@ def summarize_blocks(run: Run, figures_of_blocks: Iterable[str]) -> RunSummary:
 
 
 def with_put_times(run: Run, figures_of_blocks: Iterable[str]) -> Run:
-    """Return the run with the oldest, newest and first overtaken put time of its messages."""
+    """Return a copy of a routing run with its messages' oldest and newest put times.
+
+    Its `stale_from` is the earliest put time of the messages that arrived late.
+    """
     times = [x[TIMES] for x in map(parse_figures, figures_of_blocks) if TIMES in x]
     if not times:
         return run

@@ -69,7 +69,7 @@ class Context:
 
     @property
     def lake(self) -> Lake:
-        """The context's tables as a `Lake`, which is read-only if they are in memory."""
+        """The `Lake` object that reads and writes the tables; read-only if they are in memory."""
         return Lake.of(self.source)
 
     @property
@@ -79,7 +79,7 @@ class Context:
 
     @property
     def arguments(self) -> list[str]:
-        """The command-line arguments that name the same lake or files."""
+        """The `clwl` options (`--lake`, `--catalog` or `--files`) that open the same data."""
         if isinstance(self.source, MemoryTables):
             return [*self.source.arguments]
         return [self.lake.option, self.settings.lake or self.settings.catalog or self.lake.root]
@@ -98,7 +98,7 @@ class Context:
     def cached(
         self, key: Hashable, tables: Sequence[str], compute: Callable[[], _Result]
     ) -> _Result:
-        """Return the result of `compute`. A long-lived context keeps it until a table changes.
+        """Return the result of `compute`, cached in long-lived use until a given table changes.
 
         Threads that ask for the same key at once share one computation. The least recently used
         results are dropped. Nothing is kept for a lake whose versions only Spark can read.
@@ -142,7 +142,7 @@ class Context:
         return select_snapshot(self.source, None, parse_time_option("--at", at))
 
     def semantics(self) -> Semantics:
-        """Return the routing algorithm and its variants: from the settings, else the lake's."""
+        """Return the workload algorithm variant to use: as configured, else as last routed."""
         cache, versions = self.cache(_CachedSemantics), table_states(self.source, [RUNS.name])
         if versions is None:
             return self.settings.wanted.or_those(lake_semantics(self.source))
@@ -152,11 +152,14 @@ class Context:
         return self.settings.wanted.or_those(latest[1])
 
     def rule_set(self) -> RuleSet:
-        """Return the routing rules for analysing a snapshot, with the configured exit."""
+        """Return the workload algorithm variant and the configured cluster workload exit."""
         return RuleSet(self.semantics(), load_exit(self.settings.exit))
 
     def routed_rule_set(self) -> RuleSet:
-        """Return the last run's routing rules with today's workload exit; warn if it differs."""
+        """Return the algorithm variant of the last routing run, with the configured exit.
+
+        A warning is logged if that run used another cluster workload exit.
+        """
         last = newest_run(self.lake) if self.source.exists(RUNS.name) else None
         was, now = (last or {}).get("exit_function"), self.settings.exit
         if was not in (None, now):

@@ -84,7 +84,7 @@ def read_snapshot_tables(
 def open_files(
     context: Context, files: Files, notes: list[str] | None = None
 ) -> tuple[Context, list[Reject]]:
-    """Load MQSC files as the one snapshot of an in-memory lake; also return rejected records.
+    """Parse MQSC files into in-memory tables; return their `Context` and the rejected records.
 
     Raises:
         IngestError: the files cannot be read, or contain nothing usable.

@@ -70,7 +70,7 @@ def first_put_time(rows: DataFrame) -> int:
 
 
 def _are_intact(lake: Lake, table: str = MESSAGES.name) -> bool:
-    """Return whether `messages` or `outcomes` has as many rows as the routing runs imply."""
+    """Return whether `messages` or `outcomes` still has the row count that routing recorded."""
     runs = lake.in_memory(RUNS.name, names=[table, RESTATES])
     counted = pc.sum(runs.filter(runs[RESTATES].is_null())[table]).as_py() or 0
     waiting = count_backlog(lake) if table == MESSAGES.name else 0

@@ -88,7 +88,10 @@ def _with_run_id(rows: pa.Table, run_id: str) -> pa.Table:
 
 
 def _row_groups(tables: Iterable[pa.Table]) -> Iterator[pa.Table]:
-    """Join tables into row groups with one dictionary per column, which Parquet then reuses."""
+    """Concatenate small Arrow tables, and yield them in the size of Parquet row groups.
+
+    Each has one dictionary per column, which Parquet then reuses.
+    """
     waiting: list[pa.Table] = []
     rows = 0
     for table in tables:
@@ -144,7 +147,7 @@ def _sort_order(rows: NDArray[np.int32], total: int) -> NDArray[np.int64]:
 def write_file(
     parts: Iterable[tuple[Split, SplitAnswers]], folder: str, name: str, run_id: str
 ) -> DataFile:
-    """Write the outcomes of some message file splits to one Parquet file, and describe it."""
+    """Write routing results to one Parquet file; return its name, size and Delta statistics."""
     statistics = _Statistics()
     writer: pq.ParquetWriter | None = None
     with parquet_sink(folder, name) as sink:
@@ -159,7 +162,7 @@ def write_file(
 
 
 def describe_file(file: Path) -> DataFile:
-    """Describe a local file of outcomes, hops or messages for the Delta log, from its footer."""
+    """Return a local Parquet file's name, size and Delta statistics, read from its footer."""
     statistics, footer = _Statistics(), pq.read_metadata(file)
     schema = OUTCOMES.arrow([x for x in OUTCOMES.skipped_by if x in footer.schema.names])
     for group in map(footer.row_group, range(footer.num_row_groups)):
@@ -178,7 +181,10 @@ def describe_file(file: Path) -> DataFile:
 def _split_outcomes(
     split: Split, part: SplitAnswers, statistics: "_Statistics"
 ) -> Iterator[pa.Table]:
-    """Yield the `outcomes` rows of a message file split in order, and update `statistics`."""
+    """Yield the routing results of one file split's messages as rows for table `outcomes`.
+
+    They come in file order, and are added to the Delta `statistics`.
+    """
     columns = {x: part.answers[x].combine_chunks() for x in ANSWER_SCHEMA.names}
     first = 0
     for batch in read_split(split, _OF_MESSAGES, ROW_GROUP):

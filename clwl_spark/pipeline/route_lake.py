@@ -101,7 +101,7 @@ class RouteTotals:
 
 
 def route_lake(context: Context, hops: int | None = None) -> RouteResult:
-    """Route every message that has not been routed yet, and follow it for up to `hops` hops."""
+    """Route all new messages for up to `hops` hops, store the results, and return a summary."""
     require_checked(context)
     lake, options = context.lake, lake_route_options(context)
     finish_restatement(lake, options, context.progress)
@@ -117,7 +117,7 @@ def route_lake(context: Context, hops: int | None = None) -> RouteResult:
 
 
 def final_dispositions(context: Context) -> DispositionCounts | None:
-    """Count how all routed messages of the lake end; None if there are none."""
+    """Count all routed messages by final fate, such as delivered; None if there are none."""
     found = count_dispositions(context.lake, context.rule_set())
     return found if found.totals else None
 
@@ -128,7 +128,7 @@ def follow_lake(
     hops: int | None = None,
     reported: Sequence[QuarantinedSnapshot] = (),
 ) -> Generator[RouteResult, None, None]:
-    """Route messages as they arrive, and yield the result of each run.
+    """Keep routing messages as they arrive, store the results, and yield each run's summary.
 
     Args:
         context: its setting `poll` is the time between checks for new messages.
@@ -171,14 +171,17 @@ def follow_lake(
 
 
 def _follow_hops(follower: HopFollower, hops: int, patience: float = 0.0) -> None:
-    """Route the messages' later hops under the lake's lock, waiting `patience` seconds for it."""
+    """Route and store the messages' hops after the first, holding the routing lock.
+
+    It waits up to `patience` seconds for the lock.
+    """
     with exclusively(follower.lake, patience):
         finish_restatement(follower.lake, follower.options, follower.progress)
         follower.follow(hops)
 
 
 def _warn_if_stale(context: Context, reported: Sequence[StaleCause] = ()) -> list[StaleCause]:
-    """Return why outcomes need `clwl restate`, and warn unless the first reason was `reported`."""
+    """Return why stored routing results are out of date, and log a warning unless `reported`."""
     causes = all_stale_causes(context.lake)
     if causes and causes[0] not in reported:
         structlog.get_logger().warning("stale outcomes", why=stale_note(causes[0]))

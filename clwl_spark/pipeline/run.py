@@ -250,7 +250,7 @@ class _Call:
 
 
 def route(lake: Lake, options: RouteOptions, progress: OnProgress | None = None) -> RunSummary:
-    """Route every message that is not routed yet, and stop.
+    """Route all new messages for their first hop, store the results, and return the counts.
 
     Raises:
         MissingLakeError: there is no table of messages or snapshots.
@@ -262,7 +262,7 @@ def route(lake: Lake, options: RouteOptions, progress: OnProgress | None = None)
 
 
 def check_restatable(lake: Lake) -> None:
-    """Raise unless the first hop's result and state tables allow writes and deletes."""
+    """Raise unless the tables of routing results and round-robin state allow writes and deletes."""
     lake.check_writable(WRITTEN_BY_ROW)
     lake.check_deletable(_REPLACED)
 
@@ -270,10 +270,11 @@ def check_restatable(lake: Lake) -> None:
 def route_again(
     lake: Lake, options: RouteOptions, period: Period, upto: IntakeMark | None, progress: OnProgress
 ) -> RunSummary:
-    """Route a period of the messages again, as one batch that replaces their results.
+    """Reroute the messages of a put-time range, replace their stored results; return the counts.
 
-    The lake must have no unfinished run, and `period` must start at a saved state of every sender.
-    `upto` is a version of `messages` in which all messages before the period are routed.
+    The lake must have no unfinished run, and `period` must start at a saved round-robin state of
+    every queue manager. `upto` is a version of `messages` in which all messages before the period
+    are routed.
     """
     with workers() as pool:
         work = partial(_restate_batch, period=period, upto=upto)
@@ -337,7 +338,10 @@ def _route_all(call: _Call) -> RunSummary:
 
 
 def _route_batch(call: _Call, adjust: Callable[[Run], Run] | None = None) -> tuple[Run, RunSummary]:
-    """Lock the lake, and route one new or resumed batch of messages. `adjust` edits a new run."""
+    """Route and store one batch of messages under the lock; return the run and its counts.
+
+    A killed run's batch is resumed first. `adjust` changes a new run before it starts.
+    """
     with one_runner(call.lake):
         require_no_losses(call.lake, may_write=True)
         how = call.options
@@ -353,7 +357,10 @@ def _route_batch(call: _Call, adjust: Callable[[Run], Run] | None = None) -> tup
 
 
 def _route_with_engine(call: _Call, run: Run) -> RunSummary:
-    """Route the run's batch with the chosen engine. Nothing is written if it has no messages."""
+    """Route and store a batch of messages, with Spark or without; return its counts.
+
+    Nothing is written if it has no messages.
+    """
     if not run.resumed and run.restates is None and is_all_routed(call.lake, run):
         embedded = requires_embedded(call.lake, call.options.engine)
         return RunSummary(run.run_id, engine=EMBEDDED if embedded else SparkEngine.name)
@@ -381,7 +388,7 @@ def _route_with_engine(call: _Call, run: Run) -> RunSummary:
 
 
 def _route_stream(call: _Call, run: Run, rule_set: RuleSet) -> RunSummary:
-    """Route the run's batch with Spark, starting a new checkpoint if the old one fails."""
+    """Route and store a batch of messages with Spark, replacing an unusable checkpoint."""
     if run.is_first_here and run.batch_id:
         migrate_checkpoint_state(call.lake, run)
         run = replace(run, memory_version=call.lake.version(ROUTER_MEMORY.name))
@@ -413,7 +420,10 @@ def _route_stream(call: _Call, run: Run, rule_set: RuleSet) -> RunSummary:
 
 
 def _with_expected_end(lake: Lake, run: Run) -> Run:
-    """Return the run with the `messages` version it should reach, to save a later Spark write."""
+    """Return a new run with the current Delta version of `messages` noted as its likely end.
+
+    If that comes true, Spark need not write the run's row again.
+    """
     if run.resumed or not lake.backend.needs_jobs or run.taken is None:
         return run
     now = newest_mark(lake)
@@ -479,7 +489,10 @@ def _with_new_checkpoint(run: Run, operator: str, *, is_lost: bool = True) -> Ru
 
 
 def _plan_and_route(call: _Call, run: Run, rule_set: RuleSet) -> RunSummary:
-    """Compute possible routes and route a batch with Spark, redoing an uncommitted previous one."""
+    """Compute new puts' possible routes, then route and store a batch of messages with Spark.
+
+    If Spark's checkpoint never committed the previous batch, that one is repeated first.
+    """
     lake, options = call.lake, call.options
     call.on_progress("planning", 0, 1)
     provider = PlanProvider(lake, run, rule_set, call.facts_cache)

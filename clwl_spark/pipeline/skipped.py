@@ -26,7 +26,7 @@ class SkippedSnapshot(NamedTuple):
 
 @contextmanager
 def watching_skipped(context: Context) -> Iterator[Callable[[], list[SkippedSnapshot]]]:
-    """Yield a function that lists the quarantined snapshots that the block has skipped so far."""
+    """Yield a function that lists the snapshots skipped in a `with` block for failed validation."""
     with recording_skipped() as recorded:
         yield lambda: _with_reasons(context, recorded) if recorded else []
 

@@ -126,7 +126,7 @@ def history_rows(lake: Lake, states: Mapping[str, bytes]) -> pa.Table:
 
 
 def unpack_states(data: bytes) -> dict[str, bytes]:
-    """Split the router's packed state output into a serialized state per queue manager."""
+    """Split the serialized round-robin state of a group of queue managers into one for each."""
     return unpack_bucket_state("", STATE_VERSION, data)
 
 
@@ -156,13 +156,16 @@ Chain = Sequence[Position]
 
 
 def state_chains(lake: Lake, current: Mapping[str, bytes] | None = None) -> dict[str, Chain]:
-    """Return each sender's history of routing states: the put_seq and put times of each."""
+    """Return each queue manager's saved round-robin states in order, as put_seq and put times."""
     rows = lake.in_memory(SAVED_STATES.name, names=(c.QMGR, *POSITION_COLUMNS))
     return build_chains(rows, states_in(current_state_rows(lake)) if current is None else current)
 
 
 def build_chains(rows: pa.Table, current: Mapping[str, bytes]) -> dict[str, Chain]:
-    """Return each sender's ordered routing state history from its saved and current states."""
+    """Return each queue manager's round-robin states in order, as put_seq and put times.
+
+    `rows` describes the end-of-day states, and `current` has the newest.
+    """
     numbers = (rows[x].cast(pa.int64()).fill_null(FIRST).to_pylist() for x in POSITION_COLUMNS)
     saved: dict[str, set[Position]] = defaultdict(set)
     for qmgr, put_seq, *span in zip(rows[c.QMGR].to_pylist(), *numbers, strict=True):
@@ -194,7 +197,10 @@ def last_before(chain: Chain, time: int, put_seq: int | None = None) -> int:
 
 
 def earliest_after(chain: Chain, at: int) -> int:
-    """Return the earliest put_time routed after saved state `at`; LAST = none, FIRST = unknown."""
+    """Return the earliest put time that a queue manager routed after its saved state `at`.
+
+    `at` is an index into its history of round-robin states. LAST = none, FIRST = unknown.
+    """
     times = (y.span.oldest if y.span.after == x.put_seq else FIRST for x, y in pairwise(chain[at:]))
     return min(times, default=LAST)
 
@@ -217,7 +223,10 @@ def initial_states(lake: Lake) -> dict[str, bytes]:
 
 
 def starting_states(lake: Lake, run: Run) -> dict[str, bytes]:
-    """Return each sender's routing state to start a batch from, rewound if it reroutes puts."""
+    """Return each queue manager's serialized round-robin state at the start of a routing run.
+
+    If the run routes past messages again, that is the state from before them.
+    """
     current = states_before(lake, run)
     return (
         current

@@ -81,7 +81,7 @@ def new_serverless_folder(spark: SparkSession) -> str:
 
 
 def allows_setting(spark: SparkSession, name: str) -> bool:
-    """Return whether the session may read and change a setting."""
+    """Return whether a Spark setting may be read and changed; serverless allows only a few."""
     return not serverless_folder(spark) or name in SERVERLESS_SETTINGS
 
 
@@ -242,7 +242,7 @@ _ONE_TASK: Final = {
 
 
 def max_driver_rows(spark: SparkSession) -> int:
-    """Return how many rows of a table are better held in this process than read by each query."""
+    """Return the row count up to which a table is best collected once and kept on the driver."""
     return EMBEDDED_DRIVER_ROWS if is_embedded(spark) else ONE_TASK_ROWS
 
 

@@ -99,7 +99,10 @@ def healthy(findings: Sequence[Check]) -> bool:
 
 
 def for_engine(findings: Sequence[Check], engine: str) -> list[Check]:
-    """Mark the `clwl doctor` checks of unneeded engines as optional; `auto` needs just one."""
+    """Return the `clwl doctor` checks, with those of engines that are not needed made optional.
+
+    With `auto`, one working engine is enough.
+    """
     passed = {x.name for x in findings if x.ok}
     if engine == "auto":
         needed = [x for x, names in ENGINE_CHECKS.items() if names[0] in passed][:1]

@@ -163,7 +163,7 @@ def scratch_folder(spark: SparkSession) -> Path:
 
 
 def new_scratch_folder(spark: SparkSession) -> Path:
-    """Return the path of a new folder for an embedded session's rows, without creating it."""
+    """Return a new temporary folder's path for the embedded engine's data; do not create it."""
     folder = scratch_folder(spark) / "checkpoints" / uuid.uuid4().hex
     if (block := _OF_BLOCK.get()) is not None:
         block.append(folder)

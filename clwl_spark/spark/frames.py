@@ -187,7 +187,10 @@ def to_arrow(frame: DataFrame) -> pa.Table:
 
 
 def typed_rows(frame: DataFrame) -> tuple[pa.Table, StructType]:
-    """Collect a DataFrame as an Arrow table, not cast on Sail, along with its Spark schema."""
+    """Collect a DataFrame, and return its rows as an Arrow table along with its Spark schema.
+
+    On the embedded engine the rows are not cast to that schema.
+    """
     if is_embedded(frame.sparkSession):
         return collect_with_schema(frame)
     return frame.toArrow(), frame.schema

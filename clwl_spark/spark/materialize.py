@@ -213,7 +213,7 @@ def map_batches(
     schema: pa.Schema,
     keep: Materialize,
 ) -> DataFrame:
-    """Apply a function as `mapInArrow` does; on the driver if `keep` collects frames there."""
+    """Return `frame.mapInArrow(function)`, computed on the driver at once if `keep` is `inline`."""
     if keep is not inline:
         return frame.mapInArrow(function, from_arrow_schema(schema))
     table = pa.Table.from_batches(function(typed_rows(frame)[0].to_batches()), schema)
@@ -264,9 +264,10 @@ def constant_columns(
 
 
 def broadcast_if_small(frame: DataFrame, keep: Materialize) -> DataFrame:
-    """Checkpoint a lookup table, and broadcast it unless it is large, if `keep` is `checkpoint`.
+    """Checkpoint a lookup DataFrame, and return it with a broadcast hint unless it is large.
 
-    Against millions of channel statuses, a sort-merge join takes about four times as long.
+    It is returned unchanged unless the caller's materializer, `keep`, is `checkpoint`. Against
+    millions of channel statuses, a sort-merge join takes about four times as long.
     """
     if keep is not checkpoint:
         return frame

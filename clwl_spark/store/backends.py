@@ -95,10 +95,10 @@ class SparkBackend:
         return has_transaction_by_spark(self.lake, TABLES[table], transaction)
 
     def mark(self, table: str, transaction: Transaction) -> None:
-        """Record a Delta transaction ID without rows; a no-op on Spark, which cannot read it."""
+        """Do nothing: only delta-rs records a Delta transaction ID without rows, or reads one."""
 
     def may_have_written(self, table: str, access: TableAccess) -> bool:
-        """Return whether this process may have committed to a table while `access` was recorded.
+        """Return whether this process may have committed to a table, judging by the log `access`.
 
         Apache Spark's commits are not recorded, so they look like those of other writers.
         """
@@ -113,7 +113,7 @@ class SparkBackend:
         return False
 
     def unknown_features(self, table: str) -> list[str]:
-        """Return the Delta table features that keep this back end from rewriting its files."""
+        """Return no unsupported Delta table features, because Spark can rewrite any table."""
         return []
 
     def compact_small_files(self, table: str) -> None:

@@ -208,7 +208,7 @@ def _transaction_versions(actions: Actions, application: str) -> set[int]:
 
 
 def _repeated_versions(actions: Actions, application: str) -> set[int]:
-    """Return a txnAppId's txnVersions that a Delta commit wrote a second time, under a new ID."""
+    """Return the txnVersions of a txnAppId that a Delta commit writes again, as in a repair."""
     prefix = application + _AGAIN
     return {int(x["version"]) for x in _txn_actions(actions) if x["appId"].startswith(prefix)}
 

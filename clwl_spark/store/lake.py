@@ -145,7 +145,7 @@ class Lake(WritableSource):
 
     @staticmethod
     def of(source: TableSource) -> "Lake":
-        """Return the source if it is a lake, and otherwise a read-only lake with its tables."""
+        """Return a source of tables as a `Lake`, wrapping in-memory tables in a read-only one."""
         if isinstance(source, Lake):
             return source
         return Lake(source.spark, _IN_MEMORY, memory=source)
@@ -343,7 +343,7 @@ class Lake(WritableSource):
         return timeline_steps(_stored_as_changes(self.in_memory(SNAPSHOTS.name)).to_pylist())
 
     def _selected_steps(self, table: str, column: str, values: Sequence[Any]) -> list[StoredChange]:
-        """Return the snapshots, stored only as changes, that this read of a table must rebuild."""
+        """Return the topology snapshots that a filtered read must rebuild from stored changes."""
         if table not in _CONTENT:
             return []
         steps = self.steps()
@@ -354,7 +354,10 @@ class Lake(WritableSource):
     def _select_with_steps(
         self, table: str, frame: DataFrame, column: str, values: Sequence[str] | Sequence[int]
     ) -> DataFrame:
-        """Filter a table's rows by a column, after rebuilding snapshots stored only as changes."""
+        """Return a table's rows with one of `values` in `column`; all rows if it is blank.
+
+        Topology snapshots that are stored only as changes are rebuilt first.
+        """
         selected = self._selected_steps(table, column, values)
         if selected:
             last = {x.root: 0 for x in selected}
@@ -654,7 +657,10 @@ class Lake(WritableSource):
                 )
 
     def behind(self, table: Table) -> SchemaGap | None:
-        """Return the optional columns and current CHECKs that a table lacks; None if missing."""
+        """Return what upgrading a table would add: optional columns and newer CHECK constraints.
+
+        The result is None if the table does not exist.
+        """
         existing = self._column_names(table.name)
         if existing is None:
             return None
@@ -834,7 +840,10 @@ class Lake(WritableSource):
         once: Transaction,
         replacing: Period | None = None,
     ) -> None:
-        """Commit Parquet files in a table's folder once, deleting the rows of `replacing`."""
+        """Commit Parquet files that are already in a Delta table's folder, idempotently.
+
+        The same commit deletes the rows of the put-time range `replacing`.
+        """
         commit_files(self.path(table), files, once.application, once.version, replacing)
 
     def merge(

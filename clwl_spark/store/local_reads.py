@@ -379,7 +379,7 @@ def _frame_schema(table: DeltaTable, like: Table | None) -> StructType:
 def _files_to_read(
     table: DeltaTable, types: StructType, at_least: AtLeast | None
 ) -> pa.Table | None:
-    """Return a Delta table's files that may have values from `at_least` up; None = all files."""
+    """Return the Delta files whose statistics reach the column minimums `at_least`; None = all."""
     if not at_least or partitions_among(table, types.names):
         return None
     return files_reaching(table, at_least)

@@ -402,7 +402,10 @@ def _commit_if_declared(
     change: Callable[[DeltaTable, CommitOptions], None],
     once: tuple[str, int] | None = None,
 ) -> bool:
-    """Commit with delta-rs if a table's schema and properties are as declared; else False."""
+    """Commit `change` to a Delta table with delta-rs, and return whether that was possible.
+
+    It is not if the table's schema or properties differ from its declaration.
+    """
     with _explaining_violations(table):
         return commit(folder, lambda: _open_if_declared(folder, table), change, once)
 

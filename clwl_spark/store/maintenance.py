@@ -122,7 +122,7 @@ def _busy_days(files: pa.Table) -> pa.Array:
 
 
 def is_removable(path: str, name: str) -> bool:
-    """Return whether delta-rs would remove a file under the spelling that it was added with.
+    """Return whether delta-rs can remove a data file, given how the Delta log spells its path.
 
     Readers match an add and a remove by their text, so another spelling would double the rows.
     `path` is the spelling in the log, and `name` is the same without escapes.
@@ -197,9 +197,9 @@ def compact(folder: str, table: DeltaTable, groups: Sequence[Sequence[File]]) ->
 def period_removal(
     folder: str, table: DeltaTable, period: Period
 ) -> list[AddAction | RemoveAction]:
-    """Return the Delta actions that delete a period's puts from an unpartitioned table.
+    """Return the Delta log actions that delete a put-time range from an unpartitioned table.
 
-    Files that also have other rows are rewritten without the period now, a batch at a time.
+    Files that also have other rows are rewritten without that range now, a batch at a time.
     """
     schema, now = pa.schema(table.schema().to_arrow()), int(time.time() * 1000)
     keys = pa.schema(map(schema.field, period.columns))
@@ -507,9 +507,9 @@ def _protect_log(
     permission: Permission,
     logs: Sequence[FileEntry],
 ) -> Permission:
-    """Return `permission` without compaction and checkpoints if they would delete needed commits.
+    """Return the allowed table maintenance, minus steps that would delete needed Delta commits.
 
-    delta-rs shortens the log whenever it commits or checkpoints. It goes by the table's retention,
+    delta-rs shortens the log whenever it compacts or checkpoints. It goes by the table's retention,
     and knows neither `keep` nor the streams. `logs` are the files that may go.
     """
     oldest = _now() - retention.delta_log

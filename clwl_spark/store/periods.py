@@ -89,7 +89,10 @@ class Period:
 
 
 def _is_later(rows: pa.RecordBatch, positions: Sequence[tuple[str, int]]) -> pa.Array:
-    """Return whether each row's put_seq exceeds the one given for its qmgr; null if none is."""
+    """Return a mask of rows whose put_seq exceeds their queue manager's in `positions`.
+
+    It is null for queue managers that are not listed.
+    """
     qmgrs, last = map(pa.array, zip(*positions, strict=True))
     return pc.greater(rows[c.PUT_SEQ], last.take(pc.index_in(rows[c.QMGR], qmgrs)))
 

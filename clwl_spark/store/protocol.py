@@ -137,7 +137,7 @@ def open_table(folder: str) -> DeltaTable | None:
 def query_version(
     folder: str, version: int | None, ask: Callable[[DeltaTable], Fact]
 ) -> Fact | None:
-    """Call `ask` on a version of a table (None = the newest); None if delta-rs cannot open it.
+    """Return `ask(table)` for a Delta table's version (None = newest); None if it is unreadable.
 
     The result must not hold the table object, because a writer may take it over.
     """
@@ -217,7 +217,7 @@ def add_actions(table: DeltaTable) -> pa.Table:
 
 
 def files_reaching(table: DeltaTable, at_least: Mapping[str, int]) -> pa.Table:
-    """Return a Delta table's files whose statistics allow values of `at_least` or higher."""
+    """Return a Delta table's data files whose statistics reach the column minimums `at_least`."""
     files = add_actions(table)
     for column, least in at_least.items():
         if (name := f"max.{column}") in files.column_names:

@@ -139,7 +139,10 @@ def choose_engine(
 def _try_embedded(
     settings: Settings, tables: Iterable[str] | None, only_spark: str
 ) -> EngineChoice:
-    """Check whether the embedded engine can read these tables; the result's `why` says why not."""
+    """Return whether the embedded engine can read these tables, as an `EngineChoice`.
+
+    Its `why` is the reason that Spark is needed, or '' if it is not.
+    """
     reason = only_spark or _why_location_needs_spark(settings)
     if reason:
         return EngineChoice(Engine.EMBEDDED, reason)

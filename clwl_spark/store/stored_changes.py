@@ -38,7 +38,7 @@ class StoredChange:
 
 
 def timeline_steps(snapshots: Iterable[Mapping[str, Any]]) -> dict[str, StoredChange]:
-    """Find each snapshot stored as changes, with its full root snapshot and position after it."""
+    """Map each snapshot stored as changes to the full snapshot it builds on, and its distance."""
     following = {x[c.BASE]: x[c.SNAPSHOT_ID] for x in snapshots if x[c.CHANGED_TABLES] is not None}
     later = set(following.values())
     steps: dict[str, StoredChange] = {}
@@ -57,9 +57,10 @@ def with_steps(
     changes: pa.Table,
     line: Iterable[StoredChange],
 ) -> DataFrame:
-    """Add to a topology table the rebuilt rows of `selected` snapshots, stored only as changes.
+    """Return a topology table plus the rows of `selected` snapshots, rebuilt from their changes.
 
-    `line` has the timeline up to the last of them, and `changes` its rows of `snapshot_changes`.
+    `line` has the series of change-only snapshots up to the last of them, and `changes` its rows of
+    `snapshot_changes`.
 
     Grain: that of the table, before and after.
     """

@@ -123,7 +123,10 @@ def _optimize_and_vacuum(
 def _within_retention(
     lake: Lake, name: str, permission: Permission, retention: Retention
 ) -> Permission:
-    """Return `permission` without OPTIMIZE or VACUUM if Spark would delete history too early."""
+    """Return the allowed table maintenance, minus an OPTIMIZE or VACUUM that is unsafe on Spark.
+
+    It is unsafe if it would delete commits or files that are still within `retention`.
+    """
     if retention.log > retention.delta_log and (permission.compact or permission.vacuum):
         # OPTIMIZE and VACUUM commit, and a commit that gets a checkpoint cleans up the log.
         commits = lake.spark.sql(f"DESCRIBE HISTORY {name}").select("timestamp").collect()

@@ -106,7 +106,7 @@ _NOT_LOCAL: Final = "its tables are not in a local folder"
 
 
 def requires_embedded(lake: Lake, engine: str) -> bool:
-    """Return whether the `engine` setting asks for the embedded engine, or there is no Spark."""
+    """Return whether routing must run without Spark: by the `engine` setting, or for lack of it."""
     return lake.is_embedded or engine == EMBEDDED
 
 
@@ -138,7 +138,7 @@ def why_not_embedded(lake: Lake) -> str:
 
 
 def _is_beyond_streams(lake: Lake, run: Run) -> bool:
-    """Return whether only the embedded engine, not a Spark stream, can find the new messages."""
+    """Return whether a Spark stream would misread the new messages, but delta-rs can read them."""
     if not lake.backend.shows_files or run.is_first_here:
         return False
     is_beyond = has_lost_its_end(lake, run) or needs_keys(lake, run)

@@ -84,7 +84,7 @@ from clwl_spark.tables import columns as c
 
 
 def balance_buckets(buckets: Iterable[BucketTask], parts: int) -> list[tuple[BucketTask, ...]]:
-    """Divide buckets of senders into parts with about equally many messages, largest first."""
+    """Share routing tasks among up to `parts` groups of similar message count, largest first."""
     shares: list[list[BucketTask]] = [[] for _ in range(parts)]
     weights = [0] * parts
     for bucket in sorted(buckets, key=lambda x: (-x.messages, x.bucket)):
@@ -102,9 +102,9 @@ def bucket_tasks(
     facts: Mapping[str, str],
     states: Mapping[str, bytes],
 ) -> list[BucketTask]:
-    """Return a routing task for each hash bucket of queue managers that has messages.
+    """Build a routing task for each hash bucket of sending queue managers that has messages.
 
-    `facts` and `states` are by queue manager. A new sender has no state.
+    `facts` has each one's possible routes as JSON, and `states` its round-robin state, if any.
     """
     blocks: dict[str, list[WaitingBlock]] = defaultdict(list)
     for block in (x for one in packed for x in one.blocks):
@@ -125,7 +125,7 @@ def bucket_tasks(
 
 
 def merged_states(routed: Iterable[RouteResult]) -> dict[str, bytes]:
-    """Return the routing state of each queue manager after the batch."""
+    """Merge the workers' results into one map of queue manager to serialized routing state."""
     return {qmgr: state for one in routed for qmgr, state in one.sender_states.items()}
 
 
@@ -154,7 +154,7 @@ def _read_duplicates(routed: Iterable[RouteResult]) -> Iterator[pa.Table]:
 
 
 def packed_requests(packed: Iterable[PackResult]) -> dict[int, Request]:
-    """Return the messages' distinct put requests by plan_id. Raise if two share an ID."""
+    """Merge the distinct put requests that workers found, by ID; raise on an ID collision."""
     requests = index_by_plan_id(x for one in packed for x in one.requests)
     return dict(sorted(requests.items()))
 
@@ -182,7 +182,7 @@ def combine_small_files(pending: PendingMessages, workers: Workers) -> PendingMe
 
 
 def _combine_splits(task: tuple[Sequence[Split], Path]) -> Sequence[Split]:
-    """Merge small message files, uncast, into one Parquet file per run of equal schemas."""
+    """Merge small Parquet files of messages, one copy per series of equal schemas; return those."""
     splits, stem = task
     if len(splits) < _MIN_SPLITS_TO_COMBINE:
         return splits
@@ -199,7 +199,10 @@ def _combine_splits(task: tuple[Sequence[Split], Path]) -> Sequence[Split]:
 
 
 def missing_outcomes(lake: Lake, files: Sequence[DataFile], scratch: Path) -> list[DataFile]:
-    """Rewrite uncommitted outcome files without the messages that `outcomes` already has."""
+    """Replace uncommitted result files by copies without the messages already in `outcomes`.
+
+    Return the copies, for a resumed batch to commit. The originals are deleted.
+    """
     folder = lake.path(OUTCOMES.name)
     written = [(join_path(folder, x.name), x.statistics["numRecords"]) for x in files]
     missing = []
@@ -302,7 +305,7 @@ class EmbeddedEngine:
         return batch.route(pending, rule_set, on_progress)
 
     def _find_pending(self, lake: Lake, run: Run) -> PendingMessages:
-        """Return the batch's messages, or raise if only Spark's checkpoint knows them."""
+        """Return the Parquet files of the messages to route; raise if only Spark can find them."""
         pending = pending_messages(lake, run, self.workers.folder)
         if pending is None:
             raise LakeStateError(
@@ -334,15 +337,16 @@ class EmbeddedResult:
 
     @property
     def _scratch(self) -> Path:
+        """The temporary folder that the routing worker processes share."""
         return self.batch.engine.workers.folder
 
     def outcomes(self, *, missing_only: bool) -> Results:
-        """Write the batch's outcomes to uncommitted Parquet files, and return those."""
+        """Write the messages' routing results to uncommitted Parquet files, and return those."""
         files = self.batch.write_files(self.pending, self.routed)
         return missing_outcomes(self.batch.lake, files, self._scratch) if missing_only else files
 
     def rejected(self, *, missing_only: bool) -> Results:
-        """Return the rows for `rejected_messages`; with `missing_only`, unstored ones."""
+        """Return a row per rejected message; with `missing_only`, those not yet stored."""
         file = str(self._scratch / "rejected")
         rows = write_rejected_file(self.packed, self.routed, self.batch.run.started_at, file)
         return missing_rejects(self.batch.lake, rows, self._scratch) if missing_only else rows
@@ -378,7 +382,10 @@ class _EmbeddedBatch:
     def route(
         self, pending: PendingMessages, rule_set: RuleSet, on_progress: OnProgress
     ) -> EmbeddedResult:
-        """Route the waiting messages. Their possible routes are stored, the results not yet."""
+        """Choose each waiting message's destination, and return the results uncommitted.
+
+        The possible routes of puts that were not seen before are stored on the way.
+        """
         on_progress("planning", 0, 1)
         states = starting_states(self.lake, self.run)
         maker = PlanMaker(self.lake, self.run.refs, rule_set)
@@ -396,6 +403,7 @@ class _EmbeddedBatch:
         return EmbeddedResult(self, pending, packed, routed)
 
     def _fits_in_process(self, rows: int) -> bool:
+        """Return whether this many messages are few enough to route without worker processes."""
         return rows <= HERE_ROWS
 
     def _bucket_count(self, rows: int) -> int:
@@ -417,6 +425,7 @@ class _EmbeddedBatch:
         ]
 
     def _rows_per_task(self, rows: int) -> int:
+        """Return how many of `rows` messages each worker task should read."""
         share = rows // (self.engine.workers.processes * _TASKS_A_WORKER)
         return min(_TASK_ROWS, max(share, _MIN_TASK_ROWS))
 
@@ -443,7 +452,10 @@ class _EmbeddedBatch:
         states: Mapping[str, bytes],
         rows: int,
     ) -> list[RouteResult]:
-        """Route all messages; look up suspected duplicates, and reroute their senders."""
+        """Route a batch's messages, and return the workers' results without storing them.
+
+        Queue managers with possible duplicates are routed again after those are looked up.
+        """
         buckets = bucket_tasks(self.run, self._bucket_count(rows), packed, facts, states)
         routed = self._route_buckets(buckets, rows, "route")
         asking = {bucket for one in routed for bucket in one.suspects}
@@ -462,7 +474,10 @@ class _EmbeddedBatch:
     def _route_buckets(
         self, buckets: Sequence[BucketTask], rows: int, name: str
     ) -> list[RouteResult]:
-        """Route the messages of these buckets of senders, in workers unless they are few."""
+        """Route the messages of these groups of queue managers, and return the results.
+
+        Worker processes do it, unless the messages are few.
+        """
         if self._fits_in_process(rows) and rows > _INTERPRETED_ROWS:
             choose.load()  # otherwise the loop is interpreted for half a second before it is loaded
         binding = binding_rules(self.options, self.run.semantics)
@@ -480,7 +495,7 @@ class _EmbeddedBatch:
     def write_files(
         self, pending: PendingMessages, routed: Iterable[RouteResult]
     ) -> list[DataFile]:
-        """Write the outcomes to Parquet files in the table's folder, without a commit."""
+        """Write routing results to uncommitted Parquet files in `outcomes`; return the files."""
         blocks: dict[str, list[BytesFile]] = defaultdict(list)
         for one in routed:
             for split, stored in one.blocks.items():
@@ -500,7 +515,7 @@ class _EmbeddedBatch:
         return [*self.engine.workers.do(write, tasks, here=self._fits_in_process(pending.rows))]
 
     def summary(self, packed: Sequence[PackResult], routed: Sequence[RouteResult]) -> RunSummary:
-        """Return the batch's counts, and its duration so far."""
+        """Return the numbers of messages routed and rejected, and the batch's duration so far."""
         peaks = [*(x.peak_mib for x in packed), *(x.peak_mib for x in routed)]
         unfit = sum(x.messages for one in packed for x in one.rejected)
         duplicates = (x for one in routed for x in one.duplicates.values())
@@ -518,4 +533,5 @@ class _EmbeddedBatch:
         )
 
     def _scratch_file(self, name: str) -> str:
+        """Return the path for a named file in the routing workers' temporary folder."""
         return str(self.engine.workers.folder / name)

@@ -82,7 +82,7 @@ class FactsCache:
         self._kept: _Facts | None = None
 
     def plan_ids(self, run: Run) -> frozenset[int]:
-        """Return the IDs of the cached route plans; none if the run has other snapshots."""
+        """Return the IDs of the puts whose routes are cached; none if the snapshots changed."""
         cached = self._kept
         return cached.plan_ids if cached is not None and cached.refs == run.refs else frozenset()
 
@@ -96,10 +96,11 @@ class FactsCache:
     def facts_for(
         self, lake: Lake, run: Run, plan_ids: Iterable[int], form: type[Form]
     ) -> Form | None:
-        """Return the senders' cached routes if current and covering `plan_ids`; otherwise None.
+        """Return the cached possible routes of each queue manager, for reuse by a routing run.
 
-        Messages that arrive later may need more plans, which routing then reports. The facts must
-        be of type `form`, because the previous run may have used the other engine.
+        The result is None if they are outdated, lack one of the puts `plan_ids`, or are not of type
+        `form`, because the previous run used the other engine. Messages that arrive later may need
+        more routes, which routing then reports.
         """
         cached = self._kept
         if (
@@ -153,7 +154,10 @@ class PlanProvider:
         return self._requests_from_stream()
 
     def _requests_from_stream(self) -> dict[int, Request]:
-        """Stream the new messages for their distinct puts, skipping those of a killed run."""
+        """Return the new messages' distinct put requests by ID, found with a Spark stream.
+
+        It skips the messages that the stream of a killed run has read already.
+        """
         run = self._run
         messages = routable_requests(new_messages(self._lake, run), run.refs)
         checkpoint = f"{self._lake.checkpoint_root}/plan-{run.planning_checkpoint}"
@@ -165,9 +169,10 @@ class PlanProvider:
         return collect_requests(self._requests.read())
 
     def plan_missing(self) -> None:
-        """Compute the possible routes that routing found missing, by scanning all messages.
+        """Compute and store the possible routes of puts for which routing found none stored.
 
-        This is needed for messages that arrive between planning and routing, and after a kill.
+        It scans all messages. This is needed for messages that arrive between planning and routing,
+        and after a kill.
         """
         requests = distinct_requests(self._lake.read("messages"), self._run.refs)
         missing = F.broadcast(self.missing.read())
@@ -209,7 +214,10 @@ class PlanProvider:
         return facts
 
     def _plan_scope(self) -> PlanScope:
-        """Return which route plans to load: this run's, and the last run's for the cache."""
+        """Return the snapshots and puts whose stored routes this routing run must load.
+
+        The last run's puts are included, so that they stay cached.
+        """
         snapshots = [snapshot.snapshot_id for snapshot in self._run.refs]
         used: frozenset[int] = frozenset()
         if self._used and not self._run.resumed:
@@ -238,7 +246,10 @@ def _add_requests(found: dict[int, Request], asking: DataFrame, _: int) -> None:
 
 
 def _with_derived_history(lake: Lake) -> TableSource:
-    """Return the lake with `balance_history` rebuilt in memory, if that saves Spark jobs."""
+    """Return the tables with the round-robin counters (`balance_history`) held in memory.
+
+    They are derived from the routing state, if it is small and that saves Spark jobs.
+    """
     states = lake.few_in_memory(ROUTER_MEMORY.name) if lake.backend.needs_jobs else None
     if states is None or not states.num_rows:
         return lake

@@ -122,7 +122,10 @@ class SparkEngine:
     def write_outcomes(
         self, lake: Lake, blocks: DataFrame, run_id: str
     ) -> DataFrame | list[DataFile]:
-        """Write outcomes to uncommitted files if the table allows it, else return a frame."""
+        """Write routing results to uncommitted Parquet files, and return the files.
+
+        If table `outcomes` cannot take ready-made files, return a DataFrame to append instead.
+        """
         if lake.backend.takes_files(OUTCOMES.name):
             return _write_outcome_files(lake, self._spread_blocks(blocks), run_id)
         return self.outcomes(blocks, run_id)
@@ -135,7 +138,7 @@ class SparkEngine:
         )
 
     def _spread_blocks(self, blocks: DataFrame) -> DataFrame:
-        """Repartition blocks of routed messages, so all tasks share a busy sender's output."""
+        """Repartition encoded routing results, so all tasks share a busy queue manager's output."""
         return blocks.select(DATA, ANSWERS, BLOCK_PAYLOAD).repartition(self.partitions)
 
     def rejected(self, blocks: DataFrame) -> DataFrame:
@@ -187,7 +190,9 @@ def cannot_resume_error(lake: Lake, run: Run) -> LakeStateError:
 
 
 def route_batch(lake: Lake, run: Run, options: RouteOptions, provider: PlanProvider) -> RunSummary:
-    """Route a run's messages with Spark, retrying after adding routes or checking duplicates.
+    """Route a batch of messages with Spark, store the results, and return the counts.
+
+    It tries again after computing missing routes or looking up possible duplicates.
 
     Raises:
         EarlierBatchError: the checkpoint has to route the previous batch first.
@@ -259,10 +264,11 @@ class _Query:
             self._stream(blocks, batch)
 
     def _stream(self, blocks: DataFrame, batch: "_MicroBatch") -> None:
-        """Run the routing stream for one batch, and record Spark's metrics in the run's row.
+        """Run the Spark stream that routes and stores one batch; record its metrics in `runs`.
 
-        Spark reports them only after its commit. Where a write takes jobs, the run is finished only
-        then, in one write. After a kill in between, `reopen_batch` makes the stream repeat it.
+        Spark reports them only after its commit. If each write costs Spark jobs, the run is marked
+        DONE only then, in one write. After a kill in between, `reopen_batch` makes the stream
+        repeat the batch.
         """
         lake, checkpoint = self.lake, f"{self.lake.checkpoint_root}/{self.run.checkpoint}"
         if not (lake.backend.needs_jobs and batches_run_in_process(lake.spark)):
@@ -281,7 +287,9 @@ class _Query:
                 finish(lake, *written[0], stream_stats)
 
     def _facts_with_state(self) -> DataFrame:
-        """Return each sender's possible routes, starting state and duplicate-lookup flag.
+        """Return a DataFrame of each queue manager's possible routes and round-robin state.
+
+        If duplicates are rejected, a flag says whether they have been looked up yet.
 
         Grain: one row per queue manager, (qmgr, facts, memory), and (told) if duplicates are
         rejected.
@@ -333,10 +341,10 @@ class _MicroBatch:
         finish(self.lake, *self.write(blocks, batch_id))
 
     def write(self, blocks: DataFrame, batch_id: int) -> tuple[Run, RunSummary]:
-        """Check a routed micro-batch against its run, and write its results idempotently.
+        """Store a micro-batch's routing results idempotently; return the run and its counts.
 
-        A batch whose transactions are known already must be evaluated all the same, else its
-        state is never written and the query stays stuck.
+        Raise if it is not the batch that the run expects. A batch that was already written must be
+        evaluated all the same, else its state is never written and the query stays stuck.
         """
         self._check_batch_id(batch_id)
         run = replace(self.run, upto=mark_in_checkpoint(self.lake, self.run))
@@ -344,7 +352,10 @@ class _MicroBatch:
         return self.commit(blocks, run)
 
     def commit(self, blocks: DataFrame, run: Run) -> tuple[Run, RunSummary]:
-        """Evaluate a batch's routing and store the results; raise if it needs a retry first."""
+        """Compute and store a batch's routing results; return the run and its message counts.
+
+        Raise for a retry if routes are missing, or possible duplicates need looking up.
+        """
         with persisted(blocks) as cached:
             is_brief = F.col(KIND).isin(*_STATE_KINDS) & (F.length(DATA) <= _BRIEF_BYTES)
             data = F.when((F.col(KIND) == KIND_MISSING) | is_brief, F.col(DATA)).alias(DATA)
@@ -383,7 +394,10 @@ class _MicroBatch:
         raise self._checkpoint_behind_error(batch)
 
     def _check_end(self, run: Run) -> None:
-        """Raise if the stream ends at another `messages` version than recorded, or skips rows."""
+        """Raise if a micro-batch skipped new messages, or read up to an unexpected version.
+
+        A resumed batch must end at the Delta version of `messages` that its run recorded.
+        """
         if run.written is not None or run.upto in (None, self.run.upto):
             return
         if self.run.upto is not None:
@@ -404,7 +418,7 @@ class _MicroBatch:
         )
 
     def _foreign_checkpoint_error(self, batch: int) -> LakeStateError:
-        """Build the error for a checkpoint that is at another batch than `runs`."""
+        """Build the error that Spark's checkpoint and table `runs` are at different batches."""
         return LakeStateError(
             f"Spark's streaming checkpoint in {self.lake.checkpoint_root} is at batch {batch}, "
             f"but the lake's log of routing runs (table runs) is at batch {self.run.batch_id}, so "
@@ -455,11 +469,15 @@ class _SparkResult:
 
     @property
     def summary(self) -> RunSummary:
+        """The numbers of messages routed and rejected in this batch, and its duration so far."""
         seconds = round(time.time() - self.batch.started, 3)
         return replace(self.counts, seconds=seconds, engine=self.batch.engine.name)
 
     def outcomes(self, *, missing_only: bool) -> Results:
-        """Return the rows for `outcomes`; with `missing_only`, those not stored yet."""
+        """Return the routing results for table `outcomes`, as uncommitted files or a DataFrame.
+
+        With `missing_only`, those already stored are left out.
+        """
         lake, engine, run_id = self.batch.lake, self.batch.engine, self.batch.run.run_id
         routed = self._blocks_of_kind(KIND_OUTCOMES)
         if missing_only:
@@ -467,7 +485,7 @@ class _SparkResult:
         return engine.write_outcomes(lake, routed, run_id)
 
     def rejected(self, *, missing_only: bool) -> Results:
-        """Return the rows for `rejected_messages`; with `missing_only`, unstored ones."""
+        """Return a row per rejected message; with `missing_only`, those not yet stored."""
         rows = self.batch.engine.rejected(self._blocks_of_kind(KIND_REJECTS))
         rows = rows.withColumn(c.REJECTED_AT, F.lit(self.batch.run.started_at))
         if missing_only:
@@ -504,7 +522,10 @@ class _SparkResult:
     def _unpack_state_rows(
         self, kind: str, table: Table, unpack: Callable[..., Any] = unpack_rows, *, is_small: bool
     ) -> DataFrame | pa.Table:
-        """Decode one kind of routing state into a table's rows, on the driver if they are few."""
+        """Decode the round-robin state in the routing query's output into rows for `table`.
+
+        The result is an Arrow table on the driver if `is_small`, and otherwise a DataFrame.
+        """
         data = self._blocks_of_kind(kind).select(DATA)
         if not is_small:
             return data.mapInArrow(unpack, table.schema)

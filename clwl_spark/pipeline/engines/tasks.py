@@ -69,7 +69,7 @@ from clwl_spark.tables import columns as c
 
 
 def _passed_columns(split: str, payload: pa.Table, names: Sequence[str]) -> pa.Table:
-    """Return some messages' columns from `payload` if it has them, or else from their file."""
+    """Return the named columns of some messages, rereading their file if `payload` lacks any."""
     if {*names} <= {*payload.column_names}:
         return payload.select([*names])
     rows = payload[SPLIT_ROW].to_numpy()
@@ -77,7 +77,7 @@ def _passed_columns(split: str, payload: pa.Table, names: Sequence[str]) -> pa.T
 
 
 def _rejected_positions(payload: bytes, rows: NDArray[np.int32]) -> pa.Table:
-    """Return the positions in their Parquet file split of some messages of an encoded block."""
+    """Return the source file row numbers of the messages at `rows` of an Arrow IPC payload."""
     return from_ipc(payload).select([SPLIT_ROW]).take(pa.array(rows))
 
 
@@ -159,7 +159,7 @@ class _PackCache:
     unsaid: NDArray[np.int64] = field(default_factory=lambda: np.empty(0, dtype=np.int64))
 
     def new(self, plan_ids: NDArray[np.int64]) -> list[tuple[int, Request]]:
-        """Return (plan_id, put request) for each valid one of these IDs not returned before."""
+        """Return (ID, put request) for those of the IDs that are valid and not yet returned."""
         requests = self.requests
         numbers = np.concatenate([self.unsaid, np.arange(self.looked_at, len(requests.plan_ids))])
         is_new = np.isin(requests.plan_ids[numbers], plan_ids) & (
@@ -176,7 +176,10 @@ def _requests_seen(_packing: str, refs: tuple[SnapshotRef, ...]) -> _PackCache:
 
 
 def pack(task: PackTask) -> PackResult:
-    """Read and validate message files, and spill the messages to disk, grouped by sender."""
+    """Read and validate message files, and spill the messages to disk by sending queue manager.
+
+    Return where they are, their distinct put requests, and the rejected messages.
+    """
     packed = PackResult()
     cache = _requests_seen(task.packing, task.refs)
     seen_qmgrs: set[str] = set()
@@ -199,13 +202,13 @@ def pack(task: PackTask) -> PackResult:
 
 
 def _store_block(block: Mapping[str, Any], file: BufferedWriter, name: str) -> WaitingBlock:
-    """Append an encoded block of messages to a temporary file, and return its location."""
+    """Append a serialized group of messages to a temporary file, and return its location."""
     stored = _store_bytes(file, name, {x: block[x] for x in (KEYS, PAYLOAD)})
     return WaitingBlock(block[BUCKET], block[SPLIT], block[MESSAGES], stored)
 
 
 def _read_keys(split: Split, requests: Requests, task: PackTask) -> Iterator[pa.Table]:
-    """Yield the routing columns of a file split's messages, except of skipped senders."""
+    """Yield the columns needed to route a Parquet file's messages, minus skipped queue managers."""
     names = pa.array(sorted(task.skipped), pa.string())
     for table in routing_keys(split, requests, task.carried):
         if task.skipped:
@@ -310,7 +313,10 @@ def route(task: RouteTask) -> RouteResult:
 def _route_bucket(
     one: BucketTask, task: RouteTask, routed: RouteResult, file: BufferedWriter
 ) -> None:
-    """Route one bucket of senders, and add the results or suspected duplicates to `routed`."""
+    """Route the messages of one group of queue managers, and add the results to `routed`.
+
+    If some may be duplicates, only their keys are added, to be looked up first.
+    """
     states = dict(one.sender_states)
     how = (task.binding, task.memory_mib, BY_SPLIT, task.message_exit)
     bucket = Bucket(states, task.refs, *how)
@@ -340,7 +346,10 @@ def _route_bucket(
 def _collect_block(
     block: RoutedBlock, routed: RouteResult, file: BufferedWriter, name: str
 ) -> None:
-    """Add one piece of the router's output to `routed`, spilling large parts to a file."""
+    """Add a chunk of routing results, duplicates or round-robin state to `routed`.
+
+    Results and end-of-day states are written to `file`, and only their location is kept.
+    """
     if block.kind == KIND_OUTCOMES:
         parts = {DATA: block.data, ANSWERS: block.answers, PAYLOAD: block.payload}
         routed.blocks.setdefault(block.split, []).append(_store_bytes(file, name, parts))
@@ -365,7 +374,10 @@ class WriteTask:
 
 
 def write(task: WriteTask) -> DataFile:
-    """Write a worker's outcomes in the order of their messages to an uncommitted Parquet file."""
+    """Write a worker's routing results to an uncommitted Parquet file; return its description.
+
+    The rows are in the order of the message files.
+    """
     parts: Iterable[tuple[Split, Sequence[BytesFile]]] = (
         (Split.named(name), blocks) for name, blocks in task.splits
     )

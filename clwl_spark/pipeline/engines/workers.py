@@ -56,7 +56,9 @@ class Workers:
     def do(
         self, function: Callable[[Task], Done], tasks: Iterable[Task], *, here: bool
     ) -> Iterator[Done]:
-        """Map a module-level function over tasks, in order; in this process if `here`.
+        """Yield `function(task)` for each task in order, from worker processes unless `here`.
+
+        The function must be defined at module level.
 
         Raises:
             WorkerLostError: a worker was killed.

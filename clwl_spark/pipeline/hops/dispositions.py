@@ -62,9 +62,9 @@ def follow_stored(
     keep: Materialize = keep_lazy,
     reads_persistence: bool = True,
 ) -> FollowedHop:
-    """Determine from stored first-hop outcomes whether each message ends there or travels on.
+    """Return, for each routed message, whether its first hop delivers, stops or forwards it.
 
-    Only the few messages that have relevant options are joined.
+    Only the few messages whose put options or length matter are joined. Nothing is written.
 
     Args:
         keep: materializes the options, for a caller that reads the result several times.
@@ -116,7 +116,7 @@ def recorded_request(row: Row, heads: Mapping[str, str]) -> Request:
 
 
 def replan_hops(lake: Lake, rows: Sequence[Row], rule_set: RuleSet) -> list[PutPlan | None]:
-    """Recompute the possible routes of each row of `hops`; None where its snapshot is gone."""
+    """Return the possible routes at each recorded hop, recomputed; None if its snapshot is gone."""
     catalog = snapshot_catalog(lake)
     heads, stored = timeline_heads(catalog.refs), {x.snapshot_id for x in catalog.ordered}
     requests = [recorded_request(x, heads) for x in rows]
@@ -157,7 +157,7 @@ class DispositionCounts:
 
     @cached_property
     def endings(self) -> list[tuple[Ending, float]]:
-        """Each way that messages end or may end, with its message count; problems first."""
+        """Each final fate of the messages, such as delivery, with its count; problems first."""
         sums: dict[Ending, float] = defaultdict(float)
         for x in self.counts:
             if x.ending.cause != NO_STATUS:
@@ -166,7 +166,7 @@ class DispositionCounts:
 
     @property
     def problems(self) -> list[tuple[Ending, float]]:
-        """The harmful or unknown ways in which messages end, each with its message count."""
+        """Each way in which messages fail or may fail to arrive, with its message count."""
         return [(x, y) for x, y in self.endings if x.is_harm or x.is_unknown]
 
     @property
@@ -228,7 +228,10 @@ class DispositionCounts:
         return sorted(groups.values(), key=size, reverse=True)
 
     def assessment_with(self, rejected: Mapping[str, int]) -> Assessment:
-        """Return the delivery verdict; OK becomes UNKNOWN if non-duplicates were rejected."""
+        """Return the verdict on whether messages arrive, allowing for the `rejected` ones.
+
+        OK becomes UNKNOWN if any message other than a duplicate could not be routed.
+        """
         routed = self.assessment
         left = sum(y for x, y in rejected.items() if x != RejectError.DUPLICATE)
         if left and routed.verdict == Verdict.OK:
@@ -254,7 +257,10 @@ def format_amount(messages: float) -> str:
 
 
 def expected_dispositions(paths: Paths, traffic: Mapping[Put, float]) -> DispositionCounts:
-    """Estimate from a snapshot's route shares where given volumes of puts end up."""
+    """Estimate how many messages are delivered, stuck or lost, given a volume for each put.
+
+    The estimate uses each route's expected share. No message is routed.
+    """
     sums: dict[Ending, float] = defaultdict(float)
     puts = sorted(traffic, key=lambda x: (-traffic[x], x))
     for flow in paths.each_flow(puts[:_MAX_FLOWS]):
@@ -275,7 +281,9 @@ def completed_tables(
     condition: Column | None = None,
     paths_of: OpenPaths | None = None,
 ) -> tuple[DataFrame, DataFrame]:
-    """Return `hops` and `hop_endings`, with estimates where later hops were not routed.
+    """Return DataFrames of each message's hops and of the ways in which their paths end.
+
+    These are `hops` and `hop_endings`, plus estimates where later hops were not routed.
 
     Args:
         condition: selects by qmgr, put_seq, message_id, put_time, snapshot_id or first_plan_id.

@@ -88,7 +88,9 @@ class HopFollower:
     _known: tuple[pa.Table, Snapshots] | None = field(default=None, repr=False)
 
     def follow(self, max_hops: int, again_from: int = LAST) -> None:
-        """Route and store the later hops of new outcomes, and of paths cut off at fewer hops.
+        """Route messages on from their first destination, and store each hop in table `hops`.
+
+        It takes newly routed messages, and those whose paths a lower hop limit had cut off.
 
         Args:
             max_hops: 1 to 64.
@@ -115,7 +117,7 @@ class HopFollower:
         self.progress("hops", max_hops, max_hops)
 
     def _catch_up(self, max_hops: int) -> None:
-        """Fix up the tables of later hops: migrate, finish a killed batch, restore lost rows."""
+        """Bring table `hops` up to date after an upgrade, a killed run or a loss of rows."""
         lake, log = self.lake, HopLog.of(self.lake)
         if (last := log.last) is None:
             if log.depth:
@@ -153,7 +155,7 @@ class HopFollower:
         claim_hop_batch(lake, replace(batch, oldest=oldest), earlier.notes)
 
     def _new_batch(self, log: HopLog, max_hops: int) -> HopBatch | None:
-        """Return a batch of the outcomes whose later hops are not routed yet; None if none."""
+        """Describe the next batch of messages to route beyond their first hop; None if none."""
         after = None if log.last is None else log.last.runs_upto
         runs = self._read_runs()
         if not (new := _new_runs(runs, after, _last_finished_batch(runs))).num_rows:
@@ -164,7 +166,10 @@ class HopFollower:
     def _route_again(
         self, log: HopLog, since: int, max_hops: int, runs_after: int | None = None
     ) -> None:
-        """Reroute and replace the hops of puts from a time on, or earlier if some are stale."""
+        """Recompute and replace the stored hops of all messages put from `since` on.
+
+        It starts at a midnight, and earlier if older messages have missing or outdated hops.
+        """
         lake, runs, limit = self.lake, self._read_runs(), max(max_hops, log.limit)
         after = runs_after if log.last is None else log.last.runs_upto
         pending = _oldest_put_time(_new_runs(runs, after, _last_finished_batch(runs)))
@@ -175,10 +180,14 @@ class HopFollower:
         self._route(HopBatch(*ids, limit, None, _last_finished_batch(runs), start, replaces=True))
 
     def _read_runs(self) -> pa.Table:
+        """Read the log of routing runs, table `runs`, into an Arrow table."""
         return self.lake.in_memory(RUNS.name, names=_RUN_COLUMNS)
 
     def _period(self, batch: HopBatch) -> Period:
-        """Return a hop batch's put-time range, without earlier puts dated far in the future."""
+        """Return the put-time range of the messages whose hops a batch routes.
+
+        It excludes messages that were put before the range, but that a wrong clock dated far ahead.
+        """
         lake, since = self.lake, batch.period.since
         if not batch.replaces or since is None:
             return batch.period
@@ -192,7 +201,7 @@ class HopFollower:
         return Period(since, kept=tuple(x for x in kept if x[1] != NO_PUT_SEQ))
 
     def _outcomes(self, batch: HopBatch, period: Period) -> tuple[DataFrame, int]:
-        """Return the first-hop outcomes that a batch follows, and a bound on their number."""
+        """Return the first-hop results of the messages to route on, and a bound on their count."""
         runs, run_id = self._read_runs(), F.col(c.RUN_ID)
         rows = self.lake.read_period(OUTCOMES.name, period)
         if batch.runs_after is not None:
@@ -205,7 +214,10 @@ class HopFollower:
         return rows, _total_outcomes(runs)
 
     def _router(self) -> Router:
-        """Return a router for later hops, reusing its routes if the snapshots are unchanged."""
+        """Return the object that routes messages at the queue managers after their first hop.
+
+        It keeps the routes computed so far, unless the snapshots have changed.
+        """
         lake, rows = self.lake, self.lake.in_memory(SNAPSHOTS.name)
         if self._known is None or not self._known[0].equals(rows):
             snapshots = usable_snapshots(lake, only_checked=self.options.only_checked)
@@ -279,11 +291,15 @@ class HopFollower:
 
 
 def _last_finished_batch(runs: pa.Table) -> int:
+    """Return the highest batch ID of the finished routing runs; -1 if there is none."""
     return max(runs.filter(pc.field(c.STATUS) == DONE)[j.BATCH_ID].to_pylist(), default=-1)
 
 
 def _new_runs(runs: pa.Table, after: int | None, upto: int) -> pa.Table:
-    """Return the runs in a batch range that wrote outcomes; given `after`, no restatements."""
+    """Return the rows of the routing runs in a range of batch IDs that produced results.
+
+    If `after` is given, runs that only routed past messages again are left out.
+    """
     routing = runs.filter((pc.field(j.BATCH_ID) <= upto) & (pc.field(_OUTCOMES) > 0))
     if after is None:
         return routing
@@ -291,11 +307,13 @@ def _new_runs(runs: pa.Table, after: int | None, upto: int) -> pa.Table:
 
 
 def _oldest_put_time(runs: pa.Table) -> int:
+    """Return the earliest put time that these routing runs routed, in microseconds."""
     times = (FIRST if x is None else to_epoch_micros(x) for x in runs[OLDEST_PUT_TIME].to_pylist())
     return min(times, default=LAST)
 
 
 def _total_outcomes(runs: pa.Table) -> int:
+    """Return the total number of result rows that these routing runs wrote."""
     return pc.sum(runs[_OUTCOMES]).as_py() or 0
 
 
@@ -357,7 +375,7 @@ def _write_rejected(
 def _write_hops(
     lake: Lake, batch: HopBatch, period: Period, found: Sequence[FollowedHop], max_rows: int
 ) -> None:
-    """Write all hops in one commit, so that readers never see half of a path."""
+    """Write a batch's rows to table `hops` in one commit, so no reader sees half a message path."""
     rows = reduce(DataFrame.union, (x.rows.select(*HOPS.names) for x in found))
     once = batch.once(HOPS.name)
     if batch.replaces:
@@ -394,12 +412,15 @@ REJECTED: Final = "REJECTED"
 def follow_messages(
     lake: Lake, options: RouteOptions, max_hops: int, progress: OnProgress = ignore_progress
 ) -> None:
-    """Route the later hops of a lake's new outcomes, up to `max_hops`."""
+    """Route newly routed messages on through further queue managers, and store each hop.
+
+    The rows go to table `hops`, at most `max_hops` for a message's path.
+    """
     HopFollower(lake, options, progress).follow(max_hops)
 
 
 def count_hops(lake: Lake) -> list[dict[str, Any]]:
-    """Count the messages at each hop by how their paths end there, in one document per hop.
+    """Return a dict for each hop number, with its messages counted by how their paths end there.
 
     GOES_ON counts the paths that continue. REJECTED counts messages that were rejected at a later
     hop, where they have no row in `hops`.

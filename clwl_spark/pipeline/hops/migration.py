@@ -51,12 +51,12 @@ class HopLake(Lake):
 
 
 def hop_lake_at(lake: Lake, hop: int) -> HopLake:
-    """Return a view of the lake whose routing tables have one hop's suffix, such as `_hop2`."""
+    """Return a `Lake` that accesses one hop's own tables, such as `rejected_messages_hop2`."""
     return HopLake(lake.spark, lake.root, lake.in_catalog, lake.checkpoints, hop)
 
 
 def later_hop_lakes(lake: Lake) -> Iterator[HopLake]:
-    """Yield a view of the lake for each hop from 2 on that may have its own `_hopN` tables."""
+    """Yield a `Lake` for each hop from 2 on, to access its tables with the suffix `_hopN`."""
     hop, (depth, _) = 2, followed_hops(lake)
     while hop <= depth or hop_lake_at(lake, hop).backend.has_table(MESSAGES.name):
         yield hop_lake_at(lake, hop)
@@ -84,7 +84,10 @@ class EarlierHops:
 
 
 def migrate_hops(lake: Lake) -> EarlierHops:
-    """Copy an old lake's per-hop saved states to one table; return how far hops were routed."""
+    """Copy the round-robin states in an old release's `_hopN` tables to `hop_saved_states`.
+
+    Return each hop's current states, and which messages still need their hops routed.
+    """
     states: dict[Key, bytes] = {}
     hops, saved = lake.read(HOPS.name), []
     notes, rejected = [HopNote()], 0
@@ -119,7 +122,11 @@ def _open_paths(hops: DataFrame) -> DataFrame:
 
 
 def _progress(lake: Lake, hops: DataFrame) -> tuple[int, int]:
-    """Return the last batch whose hops are stored, and the first older put that lacks hops."""
+    """Work out from table `hops` how far an old release's `clwl route --hops` had come.
+
+    Return the last routing batch whose hops are stored, and the earliest put time of older messages
+    that have none.
+    """
     runs = lake.in_memory(RUNS.name, names=[c.RUN_ID, j.BATCH_ID, RESTATES])
     runs = runs.filter(pc.field(RESTATES).is_null()).drop_columns(RESTATES)
     outcomes = lake.read_or_empty(OUTCOMES.name).join(

@@ -85,7 +85,7 @@ class HopBatch:
 
     @property
     def period(self) -> Period:
-        """The put-time range from the batch's oldest message on."""
+        """The open-ended put-time range that starts at the oldest message of this batch."""
         return Period(None if self.oldest == FIRST else self.oldest)
 
     def once(self, table: str) -> Transaction:
@@ -119,7 +119,7 @@ class HopLog:
 
     @property
     def depth(self) -> int:
-        """The last hop that any message has reached; 0 if no hops were routed."""
+        """The highest hop number that any message has reached; 0 if `--hops` was never used."""
         return pc.max(self.rows[j.HOP]).as_py() or 0
 
     @property
@@ -134,6 +134,7 @@ class HopLog:
 
     @property
     def _newest_batch_id(self) -> int:
+        """The highest batch ID in the progress log of `route --hops`; -1 if it is empty."""
         newest = pc.max(self.rows[j.BATCH_ID]).as_py()
         return -1 if newest is None else int(newest)
 
@@ -152,7 +153,10 @@ class HopLog:
         return batch_id, last.query_id
 
     def cut_off_from(self, hop_limit: int) -> int:
-        """Return the earliest put_time of paths cut off below this hop limit; LAST = none."""
+        """Return the put time from which a lower `--hops` limit left message paths unfinished.
+
+        It is in microseconds, and LAST if routing with `hop_limit` would extend no path.
+        """
         rows, oldest = self.rows, LAST
         is_relevant = pc.field(j.IS_CUT_OFF) & (pc.field(j.HOP) < hop_limit)
         for row in rows.filter(is_relevant).to_pylist():
@@ -163,7 +167,10 @@ class HopLog:
         return oldest
 
     def late_arrivals(self) -> list[StaleCause]:
-        """Return a reason to restate for each day on which messages reached a later hop late."""
+        """Return, one per day, the put times at which messages reached a later hop out of order.
+
+        Each is a reason to route the messages from that time on again.
+        """
         replaced = pc.max(self.rows.filter(pc.field(j.REPLACES))[j.BATCH_ID]).as_py()
         rows = self.rows if replaced is None else self.rows.filter(pc.field(j.BATCH_ID) > replaced)
         times = sorted(rows[STALE_FROM].drop_null().to_pylist(), reverse=True)
@@ -173,13 +180,19 @@ class HopLog:
 
 
 def followed_hops(lake: Lake) -> tuple[int, int]:
-    """Return the lake's deepest routed hop and its highest `--hops` limit; 0 without hops."""
+    """Return the most hops that any message was routed, and the highest `--hops` limit used.
+
+    Both are 0 if `clwl route --hops` has never run.
+    """
     log = HopLog.of(lake)
     return log.depth, log.limit
 
 
 def written_upto(lake: Lake, batch: HopBatch) -> int:
-    """Return the newest batch ID that `hops` has committed under this batch's `query_id`."""
+    """Return the ID of the newest `route --hops` batch that table `hops` has committed.
+
+    It is read from the Delta transactions with this batch's `query_id`.
+    """
     return lake.newest_transaction(HOPS.name, batch.once(HOPS.name).application)
 
 
@@ -214,6 +227,7 @@ def claim_hop_batch(lake: Lake, batch: HopBatch, notes: Sequence[HopNote]) -> No
 
 
 def _batch_from_row(row: Mapping[str, Any]) -> HopBatch:
+    """Rebuild the description of a `route --hops` batch from its row of `hop_batches`."""
     names = (j.BATCH_ID, j.QUERY_ID, j.HOP_LIMIT, j.RUNS_AFTER, j.RUNS_UPTO)
     oldest = FIRST if row[OLDEST_PUT_TIME] is None else to_epoch_micros(row[OLDEST_PUT_TIME])
     return HopBatch(**{x: row[x] for x in names}, oldest=oldest, replaces=row[j.REPLACES])
@@ -226,13 +240,13 @@ _PROGRESS: Final[Key] = (1, "")
 
 
 def finished_batch(lake: Lake) -> int:
-    """Return the last batch of hops that was written completely; -1 if there is none."""
+    """Return the ID of the last `route --hops` batch that was fully written; -1 if none."""
     rows = lake.in_memory(HOP_STATES.name, HOP, [_PROGRESS[0]], names=[HOP, BATCH_ID])
     return max(rows[BATCH_ID].to_pylist(), default=-1)
 
 
 def current_states(lake: Lake) -> dict[Key, bytes]:
-    """Read the serialized routing state of each (later hop, queue manager)."""
+    """Read each queue manager's serialized round-robin state for forwarded messages, by hop."""
     rows = lake.in_memory(HOP_STATES.name).filter(pc.field(HOP) > 1).to_pylist()
     return {(x[HOP], x[c.QMGR]): x[PAYLOAD] or b"" for x in rows}
 
@@ -281,7 +295,10 @@ class StateHistory:
         return self.at({x: last_before(y, time) for x, y in self.chains.items()})
 
     def at(self, positions: Mapping[Key, int]) -> dict[Key, bytes]:
-        """Return the routing state at each (hop, queue manager)'s history index; else empty."""
+        """Return each (hop, queue manager)'s round-robin state at the given index of its history.
+
+        Those without an index get an empty state.
+        """
         states, put_seqs = (
             dict.fromkeys({*self._keys, *self.chains}, serialize_state(RoutingState())),
             {},
@@ -295,7 +312,7 @@ class StateHistory:
         return states | self._read_saved(put_seqs)
 
     def _read_saved(self, put_seqs: Mapping[Key, int]) -> dict[Key, bytes]:
-        """Read the saved state with the given put_seq for each hop and queue manager."""
+        """Read the round-robin state that each (hop, queue manager) saved at a given put_seq."""
         if not put_seqs:
             return {}
         names, values = (HOP, c.QMGR, c.PUT_SEQ, PAYLOAD), sorted({*put_seqs.values()})
@@ -325,7 +342,7 @@ class BatchState:
     is_used: ClassVar[bool] = True
 
     def last_arrival(self, hop: int) -> int:
-        """Return the sequence number after which a batch numbers the arrivals at a hop."""
+        """Return the number after which this batch's messages are numbered as they reach a hop."""
         if not self.batch.replaces:
             return self.batch.batch_id * PER_BATCH
         kept = (read_state_position(x)[0] for x in _group_by_hop(self.start)[hop].values())
@@ -345,7 +362,10 @@ class BatchState:
         )
 
     def update(self, hop: int, blocks: DataFrame) -> None:
-        """Collect a hop's new routing states, rejections and late puts from router output."""
+        """Note in this object the round-robin states that routing one hop has produced.
+
+        Also note whether the hop rejected messages, and the earliest that came out of order.
+        """
         state_blocks = blocks.where(
             F.col(KIND).isin(KIND_STATE, KIND_SAVED, KIND_HISTORY, KIND_REJECTS)
         )
@@ -376,9 +396,10 @@ class BatchState:
 
 
 def state_faults(lake: Lake) -> Iterator[tuple[Key, str, int | None]]:
-    """Yield the later hops' routing states that are missing, damaged or behind `hops`.
+    """Yield the faults in the queue managers' round-robin states for forwarded messages.
 
-    Each comes as (hop and queue manager, what the state has, the highest `at_seq` in `hops`).
+    A state may be missing, damaged, or older than table `hops`. Each fault comes as (hop and queue
+    manager, what the state has, the highest `at_seq` in `hops`).
     """
     log, states = HopLog.of(lake), current_states(lake)
     if log.last is None or finished_batch(lake) == log.last.batch_id - 1:
@@ -395,6 +416,7 @@ def state_faults(lake: Lake) -> Iterator[tuple[Key, str, int | None]]:
 
 
 def _group_by_hop(states: Mapping[Key, bytes]) -> dict[int, dict[str, bytes]]:
+    """Regroup routing states keyed by (hop, queue manager) as {hop: {queue manager: state}}."""
     by_hop: dict[int, dict[str, bytes]] = defaultdict(dict)
     for (hop, qmgr), state in states.items():
         by_hop[hop][qmgr] = state

@@ -66,7 +66,7 @@ class Split:
 def group_by_rows(
     items: Iterable[Item], limit: int, rows: Callable[[Item], int] = attrgetter("rows")
 ) -> Iterator[tuple[Item, ...]]:
-    """Group consecutive items up to a number of rows. A larger item is a group by itself."""
+    """Yield consecutive items in groups of up to `limit` rows; a larger item is its own group."""
     group: list[Item] = []
     total = 0
     for item in items:
@@ -82,7 +82,7 @@ def group_by_rows(
 def read_split(
     split: Split, schema: pa.Schema, batch_rows: int, dictionaries: Sequence[str] = ()
 ) -> Iterator[pa.RecordBatch]:
-    """Yield a split's rows in file order, cast to `schema`. Missing columns are null.
+    """Yield the rows of a range of a Parquet file, cast to `schema`; missing columns are null.
 
     The string columns in `dictionaries` are read dictionary-encoded.
 
@@ -102,7 +102,7 @@ def read_with_unreadable(
 
 
 def split_rows(split: Split, schema: pa.Schema, rows: NDArray[np.int32]) -> pa.Table:
-    """Read the rows at some positions of a split, in the order of `rows`."""
+    """Read the rows at the given positions of a Parquet file split, in the order of `rows`."""
     order = np.argsort(rows, kind="stable")
     batches = [*stream_rows(split, schema, rows[order])]
     back = np.empty(len(order), dtype=np.int64)
@@ -113,7 +113,7 @@ def split_rows(split: Split, schema: pa.Schema, rows: NDArray[np.int32]) -> pa.T
 def stream_rows(
     split: Split, schema: pa.Schema, rows: NDArray[np.int32]
 ) -> Iterator[pa.RecordBatch]:
-    """Read some rows of a split, a batch at a time. `rows` must be in ascending order."""
+    """Yield in batches the rows at ascending positions `rows` of a Parquet file split."""
     first = 0
     for batch in read_uncast(split, schema, _BATCH_ROWS):
         low, high = np.searchsorted(rows, [first, first + batch.num_rows])
@@ -158,7 +158,7 @@ def row_group_middle(group: Any) -> int:  # noqa: ANN401  (not exported)
 def read_uncast(
     split: Split, schema: pa.Schema, batch_rows: int, dictionaries: Sequence[str] = ()
 ) -> Iterator[pa.RecordBatch]:
-    """Yield a split's rows with those of the schema's columns that the file has, as stored."""
+    """Yield a Parquet file split's rows without casting, in the schema's columns that it has."""
     metadata = pq.read_metadata(parquet_source(split.path), memory_map=True)
     groups = _row_groups(metadata, split)
     in_file = {metadata.schema.column(at).path for at in range(metadata.num_columns)}
@@ -244,7 +244,10 @@ class Requests:
         return [*zip(self.plan_ids[numbers].tolist(), requests, strict=True)]
 
     def numbers_of(self, batch: pa.RecordBatch) -> tuple[NDArray[np.int64], NDArray[np.int64]]:
-        """Number the distinct puts of some messages; also return each row's index into them."""
+        """Add the distinct put requests of a batch of messages to this index.
+
+        Return their numbers in the index, and each message's position in that array.
+        """
         columns = [dictionary_codes(batch[name]) for name in MESSAGE_REQUEST]
         at = _snapshots_at(batch[c.PUT_TIME], self._valid_from)
         of_row = _number_distinct_rows([at + 1, *(codes for codes, _ in columns)])
@@ -300,7 +303,7 @@ class Requests:
 
 
 def _effective_scope(object_type: str | None, scope: str | None) -> str | None:
-    """Return the scope QMGR for a publication that has it, and None for any other put."""
+    """Return "QMGR" for a put to a topic with queue manager scope, and None for any other put."""
     return scope if object_type == ObjectType.TOPIC and scope == Reach.QMGR else None
 
 
@@ -435,7 +438,11 @@ def duplicate_rows(split: Split, rows: pa.ChunkedArray) -> Iterator[pa.Table]:
 def _validate_batch(
     batch: pa.RecordBatch, unread: Unreadable, requests: Requests
 ) -> tuple[NDArray[np.int64], NDArray[np.int64], NDArray[np.int8]]:
-    """Validate messages; return the distinct puts, each row's index into them, and its error."""
+    """Validate an Arrow batch of messages, and return three arrays.
+
+    They hold the numbers of its distinct put requests, each message's position among those, and
+    each message's rejection code.
+    """
     distinct, of_row = requests.numbers_of(batch)
     errors = requests.errors[distinct][of_row]
     for rule in _ROW_RULES:
@@ -476,6 +483,6 @@ def _bind_codes(column: pa.Array) -> NDArray[np.int8]:
 
 
 def _set_error(errors: NDArray[np.int8], where: NDArray[np.bool_], error: RejectError) -> None:
-    """Set a rejection code in the masked rows of `errors`, unless an earlier one applies."""
+    """Set the masked messages' rejection code in `errors`, unless one of higher priority is set."""
     number = error_number(error)
     errors[where & ((errors == NO_ERROR) | (errors > number))] = number

@@ -48,7 +48,10 @@ _FEW_KEYS: Final = 2**16
 def routed_in_parts(
     lake: Lake, run: Run, suspects: Iterable[SpilledKeys], memory_mib: int, file: str
 ) -> dict[str, list[SpilledKeys]]:
-    """Find the suspected duplicates already routed, in limited memory; spill them by sender."""
+    """Look up which possible duplicate messages were routed before, within a memory limit.
+
+    Their keys are written to `file`. Return where they are, by queue manager.
+    """
     earlier: dict[str, list[SpilledKeys]] = {}
     max_keys = memory_mib * 2**20 // _BYTES_PER_KEY
     with Path(file).open("wb") as spilled:
@@ -79,7 +82,7 @@ def routed_before(lake: Lake, run: Run, suspects: pa.Table) -> pa.Table:
 
 
 def duplicate_keys(lake: Lake, run: Run, suspects: DataFrame) -> DataFrame:
-    """Return the keys of suspected duplicate messages that really are, as a Spark frame.
+    """Return a DataFrame with the keys of those suspected messages that really are duplicates.
 
     Grain: one row per KEY, with WAS_ROUTED. That is false if the key repeats only within the batch.
     """
@@ -97,7 +100,7 @@ def duplicate_keys(lake: Lake, run: Run, suspects: DataFrame) -> DataFrame:
 
 @contextmanager
 def _reading_outcomes(lake: Lake, run: Run) -> Iterator[None]:
-    """Turn a failure to read the earlier outcomes into a `LakeStateError` with its remedy."""
+    """Turn a failure to read earlier routing results in a `with` block into `LakeStateError`."""
     try:
         yield
     except (
@@ -169,9 +172,9 @@ class DuplicateNotes:
         self._run = run
 
     def look_up(self) -> None:
-        """Check a batch's suspected duplicates against `outcomes`, and keep the real ones."""
+        """Look up which suspected messages really are duplicates, and note them for rejection."""
         self.set_aside = duplicate_keys(self._lake, self._run, self.note.read())
 
     def with_told(self, facts: DataFrame) -> DataFrame:
-        """Add a column that tells the router whether duplicates have been looked up yet."""
+        """Return the frame with a flag column: whether duplicate messages were looked up yet."""
         return facts.withColumn(IS_LOOKED_UP, F.lit(self.set_aside is not None))

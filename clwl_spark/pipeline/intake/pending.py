@@ -71,10 +71,11 @@ _SCATTERS: Final = np.uint64(0x9E3779B97F4A7C15)
 def copy_unrouted(
     among: Files, taken: Files, routed: Sequence[Dataset], folder: Path, *, rewritten: bool
 ) -> Files:
-    """Copy the messages in the files `among` that neither `taken` nor `routed` has, in order.
+    """Copy the messages of the Parquet files `among` that are new, and return the copies.
 
-    The copies replace the contents of `folder`. With `rewritten`, a later file may repeat the rows
-    of an earlier one, and only the first counts.
+    A message is new if its key is neither in the files `taken` nor in the datasets `routed`. The
+    copies keep the order, and replace the contents of `folder`. With `rewritten`, a later file may
+    repeat the rows of an earlier one, and only the first counts.
     """
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir()
@@ -94,7 +95,10 @@ def copy_unrouted(
 def _keys_in_parts(
     among: Files, taken: Files, routed: Sequence[Dataset], folder: Path
 ) -> Iterator[pa.Table]:
-    """Yield candidate and known message keys in memory-sized parts, equal keys together."""
+    """Yield the message keys of all the inputs as Arrow tables that each fit in memory.
+
+    Equal keys are in the same table, so that the caller can anti-join one table at a time.
+    """
     near = _put_seq_filter(among)
     rows = sum(x for _, x in (*among, *taken)) + sum(x.count_rows(near) for x in routed)
     existing = chain(_read_files(taken, _KEYS), *(_scan_keys(x, near) for x in routed))
@@ -127,7 +131,7 @@ def _partition_keys(
 
 
 def _put_seq_filter(files: Files) -> pc.Expression:
-    """Return a filter for the range of put_seq in the files, which also passes null."""
+    """Return an Arrow filter for rows whose put_seq is null or within these files' range."""
     spans = (
         pc.min_max(x[c.PUT_SEQ]).as_py() for x in _read_files(files, MESSAGES.arrow([c.PUT_SEQ]))
     )
@@ -137,6 +141,7 @@ def _put_seq_filter(files: Files) -> pc.Expression:
 
 
 def _read_files(files: Files, columns: pa.Schema) -> Iterator[pa.RecordBatch]:
+    """Yield the given columns of Parquet files as Arrow batches."""
     for path, rows in files:
         yield from read_split(Split(path, 0, rows), columns, _READ_ROWS)
 
@@ -163,7 +168,7 @@ def _comparable(keys: pa.RecordBatch, rows: pa.Array) -> pa.RecordBatch:
 
 
 def _in_first_file(keys: pa.Table, ends: NDArray[np.int64]) -> pa.Table:
-    """Keep each message key only in the first file that has it; `ends` bounds each file."""
+    """Drop the message keys that an earlier file also has; `ends` are cumulative row counts."""
     at = np.searchsorted(ends, keys[_ROW].to_numpy(), side="right")
     placed = keys.append_column("file", pa.array(at))
     first = placed.group_by(_KEYS.names).aggregate([("file", "min")])
@@ -253,7 +258,10 @@ def _period_files(lake: Lake, period: Period, version: int, folder: Path) -> Fil
 
 
 def _batch_end(lake: Lake, run: Run) -> IntakeMark | None:
-    """Return the `messages` version that a batch reads up to: as recorded, else the newest."""
+    """Return the Delta version of `messages` up to which a routing batch reads.
+
+    A resumed batch keeps the version that it began with. A new one takes the newest.
+    """
     now = newest_mark(lake)
     begun = run.upto or (mark_in_checkpoint(lake, run) if run.resumed else None)
     if begun is None or now is None:
@@ -329,9 +337,10 @@ def _unrouted_by_key(source: _IntakeScope, upto: IntakeMark) -> Files | None:
 def _copy_unrouted_rows(
     source: _IntakeScope, among: Files, taken: Files, *, rewritten: bool = False
 ) -> Files:
-    """Copy the messages in `among` that `taken` lacks and no other batch routed or rejected.
+    """Copy the not yet routed messages of the files `among` to temporary files; return those.
 
-    A killed batch may have written some of its rows, and is routed again as a whole.
+    Messages in the files `taken`, and those that another batch rejected, are left out. A killed
+    batch may have written some of its rows, and is routed again as a whole.
     """
     if not among:
         return []

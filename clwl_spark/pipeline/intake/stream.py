@@ -94,7 +94,7 @@ _ROUTED: Final = (OUTCOMES.name, REJECTED_MESSAGES.name)
 
 
 def needs_keys(lake: Lake, run: Run) -> bool:
-    """Return whether a Spark stream would miss new messages, so they must be found by key.
+    """Return whether a Spark stream would miss new messages, so the table must be rescanned.
 
     That happens after a commit that may mix old and new rows (`Commit.hides_rows`), and when the
     table was recreated, its log has lost commits, or new files were compacted and vacuumed.
@@ -125,7 +125,7 @@ def _may_be_vacuumed(commits: Sequence[Commit]) -> bool:
 
 
 def is_fixed_by_keys(lake: Lake, run: Run, error: Exception) -> bool:
-    """Return whether rescanning `messages` by key would get past a Spark stream's error.
+    """Return whether a failed Spark stream can recover by rescanning for unrouted messages.
 
     That covers missing commits or files, and a change of the schema. It is False once the batch has
     begun to write, because it then has to keep its messages.
@@ -144,7 +144,10 @@ def is_fixed_by_keys(lake: Lake, run: Run, error: Exception) -> bool:
 
 
 def has_lost_its_end(lake: Lake, run: Run) -> bool:
-    """Return whether a resumed Spark stream would read more messages than its killed batch."""
+    """Return whether Spark cannot repeat a killed routing batch with exactly the same messages.
+
+    That is so if its checkpoint no longer says where the batch ended, and `messages` has changed.
+    """
     return run.upto is not None and run.upto not in (
         mark_in_checkpoint(lake, run),
         newest_mark(lake),
@@ -152,7 +155,10 @@ def has_lost_its_end(lake: Lake, run: Run) -> bool:
 
 
 def with_checkpoint_by_key(lake: Lake, run: Run, operator: str) -> Run:
-    """Give a run that has written nothing a new checkpoint, which finds new messages by key."""
+    """Return the run with a new Spark checkpoint, whose stream rescans all of `messages`.
+
+    It finds the unrouted ones by an anti-join. The run must not have written anything yet.
+    """
     keyed = run.with_new_checkpoint(operator, tuple(map(lake.version, _ROUTED)))
     return replace(keyed, taken=replace(run.taken or IntakeMark(), version=UNKNOWN))
 
@@ -160,9 +166,9 @@ def with_checkpoint_by_key(lake: Lake, run: Run, operator: str) -> Run:
 def new_messages(lake: Lake, run: Run) -> DataFrame:
     """Return the Spark stream of the messages that a run has to route, one row each.
 
-    By key, its first batch is the whole table without what earlier batches have routed or rejected.
-    Those are the same rows on every attempt, whatever a killed run has written. A restatement reads
-    its period instead, and not as a stream.
+    In a rescan, its first batch is the whole table without what earlier batches have routed or
+    rejected. Those are the same rows on every attempt, whatever a killed run has written. A run
+    that routes past messages again reads their put-time range instead, and not as a stream.
     """
     if run.restates is not None and run.upto is not None:
         return lake.read_period(MESSAGES.name, run.restates, run.upto.version)

@@ -73,9 +73,10 @@ class DirectPath:
 
 
 def is_another_alive(file: DirectPath | HadoopPath) -> bool:
-    """Return whether another run writes the heartbeat file, and take the file over if none does.
+    """Return whether another routing process is alive, judging by its heartbeat file.
 
-    After a kill this takes `SILENT_BEATS` beats. An inaccessible file counts as no run.
+    If none is, this process takes the file over. After a kill that takes `SILENT_BEATS` heartbeat
+    intervals. An inaccessible file counts as no process.
     """
     try:
         if file.write_new(_beat_text()):
@@ -106,7 +107,10 @@ def _wait_for_beat(
 
 @contextmanager
 def beating(file: DirectPath | HadoopPath) -> Iterator[None]:
-    """Rewrite the heartbeat file during the block, ignoring failures, and then delete it."""
+    """Signal that routing is alive by rewriting a heartbeat file during a `with` block.
+
+    Failures are ignored, and the file is deleted afterwards.
+    """
     try:
         with repeating_in_background(lambda: file.write_over(_beat_text()), BEAT_SECONDS, _FAULTS):
             yield
@@ -178,9 +182,10 @@ def _lock_runs_folder(lake: Lake, stack: ExitStack) -> bool:
 
 
 def _heartbeat_file(lake: Lake) -> DirectPath | HadoopPath | None:
-    """Return the heartbeat file: in the folder of `runs`, or next to a catalog's checkpoints.
+    """Return the file that a routing run keeps rewriting to show others that it is alive.
 
-    It is None if only a Connect server reaches it, whose jobs would wait for those that route.
+    It is in the folder of `runs`, or next to a catalog's checkpoints. It is None if only a Connect
+    server reaches it, whose jobs would wait for those that route.
     """
     if lake.in_catalog:
         folder, name = lake.checkpoints, f"{HEARTBEAT}-{lake.sql_name(RUNS.name).replace('`', '')}"

@@ -33,7 +33,7 @@ from clwl_spark.tables import columns as c
 
 
 def is_all_routed(lake: Lake, run: Run) -> bool:
-    """Return whether it is certain that there is nothing new to route."""
+    """Return whether table `messages` certainly has not changed since it was last routed."""
     taken = mark_before(lake, run)
     if taken is None or taken.version < 0:
         return False
@@ -50,7 +50,7 @@ def newest_mark(lake: Lake) -> IntakeMark | None:
 
 
 def mark_before(lake: Lake, run: Run) -> IntakeMark | None:
-    """Return the `messages` version that earlier batches have read up to; None if unknown."""
+    """Return the Delta version of `messages` that earlier runs routed up to; None if unknown."""
     if run.taken is not None:
         return run.taken
     if not run.checkpoint:
@@ -60,7 +60,10 @@ def mark_before(lake: Lake, run: Run) -> IntakeMark | None:
 
 
 def mark_in_checkpoint(lake: Lake, run: Run) -> IntakeMark | None:
-    """Return the `messages` version at which Spark's checkpoint ends a run's batch, or None."""
+    """Return the Delta version of `messages` at which a run's micro-batch ends; None if unknown.
+
+    It is read from the offsets in Spark's streaming checkpoint.
+    """
     if not run.checkpoint:
         return None
     return _mark_after(_checkpoint_offsets(lake, run), run.batch_id - run.first_batch)
@@ -74,7 +77,7 @@ def is_checkpoint_lost(lake: Lake, run: Run) -> bool:
 
 
 def committed_batch(lake: Lake, run: Run) -> int | None:
-    """Return the newest batch that the run's checkpoint has committed.
+    """Return the ID of the newest routing batch committed in the run's Spark checkpoint.
 
     The result is None if there is none, or if a server may still be finishing the batch of a killed
     client.
@@ -114,6 +117,7 @@ def _mark_after(offsets: Offsets, batch: int) -> IntakeMark | None:
 
 
 def _checkpoint_offsets(lake: Lake, run: Run) -> Offsets:
+    """Return a reader of the offsets in a routing run's Spark streaming checkpoint."""
     return Offsets(
         join_path(lake.checkpoint_root, run.checkpoint),
         lake.backend.session_for(lake.checkpoint_root),
@@ -170,7 +174,7 @@ def require_no_losses(lake: Lake, *, may_write: bool = False) -> None:
 
 
 def find_losses(lake: Lake, *, may_write: bool = False) -> Losses:
-    """Return the batches that `runs` lists as finished, but whose rows other tables have lost.
+    """Return the finished routing batches whose rows are missing from a table, as after RESTORE.
 
     Without `may_write`, Spark can only check `router_memory` (`probe_transaction`).
 
@@ -214,7 +218,10 @@ def find_losses(lake: Lake, *, may_write: bool = False) -> Losses:
 
 
 def may_have_expired(lake: Lake, run: Run, table: str) -> bool:
-    """Return whether a table may have a resumed batch's rows under an expired Delta `txn`."""
+    """Return whether a killed run may have written to a table although Delta no longer says so.
+
+    Delta's transaction IDs can expire, and a repeated write would then duplicate the rows.
+    """
     if not run.resumed:
         return False
     if lake.backend.shows_transactions:
@@ -224,7 +231,7 @@ def may_have_expired(lake: Lake, run: Run, table: str) -> bool:
 
 
 def ends_before(lake: Lake, run: Run, table: str) -> bool:
-    """Return whether a table's row count equals what the batches before this run's wrote."""
+    """Return whether a table has exactly as many rows as routing had written before this run."""
     runs = lake.dataset(RUNS.name)
     if runs is None or may_have_expired(lake, run, table):
         return False
@@ -232,14 +239,17 @@ def ends_before(lake: Lake, run: Run, table: str) -> bool:
 
 
 def surplus_rows(lake: Lake) -> dict[str, tuple[int, int]]:
-    """Return (rows written, rows held) for each result table with more than routing wrote."""
+    """Return (rows written, rows found) for each table that has more rows than routing wrote."""
     runs = _runs_in_memory(lake)
     counts = {x: (_rows_written(runs, x), lake.count(x)) for x in _COUNTED}
     return {x: (written, stored) for x, (written, stored) in counts.items() if stored > written}
 
 
 def finished_batches_after(lake: Lake, batch_id: int) -> tuple[int, ...]:
-    """Return the finished batches after one that have outcomes; none if only Spark reads `runs`."""
+    """Return the IDs of the finished routing batches after `batch_id` that produced results.
+
+    There are none if only Spark can read table `runs`.
+    """
     runs = lake.dataset(RUNS.name)
     return () if runs is None else _finished_batches(runs, batch_id, "outcomes")
 
@@ -289,7 +299,10 @@ def _table_behind_error(lake: Lake, table: str, evidence: str, last: int) -> Lak
 
 
 def _losses_by_spark(lake: Lake, run: Run, state_batch: int, *, may_write: bool) -> Losses:
-    """Find lost batches in tables that only Spark can read, checking only the newest append."""
+    """Return the finished routing batches whose rows are missing, for Spark-only tables.
+
+    In the result tables only the newest batch is checked, and only with `may_write`.
+    """
     runs = _runs_in_memory(lake)
     lost = {"memory": _finished_batches(runs, state_batch, "outcomes")}
     for table, count in _COUNTED.items() if may_write else ():
@@ -304,6 +317,7 @@ def _losses_by_spark(lake: Lake, run: Run, state_batch: int, *, may_write: bool)
 
 
 def _runs_in_memory(lake: Lake) -> Dataset:
+    """Read each routing run's batch ID, status and row counts into an Arrow dataset."""
     names = [BATCH, c.STATUS, _MEMORY_VERSION, _STARTED, *_COUNTED.values()]
     return dataset(lake.in_memory(RUNS.name, names=names))
 
@@ -321,7 +335,7 @@ def _rows_written(runs: Dataset, table: str, which: pc.Expression | None = None)
 
 
 def _not_expired(lake: Lake, table: str, runs: Dataset) -> tuple[int, ...]:
-    """Return the batches that wrote to a table too recently for their Delta `txn` to expire."""
+    """Return the IDs of the routing batches whose Delta transaction a table must still know."""
     started = runs.to_table([BATCH, _STARTED])
     expired = started.filter(pc.field(_STARTED) <= _expired_before(lake, table))
     newest = max(expired[BATCH].to_pylist(), default=NO_BATCH)
@@ -335,7 +349,7 @@ def _expired_before(lake: Lake, table: str) -> datetime:
 
 
 def _finished_batches(runs: Dataset, after_batch: int, count: str) -> tuple[int, ...]:
-    """Return the finished batches after one whose `count` column is positive, in order.
+    """Return the sorted IDs of finished routing batches after `after_batch` with `count` > 0.
 
     The scan must not filter on a null `memory_version`: delta-rs reports it as valid in files that
     lack the column. Nor may it filter on a string (`local_reads.read_selected`).

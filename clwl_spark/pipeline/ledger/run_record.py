@@ -125,13 +125,13 @@ class Run:
 
     @property
     def buckets(self) -> int:
-        """The number of hash buckets for the senders; 0 in old lakes, which have one each."""
+        """The number of hash buckets that group queue managers for routing; 0 = one for each."""
         number, dash, _ = self.router_id.partition("-")
         return int(number) if dash else 0
 
     @property
     def first_batch(self) -> int:
-        """The lake's batch ID at which the Spark checkpoint begins, and which Spark numbers 0."""
+        """The ID of the routing batch that is micro-batch 0 of the run's Spark checkpoint."""
         _, _, first = self.checkpoint.partition(_FROM)
         return int(first.partition(_BY_KEY)[0]) if first else 0
 
@@ -157,7 +157,10 @@ class Run:
 
     @property
     def keys_as_of(self) -> tuple[int, ...]:
-        """The versions of `outcomes` and `rejected_messages` to anti-join messages against."""
+        """The Delta versions of `outcomes` and `rejected_messages` that show what is routed.
+
+        They are empty unless the run rescans `messages` for unrouted rows.
+        """
         versions = self.checkpoint.partition(_BY_KEY)[2]
         return tuple(map(int, versions.split("-"))) if self.is_by_key else ()
 
@@ -167,7 +170,7 @@ class Run:
         return self.outcomes_version is not None
 
     def once(self, table: str) -> Transaction:
-        """Return the transaction that makes the batch's write to a table idempotent."""
+        """Return the Delta transaction ID that makes this run's write to a table idempotent."""
         return Transaction(f"clwl-{self.router_id}-{table}", self.batch_id)
 
     def with_new_checkpoint(self, operator: str = APPLY, keys_as_of: tuple[int, ...] = ()) -> "Run":
@@ -181,7 +184,10 @@ class Run:
 
 
 def first_checkpoint(router_id: str) -> str:
-    """Return the folder name of a lake's first Spark checkpoint, hidden from older releases."""
+    """Return the folder name of the first Spark streaming checkpoint for routing.
+
+    It is one that older releases do not look for.
+    """
     return f"{'buckets' if '-' in router_id else 'route'}-{router_id}"
 
 

@@ -58,7 +58,10 @@ from clwl_spark.version import __version__
 
 
 def mark_imported(lake: Lake, semantics: Semantics, batch_id: int) -> None:
-    """Record that the routing state before a batch was imported, and with which semantics."""
+    """Record in the Delta log that round-robin state was imported before batch `batch_id`.
+
+    The record names the variant of the workload algorithm that produced the state.
+    """
     lake.backend.mark(ROUTER_MEMORY.name, Transaction(_import_application(semantics), batch_id))
 
 
@@ -77,7 +80,10 @@ def imported_semantics(lake: Lake) -> Semantics | None:
 
 
 def _import_application(semantics: Semantics) -> str:
-    """Return the Delta `txnAppId` that marks a routing state import with these semantics."""
+    """Return the Delta `txnAppId` that records that `clwl state import` was run.
+
+    It names the variant of the workload algorithm that produced the imported round-robin state.
+    """
     edition = "" if semantics.edition == Edition.FIRST else f"-{semantics.edition.value}"
     opens = f"-{semantics.null_open_id.value}" if semantics.shares_null_opens else ""
     return f"clwl-imported-{semantics.algorithm.value}{edition}{opens}"
@@ -104,7 +110,9 @@ def begin_run(
     *,
     only_checked: bool = False,
 ) -> Run:
-    """Return a new routing run, or the killed one with its settings. Nothing is written.
+    """Return the record of the next routing run: a new one, or a killed one to resume.
+
+    Nothing is written.
 
     Raises:
         LakeStateError: the lake was routed with other semantics, or a snapshot is unchecked.
@@ -136,7 +144,7 @@ def begin_run(
 
 
 def next_run(lake: Lake, last: Mapping[str, Any]) -> Run:
-    """Return the routing run after a finished one, noticing if `messages` was rolled back."""
+    """Build the record of the routing run after `last`, noting a rollback of table `messages`."""
     run = run_after(last)
     return replace(run, taken=verified_mark(lake, run.taken, last["finished_at"]))
 
@@ -144,7 +152,7 @@ def next_run(lake: Lake, last: Mapping[str, Any]) -> Run:
 def verified_mark(
     lake: Lake, taken: IntakeMark | None, finished_at: datetime | None
 ) -> IntakeMark | None:
-    """Return the `messages` version that a run read, or UNKNOWN if it was rewritten since.
+    """Return `taken`, the routed Delta version of `messages`; UNKNOWN if since rolled back.
 
     A version that a run has read must have been committed before the run finished.
     """
@@ -155,7 +163,7 @@ def verified_mark(
 
 
 def run_after(row: Mapping[str, Any]) -> Run:
-    """Build the routing run that follows a finished row of `runs`, still without snapshots."""
+    """Build the record of the next routing run from the last one's row; it has no snapshots yet."""
     return Run(
         uuid.uuid4().hex,
         row[_BATCH] + 1,
@@ -172,7 +180,9 @@ def run_after(row: Mapping[str, Any]) -> Run:
 
 
 def detach_checkpoint(lake: Lake, row: Mapping[str, Any]) -> None:
-    """Make the batch after a finished run start from `router_memory`, and not Spark's checkpoint.
+    """Make the next routing run ignore Spark's checkpoint and use the stored round-robin state.
+
+    This clears the checkpoint's name in `row`, the last finished run's row of `runs`.
 
     Raises:
         LakeStateError: only Spark's checkpoint knows which messages are routed.
@@ -188,7 +198,7 @@ def detach_checkpoint(lake: Lake, row: Mapping[str, Any]) -> None:
 
 
 def _end_mark(row: Mapping[str, Any]) -> IntakeMark | None:
-    """Return the `messages` version that a row of `runs` has read up to; None if not recorded."""
+    """Return the Delta version of `messages` that a logged run routed up to; None if unrecorded."""
     version = row.get("messages_version")
     return None if version is None else IntakeMark(row["messages_id"], version)
 
@@ -200,7 +210,7 @@ def _checkpoint_name(row: Mapping[str, Any]) -> str:
 
 
 def claim(lake: Lake, run: Run) -> None:
-    """Write a new run's RUNNING row, or raise if another run has claimed the batch meanwhile."""
+    """Reserve a batch for a new routing run with a RUNNING row in `runs`; raise if it is taken."""
     if run.resumed:
         return
     once = Transaction(f"clwl-{RUNS.name}", run.runs_version)
@@ -213,17 +223,23 @@ def claim(lake: Lake, run: Run) -> None:
 
 
 def written_end(lake: Lake, run: Run) -> IntakeMark | None:
-    """Return the `messages` version that a batch is committed to; None if it wrote nothing."""
+    """Return the Delta version of `messages` that a retry of a routing batch must read up to.
+
+    It is None if the batch has written nothing yet, and so may still take other messages.
+    """
     return _recorded_end(lake, run) or _reached_end(lake, run)
 
 
 def _recorded_end(lake: Lake, run: Run) -> IntakeMark | None:
-    """Return the `messages` version at which `runs` says that a batch ends; None if unset."""
+    """Read from `runs` the Delta version of `messages` that a run routes up to; None if unset."""
     return next(map(_end_mark, _find_rows(lake, run)), None)
 
 
 def _reached_end(lake: Lake, run: Run) -> IntakeMark | None:
-    """Return the `messages` version that a run expected to reach, if it has stored results."""
+    """Return the Delta version of `messages` that a killed routing run planned to read up to.
+
+    It is None unless the run has already stored some results.
+    """
     if run.expected is None:
         return None
     outcomes = lake.read(OUTCOMES.name).where(F.col(c.RUN_ID) == run.run_id)
@@ -232,12 +248,14 @@ def _reached_end(lake: Lake, run: Run) -> IntakeMark | None:
 
 
 def _find_rows(lake: Lake, run: Run) -> list[dict[str, Any]]:
-    """Return a list with a run's row of `runs`, or an empty one. Its batch ID skips files."""
+    """Read a routing run's row from table `runs`, as a list that is empty if there is none."""
     return [x for x in lake.rows(RUNS.name, _BATCH, [run.batch_id]) if x[c.RUN_ID] == run.run_id]
 
 
 def write_end(lake: Lake, run: Run) -> None:
-    """Record in `runs` the `messages` version that a batch reads, in case its checkpoint is lost.
+    """Record in `runs` the Delta version of `messages` up to which a run is routing.
+
+    A retry needs it if Spark's checkpoint is lost.
 
     Raises:
         LakeBusyError: another run took this one for killed, and gave the batch other messages.
@@ -250,7 +268,7 @@ def write_end(lake: Lake, run: Run) -> None:
 
 
 def update_claim(lake: Lake, run: Run) -> None:
-    """Rewrite the RUNNING row of a run whose checkpoint, end or starting state has changed."""
+    """Rewrite an unfinished routing run's row in table `runs` with its current details."""
     _merge_row(lake, _build_row(lake, run, RunSummary(run.run_id), RUNNING))
 
 
@@ -273,7 +291,7 @@ def _require_same_semantics(lake: Lake, first: Semantics, requested: SemanticsOp
 
 
 def previous_run(lake: Lake, run: Run) -> Run:
-    """Return the run of the batch before this run's."""
+    """Read from table `runs` the routing run that came before this one."""
     return run_of_batch(lake, run.batch_id - 1)
 
 
@@ -302,7 +320,7 @@ def last_restatement(lake: Lake) -> int:
 
 
 def _run_from_row(lake: Lake, row: dict[str, Any]) -> Run:
-    """Rebuild a run from its row of `runs`, as a resumed one with its original snapshots."""
+    """Rebuild a routing run from its row of `runs`, to resume it with its original snapshots."""
     snapshots = snapshot_catalog(lake).refs_for(run_snapshots(lake, row))
     omitted = row.get(OMITTED_SNAPSHOTS) if omits_start_of(row, _snapshot_ids(snapshots)) else None
     before, upto = row["messages_from"], _end_mark(row)
@@ -551,7 +569,7 @@ def _settings_newest_first(lake: Lake) -> list[Row]:
 
 
 def _runs_in_period(runs: Sequence[Row], period: Period) -> Iterator[Row]:
-    """Yield the runs whose results in the period no restatement has replaced."""
+    """Yield the routing runs that produced the current results for a put-time range."""
     start = _period_start(period)
     for run in runs:
         if run[NEWEST_PUT_TIME] and to_epoch_micros(run[NEWEST_PUT_TIME]) >= start:
@@ -561,11 +579,16 @@ def _runs_in_period(runs: Sequence[Row], period: Period) -> Iterator[Row]:
 
 
 def _period_start(period: Period) -> int:
+    """Return the start of a put-time range in microseconds; the earliest time if it has none."""
     return FIRST if period.since is None else period.since
 
 
 def _with_settings_of(runs: Sequence[Row], options: RouteOptions) -> RouteOptions:
-    """Return the options with earlier runs' binding_ttl; warn or raise if a setting differs."""
+    """Return the routing options, taking an unspecified `binding_ttl` from earlier runs.
+
+    Warn if a specified setting differs from theirs. Raise if they used an exit or several values,
+    and none is specified.
+    """
     for column, setting in _SETTINGS.items():
         value = getattr(options, column)
         now = format_duration(value) if isinstance(value, timedelta) else value

@@ -46,14 +46,21 @@ from clwl_spark.tables.timestamps import (
 
 
 def credible_from(lake: Lake, horizon: datetime | None) -> int:
-    """Return the earliest plausible put time; earlier ones come from a wrong clock."""
+    """Return the put time before which a message's timestamp is blamed on a wrong clock.
+
+    It is the start of the first snapshot's day or, if later, a year before `horizon`, the time up
+    to which messages were deleted.
+    """
     snapshots = snapshot_catalog(lake).refs if lake.exists(SNAPSHOTS.name) else ()
     covered = snapshots[0].valid_from // DAY * DAY if snapshots else FIRST
     return covered if horizon is None else max(covered, to_epoch_micros(horizon) - WRONG_CLOCK)
 
 
 def credible_until(lake: Lake) -> int:
-    """Return the latest plausible put time: a margin after both now and all routed puts."""
+    """Return the put time after which a message's timestamp is blamed on a wrong clock.
+
+    It is a year after now, or after the newest routed put if that is later.
+    """
     newest = pc.max(lake.in_memory(RUNS.name, names=[NEWEST_PUT_TIME])[0]).as_py()
     return (
         max(int(time.time()) * SECOND, FIRST if newest is None else to_epoch_micros(newest))
@@ -72,9 +79,9 @@ class Change(NamedTuple):
 
 
 def recorded_changes(lake: Lake, *kinds: ChangeKind) -> list[Change]:
-    """Return the logged changes to past data, such as expiries, that are of the given kinds.
+    """Return the logged changes of these kinds to past data, such as deletions of old messages.
 
-    An EARLY change counts as STALE once a snapshot covers its time.
+    A change that was dated before all snapshots (EARLY) counts as STALE once one covers its time.
     """
     rows = [Change(**x) for x in lake.in_memory(DATA_CHANGES.name).to_pylist()]
     if any(x.kind == ChangeKind.EARLY for x in rows):
@@ -87,13 +94,19 @@ def recorded_changes(lake: Lake, *kinds: ChangeKind) -> list[Change]:
 
 
 def _credible_from(lake: Lake, rows: Sequence[Change]) -> int:
-    """Return the earliest plausible put time, given the expiries in the lake's change log."""
+    """Return the put time before which a message's timestamp is blamed on a wrong clock.
+
+    `rows` are entries of `data_changes`, which say up to when old messages were deleted.
+    """
     horizons = (x.put_time for x in rows if x.kind == ChangeKind.EXPIRED)
     return credible_from(lake, max(horizons, default=None))
 
 
 def record_stale(lake: Lake, times: Collection[int], reason: str) -> None:
-    """Mark outcomes as stale from the earliest plausible time; log earlier times separately."""
+    """Log in `data_changes` that messages from the earliest of `times` on need routing again.
+
+    Times so early that they must come from a wrong clock are logged apart, and do not count.
+    """
     since = _credible_from(lake, recorded_changes(lake, ChangeKind.EXPIRED))
     marks = [(ChangeKind.EARLY, from_epoch_micros(x)) for x in times if x < since]
     if later := [x for x in times if x >= since]:
@@ -102,11 +115,15 @@ def record_stale(lake: Lake, times: Collection[int], reason: str) -> None:
 
 
 def record_change(lake: Lake, kind: ChangeKind, put_time: datetime, reason: str) -> None:
-    """Log a change to past data in `data_changes`. Call it first, so a kill cannot hide it."""
+    """Log in `data_changes` that already routed data changes from a put time on.
+
+    Call it before making the change, so that a kill cannot hide it.
+    """
     _append_changes(lake, [(kind, put_time)], reason)
 
 
 def _append_changes(lake: Lake, marks: Sequence[tuple[ChangeKind, datetime]], reason: str) -> None:
+    """Append a row to `data_changes`, the log of changes to past data, per (kind, put time)."""
     lake.create([DATA_CHANGES])
     rows = [Change(uuid.uuid4().hex, x.value, y, reason, datetime.now(UTC)) for x, y in marks]
     lake.append(DATA_CHANGES.name, lake.arrow_rows(DATA_CHANGES.name, rows))
@@ -120,7 +137,9 @@ def delete_changes(lake: Lake, changes: Sequence[Change]) -> None:
 
 @contextmanager
 def changing_messages(lake: Lake, since: datetime, reason: str) -> Iterator[None]:
-    """Keep routing out while the block deletes or updates messages, and mark the outcomes stale.
+    """Lock out routing while a `with` block deletes or updates messages.
+
+    It also logs that their stored routing results are out of date.
 
     Args:
         since: the earliest put_time that the block changes.
@@ -142,12 +161,15 @@ class StaleCause(NamedTuple):
     reason: str
 
     def to_json(self) -> dict[str, str]:
-        """Return since when and why outcomes are stale, for `--json` output."""
+        """Return since when and why stored routing results are out of date, for `--json`."""
         return {"since": format_timestamp(self.since), "reason": self.reason}
 
 
 def stale_causes(lake: Lake) -> list[StaleCause]:
-    """Return why, and from which put time, first-hop outcomes need restating; earliest first."""
+    """Return why, and from which put time, stored first-hop routing results are out of date.
+
+    The earliest comes first.
+    """
     marks = recorded_changes(lake, ChangeKind.STALE, ChangeKind.RESTATING)
     causes = {StaleCause(x.put_time, x.reason) for x in marks}
     if runs := _answerable_runs(lake):
@@ -160,12 +182,15 @@ def stale_causes(lake: Lake) -> list[StaleCause]:
 
 
 def dropped_reason(snapshot_id: str) -> str:
-    """Return the reason that is recorded when a used snapshot is dropped."""
+    """Return the text "snapshot X was dropped", logged as why routing results are out of date."""
     return f"snapshot {snapshot_id} was dropped"
 
 
 def _ingested_again(lake: Lake, marks: Mapping[str, datetime]) -> Iterator[StaleCause]:
-    """Yield a reason to restate for each dropped snapshot that is back with an earlier start."""
+    """Yield a reason to reroute messages for each dropped snapshot that now starts earlier.
+
+    That happens when it is ingested again with an earlier `valid_from`.
+    """
     for snapshot in snapshot_catalog(lake).refs if marks else ():
         since = marks.get(dropped_reason(snapshot.snapshot_id))
         if since is not None and snapshot.valid_from < to_epoch_micros(since):
@@ -174,12 +199,15 @@ def _ingested_again(lake: Lake, marks: Mapping[str, datetime]) -> Iterator[Stale
 
 
 def late_arrivals(lake: Lake) -> list[StaleCause]:
-    """Return reasons to restate for messages that reached an old lake's later hop late."""
+    """Return reasons to reroute messages that reached a hop out of order in an old release."""
     return _late_causes(_answerable_runs(lake), "messages reached a later hop after newer ones")
 
 
 def with_earlier_releases(lake: Lake, run: Run) -> Run:
-    """Return the run with the newest and first stale put time of an older release's outcomes."""
+    """Return the run with the put times that an older release failed to record in `runs`.
+
+    Its results are scanned for their newest put time, and the first that is out of date.
+    """
     if run.knows_times or not run.batch_id or not _need_audit(_answerable_runs(lake)):
         return run
     newest, stale = _audit(lake, run.refs)
@@ -201,7 +229,7 @@ def _need_audit(runs: Sequence[Row]) -> bool:
 
 
 def _audit(lake: Lake, snapshots: Sequence[SnapshotRef]) -> tuple[int, int]:
-    """Scan an older release's outcomes for their newest put time and their first stale one."""
+    """Return the newest and the first outdated put time in an older release's routing results."""
     time = F.unix_micros(c.PUT_TIME)
     outcomes = lake.read_or_empty(OUTCOMES.name).where(F.col(c.RUN_ID).isNull() & time.isNotNull())
     spans = outcomes.groupBy(c.SNAPSHOT_ID).agg(
@@ -221,13 +249,16 @@ def _audit(lake: Lake, snapshots: Sequence[SnapshotRef]) -> tuple[int, int]:
 
 
 def _late_causes(runs: Sequence[Row], reason: str) -> list[StaleCause]:
-    """Return a reason to restate for each day with late messages, so no day hides another."""
+    """Return, one per day, the put times from which late messages made results out of date."""
     times = sorted((x[STALE_FROM] for x in runs if x[STALE_FROM]), reverse=True)
     return [StaleCause(x, reason) for x in {x.date(): x for x in times}.values()]
 
 
 def _changed_snapshots(lake: Lake, runs: Sequence[Row]) -> Iterator[StaleCause]:
-    """Yield a reason to restate for each snapshot added or withdrawn after its puts were routed."""
+    """Yield a reason to reroute messages for each snapshot added or withdrawn too late.
+
+    That is one whose `valid_from` precedes puts that had been routed by then.
+    """
     catalog = snapshot_catalog(lake)
     newest = {x[BATCH]: to_epoch_micros(x[NEWEST_PUT_TIME]) for x in runs if x[NEWEST_PUT_TIME]}
     for group in known_snapshots(lake, runs[0][BATCH]):
@@ -247,7 +278,7 @@ def _changed_snapshots(lake: Lake, runs: Sequence[Row]) -> Iterator[StaleCause]:
 
 
 def _covered_rejects(lake: Lake) -> Iterator[StaleCause]:
-    """Yield a reason to restate if a snapshot now covers messages rejected for lack of one."""
+    """Yield a reason to reroute messages rejected for lack of a snapshot, if one now exists."""
     snapshots = snapshot_catalog(lake).refs
     if not snapshots or not any(lake.in_memory(RUNS.name, names=["rejected"])[0].to_pylist()):
         return

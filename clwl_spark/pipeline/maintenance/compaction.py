@@ -78,11 +78,11 @@ _OF_WHAT_IF: Final = re.compile(r"what-if-[0-9a-f]{32}")
 
 
 def old_checkpoints(lakes: Sequence[Lake], keep: timedelta) -> list[Path]:
-    """Return the checkpoint folders that no run will use, and that are unchanged for `keep`.
+    """Return the Spark checkpoint folders that no run will use, if unchanged for `keep`.
 
-    These belong to a router that `runs` does not name, to an earlier batch by key, or to a killed
-    what-if. A folder that the setting `checkpoints` names is not searched, as it may be shared.
-    `lakes` is the lake followed by those of its hops.
+    These belong to a `router_id` that `runs` does not have, to an earlier rescan of `messages`, or
+    to a killed what-if. A folder that the setting `checkpoints` names is not searched, as it may be
+    shared. `lakes` is the lake followed by those of its hops.
     """
     lake = lakes[0]
     if not lake.backend.shows_files or lake.checkpoints:
@@ -98,9 +98,10 @@ def old_checkpoints(lakes: Sequence[Lake], keep: timedelta) -> list[Path]:
 
 
 def idle_plan_streams(lake: Lake, streams: Iterable[Follower], keep: timedelta) -> Iterator[Path]:
-    """Yield the put-finding stream's checkpoint folders that are behind and idle for `keep`.
+    """Yield the deletable checkpoint folders of the Spark stream that finds distinct puts.
 
-    All messages must be routed. The stream starts again if it is needed later.
+    They lag behind table `messages`, and are unchanged for `keep`. All messages must be routed. The
+    stream starts again if it is needed later.
     """
     names = {f"plan-{x}" for x in _router_ids(lake)}
     for stream in streams:
@@ -139,7 +140,10 @@ def _local_checkpoint_folders(lake: Lake) -> list[Path]:
 
 
 def _is_orphan(name: str, routers: set[str]) -> bool:
-    """Return whether a checkpoint folder is of an unknown lake, a one-off rescan or a what-if."""
+    """Return whether a Spark checkpoint's name marks it as a leftover that may be deleted.
+
+    It is one of a lake that is not in `routers`, of a one-off rescan, or of a what-if analysis.
+    """
     router = _OF_ROUTER.fullmatch(name)
     if router is None:
         return _OF_WHAT_IF.fullmatch(name) is not None
@@ -172,11 +176,12 @@ def is_running(lake: Lake) -> bool:
 def table_permission(
     lake: Lake, table: str, streams: Sequence[Follower], *, running: bool
 ) -> Permission:
-    """Decide what maintenance may do to a table, given its streams and whether routing runs.
+    """Return which of compaction, VACUUM and a log checkpoint a Delta table may have now.
 
-    A commit and its files must stay until every stream has read them. A table with streams is
-    therefore compacted and vacuumed only when all its rows are read, and its log is kept from the
-    position of the slowest stream.
+    That depends on whether routing is running, and on the Spark streams that read it. A commit and
+    its files must stay until every stream has read them. A table with streams is therefore
+    compacted and vacuumed only when all its rows are read, and its log is kept from the position of
+    the slowest stream.
     """
     if running:
         return _permission_during_run(table)
@@ -190,7 +195,10 @@ def table_permission(
 
 
 def _permission_during_run(table: str) -> Permission:
-    """Return the maintenance allowed on a table while routing runs, which excludes VACUUM."""
+    """Return which of compaction and a log checkpoint a Delta table may have during routing.
+
+    VACUUM is never allowed then.
+    """
     if table in _WRITTEN:
         why = f"skipped: {_RUNS}; {_AFTERWARDS}"
         return Permission(compact=False, vacuum=False, checkpoint=False, why=why)
@@ -201,7 +209,10 @@ def _permission_during_run(table: str) -> Permission:
 def _permission_with_streams(
     lake: Lake, table: str, taken: Sequence[int | None], reads_from: Sequence[int]
 ) -> Permission:
-    """Return the maintenance allowed on a table whose streams have read up to `taken`."""
+    """Return which of compaction, VACUUM and a log checkpoint a table read by streams may have.
+
+    The first two need all its rows to be read. `taken` has the Delta version each stream reached.
+    """
     versions = [x for x in taken if x is not None]
     if len(versions) < len(taken):
         return _only_checkpoint(
@@ -223,9 +234,10 @@ def _permission_with_streams(
 
 
 def routed_until(lake: Lake) -> int | None:
-    """Return the version of `messages` up to which all are routed.
+    """Return the Delta version of `messages` up to which all messages are routed.
 
-    It is BEFORE_ALL if none are, UNKNOWN if only keys tell, and None if it cannot be determined.
+    It is BEFORE_ALL if none are, UNKNOWN if only a rescan can tell, and None if it cannot be
+    determined.
     """
     rows = _newest_runs(lake)
     if not rows:
@@ -244,20 +256,20 @@ def _newest_runs(lake: Lake) -> list[dict[str, Any]]:
 
 
 def _only_checkpoint(reason: str) -> Permission:
-    """Return a maintenance permission for a Delta log checkpoint, but no compaction or VACUUM."""
+    """Return the decision that a Delta table may be checkpointed, but not compacted or vacuumed."""
     why = f"its files were left unchanged: {reason}; {_AFTERWARDS}"
     return Permission(compact=False, vacuum=False, why=why)
 
 
 def _streams_following(lake: Lake, table: str, streams: Sequence[Follower]) -> list[Follower]:
-    """Return those of the streams that read this table."""
+    """Return those of the given Spark streams whose source is this Delta table."""
     versions = table_versions(lake, [table])
     table_id = versions[0][0] if versions and versions[0] else None
     return [x for x in streams if x.table_id == table_id]
 
 
 def _versions_read(lake: Lake, table: str, streams: Sequence[Follower]) -> list[int | None]:
-    """Return the Delta version that each stream, and routing for `messages`, has read up to."""
+    """Return the Delta version up to which each reader, a stream or routing, has read a table."""
     taken = [x.version for x in streams if not x.name.startswith(ROUTER_PREFIXES)]
     if table == MESSAGES.name:
         taken.append(routed_until(lake))
@@ -348,6 +360,7 @@ def _existing_tables(owner: Lake, lake: Lake) -> list[str]:
 def _deletable_checkpoints(
     lakes: Sequence[Lake], reports: Sequence[TableUpkeep], keep: timedelta
 ) -> list[Path]:
+    """Return the Spark checkpoint folders that are no longer needed and older than `keep`."""
     routed = {x.table for x in reports if not x.note}
     maintained = [
         x for x in lakes if x.backend.shows_files and Path(x.path(MESSAGES.name)).name in routed

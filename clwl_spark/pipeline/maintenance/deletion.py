@@ -54,10 +54,11 @@ DROPPED_FROM: Final = (TOPIC_COSTS.name, TOPIC_CONFLICTS.name, *SNAPSHOT_TABLES)
 
 
 def drop_snapshot(lake: Lake, snapshot_id: str) -> list[str]:
-    """Delete a snapshot, mark its outcomes as stale, and return the snapshots based on it.
+    """Delete a topology snapshot, and return the names of the snapshots derived from it.
 
-    Those keep their rows. Its plans stay too, because outcomes refer to them until they are
-    restated. An interrupted drop can be retried.
+    Those keep their rows. The results of messages routed with it are marked as out of date. Its
+    stored routes stay, because those results refer to them until `clwl restate` replaces them. An
+    interrupted drop can be retried.
 
     Raises:
         LakeStateError: a timeline follows it, or an unfinished run is using it.
@@ -77,7 +78,7 @@ def drop_snapshot(lake: Lake, snapshot_id: str) -> list[str]:
 
 
 def _stale_since(lake: Lake, snapshot_id: str) -> datetime | None:
-    """Return the put time from which dropping a snapshot makes outcomes stale; None if none."""
+    """Return the put time from which dropping a snapshot outdates routing results, or None."""
     head = next(x for x in snapshot_catalog(lake).ordered if x.snapshot_id == snapshot_id)
     if head.valid_from is None or not lake.count(RUNS.name):
         return None
@@ -119,7 +120,7 @@ _EXPIRED_BY: Final = {
 
 
 def parse_expiry(given: str) -> datetime:
-    """Return the start of the UTC day that a date, or an age such as 90d, falls on."""
+    """Parse `--expire-before`, a date or an age such as 90d, into the start of that UTC day."""
     try:
         if "-" in given:
             time = parse_timestamp(given if ":" in given else f"{given}T00:00:00Z")
@@ -134,7 +135,7 @@ def parse_expiry(given: str) -> datetime:
 
 
 def expire(lake: Lake, before: datetime, *, dry_run: bool = False) -> dict[str, int]:
-    """Delete the rows of the puts before a time, and return their number by table.
+    """Delete the messages put before a time, with their results; return the row counts by table.
 
     Raises:
         LakeBusyError: a routing run did not finish in time.
@@ -163,7 +164,7 @@ def expire(lake: Lake, before: datetime, *, dry_run: bool = False) -> dict[str, 
 
 
 def _expiring_tables(lake: Lake) -> Iterator[tuple[Lake, str]]:
-    """Yield (lake, table) for each existing table whose old rows expire, in deletion order."""
+    """Yield (lake, table) for each table that `--expire-before` prunes, in deletion order."""
     lakes = [lake, *later_hop_lakes(lake)]
     for table in _EXPIRED_BY:
         owners = (x for x in lakes if x is lake or x.name_of(table) != table)
@@ -171,15 +172,20 @@ def _expiring_tables(lake: Lake) -> Iterator[tuple[Lake, str]]:
 
 
 def _count_rows_before(lake: Lake, table: str, before: datetime) -> int:
+    """Count a table's rows that belong to messages put before a time."""
     return _rows_before(lake, table, before).count()
 
 
 def _rows_before(lake: Lake, table: str, before: datetime) -> DataFrame:
+    """Return a table's rows that belong to messages put before a time."""
     return lake.read(table).where(F.col(_EXPIRED_BY[table]) < F.lit(before))
 
 
 def _require_routed(lake: Lake, before: datetime) -> None:
-    """Raise if expiring messages are unrouted or stale, since each moves the round robin."""
+    """Raise if old messages cannot be deleted yet, because they still need routing or rerouting.
+
+    Each of them moves the round robin for later messages.
+    """
     log = HopLog.of(lake)
     command = f"route --hops {log.limit}" if log.depth else "route"
     stale = [x for x in all_stale_causes(lake) if x.since < before]
@@ -197,7 +203,7 @@ def _require_routed(lake: Lake, before: datetime) -> None:
 
 
 def _has_unrouted(lake: Lake, before: datetime) -> bool:
-    """Return whether a message from before a time has neither an outcome nor a rejection."""
+    """Return whether any message put before a time is neither routed nor rejected yet."""
     if count_backlog(lake) == 0:
         return False
     waiting = _rows_before(lake, MESSAGES.name, before)
@@ -207,7 +213,7 @@ def _has_unrouted(lake: Lake, before: datetime) -> bool:
 
 
 def _has_unfollowed(lake: Lake, log: HopLog, before: datetime) -> bool:
-    """Return whether an outcome from before a time still lacks some of its later hops."""
+    """Return whether any message put before a time still has hops after its first to be routed."""
     if any(x.oldest < to_epoch_micros(before) for x in log.after(finished_batch(lake))):
         return True
     hops = _rows_before(lake, HOPS.name, before)

@@ -102,7 +102,10 @@ def repair(lake: Lake, options: RouteOptions, on_progress: OnProgress) -> list[R
 def _repair_first_hop(
     lake: Lake, options: RouteOptions, on_progress: OnProgress
 ) -> list[RepairedBatch]:
-    """Route batches again to recreate the first hop's lost results and damaged states."""
+    """Recreate lost first-hop results and damaged round-robin states; return what was repaired.
+
+    The affected batches of messages are routed again.
+    """
     lake.create(WRITTEN)
     if why := why_not_embedded(lake):
         raise EngineError(f"lake {lake.root} cannot be repaired: {why}; {_RESTORE}")
@@ -137,7 +140,7 @@ def _repair_states(
     qmgrs: AbstractSet[str],
     how: tuple[RouteOptions, OnProgress],
 ) -> RepairedBatch:
-    """Route a batch again, and rewrite the damaged states that it wrote for some queue managers."""
+    """Recreate these queue managers' damaged round-robin states by routing a batch again."""
     if batch_id == NO_BATCH:
         raise LakeStateError(
             f"the routing state that was imported for {', '.join(sorted(qmgrs))} is damaged "
@@ -163,7 +166,7 @@ def _repair_batch(
     options: RouteOptions,
     on_progress: OnProgress,
 ) -> RepairedBatch:
-    """Route one batch again, check it, and write it to the tables that have lost it."""
+    """Route a past batch of messages again, and restore its rows in the tables that lost them."""
     again, run = _reroute(lake, engine, batch_id, options, on_progress)
     lacking = [x for x, batches in lost.by_table().items() if batch_id in batches]
     commit_lost(lake, run, again, lacking)
@@ -202,7 +205,7 @@ def _cannot_reroute_error(run: Run, why: str) -> LakeStateError:
 
 
 def _require_known_messages(lake: Lake, run: Run) -> None:
-    """Raise unless `runs` says which messages a batch had, in the current `messages` table."""
+    """Raise unless the messages of a past routing batch can still be identified, to reroute it."""
     now = newest_mark(lake)
     if run.taken is None or run.upto is None:
         raise _cannot_reroute_error(
@@ -213,7 +216,7 @@ def _require_known_messages(lake: Lake, run: Run) -> None:
 
 
 def _with_starting_state(lake: Lake, run: Run) -> Run:
-    """Return the run with the version of the routing state that its batch began with, or raise."""
+    """Return a past run, set to start from the round-robin state it first had; raise if gone."""
     if state_batch_id(lake) < run.batch_id:
         # The batches before are there, or were repaired just now, in versions of their own.
         run = replace(run, memory_version=lake.version(ROUTER_MEMORY.name))
@@ -237,9 +240,9 @@ def _with_starting_state(lake: Lake, run: Run) -> Run:
 
 
 def _with_earlier_outcomes(lake: Lake, run: Run) -> Run:
-    """Return the run with the `outcomes` version to check for duplicates when it is rerouted.
+    """Return a past run, set to check for duplicates only against the results before it.
 
-    If the table has lost the batch, that is its current version.
+    If table `outcomes` has lost the run's batch, its current version is used.
     """
     newest = lake.newest_transaction(OUTCOMES.name, run.once(OUTCOMES.name).application)
     if (

@@ -108,7 +108,7 @@ class Outcomes:
 
 
 def encode_outcomes(parts: Sequence[tuple[int, pa.Table]]) -> Outcomes:
-    """Combine (batch ID, outcome rows) pairs into arrays, numbering the distinct results."""
+    """Convert stored routing results, given as (batch ID, rows), to arrays for replaying them."""
     batch = np.concatenate([np.full(x.num_rows, at, np.int64) for at, x in parts])
     rows = pa.concat_tables([x for _, x in parts])
     codes = np.zeros(rows.num_rows, np.int64)
@@ -130,9 +130,10 @@ def replay_outcomes(
     *,
     is_whole: bool = True,
 ) -> ReplayResult:
-    """Rebuild each queue manager's round-robin state by replaying its outcomes from `before`.
+    """Return each queue manager's round-robin state, rebuilt from its stored routing results.
 
-    `is_whole` means that no outcome is from before an imported state.
+    The replay starts from the states `before`. `is_whole` means that no result is from before an
+    imported state.
     """
     plans = choices.plans
     rebuilt = ReplayResult(untold=dict(choices.untold))
@@ -159,7 +160,7 @@ def replay_outcomes(
 
 
 def snapshots_only_grew(batches: Mapping[int, Resets]) -> bool:
-    """Return whether each batch's snapshots are a prefix of the last batch's."""
+    """Return whether routing runs only ever added snapshots, and removed or reordered none."""
     last = batches[max(batches)].snapshots if batches else ()
     return all(x == last[: len(x)] for x in (y.snapshots for y in batches.values()))
 
@@ -212,7 +213,7 @@ class AnswerChoices:
                 self._look_up(at, answer, plan)
 
     def _look_up(self, at: int, answer: Mapping[str, object], plan: int) -> None:
-        """Record at index `at` which sender, route and channel one distinct outcome stands for."""
+        """Match one stored routing result to its route and channel, and note them at index `at`."""
         plans = self.plans
         first = plans.first_choice[plan]
         # Several snapshots of a timeline share a plan, and the outcome says which was in force.
@@ -247,7 +248,7 @@ class AnswerChoices:
 
 
 def _routes_by_name(plans: BucketPlans) -> dict[tuple[object, ...], int]:
-    """Map (plan, dest_qmgr, dest_object, channel, cluster) to each remote route's index."""
+    """Return each remote route's index by (put, destination qmgr, object, channel, cluster)."""
     routes = plans.routes.slice(0, len(plans.weight))
     choice = np.repeat(np.arange(len(plans.first_route) - 1), np.diff(plans.first_route))
     plan = np.searchsorted(plans.first_choice, choice, side="right") - 1
@@ -278,7 +279,7 @@ class _QmgrReplay:
         batch: NDArray[np.int64],
         batches: Mapping[int, Resets],
     ) -> RoutingState:
-        """Return a queue manager's routing state after replaying the ordered outcomes `rows`."""
+        """Return a queue manager's round-robin state after replaying its stored routing results."""
         choices, plans, at = self._by_answer, self._plans, self._at
         answer = outcomes.answer[rows]
         first_choice = plans.first_choice[plans.first_plan[at]]
@@ -297,7 +298,10 @@ class _QmgrReplay:
         )
 
     def _choices_for_kernel(self) -> Choices:
-        """Return the sender's route arrays for the replay loop, with one CLWLMRUC per choice."""
+        """Return a queue manager's possible routes as arrays for the compiled replay loop.
+
+        Each put's CLWLMRUC is repeated for every set of routes that it chooses from.
+        """
         choices = self._plans.choices_of(self._at)
         return choices._replace(mruc=np.repeat(choices.mruc, np.diff(choices.choice_start)))
 
@@ -307,7 +311,10 @@ class _QmgrReplay:
         batch: NDArray[np.int64],
         batches: Mapping[int, Resets],
     ) -> NDArray[np.bool_]:
-        """Flag outcomes that follow a round-robin reset, and note the snapshots passed (P21)."""
+        """Return a mask of the messages before which a new snapshot resets the round robin.
+
+        The snapshots reached are noted, so that each resets it only once (SEMANTICS P21).
+        """
         resets = np.zeros(len(batch), np.bool_)
         indexes = {name: at for at, name in enumerate(self._by_answer.snapshots)}
         for number in np.unique(batch).tolist():
@@ -360,7 +367,10 @@ class OutcomeParts:
                 self._files.append((batch if batch == NOT_KNOWN else max(batch, restated), file))
 
     def senders(self, max_rows: int) -> list[list[str]]:
-        """Divide the senders into groups of at most `max_rows` outcomes, or of one sender."""
+        """Return the sending queue managers in groups with at most `max_rows` routing results.
+
+        One that has more is a group by itself.
+        """
         counts: Counter[str] = Counter()
         for _, file in self._files:
             for rows in file.to_batches([c.QMGR]):
@@ -377,7 +387,7 @@ class OutcomeParts:
         return parts
 
     def of(self, qmgrs: Sequence[str]) -> Outcomes:
-        """Read the outcomes of these queue managers."""
+        """Read the stored routing results of these queue managers, as arrays for a replay."""
         selection = (c.QMGR, pa.array(qmgrs, pa.string()))
         tables = [
             (
@@ -391,7 +401,7 @@ class OutcomeParts:
         return encode_outcomes([(NOT_KNOWN, self._none), *tables])
 
     def _after_starts(self, rows: pa.Table) -> pa.Table:
-        """Keep the outcomes routed after the saved state from which their sender is replayed."""
+        """Drop the routing results from before each queue manager's starting point for a replay."""
         if not self._starts:
             return rows
         at = pc.index_in(rows[c.QMGR], pa.array([*self._starts]))

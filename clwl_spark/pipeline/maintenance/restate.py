@@ -78,7 +78,10 @@ class Restatement:
 
 
 def all_stale_causes(lake: Lake) -> list[StaleCause]:
-    """Return why the results of any hop are stale, earliest first."""
+    """Return why, and since when, stored routing results of any hop are out of date.
+
+    The earliest comes first.
+    """
     first = stale_causes(lake)
     later = HopLog.of(lake).late_arrivals()
     return sorted([*first, *(x for x in later if not first or x.since < first[0].since)])
@@ -99,9 +102,11 @@ def restate(
     since: datetime | None = None,
     progress: OnProgress = ignore_progress,
 ) -> Restatement:
-    """Route the waiting messages, then everything that is stale or was put from `since` on.
+    """Route past messages again and replace their stored results; return what was redone.
 
-    Settings that `options` does not specify are those of the earlier runs.
+    It covers those whose results are out of date, and all that were put from `since` on. Waiting
+    messages are routed first. Settings that `options` does not specify are those of the earlier
+    runs.
 
     Raises:
         LakeBusyError: a routing run did not finish in time.
@@ -130,7 +135,7 @@ def restate(
 
 
 def finish_restatement(lake: Lake, options: RouteOptions, progress: OnProgress) -> None:
-    """Complete a killed `clwl restate` of a lake with later hops, before any other routing."""
+    """Finish a killed `clwl restate`, if any, so that all hops of its messages are rerouted."""
     if not recorded_changes(lake, ChangeKind.RESTATING):
         return
     with exclusively(lake):
@@ -170,7 +175,7 @@ def _restate_period(
 
 
 def _restate_hops(lake: Lake, options: RouteOptions, period: Period, progress: OnProgress) -> None:
-    """Route the later hops of a put-time range again, and record the restatement as finished."""
+    """Reroute and store the hops after the first for a put-time range, ending `clwl restate`."""
     since = FIRST if period.start is None else period.start
     HopFollower(lake, options, progress).follow(followed_hops(lake)[1], since)
     delete_changes(lake, recorded_changes(lake, ChangeKind.RESTATING))
@@ -201,7 +206,9 @@ def _period_from(
     *,
     is_forced: bool,
 ) -> Period:
-    """Return the range of puts to reroute from `time` on, widened to start at saved states.
+    """Return the range of puts to route again so as to cover everything from `time` on.
+
+    It is widened to begin where each queue manager has a saved round-robin state.
 
     Args:
         time: in microseconds; None = the beginning.
@@ -237,9 +244,10 @@ def _period_from(
 
 
 def _first_put_seqs(lake: Lake, since: int) -> tuple[dict[str, int], dict[str, int]]:
-    """Return each sender's lowest put_seq from a time on, including unloaded messages.
+    """Return each queue manager's lowest put_seq among the messages put from a time on.
 
-    The puts of a clock that is far ahead are in the second result.
+    Deleted messages count if they have results. There are two dicts: the second is for puts that a
+    wrong clock dated far ahead.
     """
     messages, outcomes = (
         lake.read_period(x.name, Period(since)).select(*PERIOD_COLUMNS)
@@ -267,11 +275,12 @@ def _whole_period(lake: Lake) -> Period:
 
 
 def _none_if_first(time: int) -> int | None:
+    """Return a time in microseconds, or None if it is FIRST, which stands for "the beginning"."""
     return None if time == FIRST else time
 
 
 def _before_horizon_error(time: int, oldest: datetime, reason: str) -> LakeStateError:
-    """Build the error for a restatement that needs messages which were deleted."""
+    """Build the error that `clwl restate` would need old messages which were deleted."""
     why = f" ({reason})" if reason else ""
     return LakeStateError(
         f"cannot restate from {format_timestamp(from_epoch_micros(time))}{why}: that needs "

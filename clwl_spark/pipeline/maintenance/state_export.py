@@ -89,7 +89,10 @@ def list_states(lake: Lake, qmgr: str | None = None) -> list[QmgrStateSummary]:
 
 
 def _summaries_of_format_1(lake: Lake) -> list[QmgrStateSummary]:
-    """Summarize each sender's routing state in an old lake that has it only in a checkpoint."""
+    """Summarize each queue manager's round-robin state in data written by the first release.
+
+    That release kept it only in Spark's checkpoint. For newer data the list is empty.
+    """
     last = newest_run(lake) if lake.exists(RUNS.name) else None
     if last is None or last.get("memory_version") is not None:
         return []
@@ -202,7 +205,7 @@ def import_routing_state(
 
 
 def _without_span(payload: bytes, qmgr: str) -> bytes:
-    """Clear the put-time range in an imported routing state, which was the other lake's."""
+    """Return an imported serialized round-robin state without the exporter's put times."""
     state = parse_state(payload, qmgr)
     state.span = Span()
     return serialize_state(state)
@@ -267,6 +270,7 @@ def _not_an_export_error(file: Path) -> InputError:
 def _require_same_semantics(
     lake: Lake, last: dict[str, Any] | None, imported: Semantics, requested: SemanticsOptions
 ) -> None:
+    """Raise if a round-robin state to import comes from another workload algorithm variant."""
     current = run_semantics(last) if last is not None else imported_semantics(lake)
     if current is None:
         # Only delta-rs can record the imported semantics. Elsewhere the first run decides them.
@@ -281,6 +285,7 @@ def _require_same_semantics(
 def _require_never_routed(
     lake: Lake, last: dict[str, Any] | None, before: dict[str, bytes]
 ) -> None:
+    """Raise if importing a round-robin state would overwrite one, or follow earlier routing."""
     if last is not None or before:
         raise LakeStateError(
             f"lake {lake.root} has routing state for {len(before)} queue managers "
@@ -290,6 +295,7 @@ def _require_never_routed(
 
 
 def _require_finished_run(lake: Lake, last: dict[str, Any]) -> None:
+    """Raise if the last routing run is still in progress, or was killed."""
     if last[c.STATUS] == RUNNING:
         raise LakeStateError(
             f"cannot export or import while a routing run on lake {lake.root} is in progress or "

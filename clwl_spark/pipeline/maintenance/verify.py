@@ -191,7 +191,7 @@ def _with_comparable_ids(rows: pa.Table) -> pa.Table:
 def _last_answer_by_key(
     messages: pa.Table, outcomes: Outcomes, choices: AnswerChoices
 ) -> dict[int, int]:
-    """Map each bound open or group to the result index of the last message that used it."""
+    """Map each BIND_ON_OPEN or group binding to the index of its last message's routing result."""
     qmgr = outcomes.answers[c.QMGR].take(pa.array(outcomes.answer))
     rows = pa.table(
         {
@@ -217,13 +217,14 @@ def _last_answer_by_key(
 
 
 def _route_names(route: Route) -> tuple[Any, ...]:
-    """Return a route as outcomes record it, without channel and cluster if it is local (P24)."""
+    """Return a route's (queue manager, object, channel, cluster); the last two None if local."""
     dest_qmgr, dest_object, channel, cluster, is_local = route
     ends = (None, None) if is_local else (channel, cluster)
     return (dest_qmgr, dest_object, *ends)
 
 
 def _answer_route(answer: Mapping[str, Any]) -> tuple[Any, ...]:
+    """Return the (queue manager, object, channel, cluster) to which a message was routed."""
     return tuple(answer[x] for x in (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER))
 
 
@@ -324,7 +325,10 @@ class HopReplay:
     def replay(
         self, hop: int, qmgrs: Sequence[str]
     ) -> tuple[dict[str, RoutingState], ReplayResult]:
-        """Return some senders' stored routing states at a hop, and those rebuilt from `hops`."""
+        """Return queue managers' round-robin states at a hop: as stored, and as rebuilt.
+
+        They are rebuilt from the choices in table `hops`, for `clwl state verify` to compare.
+        """
         history, stored, before, starts, untold = self._history, {}, {}, [], {}
         states = history.at({(hop, x): self._starts[hop, x] for x in qmgrs})
         for qmgr in qmgrs:
@@ -350,7 +354,10 @@ class HopReplay:
         return stored, result
 
     def _read_outcomes(self, hop: int, starts: Sequence[tuple[str, int, int]]) -> pa.Table:
-        """Read one hop's rows after each sender's starting state, in the form of `outcomes`."""
+        """Read the routing choices to replay at one hop, with the columns of table `outcomes`.
+
+        `starts` gives each queue manager's sequence number and put time to start after.
+        """
         types = f"{j.AT_QMGR} string, after_seq bigint, since bigint"
         bounds = F.broadcast(frame_from_rows(self._lake.spark, starts, types))
         is_later = F.col(j.AT_SEQ) > F.col("after_seq")
@@ -364,7 +371,7 @@ class HopReplay:
         return to_arrow(rows.withColumns(renamed).select(*dict.fromkeys((*ANSWER, *ORDER, *PUT))))
 
     def _plan_choices(self, rows: pa.Table, outcomes: Outcomes) -> AnswerChoices:
-        """Recompute the possible routes of hop rows, and find the route that each one took."""
+        """Return the route and channel that each recorded hop took, among its recomputed routes."""
         heads = timeline_heads(self._pins)
         puts = rows.group_by([c.PLAN_ID, *PUT]).aggregate([]).to_pylist()
         recorded = (recorded_request(x, heads) for x in puts if x[c.SNAPSHOT_ID] in heads)
@@ -376,7 +383,7 @@ class HopReplay:
 
 
 def broken_paths(lake: Lake) -> Iterator[tuple[str, str, int]]:
-    """Yield (queue manager, problem, rows) for rows of `hops` that contradict other rows."""
+    """Yield (queue manager, problem, row count) for inconsistent message paths in table `hops`."""
     hops, outcomes = lake.read(HOPS.name), lake.read_or_empty(OUTCOMES.name)
     # Retention and users can delete the oldest rows of one table before those of the other.
     is_kept = F.unix_micros(c.PUT_TIME) >= max(first_put_time(hops), first_put_time(outcomes))
@@ -408,7 +415,7 @@ def broken_paths(lake: Lake) -> Iterator[tuple[str, str, int]]:
 
 
 def _with_rejected(lake: Lake, later: DataFrame) -> DataFrame:
-    """Return the arrivals at later hops, including rejected ones, which `hops` lacks."""
+    """Return a row for each arrival of a forwarded message, including those rejected there."""
     names = [*_MESSAGE, j.HOP, j.AT_QMGR]
     parts = [later.select(*names)]
     for hop in range(2, HopLog.of(lake).depth + 1):
@@ -422,7 +429,10 @@ def _with_rejected(lake: Lake, later: DataFrame) -> DataFrame:
 def _surplus(
     rows: DataFrame, others: DataFrame, names: Sequence[str], *, once: bool = True
 ) -> DataFrame:
-    """Count by `qmgr` the values of `names` that `others` lack or, with `once`, have fewer of."""
+    """Return the keys of `rows` that `others` lacks, hashed and counted per queue manager.
+
+    A key is the columns `names`. With `once`, keys that `others` has less often count too.
+    """
 
     def cell(name: str) -> Column:
         return F.coalesce(F.col(name), empty_bytes()) if name == c.MESSAGE_ID else F.col(name)
@@ -482,9 +492,10 @@ class Verification:
 def verify(
     lake: Lake, on_progress: OnProgress = ignore_progress, at_once: int = _AT_ONCE
 ) -> Verification:
-    """Replay the outcomes and the later hops, and compare the result with the stored state.
+    """Check the stored round-robin state against a replay of the stored routing results.
 
-    At most `at_once` outcomes are in memory together, unless one queue manager has more.
+    Return the differences, for all hops. At most `at_once` outcomes are in memory together, unless
+    one queue manager has more.
 
     Raises:
         EngineError: the lake's tables need Spark.
@@ -506,7 +517,7 @@ def verify(
 def _verify_later_hops(
     lake: Lake, verdict: Verification, faulty: Collection[tuple[int, str]], at_once: int
 ) -> None:
-    """Rebuild later hops' routing states from `hops`, and add mismatches to `verdict`."""
+    """Check the round-robin states for forwarded messages; add mismatches to `verdict`."""
     if any(lake.in_memory(RUNS.name, names=[_EXIT])[_EXIT].to_pylist()):
         verdict.untold[HOPS.name] = _EXIT_USED
         return
@@ -567,7 +578,10 @@ def _verify_first_hop(lake: Lake, on_progress: OnProgress, at_once: int) -> Veri
 
 
 def _kept_from(lake: Lake, oldest: datetime | None) -> dict[str, Position]:
-    """Return the saved state to replay from for each sender whose oldest outcomes were deleted."""
+    """Return where to start replaying each queue manager whose oldest results were deleted.
+
+    That is its first saved round-robin state after which all results still exist.
+    """
     if oldest is None:
         return {}
     kept = min(
@@ -607,7 +621,10 @@ class _Replay:
     astray: list[StateMismatch] = field(default_factory=list)
 
     def add(self, qmgrs: Sequence[str], outcomes: Outcomes, verdict: Verification) -> None:
-        """Rebuild some senders' routing states from outcomes; check bindings and duplicates."""
+        """Replay some queue managers' routing results, and keep the rebuilt round-robin states.
+
+        Wrong bindings and messages routed twice are noted, and the counts in `verdict` grow.
+        """
         choices = _choices_made(self.lake, outcomes, self.used)
         rebuilt = replay_outcomes(
             outcomes, choices, self.before, self.batches, is_whole=self.is_whole
@@ -622,7 +639,7 @@ class _Replay:
         verdict.bindings += bindings
 
     def _add_doubles(self, outcomes: Outcomes) -> None:
-        """Add a mismatch for each queue manager with messages that were routed twice."""
+        """Note a verification failure for each queue manager with messages routed twice."""
         try:
             doubled = count_doubled_messages(self.lake, outcomes)
         except EngineError:
@@ -633,7 +650,7 @@ class _Replay:
 
 
 def _lost_or_surplus(lake: Lake) -> Iterator[StateMismatch]:
-    """Yield a mismatch for each table that has lost batches or has too many rows."""
+    """Yield a verification failure for each table that lacks routed rows or has too many."""
     for table, batches in find_losses(lake).by_table().items():
         listed = ", ".join(map(str, batches))
         yield StateMismatch("", f"batches of {table}", _NOTHING, f"{listed}: run clwl state repair")
@@ -642,14 +659,14 @@ def _lost_or_surplus(lake: Lake) -> Iterator[StateMismatch]:
 
 
 def _runs_since(lake: Lake, batch_id: int) -> list[dict[str, Any]]:
-    """Return a few columns of the finished runs from a batch on, in order."""
+    """Return the batch ID, status and state version of finished routing runs from `batch_id` on."""
     runs = lake.in_memory(RUNS.name, names=[BATCH, c.STATUS, "memory_version"]).to_pylist()
     rows = [x for x in runs if x[BATCH] >= batch_id and x[c.STATUS] == DONE]
     return sorted(rows, key=lambda x: int(x[BATCH]))
 
 
 def _choices_made(lake: Lake, outcomes: Outcomes, used: set[str]) -> AnswerChoices:
-    """Match each distinct outcome to the stored route that it took, in the `used` snapshots."""
+    """Return the route and channel that each distinct routing result took, for a replay."""
     order = [x for x in _snapshots_by_validity(lake) if x in used]
     snapshots = [*order, *sorted(used.difference(order))]
     ids = frozenset(outcomes.answers[c.PLAN_ID].to_pylist())
@@ -691,7 +708,10 @@ def _states_before(lake: Lake, runs: Sequence[Mapping[str, Any]]) -> dict[str, R
 def _resets_by_batch(
     lake: Lake, runs: Sequence[Mapping[str, Any]]
 ) -> tuple[dict[int, Resets], set[str]]:
-    """Return each batch's snapshots and round-robin resets, and all the snapshots used."""
+    """Return by routing batch its snapshots, and whose round robin each of them resets.
+
+    The second result has the names of all snapshots that the batches used.
+    """
     batch_ids = {x[BATCH] for x in runs}
     by_batch: dict[int, Resets] = {}
     used: set[str] = set()

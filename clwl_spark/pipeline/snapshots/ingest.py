@@ -80,10 +80,10 @@ _AFTER_1_1: Final = tuple(
 
 
 def inspect_as_repeat(lake: Lake, snapshot_id: str, inspection: Inspection) -> Inspection | None:
-    """Return a no-change comparison if an ingest adds only what older releases did not store.
+    """Recognize a repeat of an older release's ingest, and return a "nothing changed" result.
 
-    Each release stores more of the same files. A snapshot that routing has used cannot take the
-    additions, but repeating its ingest must still succeed. For other snapshots the result is None.
+    Each release stores more of the same MQ files. A snapshot that routing has used cannot take the
+    additions, but repeating its ingest must still succeed. In any other case the result is None.
     """
     if not inspection.changed_content or not first_used(lake, frozenset([snapshot_id])):
         return None
@@ -195,13 +195,14 @@ class FileDigests:
         return repr((__version__, sources.observer, sources.encoding, heads, *projects))
 
     def _digest(self, files: Sequence[str], state: str) -> str:
-        """Hash a queue manager's files and the ingest's `state`; '' if a file has no hash."""
+        """Hash a queue manager's input files with the ingest options; '' if a file has no hash."""
         if not all(x in self._files for x in files):  # Also for the members of an archive.
             return ""
         in_order = [digest for _, digest in sorted(self._files[x] for x in files)]
         return hashlib.sha256(repr((state, in_order)).encode()).hexdigest()
 
     def _snapshot_rows(self, table: str) -> list[dict[str, Any]]:
+        """Read a table's rows for the snapshot that is being ingested, as dicts."""
         return [*self._lake.in_memory(table, c.SNAPSHOT_ID, [self._snapshot_id]).to_pylist()]
 
 
@@ -372,7 +373,10 @@ def _read_and_inspect(
     old: "_StoredSnapshot | None",
     base: "_StoredSnapshot | None",
 ) -> tuple[SnapshotContent, Inspection, bool]:
-    """Parse the files; return the snapshot, how the lake differs, and whether it is rebuilt."""
+    """Parse MQ files into a snapshot's content, and compare it with what is stored.
+
+    Return the content, the differences, and whether it is recreated from a changed base snapshot.
+    """
     outcome, inspection = work.inspected(earlier)
     if old is None or earlier == work.snapshot_id:
         return outcome, inspection, False
@@ -415,7 +419,10 @@ class _IngestContext:
     digests: FileDigests
 
     def inspected(self, earlier_id: str | None) -> tuple[SnapshotContent, Inspection]:
-        """Apply MQ files to an earlier snapshot; return the result and how the lake differs."""
+        """Parse MQ files on top of an earlier snapshot, if any, without writing anything.
+
+        Return the resulting content, and how it differs from the stored snapshot.
+        """
         merging = earlier_id == self.snapshot_id
         base = None if earlier_id is None else snapshot_tables(self.lake, earlier_id)
         read = partial(

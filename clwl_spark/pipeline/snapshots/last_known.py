@@ -29,7 +29,10 @@ _Key = tuple[object, ...]
 
 
 def keep_last_known(lake: Lake, snapshot_id: str, replies: Replies) -> list[str]:
-    """Write a snapshot's MQSC for queue managers that did not answer; return those it had."""
+    """Write MQSC files from an earlier snapshot for queue managers that did not answer.
+
+    Return the names of those for which it had definitions.
+    """
     files = {x.qmgr: Path(x.file).stem for x in replies.gaps}
     clusters, advertised = _repository_views(replies)
     earlier: dict[str, list[tuple[str, dict[str, Any]]]] = {}
@@ -48,7 +51,10 @@ def keep_last_known(lake: Lake, snapshot_id: str, replies: Replies) -> list[str]
 
 
 def _repository_views(replies: Replies) -> tuple[set[object], dict[_Key, _Values]]:
-    """Return the clusters whose full repository answered, and its objects of silent members."""
+    """Return what full repositories report about the queue managers that did not answer.
+
+    The results are the clusters whose full repository answered, and the reported objects by key.
+    """
     gaps = {x.qmgr for x in replies.gaps}
     clusters: set[object] = set()
     advertised: dict[_Key, _Values] = {}
@@ -72,7 +78,10 @@ def _still_true(
     clusters: set[object],
     advertised: Mapping[_Key, _Values],
 ) -> Iterator[tuple[str, dict[str, Any]]]:
-    """Yield the old definitions that no full repository contradicts, updated with its values."""
+    """Yield an unreachable queue manager's old definitions that no full repository contradicts.
+
+    They are updated with the attribute values that the repository reports.
+    """
     for table, row in rows:
         if row.get(c.OBSERVER, DEFAULT_OBSERVER) != DEFAULT_OBSERVER:
             continue

@@ -196,7 +196,9 @@ def unchecked_among(catalog: SnapshotCatalog, checked: Collection[str]) -> list[
 
 
 def usable_snapshots(lake: TableSource, *, only_checked: bool) -> tuple[SnapshotRef, ...]:
-    """Return the valid snapshots to route with, read once so that none escapes the check.
+    """Return the valid topology snapshots to route with, in the order they take effect.
+
+    They are read once, so that none escapes the `only_checked` test.
 
     Raises:
         UncheckedSnapshotError: `only_checked` is set, and one of them is unchecked.
@@ -239,12 +241,18 @@ def omitted_hash(names: Sequence[str]) -> str | None:
 
 
 def omits_start_of(row: Mapping[str, Any], names: Sequence[str]) -> bool:
-    """Return whether `names` starts with the snapshots that a `runs` row stores only as a hash."""
+    """Return whether a list of snapshot names begins with those that a logged run left out.
+
+    To save space, a row of `runs` stores only the number and a hash of its oldest snapshots.
+    """
     return omitted_hash(names[: row.get(OMITTED_SNAPSHOTS) or 0]) == row.get(OMITTED_HASH)
 
 
 def omissible(previous: Mapping[str, Any], names: Sequence[str]) -> int:
-    """Return how many leading snapshot names a `runs` row can omit, as the last run had them."""
+    """Return how many leading snapshot names a routing run need not list in table `runs`.
+
+    They are those that it shares with the `previous` run.
+    """
     if not omits_start_of(previous, names):
         return 0
     omitted: int = previous.get(OMITTED_SNAPSHOTS) or 0
@@ -302,7 +310,10 @@ def known_snapshots(lake: Lake, first: int = 0) -> list[KnownSnapshots]:
 
 
 def _omitted_by_catalog(lake: Lake, row: Mapping[str, Any]) -> Sequence[str] | None:
-    """Recover the snapshot names that a `runs` row omits from the lake's; None if they differ."""
+    """Return the snapshot names that a row of `runs` stores only as a hash, to save space.
+
+    They are taken from the current snapshots. The result is None if those no longer match.
+    """
     if not row.get(OMITTED_SNAPSHOTS):
         return ()
     names = [x.snapshot_id for x in snapshot_catalog(lake).refs]

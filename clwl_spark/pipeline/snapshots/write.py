@@ -96,7 +96,10 @@ class SnapshotLine:
 
 
 def read_timeline(lake: Lake, base: str) -> SnapshotLine:
-    """Return where the series of change-only snapshots on `base` ends, and what follows it."""
+    """Return the last snapshot that `clwl load --timeline` has built on snapshot `base`.
+
+    The result also has the next full snapshot, at which that series must end.
+    """
     catalog = snapshot_catalog(lake)
     root = catalog.whole(base)
     steps = lake.steps()
@@ -127,7 +130,10 @@ def require_unused_names(lake: Lake, steps: Iterable[TimelineStep]) -> None:
 
 
 def write_timeline(lake: Lake, line: SnapshotLine, steps: Sequence[TimelineStep]) -> None:
-    """Append snapshots that are stored as changes to the previous one, replacing leftovers."""
+    """Store a series of topology snapshots, each as its changes to the previous one.
+
+    Rows that a killed attempt has left are replaced.
+    """
     if not steps:
         return
     lake.create([SNAPSHOTS, SNAPSHOT_CHANGES])
@@ -191,7 +197,7 @@ def require_no_timeline(lake: Lake, snapshot_ids: Iterable[str]) -> None:
 
 
 def require_no_later_steps(lake: Lake, snapshot_id: str) -> None:
-    """Raise if later snapshots of a timeline are built on this one."""
+    """Raise if a snapshot cannot be dropped, as later ones are stored as changes to it."""
     steps = lake.steps()
     if not steps:
         return
@@ -261,7 +267,7 @@ def write_topology(lake: Lake, tables: Mapping[str, DataFrame]) -> dict[str, int
 
 
 def snapshot_frame(lake: Lake, snapshot: SnapshotRow) -> DataFrame:
-    """Return a snapshot's row as a frame, without its `loaded_at` yet."""
+    """Return a snapshot's row for table `snapshots` as a DataFrame, with a null `loaded_at`."""
     start = snapshot.valid_from
     aware = start if start.tzinfo else start.replace(tzinfo=UTC)
     row = {
@@ -311,9 +317,10 @@ def _write_changes(lake: Lake, inspection: Inspection, snapshots: DataFrame) -> 
 
 
 def _forget_plans(lake: Lake, snapshot_ids: Collection[str]) -> None:
-    """Delete the stored routes and resets of dropped snapshots whose names are being reused.
+    """Delete the stored routes and round-robin resets of dropped snapshots whose names recur.
 
-    A plan's ID depends only on the snapshot's name, so routing would reuse the old plans.
+    The ID of a put's routes depends only on the snapshot's name, so routing would reuse the old
+    ones.
     """
     if not snapshot_ids:
         return

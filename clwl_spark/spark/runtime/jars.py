@@ -193,7 +193,7 @@ class JarsMissing(SetupError):
 
 
 def jars_folder(cache: Path) -> Path:
-    """Return the folder of the JARs of this release of Delta."""
+    """Return the cache's subfolder for the JARs of the supported Delta Lake release."""
     return cache / "jars" / f"delta-{DELTA}"
 
 
