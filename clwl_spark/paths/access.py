@@ -127,7 +127,7 @@ def _possible_rules(network: Network, entrance: Entrance) -> list[_Rule]:
 
 
 def chlauth_key(network: Network, entrance: Entrance) -> Hashable:
-    """Return a key that is equal for the senders to which the same CHLAUTH rules apply."""
+    """Return a cache key that is equal for inbound connections with the same CHLAUTH rules."""
     return tuple(_possible_rules(network, entrance))
 
 
@@ -171,9 +171,9 @@ def _may_overlap(one: _Rule, other: _Rule) -> bool:
 def _rules_before_and_after(
     network: Network, entrance: Entrance
 ) -> list[tuple[_Rule | None, _Rule]]:
-    """Return (old, new) pairs of the CHLAUTH rules that may decide a connection across a change.
+    """Pair the CHLAUTH rules that may apply to a connection before and after a simulated change.
 
-    The old rule is one that admitted the connection. It is None if there was no such rule.
+    In each (old, new), the old rule admitted the connection. It is None if no such rule existed.
     """
     before, now = network.before, _possible_rules(network, entrance)
     old = _possible_rules(before, entrance) if before and before.channel(*entrance[:2]) else []
@@ -315,7 +315,7 @@ class _Grant(NamedTuple):
 
 @cached_per_network
 def _look_up_authority(network: Network, qmgr: str, user: str, queues: tuple[str, ...]) -> _Grant:
-    """Return the authorities a user lacks to put to one of `queues`, or to connect if empty."""
+    """Look up which authorities a user lacks to put to one of `queues`, or to connect if none."""
     if user in _PRIVILEGED:
         return _Grant()
     objtype, needed = ("QUEUE", {"PUT", "SETALL"}) if queues else ("QMGR", {"CONNECT", "SETALL"})

@@ -225,7 +225,7 @@ class PutFailure:
 
     @property
     def advice(self) -> list[str]:
-        """The lines that are printed below the cause: its consequence, if any, and the fix."""
+        """The lines of text to print under a failed put's cause: any consequence, and the fix."""
         return [*filter(None, [self.consequence]), f"fix: {self.fix}"]
 
 
@@ -264,7 +264,7 @@ def explain_failed_step(put: PlannedPut, step: str, name: str) -> DetailAndFix:
 
 
 def _dead_letter_outcome(put: PlannedPut) -> tuple[str | None, str]:
-    """Return the dead-letter queue, if any, and a sentence on a channel's undeliverable message."""
+    """Return where a channel dead-letters a message it cannot put: (queue or None, explanation)."""
     if not put.has_arrived:
         return None, ""
     network = Network(put.index)
@@ -282,7 +282,7 @@ def _describe_local_queue(put: PlannedPut, name: str) -> str:
 
 
 def _alter_local_queue(put: PlannedPut, name: str, **attributes: object) -> str:
-    """Return the ALTER command for a queue on the putting queue manager."""
+    """Format an MQSC ALTER command for a queue on the putting queue manager."""
     queue = put.own(name)
     return commands.alter(queue[c.QTYPE] if queue else "QLOCAL", name, **attributes)
 
@@ -502,6 +502,7 @@ def _explain_default_xmitq(put: PlannedPut, name: str) -> DetailAndFix:
 
 
 def _explain_resolution_loop(put: PlannedPut, _name: str) -> DetailAndFix:
+    """Return (problem, fix) for a put whose aliases and remote queues resolve in a circle."""
     names = join_names(describe_queue(x) for x in put.definitions)
     return (
         (
@@ -513,6 +514,7 @@ def _explain_resolution_loop(put: PlannedPut, _name: str) -> DetailAndFix:
 
 
 def _explain_publish_disabled(put: PlannedPut, name: str) -> DetailAndFix:
+    """Return (problem, fix) for a publication that fails because a topic has PUB(DISABLED)."""
     rows = [x for x in put.index.lookup(TOPICS, c.TOPIC, [name]) if x[c.PUB_ENABLED] is False]
     is_own = any(x[c.QMGR] == put.qmgr for x in rows)
     hosts = (

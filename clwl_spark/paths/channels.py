@@ -53,17 +53,17 @@ class Link(NamedTuple):
     dest: str
 
     def waiting(self, cause: str, name: str, owner: str, diagnosis: DetailAndFix) -> Ending:
-        """Build the result for messages that stay on this link's transmission queue."""
+        """Build the "waiting" delivery result for messages that stay on a channel's XMITQ."""
         where = (Disposition.WAITING, self.qmgr, self.xmitq)
         return Ending(*where, 0, cause, name, owner, self.channel, diagnosis=diagnosis)
 
     def doubt(self, cause: str, name: str, owner: str, diagnosis: DetailAndFix) -> Ending:
-        """Build the "unknown" result for messages that this link's channel may not deliver."""
+        """Build the "unknown" delivery result for messages that a channel may not deliver."""
         waiting = self.waiting(cause, name, owner, diagnosis)
         return replace(waiting, disposition=Disposition.UNKNOWN, queue="")
 
     def endings(self, check: ChannelCheck) -> list[Ending]:
-        """Convert a channel's faults to message results: waiting if certain, or else unknown."""
+        """Turn each fault of a channel into a delivery result: waiting if certain, or unknown."""
         return [
             (self.waiting if x.answer == Answer.NO else self.doubt)(
                 x.cause, x.object, x.owner, (x.text, x.fix)
@@ -91,7 +91,7 @@ class Crossing(NamedTuple):
     check: ChannelCheck = ChannelCheck()
 
     def with_put_authority(self, network: Network, put: Put) -> "Crossing":
-        """Add to this channel transfer a warning if the receiving MCA may lack put authority."""
+        """Return a channel's predicted result, adding a warning if its MCA may lack authority."""
         link, (obstacles, is_assumed) = self.link, self.check
         check = can_put(network, Connection(link.qmgr, link.channel, link.dest), put)
         if check == ChannelCheck():

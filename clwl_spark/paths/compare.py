@@ -36,7 +36,10 @@ class FlowChange:
 
     @property
     def _ending_pairs(self) -> list[tuple[Endings, Endings]]:
-        """The (before, after) results of a put's STREAMQ, eventual and current deliveries."""
+        """A put's delivery results (before, after) a simulated change, in three pairs.
+
+        They are for its STREAMQ copies, for its messages after any wait, and for its messages now.
+        """
         old, new = self.before, self.after
         return [
             (old.streamed, new.streamed),
@@ -54,7 +57,7 @@ class FlowChange:
 
     @cached_property
     def is_touched(self) -> bool:
-        """Whether the change is on the put's path, even if its messages end as before."""
+        """Whether a simulated MQ change alters a put's path, even if its messages end as before."""
         old, new = self.before, self.after
         return (
             self.is_exposed
@@ -130,7 +133,7 @@ class FlowChange:
 
 
 def _path_key(flow: Flow) -> list[object]:
-    """Return a key for comparing a put's resolved names, routes and channels across snapshots."""
+    """Return a put's resolved names, routes and channels, in a form comparable across snapshots."""
     rows = (x for hop in flow.hops for x in (hop.plan, *hop.candidates))
     links = (x.link for x in flow.crossings)
     return [*(x | {c.SNAPSHOT_ID: "", c.PLAN_ID: 0} for x in rows), *links]
@@ -142,6 +145,7 @@ def _gains(old: Endings, new: Endings) -> dict[Ending, float]:
 
 
 def _harmful_share(endings: Endings) -> float:
+    """Return the share of a put's messages that are known not to reach their reader."""
     return sum(y for x, y in endings.items() if x.is_harm)
 
 
@@ -181,7 +185,10 @@ class EndingImpact:
 def impacts_by_ending(
     changes: Iterable[FlowChange], part: Callable[[FlowChange], Endings]
 ) -> list[EndingImpact]:
-    """Total the messages and puts per delivery result that `part` selects, largest first."""
+    """Group the puts that a change affects by delivery result, with the most messages first.
+
+    `part` picks the results to count for each put, such as its new failures.
+    """
     groups: dict[Ending, EndingImpact] = {}
     for change in changes:
         for ending, share in part(change).items():
@@ -208,7 +215,10 @@ class FlowComparison:
 
     @cached_property
     def unknowns(self) -> list[EndingImpact]:
-        """The uncertain deliveries of the puts that the change touches; all if `all_matter`."""
+        """The deliveries that cannot be confirmed after a simulated change, with message counts.
+
+        Puts that the change does not touch are left out, unless `all_matter` is set.
+        """
         uncertain = (x for x in self.changes if x.unknowns and (self.all_matter or x.is_touched))
         return impacts_by_ending(uncertain, lambda x: x.unknowns)
 

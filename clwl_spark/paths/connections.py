@@ -130,13 +130,13 @@ class _Ends:
 
     @cached_property
     def sender(self) -> Row:
-        """The definition of the sending end, which is the CLUSRCVR for an automatic CLUSSDR."""
+        """The definition of a channel's sending end; for an automatic CLUSSDR, the CLUSRCVR's."""
         qmgr, channel, _, is_automatic = self.connection
         return self.receiver if is_automatic else self.network.channel(qmgr, channel)
 
     @property
     def old(self) -> "_Ends | None":
-        """The channel's two ends before the simulated change; None if it is new or no change."""
+        """A channel's two ends before the simulated change; None without one, or if it is new."""
         old = self.earlier
         is_outside = not self.connection.qmgr
         return old if old and (old.receiver if is_outside else old.sender) else None
@@ -207,7 +207,7 @@ class _Ends:
         return f"{commands.command('PING', 'CHANNEL', self.connection.channel)} on {where}"
 
     def obstacle(self, answer: Answer, cause: str, text: str, fix: str, at: Row) -> Obstacle:
-        """Build a channel fault that blames the definition `at`, with both ends as evidence."""
+        """Build the report of a fault in the channel definition `at`, with its fix and evidence."""
         rows = {id(x): x for x in (at, self.sender, self.receiver) if x}.values()
         evidence = tuple((x, f"{x[c.CHLTYPE]} {x[c.CHANNEL]} on {x[c.QMGR]}") for x in rows)
         return Obstacle(answer, cause, at[c.QMGR], at[c.CHANNEL], text, fix, self.ping, evidence)
@@ -254,7 +254,7 @@ def can_start(network: Network, connection: Connection) -> ChannelCheck:
 
 
 def can_put(network: Network, connection: Connection, put: Put) -> ChannelCheck:
-    """Return whether a receiving channel's user may lack the authority to put a message."""
+    """Check whether a receiving channel's user may put a message; the result has any warnings."""
     qmgr, channel, dest, _ = connection
     if put.object_type == ObjectType.TOPIC or put.object_name == ANY_QUEUE:
         return ChannelCheck()
@@ -309,7 +309,10 @@ def _run_checks(
 
 
 def list_connections(network: Network) -> Iterator[Connection]:
-    """Yield a connection for each CLUSRCVR, matched manual CLUSSDR, and SDR or SVR channel."""
+    """Yield the channel, sending and receiving queue manager of each connection in a snapshot.
+
+    There is one for each CLUSRCVR, SDR and SVR, and each manual CLUSSDR that has a CLUSRCVR.
+    """
     snapshot, qmgrs = network.snapshot, sorted(network.defined)
     receivers = {x[c.CHANNEL]: x[c.QMGR] for x in snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, qmgrs)}
     yield from (Connection("", *x, is_automatic=True) for x in receivers.items())
@@ -478,6 +481,7 @@ def _known_addresses(network: Network, qmgr: str) -> set[Address]:
 
 
 def _starts_with_qmgr(listener: Row) -> bool:
+    """Return whether a listener's CONTROL makes it start with its queue manager."""
     return listener[c.CONTROL] in ("QMGR", "STARTONLY")
 
 

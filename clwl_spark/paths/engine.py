@@ -51,7 +51,7 @@ def build_hop(
 
 
 def _point_to_point_branch(put: Put, plan: Row, network: Network) -> Branch:
-    """Return where a put to a sender channel's XMITQ leads: a next put, or out of the snapshot."""
+    """Return the next put of a message sent over a SDR or SVR, or that it leaves the snapshot."""
     name, for_qmgr, xmitq = plan[c.RESOLVED_OBJECT], plan[c.RESOLVED_QMGR], plan[c.XMITQ]
     other = network.other_end(put.qmgr, xmitq, for_qmgr)
     if other is None:
@@ -61,7 +61,7 @@ def _point_to_point_branch(put: Put, plan: Row, network: Network) -> Branch:
 
 
 def _cluster_branch(put: Put, plan: Row, route: Row, network: Network) -> Branch:
-    """Return where one route of a cluster workload choice leads: to the next put, or to its end."""
+    """Return where one cluster route takes a put's messages: to a further put, or a final place."""
     dest, name, share = route[c.DEST_QMGR], route[c.DEST_OBJECT], route[EXPECTED_SHARE]
     end = RouteEnd(_end_kind(plan), dest, name)
     is_copy = end.end == End.TOPIC and plan[c.CLROUTE] != ClusterRoute.TOPICHOST
@@ -151,9 +151,9 @@ class Paths:
     def merged_by_persistence(
         self, traffic: Mapping[Put, float], *changed: Network
     ) -> dict[Put, float]:
-        """Add nonpersistent puts' message counts to the persistent ones where they end alike.
+        """Return message counts by put, with nonpersistent puts counted as persistent if possible.
 
-        They differ only if a channel cannot dead-letter a message, here or in a changed network.
+        Persistence matters only if a channel cannot dead-letter a message, here or in `changed`.
         """
 
         def can_block(flow: Flow) -> bool:
@@ -207,7 +207,7 @@ class Paths:
             level = following
 
     def steps_at(self, puts: Collection[Put]) -> dict[Put, Step]:
-        """Return what happens to each put's messages on its first hop only. It is cached."""
+        """Return what becomes of each put's messages on their first hop only; cached."""
         network, name = self.network, self.network.snapshot_id
         if new := {x: x.request(name) for x in puts if x not in self.steps}:
             plans = self.plans_of(new.values())
@@ -219,7 +219,7 @@ class Paths:
         return {x: self.steps[x] for x in puts}
 
     def steps_of(self, hops: Collection[Hop]) -> list[Step]:
-        """Return what happens to messages on hops whose routes the caller has computed."""
+        """Work out what becomes of the messages at each of these hops, given their routes."""
         network, has_exit = self.network, self.rule_set.exit_function is not None
         hosts = {x[c.DEST_QMGR] for hop in hops for x in hop.routes}
         network.prefetch(hosts | {x.place.qmgr for x in hops})
@@ -258,7 +258,7 @@ class Paths:
         return {x: build_flow(x, self.steps, self.network, most_hops) for x in distinct}
 
     def streams(self, flow: Flow) -> list[tuple[Put, float]]:
-        """Return the STREAMQ puts that a traced put's delivered messages cause, with shares."""
+        """Return the puts to STREAMQs that a put's delivered messages cause, with shares."""
         return [
             (Put(x.qmgr, name, length=flow.put.length), share)
             for x, share in flow.endings.items()

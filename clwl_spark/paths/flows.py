@@ -92,7 +92,7 @@ class ExpectedVisits:
 
 
 def expected_visits(transitions: Transitions) -> ExpectedVisits:
-    """Return how often a message visits each hop on average, and any routing loops.
+    """Return how often a message passes each hop of its possible paths on average, and any loops.
 
     The hops form a Markov chain, and every message starts at hop 0.
     """
@@ -251,7 +251,7 @@ class Step:
 
     @property
     def crossings(self) -> list[Crossing]:
-        """What happens on each channel that carries messages away from this hop."""
+        """The predicted result of each channel that carries a put's messages away from this hop."""
         return [x.crossing for x in self.transfers if x.crossing]
 
     @property
@@ -324,7 +324,10 @@ def _branch_crossing(
 def _follow_branch(
     network: Network, hop: Hop, branch: Branch, crossing: Crossing | None
 ) -> Transfer:
-    """Return how messages on one route end, or their next put; neither if subscribers get them."""
+    """Work out what becomes of the messages on one route of a put: a result, or a further put.
+
+    There is neither if the route ends at a topic, whose subscribers are handled separately.
+    """
     share = branch.share * (hop.plan["choices"] if branch.route else 1)
     if crossing and crossing.failure:
         return Transfer(share, branch, crossing, crossing.failure)
@@ -406,9 +409,9 @@ def _inherited_topic_value(topics: Sequence[Row], column: str) -> str | None:
 
 
 def _forward_from_topic_host(network: Network, hop: Hop, arrival: Arrival) -> Iterator[Transfer]:
-    """Yield the put by which a topic host sends its own application's publication to others.
+    """Yield the extra put with which a topic host forwards a local publication to the cluster.
 
-    The application's plan is local, so the copies are planned as if the host had received it.
+    The application's own put is local, so the copies are routed as if the host had received it.
     """
     topics, qmgr = _topics_above(network, arrival), arrival.qmgr
     hosts = {x[c.QMGR] for x in topics if x[c.CLUSTER] and x[c.CLROUTE] == ClusterRoute.TOPICHOST}
@@ -467,11 +470,12 @@ class Flow:
 
     @property
     def hops(self) -> list[Hop]:
+        """The hops on all paths of a put, each with the routes that it chooses from."""
         return [x.hop for x in self.steps]
 
     @property
     def crossings(self) -> list[Crossing]:
-        """What happens on each channel along all paths of the put."""
+        """The predicted result of each channel that a put's messages cross, on all their paths."""
         return [x for step in self.steps for x in step.crossings]
 
     @property
@@ -504,7 +508,10 @@ class Flow:
         return {x.link.dest for x in self.crossings if x.check.is_assumed}
 
     def share(self, *dispositions: Disposition) -> float:
-        """Return the share of messages, or number of copies, that end as, say, REFUSED."""
+        """Return the share of a put's messages with these dispositions, such as REFUSED.
+
+        For a publication, it is the number of subscribers' copies.
+        """
         return sum((y for x, y in self.endings.items() if x.disposition in dispositions), 0.0)
 
     def path_to(self, ending: Ending) -> list[Hop]:
@@ -541,7 +548,10 @@ class Flow:
 def walk_hops(
     start: Put, onward: Callable[[Put], Iterable[tuple[Put, float]]], max_hops: int
 ) -> tuple[dict[Put, int], ExpectedVisits]:
-    """Return the puts that a put leads to, with hop numbers, and a message's visits to each."""
+    """Follow a put from hop to hop; return each put reached with its hop number, and visits.
+
+    The visits are how often a message passes each of these puts on average.
+    """
     levels, positions, queue = {start: 1}, {start: 0}, [start]
     transitions = []
     for put in queue:
@@ -573,7 +583,7 @@ def flow_of_stopped_sender(put: Put) -> Flow:
 def build_flow(
     put: Put, steps: Mapping[Put, Step], network: Network, max_hops: int, *, waits: bool = True
 ) -> Flow:
-    """Combine a put's evaluated hops into the shares of messages delivered, refused and so on.
+    """Return the shares of a put's messages that are delivered, refused and so on, over all hops.
 
     `steps` must have every hop. With `waits=False`, messages pass channels that are down.
     """
@@ -626,7 +636,7 @@ def _refusals(step: Step) -> list[tuple[Ending, float]]:
 def _transfer_endings(
     transfer: Transfer, reached: Mapping[Put, Step]
 ) -> list[tuple[Ending, float]]:
-    """Return how messages on one route end at this hop, or fail at the next put, with shares."""
+    """Return (delivery result, share) for messages that end on one route or fail at its far end."""
     ending, to = transfer.ending, transfer.to
     if to is None:
         return [(ending, 1.0)] if ending and ending.disposition != Disposition.REFUSED else []

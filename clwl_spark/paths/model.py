@@ -55,7 +55,7 @@ class Put:
 
     @classmethod
     def of(cls, request: Request, bind: str = Bind.AS_Q_DEF.value, length: int = 0) -> "Put":
-        """Build a put from a routing request's names, a bind option and a message length."""
+        """Build a put from a routing request's queue manager and target, plus bind and length."""
         names = (request.qmgr, request.object_name, request.object_qmgr)
         return cls(*names, request.via, request.object_type, bind, length, request.scope or "")
 
@@ -123,7 +123,7 @@ class Hop:
 
     @property
     def onward(self) -> list[tuple[Put, float]]:
-        """The puts that channels make at the next hop, each with its share of the messages."""
+        """The puts that channels make on the next queue managers, each with its message share."""
         shares: dict[Put, float] = {}
         for branch in self.branches:
             if branch.to:
@@ -279,6 +279,7 @@ class Ending:
         return self._detail_and_fix()[1]
 
     def _detail_and_fix(self) -> DetailAndFix:
+        """The explanation of a delivery problem, and how to fix it."""
         return self.diagnosis(self) if callable(self.diagnosis) else self.diagnosis
 
     @property

@@ -207,7 +207,7 @@ class Network:
         return next((x for x in rows if (x[c.QMGR], x[c.KIND]) == (qmgr, kind)), {})
 
     def is_whole(self, qmgr: str, kind: str, name: str) -> bool:
-        """Return whether the attributes that an object's definition omits have MQ's defaults."""
+        """Return whether an MQ definition is complete, so that omitted attributes have defaults."""
         return bool(self._find_definition(qmgr, kind, name).get(c.WHOLE))
 
     def attribute(
@@ -379,10 +379,11 @@ _FEW_REQUESTS: Final = 1_000
 
 
 def with_later_hops(network: Network, requests: Sequence[Request]) -> list[Request]:
-    """Add guessed later-hop puts to a small batch of routing requests, to save Spark passes.
+    """Return a small batch of puts plus the puts that they probably cause on later hops.
 
-    A planning pass has a high fixed cost, and a few more requests add almost nothing to it. A wrong
-    guess is never used, and a request that was not guessed is planned in the next pass.
+    Working out all their routes together saves Spark passes. A planning pass has a high fixed cost,
+    and a few more requests add almost nothing to it. A wrong guess is never used, and a request
+    that was not guessed is planned in the next pass.
     """
     found, seen = [*requests], {*requests}
     if len(found) > _FEW_REQUESTS:

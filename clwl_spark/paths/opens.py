@@ -265,7 +265,7 @@ def is_isolated(network: Network, qmgr: str) -> bool:
 
 
 def repository_access_key(network: Network, qmgr: str) -> tuple[object, ...]:
-    """Return a key for detecting that a change alters a member's access to full repositories."""
+    """Summarize a member's access to its full repositories, for comparing two snapshots."""
     clusters = sorted(network.snapshot.clusters(qmgr))
     return _unseen_cluster(network, qmgr), *(_find_isolation(network, qmgr, x) for x in clusters)
 
@@ -345,7 +345,10 @@ def _cached_rows(
 
 
 def _stale_entries_to_learn(network: Network, hop: Hop) -> tuple[str, Sequence[StaleEntry]]:
-    """Return QCLUSTER or TCLUSTER, and the deleted instances that a sender may have cached."""
+    """Return the deleted cluster queues or topics that a repository may still offer to a put.
+
+    They follow the keyword that displays them: QCLUSTER or TCLUSTER.
+    """
     qmgr, plan = hop.place.qmgr, hop.plan
     if (string := topic_string(plan)) is not None:
         keyword, column, entries = "TCLUSTER", c.TOPIC, stale_topics(network, string)

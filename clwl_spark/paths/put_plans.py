@@ -214,6 +214,7 @@ def replan_with_statuses(
 
 
 def _request_for_plan(put: PutPlan) -> Request:
+    """Extract the snapshot, queue manager and target from a put's computed routes."""
     return Request(*(put.plan[name] for name in REQUEST))
 
 
@@ -241,7 +242,7 @@ def _collect_rows(frame: DataFrame) -> list[Row]:
 
 
 def candidate_order(row: Row) -> tuple[Any, ...]:
-    """Return the sort key of a put's candidate routes: by publication copy, then route order."""
+    """Return the sort key that orders a put's candidate routes, publication copy by copy."""
     return tuple(row[name] for name in CANDIDATE_ORDER)
 
 
@@ -263,7 +264,10 @@ def _surviving_routes(candidates: Sequence[Row], sender: Row) -> list[Row]:
 
 
 def shares_by_choice(candidates: Sequence[Row], mruc: int) -> dict[int, list[tuple[Row, Fraction]]]:
-    """Return a put's remaining routes with their long-run message shares, per publication copy."""
+    """Return each route's long-run share of a put's messages, by copy of a publication.
+
+    Eliminated routes are left out. A put to a queue has only one copy.
+    """
     found = {}
     surviving = (row for row in candidates if row[c.ELIMINATED_BY] is None)
     for choice, group in groupby(surviving, key=lambda row: row[c.CHOICE]):

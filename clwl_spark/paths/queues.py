@@ -239,7 +239,7 @@ class Fallback(NamedTuple):
     retry: tuple[str, str] | None = None
 
     def applied_to(self, refusal: Ending) -> Ending:
-        """Convert a failed put to what MQ then does, such as dead-lettering the message."""
+        """Return what MQ does after a put of its own fails, such as dead-letter the message."""
         disposition, queue, channel, why, retry = self
         if retry and refusal.reason in _RETRIED:
             disposition, queue, (channel, why) = Disposition.BLOCKING, "", retry
@@ -251,7 +251,10 @@ class Fallback(NamedTuple):
 
 
 def length_limits(values: Iterable[int | None]) -> list[int]:
-    """Return the message lengths that reach these MAXMSGL values, with and without MQ headers."""
+    """Return the sorted message lengths at which a put starts to exceed these MAXMSGL values.
+
+    Each value gives three: without a header, with an MQDLH and with an MQXQH.
+    """
     limits = {int(column_default(QUEUES.name, c.MAXMSGL)) if x is None else x for x in values}
     return sorted({x - header for x in limits for header in (0, DLH_LENGTH, XQH_LENGTH)})
 

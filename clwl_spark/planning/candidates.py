@@ -60,7 +60,7 @@ def queue_instances(plans: DataFrame, senders: DataFrame, topology: TopologyFram
 
 
 def qmgr_instances(plans: DataFrame, senders: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """List the queue manager that each put names, and its aliases on other queue managers.
+    """List the destinations of puts that name a queue manager: itself, and its cluster aliases.
 
     Args:
         plans: (plan_id, snapshot_id, viewer, resolved_object, resolved_qmgr, reason) of kind QMGR.
@@ -126,7 +126,7 @@ def _as_instances(
     dest_object: str,
     choice: Column | None = None,
 ) -> DataFrame:
-    """Convert hosts of a queue or topic into destination rows; `choice` defaults to 0."""
+    """Convert cluster queue or topic rows into the destinations that workload rules compare."""
     choice = F.lit(0) if choice is None else choice
     return rows.select(
         c.PLAN_ID,

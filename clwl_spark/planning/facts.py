@@ -121,7 +121,7 @@ def transmission_queues(sender: Mapping[str, Any]) -> TransmissionQueues:
 
 
 def parse_facts(document: str | None) -> dict[str, Any]:
-    """Parse the JSON document of a queue manager's possible routes and routing attributes.
+    """Parse the JSON with a queue manager's possible routes that is sent to Spark workers.
 
     None gives empty lists. PLANS and ROUTES always have all columns.
     """
@@ -156,9 +156,10 @@ def build_facts_from_frames(
     resets: Mapping[str, Sequence[str]] | None = None,
     by_factor: bool = False,
 ) -> DataFrame:
-    """Pack DataFrames of route plans and candidates into one JSON document per sender.
+    """Return a DataFrame with a JSON document of possible routes per sending queue manager.
 
-    Candidates are read once per group of senders.
+    Spark workers route messages from these documents. Candidates are read once per group of
+    senders.
     """
     tables = {x: getattr(topology, x) for x in SENDER_TABLES}
     survivors = candidates.where(F.col(c.ELIMINATED_BY).isNull()).select(*CANDIDATE_COLUMNS)
@@ -171,7 +172,7 @@ def build_facts_from_frames(
 
 
 def sender_groups(plans: pa.Table) -> Iterator[pa.Table]:
-    """Split route plans into groups of about PLANS_AT_ONCE, keeping each sender's together."""
+    """Yield a table of distinct puts in groups of bounded size, never splitting a queue manager."""
     senders: list[str] = []
     size = 0
     for count in pc.value_counts(plans[c.QMGR]).to_pylist():
@@ -238,7 +239,7 @@ def build_facts(  # noqa: PLR0913  (most are optional keywords)
 
 
 def _distinct_channels(*used: pa.Table) -> pa.Table:
-    """Return the distinct (qmgr, remote_qmgr, channel) of routes or of balancing history."""
+    """Return the distinct (qmgr, remote_qmgr, channel) in Arrow tables of cluster routes."""
     chosen = [x.select([c.QMGR, c.DEST_QMGR, c.CHANNEL]) for x in used]
     channels = pa.concat_tables([x.rename_columns(_CHANNEL.names).cast(_CHANNEL) for x in chosen])
     return channels.group_by(_CHANNEL.names).aggregate([])
@@ -270,7 +271,7 @@ def _sender_rows(
 
 
 def _narrow_to_senders(table: ds.Dataset | DataFrame, senders: pa.Table) -> ds.Dataset | DataFrame:
-    """Filter a topology table cheaply, keeping at least the senders' rows."""
+    """Cheaply filter a configuration table, keeping at least the rows of some queue managers."""
     snapshots, qmgrs = (pc.unique(senders[x]) for x in _SENDER)
     if isinstance(table, DataFrame) and (rows := rows_at_hand(table)) is not None:
         table = ds.dataset(rows)
@@ -282,6 +283,7 @@ def _narrow_to_senders(table: ds.Dataset | DataFrame, senders: pa.Table) -> ds.D
 
 
 def _collect_dataset(table: DataFrame, columns: Sequence[str]) -> ds.Dataset:
+    """Collect some columns of a DataFrame to the driver as an Arrow dataset."""
     return ds.dataset(to_arrow(table.select(*columns)))
 
 

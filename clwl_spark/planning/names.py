@@ -219,7 +219,10 @@ def _is_qmgr_alias() -> Column:
 
 
 def _reachable_names(requests: DataFrame, definitions: DataFrame, senders: DataFrame) -> DataFrame:
-    """List the names that each sender's puts can resolve through: opened, targets and XMITQs."""
+    """List by queue manager the names that resolving its puts may need to look up.
+
+    These are the opened names, and the targets and XMITQs of its queue definitions.
+    """
     by_group = F.when(F.col(c.IGQ), QSG_TRANSMIT_QUEUE)
     columns = [
         requests.select(*VIEW_KEY, F.explode(F.array(c.OBJECT_NAME, c.OBJECT_QMGR)).alias(NAME)),
@@ -232,13 +235,13 @@ def _reachable_names(requests: DataFrame, definitions: DataFrame, senders: DataF
 
 
 def _definitions_with_names(definitions: DataFrame, names: DataFrame) -> DataFrame:
-    """Keep the queue definitions whose name is among their sender's `names`."""
+    """Keep the queue definitions whose queue manager and name are in the DataFrame `names`."""
     matching = definitions.join(names, [*VIEW_KEY, NAME], "left_semi")
     return matching.select(*VIEW_KEY, NAME, *DEFINITION)
 
 
 def _resolve_batches(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """Resolve queue names in a Spark worker: one row per sender in, one per opened name out."""
+    """Run MQ's name resolution in `mapInArrow`: a row per queue manager in, per opened name out."""
     for batch in batches:
         rows = [row for sender in batch.to_pylist() for row in _resolve_sender(sender)]
         yield pa.RecordBatch.from_struct_array(pa.array(rows, pa.struct(_ARROW_SCHEMA)))

@@ -96,7 +96,7 @@ class LookupContext:
     materialize: Materialize
 
     def channels(self, senders: DataFrame, targets: DataFrame) -> DataFrame:
-        """Return the CLUSRCVRs of `targets` that each sender sees, with channel status."""
+        """Return the CLUSRCVRs of `targets` that each sending queue manager sees, with status."""
         in_view = channels_after_first_open(senders, self.topology, targets)
         return self.materialize(with_channel_status(in_view, self.topology, targets))
 
@@ -167,7 +167,10 @@ def _with_topic_aliases(
 
 
 def _instance_builders(queues: DataFrame) -> Mapping[str, Callable[..., DataFrame]]:
-    """Map the kinds of put that may occur (QUEUE, QMGR) to functions that list destinations."""
+    """Return the functions that list destinations for puts to a cluster queue or queue manager.
+
+    The one for queue managers is left out if no put is known to need it.
+    """
     builders = {PlanKind.QUEUE.value: queue_instances, PlanKind.QMGR.value: qmgr_instances}
     rows = rows_at_hand(queues)
     if rows is None:
@@ -336,7 +339,7 @@ STATUS_EDITS: Final = (
 
 
 def copy_for_variants(rows: DataFrame, variants: DataFrame) -> DataFrame:
-    """Copy rows of route plans or candidates under each new plan_id that `variants` lists.
+    """Duplicate the rows that describe puts' routes under new IDs, so that copies can be altered.
 
     Args:
         variants: `base_id`, the plan to copy; `plan_id`, the copy's; and any other columns.
@@ -345,11 +348,11 @@ def copy_for_variants(rows: DataFrame, variants: DataFrame) -> DataFrame:
 
 
 def patch_candidates(candidates: DataFrame, variants: DataFrame, *edits: DataFrame) -> DataFrame:
-    """Copy candidate routes under new plan IDs, and edit attributes such as channel status.
+    """Copy puts' candidate routes under new IDs, with attributes such as channel status changed.
 
-    Edits apply in order, and `eliminated_by` is dropped. A column `new_X` of an edit replaces X
-    unless it is null, and a new status brings its tier. The edit's other columns select the copies,
-    and must be unique.
+    Each of `edits` is a DataFrame, applied in order. Its column `new_X` replaces X unless it is
+    null, and its other columns, which must be unique, select the copies. A new status brings its
+    tier, and `eliminated_by` is dropped.
     """
     rows = copy_for_variants(candidates.drop(c.ELIMINATED_BY), variants)
     for edit in edits:
@@ -518,9 +521,9 @@ def prepare_exit(rule_set: RuleSet, plans: DataFrame, topology: TopologyFrames) 
 
 
 def _with_first_open(plans: DataFrame, opened: DataFrame, edition: Edition) -> DataFrame:
-    """Add `first_open` to route plans: whether the sender must ask a full repository.
+    """Add the column `first_open` to puts: whether MQOPEN must ask a full repository.
 
-    In the first edition of the semantics, it and `clroute` are null.
+    Under the first edition of the routing rules, it and `clroute` are null.
     """
     if edition == Edition.FIRST:
         nothing = {c.FIRST_OPEN: "boolean", c.CLROUTE: "string"}

@@ -183,7 +183,8 @@ def subscribed_qmgrs(
 ) -> DataFrame:
     """Find the queue managers with a subscription matching each publication: (plan_id, qmgr).
 
-    From the second edition on, user subscriptions stand in where a viewer shows no proxy ones.
+    Proxy subscriptions decide. If the publishing queue manager shows none, user subscriptions stand
+    in, except under the first edition of the routing rules.
 
     Args:
         reached: distinct (plan_id, snapshot_id, viewer, object_name = topic string, qmgr), where

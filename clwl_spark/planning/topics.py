@@ -59,7 +59,7 @@ HOSTS_COLUMNS: Final = (c.PLAN_ID, *VIEW_KEY, c.QMGR, c.TOPIC, c.CLUSTER, c.PUB_
 
 
 def select_publications(requests: DataFrame, *, is_onward: bool = False) -> DataFrame:
-    """Select the puts to topics, and add the queue manager each `came_from` (null = an app).
+    """Select the puts to topics, and add `came_from`: the queue manager that forwarded it, or null.
 
     Args:
         requests: (plan_id, *REQUEST), with `qmgr` renamed to `viewer`.
@@ -137,10 +137,11 @@ def drop_local_publications(
     topology: TopologyFrames,
     edition: Edition,
 ) -> DataFrame:
-    """Drop the cluster topic matches of publications whose scope keeps them local (P38).
+    """Drop the publications that PUBSCOPE or their own scope keeps out of the cluster (P38).
 
-    A publication that came over a cluster channel passed this test where it was put. SEMANTICS does
-    not mention a topic host's own scopes, so they do not stop it.
+    The result is the rows of `matched`, their cluster topics, that remain. A publication that came
+    over a cluster channel passed this test where it was put. SEMANTICS does not mention a topic
+    host's own scopes, so they do not stop it.
     """
     if edition == Edition.FIRST:
         return matched
@@ -291,8 +292,10 @@ def _copy_receivers(
 
 
 def _is_topic_host() -> Column:
+    """True for the rows of cluster topics with CLROUTE(TOPICHOST)."""
     return F.col(c.CLROUTE) == ClusterRoute.TOPICHOST.value
 
 
 def _forces_proxy_subscription() -> Column:
+    """True for the rows of topics with PROXYSUB(FORCE)."""
     return F.col(c.PROXYSUB) == ProxySub.FORCE.value

@@ -84,7 +84,7 @@ class AnswerCodes:
         chosen: NDArray[np.int64],
         bound: NDArray[np.bool_],
     ) -> NDArray[np.int64]:
-        """Encode each message's routing result as one integer. Arguments are parallel arrays.
+        """Encode each message's put and chosen route as one integer, from parallel arrays.
 
         Args:
             plan: the plan's index.
@@ -145,7 +145,7 @@ class AnswerCodes:
     def _transmission_queues(
         self, others: pa.Array, plan: NDArray[np.int64], route: NDArray[np.int64]
     ) -> pa.Array:
-        """Return each routing result's transmission queue, as of its plan's snapshot.
+        """Return the transmission queue name of each routed put, according to its snapshot.
 
         Args:
             others: (answers,) the queue of answers without a remote route.
@@ -175,7 +175,7 @@ class AnswerCodes:
 
     @cached_property
     def _requests(self) -> pa.Table:
-        """The sender, opened object, snapshot and plan_id of each distinct put."""
+        """An Arrow table of each distinct put's queue manager, target, snapshot and ID."""
         plans = self._plans.plans
         qmgrs = pa.array(self._plans.qmgrs, pa.string()).take(pa.array(self._plans.sender))
         rows = plans.append_column(c.QMGR, qmgrs).select(_REQUEST_COLUMNS)
@@ -183,7 +183,7 @@ class AnswerCodes:
 
     @cached_property
     def _destinations(self) -> pa.Table:
-        """Every possible result of a put: a row per route (without XMITQ), then those without."""
+        """An Arrow table of all destinations that puts can have: cluster routes, then the rest."""
         return _dictionary_encode(
             pa.concat_tables([self._route_destinations(), self._destinations_without_route()])
         )
@@ -252,7 +252,10 @@ class Answers:
         self._all: CodedAnswers | None = None
 
     def table_for_codes(self, codes: NDArray[np.int64]) -> CodedAnswers:
-        """Serialize the decoded routing results for some codes; all cached ones if most are."""
+        """Return as Arrow IPC the puts and destinations that some integer codes stand for.
+
+        If the codes cover enough of the cache, the whole cache is returned with their row numbers.
+        """
         rows = self.decode_new(codes)
         if self._table.num_rows <= _MAX_SURPLUS * len(codes):
             self._all = self._all or _serialize_answers(self._table, rows)
@@ -261,7 +264,7 @@ class Answers:
         return _serialize_answers(table, np.arange(len(codes), dtype=np.int32))
 
     def decode_new(self, codes: NDArray[np.int64]) -> NDArray[np.int32]:
-        """Decode and cache new integer routing results, and return each code's cache row."""
+        """Return the cache row of each integer that encodes a put and its route; add new ones."""
         rows = self._rows.of(codes).astype(np.int32)
         new = np.sort(codes[rows >= self._table.num_rows])
         if len(new):
@@ -272,7 +275,7 @@ class Answers:
 
 
 def possible_answers(facts: pa.Table, snapshots: Sequence[str]) -> pa.Table:
-    """List every result that the planned puts can have: each route, or else one without."""
+    """Return an Arrow table of every destination or error that some puts could be routed to."""
     documents = {x[c.QMGR]: parse_facts(x[FACTS]) for x in facts.to_pylist()}
     if not documents:
         return decode_dictionaries(ANSWER_SCHEMA.empty_table())
@@ -296,6 +299,7 @@ def decode_dictionaries(answers: pa.Table) -> pa.Table:
 
 
 def _serialize_answers(table: pa.Table, row: NDArray[np.int32]) -> CodedAnswers:
+    """Serialize a table of puts and destinations as Arrow IPC, with its reason codes and `row`."""
     return CodedAnswers(row, table[c.REASON].to_numpy(), to_ipc(table))
 
 

@@ -85,7 +85,7 @@ class Bindings:
     def number_keys(
         self, slices: Sequence[pa.Table], plans: Sequence[NDArray[np.int32]]
     ) -> tuple[NDArray[np.int32], list[int]]:
-        """Number the opens and message groups that bind the next messages to one route.
+        """Give each message the number of the MQOPEN or message group that binds it to one route.
 
         Returns:
             (messages,) the index of each message's key, or NO_KEY if it always chooses. And for
@@ -111,9 +111,10 @@ class Bindings:
 
     @contextmanager
     def lend_to_kernel(self, key: NDArray[np.int32]) -> Iterator[BoundTo]:
-        """Yield the bound route and time of each open or group as arrays, then store changes.
+        """Lend out the routes that MQOPENs and message groups are bound to, for a `with` block.
 
-        `key` has each message's key index, in routing order, which is by sender.
+        The block gets arrays of routes and last put times, and its changes are stored afterwards.
+        `key` has each message's open or group, in routing order.
         """
         route = np.full(self._keys.num_rows, NOT_CHOSEN, dtype=np.int64)
         time = np.zeros(self._keys.num_rows, dtype=np.int64)
@@ -127,9 +128,10 @@ class Bindings:
             self._put_back(self._keys.take(used), route[used], time[used])
 
     def remaining(self, sender: int, oldest: int, *, continues: bool = False) -> StoredBindings:
-        """Return a sender's bound opens and groups whose last put is not before `oldest`.
+        """Return a queue manager's MQOPENs and groups that are still bound, with their routes.
 
-        Unless it `continues` to route, its bindings are released as they are copied.
+        Those whose last put is before `oldest` have expired. Unless `continues` is set, the working
+        copy is freed.
         """
         parts = [*self._parts[sender]] if continues else self._parts[sender]
         if not parts:
@@ -143,7 +145,10 @@ class Bindings:
     def _binding_kinds(
         self, keys: pa.Table, plan: NDArray[np.int32]
     ) -> tuple[NDArray[np.int8], int]:
-        """Return what binds each message (open, group or nothing), and count opens with no ID."""
+        """Return whether each message is bound by its MQOPEN, its group or not at all.
+
+        Also count the BIND_ON_OPEN messages with several routes that have no open_id.
+        """
         bind = keys[c.BIND].to_numpy()
         kind = np.where(bind == 0, self._plans.bind_default.take(plan), _EFFECTIVE.take(bind))
         kind[self._plans.is_publication.take(plan)] = NO_BINDING
@@ -160,7 +165,7 @@ class Bindings:
         return kind, separate_opens
 
     def _add_keys(self, name: str, ids: pa.Array, plan: NDArray[np.int32]) -> NDArray[np.int64]:
-        """Register messages' distinct open or group IDs, and return each message's index."""
+        """Number the distinct MQOPENs or message groups of some messages; return each message's."""
         request, requests = self._requests
         values = ids.dictionary_encode(null_encoding="encode")
         combined = values.indices.to_numpy().astype(np.int64) * requests.num_rows + request[plan]
@@ -173,14 +178,14 @@ class Bindings:
 
     @cached_property
     def _requests(self) -> tuple[NDArray[np.int64], pa.Table]:
-        """Return each plan's index among the distinct (sender, opened names), and those rows."""
+        """Each put's index among the distinct (queue manager, opened names), and those rows."""
         names = self._plans.plans.select([c.OBJECT_NAME, c.OBJECT_QMGR])
         rows = names.append_column(_SENDER, pa.array(self._plans.sender, pa.int32()))
         codes, first = factorize_rows(rows)
         return codes, first.cast(pa.schema(map(_KEYS.field, first.column_names)))
 
     def _take_out(self, used: NDArray[np.int32], bound_to: BoundTo) -> None:
-        """Move the stored routes of the `used` opens and groups into the arrays `bound_to`."""
+        """Move the routes that some MQOPENs and groups are bound to from storage into arrays."""
         keys = self._keys.take(used)
         ranges, senders = id_ranges(keys), pc.unique(keys[_SENDER]).to_pylist()
         parts = [
@@ -207,7 +212,7 @@ class Bindings:
     def _take_out_of_parts(
         self, parts: Sequence[tuple[int, int]], keys: pa.Table, bound_to: BoundTo
     ) -> None:
-        """Move the bound routes of some opens and groups from stored chunks into `bound_to`."""
+        """Move the bound routes of some MQOPENs and groups from stored Arrow chunks into arrays."""
         tables = [self._parts[sender][at].rows() for sender, at in parts]
         counts = [x.num_rows for x in tables]
         senders = np.repeat(np.array([x for x, _ in parts], np.int32), counts)
@@ -228,7 +233,7 @@ class Bindings:
                 self._parts[sender][at] = BindingsPart.of(table.filter(mask))
 
     def _put_back(self, keys: pa.Table, route: NDArray[np.int64], time: NDArray[np.int64]) -> None:
-        """Store the route and last put time of opens and groups, in new chunks per sender."""
+        """Store the route that each MQOPEN or message group is bound to, and its last put time."""
         sender = keys[_SENDER].to_numpy()
         ends = np.flatnonzero(sender[1:] != sender[:-1]) + 1
         for start, end in pairwise([0, *ends.tolist(), len(sender)]):
@@ -252,7 +257,7 @@ class Bindings:
 
 
 def _joinable_keys(keys: pa.Table, name: str, numbers: NDArray[np.integer[Any]]) -> pa.Table:
-    """Replace null open and group IDs, which a join would not match, and append `numbers`."""
+    """Replace null open and group IDs, so that an Arrow join matches them; append `numbers`."""
     columns = {x: keys[x] for x in (_SENDER, c.OBJECT_NAME, c.OBJECT_QMGR)}
     for column, filler in zip(IDS, (0, b""), strict=True):
         columns[column] = keys[column].fill_null(filler)

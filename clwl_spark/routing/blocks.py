@@ -40,7 +40,7 @@ _C1, _C2, _C3 = 0xCC9E2D51, 0x1B873593, 0xE6546B64
 
 @lru_cache(maxsize=4096)
 def side_key(bucket: str, part: int) -> str:
-    """Return a grouping key that Spark hashes like the key `bucket`, but that sorts before it."""
+    """Return a key that Spark sends to the same partition as `bucket`, but sorts before it."""
     target = _murmur_state(bucket.encode()) ^ len(bucket.encode())
     attempt = 0
     while True:  # One ending in 16 is ASCII.
@@ -53,7 +53,7 @@ def side_key(bucket: str, part: int) -> str:
 
 
 def bucket_of_side_key(key: str) -> str | None:
-    """Extract the original grouping key from a same-hash key made for it; None for any other."""
+    """Return the Spark grouping key behind a key crafted to share its hash; None if not crafted."""
     return key[:-4].partition(" ")[2].rpartition(_MARK)[0] if key.startswith(_MARK) else None
 
 
@@ -195,12 +195,12 @@ def extra_payload_columns(message_exit: str, *, rejects_duplicates: bool) -> tup
 
 
 def columns_from_payload(_split: str, payload: pa.Table, names: Sequence[str]) -> pa.Table:
-    """Select message columns from an Arrow table that carries them itself."""
+    """Select columns, such as message_id, from the Arrow table that travels with messages."""
     return payload.select([*names])
 
 
 def reject_documents_from_payload(payload: bytes, rows: NDArray[np.int32]) -> pa.Table | None:
-    """Read some messages' JSON reject records from Arrow IPC bytes; None if any is missing."""
+    """Read rejected messages' contents as JSON from Arrow IPC bytes; None if any is missing."""
     table = from_ipc(payload)
     if DOCUMENT not in table.column_names:
         return None
@@ -270,7 +270,10 @@ def _with_all_keys(messages: pa.Table) -> pa.Table:
 
 
 def _instance_blocks(messages: pa.Table, buckets: int) -> Iterator[dict[str, object]]:
-    """Yield a row per sender that lists the queue names to copy an any-queue route plan for."""
+    """Yield a row per queue manager with the queue names in a stream that still need routes.
+
+    These puts name a queue manager, so their routes are copied from those for any queue name.
+    """
     names = [c.QMGR, c.PLAN_ID, *OF_TEMPLATE]
     rows = messages.select(names).filter(messages[TEMPLATE].is_valid())
     distinct = rows.group_by(names).aggregate([])
@@ -280,10 +283,10 @@ def _instance_blocks(messages: pa.Table, buckets: int) -> Iterator[dict[str, obj
 
 
 def gather_tables(tables: Iterable[pa.Table], buckets: int) -> Iterator[pa.Table]:
-    """Concatenate consecutive Arrow tables of messages until they are worth packing together.
+    """Yield consecutive Arrow tables of messages merged into ones large enough to serialize.
 
-    Many plans need more rows: with 29,500 requests of eight routes each, GATHERED_ROWS gave as many
-    answers as messages.
+    Many distinct puts need more rows: with 29,500 puts of eight routes each, GATHERED_ROWS gave as
+    many distinct results as messages.
     """
     waiting: list[pa.Table] = []
     rows = size = needed = 0
@@ -318,9 +321,10 @@ def split_off_rejects(table: pa.Table) -> tuple[pa.Table, pa.Table]:
 def block_rows(
     blocks: Sequence[dict[str, object]], rows_per_byte: float, *, has_side_groups: bool = True
 ) -> Iterator[pa.RecordBatch]:
-    """Yield packed messages as one Arrow record batch, with padding rows after large ones.
+    """Yield serialized chunks of messages as an Arrow batch, with empty rows after large ones.
 
-    With `has_side_groups`, a large block gets a `side_key` in place of its bucket.
+    The empty rows limit the bytes in Spark's batches. With `has_side_groups`, a large chunk gets a
+    `side_key` in place of its grouping key.
     """
     rows: list[dict[str, object]] = []
     for block in blocks:
@@ -365,7 +369,7 @@ def message_blocks(
     *,
     compress: bool = False,
 ) -> Iterator[dict[str, object]]:
-    """Serialize valid messages into Arrow chunks, each for one group of senders, by put_seq.
+    """Yield valid messages as Arrow IPC chunks, each of one group of queue managers, by put_seq.
 
     Args:
         seen_qmgrs: the senders whose facts were already requested. New ones are added.
@@ -401,7 +405,7 @@ def message_blocks(
 def _fact_requests(
     qmgrs: pa.DictionaryArray, qmgr_buckets: Sequence[str], seen_qmgrs: set[str]
 ) -> Iterator[dict[str, object]]:
-    """Yield a placeholder row for each unseen sender, to which its route plans are joined."""
+    """Yield a row that requests a queue manager's routes, when its messages first appear."""
     names = qmgrs.dictionary.to_pylist()
     for at in np.flatnonzero(np.bincount(qmgrs.indices.to_numpy())).tolist():
         if names[at] not in seen_qmgrs:
@@ -410,7 +414,7 @@ def _fact_requests(
 
 
 def bounded_parts(table: pa.Table) -> Iterator[pa.Table]:
-    """Cut an Arrow table into slices within BLOCK_ROWS and BLOCK_BYTES; one row may be larger."""
+    """Yield slices of an Arrow table within a row and a byte limit; a single row may exceed it."""
     for start in range(0, table.num_rows, BLOCK_ROWS):
         part = table.slice(start, BLOCK_ROWS)
         # A slice shares its column's whole dictionary, so cutting would not make that smaller.

@@ -100,10 +100,10 @@ class Bucket:
     def route(
         self, facts: Mapping[str, str | Mapping[str, Any]], earlier: RoutedKeys | None = None
     ) -> Iterator[RoutedBlock]:
-        """Route all added messages, yield the packed results, and update the senders' states.
+        """Route the messages of a group of queue managers, and yield the serialized results.
 
-        If a plan is missing, or possible duplicates must first be looked up, this yields only a
-        block that reports it, and the state stays unchanged.
+        This updates their routing states. If a put's routes are missing, or possible duplicates
+        must first be looked up, it yields only a report of that, and the states stay unchanged.
 
         Args:
             facts: each sender's document of `planning.facts`, as text or parsed.
@@ -183,7 +183,7 @@ class _BucketBatch:
         self._duplicates = DuplicateFilter(self._plans.qmgrs, highest, earlier)
 
     def route(self, spool: Spool) -> Iterator[RoutedBlock]:
-        """Route all spooled messages; yield packed outcomes, and then the balancing history."""
+        """Route a batch's messages; yield the serialized results, then the balancing history."""
         for slices in spool.windows():
             yield from self._route_window(slices, Payloads(spool, self._form))
             yield from self._duplicates.drain()
@@ -206,14 +206,18 @@ class _BucketBatch:
             yield RoutedBlock(KIND_HISTORY, data=to_ipc(rows), figures=figures)
 
     def _result_if_complete(self, at: int, spool: Spool) -> Iterator[RoutedBlock]:
-        """Yield the packed outcomes of an input chunk once all its messages are processed."""
+        """Yield the serialized routing results of a chunk of messages, if all of it is routed."""
         block = spool.blocks[at]
         messages = block.messages - self._duplicates.rows[at]
         if messages and block.taken == block.messages:
             yield self._outcomes.routed(at, messages, spool, self._separate_opens.pop(at, 0))
 
     def _route_window(self, slices: list[Slice], payloads: Payloads) -> Iterator[RoutedBlock]:
-        """Sort, deduplicate and route a put_seq range; yield the states saved at each new day."""
+        """Sort, deduplicate and route the messages in one put_seq range, collecting the results.
+
+        It yields only the routing states that are saved when a queue manager's puts reach a new
+        day.
+        """
         exit_input = None if self._exit is None else ExitInput(slices, payloads)
         window = sort_window(self._build_window(slices), slices, payloads)
         window = self._duplicates.remove_from(window, payloads)
@@ -224,10 +228,10 @@ class _BucketBatch:
             self._route_part(part, exit_input)
 
     def _split_by_day(self, window: Window) -> Iterator[tuple[Window, Window]]:
-        """Split sorted messages into parts, cutting where each sender's puts reach a new day.
+        """Split sorted messages into rounds, each with one day of puts per queue manager.
 
         Yields:
-            The messages that start a day, and the part.
+            For each round, the messages that begin a new day, and all of its messages.
         """
         starts: dict[int, list[int]] = defaultdict(list)
         parts: dict[int, list[tuple[int, int]]] = defaultdict(list)
@@ -243,7 +247,7 @@ class _BucketBatch:
             yield window.taken(np.array(starts[number], np.int64)), window.taken(rows)
 
     def _save_states(self, starts: Window) -> Iterator[RoutedBlock]:
-        """Yield each sender's routing state before its first put of a day, for `saved_states`."""
+        """Yield each queue manager's serialized balancing state from before a day's first put."""
         rows = []
         for at, put_time in zip(starts.sender.tolist(), starts.put_time.tolist(), strict=True):
             qmgr = self._plans.qmgrs[at]
@@ -260,7 +264,7 @@ class _BucketBatch:
             yield RoutedBlock(KIND_SAVED, data=to_ipc(table_from_tuples(rows, SAVED_SCHEMA)))
 
     def _route_part(self, window: Window, exit_input: ExitInput | None) -> None:
-        """Choose routes for sorted messages, and collect the outcomes by input chunk."""
+        """Choose a route for each of some sorted messages, and buffer the results for output."""
         copies = self._plans.copies[window.plan]
         with self._bindings.lend_to_kernel(window.key) as bound_to:
             late, code = self._choose(window, copies, bound_to, exit_input)
@@ -271,7 +275,11 @@ class _BucketBatch:
         self._outcomes.add(block, code, outcomes)
 
     def _build_window(self, slices: list[Slice]) -> Window:
-        """Concatenate slices of messages, unsorted, adding each one's plan and open or group."""
+        """Combine slices of messages into unsorted arrays, ready for sorting and routing.
+
+        Each message gets the index of its possible routes, and of the MQOPEN or group that binds
+        it.
+        """
         keys = [x.keys for x in slices]
         plans = [self._plan_indexes(x) for x in keys]
         key, separate_opens = self._bindings.number_keys(keys, plans)
@@ -288,7 +296,7 @@ class _BucketBatch:
         bound_to: BoundTo,
         exit_input: ExitInput | None,
     ) -> tuple[NDArray[np.bool_], NDArray[np.int64]]:
-        """Run each sender's workload balancing on its sorted messages; at least one is needed.
+        """Run MQ's workload balancing on one or more sorted messages, and return the choices.
 
         Args:
             copies: (messages,) the number of choices that each makes.
@@ -323,7 +331,7 @@ class _BucketBatch:
         return late, self._answers.codes(np.repeat(plan, copies), copy, chosen, bound)
 
     def _update_states(self) -> None:
-        """Save the balancing history and bindings in the state of each sender with messages."""
+        """Copy balancing history and bound routes into each active queue manager's state."""
         for at, (qmgr, state) in enumerate(self._states.items()):
             if self._senders[at].has_routed:
                 self._update_state(at, state, continues=False)
@@ -342,7 +350,7 @@ class _BucketBatch:
             state.bindings = self._bindings.remaining(at, oldest, continues=continues)
 
     def _plan_indexes(self, keys: pa.Table) -> NDArray[np.int32]:
-        """Return the index of the route plan in force for each message at its put_time."""
+        """Return the index of each message's set of possible routes, as of its put_time."""
         ids = keys[c.PLAN_ID].combine_chunks()
         index = [self._plans.index[x] for x in ids.dictionary.to_pylist()]
         requested: NDArray[np.int32] = np.array(index, dtype=np.int32).take(ids.indices.to_numpy())

@@ -57,7 +57,10 @@ class PlanSteps:
     to: NDArray[np.int32]
 
     def at(self, plan: NDArray[np.int32], put_time: NDArray[np.int64]) -> NDArray[np.int32]:
-        """Return the route plan in force at each put_time, after channel status changes."""
+        """Return the index of the set of routes that each put has at its put_time.
+
+        A change of channel status replaces the original set, `plan`, with another.
+        """
         if not len(self.code):
             return plan
         size = len(self.moments) + 1
@@ -72,7 +75,7 @@ class PlanSteps:
 def read_plan_steps(
     documents: Sequence[Mapping[str, Sequence[int]] | None], index: Mapping[int, int]
 ) -> PlanSteps:
-    """Build arrays of the times at which channel status changes replace each route plan."""
+    """Build a lookup of when channel status changes give each put other possible routes."""
     present = [x for x in documents if x is not None]
     plan_id, since, to = ([y for x in present for y in x[name]] for name in STEP_COLUMNS)
     times = np.unique(np.array(since, dtype=np.int64))
@@ -103,7 +106,7 @@ class SnapshotSchedule:
 
 
 def snapshot_schedule(refs: Sequence[SnapshotRef]) -> SnapshotSchedule | None:
-    """Build a lookup of snapshots by put time; None if no snapshots share route plans."""
+    """Build a lookup of snapshots by put time; None unless some change only channel status."""
     if not any(x.continues for x in refs):
         return None
     names = pa.array([x.snapshot_id for x in refs], pa.string())
@@ -195,12 +198,12 @@ class BucketPlans:
 
     @cached_property
     def copies(self) -> NDArray[np.int32]:
-        """The copies of a message under each route plan: 1, or more for a publication."""
+        """How many copies of a message each distinct put sends: 1, or more for a publication."""
         return np.diff(self.first_choice).astype(np.int32)
 
     @cached_property
     def is_inhibited(self) -> NDArray[np.bool_]:
-        """Whether each put's alias or remote queue is put-disabled, failing bound puts too."""
+        """Whether each distinct put fails on a put-disabled alias or QREMOTE, even when bound."""
         kinds = pa.array([PlanKind.QUEUE.value, PlanKind.QMGR.value])
         is_refused = pc.equal(self.plans[c.REASON], Reason.PUT_INHIBITED.value)
         found = np.array(pc.and_(is_refused, pc.is_in(self.plans[c.KIND], kinds)), np.bool_)
@@ -209,11 +212,11 @@ class BucketPlans:
 
     @cached_property
     def first_planned_route(self) -> NDArray[np.int64]:
-        """The offset of each sender's routes in `routes`, not counting those of old bindings."""
+        """The row at which each queue manager's current routes begin in the table of all routes."""
         return self.first_route[self.first_choice[self.first_plan]]
 
     def choices_of(self, sender: int) -> Choices:
-        """Slice out one sender's routes and weights for workload balancing, indexed from 0."""
+        """Return one queue manager's routes and weights as the arrays that balancing works on."""
         plans = slice(*self.first_plan[sender : sender + 2])
         choices = slice(*self.first_choice[self.first_plan[sender : sender + 2]])
         routes = slice(*self.first_planned_route[sender : sender + 2])
@@ -237,7 +240,7 @@ class BucketPlans:
     def route_indexes(
         self, sender: NDArray[np.int32], route: NDArray[np.int64]
     ) -> NDArray[np.int64]:
-        """Convert route numbers that count per sender into row numbers of the table `routes`."""
+        """Convert route numbers within each queue manager to rows of the table of all routes."""
         first = self.first_planned_route
         planned = (first[1:] - first[:-1])[sender]
         restored = self.first_restored[sender] - planned
@@ -250,7 +253,7 @@ def read_facts(
     snapshots: Sequence[str],
     restored: Mapping[str, Sequence[Route]] | None = None,
 ) -> BucketPlans:
-    """Convert senders' parsed JSON documents of possible routes into arrays for balancing.
+    """Convert queue managers' possible routes from parsed JSON to arrays for workload balancing.
 
     Args:
         snapshots: all valid snapshots, in order.
@@ -345,7 +348,10 @@ def _offsets(counts: Sequence[int] | NDArray[np.integer[Any]], first: int = 0) -
 def _sort_routes(
     rows: pa.Table, index: Mapping[int, int], first_choice: NDArray[np.int64]
 ) -> pa.Table:
-    """Sort routes by put and copy, then by destination and channel; add the copy's index."""
+    """Sort an Arrow table of candidate routes by put, publication copy, destination and channel.
+
+    It adds a column that numbers each (put, copy).
+    """
     plan = np.array([index[x] for x in rows[c.PLAN_ID].to_pylist()], dtype=np.int64)
     choice = first_choice[plan] + rows[c.CHOICE].to_numpy()
     routes = rows.append_column(_CHOICE, pa.array(choice))
@@ -408,7 +414,7 @@ def _number_channels(sender: NDArray[np.int64], ends: pa.Table) -> NDArray[np.in
 def _channel_names(
     channel: NDArray[np.int64], sender: NDArray[np.int64], ends: pa.Table, senders: int
 ) -> tuple[list[tuple[str, str]], NDArray[np.int64]]:
-    """Return each channel number's (dest_qmgr, channel), and each sender's first number."""
+    """List the (dest_qmgr, channel) of each numbered channel, and each queue manager's first."""
     first = np.unique(channel, return_index=True)[1]
     unique = ends.take(pa.array(first))
     names = list(zip(unique[c.DEST_QMGR].to_pylist(), unique[c.CHANNEL].to_pylist(), strict=True))

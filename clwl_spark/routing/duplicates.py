@@ -86,7 +86,7 @@ RoutedKeys = Mapping[str, Sequence[SpilledKeys] | None]
 
 
 def routed_keys_by_qmgr(suspects: pa.Table, routed: pa.Table) -> dict[str, bytes]:
-    """Serialize the keys of already routed messages, by sender that has suspected duplicates.
+    """Return the (put_seq, message_id) of already routed messages as Arrow IPC, by queue manager.
 
     Args:
         suspects: rows of LOOKUP_SCHEMA.
@@ -130,7 +130,10 @@ class DuplicateFilter:
         self._pending: list[RoutedBlock] = []
 
     def remove_from(self, window: Window, payloads: Payloads) -> Window:
-        """Drop duplicate messages, and queue them as rejects or for a lookup in past batches."""
+        """Return sorted messages without the duplicates, which are set aside as rejects.
+
+        A late message causes a request to look it up in earlier batches, if that is not yet done.
+        """
         if not self._is_rejecting:
             return window
         late = window.put_seq <= self._highest[window.sender]
@@ -156,7 +159,11 @@ class DuplicateFilter:
         return window.taken(is_left)
 
     def drain(self) -> list[RoutedBlock]:
-        """Return and clear the queued duplicate rejects; only lookup requests if there are any."""
+        """Return and clear the pending output of the duplicate check: rejected messages.
+
+        If some messages must first be looked up in earlier batches, only those requests are
+        returned.
+        """
         blocks, self._pending = self._pending, []
         return [x for x in blocks if x.kind == KIND_LOOKUP or not self.is_asking]
 
@@ -173,7 +180,10 @@ class DuplicateFilter:
         return was_routed
 
     def _load_routed_keys(self, window: Window) -> pa.Table:
-        """Load the keys of earlier batches' messages, for these senders and put_seq range."""
+        """Load the message IDs that earlier batches routed, to check these for duplicates.
+
+        Only the same queue managers and put_seq range are read.
+        """
         low, high = int(window.put_seq.min()), int(window.put_seq.max())
         tables = [_ROUTED.empty_table()]
         for sender in np.unique(window.sender).tolist():
@@ -186,7 +196,7 @@ class DuplicateFilter:
         return pa.concat_tables(tables)
 
     def _reject(self, window: Window, ids: pa.Array, payloads: Payloads) -> None:
-        """Queue duplicates as rejects, or request the whole messages if they are not at hand."""
+        """Set duplicate messages aside as rejects; if their contents are missing, request them."""
         for block in np.unique(window.block).tolist():
             of_block = window.block == block
             rows = window.row[of_block]
@@ -203,7 +213,7 @@ class DuplicateFilter:
             )
 
     def _request_lookup(self, window: Window, ids: pa.Array, *, is_twice: bool) -> None:
-        """Queue a request for the engine to look up these suspected duplicate messages."""
+        """Record a request to look up suspected duplicate messages before they are routed."""
         self.is_asking = True
         count = len(ids)
         cells = [
@@ -217,7 +227,7 @@ class DuplicateFilter:
 
 
 def _with_sender_index(sender: int, keys: pa.Table) -> pa.Table:
-    """Prepend the sender's index to its message keys."""
+    """Add a first column with a queue manager's index to a table of (put_seq, message_id)."""
     senders = pa.repeat(pa.scalar(sender, pa.int32()), keys.num_rows)
     return pa.Table.from_arrays([senders, *keys.columns], schema=_ROUTED)
 

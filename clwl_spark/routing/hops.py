@@ -76,7 +76,10 @@ def trail_contains(trail: Column, put: Column, count: int) -> Column:
 
 
 def pack_ticket(arrival: Column, names: Mapping[str, str] | None = None) -> Column:
-    """Pack a message's first put and path so far into a binary column; `names` maps its inputs."""
+    """Build a binary column that carries a message's first put and path so far to its next hop.
+
+    `names` gives the input columns, if they do not have the usual names.
+    """
     fields = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID, FIRST_PLAN_ID, TRAIL)
     qmgr, put_seq, message_id, plan, trail = (F.col(names[x] if names else x) for x in fields)
     text = F.concat_ws(_SEPARATOR, qmgr, F.coalesce(plan.cast("string"), F.lit("")), arrival)
@@ -178,7 +181,7 @@ def check_hops(max_hops: int) -> None:
 
 
 def timeline_heads(refs: Iterable[SnapshotRef]) -> dict[str, str]:
-    """Map each snapshot to the first of its series that differs only in channel status."""
+    """Map each snapshot to the latest one, up to itself, that changed more than channel status."""
     heads, head = {}, ""
     for ref in refs:
         head = heads[ref.snapshot_id] = head if ref.continues else ref.snapshot_id
@@ -186,7 +189,7 @@ def timeline_heads(refs: Iterable[SnapshotRef]) -> dict[str, str]:
 
 
 def paths_by_snapshot(source: TableSource, rule_set: RuleSet) -> OpenPaths:
-    """Return a function that opens a snapshot's message path tracer, caching the last few."""
+    """Return a function from a snapshot's name to a cached object that traces puts through it."""
     # Not `lru_cache`, because Spark Connect pickles this function with the stream's callback.
     opened: dict[str, Paths] = {}
     heads: dict[str, str] = {}
@@ -235,7 +238,7 @@ class FollowedHop:
 
     @property
     def depends_on_persistence(self) -> bool:
-        """Whether some message blocks a channel, so a nonpersistent one may end differently."""
+        """Whether a message at this hop blocks a channel, so that its persistence matters."""
         return any(x[j.DISPOSITION] == Disposition.BLOCKING for x in self.endings)
 
 
@@ -263,7 +266,7 @@ class HopReader:
         passed: Sequence[str] = (),
         possible: DataFrame | None = None,
     ) -> FollowedHop:
-        """Add to each routed message how it ends, or the put on the next queue manager.
+        """Add to a DataFrame of routed messages how each ends, or its put on the next hop.
 
         Args:
             outcomes: with the `OPTIONS` of their messages.
@@ -342,7 +345,7 @@ class HopReader:
     def _result_rows(
         self, results: Iterable[tuple[int, Leg, LegResult]]
     ) -> tuple[list[tuple[Any, ...]], list[Row]]:
-        """Convert how routes end into rows to join with outcomes, and rows of `hop_endings`."""
+        """Return a row per put and route with its result or next put, and rows of `hop_endings`."""
         described: dict[tuple[Any, ...], list[Row]] = {}
         rows = []
         for leg_id, leg, (endings, end, to, arrival, rule) in results:
@@ -359,7 +362,7 @@ class HopReader:
         return rows, [*unique.values()]
 
     def _with_leg_key(self, outcomes: DataFrame, limits: Sequence[int]) -> DataFrame:
-        """Add the columns that decide how an outcome continues, and its first put's identity."""
+        """Add to routed messages the columns that decide their next hop, and their origin."""
         length = F.col(c.MSG_LENGTH)
         exceeded = F.when(length.isNull(), 0)
         for count, limit in enumerate(limits):
@@ -392,14 +395,14 @@ class HopReader:
 
 
 def _leg_id() -> Column:
-    """Return a hash column that identifies a distinct put, chosen route and message options."""
+    """Build a column that hashes a put, its chosen route and its message options into an ID."""
     # xxhash64 skips nulls, so a value could otherwise be mistaken for one in the next column.
     texts = (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.XMITQ, c.BIND)
     return F.xxhash64(*_LEG_KEY, *(F.col(x).isNull() for x in texts)).alias(_LEG_ID)
 
 
 def _ending_rows(endings: Sequence[LegEnding], *, is_expected: bool) -> list[Row]:
-    """Convert the ways a message ends into `hop_endings` rows, worst first, with a hash ID."""
+    """Convert a message's delivery results to `hop_endings` rows, worst first, with one hash ID."""
     rows: list[Row] = [
         {
             j.ORDINAL: ordinal,

@@ -109,7 +109,7 @@ def select_block_columns(
 
 
 def _join_suspects(messages: DataFrame, keys: DataFrame) -> tuple[DataFrame, Column]:
-    """Left-join messages with the keys of possible duplicates; also return the test for a match."""
+    """Left-join messages with suspected duplicates; also return a Boolean column for a match."""
     prefixed = keys.select(*(F.col(x).alias(_SUSPECT_PREFIX + x) for x in keys.columns))
     is_match = (
         (F.col(c.QMGR) == F.col(_SUSPECT_PREFIX + c.QMGR))
@@ -121,7 +121,7 @@ def _join_suspects(messages: DataFrame, keys: DataFrame) -> tuple[DataFrame, Col
 
 
 def _reject_cell(column: str, put_time: Column) -> Column:
-    """Return a column as it is stored for a rejected message: as supplied, but made valid."""
+    """Return a rejected message's column as the user supplied it, made safe to store as JSON."""
     if column == c.PUT_TIME:
         return put_time
     cells = F.col(f"given_{column}" if column in _NORMALIZED_COLUMNS else column)
@@ -248,7 +248,10 @@ class UserFrame:
         return [*self.names]
 
     def result(self, rows: DataFrame, table: Table) -> DataFrame:
-        """Select a result table's columns (null if absent), then `error` and the user's columns."""
+        """Select the columns of routed messages to return to the user, with their own extra ones.
+
+        They are those of `table` (null if absent), then `error`, then the user's.
+        """
         present = {*rows.columns}
         columns = (
             F.col(x.name) if x.name in present else F.lit(None).cast(x.type).alias(x.name)

@@ -84,7 +84,7 @@ class LegResult(NamedTuple):
 def evaluate_legs(
     paths: Paths, legs: Sequence[Leg], plans: Mapping[int, PutPlan], *, is_last: bool, expects: bool
 ) -> list[LegResult]:
-    """Return how each put ends on its chosen route, or which put follows it; for one snapshot.
+    """Return for each routed put how its message ends, or its put on the next queue manager.
 
     Args:
         plans: the legs' stored plans, by ID.
@@ -123,7 +123,7 @@ def _is_onward(transfer: Transfer) -> bool:
 
 
 def unevaluated_result(leg: Leg, why: str, remedy: str) -> LegResult:
-    """Build the ending of a put whose route cannot be followed: refused, or else unknown."""
+    """Build the delivery result of an untraceable put: refused if it failed, or else unknown."""
     if leg.reason:
         ending = refused_ending(leg.at_qmgr, leg.reason, "", "", ("", ""))
     else:
@@ -133,7 +133,7 @@ def unevaluated_result(leg: Leg, why: str, remedy: str) -> LegResult:
 
 
 def _leg_hop(network: Network, leg: Leg, stored: PutPlan) -> Hop:
-    """Describe a put for path tracing with only the route that it took, even an unplanned one."""
+    """Build the hop to trace for a routed put, limited to the route that its message took."""
     plan, bind = {**stored.plan, "choices": 1}, leg.bind or Bind.AS_Q_DEF.value
     by_default = bind == Bind.AS_Q_DEF and plan[c.BIND_DEFAULT] == DefBind.GROUP
     if leg.bound:
@@ -160,13 +160,16 @@ def _leg_hop(network: Network, leg: Leg, stored: PutPlan) -> Hop:
 
 
 def _route_row(candidate: Row, share: float) -> Row:
-    """Convert a row of `route_candidates` into a route that gets a share of the messages."""
+    """Convert a row of `route_candidates` to the form that path tracing uses, with a share."""
     cluster, xmitq = candidate[c.CHANNEL_CLUSTER], candidate[c.FAILED_OBJECT]
     return {**candidate, c.CLUSTER: cluster, c.XMITQ: xmitq, EXPECTED_SHARE: share}
 
 
 def _actual_resolution(leg: Leg, plan: Row) -> Row:
-    """Return the name resolution that a message really had; a binding outlives its snapshot."""
+    """Return a routed message's resolved names, corrected to match the route that it took.
+
+    They can differ because a bound route outlives the snapshot in which it was chosen.
+    """
     found: Row = {c.REASON: 0, c.RESOLVED_OBJECT: leg.dest_object}
     if not leg.channel and not leg.is_local:
         return found | {c.KIND: PlanKind.XMITQ, c.XMITQ: leg.xmitq, c.RESOLVED_QMGR: leg.dest_qmgr}
@@ -178,7 +181,10 @@ def _actual_resolution(leg: Leg, plan: Row) -> Row:
 def _leg_endings(
     paths: Paths, leg: Leg, step: Step, routed: Transfer | None
 ) -> Iterator[LegEnding]:
-    """Yield how a put's message and copies end, except the `routed` one, and any caveats."""
+    """Yield the delivery results and caveats of a routed put's message and subscriber copies.
+
+    `routed` is the copy to leave out, because it goes on to be routed at the next hop.
+    """
     put, is_empty = step.hop.place, True
     for transfer in step.transfers:
         if transfer is routed:
@@ -199,14 +205,14 @@ def _leg_endings(
 
 
 def _doubts(step: Step) -> Iterator[Ending]:
-    """Yield the caveats of one hop, and one more if a channel on it is only assumed to run."""
+    """Yield an "unknown" result for each doubt about a hop, such as a missing channel status."""
     yield from step.doubts
     if any(x.crossing and x.crossing.is_assumed for x in step.transfers):
         yield Ending(Disposition.UNKNOWN, step.hop.place.qmgr, cause=NO_STATUS)
 
 
 def _survivors_by_choice(candidates: Sequence[Row]) -> dict[int, list[Row]]:
-    """Group the routes that no workload rule eliminated by the message copy they are for."""
+    """Return a put's routes that no workload rule eliminated, by copy of the publication."""
     choices: dict[int, list[Row]] = {}
     for x in candidates:
         if x[c.ELIMINATED_BY] is None:
@@ -215,9 +221,9 @@ def _survivors_by_choice(candidates: Sequence[Row]) -> dict[int, list[Row]]:
 
 
 def _local_subscriber_share(leg: Leg, candidates: Sequence[Row]) -> float:
-    """Return one copy's share of a publication's local subscribers, so that they count once.
+    """Return the weight of local subscribers in one of a publication's routed copies.
 
-    A publication can have several outcomes, one for each copy.
+    The weights of all copies total 1, so that each local subscriber is counted once.
     """
     choices = _survivors_by_choice(candidates)
     certain = [x[0] for x in choices.values() if not any(y[c.PUT_REASON] for y in x)]
@@ -230,7 +236,7 @@ def _local_subscriber_share(leg: Leg, candidates: Sequence[Row]) -> float:
 def _transfer_endings(
     paths: Paths, leg: Leg, step: Step, transfer: Transfer
 ) -> list[tuple[Ending, float]]:
-    """Return how a message that leaves a hop finally ends, with the share of each ending."""
+    """Trace a message from one hop to its end, and return each delivery result with its share."""
     put = step.hop.place
     if ending := transfer.wait or transfer.ending:
         if ending.disposition == Disposition.REFUSED and (leg.arrival or put.via == Via.CLUSTER):
@@ -245,7 +251,7 @@ def _transfer_endings(
 
 
 def _hop_limit_ending(paths: Paths, step: Step, onward: Transfer) -> Ending:
-    """Return the ending of a message at the hop limit: looping if it has no way out."""
+    """Return the delivery result of a message at the hop limit: looping if trapped, or unknown."""
     steps = ChainMap({_START: Step(step.hop, [onward])}, paths.steps)
     endings = build_flow(_START, steps, paths.network, MAX_HOPS).endings
     if any(x.disposition != Disposition.LOOPING for x in endings):

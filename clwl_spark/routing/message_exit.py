@@ -83,7 +83,7 @@ class ExitInput:
         self._payloads = payloads
 
     def of(self, window: Window) -> pa.Table:
-        """Return an Arrow table of the messages' columns and plan indexes, for a message exit."""
+        """Return an Arrow table of messages, with the columns that a user's message exit needs."""
         order = np.argsort(window.block, kind="stable")
         starts = np.flatnonzero(np.diff(window.block[order], prepend=-1))
         parts = [self._bind_columns(window, rows) for rows in np.split(order, starts[1:])]
@@ -116,7 +116,7 @@ class MessageExit:
         self._function = function
 
     def of(self, plans: BucketPlans, sender: int, messages: pa.Table) -> "_ExitChooser":
-        """Return a callable that asks the user's exit to pick one sender's destinations."""
+        """Return a callable that asks the user's exit to route one queue manager's messages."""
         return _ExitChooser(self, plans, sender, messages)
 
     def answer(self, destinations: pa.Table) -> NDArray[np.bool_]:
@@ -166,6 +166,7 @@ class MessageExit:
         return taken
 
     def _invalid_result_error(self, what: str) -> ExitFunctionError:
+        """Build the error for a user's message exit that returned an invalid selection."""
         return ExitFunctionError(
             f"your message exit '{self._reference}' {what}. It must return one boolean for each "
             "row of its input table, true for exactly one destination of each message, or None "

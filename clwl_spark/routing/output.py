@@ -89,10 +89,10 @@ class OutcomeCollector:
     def add(
         self, block: NDArray[np.int32], code: NDArray[np.int64], outcomes: Sequence[NDArray[Any]]
     ) -> None:
-        """Collect routed messages' results, in order, under the input chunk each came from.
+        """Buffer routed messages' results by the input chunk they came from, until it is output.
 
-        All arrays have one entry per outcome. `code` is its answer, and `outcomes` are put_seq,
-        put_time, the row in its block, and out_of_order.
+        All arrays have one entry per result. `code` encodes the put and its route, and `outcomes`
+        are put_seq, put_time, the row in its chunk, and out_of_order.
         """
         if block[0] == block[-1] and bool(np.all(block == block[0])):
             self._by_block.setdefault(int(block[0]), []).append((*outcomes, code))
@@ -105,7 +105,7 @@ class OutcomeCollector:
             parts.append((*(x[part] for x in outcomes), code[part]))
 
     def routed(self, at: int, messages: int, spool: Spool, separate_opens: int = 0) -> RoutedBlock:
-        """Serialize and release the outcomes of input chunk `at`, which is fully routed.
+        """Return the serialized results of a fully routed chunk of messages, and free its buffer.
 
         Args:
             messages: how many of its messages were routed; at least one.
@@ -165,7 +165,7 @@ GROUPED_SCHEMA: Final = ", ".join(
 
 
 def unpack_outcomes(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.Table]:
-    """Unpack serialized routing results into Arrow tables of `outcomes` rows."""
+    """Unpack the serialized output of routing into Arrow tables with a row per routed message."""
     for answers, codes, messages in _read_outcome_blocks(batches):
         rows = answers.take(pa.array(codes))
         columns = {x: (messages if x in _PER_MESSAGE else rows)[x] for x in ROUTED_COLUMNS}
@@ -220,7 +220,7 @@ def group_results(
 
 
 def _group_by_answer(answers: pa.Table, codes: NDArray[np.integer], messages: pa.Table) -> pa.Table:
-    """Append to each distinct routing result the list of the messages that have it."""
+    """Return a row per distinct put and destination, with a list column of its messages."""
     ends = np.cumsum(np.bincount(codes, minlength=answers.num_rows))
     # NumPy sorts 16-bit numbers by radix, which is several times faster.
     keys = codes.astype(np.uint16) if answers.num_rows <= 1 << 16 else codes
@@ -232,7 +232,7 @@ def _group_by_answer(answers: pa.Table, codes: NDArray[np.integer], messages: pa
 
 
 def _unpack_reject_block(payload: pa.Table, passed: Sequence[str]) -> pa.Table:
-    """Convert rejected messages' JSON into routing result rows with an `error`, one for each."""
+    """Convert rejected messages from JSON to rows in the schema of routed ones, with an `error`."""
     documents = [json.loads(x) for x in payload[REJECT].to_pylist()]
 
     def column(name: str, kind: pa.DataType) -> pa.Array:
@@ -266,7 +266,7 @@ def unpack_rejects(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch
 
 
 def missing_plan_ids(data: bytes) -> list[int]:
-    """Read the IDs of the route plans that a worker reported missing, from Arrow IPC bytes."""
+    """Read from Arrow IPC bytes the IDs of the puts for which a Spark worker had no routes."""
     ids: list[int] = from_ipc(data)[c.PLAN_ID].to_pylist()
     return ids
 
@@ -280,7 +280,10 @@ def parse_figures(text: str) -> dict[str, Any]:
 def _read_outcome_blocks(
     batches: Iterator[pa.RecordBatch], passed: Sequence[str] = ()
 ) -> Iterator[tuple[pa.Table, NDArray[np.integer], pa.Table]]:
-    """Unpack routed chunks into (distinct results, each message's index in them, messages)."""
+    """Deserialize the output of routing, yielding three values for each chunk of messages.
+
+    They are its distinct puts and destinations, each message's index into those, and the messages.
+    """
     for batch in batches:
         for at in range(batch.num_rows):
             data, answers, payload = (
@@ -304,7 +307,10 @@ def _read_outcome_blocks(
 def _split_answers_by_snapshot(
     answers: pa.Table, codes: NDArray[np.integer], snapshots: pa.DictionaryArray
 ) -> tuple[pa.Table, NDArray[np.integer]]:
-    """Copy each distinct routing result for every snapshot it occurs in, and re-index messages."""
+    """Give each distinct put and destination a row per snapshot in which its messages were put.
+
+    Also return each message's new index into those rows.
+    """
     count = len(snapshots.dictionary)
     codes, pairs = pd.factorize(codes.astype(np.int64) * count + snapshots.indices.to_numpy())
     answer, snapshot = np.divmod(pairs, count)

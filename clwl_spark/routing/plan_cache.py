@@ -74,7 +74,7 @@ class PlanScope:
 
     @property
     def heads(self) -> Mapping[str, str]:
-        """Each snapshot that changes only channel status -> the one whose plans it shares."""
+        """Map each snapshot that changes only channel status to the one that it builds on."""
         return {} if self.lines is None else self.lines.heads
 
 
@@ -87,7 +87,7 @@ class PlanFacts:
 
 
 def gather_facts(source: TableSource, scope: PlanScope) -> PlanFacts:
-    """Read stored route plans, and pack them into one JSON document per sending queue manager."""
+    """Read puts' stored routes, and return a JSON document of them per sending queue manager."""
     columns = [*dict.fromkeys((c.QMGR, *PLAN_COLUMNS, *REQUEST))]
     # The plans that replace others along a line are not among `plan_ids`.
     if scope.plan_ids and not scope.heads:
@@ -129,7 +129,7 @@ def gather_facts(source: TableSource, scope: PlanScope) -> PlanFacts:
 
 
 def _find_steps(source: TableSource, scope: PlanScope, plans: pa.Table) -> list[PlanStep]:
-    """Find when channel status changes replace the given rows of `route_plans` with others."""
+    """List the times at which a channel status change gives these puts other possible routes."""
     if scope.lines is None or not scope.lines.by_head:
         return []
     requests = {
@@ -144,10 +144,10 @@ def _find_steps(source: TableSource, scope: PlanScope, plans: pa.Table) -> list[
 def _split_off_incomplete(
     steps: Sequence[PlanStep], existing: Iterable[int]
 ) -> tuple[list[PlanStep], frozenset[int]]:
-    """Split off the route plans that lack a variant for some later channel status.
+    """Separate the puts that have stored routes for all later channel statuses from the rest.
 
-    Return the replacements of the complete plans, and the IDs of the others. Snapshots may have
-    been added since those were planned. They are then reported as missing.
+    Return the route changes of the former, and the IDs of the latter. These are reported as
+    missing, which happens if snapshots were added after their routes were worked out.
     """
     ids = frozenset(existing)
     lacking = frozenset(x.plan_id for x in steps if x.to not in ids)
@@ -157,7 +157,10 @@ def _split_off_incomplete(
 def _select_plans(
     plans: pa.Table, scope: PlanScope, steps: Sequence[PlanStep], lacking: frozenset[int]
 ) -> pa.Table:
-    """Keep the wanted route plans and their channel status variants, under the base snapshot."""
+    """Filter `route_plans` to the wanted puts, with their versions for later channel statuses.
+
+    Each version is relabelled with the snapshot that the status changes build on.
+    """
     if lacking:
         is_lacking = pc.is_in(plans[c.PLAN_ID], pa.array(lacking, pa.int64()))
         plans = plans.filter(pc.invert(is_lacking))
@@ -239,7 +242,10 @@ class InMemoryPlans:
     def _channel_availability(
         self, senders: Collection[str], refs: Sequence[SnapshotRef]
     ) -> dict[str, list[tuple[int, str]]]:
-        """Return hashes of each sender's available channels over the snapshots; cached."""
+        """Return by queue manager the hashes of its available channels, wherever they change.
+
+        Each is a list of (snapshot index, base64 of the hashes), and is cached.
+        """
         spark, names = self.tables.spark, [x.snapshot_id for x in refs]
         if new := [x for x in senders if x not in self._available]:
             pairs = [(name, x) for name in names for x in new]

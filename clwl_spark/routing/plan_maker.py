@@ -105,7 +105,7 @@ def is_same_content(topology: TopologyFrames, one: str, other: str) -> bool:
 
 
 def replace_plan_ids(rows: pa.Table, new_ids: Mapping[int, int]) -> pa.Table:
-    """Return rows of plans or candidates with each plan_id replaced."""
+    """Return an Arrow table of puts' routes with each `plan_id` replaced as `new_ids` maps it."""
     indexes = pc.index_in(rows[c.PLAN_ID], pa.array(new_ids.keys(), pa.int64()))
     ids = pa.array(new_ids.values(), pa.int64()).take(indexes)
     return rows.set_column(rows.schema.get_field_index(c.PLAN_ID), c.PLAN_ID, ids)
@@ -162,7 +162,7 @@ class PlanStep(NamedTuple):
 
     @property
     def to(self) -> int:
-        """The ID of the route plan that applies after the channel status change."""
+        """The ID of the set of routes that a put has after a channel status change."""
         return spark_hash(self.request)
 
 
@@ -180,7 +180,7 @@ class PlanTimeline:
     def steps(
         self, plan_id: int, request: Request, channels: Iterable[RemoteChannel]
     ) -> Iterator[PlanStep]:
-        """Yield each time that a status change of `channels` gives a put another route plan."""
+        """Yield each time at which a status change of `channels` alters a put's possible routes."""
         visible = self.statuses.get(request.qmgr, {})
         changing = {x: visible[x] for x in sorted(set(channels)) if x in visible}
         changes: dict[int, list[tuple[RemoteChannel, str]]] = defaultdict(list)
@@ -200,7 +200,7 @@ class PlanTimeline:
                 current = origin
 
     def recoveries(self) -> Iterator[tuple[str, str, str, frozenset[RemoteChannel]]]:
-        """Yield (sender, snapshot, previous snapshot, channels) where channels become available."""
+        """Yield (qmgr, snapshot, previous snapshot, channels) where cluster channels recover."""
         recovered: dict[tuple[str, int], set[RemoteChannel]] = defaultdict(set)
         for qmgr, channels in self.statuses.items():
             for channel, statuses in channels.items():
@@ -221,7 +221,7 @@ class PlanTimelines:
 
     @cached_property
     def heads(self) -> dict[str, str]:
-        """Each snapshot that changes only channel status -> the one whose plans it shares."""
+        """Map each snapshot that changes only channel status to the one that it builds on."""
         heads: dict[str, str] = {}
         head = ""
         for ref in self.refs:
@@ -255,9 +255,10 @@ class PlanTimelines:
     def steps(
         self, requests: Mapping[int, Request], channels: Mapping[int, Collection[RemoteChannel]]
     ) -> list[PlanStep]:
-        """List when channel status changes replace the puts' route plans, by plan and time.
+        """List the times at which channel status changes alter each put's possible routes.
 
-        Both arguments are keyed by plan_id. Requests that are not in a timeline's head are skipped.
+        Both arguments are keyed by plan_id. A put is skipped unless its snapshot is followed by
+        ones that change only channel status.
         """
         return [
             step
@@ -278,7 +279,7 @@ class PlanTimelines:
     def _head_statuses(
         self, channels: Collection[tuple[str, str]]
     ) -> dict[str, list[dict[str, Any]]]:
-        """Read some channels' status rows in each snapshot that status-only snapshots follow."""
+        """Read channels' status rows, by snapshot, from before each series of status changes."""
         heads = [*dict.fromkeys(self.heads.values())]
         keys = frame_from_rows(
             self.lake.spark, sorted(channels), f"{c.QMGR} string, {c.CHANNEL} string"
@@ -313,7 +314,10 @@ def _status_timelines(
     head_rows: Iterable[Mapping[str, Any]],
     changed: Mapping[str, Sequence[Mapping[str, Any]]],
 ) -> dict[str, dict[RemoteChannel, list[tuple[int, str]]]]:
-    """Replay status changes into sender -> channel -> [(snapshot index, status)], if it varies."""
+    """Return each cluster channel's status over a series of snapshots, if it varies.
+
+    The result is queue manager -> channel -> [(snapshot index, status)].
+    """
     instances: dict[tuple[str, RemoteChannel], dict[tuple[str, str], str]] = defaultdict(dict)
     for row in head_rows:
         _apply_status_row(instances, row)
@@ -343,7 +347,11 @@ def _status_timelines(
 
 
 def _status_subject(row: Mapping[str, Any]) -> Iterator[tuple[str, RemoteChannel]]:
-    """Yield (sender, (owner, CLUSRCVR)) for a channel status row; none for a CLUSSDR to itself."""
+    """Yield which cluster channel a DISPLAY CHSTATUS row is about, and who reports it.
+
+    The value is (reporting queue manager, (receiving queue manager, channel name)). Nothing is
+    yielded for a CLUSSDR to its own queue manager.
+    """
     is_sender = row[c.CHLTYPE] == v.ChannelType.CLUSSDR.value
     if not is_sender:
         yield row[c.QMGR], (row[c.QMGR], row[c.CHANNEL])
@@ -354,7 +362,7 @@ def _status_subject(row: Mapping[str, Any]) -> Iterator[tuple[str, RemoteChannel
 def _apply_status_row(
     instances: dict[tuple[str, RemoteChannel], dict[tuple[str, str], str]], row: Mapping[str, Any]
 ) -> None:
-    """Set or remove the status of the channel instance that a row describes."""
+    """Update a dict of channel instances' statuses from one row, which may mark a removal."""
     for x in _status_subject(row):
         key = (row[c.CHLTYPE], row[c.REMOTE_QMGR])
         if row.get("gone"):
@@ -461,6 +469,7 @@ class PlanMaker:
         return self._same_content[later, earlier]
 
     def _request_frame(self, requests: Mapping[int, Request]) -> DataFrame:
+        """Build a DataFrame of distinct puts, each with its ID, snapshot, sender and target."""
         rows = ((x, *y) for x, y in requests.items())
         return frame_from_rows(self._source.spark, rows, REQUESTS)
 
@@ -571,7 +580,7 @@ class PlanMaker:
         )
 
     def _with_epochs(self, plans: DataFrame, requests: Iterable[Request]) -> DataFrame:
-        """Add `reset_epoch` to route plans: how often the sender's balancing has been reset."""
+        """Add `reset_epoch` to puts: how often their queue manager's balancing has been reset."""
         rows = [(*x, y) for x, y in self._count_resets(requests).items()]
         if not rows:
             return plans.withColumn(c.RESET_EPOCH, F.lit(0).cast("bigint"))
@@ -606,11 +615,12 @@ class PlanMaker:
 
     @cached_property
     def _head_pairs(self) -> list[tuple[str, str]]:
-        """Each (snapshot, previous one) that is not stored as only a channel status change."""
+        """The (snapshot, previous snapshot) pairs, except where only channel status changes."""
         return [x for x in self._snapshot_pairs if x[0] not in self.lines.heads]
 
     @cached_property
     def _snapshot_indexes(self) -> dict[str, int]:
+        """Map each snapshot's name to its position in order of validity."""
         return {ref.snapshot_id: at for at, ref in enumerate(self._refs)}
 
 
@@ -642,7 +652,10 @@ def collect_requests(rows: DataFrame) -> dict[int, Request]:
 def drafts_for_steps(
     bases: DraftPlans, steps: Sequence[PlanStep], materialize: Materialize
 ) -> DraftPlans:
-    """Copy puts' candidate routes for each channel status change, with the new statuses."""
+    """Return copies of puts' candidate routes, one for each later change of channel status.
+
+    Each copy has the new statuses, and the workload rules are not yet applied to it.
+    """
     spark = bases.plans.sparkSession
     rows = [(x.plan_id, x.to, x.request.snapshot_id) for x in steps]
     variants = frame_from_rows(spark, rows, f"{VARIANTS}, {c.SNAPSHOT_ID} string")

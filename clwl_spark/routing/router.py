@@ -126,7 +126,7 @@ class Router:
 
     @cached_property
     def refs(self) -> tuple[SnapshotRef, ...]:
-        """The snapshots to route with. With a workload exit, none shares another's routes."""
+        """The snapshots to route with, in order; with a workload exit, none shares routes."""
         refs = self.snapshots.refs
         return without_timelines(refs) if self.options.exit_function else refs
 
@@ -141,9 +141,10 @@ class Router:
     def route_batch(
         self, frame: UserFrame, hops: int, state: StateFrame, earlier: DataFrame | None = None
     ) -> DataFrame:
-        """Route a DataFrame of messages, updating `state`; return outcomes, or hops if `hops`.
+        """Route a batch DataFrame of messages, and return a row per message, or per hop if `hops`.
 
-        `earlier` has the outcomes of previous batches, for rejecting duplicates.
+        This updates `state`. `earlier` has the results of previous batches, for rejecting
+        duplicates.
         """
         rejects = self.options.duplicates == Duplicates.REJECT
         amend = partial(_mark_duplicates, earlier) if rejects else None
@@ -176,7 +177,7 @@ class Router:
         paths_of: OpenPaths,
         passed: Sequence[str] = (),
     ) -> Iterator[RoutedHop]:
-        """Route the messages that continue after their first hop, and update `state`.
+        """Route forwarded messages from their second hop on, yield each hop, and update `state`.
 
         Args:
             found: the first hop.
@@ -201,7 +202,7 @@ class Router:
     def _follow_outcomes(
         self, reader: HopReader, rows: DataFrame, options: Sequence[str], passed: Sequence[str]
     ) -> FollowedHop:
-        """Add how each routed message ends or is put next, and drop those with an error."""
+        """Add to routed messages how each ends or is put next; drop those with an `error`."""
         routed = _restore_options(rows.where(F.col(c.ERROR).isNull()))
         limits = reader.length_limits(routed) if c.MSG_LENGTH in options else []
         found = reader.followed(routed, limits, [*passed, c.ERROR])
@@ -218,7 +219,10 @@ class Router:
         unpack: Unpack | None = None,
         paths_of: OpenPaths | None = None,
     ) -> DataFrame:
-        """Route messages for one hop, as packed results. `paths_of` pre-plans later hops too."""
+        """Route a DataFrame of messages on one hop; results stay serialized unless `unpack` is set.
+
+        With `paths_of`, the routes of probable later hops are worked out in the same pass.
+        """
         spark = messages.sparkSession
         counted = to_arrow(routable_requests(messages, self.refs).groupBy(*REQUEST).count())
         requests = _index_requests(map(Request, *(counted[x].to_pylist() for x in REQUEST)))
@@ -251,7 +255,9 @@ class Router:
         senders: Collection[str] = (),
         examples: DataFrame | None = None,
     ) -> DataFrame:
-        """Route a stream of messages; return outcomes, or first hops with the expected endings.
+        """Route a streaming DataFrame of messages, and return a stream of their destinations.
+
+        With `hops`, each row is a first hop, together with how the message is expected to end.
 
         Args:
             hops: 0 for outcomes.
@@ -301,7 +307,7 @@ class Router:
         return _index_requests(requests)
 
     def _planned_ids(self, plans: pa.Table) -> DataFrame:
-        """Return a DataFrame of route plan IDs, and whether each holds for any queue name."""
+        """Return a DataFrame of puts' IDs, and whether each one's routes fit any queue name."""
         source = self.snapshots.source
         # An exit sees the queue's name, and so does resolution within a queue-sharing group.
         groups = source.in_memory(QUEUE_MANAGERS.name, names=[c.QMGR, c.QSGNAME])
@@ -318,7 +324,7 @@ class Router:
     def _expected_hops(
         self, outcomes: DataFrame, frame: UserFrame, facts: pa.Table, plans: pa.Table
     ) -> DataFrame:
-        """Join a stream's outcomes with the expected ending of every route that was planned."""
+        """Add to a stream of routed messages how each is expected to end after its later hops."""
         spark, names = outcomes.sparkSession, [x.snapshot_id for x in self.refs]
         reader = HopReader(self.plans().tables, self.paths_of(), expected=names)
         answers = possible_answers(facts, names).filter(pc.field(c.OBJECT_NAME) != ANY_QUEUE)
@@ -355,15 +361,15 @@ class Router:
         )
 
     def paths_of(self) -> OpenPaths:
-        """Return a function that opens a snapshot's message path tracer with these rules."""
+        """Return a function from a snapshot's name to an object that traces puts through it."""
         return paths_by_snapshot(self.snapshots.source, self.plans().rule_set)
 
     def _store_endings(self, rows: Sequence[Row]) -> None:
-        """Keep rows of `hop_endings` in memory with the snapshots, for hops to refer to."""
+        """Keep the explanations of how messages end in memory, for the table `hop_endings`."""
         self.snapshots.endings.update({(x[j.ENDING_ID], x[j.ORDINAL]): x for x in rows})
 
     def _payload_columns(self, passed: Sequence[str]) -> list[str]:
-        """Return the message columns to carry through routing: a message exit's and `passed`."""
+        """List the extra columns that messages keep during routing: an exit's, and `passed`."""
         return [
             *extra_payload_columns(self.options.message_exit, rejects_duplicates=False),
             *passed,
@@ -391,7 +397,7 @@ def _result_unpacker(messages: DataFrame, passed: Sequence[str]) -> Unpack:
 def _run_and_update_state(
     blocks: DataFrame, unpack: Unpack, hop: int, state: HopState
 ) -> DataFrame:
-    """Checkpoint lazy routing results, update the routing state, and return the outcomes."""
+    """Run a lazy routing job once, record its new state, and return a row per routed message."""
     blocks = checkpoint(blocks, on_disk=True)
     state.update(hop, blocks)
     return _explode_outcomes(blocks.mapInArrow(*unpack))
@@ -403,7 +409,7 @@ def _explode_outcomes(results: DataFrame) -> DataFrame:
 
 
 def _with_states(facts: DataFrame, states: DataFrame | None) -> DataFrame:
-    """Union the senders' stored routing states with their route documents, as further rows."""
+    """Append queue managers' stored balancing states to the DataFrame of their possible routes."""
     if states is None:
         return facts.withColumn(SENDER_STATE, F.lit(None).cast("binary"))
     return facts.unionByName(states, allowMissingColumns=True)
@@ -412,13 +418,16 @@ def _with_states(facts: DataFrame, states: DataFrame | None) -> DataFrame:
 def _with_options(
     messages: DataFrame, options: Sequence[str], passed: Sequence[str]
 ) -> tuple[DataFrame, list[str]]:
-    """Copy message options, such as bind, to pass-through columns; also list all such columns."""
+    """Copy message options, such as bind, to columns that survive routing; also list those.
+
+    The list begins with `passed`.
+    """
     copies = {PASSED + x: F.col(x) for x in options}
     return messages.withColumns(copies) if copies else messages, [*passed, *copies]
 
 
 def _restore_options(outcomes: DataFrame) -> DataFrame:
-    """Copy message options, such as bind, back from pass-through columns; null if absent."""
+    """Restore routed messages' options, such as bind, from their copies; null if there is none."""
 
     def option(name: str) -> Column:
         is_passed = PASSED + name in outcomes.columns
@@ -455,7 +464,7 @@ def _resolve_bind(outcomes: DataFrame, defaults: DataFrame) -> DataFrame:
 
 
 def _unrouted_hops(rows: DataFrame, hop: int) -> DataFrame:
-    """Return a row of `hops` for each message that has an `error`."""
+    """Add the hop columns and a disposition to messages that could not be routed."""
     columns = {j.AT_QMGR: F.col(c.QMGR), j.AT_SEQ: F.col(c.PUT_SEQ), j.HOP: F.lit(hop)}
     rows = rows.withColumns({**columns, j.DISPOSITION: _unrouted_disposition()})
     return rows.withColumns({x: F.col(y) for x, y in ORIGIN.items()}) if hop > 1 else rows
@@ -468,7 +477,10 @@ def _unrouted_disposition() -> Column:
 
 
 def _mark_unplanned(planned: DataFrame, requests: DataFrame) -> DataFrame:
-    """Match a stream's messages with pre-planned routes; set `error` NOT_PLANNED if none fit."""
+    """Set `error` to NOT_PLANNED on a stream's messages whose routes were not worked out ahead.
+
+    A message that fits the routes for any queue name is marked to use those instead.
+    """
     templates = planned.where("is_template").select(F.col("planned_id").alias(TEMPLATE))
     any_queue = F.xxhash64(*(F.lit(ANY_QUEUE) if x == c.OBJECT_NAME else F.col(x) for x in REQUEST))
     lacks_plan = F.col("planned_id").isNull()

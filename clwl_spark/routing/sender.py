@@ -112,7 +112,7 @@ def choose_with_exit(
 
 
 def _chunk_slices(puts: Puts) -> Iterator[slice]:
-    """Cut messages into chunks for a message exit, starting a new one at each newer snapshot."""
+    """Yield the index ranges of messages to give a message exit at once, cut at new snapshots."""
     begins = np.flatnonzero(np.diff(np.maximum.accumulate(puts.snapshot))) + 1
     bounds = [0, *begins.tolist(), len(puts.plan)]
     for start, end in pairwise(bounds):
@@ -139,7 +139,7 @@ class _MessageChunk:
 def _route_until_stable(
     part: _MessageChunk, chooser: Chooser, chosen: Longs, bound: NDArray[np.bool_]
 ) -> None:
-    """Route messages again and again, until the message exit agrees with every route taken."""
+    """Route messages repeatedly until the user's exit accepts every route; fills `chosen`."""
     history = part.balancing.history
     _apply_pending_resets(part)
     before = _SavedHistory(history, part.puts.key)
@@ -167,7 +167,7 @@ def _route_until_stable(
 
 
 def _apply_pending_resets(part: _MessageChunk) -> None:
-    """Apply the balancing history resets due at a chunk's first message, before the exit runs."""
+    """Reset the workload balancing history as the snapshots up to these messages' first require."""
     history, snapshot = part.balancing.history, part.puts.snapshot[0]
     if snapshot > history.brought[0]:
         apply_resets(history.brought[0], snapshot, history.pending, history.balance)
@@ -193,7 +193,10 @@ class _SavedHistory:
 def _offered_routes(
     part: _MessageChunk, before: _SavedHistory, offered: Longs, chosen: Longs, default: Longs
 ) -> tuple[ChoiceRows, Longs]:
-    """List each balanced message's possible routes for a message exit, and each row's choice."""
+    """Return the rows that a message exit chooses from: one per message and possible route.
+
+    Also return, for each row, the index of the decision that it belongs to.
+    """
     choices = part.balancing.choices
     message = np.repeat(np.arange(len(part.copies)), part.copies)[offered]
     copy = offered - part.puts.first[message]
@@ -292,9 +295,10 @@ class Sender:
         ]
 
     def _credible_times(self, put_time: Longs) -> Longs:
-        """Replace put times far ahead of both today and the other puts with the earliest time.
+        """Return put times with those from a clock that seems far ahead set to the lowest value.
 
-        Otherwise one such put would stop the daily saved states, and drop all stored bindings.
+        A time counts as wrong if it is far ahead of both today and the other puts. Otherwise one
+        such put would stop the daily saved states, and drop all stored bindings.
         """
         if self._credible_until is None:
             newest = self._state.span.newest
@@ -309,7 +313,7 @@ class Sender:
         return np.where(put_time > self._credible_until, FIRST, put_time)
 
     def note_times(self, put_seq: Longs, put_time: Longs) -> None:
-        """Update the sender's oldest, newest and late put times with those of more messages."""
+        """Track a queue manager's oldest, newest and out-of-order put times as messages arrive."""
         (after, oldest, newest), first = self._state.span, int(put_time.min())
         last = int(self._credible_times(put_time).max())
         self._state.span = Span(after, min(oldest, first), max(newest, last))
@@ -322,7 +326,10 @@ class Sender:
             self.backdated_from = min(self.backdated_from, first)
 
     def late(self, put_seq: Longs) -> NDArray[np.bool_]:
-        """Flag the sorted put_seqs that are not above all earlier ones; record the highest."""
+        """Return which sorted messages are out of order, as their put_seq was already reached.
+
+        This also records the queue manager's highest put_seq.
+        """
         highest = self._state.highest_put_seq
         late = put_seq <= highest
         late[1:] |= put_seq[1:] == put_seq[:-1]
@@ -338,7 +345,7 @@ class Sender:
         bound: NDArray[np.bool_],
         chooser: Chooser | None = None,
     ) -> None:
-        """Choose routes for messages in order, and write them to `chosen` and `bound`.
+        """Balance one queue manager's messages in order; write the routes to `chosen` and `bound`.
 
         Args:
             bound_to: the route and time of each binding key, changed in place.
@@ -354,7 +361,7 @@ class Sender:
             choose_with_exit(puts, balancing, chooser, chosen, bound)
 
     def write_back_history(self) -> None:
-        """Copy the balancing arrays into the routing state. Bindings are stored separately."""
+        """Copy channels' DestSeqNumber and DestSeqFactor into the queue manager's routing state."""
         self._state.counter = int(self._counter[0])
         self._state.balance = {
             channel: (number, factor)

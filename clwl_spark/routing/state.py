@@ -76,18 +76,21 @@ class BindingsPart:
 
     @classmethod
     def of(cls, rows: pa.Table, packed: pa.Buffer | None = None) -> "BindingsPart":
-        """Wrap rows of bound routes, compressed unless few. Pass `packed` if they already are."""
+        """Wrap a table of the routes that MQOPENs and groups are bound to; compress it if large.
+
+        Pass `packed` if you have the compressed form.
+        """
         if rows.num_rows <= PLAIN_ROWS:
             return cls(rows, rows.num_rows, None)
         data = _compress_bindings(rows) if packed is None else packed
         return cls(data, rows.num_rows, id_ranges(rows))
 
     def rows(self) -> pa.Table:
-        """Return this chunk's bound opens and groups as an Arrow table, decompressing it."""
+        """Return a stored chunk of MQOPENs and groups with their bound routes, as Arrow."""
         return self.data if isinstance(self.data, pa.Table) else _read_bindings(self.data)
 
     def may_contain(self, ranges: IdRanges | None) -> bool:
-        """Return whether this chunk of bindings may have an open or group ID in these ranges."""
+        """Return whether a chunk of bound routes may have open or group IDs in the ranges."""
         if self.ranges is None or ranges is None:
             return True
         both = ((x, ranges[name]) for name, x in self.ranges.items() if name in ranges)
@@ -130,7 +133,7 @@ class StoredBindings(Mapping[BindingKey, tuple[Route, int]]):
         return cls(parts)
 
     def to_bytes(self) -> bytes:
-        """Serialize the bound opens and groups as Arrow streams, compressed unless few."""
+        """Serialize the routes that MQOPENs and groups are bound to, compressed if many."""
         if len(self) <= PLAIN_ROWS:
             return b"".join(to_ipc(x.rows()) for x in self.parts)
         packed = (
@@ -172,7 +175,10 @@ class StoredBindings(Mapping[BindingKey, tuple[Route, int]]):
 
 
 def cut_into_parts(tables: Iterable[pa.Table]) -> Iterator[BindingsPart]:
-    """Re-cut tables of bound routes into fixed-size chunks, so that equal rows serialize alike."""
+    """Yield the routes that MQOPENs and groups are bound to, in compressed fixed-size chunks.
+
+    Equal rows then serialize alike, however the input tables were cut.
+    """
     waiting = BINDINGS.empty_table()
     for table in tables:
         waiting = pa.concat_tables([waiting, table])
@@ -294,7 +300,7 @@ class RoutingState:
 
 
 def pack_bucket_state(states: Mapping[str, bytes]) -> tuple[int, bytes]:
-    """Combine the senders' serialized states into a row of Spark's state store."""
+    """Pack queue managers' serialized routing states into one row of Spark's state store."""
     columns = [list(states), list(states.values())]
     arrays = [pa.array(x, type=f.type) for x, f in zip(columns, _STATE, strict=True)]
     return VERSION, to_ipc(pa.Table.from_arrays(arrays, schema=_STATE))
@@ -341,11 +347,13 @@ def serialize_state(state: RoutingState, chosen: pa.Table | None = None) -> byte
 # Most queue managers have passed the same snapshots, so they share this work and its result.
 @lru_cache(maxsize=4)
 def _compress_names(names: frozenset[str]) -> bytes:
+    """Serialize a set of strings as zlib-compressed JSON."""
     return zlib.compress(json.dumps(sorted(names)).encode(), level=1)
 
 
 @lru_cache(maxsize=4)
 def _decompress_names(data: bytes) -> frozenset[str]:
+    """Read a set of strings from zlib-compressed JSON."""
     return frozenset(json.loads(zlib.decompress(data)))
 
 
@@ -456,7 +464,7 @@ _HASH = "<i8"
 
 
 def encode_availability(by_snapshot: Iterable[Sequence[int]]) -> Iterator[tuple[int, str]]:
-    """Yield (snapshot index, base64 of the available channels' hashes) where those change."""
+    """Yield (snapshot index, base64 of channel hashes) each time the available channels change."""
     last = None
     for position, hashes in enumerate(by_snapshot):
         text = b64encode(np.unique(np.array(hashes, _HASH)).tobytes()).decode()
@@ -477,7 +485,10 @@ class Availability:
     changes: Sequence[tuple[int, str]]
 
     def resume(self, state: RoutingState) -> None:
-        """Adapt a routing state to these snapshots; zero DestSeqFactors if a channel came up."""
+        """Adapt a stored balancing state, in place, to snapshots that it was not built with.
+
+        All DestSeqFactors become 0 if a channel has become available since.
+        """
         if not self.changes or state.available is None:
             return
         position = self._snapshot_index(state)

@@ -41,13 +41,13 @@ class HopState(Protocol):
         """Whether routing starts from an earlier batch's balancing state, or returns its own."""
 
     def last_arrival(self, hop: int) -> int:
-        """Return the put_seq after which this batch numbers the messages that arrive at a hop."""
+        """Return the put_seq after which to number this batch's forwarded messages at a hop."""
 
     def sender_states(self, hop: int) -> DataFrame | None:
         """Return each sender's serialized routing state at a hop."""
 
     def update(self, hop: int, blocks: DataFrame) -> None:
-        """Record the senders' new routing states from a hop's packed routing results."""
+        """Keep the queue managers' new balancing states from the serialized output of one hop."""
 
 
 class StateFrame:
@@ -73,7 +73,7 @@ class StateFrame:
 
     @cached_property
     def batch_id(self) -> int:
-        """The number of this batch, from 0."""
+        """The number of the batch being routed: one more than in the stored state, or 0."""
         last = None if self._before is None else self._before.agg(F.max(BATCH_ID)).collect()[0][0]
         return 0 if last is None else int(last) + 1
 
@@ -89,7 +89,7 @@ class StateFrame:
         return self._before.where(F.col(HOP) == hop).select(c.QMGR, state)
 
     def update(self, hop: int, blocks: DataFrame) -> None:
-        """Record the senders' new routing states from a hop's packed routing results."""
+        """Keep the queue managers' new balancing states from the serialized output of one hop."""
         data = blocks.where(F.col(KIND) == KIND_STATE).select(DATA)
         changed = data.mapInArrow(_unpack_state_blocks, f"{c.QMGR} string, {_PAYLOAD} binary")
         self._changes.append(changed.withColumn(HOP, F.lit(hop)))

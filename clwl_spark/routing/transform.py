@@ -71,7 +71,7 @@ Document = Mapping[str, Any]
 
 
 def ignores_name(plan: Mapping[str, Any]) -> bool:
-    """Return whether a put's routes hold for any queue name, as it names a queue manager."""
+    """Return whether a put's routes depend only on the queue manager it names, not on the queue."""
     is_addressed = plan[c.KIND] in (PlanKind.QMGR, PlanKind.XMITQ)
     return is_addressed and plan[c.REASON] != Reason.UNKNOWN_OBJECT_NAME
 
@@ -79,7 +79,10 @@ def ignores_name(plan: Mapping[str, Any]) -> bool:
 def instantiate_templates(
     documents: Mapping[str, Document], instances: Iterable[Mapping[str, Any]]
 ) -> dict[str, Document]:
-    """Copy senders' any-queue route plans for each real queue name; return the new documents."""
+    """Copy routes that were worked out for any queue name to the names that a stream really uses.
+
+    Return the extended JSON documents of routes, by queue manager.
+    """
     copies: dict[str, dict[int, dict[int, str]]] = defaultdict(lambda: defaultdict(dict))
     for x in instances:
         copies[x[c.QMGR]][x[TEMPLATE]][x[c.PLAN_ID]] = x[INSTANCE_NAME]
@@ -87,7 +90,10 @@ def instantiate_templates(
 
 
 def _with_template_copies(document: Document, copies: Mapping[int, Mapping[int, str]]) -> Document:
-    """Add copies of plans to a sender's route document, given old ID -> new ID -> queue name."""
+    """Return a queue manager's JSON of routes, with some puts' routes copied for other queues.
+
+    `copies` maps the original put's ID to each copy's ID and queue name.
+    """
     extended = {**document}
     for part in (x for x in _NAMES if document[x]):
         columns = extended[part] = {x: [*y] for x, y in document[part].items()}
@@ -153,7 +159,7 @@ class BucketOptions:
 
 
 def binding_rules(options: RouteOptions, semantics: Semantics) -> BindingRules:
-    """Build the binding settings: the expiry time, and whether puts without open_id share one."""
+    """Return how long an MQOPEN stays bound to a route, and whether null open_ids are one open."""
     ttl = options.binding_ttl // timedelta(microseconds=1)
     return BindingRules(ttl, semantics.shares_null_opens)
 
@@ -201,7 +207,7 @@ def pack_messages(messages: DataFrame, options: BucketOptions, rows_per_byte: fl
 def _route_batch(
     blocks: DataFrame, facts: DataFrame, options: BucketOptions, unpack: Unpack | None
 ) -> DataFrame:
-    """Shuffle packed messages and route plans together by sender, and route each partition."""
+    """Route a batch on Spark, shuffling serialized messages and their routes by queue manager."""
     bucket = F.crc32(F.col(c.QMGR).cast("binary")) % options.buckets
     facts = facts.withColumns({BUCKET: bucket.cast("int"), KIND: F.lit(KIND_FACTS)})
     blocks = blocks.withColumn(BUCKET, F.col(BUCKET).cast("int"))
@@ -242,7 +248,10 @@ def _route_partition(
 def _route_rows(
     options: BucketOptions, states: dict[str, bytes], rows: Iterable[_Input], form: BlockForm
 ) -> Iterator[RoutedBlock]:
-    """Route a group of senders' packed messages, and update `states`; yield changed ones last."""
+    """Route a group of queue managers' serialized messages, and yield the serialized results.
+
+    This updates `states`, and yields the changed ones last.
+    """
     settings = (options.binding, options.memory_mib, form, options.message_exit)
     bucket = Bucket(states, options.refs, *settings)
     documents: dict[str, Mapping[str, Any]] = {}
@@ -335,6 +344,7 @@ class _GroupState:
 
     @property
     def get(self) -> tuple[Any, ...]:
+        """Return the row in Spark's state store, or an empty tuple if there is none."""
         return self._value.get() or ()
 
     def update(self, value: tuple[Any, ...]) -> None:
@@ -401,7 +411,10 @@ class _SpilledBlocks:
         return RoutedBlock(KIND_HELD, row.messages)
 
     def release(self, bucket: str) -> Iterator[tuple[int, bytes, bytes]]:
-        """Read back and forget a sender group's spilled messages: (count, keys, payload)."""
+        """Yield and forget the messages spilled to disk for a group of queue managers.
+
+        Each chunk is (message count, serialized routing columns, serialized other columns).
+        """
         if (file := self._file) is None:
             return
         for start, keys, payload, messages in self._offsets.pop(bucket, ()):

@@ -76,7 +76,7 @@ class Spool:
         self.blocks: list[Block] = []
 
     def add(self, keys: bytes, payload: bytes, split: str = "") -> pa.Table:
-        """Store a chunk of messages, on disk if necessary, and return its routing columns."""
+        """Buffer a serialized chunk of messages, spilling to disk; return its routing columns."""
         table = from_ipc(keys)
         put_seq = table[c.PUT_SEQ].to_numpy()
         self._next[len(self.blocks)] = int(put_seq[0])
@@ -88,10 +88,10 @@ class Spool:
         return table
 
     def windows(self) -> Iterator[list[Slice]]:
-        """Yield the stored messages in put_seq ranges that fit in memory; ties stay together.
+        """Yield buffered messages in put_seq ranges that fit in memory; ties stay together.
 
-        Slices are ordered by their first message, so those that do not overlap need no sorting. A
-        block is read only for the windows that it has a part in.
+        Each range is a list of slices, ordered by their first message, so those that do not overlap
+        need no sorting. A chunk is read only for the ranges that it has messages in.
         """
         for up_to in self._window_bounds():
             due = sorted((first, at) for at, first in self._next.items() if first <= up_to)
@@ -125,7 +125,7 @@ class Spool:
         return [int(x) for x in bounds]
 
     def _take_slice(self, at: int, up_to: int) -> Slice:
-        """Take the next messages of stored chunk `at`, up to and including a put_seq."""
+        """Return a buffered chunk's unread messages up to a put_seq, and mark them as read."""
         block, keys = self.blocks[at], self.keys(at)
         put_seq = keys[c.PUT_SEQ].to_numpy()
         start, block.taken = block.taken, int(np.searchsorted(put_seq, up_to, side="right"))
@@ -190,7 +190,7 @@ class Window:
         plan: NDArray[np.int32],
         key: NDArray[np.int32],
     ) -> "Window":
-        """Concatenate slices of messages into parallel arrays, with sender, plan and binding."""
+        """Concatenate Arrow slices of messages into the parallel NumPy arrays that routing uses."""
         keys = [x.keys for x in slices]
         rows = (np.arange(x.start, x.start + x.keys.num_rows, dtype=np.int32) for x in slices)
         return cls(
@@ -236,14 +236,14 @@ class Payloads:
         return table.set_column(at, c.MESSAGE_ID, pc.fill_null(table[c.MESSAGE_ID], b""))
 
     def _payload_rows(self, window: Window, by_block: Sequence[NDArray[np.int64]]) -> pa.Table:
-        """Read the pass-through columns of spooled messages, given their indexes by chunk."""
+        """Read the columns that routing only carries along, such as IDs, of buffered messages."""
         return pa.concat_tables(
             from_ipc(self.spool.payload(int(window.block[x[0]]))).take(pa.array(window.row[x]))
             for x in by_block
         )
 
     def reject_payload(self, block: int, rows: NDArray[np.int32]) -> pa.Table | None:
-        """Return the reject records of some messages in a chunk; None if it lacks the data."""
+        """Return what to store for some rejected messages of a chunk; None if it is not at hand."""
         return self.form.set_aside(self.spool.payload(block), rows)
 
 

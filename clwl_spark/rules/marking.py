@@ -65,10 +65,10 @@ def eliminate(candidates: DataFrame, losing: Column, number: Column | int) -> Da
 def eliminate_below_best(
     candidates: DataFrame, first: tuple[int, Column], second: tuple[int, Column]
 ) -> DataFrame:
-    """Eliminate routes below the greatest `first` value, then `second`, in one Spark window.
+    """Mark as eliminated the routes that lose on two successive "keep the highest" rules.
 
-    Both values are packed into one number, so the second must not be negative. `first` and
-    `second` are each a rule's number and the value that it compares.
+    One Spark window serves both. Both values are packed into one number, so the second must not be
+    negative. `first` and `second` are each a rule's number and the value that it compares.
     """
     number, value = first
     second_number, second_value = second

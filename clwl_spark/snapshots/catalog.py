@@ -43,12 +43,15 @@ class SnapshotRef(NamedTuple):
 
 
 def timeline_starts(refs: Iterable[SnapshotRef]) -> tuple[SnapshotRef, ...]:
-    """Drop the snapshots that change only channel status, which share an earlier one's routes."""
+    """Return the snapshots other than those that change only channel status."""
     return tuple(x for x in refs if not x.continues)
 
 
 def without_timelines(refs: Iterable[SnapshotRef]) -> tuple[SnapshotRef, ...]:
-    """Mark each snapshot as sharing no routes with the previous one, as workload exits require."""
+    """Return the snapshots, unmarking those that change only channel status.
+
+    Each then gets its own routes, as a workload exit requires.
+    """
     return tuple(x._replace(continues=False) for x in refs)
 
 
@@ -114,7 +117,7 @@ class SnapshotCatalog:
 
     @cached_property
     def refs(self) -> tuple[SnapshotRef, ...]:
-        """References to the snapshots that routing uses, in order of validity."""
+        """The name and start time of each valid snapshot, in order."""
         return self.refs_for(x.snapshot_id for x in self.valid)
 
     def refs_for(self, names: Iterable[str]) -> tuple[SnapshotRef, ...]:
@@ -149,9 +152,10 @@ class SnapshotCatalog:
         ]
 
     def note_skipped(self, since: int | None = None, until: int | None = None) -> None:
-        """Report the invalid snapshots in a period to any active `recording_skipped` context.
+        """Note which invalid snapshots a period skips, so that the user can be warned.
 
-        Times are in microseconds. `since` defaults to `until`, and that to the latest snapshot.
+        They go to any active `recording_skipped` context. Times are in microseconds. `since`
+        defaults to `until`, and that to the latest snapshot.
         """
         for head in reversed(self.ordered):
             if head.valid_from is None or (until is not None and head.valid_from > until):
@@ -264,7 +268,7 @@ def snapshot_catalog(source: TableSource) -> SnapshotCatalog:
 
 
 def _sorted_heads(source: TableSource, rows: pa.Table) -> tuple[SnapshotHead, ...]:
-    """Convert rows of the table `snapshots` to `SnapshotHead`s, sorted by start time."""
+    """Convert rows of the table `snapshots` to metadata objects, sorted by start time."""
     columns = {x: rows[x] for x in _COLUMNS}
     columns[c.VALID_FROM] = rows[c.VALID_FROM].cast(pa.int64())
     columns[c.BEING_WRITTEN] = rows[c.BEING_WRITTEN].fill_null(False)
@@ -311,7 +315,10 @@ def require_snapshots(source: TableSource, *snapshot_ids: str) -> None:
 
 
 def lake_semantics(source: TableSource) -> Semantics:
-    """Return the algorithm version and options of the lake's last run; the newest if none."""
+    """Return the MQ algorithm version and options that the last stored routing run used.
+
+    If there has been no run, return the newest.
+    """
     rows = source.greatest(RUNS.name, "batch_id") if source.exists(RUNS.name) else []
     if not rows:
         return NEWEST

@@ -100,7 +100,10 @@ class RowComparison:
         return self.paired_within(both, F.col(_SIDE), new.columns)
 
     def paired_within(self, both: DataFrame, is_new: Column, kept: Sequence[str]) -> DataFrame:
-        """Pair a two-version frame's changed rows as `old` and `new` structs of `kept` columns."""
+        """Return a row per key that differs between the old and new rows in one DataFrame.
+
+        It has the structs `old` and `new`, with the `kept` columns.
+        """
         row = F.struct(*kept)
         sides = {OLD: ~is_new, NEW: is_new} if kept else {}
         grouped = both.groupBy(*self.keys).agg(
@@ -118,7 +121,7 @@ class RowComparison:
         return ~old.eqNullSafe(new)
 
     def _signed(self, rows: pa.Table, sign: int) -> pa.Table:
-        """Select the compared columns, with defaults, a sign for their side, and row numbers."""
+        """Prepare an Arrow table for a diff: fill defaults, and add a sign and row numbers."""
         columns = {x: rows[x] for x in self.keys}
         for name, default in self.columns.items():
             columns[name] = rows[name] if default is None else pc.fill_null(rows[name], default)

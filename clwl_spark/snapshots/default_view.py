@@ -104,7 +104,7 @@ class ViewMerge:
     conflicts: list[RepositoryConflict] = field(default_factory=list)
 
     def run(self) -> None:
-        """Fill gaps in definitions from DISPLAY output, then the reverse; changes `rows`."""
+        """Fill gaps in MQ definitions from DISPLAY output, and the reverse, in place."""
         was_filled = self._undo_earlier_merge()
         stale = self._drop_stale_objects()
         if any(key[0] in CLUSTER_OBJECT_TABLES for key in self.stated):
@@ -123,7 +123,7 @@ class ViewMerge:
         self.conflicts.sort()
 
     def _undo_earlier_merge(self) -> set[Key]:
-        """Strip displayed rows of what was filled in from definitions; return the keys changed."""
+        """Remove the values that DISPLAY rows got from definitions; return those rows' keys."""
         was_filled = set()
         for key, row in [*self.rows.items()]:
             if (row[c.SOURCE] or "").endswith(OUTSIDE_FILTER):
@@ -134,7 +134,7 @@ class ViewMerge:
         return was_filled
 
     def _drop_stale_objects(self) -> set[Key]:
-        """Drop the objects that only cluster caches list, not their host; return their keys.
+        """Drop objects that cluster caches list but their host no longer has; return their keys.
 
         Other queue managers keep their entries, because they still send to the host.
         """
@@ -200,7 +200,7 @@ class ViewMerge:
                 self.completed[key[0]] += 1
 
     def _assign_clusters(self, shown: Mapping[Key, Sequence[Key]]) -> set[Key]:
-        """Put objects of unknown cluster where full repositories show them; return their keys."""
+        """Set objects' unknown CLUSTER from full repositories' DISPLAYs; return their keys."""
         placed = set()
         for key in shown:
             row = self.rows.get((*key[:4], ""), {})
@@ -262,7 +262,10 @@ class ViewMerge:
                 self.rows.setdefault(_with_observer(observer, key), self.rows[key] | origin)
 
     def _lookup_key(self, key: Key) -> Key:
-        """Return a row's table and the name that a queue manager asks repositories for (S2a)."""
+        """Return a cluster object's table, and the name by which repositories are asked for it.
+
+        Source: SEMANTICS S2a.
+        """
         return key[0], self.rows[key].get(_LOOKED_UP_BY[key[0]])
 
 

@@ -181,7 +181,7 @@ class QmgrDefinitions:
         self.objects.sort(key=lambda x: _ORDER.index(x.kind))
 
     def _add_object(self, kind: str, subtype: str, name: str, row: Row) -> ObjectDefinition:
-        """Add and return an MQ object's definition, with the attributes stored as JSON only."""
+        """Start an MQ object's definition from its raw MQSC attributes; add it and return it."""
         stored = self._stored.get((kind, name), {})
         if stored.get(c.SUBTYPE) not in (None, "", subtype):
             stored = {}
@@ -193,7 +193,7 @@ class QmgrDefinitions:
         return self.objects[-1]
 
     def _add_rows(self, table: str, rows: Sequence[Row]) -> None:
-        """Rebuild an MQ object's definition from its rows, one per cluster, and add it."""
+        """Rebuild an MQ object's MQSC definition from its snapshot rows, and add it to the list."""
         row, objects = rows[0], OBJECT_TABLES[table]
         kind, name = objects.kind, row[objects.name]
         if table == "cluster_channels" and not row[c.CLUSTER]:
@@ -542,4 +542,5 @@ def _label(definition: ObjectDefinition) -> str:
 
 
 def _secret_warning(definition: ObjectDefinition, keyword: str) -> str:
+    """Return the warning that a secret attribute, such as a password, must be set by hand."""
     return f"Set {keyword} of {_label(definition)} yourself: secrets are not stored."

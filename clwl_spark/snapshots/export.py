@@ -125,7 +125,7 @@ def _generate_files(batches: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
 
 
 def _generate_qmgr_files(qmgr: str, rows: Any) -> tuple[str, list[str], int, list[list[str]]]:  # noqa: ANN401
-    """Export one queue manager's rows as (name, MQSC texts, rows exported, what is left out)."""
+    """Return (name, MQSC file contents, row count, omissions) for one queue manager's export."""
     tables = group_by_table([(row[TABLE_COLUMN], json.loads(row[JSON_COLUMN])) for row in rows])
     _fill_defaults(qmgr, tables)
     texts, left_out = qmgr_file_contents(qmgr, tables)

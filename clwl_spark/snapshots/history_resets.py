@@ -58,20 +58,23 @@ class SnapshotDifferences:
         self._rows: dict[str, DataFrame] = {}
 
     def rows(self, table: str) -> DataFrame:
-        """Return the distinct rows of a topology table that only one snapshot of a pair has."""
+        """Return the rows of a configuration table that differ between consecutive snapshots."""
         if table not in self._rows:
             self._rows[table] = self._materialize(self._changed_rows(getattr(self.topology, table)))
         return self._rows[table]
 
     def join_with_pairs(self, table: DataFrame) -> DataFrame:
-        """Join rows with each (snapshot, previous) pair that has their snapshot, renamed `of`."""
+        """Repeat each row for every (snapshot, previous snapshot) pair that includes its snapshot.
+
+        The row's own snapshot_id moves to the column `of`.
+        """
         both = self.pairs.select(*PAIR, F.explode(F.array(*PAIR)).alias(_FROM_SNAPSHOT))
         return table.withColumnRenamed(c.SNAPSHOT_ID, _FROM_SNAPSHOT).join(
             F.broadcast(both), _FROM_SNAPSHOT
         )
 
     def viewers(self, *tables: str) -> DataFrame:
-        """List by snapshot the queue managers whose own or displayed rows in `tables` changed."""
+        """List the queue managers whose view of `tables` changed since the previous snapshot."""
         owners = [self.owners(x) for x in tables if x in ("queue_managers", "cluster_channels")]
         observers = [
             self.rows(x)
@@ -82,11 +85,11 @@ class SnapshotDifferences:
         return reduce(DataFrame.union, [*owners, *observers]).distinct()
 
     def owners(self, table: str) -> DataFrame:
-        """List by snapshot the queue managers (`viewer`) that own a changed row of a table."""
+        """List the queue managers whose objects in a table changed since the previous snapshot."""
         return self.rows(table).select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
 
     def _changed_rows(self, table: DataFrame) -> DataFrame:
-        """Return a frame's rows that are in only one snapshot of a pair."""
+        """Return a DataFrame's rows that were added or removed between consecutive snapshots."""
         content = [x for x in table.columns if x != c.SNAPSHOT_ID]
         is_later = F.col(_FROM_SNAPSHOT) == F.col(c.SNAPSHOT_ID)
         rows = RowComparison([*PAIR, *content], {}).paired_within(
@@ -148,9 +151,10 @@ def find_resets(
 def available_channels(
     senders: DataFrame, topology: TopologyFrames, materialize: Materialize
 ) -> DataFrame:
-    """Hash each sender's available channels, with their rank, priority, weight and NETPRTY.
+    """Hash each queue manager's available cluster channels, to detect balancing resets.
 
-    A snapshot resets the history exactly if it has a hash that the previous one lacks.
+    The hashes cover rank, priority, weight and NETPRTY. A snapshot resets the history exactly if it
+    has a hash that the previous one lacks.
 
     Grain: one row per (snapshot_id, viewer) of `senders` that has such channels, with `hashes`.
     """
@@ -214,9 +218,10 @@ def read_resets(
 def missing_reset_rows(
     source: TableSource, pairs: Sequence[ConsecutivePair], reached: Mapping[str, int]
 ) -> list[tuple[str, str, str]]:
-    """List the (queue manager, snapshot, previous snapshot) that `snapshot_resets` lacks, in order.
+    """List the decisions on resetting balancing history that are not stored yet, in order.
 
-    `reached` has, for each queue manager, how many of the first pairs it needs.
+    Each is (queue manager, snapshot, previous snapshot). `reached` has, for each queue manager, how
+    many of the first pairs it needs.
     """
     qmgrs = sorted(x for x, count in reached.items() if count)
     if not qmgrs:
@@ -238,7 +243,10 @@ def stored_reset_keys(
 
 
 def _filter_to_pairs(rows: pa.Table, pairs: Sequence[ConsecutivePair]) -> pa.Table:
-    """Keep rows whose (snapshot_id, previous_id) is in `pairs` (one per ID); add its index."""
+    """Keep the rows about given (snapshot, previous snapshot) pairs, and add each pair's index.
+
+    No snapshot may be the later one of two pairs.
+    """
     later, earlier = (pa.array([x[side] for x in pairs], pa.string()) for side in (0, 1))
     index = pc.index_in(rows[c.SNAPSHOT_ID], later)
     is_pair = pc.equal(rows[c.PREVIOUS_ID], earlier.take(index))

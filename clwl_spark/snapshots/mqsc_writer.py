@@ -114,7 +114,10 @@ def display_output(qmgr: str, rows: Mapping[str, Sequence[Row]]) -> tuple[str, l
 def _echoed_commands(
     views: Sequence[Row], shown_tables: AbstractSet[str], left_out: list[Omission]
 ) -> dict[str, str]:
-    """Return, by table, the DISPLAY command to print before its objects to mark a view complete."""
+    """Return by table the DISPLAY command to echo in an export, to mark its output as complete.
+
+    What cannot be marked is appended to `left_out`.
+    """
     commands: dict[str, str] = {}
     for row in views:
         table = row[c.TABLE]
@@ -127,7 +130,7 @@ def _echoed_commands(
 
 
 def _rows_to_display(table: str, rows: Sequence[Row], qmgr: str) -> list[Row]:
-    """Select a table's rows that become DISPLAY output and not commands, in key order."""
+    """Select the snapshot rows that an export writes as DISPLAY output and not as MQSC commands."""
     is_display_only = table in _DISPLAY_ONLY_TABLES
     visible = [row for row in rows if is_display_only or row.get(c.OBSERVER) == qmgr]
     if not is_display_only and table in KEYS:
@@ -197,6 +200,7 @@ def _value_or_default(row: Row, column: str) -> object:
 
 
 def _clusqmgr_header(qmgr: str, channel: str, cluster: str, deftype: str) -> Pairs:
+    """Return the (keyword, value) pairs that begin a DISPLAY CLUSQMGR record."""
     return [("CLUSQMGR", qmgr), ("CHANNEL", channel), ("CLUSTER", cluster), ("DEFTYPE", deftype)]
 
 
@@ -222,11 +226,13 @@ def _cluster_type(row: Row) -> Pairs:
 
 
 def _chstatus_record(table: str, row: Row) -> Pairs:
+    """Convert a channel status row to the (keyword, value) pairs of DISPLAY CHSTATUS."""
     head = [("CHANNEL", row[c.CHANNEL]), ("CHLTYPE", row[c.CHLTYPE])]
     return [*head, ("RQMNAME", row[c.REMOTE_QMGR]), *_display_attributes(row, KEYWORDS[table])]
 
 
 def _qstatus_record(row: Row) -> Pairs:
+    """Convert a queue status row to the (keyword, value) pairs of DISPLAY QSTATUS."""
     return [
         ("QUEUE", row[c.QUEUE]),
         ("TYPE", "QUEUE"),
@@ -235,6 +241,7 @@ def _qstatus_record(row: Row) -> Pairs:
 
 
 def _apstatus_record(row: Row) -> Pairs:
+    """Convert an application status row to the (keyword, value) pairs of DISPLAY APSTATUS."""
     head = [("APPLNAME", row[c.APPLNAME]), ("TYPE", row[c.STATUS_TYPE])]
     if keyword := values.SUBJECTS.get(row[c.STATUS_TYPE]):
         head.append((keyword, row[c.SUBJECT]))
@@ -242,6 +249,7 @@ def _apstatus_record(row: Row) -> Pairs:
 
 
 def _subscription_record(row: Row) -> Pairs:
+    """Convert a subscription's row to the (keyword, value) pairs of DISPLAY SUB."""
     pairs = [("SUB", row[c.SUB_NAME]), *_display_attributes(row, KEYWORDS["subscriptions"])]
     return [*pairs, *timestamp_attributes(row, "ALT")]
 

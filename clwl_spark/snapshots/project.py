@@ -97,9 +97,10 @@ class Project:
         )
 
     def for_earlier_version(self, root: Path) -> "Project":
-        """Apply these project settings to an earlier checkout, which keeps its template values.
+        """Return today's `.clwl-project.yml` settings, adapted to an older checkout of the MQSC.
 
-        A corrected name in the project file must not look like a removed queue manager.
+        The checkout keeps its own template values. A corrected name in the project file must not
+        look like a removed queue manager.
         """
         earlier = load_project(root).entries
         entries = (*earlier, *self.entries, *(Entry(x.path, values=x.values) for x in earlier))
@@ -240,6 +241,7 @@ def why_skipped(file: Path, folder: Path, project: Project) -> str:
 
 
 def _defines_backout_queue(file: Path) -> bool:
+    """Return whether an MQSC file defines a QLOCAL named like a backout queue, or is unreadable."""
     try:
         with file.open("rb") as stream:
             return _BACKOUT_QUEUE.search(stream.read(1 << 20)) is not None
@@ -256,7 +258,7 @@ _SHARED: Final = frozenset({"all", "base", "common", "shared"})
 
 
 def infer_environments(files: Iterable[str]) -> dict[str, str]:
-    """Infer each file's environment, such as prod, from its path; empty unless several show."""
+    """Map files to environments, such as prod, guessed from their paths; {} if fewer than two."""
     paths = {x: PurePath(x) for x in files}
     shared = len(os.path.commonprefix([x.parent.parts for x in paths.values()]))  # noqa: RUF071
     found, twins = {}, dict[str, dict[str, str]]()

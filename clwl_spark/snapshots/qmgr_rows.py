@@ -119,7 +119,7 @@ def row_key(table: str, row: Mapping[str, Any]) -> Key:
 
 
 def self_display_key(key: Key, qmgr: str) -> Key:
-    """Convert a definition's key to that of `qmgr`'s DISPLAY of it; () if it is not the owner."""
+    """Return the row key of `qmgr`'s DISPLAY of an object it defines; () for another's object."""
     of_both = KEYS[key[0]][:2] == (c.OBSERVER, c.QMGR)
     return (key[0], qmgr, *key[2:]) if of_both and key[1:3] == (DEFAULT_OBSERVER, qmgr) else ()
 
@@ -247,7 +247,7 @@ class Inventories:
 
     @cached_property
     def _earlier_observers(self) -> dict[Key, set[str]]:
-        """Who had displayed or defined each queue and topic before the new input files."""
+        """Map each queue and topic to the queue managers that had displayed it; `*` = defined."""
         found: dict[Key, set[str]] = {}
         for table, (_, name) in _LISTED_BY.items():
             for row in self.earlier[table].select([c.OBSERVER, c.QMGR, name]).to_pylist():

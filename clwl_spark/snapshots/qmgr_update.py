@@ -86,7 +86,7 @@ _CHANNELS: Final = {
 def move_between_clusters(
     rows: dict[Key, Row], qmgr: str, merged: Sequence[SourcedRow], *, merging: bool
 ) -> None:
-    """Move objects' rows to the clusters that the new rows, `merged`, put them in; in place.
+    """Update snapshot rows in place for MQ objects whose cluster the ingested files change.
 
     A partly stated row takes its other attributes along to its new cluster. So does an earlier
     DISPLAY of an object that a later file moves.
@@ -202,10 +202,10 @@ def fill_memberships(rows: Mapping[Key, Row], states: Sequence[FileState]) -> No
 
 
 def new_repository_keys(rows: Mapping[Key, Row], earlier: Tables, qmgr: str) -> set[Key]:
-    """Return the keys of what a queue manager displays in clusters it is newly a repository for.
+    """Return the keys of a queue manager's cached objects in clusters where it became a repository.
 
-    Those rows then count as newly stated, so that the order of merged files does not matter. This
-    is not done for a later change (`--base`), which must not make old output override newer facts.
+    They are then merged as if just ingested, so that the order of files does not matter. This is
+    not done for a later change (`--base`), where old output must not override newer definitions.
     """
     before = _repository_clusters(earlier.get(CLUSTER_CHANNELS.name, ()), qmgr)
     channels = [row for key, row in rows.items() if key[0] == CLUSTER_CHANNELS.name]
@@ -412,7 +412,10 @@ def apply_qmgr_files(
 def _apply_rows(
     updated: UpdatedRows, qmgr: str, rows: Sequence[SourcedRow], *, merging: bool
 ) -> None:
-    """Merge input files' rows into a queue manager's; later ones override earlier DISPLAYs."""
+    """Merge rows from ingested files into a queue manager's snapshot rows, in place.
+
+    In a change to an existing snapshot, definitions also override earlier DISPLAY output.
+    """
     # Definitions go first, because DISPLAY output in the same files is at least as new.
     for row in sorted(rows, key=lambda x: is_displayed(x.values)):
         updated.count(row.table)
@@ -425,7 +428,10 @@ def _apply_rows(
 
 
 def _drop_replaced_status(updated: UpdatedRows, qmgr: str, rows: Sequence[SourcedRow]) -> None:
-    """Drop what new DISPLAY output replaces: refusals, and application and channel instances."""
+    """Drop a queue manager's stored status rows that newly ingested DISPLAY output replaces.
+
+    These are notes of a refused DISPLAY, and application and channel instances.
+    """
     for table in {row.table for row in rows if row.partial}:
         if updated.rows.get(("views", qmgr, table), {}).get(c.WHOLE) is False:
             del updated.rows["views", qmgr, table]
@@ -511,7 +517,7 @@ def _apply_commands(
     after: Mapping[Key, SourcedRow],
     locations: Mapping[tuple[str, str], str],
 ) -> None:
-    """Update the rows whose definitions MQSC commands changed, and drop the deleted ones."""
+    """Apply the effects of MQSC commands, such as ALTER and DELETE, to snapshot rows in place."""
     for key in before.keys() - after.keys():
         updated.rows.pop(key, None)
         updated.used = True
@@ -645,7 +651,7 @@ def _apply_row(updated: UpdatedRows, row: SourcedRow, key: Key, values: Row) -> 
 
 
 def _new_source(row: SourcedRow, values: Row) -> str:
-    """Return a new row's `file:line`, with a mark if its cluster was not displayed."""
+    """Return an ingested row's `file:line`, with a suffix if its object's cluster is unknown."""
     is_placed = row.knows(c.CLUSTER) or values.get(c.CLUSTER) != ""
     return f"{row.file}:{row.line}" + ("" if is_placed else NOT_PLACED)
 

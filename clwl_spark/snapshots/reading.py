@@ -162,7 +162,7 @@ def _repeatable_files(
     rejects: Sequence[Reject],
     merge: ViewMerge,
 ) -> dict[str, QmgrFiles]:
-    """Find the queue managers whose unchanged files a later merge can skip without effect."""
+    """Return the input files, by queue manager, that a later ingest may skip if unchanged."""
     files = defaultdict(list)
     noisy = {x.file for x in rejects} | {x.file for x in list_skipped(readings)}
     # What a view shows is merged into definitions, so neither can be skipped without the other.
@@ -231,7 +231,7 @@ def _update_batch(
 def _merge_views(
     tables: dict[str, pa.Table], earlier: Tables, stated: set[Key], *, merging: bool
 ) -> ViewMerge:
-    """Merge definitions and DISPLAY views in `tables`, in place, if there are any views."""
+    """Fill gaps in a snapshot's definitions from its DISPLAY output, and the reverse, in place."""
     inventories = Inventories(tables[CAPTURES.name], earlier, stated, merging)
     merge = ViewMerge({}, stated, merging, inventories)
     if any(
@@ -279,7 +279,7 @@ def as_table(table: str, rows: Iterable[Row]) -> pa.Table:
 
 
 def _in_snapshot(table: str, rows: pa.Table | None, snapshot_id: str) -> pa.Table:
-    """Return the rows with the table's schema, as rows of the given snapshot."""
+    """Return an Arrow table's rows in a stored table's schema, with `snapshot_id` set."""
     schema = _arrow_schema(table)
     if rows is None or not rows.num_rows:
         return schema.empty_table()
@@ -297,10 +297,11 @@ def reject_rows(snapshot_id: str, rejects: Iterable[Reject]) -> pa.Table:
 def remaining_rejects(
     lake: TableSource, snapshot_id: str, sources: Sources, outcome: SnapshotContent, before: Tables
 ) -> list[Reject]:
-    """Return the stored ingest rejects that survive a merge: those of other queue managers.
+    """Return the earlier ingest errors that still apply after more files are added to a snapshot.
 
-    A reject names no queue manager, but the rows from its file do. A corrected file may have a new
-    name, so any new file of that queue manager clears the old file's rejects.
+    Those of other queue managers remain. A reject names no queue manager, but the rows from its
+    file do. A corrected file may have a new name, so any new file of that queue manager clears the
+    old file's rejects.
 
     Args:
         sources: the files that are merged into the snapshot.

@@ -540,7 +540,10 @@ class Snapshot(TableSource):
         return read_topology(replace(self, source=self, edit=None, memo=tables), [self.snapshot_id])
 
     def _planning_filters(self, requests: Collection[Request]) -> Mapping[str, Condition]:
-        """Return a filter per table for the rows that can affect these puts (SEMANTICS 1-3, 9)."""
+        """Return a row filter per configuration table that keeps what can affect these puts.
+
+        Source: SEMANTICS 1-3, 9.
+        """
         senders = {x.qmgr for x in requests}
 
         def own(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
@@ -627,7 +630,7 @@ class Snapshot(TableSource):
         return self.source.read(table, column, values)
 
     def reads_directly(self, table: str, column: str = "", values: Values = ()) -> bool:
-        """Return whether a table that is not snapshot content can be read without a query."""
+        """Return whether a table can be read without Spark; never for the snapshot's own tables."""
         return table not in CONTENT and self.source.reads_directly(table, column, values)
 
     @property

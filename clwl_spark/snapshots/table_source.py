@@ -116,7 +116,10 @@ class TableSource(ABC):
         return self.read_or_empty(table).count()
 
     def scan(self, table: str, column: str, values: Sequence[str]) -> Dataset | DataFrame:
-        """Return at least the selected rows, as an Arrow dataset or else as a DataFrame."""
+        """Read the rows with one of `values` in a column, and maybe more, for further filtering.
+
+        The result is an Arrow dataset if they fit in memory, and otherwise a DataFrame.
+        """
         rows = self.few_in_memory(table, column, values)
         return self.read_or_empty(table, column, values) if rows is None else dataset(rows)
 
@@ -155,7 +158,7 @@ class MemoryTables(WritableSource):
 
     @classmethod
     def over(cls, base: TableSource, tables: Mapping[str, pa.Table | DataFrame]) -> Self:
-        """Return a source in which these tables replace those of `base`."""
+        """Return a table reader in which these in-memory tables hide those of `base`."""
         return cls(base.spark, {**tables}, root=base.root, base=base)
 
     @property
@@ -195,7 +198,10 @@ class MemoryTables(WritableSource):
         *,
         names: Sequence[str] = (),
     ) -> pa.Table | None:
-        """Return a table's Arrow rows; None for a DataFrame. `most` limits only `base`."""
+        """Return a table's matching rows as Arrow; None if it is held as a DataFrame.
+
+        The row limit `most` applies only to tables read from `base`.
+        """
         if other := self._delegate(table):
             return other.few_in_memory(table, column, values, most, names=names)
         rows = self.tables[table] if self.exists(table) else self.arrow_schema(table).empty_table()

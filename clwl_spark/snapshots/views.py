@@ -102,7 +102,7 @@ class TopologyFrames:
         return in_one_task(self.queues.sparkSession, when=is_small)
 
     def keep(self, requests: int) -> Materialize:
-        """Choose how to materialize intermediate DataFrames when planning so many puts.
+        """Return the function that checkpoints DataFrames, or not, for routing this many puts.
 
         On a JVM, planning 2,400 requests inline takes a tenth of the jobs and half the time.
         """
@@ -216,9 +216,10 @@ def _in_memory_frame(source: TableSource, name: str, rows: pa.Table) -> DataFram
 
 
 def describe_viewers(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """Add to each sender (`viewer`) its attributes, its clusters, and whose DISPLAY it routes by.
+    """Add to a DataFrame of sending queue managers their attributes and clusters.
 
-    A sender without rows gets MQ's defaults (P1).
+    Further columns say whether each one's cluster cache comes from its own DISPLAY output or from
+    definitions. A sender without rows gets MQ's defaults (P1).
     """
     attributes = local_rows(senders, topology.queue_managers, ()).drop(c.QMGR, c.OBSERVER)
     clusters = (
@@ -243,7 +244,9 @@ def describe_viewers(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
 
 
 def observers_by_table(qmgr: str, snapshot_id: str, topology: TopologyFrames) -> dict[str, str]:
-    """Return, by table, whether a queue manager routes by its own DISPLAY or definitions (`*`).
+    """Return by table what stands for a queue manager's cluster cache in routing.
+
+    It is the queue manager's name if its own DISPLAY output does, and `*` if definitions do.
 
     Source: SEMANTICS S2.
     """
@@ -294,7 +297,10 @@ def effective_qmgr_rows(queue_managers: DataFrame) -> DataFrame:
 
 
 def _cached_owner_rows(table: DataFrame, key: tuple[str, ...]) -> DataFrame | None:
-    """Return a cached frame of each object as its owner has it; None unless rows are in memory."""
+    """Return a cached DataFrame with one row per MQ object, as its own queue manager has it.
+
+    Return None unless the table's rows are in memory.
+    """
     rows = rows_at_hand(table)
     if rows is None:
         return None
@@ -360,7 +366,10 @@ def remote_rows(
 
 
 def _with_observer(senders: DataFrame, table: DataFrame, name: str) -> DataFrame:
-    """Add a column naming whose rows of a table each sender uses: its own DISPLAY's, or `*`."""
+    """Add a column that says where each queue manager's cluster cache of a table comes from.
+
+    It is the queue manager's name for its own DISPLAY output, and `*` for definitions.
+    """
     if not may_have_views(table):
         return senders.withColumn(name, F.lit(DEFAULT_OBSERVER))
     having_own = (
@@ -386,7 +395,7 @@ _LOOKED_UP: Final = (
 def with_first_opens(
     senders: DataFrame, topology: TopologyFrames, edition: Edition, keys: DataFrame | None = None
 ) -> DataFrame:
-    """Add whether each sender asks full repositories for names that its cluster cache lacks.
+    """Add columns that say whether a queue manager asks full repositories for unknown names.
 
     The arrays `queues_full_in` and `channels_full_in` list the clusters in which it need not ask,
     because it is a full repository. They are null if it never asks, as in the first edition.
@@ -422,7 +431,7 @@ def with_first_opens(
 
 
 def drop_unused_first_opens(senders: DataFrame) -> DataFrame:
-    """Drop senders' `*_full_in` columns if it is known that none asks a full repository."""
+    """Drop the columns about asking full repositories, if no queue manager in the frame asks."""
     rows = rows_at_hand(senders)
     full = [QUEUES_FULL_IN, CHANNELS_FULL_IN]
     if rows is None or any(rows[x].null_count < rows.num_rows for x in full):
@@ -461,7 +470,7 @@ def repository_clusters(qmgr: str, snapshot_id: str, topology: TopologyFrames) -
 def incomplete_repository_views(
     qmgr: str, snapshot_id: str, topology: TopologyFrames, view: Mapping[str, str]
 ) -> tuple[str, ...]:
-    """Return the tables in which a full repository routes by its own incomplete DISPLAY output.
+    """Return the tables for which a full repository's cache is known only from a partial DISPLAY.
 
     `view` is the queue manager's `observers_by_table`.
     """
@@ -558,7 +567,10 @@ def channels_after_first_open(
 def _channel_lookups(
     senders: DataFrame, view_columns: Sequence[str], targets: DataFrame | None
 ) -> tuple[DataFrame, tuple[str, ...]]:
-    """Return the senders' rows to join with CLUSRCVRs, and extra join columns for `targets`."""
+    """Return the left side and extra keys of the join that finds queue managers' known CLUSRCVRs.
+
+    `targets` limits each queue manager to the channels of certain others.
+    """
     looking = senders.select(*VIEW_KEY, CLUSTERS, *view_columns)
     if targets is None:
         return looking, ()
@@ -568,7 +580,7 @@ def _channel_lookups(
 def _local_channels(
     senders: DataFrame, topology: TopologyFrames, targets: DataFrame | None
 ) -> DataFrame:
-    """Return each sender's own CLUSRCVRs; with `targets`, only if it is its own target."""
+    """Return each sending queue manager's own CLUSRCVRs, limited by `targets` if it is given."""
     local = local_rows(senders, topology.cluster_channels, (c.CHANNEL, c.CLUSTER)).join(
         senders.select(*VIEW_KEY, CLUSTERS), list(VIEW_KEY)
     )
@@ -578,7 +590,7 @@ def _local_channels(
 def _combine_channels(
     others: DataFrame, local: DataFrame, columns: Sequence[str], topology: TopologyFrames
 ) -> DataFrame:
-    """Combine remote and local channels. SUSPEND applies per queue manager and cluster (P8)."""
+    """Union remote and local CLUSRCVRs, spreading SUSPEND per queue manager and cluster (P8)."""
     names = (*VIEW_KEY, CLUSTERS, c.QMGR, *columns)
     together = others.select(*names).union(local.select(*names))
     if constant_columns(
@@ -617,14 +629,17 @@ def with_channel_status(
 
 
 def status_key_columns() -> list[Column]:
-    """Select a channel status row's snapshot_id, its holder (`viewer`) and the receiving `qmgr`."""
+    """Return the columns that identify a channel status: snapshot, reporter and receiving end.
+
+    The two queue managers are named `viewer` and `qmgr`.
+    """
     is_sender = F.col(c.CHLTYPE) == v.ChannelType.CLUSSDR.value
     to = F.when(is_sender, F.col(c.REMOTE_QMGR)).otherwise(F.col(c.QMGR))
     return [F.col(c.SNAPSHOT_ID), F.col(c.QMGR).alias(VIEWER), to.alias(c.QMGR)]
 
 
 def status_tier(status: Column) -> Column:
-    """Return the tier of a channel status column; 1 is the best (SEMANTICS 3)."""
+    """Map a channel status column to its workload balancing tier; 1 is the best (SEMANTICS 3)."""
     pairs = [F.lit(x) for pair in v.STATUS_TIERS.items() for x in pair]
     return F.coalesce(F.create_map(*pairs)[status], F.lit(max(v.STATUS_TIERS.values())))
 

@@ -75,7 +75,7 @@ SnapshotFrames = Mapping[str, DataFrame]
 
 
 def with_defaults_filled(tables: SnapshotFrames) -> SnapshotFrames:
-    """Fill MQ's defaults into nulls that ingest would overwrite; return the affected tables.
+    """Return the snapshot tables whose nulls ingest would overwrite, with MQ's defaults there.
 
     Only other programs write such rows, so the result is usually empty. Ingest completes a queue
     manager's DISPLAY of its own objects from their definitions, and definitions from views.
@@ -108,7 +108,10 @@ def _displays_with_definitions(table: str, rows: DataFrame) -> DataFrame:
 
 
 def _sourceless_definitions_with_views(table: str, rows: DataFrame) -> DataFrame:
-    """Return definitions with a null attribute and no source file that a cluster cache also has."""
+    """Select the MQ definitions whose nulls ingest would fill from a DISPLAY of a cluster cache.
+
+    Only definitions that have no source file are selected.
+    """
     keys = [x for x in TABLES[table].keys if x != c.OBSERVER]
     views = rows.where((F.col(c.OBSERVER) != DEFAULT_OBSERVER) & ~_is_own_display()).select(*keys)
     has_null = reduce(or_, (F.col(x).isNull() for x in TOPOLOGY_DEFAULTS[table]))
@@ -116,9 +119,10 @@ def _sourceless_definitions_with_views(table: str, rows: DataFrame) -> DataFrame
 
 
 def _fill_defaults(table: str, rows: DataFrame, displays: DataFrame) -> DataFrame:
-    """Put MQ's defaults into nulls of owners' DISPLAY rows, and of definitions without a file.
+    """Return a table of MQ objects with MQ's defaults in the nulls that ingest would overwrite.
 
-    A DISPLAY row's null is filled only if the definition sets that attribute.
+    These are the nulls of definitions that have no source file, and those in a queue manager's
+    DISPLAY of its own object where the definition sets the attribute.
     """
     defaults = {x: F.lit(default) for x, default in TOPOLOGY_DEFAULTS[table].items()}
     in_displays = {
@@ -285,10 +289,11 @@ def _new_view_rows(
     members: _Members,
     joined: set[tuple[str, str]],
 ) -> Iterator[Row]:
-    """Yield the cluster cache rows that a change adds on repositories and interested members.
+    """Yield the cluster cache entries that queue managers would gain from a simulated change.
 
-    A member is interested if it has asked for the name. An object needs a row if it did not exist,
-    or if its owner or the observer has just joined the cluster.
+    Full repositories and interested members gain them. A member is interested if it has asked for
+    the name. An object needs a row if it did not exist, or if its owner or the observer has just
+    joined the cluster.
     """
     (old, new), asked_for = definitions, _ASKED_FOR[table]
     observers = defaultdict(list)
@@ -423,7 +428,7 @@ def apply_changes(
 
 
 def _as_svrconn_command(snapshot: Snapshot, change: Change) -> OtherCommand | None:
-    """Return a STOP or START CHANNEL of a SVRCONN as a command that sets no status; else None."""
+    """Wrap a STOP or START CHANNEL for a SVRCONN as MQSC with no simulated effect; else None."""
     if isinstance(change, ChannelCommand):
         rows = snapshot.lookup(DEFINITIONS, c.OBJECT, [change.channel])
         if any((x[c.QMGR], x[c.SUBTYPE]) == (change.on, "SVRCONN") for x in rows):
@@ -518,7 +523,7 @@ def _ingest_readings(
 
 
 def _apply_change_texts(snapshot: Snapshot, texts: ChangeTexts) -> Snapshot:
-    """Return a snapshot with the MQSC and channel status of what-if changes merged in memory.
+    """Return a copy of a snapshot with a what-if's MQSC and DISPLAY CHSTATUS text ingested.
 
     It usually needs only ingest's merge step, which takes milliseconds and no query.
     """
@@ -573,7 +578,7 @@ def _read_states_by_qmgr(sources: Sources) -> dict[str, list[FileState]]:
 def _needs_repositories(
     snapshot: Snapshot, before: Mapping[Any, Row], after: Mapping[Any, Row]
 ) -> bool:
-    """Return whether a change redefines a CLUSRCVR whose SUSPEND may be in a cluster cache."""
+    """Return whether a redefined CLUSRCVR loses its SUSPEND value, which a DISPLAY may supply."""
     is_redefined = any(
         row.get(c.SUSPENDED) is None and (key not in before or before[key][c.SUSPENDED] is not None)
         for key, row in after.items()
@@ -632,7 +637,7 @@ def _fail_on_rejects(rejects: Sequence[Reject]) -> None:
 
 
 def _outline_with_new_channels(snapshot: Snapshot, changes: Sequence[Change]) -> SnapshotOutline:
-    """Collect the names and statuses that changes refer to, including channels that they define."""
+    """Collect the MQ names and statuses needed to simulate changes, with channels they define."""
     outline = _outline(snapshot, changes)
     defining = [x for x in changes if isinstance(x, DefinitionChange)]
     if len(changes) == len(defining) or not any(

@@ -84,7 +84,7 @@ class Effect:
 
     @cached_property
     def scope(self) -> PutScope:
-        """The set of puts whose paths the change can alter, if there is no workload exit."""
+        """The set of puts that the simulated MQ change can affect, if there is no workload exit."""
         return affected_puts(self.rows, self.before.network, self.changed)
 
     def affects(self, put: Put | Request) -> bool:
@@ -93,7 +93,7 @@ class Effect:
 
     @cached_property
     def after(self) -> Paths:
-        """The engine that traces puts through the changed snapshot, reusing unaffected routes."""
+        """The object that traces where puts go after the simulated MQ change."""
         shortcut = None if self._has_exit else self._reusable_plans
         is_other = any(
             x.table in ("topics", "subscriptions", "cluster_channels") for x in self.rows
@@ -127,7 +127,7 @@ class Effect:
         all_matter: bool = False,
         known: Mapping[Put, Flow] | None = None,
     ) -> FlowComparison:
-        """Compare where the messages of some puts end before and after the change.
+        """Compare where the messages of some puts end up before and after a simulated MQ change.
 
         Args:
             messages: by put. The default is one for each of `possible_puts`.
@@ -156,10 +156,11 @@ class Effect:
 
     @cached_property
     def _changed_queues(self) -> set[str]:
+        """The names of the queues that the simulated MQ change adds, removes or alters."""
         return {x.versions[0][c.QUEUE] for x in self.rows if x.table == "queues"}
 
     def _may_return(self, flow: Flow) -> bool:
-        """Return whether messages leave the known queue managers, bound for a changed queue."""
+        """Return whether a put has an untraceable path to a queue name that a what-if changes."""
         return any(x.is_unknown and x.queue in self._changed_queues for x in flow.endings)
 
     @cached_property
@@ -186,7 +187,7 @@ def _differs_except(row: ChangedRow, ignored: Collection[str]) -> bool:
 
 
 def _relabel_plan(plan: PutPlan, request: Request) -> PutPlan:
-    """Copy a put's computed routes for reuse in another snapshot, with that request's IDs."""
+    """Copy a put's possible routes for reuse in another snapshot, replacing their IDs."""
     names = {c.SNAPSHOT_ID: request.snapshot_id, c.PLAN_ID: spark_hash(request)}
     return replace(plan, plan=plan.plan | names)
 
@@ -223,12 +224,16 @@ def obstacles_for_outside_senders(network: Network) -> list[Obstacle]:
 
 
 def _is_stopped(network: Network, connection: Connection) -> bool:
+    """Return whether a channel has a status, and all of its instances are STOPPED."""
     return connection_statuses(network, connection) == {"STOPPED"}
 
 
 @cached_per_network
 def _connections_outside_flows(network: Network) -> list[Connection]:
-    """Return the manual CLUSSDRs, and the inbound channels whose senders were not ingested."""
+    """List the channels that tracing puts never checks: manual CLUSSDRs, and some inbound ones.
+
+    These are the inbound channels whose other end was not ingested, such as those of clients.
+    """
     snapshot = network.snapshot
     network.prefetch(network.defined)
     found, paired = [], set()

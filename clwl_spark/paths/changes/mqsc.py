@@ -142,7 +142,7 @@ class SnapshotOutline:
         return sorted(x for x, clusters in self.clusters.items() if x != qmgr and clusters & joined)
 
     def with_channels_of(self, later: "SnapshotOutline") -> "SnapshotOutline":
-        """Return these snapshot names, plus the channels and cluster members in `later`."""
+        """Return this index of MQ names, with the channels and cluster members of `later`."""
         channels = {x: names for x, names in later.owners.items() if x[0] == "channel"}
         return replace(
             self,
@@ -156,6 +156,7 @@ class SnapshotOutline:
 def _union_by_key(
     one: Mapping[_Key, frozenset[str]], other: Mapping[_Key, frozenset[str]]
 ) -> dict[_Key, frozenset[str]]:
+    """Merge two dicts of sets, taking the union where both have a key."""
     nobody: frozenset[str] = frozenset()
     return {x: one.get(x, nobody) | other.get(x, nobody) for x in (*one, *other)}
 
@@ -209,7 +210,7 @@ class _ChangeDraft:
     receivers: dict[tuple[str, str], str] = field(default_factory=dict)
 
     def define(self, change: DefinitionChange, qmgrs: Sequence[str]) -> None:
-        """Record an MQSC command for some queue managers, and update who owns its object."""
+        """Add a what-if MQSC command to the queue managers' scripts; track where its object is."""
         for qmgr in qmgrs:
             self.lines[qmgr].append(change.text)
             self.commands[qmgr].append(self._runnable_command(change, qmgr))
@@ -236,7 +237,7 @@ class _ChangeDraft:
         return text
 
     def _track_instance(self, command: Command, qmgr: str) -> None:
-        """Record a QLOCAL's cluster and priority, for later changes to its consumers."""
+        """Track a QLOCAL's clustering and CLWLPRTY through a simulated DEFINE, ALTER or DELETE."""
         key, attributes = (qmgr, command.name), command.attributes
         if command.subtype != QueueType.QLOCAL:
             return
@@ -252,7 +253,10 @@ class _ChangeDraft:
         self.instances[key] = instance
 
     def show(self, sender: str, channel: str, owner: str, status: str) -> None:
-        """Record a CLUSSDR's simulated status: at best RETRYING if its other end is down."""
+        """Record a CLUSSDR's simulated status as DISPLAY CHSTATUS text, to be ingested later.
+
+        The status is RETRYING at best if the other end is down or stopped.
+        """
         _, xmitq = self.senders.get((sender, channel, owner), ("", ""))
         is_closed = owner in self.down or self.receivers.get((owner, channel)) == "STOPPED"
         if is_closed and STATUS_TIERS[status] < STATUS_TIERS[_RETRYING]:
@@ -383,6 +387,7 @@ def _target_qmgrs(change: DefinitionChange, outline: SnapshotOutline) -> list[st
 
 
 def _missing_qmgr_error(change: str) -> NothingHitError:
+    """Build the error for a what-if command that needs ON and a queue manager's name."""
     return NothingHitError(
         f"'{change}' does not name a queue manager: add ON and its name, as in ON QM1"
     )

@@ -198,7 +198,7 @@ class _CasePaths:
         )
 
     def statuses(self, qmgr: str, candidates: Iterable[Row]) -> Statuses:
-        """Return the channel statuses that these outages make worse on a sender's routes."""
+        """Return, by channel, the worse status that simulated outages give a put's routes."""
         return {
             (hit.dest_qmgr, hit.channel): hit.status
             for row in candidates
@@ -207,14 +207,17 @@ class _CasePaths:
         }
 
     def cuts(self, step: Step) -> bool:
-        """Return whether these outages cut a hop's SDR, queue managers or repository access."""
+        """Return whether simulated outages stop a channel or queue manager that a hop uses.
+
+        Losing contact with the full repositories also counts.
+        """
         links = (x.link for x in step.crossings)
         return step.hop.place.qmgr in self.isolated or any(
             {x.qmgr, x.dest} & self.down or (x.qmgr, x.channel) in self.stopped for x in links
         )
 
     def is_absorbed(self, step: Step) -> bool:
-        """Return whether these outages at most shift a hop's messages among routes in use."""
+        """Return whether simulated outages only move a put's messages to routes it already uses."""
         hop = step.hop
         if not hop.candidates or hop.place.qmgr in self.isolated:
             return not self.cuts(step)
@@ -238,7 +241,7 @@ class _CasePaths:
 
 
 def _plan_for_cases(base: Paths, requests: Collection[tuple[_CasePaths, Request]]) -> None:
-    """Compute and cache puts' routes under sets of outages, reusing those that are unaffected."""
+    """Work out and cache each put's possible routes during a given set of simulated outages."""
     plans, variants = base.plans_of({x for _, x in requests}), {}
     for case, request in requests:
         if request not in case.paths.plans:
@@ -251,9 +254,9 @@ def _plan_for_cases(base: Paths, requests: Collection[tuple[_CasePaths, Request]
 
 
 def paths_during(base: Paths, puts: Mapping[OutageCase, Iterable[Put]]) -> dict[OutageCase, Paths]:
-    """Return a path engine for each set of simultaneous outages, with its puts already routed.
+    """Return, for each set of simultaneous outages, an object that traces puts during it.
 
-    Other puts work too, but slowly.
+    The routes of the given puts are worked out in advance. Tracing other puts is slow.
 
     Raises:
         UnknownOutageError: an outage names something that the snapshot does not have.
@@ -332,7 +335,7 @@ def _component_names(flows: Iterable[Flow]) -> Iterator[str]:
 
 
 def single_points_of_failure(paths: Paths, puts: Iterable[Put]) -> dict[Put, list[Outage]]:
-    """Return, for each put, the channels and other queue managers that it cannot do without."""
+    """Return, for each put, the channels and remote queue managers whose outage stops messages."""
     flows = paths.flows(puts)
     found: dict[Put, list[Outage]] = {x: [] for x in flows}
     outages = list_components(paths.network).outages([OutageKind.CHANNEL, OutageKind.QMGR])

@@ -167,6 +167,7 @@ def parse_change(words: str) -> Change:
 
 
 def _parse_mqsc_change(words: str, text: str, on: str) -> DefinitionChange | OtherCommand:
+    """Parse and validate a what-if change written in MQSC; DISPLAY and PING are rejected."""
     try:
         if not changes_definitions(text):
             if verb_and_object_type(text)[0] not in ("", "DIS", "DISPLAY", "PING", "PIN"):

@@ -40,7 +40,7 @@ class ChangedRow:
 
     @property
     def versions(self) -> list[Row]:
-        """The row before and after the change, leaving out a side on which it does not exist."""
+        """The old and new version of a changed snapshot row; only one if it is added or removed."""
         return [x for x in (self.before, self.after) if x is not None]
 
     @property
@@ -145,7 +145,7 @@ class PutScope:
         return bool(self.senders_to(put.object_type, put.object_name, put.object_qmgr, [put.qmgr]))
 
     def senders_to(self, kind: str, name: str, qmgr: str, senders: Iterable[str]) -> list[str]:
-        """Return the sending queue managers whose put to an object is in this set of puts."""
+        """Return those of `senders` whose put to an MQ object is in this set of affected puts."""
         met = [PUBLICATION] if kind == ObjectType.TOPIC else [(NAME, name), (NAME, qmgr)]
         is_local, is_at_qmgr = (not x.isdisjoint(met) for x in (self.local, self.qmgrs))
         if not self.anywhere.isdisjoint(met) or (is_local and is_at_qmgr):
@@ -192,7 +192,7 @@ def puts_through(network: Network, column: str, name: str) -> PutScope:
 def _add_row_to_scope(
     scope: PutScope, change: ChangedRow, row: Row, sides: Sequence[Network]
 ) -> None:
-    """Add the names and queue managers that a changed row concerns to a set of affected puts."""
+    """Widen the set of puts that a simulated change may affect, for one changed snapshot row."""
     table, qmgr = change.table, row.get(c.QMGR, "")
     is_own = qmgr == row_owner(row)
     if table in ("queues", "queue_status"):
@@ -246,7 +246,7 @@ def _implicit_queues(network: Network) -> set[tuple[str, str]]:
 
 
 def _qmgrs_with_own_view(network: Network, table: str) -> set[str]:
-    """Return a table's observers, `*` included, that have rows about others' cluster objects."""
+    """Return the queue managers whose DISPLAY shows others' objects; `*` stands for definitions."""
     return network.snapshot.names(table, c.OBSERVER, lambda col: col(c.OBSERVER) != col(c.QMGR))
 
 

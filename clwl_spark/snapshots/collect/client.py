@@ -255,6 +255,7 @@ class Client:
         self._session.close()
 
     def _log_in(self) -> None:
+        """Log in to the mqweb server, replacing any earlier session token."""
         self._has_token = False
         self._session.cookies.clear()
         credentials = {"username": self._target.user, "password": self._target.password}
@@ -325,6 +326,7 @@ class Client:
         return bytes(data)
 
     def _timeout_error(self) -> RequestError:
+        """Build the retryable error for an mqweb server that did not reply in time."""
         return RequestError(
             f"the mqweb server did not reply within {self._limits.timeout:g} seconds. Check the "
             "server, or increase --timeout",
@@ -448,7 +450,7 @@ class Login:
 
     @contextmanager
     def _one_at_a_time(self, url: str) -> Iterator[None]:
-        """Hold a lock during the block, unless a server has already accepted the password."""
+        """Serialize HTTP requests in a `with` block until a server has accepted the password."""
         if not self._is_accepted:
             if not self._trial.acquire(timeout=_PATIENCE_SECONDS):
                 # Hosts that are down must not queue up, or their timeouts use up the deadline.

@@ -59,7 +59,10 @@ def hash_texts(parts: Iterable[str]) -> str:
 
 
 def _lasting_facts(rows: Sequence[SourcedRow], dynamic: AbstractSet[str]) -> Iterator[object]:
-    """Yield the stable parts of a queue manager's rows to hash: no counts or dynamic queues."""
+    """Yield the values from a queue manager's DISPLAY rows that are hashed to detect a change.
+
+    Values that fluctuate, such as counts and dynamic queues, are left out.
+    """
     for row in rows:
         values = row.values
         name = str(values.get("queue") or values.get("profile") or values.get("object") or "")
@@ -310,7 +313,10 @@ class _Visit:
         self._last_error = ""
 
     def attempt(self) -> None:
-        """Try a queue manager's remaining commands at each URL; else plan a retry or give up."""
+        """Send a queue manager's remaining DISPLAY commands over REST, trying each of its URLs.
+
+        If all fail, schedule a retry or give up.
+        """
         errors: list[RequestError] = []
         reasons: list[str] = []
         for url in self._target.urls:
@@ -343,7 +349,10 @@ class _Visit:
         return "not collected before the --deadline. Increase --deadline or --concurrency"
 
     def give_up(self, reason: str) -> QmgrResult:
-        """Stop querying; save the replies if all required ones came, and else only the reason."""
+        """End a queue manager's collection, and save the replies if all required ones came.
+
+        Otherwise only the reason is saved.
+        """
         if self._todo and self._todo[0] not in client.REQUIRED:
             while self._todo:
                 self._skip(reason)
@@ -388,7 +397,7 @@ class _Visit:
         self._failures = 0
 
     def _finish(self) -> QmgrResult:
-        """Save the replies, check that they are this queue manager's, and return the result."""
+        """Save a queue manager's DISPLAY replies, check that they name it, and return a summary."""
         name = self._target.name
         save_records(self._path, self._records)
         rows = read_saved_rows(self._path)
