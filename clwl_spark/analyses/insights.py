@@ -127,7 +127,7 @@ def _decided_totals(base: Baseline, decided: DataFrame) -> dict[str, Row]:
 
 
 def _definitions(topology: TopologyFrames, table: str) -> DataFrame:
-    """Return a topology table's rows as their owners define them, not as others cache them."""
+    """Return the MQ objects of one table as their owners define them, without cached copies."""
     if table == "queue_managers":
         return effective_qmgr_rows(topology.queue_managers)
     rows: DataFrame = getattr(topology, table)
@@ -275,7 +275,7 @@ _PUT_COLUMNS: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
 
 
 def balancing_moves(base: Baseline, topology: TopologyFrames, edition: Edition) -> list[Row]:
-    """Return the puts that MQ 7 and MQ 9 spread differently over the same routes, most first.
+    """Return the puts that MQ 7 and 9 balance differently over the same routes, most moved first.
 
     MQ 9 takes turns if all weights are 50, while MQ 7 always balances by the factor. They differ
     where one sender's requests share some of their channels but not all. In the first edition of
@@ -297,7 +297,7 @@ def balancing_moves(base: Baseline, topology: TopologyFrames, edition: Edition) 
 
 
 def _busiest_senders_routes(base: Baseline) -> DataFrame:
-    """Return the sorted routes of the busiest senders' puts, except those with several copies."""
+    """Return the routes of the busiest queue managers' puts, without multi-copy publications."""
     putting = base.plans.groupBy(c.QMGR).agg(F.sum(MESSAGE_COUNT).alias("_put"))
     senders = putting.orderBy(F.desc("_put"), c.QMGR).limit(BALANCING_SENDERS).select(c.QMGR)
     routes = base.ends.where(F.col(c.CHANNEL).isNotNull() & (F.col("choices") == 1))
@@ -341,7 +341,7 @@ def _sender_balancing_moves(requests: Sequence[_RequestRoutes], mruc: int) -> It
 def _share_differences(
     rows: _RequestRoutes, one: Sequence[Fraction], other: Sequence[Fraction]
 ) -> Mapping[tuple[Any, ...], Fraction]:
-    """Subtract two splits of a put's messages, route by route. Local routes count as one."""
+    """Return each route's share of a put in `one` minus that in `other`, merging local routes."""
     by_route: dict[tuple[Any, ...], Fraction] = defaultdict(Fraction)
     for row, x, y in zip(rows, one, other, strict=True):
         route = () if row[c.IS_LOCAL] else tuple(row[name] for name in ROUTE_ORDER)
@@ -413,9 +413,9 @@ def find_insights(
 def _plan_in_parts(
     traffic: DataFrame, topology: TopologyFrames, rule_sets: Sequence[RuleSet]
 ) -> list[Baseline]:
-    """Compute every put's possible routes under each rule set.
+    """Compute every put's possible routes and their shares under each set of workload rules.
 
-    On the Sail engine, whose joins cannot spill to disk, the puts are processed in parts.
+    On the Sail engine, whose joins cannot spill to disk, the puts are processed in batches.
     """
     if capabilities(traffic.sparkSession).spills_joins:
         return plan_traffic_for_rule_sets(traffic, topology, rule_sets)
@@ -433,7 +433,7 @@ def _plan_in_parts(
 
 
 def _union_baselines(one: Baseline, other: Baseline) -> Baseline:
-    """Union the routes computed for two parts of the traffic."""
+    """Union the DataFrames of routes and shares that were computed for two batches of puts."""
     return replace(
         one,
         plans=one.plans.unionByName(other.plans),

@@ -17,7 +17,7 @@ _MAX_PUTS: Final = 20_000
 
 
 def snapshot_paths(context: Context, snapshot: str | None, changes: Sequence[str] = ()) -> Paths:
-    """Return a `Paths` that follows puts through a snapshot, after any what-if MQSC changes."""
+    """Return a route predictor (`Paths`) for a configuration snapshot, after any given MQSC."""
     lake, rule_set = context.source, context.rule_set()
     if changes:
         sides, _ = apply_proposal(context, Proposal(changes, snapshot=snapshot))
@@ -35,8 +35,8 @@ def flows_through(
 ) -> tuple[dict[Put, Flow], bool, int]:
     """Find the puts whose messages use a queue, channel or queue manager, with their paths.
 
-    With `possible`, or if no recorded put uses it, the puts that the definitions allow are tried
-    too. Also returns whether they were, and how many of them were skipped as too many.
+    The `recorded` puts are searched. With `possible`, or if none matches, so are all puts that the
+    definitions allow. Returns (path by put, whether all were searched, number skipped as too many).
     """
     scope = puts_through(paths.network, kind, name)
 

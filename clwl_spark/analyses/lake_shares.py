@@ -103,7 +103,7 @@ def put_shares(
 
 
 def lake_traffic_shares(context: Context, snapshot_id: str) -> TrafficSharesResult:
-    """Return the expected messages per destination and channel if one snapshot routed them all."""
+    """Predict how the stored messages spread over destinations and channels under one snapshot."""
     context.lake.expect(MESSAGES.name)
     paths, warnings = Paths(open_network(context.lake, snapshot_id), context.rule_set()), []
     try:
@@ -124,7 +124,10 @@ def lake_traffic_shares(context: Context, snapshot_id: str) -> TrafficSharesResu
 
 
 def _balance_separately(context: Context, paths: Paths) -> replay.Replay:
-    """Estimate the messages per route from each put's long-run shares, when a replay fails."""
+    """Estimate the stored messages per route as if each object were workload-balanced on its own.
+
+    This is the fallback for when routing the messages one by one fails.
+    """
     traffic = count_lake_traffic(context.source, paths.network.snapshot_id)
     base = plan_traffic(traffic, paths.network.topology, paths.rule_set)
     expected = (F.col(MESSAGE_COUNT) * F.col(SHARE)).alias(replay.EXPECTED)

@@ -220,7 +220,7 @@ def _majority_rows(rows: Sequence[Row]) -> list[Row]:
 
 
 def _host_definitions(path: CurrentPath, rows: Iterable[Row]) -> list[Row]:
-    """Keep the queue definitions that a put's current hosts have for the names that it resolves."""
+    """Keep the definitions, on the queue managers where a put ends, of the queues that it uses."""
     return [row for row in rows if row[c.QMGR] in path.hosts and row[c.QUEUE] in path.names]
 
 
@@ -577,7 +577,7 @@ def _owners_rows(table: DataFrame, name: str) -> list[Row]:
 
 
 def _current_path(traced: Trace) -> CurrentPath:
-    """Extract a traced put's final hosts, the names it resolves, and the other qmgrs it visits."""
+    """Return a traced put's final qmgrs, the object names it uses, and the qmgrs on the way."""
     put = traced.request.place
     ends = [x for x in traced.ends if x.end == End.QUEUE]
     hosts = frozenset(x.qmgr for x in ends)

@@ -68,11 +68,11 @@ def replay_in_temporary_lakes(
     prefers_temp_folder: bool = False,
     progress: OnProgress = ignore_progress,
 ) -> Iterator[list[tuple[Lake, int]]]:
-    """Route a lake's messages on each of several snapshots (`sides`), each in a temporary lake.
+    """Route the stored messages again under each MQ configuration in `sides`, in temporary tables.
 
-    Yields those lakes with their numbers of routed messages, and deletes them afterwards. A side's
-    snapshot applies to every message, whenever it was put. If the lake has rejected duplicates, so
-    do the sides. The lake itself does not change.
+    Yields a temporary lake and its number of routed messages per configuration, and deletes them
+    afterwards. A configuration applies to every message, whenever it was put. Duplicates are
+    rejected if the original lake rejected any. The original lake does not change.
 
     Args:
         puts: the messages' distinct puts, if known, so that all sides can be planned at once.
@@ -130,7 +130,7 @@ def _working_folder(lake: Lake, *, prefers_temp_folder: bool) -> Iterator[str]:
 
 
 def _write_sides(common: Lake, sides: Sequence[ReplaySide]) -> None:
-    """Validate and write the topologies to be replayed into one lake, each as its own snapshot."""
+    """Validate the MQ configurations to replay, and write each to Delta as its own snapshot."""
     snapshots = [
         {
             SNAPSHOTS.name: snapshot_frame(common, SnapshotRow(name, EPOCH, "replay")),

@@ -96,10 +96,10 @@ class PlanningScope:
 def planning_scope(
     view_keys: DataFrame, topology: TopologyFrames, edition: Edition
 ) -> PlanningScope:
-    """Reduce the puts from every queue manager to every queue to one put per equivalent group.
+    """Build a reduced list of puts that represents those from every queue manager to every queue.
 
-    Each group of equivalent queues or queue managers gets a synthetic stand-in. `view_keys` has the
-    queue managers, as (snapshot_id, viewer).
+    Queues that route alike share one placeholder name, and so do queue managers, so that their
+    routes are computed only once. `view_keys` has the queue managers, as (snapshot_id, viewer).
     """
     facts = checkpoint(sender_attributes(view_keys, topology))
     planned_as = checkpoint(_with_qmgr_stand_ins(describe_viewers(view_keys, topology), facts))
@@ -126,14 +126,15 @@ def planning_scope(
 
 
 def is_stand_in(name: str) -> Column:
-    """True where column `name` holds a synthetic name for equivalent queues or queue managers."""
+    """Return a Spark filter for the placeholder names of groups of like queues or qmgrs."""
     return F.col(name).startswith(STAND_IN)
 
 
 def _with_qmgr_stand_ins(observers: DataFrame, facts: DataFrame) -> DataFrame:
-    """Add `planned_as`, a name shared by queue managers with the same clusters and xmitqs.
+    """Add a column `planned_as`, a placeholder name shared by queue managers that route alike.
 
-    A queue manager that has its own DISPLAY output of the cluster keeps its name.
+    They route alike if they have the same clusters and transmission queues. A queue manager that
+    has its own DISPLAY output of the cluster keeps its name.
     """
     layouts = facts.mapInArrow(_layout_batches, from_arrow_schema(_LAYOUT_SCHEMA))
     has_default_view = (F.col(QUEUES_SEEN_BY) == DEFAULT_OBSERVER) & (
@@ -181,7 +182,7 @@ def _queue_kinds(shared: DataFrame) -> DataFrame:
 
 
 def _stand_in_queues(shared: DataFrame, kinds: DataFrame) -> DataFrame:
-    """Return the definitions of one queue per group of equivalent queues, renamed to the group."""
+    """Return a placeholder queue's definitions per group of cluster queues that route alike."""
     first = kinds.groupBy(KIND).agg(F.min(c.QUEUE).alias(c.QUEUE))
     return (
         shared.join(first, c.QUEUE)
@@ -192,7 +193,7 @@ def _stand_in_queues(shared: DataFrame, kinds: DataFrame) -> DataFrame:
 
 
 def _with_stand_in_channels(planned_as: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """Return the CLUSRCVRs, plus a synthetic one per cluster for each group of equivalent qmgrs."""
+    """Return the CLUSRCVRs, plus placeholders for each group of queue managers that route alike."""
     table = topology.cluster_channels
     members = planned_as.where(is_stand_in(_PLANNED_AS)).select(
         c.SNAPSHOT_ID, _PLANNED_AS, F.explode(CLUSTERS).alias(c.CLUSTER)
@@ -210,7 +211,10 @@ def _with_stand_in_channels(planned_as: DataFrame, topology: TopologyFrames) -> 
 
 
 def _exception_queues(view_keys: DataFrame, queues: DataFrame) -> DataFrame:
-    """Return the queues that each queue manager defines or has in its own DISPLAY output."""
+    """Return the queues whose routes must be computed individually for each queue manager.
+
+    These are the queues that it defines or has in its own DISPLAY output.
+    """
     is_owner = F.col(c.QMGR) == F.col(VIEWER)
     is_observer = F.col(c.OBSERVER) == F.col(VIEWER)
     default_view = queues.where(F.col(c.OBSERVER) == DEFAULT_OBSERVER).withColumn(
@@ -225,7 +229,10 @@ def _exception_queues(view_keys: DataFrame, queues: DataFrame) -> DataFrame:
 
 
 def _puts_to_kinds(planned_as: DataFrame, topology: TopologyFrames, edition: Edition) -> DataFrame:
-    """Pair each sender (`viewer`) with each group of equivalent queues (`name`) that it can see."""
+    """List a put from each sender to each visible group of cluster queues that route alike.
+
+    The columns are snapshot_id, `viewer` (the sender) and `name` (the group's placeholder queue).
+    """
     view_keys = planned_as.select(c.SNAPSHOT_ID, F.col(_PLANNED_AS).alias(VIEWER)).distinct()
     observers = with_first_opens(describe_viewers(view_keys, topology), topology, edition)
     kinds = replace(topology, queues=topology.queues.where(is_stand_in(c.QUEUE)))
@@ -233,7 +240,10 @@ def _puts_to_kinds(planned_as: DataFrame, topology: TopologyFrames, edition: Edi
 
 
 def _puts_to_exceptions(rows: DataFrame) -> DataFrame:
-    """Return the distinct (snapshot_id, viewer, name) of queue rows, without unshared QLOCALs."""
+    """List a put to each given queue, except non-cluster QLOCALs, which need no channel.
+
+    The distinct rows have snapshot_id, `viewer` (the sender) and `name` (the queue).
+    """
     is_local = (F.col(c.QTYPE) == QueueType.QLOCAL.value) & (F.col(c.CLUSTER) == "")
     return rows.where(~is_local).select(*VIEW_KEY, F.col(c.QUEUE).alias(NAME)).distinct()
 
@@ -321,8 +331,8 @@ def _routes_of_plans(planned: Plans, scope: PlanningScope) -> DataFrame:
 def _with_xmitqs(channels: DataFrame, scope: PlanningScope) -> DataFrame:
     """Add each sender channel's transmission queue, now and after the channel's next start.
 
-    `channels` has distinct (planned_as, channel, dest_qmgr). All queue managers of a stand-in have
-    the same transmission queues, so any of them can represent it.
+    `channels` has distinct (planned_as, channel, dest_qmgr). `planned_as` names a queue manager, or
+    a group of them with the same transmission queues, which any member can represent.
     """
     stood_for = scope.planned_as.groupBy(_PLANNED_AS).agg(F.min(VIEWER).alias(VIEWER))
     themselves = scope.planned_as.select(F.col(VIEWER).alias(_PLANNED_AS), VIEWER)
@@ -397,9 +407,10 @@ def _count_queues(possible: PossibleRoutes, key: Sequence[str]) -> DataFrame:
 
 
 def _exception_corrections(possible: PossibleRoutes) -> DataFrame:
-    """Count, negated, the queues that each qmgr routes individually, per group of equivalents.
+    """Return negative counts that stop a queue being counted both alone and in its group.
 
-    Adding these (viewer, unit, queues) to the groups' sizes avoids counting a queue twice.
+    Queues that route alike are counted as a group (`unit`), but a queue manager (`viewer`) may
+    route some of them individually. Add these (viewer, unit, queues) rows to the groups' sizes.
     """
     kinds = possible.scope.kinds.withColumnRenamed(KIND, UNIT)
     exceptions = possible.scope.exceptions.join(kinds, c.QUEUE).groupBy(VIEWER, UNIT)
@@ -407,7 +418,10 @@ def _exception_corrections(possible: PossibleRoutes) -> DataFrame:
 
 
 def _exception_routes(routes: DataFrame) -> DataFrame:
-    """Keep the routes of single queues, not groups of equivalents; add the sender as `viewer`."""
+    """Keep the routes to individual queues, dropping those to placeholders for groups of queues.
+
+    The sending queue manager is added as `viewer`.
+    """
     return routes.where(~is_stand_in(UNIT)).withColumn(VIEWER, F.col(_PLANNED_AS))
 
 
@@ -428,7 +442,10 @@ def _with_queue_names(possible: PossibleRoutes, selected: DataFrame) -> DataFram
 
 
 def _expand_kinds(possible: PossibleRoutes, units: DataFrame) -> DataFrame:
-    """Expand the routes of groups of equivalent queues to each queue not routed individually."""
+    """Expand each route to a group of queues that route alike into one row per queue of the group.
+
+    Queues for which the sender has individually computed routes are left out.
+    """
     kinds = possible.scope.kinds.withColumnRenamed(KIND, UNIT)
     rows = units.join(kinds, UNIT).select(VIEWER, *_ROUTE, c.QUEUE)
     return rows.join(possible.scope.exceptions, [VIEWER, c.QUEUE], "left_anti").select(
@@ -476,7 +493,10 @@ def _queue_neighbours(
 
 
 def _queues_by_unit(possible: PossibleRoutes) -> DataFrame:
-    """Map each queue that one qmgr sends to onto a `unit`: its group of equivalents, or itself."""
+    """Return (unit, queue) rows: the name under which one sender's routes to each queue are stored.
+
+    `unit` is the placeholder for a group of queues that route alike, or else the queue's own name.
+    """
     kinds = possible.scope.kinds.select(F.col(KIND).alias(UNIT), c.QUEUE)
     others = kinds.join(possible.scope.exceptions, c.QUEUE, "left_anti")
     exceptions = possible.routes.where(~is_stand_in(UNIT)).select(UNIT, F.col(UNIT).alias(c.QUEUE))

@@ -83,7 +83,7 @@ class OutageCost:
 
     @property
     def cost(self) -> tuple[float, float, float, OutageCase]:
-        """A sort key for outages: the most waiting, then not put, then moved messages first."""
+        """A sort key that ranks outages by their waiting, then failed, then rerouted messages."""
         return -self.messages_waiting, -self.messages_not_put, -self.messages_moved, self.case
 
     def to_json(self) -> dict[str, Any]:
@@ -132,7 +132,10 @@ class FirstHopCosts:
         self._shifts: dict[OutageCase, Loads] = defaultdict(lambda: defaultdict(float))
 
     def add(self, paths: Paths, requests: Mapping[Request, float]) -> None:
-        """Add a batch of puts to the normal channel loads, and to each outage's first-hop cost."""
+        """Add a batch of puts to the totals of messages that each outage reroutes, delays or fails.
+
+        The channels' loads without any outage are updated too.
+        """
         groups = self._group_requests(paths, requests)
         for group in groups:
             self._add_baseline(group)
@@ -144,7 +147,7 @@ class FirstHopCosts:
                 self._add_failure(case, group, first_hops(plan))
 
     def finish(self) -> None:
-        """Add the puts lost on stopped queue managers; find each outage's busiest channel."""
+        """Complete each outage's totals with its busiest channel and the down qmgrs' own puts."""
         usual: Loads = defaultdict(float)
         for sender_loads in self._loads.values():
             for channel, load in sender_loads.items():
@@ -244,7 +247,10 @@ class FirstHopCosts:
 
 
 def _shares_by_choice(hops: Mapping[FirstHop, float]) -> dict[int, _ChoiceShares]:
-    """Split a put's first hop into waiting, failing, local and sent shares, per message copy."""
+    """Return the shares of a put's messages that wait, fail, stay local or are sent at hop 1.
+
+    There is one entry per copy of a publication, and a single one for a put to a queue.
+    """
     by_choice: dict[int, dict[FirstHop, float]] = defaultdict(dict)
     for hop, share in hops.items():
         by_choice[hop.choice][hop] = share

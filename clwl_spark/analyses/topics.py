@@ -275,7 +275,7 @@ _SUMMED: Final = (DIRECT_PROXIES, DIRECT_CHANNELS, HOST_PROXIES, HOST_CHANNELS)
 
 
 def _count_channels_once(counts: tuple[int, int]) -> tuple[int, int]:
-    """Halve the total in channel counts (total, maximum), as each was counted at both ends."""
+    """Correct a (total, maximum) channel count by halving the total, which counted both ends."""
     total, peak = counts
     return total // 2, peak
 
@@ -416,9 +416,10 @@ def topic_scopes(
 
 
 def _count_local_strings(strings: DataFrame, hosts: DataFrame) -> DataFrame:
-    """Count each topic's subscribed strings: all, those SUBSCOPE keeps local, and those on hosts.
+    """Count the subscribed topic strings under each cluster topic, to estimate proxy subscriptions.
 
-    The last count matters because a host holds no proxy for its own subscriptions.
+    The counts are all strings, those that SUBSCOPE keeps local, and the local ones on topic hosts.
+    The last matters because a host holds no proxy for its own subscriptions.
     """
     marked = strings.join(hosts.withColumn(IS_HOST, F.lit(True)), [*_TOPIC_KEY, c.QMGR], "left")
     stays = F.col(STAYS)

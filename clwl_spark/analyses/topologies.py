@@ -48,7 +48,10 @@ def read_snapshots(
     valid_from: datetime | None,
     earlier: Snapshots | None,
 ) -> Snapshots:
-    """Read MQ definitions from files or DataFrames as an in-memory snapshot, after `earlier`."""
+    """Read MQ definitions from files or DataFrames into a new in-memory configuration snapshot.
+
+    The result holds the `earlier` snapshots too, followed by the new one.
+    """
     empty, tables = MemoryTables(spark, {}, root=_ROOT), Tables()
     if isinstance(inputs, Files):
         parsed, rejects = read_snapshot_tables(inputs, _UNNAMED)
@@ -145,7 +148,10 @@ def snapshot_periods(snapshots: Snapshots) -> DataFrame:
 
 
 def plans_frame(router: Router, outcomes: DataFrame | None) -> DataFrame:
-    """Return how each distinct put resolves (`route_plans`), for given outcomes or known puts."""
+    """Return a DataFrame of how each distinct put's name resolves, as in the table `route_plans`.
+
+    It includes the puts of the routed messages in `outcomes`, if given.
+    """
     return frame_from_arrow(
         router.snapshots.source.spark, _plan_rows(router, outcomes, ROUTE_PLANS.name)
     )
@@ -160,7 +166,10 @@ def candidates_frame(router: Router, outcomes: DataFrame | None) -> DataFrame:
 
 
 def _plan_rows(router: Router, outcomes: DataFrame | None, table: str) -> pa.Table:
-    """Return `route_plans` or `route_candidates` for all hops, computing any that are missing."""
+    """Return the puts' name resolutions (`route_plans`) or destinations (`route_candidates`).
+
+    The Arrow table covers all hops. Rows that the routed messages in `outcomes` need are computed.
+    """
     first, onward = router.plans(), router.plans(hop=2)
     if outcomes is not None:
         _plan_again(router, outcomes)
@@ -172,9 +181,9 @@ def _plan_rows(router: Router, outcomes: DataFrame | None, table: str) -> pa.Tab
 
 
 def _plan_again(router: Router, outcomes: DataFrame) -> None:
-    """Compute the route plans that routed messages refer to by ID, and keep them in `router`.
+    """Recompute the possible routes of already routed messages, and cache them in `router`.
 
-    The rows lack `via` and `scope`, so each combination is tried until the hash matches the ID.
+    The rows lack `via` and `scope`, so each combination is tried until its hash matches `plan_id`.
     """
     is_hops = AT_QMGR in outcomes.columns
     names = [c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR]

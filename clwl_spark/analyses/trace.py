@@ -84,7 +84,10 @@ def examine_hops(
 
 
 def _planned_puts(snapshot: Snapshot, hops: Sequence[Hop]) -> list[PlannedPut]:
-    """Convert a trace's hops to puts to diagnose, each with the channels that lead to it."""
+    """Convert each hop of a traced put to a `PlannedPut`, the input of the failure checks.
+
+    Each has the hop's routes, and the channels by which messages reach it.
+    """
     puts = [PlannedPut(snapshot, hop.plan, hop.candidates, hop.routes) for hop in hops]
     channels: dict[Put, list[str]] = defaultdict(list)
     for hop, put in zip(hops, puts, strict=True):

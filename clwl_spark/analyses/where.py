@@ -359,7 +359,7 @@ _KEY: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
 
 
 def _later_outcomes(lake: Lake, put: Row) -> dict[int, list[Row]]:
-    """Read how a message was routed after its first hop, by hop. Reallocation never moves these."""
+    """Read a message's predicted routes on later queue managers, keyed by hop number from 2."""
     same = _matches_put(put, {name: F.col(name) for name in _KEY})
     rows = lake.read_or_empty(HOPS.name).where(same & (F.col(HOP) > 1))
     rows = rows.withColumns(
@@ -372,7 +372,7 @@ def _later_outcomes(lake: Lake, put: Row) -> dict[int, list[Row]]:
 
 
 def _later_hops_on_channel(lake: Lake, row: Mapping[str, Any], at: int) -> DataFrame:
-    """Return the messages that arrived from other qmgrs and went on to a row's channel by `at`."""
+    """Return the messages from other qmgrs that were forwarded to `row`'s channel by time `at`."""
     is_same = (F.col(AT_QMGR) == row[c.QMGR]) & (F.col(c.CHANNEL) == row[c.CHANNEL])
     rows = lake.read(HOPS.name).withColumn(PUT_AT, F.unix_micros(c.PUT_TIME))
     return rows.where(is_same & (F.col(HOP) > 1) & (F.col(PUT_AT) <= at))
@@ -384,7 +384,7 @@ def _matches_put(put: Row, key: Mapping[str, Column]) -> Column:
 
 
 def _rejected_next_hops(lake: Lake, put: Row, last: Sequence[MessageHop]) -> list[MessageHop]:
-    """Return the hops, right after a message's last routed ones, at which routing rejected it."""
+    """Return the hops just after `last` at which clwl rejected a message instead of routing it."""
     if not any(x.state in _DEPARTED for x in last):
         return []
     hop = last[0].number + 1
@@ -405,9 +405,9 @@ def _rejected_next_hops(lake: Lake, put: Row, last: Sequence[MessageHop]) -> lis
 def _is_reached_from(
     row: Row, before: Iterable[MessageHop], states: Collection[MessageState]
 ) -> bool:
-    """Return whether a message's previous hop, in one of `states`, leads to the row's qmgr.
+    """Return whether any hop in `before` sends a message to the queue manager of `row`.
 
-    A channel outside the cluster may lead to any queue manager.
+    Only hops whose state is in `states` count. A non-cluster channel may lead to any queue manager.
     """
     matching = [x for x in before if x.state in states]
     return any(not x.row[c.CHANNEL] or x.row[c.DEST_QMGR] == row[c.QMGR] for x in matching)
@@ -448,7 +448,10 @@ def locate_messages(
 
 
 def with_dispositions(lake: Lake, rule_set: RuleSet, found: Iterable[Row]) -> Iterator[Row]:
-    """Add how each located message ends; mark it FAILED if it fails despite having a route."""
+    """Yield each `clwl where` result with the message's final fate, such as dead-lettered, added.
+
+    Its state becomes FAILED if it has a route but is certain to fail further on.
+    """
     paths_of = paths_by_snapshot(lake, rule_set)
     for document in found:
         counts = DispositionCounts()
@@ -589,7 +592,7 @@ class _HopLocator:
     sent: list[tuple[PlannedPut, str | None]] = field(default_factory=list)
 
     def locate(self, number: int, row: Row, before: Sequence[MessageHop] = ()) -> MessageHop:
-        """Return the message's state on one queue manager, given its states at the previous hop."""
+        """Return a message's state, such as waiting, sent or failed, at one hop of its path."""
         plans, candidates = self._stored_plan(row) if number == 1 else self._later_plan(row)
         routes = _surviving_routes(candidates, row)
         found = MessageHop(number, row, MessageState.ARRIVED, routes, _last_move(row))
@@ -660,7 +663,7 @@ class _HopLocator:
         return replace(hop, state=MessageState.WAITS if is_unsent else MessageState.SENT)
 
     def _backlog_rank(self, hop: MessageHop) -> tuple[int, int]:
-        """Return the message's position from the end of its channel's messages, and their number.
+        """Return (a message's rank among its channel's messages, newest first; their total).
 
         A local put is ranked among local puts only, as in reallocation. A message that arrived over
         a channel is ranked among all messages by time; at equal times, fewer hops come first.

@@ -100,7 +100,7 @@ class SnapshotAnswers:
 def _paths_by_question(
     base: Paths, puts: Mapping[PutQuestion, Iterable[Put]]
 ) -> dict[PutQuestion, Paths]:
-    """Return a path engine per assertion question, with its outages applied and puts planned."""
+    """Map each put that assertions test to a route predictor with its assumed outages applied."""
     by_case: dict[OutageCase, list[Put]] = defaultdict(list)
     for question, question_puts in puts.items():
         by_case[_outages(question)] += question_puts
@@ -114,7 +114,7 @@ def _outages(question: PutQuestion) -> OutageCase:
 
 
 def _to_outage(hit: OutageClause) -> Outage:
-    """Convert an assertion's condition to the path engine's `Outage`."""
+    """Convert an assertion's condition, such as `QM2 down`, to the `Outage` to simulate."""
     if isinstance(hit, DownClause):
         return Outage(OutageKind.QMGR, hit.qmgr)
     if isinstance(hit, ChannelStopped):
@@ -123,7 +123,7 @@ def _to_outage(hit: OutageClause) -> Outage:
 
 
 def _to_put(request: PutClause) -> Put:
-    """Convert an assertion's put clause to the path engine's `Put`."""
+    """Convert an assertion's put, such as `ORDERS from APP1`, to the `Put` to simulate."""
     of_type = ObjectType.TOPIC if request.is_topic else ObjectType.QUEUE
     return Put(
         request.sender, request.object_name, request.object_qmgr, Via.LOCAL.value, of_type.value
@@ -158,7 +158,7 @@ def _summarize_path(
 ) -> WholePath:
     """Summarize a put's path for assertions: destinations, hops, clusters, loops and readers.
 
-    With `replies`, a message that arrives ends as its reply does.
+    If `replies` are given, the destinations are those of the replies to the messages that arrive.
     """
     ends = [*_destinations(flow, 1.0)]
     total = sum(flow.endings.values())
@@ -194,7 +194,10 @@ def _summarize_path(
 
 
 def _destinations(flow: Flow, scale: float, prefix: str = "") -> Iterator[Destination]:
-    """Yield where a put's messages end, with shares that sum to `scale` even for a publication."""
+    """Yield each queue manager where a put's messages end up, with its share and any failure.
+
+    The shares sum to `scale`, even for a publication that has several copies.
+    """
     total = sum(flow.endings.values())
     for ending, share in flow.ranked():
         missed = f"{prefix}{ending.phrase}" if ending.is_harm or ending.is_unknown else ""
@@ -203,7 +206,7 @@ def _destinations(flow: Flow, scale: float, prefix: str = "") -> Iterator[Destin
 
 
 def _with_get_disabled(readers: Iterable[InstanceReaders], flow: Flow) -> list[InstanceReaders]:
-    """Mark as unread the queues where a put ends without a reader, even if they are open."""
+    """Return queues' reader states, with unreadable ones such as GET(DISABLED) marked as unread."""
     unread = {(x.qmgr, x.queue) for x in flow.endings if x.disposition == Disposition.NO_READER}
     return [
         replace(x, state=ReaderState.NO_READER) if (x.qmgr, x.queue) in unread else x
@@ -212,9 +215,10 @@ def _with_get_disabled(readers: Iterable[InstanceReaders], flow: Flow) -> list[I
 
 
 def _next_puts(step: Step) -> Iterator[tuple[Put, float]]:
-    """Yield (put, share) for the messages that a hop passes on, except those that wait.
+    """Yield (put, share) for each put that follows from one hop on the next queue manager.
 
-    A put without an object name stands for a queue manager on which a route ends.
+    Messages that wait for a channel are left out. If a route ends on arrival at a queue manager,
+    its put has a blank object name.
     """
     for transfer in (x for x in step.transfers if not x.wait):
         crossing = transfer.crossing

@@ -250,7 +250,10 @@ def _measure_failed_put(fact: Fact, reason: int) -> Measurement:
 
 
 def _measure_unknown_path(fact: Fact, path: WholePath, *, is_refused: bool) -> Measurement:
-    """Return an assertion's value on a partly unknown path; None if it tests message arrival."""
+    """Compute the value that an assertion tests when only part of a put's path is known.
+
+    The value is None for `reachable` and `consumed`, and if the put fails.
+    """
     found = _measure_path(fact, path)
     if is_refused or isinstance(fact, ReachableFact | ConsumedFact):
         return Measurement(
@@ -301,7 +304,7 @@ def _measure_destinations(answer: Answer) -> Measurement:
 
 
 def _measure_path(fact: Fact, path: WholePath) -> Measurement:
-    """Return the value of a reachable, consumed, crosses, goes to or hops assertion on a path."""
+    """Compute the value that an assertion tests on a put's whole path, such as its hop count."""
     match fact:
         case ReachableFact():
             return _measure_reachable(path, fact.request)
@@ -460,7 +463,7 @@ def _unknown_name_errors(statement: Statement, network: Inventory) -> Iterator[s
 
 
 def _allows_unknown_name(statement: Statement) -> bool:
-    """Return whether an assertion is a `reason(...)` that is meaningful for an undefined queue."""
+    """Return whether an assertion may name an undefined queue, as `reason(...) = 2085` may."""
     fact = statement.fact
     if not isinstance(fact, ReasonIs):
         return False
@@ -572,7 +575,7 @@ def _mentioned_qmgrs(statement: Statement, network: Inventory) -> Iterator[str]:
 
 
 def _mentioned_channels(statement: Statement, network: Inventory) -> Iterator[str]:
-    """Yield the channels that an assertion names, except known sender and server channels."""
+    """Yield the channel names in an assertion that must be checked to be cluster channels."""
     if isinstance(statement.fact, ShareFact) and statement.fact.over:
         yield statement.fact.over
     stopped = (x.channel for x in statement.conditions if isinstance(x, ChannelStopped))
@@ -613,7 +616,10 @@ def evaluate_assertions(assertions: Sequence[Assertion], answers: Answerer) -> A
 
 
 def _distinct_questions(prepared: Iterable[_AssertionCases]) -> _Questions:
-    """List each (outages, put) that the assertions need predicted once, with the detail needed."""
+    """Collect the distinct puts and assumed outages to predict for a set of assertions.
+
+    Each is marked with whether its later hops and its transmission queues are needed too.
+    """
     questions: dict[tuple[CaseClauses, PutClause], PutQuestion] = {}
     for one in prepared:
         fact = one.assertion.statement.fact

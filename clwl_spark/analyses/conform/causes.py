@@ -105,9 +105,10 @@ class HypothesisSearch:
         self._channels = max(len(sender.channels), 2)
 
     def ranked(self) -> list[Hypothesis]:
-        """Test and rank explanations of why MQ's recorded routes differ from the prediction.
+        """Test explanations of why MQ's recorded routes differ from the prediction; best first.
 
-        The best takes the fewest bits to state. UNKNOWN precedes those that explain no more.
+        The best takes the fewest bits to state. The cause UNKNOWN ranks above any explanation that
+        fits no more messages than the original prediction does.
         """
         nothing = Supposition(MismatchCause.UNKNOWN, "", None, self._sender.variants[0].routes, 0)
         hypotheses = [
@@ -129,7 +130,7 @@ class HypothesisSearch:
         return [*sorted([unchanged, *better], key=by_bits), *sorted(idle, key=by_bits)]
 
     def _weight_bits(self) -> float:
-        """Return the information cost, in bits, of assuming another CLWLWGHT for one channel."""
+        """Return the complexity penalty, in bits, for blaming wrong predictions on a CLWLWGHT."""
         return log2(self._channels) + log2(len(_distinct_weights()))
 
     def _route_hypotheses(self) -> Iterator[Hypothesis]:
@@ -174,7 +175,10 @@ class HypothesisSearch:
         yield self._score(one, trial, self._sender.run_trial(trial), cost)
 
     def _stray_record_hypotheses(self) -> Iterator[Hypothesis]:
-        """Score whether traced puts that `messages` lacks explain MQ's workload balancing."""
+        """Yield scored hypotheses that routes were mispredicted because the input lacked puts.
+
+        These are puts that MQ traced but that are not in the `messages` table.
+        """
         strays = self._sender.evidence.strays
         is_system = strays[c.OBJECT_NAME].fillna("").str.startswith("SYSTEM.").to_numpy(dtype=bool)
         for which, cause, whose in (
@@ -231,7 +235,10 @@ class HypothesisSearch:
         return self._score(one, trial, self._sender.run_trial(trial), cost)
 
     def _other_weights(self) -> list[OtherWeight]:
-        """Replay a sample of puts with each other CLWLWGHT on each suspect, competing channel."""
+        """Try other CLWLWGHT values per channel; return which of MQ's recorded routes each fits.
+
+        Only a sample of the puts is replayed, and only for channels that may cause the mismatch.
+        """
         sender, choices = self._sender, self._sender.choices
         several = np.diff(choices.route_start) > 1
         used = {
@@ -253,7 +260,10 @@ class HypothesisSearch:
     def _score(
         self, one: Supposition, trial: Trial, verdicts: TrialResult, cost: float
     ) -> Hypothesis:
-        """Score an explanation of MQ's routes in bits: its prior, `cost` and its mismatches."""
+        """Build a scored hypothesis on why routes were mispredicted; fewer bits is better.
+
+        The score adds up how unlikely the cause is, `cost`, and the messages it leaves unexplained.
+        """
         size = verdicts.compared
         each = log2(self._channels) + _MISMATCH_BITS
         left = _subset_bits(size, verdicts.wrong) + verdicts.wrong * each
@@ -296,7 +306,7 @@ def _subset_bits(total: int, some: int) -> float:
 
 
 def _extra_choice_bits(verdicts: TrialResult) -> float:
-    """Return the information cost, in bits, of the untraced puts that a replay had to assume."""
+    """Return a hypothesis's complexity penalty, in bits, for assuming puts MQ did not trace."""
     extra = verdicts.extra[verdicts.extra > 0]
     one_by_one = _subset_bits(verdicts.compared + int(extra.sum()), int(extra.sum()))
     sizes = float(np.sum(2 * np.log2(extra) + 1))
@@ -534,7 +544,7 @@ def _history_json(sender: ObservedSender, message: int, best: Hypothesis) -> lis
 
 
 def _initial_counters_json(sender: ObservedSender, start: InitialCounters | None) -> list[Row]:
-    """Return the inferred sequence number and factor of channels before the first message."""
+    """Return JSON rows of each channel's inferred balancing counters when MQ's trace began."""
     if start is None:
         return []
     both = zip(start.number.tolist(), start.factor.tolist(), strict=True)

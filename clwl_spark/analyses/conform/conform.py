@@ -95,7 +95,7 @@ def conform(
 
 
 def agreement_by_qmgr(lake: Lake) -> list[Row]:
-    """Count each queue manager's observed routes that can be compared, and those as predicted.
+    """Count, per queue manager, the routes that MQ recorded and how many were predicted right.
 
     Grain: one row per queue manager with comparable records, the most disagreements first.
 
@@ -170,7 +170,7 @@ def _count_skip_reasons(tally: pd.DataFrame, count_missing: Callable[[], int]) -
 
 
 def _first_disagreements(compared: pd.DataFrame) -> list[dict[str, Any]]:
-    """Return each queue manager's first mispredicted message, those with the most errors first."""
+    """Return each queue manager's first mispredicted message, by descending misprediction count."""
     rows = compared[~compared[AGREES].astype(bool)]
     if rows.empty:
         return []
@@ -201,7 +201,7 @@ def _explain_disagreements(
 
 
 def _unexplained_disagreement(row: Mapping[str, Any]) -> Disagreement:
-    """Build a `Disagreement` without a cause from a row with a predicted and an observed route."""
+    """Build the record of a message that MQ routed other than predicted, with a blank cause."""
     at = row[FIRST_TIME]
     return Disagreement(
         qmgr=row[c.QMGR],

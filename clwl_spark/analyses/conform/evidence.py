@@ -86,7 +86,10 @@ class SenderEvidence:
         return self.suspects is None or channel in self.suspects
 
     def pending_resets(self) -> list[bool]:
-        """Return, per snapshot, whether it still has to reset the workload-balancing counters."""
+        """Return a flag per snapshot: True if a replay must reset the balancing counters there.
+
+        That is so if its configuration changes cause a reset that is not applied already.
+        """
         resets = set(self.resets) - self.routing_state.brought
         return [name in resets for name in self.snapshots]
 
@@ -94,7 +97,7 @@ class SenderEvidence:
 def gather_evidence(
     lake: Lake, first: Mapping[str, int], binding_ttl: timedelta
 ) -> list[SenderEvidence]:
-    """Load the puts, observed routes and candidates needed to replay some queue managers' choices.
+    """Load the puts, MQ's recorded routes and candidate routes needed to explain mispredictions.
 
     `first` maps each queue manager, in the order of the result, to the put_seq of its first wrong
     prediction. One is left out if more than `MAX_MESSAGES` messages come before that.
@@ -146,7 +149,7 @@ def gather_evidence(
 
 
 def _put_seq_bounds(lake: Lake, first: Mapping[str, int]) -> dict[str, int]:
-    """Return each queue manager's last put_seq to load, a little after its first misprediction."""
+    """Return the last put_seq to load per queue manager to explain its first misprediction."""
     spread = (
         lake.read(OUTCOMES.name)
         .where(F.col(c.QMGR).isin(list(first)))
@@ -161,7 +164,7 @@ def _put_seq_bounds(lake: Lake, first: Mapping[str, int]) -> dict[str, int]:
 
 
 def _read_puts(lake: Lake, bounds: Mapping[str, int], semantics: Semantics) -> pd.DataFrame:
-    """Load each routed message up to its queue manager's put_seq limit, with its bind options."""
+    """Load routed messages and their bind options into pandas, up to each qmgr's put_seq bound."""
     near = within_bounds(lake.read(OUTCOMES.name).select(*_PUT), bounds).distinct()
     messages = lake.read_or_empty(MESSAGES.name)
     present = [x for x in _BINDING if x in messages.columns]
@@ -190,7 +193,7 @@ def _one_per_put_seq(rows: pd.DataFrame) -> pd.DataFrame:
 
 
 def _stray_records(near: DataFrame, puts: pd.DataFrame) -> pd.DataFrame:
-    """Return MQ's observed routes that match no routed message, up to the last of `puts`."""
+    """Return the puts that MQ traced but that have no prediction, up to the last time in `puts`."""
     unmatched = near.where(F.col(WHY_NOT).isNotNull() & F.col(c.PUT_TIME).isNotNull())
     with_route = unmatched.where(
         F.col(SEEN_COLUMNS[1]).isNotNull() | F.col(SEEN_COLUMNS[2]).isNotNull()
@@ -302,7 +305,7 @@ _NO_ROUTE_REASONS: Final = (
 
 
 def xmitq_sets(bucket: BucketPlans) -> tuple[list[TransmissionQueues], NDArray[np.int64]]:
-    """Return a sender's distinct XMITQ configurations over snapshots, and each plan's index."""
+    """Return a queue manager's distinct XMITQ configurations, and which one each put uses."""
     sets: list[TransmissionQueues] = []
     number: dict[str, int] = {}
     for snapshot, queues in bucket.queues[0].items():
@@ -318,7 +321,7 @@ def hashable_record(record: Sequence[Any]) -> tuple[Any, ...]:
 
 
 def match_matrix(kinds: Mapping[tuple[int, tuple[Any, ...]], int], ends: Ends) -> NDArray[np.bool_]:
-    """Return a Boolean matrix: whether each observed route (row) fits each possible outcome."""
+    """Return a Boolean matrix of which routes recorded by MQ (rows) fit which predicted ones."""
     distinct: dict[tuple[Any, ...], int] = {}
     positions = [distinct.setdefault(x, len(distinct)) for x in ends]
     fits = np.zeros((max(len(kinds), 1), len(distinct)), np.bool_)
@@ -341,7 +344,7 @@ def _is_consistent(kind: tuple[Any, ...], end: tuple[Any, ...]) -> bool:
 
 
 def route_ends(bucket: BucketPlans, sets: Sequence[TransmissionQueues]) -> Ends:
-    """Return (reason, dest_qmgr, channel, xmitqs) per route; no channel or XMITQ if local."""
+    """List what MQ would record for each possible route: (reason, dest_qmgr, channel, xmitqs)."""
     routes = bucket.routes.slice(0, len(bucket.weight))
     names = (routes[x].to_pylist() for x in (c.DEST_QMGR, c.CHANNEL, c.IS_LOCAL))
     none = (None,) * len(sets)
@@ -356,7 +359,10 @@ def route_ends(bucket: BucketPlans, sets: Sequence[TransmissionQueues]) -> Ends:
 
 
 def plan_ends(bucket: BucketPlans, choices: Choices, qmgr: str, sets: int) -> Ends:
-    """Return each put's outcome if no cluster route is chosen: local, XMITQ or reason code."""
+    """List what MQ would record for each put if it took no cluster route.
+
+    Each entry is (reason, dest_qmgr, None, xmitqs), for a local put, a named XMITQ or a failure.
+    """
     takes = bucket.takes.to_pylist()
     first = choices.choice_start[:-1].tolist()
     ends: list[tuple[Any, ...]] = []

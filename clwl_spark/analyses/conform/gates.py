@@ -109,7 +109,9 @@ def _gate_tables(lake: Lake, counts: pa.Table, least: float) -> dict[str, pa.Tab
 
 
 def agreement_table(lake: Lake, least: float) -> pa.Table:
-    """Count the observed routes that were compared and that match; `least` is the required share.
+    """Build the table for the quality gate on how many of MQ's recorded routes were predicted.
+
+    `least` is the share of matches that the gate requires, and is copied to each row.
 
     Grain: a total row with qmgr `*`, and then one row per queue manager with comparable records.
     """

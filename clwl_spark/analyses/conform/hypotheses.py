@@ -36,10 +36,10 @@ _ROW: Final = "row"
 
 
 def surviving_candidates(spark: SparkSession, rows: pa.Table, algorithm: Algorithm) -> pa.Table:
-    """Rerun the cluster workload rules on `route_candidates` rows, and return the survivors.
+    """Rerun MQ's cluster workload rules on candidate destinations; return those not eliminated.
 
-    Most choices are equivalent, because a supposition changes few of them and a cluster's queues
-    differ in little but their names. The rules therefore run on only one choice of each kind.
+    For speed, the rules run only once for all puts whose candidates have the same attributes. Most
+    do, because a hypothesis changes few of them and a cluster's queues differ in little but names.
     """
     rows = rows.sort_by([(x, "ascending") for x in CHOICE_KEY])
     inputs = rows.drop_columns([*_UNUSED_BY_RULES])
@@ -57,9 +57,10 @@ def surviving_candidates(spark: SparkSession, rows: pa.Table, algorithm: Algorit
 
 
 def _representative_rows(rows: pa.Table) -> NDArray[np.int64]:
-    """Map each candidate row to its twin in the first workload choice with the same attributes.
+    """Return, for each candidate destination, the index of its twin in the first equivalent put.
 
-    The rows must be sorted by choice.
+    Puts are equivalent if their candidates have the same attributes, so the workload rules need to
+    run for only one of them. The rows must be sorted by `CHOICE_KEY`.
     """
     cells: pd.DataFrame = rows.to_pandas(strings_to_categorical=True)
     position = cells.groupby([*CHOICE_KEY]).cumcount()
@@ -194,16 +195,17 @@ def _other_version_supposition(x: SenderEvidence, routes: pa.Table) -> Suppositi
 
 
 def _other_algorithm(algorithm: Algorithm) -> Algorithm:
-    """Return the v7 rule order for v9, and the reverse."""
+    """Return MQ 7's cluster workload algorithm if given MQ 9's, and the reverse."""
     return Algorithm.V7 if algorithm == Algorithm.V9 else Algorithm.V9
 
 
 def _distinct_suppositions(
     x: SenderEvidence, suppositions: Sequence[Supposition]
 ) -> list[Supposition]:
-    """Return the no-change hypothesis, then one per distinct set of routes that others leave.
+    """Deduplicate the possible causes of a misprediction by the routes that each would give.
 
-    The claims of duplicates are appended to the `also` of the one that is kept.
+    The first result assumes no change. A duplicate's description is appended to the `also` of the
+    one that is kept.
     """
     unchanged = Supposition(
         MismatchCause.UNKNOWN, "", None, _renumber_plans(_not_eliminated(x.candidates), x, 0)
@@ -252,7 +254,10 @@ def _possible_changes(x: SenderEvidence) -> Iterator[_CellChange]:
 
 
 def _queue_instance_mask(x: SenderEvidence, candidates: pa.Table) -> NDArray[np.bool_]:
-    """Mark the candidates that are queue instances, as rules 4 and 14 apply only to those."""
+    """Return a mask of the candidate destinations that belong to puts to a cluster queue.
+
+    Only these have the queue's CLWLRANK and CLWLPRTY applied (workload rules 4 and 14).
+    """
     kinds = dict(zip(*(x.plans[n].to_pylist() for n in (c.PLAN_ID, c.KIND)), strict=True))
     plan_ids = candidates[c.PLAN_ID].to_pylist()
     return np.array([kinds[y] == PlanKind.QUEUE.value for y in plan_ids], dtype=np.bool_)
@@ -303,9 +308,9 @@ def _attribute_changes(
 def _changed_candidates(
     spark: SparkSession, senders: Iterable[tuple[SenderEvidence, Sequence[_CellChange], int]]
 ) -> pa.Table:
-    """Copy each sender's candidate routes once per assumed change, and apply it to the copy.
+    """Return a copy of the candidate routes for each status or attribute change to be tested.
 
-    Each sender's copies get new plan_ids, counted from its given start.
+    Each copy has its change applied and gets new plan_ids, counted from its sender's given start.
     """
     bases, variants, edits = [], [], []
     for x, changes, first in (x for x in senders if x[1]):
@@ -356,7 +361,7 @@ def _unknown_destinations(x: SenderEvidence) -> list[tuple[int, str, str]]:
 
 
 def _partial_view_text(unknown: Sequence[tuple[int, str, str]]) -> str:
-    """Describe the recorded destinations that the snapshot does not show."""
+    """Return a sentence that lists the routes that MQ used but that the snapshot lacks."""
     routes = sorted({f"{dest} via {channel}" for _, dest, channel in unknown})
     return f"MQ can also choose {', '.join(routes)}, which the snapshot does not show"
 
@@ -383,7 +388,7 @@ def _with_unknown_destinations(
 
 
 def _renumber_plans(rows: pa.Table, x: SenderEvidence, first: int) -> pa.Table:
-    """Replace each plan_id with its position among the sender's plans, counted from `first`."""
+    """Return candidate routes with each `plan_id` replaced by a serial number from `first`."""
     position = {plan: at for at, plan in enumerate(x.plans[c.PLAN_ID].to_pylist(), first)}
     number = [position[y] for y in rows[c.PLAN_ID].to_pylist()]
     at = rows.schema.get_field_index(c.PLAN_ID)
@@ -404,7 +409,7 @@ def _survivors_in_other_order(
 
 
 def _slice_plans(rows: pa.Table, first: int, size: int) -> pa.Table:
-    """Return the rows with `size` consecutive plan_ids from `first`, renumbered from 0."""
+    """Return the candidate routes with `plan_id` in [first, first + size), renumbered from 0."""
     ids = rows[c.PLAN_ID].to_numpy()
     begin, end = np.searchsorted(ids, [first, first + size])
     part = rows.slice(begin, end - begin)
@@ -421,7 +426,7 @@ class InitialCounters:
 
     @property
     def counters(self) -> int:
-        """The number of channel sequence numbers and factors that do not start at 0."""
+        """The number of channel workload-balancing counters that are inferred not to start at 0."""
         return int(np.count_nonzero(self.number) + np.count_nonzero(self.factor))
 
 

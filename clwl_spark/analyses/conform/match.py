@@ -97,7 +97,7 @@ def match_records(
     selection: RecordFilter = ALL_RECORDS,
     bounds: Mapping[str, int] | None = None,
 ) -> DataFrame:
-    """Join MQ's observed routes with the predicted outcomes of their messages, and mark agreement.
+    """Join the routes that MQ recorded to the predicted ones, and mark whether they agree.
 
     `bounds` has the last put_seq to include, by queue manager.
 
@@ -141,7 +141,7 @@ def tally_matches(pairs: DataFrame) -> DataFrame:
 
 
 def count_without_message(lake: TableSource, pairs: DataFrame) -> int:
-    """Count MQ's observed routes that have neither a prediction nor a row in `messages`."""
+    """Count the puts that MQ recorded but that were never loaded into the `messages` table."""
     without = pairs.where(F.col(WHY_NOT) == SkipReason.NO_OUTCOME.value)
     messages = lake.read_or_empty(MESSAGES.name)
     for name in (x for x in (c.PUT_SEQ, c.MESSAGE_ID) if x in messages.columns):
@@ -190,7 +190,10 @@ def _has_result() -> Column:
 
 
 def _match_keys_in_use(records: DataFrame) -> Sequence[bool]:
-    """Return which join keys the observed routes have: True for put_seq, False for message_id."""
+    """Return the keys by which MQ's recorded routes can be joined to predictions.
+
+    The list has True if any record has a put_seq, and False if any has only a message_id.
+    """
     has_seq = F.col(c.PUT_SEQ).isNotNull()
     identified = _comparable_records(records).where(has_seq | F.col(c.MESSAGE_ID).isNotNull())
     return [bool(x[0]) for x in identified.select(has_seq).distinct().collect()]
@@ -249,9 +252,9 @@ _RECORD_COLUMNS: Final = (c.QMGR, c.MESSAGE_ID, *_RECORDED_PUT.values(), *_SEEN.
 
 
 def _join_outcomes(records: DataFrame, outcomes: DataFrame, key: str) -> DataFrame:
-    """Left-join observed routes to predicted outcomes by `key`, and mark whether they agree.
+    """Left-join MQ's recorded routes to the predicted ones by `key`, and add whether they agree.
 
-    The outcome's object name and put time take precedence.
+    The object name and put time come from the prediction, if there is one.
     """
     pairs = records.join(outcomes, [c.QMGR, key], "left")
     is_routed = F.col(_ROUTED_SEQ).isNotNull()
@@ -274,9 +277,10 @@ def _agrees() -> Column:
 
 
 def _best_copy(pairs: DataFrame, key: str) -> DataFrame:
-    """Keep one prediction per observed route: the copy that agrees, or one with its destination.
+    """Keep the best prediction for each route that MQ recorded, where a message has several copies.
 
-    A record that matches several different messages is marked as ambiguous.
+    An exact match is preferred, and then the same destination. A record that matches several
+    different messages is marked as ambiguous.
 
     Grain: one row per distinct record.
     """
@@ -307,7 +311,7 @@ def _has_publications(lake: TableSource) -> bool:
 
 
 def _repeated_keys(outcomes: DataFrame, key: str) -> DataFrame:
-    """Return the put_seqs or message_ids with several outcomes: publications or kept duplicates."""
+    """Return the put_seqs or message_ids that occur in more than one row of routing results."""
     return outcomes.groupBy(c.QMGR, key).count().where(F.col("count") > 1).drop("count")
 
 

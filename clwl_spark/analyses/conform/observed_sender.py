@@ -96,12 +96,18 @@ class ObservedSender:
         self._before = self._skip_early_messages()
 
     def uses_factor(self, variant: int) -> bool:
-        """Return whether a hypothesis balances by sequence factor even with default CLWLWGHT."""
+        """Return whether a hypothesis assumes MQ 7's balancing, which always uses the weights.
+
+        MQ 9 instead takes the channels in turn if all have the default CLWLWGHT.
+        """
         override = self.variants[variant].by_factor
         return self.choices.by_factor if override is None else override
 
     def first_reset_before(self, message: int) -> int:
-        """Return the index of the first message that resets balancing counters, or `message`."""
+        """Return the index of the first put at which MQ resets its workload-balancing counters.
+
+        Only the puts before index `message` are searched. Without a reset, the result is `message`.
+        """
         pending = np.flatnonzero(self.evidence.pending_resets()).tolist()
         snapshot = self._snapshot_indexes(self.plan[:message], self.time[:message])
         if not pending or not len(snapshot):
@@ -145,14 +151,18 @@ class ObservedSender:
         return history.balance
 
     def _message_arrays(self, begin: int, end: int) -> _Messages:
-        """Return the replay inputs of a range of puts: plan, observed route, binding key, time."""
+        """Slice the per-message arrays that a replay of workload balancing needs to a range.
+
+        They are each put's index of possible routes, recorded route, binding key and time.
+        """
         rows = slice(begin, end)
         return self.plan[rows], self.pattern[rows], self._key[rows], self.time[rows]
 
     def _skip_early_messages(self) -> History | None:
-        """Replay the puts long before the first misprediction once, and set `begin` after them.
+        """Replay the puts long before the first misprediction once, so that tests can skip them.
 
-        Return the balancing state at `begin`, or None if no put is skipped.
+        Sets `begin` to the first put that is not skipped. Returns the workload-balancing counters
+        at that put, or None if none is skipped.
         """
         first = int(self.evidence.puts[c.PUT_SEQ].searchsorted(self.first))
         begin = max(0, first - MESSAGES_BEFORE) if len(self.plan) > TRIAL_MESSAGES else 0
@@ -172,9 +182,10 @@ class ObservedSender:
         time: NDArray[np.int64],
         history: History | None = None,
     ) -> tuple[NDArray[np.int32], NDArray[np.int64]]:
-        """Replay workload balancing; return per put if it matches MQ, and the extra puts assumed.
+        """Replay workload balancing under a hypothesis, and compare each route with MQ's record.
 
-        A given `history` is updated in place.
+        Returns two arrays: each put's match verdict, and the untraced puts assumed before it. A
+        given `history` is updated in place.
         """
         size = len(plan)
         snapshot = self._snapshot_indexes(plan, time)
@@ -192,7 +203,10 @@ class ObservedSender:
         return verdicts.verdict, verdicts.extra
 
     def _weight_ranges(self, trial: Trial, size: int) -> Iterator[tuple[int, int, Choices]]:
-        """Split a replay where a CLWLWGHT is assumed to change, as (begin, end, routes)."""
+        """Yield (begin, end, weighted routes) for the puts before, during and after a test weight.
+
+        The test weight is a CLWLWGHT that one channel is assumed to have had for a range of puts.
+        """
         choices = self.choices._replace(by_factor=self.uses_factor(trial.variant))
         if trial.weight is None:
             yield 0, size, choices
@@ -257,7 +271,10 @@ class ObservedSender:
         )
 
     def _routing_facts(self) -> dict[str, Any]:
-        """Build a replay's input: each put's routes under every hypothesis, and a put with none."""
+        """Build the routing input for testing a misprediction's causes: all routes under each one.
+
+        It is a dict of column lists, and ends with a placeholder put that has no routes.
+        """
         x, size = self.evidence, self._plans
         plans = {name: x.plans[name].to_pylist() * len(self.variants) for name in PLAN_COLUMNS}
         plans[c.PLAN_ID] = list(range(size * len(self.variants)))
@@ -278,7 +295,10 @@ class ObservedSender:
         }
 
     def _binding_keys(self) -> NDArray[np.int32]:
-        """Number the MQOPEN or group that binds each message, or `NO_KEY`. Also set `is_bound`."""
+        """Return an ID per message for the MQOPEN or group that fixes its route, or `NO_KEY`.
+
+        Also sets `is_bound`, which marks the messages that reuse an earlier message's route.
+        """
         x, puts = self.evidence, self.evidence.puts
         default = self._bucket.bind_default[self.plan]
         kind = np.array(
@@ -305,7 +325,10 @@ class ObservedSender:
         return keys
 
     def _number_records(self) -> dict[tuple[Any, ...], int]:
-        """Number MQ's distinct observed routes, and store which predicted outcomes each fits."""
+        """Assign an ID to each distinct route that MQ recorded, and return the mapping.
+
+        Also stores each message's ID in `pattern`, and the predicted routes it matches in `fits`.
+        """
         kinds: dict[tuple[Any, ...], int] = {}
         sets, plan_sets = xmitq_sets(self._bucket)
         self._own_set = plan_sets[self.plan]
@@ -330,12 +353,15 @@ class ObservedSender:
         return kinds
 
     def _stray_key(self, record: Sequence[Any], at: int) -> tuple[int, tuple[Any, ...]]:
-        """Return the key of a traced put that `messages` lacks: the XMITQs then, and its route."""
+        """Return a lookup key for a put that MQ traced but that the `messages` table lacks.
+
+        The key is the index of the XMITQ configuration at time `at`, and the recorded route.
+        """
         before = max(int(np.searchsorted(self.time, at, side="right")) - 1, 0)
         return int(self._own_set[before]), hashable_record(record)
 
     def stray_pattern(self, record: Sequence[Any], at: int) -> int:
-        """Return the number of the observed route of a put at time `at` that `messages` lacks."""
+        """Return the integer ID of the route of a put that MQ traced but the input lacks."""
         return self._kinds[self._stray_key(record, at)]
 
 
@@ -396,9 +422,10 @@ class _ObservedChoice(NamedTuple):
 
 
 def _choices_before_reset(sender: ObservedSender) -> Iterator[_ObservedChoice]:
-    """Yield a sender's workload choices up to a counter reset, with the routes MQ may have used.
+    """Yield a sender's puts, with the routes MQ may have used, to infer its initial counters from.
 
-    Bound messages are skipped, and so are those whose observed route fits no predicted one.
+    It stops at the first reset of the workload-balancing counters. Bound messages are skipped, and
+    so are those whose recorded route fits no predicted one.
     """
     choices = sender.choices
     for message in range(sender.first_reset_before(min(len(sender.plan), _INFERENCE_MESSAGES))):
@@ -455,7 +482,11 @@ class _CounterBounds:
     gaps: Mapping[int, Longs]
 
     def with_gap(self, one: int, others: Ints, by: Longs) -> "_CounterBounds | None":
-        """Add the constraint that channels' counters exceed `one`'s by `by`; None if impossible."""
+        """Return these lower bounds on channels' balancing counters, with one more constraint.
+
+        The counters of `others` must exceed that of channel `one` by at least `by`. The result is
+        None if that contradicts the earlier constraints.
+        """
         before = self.gaps.get(one)
         if before is not None and (before[others] >= by).all():
             return self
@@ -492,7 +523,10 @@ class _PossibleHistory:
         return int(self.numbers.least.sum() + self.factors.least.sum())
 
     def after(self, at: int, choice: _ObservedChoice, taken: int) -> "_PossibleHistory | None":
-        """Narrow the initial balancing counters by one more chosen route; None if none allow it."""
+        """Return a copy whose bounds on the initial balancing counters also fit one more put.
+
+        The put took route `taken`. The result is None if no initial counters can explain that.
+        """
         one = int(choice.channels[taken])
         positions = np.flatnonzero(choice.channels != one)
         others, in_order = choice.channels[positions], (positions < taken).astype(np.int64)
@@ -559,8 +593,9 @@ def _weight_change_trials(
     others: Sequence[OtherWeight],
     resets: NDArray[np.bool_],
 ) -> Iterator[tuple[OtherWeight, Trial]]:
-    """Yield the best-fitting times at which a channel's CLWLWGHT left or reached its known value.
+    """Yield hypotheses to test that a channel's CLWLWGHT was altered partway through MQ's trace.
 
+    The change is from or to the snapshot's value, at the times that best fit the recorded routes.
     `resets` marks the channels whose alteration sets all sequence factors to 0.
     """
     size = len(baseline)

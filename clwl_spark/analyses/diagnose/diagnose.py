@@ -39,7 +39,7 @@ class Symptom:
 
     @property
     def put_to_explain(self) -> Put | None:
-        """The put that the user named without a reason code, to ask where its messages go."""
+        """The put whose routes the user asks about; None if incomplete or given a reason code."""
         return self._put() if self.reason is None and self._is_whole_put else None
 
     def _put(self) -> Put:
@@ -50,7 +50,10 @@ class Symptom:
         return Put(self.qmgr, self.object_name, self.object_qmgr, object_type=kind)
 
     def calls(self) -> list[Call]:
-        """Return the user's reason code as a failed MQ call, unless a whole put was named."""
+        """Return the reason code that the user reported as a list of one failed MQ call.
+
+        The list is empty without a reason code, or if both queue manager and object are named.
+        """
         if self.reason is None or self._is_whole_put:
             return []
         is_topic = str(self.object_type).upper() == ObjectType.TOPIC

@@ -97,7 +97,7 @@ def examine_estate(
 
 
 def diagnose_paths(paths: Paths, traffic: Mapping[Put, float]) -> Diagnosis:
-    """Return the ranked delivery problems of the snapshot in `paths`, for given put counts."""
+    """Find and rank the problems that stop messages in a snapshot, given message counts per put."""
     found = _diagnose_unranked(paths, traffic)
     return replace(found, findings=merge_and_rank(found.findings))
 

@@ -333,7 +333,10 @@ def _authority_fix(call: Call) -> str:
 
 
 def _check_against_definitions(found: Finding, call: Call, paths: Paths) -> Finding:
-    """Add to a failed MQ call's finding what the definitions show, without raising its impact."""
+    """Return the finding on a failed MQ call, with its cause if the MQ definitions show one.
+
+    The finding's severity is never raised.
+    """
     network = paths.network
     qmgr = call.qmgr or _infer_qmgr(call, network)
     if note := _connection_note(call, qmgr, network):

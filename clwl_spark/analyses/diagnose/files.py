@@ -140,7 +140,10 @@ class _Sorter:
     sources: Sources = field(default_factory=lambda: Sources((), ""))
 
     def add_paths(self, paths: Sequence[Path]) -> None:
-        """Read the files and folders to diagnose. Delta tables are only listed, as traffic."""
+        """Parse and collect the MQ logs, message dumps and definitions in files and folders.
+
+        Delta tables are only listed, to be read later as message traffic.
+        """
         self.sources = find_definition_sources(paths, self.observer, self.encoding)
         for x in self.sources.passed:
             self.found.damage.add(x.file, 0, f"skipped, because it is {x.why}")
@@ -168,7 +171,7 @@ class _Sorter:
         self._add_path(self._copy_to_temporary_file(content, BytesIO()), name)
 
     def finished(self, member: Sequence[str]) -> EvidenceFiles:
-        """Return all that was read, guessing the queue manager of definitions that name none."""
+        """Return the collected logs, messages and definitions, guessing missing qmgr names."""
         found = self.found
         logged = {x.qmgr for x in found.logs.ends if x.qmgr}
         found.readings = Owners(found.readings).infer(self.observer, parse_members(member)).readings

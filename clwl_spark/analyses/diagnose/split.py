@@ -73,7 +73,10 @@ def split_findings(usage: FlowUsage, put: Put, known: Sequence[Finding]) -> Iter
 
 
 def _deciding_hops(network: Network, flow: Flow) -> Iterator[tuple[Hop, PlannedPut]]:
-    """Yield a put's hops, except publications, failures and final cluster deliveries."""
+    """Yield the hops of a put at which a queue manager's settings can decide where it goes.
+
+    Publications, failed hops and the final delivery after a cluster channel are skipped.
+    """
     for hop in flow.hops:
         planned = PlannedPut(network.snapshot, hop.plan, hop.candidates, hop.routes)
         if not (planned.is_delivery or planned.is_publication or planned.reason):

@@ -222,9 +222,10 @@ def explain_with_paths(
 def _sender_details(
     paths: Paths, catalog: SnapshotCatalog, put: Request, plan: PutPlan
 ) -> SenderDetails:
-    """Look up a putting queue manager's cluster view, repositories, counter resets and authority.
+    """Collect the background on the putting queue manager that `clwl explain` reports.
 
-    Some of the queries are cached in the snapshot.
+    That is its cluster cache, full repositories, resets of its balancing counters and put
+    authority. Some of the queries are cached in the snapshot.
     """
     snapshot, qmgr, snapshot_id = paths.network.snapshot, put.qmgr, put.snapshot_id
     recent = snapshot.memo.get("senders", lambda: Memo(_MAX_CACHED_SENDERS))
@@ -357,7 +358,7 @@ def check_put_options(options: Mapping[str, str]) -> None:
 
 
 def planning_request(request: ExplainRequest, snapshot_id: str) -> Request:
-    """Convert the options of `clwl explain` to the key of the put whose routes are computed."""
+    """Convert the options of `clwl explain` to a `Request`, the key of a put's routes."""
     is_kept = request.object_type == ObjectType.TOPIC and request.scope == Reach.QMGR
     return Request(
         snapshot_id,
@@ -473,7 +474,7 @@ class LakeVersion:
     snapshots: Memo = field(default_factory=lambda: Memo(_MAX_CACHED_SNAPSHOTS))
 
     def snapshot(self, lake: TableSource, name: str | None) -> Snapshot:
-        """Return the snapshot of that name, or the latest valid one."""
+        """Return the named MQ configuration snapshot, or the latest valid one, from a cache."""
         snapshot_id = self.catalog.chosen(name)
         return self.snapshots.get(snapshot_id, lambda: Snapshot.of(lake, snapshot_id))
 
@@ -485,7 +486,10 @@ class PlanCache:
     _latest: Memo = field(default_factory=lambda: Memo(1))
 
     def current(self, lake: TableSource) -> LakeVersion | None:
-        """Return cached snapshots for the current Delta versions; None if only Spark can tell."""
+        """Return the cache of configuration snapshots for the Delta tables' current versions.
+
+        The result is None if the versions cannot be read without Spark.
+        """
         versions = table_states(lake, _CACHED_TABLES)
         if versions is None:
             return None
@@ -509,7 +513,7 @@ def explain_cached(
 
 
 def cached_paths(snapshot: Snapshot, semantics: Semantics, links: Links | None = None) -> Paths:
-    """Return an engine that follows puts through a snapshot, cached there with its routes."""
+    """Return a configuration snapshot's cached `Paths`, which predicts where puts go."""
     latest = snapshot.memo.get(("paths", semantics), lambda: Memo(1))
 
     def start() -> Paths:
@@ -528,7 +532,7 @@ def cached_paths(snapshot: Snapshot, semantics: Semantics, links: Links | None =
 
 
 def _plan_ahead(paths: Paths, requests: Collection[Request]) -> Mapping[Request, PutPlan]:
-    """Precompute the routes of `requests` and of all other possible puts, to speed up later ones.
+    """Precompute the routes of `requests` and all other possible puts, to speed up later queries.
 
     The result is empty for a large or edited snapshot.
     """

@@ -86,7 +86,10 @@ class PutFilter:
 
 
 def with_aliases(lake: Lake, puts: PutFilter) -> PutFilter:
-    """Add to a filter the alias and remote queues that lead to its object in any snapshot."""
+    """Return a filter on puts to a queue, extended to the QALIASes and QREMOTEs that lead to it.
+
+    The definitions of all snapshots count.
+    """
     target = F.coalesce(F.nullif(c.TARGET, F.lit("")), c.RNAME).alias(c.TARGET)
     queues = lake.stored(QUEUES.name).select(c.QUEUE, target).where(F.col(c.TARGET) != "")
     links, names = distinct_rows(queues, c.QUEUE, c.TARGET), {puts.object_name}
@@ -98,7 +101,10 @@ def with_aliases(lake: Lake, puts: PutFilter) -> PutFilter:
 def puts_by_bind_option(
     lake: Lake, requests: Mapping[RequestKey, int], span: IncidentPeriod
 ) -> dict[Put, float]:
-    """Split each put's message count by the bind options in `messages`, with the longest length."""
+    """Split each put's message count by bind option, in the proportions used during an incident.
+
+    Each resulting put has the length of its longest message.
+    """
     bind = F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value))
     is_free = (bind == Bind.ON_GROUP.value) & F.col(c.GROUP_ID).isNull()
     rows = (
@@ -167,7 +173,7 @@ def count_by_route(lake: Lake, puts: PutFilter, span: IncidentPeriod) -> list[Ro
 
 
 def _object_outcomes(lake: Lake, puts: PutFilter) -> DataFrame:
-    """Read the `outcomes` of puts to an object or its aliases, failed ones too, and add `via`."""
+    """Read the routing results of all puts to a queue or topic or its aliases, failed ones too."""
     plans = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, c.RESOLVED_OBJECT, c.VIA)
     is_leading = F.col(c.RESOLVED_OBJECT).isin(puts.object_name, *puts.aliases)
     relevant = plans.where(is_leading | (F.col(c.VIA) != Via.LOCAL.value)).distinct()
@@ -181,7 +187,7 @@ def _object_outcomes(lake: Lake, puts: PutFilter) -> DataFrame:
 
 
 def _is_put_to_object(puts: PutFilter) -> Column:
-    """True where an outcome was put to the selected object, or resolves to it."""
+    """Return a Spark filter for routed messages that were put or resolve to the selected object."""
     name = F.lit(puts.object_name)
     is_named = F.coalesce(F.col(c.DEST_OBJECT).isin(puts.object_name, *puts.aliases), F.lit(False))
     is_named |= F.col(c.OBJECT_NAME) == name

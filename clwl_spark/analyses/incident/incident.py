@@ -77,7 +77,10 @@ from clwl_spark.time_options import TimeOption, micros_before, optional_micros
 
 
 def leads_to_object(paths: Paths, put: Put, name: str) -> bool:
-    """Return whether a put's hops, already in `paths`, lead to an object, even if messages wait."""
+    """Return whether any hop of a put names or resolves to `name`, even past a stopped channel.
+
+    The put's hops must already be computed in `paths`.
+    """
     steps = paths.steps
     reached, _ = walk_hops(put, lambda x: steps[x].hop.onward, MAX_HOPS)
     return any(name in (x.object_name, steps[x].hop.plan[c.RESOLVED_OBJECT]) for x in reached)
@@ -120,7 +123,7 @@ def assess_incident(
 def _other_harm(
     comparison: FlowComparison, past: Assessment, waiting: Sequence[WaitingMessages]
 ) -> Iterator[str]:
-    """Describe an incident's harm apart from new faults: old faults, failed messages, backlogs."""
+    """Yield a sentence per older fault, failed delivery or channel backlog seen in an incident."""
     for x in comparison.old_problems:
         put = x.changes[0].put
         yield (
@@ -134,7 +137,10 @@ def _other_harm(
 
 
 def path_fixes(comparison: FlowComparison, puts: Sequence[IncidentPut]) -> list[str]:
-    """Return fixes for the faults on an incident's paths, except those advised for a lost route."""
+    """Return advice texts for the faults that stop an incident's messages on any hop.
+
+    Faults that the advice for restoring a lost route already covers are left out.
+    """
     remedies = [y.remedy for x in puts for y in x.ways if y.is_lost]
     endings = (x.ending for x in impacts_by_ending(comparison.changes, lambda x: x.after.problems))
     return [
@@ -217,9 +223,10 @@ def advice_to_restore_route(
 def missing_candidate_reason(
     plan: Mapping[str, Any], other: Mapping[str, Any], qmgr: str, *, is_now: bool
 ) -> str:
-    """Explain why a put has a candidate route in the `other` snapshot but not in `plan`.
+    """Return a phrase on why a put's route exists in only one of two configuration snapshots.
 
-    `is_now` is True if `plan` is from the later of the two snapshots.
+    `plan` is how the put resolves in the snapshot without the route, and `other` in the one with
+    it. `is_now` is True if `plan` is from the later one.
     """
     resolved = (c.RESOLVED_OBJECT, c.RESOLVED_QMGR)
     now, then = _NO_LONGER_VISIBLE, _NOT_YET_VISIBLE
@@ -294,9 +301,10 @@ class IncidentQuestion:
 def resolve_question(
     lake: Lake, puts: PutFilter, since: TimeOption, until: TimeOption | None
 ) -> IncidentQuestion:
-    """Resolve an incident's object aliases, --since and --until; raise UsageError for a bad time.
+    """Build the query of `clwl incident`: the object with its aliases, and the period to examine.
 
     A time of day in `since` is its last occurrence before `until` or the object's last message.
+    Raises UsageError for an invalid time.
     """
     puts = with_aliases(lake, puts)
     end = optional_micros("--until", until)
@@ -390,7 +398,7 @@ def _with_readers(put: IncidentPut, now: PutPlan, snapshot: Snapshot) -> Inciden
 
 
 def _reader_warnings(puts: Sequence[IncidentPut], snapshot: Snapshot) -> list[str]:
-    """Warn of puts that nothing reads, and of applications that may be the reason."""
+    """Return warnings about destination queues without a reader, and about suspect applications."""
     unread = [y for x in puts for y in reader_warnings(x.readers, f"the puts on {x.qmgr}")]
     findings = suspect_applications(snapshot, [y for x in puts for y in x.readers])
     return [*dict.fromkeys(unread), *(f"application {x.applname}: {x.detail}" for x in findings)]
@@ -467,7 +475,7 @@ def _without_unrelated_aliases(
 
 
 def _plan_request(paths: Paths, key: RequestKey) -> PutPlan:
-    """Compute one put's candidate destinations and routes in the snapshot of `paths`."""
+    """Compute one put's name resolution, candidate destinations and remaining routes."""
     request = Request(paths.network.snapshot_id, *key)
     return paths.plans_of([request])[request]
 

@@ -68,7 +68,7 @@ class WaitingFilter:
 
     @property
     def is_known(self) -> bool:
-        """False if the channel was up and no option sets a backlog, so no message waits."""
+        """Whether a channel's status or a command option identifies any messages as unsent."""
         return self.by is not WaitingBy.NONE
 
 
@@ -268,7 +268,7 @@ class LakeEvent:
 
     @property
     def counts(self) -> bool:
-        """True if the event has an effect: the channel was down, or a backlog was specified."""
+        """Whether a channel stop reallocates messages: it was down, or a backlog was given."""
         return self.waits.is_known
 
 
@@ -380,9 +380,10 @@ def _event_sort_key(event: ChannelEvent) -> tuple[object, ...]:
 def waiting_filters(
     lake: Lake, events: Sequence[ChannelEvent], edition: Edition
 ) -> list[WaitingFilter]:
-    """Return, for each channel stop, a filter for its unsent messages, ignoring earlier stops.
+    """Return, for each channel stop, a filter that selects the messages still on its XMITQ.
 
-    Raises UnknownEventError if a channel status is needed and no snapshot is in force yet.
+    Earlier stops are ignored. Raises UnknownEventError if a channel status is needed and no
+    snapshot is in force yet.
     """
     catalog = snapshot_catalog(lake)
     for event in events:
@@ -394,9 +395,10 @@ def waiting_filters(
 def _unchecked_filters(
     lake: Lake, events: Sequence[ChannelEvent], refs: Sequence[SnapshotRef], edition: Edition
 ) -> list[WaitingFilter]:
-    """Return each channel stop's filter for unsent messages, assuming a snapshot is in force.
+    """Return a filter for each stopped channel's unsent messages, from options or channel status.
 
-    In the first edition, all messages routed to a channel wait unless an option says otherwise.
+    It does not check that a snapshot is in force. Under `Edition.FIRST` of the routing rules, the
+    status is ignored, and all of a channel's messages are unsent unless an option limits them.
     """
     from_options = [filter_from_options(event.since, event.backlog) for event in events]
     if edition == Edition.FIRST:

@@ -236,10 +236,10 @@ class UnknownMessageError(InputError):
 def explain_message(
     lake: Lake, message_id: bytes, qmgr: str | None, rule_set: RuleSet
 ) -> list[Document]:
-    """Explain the reallocations of every message with this MsgId, optionally on one queue manager.
+    """Explain why each message with this MsgId was or was not reallocated when its channel stopped.
 
-    Returns one document per outcome, with its location, a `summary`, and `events`. Each event has
-    its explanation (`words`) and candidates. Raises UnknownMessageError if nothing matches.
+    Returns a JSON document per message or publication copy, with its location, a `summary`, and an
+    explanation per channel stop in `events`. Raises UnknownMessageError if nothing matches.
     """
     outcomes = lake.read(OUTCOMES.name).where(F.col(c.MESSAGE_ID) == F.lit(message_id))
     if qmgr is not None:
@@ -386,7 +386,10 @@ def _situation_key(row: Row) -> Situation:
 def _candidates_by_situation(
     lake: Lake, outcome: Row, reallocations: Sequence[Row], rules: RuleSet
 ) -> dict[Situation, list[Document]]:
-    """Return a put's candidate destinations, and why each lost, per (snapshot, channel, status)."""
+    """Return the destinations that each reallocation of a message considered, and why each lost.
+
+    The keys are (snapshot, stopped channel, its status).
+    """
     if not reallocations:
         return {}
     stops = {(outcome[c.QMGR], *_situation_key(row)) for row in reallocations}

@@ -89,7 +89,10 @@ class _EventStep:
 def prior_histories(
     lake: Lake, events: Sequence[LakeEvent], materialize: Materialize
 ) -> dict[str, PriorHistory]:
-    """Return each queue manager's workload balancing counters before new, sorted channel stops."""
+    """Return each queue manager's workload-balancing counters, from which reallocation starts.
+
+    They include routing and all stored reallocations. `events` are the new channel stops, in order.
+    """
     qmgrs = sorted({event.what.qmgr for event in events})
     order = [ref.snapshot_id for ref in snapshot_catalog(lake).refs]
     by_qmgr = _histories_after_routing(lake, qmgrs, order)
@@ -144,9 +147,10 @@ def _histories_after_routing(
 def _latest_per_run(
     used: set[str], order: Sequence[str], run_snapshots: Sequence[set[str]]
 ) -> set[str]:
-    """Return the latest of the `used` snapshots that each routing run knew, and that none knew.
+    """Return the ID of the newest `used` configuration snapshot in each run of `clwl route`.
 
-    Earlier snapshots imply no further resets of the workload balancing counters.
+    The newest that belongs to no run is included too. Older snapshots imply no further resets of
+    the workload-balancing counters.
     """
     groups = [*(used & run for run in run_snapshots), used.difference(*run_snapshots)]
     return {x for group in groups for x in [y for y in order if y in group][-1:]}
@@ -155,12 +159,12 @@ def _latest_per_run(
 def _applied_by_routing(
     snapshot_id: str, order: Sequence[str], run_snapshots: Sequence[set[str]]
 ) -> set[str]:
-    """Return the snapshots whose balancing resets routing had applied on using this one (P21).
+    """Return the snapshots whose configuration changes routing had seen when it used `snapshot_id`.
 
-    A reset zeroes the destination sequence factors after a configuration change. The result is the
-    snapshots up to this one that a routing run with this snapshot knew. If a snapshot was inserted
-    between two others, and the later one was used both before and after that, the tables do not
-    show whose messages came after. This queue manager's are assumed to.
+    Their resets of the workload-balancing factors must not be applied again (SEMANTICS P21). They
+    are the snapshots up to this one that a routing run with this snapshot knew. If a snapshot was
+    inserted between two others, and the later one was used both before and after that, the tables
+    do not show whose messages came after. This queue manager's are assumed to.
     """
     if snapshot_id not in order:
         return set()
@@ -225,7 +229,10 @@ def _pending_resets(
 def _advance_to_snapshot(
     history: PriorHistory, step: _EventStep, order: Sequence[str], resetting: set[tuple[str, str]]
 ) -> bool:
-    """Mark the snapshots up to a channel stop as applied; True if one zeroes balancing factors."""
+    """Record in `history` that all configuration snapshots up to a channel stop are applied.
+
+    Returns whether a newly applied one resets the queue manager's workload-balancing factors.
+    """
     if step.snapshot_id not in order:
         return False
     pending = set(order[: order.index(step.snapshot_id) + 1]) - history.applied_snapshots

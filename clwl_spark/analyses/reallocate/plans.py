@@ -87,10 +87,10 @@ def plan_situations(
     rules: RuleSet,
     materialize: Materialize,
 ) -> SituationPlans:
-    """Compute each put's possible routes again for each stopped channel, with its new status.
+    """Recompute the routes that waiting messages could be reallocated to at each channel stop.
 
-    `waiting` has distinct `REQUEST_COLUMNS`, `stops` is a `situations_frame`, and `topology` has
-    the snapshots of those stops.
+    `waiting` has the distinct puts, `stops` has (qmgr, snapshot_id, stopped channel, its status),
+    and `topology` has the MQ definitions of those snapshots.
     """
     of_snapshot = stops.select(c.QMGR, c.SNAPSHOT_ID).distinct()
     requests = materialize(
@@ -151,6 +151,8 @@ def direct_topic_plans(
 def situation_facts(planned: SituationPlans, topology: TopologyFrames, rules: RuleSet) -> DataFrame:
     """Serialize the puts' routes under each channel stop, for the Spark tasks that reallocate.
 
+    `facts` has the possible routes, and `situations` says which put and stop they belong to.
+
     Grain: one row per queue manager: (qmgr, facts, situations), the last two as JSON.
     """
     plans = planned.plans
@@ -178,7 +180,7 @@ def _read_or_make_plans(
     rules: RuleSet,
     materialize: Materialize,
 ) -> tuple[DataFrame, DataFrame]:
-    """Read the puts' route plans and candidates from the lake, and compute those that it lacks."""
+    """Return the puts' name resolutions and candidate destinations, computing those not stored."""
     ids = requests.select(c.PLAN_ID)
     columns = [x for x in ROUTE_PLANS.names if x != c.RESET_EPOCH]
     existing = materialize(
@@ -196,7 +198,10 @@ def _read_or_make_plans(
 
 
 def _choice_verdicts(candidates: DataFrame, plans: DataFrame, algorithm: Algorithm) -> DataFrame:
-    """Return, per put, the reason code of its route choice and the deciding workload rule."""
+    """Return, per put, the reason code of rerouting it after a channel stop, and the deciding rule.
+
+    That is the workload rule that eliminated the last alternative to the stopped channel.
+    """
     with_channel = candidates.join(F.broadcast(plans.select(c.PLAN_ID, STOPPED_CHANNEL)), c.PLAN_ID)
     return (
         with_channel.groupBy(*CHOICE_KEY)
@@ -209,10 +214,11 @@ def _choice_verdicts(candidates: DataFrame, plans: DataFrame, algorithm: Algorit
 
 
 def _deciding_rule(algorithm: Algorithm) -> Column:
-    """Aggregate a put's candidates to the rule that eliminated the stopped channel's last rival.
+    """Return a Spark aggregate for the workload rule that keeps a put on its stopped channel.
 
-    A local candidate is always a rival, whatever its channel name. The result is 0 if no rival was
-    left from rule 2 on, and 15 if one survived all rules (SEMANTICS 8, `deciding_rule`).
+    It is the number of the rule that eliminated the last alternative: 0 if none was left from rule
+    2 on, and 15 if one survived all rules (SEMANTICS 8, `deciding_rule`). A local candidate is
+    always an alternative, whatever its channel name.
     """
     steps = [(number, at) for at, numbers in enumerate(ORDER[algorithm]) for number in numbers]
     position = F.create_map(*(F.lit(x) for step in steps for x in step))
@@ -234,7 +240,7 @@ _REACHED: Final = "reached"
 def named_qmgr_plans(lake: TableSource, plans: DataFrame, semantics: Semantics) -> DataFrame:
     """Return the plan_id of puts that name one queue manager and so cannot be reallocated.
 
-    In the first edition, that is every put with a queue manager name.
+    Under `Edition.FIRST` of the routing rules, that is every put with a queue manager name.
     """
     naming = plans.where(F.col(c.OBJECT_QMGR) != "")
     if semantics.edition == Edition.FIRST:

@@ -76,9 +76,9 @@ _TIMESTAMP: Final = pa.timestamp("us", tz="UTC")
 
 
 def reallocation_blocks(lake: Lake, events: Sequence[LakeEvent], rules: RuleSet) -> DataFrame:
-    """Reallocate stopped channels' messages, and return the results as Arrow blocks, unwritten.
+    """Simulate the reallocation of stopped channels' messages, and return it without storing it.
 
-    Grain: one row per block of at most 100,000 reallocations: (qmgr, data, figures).
+    Grain: one row per serialized Arrow stream of at most 100,000 results: (qmgr, data, figures).
     """
     spark = lake.spark
     channels = senders_frame(spark, [x.what.sender for x in events])
@@ -207,7 +207,7 @@ class EventSummary:
 
     @property
     def note(self) -> str | None:
-        """A warning that no messages wait, or that the lake lacks part of the backlog."""
+        """A warning if a stopped channel has no backlog, or some of it was not loaded; or None."""
         if not self.event.counts:
             return no_backlog_note(self.event.what, self.event.snapshot_id)
         if self.missing:

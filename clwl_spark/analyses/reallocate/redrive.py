@@ -47,7 +47,7 @@ def choose_routes(
     counter: NDArray[np.int64],
     balance: NDArray[np.int64],
 ) -> NDArray[np.int64]:
-    """Workload-balance each message in turn, without bindings; update the counters in place.
+    """Choose a route for each message to reallocate, updating the balancing counters in place.
 
     Args:
         plan: (messages,) index of each message's plan.
@@ -265,7 +265,7 @@ class Reallocator:
             yield from self._apply_event(event)
 
     def _read_plans(self, qmgr: str, documents: dict[str, str | None]) -> None:
-        """Load the puts' possible routes for each channel stop, and the balancing counters."""
+        """Load into this object the puts' routes per channel stop, and the balancing counters."""
         facts = parse_facts(documents[FACTS])
         plans = read_facts({qmgr: facts}, sorted(set(facts[PLANS][c.SNAPSHOT_ID])))
         self._index = plans.index
@@ -345,7 +345,10 @@ class Reallocator:
     def _plan_index(
         self, choosing: NDArray[np.int64], plans: dict[int, dict[str, Any]]
     ) -> NDArray[np.int32]:
-        """Return the index of each message's route plan; raise LakeStateError if one has none."""
+        """Return, per message to reallocate, the index of its set of possible routes.
+
+        Raises LakeStateError if a message has none.
+        """
         index = self._index
         ids = [plans.get(int(x), {}).get(c.PLAN_ID, 0) for x in self._keys]
         of_request = np.array([index.get(x, NOWHERE) for x in ids] or [0], dtype=np.int32)

@@ -52,12 +52,12 @@ INELIGIBLE_REASONS: Final = ("", *(reason.value for reason in w.IneligibleReason
 
 
 def request_key() -> Column:
-    """Hash a put's queue manager, object and `via` into a key that is the same in all snapshots."""
+    """Return a Spark column that hashes a put's sender, target and `via`, but not its snapshot."""
     return F.xxhash64(c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA)
 
 
 def outcomes_on_channels(lake: Lake, channels: DataFrame, at: int | None = None) -> DataFrame:
-    """Return the routed messages assigned to the channels at a time, sent or not (P27).
+    """Return the messages that are routed or reallocated to these channels at `at`, sent or not.
 
     Grain: one row per outcome, with its current channel and xmitq. Adds the columns of
     `with_message_keys`; `moved_at` (its last move, or null) and `put_at` (its put time by P27), in
@@ -208,10 +208,10 @@ def _read_moves(lake: Lake, qmgrs: DataFrame, at: int | None) -> DataFrame | Non
 
 
 def with_message_keys(lake: Lake, outcomes: DataFrame) -> DataFrame:
-    """Add the unique key (`message_key`, `duplicate`) to routed messages.
+    """Add the columns `message_key` and `duplicate`, which together identify a routed message.
 
-    Also adds `via` and `identity`, a hash of the message. Equal outcomes of equal messages are
-    interchangeable, so `duplicate` just numbers them.
+    Also adds `via` and `identity`, a hash of the message. Identical messages with the same route
+    are interchangeable, so `duplicate` just numbers them.
     """
     via = lake.read(ROUTE_PLANS.name).select(c.PLAN_ID, c.VIA)
     keyed = (

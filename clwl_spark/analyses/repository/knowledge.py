@@ -45,7 +45,7 @@ def describe_where_stopped(owner: str, path: Mapping[str, bool | None], observer
 
 
 def _no_view_text(names: list[str]) -> str:
-    """Advise ingesting the DISPLAY output of these full repositories."""
+    """Return advice to ingest the missing DISPLAY output of these full repositories."""
     if len(names) == 1:
         return f"the lake has no view from {names[0]}: ingest its DISPLAY output"
     return f"the lake has no views from {_join_names(names)}: ingest their DISPLAY output"
@@ -183,7 +183,10 @@ def _known_row(cluster: Cluster, node: Node, record: CacheRecord) -> Row:
 
 
 def _known_reason(node: Node, record: CacheRecord) -> KnownReason:
-    """Return why a cluster repository has an object: its own, full, subscribed or pushed to it."""
+    """Return why a queue manager's cluster repository holds an object.
+
+    It defines the object, is a full repository, subscribed to it, or was sent it unasked.
+    """
     if record.key in node.own:
         return KnownReason.OWN
     if node.full:
@@ -243,7 +246,10 @@ def _stale_row(cluster: Cluster, record: CacheRecord) -> Row | None:
 
 
 def _same_definition(one: CacheRecord, other: CacheRecord) -> bool:
-    """Return whether two repository records match in version and (for restores) attributes too."""
+    """Return whether two cluster repository records have the same version and attributes.
+
+    The version is not enough, because a restore from backup reuses version numbers.
+    """
     return (one.version, dict(one.attributes)) == (other.version, dict(other.attributes))
 
 

@@ -195,7 +195,7 @@ class Node:
         yield from self.cache.values()
 
     def knows_topics(self) -> bool:
-        """Return whether it has a cluster topic, which makes this a publish/subscribe cluster."""
+        """Return whether this queue manager defines or has cached any cluster topic."""
         return any(record.key.kind is RecordKind.TOPIC for record in self.all_known())
 
 
@@ -290,7 +290,10 @@ def chosen_repositories(cluster: Cluster, node: Node) -> list[Node]:
 
 
 def set_timer(cluster: Cluster, node: Node, subject: ObjectKey | Interest, due: datetime) -> None:
-    """Schedule a repository record's or subscription's renewal or expiry, unless already set."""
+    """Schedule the simulated renewal or expiry of a cluster repository record or subscription.
+
+    It does nothing if that record or subscription already has a timer.
+    """
     if (node.qmid, subject) not in cluster.armed:
         cluster.armed.add((node.qmid, subject))
         heapq.heappush(cluster.timers, (due, next(cluster.tick), node.qmid, subject))

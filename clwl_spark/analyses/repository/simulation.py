@@ -78,7 +78,10 @@ def _is_disconnected(cluster: Cluster, one: str, other: str) -> bool:
 
 
 def _send_publication(cluster: Cluster, owner: Node, record: CacheRecord) -> None:
-    """Send a definition to its owner's full repositories, and a full repository's subscribers."""
+    """Send a cluster object's definition from its owner to the full repositories.
+
+    An owner that is itself a full repository also sends it to its subscribers.
+    """
     if owner.full:
         for other in cluster.full_repositories(but=owner):
             send_message(cluster, MessageKind.BETWEEN_FULL, (owner, other), record)
@@ -133,7 +136,10 @@ def _answer_subscription(cluster: Cluster, full: Node, sender: Node, interest: I
 
 
 def _receive_record(cluster: Cluster, node: Node, sender: Node, message: RepositoryMessage) -> None:
-    """Cache a received cluster object if it is newer; a full repository also greets new members."""
+    """Store a received object in a simulated cluster repository, if newer than the cached one.
+
+    A full repository also sends its initial data to a member that has just joined or refreshed.
+    """
     record: CacheRecord = message.body
     direct = node.full and message.kind is MessageKind.PUBLICATION
     is_member = sender.qmid in _current_members(cluster, node)
@@ -151,7 +157,10 @@ def _receive_record(cluster: Cluster, node: Node, sender: Node, message: Reposit
 
 
 def _is_own_or_removed(node: Node, record: CacheRecord) -> bool:
-    """Return whether a received object is the receiver's, or its owner's RESET CLUSTER voids it."""
+    """Return whether a repository must ignore an update: on its own object, or a removed qmgr's.
+
+    A queue manager is removed by RESET CLUSTER, until it refreshes or joins again.
+    """
     owner = record.key.owner
     return owner == node.qmid or record.incarnation <= node.removed.get(owner, 0)
 
@@ -171,7 +180,10 @@ def _is_obsolete_answer(node: Node, sender: Node, message: RepositoryMessage) ->
 
 
 def _apply_update(cluster: Cluster, node: Node, message: RepositoryMessage) -> None:
-    """Cache a newer cluster object; pass it on (full repository) or look up its owner (partial)."""
+    """Store a newer object in a simulated cluster repository, and send the messages that follow.
+
+    A full repository passes the update on. A partial one may subscribe to the object's owner.
+    """
     record: CacheRecord = message.body
     first_topic = record.key.kind is RecordKind.TOPIC and not node.knows_topics()
     cached = node.cache.get(record.key)
@@ -250,7 +262,7 @@ def _current_members(cluster: Cluster, full: Node) -> list[str]:
 
 
 def _subscribe_to_owner(cluster: Cluster, node: Node, record: CacheRecord) -> None:
-    """Subscribe a partial repository to a received object's owner, if it needs that CLUSRCVR.
+    """Subscribe a partial repository to the CLUSRCVR of a received object's owner, if it needs it.
 
     This includes a demoted full repository, whose record is no longer broadcast.
     """
@@ -286,7 +298,10 @@ def _is_join_or_refresh(record: CacheRecord, cached: CacheRecord | None) -> bool
 
 
 def _welcome(cluster: Cluster, full: Node, newcomer: Node) -> None:
-    """On a full repository, drop a (re)joining member's subscriptions and send it initial data."""
+    """Make a full repository send its initial data to a queue manager that joined or refreshed.
+
+    That queue manager's old subscriptions are dropped.
+    """
     for subscribers in full.subscribers.values():
         subscribers.pop(newcomer.qmid, None)
     _send_broadcast_records(cluster, full, newcomer)

@@ -70,7 +70,7 @@ _DISPLAYED_ATTRIBUTES: Final = {
 
 
 def _read_objects(lake: TableSource, snapshots: Sequence[str], observer: str) -> DataFrame:
-    """Read the channels, queues and topics as their owners define them and `observer` sees them.
+    """Read cluster channels, queues and topics, both as defined and as qmgr `observer` caches them.
 
     Grain: one row per (snapshot_id, observer, object).
     """
@@ -84,7 +84,7 @@ def _read_objects(lake: TableSource, snapshots: Sequence[str], observer: str) ->
 
 
 def _observer_row(current: DataFrame, snapshot: str, observer: str) -> DataFrame:
-    """Return one row with a queue manager's clusters, and whether it has its own DISPLAY output.
+    """Return a one-row DataFrame of a qmgr's clusters, and whether its DISPLAY output was ingested.
 
     `current` has the snapshot's rows of `_read_objects`.
     """
@@ -106,7 +106,7 @@ def _observer_row(current: DataFrame, snapshot: str, observer: str) -> DataFrame
 
 
 def _visible_objects(current: DataFrame, observer_row: DataFrame) -> DataFrame:
-    """Return the other queue managers' objects that the observer sees in its clusters (S2).
+    """Return the other members' cluster objects that one queue manager can see (SEMANTICS S2).
 
     Grain: one row per object, with the `observer` whose view it comes from.
     """
@@ -191,11 +191,11 @@ def _complete_kinds(lake: TableSource, snapshot_id: str, qmgr: str) -> frozenset
 def _with_repository_paths(
     lake: TableSource, snapshot: str, observer: str, missing: Sequence[Row], joined: Collection[str]
 ) -> list[Row]:
-    """Add to each object that a qmgr lacks which full repositories have it, and where it stopped.
+    """Add to each cluster object missing from a qmgr's cache which full repositories have it.
 
-    `path` lists (qmgr, knows), where `knows` is null without a view of that kind of object.
-    `stopped` is null if the object's cluster has no full repository, or is not among the
-    observer's `joined` clusters.
+    `path` lists (qmgr, knows), where `knows` is null without that repository's DISPLAY output.
+    `stopped` says in words how far the definition propagated. It is null if the object's cluster
+    has no full repository, or is not among the observer's `joined` clusters.
     """
     clusters = {row[c.CLUSTER] for row in missing}
     full = _full_repositories(_read_objects(lake, [snapshot], observer), clusters)
@@ -215,7 +215,7 @@ def _with_repository_paths(
 def _repository_path(
     row: Row, full: Sequence[str], views: "dict[str, _FullRepositoryView]", observer: str
 ) -> Row:
-    """Return which full repositories have an object (`path`), and where its update `stopped`."""
+    """Return a dict of which full repositories have a cluster object, and how far it propagated."""
     path = {x: views[x].knows(row) for x in full if x != observer}
     stopped = describe_where_stopped(row[c.QMGR], path, observer) if full else None
     return {"path": [{c.QMGR: x, "knows": y} for x, y in path.items()], "stopped": stopped}
@@ -415,9 +415,9 @@ def _repository_roles(current: DataFrame, observer_row: DataFrame, qmgr: str) ->
 
 
 def _own_objects(current: DataFrame, qmgr: str, clusters: list[str]) -> DataFrame:
-    """Return the objects that a queue manager shares in its clusters (S3).
+    """Return the channels, queues and topics that a queue manager advertises in its clusters.
 
-    Its own view of an object takes precedence over the default view (S2).
+    Its own DISPLAY output takes precedence over the definitions (SEMANTICS S2, S3).
     """
     rows = current.where((F.col(c.QMGR) == qmgr) & F.col(c.CLUSTER).isin(*clusters))
     best = F.max_by(F.struct(c.OBSERVER, ATTRIBUTES), F.col(c.OBSERVER) != DEFAULT_OBSERVER)
@@ -555,7 +555,10 @@ def _if_kind(kind: RecordKind, column: str) -> Column:
 
 
 def _worst_refresh_case(counts: Row, cluster: str, known: Sequence[Row], qmgr: str) -> RefreshCase:
-    """Build the worst case for REFRESH CLUSTER: all use the qmgr's queues, and it reopens all."""
+    """Collect the counts from which to estimate REFRESH CLUSTER's worst-case cost on one qmgr.
+
+    It assumes that all partial repositories use its queues, and that it reopens every cached queue.
+    """
     queues = [row for row in known if row[c.CLUSTER] == cluster and row[c.KIND] == RecordKind.QUEUE]
     hosted = {row[NAME] for row in queues if row[c.QMGR] == qmgr}
     opened = [row for row in queues if row[c.QMGR] != qmgr and row[c.OBSERVER] == qmgr]

@@ -38,7 +38,10 @@ class Blame:
         self._at_hop: dict[Put, list[Edit]] = {}
 
     def causes(self, change: FlowChange, ending: Ending | None = None) -> tuple[Cause, ...]:
-        """Return the MQSC commands that make a put fail as in `ending`, or else reroute it."""
+        """Return the MQSC commands of a reviewed change that are to blame for a put's new path.
+
+        With `ending`, they are those that cause that particular failure.
+        """
         crossings = change.after.crossings
         about = ending and (ending.cause, ending.owner, ending.object)
         met = {
@@ -122,7 +125,10 @@ class Blame:
         )
 
     def _root_edits(self, edit: Edit) -> list[Edit]:
-        """Return the changes behind a changed object, such as a deleted QMGR, or else itself."""
+        """Return the root causes of an MQ object's change, such as its queue manager's deletion.
+
+        A change that follows from no other is its own root cause.
+        """
         roots = [x for x in self._edits_of([edit.qmgr], [""], "qmgr") if not x.new]
         if edit.kind == "qstatus" and not edit.is_altered:
             roots = roots or self._edits_of([edit.qmgr], [edit.name], "queue")
@@ -209,7 +215,7 @@ def _steering_edits(edits: Iterable[Edit]) -> list[Edit]:
 
 
 def _step_outcomes(step: Step) -> set[object]:
-    """Return all that can happen to messages at one hop, to compare it across a change."""
+    """Return the set of next puts, deliveries, failures and waits at one hop, for comparison."""
     return {*((x.to, x.ending, x.wait) for x in step.transfers), *step.doubts}
 
 

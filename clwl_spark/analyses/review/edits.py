@@ -93,7 +93,7 @@ class Edit:
 
     @property
     def sides(self) -> list[ObjectState]:
-        """The object before and after the change, leaving out a side on which it does not exist."""
+        """The MQ object's old and new states; only one if the change adds or deletes it."""
         return [x for x in (self.old, self.new) if x]
 
     @property

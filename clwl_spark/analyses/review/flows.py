@@ -131,10 +131,11 @@ class FlowReview:
         return found
 
     def _is_unused_route(self, change: FlowChange, harm: Iterable[Ending]) -> bool:
-        """Return whether a stopped cluster channel holds up only puts that nobody seems to make.
+        """Return whether a stopped cluster channel delays only puts that no application makes.
 
-        Any stopped channel holds up the messages that name its queue manager. Traffic often lacks
-        replies, which do so, and a queue manager that makes puts can be waiting for them.
+        These are hypothetical puts that name its queue manager, which any stopped channel delays.
+        They still count if that queue manager makes puts, as it may await replies that the recorded
+        traffic lacks.
         """
         senders, snapshot = self.recorded_senders, self.effect.changed.snapshot
         if not senders or change.put.object_name != ANY_QUEUE or change.messages:
@@ -145,7 +146,10 @@ class FlowReview:
         )
 
     def _is_inherited(self, change: FlowChange, ending: Ending) -> bool:
-        """Return whether a new put fails only on an old fault or on a queue created disabled."""
+        """Return whether the failure of a newly possible put is not the reviewed change's fault.
+
+        That is so if the fault existed before, or if a new queue is created disabled.
+        """
         if not change.is_new:
             return False
         network = self.effect.before.network
@@ -207,7 +211,7 @@ class FlowReview:
 
 
 def _is_channel_doubt(kind: Kind, ending: Ending) -> bool:
-    """Return whether a put's new problem is an unconfirmed channel, or one with a wrong port."""
+    """Return whether a change makes a put depend on a channel that may not be able to start."""
     is_unsure = ending.is_unknown or ending.cause == "PORT"
     return kind != Kind.REPAIRED and bool(ending.channel) and is_unsure
 
@@ -219,7 +223,10 @@ def _is_name_gone(put: Put, ending: Ending) -> bool:
 
 
 def _lost_subscriptions(change: FlowChange, ending: Ending) -> list[Subscription]:
-    """Return the subscriptions that no longer get a publication, if `ending` is that loss."""
+    """Return the subscriptions that a change cuts off from a publication.
+
+    The list is empty unless `ending` says that a subscriber's queue gets no copy.
+    """
     if ending.disposition != Disposition.NO_SUBSCRIBER:
         return []
     old, new = (
@@ -286,7 +293,10 @@ def _share_shifts(change: FlowChange) -> dict[tuple[str, str], tuple[float, floa
 def _merge_by_causes(
     groups: Mapping[tuple[Cause, ...], list[_Difference]],
 ) -> dict[tuple[Cause, ...], list[_Difference]]:
-    """Merge each group of affected puts into a larger one blamed on a superset of its commands."""
+    """Merge groups of puts that are keyed by the MQSC commands to blame, to report fewer findings.
+
+    A group joins a larger one whose commands include all of its own.
+    """
     merged: dict[tuple[Cause, ...], list[_Difference]] = {}
     containing: dict[Cause, list[tuple[Cause, ...]]] = defaultdict(list)
     for causes in sorted(groups, key=lambda x: (-len(groups[x]), -len(x), x)):
@@ -340,7 +350,7 @@ def _has_same_disposition(one: _Difference, other: _Difference) -> bool:
 
 
 def describe_path(flow: Flow, ending: Ending) -> list[str]:
-    """Format each hop on a put's path to `ending` as `QMGR (name put to)`."""
+    """Return a text per hop, such as `QM1 (ORDERS)`, for a put's path to one final result."""
     return [f"{x.place.qmgr} ({opened_name(x.place)})" for x in flow.path_to(ending)]
 
 
@@ -387,7 +397,10 @@ def outside_sender_findings(
     blame: Blame,
     acceptance: Acceptance,
 ) -> Iterator[Finding]:
-    """Yield findings on changes that may block clients or partners, unless a put shows it too."""
+    """Yield review findings on changes that may block MQ clients or external queue managers.
+
+    Problems that a simulated put already shows are skipped.
+    """
     yield from _unseen_rule_removals(effect.before.network, statements, acceptance)
     lost = obstacles_for_outside_senders(effect.after.network)
     changed = (x for x in flows if x.is_changed) if lost else ()

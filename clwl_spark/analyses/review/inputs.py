@@ -101,9 +101,10 @@ class _Side(NamedTuple):
 def review_inputs(
     context: Context, inputs: ReviewInputs, criteria: Criteria, accept: Sequence[str]
 ) -> Review:
-    """Review a change to MQ definitions in files or snapshots, and combine all its environments.
+    """Check whether a change to MQ definitions stops messages, and return one review of it.
 
-    `accept` and the .clwl-accept files among the inputs replace the acceptance of `criteria`.
+    The change comes from files, git, snapshots or scripts, and can span environments such as test
+    and prod. `accept` and any .clwl-accept files replace the intended changes in `criteria`.
     """
     accepted = [*accept]
     texts = read_script_files(inputs.scripts, inputs.encoding)
@@ -170,7 +171,10 @@ def review_snapshots(context: Context, before: str, after: str) -> Review:
 
 
 def _read_sides(context: Context, inputs: ReviewInputs) -> dict[str, list[_Side]]:
-    """Load each environment's MQ definitions before a change and, if it is not a script, after."""
+    """Load the MQ definitions before and after a reviewed change, by environment (such as prod).
+
+    If the change is an MQSC script, only the definitions before it are loaded.
+    """
     snapshots = context.source.in_memory(SNAPSHOTS.name)[c.SNAPSHOT_ID].to_pylist()
     if inputs.before is None and not snapshots:
         raise UsageError("--script needs the current definitions: specify their folder, or --lake")
@@ -261,7 +265,7 @@ def _side_from_snapshot(context: Context, name: str | None) -> _Side:
 
 
 def _side_from_network(context: Context, network: Network) -> _Side:
-    """Bundle a stored snapshot for review with its ingest rejects and whether it is quarantined."""
+    """Wrap a stored snapshot as a review's before or after state, with its validation results."""
 
     def rows(table: str) -> list[Row]:
         return [*context.source.in_memory(table, c.SNAPSHOT_ID, [network.snapshot_id]).to_pylist()]
@@ -275,7 +279,10 @@ def _side_from_network(context: Context, network: Network) -> _Side:
 
 
 def simulated_change(context: Context, effect: Effect, run: ScriptRun | None) -> ReviewedChange:
-    """Build a review's input from a what-if. Without `run`, it compares two stored snapshots."""
+    """Convert a what-if simulation's before and after states to the change that a review checks.
+
+    `run` has the MQSC that was simulated, or is None if two stored snapshots are compared.
+    """
     before = _side_from_network(context, effect.before.network)
     after = before if run else _side_from_network(context, effect.changed)
     return ReviewedChange(
@@ -321,7 +328,10 @@ def _change_between(before: _Side, after: _Side) -> ReviewedChange:
 def _scripted_changes(
     sides: Mapping[str, Sequence[_Side]], scripts: Scripts, observer: str | None
 ) -> dict[str, ReviewedChange]:
-    """Simulate each MQSC script in its own environment, or else in all with its queue manager."""
+    """Simulate MQSC scripts, and return the change to review in each environment, such as prod.
+
+    A script that is not for one environment runs in all that have its queue manager.
+    """
     name_parts = {x: {*Path(x).parent.parts, *re.split(r"[-_.]", Path(x).name)} for x in scripts}
     environment_of = infer_environments(scripts)
     environment_of |= {

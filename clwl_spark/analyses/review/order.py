@@ -118,7 +118,11 @@ class ScriptCommands:
         return objects & qmgrs | self._graph.everywhere
 
     def _commands_reached(self, start: Node) -> tuple[Bits, Bits]:
-        """Return bitmasks of the commands on the objects, and queue managers, a name leads to."""
+        """Find the script's MQSC commands that a put to one name might be affected by.
+
+        Returns two bitmasks of command indexes: those about an object that the put can reach, and
+        those run on a queue manager that it can reach.
+        """
         if start not in self._reached:
             graph, found, queue = self._graph, {start}, [start]
             objects = qmgrs = 0
@@ -132,7 +136,7 @@ class ScriptCommands:
 
     @cached_property
     def _graph(self) -> "_Graph":
-        """The graph of which MQ names lead to which, with the script's commands on its nodes."""
+        """A graph of where messages can go from each MQ name, marked with a script's commands."""
         graph = _Graph(self._sides, self._statements)
         for key, indexes in self._by_key.items():
             graph.add(key, [self._statements[x] for x in indexes], _to_bits(indexes))
@@ -141,7 +145,10 @@ class ScriptCommands:
         return graph
 
     def _risky_commands(self, key: QmgrObjectKey) -> Iterator[int]:
-        """Yield the indexes of the commands on an MQ object, except grants and raised limits."""
+        """Yield the indexes of a script's commands on one MQ object that could make a put fail.
+
+        Commands that only grant authority or raise a queue's limits are skipped.
+        """
         limits: Mapping[str, int] = {}
         if key[1] == "queue" and (row := self._sides[0].queue(key[0], key[2])):
             limits = {
@@ -244,7 +251,10 @@ class _Graph:
                 self._link([_topic_root_node(string)], hosts if cluster else [])
 
     def add(self, key: QmgrObjectKey, statements: Sequence[ScriptStatement], bits: Bits) -> None:
-        """Attach a script's commands on one object to the graph, with edges to names they set."""
+        """Record in the graph of MQ names which puts a script's commands on one object can affect.
+
+        Edges are added for the targets that the commands set, such as an alias's base queue.
+        """
         qmgr, kind, name = key
         here, nodes = (AT, qmgr), self._nodes_reading(key, statements)
         names = [(NAME, x) for x in _stated_values(statements, *POINTERS, "DEADQ", "LIKE")]
@@ -283,7 +293,10 @@ class _Graph:
     def _nodes_reading(
         self, key: QmgrObjectKey, statements: Sequence[ScriptStatement]
     ) -> list[Node]:
-        """Return the graph nodes (names, topics, queue managers) where an object affects a put."""
+        """Return the MQ names that a put must pass through for a given object to affect it.
+
+        They are graph nodes for queues, topics, channels or queue managers.
+        """
         qmgr, kind, name = key
         if kind == "queue":
             return [(NAME, name)]
@@ -315,7 +328,7 @@ def _names_matching_profile(names: set[str], profile: str) -> set[str]:
 
 
 def _topic_root_node(string: str | None) -> Node:
-    """Return the graph node for the levels of a topic string before its first wildcard."""
+    """Return the part of a topic string above its first wildcard, as a (kind, name) graph key."""
     literal, *wildcards = re.split("[#+*?%]", string or "")
     return _TOPIC, literal.rpartition("/")[0] if wildcards else literal
 
@@ -436,7 +449,10 @@ class StepCheck:
 
     @cached_property
     def _puts_at_risk(self) -> dict[Bits, list[Put]]:
-        """The puts that might fail only midway through a script, by bitmask of their commands."""
+        """The puts that work before and after an MQSC script but might fail while it runs.
+
+        They are grouped by the bitmask of the commands that can affect them.
+        """
         steps, found = self._commands, defaultdict(list)
         if not steps.can_fail:
             return {}
@@ -474,7 +490,7 @@ class StepCheck:
         return {**unsafe}
 
     def _examine_states(self, states: Iterable[_State]) -> None:
-        """Cache which puts fail at these points in a script, sharing snapshots where possible."""
+        """Simulate an MQSC script up to each of several points, and cache which puts fail there."""
         batches: list[_Batch] = []
         for state in dict.fromkeys(states):
             if state not in self._failures:
@@ -486,7 +502,7 @@ class StepCheck:
                 self._follow_puts(batch.done, batch.states)
 
     def _follow_puts(self, done: Bits, states: Collection[_State]) -> None:
-        """Simulate the MQSC commands in the bitmask `done`, and cache which at-risk puts fail."""
+        """Simulate a script's MQSC commands in the bitmask `done`, and cache the puts that fail."""
         start = self.effect.before
         snapshot, _ = apply_statements(
             start.network.snapshot, (self.statements[x] for x in bit_indexes(done))
@@ -519,10 +535,11 @@ class StepCheck:
     def _safe_order(
         self, runs: Sequence[Sequence[int]], subject: Callable[[ScriptStatement], object]
     ) -> tuple[list[int], list[int]] | None:
-        """Move harmful groups of MQSC commands to the end until no put fails midway, or None.
+        """Find an order of an MQSC script in which no put fails midway; None if none is found.
 
-        Groups with the same `subject` keep their order. The result is the commands that were moved
-        or that affect a failing put, and those that were moved.
+        Harmful groups of commands move to the end, and groups with the same `subject` keep their
+        order. Returns the indexes of the commands that moved or affect a failing put, and of those
+        that moved.
         """
         tried: list[list[int]] = []
         moved: set[int] = set()
@@ -567,7 +584,10 @@ class _Batch:
     states: list[_State]
 
     def add(self, state: _State) -> bool:
-        """Add a partly run script state if one snapshot can simulate it too; return whether so."""
+        """Try to add a point midway through an MQSC script to a batch that is simulated at once.
+
+        Returns False if the point and the batch disagree on whether a relevant command has run.
+        """
         if (self.done ^ state.done) & self.met & state.met:
             return False
         self.met, self.done = self.met | state.met, self.done | state.done

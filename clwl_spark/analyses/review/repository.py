@@ -137,13 +137,13 @@ class FileTree:
         return name.removeprefix(prefix).lstrip("/\\")
 
     def entry(self, name: str) -> Entry:
-        """Return what the project file specifies for a file, such as its queue managers."""
+        """Return a file's settings, such as its queue managers, from the clwl project file."""
         path = str(self.actual / self.relative(name))
         return project_for_file(self.sources.projects, path).entry(path)
 
     @property
     def unreadable(self) -> list[Reject]:
-        """Rejects for the symlinks and devices that were not read but could hold MQ definitions."""
+        """An error record for each skipped symlink or device that could hold MQ definitions."""
         return [Reject(self.shown(x.file), 0, "", f"it is {x.why}") for x in self.sources.passed]
 
 
@@ -192,9 +192,9 @@ def split_environments(trees: Sequence[FileTree]) -> dict[str, list[EnvironmentF
 def _environment_files(
     trees: Sequence[FileTree], env_by_file: Mapping[str, str], name: str
 ) -> list[EnvironmentFiles]:
-    """Return one environment's MQ files in each revision, with consistent queue manager names.
+    """Return the MQ files of one environment, such as prod, before and after a change.
 
-    The names differ only if the deployments do.
+    Queue manager names are inferred alike on both sides, and differ only if the deployments do.
     """
 
     def named(tree: FileTree, other: EnvironmentFiles | None) -> EnvironmentFiles:
@@ -288,7 +288,10 @@ def _conflicting_scripts(
 def _placement_error(
     problem: str, latest: FileTree, problems: Sequence[tuple[EnvironmentFiles, str, str]]
 ) -> Exception:
-    """Build the error for files of unclear queue manager or environment, with a project file."""
+    """Build the error for MQSC files whose queue manager or environment cannot be determined.
+
+    The error proposes a project file in which the user can state them.
+    """
     groups = []
     for part in {id(x): x for x, _, _ in problems}.values():
 
@@ -397,11 +400,14 @@ class Version:
 
     @property
     def readings(self) -> Sequence[FileReading]:
-        """The parsed MQ files of this revision and environment, each with its queue managers."""
+        """The parsed MQ definition files on one side of a change, with their queue managers."""
         return self.part.owners.readings
 
     def build(self, earlier: "Version | None" = None) -> None:
-        """Set `tables` and `rejects` from the MQ files, reusing unchanged rows of `earlier`."""
+        """Build this revision's tables of MQ definitions, and its list of unreadable lines.
+
+        They are stored in `tables` and `rejects`. Unchanged rows of `earlier` are reused.
+        """
         kept = self._unchanged_qmgrs(earlier) if earlier else set()
         base = _rows_owned_by(earlier.tables, kept) if earlier and kept else None
         rest = [
@@ -480,7 +486,7 @@ def _rows_owned_by(tables: Tables, qmgrs: set[str]) -> Mapping[str, pa.Table]:
 
 
 def with_views_of_files(before: Snapshot, after: Snapshot, versions: Sequence[Version]) -> Snapshot:
-    """Update the cluster caches in snapshot `after` with the definitions that its files change."""
+    """Return snapshot `after` with the changed definitions propagated to qmgrs' cluster caches."""
     if not tables_with_views(after):
         return after
     sides = [

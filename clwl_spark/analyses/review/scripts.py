@@ -106,7 +106,10 @@ class Interpreter:
         return ""
 
     def rejection_in_result(self, statement: ScriptStatement, earlier: Network) -> str:
-        """Return why MQ would reject a command that the definitions already include, or ""."""
+        """Return why MQ would reject a command added to a definitions file, or "" if it is valid.
+
+        Unlike in a script, the command's effect is already part of the definitions.
+        """
         command, key = statement.parsed, statement.key
         is_defining = statement.is_stored and statement.words[0] in ("DEFINE", "ALTER")
         if statement.rejection or not (command and is_defining and (new := self._look_up(key))):
@@ -263,7 +266,10 @@ class Interpreter:
 def with_rejections(
     unread: Sequence[Finding], before: Network, after: Network, changed: Sequence[ScriptStatement]
 ) -> list[Finding]:
-    """Return findings for added MQSC that MQ would reject, plus `unread` ones on other lines."""
+    """Return review findings for added MQSC commands that MQ would reject.
+
+    The findings in `unread`, about unreadable lines, are appended unless they cite the same line.
+    """
     later = Interpreter(after)
     added = (x for x in changed if not x.is_removed)
     found = [
@@ -361,7 +367,7 @@ class ScriptRun:
 def read_scripts(
     network: Network, texts: Mapping[str, str], observer: str | None
 ) -> tuple[list[ScriptStatement], list[Reject]]:
-    """Parse MQSC texts, keyed by file name, into commands with queue managers, and rejects."""
+    """Parse MQSC texts by file name; return (commands with their queue managers, invalid lines)."""
     statements: list[ScriptStatement] = []
     rejects: list[Reject] = []
     for file, text in texts.items():
@@ -451,7 +457,7 @@ def apply_statements(
 def _assign_qmgr(
     statements: Sequence[ScriptStatement], qmgrs: Collection[str], observer: str | None
 ) -> list[ScriptStatement]:
-    """Give MQSC commands without a queue manager the --observer, or the one in the file's path."""
+    """Fill in the queue manager of MQSC commands without one, from --observer or the file path."""
     if not statements:
         return []
     path, by_upper = PurePath(statements[0].file), {x.upper(): x for x in qmgrs}
@@ -471,7 +477,10 @@ def _assign_qmgr(
 
 
 def _check_qmgrs(statements: Sequence[ScriptStatement], qmgrs: Collection[str]) -> None:
-    """Raise if MQSC is for an unknown queue manager, unless it defines a channel named after it."""
+    """Raise UnknownTargetError if an MQSC command is for a queue manager that does not exist.
+
+    A queue manager counts as new, not unknown, if its script defines a channel named after it.
+    """
     new = {
         x.qmgr
         for x in statements
@@ -487,7 +496,7 @@ def _check_qmgrs(statements: Sequence[ScriptStatement], qmgrs: Collection[str]) 
 def _rejection_findings(
     snapshot: Snapshot, failures: Mapping[ScriptStatement, str], ran: Sequence[ScriptStatement]
 ) -> Iterator[Finding]:
-    """Yield findings for MQSC that MQ would reject: harm, unless the result is still as meant."""
+    """Yield a review finding per MQSC command that MQ would reject; harmless if it is redundant."""
     repeated = {x: y for x, why in failures.items() if (y := _with_replace(x, why))}
     forced, _ = apply_statements(snapshot, repeated.values())
     differing = {(x.qmgr, x.kind, x.name): {*x.keywords} for x in edits_between(snapshot, forced)}

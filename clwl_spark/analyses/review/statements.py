@@ -186,7 +186,7 @@ def is_mqsc_file(name: str) -> bool:
 
 
 def statements_in(text: str, file: str) -> tuple[list[ScriptStatement], list[Reject]]:
-    """Return a file's MQSC commands, except DISPLAY, PING and END, and the lines ingest rejects."""
+    """Parse a file into (MQSC commands, unreadable lines), skipping DISPLAY, PING and END."""
     events = [*scan_events(text)] if text.strip() else []
     sections, rejects = read_sections(events, file, UNNAMED)
     qmgrs = {id(event): x.qmgr for x in sections for event in x.events}

@@ -171,7 +171,10 @@ class UnprovenChanges:
         yield from _attribute_doubts(edit, risky, confirm)
 
     def _is_omitted(self, edit: Edit) -> bool:
-        """Return whether a seemingly new object existed already, like an unlisted SYSTEM object."""
+        """Return whether an object that a change seems to add existed but was not in the input.
+
+        That is so if it is altered, or if it is a SYSTEM object that the dump leaves out.
+        """
         key = (edit.qmgr, edit.kind, edit.name)
         first = next((x.command for x in edit.statements if x.command and x.key == key), None)
         if not first or not first.replace:
@@ -180,7 +183,11 @@ class UnprovenChanges:
         return is_own and not self._before.queue(edit.qmgr, DEFAULT_OBJECTS["queue", "QLOCAL"])
 
     def _new_object_doubts(self, edit: Edit, new: ObjectState) -> Iterator[_Doubt]:
-        """Yield a risk if a new queue has lower limits, or a new topic restricts existing ones."""
+        """Yield a risk to report if a newly defined queue or topic could stop messages.
+
+        A queue can if its limits are lower than those of the queues used before, and a topic can if
+        it restricts existing subscriptions.
+        """
         if new.subtype == QueueType.QLOCAL:
             keywords = self._lower_limits(edit.qmgr, edit.name)
         else:
@@ -201,7 +208,7 @@ class UnprovenChanges:
         return any(x.startswith(own) or own.startswith(x) for x in others)
 
     def _lower_limits(self, qmgr: str, name: str) -> list[str]:
-        """Return which of a new queue's MAXDEPTH and MAXMSGL are below its puts' earlier limits."""
+        """List a new queue's MAXDEPTH or MAXMSGL if lower than on the queues puts used before."""
 
         def limit(network: Network, queue: tuple[str, str], keyword: str) -> int:
             value = network.queue(*queue).get(keyword.lower())
@@ -218,7 +225,7 @@ class UnprovenChanges:
 
     @cached_property
     def _earlier_queues(self) -> dict[tuple[str, str], list[set[tuple[str, str]]]]:
-        """For each queue that a change adds to puts' paths, the queues each put used before."""
+        """Map each queue that a change newly routes puts through to the queues they used before."""
         found = defaultdict(list)
         for x in self._affected_flows:
             if x.before.is_publication or not x.is_touched:
@@ -264,7 +271,7 @@ class UnprovenChanges:
         return self.effect.changed
 
     def _is_followed(self, edit: Edit) -> bool:
-        """Return whether simulated puts or inbound channel checks cover a changed object's use."""
+        """Return whether a review's simulation can show all effects of changing this MQ object."""
         state, qmgr, name = edit.sides[0], edit.qmgr, edit.name
         if edit.kind == "queue":
             return self._is_queue_followed(edit)
@@ -292,7 +299,10 @@ class UnprovenChanges:
         return all(self._ingested_members(x) - {qmgr} for x in left)
 
     def _is_channel_followed(self, qmgr: str, name: str) -> bool:
-        """Return whether a review can judge a channel: it is used, stopped, or has a known peer."""
+        """Return whether a review's simulation can show the effect of changing a sender channel.
+
+        It can if a simulated put uses the channel, it is stopped, or its other end is known.
+        """
         snapshot = self._before.snapshot
         ends = {x[c.QMGR] for x in snapshot.lookup(MESSAGE_CHANNELS, c.CHANNEL, [name])}
         for row in snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [name]):
@@ -344,7 +354,7 @@ class UnprovenChanges:
         return any(y.has_arrived for x in publications for y in x.eventual)
 
     def _is_relevant(self, key: QmgrObjectKey) -> bool:
-        """Return whether an object can affect the puts that a review is limited to; True if all."""
+        """Return whether an MQ object can affect the puts under review (by default, all puts)."""
         if not self.only_these_flows:
             return True
         qmgr, kind, name = key
@@ -493,7 +503,10 @@ class UnprovenChanges:
         )
 
     def _may_exist(self, x: ScriptStatement) -> bool:
-        """Return whether a command's object may exist, as a definition has or uses its name."""
+        """Return whether the object of an MQSC command may have existed before the change.
+
+        It may if a definition has or mentions its name, or if it is a SYSTEM or unnamed object.
+        """
         name = x.key[2]
         rows = self._before.snapshot.lookup(DEFINITIONS, c.QMGR, [x.qmgr])
         mentions = (f'"{name}"', f"\"'{name}'\"")
@@ -507,7 +520,7 @@ class UnprovenChanges:
 def _attribute_doubts(
     edit: Edit, risky: Mapping[str, Declaration], confirm: str
 ) -> Iterator[_Doubt]:
-    """Yield one unconfirmed risk that lists an object's risky changed attributes, if it has any."""
+    """Yield one risk for a review to report, listing an MQ object's risky attribute changes."""
     if risky:
         values = " ".join(map(edit.sides[-1].text, risky))
         dangers = "; ".join(dict.fromkeys(x.danger for x in risky.values()))

@@ -195,7 +195,10 @@ def _variables_in(line: str) -> set[str]:
 
 
 def _changed_lines(text: str, other: str) -> Iterator[tuple[str, set[str]]]:
-    """Yield each line that the other text lacks at that nesting, with its own and parent keys."""
+    """Yield the lines of an indented text, such as YAML, that `other` lacks, with their keys.
+
+    A line under different parent lines counts as different. The keys include those of its parents.
+    """
     spare = Counter(_nested_lines(other))
     for path in _nested_lines(text):
         spare[path] -= 1

@@ -56,7 +56,7 @@ class Member(_FrozenModel):
 
     @property
     def slower(self) -> float:
-        """The factor by which other work on the machine slows this member down."""
+        """The factor by which other load on its machine slows a queue-sharing group member."""
         return 1 / (1 - self.busy)
 
 
@@ -80,7 +80,10 @@ class Putter(_FrozenModel):
 
     @property
     def direct_share(self) -> float:
-        """The share of its messages that are nonpersistent and put outside syncpoint."""
+        """The share of an application's puts that can go straight to a waiting local getter.
+
+        These are the nonpersistent ones outside syncpoint.
+        """
         return (1 - self.persistent) * (1 - self.syncpoint)
 
 

@@ -159,7 +159,7 @@ def advise_weights(put: PutVolume, ratio: Mapping[str, int], paths: Paths) -> Ad
 
 
 def with_weights(paths: Paths, weights: Mapping[Channel, int]) -> Paths:
-    """Return a path engine for a copy of the snapshot in which every view has these CLWLWGHTs."""
+    """Return a route predictor (`Paths`) for a copy of the configuration with these CLWLWGHTs."""
     snapshot, table = paths.network.snapshot, CLUSTER_CHANNELS.name
     of_hosts: Condition = lambda col: is_in(col(c.QMGR), {x for x, _ in weights})  # noqa: E731
     rows = [
@@ -215,7 +215,7 @@ def parse_share_ratio(text: str) -> dict[str, int]:
 
 
 def _puts_reaching(topology: TopologyFrames, qmgr: str, hosts: Sequence[str]) -> list[PutVolume]:
-    """List the puts on `qmgr` whose messages may go to the hosts.
+    """List the puts on `qmgr` whose messages may go to one of the queue managers in `hosts`.
 
     They are to the hosts' cluster queues and routed topics, and to the sender's own aliases and
     remote queues. A queue manager alias is given as the object queue manager.
@@ -280,7 +280,10 @@ def _channels_by_host(
 
 
 def _ratio_error(ratio: Mapping[str, int], weights: Mapping[Channel, int]) -> Fraction:
-    """Return how far CLWLWGHTs miss a ratio, as the best-served host's lead over the worst."""
+    """Return how far the message split from some CLWLWGHTs is from a wanted ratio; 0 if exact.
+
+    It is the relative lead of the best-served queue manager over the worst-served.
+    """
     got = dict.fromkeys(ratio, Fraction(0))
     for (host, _), weight in weights.items():
         got[host] += Fraction(1, LARGEST_STEP // weight)

@@ -67,7 +67,10 @@ def compute_balance(
 def _simulate_mix(
     choosing: Sequence[tuple[PutVolume, PutPlan]], *, by_factor: bool
 ) -> tuple[dict[int, list[float]], bool]:
-    """Simulate puts that are balanced together; return (route shares by `id(plan)`, is exact)."""
+    """Simulate workload balancing of several puts that share a queue manager's channels.
+
+    Returns each put's route shares, keyed by `id(plan)`, and whether they are exact.
+    """
     if len(choosing) <= 1:
         return {}, True
     limit = choosing[0][1].clwlmruc
@@ -82,13 +85,13 @@ def _simulate_mix(
 
 
 def _makes_one_choice(plan: PutPlan) -> bool:
-    """Return whether a put has a remote route and needs one workload choice, not one per copy."""
+    """Return whether a put is balanced over remote routes once, unlike a multi-copy publication."""
     remote = [row for row in plan.routes if not row[c.IS_LOCAL]]
     return bool(remote) and plan.plan["choices"] == 1
 
 
 def _request_json(put: PutVolume, plan: PutPlan, shares: Sequence[float] | None) -> Row:
-    """Return a put's routes as JSON, with their `shares` among competing puts, or else alone."""
+    """Return a put and its routes as JSON; `shares` overrides each route's share of messages."""
     alone = [row[EXPECTED_SHARE] for row in plan.routes]
     within = alone if shares is None else shares
     routes = [

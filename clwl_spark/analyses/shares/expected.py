@@ -57,7 +57,7 @@ class PutVolume:
         jms.expand_uri(self)
 
     def request(self, snapshot_id: str) -> Request:
-        """Return the key under which this put's routes are computed in a snapshot."""
+        """Return this put as a `Request`, the key of its routes in one configuration snapshot."""
         return Request(
             snapshot_id, self.qmgr, self.object_type, self.object_name, self.object_qmgr, self.via
         )
@@ -131,12 +131,12 @@ def taken_channel() -> Column:
 
 
 def route_shares(plans: DataFrame, candidates: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """Return the long-run share of each route of some puts as a DataFrame, from zeroed counters.
+    """Return a DataFrame of the long-run share of each put's messages that each route gets.
 
-    Grain: one row per plan, choice and end. An end is a route (even with share 0), a local queue, a
-    transmission queue or a reason code. Each choice's shares sum to 1. A local route has the
-    channel and cluster of its CLUSRCVR. All columns of `plans` are kept, except that `reason` is
-    the choice's own.
+    Grain: one row per put, publication copy (`choice`) and result. A result is a route (even with
+    share 0), a local queue, a transmission queue or a reason code. Each copy's shares sum to 1, and
+    assume that the balancing counters start at 0. A local route has the channel and cluster of its
+    CLUSRCVR. All columns of `plans` are kept, except that `reason` is the copy's own.
     """
     listed = (
         candidates.where(in_play())
@@ -217,7 +217,10 @@ def _shares_column(shape: Column) -> Column:
 
 
 def _route_columns(route: Column, share: Column) -> tuple[Column, ...]:
-    """Return a route's reason, destination, status and share columns. A failing one has nulls."""
+    """Return Spark columns for a route's reason code, destination, channel status and share.
+
+    The destination and status are null if a put on the route fails.
+    """
     works = route[c.PUT_REASON].isNull()
     # If every route of the choice fails, nothing is chosen and the lowest reason applies (R5).
     lowest = F.col("_lowest_reason")

@@ -102,9 +102,9 @@ def mixed_shares(
 
 
 def _period_counts(messages: Sequence[int], limit: int) -> tuple[list[int], bool]:
-    """Reduce message counts to a small repeating cycle; return it and whether its ratio is exact.
+    """Scale message counts down to a small ratio; return it and whether it is exact.
 
-    They total about `limit` at most, but every request gets at least one.
+    The results total about `limit` at most, but each is at least 1.
     """
     common, total = reduce(gcd, messages), sum(messages)
     if total // common <= limit:
@@ -172,7 +172,7 @@ class _Simulation:
         )
 
     def play(self, periods: int) -> Longs:
-        """Balance `periods` more cycles of the puts, and return how often each route was chosen."""
+        """Workload-balance the mix of puts `periods` more times; return the messages per route."""
         size = len(self._order) * periods
         puts = Puts(
             np.tile(self._order, periods),
@@ -187,11 +187,12 @@ class _Simulation:
         return np.bincount(chosen, minlength=self.routes).astype(np.int64)
 
     def state(self) -> tuple[tuple[int, ...], Longs]:
-        """Return a key of the balancing counters, to detect a cycle, and the gaps capped in it.
+        """Return a hashable key of the workload-balancing counters, to detect when they repeat.
 
-        Only the order of sequence numbers matters, and the gaps between the factors of competing
-        channels. A gap that one period cannot close is capped. Two states with the same key are
-        equivalent if no capped gap has shrunk.
+        Only the order of sequence numbers matters, and the gaps between competing channels'
+        factors. Gaps too large to close in one round of puts are capped in the key and returned in
+        full as the second result. States with the same key are equivalent if none of those has
+        shrunk.
         """
         number, factor = self._history.balance.T
         key: list[int] = []

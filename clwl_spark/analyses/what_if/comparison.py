@@ -36,11 +36,11 @@ SENDER_CHANNEL_KEY: Final = (c.SNAPSHOT_ID, c.QMGR, c.DEST_QMGR, c.CHANNEL)
 
 
 def waiting_channels(lake: TableSource, outcomes: DataFrame) -> DataFrame:
-    """Return the cluster-sender channels that are RETRYING or worse in the outcomes' snapshots.
+    """Return the CLUSSDRs that are RETRYING or worse in the snapshots that routed some messages.
 
-    What-if and the report share this definition. It reads the snapshot and not the plan, because a
-    bound message keeps a route that is no longer a candidate. It does not show whether the messages
-    were sent later; `clwl where` does.
+    What-if and the report share this definition. It reads the channel status and not the puts'
+    routes, because a bound message keeps a route that is no longer a candidate. It does not show
+    whether the messages were sent later; `clwl where` does.
 
     Grain: one row per `SENDER_CHANNEL_KEY`.
     """
@@ -153,7 +153,7 @@ def compare_by_replay(
 def compare_routed_lakes(
     before: Lake, after: Lake, networks: Sequence[Network] = (), flows: Sequence[FlowChange] = ()
 ) -> Moves:
-    """Compare the outcomes of two lakes in which the same messages were routed."""
+    """Compare two routings of the same messages; return counts of moved, failed or waiting ones."""
     sides = [_count_outcomes(before, BEFORE), _count_outcomes(after, AFTER)]
     return summarize_moves(pa.concat_tables(sides), networks, flows)
 
@@ -199,7 +199,7 @@ def summarize_moves(
 
 
 def _with_sender_waits(ends: pa.Table, flows: Sequence[FlowChange]) -> pa.Table:
-    """Set `waits` on the rows of puts whose non-cluster sender channel is down."""
+    """Return message counts with `waits` set for puts whose non-cluster sender channel is down."""
     key = attrgetter(*_REQUEST)
     waiting = {(*key(x.put), True) for x in flows if waits_for_sender(x.before)}
     waiting |= {(*key(x.put), False) for x in flows if waits_for_sender(x.after)}
@@ -212,9 +212,10 @@ def _with_sender_waits(ends: pa.Table, flows: Sequence[FlowChange]) -> pa.Table:
 
 
 def _count_outcomes(lake: TableSource, side: str) -> pa.Table:
-    """Count a lake's outcomes by put and destination, in the column `before` or `after`.
+    """Count routed messages by put and first-hop destination, for a before-and-after comparison.
 
-    A publication's topic object is not a destination.
+    The counts go in the column `side` (`before` or `after`), and the other is 0. A publication's
+    topic object is not a destination.
     """
     queue = F.when(F.col(c.OBJECT_TYPE) != ObjectType.TOPIC.value, F.col(c.DEST_OBJECT))
     ends = (c.REASON, c.DEST_QMGR, queue.alias(c.DEST_OBJECT), c.CHANNEL, c.IS_LOCAL)

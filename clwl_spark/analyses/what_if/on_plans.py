@@ -70,7 +70,7 @@ class Workload:
 
     @cached_property
     def requests(self) -> dict[Request, float]:
-        """The message count of each distinct put, without generated ones that name no queue."""
+        """The message count per distinct put, without the synthetic puts that name only a qmgr."""
         counts: dict[Request, float] = defaultdict(float)
         for put, count in self.messages.items():
             if self.basis.is_traffic or put.object_name != ANY_QUEUE:
@@ -111,7 +111,10 @@ def count_lake_puts(lake: TableSource, snapshot_id: str, limits: Sequence[int]) 
 
 
 def possible_workload(effect: Effect) -> Workload:
-    """Generate one message for each put that a change can affect, or all in a small network."""
+    """Generate synthetic traffic for a what-if: one message per put that the change can affect.
+
+    With only a few queue managers, all other possible puts are included too.
+    """
     network, puts = effect.before.network, effect.possible_puts()
     if len(network.defined) > SMALL_NETWORK_QMGRS:
         return Workload(Basis.AFFECTED, one_message_each(puts), effect.before)
@@ -120,7 +123,7 @@ def possible_workload(effect: Effect) -> Workload:
 
 
 def one_message_each(puts: Iterable[Put]) -> dict[Put, float]:
-    """Give each possible put one message. Raise UsageError if there are too many puts."""
+    """Map each put to a message count of 1. Raise UsageError if there are too many puts."""
     counts = dict.fromkeys(puts, 1.0)
     if len(counts) > MAX_POSSIBLE_PUTS:
         raise UsageError(
@@ -167,7 +170,10 @@ class PlanDetails:
 def compare_plans(
     effect: Effect, workload: Workload, flows: Sequence[FlowChange]
 ) -> tuple[Moves, PlanDetails]:
-    """Compare the first hops of puts before and after a change by long-run shares, not a replay."""
+    """Estimate how a configuration change moves messages between first-hop destinations.
+
+    It uses each route's long-run share, and does not route the messages one by one.
+    """
     numbered = dict(enumerate(workload.requests.items()))
     old = workload.memo.get("ends", lambda: _expected_first_hops(workload.paths, numbered))
     touched = {at: x for at, x in numbered.items() if effect.affects(x[0])}
@@ -237,6 +243,9 @@ def first_hops(put: PutPlan) -> dict[FirstHop, float]:
 
 
 def _as_side_counts(ends: pa.Table, *sides: str) -> pa.Table:
-    """Put expected message counts in the columns in `sides` (`before`, `after`), else 0."""
+    """Return a table with its message counts moved to the `before` or `after` column, or both.
+
+    A column that is not named in `sides` is 0.
+    """
     counts = {x: pc.multiply(ends[MESSAGE_COUNT], float(x in sides)) for x in (BEFORE, AFTER)}
     return pa.table({x: ends[x] for x in ENDS.names} | counts)

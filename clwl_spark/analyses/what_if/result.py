@@ -30,10 +30,10 @@ MAX_NEW_HOSTS: Final = 3
 def advise_added_hosts(
     lake: TableSource, snapshot_id: str, sides: Sides, by_object: Sequence[Row], rules: RuleSet
 ) -> list[NewHost]:
-    """Return what else the first few queue instances that a change adds need to get messages.
+    """Return the MQSC that a change's new cluster queue instances still need to get messages.
 
-    Only existing cluster queues count, each for its busiest sender in `by_object`, which is
-    `Moves.by_object`.
+    Only the first few new instances of existing queues are examined, each for the queue's busiest
+    sender in `by_object`, which is `Moves.by_object`.
     """
     put_to = {x[c.OBJECT_NAME] for x in by_object}
     before, after = (_cluster_queue_instances(x, put_to) for x in (sides.original, sides.changed))

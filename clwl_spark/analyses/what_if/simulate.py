@@ -168,9 +168,10 @@ def _review_proposal(
 
 
 def _assessment(review: Review, flows: FlowComparison, *, counts_flows: bool) -> Assessment:
-    """Return a what-if's verdict: the review's, or the path comparison's if the two agree.
+    """Return a what-if's overall verdict (ok, harm or unknown) on a change, with its summary.
 
-    With `counts_flows`, the comparison's verdict also wins if it is worse.
+    It comes from `review`, unless the comparison of paths in `flows` has the same verdict or, with
+    `counts_flows`, a worse one.
     """
     compared, reviewed = flows.assessment, review.assessment
     order = [*Verdict].index
@@ -180,7 +181,7 @@ def _assessment(review: Review, flows: FlowComparison, *, counts_flows: bool) ->
 
 
 def lake_version(context: Context) -> LakeVersion:
-    """Return the lake's current list of snapshots, cached if the context is long-lived."""
+    """Return the catalog of stored configuration snapshots, cached in a long-lived process."""
     cached = context.cache(PlanCache).current(context.source) if context.is_long_lived else None
     return cached or LakeVersion(snapshot_catalog(context.source))
 
@@ -224,7 +225,7 @@ def apply_proposal(context: Context, proposal: Proposal) -> tuple[Sides, Effect]
 
 
 def _unchanged_paths(snapshot: Snapshot, rule_set: RuleSet) -> tuple[Paths, Memo]:
-    """Return a snapshot's cached path engine, and the cache for what-if changes made to it."""
+    """Return an unchanged snapshot's cached route predictor, and a cache for its what-ifs."""
     network = open_network(snapshot, snapshot.snapshot_id)
     fresh = Paths(network, rule_set), Memo(_MAX_CHANGES)
     # An exit may answer differently each time.

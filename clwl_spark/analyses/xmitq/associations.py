@@ -250,7 +250,7 @@ class MessageChannel:
     conname: str
 
     def beside(self, cluster_senders: Iterable[str]) -> str:
-        """Return a warning that this sender or server channel uses these CLUSSDRs' xmitq."""
+        """Return a warning that this sender or server channel shares an XMITQ with CLUSSDRs."""
         names = sorted(set(cluster_senders))
         others = f" and {len(names) - 1} others" if names[1:] else ""
         return (

@@ -49,7 +49,7 @@ class Interruptions(NamedTuple):
 def switch_in_steps(
     arrived: Longs, taken_at: Longs, pace: Pace, stopped: Interruptions
 ) -> tuple[Longs, Codes, int, int]:
-    """Simulate a channel's switch of xmitq; return how and when each message reaches its last one.
+    """Simulate a CLUSSDR's switch of transmission queue; return when and how each message moves.
 
     If the channel restarts while reallocation is still running, both work on the same queue.
     Reallocation takes a message at its time in `taken_at`, unless the switch has or had it by then.

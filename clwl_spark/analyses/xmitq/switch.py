@@ -118,7 +118,7 @@ class SwitchRequest:
 
     @property
     def looked_at(self) -> int:
-        """The time at which the channel's backlog is taken: its stop, or else its start."""
+        """When to read the backlog for an xmitq switch: at the channel's stop, else its start."""
         return self.pace.start if self.stopped_at is None else self.stopped_at
 
 
@@ -151,7 +151,10 @@ class _Placements:
 
 
 def _switch_blocks(messages: pa.Table, request: SwitchRequest) -> Iterator[pa.RecordBatch]:
-    """Simulate an xmitq switch; yield the messages as Arrow streams, the last with the counts."""
+    """Simulate a channel's switch of xmitq; yield where each message ends up, as serialized Arrow.
+
+    The last batch also has the totals, as JSON.
+    """
     arrived = messages[w.ARRIVED_AT].to_numpy()
     taken_at = np.full(len(arrived), NEVER, dtype=np.int64)
     if request.stopped_at is not None:
@@ -303,9 +306,9 @@ class SwitchSummary:
 def simulate_switch(lake: Lake, request: SwitchRequest, rule_set: RuleSet) -> SwitchSummary:
     """Simulate a channel's switch of transmission queue, and store where each message ends up.
 
-    It covers all the channel's outcomes, except those sent before it stopped, or else before it
-    starts (SEMANTICS 8, "Who waits"). For an earlier stop, reallocation is calculated but not
-    stored, and can raise the errors of `resolve_events`.
+    It covers the messages routed to the channel, except those sent before it stopped, or else
+    before it starts (SEMANTICS 8, "Who waits"). For an earlier stop, reallocation is calculated but
+    not stored, and can raise the errors of `resolve_events`.
     """
     lake.create((*SWITCH_TABLES, REALLOCATIONS, REALLOCATION_EVENTS, REALLOCATION_CHOICES))
     switch_id = uuid.uuid4().hex
