@@ -113,7 +113,7 @@ def _without_secrets(_logger: object, _name: str, event: EventDict) -> EventDict
 
 
 def _sentence_first(_logger: object, name: str, event: EventDict) -> EventDict:
-    """Start a warning with its explanation (`why`), and move the event's name to `log_event`."""
+    """Use a structlog warning's `why` as its message, and move its event name to `log_event`."""
     if name == "warning" and "why" in event:
         event["log_event"], event["event"] = event["event"], event.pop("why")
     return event

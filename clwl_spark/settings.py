@@ -176,7 +176,10 @@ class Settings(BaseModel):
 
     @property
     def wanted(self) -> SemanticsOptions:
-        """The routing `algorithm`, `edition` and `null_open_id` settings; None where blank."""
+        """The settings that select the routing rules, as enums; None for any left blank.
+
+        They are MQ's `algorithm`, the `edition` of clwl's rules, and `null_open_id`.
+        """
         return SemanticsOptions(
             Algorithm(self.algorithm) if self.algorithm else None,
             Edition(int(self.edition)) if self.edition else None,
@@ -330,7 +333,10 @@ def _reject_unknown(source: _Source) -> None:
 
 
 def _clear_other_location(source: _Source, values: dict[str, Any]) -> None:
-    """Clear the earlier `lake` and `catalog` settings if a source sets one; fail if both."""
+    """Blank the earlier `lake` and `catalog` settings in place, if an override sets either.
+
+    The two are alternative locations of the tables, so setting both raises `SettingsError`.
+    """
     specified = [key for key in _PLACES if source.values.get(key)]
     if len(specified) > 1:
         raise SettingsError(f"{source.name}: both lake and catalog are set; remove one of them")

@@ -285,7 +285,7 @@ def as_names(name: str, values: object) -> list[str]:
 
 
 def as_dict(name: str, given: Any, example: str) -> dict[Any, Any]:  # noqa: ANN401
-    """Return a mapping, or pairs, as a dict."""
+    """Convert an API argument, a mapping or pairs, to a dict; else raise `UsageError`."""
     try:
         return dict(given)
     except (TypeError, ValueError):

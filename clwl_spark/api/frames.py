@@ -87,7 +87,7 @@ def answer_frame(answer: Answer) -> pd.DataFrame:
 
 
 def where_frame(result: WhereResult) -> pd.DataFrame:
-    """Return a pandas DataFrame with the route and state of each located message at each hop."""
+    """Convert the result of `clwl where` to a pandas DataFrame, one row per message and hop."""
     hops = ({**hop, c.MESSAGE_ID: x[c.MESSAGE_ID]} for x in result.messages for hop in x["hops"])
     return _with_attrs(rows_to_pandas(hops, _HOP), summary=[x["summary"] for x in result.messages])
 

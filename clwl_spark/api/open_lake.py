@@ -1547,7 +1547,7 @@ class OpenLake:
     def _run(
         self, run: Callable[[Context, _Options], _Value], options: _Options, **settings: object
     ) -> _Value:
-        """Run a command on this lake and return its result, overriding settings unless None."""
+        """Run a clwl command on this lake and return its result. Keywords override settings."""
         with self._use(options.command, options.table_access(), **settings) as context:
             return run(context, options)
 
@@ -1564,7 +1564,7 @@ class OpenLake:
 
     @contextmanager
     def _use(self, command: str, tables: TableAccess, **settings: object) -> Iterator[Context]:
-        """Yield the context for one command, and release its cached data and queries afterwards."""
+        """Yield the tables and settings for one command, then free its cached DataFrames."""
         context = with_overrides(self._context, **settings)
         with queries_released(context.source.spark), command_scope(context, command, tables):
             yield context

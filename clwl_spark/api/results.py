@@ -288,7 +288,7 @@ class WhatIfResult(LakeAnswer):
         return notebook_html(self.summary, [], tables)
 
     def _changed_rows(self) -> list[tuple[str, pd.DataFrame]]:
-        """Return (title, first changed rows) for each before-and-after table that has any."""
+        """Return (title, DataFrame) pairs of the message counts that a what-if change alters."""
         tables = {
             "by queue manager": self.by_queue_manager,
             "by channel": self.by_channel,

@@ -91,7 +91,7 @@ def with_overrides(context: Context, **overrides: Any) -> Context:  # noqa: ANN4
 
 
 def _closer(stack: ExitStack, *, starts_session: bool) -> Callable[[], None]:
-    """Return a function that closes an `ExitStack`; its new Spark session lives until then."""
+    """Return a function that closes an `ExitStack`, keeping its Spark session alive till then."""
     if starts_session:
         _STARTED.add(stack)
 
@@ -103,7 +103,7 @@ def _closer(stack: ExitStack, *, starts_session: bool) -> Callable[[], None]:
 
 
 def reports_skipped(lake_class: _Class) -> _Class:
-    """Decorate a class, so that its public methods report the quarantined snapshots they skip."""
+    """Decorate a class so its public methods warn of newer snapshots that failed validation."""
     for name, method in inspect.getmembers(lake_class, inspect.isfunction):
         if not name.startswith("_"):
             setattr(lake_class, name, _report_skipped(method))
@@ -111,7 +111,10 @@ def reports_skipped(lake_class: _Class) -> _Class:
 
 
 def _report_skipped(method: Callable[..., object]) -> Callable[..., object]:
-    """Wrap a method to log the quarantined snapshots it skips, and add them to its result."""
+    """Wrap a method to report newer snapshots that it ignored because they failed validation.
+
+    They are logged as a warning, and added to the method's result.
+    """
 
     @wraps(method)
     def call(self: Any, *args: object, **kwargs: object) -> object:  # noqa: ANN401

@@ -124,7 +124,7 @@ class Topology:
         return frame_from_rows(self.spark, [*self._snapshots.endings.values()], HOP_ENDINGS.schema)
 
     def _router(self, **options: object) -> Router:
-        """Return a message router with these settings; without any, the one that was last used."""
+        """Return the object that routes messages; without settings, the one that was last used."""
         if self._latest is not None and not options:
             return self._latest
         context = with_overrides(self._context, **options)
@@ -340,7 +340,10 @@ def _require_topology(value: object) -> Topology:
 
 
 def _check_same_engine(messages: DataFrame, topology: Topology) -> None:
-    """Raise `UsageError` if messages and topology differ in engine, or it cannot run a stream."""
+    """Raise `UsageError` unless messages and topology are both on Spark, or both embedded.
+
+    A streaming DataFrame on the embedded engine is an error too.
+    """
     engine = session_engine(topology.spark)
     if session_engine(messages.sparkSession) is not engine:
         raise UsageError(

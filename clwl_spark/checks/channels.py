@@ -129,7 +129,7 @@ def _obstacle_finding(
 
 
 def _lasting_fix(network: Network, qmgr: str, channel: str, fix: str = "") -> str:
-    """Return advice on triggering a SDR channel that nothing restarts; '' if none is needed."""
+    """Return advice to set up triggering for a SDR channel that nothing restarts, or else ''."""
     sender = network.row(MESSAGE_CHANNELS, qmgr, c.CHANNEL, channel)
     if sender.get(c.CHLTYPE) != "SDR" or not network.queue(qmgr, sender[c.XMITQ] or ""):
         return ""
@@ -142,7 +142,7 @@ def _lasting_fix(network: Network, qmgr: str, channel: str, fix: str = "") -> st
 
 
 def _backlog_finding(row: Row) -> Finding:
-    """Build the finding for a channel that is not down, but does not move its messages."""
+    """Return a finding that a channel has messages waiting (XQMSGSA), although it is not down."""
     qmgr, channel, status, backlog = (row[x] for x in (c.QMGR, c.CHANNEL, c.STATUS, c.BACKLOG))
     return replace(
         status_finding([{**row, c.STATUS: status or "INACTIVE"}]),

@@ -25,7 +25,10 @@ _NOT_DEAD_LETTERED: Final = (Disposition.BLOCKING, Disposition.DISCARDED)
 
 
 def all_endings(flow: Flow) -> dict[Ending, float]:
-    """Return each way that a put's messages can end, with its share, even past a down channel."""
+    """Map each possible fate of a put's messages, such as delivered, to its share of them.
+
+    This includes the failures that they would meet after a channel that is now down.
+    """
     hidden = {x: share for x, share in flow.eventual.items() if x.is_harm}
     return {**hidden, **flow.problems, **flow.endings}
 
@@ -161,7 +164,7 @@ def ending_finding(network: Network, flow: Flow, ending: Ending) -> Finding:
 
 
 def _doubt_finding(ending: Ending) -> Finding:
-    """Build the finding for messages whose delivery the snapshot cannot confirm."""
+    """Return a finding that the captured configuration cannot show whether messages arrive."""
     owner, texts = (
         ending.owner or ending.qmgr,
         (as_sentence(ending.detail), as_sentence(ending.fix)),
@@ -175,7 +178,7 @@ def _doubt_finding(ending: Ending) -> Finding:
 
 
 def _relate_to_channels(found: Finding, ending: Ending) -> Finding:
-    """Tag a finding about undelivered messages so that it merges with those about its channel."""
+    """Return a delivery problem tagged with its channel, to merge it with that channel's faults."""
     channel, owner = ending.channel, found.qmgr
     if ending.cause == "REPOSITORIES":
         confirm = f"{commands.display('CLUSQMGR', '*', 'QMTYPE', 'STATUS')} on {owner}"

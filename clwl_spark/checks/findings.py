@@ -43,12 +43,12 @@ class Impact(IntEnum):
 
     @property
     def is_cause(self) -> bool:
-        """Whether findings of this impact are serious enough to be listed in a diagnosis."""
+        """Whether this severity is high enough for `clwl diagnose` to list a fault as a cause."""
         return self <= Impact.RISK
 
     @property
     def verdict(self) -> Verdict:
-        """The verdict (harm, unknown or ok) that a finding of this impact leads to."""
+        """The verdict on message delivery (harm, unknown or ok) for a fault of this severity."""
         if self in (Impact.SUSPECTED, Impact.UNCLEAR):
             return Verdict.UNKNOWN
         return Verdict.HARM if self == Impact.HARM else Verdict.OK
@@ -87,7 +87,10 @@ def put_names(put: Put) -> tuple[str, str, str, str]:
 
 
 def affected_flows(puts: Iterable[tuple[Put, float, float]]) -> tuple[AffectedFlow, ...]:
-    """Total the messages that a finding affects per sender and target, from (put, share, count)."""
+    """Return the share and number of messages that a fault affects, per sender and target.
+
+    Each item of `puts` is (put, affected share, the put's message count).
+    """
     shares: dict[Put, float] = defaultdict(float)
     recorded = {}
     for put, share, messages in puts:
@@ -120,7 +123,10 @@ class Cause(NamedTuple):
 
     @property
     def origin(self) -> "Cause":
-        """This command without its queue manager, so that one script line is always one cause."""
+        """A copy of this MQSC command, with no queue manager if its script line is known.
+
+        It is the key for grouping the runs of one script line on several queue managers.
+        """
         return self._replace(qmgr="") if self.line else self
 
     @property
@@ -206,23 +212,23 @@ class Finding:
 
     @property
     def counts(self) -> dict[str, int]:
-        """The numbers of affected messages, flows and log entries, which can overlap."""
+        """A dict of how many messages, sender-target pairs and log entries this fault affects."""
         recorded = self.recorded or round(sum(x.messages for x in self.flows))
         sizes = (recorded, self.held, len(self.flows), self.entries)
         return dict(zip(_UNITS, sizes, strict=True))
 
     @property
     def sizes(self) -> list[str]:
-        """The finding's nonzero counts as phrases, such as "3 log entries"."""
+        """How much this fault affects, as phrases for display such as "3 log entries"."""
         return [f"{n:,} {_UNITS[unit][n != 1]}" for unit, n in self.counts.items() if n]
 
     @property
     def messages(self) -> int:
-        """The number of messages affected: the larger of those seen stuck and those in traffic."""
+        """The number of messages this fault affects: seen stuck or recorded, whichever is more."""
         return max(self.held, self.counts["recorded_messages"])
 
     def concerns(self, put: Put) -> bool:
-        """Return whether the finding affects a put, whatever the put's options are."""
+        """Return whether this fault affects puts with the same sender and target as `put`."""
         names = put_names(put)
         return any(x[:4] == names for x in self.flows)
 
@@ -298,7 +304,7 @@ def merge_and_rank(findings: Iterable[Finding]) -> list[Finding]:
 
 
 def _combined_flows(findings: Iterable[Finding]) -> list[AffectedFlow]:
-    """Return the flows that some findings affect, each put once, with the most messages first."""
+    """List the distinct sender-target pairs that some faults affect, most messages first."""
     # Several findings can describe the same messages, so a put keeps only its largest share.
     every = sorted((flow for x in findings for flow in x.flows), key=lambda x: x.share)
     return sorted({x[:4]: x for x in every}.values(), key=lambda x: (-x.messages, -x.share, x))
@@ -331,7 +337,10 @@ def _merge_group(group: list[Finding]) -> Finding:
 
 
 def evidence_in(row: Mapping[str, Any], text: str) -> tuple[Evidence, ...]:
-    """Cite the file and line that a snapshot row came from, with `text`; () for an empty row."""
+    """Return the file and line that a configuration row was read from, as a fault's evidence.
+
+    The tuple has one item, which quotes `text`, or none if the row is empty.
+    """
     source = row.get("source") or ""
     if found := re.fullmatch(r"(.*):(\d+)(?:,.*)?", source):
         return (Evidence(found[1], int(found[2]), text),)

@@ -22,14 +22,17 @@ from clwl_spark.tables import columns as c
 
 
 def follow_usage(paths: Paths, traffic: Mapping[Put, float], asked: Put | None = None) -> FlowUsage:
-    """Trace the paths of the recorded puts, and of sample puts to every queue and topic."""
+    """Return the hop-by-hop paths of recorded puts, and sample puts to each queue and topic."""
     traffic = paths.merged_by_persistence(traffic)
     puts = [*traffic, *_sample_puts(paths.network), *([asked] if asked else [])]
     return FlowUsage(paths.network, paths.flows(puts), traffic, asked)
 
 
 def snapshot_findings(usage: FlowUsage) -> list[Finding]:
-    """Find a snapshot's undeliverable puts, channel faults and starved queues, not yet merged."""
+    """List a configuration's undeliverable puts, channel faults and starved queue instances.
+
+    Symptoms of one cause are still separate items.
+    """
     return [*dead_end_findings(usage), *channel_findings(usage), *starvation_findings(usage)]
 
 
@@ -124,7 +127,7 @@ def _group_similar_senders(network: Network, senders: Iterable[str]) -> dict[str
 
 
 def _broken_xmitqs(network: Network, qmgr: str) -> Iterator[object]:
-    """Yield, for each cluster transmission queue, a true value if it is disabled or full."""
+    """Yield whether each of a queue manager's cluster transmission queues is disabled or full."""
     for x in network.snapshot.lookup(QUEUES, c.QMGR, [qmgr]):
         if x[c.CLCHNAME] or x[c.QUEUE].startswith(SYSTEM_CLUSTER_TRANSMIT):
             yield x[c.QGET] or not x[c.PUT_ENABLED] or xmitq_rejection(network, qmgr, x[c.QUEUE], 0)

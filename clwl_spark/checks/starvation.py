@@ -50,7 +50,10 @@ def is_lopsided(weight: int, heaviest: int) -> bool:
 
 
 def starvation_findings(usage: FlowUsage) -> Iterator[Finding]:
-    """Yield findings for settings and unshared queues that starve a cluster queue instance."""
+    """Yield a finding for each setting that keeps messages from a cluster queue instance.
+
+    Examples are a lower CLWLRANK, PUT(DISABLED), and a queue that is not shared in the cluster.
+    """
     shares: dict[_Setting, Shares] = defaultdict(list)
     starved: dict[_Setting, set[str]] = defaultdict(set)
     by_name: dict[str, list[tuple[Hop, Shares]]] = defaultdict(list)
@@ -113,6 +116,7 @@ def _ignored_clussdr_findings(usage: FlowUsage) -> Iterator[Finding]:
 
 
 def _format_attributes(values: Row) -> str:
+    """Format attribute values as MQSC parameters, such as `CLWLRANK(5) CLWLPRTY(1)`."""
     return " ".join(commands.parameter(x.upper(), y) for x, y in values.items())
 
 
@@ -155,7 +159,11 @@ def _starving_settings(hop: Hop, name: str, *, is_asked: bool) -> Iterator[tuple
 
 
 def _attribute_owner(hop: Hop, name: str, candidate: Row, compared: str) -> tuple[str, str, bool]:
-    """Return (queue manager, name, is_channel) of what sets a route's CLWLRANK or CLWLPRTY."""
+    """Identify the queue or channel whose CLWLRANK or CLWLPRTY applies to a destination.
+
+    Returns:
+        Its queue manager, its name, and whether it is a channel.
+    """
     # A queue manager alias has its own rank and priority in place of the channel's.
     is_alias = hop.plan[c.KIND] == PlanKind.QMGR and candidate[c.IS_ALIAS]
     is_channel = compared.startswith("channel") and not is_alias

@@ -27,9 +27,10 @@ class FlowUsage:
     asked: Put | None = None
 
     def affected(self, shares: Iterable[tuple[Put, float]]) -> tuple[AffectedFlow, ...]:
-        """Total the messages that a fault affects per sender and target, from (put, share).
+        """Return the share and number of messages that a fault affects, per sender and target.
 
-        If there is recorded traffic, puts that are not in it are left out.
+        `shares` has (put, affected share). If there is recorded traffic, puts that are not in it
+        are left out.
         """
         totals: dict[Put, float] = defaultdict(float)
         for put, share in shares:
@@ -63,5 +64,5 @@ class FlowUsage:
 
 
 def impact_if_used(impact: Impact, use: object) -> Impact:
-    """Return a fault's `impact` if `use` shows that the object is in use, and else UNUSED."""
+    """Return the given severity if the faulty MQ object is in use, and otherwise UNUSED."""
     return impact if use else Impact.UNUSED

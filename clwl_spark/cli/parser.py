@@ -151,6 +151,7 @@ def _typer_parameter(option: Field[Any]) -> inspect.Parameter:
 
 
 def _reject_blank(value: str | None) -> str | None:
+    """Return a command-line value, or raise `BadParameter` if it is empty or only whitespace."""
     if value is not None and not value.strip():
         raise typer.BadParameter("the value is blank. Specify a name")
     return value
@@ -170,11 +171,13 @@ def _unwrap_paragraphs(text: str) -> str:
 
 class _Command(TyperCommand):
     def get_params(self, ctx: Any) -> list[Any]:  # noqa: ANN401  (typer does not export the type)
+        """Return the subcommand's flags, each with a placeholder such as N for the help."""
         return _with_placeholders(super().get_params(ctx), ctx)
 
 
 class _Group(TyperGroup):
     def get_params(self, ctx: Any) -> list[Any]:  # noqa: ANN401
+        """Return the top-level flags, each with a placeholder such as N for the help."""
         return _with_placeholders(super().get_params(ctx), ctx)
 
 

@@ -81,12 +81,12 @@ class AdviseOptions(Options):
             )
 
     def table_access(self) -> TableAccess:
-        """Declare that the command reads the topology tables and scans `messages`."""
+        """Return the tables that `clwl advise` reads: the MQ configuration and `messages`."""
         return replace(super().table_access(), scans_messages=True)
 
 
 def run(context: Context, options: AdviseOptions) -> Advice | NewHost:
-    """Advise CLWLWGHT values for a wanted message split, or the MQSC for a new queue host."""
+    """Return CLWLWGHT values for a wanted message split, or the MQSC for a new queue host."""
     from clwl_spark.analyses.lake_shares import advise_weights
     from clwl_spark.analyses.new_host import advise_new_host
     from clwl_spark.analyses.shares.expected import PutVolume

@@ -91,7 +91,7 @@ class AskOptions(Options):
         )
 
     def table_access(self) -> TableAccess:
-        """Declare the tables that the named built-in query reads, or those that all of them do."""
+        """Return the tables that `clwl ask` reads for the named SQL query, or for all queries."""
         from clwl_spark.render.questions.sql import all_questions, required_tables
         from clwl_spark.tables import OUTCOMES
 

@@ -91,7 +91,7 @@ def run(context: Context, options: AssertOptions) -> AssertResult:
 
 
 def show(_context: Context, _options: AssertOptions, result: AssertResult) -> TextParts:
-    """Yield a table of the assertions' verdicts, then details of those that did not pass."""
+    """Yield a terminal table of routing assertions' verdicts, then details of the failures."""
     from clwl_spark.render.assertions import assertions_table, explain_failed_assertions
 
     yield assertions_table(result.report)

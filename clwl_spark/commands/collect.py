@@ -199,7 +199,7 @@ def run(options: CollectOptions, progress: OnProgress | None = None) -> Collecti
 
 
 def ingest_access(collection: Collection) -> TableAccess:
-    """Return the tables that are read and written to store collected replies as a snapshot."""
+    """Return which Delta tables are used to store queue managers' collected DISPLAY output."""
     folder = collection.replies.folder
     return ingest.IngestOptions([folder], folder.name).table_access()
 

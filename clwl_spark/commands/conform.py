@@ -63,7 +63,7 @@ class ConformOptions(Options):
             raise UsageError(f"--fail-under must be between 0 and 1, got {self.fail_under}")
 
     def records(self) -> RecordFilter:
-        """Return the object, queue manager and period that select the puts to compare."""
+        """Return a filter, by object, queue manager and period, on the puts to compare."""
         from clwl_spark.analyses.conform.match import RecordFilter
         from clwl_spark.time_options import optional_micros
 
@@ -74,7 +74,7 @@ class ConformOptions(Options):
         return RecordFilter(self.object_name, self.qmgr, since, until)
 
     def table_access(self) -> TableAccess:
-        """Declare that the command reads `outcomes` and `observed_routes`."""
+        """Return the tables that `clwl conform` reads: predicted and observed routes."""
         from clwl_spark.tables import OBSERVED_ROUTES, OUTCOMES, SNAPSHOTS
 
         return TableAccess((OUTCOMES.name, OBSERVED_ROUTES.name), needs=SNAPSHOTS.name)

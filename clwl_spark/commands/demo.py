@@ -34,7 +34,7 @@ class DemoOptions(Options):
     )
 
     def table_access(self) -> TableAccess:
-        """Declare that the demo routes messages, and needs no existing table."""
+        """Return the table needs of `clwl demo`: it routes messages, and no table must exist."""
         return TableAccess(reads=(), routes=True)
 
 
@@ -61,7 +61,7 @@ class DemoResult:
 
     @property
     def night_errors(self) -> ValidationReport | None:
-        """The failed quality gates that quarantined the demo's faulty overnight change, if run."""
+        """A report of the quality gates that the demo's faulty change failed; None if not run."""
         from clwl_spark.checks.gates.results import GateVerdict, Severity
 
         if self.night is None:
@@ -110,7 +110,7 @@ def run(context: Context, options: DemoOptions) -> DemoResult:
 
 
 def show(context: Context, options: DemoOptions, result: DemoResult) -> TextParts:
-    """Yield the demo's traffic verdict, one explained put, a change review and next steps."""
+    """Yield the demo's terminal text: whether messages arrive, a sample put, and a review."""
     from clwl_spark.analyses import demo
     from clwl_spark.analyses.review.inputs import review_snapshots
     from clwl_spark.render.demo import put_parts, review_parts, traffic_parts

@@ -82,7 +82,7 @@ class DiagnoseOptions(Options):
         return evidence_files(self.paths or (), self.observer, self.encoding, self.member)
 
     def table_access(self) -> TableAccess:
-        """Declare that the command reads the topology tables and scans `messages`."""
+        """Return the tables that `clwl diagnose` reads: the MQ configuration and `messages`."""
         return replace(super().table_access(), scans_messages=True)
 
 
@@ -136,7 +136,7 @@ def _diagnose_with_engine(
 
 
 def show(_context: Context | None, options: DiagnoseOptions, result: Diagnosis) -> TextParts:
-    """Yield the verdict and the ranked causes of undelivered messages, with their fixes."""
+    """Yield terminal text on whether messages arrive, and the ranked causes with their fixes."""
     from clwl_spark.render.diagnose import render_diagnosis
 
     yield from render_diagnosis(result, options.limit)

@@ -27,7 +27,7 @@ class DiffOptions(Options):
     )
 
     def table_access(self) -> TableAccess:
-        """Declare that the command reads the tables that hold the snapshots' MQ objects."""
+        """Return the tables that `clwl diff` reads: those that hold snapshots' MQ objects."""
         from clwl_spark.snapshots.comparison import WRITABLE
 
         return replace(super().table_access(), reads=WRITABLE)
@@ -41,7 +41,7 @@ def run(context: Context, options: DiffOptions) -> SnapshotDiff:
 
 
 def show(_context: Context, _options: DiffOptions, result: SnapshotDiff) -> TextParts:
-    """Yield the differences between two snapshots as MQSC, grouped by queue manager."""
+    """Yield terminal text with two snapshots' differences as MQSC, grouped by queue manager."""
     from clwl_spark.render.snapshots import render_diff
 
     yield from render_diff(result)

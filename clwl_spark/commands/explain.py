@@ -89,7 +89,7 @@ def show(context: Context, options: ExplainOptions, result: Explanation) -> Text
 def _repository_hint(
     context: Context, options: ExplainOptions, plan: Mapping[str, Any]
 ) -> Iterator[str]:
-    """Suggest a `clwl repository` command that shows why the put's target is not known there."""
+    """Yield a hint to run `clwl repository`, to see why a sender does not know a put's target."""
     from clwl_spark.snapshots.catalog import snapshot_catalog
     from clwl_spark.snapshots.table_source import MemoryTables
     from clwl_spark.tables import columns as c

@@ -28,7 +28,7 @@ class ExplainReallocationOptions(Options):
         parse_message_id(self.message_id)
 
     def table_access(self) -> TableAccess:
-        """Declare that the command reads the topology, the messages and their routing results."""
+        """Return the tables that this command reads: configuration, messages and their routes."""
         from clwl_spark.tables import OUTCOMES, ROUTED
 
         return TableAccess(ROUTED, needs=OUTCOMES.name)
@@ -58,7 +58,7 @@ def run(context: Context, options: ExplainReallocationOptions) -> ReallocationEx
 def show(
     _context: Context, _options: ExplainReallocationOptions, result: ReallocationExplanation
 ) -> TextParts:
-    """Yield what each channel stop did with a waiting message, and the channels considered."""
+    """Yield terminal text on why a waiting message stayed or moved when its channel stopped."""
     from clwl_spark.render.transmission import render_message_reallocation
 
     yield from map(render_message_reallocation, result.messages)

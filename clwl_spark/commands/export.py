@@ -43,7 +43,7 @@ class ExportOptions(Options):
             raise UsageError(f"--format {self.format} is not supported; use mqsc")
 
     def table_access(self) -> TableAccess:
-        """Declare that the command reads the tables that hold a snapshot's MQ objects."""
+        """Return the tables that `clwl export` reads: those that hold snapshots' MQ objects."""
         from clwl_spark.snapshots.comparison import WRITABLE
 
         return replace(super().table_access(), reads=WRITABLE)

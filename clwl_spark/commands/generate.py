@@ -203,7 +203,7 @@ class GenerateOptions(Options):
         return GenerateSpec(**values)
 
     def table_access(self) -> TableAccess:
-        """Declare whether the command generates many rows, which affects Spark's tuning."""
+        """Return a hint for tuning Spark: whether `clwl generate` will write many rows."""
         from clwl_spark.store.sessions import FEW_ROWS
 
         statuses, queues = self.qmgrs**2 * self.channels, self.queues * self.instances

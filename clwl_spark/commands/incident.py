@@ -51,7 +51,7 @@ class IncidentOptions(Options):
             check_put_options({"object_type": self.object_type})
 
     def table_access(self) -> TableAccess:
-        """Declare that the command reads the topology and `outcomes`, and scans `messages`."""
+        """Return the tables that `clwl incident` reads: configuration, messages and routes."""
         from clwl_spark.tables import OUTCOMES, TOPOLOGY_TABLES
 
         reads = (*TOPOLOGY_TABLES, OUTCOMES.name)
@@ -59,7 +59,7 @@ class IncidentOptions(Options):
 
 
 def run(context: Context, options: IncidentOptions) -> Incident:
-    """Find out why an object's messages changed route in a period, which wait, and what to do."""
+    """Return why a queue's messages changed route in a period, which are stuck, and what to do."""
     from clwl_spark.analyses.incident.causes import diagnose_incident
     from clwl_spark.analyses.incident.evidence import PutFilter
     from clwl_spark.analyses.incident.incident import investigate_incident, resolve_question
@@ -72,7 +72,7 @@ def run(context: Context, options: IncidentOptions) -> Incident:
 
 
 def show(context: Context, options: IncidentOptions, result: Incident) -> TextParts:
-    """Yield an incident's verdict, causes, changed routes, waiting messages and advice."""
+    """Yield terminal text on a routing incident: causes, changed routes, stuck messages, advice."""
     from clwl_spark.render.incident import render_incident
 
     diff_command = context.command_line("diff", result.before, result.after)

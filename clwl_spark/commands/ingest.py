@@ -91,7 +91,7 @@ class IngestOptions(Options):
         )
 
     def table_access(self) -> TableAccess:
-        """Declare that the command writes the snapshot tables, and whether its files are large."""
+        """Return the tables that `clwl ingest` writes, and whether its files may be large."""
         from clwl_spark.snapshots.comparison import SNAPSHOT_TABLES
         from clwl_spark.snapshots.input_files import may_be_large
 
@@ -114,14 +114,14 @@ def run(context: Context, options: IngestOptions) -> IngestSummary:
 
 
 def show(_context: Context, _options: IngestOptions, summary: IngestSummary) -> TextParts:
-    """Yield a table of the rows that an ingest stored or changed in each topology table."""
+    """Yield a terminal table of the rows stored or changed by reading MQ configuration files."""
     from clwl_spark.render.snapshots import ingest_table
 
     yield ingest_table(summary.to_json())
 
 
 def problem_notes(summary: Mapping[str, Any]) -> Iterator[str]:
-    """Yield a line for each rejected record, skipped file and warning in an ingest's JSON."""
+    """Yield a line to print for each record or file that `clwl ingest` skipped or warned of."""
     yield from _reject_notes(summary["rejects"])
     for skipped in summary["passed_over"]:
         yield (f"{skipped['file']} was skipped: {skipped['why']}")

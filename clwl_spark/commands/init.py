@@ -20,7 +20,7 @@ class InitOptions(Options):
     ddl: bool = switch("--ddl", "Print the SQL that creates the tables, without running it.")
 
     def table_access(self) -> TableAccess:
-        """Declare that the command reads no rows, and needs no existing table."""
+        """Return the table needs of `clwl init`: it reads no rows, and no table must exist."""
         return TableAccess(reads=())
 
 

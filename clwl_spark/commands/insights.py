@@ -26,7 +26,7 @@ class InsightsOptions(Options):
     exit: str | None = flags.exit_function()
 
     def table_access(self) -> TableAccess:
-        """Declare that the command reads the topology tables and `messages`."""
+        """Return the tables that `clwl insights` reads: the MQ configuration and `messages`."""
         from clwl_spark.tables import WITH_MESSAGES
 
         return replace(super().table_access(), reads=WITH_MESSAGES)
@@ -76,7 +76,7 @@ def run(context: Context, options: InsightsOptions) -> InsightsResult:
 
 
 def show(context: Context, options: InsightsOptions, result: InsightsResult) -> TextParts:
-    """Yield the failing puts, the rules that decide routing, and the attributes with no effect."""
+    """Yield terminal text on failing puts, deciding workload rules and ineffective attributes."""
     from clwl_spark.render.dispositions import disposition_lines
     from clwl_spark.render.shares import render_failing_puts, render_insights
     from clwl_spark.render.verdicts import verdict_lines

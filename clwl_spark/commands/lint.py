@@ -40,7 +40,7 @@ class LintOptions(Options):
         object.__setattr__(self, "suites", load_gates(GateScope.TOPOLOGY, self.gates).only_lint())
 
     def table_access(self) -> TableAccess:
-        """Declare that the command reads the topology tables and scans `messages`."""
+        """Return the tables that `clwl lint` reads: the MQ configuration and `messages`."""
         return replace(super().table_access(), scans_messages=True)
 
 
@@ -88,7 +88,7 @@ def run(context: Context, options: LintOptions) -> LintResult:
 
 
 def show(_context: Context, _options: LintOptions, result: LintResult) -> TextParts:
-    """Yield each lint rule that did not pass, with its first failing rows and its fix."""
+    """Yield terminal text on each lint rule that did not pass, with failing rows and a fix."""
     from clwl_spark.render.gates import explain_failed_gates
 
     yield from explain_failed_gates(result.report, brief=True)

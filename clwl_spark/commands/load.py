@@ -144,7 +144,7 @@ class LoadOptions(Options):
         )
 
     def table_access(self) -> TableAccess:
-        """Declare the tables that a load writes, none in a dry run, and if its input is large."""
+        """Return the tables that `clwl load` writes, and whether its input may be large."""
         from clwl_spark.snapshots.comparison import SNAPSHOT_TABLES
         from clwl_spark.snapshots.input_files import may_be_large
         from clwl_spark.tables import LOAD_REJECTS, LOADS, MESSAGES
@@ -177,7 +177,7 @@ class LoadResult:
 
 
 def run(context: Context, options: LoadOptions) -> LoadResult:
-    """Load files of puts and MQ's traffic records into the lake, skipping content it has."""
+    """Load files of puts and MQ's traffic records into Delta tables, unless already loaded."""
     from clwl_spark.traffic.load import load
     from clwl_spark.traffic.options import parse_timeline_options
     from clwl_spark.traffic.tabular.mapping import save_map
@@ -196,7 +196,7 @@ def run(context: Context, options: LoadOptions) -> LoadResult:
 
 
 def show(_context: Context, _options: LoadOptions, result: LoadResult) -> TextParts:
-    """Yield the counts of loaded files and rows, and which input field filled each column."""
+    """Yield terminal text on the files and rows loaded, and the field that filled each column."""
     from clwl_spark.render.load import load_summary_table, mapping_lines
 
     yield load_summary_table(result.summary)

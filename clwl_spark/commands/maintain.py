@@ -39,7 +39,7 @@ class MaintainOptions(Options):
             parse_expiry(self.expire_before)
 
     def table_access(self) -> TableAccess:
-        """Declare that the command reads no rows, unless --expire-before scans `messages`."""
+        """Return the tables that `clwl maintain` scans: only `messages`, with --expire-before."""
         expires = self.expire_before is not None
         return replace(super().table_access(), reads=(), scans_messages=expires)
 
@@ -89,7 +89,7 @@ def run(context: Context, options: MaintainOptions) -> MaintainResult:
 
 
 def show(_context: Context, _options: MaintainOptions, result: MaintainResult) -> TextParts:
-    """Yield the numbers of rows expired, and of files compacted or deleted in each table."""
+    """Yield terminal text on the old rows deleted, and the Delta files compacted or vacuumed."""
     from clwl_spark.render.lake import maintenance_notes, maintenance_table
 
     if result.expired_before is not None:

@@ -58,7 +58,7 @@ class MetricsOptions(Options):
                 )
 
     def table_access(self) -> TableAccess:
-        """Declare that the command reads `runs` and `gate_results`, and scans `messages`."""
+        """Return the tables that `clwl metrics` reads: `runs`, `gate_results` and `messages`."""
         from clwl_spark.tables import GATE_RESULTS, MESSAGES, RUNS
 
         return TableAccess((RUNS.name, GATE_RESULTS.name), scans_messages=True, needs=MESSAGES.name)

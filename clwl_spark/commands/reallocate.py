@@ -42,7 +42,7 @@ class ReallocateOptions(Options):
         _single_event(self)
 
     def table_access(self) -> TableAccess:
-        """Declare that the command reads routing's results and writes the reallocation tables."""
+        """Return the tables that `clwl reallocate` reads (routed messages) and writes."""
         from clwl_spark.analyses.reallocate.reallocate import REALLOCATION_TABLES
         from clwl_spark.tables import OUTCOMES, ROUTED
 

@@ -30,7 +30,7 @@ class ReportOptions(Options):
             )
 
     def table_access(self) -> TableAccess:
-        """Declare that the command reads the topology, routing's results and observed routes."""
+        """Return the tables that `clwl report` reads: configuration, messages and routes."""
         from clwl_spark.tables import (
             OBSERVED_ROUTES,
             OUTCOMES,
@@ -51,7 +51,7 @@ def run(context: Context, options: ReportOptions) -> ReportResult:
 
 
 def show(_context: Context, _options: ReportOptions, result: ReportResult) -> TextParts:
-    """Yield the HTML report's verdict, message totals, main causes and file name."""
+    """Yield a terminal summary of the HTML report: verdict, totals, main causes and file name."""
     from clwl_spark.render.report.write import totals_text
     from clwl_spark.render.verdicts import verdict_lines
 

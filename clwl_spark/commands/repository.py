@@ -118,7 +118,7 @@ def run(context: Context, options: RepositoryOptions) -> RepositoryView:
 
 
 def show(context: Context, options: RepositoryOptions, view: RepositoryView) -> TextParts:
-    """Yield the cluster objects that a queue manager sees, misses or has out of date."""
+    """Yield terminal text on the cluster objects a queue manager sees, misses or has outdated."""
     from clwl_spark.analyses.repository.view import NAME
     from clwl_spark.render.repository import render_repository_view
 

@@ -39,7 +39,7 @@ class RestateOptions(Options):
         return parse_time_option("--from", f"{self.since}T00:00:00Z" if is_date else self.since)
 
     def table_access(self) -> TableAccess:
-        """Declare that the command routes messages, and rewrites the outcome and hop tables."""
+        """Return the tables that `clwl restate` rewrites when it routes messages again."""
         from clwl_spark.pipeline.hops.following import HOP_TABLES
         from clwl_spark.pipeline.run import WRITTEN_BY_ROW
         from clwl_spark.tables import DATA_CHANGES, MESSAGES
@@ -81,7 +81,11 @@ class RestateResult:
 
 
 def run(context: Context, options: RestateOptions) -> RestateResult:
-    """Route again the messages whose outcomes a late snapshot, late put or unload made stale."""
+    """Recompute and store the predicted routes that late or removed input has made outdated.
+
+    Such input is a configuration snapshot or messages that came late, or messages since unloaded.
+    With --dry-run, it only reports what is outdated.
+    """
     import structlog
 
     from clwl_spark.pipeline.maintenance import restate as restating
@@ -103,7 +107,7 @@ def run(context: Context, options: RestateOptions) -> RestateResult:
 
 
 def show(_context: Context, _options: RestateOptions, result: RestateResult) -> Iterator[str]:
-    """Yield why outcomes were stale, and how many messages were or would be routed again."""
+    """Yield terminal text on why stored routes were outdated, and how many are routed again."""
     from clwl_spark.tables.timestamps import format_timestamp
 
     done = result.restatement

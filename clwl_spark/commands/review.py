@@ -102,7 +102,7 @@ class ReviewOptions(Options):
                 )
 
     def table_access(self) -> TableAccess:
-        """Declare that the command reads the topology tables and scans `messages`."""
+        """Return the tables that `clwl review` reads: the MQ configuration and `messages`."""
         return replace(super().table_access(), scans_messages=True)
 
 

@@ -70,7 +70,7 @@ class RouteRunOptions(Options):
     )
 
     def table_access(self) -> TableAccess:
-        """Check --hops, and declare that the command routes messages and writes their outcomes."""
+        """Return the tables that `clwl route` writes its predictions to. Rejects a bad --hops."""
         from clwl_spark.pipeline.hops.following import HOP_TABLES
         from clwl_spark.pipeline.run import WRITTEN_BY_ROW
         from clwl_spark.routing.hops import check_hops
@@ -91,7 +91,7 @@ def run(context: Context, options: RouteRunOptions) -> RouteResult:
 
 
 def show(context: Context, _options: RouteRunOptions, result: RouteResult) -> TextParts:
-    """Yield a routing run's counts and speed, after the verdict on whether messages arrive."""
+    """Yield terminal text on a routing run: whether messages arrive, its counts and its speed."""
     from clwl_spark.pipeline.ledger.run_record import own_opens_notes
     from clwl_spark.pipeline.route_lake import stale_note
     from clwl_spark.render.route import hops_table, run_summary_table
@@ -108,7 +108,10 @@ def show(context: Context, _options: RouteRunOptions, result: RouteResult) -> Te
 
 
 def _quick_dispositions(context: Context) -> DispositionCounts | None:
-    """Count the messages that finally arrive or fail; None on Spark or for a large lake."""
+    """Count routed messages by final fate, such as delivered; None if that would be slow.
+
+    It is done only on the embedded engine, and only for small tables.
+    """
     from clwl_spark.pipeline.hops.dispositions import MAX_EXPECTED_SNAPSHOTS
     from clwl_spark.pipeline.route_lake import final_dispositions
     from clwl_spark.store.sessions import Engine
@@ -130,7 +133,7 @@ def _quick_dispositions(context: Context) -> DispositionCounts | None:
 
 
 def _disposition_parts(dispositions: DispositionCounts | None) -> TextParts:
-    """Yield the verdict on all routed messages, or a note that only first hops were counted."""
+    """Yield terminal text on whether routed messages arrive, or that only first hops are known."""
     from rich.text import Text
 
     from clwl_spark.pipeline.route_lake import FIRST_HOP_ONLY
@@ -182,7 +185,7 @@ def main(common: Common, options: RouteRunOptions) -> int:
 
 
 def _follow(context: Context, screen: Screen, hops: int | None) -> None:
-    """Route new messages until Ctrl-C or SIGTERM. Print each run, or with --json the totals."""
+    """Keep routing and storing new messages until Ctrl-C or SIGTERM, and print summaries."""
     from clwl_spark.pipeline.route_lake import RouteTotals, follow_lake, warn_of_quarantined
     from clwl_spark.render.route import run_summary_table
 

@@ -172,7 +172,7 @@ def run(context: Context | None, options: ShareQueueOptions) -> SharingResult:
 
 
 def show(_context: Context | None, _options: ShareQueueOptions, result: SharingResult) -> TextParts:
-    """Yield each queue manager's simulated share of a shared queue's messages."""
+    """Yield terminal text on each queue manager's simulated share of a shared queue's messages."""
     from clwl_spark.render.shared_queue import render_shared_queue
 
     yield render_shared_queue(result)
@@ -207,7 +207,10 @@ def main(common: Common, options: ShareQueueOptions) -> int:
 
 
 def _merge_scenario(options: ShareQueueOptions) -> Entries:
-    """Return the shared queue's TOML scenario, overridden by the options and not yet validated."""
+    """Return a shared-queue simulation's settings: its TOML file, overridden by CLI options.
+
+    They are not validated yet.
+    """
     from clwl_spark.analyses.shared_queue.group import read_group_file
 
     if options.scenario is None and not (options.get and options.put):

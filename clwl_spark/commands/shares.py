@@ -75,7 +75,7 @@ class SharesOptions(Options):
                 )
 
     def table_access(self) -> TableAccess:
-        """Declare that the command reads the topology tables and, with --traffic, `messages`."""
+        """Return the tables that `clwl shares` reads; they include `messages` with --traffic."""
         from clwl_spark.tables import WITH_MESSAGES
 
         tables = super().table_access()
@@ -101,7 +101,10 @@ def show(_context: Context, _options: SharesOptions, result: SharesResult) -> Te
 
 
 def run_traffic(context: Context, options: SharesOptions) -> TrafficSharesResult:
-    """Return the expected messages per queue manager and channel, for all puts on one snapshot."""
+    """Return the expected message count per queue manager and channel, for all stored puts.
+
+    One configuration snapshot is applied to all of them.
+    """
     from clwl_spark.analyses.lake_shares import lake_traffic_shares
 
     return lake_traffic_shares(context, context.snapshot(options.snapshot, options.at))
@@ -110,7 +113,7 @@ def run_traffic(context: Context, options: SharesOptions) -> TrafficSharesResult
 def _show_traffic(
     _context: Context, _options: SharesOptions, load: TrafficSharesResult
 ) -> TextParts:
-    """Yield the expected messages per queue manager and channel, and whether they arrive."""
+    """Yield terminal text on whether messages arrive, and the load per destination and channel."""
     from clwl_spark.render.dispositions import disposition_lines
     from clwl_spark.render.shares import render_traffic
     from clwl_spark.render.verdicts import verdict_lines

@@ -24,7 +24,7 @@ class SnapshotsOptions(Options):
     )
 
     def table_access(self) -> TableAccess:
-        """Declare that the command reads the snapshots' tables, and writes them with --drop."""
+        """Return the tables that `clwl snapshots` reads and, with --drop, deletes rows from."""
         from clwl_spark.pipeline.maintenance.deletion import DROPPED_FROM
         from clwl_spark.snapshots.comparison import WRITABLE
         from clwl_spark.tables import DATA_CHANGES, SNAPSHOTS
@@ -74,7 +74,7 @@ def show(_context: Context, _options: SnapshotsOptions, result: SnapshotList) ->
 
 
 def _drop_notes(options: SnapshotsOptions, result: SnapshotList) -> Iterator[str]:
-    """Yield a line that confirms a snapshot's deletion, and one if outcomes are now stale."""
+    """Yield lines that confirm a snapshot's deletion, and warn if messages need routing again."""
     from clwl_spark.pipeline.route_lake import stale_note
 
     names = ", ".join(result.based_on_dropped)

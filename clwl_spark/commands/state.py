@@ -69,7 +69,7 @@ class StateOptions(Options):
             )
 
     def table_access(self) -> TableAccess:
-        """Declare that the command writes routing's tables only for `repair` and `import`."""
+        """Return the tables that `clwl state` writes; none unless it repairs or imports."""
         from clwl_spark.pipeline.run import WRITTEN_BY_ROW
         from clwl_spark.tables import MESSAGES
 
@@ -98,11 +98,11 @@ class StateVerification:
 
     @property
     def failed(self) -> bool:
-        """Whether the stored routing state differs from a replay of the outcomes."""
+        """Whether stored round-robin counters or bindings differ from recomputed ones."""
         return bool(self.verdict.differences)
 
     def to_json(self) -> dict[str, Any]:
-        """Return how the stored routing state differs from a replay, for `verify --json`."""
+        """Return, for `--json`, how stored round-robin counters differ from recomputed ones."""
         return {"lake": self.lake, **self.verdict.to_json()}
 
 
@@ -154,7 +154,7 @@ def show(_context: Context, _options: StateOptions, result: StateList) -> TextPa
 
 
 def verify_state(context: Context, _options: StateOptions) -> StateVerification:
-    """Replay the outcomes, and compare the result with the stored routing state."""
+    """Recompute round-robin counters and bindings from routed messages; return any mismatches."""
     from clwl_spark.checks.gates.outcomes import left_bindings
     from clwl_spark.pipeline.maintenance.verify import StateMismatch, verify
     from clwl_spark.tables import columns as c
@@ -173,7 +173,7 @@ def verify_state(context: Context, _options: StateOptions) -> StateVerification:
 def _show_verification(
     _context: Context, _options: StateOptions, result: StateVerification
 ) -> TextParts:
-    """Yield the differences between the stored routing state and a replay of the outcomes."""
+    """Yield terminal text on how stored round-robin counters differ from recomputed ones."""
     from clwl_spark.render.terminal import Listing
 
     verdict = result.verdict

@@ -46,7 +46,7 @@ class TopicsOptions(Options):
             check_topic_string(self.topic)
 
     def table_access(self) -> TableAccess:
-        """Declare that the command reads the topology, and with --save writes its two results."""
+        """Return the tables that `clwl topics` reads and, with --save, writes its results to."""
         from clwl_spark.tables import SNAPSHOTS, TOPIC_CONFLICTS, TOPIC_COSTS
 
         saved = (TOPIC_COSTS.name, TOPIC_CONFLICTS.name) if self.save else ()

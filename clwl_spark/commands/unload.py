@@ -30,7 +30,7 @@ class UnloadOptions(Options):
             raise UsageError("nothing to unload; specify a file or a load's ID")
 
     def table_access(self) -> TableAccess:
-        """Declare that the command scans `messages` and, unless a dry run, deletes loaded rows."""
+        """Return the tables that `clwl unload` scans and, unless a dry run, deletes from."""
         from clwl_spark.tables import DATA_CHANGES, LOAD_REJECTS, LOADS
         from clwl_spark.traffic.writing import WITH_LOAD_ID
 
@@ -48,7 +48,7 @@ def run(context: Context, options: UnloadOptions) -> UnloadSummary:
 
 
 def show(_context: Context, _options: UnloadOptions, summary: UnloadSummary) -> Iterator[str]:
-    """Yield how many loaded messages were removed or kept, and whether to run `clwl restate`."""
+    """Yield terminal text on the loaded messages deleted or kept, and any need to route again."""
     yield f"{'Removed' if summary.written else 'Would remove'} {summary.removed:,} message(s) of:"
     yield from (f"  {file or 'synthetic puts'} (load {x})" for x, file in summary.loads.items())
     if summary.kept:

@@ -20,7 +20,7 @@ class UpgradeOptions(Options):
     dry_run: bool = switch("--dry-run", "Show what would be done, without changing anything.")
 
     def table_access(self) -> TableAccess:
-        """Declare that the command needs an existing lake, but reads no rows."""
+        """Return the table needs of `clwl upgrade`: the lake must exist, but no rows are read."""
         return replace(super().table_access(), reads=())
 
 
@@ -67,7 +67,7 @@ def run(context: Context, options: UpgradeOptions) -> UpgradeResult:
 
 
 def show(_context: Context, _options: UpgradeOptions, result: UpgradeResult) -> TextParts:
-    """Yield the columns and CHECK constraints that were, or would be, added to each table."""
+    """Yield terminal text on the columns and CHECK constraints added, or due, to each table."""
     from clwl_spark.render.terminal import Listing
 
     verb = "would be changed" if result.dry_run else "changed"

@@ -99,7 +99,7 @@ class ValidateOptions(Options):
         return PutPeriod(since, until)
 
     def table_access(self) -> TableAccess:
-        """Declare the tables that the quality gates check, and those that store their results."""
+        """Return the tables that `clwl validate` checks, and those it writes its results to."""
         from clwl_spark.tables import (
             GATE_FAILURES,
             GATE_RESULTS,
@@ -190,7 +190,7 @@ def _deliver_report(context: Context, options: ValidateOptions, report: Validati
 
 
 def show(_context: Context, options: ValidateOptions, report: ValidationReport) -> TextParts:
-    """Yield the quality gates that did not pass; with --explain, also their rows and fixes."""
+    """Yield terminal text on the failed quality gates; with --explain, their rows and fixes."""
     from clwl_spark.render.gates import explain_failed_gates, gates_table
 
     yield from explain_failed_gates(report) if options.explain else [gates_table(report)]

@@ -105,7 +105,7 @@ class WhatIfOptions(Options):
         return [_parse_put(x) if isinstance(x, str) else x for x in self.puts]
 
     def table_access(self) -> TableAccess:
-        """Declare that the command reads the topology and, without --put, the lake's traffic."""
+        """Return the tables that `clwl what-if` reads; without --put they include `messages`."""
         from clwl_spark.tables import ROUTED, WITH_MESSAGES
 
         if self.puts:
@@ -136,7 +136,7 @@ def run(context: Context, options: WhatIfOptions) -> WhatIf:
 
 
 def show(context: Context, options: WhatIfOptions, result: WhatIf) -> TextParts:
-    """Yield a simulated change's verdict, and the message counts before and after it."""
+    """Yield terminal text on whether a simulated change is harmful, with the message counts."""
     from clwl_spark.pipeline.ledger.run_record import count_own_opens, own_opens_notes
     from clwl_spark.render.what_if import what_if_parts
 
@@ -173,7 +173,7 @@ def _parse_sweep_kind(kind: str) -> SweepTarget:
 
 
 def _show_sweep(_context: Context, options: WhatIfOptions, result: SweepResult) -> TextParts:
-    """Yield the verdict on the simulated outages, and a table of the worst ones."""
+    """Yield terminal text on whether simulated outages stop messages, listing the worst ones."""
     from clwl_spark.render.what_if import sweep_parts
 
     yield from sweep_parts(result, options.limit)

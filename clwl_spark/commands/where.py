@@ -43,7 +43,7 @@ class WhereOptions(Options):
         return make_message_query(self.message, self.qmgr, self.at, self.since, self.backlog)
 
     def table_access(self) -> TableAccess:
-        """Declare that the command reads the topology, the messages and their routing results."""
+        """Return the tables that `clwl where` reads: configuration, messages and their routes."""
         from clwl_spark.tables import ROUTED, SNAPSHOTS
 
         return TableAccess(ROUTED, needs=SNAPSHOTS.name)
@@ -74,7 +74,7 @@ def run(context: Context, options: WhereOptions) -> WhereResult:
 
 
 def show(_context: Context, _options: WhereOptions, result: WhereResult) -> TextParts:
-    """Yield where each matching message is, with its state at each hop."""
+    """Yield terminal text on where each message that was looked up is, hop by hop."""
     from clwl_spark.render.transmission import render_message_hops
 
     yield from map(render_message_hops, result.messages)

@@ -103,7 +103,7 @@ class XmitqOptions(Options):
             )
 
     def table_access(self) -> TableAccess:
-        """Declare that the command reads the topology; a simulated switch also uses traffic."""
+        """Return the tables that `clwl xmitq` reads and, to simulate a switch, writes."""
         from clwl_spark.analyses.xmitq.switch import SWITCH_TABLES
         from clwl_spark.tables import ROUTED, SNAPSHOTS
 
@@ -138,7 +138,11 @@ class SwitchResult:
 
 
 def run(context: Context, options: XmitqOptions) -> TransmissionQueues | SwitchResult:
-    """List cluster senders' transmission queues; with --start-at, simulate and store a switch."""
+    """Return the transmission queue of each cluster-sender channel of a queue manager.
+
+    With --start-at, simulate one channel's switch to its new transmission queue instead, and store
+    and return the result.
+    """
     from clwl_spark.analyses.xmitq.associations import read_associations, shared_xmitq_warnings
     from clwl_spark.analyses.xmitq.switch import describe_switch, simulate_switch
 
@@ -242,7 +246,7 @@ def _parse_interruptions(
 def show(
     _context: Context, _options: XmitqOptions, result: TransmissionQueues | SwitchResult
 ) -> TextParts:
-    """Yield each cluster sender's transmission queues, or the steps of a simulated switch."""
+    """Yield terminal text on CLUSSDR channels' transmission queues, or on a simulated switch."""
     from clwl_spark.render.transmission import render_switch, render_xmitq_channels
 
     if isinstance(result, SwitchResult):

@@ -54,7 +54,7 @@ def conformity_page(conformity: Conformity) -> str:
 
 
 def conformity_html(conformity: Conformity, level: int = 2) -> str:
-    """Return the comparison of predicted and observed routes as HTML, headed from `level` down."""
+    """Return HTML that compares predicted and observed routes, with headings from `h{level}`."""
     tables = (
         ("By queue manager", _agreement_html(conformity.by_queue_manager)),
         ("By object", _agreement_html(conformity.by_object)),

@@ -19,7 +19,7 @@ from clwl_spark.tables import columns as c
 
 
 def traffic_parts(traffic: Mapping[str, Any]) -> Iterator[RenderableType]:
-    """Yield whether the demo's messages arrive, and how many are delivered, held or lost."""
+    """Yield terminal lines on whether the demo's messages arrive, with counts by final fate."""
     yield Text("Do the sample estate's messages arrive?", "bold")
     verdict = Verdict(traffic["verdict"])
     yield from verdict_lines(Assessment(verdict, traffic["verdict_text"], traffic["assumption"]))
@@ -33,7 +33,7 @@ def traffic_parts(traffic: Mapping[str, Any]) -> Iterator[RenderableType]:
 
 
 def put_parts(explanation: Explanation) -> Iterator[RenderableType]:
-    """Yield the demo's text on where a put goes, and which rule eliminates each other channel."""
+    """Yield terminal text on where the demo's sample put goes, and why not over other channels."""
     plan = explanation.plan
     yield Text(f"\nWhere does a put to {plan[c.OBJECT_NAME]} on {plan[c.QMGR]} go?", "bold")
     yield from verdict_lines(explanation.assessment)
@@ -44,7 +44,7 @@ def put_parts(explanation: Explanation) -> Iterator[RenderableType]:
 
 
 def review_parts(review: Review, script: str, qmgr: str) -> Iterator[RenderableType]:
-    """Yield the demo's verdict on an MQSC script, with the harmful line and its fix."""
+    """Yield terminal lines on whether the demo's MQSC script is safe, its worst line and a fix."""
     yield Text(f"\nIs it safe to run {script} on {qmgr} tonight?", "bold")
     yield from verdict_lines(review.assessment)
     if worst := review.worst:

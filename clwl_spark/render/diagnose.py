@@ -57,7 +57,10 @@ def render_diagnosis(diagnosis: Diagnosis, limit: int = 20) -> list[Text]:
 
 
 def _split_lines(split: Split, causes: Sequence[Finding], limit: int) -> Iterator[Text]:
-    """Yield how a put's messages are divided among destinations, and which causes affect it."""
+    """Yield terminal lines with each destination's share of a put's messages.
+
+    A last line says how many of the diagnosed faults affect this put, unless all do.
+    """
     yield Text(f"\n{split.text}", "bold")
     destinations = split.destinations[: limit or None]
     for x in destinations:

@@ -26,7 +26,10 @@ from clwl_spark.text.lists import join_names
 
 
 def ending_state(ending: Ending) -> str:
-    """Classify a message's final result as `harm`, `unknown`, `ok`, or `warn` if undelivered."""
+    """Return a diagram's status for a message's fate: `harm`, `unknown`, `ok` or `warn`.
+
+    `warn` means that the message is not delivered, but that this is not counted as harm.
+    """
     if ending.is_harm or ending.is_unknown:
         return "harm" if ending.is_harm else "unknown"
     return "ok" if ending.disposition == Disposition.DELIVERED else "warn"
@@ -55,7 +58,7 @@ class _Drawing:
         self._endings: dict[int, dict[Ending, float]] = defaultdict(lambda: defaultdict(float))
 
     def add(self, flow: Flow, weight: float) -> None:
-        """Add one put's hops, routes and final results to the diagram, scaled by `weight`."""
+        """Draw one put's path: add its hops as nodes and its routes as edges, times `weight`."""
         steps = {x.hop.place: x for x in flow.steps}
         for put, step in steps.items():
             self._node(put).update(_describe_decision(step.hop, self._algorithm), is_reached=True)
@@ -76,7 +79,10 @@ class _Drawing:
     def _connect(
         self, step: Step, visits: float, steps: Mapping[Put, Step]
     ) -> list[tuple[Ending, int, float]]:
-        """Add the edges out of one hop; return (result, node, share) for messages that stop."""
+        """Add a diagram edge for each route out of one hop, and return the messages that stop.
+
+        Each item is (their fate, the node where they stop, their share).
+        """
         put, endings = step.hop.place, []
         source = self._node(put)["id"]
         for x in step.transfers:
@@ -116,7 +122,7 @@ class _Drawing:
         )
 
     def endings_at(self, node: int) -> list[Row]:
-        """Return how messages end at a diagram node as JSON, with each share and severity."""
+        """Return JSON rows for the fates of messages that stop at a diagram node, with shares."""
         return [
             x.to_json() | {"share": round(share, 9), "state": ending_state(x)}
             for x, share in self._endings[node].items()
@@ -124,7 +130,7 @@ class _Drawing:
 
 
 def _describe_decision(hop: Hop, algorithm: Algorithm) -> Row:
-    """Describe how a queue manager resolves a put's name and chooses its routes."""
+    """Return a diagram node's fields: what a put resolves to, and why destinations lost."""
     plan, put = hop.plan, hop.place
     name, qmgr = plan[c.RESOLVED_OBJECT], plan[c.RESOLVED_QMGR]
     resolved = Put("", name or "", "" if qmgr == put.qmgr else qmgr or "")
@@ -241,7 +247,7 @@ def build_flow_map(
 
 
 def _streams(flows: Weighted) -> Iterator[_Stream]:
-    """Yield (sender, queue, final host) with its message count, for each way that a put ends."""
+    """Yield a diagram's sender-queue-host links with message counts, one per put and fate."""
     for flow, messages in flows:
         put, problems = flow.put, flow.problems
         is_unsure = flow.assumed or any(x.is_unknown and x not in flow.endings for x in problems)
@@ -255,7 +261,10 @@ def _streams(flows: Weighted) -> Iterator[_Stream]:
 
 
 def _cluster_lookup(network: Network, streams: Sequence[_Stream]) -> Callable[[_Node], str]:
-    """Return a function from a diagram node to one cluster; a queue gets its busiest host's."""
+    """Return a function that gives the MQ cluster to group a diagram's node under.
+
+    A queue manager gets its first cluster by name, and a queue that of its busiest host.
+    """
     network.prefetch({x.nodes[at].name for x in streams for at in (0, 2)})
     hosts = {x.nodes[1]: x.nodes[2] for x in sorted(streams, key=lambda x: (x.amount, x.nodes))}
     return lambda node: min(network.snapshot.clusters(hosts.get(node, node).name), default="")
@@ -264,7 +273,10 @@ def _cluster_lookup(network: Network, streams: Sequence[_Stream]) -> Callable[[_
 def _group_minor_nodes(
     streams: Sequence[_Stream], column: int, cluster_of: Callable[[_Node], str], max_nodes: int
 ) -> dict[_Node, _Node]:
-    """Map each node of a diagram column to itself or, if the column is too long, to a group."""
+    """Shorten a diagram's column by merging its least important nodes, mostly by cluster.
+
+    The result maps each node to the one drawn for it: itself, or its group.
+    """
     sizes: dict[_Node, list[float]] = defaultdict(lambda: [0.0] * len(_STATES))
     for x in streams:
         # A host that a change relieves is as interesting as one that it loads.

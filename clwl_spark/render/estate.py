@@ -59,7 +59,10 @@ class Inventory:
         self._tables: dict[str, pa.Table] = {}
 
     def table(self, table: Table) -> pa.Table:
-        """Return a topology table's rows for this snapshot as Arrow, from all observers; cached."""
+        """Return this snapshot's rows of an MQ configuration table as a cached Arrow table.
+
+        An object can have a row for each queue manager that reported it.
+        """
         if table.name not in self._tables:
             names = [x for x in table.names if x not in (c.SNAPSHOT_ID, c.SOURCE, c.ALTERED)]
             rows = self._lake.in_memory(table.name, c.SNAPSHOT_ID, [self.snapshot_id], names=names)
@@ -179,7 +182,11 @@ def _group_id(group: _Group) -> str:
 
 
 def _group_qmgrs(objects: Inventory, network: Network, senders: Iterable[Row]) -> dict[str, _Group]:
-    """Map each queue manager to its box on the map: a cluster, gateway, `outside` or `partner`."""
+    """Map each queue manager to the group in which the overview diagram draws it.
+
+    A group is a cluster, the gateways between clusters, those in no cluster, or partners that are
+    known only as the other end of a channel.
+    """
     clusters: dict[str, set[str]] = defaultdict(set)
     for cluster, members in objects.members.items():
         for qmgr in members:
@@ -270,7 +277,7 @@ def sender_channels(network: Network) -> list[Row]:
 
 
 def cluster_sender_row(row: Row) -> Row:
-    """Convert a cluster sender's status to a map row with its destination, backlog and health."""
+    """Convert a CLUSSDR's status to a dict for the overview diagram, with backlog and health."""
     state = "warn" if STATUS_TIERS.get(row[c.STATUS], 1) > 1 else "ok"
     items = {x: row.get(x) for x in (c.QMGR, c.CHANNEL, c.CHLTYPE, c.STATUS, c.BACKLOG)}
     return items | {c.DEST_QMGR: row[c.REMOTE_QMGR], "state": state}

@@ -73,7 +73,7 @@ def render_explanation(explanation: Explanation) -> RenderableType:
 
 
 def _ends_elsewhere(explanation: Explanation) -> bool:
-    """Return whether a put's messages meet a problem, or end beyond its first-hop routes."""
+    """Return whether a put's messages hit a fault, or travel beyond their first destination."""
     flow = explanation.flow
     if explanation.plan[c.REASON]:
         return any(x.is_unknown for x in flow.endings)
@@ -179,7 +179,7 @@ def routes_table(explanation: Explanation) -> Listing:
 
 
 def _rounding_note(routes: Iterable[Row]) -> Iterator[str]:
-    """Yield a note if integer division keeps the shares from being in the ratio of the weights."""
+    """Yield a note to print if MQ's rounding of 1000 / CLWLWGHT skews the routes' shares."""
     weights = {route[c.CLWLWGHT] for route in routes if 0 < route["expected_share"] < 1}
     if len({weight * (1000 // weight) for weight in weights if weight}) > 1:
         yield (

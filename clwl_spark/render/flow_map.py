@@ -33,7 +33,10 @@ class Selection:
     def of(
         cls, flows: Mapping[Put, Flow], traffic: Mapping[Put, float], not_followed: int = 0
     ) -> "Selection":
-        """Select puts to draw, weighted by recorded messages; if none has any, all equally."""
+        """Choose the puts for a diagram: those with recorded messages, or else all of them.
+
+        Each is weighted by its message count, or else by 1.
+        """
         recorded = [(flow, traffic[put]) for put, flow in flows.items() if put in traffic]
         return cls(recorded or [(x, 1.0) for x in flows.values()], bool(recorded), not_followed)
 
@@ -53,9 +56,10 @@ class FlowMap:
         queue: str = "",
         max_nodes: int = MAX_NODES,
     ) -> "FlowMap":
-        """Build the sender-queue-host diagram of some puts, and the split of `queue` by host.
+        """Build the diagram of message volumes from senders to queues to their hosts.
 
-        `before` has the same puts' paths before a change.
+        With `queue`, it adds each host's share of that queue. `before` has the same puts' paths
+        before a change.
         """
         flows = selection.flows
         facts = {
@@ -72,7 +76,7 @@ class FlowMap:
 
 
 def all_flows(paths: Paths, traffic: Mapping[Put, float]) -> Selection:
-    """Return the paths of all recorded puts to draw or, without any, of sampled possible puts."""
+    """Trace all recorded puts for a diagram; if there are none, a sample of the possible puts."""
     if traffic:
         return Selection.of(paths.flows(traffic), traffic)
     puts, left_out = sample_puts(entry_points(paths.network, addressed=False))

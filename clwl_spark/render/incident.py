@@ -151,7 +151,7 @@ def _routes_table(puts: Sequence[IncidentPut]) -> Listing:
 
 
 def _route_change_text(route: IncidentWay) -> str:
-    """Return why a route is eliminated now, or that it is new; "" if it was and is a route."""
+    """Return text on why a route is no longer used, or that it is new; "" if always in use."""
     if route.verdict_after:
         return (
             route.verdict_after if not route.verdict_before else f"as before: {route.verdict_after}"
@@ -160,7 +160,7 @@ def _route_change_text(route: IncidentWay) -> str:
 
 
 def _topology_changes(study: Incident, limit: int, diff_command: str) -> list[RenderableType]:
-    """Render the configuration changes on an incident's routes, and how to list the others."""
+    """Return terminal text on the MQ configuration changes that touch an incident's routes."""
     if not study.between:
         return []
     objects = group_changes_by_object(study.changes)

@@ -73,7 +73,7 @@ def _repeat_notes(summary: LoadSummary) -> Iterator[str]:
 
 
 def _table_notes(summary: LoadSummary) -> Iterator[str]:
-    """Yield a load's warnings about tabular files: doubtful rows, unused fields and put_seq."""
+    """Yield warning lines on loaded CSV-like files: odd rows, unused fields, sequence numbers."""
     for x in summary.warnings[:MAX_LISTED_FILES]:
         yield (
             f"{x.file}:{x.line}: {x.message}" + (f" ({x.rows:,} such rows)" if x.rows > 1 else "")
@@ -103,7 +103,7 @@ def _table_notes(summary: LoadSummary) -> Iterator[str]:
 
 
 def _timeline_notes(timeline: TimelineSummary) -> Iterator[str]:
-    """Yield notes on MQ events not applied to snapshots, and on queue managers' clock skew."""
+    """Yield warning lines on MQ event messages that a load ignored, and on clock skew."""
     if timeline.elsewhere:
         yield (
             f"{timeline.elsewhere:,} events were ignored because their channels are not in any "

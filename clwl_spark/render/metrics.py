@@ -166,9 +166,10 @@ def _last_run_metrics(row: Mapping[str, Any] | None) -> list[LakeMetric]:
 
 
 def _disposition_metrics(lake: Lake, rule_set: RuleSet) -> list[LakeMetric]:
-    """Return a gauge of messages by final result, for the snapshot of the latest put only.
+    """Return a monitoring gauge of routed messages by final fate, such as delivered.
 
-    Using only one snapshot keeps a frequent scrape affordable.
+    It covers only the configuration snapshot of the latest put, which keeps a frequent scrape
+    affordable.
     """
     outcomes = lake.read_or_empty(OUTCOMES.name)
     latest = outcomes.orderBy(F.desc(c.PUT_TIME)).select(c.SNAPSHOT_ID).limit(1).collect()
@@ -191,7 +192,7 @@ def _backlog_metrics(lake: Lake) -> list[LakeMetric]:
 
 
 def _staleness_metrics(lake: Lake) -> list[LakeMetric]:
-    """Return gauges for whether stored outcomes need routing again, and from which put time."""
+    """Return monitoring gauges: whether stored route predictions are outdated, and since when."""
     since = [Sample(x.since.timestamp(), {}) for x in all_stale_causes(lake)[:1]]
     return [
         _gauge("clwl_restate_needed", "1 if outcomes are stale.", [Sample(float(len(since)), {})]),

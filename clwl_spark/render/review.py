@@ -185,7 +185,10 @@ def back_out_lines(undo: BackOut, limit: int) -> list[str]:
 
 
 def accept_advice(review: Review, limit: int) -> tuple[str, str] | None:
-    """Return the --accept options that waive a review's failing findings, and a trailing hint."""
+    """Return the `--accept NAME` arguments that would let a failed MQSC change review pass.
+
+    The second item is a hint to print after them. It is None if nothing can be accepted.
+    """
     failing = (x for x in review.concerns if review.fails(x.verdict))
     if not (names := dict.fromkeys(name for x in failing for name in x.accept)):
         return None
@@ -195,9 +198,10 @@ def accept_advice(review: Review, limit: int) -> tuple[str, str] | None:
 
 
 def _one_line_each(concerns: Sequence[Finding], mentioned: set[Cause]) -> list[str]:
-    """Summarise review findings in a line each, preferring MQSC commands not yet mentioned.
+    """Return a short line for each finding of an MQSC change review, citing its command.
 
-    The findings' commands are added to `mentioned`. Harmless findings with no new one share a line.
+    Commands not in `mentioned` are preferred, and are added to it. Harmless findings with no new
+    command share a line.
     """
     lines, repeats = [], []
     for x in concerns:
@@ -227,7 +231,7 @@ def _detail_lines(concern: Finding, limit: int, printed: set[object]) -> Iterato
 
 
 def finding_facts(concern: Finding, printed: set[object]) -> Iterator[tuple[str, str]]:
-    """Yield (label, text) for a review finding's affected puts, message path and fix.
+    """Yield (label, text) pairs to display for a review finding: affected puts, path and fix.
 
     `printed` records the safe command orders that findings share, so that each fix appears once.
     """
@@ -248,7 +252,7 @@ def finding_facts(concern: Finding, printed: set[object]) -> Iterator[tuple[str,
 
 
 def distinct_causes(causes: Sequence[Cause]) -> list[Cause]:
-    """Merge a finding's MQSC commands that are one script line run on several queue managers."""
+    """Return MQSC commands with one entry per script line, naming all its queue managers."""
     qmgrs: dict[Cause, list[str]] = {}
     for x in causes:
         qmgrs.setdefault(x.origin, []).append(x.qmgr)

@@ -31,7 +31,7 @@ def run_summary_table(summary: RunSummary) -> Group:
 
 
 def hops_table(hops: Sequence[Mapping[str, Any]]) -> Listing:
-    """Return a table of how many messages took each hop, and how many ended there in each way."""
+    """Return a terminal table of message counts by hop number, and their fates at that hop."""
     rows = [
         (
             str(row["hop"]),

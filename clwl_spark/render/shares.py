@@ -106,7 +106,10 @@ def _share_notes(shares: Balance) -> list[RenderableType]:
 def render_insights(
     findings: Insights, snapshot_id: str, algorithm: Algorithm, limit: int
 ) -> list[RenderableType]:
-    """Render what decides routing: deciding rules, idle attributes, and MQ 7 and 9 differences."""
+    """Return terminal tables of the workload rules that decide routing, and odd settings.
+
+    They include attributes with no effect, and where MQ 7 and MQ 9 would route differently.
+    """
     put_columns = (c.QMGR, c.OBJECT_NAME)
     rules = [{**row, "rule": _rule_label(row["rule"])} for row in findings.deciding]
     idle = [row for row in findings.idle if not row["messages_decided"]]
@@ -160,7 +163,7 @@ def render_failing_puts(findings: Insights, limit: int) -> list[RenderableType]:
 
 
 def _no_idle_attributes_text(attributes: Sequence[dict[str, Any]]) -> str:
-    """Return the "none" text shown when no workload attribute is set without affecting routing."""
+    """Return the placeholder text for an empty list of workload attributes that have no effect."""
     if not attributes:
         return "none; all attributes have MQ's defaults"
     return "none; every attribute that is set affects routing"

@@ -171,7 +171,7 @@ def change_location(change: Change) -> str:
 
 
 def _group_by_location(objects: Iterable[list[Change]]) -> dict[str, list[list[Change]]]:
-    """Group changed MQ objects by their queue manager and by whose view they are in, sorted."""
+    """Group changed MQ objects under sorted labels such as "QM1" or "QM1, as QM2 sees it"."""
     groups = defaultdict(list)
     for x in sorted(objects, key=lambda x: change_location(x[0])):
         groups[change_location(x[0])].append(x)

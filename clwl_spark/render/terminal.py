@@ -150,7 +150,7 @@ class Listing:
     def _grid_lines(
         self, sizes: Mapping[int, int], width: int, below: int | None = None
     ) -> Iterator[Text]:
-        """Yield the table's headings and rows, aligned; column `below` goes under each row."""
+        """Yield a terminal table's aligned lines. Column `below` is printed under each row."""
         if any(x.strip() for x in self.headings):
             yield from self._row_lines(
                 [Text(x, "dim") for x in self.headings], sizes, is_heading=True
@@ -266,7 +266,10 @@ _ROWS: Final = "rows"
 
 
 def flatten_document(document: object, path: str = "") -> Iterator[tuple[str, Any]]:
-    """Yield (dotted key, value) for nested JSON; sibling objects with equal keys become rows."""
+    """Flatten nested JSON into (dotted key, value) pairs for display.
+
+    A nested object whose values are all objects with the same keys becomes one list of rows.
+    """
     if not isinstance(document, dict):
         yield path or _ROWS, document
         return
@@ -279,7 +282,7 @@ def flatten_document(document: object, path: str = "") -> Iterator[tuple[str, An
 
 
 def document_parts(document: object) -> Iterator[RenderableType]:
-    """Render any JSON document: its single values, then the first rows of each of its tables."""
+    """Yield terminal text for any JSON: "key: value" lines, then lists as shortened tables."""
     entries = [(x, y) for x, y in flatten_document(document) if y not in (None, "")]
     tables = {x: y for x, y in entries if y and isinstance(y, list) and isinstance(y[0], dict)}
     yield from (f"{x}: {_json_value_text(y) or 'none'}" for x, y in entries if x not in tables)

@@ -123,7 +123,7 @@ def _hops_table(trace: Trace) -> Listing:
 
 
 def _request_text(hop: Hop) -> str:
-    """Return the object that a hop puts to, and whether it came over a cluster channel."""
+    """Return a label for a traced hop's target, such as "ORDERS on QM2 (via cluster)"."""
     word = "from" if hop.place.object_type == ObjectType.TOPIC else "on"
     on = f" {word} {hop.place.object_qmgr}" if hop.place.object_qmgr else ""
     came = " (via cluster)" if hop.place.via == Via.CLUSTER else ""

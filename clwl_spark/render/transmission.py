@@ -142,7 +142,7 @@ _NO_CHANNEL: Final = "(set by a definition)"
 
 
 def separation_headline(separation: Separation) -> str:
-    """Return a line with the snapshot and its number of channels on transmission queues."""
+    """Return the title of `clwl separation`: the snapshot, and how many channels it lists."""
     whose = f"{separation.qmgr}, snapshot" if separation.qmgr else "snapshot"
     count = f"{counted(separation.lines_total, 'channel')} on transmission queues"
     more = (

@@ -14,14 +14,14 @@ _COLOURS: Final = {Verdict.HARM: "red", Verdict.UNKNOWN: "yellow", Verdict.OK: "
 
 
 def verdict_lines(assessment: Assessment) -> Iterator[Text]:
-    """Yield the coloured ok, harm or unknown verdict on delivery, and any assumption behind it."""
+    """Yield coloured terminal lines on whether messages arrive, and any assumption made."""
     yield Text(assessment.sentence, style=f"bold {_COLOURS[assessment.verdict]}")
     if assessment.assumption:
         yield Text(assessment.assumption, style="dim")
 
 
 def dispositions_table(flow: Flow) -> Listing:
-    """Return a table of the final results of a put's messages, with each one's share or copies."""
+    """Return a terminal table of a put's possible fates, such as delivered, with their shares."""
     unit = "copies" if flow.is_publication else "share"
     rows = [
         (f"{round(share, 3):g}" if flow.is_publication else f"{share:.1%}", ending.phrase)
@@ -31,7 +31,7 @@ def dispositions_table(flow: Flow) -> Listing:
 
 
 def problem_lines(flow: Flow, skip: Container[tuple[str, int, str]] = ()) -> Iterator[str]:
-    """Yield the cause and fix of each problem on a put's path, except those listed in `skip`."""
+    """Yield text lines with the cause and fix of each fault on a put's path, unless in `skip`."""
     for ending, _ in rank_endings(flow.problems):
         if (ending.qmgr, ending.reason, ending.object) in skip:
             continue

@@ -148,7 +148,7 @@ def what_if_parts(answer: WhatIf, limit: int) -> list[RenderableType]:
 
 
 def _flow_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
-    """Render a simulated change's verdict, and the puts that it breaks, fixes or puts in doubt."""
+    """Yield terminal text on whether a simulated change harms delivery, and for which puts."""
     flows, verdict = answer.flows, answer.assessment.summary
     yield from verdict_lines(answer.assessment)
     harms = (*flows.new_harm, *flows.unknowns)
@@ -172,7 +172,10 @@ def _flow_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
 
 
 def _finding_details(answer: WhatIf, finding: Finding) -> Iterator[str]:
-    """Yield how to confirm or fix a what-if finding, and a note if no recorded message is hit."""
+    """Yield text lines on how to confirm or fix a problem that a simulated change causes.
+
+    A note comes first if the problem affects none of the recorded messages.
+    """
     if finding.flows and not finding.messages and answer.has_traffic:
         yield "  (no such messages are recorded)"
     if finding.confirm or finding.fix:
@@ -180,7 +183,7 @@ def _finding_details(answer: WhatIf, finding: Finding) -> Iterator[str]:
 
 
 def _disposition_changes(flows: FlowComparison) -> Iterator[RenderableType]:
-    """Render message counts by final result before and after a change, if they differ."""
+    """Yield a terminal table of messages by fate before and after a change, if they differ."""
     rows = [_TableLine((x.replace("_", " ").lower(),), *y) for x, y in flows.totals().items()]
     if any(x.before != x.after for x in rows):
         yield _heading("Expected messages at the end of their paths")
@@ -209,7 +212,7 @@ def _impact_lines(
 
 
 def _earlier_problems_note(problems: Sequence[tuple[Ending, float]]) -> Iterator[str]:
-    """Yield a line that counts the delivery problems from before a change, with the largest."""
+    """Yield a line on how many delivery problems predate a simulated change, and the largest."""
     if problems:
         ending, messages = max(problems, key=lambda x: (x[0].is_harm, x[1]))
         harms = sum(x.is_harm for x, _ in problems)
@@ -221,7 +224,7 @@ def _earlier_problems_note(problems: Sequence[tuple[Ending, float]]) -> Iterator
 
 
 def _first_hop_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
-    """Render how a change moves messages at the first hop: by destination, put and failure."""
+    """Yield terminal tables of how a simulated change alters messages' first destinations."""
     moves = answer.moves
     moved = f"{_count_text(moves.moved)} of {_messages_text(moves.before)}"
     yield _heading(
@@ -351,7 +354,7 @@ def _column_totals(rows: Iterable[_TableLine]) -> tuple[float, float]:
 def _remainder_row(
     names: tuple[str, ...], before: float, after: float, rows: Iterable[_TableLine]
 ) -> _TableLine:
-    """Return a table row with the before and after message totals, less those of `rows`."""
+    """Return the "others" row of a before-and-after table: message totals minus listed `rows`."""
     taken = _column_totals(rows)
     return _TableLine(
         names, max(round(before - taken[0], 4), 0), max(round(after - taken[1], 4), 0)

@@ -187,7 +187,7 @@ class _UploadDiagnosis:
     names: tuple[str, ...]
 
     def to_json(self) -> dict[str, Any]:
-        """Return the diagnosis as JSON, marking the causes that uploaded files show `in_upload`."""
+        """Return a diagnosis as JSON, flagging each cause that has evidence in an upload."""
         document = self.diagnosis.to_json()
         # A member of an archive has the archive's name and a separator before its own.
         uploaded = re.compile(rf"(?:{'|'.join(map(re.escape, self.names))})(?![\w.-])")

@@ -83,7 +83,10 @@ def cluster_map(
 
 
 def _choose_centre(objects: Inventory, sent: _Sent, cluster: str | None) -> str:
-    """Pick the map's central qmgr: one that sends, then most unhealthy channels, then busiest."""
+    """Return the queue manager to centre the cluster diagram on.
+
+    It prefers one that sends messages, then the most unhealthy channels, then the most messages.
+    """
     messages: Counter[str] = Counter()
     for (qmgr, _, _), count in sent.items():
         messages[qmgr] += count

@@ -229,7 +229,7 @@ def _outage_effects(paths: Paths, flows: Mapping[Put, Flow], outage: Outage) -> 
 
 
 def _flow_row(paths: Paths, flow: Flow) -> Row:
-    """Describe a put as JSON: the qmgrs that relay its messages, and their worst result."""
+    """Return a JSON row for a put: the queue managers it passes through, and its worst fate."""
     endings = [x for x, _ in rank_endings({**flow.endings, **flow.problems})]
     worst = min(endings, key=lambda x: ending_state(x) == "ok")
     later = eventual_steps(paths, flow)[1:]
@@ -292,7 +292,7 @@ def draw_flows(
 def _select_flows(
     context: Context, paths: Paths, traffic: Mapping[Put, float], kind: str, name: str
 ) -> Selection:
-    """Select the puts that involve an MQ object, diagnosed fault or reason code, or all puts."""
+    """Return the traced puts for a diagram: all, or those of one object, fault or reason code."""
     network = paths.network
     if kind == "cause":
         causes = diagnose_snapshot(context, network.snapshot_id).causes

@@ -59,7 +59,10 @@ class Access:
 
     @classmethod
     def for_address(cls, host: str, names: Collection[str] = (), token: str | None = None) -> Self:
-        """Require a token, generated if none is given, when other machines may reach the server.
+        """Return the web server's access rules: its accepted Host names and its token.
+
+        A token is required, and generated if none is given, when other machines may reach the
+        server.
 
         Args:
             host: the address that the server listens on.
@@ -72,7 +75,10 @@ class Access:
         return cls(hosts, token or secrets.token_urlsafe(24))
 
     def accepts(self, host_header: str) -> bool:
-        """Return whether a Host header is known, against DNS rebinding. A token allows any IP."""
+        """Return whether a request's Host header is allowed, which prevents DNS rebinding.
+
+        If the server requires a token, any IP address is allowed too.
+        """
         match = _HOST.fullmatch(host_header.lower())
         name = match[1] or match[2] if match else ""
         return (

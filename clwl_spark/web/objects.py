@@ -280,9 +280,10 @@ class Findings(Document):
 
 
 def gate_findings(context: Context, snapshot: str | None = None) -> Findings:
-    """Return the checks that a snapshot fails: lint run now, plus its latest stored validation.
+    """Return the lint rules and quality gates that a configuration snapshot fails.
 
-    The validation is not repeated, because that would write to the lake.
+    Lint runs now. The gates' results come from the latest stored validation, because repeating it
+    would write to the lake.
     """
     snapshot_id = context.snapshot(snapshot)
     tables = (*SNAPSHOT_TABLES, GATE_RESULTS.name, GATE_FAILURES.name, MESSAGES.name)

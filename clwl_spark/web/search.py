@@ -85,7 +85,10 @@ def _searchable_names(context: Context, objects: Inventory) -> Iterator[Row]:
 
 
 def _match_message(objects: Inventory, text: str) -> Iterator[Row]:
-    """Yield a search result if the text looks like a MsgId or QM:PUT_SEQ, existing or not."""
+    """Yield a search result if the text has the form of a MsgId or of QM:PUT_SEQ.
+
+    Whether such a message exists is not checked.
+    """
     try:
         message = parse_message_identifier(text, 0)
     except UsageError:

@@ -112,6 +112,8 @@ def attributed_counts(taken: pd.DataFrame) -> pd.DataFrame:
 def counts_by_plan(routed: RoutedCounts, window: TimeWindow) -> pd.DataFrame:
     """Return the predicted message count and variance per queue or channel in a time window.
 
+    A route plan is the set of routes that one kind of put can take.
+
     Grain: one row per object and route plan: outcomes, tried (all messages of the plan), spread
     (the variance if each message is balanced), open_spread and largest (if each open is), shared
     (other plans of the queue manager share a channel, but not all), was_reset.
@@ -135,7 +137,10 @@ def counts_by_plan(routed: RoutedCounts, window: TimeWindow) -> pd.DataFrame:
 
 
 def _route_flags_by_plan(routes: pd.DataFrame) -> pd.DataFrame:
-    """Flag each route plan that has `several` routes, or a channel `shared` with other plans."""
+    """Return, for each kind of put, whether it has `several` routes and a `shared` channel.
+
+    A channel is shared if the sender also uses it for puts that have a different set of routes.
+    """
     distinct = routes[[c.QMGR, c.PLAN_ID, *_ROUTE]].drop_duplicates()
     remote = distinct.assign(way=distinct[c.DEST_QMGR] + " " + distinct[c.CHANNEL])
     remote = remote[remote[c.CHANNEL] != ""]
@@ -149,7 +154,10 @@ def _route_flags_by_plan(routes: pd.DataFrame) -> pd.DataFrame:
 
 
 def _opens_in_window(opens: pd.DataFrame, window: TimeWindow) -> pd.DataFrame:
-    """Sum per route plan the squared message counts of the MQOPENs active in a time window."""
+    """Return, per kind of put, how many messages its bound MQOPENs put in a time window.
+
+    The sum of `squares` and the `largest` size are used to estimate the variance of message counts.
+    """
     within = opens[(opens.first_at < window.end) & (opens.last_at >= window.start)]
     return within.groupby(c.PLAN_ID, as_index=False).agg(
         squares=("squares", "sum"), largest=("largest", "max")
@@ -256,10 +264,10 @@ def _administration_allowance(table: pd.DataFrame, window: TimeWindow) -> pd.Ser
 
 
 def _total_deviations(table: pd.DataFrame, plans: pd.DataFrame, level: float) -> pd.DataFrame:
-    """Flag MQ's message counts whose group's total is `above` or `below` the prediction.
+    """Return whether MQ counted more (`above`) or fewer (`below`) messages than predicted.
 
-    A group is the channels of one queue manager, or the queues of one name. Its total is compared
-    only if MQ counted all its members.
+    Each row gets the result for the total of its group: the channels of one queue manager, or the
+    queues of one name. A total is compared only if MQ counted all the group's members.
     """
     is_channel = table[c.OBJECT_TYPE] == "CHANNEL"
     family = table[c.OBJECT_TYPE] + " " + table[c.QMGR].where(is_channel, table[c.OBJECT_NAME])
@@ -332,7 +340,7 @@ class _TimeSlots:
         return pandas_udf(last, "bigint")(at)  # type: ignore[call-overload, no-any-return]
 
     def has(self, at: Column) -> Column:
-        """True for timestamps from the first to the last time slot boundary."""
+        """Return a Spark condition: a timestamp is between the first and last slot boundaries."""
         return at.between(self.starts[0], self.starts[-1])
 
 
@@ -381,7 +389,10 @@ def _messages_by_route(lake: TableSource, bounds: _TimeSlots) -> DataFrame:
 
 
 def _plan_routes(lake: TableSource) -> DataFrame:
-    """Return the routes that the workload rules leave for each put; no channel means local."""
+    """Return a DataFrame of the routes that workload balancing can choose for each kind of put.
+
+    A local route has a blank channel.
+    """
     plans = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, c.QMGR)
     routes = lake.read_or_empty(ROUTE_CANDIDATES.name).where(F.col(c.ELIMINATED_BY).isNull())
     channel = F.when(F.col(c.IS_LOCAL), "").otherwise(blank_if_null(c.CHANNEL)).alias(c.CHANNEL)
@@ -394,9 +405,10 @@ def _plan_routes(lake: TableSource) -> DataFrame:
 
 
 def _open_sizes(lake: TableSource, bounds: _TimeSlots) -> DataFrame:
-    """Aggregate the message counts of bound MQOPENs and groups, by route plan and time slots.
+    """Return statistics on how many messages each bound MQOPEN or message group put.
 
-    Only those with several messages count. `squares` sums size * (size - 1).
+    There is a row per kind of put, first and last time slot. Only opens and groups with several
+    messages count. `squares` sums size * (size - 1).
     """
     default = (
         F.when(F.col(c.BIND_DEFAULT) == DefBind.OPEN.value, Bind.ON_OPEN.value)
@@ -444,5 +456,5 @@ def _history_resets(lake: TableSource) -> DataFrame:
 
 
 def _plan_key(hop: Column) -> Column:
-    """Return the plan_id column prefixed with the hop number, because IDs repeat across hops."""
+    """Return a column that identifies a put's set of routes across hops: "HOP PLAN_ID"."""
     return F.concat_ws(" ", hop, c.PLAN_ID).alias(c.PLAN_ID)

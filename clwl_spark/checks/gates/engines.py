@@ -128,7 +128,7 @@ class SparkSqlEngine:
         self._add_checkpointed(name, frame_from_arrow(self._spark, table))
 
     def add_large(self, name: str, frame: DataFrame) -> None:
-        """Let SQL read a DataFrame by name, without copying its rows."""
+        """Register a DataFrame under a name for Spark SQL queries, without copying its rows."""
         if name not in self._large:
             self._large.add(name)
             self._named.add(name, frame)

@@ -139,7 +139,7 @@ class GateInput:
         return SparkSqlEngine(self.lake.spark, self.spark, self.views)
 
     def engine_for_rule(self, rule: SqlRule) -> SqliteEngine | SparkSqlEngine:
-        """Choose SQLite or Spark for a quality rule, and load any extra tables that it names."""
+        """Return the engine, SQLite or Spark, for a SQL quality rule, with its tables loaded."""
         views = LAKE_VIEWS.keys() & tables_read_by_gate(rule)
         is_large = rule.words.runs_on != "any" or views or TABLES.keys() & tables_read_by_gate(rule)
         if self.read_table and is_large:
@@ -293,7 +293,10 @@ def _with_evidence(snapshot: Snapshot, found: Finding) -> Finding:
 
 
 def _rule_findings(rules: Sequence[SqlRule], results: Sequence[GateResult]) -> Iterator[Finding]:
-    """Yield a suspected finding per failing row of the SQL rules that have a `confirm` command."""
+    """Yield a suspected delivery problem for each row that fails a SQL quality rule.
+
+    Only rules that name an MQSC command to `confirm` the problem are included.
+    """
     confirm = {x.words.id: x.words.confirm for x in rules}
     for gate in (x for x in results if confirm.get(x.gate)):
         for row in gate.found.rows:

@@ -89,9 +89,9 @@ def has_type(stored: DataType, expected: str | list[str] | None) -> bool:
 
 
 def with_times(arguments: Mapping[str, Any], *, as_local: bool) -> dict[str, Any]:
-    """Return an expectation's arguments with bounds and values as datetimes, by default UTC.
+    """Return a Great Expectations check's arguments with bounds and values as UTC datetimes.
 
-    `as_local` gives local times without a zone, which is how Spark returns aggregates.
+    `as_local` gives local times without a zone instead, which is how Spark returns aggregates.
 
     Raises:
         ValueError: a value is not a valid timestamp.
@@ -309,7 +309,7 @@ def _gx_expectation(
 
 
 def _gate_finding(validation: ExpectationValidationResult, keys: Sequence[str]) -> GateFinding:
-    """Convert a result of Great Expectations to failing rows, or to an error if it raised one."""
+    """Return the count and sample of failing rows in a Great Expectations result, or its error."""
     if error := _exception_message(validation.exception_info):
         return GateFinding(0, error=error)
     result = validation.result or {}
@@ -339,7 +339,7 @@ def _failing_rows(validation: ExpectationValidationResult, keys: Sequence[str]) 
 
 
 def _failing_row(unexpected: Mapping[str, Any], columns: str, keys: Sequence[str]) -> Row:
-    """Return the keys of a failing row, and its unexpected values as `detail`."""
+    """Return a dict for a row that failed an expectation: its keys, and its bad values as text."""
     row = {key: _jsonable(unexpected.get(key)) for key in keys}
     value = ", ".join(f"{x} {_jsonable(unexpected.get(x))!r}" for x in columns.split(", "))
     return row | {"detail": value}

@@ -76,14 +76,14 @@ class PutPeriod:
         return rows.where(self.includes()) if self and c.PUT_TIME in rows.columns else rows
 
     def source(self, lake: TableSource) -> TableSource:
-        """Return a view of the lake in which tables with `put_time` have only this period."""
+        """Return the lake's tables, with those that have `put_time` filtered to this period."""
         if not self:
             return lake
         timed = [x for x, table in TABLES.items() if c.PUT_TIME in table.names and lake.exists(x)]
         return MemoryTables.over(lake, {x: self.limit(lake.read(x)) for x in timed})
 
     def consecutive_outcomes(self, lake: TableSource) -> DataFrame:
-        """Return this period's routing outcomes, plus those that fill its gaps in put_seq.
+        """Return this period's routed messages, and others that fill its gaps in put sequence.
 
         Put times need not follow put_seq, and a round robin with gaps would look unbalanced.
         """
@@ -144,9 +144,10 @@ class Accounts:
 
 
 def reconcile_lake(lake: Lake, period: PutPeriod = ALL_PUTS) -> Accounts:
-    """Check that a lake's messages each have the right routing outcomes, or still await them.
+    """Match stored messages with routing results; return counts of lost or repeated ones.
 
-    Only the period's messages that have not expired are checked.
+    Messages that await routing or left their bound route are counted too. Only the messages of
+    `period` that retention has not deleted are checked.
     """
     oldest = horizon(lake) if lake.exists(RUNS.name) else None
     is_expired = F.unix_micros(c.PUT_TIME) < to_epoch_micros(oldest) if oldest else F.lit(False)
@@ -165,7 +166,7 @@ def reconcile_lake(lake: Lake, period: PutPeriod = ALL_PUTS) -> Accounts:
 
 
 def left_bindings(lake: Lake) -> DataFrame:
-    """Return the first messages that were routed differently from their bound open or group.
+    """Return a sample of messages that left the route their MQOPEN or group was bound to.
 
     The rows have qmgr and put_seq. A binding whose first message is no longer in the lake is not
     checked.
@@ -201,7 +202,7 @@ def reconcile_messages(
 
 
 def _rows_by_message(lake: TableSource, semantics: Semantics, is_kept: Column) -> DataFrame:
-    """Count the message, outcome and rejection rows of each (queue manager, put_seq)."""
+    """Count how often each message occurs in the input, routed and rejected message tables."""
     rejected = lake.read_or_empty(REJECTED_MESSAGES.name).where(is_kept)
     is_duplicate = F.col(c.ERROR).eqNullSafe(F.lit(RejectError.DUPLICATE.value))
     sides = [
@@ -218,7 +219,7 @@ def _rows_by_message(lake: TableSource, semantics: Semantics, is_kept: Column) -
 
 
 def _messages_with_binding_keys(lake: TableSource, semantics: Semantics) -> DataFrame:
-    """Return the messages with their bind option and hashes of their open and their group."""
+    """Return a DataFrame of messages with their bind option, and hashed MQOPEN and group IDs."""
     object_qmgr = F.coalesce(F.col(c.OBJECT_QMGR), F.lit(""))
     names = (c.QMGR, F.col(c.OBJECT_NAME), object_qmgr)
     has_open = F.lit(semantics.shares_null_opens) | F.col(c.OPEN_ID).isNotNull()
@@ -239,7 +240,7 @@ def _messages_with_binding_keys(lake: TableSource, semantics: Semantics) -> Data
 
 
 def _outcomes_with_routes(lake: TableSource) -> DataFrame:
-    """Return routing outcomes with a hash of their route, their DEFBIND and expected copies."""
+    """Return a DataFrame of routed messages with a route hash, DEFBIND and number of copies."""
     default = (
         F.when(F.col(c.BIND_DEFAULT) == DefBind.OPEN.value, _OPEN)
         .when(F.col(c.BIND_DEFAULT) == DefBind.GROUP.value, _GROUP)
@@ -273,9 +274,10 @@ def _has_no_message_key() -> Column:
 
 
 def _as_counted_rows(frame: DataFrame, name: str) -> DataFrame:
-    """Reshape message, outcome or rejection rows for a union, with 1 in the count `name`.
+    """Give input, routed or rejected message rows one schema, so that a union can count them.
 
-    The queue manager becomes a hash, which groups faster.
+    The count column `name` is 1, and the others 0. The queue manager becomes a hash, which groups
+    faster.
     """
     counts = {x: F.lit(int(x == name)) for x in _COUNTED}
     types = {_OPEN_KEY: "bigint", _GROUP_KEY: "bigint", _ROUTE: "bigint"}
@@ -308,9 +310,10 @@ def _offence() -> Column:
 
 
 def _puts_counted_by_runs() -> Column:
-    """Return the number of puts to count for one (qmgr, put_seq), to compare with run totals.
+    """Return a column: how many messages with one (qmgr, put_seq) routing should have counted.
 
-    It includes messages that were since deleted, but not duplicates that still await routing.
+    It is at least 1, so it includes messages that were since deleted, but not duplicates that still
+    await routing.
     """
     taken = F.col(_OUTCOMES) + F.col(_REJECTS) + F.col(_DUPLICATES)
     routed = F.least(F.col(_MESSAGES), taken)
@@ -324,7 +327,9 @@ def _binding_key() -> Column:
 
 
 def _offence_totals(each: DataFrame) -> DataFrame:
-    """Count messages, each kind of routing error, and bound opens or groups that split routes.
+    """Return totals of the messages, and of each routing error, such as lost or repeated ones.
+
+    It also counts the bound MQOPENs and groups whose messages took several routes.
 
     Grain: one row. The intermediate result has one per binding, and most lakes have none.
     """
@@ -448,7 +453,7 @@ def message_words(lake: TableSource) -> DataFrame:
 
 
 def _outcome_counts(outcomes: DataFrame) -> DataFrame:
-    """Count routing outcomes, and out-of-order ones, by route, reason code, day and binding."""
+    """Count routed messages, and those out of order, by put, route, reason code and day."""
     return outcomes.groupBy(
         c.PLAN_ID,
         c.SNAPSHOT_ID,
@@ -472,7 +477,10 @@ def _rejected_counts(lake: TableSource) -> DataFrame:
 
 
 def _plans_table(lake: TableSource) -> DataFrame:
-    """Return `route_plans` with each sender's CLWLMRUC, and its round-robin restarts + 1."""
+    """Return the DataFrame `plans` for quality rules: how each kind of put's name resolves.
+
+    It adds the sender's CLWLMRUC, and `epochs`, the number of its round-robin restarts plus one.
+    """
     planned = lake.read_or_empty(ROUTE_PLANS.name)
     plans = with_clwlmruc(planned, lake.read_or_empty(QUEUE_MANAGERS.name))
     resets = (
@@ -498,7 +506,7 @@ def _plans_table(lake: TableSource) -> DataFrame:
 
 
 def _candidates_table(lake: TableSource) -> DataFrame:
-    """Return the columns of the table `route_candidates` that quality gates query."""
+    """Return a DataFrame of each put's candidate destinations, for quality rules to query."""
     return lake.read_or_empty(ROUTE_CANDIDATES.name).select(
         c.PLAN_ID,
         c.CHOICE,

@@ -89,7 +89,7 @@ class GateResult:
         return GateVerdict.FAILED if self.found.failing else GateVerdict.PASSED
 
     def to_json(self) -> dict[str, Any]:
-        """Return one item of `results` in `clwl validate --json` and `clwl lint --json`."""
+        """Return one quality gate's verdict, severity and failing rows as a dict for `--json`."""
         fields = asdict(self)
         finding = fields.pop("found")
         return fields | {
@@ -149,7 +149,7 @@ class ValidationReport:
         return self.having(GateVerdict.ERROR)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl validate --json` and `clwl lint --json`."""
+        """Return all quality gates' results and their totals as a dict for `--json`."""
         return {
             "validation_id": self.validation_id,
             "scope": self.scope.value,

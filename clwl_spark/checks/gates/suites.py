@@ -121,6 +121,7 @@ def _table_in_name(name: str, tables: Collection[str]) -> str:
 
 
 def _is_expectation(entry: object) -> bool:
+    """Return whether an entry of a Great Expectations suite is a dict with `kwargs`."""
     return isinstance(entry, dict) and isinstance(entry.get("kwargs"), dict)
 
 
@@ -256,7 +257,7 @@ class Gates:
         return [x.words.id for x in self.expectations] + [x.words.id for x in self.rules]
 
     def only_lint(self) -> "Gates":
-        """Return only the lint rules, with a note on the user's gates that this leaves out."""
+        """Return only the design lint rules of these checks, noting the user's checks left out."""
         rules = tuple(x for x in self.rules if x.words.kind == "lint")
         others = [x for x in self.user_gates if x not in rules]
         return Gates((), rules, (*self.notes, *_not_evaluated_notes(others, GateScope.TOPOLOGY)))
@@ -323,7 +324,7 @@ def load_gates(
 
 
 def _gate_scope(gate: Expectation | SqlRule, suite: SuiteWords, running: GateScope) -> GateScope:
-    """Return whether a quality gate runs on snapshots, routing outcomes or observed data."""
+    """Return what a quality gate checks: configuration, routed messages or MQ's own records."""
     if suite.scope:
         return GateScope(suite.scope)
     # Released versions evaluate an expectation without a scope along with the snapshot.
@@ -378,6 +379,7 @@ def _list_suite_files(path: Path, given: Sequence[Path], notes: list[str]) -> li
 
 
 def _read_suite_file(path: Path) -> SuiteDocument:
+    """Parse a YAML or JSON file of quality gates; raise SettingsError if it is unreadable."""
     try:
         if path.suffix.lower() == ".json":
             with suppress(ValueError):  # The YAML reader then reports the line.
@@ -487,6 +489,7 @@ def _check_severities(
 
 
 def _require_unique_ids(gates: Sequence[Expectation | SqlRule]) -> None:
+    """Raise SettingsError if two quality gates have the same ID."""
     counts = Counter(x.words.id for x in gates)
     for gate in reversed(gates):
         if counts[gate.words.id] > 1:
@@ -509,6 +512,7 @@ def _with_severity(gate: _AnyGate, severities: Mapping[str, str]) -> _AnyGate:
 
 
 def _columns_by_table() -> dict[str, tuple[str, ...]]:
+    """Return the column names of each table and view that a quality gate can check."""
     return (
         {name: tuple(table.names) for name, table in TABLES.items()} | VALIDATION_VIEWS | LAKE_VIEWS
     )

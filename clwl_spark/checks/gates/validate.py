@@ -349,7 +349,10 @@ def run_gates_on_rows(
 def run_expectations_and_rules(
     gates: Gates, tables: Mapping[str, TableRows], gate_input: GateInput, keep: OnValidated
 ) -> list[GateResult]:
-    """Run Great Expectations on `tables` and SQL rules on `gate_input`, which is then closed."""
+    """Run Great Expectations and SQL quality checks, and return the result of each.
+
+    The SQL engines of `gate_input` are closed afterwards.
+    """
     try:
         return [
             *run_expectations(gates.expectations, tables, keep),

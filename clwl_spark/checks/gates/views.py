@@ -119,7 +119,10 @@ class PathTables:
 
     @cached_property
     def _usage(self) -> FlowUsage | str:
-        """The paths of sample puts through the snapshot, or a text that says why there are none."""
+        """The traced paths of sample puts to every queue and topic; a string if tracing failed.
+
+        The string is the error, or is empty if there is no configuration to trace.
+        """
         try:
             return follow_usage(self.open_paths(), {}) if self.open_paths else ""
         except (LakeStateError, PySparkException, *_INVALID_VALUE_ERRORS) as error:
@@ -128,7 +131,7 @@ class PathTables:
 
     @cached_property
     def findings(self) -> list[Finding]:
-        """The findings that `clwl diagnose` reports for the snapshot without traffic."""
+        """The delivery problems that `clwl diagnose` finds in the configuration by itself."""
         return [] if isinstance(self._usage, str) else snapshot_findings(self._usage)
 
     @property
@@ -153,7 +156,7 @@ class PathTables:
 
 
 def _flow_rows(usage: FlowUsage) -> Iterator[tuple[Any, ...]]:
-    """Yield the rows of the table `flows`: one per put and way that its messages can end."""
+    """Yield a tuple for each put and possible fate of its messages, for the table `flows`."""
     described = {}
     for put, flow in usage.flows.items():
         for x, share in all_endings(flow).items():
@@ -299,7 +302,9 @@ def _application_findings_frame(lake: TableSource, frames: Mapping[str, DataFram
 def _previous_queue_status(
     lake: TableSource, snapshot_id: str, frames: Mapping[str, DataFrame]
 ) -> DataFrame:
-    """Return the previous valid snapshot's queue status, except rows copied into this one.
+    """Return the QSTATUS rows of the valid configuration snapshot before this one.
+
+    Rows that this snapshot only inherited from its base are left out.
 
     Grain: one row per (qmgr, queue).
     """

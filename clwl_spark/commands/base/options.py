@@ -129,9 +129,9 @@ class Options:
         return command_name(type(self).__module__)
 
     def table_access(self) -> TableAccess:
-        """Declare the lake tables that the command uses, which decide the engine that runs it.
+        """Return the Delta tables that a command reads and writes, to choose its engine by.
 
-        By default it reads only the topology tables.
+        By default it reads only the tables of the MQ configuration.
         """
         from clwl_spark.tables import SNAPSHOTS
 

@@ -197,7 +197,10 @@ def open_lake(
 def _reporting_skipped(
     context: Context, screen: Screen, extra: Mapping[str, Any], command: str
 ) -> Iterator[Screen]:
-    """Yield a printer that reports skipped quarantined snapshots, in the JSON or as a warning."""
+    """Yield an output printer that also names newer snapshots ignored for failing validation.
+
+    They are added to the JSON, or else printed as a warning when the `with` block ends.
+    """
     from clwl_spark.pipeline.skipped import skipped_json, skipped_text, watching_skipped
 
     with watching_skipped(context) as skipped:
@@ -265,7 +268,10 @@ def collector_paused() -> Iterator[None]:
 
 
 def _file_options(common: Common) -> LakeOrFiles | None:
-    """Return the options if --files replaces the lake, else None; reject conflicting flags."""
+    """Return the CLI options if they read MQ files (--files) instead of a lake, else None.
+
+    Conflicting flags raise `UsageError`.
+    """
     if not isinstance(common, LakeOrFiles):
         return None
     if common.files and (common.lake or common.catalog):
@@ -276,9 +282,10 @@ def _file_options(common: Common) -> LakeOrFiles | None:
 
 
 def _read_files(context: Context, given: LakeOrFiles) -> tuple[Context, dict[str, Any]]:
-    """Read --files into tables in memory; return their context, and rejected records as JSON.
+    """Parse the MQ configuration in --files into tables in memory, for a command to run on.
 
-    The first rejected records are also printed as warnings.
+    It returns the command's context, and the rejected records as JSON. The first of those are also
+    printed as warnings.
     """
     from clwl_spark.pipeline.files import Files, open_files
     from clwl_spark.render.screen import note

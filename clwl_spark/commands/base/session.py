@@ -69,9 +69,9 @@ class SessionPlan:
 
     @contextmanager
     def open(self, app_name: str) -> Iterator[Context]:
-        """Start or reuse the chosen engine's session, and yield the lake's context.
+        """Start or reuse a Spark or embedded session; yield the tables and settings to work on.
 
-        A session that is started here stops when the block ends.
+        A session that is started here stops when the `with` block ends.
         """
         _log_engine_choice(self.choice)
         tuning = _session_settings(
@@ -165,7 +165,7 @@ def check_lake_location(settings: Settings, needs: str | None = None) -> None:
 
 
 def _is_local_folder(lake: str) -> bool:
-    """Return whether the lake must be a local folder: it is no URI, and no session is supplied."""
+    """Return whether a lake's path is on this machine: not a URI, nor on a supplied session."""
     return bool(lake) and not locations.is_uri(lake) and not is_session_given()
 
 
@@ -185,10 +185,10 @@ def _log_engine_choice(choice: EngineChoice) -> None:
 def _count_traffic_rows(
     choice: EngineChoice, settings: Settings, tables: TableAccess
 ) -> EngineChoice:
-    """Return the engine choice with its row estimate extended to the messages and outcomes.
+    """Return the engine choice with a row estimate that includes messages, to tune Spark by.
 
-    This applies only on Spark, to routing, maintenance and scans. They process traffic in parts,
-    so their `reads` omits it.
+    It changes only on Spark, for commands that route, maintain or scan messages. They process those
+    in batches, so the tables that they declare in `reads` omit them.
     """
     meets_traffic = not tables.reads or tables.routes or tables.scans_messages
     if choice.engine is Engine.EMBEDDED or choice.rows is None or not meets_traffic:

@@ -36,9 +36,10 @@ _MAX_PLANS: Final = 50_000
 
 
 def with_later_plans(lake: Lake, get_rule_set: Callable[[], RuleSet]) -> dict[str, DataFrame]:
-    """Return `route_plans` and `route_candidates` with the possible routes of later hops added.
+    """Return the tables of puts' possible routes, extended to hops after the first, by name.
 
-    Views need them to show those hops' candidates and weights. It is empty if none are missing.
+    The tables are `route_plans` and `route_candidates`; nothing is stored. Views need the extra
+    rows to show those hops' candidates and weights. The dict is empty if none are missing.
     """
     stored = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID)
     needs_plan = (F.col(j.HOP) > 1) & ((F.col(c.REASON) != 0) | ~F.col(c.IS_LOCAL))
@@ -109,7 +110,10 @@ class QueryResult:
     note: str = ""
 
     def for_readers(self) -> "QueryResult":
-        """Return the result for display, without its `whole_paths` column if that is all true."""
+        """Return a query's rows for display, dropping `whole_paths` if it is true in all rows.
+
+        That column only marks the rows whose messages were followed to their last hop.
+        """
         if self.columns[-1] != _WHOLE_PATHS or not all(x[-1] for x in self.rows):
             return self
         return replace(self, columns=self.columns[:-1], rows=tuple(x[:-1] for x in self.rows))
@@ -194,7 +198,7 @@ def reads_hops(sql: str) -> bool:
 
 
 def hops_note(lake: Lake, since: datetime | None, until: datetime | None) -> str:
-    """Return a warning that counts a period's messages not routed to their last hop, or ""."""
+    """Return a warning of how many of a period's messages lack predicted later hops, or ""."""
     with named_frames(lake.spark) as sources:
         for name in required_tables(_NOT_FOLLOWED):
             rows, time = lake.read_or_empty(name), F.col(c.PUT_TIME)

@@ -323,7 +323,11 @@ def _table_statements(tables: Iterable[str], lake: str) -> list[str]:
 
 
 def _timeline_warning(tables: Iterable[str], lake: str) -> list[str]:
-    """Return a SQL comment that DuckDB cannot see snapshots stored as differences, if any are."""
+    """Return SQL comment lines to warn that a DuckDB script may miss later MQ configuration.
+
+    The list is empty unless the script reads configuration and the lake may store some snapshots
+    only as differences.
+    """
     content = {x.name for x in SNAPSHOT_CONTENT}
     may_have = is_uri(lake) or _table_exists(lake, SNAPSHOT_CHANGES.name)
     if not content.intersection(tables) or not may_have:

@@ -109,7 +109,9 @@ class OutcomeSums:
 
 
 def sum_outcomes(lake: Lake) -> OutcomeSums:
-    """Count the lake's routing outcomes by put, route and reason code, and by time bucket.
+    """Return the counts of routed messages that the report is built from.
+
+    They are grouped by put, route and reason code, and separately by time interval.
 
     Raises:
         MissingLakeError: there are neither outcomes nor messages.
@@ -160,7 +162,7 @@ def _read_outcomes(lake: Lake) -> DataFrame:
 
 
 def _count_over_time(lake: Lake, width: int) -> dict[tuple[int, str], int]:
-    """Count the successful outcomes that have a put_time, by time bucket and destination."""
+    """Count successfully routed messages by time interval and destination queue manager."""
     counts = _query_outcomes(lake, _COUNTS, width=width).collect()
     return {(row[_BUCKET], row[c.DEST_QMGR]): row[COUNT] for row in counts}
 
@@ -276,7 +278,7 @@ def follow_publications(aggregate: OutcomeSums, paths_of: OpenPaths) -> tuple[Pu
 
 
 def _busiest_topics(aggregate: OutcomeSums) -> list[_TopicOutcomes]:
-    """Return the `TOP_TOPICS` publishers and topics with the most outcomes, busiest first."""
+    """Return per-route message counts for the busiest publisher-topic pairs, busiest first."""
     key = (c.SNAPSHOT_ID, c.QMGR, c.OBJECT_NAME)
     arrived = aggregate.rows.where(
         (F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value)
@@ -297,7 +299,7 @@ def _busiest_topics(aggregate: OutcomeSums) -> list[_TopicOutcomes]:
 
 
 def _follow_in_snapshot(paths: Paths, published: Sequence[_TopicOutcomes]) -> Iterator[Publication]:
-    """Yield each topic's routed publications, traced through topic hosts to subscriptions."""
+    """Yield, per publisher and topic, where its publications' copies go and who subscribes."""
     paths.explore(x.place for x in published)
     for item in published:
         snapshot_id, qmgr, topic = item.key
@@ -311,7 +313,10 @@ def _follow_in_snapshot(paths: Paths, published: Sequence[_TopicOutcomes]) -> It
 def _copies(
     paths: Paths, step: Step, routes: Iterable[tuple[str, str | None, int]]
 ) -> tuple[Copies, ...]:
-    """Return a publication's copies per route: the publisher's, then those of topic hosts."""
+    """Return how many copies of a topic's publications each channel carries, and for whom.
+
+    The publisher's routes come first, then those on which topic hosts forward the copies.
+    """
     qmgr, copies, received = step.hop.place.qmgr, [], Counter[str]()
     hosts = {x.to.qmgr: paths.steps[x.to] for x in step.transfers if x.to and not x.subscription}
     for dest, channel, count in routes:

@@ -57,12 +57,12 @@ _Found = TypeVar("_Found", ChannelFinding, FailedPuts)
 
 
 def _surprise(kind: SurpriseKind, about: str, messages: int, text: str, ask: str = "") -> Finding:
-    """Build a report finding about routed messages, as a risk that does not change the verdict."""
+    """Return a notable fact about routed messages for the HTML report, rated only as a risk."""
     return Finding(kind, "", about, text, "", Impact.RISK, confirm=ask, recorded=messages)
 
 
 def surprise_json(finding: Finding) -> dict[str, Any]:
-    """Convert a report finding, such as a failed put or idle channel, to JSON for `surprises`."""
+    """Convert a finding of the HTML report, such as a failed put or idle channel, to JSON."""
     values = (finding.kind, finding.object, finding.messages, finding.summary, finding.confirm)
     return dict(zip(("kind", "about", "messages", "sentence", "ask"), values, strict=True))
 
@@ -95,7 +95,10 @@ def _all_findings(data: ReportData) -> Iterator[Finding]:
 
 
 def _without_default_snapshot(finding: _Found, newest: str) -> _Found:
-    """Blank a finding's snapshot name if it is the newest, so suggested commands omit it."""
+    """Return a report finding with no snapshot name if that is the newest, hence the default.
+
+    The commands suggested for the finding then need no --snapshot.
+    """
     return replace(finding, snapshot_id="") if finding.snapshot_id == newest else finding
 
 
@@ -154,7 +157,7 @@ def _rejected_messages_finding(error: str, messages: int) -> Finding:
 
 
 def _out_of_order_finding(qmgr: str, messages: int) -> Finding:
-    """Build the finding that a sender's messages arrived after later ones were routed."""
+    """Return a report finding that a sender's messages were routed out of their put order."""
     return _surprise(
         SurpriseKind.LATE,
         display_name(qmgr),
@@ -182,7 +185,7 @@ def _deviation_finding(deviation: Deviation) -> Finding:
 
 
 def _traffic_shift_finding(move: TrafficShift) -> Finding:
-    """Build the finding that messages changed routes with a new snapshot."""
+    """Return a report finding that messages changed route after a configuration change."""
     name = display_name(move.object_name)
     return _surprise(
         SurpriseKind.MOVED,
@@ -248,7 +251,7 @@ def _idle_channel_finding(item: ChannelFinding) -> Finding:
 
 
 def _request_text(item: ChannelFinding) -> str:
-    """Return "OBJECT at QMGR" for the main target of an idle, avoided or down channel's puts."""
+    """Return the queue that a report's finding on a channel concerns, as "OBJECT at QMGR"."""
     return object_at_qmgr(item.object_name, item.object_qmgr)
 
 

@@ -91,7 +91,7 @@ def outcome_counts(aggregate: OutcomeSums) -> tuple[int, int]:
 
 
 def busiest_puts(aggregate: OutcomeSums, limit: int) -> tuple[dict[str, Any], ...]:
-    """Return the combinations of sender and object that have the most outcomes."""
+    """Return the sender and target pairs with the most routed messages, with their counts."""
     put = (c.QMGR, c.OBJECT_NAME, c.OBJECT_TYPE, c.OBJECT_QMGR)
     puts = aggregate.rows.groupBy(*put).agg(F.sum(COUNT).alias("messages"))
     return tuple(x.asDict() for x in puts.orderBy(F.desc("messages"), *put).limit(limit).collect())
@@ -199,7 +199,7 @@ def read_report(lake: Lake, options: RouteOptions = _DEFAULTS) -> ReportData:
 
 
 def _path_fields(lake: Lake, aggregate: OutcomeSums, rule_set: RuleSet) -> Row:
-    """Return the report's fields that follow messages past the first hop, to their final result."""
+    """Return the report's data on what finally becomes of messages and publications, as a dict."""
     paths_of, newest = paths_by_snapshot(lake, rule_set), latest_snapshot(lake)
     return {
         "paths": paths_of(newest) if newest else None,
@@ -222,7 +222,7 @@ def _compare_with_observed(lake: Lake, options: RouteOptions) -> Conformity | No
 
 
 def _count_fields(lake: Lake, aggregate: OutcomeSums) -> Row:
-    """Return the report's totals, failures, route changes and time series, from the outcomes."""
+    """Return the report's message totals, failures, route changes and time series, as a dict."""
     outcomes, failed = outcome_counts(aggregate)
     used, missing = snapshots_used(lake, aggregate), read_failures(lake, aggregate, failed)
     return {
@@ -238,7 +238,10 @@ def _count_fields(lake: Lake, aggregate: OutcomeSums) -> Row:
 
 
 def _plan_fields(lake: Lake, aggregate: OutcomeSums) -> Row:
-    """Return the report's eliminations per rule, and its idle, avoided and down channels."""
+    """Return the report's data on unused or down channels, and on workload rules, as a dict.
+
+    For each workload rule, it counts the candidate destinations that the rule eliminated.
+    """
     plans = join_plan_traffic(lake, aggregate)
     holding, waiting = holding_channels(lake, aggregate, plans)
     return {

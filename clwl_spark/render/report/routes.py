@@ -150,7 +150,7 @@ def holding_channels(
 def _top_channel_findings(
     channels: DataFrame, weight: str, name: str, rule: Column
 ) -> tuple[ChannelFinding, ...]:
-    """Collect the 50 channels with the highest message count in column `weight`, as findings."""
+    """Return report entries for the 50 channels with the most messages in column `weight`."""
     rows: list[Any] = (
         channels.orderBy(F.desc(weight), *_LINK)
         .limit(TOP_FINDINGS)
@@ -168,7 +168,7 @@ def _top_channel_findings(
 
 
 def _messages_per_plan(lake: TableSource, aggregate: OutcomeSums) -> DataFrame:
-    """Count the routed messages per `plan_id`; a publication's copies count as one message."""
+    """Count routed messages per kind of put (`plan_id`); a publication's copies count once."""
     plans = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, _CHOICES)
     request = (c.PLAN_ID, c.SNAPSHOT_ID, c.QMGR, *_OBJECT)
     used = aggregate.rows.groupBy(*request).agg(F.sum(COUNT).alias(COUNT))
@@ -237,13 +237,19 @@ def _channel_usage(weighted: DataFrame, remote: DataFrame) -> DataFrame:
 
 
 def _busiest_plan(condition: Column) -> Column:
-    """Return a Spark aggregate: the snapshot and rule of the matching row with most messages."""
+    """Return a Spark aggregate that picks an example from the matching row with most messages.
+
+    The example is the row's snapshot ID, and the workload rule that eliminated its channel.
+    """
     example = F.struct(c.SNAPSHOT_ID, _RULE)
     return greatest_by(example, F.round(_MESSAGES, _DIGITS), where=condition)
 
 
 def _example_object(example: str) -> Column:
-    """Return a struct column of a put's target names, and the snapshot in the struct `example`."""
+    """Return a struct column that names an example put for a report: its target and snapshot.
+
+    The snapshot ID is taken from the struct column `example`.
+    """
     return F.struct(*_OBJECT, F.col(example)[c.SNAPSHOT_ID].alias(c.SNAPSHOT_ID))
 
 

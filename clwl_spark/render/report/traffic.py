@@ -91,13 +91,16 @@ class WholePaths:
 
     @property
     def _ranked(self) -> DispositionCounts:
-        """The counts of how messages end, with diagnosed backlogs added to rank their causes."""
+        """Routed message counts by final fate, with observed backlogs added to rank the faults."""
         causes = self.diagnosis.causes if self.diagnosis else []
         return replace(self.dispositions, backlogs={x.object: x.held for x in reversed(causes)})
 
     @property
     def assessment(self) -> Assessment:
-        """Whether the routed messages arrive, unless only the latest snapshot shows harm."""
+        """The verdict (ok, harm or unknown) on whether the routed messages arrive.
+
+        If only the latest configuration snapshot shows harm, its verdict is returned instead.
+        """
         routed = self._ranked.assessment_with(self.first_hops.failures.rejected)
         if self.diagnosis and self.diagnosis.assessment.verdict == Verdict.HARM != routed.verdict:
             now, name = self.diagnosis.assessment, self.diagnosis.snapshot_id
@@ -116,7 +119,7 @@ class WholePaths:
 
 
 def whole_path_traffic(context: Context) -> WholePaths:
-    """Count the routed messages and how they finally end, and diagnose the latest snapshot."""
+    """Return routed message counts by final fate, and the latest configuration's faults."""
     first_hops = first_hop_traffic(context)
     if not first_hops.outcomes:
         return WholePaths(first_hops, DispositionCounts())
@@ -131,7 +134,7 @@ def whole_path_traffic(context: Context) -> WholePaths:
 
 
 def _aggregate_outcomes(lake: Lake) -> Traffic:
-    """Count the lake's outcomes by time, channel, put and failure; empty if nothing is routed."""
+    """Count routed messages by time, channel, put and failure; empty if nothing is routed."""
     if not lake.exists(OUTCOMES.name):
         return Traffic()
     try:
