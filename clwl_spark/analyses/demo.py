@@ -14,7 +14,7 @@ from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.route_lake import route_lake
-from clwl_spark.pipeline.snapshots.ingest import IngestOptions, IngestSummary, ingest
+from clwl_spark.pipeline.snapshots.ingest import IngestSettings, IngestSummary, ingest
 from clwl_spark.pipeline.snapshots.listing import unchecked_snapshots
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.frames import frame_from_rows
@@ -53,11 +53,11 @@ def build_demo_lake(
     samples = samples_folder()
     _check_is_demo(lake)
     progress("ingest", 0, 1)
-    ingested = ingest(lake, [samples / "topology"], SNAPSHOT, IngestOptions(_VALID_FROM))
+    ingested = ingest(lake, [samples / "topology"], SNAPSHOT, IngestSettings(_VALID_FROM))
     progress("ingest", 1, 1)
     _append_messages(lake, samples / "messages.csv", day=0)
     if two_days:
-        next_day = IngestOptions(_VALID_FROM + timedelta(days=1), base=SNAPSHOT)
+        next_day = IngestSettings(_VALID_FROM + timedelta(days=1), base=SNAPSHOT)
         ingest(lake, [samples / "change" / f"{_NEXT_DAY}.mqsc"], _NEXT_DAY, next_day)
         _append_messages(lake, samples / "messages.csv", day=1)
     for name in unchecked_snapshots(lake):
@@ -92,5 +92,5 @@ def _check_night(lake: Lake, script: Path) -> ValidationReport | None:
     statuses = {x.snapshot_id: x.status for x in snapshot_catalog(lake).ordered}
     if statuses.get(NIGHT) == SnapshotStatus.QUARANTINED.value:
         return None
-    ingest(lake, [script], NIGHT, IngestOptions(_NIGHT_FROM, NIGHT_QMGR, SNAPSHOT))
+    ingest(lake, [script], NIGHT, IngestSettings(_NIGHT_FROM, NIGHT_QMGR, SNAPSHOT))
     return validate_snapshot(lake, NIGHT)

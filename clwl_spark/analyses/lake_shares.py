@@ -151,7 +151,7 @@ def _sum_expected(routes: Sequence[Row], keys: tuple[str, ...]) -> list[Row]:
     ]
 
 
-def advise_weights(
+def advise_weights_in_lake(
     context: Context, snapshot_id: str, put: PutVolume, ratio: Mapping[str, int]
 ) -> Advice:
     """Return the channel weights that come closest to a ratio of messages between the hosts.

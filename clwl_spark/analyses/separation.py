@@ -527,7 +527,7 @@ def _count_neighbours(selected_routes: DataFrame, routes: DataFrame) -> DataFram
     )
 
 
-class Leg(NamedTuple):
+class Transport(NamedTuple):
     """A queue manager's transmission queue, and the channel that takes messages from it.
 
     Attributes:
@@ -545,7 +545,7 @@ class Leg(NamedTuple):
 
 def possible_legs(
     starts: Sequence[Put], network: Network, rule_set: RuleSet
-) -> dict[Put, frozenset[Leg]]:
+) -> dict[Put, frozenset[Transport]]:
     """Return the channels and transmission queues that each put's messages can use, on all hops."""
     chosen = Paths(network, replace(rule_set, exit_function=None))
 
@@ -584,17 +584,17 @@ def _routes_with_standbys(plan: PutPlan) -> list[Row]:
     ]
 
 
-def _hop_legs(hop: Hop, queues: TransmissionQueues) -> Iterator[Leg]:
+def _hop_legs(hop: Hop, queues: TransmissionQueues) -> Iterator[Transport]:
     """Yield each (xmitq, channel) by which a put can leave a qmgr, now and after a restart."""
     qmgr, plan = hop.place.qmgr, hop.plan
     if plan[c.REASON] == 0 and plan[c.KIND] == PlanKind.XMITQ:
         to = next((x.qmgr for x, _ in hop.onward), plan[c.RESOLVED_QMGR])
-        yield Leg(qmgr, plan[c.XMITQ], None, to)
+        yield Transport(qmgr, plan[c.XMITQ], None, to)
     for route in (x for x in hop.routes if not x[c.IS_LOCAL]):
         channel, to = route[c.CHANNEL], route[c.DEST_QMGR]
         then = xmitq_after_next_start(channel, queues)
         for xmitq in (current_xmitq(channel, to, queues), then):
-            yield Leg(qmgr, xmitq, channel, to, is_lasting=xmitq == then)
+            yield Transport(qmgr, xmitq, channel, to, is_lasting=xmitq == then)
 
 
 class UnknownQueueError(InputError):

@@ -221,7 +221,7 @@ def validate_snapshots(
     # Great Expectations takes seconds to import.
     from clwl_spark.checks.gates import validate as checks  # noqa: PLC0415
 
-    options = checks.ValidateOptions(tuple(gates), suite_table=suite_table)
+    options = checks.ValidationSettings(tuple(gates), suite_table=suite_table)
     *earlier, newest = [name] if name is not None else [x.snapshot_id for x in snapshots.refs]
     judge = releasing()(checks.run_snapshot_gates)
     reports = (judge(snapshots.source, x, options) for x in earlier)
@@ -249,7 +249,7 @@ def check_outcomes(
     check_column_types(dict(outcomes.dtypes), OUTCOMES)
     if messages is not None:
         check_column_types(dict(messages.dtypes), MESSAGES)
-    options = checks.ValidateOptions(tuple(gates), suite_table=suite_table)
+    options = checks.ValidationSettings(tuple(gates), suite_table=suite_table)
     with releasing():
         # The gates read the outcomes several times, and each read would route them again.
         rows = checkpoint(outcomes)

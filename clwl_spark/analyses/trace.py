@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from math import isfinite
 
-from clwl_spark.analyses.explain.caveats import collect_caveats, sender_channels
+from clwl_spark.analyses.explain.caveats import channels_serving_put, collect_caveats
 from clwl_spark.analyses.explain.explain import cached_paths
 from clwl_spark.analyses.fixes import FixCheck, simulate_fixes
 from clwl_spark.errors import UsageError
@@ -93,7 +93,7 @@ def _planned_puts(snapshot: Snapshot, hops: Sequence[Hop]) -> list[PlannedPut]:
     for hop, put in zip(hops, puts, strict=True):
         for to, _ in hop.onward:
             channels[to] += [x[c.CHANNEL] for x in hop.routes if x[c.DEST_QMGR] == to.qmgr]
-            channels[to] += sender_channels(put)
+            channels[to] += channels_serving_put(put)
     by_queue = (hop for hop in hops if hop.plan[c.KIND] == PlanKind.QUEUE)
     chosen = {hops[0].place, *(to for hop in by_queue for to, _ in hop.onward)}
     return [

@@ -19,7 +19,7 @@ from typing import Any, Final
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.analyses.explain.caveats import OBJECT_CHECKS, collect_caveats, sender_channels
+from clwl_spark.analyses.explain.caveats import OBJECT_CHECKS, channels_serving_put, collect_caveats
 from clwl_spark.analyses.reallocate.events import (
     ALL_WAIT,
     ChannelEvent,
@@ -637,7 +637,7 @@ class _HopLocator:
         has_arrived = hop.number > 1 or plan[c.VIA] == Via.CLUSTER
         before = [x for x, to in self.sent if to == row[c.QMGR]]
         channels = [y[c.CHANNEL] for x in before for y in x.routes]
-        channels += [name for x in before for name in sender_channels(x)]
+        channels += [name for x in before for name in channels_serving_put(x)]
         is_addressed = bool(before) and before[-1].plan[c.KIND] != PlanKind.QUEUE
         put = PlannedPut(snapshot, plan, candidates, taken, has_arrived, channels, is_addressed)
         self.sent.append((put, row[c.DEST_QMGR]))

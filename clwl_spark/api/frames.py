@@ -15,7 +15,7 @@ from clwl_spark.commands.where import WhereResult
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.render.assertions import assertions_headline
 from clwl_spark.render.notebook import rows_to_pandas
-from clwl_spark.render.questions.asking import Answer
+from clwl_spark.render.questions.asking import QueryAnswer
 from clwl_spark.snapshots.comparison import WRITABLE
 from clwl_spark.tables import columns as c
 
@@ -71,7 +71,7 @@ def sweep_frame(result: SweepResult) -> pd.DataFrame:
     return _with_attrs(rows_to_pandas(rows, _CASE), **totals)
 
 
-def answer_frame(answer: Answer) -> pd.DataFrame:
+def answer_frame(answer: QueryAnswer) -> pd.DataFrame:
     """Return a built-in query's rows as a pandas DataFrame, with its description in `attrs`."""
     result, question = answer.result, answer.result.question
     frame = rows_to_pandas(

@@ -130,7 +130,7 @@ from clwl_spark.commands.state import (
     StateVerification,
 )
 from clwl_spark.commands.upgrade import UpgradeResult
-from clwl_spark.commands.xmitq import Interruption, SwitchResult, TransmissionQueues
+from clwl_spark.commands.xmitq import Interruption, SwitchResult, XmitqResult
 from clwl_spark.errors import GateError, InputError, UsageError
 from clwl_spark.mq.vocabulary import Bind, ObjectType, Reach, Via
 from clwl_spark.paths.model import MAX_HOPS
@@ -1251,7 +1251,7 @@ class OpenLake:
             raise UsageError("port must be between 0 and 65535, and timeout must be above 0")
         names = as_names("allow_host", allow_host)
         access = guard.Access.for_address(host, names, os.environ.get("CLWL_TOKEN"))
-        app = server.create_app(self._context, access, server.Limits(seconds=timeout))
+        app = server.create_app(self._context, access, server.RequestLimits(seconds=timeout))
         listener = server.listen(host, port)
         explorer = RunningExplorer(
             server.url_of(listener, access), server.server_for(app), listener
@@ -1306,7 +1306,7 @@ class OpenLake:
         batch: int = 50,
         since: TimeOption | None = None,
         backlog: int | None = None,
-    ) -> Result[TransmissionQueues | SwitchResult]:
+    ) -> Result[XmitqResult | SwitchResult]:
         """Show each cluster-sender channel's transmission queue, or simulate a pending switch.
 
         Args:

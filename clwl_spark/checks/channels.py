@@ -16,7 +16,7 @@ from clwl_spark.paths.connections import (
     list_connections,
     trigger_fault,
 )
-from clwl_spark.paths.model import Answer, Obstacle
+from clwl_spark.paths.model import ChannelAnswer, Obstacle
 from clwl_spark.paths.network import Network
 from clwl_spark.rows import Row
 from clwl_spark.tables import (
@@ -85,7 +85,10 @@ def _obstacle_findings(usage: FlowUsage) -> Iterator[Finding]:
             if x in met or x.cause != "CHANNEL_DOWN" or depth:
                 met[x].add(connection)
     for x, own_connections in met.items():
-        if (x.cause, x.answer) != ("NO_RECEIVER", Answer.UNKNOWN):  # That is a gap in the files.
+        if (x.cause, x.answer) != (
+            "NO_RECEIVER",
+            ChannelAnswer.UNKNOWN,
+        ):  # That is a gap in the files.
             yield _obstacle_finding(usage, x, sorted(own_connections), shares[x])
 
 
@@ -95,7 +98,7 @@ def _obstacle_finding(
     """Build the finding for a fault that may stop a channel, with the puts that it affects."""
     network, (_, channel, dest, is_automatic) = usage.network, met[0]
     statuses = {x: connection_statuses(network, x) for x in met}
-    flows, is_certain = usage.affected(shares), obstacle.answer == Answer.NO
+    flows, is_certain = usage.affected(shares), obstacle.answer == ChannelAnswer.NO
     waiting = max((row.get(c.CURDEPTH) or 0 for row, _ in obstacle.evidence), default=0)
     impact = Impact.HARM if is_certain else Impact.SUSPECTED
     if not (flows or waiting):

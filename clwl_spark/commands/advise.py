@@ -87,7 +87,7 @@ class AdviseOptions(Options):
 
 def run(context: Context, options: AdviseOptions) -> Advice | NewHost:
     """Return CLWLWGHT values for a wanted message split, or the MQSC for a new queue host."""
-    from clwl_spark.analyses.lake_shares import advise_weights
+    from clwl_spark.analyses.lake_shares import advise_weights_in_lake
     from clwl_spark.analyses.new_host import advise_new_host
     from clwl_spark.analyses.shares.expected import PutVolume
     from clwl_spark.paths.model import Put
@@ -99,7 +99,7 @@ def run(context: Context, options: AdviseOptions) -> Advice | NewHost:
             context.lake, put, str(options.add_host), snapshot_id, context.rule_set()
         )
     volume = PutVolume(options.qmgr, options.object_name)
-    return advise_weights(context, snapshot_id, volume, options.want)
+    return advise_weights_in_lake(context, snapshot_id, volume, options.want)
 
 
 def _run_suggesting_explain(context: Context, options: AdviseOptions) -> Advice | NewHost:

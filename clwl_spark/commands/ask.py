@@ -15,7 +15,7 @@ from clwl_spark.mq import jms
 
 if TYPE_CHECKING:
     from clwl_spark.pipeline.context import Context
-    from clwl_spark.render.questions.asking import Answer, AnswerPage, QuestionList, ViewList
+    from clwl_spark.render.questions.asking import AnswerPage, QueryAnswer, QuestionList, ViewList
     from clwl_spark.render.questions.sql import Question
     from clwl_spark.render.screen import Screen
     from clwl_spark.settings import Settings
@@ -101,9 +101,9 @@ class AskOptions(Options):
         return TableAccess(required_tables(*(x.sql for x in questions)), needs=OUTCOMES.name)
 
 
-def run(context: Context, options: AskOptions) -> Answer:
+def run(context: Context, options: AskOptions) -> QueryAnswer:
     """Run the named built-in SQL query on the routed messages, and return its first rows."""
-    from clwl_spark.render.questions.asking import Answer, run_questions
+    from clwl_spark.render.questions.asking import QueryAnswer, run_questions
     from clwl_spark.snapshots.catalog import snapshot_catalog
     from clwl_spark.tables import SNAPSHOTS
     from clwl_spark.time_options import parse_since_until
@@ -112,10 +112,10 @@ def run(context: Context, options: AskOptions) -> Answer:
     (result,) = run_questions(context, [options.question()], options.limit, span)
     if SNAPSHOTS.name in options.table_access().reads and context.source.exists(SNAPSHOTS.name):
         snapshot_catalog(context.source).note_skipped()
-    return Answer(result)
+    return QueryAnswer(result)
 
 
-def show(_context: Context, _options: AskOptions, answer: Answer) -> TextParts:
+def show(_context: Context, _options: AskOptions, answer: QueryAnswer) -> TextParts:
     """Yield a built-in query's title, rows and legend for a terminal."""
     from clwl_spark.render.questions.answers import answer_table
 

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from clwl_spark.logs import OnProgress
     from clwl_spark.pipeline.context import Context
     from clwl_spark.pipeline.snapshots.ingest import IngestSummary
-    from clwl_spark.snapshots.collect.client import Limits
+    from clwl_spark.snapshots.collect.client import CollectLimits
     from clwl_spark.snapshots.collect.run import Replies
 
 _MAX_CONCURRENT: Final = 200
@@ -114,12 +114,12 @@ class CollectOptions(Options):
         except (UsageError, OverflowError):
             raise UsageError(f"--keep must be a duration such as 30d, not {self.keep!r}") from None
 
-    def limits(self) -> Limits:
+    def limits(self) -> CollectLimits:
         """Parse and check the concurrency, time, retry and size limits for MQ's REST requests."""
-        from clwl_spark.snapshots.collect.client import Limits
+        from clwl_spark.snapshots.collect.client import CollectLimits
         from clwl_spark.text.limits import DUMP_BYTES
 
-        return Limits(
+        return CollectLimits(
             _check_range("--concurrency", self.concurrency, 1, _MAX_CONCURRENT),
             _parse_seconds("--timeout", self.timeout),
             _check_range("--retries", self.retries, 0, 100),

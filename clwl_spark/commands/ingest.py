@@ -78,7 +78,7 @@ class IngestOptions(Options):
         check_snapshot_name(self.snapshot)
         self.reading()
 
-    def reading(self) -> snapshots.IngestOptions:
+    def reading(self) -> snapshots.IngestSettings:
         """Return the parsed options for reading MQ configuration files into a snapshot."""
         from clwl_spark.pipeline.snapshots import ingest as snapshots
         from clwl_spark.time_options import parse_time_option
@@ -86,7 +86,7 @@ class IngestOptions(Options):
         start = (
             None if self.valid_from is None else parse_time_option("--valid-from", self.valid_from)
         )
-        return snapshots.IngestOptions(
+        return snapshots.IngestSettings(
             start, self.observer, self.base, self.encoding, self.strict, self.member or ()
         )
 

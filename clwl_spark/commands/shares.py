@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from clwl_spark.pipeline.context import Context
 
 
-def parse_count(text: str) -> tuple[str, int] | None:
+def parse_object_count(text: str) -> tuple[str, int] | None:
     """Parse `NAME` or `NAME=COUNT`. Return None if the name is blank or the count not positive."""
     name, equals, number = text.rpartition("=")
     name, count = (name, number) if equals else (text, "1")
@@ -30,7 +30,7 @@ def _parse_objects(texts: Sequence[str]) -> Counter[str]:
     """Parse the `NAME[=COUNT]` values of --object into a total message count for each queue."""
     counts: Counter[str] = Counter()
     for text in map(jms.without_options, texts):
-        if not (parsed := parse_count(text)):
+        if not (parsed := parse_object_count(text)):
             raise UsageError(
                 f"invalid --object {text}: expected NAME or NAME=COUNT with a positive count, "
                 "such as ORDERS=3"

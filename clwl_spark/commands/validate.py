@@ -142,7 +142,7 @@ def _run_gates(context: Context, options: ValidateOptions) -> ValidationReport:
     from clwl_spark.checks.gates import validate as checks
     from clwl_spark.render.questions.asking import open_view
 
-    gate_options = checks.ValidateOptions(
+    gate_options = checks.ValidationSettings(
         tuple(options.gates),
         data_docs=options.data_docs,
         least_agreement=context.settings.least_agreement,

@@ -12,7 +12,7 @@ from clwl_spark.analyses.options import SweepTarget, WhatIfMethod
 from clwl_spark.commands.base import flags
 from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag
 from clwl_spark.commands.base.runner import LakeOrFiles, execute
-from clwl_spark.commands.shares import parse_count
+from clwl_spark.commands.shares import parse_object_count
 from clwl_spark.errors import UsageError, did_you_mean
 from clwl_spark.mq import jms
 
@@ -120,7 +120,7 @@ def _parse_put(text: str) -> PutVolume:
     from clwl_spark.analyses.shares.expected import PutVolume
 
     qmgr, _, rest = text.partition(":")
-    if not qmgr or not (parsed := parse_count(jms.without_options(rest))):
+    if not qmgr or not (parsed := parse_object_count(jms.without_options(rest))):
         raise UsageError(
             f"invalid --put {text}: expected QM:OBJECT or QM:OBJECT=COUNT with a positive "
             "count, such as QM1:ORDERS=3"

@@ -113,7 +113,7 @@ class XmitqOptions(Options):
 
 
 @dataclass(frozen=True, slots=True)
-class TransmissionQueues:
+class XmitqResult:
     """The current and next transmission queue of a queue manager's cluster-sender channels."""
 
     qmgr: str
@@ -137,7 +137,7 @@ class SwitchResult:
         return {**self.summary.to_json(), "steps": list(self.steps)}
 
 
-def run(context: Context, options: XmitqOptions) -> TransmissionQueues | SwitchResult:
+def run(context: Context, options: XmitqOptions) -> XmitqResult | SwitchResult:
     """Return the transmission queue of each cluster-sender channel of a queue manager.
 
     With --start-at, simulate one channel's switch to its new transmission queue instead, and store
@@ -151,7 +151,7 @@ def run(context: Context, options: XmitqOptions) -> TransmissionQueues | SwitchR
     if options.channel is not None:
         channels = _select_channel(channels, options, snapshot_id)
     if options.start_at is None:
-        return TransmissionQueues(options.qmgr, snapshot_id, channels)
+        return XmitqResult(options.qmgr, snapshot_id, channels)
     pending = next((x for x in channels if x.pending), None)
     if pending is None:
         raise UsageError(
@@ -244,7 +244,7 @@ def _parse_interruptions(
 
 
 def show(
-    _context: Context, _options: XmitqOptions, result: TransmissionQueues | SwitchResult
+    _context: Context, _options: XmitqOptions, result: XmitqResult | SwitchResult
 ) -> TextParts:
     """Yield terminal text on CLUSSDR channels' transmission queues, or on a simulated switch."""
     from clwl_spark.render.transmission import render_switch, render_xmitq_channels

@@ -10,7 +10,7 @@ URI: Final = r"^(?:queue://(?P<qmgr>[^/]*)/(?P<queue>[^?]+)|topic://(?P<topic>[^
 _SCHEMES: Final = ("queue://", "topic://")
 
 
-class Destination(NamedTuple):
+class JmsDestination(NamedTuple):
     """The object name, object queue manager and object type that a put names."""
 
     object_name: str
@@ -20,32 +20,32 @@ class Destination(NamedTuple):
 
 def parse_destination(
     name: str, object_qmgr: str = "", object_type: str = ObjectType.QUEUE.value
-) -> Destination:
+) -> JmsDestination:
     """Split a JMS URI into object name, queue manager and type. A plain name is kept as it is.
 
     Raise `UsageError` if the URI is incomplete, or contradicts the other arguments.
     """
     if not name.startswith(_SCHEMES):
-        return Destination(name, object_qmgr, object_type)
+        return JmsDestination(name, object_qmgr, object_type)
     if not (uri := re.match(URI, name)):
         raise UsageError(
             f"{name} is not a valid JMS destination. Use queue:///QUEUE, queue://QMGR/QUEUE or "
             "topic://STRING"
         )
     if uri["topic"]:
-        return Destination(uri["topic"], object_qmgr, ObjectType.TOPIC.value)
+        return JmsDestination(uri["topic"], object_qmgr, ObjectType.TOPIC.value)
     if object_type == ObjectType.TOPIC or len({uri["qmgr"], object_qmgr} - {""}) > 1:
         raise UsageError(
             f"{name} contradicts the object type or object queue manager that is also given. "
             "Specify only the URI"
         )
-    return Destination(uri["queue"], uri["qmgr"] or object_qmgr, object_type)
+    return JmsDestination(uri["queue"], uri["qmgr"] or object_qmgr, object_type)
 
 
 def queue_name(name: str) -> str:
     """Return the queue in a name or JMS URI; raise `UsageError` for a topic or queue manager."""
     found = parse_destination(name)
-    if found != Destination(found.object_name):
+    if found != JmsDestination(found.object_name):
         raise UsageError(
             f"{name} names a queue manager or a topic, but only a queue can be used here. Specify "
             "queue:///QUEUE, or use `clwl explain` or `clwl trace` for this destination"
@@ -59,7 +59,7 @@ def expand_uri(options: object) -> None:
     It also sets `object_qmgr` and `object_type`, if the class has them.
     """
     if str(getattr(options, "object_name", "")).startswith(_SCHEMES):
-        fields = {x: getattr(options, x) for x in Destination._fields if hasattr(options, x)}
+        fields = {x: getattr(options, x) for x in JmsDestination._fields if hasattr(options, x)}
         others = {x: y for x, y in fields.items() if y and x != "object_name"}
         found = parse_destination(fields["object_name"], **others)
         for name in fields:

@@ -23,7 +23,7 @@ from clwl_spark.mq.vocabulary import (
     RULE_TYPES,
     expanded_authorities,
 )
-from clwl_spark.paths.model import Answer, ChannelCheck, Obstacle
+from clwl_spark.paths.model import ChannelAnswer, ChannelCheck, Obstacle
 from clwl_spark.paths.network import Network, cached_per_network
 from clwl_spark.rows import Row
 from clwl_spark.tables import AUTHORITIES
@@ -200,18 +200,18 @@ def check_chlauth(network: Network, entrance: Entrance) -> ChannelCheck:
         return ChannelCheck(doubts, is_assumed=has_blocks)
     is_enabled = network.attribute(qmgr, "qmgr", qmgr, "CHLAUTH") or network.is_scripted(qmgr)
     answer = (
-        Answer.NO
+        ChannelAnswer.NO
         if is_blocked and is_enabled and has_all_chlauth_rules(network, qmgr)
-        else Answer.UNKNOWN
+        else ChannelAnswer.UNKNOWN
     )
     name, origin = rule.row[c.OBJECT], f" from {remote}" if remote else ""
-    verb = "blocks" if answer == Answer.NO else "may block"
+    verb = "blocks" if answer == ChannelAnswer.NO else "may block"
     text = f"CHLAUTH rule {name} on {qmgr} {verb} channel {channel}{origin}"
     is_client = network.channel(qmgr, channel).get(c.CHLTYPE) in CLIENT_CHANNELS
     caller = {"CLNTUSER": ...} if is_client else {"QMNAME": remote or ...}
     check = commands.display("CHLAUTH", channel, MATCH="RUNCHECK", ADDRESS=..., **caller)
     fix = run = f"run {check} on {qmgr}"
-    if answer == Answer.NO:
+    if answer == ChannelAnswer.NO:
         allow = {"TYPE": "QMGRMAP", "QMNAME": remote or ..., "USERSRC": "CHANNEL"}
         command = commands.command("SET", "CHLAUTH", channel, **allow, ACTION="REPLACE")
         fix = f"remove the rule, or let the sender in with {command} on {qmgr}"
@@ -232,7 +232,9 @@ def _unseen_rule_doubts(network: Network, qmgr: str) -> Iterator[Obstacle]:
         display = commands.display("CHLAUTH", "*", "ALL")
         text = f"{qmgr} now has CHLAUTH(ENABLED), and its rules are not in the files"
         fix = f"add the output of {display} from {qmgr}"
-        yield Obstacle(Answer.UNKNOWN, "CHLAUTH", qmgr, qmgr, text, fix, f"{display} on {qmgr}")
+        yield Obstacle(
+            ChannelAnswer.UNKNOWN, "CHLAUTH", qmgr, qmgr, text, fix, f"{display} on {qmgr}"
+        )
 
 
 def _blocked_user_doubts(network: Network, entrance: Entrance) -> Iterator[Obstacle]:
@@ -256,7 +258,7 @@ def _blocked_user_doubts(network: Network, entrance: Entrance) -> Iterator[Obsta
     if added and ("" in users or "*MQADMIN" in added or not added.isdisjoint(users)):
         text = f"a CHLAUTH rule on {qmgr} now blocks {join_names(added)} on channel {channel}"
         check = f"{commands.display('CHSTATUS', channel, 'MCAUSER')} on {qmgr}"
-        yield Obstacle(Answer.UNKNOWN, "CHLAUTH", qmgr, channel, text, f"run {check}", check)
+        yield Obstacle(ChannelAnswer.UNKNOWN, "CHLAUTH", qmgr, channel, text, f"run {check}", check)
 
 
 def _possible_users(network: Network, entrance: Entrance) -> set[str]:
@@ -282,7 +284,7 @@ def changed_user_doubts(network: Network, entrance: Entrance) -> Iterator[Obstac
         text = f"channel {channel} on {qmgr} may now {texts[0]}"
         check = f"{commands.display('CHSTATUS', channel, 'MCAUSER')} on {qmgr}"
         fix = f"run {check}, and check that the new user can do all that its senders need"
-        yield Obstacle(Answer.UNKNOWN, "AUTHORITY", qmgr, channel, text, fix, check)
+        yield Obstacle(ChannelAnswer.UNKNOWN, "AUTHORITY", qmgr, channel, text, fix, check)
 
 
 def _uses_context(network: Network, entrance: Entrance) -> bool:
@@ -392,4 +394,4 @@ def _authority_obstacle(
     add = commands.command("SET", "AUTHREC", None, PROFILE=name, **about, AUTHADD=permissions)
     fix = f"run {check}. If the authority is missing, run {add}"
     evidence = tuple((x, f"{user} has {x[c.AUTHORITIES] or 'no authority'}") for x in grant.rows)
-    return Obstacle(Answer.UNKNOWN, "AUTHORITY", qmgr, channel, text, fix, check, evidence)
+    return Obstacle(ChannelAnswer.UNKNOWN, "AUTHORITY", qmgr, channel, text, fix, check, evidence)

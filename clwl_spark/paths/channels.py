@@ -19,7 +19,7 @@ from clwl_spark.mq.vocabulary import (
 )
 from clwl_spark.paths.connections import Connection, can_put, can_start
 from clwl_spark.paths.model import (
-    Answer,
+    ChannelAnswer,
     ChannelCheck,
     DetailAndFix,
     Ending,
@@ -65,7 +65,7 @@ class Link(NamedTuple):
     def endings(self, check: ChannelCheck) -> list[Ending]:
         """Turn each fault of a channel into a delivery result: waiting if certain, or unknown."""
         return [
-            (self.waiting if x.answer == Answer.NO else self.doubt)(
+            (self.waiting if x.answer == ChannelAnswer.NO else self.doubt)(
                 x.cause, x.object, x.owner, (x.text, x.fix)
             )
             for x in check.obstacles

@@ -25,7 +25,7 @@ from clwl_spark.paths.access import (
     check_chlauth,
     has_qmgrmap_rules,
 )
-from clwl_spark.paths.model import ANY_QUEUE, Answer, ChannelCheck, Obstacle, Put
+from clwl_spark.paths.model import ANY_QUEUE, ChannelAnswer, ChannelCheck, Obstacle, Put
 from clwl_spark.paths.network import Network, cached_per_network
 from clwl_spark.rows import Row
 from clwl_spark.tables import (
@@ -206,7 +206,7 @@ class _Ends:
             return f"{shown} on {self.connection.dest}"
         return f"{commands.command('PING', 'CHANNEL', self.connection.channel)} on {where}"
 
-    def obstacle(self, answer: Answer, cause: str, text: str, fix: str, at: Row) -> Obstacle:
+    def obstacle(self, answer: ChannelAnswer, cause: str, text: str, fix: str, at: Row) -> Obstacle:
         """Build the report of a fault in the channel definition `at`, with its fix and evidence."""
         rows = {id(x): x for x in (at, self.sender, self.receiver) if x}.values()
         evidence = tuple((x, f"{x[c.CHLTYPE]} {x[c.CHANNEL]} on {x[c.QMGR]}") for x in rows)
@@ -214,7 +214,7 @@ class _Ends:
 
     def unconfirmed(self, cause: str, text: str, at: Row) -> Obstacle:
         """Build a warning that a changed channel attribute must be tested by connecting."""
-        return self.obstacle(Answer.UNKNOWN, cause, text, f"check it with {self.ping}", at)
+        return self.obstacle(ChannelAnswer.UNKNOWN, cause, text, f"check it with {self.ping}", at)
 
 
 def connection_statuses(network: Network, connection: Connection) -> set[str]:
@@ -281,7 +281,7 @@ def _run_checks(
     def inspect(ends: _Ends) -> ChannelCheck:
         found = [x for check in checks for x in check(ends)]
         dest = Entrance(connection.dest, connection.channel, connection.qmgr)
-        if any((x.cause, x.answer) == ("PORT", Answer.NO) for x in found):
+        if any((x.cause, x.answer) == ("PORT", ChannelAnswer.NO) for x in found):
             found = [x for x in found if x.cause != "ADDRESS"]
         if not ends.receiver:
             return ChannelCheck(found)
@@ -305,7 +305,9 @@ def _run_checks(
         # A neighbour on the same machine does reach localhost.
         lasting = ("NO_RECEIVER", "LOCALHOST" if "RETRYING" in ends.statuses else "")
         check = ChannelCheck([x for x in check.obstacles if x not in old or x.cause in lasting])
-    return check._replace(obstacles=sorted(check.obstacles, key=lambda x: x.answer != Answer.NO))
+    return check._replace(
+        obstacles=sorted(check.obstacles, key=lambda x: x.answer != ChannelAnswer.NO)
+    )
 
 
 def list_connections(network: Network) -> Iterator[Connection]:
@@ -377,7 +379,7 @@ def _check_channel_pair(ends: _Ends) -> Iterator[Obstacle]:
                 f"{receiver[c.CHLTYPE]} on {dest}, and {ends.caller[c.QMGR]} has no CONNAME for it"
             )
             yield ends.obstacle(
-                Answer.NO,
+                ChannelAnswer.NO,
                 "PAIR",
                 text,
                 _alter_channel(ends.caller, CONNAME=...),
@@ -403,11 +405,11 @@ def _missing_receiver_obstacles(ends: _Ends) -> Iterator[Obstacle]:
             text += f". It has one named {similar}"
         cipher = sender.get(c.SSLCIPH) or None
         fix = f"{commands.define('CHANNEL', channel, CHLTYPE='RCVR', SSLCIPH=cipher)} on {dest}"
-        yield replace(ends.obstacle(Answer.NO, "NO_RECEIVER", text, fix, sender), owner=dest)
+        yield replace(ends.obstacle(ChannelAnswer.NO, "NO_RECEIVER", text, fix, sender), owner=dest)
     elif not is_linked:
         text = f"the snapshot has no receiver for channel {channel} of {qmgr}"
         fix = f"ingest the output of {commands.display('CHANNEL', '*', 'ALL')} from its other end"
-        yield Obstacle(Answer.UNKNOWN, "NO_RECEIVER", qmgr, channel, text, fix)
+        yield Obstacle(ChannelAnswer.UNKNOWN, "NO_RECEIVER", qmgr, channel, text, fix)
 
 
 def _similar_receiver(network: Network, qmgr: str, channel: str) -> str:
@@ -433,7 +435,7 @@ def _check_loopback(ends: _Ends) -> Iterator[Obstacle]:
             f"connects to its own machine instead of {called}"
         )
         fix = f"{_alter_channel(ends.caller, CONNAME=...)}, with the real address of {called}"
-        yield ends.obstacle(Answer.UNKNOWN, "LOCALHOST", text, fix, ends.caller)
+        yield ends.obstacle(ChannelAnswer.UNKNOWN, "LOCALHOST", text, fix, ends.caller)
 
 
 @cached_per_network
@@ -468,7 +470,7 @@ def _check_address(ends: _Ends) -> Iterator[Obstacle]:
         conname = real[min(real)][c.CONNAME]
         text = f"{ends.calling} and retries, but {called} advertises {conname}"
         fix = _alter_channel(ends.caller, CONNAME=conname)
-        yield ends.obstacle(Answer.UNKNOWN, "ADDRESS", text, fix, ends.caller)
+        yield ends.obstacle(ChannelAnswer.UNKNOWN, "ADDRESS", text, fix, ends.caller)
 
 
 @cached_per_network
@@ -498,7 +500,9 @@ def _check_listener(ends: _Ends) -> Iterator[Obstacle]:
 
     def about(listener: Row, text: str, fix: str) -> Obstacle:
         name = listener[c.LISTENER]
-        return Obstacle(Answer.UNKNOWN, "LISTENER", called, name, text, fix, confirm, evidence)
+        return Obstacle(
+            ChannelAnswer.UNKNOWN, "LISTENER", called, name, text, fix, confirm, evidence
+        )
 
     # A first listener takes nothing from channels that connected without one.
     is_first = old and not old.listeners and old.addresses == ends.addresses
@@ -514,7 +518,7 @@ def _check_listener(ends: _Ends) -> Iterator[Obstacle]:
         )
         alter = _alter_channel(ends.caller, CONNAME=corrected)
         fix = f"{alter}, or start a listener on port {ports[0]}"
-        answer = Answer.NO if is_certain else Answer.UNKNOWN
+        answer = ChannelAnswer.NO if is_certain else ChannelAnswer.UNKNOWN
         found = ends.obstacle(answer, "PORT", text, fix, ends.caller)
         yield replace(found, confirm=confirm, evidence=(*found.evidence, *evidence))
     elif ends.matching and not is_first and all(x[c.STATUS] != "RUNNING" for x in ends.matching):
@@ -576,7 +580,7 @@ def _check_cipher(ends: _Ends) -> Iterator[Obstacle]:
         )
         # Never advise turning TLS off.
         fix = _alter_channel(rows[not receiving], SSLCIPH=receiving or sending)
-        yield ends.obstacle(Answer.NO, "SSLCIPH", text, fix, rows[0])
+        yield ends.obstacle(ChannelAnswer.NO, "SSLCIPH", text, fix, rows[0])
         return
     earlier = (
         [old.network.cipher(x) for x in (old.sender, old.receiver)] if old else [sending, receiving]
@@ -616,7 +620,7 @@ def _check_seqwrap(ends: _Ends) -> Iterator[Obstacle]:
         )
         at = int(sending == "999999999")
         fix = _alter_channel(rows[at], SEQWRAP=sending if at else receiving)
-        yield ends.obstacle(Answer.NO, "SEQWRAP", text, fix, rows[at])
+        yield ends.obstacle(ChannelAnswer.NO, "SEQWRAP", text, fix, rows[at])
     elif ends.old and sending != receiving:
         for row, was, now in zip(rows, values(ends.old), (sending, receiving), strict=True):
             if was and now and was != now:
@@ -654,13 +658,15 @@ def _check_channel_is_started(ends: _Ends) -> Iterator[Obstacle]:
             fix = f"run {fault.fix}, so that messages start the channel. Then run {fix}"
         # A trigger may have just fired, and a requester calls when it chooses to.
         is_certain = (fault and fault.is_certain) or (readers == 0 and not is_waiting)
-        answer = Answer.NO if is_certain else Answer.UNKNOWN
+        answer = ChannelAnswer.NO if is_certain else ChannelAnswer.UNKNOWN
         evidence = rows if depth else rows[:1]
         yield Obstacle(answer, "CHANNEL_DOWN", qmgr, channel, text, fix, confirm, evidence)
     elif fault and _now_needs_manual_start(ends, fault.text):
         text = f"nothing may start channel {channel} on {qmgr} once it is idle: {fault.text}"
         fix = f"check that something else starts it, or run {fault.fix}"
-        yield Obstacle(Answer.UNKNOWN, "TRIGGER", qmgr, channel, text, fix, confirm, rows[:1])
+        yield Obstacle(
+            ChannelAnswer.UNKNOWN, "TRIGGER", qmgr, channel, text, fix, confirm, rows[:1]
+        )
 
 
 def _check_server_trigger(ends: _Ends) -> Iterator[Obstacle]:
@@ -677,7 +683,7 @@ def _check_server_trigger(ends: _Ends) -> Iterator[Obstacle]:
         text = f"messages may no longer start the server channel {channel} on {qmgr}"
         fix = "check that its requester starts it, or restore its CONNAME and trigger"
         confirm = f"{commands.display('CHSTATUS', channel)} on {qmgr}"
-        yield Obstacle(Answer.UNKNOWN, "TRIGGER", qmgr, channel, text, fix, confirm)
+        yield Obstacle(ChannelAnswer.UNKNOWN, "TRIGGER", qmgr, channel, text, fix, confirm)
 
 
 def _now_needs_manual_start(ends: _Ends, fault: str) -> bool:

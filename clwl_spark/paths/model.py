@@ -158,7 +158,7 @@ DetailAndFix = tuple[str, str]
 """What is wrong or missing, and how to fix or capture it."""
 
 
-class Answer(StrEnum):
+class ChannelAnswer(StrEnum):
     """Whether a channel can start, or can put a message."""
 
     NO = "no"
@@ -179,7 +179,7 @@ class Obstacle:
         evidence: the snapshot's rows that show it, each with a description.
     """
 
-    answer: Answer
+    answer: ChannelAnswer
     cause: str
     owner: str
     object: str
@@ -200,9 +200,9 @@ class ChannelCheck(NamedTuple):
     is_assumed: bool = False
 
     @property
-    def answer(self) -> Answer:
+    def answer(self) -> ChannelAnswer:
         """Whether the channel works: NO for a certain fault, UNKNOWN for a possible one, or YES."""
-        return self.obstacles[0].answer if self.obstacles else Answer.YES
+        return self.obstacles[0].answer if self.obstacles else ChannelAnswer.YES
 
 
 _PHRASES: Final = {

@@ -281,7 +281,7 @@ def route_again(
         return _prepare_and_run(lake, options, progress, FactsCache(), pool, work)
 
 
-def resume(lake: Lake, options: RouteOptions) -> None:
+def resume_killed_run(lake: Lake, options: RouteOptions) -> None:
     """Finish the routing batch of a killed run, if there is one, and route nothing else."""
     last = newest_run(lake) if lake.exists(RUNS.name) else None
     if last is not None and last["status"] == RUNNING:

@@ -6,7 +6,7 @@ from typing import Final
 from rich.text import Text
 
 from clwl_spark.analyses.diagnose.result import Diagnosis
-from clwl_spark.analyses.diagnose.sources import PutDiagnosis, Split
+from clwl_spark.analyses.diagnose.sources import PutDiagnosis, PutSplit
 from clwl_spark.checks.findings import Finding, Impact
 from clwl_spark.paths.verdicts import percent
 
@@ -56,7 +56,7 @@ def render_diagnosis(diagnosis: Diagnosis, limit: int = 20) -> list[Text]:
     return [*lines, Text(diagnosis.examined.text, "dim")]
 
 
-def _split_lines(split: Split, causes: Sequence[Finding], limit: int) -> Iterator[Text]:
+def _split_lines(split: PutSplit, causes: Sequence[Finding], limit: int) -> Iterator[Text]:
     """Yield terminal lines with each destination's share of a put's messages.
 
     A last line says how many of the diagnosed faults affect this put, unless all do.

@@ -17,7 +17,7 @@ from clwl_spark.spark.conf import setting
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_reads import newest_version
 from clwl_spark.store.spark_tables import BUILT_IN_CATALOG
-from clwl_spark.store.table_access import TableAccess, recording_access
+from clwl_spark.store.table_access import AccessedPaths, recording_access
 from clwl_spark.tables import TABLES
 from clwl_spark.version import __version__
 
@@ -72,7 +72,7 @@ class _Emitter:
         """Send OpenLineage's START event, with the tables that the command is known to read."""
         self._emit("START", self._reads, ())
 
-    def end(self, state: str, used: TableAccess) -> None:
+    def end(self, state: str, used: AccessedPaths) -> None:
         """Send the last OpenLineage event with the tables read and written; close the client."""
         lake, after = self._lake, _table_versions(self._lake)
         new = [x for x, version in after.items() if version != self._before.get(x)]

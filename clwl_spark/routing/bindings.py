@@ -185,7 +185,7 @@ class Bindings:
         return codes, first.cast(pa.schema(map(_KEYS.field, first.column_names)))
 
     def _take_out(self, used: NDArray[np.int32], bound_to: BoundTo) -> None:
-        """Move the routes that some MQOPENs and groups are bound to from storage into arrays."""
+        """Unpack the stored routes of the MQOPENs and groups in use, so routing can update them."""
         keys = self._keys.take(used)
         ranges, senders = id_ranges(keys), pc.unique(keys[_SENDER]).to_pylist()
         parts = [

@@ -37,7 +37,7 @@ from clwl_spark.mq.read.records import (
     Definition,
     FileState,
     Reject,
-    Script,
+    ScriptCommand,
     SourcedRow,
     StatementError,
 )
@@ -287,7 +287,7 @@ def _namelists_in_file(state: FileState) -> Iterator[str]:
     yield from (name for keyword, name in state.suspensions if keyword in _LISTS)
 
 
-def _namelists_in_command(script: Script) -> Iterator[str]:
+def _namelists_in_command(script: ScriptCommand) -> Iterator[str]:
     """Yield the namelists that one command refers to; none if it cannot be parsed."""
     try:
         attributes = parse_command(script.text, lenient=True).attributes

@@ -313,7 +313,7 @@ class Memo:
 
 
 @dataclass(frozen=True, slots=True)
-class Edit:
+class RowEdit:
     """The rows of a table that meet a condition are replaced by other rows."""
 
     table: str
@@ -347,7 +347,7 @@ class Snapshot(TableSource):
     root: str
     source: TableSource
     snapshot_id: str
-    edit: Edit | None = None
+    edit: RowEdit | None = None
     ended: frozenset[str] = frozenset()
     memo: Memo = field(default_factory=Memo, repr=False, compare=False)
 
@@ -369,7 +369,7 @@ class Snapshot(TableSource):
         if not isinstance(rows, pa.Table):
             with_id = [{**x, c.SNAPSHOT_ID: self.snapshot_id} for x in rows]
             rows = pa.Table.from_pylist(with_id, schema)
-        edit = Edit(table, condition, rows.select(schema.names))
+        edit = RowEdit(table, condition, rows.select(schema.names))
         return replace(self, source=self, edit=edit, memo=Memo())
 
     def ending(self, qmgrs: frozenset[str]) -> Self:
@@ -378,7 +378,7 @@ class Snapshot(TableSource):
             return self
         return replace(self, source=self, edit=None, ended=self.ended | qmgrs, memo=Memo())
 
-    def edits(self) -> list[Edit]:
+    def edits(self) -> list[RowEdit]:
         """Return the simulated row replacements made since the snapshot was read, in order."""
         earlier = self.source.edits() if isinstance(self.source, Snapshot) else []
         return [*earlier, self.edit] if self.edit else earlier

@@ -106,7 +106,7 @@ def read_small_files(
         return []
 
 
-def delete_folder(spark: SparkSession, folder: str) -> None:
+def delete_session_folder(spark: SparkSession, folder: str) -> None:
     """Delete a folder with its contents, wherever the session can write.
 
     Raises:
@@ -132,7 +132,7 @@ def delete_folder(spark: SparkSession, folder: str) -> None:
 def delete_or_warn(spark: SparkSession, folder: str) -> None:
     """Delete a serverless session's temporary folder, or log where it was left."""
     try:
-        delete_folder(spark, folder)
+        delete_session_folder(spark, folder)
     except EngineError:
         why = "these temporary files could not be deleted; you can delete them yourself"
         structlog.get_logger().warning("rows kept", left_in=folder, why=why)
@@ -142,7 +142,7 @@ def require_deletable(spark: SparkSession, folder: str) -> None:
     """Raise `EngineError` if a Connect server can write to a folder, but not delete it again."""
     if not is_embedded(spark) and not has_jvm(spark):
         spark.range(1).write.parquet(folder)
-        delete_folder(spark, folder)
+        delete_session_folder(spark, folder)
 
 
 def _run_in_worker(spark: SparkSession, ask: Callable[[], bool]) -> bool:

@@ -32,11 +32,11 @@ from clwl_spark.store.protocol import (
 from clwl_spark.store.spark_tables import (
     TableNames,
     has_transaction_by_spark,
-    is_only_appended,
+    is_only_appended_by_spark,
     load_if_exists,
     table_detail,
 )
-from clwl_spark.store.table_access import TableAccess
+from clwl_spark.store.table_access import AccessedPaths
 from clwl_spark.tables import TABLES
 
 # ruff: noqa: ARG002  (Spark's answers often do not depend on the arguments)
@@ -84,7 +84,7 @@ class SparkBackend:
         That needs a history of nothing but appends. It takes Spark a job to find out, so it only
         does for the first batches (`is_early`).
         """
-        return is_early and is_only_appended(self.lake.spark, self.lake.sql_name(table))
+        return is_early and is_only_appended_by_spark(self.lake.spark, self.lake.sql_name(table))
 
     def newest_transaction(self, table: str, application: str) -> int:
         """Return NO_TRANSACTION, because Spark cannot show a Delta table's txnVersion."""
@@ -97,7 +97,7 @@ class SparkBackend:
     def mark(self, table: str, transaction: Transaction) -> None:
         """Do nothing: only delta-rs records a Delta transaction ID without rows, or reads one."""
 
-    def may_have_written(self, table: str, access: TableAccess) -> bool:
+    def may_have_written(self, table: str, access: AccessedPaths) -> bool:
         """Return whether this process may have committed to a table, judging by the log `access`.
 
         Apache Spark's commits are not recorded, so they look like those of other writers.

@@ -22,7 +22,7 @@ from clwl_spark.filesystem.files import copy_into
 from clwl_spark.filesystem.locations import is_store, is_uri
 from clwl_spark.snapshots.table_source import TableSource, WritableSource
 from clwl_spark.spark.embedded import new_scratch_folder, scratch_released
-from clwl_spark.spark.files import delete_folder, shares_local_files
+from clwl_spark.spark.files import delete_session_folder, shares_local_files
 from clwl_spark.spark.frames import (
     frame_from_arrow,
     frame_from_rows,
@@ -914,7 +914,7 @@ class Lake(WritableSource):
 
     def remove_folder(self, folder: str) -> None:
         """Delete a folder with its contents, wherever Spark can write."""
-        delete_folder(self.spark, folder)
+        delete_session_folder(self.spark, folder)
 
     def _write_by_delta_rs(
         self,

@@ -238,7 +238,7 @@ def table_history(spark: SparkSession, name: str, limit: int) -> list[Row]:
         ]
 
 
-def is_only_appended(spark: SparkSession, name: str) -> bool:
+def is_only_appended_by_spark(spark: SparkSession, name: str) -> bool:
     """Return whether a Delta table has at most 16 commits: its creation, then only appends."""
     *later, first = table_history(spark, name, _RECENT)
     is_append = (

@@ -7,20 +7,20 @@ from typing import Final
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class TableAccess:
+class AccessedPaths:
     """The paths of the tables that were read, and of those written without Apache Spark."""
 
     read: set[str] = field(default_factory=set)
     written: set[str] = field(default_factory=set)
 
 
-_RECORDINGS: Final[list[TableAccess]] = []
+_RECORDINGS: Final[list[AccessedPaths]] = []
 
 
 @contextmanager
-def recording_access() -> Iterator[TableAccess]:
+def recording_access() -> Iterator[AccessedPaths]:
     """Collect, for lineage, the tables that any thread reads or writes in a `with` block."""
-    used = TableAccess()
+    used = AccessedPaths()
     _RECORDINGS.append(used)
     try:
         yield used

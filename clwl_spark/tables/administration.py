@@ -5,7 +5,7 @@ from typing import Final
 
 from clwl_spark.mq.attributes import MESSAGE_CHANNEL_TYPES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.declare import Column, Table, flag, key, key_word, text, word
+from clwl_spark.tables.declare import Column, Table, boolean, key, key_word, text, word
 from clwl_spark.tables.topology import ALTERED, SNAPSHOT_KEY, SOURCE, attribute_columns
 
 QUEUE_STATUS: Final = Table(
@@ -111,7 +111,7 @@ CAPTURES: Final = Table(
         SNAPSHOT_KEY,
         key(c.QMGR, "Queue manager that the command ran on"),
         key(c.SUBJECT, "Object type of the DISPLAY, such as CHSTATUS; DUMP = a dmpmqcfg dump"),
-        flag(c.WHOLE, "True = there are no other such objects; false = the command failed"),
+        boolean(c.WHOLE, "True = there are no other such objects; false = the command failed"),
         SOURCE,
     ),
     change_feed=True,
@@ -128,7 +128,7 @@ DEFINITIONS: Final = Table(
         text(
             c.ATTRIBUTES, "JSON: keyword -> value in MQSC syntax; null = a secret that was left out"
         ),
-        flag(c.WHOLE, "False = only some of the object's attributes were captured"),
+        boolean(c.WHOLE, "False = only some of the object's attributes were captured"),
         SOURCE,
         ALTERED,
     ),

@@ -162,6 +162,6 @@ def text(name: str, comment: str, *, optional: bool = False) -> Column:
     return Column(name, "string", comment, optional=optional)
 
 
-def flag(name: str, comment: str, *, optional: bool = False) -> Column:
+def boolean(name: str, comment: str, *, optional: bool = False) -> Column:
     """Declare a nullable Boolean column."""
     return Column(name, "boolean", comment, optional=optional)

@@ -9,7 +9,7 @@ from typing import Final
 
 from clwl_spark.mq.vocabulary import Disposition, End
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.declare import FOR_ANALYSTS, Column, Table, flag, key, text, word
+from clwl_spark.tables.declare import FOR_ANALYSTS, Column, Table, boolean, key, text, word
 from clwl_spark.tables.runs import OLDEST_PUT_TIME, SAVED_STATES, STALE_FROM
 
 HOP: Final = "hop"
@@ -67,7 +67,7 @@ HOP_ENDINGS: Final = Table(
         text(SUBSCRIPTION, "Subscription that gets the copy; null = none, or not known"),
         Column(COPIES, "double", "Messages or copies per row of hops; 0 = only a doubt"),
         *_ENDING.values(),
-        flag(IS_EXPECTED, "True if copies is an expected share, and not a routed choice"),
+        boolean(IS_EXPECTED, "True if copies is an expected share, and not a routed choice"),
     ),
 )
 HOPS: Final = Table(
@@ -101,8 +101,8 @@ HOPS: Final = Table(
         ),
         text(c.CLUSTER, "Cluster of the route"),
         text(c.XMITQ, "Transmission queue; null = local"),
-        flag(c.IS_LOCAL, "True if the message stays on at_qmgr"),
-        flag(CAME_BACK, "True if it was already put to this object on this queue manager"),
+        boolean(c.IS_LOCAL, "True if the message stays on at_qmgr"),
+        boolean(CAME_BACK, "True if it was already put to this object on this queue manager"),
         word(ENDS, End, "How the path ends here; null = it continues with the next hop"),
         *(replace(x, optional=True) for x in _ENDING.values() if x.name in FINAL),
         Column(ENDING_ID, "bigint", "Its rows in hop_endings; null = none", optional=True),
@@ -112,7 +112,7 @@ HOPS: Final = Table(
             "Plan of the first put (route_plans); null = followed by an earlier release",
             optional=True,
         ),
-        flag(
+        boolean(
             c.BOUND,
             "True if it was bound to the route of an earlier message; null = followed by an "
             "earlier release",
@@ -157,12 +157,12 @@ HOP_BATCHES: Final = Table(
             "None of its puts is earlier; null = unknown",
             optional=True,
         ),
-        flag(
+        boolean(
             REPLACES,
             "True if it replaced the hops of all puts from oldest_put_time on",
             optional=True,
         ),
-        flag(IS_CUT_OFF, "True if some paths were cut off after this hop", optional=True),
+        boolean(IS_CUT_OFF, "True if some paths were cut off after this hop", optional=True),
         Column(
             STALE_FROM,
             "timestamp",

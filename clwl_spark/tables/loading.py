@@ -8,7 +8,7 @@ from typing import Final
 
 from clwl_spark.mq import vocabulary as v
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.declare import Column, Table, flag, key, key_word, text, word
+from clwl_spark.tables.declare import Column, Table, boolean, key, key_word, text, word
 from clwl_spark.tables.routing import LOAD, MESSAGES
 
 CONTENT: Final = "content"
@@ -63,7 +63,7 @@ LOADS: Final = Table(
             optional=True,
         ),
         text(CONTINUES, "Load that supplied the start of a file that grew", optional=True),
-        flag(NUMBERED, "True if clwl generated put_seq", optional=True),
+        boolean(NUMBERED, "True if clwl generated put_seq", optional=True),
         Column(UNLOADED_AT, "timestamp", "When it was unloaded; null = it was not", optional=True),
     ),
 )
@@ -151,7 +151,7 @@ COUNTER_READINGS: Final = Table(
         key(AT, "When it was read", "timestamp"),
         Column(VALUE, "bigint", "Counter value"),
         Column(BEGAN, "timestamp", "When the counter started from 0; null = unknown"),
-        flag(SINCE_LAST, "True if the value counts only messages since the previous reading"),
+        boolean(SINCE_LAST, "True if the value counts only messages since the previous reading"),
         text(c.SOURCE, "Source of the record"),
     ),
 )

@@ -5,7 +5,7 @@ from typing import Final
 
 from clwl_spark.mq import vocabulary as v
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.declare import FOR_ANALYSTS, Column, Table, flag, key, text, word
+from clwl_spark.tables.declare import FOR_ANALYSTS, Column, Table, boolean, key, text, word
 
 LOAD: Final = text("load_id", "Load that supplied the row (loads); null = unknown", optional=True)
 _MESSAGE = (
@@ -17,15 +17,15 @@ _MESSAGE = (
     text(c.BIND, "AS_Q_DEF, ON_OPEN, NOT_FIXED, ON_GROUP; null = AS_Q_DEF"),
     Column(c.OPEN_ID, "bigint", "Identifies the MQOPEN that the put belongs to"),
     Column(c.GROUP_ID, "binary", "MQMD.GroupId"),
-    flag(c.LOGICAL_ORDER, "MQPMO_LOGICAL_ORDER; null = false"),
+    boolean(c.LOGICAL_ORDER, "MQPMO_LOGICAL_ORDER; null = false"),
     text(
         c.VIA,
         "LOCAL = put by an application, CLUSTER = arrived over a cluster channel; null = LOCAL",
     ),
-    flag(c.PERSISTENT, "True if the message is persistent"),
+    boolean(c.PERSISTENT, "True if the message is persistent"),
     Column(c.MSG_LENGTH, "int", "Message length in bytes"),
     text(c.SCOPE, "Scope of a publication: ALL or QMGR; null = ALL", optional=True),
-    flag(
+    boolean(
         c.SYNTHETIC,
         "True if `clwl load --synthesize` generated it from a count; null = false",
         optional=True,
@@ -74,9 +74,9 @@ OUTCOMES: Final = Table(
         ),
         text(c.CLUSTER, "Cluster of the route"),
         text(c.XMITQ, "Transmission queue used; null = delivered locally"),
-        flag(c.IS_LOCAL, "True if the message stays on qmgr"),
-        flag(c.BOUND, "True if it was bound to the route of an earlier message"),
-        flag(c.OUT_OF_ORDER, "True if a message with a higher put_seq was routed before it"),
+        boolean(c.IS_LOCAL, "True if the message stays on qmgr"),
+        boolean(c.BOUND, "True if it was bound to the route of an earlier message"),
+        boolean(c.OUT_OF_ORDER, "True if a message with a higher put_seq was routed before it"),
         text(c.RUN_ID, "Run that wrote it (runs); null = an earlier release", optional=True),
     ),
     # Files hold rows of many queue managers and channels, whose extremes let no reader pass one
@@ -124,7 +124,7 @@ ROUTE_PLANS: Final = Table(
         Column(c.RESET_EPOCH, "bigint", "Number of balancing history resets up to this snapshot"),
         text(c.XMITQ, "Transmission queue, if kind is XMITQ"),
         Column("choices", "int", "Choices per message: one per copy of a publication, otherwise 1"),
-        flag(
+        boolean(
             c.FIRST_OPEN,
             "True if it relies on a first-open repository lookup; null = edition 1",
             optional=True,
@@ -166,15 +166,15 @@ ROUTE_CANDIDATES: Final = Table(
         text(c.CHANNEL, "CLUSRCVR of dest_qmgr"),
         text(c.INSTANCE_CLUSTER, "Cluster that the instance is shared in"),
         text(c.CHANNEL_CLUSTER, "Cluster that the channel is shared in"),
-        flag(c.IS_LOCAL, "dest_qmgr is the putting queue manager"),
-        flag(c.IS_ALIAS, "The instance is a queue manager alias"),
-        flag(c.INSTANCE_SHARED, "The putting queue manager is in instance_cluster (rule 1)"),
-        flag(c.CHANNEL_SHARED, "The putting queue manager is in channel_cluster (rule 1)"),
+        boolean(c.IS_LOCAL, "dest_qmgr is the putting queue manager"),
+        boolean(c.IS_ALIAS, "The instance is a queue manager alias"),
+        boolean(c.INSTANCE_SHARED, "The putting queue manager is in instance_cluster (rule 1)"),
+        boolean(c.CHANNEL_SHARED, "The putting queue manager is in channel_cluster (rule 1)"),
         Column(c.CHANNEL_RANK, "int", "CLWLRANK of the channel, or of the alias (rule 3)"),
         Column(c.QUEUE_RANK, "int", "CLWLRANK of the queue (rule 4)"),
-        flag(c.PUT_ENABLED, "PUT or PUB of the instance (rule 5)"),
-        flag(c.USES_LOCAL, "True if a local instance takes all messages (rule 6)"),
-        flag(c.SUSPENDED, "dest_qmgr is suspended in channel_cluster (rule 7)"),
+        boolean(c.PUT_ENABLED, "PUT or PUB of the instance (rule 5)"),
+        boolean(c.USES_LOCAL, "True if a local instance takes all messages (rule 6)"),
+        boolean(c.SUSPENDED, "dest_qmgr is suspended in channel_cluster (rule 7)"),
         text(c.STATUS, "Channel status (rules 8-11)"),
         Column(c.STATUS_TIER, "int", "Tier of the channel status; 1 = best (rules 8-11)"),
         Column(c.NETPRTY, "int", "NETPRTY (rule 12)"),

@@ -4,7 +4,7 @@ from enum import StrEnum
 from typing import Final
 
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.declare import Column, Table, flag, key, text
+from clwl_spark.tables.declare import Column, Table, boolean, key, text
 
 OMITTED_SNAPSHOTS: Final = "omitted_snapshots"
 OMITTED_HASH: Final = "omitted_hash"
@@ -39,7 +39,7 @@ SNAPSHOT_RESETS: Final = Table(
         key(c.QMGR, "Queue manager that owns the balancing history"),
         key(c.SNAPSHOT_ID, "The later snapshot"),
         key(c.PREVIOUS_ID, "The valid snapshot before it"),
-        flag(c.IS_RESET, "True if the later snapshot resets the history (SEMANTICS C1)"),
+        boolean(c.IS_RESET, "True if the later snapshot resets the history (SEMANTICS C1)"),
     ),
 )
 RUNS: Final = Table(

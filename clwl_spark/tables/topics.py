@@ -8,7 +8,7 @@ from typing import Final
 
 from clwl_spark.mq import vocabulary as v
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.declare import Column, Table, flag, key, text, word
+from clwl_spark.tables.declare import Column, Table, boolean, key, text, word
 
 MEMBERS: Final = "members"
 IS_HOST: Final = "is_host"
@@ -40,7 +40,7 @@ TOPIC_COSTS: Final = Table(
         text(c.TOPICSTR, "TOPICSTR"),
         word(c.CLROUTE, v.ClusterRoute, "CLROUTE as defined"),
         Column(MEMBERS, "bigint", "Number of queue managers in the cluster"),
-        flag(IS_HOST, "True if this queue manager defines the topic"),
+        boolean(IS_HOST, "True if this queue manager defines the topic"),
         Column(SUBSCRIBED, "bigint", "Topic strings it subscribes to on other members"),
         Column(DIRECT_PROXIES, "bigint", "Proxy subscriptions it holds with CLROUTE(DIRECT)"),
         Column(DIRECT_CHANNELS, "bigint", "Channels to and from it with CLROUTE(DIRECT)"),

@@ -11,7 +11,7 @@ from clwl_spark.tables.declare import (
     FOR_ANALYSTS,
     Column,
     Table,
-    flag,
+    boolean,
     key,
     key_word,
     number,
@@ -48,7 +48,7 @@ def _attribute_column(attribute: Attribute) -> Column:
     elif isinstance(values, range):
         column = number(name, values[0], values[-1], comment)
     elif True in stored:
-        column = flag(name, comment)
+        column = boolean(name, comment)
     else:
         column = word(name, tuple(map(str, stored)), comment) if stored else text(name, comment)
     if not attribute.checked:
@@ -67,7 +67,7 @@ SNAPSHOTS: Final = Table(
         text(c.SOURCE, "Where it was read from"),
         Column(c.LOADED_AT, "timestamp", "When it was written"),
         text(c.BASE, "Snapshot that this one was derived from", optional=True),
-        flag(
+        boolean(
             c.BEING_WRITTEN,
             "True = withdrawn while its rows are being replaced, not because a gate failed",
             optional=True,

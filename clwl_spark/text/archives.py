@@ -53,7 +53,7 @@ class ArchiveError(InputError):
     """An archive or compressed file is damaged, truncated or encrypted."""
 
 
-class Member(NamedTuple):
+class ArchiveMember(NamedTuple):
     """A file in an archive, named `dumps.zip/qm1.mqsc`, or `qm1.mqsc` if it was `qm1.mqsc.gz`.
 
     `stream` is readable until the next member is requested. It is None for a link or a device,
@@ -69,7 +69,7 @@ def detect_container(head: bytes) -> str:
     return next((kind for kind, mark in _SIGNATURES.items() if mark.match(head)), "")
 
 
-def read_members(file: IO[bytes], name: str) -> Iterator[Member]:
+def read_members(file: IO[bytes], name: str) -> Iterator[ArchiveMember]:
     """Yield the files in a seekable archive or compressed file, opening nested archives too.
 
     A plain file yields itself, and so does an Office document, although it is a zip archive.
@@ -91,7 +91,7 @@ class _Unpacker:
     count: int = 0
     expanded: int = 0
 
-    def unpack(self, stream: IO[bytes], name: str, depth: int) -> Iterator[Member]:
+    def unpack(self, stream: IO[bytes], name: str, depth: int) -> Iterator[ArchiveMember]:
         """Yield the files in a stream, unpacking archives and compression recursively."""
         head = stream.read(HEAD_BYTES)
         kind = detect_container(head)
@@ -100,7 +100,7 @@ class _Unpacker:
         else:
             stream.seek(0)
         if not kind:
-            yield Member(_COMPRESSED_SUFFIX.sub("", name) if depth else name, stream)
+            yield ArchiveMember(_COMPRESSED_SUFFIX.sub("", name) if depth else name, stream)
         elif depth == limits.ARCHIVE_NESTING:
             raise self._limit_error(f"{limits.ARCHIVE_NESTING} nested archives")
         elif kind == "tar":
@@ -111,14 +111,14 @@ class _Unpacker:
             with _DECOMPRESSORS[kind](stream) as contents:
                 yield from self.unpack(self._guard_stream(contents, name), name, depth + 1)
 
-    def _unpack_tar(self, stream: IO[bytes], name: str, depth: int) -> Iterator[Member]:
+    def _unpack_tar(self, stream: IO[bytes], name: str, depth: int) -> Iterator[ArchiveMember]:
         with _reporting_damage(name), tarfile.open(fileobj=stream, mode="r|") as archive:
             for entry in archive:
                 path = self._register_member(name, entry.name)
                 if path and not entry.isdir():
                     contents = archive.extractfile(entry) if entry.isfile() else None
                     if contents is None:
-                        yield Member(path, None)
+                        yield ArchiveMember(path, None)
                     else:
                         # Only a sparse member is larger than its part of the archive.
                         guarded = self._guard_stream(contents, path, counts=entry.issparse())
@@ -131,7 +131,7 @@ class _Unpacker:
                     "the tar file is truncated: it has no end-of-archive marker"
                 )
 
-    def _unpack_zip(self, stream: IO[bytes], name: str, depth: int) -> Iterator[Member]:
+    def _unpack_zip(self, stream: IO[bytes], name: str, depth: int) -> Iterator[ArchiveMember]:
         with _seekable(stream) as file, _reporting_damage(name), zipfile.ZipFile(file) as archive:
             entries = sorted(archive.infolist(), key=lambda entry: entry.header_offset)
             paths = [self._register_member(name, entry.filename) for entry in entries]
@@ -139,7 +139,7 @@ class _Unpacker:
             self._check_size(declared, sum(entry.compress_size for entry in entries))
             if not _OFFICE_MEMBERS.isdisjoint(archive.namelist()):
                 file.seek(0)
-                yield Member(name, file)
+                yield ArchiveMember(name, file)
                 return
             for entry, path in zip(entries, paths, strict=True):
                 if path and not entry.filename.endswith("/"):  # is_dir fails on an empty name.

@@ -44,7 +44,7 @@ _HEARTBEAT_SECONDS: Final = 0.25
 _Result = TypeVar("_Result")
 
 
-class Workers:
+class RequestThreads:
     """Threads with a bounded queue and a time limit, so that a slow request blocks no others."""
 
     def __init__(self, spark: SparkSession, threads: int, queue: int, seconds: float) -> None:
@@ -100,8 +100,8 @@ class Explorer:
 
     context: Context
     arguments: Sequence[str]
-    workers: Workers
-    replays: Workers
+    workers: RequestThreads
+    replays: RequestThreads
 
     async def answer(self, query: Callable[[Context], HasJson], **extra: object) -> Response:
         """Run a query on a worker thread and return its JSON response, or raise `HTTPException`."""

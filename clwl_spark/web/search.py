@@ -98,7 +98,7 @@ def _match_message(objects: Inventory, text: str) -> Iterator[Row]:
 
 
 @dataclass(frozen=True)
-class Code(Document):
+class CodeMeaning(Document):
     """What a code means in general. `reason` is None for the ID of a log message."""
 
     title: str
@@ -107,7 +107,7 @@ class Code(Document):
     reason: int | None = None
 
 
-def explain_code(name: str) -> Code:
+def explain_code(name: str) -> CodeMeaning:
     """Look up a reason code by its number or name, or the ID of a log message.
 
     Raises:
@@ -119,13 +119,13 @@ def explain_code(name: str) -> Code:
         reason = catalog.reason_code(catalog.parse_reason(word))
         meaning = reason.meaning or "clwl does not interpret this reason code"
         title, text = f"{reason.code} {reason.name}".strip(), meaning[0].upper() + meaning[1:]
-        return Code(title, f"{text}.", catalog.fill_template(reason.fix, names), reason.code)
+        return CodeMeaning(title, f"{text}.", catalog.fill_template(reason.fix, names), reason.code)
     known = catalog.message_meaning(word)
     if not known or known is catalog.UNKNOWN or not known.summary:
         text = "clwl does not report this message as a cause."
-        return Code(word, text, catalog.fill_template(catalog.UNKNOWN.fix, {"id": word}))
+        return CodeMeaning(word, text, catalog.fill_template(catalog.UNKNOWN.fix, {"id": word}))
     # Some fixes come from the reason code in the entry.
     names["remedy"] = "Look up the reason code in the log entry."
-    return Code(
+    return CodeMeaning(
         word, catalog.fill_template(known.summary, names), catalog.fill_template(known.fix, names)
     )

@@ -25,7 +25,7 @@ from clwl_spark.filesystem.locations import without_secrets
 from clwl_spark.mq.syntax import quote_name
 from clwl_spark.pipeline.context import Context
 from clwl_spark.version import __version__
-from clwl_spark.web.api import Explorer, Workers, router
+from clwl_spark.web.api import Explorer, RequestThreads, router
 from clwl_spark.web.flows import draw_flows
 from clwl_spark.web.guard import MOST_URL_BYTES, Access, Guard, error_response
 from clwl_spark.web.objects import estate_map, snapshot_inventory
@@ -36,7 +36,7 @@ _MAX_CONNECTIONS: Final = 512
 
 
 @dataclass(frozen=True, slots=True)
-class Limits:
+class RequestLimits:
     """How many requests run at once, how many more may wait, and how long each may take."""
 
     threads: int = 4
@@ -45,14 +45,14 @@ class Limits:
 
 
 def create_app(
-    context: Context, access: Access, limits: Limits, config: str | Path | None = None
+    context: Context, access: Access, limits: RequestLimits, config: str | Path | None = None
 ) -> Guard:
     """Build the web UI's ASGI application. `config` is added to the CLI commands that it shows."""
     # The commands leave out --set, which may hold secrets.
     arguments = [without_secrets(x) for x in context.arguments]
     arguments += ["--config", str(config)] if config else []
-    workers = Workers(context.source.spark, limits.threads, limits.queue, limits.seconds)
-    replays = Workers(context.source.spark, 1, 1, limits.seconds * _REPLAY_TIME_FACTOR)
+    workers = RequestThreads(context.source.spark, limits.threads, limits.queue, limits.seconds)
+    replays = RequestThreads(context.source.spark, 1, 1, limits.seconds * _REPLAY_TIME_FACTOR)
 
     @asynccontextmanager
     async def lifespan(_app: FastAPI) -> AsyncIterator[None]:

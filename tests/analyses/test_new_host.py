@@ -11,7 +11,7 @@ from clwl_spark.analyses.new_host import CurrentPath, advise_new_host, channel_n
 from clwl_spark.cli import main
 from clwl_spark.errors import UsageError
 from clwl_spark.paths.model import Put
-from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
+from clwl_spark.pipeline.snapshots.ingest import IngestSettings, ingest
 from clwl_spark.planning.plans import RuleSet
 
 SCENARIOS = ("into_cluster_1", "into_cluster_2", "into_cluster_3", "between_clusters_4",
@@ -150,7 +150,7 @@ def mixed(spark, tmp_path_factory):
     (folder / "shown.txt").write_text(SHOWN)
     found = lake_with(spark, folder / "lake")
     texts = [folder / "all.mqsc", folder / "shown.txt"]
-    ingest(found, texts, "S", IngestOptions(datetime(2026, 1, 1, tzinfo=UTC)))
+    ingest(found, texts, "S", IngestSettings(datetime(2026, 1, 1, tzinfo=UTC)))
     return found
 
 

@@ -16,7 +16,7 @@ from clwl_spark.commands.trace import TraceOptions
 from clwl_spark.commands.what_if import WhatIfOptions
 from clwl_spark.errors import InputError, MissingLakeError, UsageError
 from clwl_spark.pipeline.context import Context
-from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
+from clwl_spark.pipeline.snapshots.ingest import IngestSettings, ingest
 from clwl_spark.settings import read_settings
 from clwl_spark.snapshots import snapshot as held_snapshot
 from clwl_spark.spark.materialize import releasing
@@ -38,7 +38,7 @@ def new_lake(spark, folder):
         files.append(folder / f"{qmgr}.mqsc")
         files[-1].write_text("\n".join([head, receiver, *lines, ""]))
     lake = lake_with(spark, folder / "lake", [])
-    ingest(lake, files, "S1", IngestOptions(valid_from=START))
+    ingest(lake, files, "S1", IngestSettings(valid_from=START))
     return lake
 
 

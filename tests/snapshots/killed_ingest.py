@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
+from clwl_spark.pipeline.snapshots.ingest import IngestSettings, ingest
 from clwl_spark.spark.embedded import embedded_session
 from clwl_spark.store.lake import Lake
 
@@ -31,7 +31,7 @@ def main(root: str, file: str, snapshot_id: str, table: str) -> None:
     """Ingest, and be killed."""
     die_after(table)
     with embedded_session() as spark:
-        ingest(Lake(spark, root), [Path(file)], snapshot_id, IngestOptions(observer="QM1"))
+        ingest(Lake(spark, root), [Path(file)], snapshot_id, IngestSettings(observer="QM1"))
 
 
 if __name__ == "__main__":

@@ -10,7 +10,7 @@ from clwl_spark.checks.gates.lint import lint_snapshot
 from clwl_spark.checks.gates.results import GateScope
 from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.cli import main
-from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
+from clwl_spark.pipeline.snapshots.ingest import IngestSettings, ingest
 from clwl_spark.snapshots.diff import compare_snapshots
 from clwl_spark.store.lake import Lake
 
@@ -62,7 +62,7 @@ def written(tmp_path, name, *texts):
 def lake(spark, tmp_path_factory):
     top = tmp_path_factory.mktemp("authorities")
     lake = Lake(spark, str(top / "lake"))
-    ingest(lake, written(top, "with", PUTTER + RECORDS, HOST), "S1", IngestOptions(NOON))
+    ingest(lake, written(top, "with", PUTTER + RECORDS, HOST), "S1", IngestSettings(NOON))
     return lake
 
 
@@ -117,7 +117,7 @@ def test_a_change_adds_to_the_records_of_its_base_and_deletes_them(lake, tmp_pat
         + "SET AUTHREC PROFILE('OWN.Q') GROUP('app') OBJTYPE(QUEUE) AUTHRMV(PUT)\n"
         + "DELETE AUTHREC PROFILE('QM9') GROUP('far') OBJTYPE(QUEUE)\n"
     )
-    options = IngestOptions(NOON.replace(hour=13), base="S1")
+    options = IngestSettings(NOON.replace(hour=13), base="S1")
     summary = ingest(lake, written(tmp_path, "change", script), "S2", options)
     assert summary.changes == {"authorities": {"added": 0, "removed": 1, "changed": 2}}
     told = [
@@ -138,12 +138,12 @@ def test_export_says_them_and_ingest_reads_them_back(lake, tmp_path, capsys):
     words = ["export", "--snapshot", "S1", "--lake", lake.root, "--out", str(tmp_path / "out")]
     assert main(words) == 0
     capsys.readouterr()
-    ingest(lake, [tmp_path / "out"], "S3", IngestOptions(NOON.replace(hour=14)))
+    ingest(lake, [tmp_path / "out"], "S3", IngestSettings(NOON.replace(hour=14)))
     assert compare_snapshots(lake, "S1", "S3").changes == ()
 
 
 def test_a_lake_without_authorities_has_no_such_table(spark, tmp_path):
     lake = Lake(spark, str(tmp_path / "lake"))
-    ingest(lake, written(tmp_path, "without", PUTTER, HOST), "S1", IngestOptions(NOON))
+    ingest(lake, written(tmp_path, "without", PUTTER, HOST), "S1", IngestSettings(NOON))
     assert not lake.exists("authorities")
     assert authority(lake, "APP.Q") == []

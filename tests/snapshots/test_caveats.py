@@ -7,7 +7,7 @@ from mq.read.mqsc_texts import session
 
 from clwl_spark.errors import IngestError
 from clwl_spark.mq.attributes import ATTRIBUTES, Role, columns_with_role
-from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
+from clwl_spark.pipeline.snapshots.ingest import IngestSettings, ingest
 from clwl_spark.snapshots import snapshot as module
 from clwl_spark.snapshots.snapshot import caveats_for, read_caveats
 from clwl_spark.store.lake import Lake
@@ -30,7 +30,7 @@ PENDING = session(
     "AMQ8633I: Display topic details.",
     "   TOPIC(U) TYPE(CLUSTER) CLUSQMGR(QM2) CLUSTER(K) TOPICSTR(u) CLSTATE(PENDING)",
 )
-OPTIONS = IngestOptions(observer="QM1")
+OPTIONS = IngestSettings(observer="QM1")
 
 
 def files(folder, *texts):

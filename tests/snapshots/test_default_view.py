@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 import pytest
 from mq.read.mqsc_texts import clusqmgr, queue, session
 
-from clwl_spark.pipeline.snapshots.ingest import STEM, IngestOptions, ingest
+from clwl_spark.pipeline.snapshots.ingest import STEM, IngestSettings, ingest
 from clwl_spark.store.lake import Lake
 
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)
@@ -54,7 +54,7 @@ def write(tmp_path):
 
 
 def take(lake, folder, snapshot="S1", base=None):
-    return ingest(lake, [folder], snapshot, IngestOptions(NOON, STEM, base))
+    return ingest(lake, [folder], snapshot, IngestSettings(NOON, STEM, base))
 
 
 def everybodys(lake, table, *columns, snapshot="S1"):

@@ -10,7 +10,7 @@ from clwl_spark.checks.gates.results import GateScope
 from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.cli import main
 from clwl_spark.paths.changes.apply import apply_changes
-from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
+from clwl_spark.pipeline.snapshots.ingest import IngestSettings, ingest
 from clwl_spark.snapshots.diff import compare_snapshots
 from clwl_spark.store.lake import Lake
 
@@ -43,7 +43,7 @@ def lake(spark, tmp_path_factory):
         QM1=CLUSTER.format("QM1") + "DEFINE QLOCAL(FAR) USAGE(XMITQ)\n" + SENDERS,
         QM2=CLUSTER.format("QM2"),
     )
-    ingest(lake, texts, "S1", IngestOptions(NOON))
+    ingest(lake, texts, "S1", IngestSettings(NOON))
     return lake
 
 
@@ -67,7 +67,7 @@ def test_a_change_alters_the_channels_of_its_base_and_deletes_them(lake, tmp_pat
         "ALTER CHANNEL(OUT) CHLTYPE(SDR) XMITQ(OTHER)\nDELETE CHANNEL(BACK)\n"
         "DEFINE CHANNEL(NEW) CHLTYPE(SDR) LIKE(OUT)\nALTER CHANNEL(OUT.2) CHLTYPE(SDR)\n"
     )
-    options = IngestOptions(NOON.replace(hour=13), base="S1")
+    options = IngestSettings(NOON.replace(hour=13), base="S1")
     summary = ingest(lake, written(tmp_path, "change", QM1=script), "S2", options)
     assert summary.changes == {TABLE: {"added": 1, "removed": 1, "changed": 1}}
     (refused,) = lake.read("ingest_rejects").where("snapshot_id = 'S2'").collect()
@@ -86,7 +86,7 @@ def test_a_change_alters_the_channels_of_its_base_and_deletes_them(lake, tmp_pat
 
 def test_a_display_of_some_attributes_leaves_the_others(lake, tmp_path):
     shown = "AMQ8414I: Display Channel details.\n   CHANNEL(OUT)     CHLTYPE(SDR)   XMITQ(SEEN)\n"
-    options = IngestOptions(NOON.replace(hour=14), base="S1")
+    options = IngestSettings(NOON.replace(hour=14), base="S1")
     ingest(lake, written(tmp_path, "shown", QM1=shown), "S3", options)
     assert ("QM1", "OUT", "SDR", "SEEN", "far(1414)") in rows(lake, "S3")
 
@@ -105,7 +105,7 @@ def test_export_says_them_and_ingest_reads_them_back(lake, tmp_path, capsys):
     words = ["export", "--snapshot", "S1", "--lake", lake.root, "--out", str(tmp_path / "out")]
     assert main(words) == 0
     capsys.readouterr()
-    ingest(lake, [tmp_path / "out"], "S4", IngestOptions(NOON.replace(hour=15)))
+    ingest(lake, [tmp_path / "out"], "S4", IngestSettings(NOON.replace(hour=15)))
     assert compare_snapshots(lake, "S1", "S4").changes == ()
     assert rows(lake, "S4") == rows(lake, "S1")
 
@@ -121,5 +121,7 @@ def test_lint_says_who_is_on_whose_queue(lake):
 
 def test_a_lake_without_them_has_no_such_table(spark, tmp_path):
     lake = Lake(spark, str(tmp_path / "lake"))
-    ingest(lake, written(tmp_path, "without", QM1=CLUSTER.format("QM1")), "S1", IngestOptions(NOON))
+    ingest(
+        lake, written(tmp_path, "without", QM1=CLUSTER.format("QM1")), "S1", IngestSettings(NOON)
+    )
     assert not lake.exists(TABLE)

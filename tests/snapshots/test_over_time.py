@@ -10,7 +10,7 @@ import pytest
 from worlds import put_rows
 
 from clwl_spark.errors import IngestError, InputError
-from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
+from clwl_spark.pipeline.snapshots.ingest import IngestSettings, ingest
 from clwl_spark.pipeline.snapshots.listing import list_snapshots
 from clwl_spark.pipeline.snapshots.write import DROPPED, withdraw
 from clwl_spark.snapshots import input_files
@@ -60,12 +60,12 @@ def folder(tmp_path_factory):
 @pytest.fixture(scope="module")
 def lake(spark, folder, tmp_path_factory):
     lake = Lake(spark, str(tmp_path_factory.mktemp("lake") / "lake"))
-    ingest(lake, [folder / "whole"], "S1", IngestOptions(NOON, "{folder}"))
+    ingest(lake, [folder / "whole"], "S1", IngestSettings(NOON, "{folder}"))
     return lake
 
 
 def test_a_change_alone_makes_a_snapshot_of_its_base(lake, folder):
-    options = IngestOptions(observer="QM1", base="S1")
+    options = IngestSettings(observer="QM1", base="S1")
     summary = ingest(lake, [folder / "change.mqsc"], "S2", options)
     assert (summary.rejects, summary.rows["queues"], summary.rows["cluster_channels"]) == ((), 1, 1)
     assert told(compare_snapshots(lake, "S1", "S2")) == {
@@ -83,14 +83,14 @@ def test_another_change_to_the_base_is_merged_into_what_was_made_of_it(lake, fol
     other = tmp_path / "other.mqsc"
     other.write_text("ALTER QLOCAL(APP.Q) PUT(DISABLED)\n")
     for script in (folder / "change.mqsc", other):
-        ingest(lake, [script], "S3", IngestOptions(observer="QM1", base="S1"))
+        ingest(lake, [script], "S3", IngestSettings(observer="QM1", base="S1"))
     assert told(compare_snapshots(lake, "S2", "S3")) == {("APP.Q", "CHANGED", "put_enabled", False)}
     with pytest.raises(InputError, match="no snapshot 'S9'"):
-        ingest(lake, [other], "S4", IngestOptions(observer="QM1", base="S9"))
+        ingest(lake, [other], "S4", IngestSettings(observer="QM1", base="S9"))
 
 
 def test_workers_read_many_files_to_the_same_rows_and_rejects(lake, folder, monkeypatch):
-    options = IngestOptions(NOON, "{folder}")
+    options = IngestSettings(NOON, "{folder}")
     here = ingest(lake, [folder / "whole"], "here", options)
     monkeypatch.setattr(input_files, "FEW_FILES", 1)
     spread = ingest(lake, [folder / "whole"], "spread", options)
@@ -106,7 +106,7 @@ def test_workers_read_many_files_to_the_same_rows_and_rejects(lake, folder, monk
     with pytest.raises(IngestError, match=r"dump.*does not name its queue manager"):
         ingest(lake, [folder / "whole"], "nobody")
     with pytest.raises(IngestError, match=r"1 record\(s\) were rejected.*dump.mqsc:5"):
-        ingest(lake, [folder / "whole"], "strict", IngestOptions(NOON, "{folder}", strict=True))
+        ingest(lake, [folder / "whole"], "strict", IngestSettings(NOON, "{folder}", strict=True))
     assert versions(lake) == before
 
 
@@ -128,13 +128,13 @@ def test_a_snapshot_killed_between_two_tables_is_in_force_only_when_it_is_whole(
     # Half of it is there, and nobody sees it.
     assert lake.read("queues").count() == 2
     assert state() == {}
-    ingest(lake, [script], "S1", IngestOptions(observer="QM1"))
+    ingest(lake, [script], "S1", IngestSettings(observer="QM1"))
     assert state() == {"S1": ("VALID", False)}
 
     script.write_text(QM1.replace("CLWLWGHT(10)", "CLWLWGHT(20)").replace("RANK(1)", "RANK(2)"))
     kill_while("S1", "cluster_channels")
     assert state() == {"S1": ("QUARANTINED", True)}
-    ingest(lake, [script], "S1", IngestOptions(observer="QM1"))
+    ingest(lake, [script], "S1", IngestSettings(observer="QM1"))
     assert state() == {"S1": ("VALID", False)}
     assert lake.read("queues").where("clwlrank = 2").count() == 1
 
@@ -156,7 +156,7 @@ def defining(lake, snapshot_id, base=None):
     """Ingest a queue; the snapshot's row and its queues then."""
     script = Path(lake.root).with_name("second.mqsc")
     script.write_text("DEFINE QLOCAL(SECOND.Q)\n")
-    ingest(lake, [script], snapshot_id, IngestOptions(observer="QM1", base=base))
+    ingest(lake, [script], snapshot_id, IngestSettings(observer="QM1", base=base))
     (head,) = lake.rows("snapshots", "snapshot_id", [snapshot_id])
     return head, sorted(x["queue"] for x in lake.rows("queues", "snapshot_id", [snapshot_id]))
 

@@ -7,7 +7,7 @@ from lakes import lake_with
 from mq.read.mqsc_texts import clusqmgr, queue, session
 from worlds import put_rows
 
-from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
+from clwl_spark.pipeline.snapshots.ingest import IngestSettings, ingest
 from clwl_spark.snapshots.export import export_snapshot
 
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)
@@ -49,7 +49,7 @@ class World:
         self.count += 1
         for at, text in enumerate(texts):
             (folder / f"{at}.mqsc").write_text(text)
-        return ingest(self.lake, [folder], snapshot, IngestOptions(NOON, "QM1", base))
+        return ingest(self.lake, [folder], snapshot, IngestSettings(NOON, "QM1", base))
 
     def rows(self, table, snapshot="S", observer="QM1", qmgr="QM1"):
         """Rows of QM1's objects, as one sees them."""

@@ -11,7 +11,7 @@ from clwl_spark.checks.gates.results import GateScope
 from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.cli import main
 from clwl_spark.paths.changes.apply import NothingHitError, sides_from_snapshots
-from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
+from clwl_spark.pipeline.snapshots.ingest import IngestSettings, ingest
 from clwl_spark.snapshots.diff import diff_frame
 from clwl_spark.store.lake import Lake
 
@@ -40,7 +40,7 @@ def texts(tmp_path, name, depth, handles=1):
 
 
 def at(hour):
-    return IngestOptions(datetime(2024, 5, 6, hour, tzinfo=UTC))
+    return IngestSettings(datetime(2024, 5, 6, hour, tzinfo=UTC))
 
 
 def failing(lake, snapshot_id):
@@ -81,7 +81,7 @@ def test_what_a_change_takes_over_from_its_base_is_no_second_look(lake, tmp_path
     ingest(lake, [texts(tmp_path, "a", 5, handles=2)], "S1", at(10))
     script = tmp_path / "change.mqsc"
     script.write_text(HEADER.format(qmgr="QM1") + "DEFINE QLOCAL(NEW.Q)\n")
-    ingest(lake, [script], "S2", IngestOptions(at(11).valid_from, base="S1"))
+    ingest(lake, [script], "S2", IngestSettings(at(11).valid_from, base="S1"))
     found = failing(lake, "S2")
     assert found["command-queue-reader"] == ["IPPROCS is 2, not 1"]
     assert "command-queue-depth" not in found

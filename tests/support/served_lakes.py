@@ -11,7 +11,7 @@ from clwl_spark import cli
 from clwl_spark.commands.base.session import open_context
 from clwl_spark.settings import read_settings
 from clwl_spark.web.guard import Access
-from clwl_spark.web.server import Limits, create_app, listen, server_for, url_of
+from clwl_spark.web.server import RequestLimits, create_app, listen, server_for, url_of
 
 HOSTILE = "=1+1/<img src=x onerror=alert(1)>/\"a' $(id) &b=c"
 """A topic string that is a formula, markup, a shell command and a URL parameter."""
@@ -147,7 +147,7 @@ class Client:
 def serving(spark, lake, access=None, limits=None):
     settings = read_settings(None, [], {"lake": str(lake)})
     with open_context(settings, spark=spark) as context, listen("127.0.0.1", 0) as listener:
-        app = create_app(context, access or Access(), limits or Limits())
+        app = create_app(context, access or Access(), limits or RequestLimits())
         client, server = Client(url_of(listener, Access())), server_for(app)
         thread = threading.Thread(target=server.run, args=([listener],))
         thread.start()

@@ -15,7 +15,7 @@ from evidence_texts import attempt
 from clwl_spark import cli
 from clwl_spark.web import api
 from clwl_spark.web.guard import Access
-from clwl_spark.web.server import Limits, listen
+from clwl_spark.web.server import RequestLimits, listen
 
 ORDERS = {"qmgr": "QM1", "object_name": "ORDERS"}
 FIX = "START CHANNEL(TO.QM3) ON QM1"
@@ -212,7 +212,7 @@ def test_slow_and_failing_requests_do_not_stop_the_server(spark, tmp_path, monke
 
     monkeypatch.setattr(api, "whole_path_traffic", stuck)
     monkeypatch.setattr("clwl_spark.web.server._warm_up", lambda _: None)
-    limits = Limits(threads=2, queue=0, seconds=2)
+    limits = RequestLimits(threads=2, queue=0, seconds=2)
     with served_lakes.serving(spark, tmp_path, limits=limits) as client:
         try:
             assert client.send("api/traffic").status_code == 504

@@ -9,16 +9,16 @@ from clwl_spark.analyses.assertions.model import (
     ChannelStopped,
     Destination,
     DownClause,
-    Inventory,
     KnownChannel,
     OutageClause,
     PutClause,
     PutQuestion,
     RouteShare,
+    SnapshotNames,
     WholePath,
     XmitqLine,
 )
-from clwl_spark.analyses.separation import Leg, possible_legs
+from clwl_spark.analyses.separation import Transport, possible_legs
 from clwl_spark.mq.vocabulary import Disposition, ObjectType, PlanKind, Usage, Via
 from clwl_spark.paths.changes.outages import (
     Components,
@@ -47,14 +47,14 @@ class SnapshotAnswers:
         self._rules = rules
         self._channels: Components = list_components(network)
 
-    def network(self) -> Inventory:
+    def network(self) -> SnapshotNames:
         """Return the snapshot's queue managers, queues and channels."""
         topology = self._network.topology
         objects = topology.queues.select(c.QUEUE, c.USAGE, c.RQMNAME, c.XMITQ).distinct().collect()
         xmitqs = {x[c.QUEUE] for x in objects if x[c.USAGE] == Usage.XMITQ}
         beyond = {x[c.RQMNAME] for x in objects if x[c.XMITQ] or x[c.RQMNAME] in xmitqs}
         qmgrs = {qmgr for qmgr, _, _ in self._channels.rows} | self._network.defined
-        return Inventory(
+        return SnapshotNames(
             qmgrs=frozenset(qmgrs),
             objects=frozenset(str(row[0]) for row in objects),
             channels=frozenset(
@@ -130,7 +130,7 @@ def _to_put(request: PutClause) -> Put:
     )
 
 
-def _build_answer(flow: Flow, path: WholePath | None, legs: Iterable[Leg] | None) -> Answer:
+def _build_answer(flow: Flow, path: WholePath | None, legs: Iterable[Transport] | None) -> Answer:
     """Build the result that assertions test for a put: first-hop shares, or its reason code."""
     hop = flow.steps[0].hop
     is_refused = all(x.disposition == Disposition.REFUSED for x in flow.endings)

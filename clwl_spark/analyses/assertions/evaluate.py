@@ -31,7 +31,6 @@ from clwl_spark.analyses.assertions.model import (
     DownClause,
     Fact,
     GoesToFact,
-    Inventory,
     KnownChannel,
     OutageClause,
     PutClause,
@@ -40,6 +39,7 @@ from clwl_spark.analyses.assertions.model import (
     ReasonIs,
     SeparateFact,
     ShareFact,
+    SnapshotNames,
     Statement,
     WholePath,
     XmitqLine,
@@ -375,7 +375,9 @@ MAX_CASES: Final = 10_000
 """The limit for one assertion. It allows all pairs of 100 channels."""
 
 
-def expand_cases(statement: Statement, network: Inventory) -> tuple[list[CaseClauses], list[str]]:
+def expand_cases(
+    statement: Statement, network: SnapshotNames
+) -> tuple[list[CaseClauses], list[str]]:
     """Return the combinations of outages under which an assertion must hold, and its errors.
 
     The errors are unknown or inconsistent names, or more than `MAX_CASES` combinations. The
@@ -402,7 +404,7 @@ def expand_cases(statement: Statement, network: Inventory) -> tuple[list[CaseCla
 
 
 def _expand_condition(
-    condition: Condition, statement: Statement, network: Inventory
+    condition: Condition, statement: Statement, network: SnapshotNames
 ) -> list[tuple[OutageClause, ...]]:
     """List the sets of outages that an assertion's `when` condition means; several for `any`."""
     match condition:
@@ -424,7 +426,9 @@ def _expand_condition(
             return [(condition,)]
 
 
-def _matching_cluster_channels(condition: ChannelStopped, network: Inventory) -> list[KnownChannel]:
+def _matching_cluster_channels(
+    condition: ChannelStopped, network: SnapshotNames
+) -> list[KnownChannel]:
     """Return the cluster channels that an assertion's `channel ... stopped` condition names."""
     seen_from = network.clusters_of(condition.on) if condition.on else network.clusters
     return [
@@ -437,7 +441,7 @@ def _matching_cluster_channels(condition: ChannelStopped, network: Inventory) ->
     ]
 
 
-def _matching_senders(condition: ChannelStopped, network: Inventory) -> list[ChannelStopped]:
+def _matching_senders(condition: ChannelStopped, network: SnapshotNames) -> list[ChannelStopped]:
     """Return the sender channels that a `channel ... stopped` condition stops, at either end."""
     same_name = (x for x in network.senders if x.channel == condition.channel)
     return [
@@ -445,7 +449,7 @@ def _matching_senders(condition: ChannelStopped, network: Inventory) -> list[Cha
     ]
 
 
-def _unknown_name_errors(statement: Statement, network: Inventory) -> Iterator[str]:
+def _unknown_name_errors(statement: Statement, network: SnapshotNames) -> Iterator[str]:
     """Yield an error for each MQ name in an assertion that is not in the snapshot."""
     for qmgr in _mentioned_qmgrs(statement, network):
         if qmgr not in network.qmgrs:
@@ -476,7 +480,7 @@ def _allows_unknown_name(statement: Statement) -> bool:
     )
 
 
-def _unknown_object_errors(request: PutClause, network: Inventory) -> Iterator[str]:
+def _unknown_object_errors(request: PutClause, network: SnapshotNames) -> Iterator[str]:
     """Yield an error if a put's queue or object queue manager is not in the snapshot.
 
     Every topic string has a topic object, if only SYSTEM.BASE.TOPIC. A queue at a specified queue
@@ -497,7 +501,7 @@ def _unknown_object_errors(request: PutClause, network: Inventory) -> Iterator[s
         )
 
 
-def _inconsistency_errors(statement: Statement, network: Inventory) -> Iterator[str]:
+def _inconsistency_errors(statement: Statement, network: SnapshotNames) -> Iterator[str]:
     """Yield errors for an assertion's contradictions, such as its own sender being down."""
     fact = statement.fact
     if isinstance(fact, SeparateFact):
@@ -530,14 +534,14 @@ def _separate_errors(fact: SeparateFact, statement: Statement) -> Iterator[str]:
         yield "separate(...) already covers every channel state. Remove the 'when' condition"
 
 
-def _wrong_destination_errors(channel: str, qmgr: str, network: Inventory) -> Iterator[str]:
+def _wrong_destination_errors(channel: str, qmgr: str, network: SnapshotNames) -> Iterator[str]:
     """Yield an error if a channel leads only to other queue managers than `qmgr`."""
     led = sorted({x.qmgr for x in network.channels if x.channel == channel})
     if led and qmgr not in led:
         yield f"channel {channel} goes to {', '.join(led)}, not {qmgr}. Correct one of the names"
 
 
-def _stopped_channel_errors(condition: ChannelStopped, network: Inventory) -> Iterator[str]:
+def _stopped_channel_errors(condition: ChannelStopped, network: SnapshotNames) -> Iterator[str]:
     """Yield errors for a `channel ... stopped` condition that matches no channel."""
     if _matching_senders(condition, network):
         return
@@ -559,7 +563,7 @@ def _stopped_channel_errors(condition: ChannelStopped, network: Inventory) -> It
         )
 
 
-def _mentioned_qmgrs(statement: Statement, network: Inventory) -> Iterator[str]:
+def _mentioned_qmgrs(statement: Statement, network: SnapshotNames) -> Iterator[str]:
     """Yield the queue managers that an assertion names and that must exist in the snapshot."""
     fact = statement.fact
     yield from dict.fromkeys(x.sender for x in put_clauses(fact))
@@ -574,7 +578,7 @@ def _mentioned_qmgrs(statement: Statement, network: Inventory) -> Iterator[str]:
             yield from filter(None, (condition.to, condition.on))
 
 
-def _mentioned_channels(statement: Statement, network: Inventory) -> Iterator[str]:
+def _mentioned_channels(statement: Statement, network: SnapshotNames) -> Iterator[str]:
     """Yield the channel names in an assertion that must be checked to be cluster channels."""
     if isinstance(statement.fact, ShareFact) and statement.fact.over:
         yield statement.fact.over

@@ -366,7 +366,7 @@ class KnownChannel(FrozenModel):
     cluster: str
 
 
-class Inventory(FrozenModel):
+class SnapshotNames(FrozenModel):
     """The names in a snapshot, which validate assertions and expand `any ... down`.
 
     Attributes:
@@ -487,7 +487,7 @@ class Answer(FrozenModel):
 class Answerer(Protocol):
     """An engine that answers the questions of assertions."""
 
-    def network(self) -> Inventory:
+    def network(self) -> SnapshotNames:
         """Return the snapshot's queue managers, queues and channels, which assertions can name."""
         ...
 

@@ -17,7 +17,7 @@ from clwl_spark.checks.gates.expectations import check_expectation_arguments, da
 from clwl_spark.checks.gates.results import GateScope, ValidationReport
 from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.checks.gates.validate import (
-    ValidateOptions,
+    ValidationSettings,
     build_report,
     record_report,
     run_expectations_and_rules,
@@ -31,7 +31,7 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import OBSERVED_COUNTS, OBSERVED_ROUTES
 from clwl_spark.tables import columns as c
 
-_DEFAULT: Final = ValidateOptions()
+_DEFAULT: Final = ValidationSettings()
 COMPARISONS: Final = "comparisons"
 CONFORMITY: Final = "conformity"
 _ROWS: Final = "observed_rows"
@@ -55,7 +55,7 @@ _AGREEMENT: Final = pa.schema(
 _ROW_COUNTS: Final = pa.schema([("name", pa.string()), ("counted", pa.int64())])
 
 
-def validate_observed(lake: Lake, options: ValidateOptions = _DEFAULT) -> ValidationReport:
+def validate_observed(lake: Lake, options: ValidationSettings = _DEFAULT) -> ValidationReport:
     """Run the quality gates that compare MQ's counts and routes with predictions; store results.
 
     Raises:

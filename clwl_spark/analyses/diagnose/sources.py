@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from clwl_spark.paths.engine import Paths
 
 
-class Destination(NamedTuple):
+class SplitDestination(NamedTuple):
     """A queue, its share of a put's messages, and the rule that leaves it out, if one does."""
 
     qmgr: str
@@ -25,11 +25,11 @@ class Destination(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Split:
+class PutSplit:
     """Where the messages of one put are predicted to arrive, largest share first."""
 
     put: Put
-    destinations: Sequence[Destination]
+    destinations: Sequence[SplitDestination]
     is_publication: bool = False
 
     @property
@@ -59,7 +59,7 @@ class Split:
 class PutDiagnosis(Diagnosis):
     """A diagnosis of one put. The findings that affect the put are first."""
 
-    split: Split
+    split: PutSplit
 
     def to_json(self) -> dict[str, Any]:
         """Return the document of `clwl diagnose --json`."""
@@ -87,4 +87,4 @@ class Estate:
     failures: Sequence[Failure] = ()
     has_traffic: bool = False
     guesses: Guesses = field(default_factory=Guesses)
-    split: Split | None = None
+    split: PutSplit | None = None

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
-from clwl_spark.analyses.diagnose.sources import Destination, Split
+from clwl_spark.analyses.diagnose.sources import PutSplit, SplitDestination
 from clwl_spark.analyses.explain.wording import elimination_reasons
 from clwl_spark.checks.dead_ends import definition_text
 from clwl_spark.checks.findings import Depth, Finding, Impact, as_sentence, evidence_in
@@ -28,7 +28,7 @@ _BY_STATUS: Final = (8, 9, 10, 11)
 _BY_NETPRTY: Final = 12
 
 
-def predict_split(network: Network, flow: Flow, algorithm: Algorithm) -> Split:
+def predict_split(network: Network, flow: Flow, algorithm: Algorithm) -> PutSplit:
     """Return each queue's share of a put's messages, and why other instances get none."""
     shares: dict[tuple[str, str], float] = defaultdict(float)
     for ending, share in flow.endings.items():
@@ -41,9 +41,13 @@ def predict_split(network: Network, flow: Flow, algorithm: Algorithm) -> Split:
         for x, why in zip(hop.candidates, whys, strict=True):
             if x[c.DEST_QMGR] not in used:
                 left_out[x[c.DEST_QMGR], x[c.DEST_OBJECT]] = why or "CLWLMRUC leaves it out"
-    destinations = [Destination(*x, share) for x, share in shares.items()]
-    destinations += [Destination(*x, 0.0, why) for x, why in left_out.items() if x not in shares]
-    return Split(flow.put, sorted(destinations, key=lambda x: (-x.share, x)), flow.is_publication)
+    destinations = [SplitDestination(*x, share) for x, share in shares.items()]
+    destinations += [
+        SplitDestination(*x, 0.0, why) for x, why in left_out.items() if x not in shares
+    ]
+    return PutSplit(
+        flow.put, sorted(destinations, key=lambda x: (-x.share, x)), flow.is_publication
+    )
 
 
 def split_findings(usage: FlowUsage, put: Put, known: Sequence[Finding]) -> Iterator[Finding]:

@@ -463,7 +463,7 @@ def _involved_objects(put: PlannedPut) -> Iterator[tuple[str, str, str]]:
     xmitqs = [x[c.XMITQ] for x in (put.plan, *put.routes) if x[c.XMITQ]]
     for name in (*(x[c.QUEUE] for x in put.definitions), *xmitqs):
         yield put.qmgr, "QUEUE", name
-    for name in (*put.channels, *sender_channels(put)):
+    for name in (*put.channels, *channels_serving_put(put)):
         yield put.qmgr, "CHANNEL", name
     for route in put.routes:
         host = route[c.DEST_QMGR]
@@ -488,7 +488,7 @@ def _topic_levels(put: PlannedPut) -> list[str]:
     return [] if string is None else [*accumulate(string.split("/"), "{}/{}".format)]
 
 
-def sender_channels(put: PlannedPut) -> list[str]:
+def channels_serving_put(put: PlannedPut) -> list[str]:
     """Return the sender and server channels that serve the XMITQ to which a put resolves."""
     xmitq = put.plan[c.XMITQ]
     channels = put.index.lookup(MESSAGE_CHANNELS, c.QMGR, [put.qmgr] if xmitq else [])

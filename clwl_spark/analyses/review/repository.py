@@ -30,7 +30,7 @@ from clwl_spark.checks.findings import Finding
 from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.deployments import is_documentation
 from clwl_spark.mq.read.keywords import MQ_SYNTAX
-from clwl_spark.mq.read.owners import PLACEHOLDER, Evidence, Owner, Owners, defined_in
+from clwl_spark.mq.read.owners import PLACEHOLDER, Owner, OwnerEvidence, Owners, defined_in
 from clwl_spark.mq.read.records import FileState, Reject
 from clwl_spark.mq.read.texts import FileReading, expand_observer, parse_file
 from clwl_spark.paths.changes.apply import tables_with_views, with_current_views
@@ -226,17 +226,17 @@ def _owners_from_other_version(
     """
     by_file: dict[str, Owner] = {}
     for x in (x for x in other.owners.readings if x.qmgrs):
-        owner = other.owners.inferred.get(x.source, Owner(x.qmgrs, Evidence.OTHER_VERSION))
-        if owner.evidence in (Evidence.MOUNT, Evidence.RESOURCE):
-            owner = replace(owner, evidence=Evidence.OTHER_VERSION)
+        owner = other.owners.inferred.get(x.source, Owner(x.qmgrs, OwnerEvidence.OTHER_VERSION))
+        if owner.evidence in (OwnerEvidence.MOUNT, OwnerEvidence.RESOURCE):
+            owner = replace(owner, evidence=OwnerEvidence.OTHER_VERSION)
         is_whole = not (owner.hidden or x.qmgrs[1:])
-        if is_whole and owner.evidence != Evidence.PLACEHOLDER:
+        if is_whole and owner.evidence != OwnerEvidence.PLACEHOLDER:
             by_file[other.tree.relative(x.source)] = owner
     names = {y.upper(): y for x in other.owners.readings for y in x.qmgrs}
     found = {}
     for x in readings:
         if name := names.get(PurePath(x.source).stem.upper()):
-            found[x.source] = Owner((name,), Evidence.FILE_NAME)
+            found[x.source] = Owner((name,), OwnerEvidence.FILE_NAME)
         if same := by_file.get(tree.relative(x.source)):
             found[x.source] = same
     return found

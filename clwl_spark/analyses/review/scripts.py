@@ -29,7 +29,7 @@ from clwl_spark.mq.attributes import Risk, command_declaration
 from clwl_spark.mq.passwords import MASK
 from clwl_spark.mq.read.base import initial_value
 from clwl_spark.mq.read.keywords import DEFAULT_OBJECTS
-from clwl_spark.mq.read.records import DisplayObject, Reject, RuleChange, Script
+from clwl_spark.mq.read.records import DisplayObject, Reject, RuleChange, ScriptCommand
 from clwl_spark.mq.read.scan import scan_events
 from clwl_spark.mq.read.sections import Section
 from clwl_spark.mq.read.security import applies_to_rule, rule_name
@@ -402,7 +402,7 @@ def lacks_commands(text: str, *, or_comments: bool = False) -> bool:
     """Return whether a script has text, such as an error log, but no command or definition."""
     events = [*scan_events(text)] if text.strip() else []
     has_text = bool(events or (or_comments and text.strip()))
-    return has_text and not any(isinstance(x, Script | DisplayObject) for x in events)
+    return has_text and not any(isinstance(x, ScriptCommand | DisplayObject) for x in events)
 
 
 def no_commands_finding(file: str) -> Finding:
@@ -447,7 +447,7 @@ def apply_statements(
     readings = []
     for (file, qmgr), group in groupby(statements, key=lambda x: (x.file, x.qmgr)):
         events = tuple(
-            Script(x.line, x.text, x.action.partition(" ")[0], cut=x.is_cut) for x in group
+            ScriptCommand(x.line, x.text, x.action.partition(" ")[0], cut=x.is_cut) for x in group
         )
         states, rejects = apply_sections([Section(qmgr, "", events)], file)
         readings.append(FileReading(file, tuple(states), tuple(rejects)))

@@ -25,7 +25,7 @@ from clwl_spark.mq.read.records import (
     OtherLine,
     Reject,
     RuleChange,
-    Script,
+    ScriptCommand,
     SessionStart,
     StatementError,
 )
@@ -114,7 +114,7 @@ class ScriptStatement:
         with suppress(StatementError):
             if is_authority_command(self.text):
                 return parse_authority_command(
-                    Script(self.line, self.text, self.words[0], cut=self.is_cut)
+                    ScriptCommand(self.line, self.text, self.words[0], cut=self.is_cut)
                 )
         return []
 
@@ -123,7 +123,9 @@ class ScriptStatement:
         """The CHLAUTH rule that this command changes; None unless it is a valid SET CHLAUTH."""
         with suppress(StatementError):
             if is_rule_command(self.text):
-                return parse_rule_command(Script(self.line, self.text, "SET", cut=self.is_cut))
+                return parse_rule_command(
+                    ScriptCommand(self.line, self.text, "SET", cut=self.is_cut)
+                )
         return None
 
     @cached_property
@@ -191,7 +193,7 @@ def statements_in(text: str, file: str) -> tuple[list[ScriptStatement], list[Rej
     sections, rejects = read_sections(events, file, UNNAMED)
     qmgrs = {id(event): x.qmgr for x in sections for event in x.events}
     # Logs, shell scripts and YAML have other text between their commands.
-    is_log = any(isinstance(x, Script) and x.number for x in events)
+    is_log = any(isinstance(x, ScriptCommand) and x.number for x in events)
     is_pure = is_mqsc_file(file) and not any(
         is_log or isinstance(x, DisplayObject) or (isinstance(x, SessionStart) and x.terminator)
         for x in events
@@ -200,7 +202,7 @@ def statements_in(text: str, file: str) -> tuple[list[ScriptStatement], list[Rej
     for x in events:
         if isinstance(x, OtherLine) and is_pure and not x.text.lstrip().startswith("#"):
             found += [ScriptStatement("", x.text, file, x.line)] if x.text.strip("; \t\x1a") else []
-        elif isinstance(x, Script) and x.verb.rstrip(";") not in _WITHOUT_EFFECT:
+        elif isinstance(x, ScriptCommand) and x.verb.rstrip(";") not in _WITHOUT_EFFECT:
             qmgr = qmgrs.get(id(x), "")
             if (is_pure or is_mqsc_command(x.text)) and (qmgr or not is_log):
                 found.append(ScriptStatement(qmgr, x.text, file, x.line, x.cut))

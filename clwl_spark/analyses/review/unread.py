@@ -14,7 +14,7 @@ from clwl_spark.analyses.review.statements import is_mqsc_file, statements_in
 from clwl_spark.checks.findings import Cause, Finding
 from clwl_spark.errors import first_names
 from clwl_spark.mq.read.deployments import is_documentation
-from clwl_spark.mq.read.owners import Evidence, defined_in
+from clwl_spark.mq.read.owners import OwnerEvidence, defined_in
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.snapshots.project import PROJECT_FILE, absolute_path
 
@@ -234,7 +234,7 @@ def hidden_changes(old: EnvironmentFiles, new: EnvironmentFiles) -> list[Finding
     """Return findings for MQSC changes that another file for their queue manager may override."""
     before, after = _definitions_by_file(old), _definitions_by_file(new)
     inferred = {x.tree.relative(y): z for x in (old, new) for y, z in x.owners.inferred.items()}
-    certain = (Evidence.MOUNT, Evidence.FILE_NAME)
+    certain = (OwnerEvidence.MOUNT, OwnerEvidence.FILE_NAME)
     unsure = {x for x, y in inferred.items() if y.evidence not in certain}
     order = {x: at for at, x in enumerate(after)}
     texts = {}

@@ -142,7 +142,7 @@ class _Subject(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class ValidateOptions:
+class ValidationSettings:
     """The settings of a validation.
 
     Attributes:
@@ -166,7 +166,7 @@ class ValidateOptions:
 
 
 def validate_unchecked(
-    lake: Lake, options: ValidateOptions = ValidateOptions()
+    lake: Lake, options: ValidationSettings = ValidationSettings()
 ) -> ValidationReport:
     """Validate the newest snapshot and all unchecked ones, and publish or quarantine each.
 
@@ -194,7 +194,7 @@ def validate_unchecked(
 
 
 def validate_snapshot(
-    lake: Lake, snapshot_id: str | None = None, options: ValidateOptions = ValidateOptions()
+    lake: Lake, snapshot_id: str | None = None, options: ValidationSettings = ValidationSettings()
 ) -> ValidationReport:
     """Validate a snapshot, and quarantine it if a gate of severity error fails, or else publish it.
 
@@ -216,14 +216,14 @@ def validate_snapshot(
 
 
 def run_snapshot_gates(
-    source: TableSource, snapshot_id: str | None, options: ValidateOptions
+    source: TableSource, snapshot_id: str | None, options: ValidationSettings
 ) -> ValidationReport:
     """Run the quality gates on a snapshot and return the report, without changing the lake."""
     return _run_or_reuse_gates(source, snapshot_id, options)[0]
 
 
 def _run_or_reuse_gates(
-    source: TableSource, snapshot_id: str | None, options: ValidateOptions
+    source: TableSource, snapshot_id: str | None, options: ValidationSettings
 ) -> tuple[ValidationReport, str | None]:
     """Run a snapshot's quality gates, or reuse cached results; return the report and cache key."""
     gates = load_gates(GateScope.TOPOLOGY, options.gates, options.suite_table)
@@ -242,7 +242,9 @@ def _run_or_reuse_gates(
     return replace(report, causes=ranked_causes(rows, gates.rules, results)), digest
 
 
-def validate_outcomes(lake: Lake, options: ValidateOptions = ValidateOptions()) -> ValidationReport:
+def validate_outcomes(
+    lake: Lake, options: ValidationSettings = ValidationSettings()
+) -> ValidationReport:
     """Run the quality gates on a lake's messages and routing outcomes, and store the results.
 
     It scans each table twice, and collects only aggregates on the driver.
@@ -266,7 +268,7 @@ def run_gates_on_frames(
     results: DataFrame,
     messages: DataFrame | None,
     semantics: Semantics,
-    options: ValidateOptions,
+    options: ValidationSettings,
     *,
     is_first_batch: bool,
 ) -> ValidationReport:
@@ -311,7 +313,11 @@ def run_gates_on_frames(
 
 
 def _run_outcome_gates(
-    source: TableSource, accounts: Accounts, gates: Gates, options: ValidateOptions, started: float
+    source: TableSource,
+    accounts: Accounts,
+    gates: Gates,
+    options: ValidationSettings,
+    started: float,
 ) -> ValidationReport:
     """Summarize routing outcomes, run the quality gates on them, and return the report."""
     frames = outcome_tables(source, accounts, options.period)

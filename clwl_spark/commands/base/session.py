@@ -17,7 +17,7 @@ from clwl_spark.commands.base.options import TableAccess
 from clwl_spark.errors import MissingLakeError, UsageError
 from clwl_spark.filesystem import access, locations
 from clwl_spark.pipeline.context import Context
-from clwl_spark.pipeline.engines.choose import Workload, estimate_workload
+from clwl_spark.pipeline.engines.choose import RoutingWork, estimate_workload
 from clwl_spark.render.lineage import reporting_lineage
 from clwl_spark.settings import Settings
 from clwl_spark.snapshots.table_source import MemoryTables
@@ -103,7 +103,7 @@ def plan_session(settings: Settings, tables: TableAccess) -> SessionPlan:
         EngineError: the requested engine cannot do the work.
     """
     check_lake_location(settings, tables.needs)
-    waiting = estimate_workload(settings) if tables.routes else Workload()
+    waiting = estimate_workload(settings) if tables.routes else RoutingWork()
     scans = [MESSAGES.name] if tables.scans_messages else []
     choice = choose_engine(settings, tables.reads, waiting.only_spark, tables.writes, scans)
     needs_workers = choice.engine is Engine.EMBEDDED and waiting.is_for_workers

@@ -24,7 +24,7 @@ from clwl_spark.mq.read.records import (
     FileState,
     Key,
     Reject,
-    Script,
+    ScriptCommand,
     SourcedRow,
     StatementError,
 )
@@ -379,7 +379,7 @@ def _file_rows(
     yield from map(partial(_action_row, state), state.actions)
 
 
-def _action_row(state: FileState, script: Script) -> SourcedRow:
+def _action_row(state: FileState, script: ScriptCommand) -> SourcedRow:
     """Build the table row that records an MQSC REFRESH or RESET command found in a file."""
     command = " ".join(script.text.split())
     match = _OBJECT_NAME.match(command)

@@ -28,7 +28,7 @@ from clwl_spark.mq.read.records import (
     OtherLine,
     QmgrHint,
     RefusedDisplay,
-    Script,
+    ScriptCommand,
     SessionEnd,
     SessionStart,
     SkippedOutput,
@@ -78,7 +78,7 @@ def with_refusals(events: Iterable[Event]) -> Iterator[Event]:
         yield event
         if isinstance(event, CommandFailure):
             yield from _classify_failure(event, table, is_display=is_display)
-        elif isinstance(event, Script):
+        elif isinstance(event, ScriptCommand):
             match = _DISPLAY_OBJECT_TYPE.match(event.text)
             table, is_display = _TABLES.get(match[1].upper(), "") if match else None, bool(match)
         elif isinstance(event, OtherLine | QmgrHint) and (
@@ -160,7 +160,7 @@ class _LastDisplay(NamedTuple):
 
 def _display_after(display: _LastDisplay, event: Event) -> _LastDisplay:
     """Track the current DISPLAY command in a runmqsc transcript: return it as of the next item."""
-    if isinstance(event, Script):
+    if isinstance(event, ScriptCommand):
         return _LastDisplay(requested_kind(event.text) or PARTIAL_VIEW, event.line, by_script=True)
     if isinstance(event, OtherLine | QmgrHint):
         kind = requested_kind_on(event.text)
@@ -333,9 +333,9 @@ def with_captures(events: Iterable[Event]) -> Iterator[Event]:
     awaited = in_session = False
     for event in events:
         yield _mark_if_filtered(event, request) if isinstance(event, DisplayObject) else event
-        if isinstance(event, Script | QmgrHint | OtherLine):
+        if isinstance(event, ScriptCommand | QmgrHint | OtherLine):
             if (parsed := _parse_request(event)) is not None:
-                request, in_session = parsed, isinstance(event, Script)
+                request, in_session = parsed, isinstance(event, ScriptCommand)
                 awaited = bool(parsed.subjects) and not (parsed.by_name or parsed.by_filter)
         elif isinstance(event, RefusedDisplay):
             awaited = False
@@ -359,9 +359,9 @@ def _mark_if_filtered(displayed: DisplayObject, request: _Request) -> DisplayObj
     )
 
 
-def _parse_request(event: Script | QmgrHint | OtherLine) -> _Request | None:
+def _parse_request(event: ScriptCommand | QmgrHint | OtherLine) -> _Request | None:
     """Return the object types that a DISPLAY lists, and if it is filtered; None for other text."""
-    is_other_command = isinstance(event, Script) and not event.verb.startswith("DIS")
+    is_other_command = isinstance(event, ScriptCommand) and not event.verb.startswith("DIS")
     display = None if is_other_command else find_display(event.text)
     if display is None:
         return None if isinstance(event, OtherLine) else _Request()

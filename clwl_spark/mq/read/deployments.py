@@ -19,7 +19,7 @@ import yaml
 from clwl_spark.mq.read import values
 from clwl_spark.mq.read.keywords import MQ_SYNTAX
 from clwl_spark.mq.read.mqsc import Command, changes_definitions, parse_command
-from clwl_spark.mq.read.records import Event, FileState, Reject, Script, StatementError
+from clwl_spark.mq.read.records import Event, FileState, Reject, ScriptCommand, StatementError
 from clwl_spark.mq.syntax import split_conname
 from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH
 from clwl_spark.text.cleaning import clean
@@ -271,7 +271,7 @@ class UniformMember:
     senders: frozenset[str] = frozenset()
 
 
-def channel_command(script: Script) -> Command | None:
+def parse_channel_command(script: ScriptCommand) -> Command | None:
     """Parse an MQSC command that defines, alters or deletes a channel; None for any other."""
     try:
         command = (
@@ -290,17 +290,21 @@ def channel_type(command: Command | None) -> str:
 def expand_inserts(events: Iterable[Event], member: UniformMember) -> Iterator[Event]:
     """Fill in +QMNAME+ and the like in a uniform cluster member's MQSC; add implied CLUSSDRs."""
     for event in events:
-        if not isinstance(event, Script) or not INSERT.search(event.text):
+        if not isinstance(event, ScriptCommand) or not INSERT.search(event.text):
             yield event
             continue
-        command = channel_command(event)
+        command = parse_channel_command(event)
         is_template = command is not None and f"+{QMNAME}+" in command.name.upper()
         if is_template and channel_type(command) == "CLUSSDR" and member.repositories:
             yield from (_fill_inserts(event, x) for x in _repository_inserts(member))
             continue
         filled = _fill_inserts(event, {**member.variables, QMNAME: member.name})
         yield filled
-        if command and is_template and _joins_uniform_cluster(channel_command(filled), member):
+        if (
+            command
+            and is_template
+            and _joins_uniform_cluster(parse_channel_command(filled), member)
+        ):
             yield from _automatic_senders(event, command.name, member)
 
 
@@ -318,7 +322,9 @@ def _repository_inserts(member: UniformMember) -> Iterator[dict[str, str]]:
             yield {**member.variables, QMNAME: name, CONNAME: conname}
 
 
-def _automatic_senders(receiver: Script, template: str, member: UniformMember) -> Iterator[Script]:
+def _automatic_senders(
+    receiver: ScriptCommand, template: str, member: UniformMember
+) -> Iterator[ScriptCommand]:
     """Yield a DEFINE for the CLUSSDR to each full repository, unless a script has its own."""
     text = (
         f"DEFINE CHANNEL('{template}') CHLTYPE(CLUSSDR) CLUSTER('+{AUTOCL}+') "
@@ -326,12 +332,12 @@ def _automatic_senders(receiver: Script, template: str, member: UniformMember) -
     )
     for variables in _repository_inserts(member):
         sender = _fill_inserts(replace(receiver, text=text, verb="DEFINE", notes={}), variables)
-        command = channel_command(sender)
+        command = parse_channel_command(sender)
         if command is None or member.senders.isdisjoint({template, command.name}):
             yield sender
 
 
-def _fill_inserts(script: Script, variables: Mapping[str, str]) -> Script:
+def _fill_inserts(script: ScriptCommand, variables: Mapping[str, str]) -> ScriptCommand:
     """Replace known variables, such as +QMNAME+, in an MQSC command. Values keep their case."""
 
     def value_of(insert: re.Match[str]) -> str:

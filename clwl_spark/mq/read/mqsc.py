@@ -33,7 +33,7 @@ from clwl_spark.mq.read.records import (
     PARTIAL,
     UNIFORM,
     Attributes,
-    Script,
+    ScriptCommand,
     StatementError,
 )
 from clwl_spark.mq.read.values import CONVERTED, DISPLAY_ONLY, misspelling_of, normalize_trigger
@@ -195,7 +195,7 @@ _PARSER = Lark(
 )
 
 
-def check_complete(script: Script) -> None:
+def check_complete(script: ScriptCommand) -> None:
     """Raise `StatementError` if an MQSC command ends in a `+` or `-` that nothing continues."""
     if script.cut:
         raise StatementError(

@@ -124,7 +124,7 @@ _SUBJECT: Final = re.compile(
 )
 
 
-class Evidence(Enum):
+class OwnerEvidence(Enum):
     """What shows whose script it is. The value completes "..., which"."""
 
     MOUNT = "mounts it"
@@ -146,7 +146,7 @@ class Owner:
     """
 
     qmgrs: tuple[str, ...]
-    evidence: Evidence
+    evidence: OwnerEvidence
     is_guess: bool = False
     hidden: Mapping[str, Collection[int]] = field(default_factory=dict)
 
@@ -182,7 +182,7 @@ class Owners:
         )
         if (scripts := self._nameless_scripts()) and self.readings[1:]:
             names = confirmed_names(scripts, [x for x in self.readings if x.source not in scripts])
-            self._assign_owners({x: Owner((y,), Evidence.FILE_NAME) for x, y in names.items()})
+            self._assign_owners({x: Owner((y,), OwnerEvidence.FILE_NAME) for x, y in names.items()})
         return self
 
     def guess(self, other: "Owners | None" = None) -> "Owners":
@@ -206,15 +206,15 @@ class Owners:
     @property
     def notes(self) -> list[str]:
         """Notes for the user on which queue managers were inferred, and from what."""
-        files: dict[tuple[tuple[str, ...], Evidence], list[str]] = {}
+        files: dict[tuple[tuple[str, ...], OwnerEvidence], list[str]] = {}
         for source, x in self.inferred.items():
             files.setdefault((x.qmgrs, x.evidence), []).append(source)
-        by_name = [x[0] for x, evidence in files if evidence == Evidence.FILE_NAME]
+        by_name = [x[0] for x, evidence in files if evidence == OwnerEvidence.FILE_NAME]
         notes = [
             f"the MQSC in {first_names(sources)} was applied to {' and '.join(qmgrs)}, "
             f"{'each of which' if qmgrs[1:] else 'which'} {evidence.value}"
             for (qmgrs, evidence), sources in files.items()
-            if evidence != Evidence.FILE_NAME
+            if evidence != OwnerEvidence.FILE_NAME
         ]
         if by_name:
             notes.append(
@@ -334,7 +334,7 @@ class Owners:
                 for qmgr in (qmgrs if qmgrs[1:] else ())
             }
             if qmgrs:
-                owners[source] = Owner(qmgrs, Evidence.MOUNT, hidden=hidden)
+                owners[source] = Owner(qmgrs, OwnerEvidence.MOUNT, hidden=hidden)
         return owners
 
     def _owners_by_resources(self) -> dict[str, Owner]:
@@ -356,7 +356,7 @@ class Owners:
                 if PurePath(x).parent == folder and not (shared and INSERT.search(y.script))
             }
             if name and not others and self._could_belong_to(in_folder, name):
-                owners |= dict.fromkeys(in_folder, Owner((name,), Evidence.RESOURCE))
+                owners |= dict.fromkeys(in_folder, Owner((name,), OwnerEvidence.RESOURCE))
         return owners
 
     def _owners_by_channels(self) -> dict[str, Owner]:
@@ -371,7 +371,7 @@ class Owners:
         if len(declared) == 1 and self._could_belong_to(scripts, *declared):
             return {}
         return {
-            file: Owner((name,), Evidence.CHANNELS, is_guess=name not in confirmed)
+            file: Owner((name,), OwnerEvidence.CHANNELS, is_guess=name not in confirmed)
             for file, name in names.items()
             if self._could_belong_to(
                 {x: scripts[x] for x in names if names[x] == name}, name, by_path=False
@@ -387,7 +387,7 @@ class Owners:
             return {}
         if names:
             (name,) = names
-            owner = Owner((name,), Evidence.ONLY, is_guess=bool(guessed))
+            owner = Owner((name,), OwnerEvidence.ONLY, is_guess=bool(guessed))
             # A channel's name shows nothing about the scripts that have no channels.
             is_likely = are_named_by_subject(scripts) or not guessed
             return (
@@ -402,7 +402,7 @@ class Owners:
         stem = PurePath(min(scripts)).stem
         is_name = stem.isupper() and is_qmgr_name(stem) and not are_named_by_subject(scripts)
         name = min(other.guessed_names(), default=stem if is_name else PLACEHOLDER)
-        return dict.fromkeys(scripts, Owner((name,), Evidence.PLACEHOLDER, is_guess=True))
+        return dict.fromkeys(scripts, Owner((name,), OwnerEvidence.PLACEHOLDER, is_guess=True))
 
     def _could_belong_to(
         self, scripts: Mapping[str, FileReading], name: str, *, by_path: bool = True

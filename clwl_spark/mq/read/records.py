@@ -139,7 +139,7 @@ class Captured:
 
 
 @dataclass(slots=True)
-class Script:
+class ScriptCommand:
     """One MQSC command with its lines joined. `notes` are the attributes in its comment lines.
 
     `number` is the one that runmqsc echoed before it; 0 = not an echo. `cut` = it is incomplete.
@@ -213,7 +213,7 @@ Event = (
     | CommandFailure
     | RefusedDisplay
     | Captured
-    | Script
+    | ScriptCommand
     | DisplayObject
     | OtherLine
     | UnreadableText
@@ -314,13 +314,13 @@ class FileState:
     views: list[DisplayObject] = field(default_factory=list)
     suspensions: dict[Key, tuple[bool, int]] = field(default_factory=dict)
     rejects: list[Reject] = field(default_factory=list)
-    open: list[Script] = field(default_factory=list)
+    open: list[ScriptCommand] = field(default_factory=list)
     pending: set[Key] = field(default_factory=set)
     unread: set[str] = field(default_factory=set)
     authorities: list[AuthorityChange] = field(default_factory=list)
     rules: list[RuleChange] = field(default_factory=list)
-    actions: list[Script] = field(default_factory=list)
-    operated: list[Script] = field(default_factory=list)
+    actions: list[ScriptCommand] = field(default_factory=list)
+    operated: list[ScriptCommand] = field(default_factory=list)
     listed: set[str] = field(default_factory=set)
     refused: dict[str, int] = field(default_factory=dict)
     unknown: dict[str, int] = field(default_factory=dict)

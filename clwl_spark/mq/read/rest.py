@@ -24,7 +24,7 @@ from clwl_spark.mq.read.records import (
     EmbeddedOutput,
     Event,
     RefusedDisplay,
-    Script,
+    ScriptCommand,
     SessionStart,
     SkippedOutput,
     UnreadableText,
@@ -447,7 +447,7 @@ def _item_events(located: JsonItem, line: int) -> Iterator[Event]:
     ):
         yield from _collector_events(item, line)
     elif requested_kind(rest_request_as_mqsc(item)) is not None:
-        yield Script(line, rest_request_as_mqsc(item), "DISPLAY")
+        yield ScriptCommand(line, rest_request_as_mqsc(item), "DISPLAY")
     elif located.of in RESOURCES:
         yield from resource_objects(located.of, item, line)
     elif isinstance(item.get("error"), list) or (located.of and _read_code(item, "completionCode")):
@@ -474,7 +474,7 @@ def _collector_events(record: Mapping[str, object], line: int) -> Iterator[Event
     elif FAILED in record and (display := find_display(command)):
         yield Captured(line, display[0], whole=False)
     elif find_display(command) is not None:
-        yield Script(line, command, "DISPLAY")
+        yield ScriptCommand(line, command, "DISPLAY")
 
 
 def _read_code(item: Mapping[str, object], key: str) -> int:

@@ -34,7 +34,7 @@ from clwl_spark.mq.read.records import (
     Event,
     OtherLine,
     QmgrHint,
-    Script,
+    ScriptCommand,
     SessionEnd,
     SessionStart,
     SkippedOutput,
@@ -280,7 +280,7 @@ def _without_split_secrets(events: Iterable[Event]) -> Iterator[Event]:
     previous, is_open = "", False
     for event in events:
         is_stray = isinstance(event, OtherLine | UnreadableText) or (
-            isinstance(event, Script) and not is_mqsc_command(event.text)
+            isinstance(event, ScriptCommand) and not is_mqsc_command(event.text)
         )
         text = getattr(event, "text", "")
         if is_stray and (is_open or ends_in_secret(previous)):
@@ -323,7 +323,7 @@ def _scan_lines(lines: Lines) -> Iterator[Event]:
         if kind == "comment":
             notes.update(parse_comment_attributes(lines[index]))
         elif kind != "blank":
-            if notes and events and isinstance(events[0], Script):
+            if notes and events and isinstance(events[0], ScriptCommand):
                 events[0].notes.update(notes)
             notes = {}
         index = following
@@ -365,7 +365,7 @@ def _read_piped(lines: Lines, index: int) -> ScanResult | None:
         if re.match(r"\s*AMQ\d{4}E", following):
             events.append(CommandFailure(end + 1, following.strip()))
         events.append(SessionEnd(end))
-    verbs = {x.verb for x in events if isinstance(x, Script)}
+    verbs = {x.verb for x in events if isinstance(x, ScriptCommand)}
     return (
         (events, end)
         if verbs & {*VERBS, "SET", "STOP", "START", "STA", "REFRESH", "RESET"}
@@ -450,7 +450,9 @@ def _read_echo(lines: Lines, index: int, match: Match) -> ScanResult:
     joined = join_continuation_lines(echoed, 0, echoed[0])
     text = joined.text.strip()
     verb = text.split(maxsplit=1)[0].upper() if text else ""
-    return [Script(index + 1, text, verb, int(match["echo"][:9]), joined.notes, joined.cut)], end
+    return [
+        ScriptCommand(index + 1, text, verb, int(match["echo"][:9]), joined.notes, joined.cut)
+    ], end
 
 
 def _read_command(lines: Lines, index: int, match: Match) -> ScanResult:
@@ -464,7 +466,7 @@ def _read_command(lines: Lines, index: int, match: Match) -> ScanResult:
     text, rest = joined.text, ""
     if ";" in text and (ended := _TERMINATED.match(text)):
         text, rest = ended[1], ended[2].strip()
-    events: list[Event] = [Script(index + 1, text, verb, 0, joined.notes, joined.cut)]
+    events: list[Event] = [ScriptCommand(index + 1, text, verb, 0, joined.notes, joined.cut)]
     if rest:
         reason = "this text follows a semicolon, so MQ ignores it; move it to its own line"
         events.append(UnreadableText(index + 1, rest, reason))

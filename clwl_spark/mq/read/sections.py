@@ -22,7 +22,7 @@ from clwl_spark.mq.read.records import (
     QmgrHint,
     RefusedDisplay,
     Reject,
-    Script,
+    ScriptCommand,
     SessionEnd,
     SessionStart,
     StatementError,
@@ -79,7 +79,8 @@ def assign_qmgrs(sections: Sequence[Section], source: str, observer: str | None)
 def _has_content(section: Section) -> bool:
     """Return whether part of a file has an MQSC command, or the output or result of a DISPLAY."""
     return any(
-        isinstance(x, Script | DisplayObject | RefusedDisplay | Captured) for x in section.events
+        isinstance(x, ScriptCommand | DisplayObject | RefusedDisplay | Captured)
+        for x in section.events
     )
 
 
@@ -98,7 +99,7 @@ def _may_give_rows(section: Section) -> bool:
     """Return whether part of a file changes or displays objects that need a known queue manager."""
     return any(
         (isinstance(event, DisplayObject) and event.kind not in ("", "qmstatus", "pubsub"))
-        or (isinstance(event, Script) and is_mqsc_command(event.text, changing=True))
+        or (isinstance(event, ScriptCommand) and is_mqsc_command(event.text, changing=True))
         for event in section.events
         if not describe_supplement(event)
     )
@@ -109,7 +110,7 @@ def describe_supplement(event: Event) -> str:
 
     Such a record is skipped with a note if its queue manager is unknown.
     """
-    if isinstance(event, Script):
+    if isinstance(event, ScriptCommand):
         word = verb_and_object_type(event.text)[1]
         return {"LISTENER": "LISTENER", "LSTR": "LISTENER", "CHLAUTH": "CHLAUTH"}.get(word, "")
     if not isinstance(event, DisplayObject):
@@ -194,7 +195,9 @@ def reject_unread_lines(events: Sequence[Event], source: str) -> list[Reject]:
     A command that runmqsc echoes elsewhere in the file was read there. The syntax help that
     follows a failed command, and comments, are not reported.
     """
-    echoed = {_normalized_change(x.text) for x in events if isinstance(x, Script) and x.number}
+    echoed = {
+        _normalized_change(x.text) for x in events if isinstance(x, ScriptCommand) and x.number
+    }
     rejects: list[Reject] = []
     is_explained = False
     for event in events:
@@ -212,7 +215,7 @@ def reject_unread_lines(events: Sequence[Event], source: str) -> list[Reject]:
         elif isinstance(event, CommandFailure):
             is_explained = True
         elif isinstance(event, DisplayObject | SessionStart | SessionEnd) or (
-            isinstance(event, Script) and (event.number or not echoed)
+            isinstance(event, ScriptCommand) and (event.number or not echoed)
         ):
             is_explained = False
     return rejects
@@ -235,7 +238,7 @@ def _stray_attribute_reason(line: str) -> str:
 
 def _is_mq_content(event: Event) -> bool:
     """Return whether a parsed piece of a file is an MQSC command or MQ's output, not other text."""
-    if isinstance(event, Script):
+    if isinstance(event, ScriptCommand):
         return is_mqsc_command(event.text)
     return not isinstance(event, OtherLine | UnreadableText | QmgrHint)
 
@@ -255,7 +258,7 @@ def _stray_line_reason(line: str) -> str:
     return ""
 
 
-def _line_reject(source: str, event: OtherLine | QmgrHint | Script, reason: str) -> Reject:
+def _line_reject(source: str, event: OtherLine | QmgrHint | ScriptCommand, reason: str) -> Reject:
     """Build the record of a rejected line of an MQSC file: its location, text and the reason."""
     return Reject(source, event.line, event.text.strip()[:MAX_REJECT_TEXT], reason)
 
@@ -264,7 +267,7 @@ def reject_unknown_types(events: Sequence[Event], source: str) -> list[Reject]:
     """Return rejects for commands whose object type MQ does not have."""
     rejects: list[Reject] = []
     for event in events:
-        if isinstance(event, Script):
+        if isinstance(event, ScriptCommand):
             try:
                 changes_definitions(event.text)
             except StatementError as error:
@@ -299,7 +302,9 @@ def read_sections(
             "include them"
         )
         first = ignored[0]
-        text = first.text if isinstance(first, Script) else format_attributes(first.attributes)
+        text = (
+            first.text if isinstance(first, ScriptCommand) else format_attributes(first.attributes)
+        )
         rejects.append(Reject(source, first.line, text[:MAX_REJECT_TEXT], reason))
     if assigned or not rejects:
         reported = {reject.line for reject in rejects}
@@ -320,7 +325,7 @@ def _split_into_sections(events: Iterable[Event]) -> list[Section]:
             sections.append(replace(current, events=tuple(pending)))
             current, pending, number = following, [], 0
             is_ended = is_ended and not (following.follows_end or following.origin in RUNS)
-        if isinstance(event, Script):
+        if isinstance(event, ScriptCommand):
             number = event.number or number
             is_ended = is_ended or (event.verb.rstrip(";") in ENDS and not event.number)
         if isinstance(event, DisplayObject) and event.kind == "qmgr" and not current.qmgr:
@@ -347,7 +352,7 @@ def _section_started_by(current: Section, event: Event, number: int) -> Section 
     """
     if isinstance(event, SessionStart):
         return Section(event.qmgr, event.origin, (), event.terminator)
-    if isinstance(event, Script):
+    if isinstance(event, ScriptCommand):
         return Section("", "", ()) if 0 < event.number <= number else None
     if isinstance(event, DisplayObject):
         return _section_of_other_qmgr(current, event)
@@ -381,7 +386,7 @@ def _without_prose(sections: list[Section], source: str) -> tuple[list[Section],
     Also return error records for MQSC that is misspelt or outside any runmqsc session.
     """
     events = [event for section in sections for event in section.events]
-    echoed = any(isinstance(event, Script) and event.number for event in events)
+    echoed = any(isinstance(event, ScriptCommand) and event.number for event in events)
     if not (echoed or _is_transcript(sections, events)):
         return sections, reject_unknown_lines(events, source)
     cleaned: list[Section] = []
@@ -402,14 +407,16 @@ def _is_transcript(sections: Iterable[Section], events: Iterable[Event]) -> bool
     return runs or any(isinstance(event, DisplayObject) for event in events)
 
 
-def _typed_commands(section: Section) -> list[Script]:
+def _typed_commands(section: Section) -> list[ScriptCommand]:
     """Return the MQSC commands in a runmqsc transcript or prose that are not runmqsc's echo."""
     prose = not section.origin and any(
         isinstance(event, OtherLine | QmgrHint) for event in section.events
     )
     if section.origin != "session" and not prose:
         return []
-    return [event for event in section.events if isinstance(event, Script) and not event.number]
+    return [
+        event for event in section.events if isinstance(event, ScriptCommand) and not event.number
+    ]
 
 
 def _without_lines_of(events: Sequence[Event], dropped: Sequence[Event]) -> tuple[Event, ...]:
@@ -419,7 +426,7 @@ def _without_lines_of(events: Sequence[Event], dropped: Sequence[Event]) -> tupl
 
 
 def _reject_commands_in_prose(
-    section: Section, typed: Sequence[Script], source: str
+    section: Section, typed: Sequence[ScriptCommand], source: str
 ) -> list[Reject]:
     """Return one reject for MQSC commands that are among other text, outside a runmqsc session."""
     commands = [script for script in typed if is_mqsc_command(script.text)]
@@ -435,7 +442,7 @@ def _reject_commands_in_prose(
 
 def _cut_after_end(
     sections: Sequence[Section],
-) -> tuple[list[Section], list[Script | DisplayObject]]:
+) -> tuple[list[Section], list[ScriptCommand | DisplayObject]]:
     """Drop what follows an MQSC END until runmqsc restarts; also return what was lost."""
     trimmed: list[Section] = []
     cut: list[Event] = []
@@ -447,7 +454,7 @@ def _cut_after_end(
             continue
         events = list(section.events)
         for index, event in enumerate(events):
-            if isinstance(event, Script) and event.verb.rstrip(";") in ENDS:
+            if isinstance(event, ScriptCommand) and event.verb.rstrip(";") in ENDS:
                 cut += events[index:]
                 del events[index:]
                 ended = not event.number
@@ -457,5 +464,5 @@ def _cut_after_end(
         x
         for x in cut
         if isinstance(x, DisplayObject)
-        or (isinstance(x, Script) and is_mqsc_command(x.text, changing=True))
+        or (isinstance(x, ScriptCommand) and is_mqsc_command(x.text, changing=True))
     ]

@@ -20,7 +20,7 @@ from clwl_spark.mq.read.records import (
     AuthorityKey,
     FileState,
     RuleChange,
-    Script,
+    ScriptCommand,
     SourcedRow,
     StatementError,
 )
@@ -43,7 +43,7 @@ def is_authority_command(text: str) -> bool:
     return _AUTHREC_COMMAND.match(text) is not None
 
 
-def parse_authority_command(script: Script) -> list[AuthorityChange]:
+def parse_authority_command(script: ScriptCommand) -> list[AuthorityChange]:
     """Parse SET or DELETE AUTHREC into one change for each principal and group that it names.
 
     Raise `StatementError` if it is malformed or has no OBJTYPE.
@@ -68,7 +68,7 @@ def parse_authority_command(script: Script) -> list[AuthorityChange]:
     ]
 
 
-def authorities_deleted_with(script: Script, kind: str, name: str) -> list[AuthorityChange]:
+def authorities_deleted_with(script: ScriptCommand, kind: str, name: str) -> list[AuthorityChange]:
     """Return the removal of authority records that DELETE of a queue or topic implies, if any."""
     if kind not in ("queue", "topic") or _KEEPS_RECORDS.search(script.text):
         return []
@@ -171,7 +171,7 @@ def is_rule_command(text: str) -> bool:
     return _CHLAUTH_COMMAND.match(text) is not None
 
 
-def parse_rule_command(script: Script) -> RuleChange:
+def parse_rule_command(script: ScriptCommand) -> RuleChange:
     """Parse SET CHLAUTH. Raise `StatementError` if MQ would reject it."""
     check_complete(script)
     raw = parse_raw_attributes(_CHLAUTH_COMMAND.sub("", script.text, count=1))

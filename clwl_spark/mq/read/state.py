@@ -47,7 +47,7 @@ from clwl_spark.mq.read.records import (
     Key,
     RefusedDisplay,
     Reject,
-    Script,
+    ScriptCommand,
     SkippedOutput,
     StatementError,
     format_attributes,
@@ -76,7 +76,7 @@ class _NotDefinedError(StatementError):
     """A command refers to an object that its file does not define."""
 
 
-def apply_command(state: FileState, script: Script, *, dump: bool) -> None:
+def apply_command(state: FileState, script: ScriptCommand, *, dump: bool) -> None:
     """Apply an MQSC command to a file's objects, or defer it if another file may define its object.
 
     In a `dump`, an omitted attribute has MQ's default, and not that of a default object. Raise
@@ -114,7 +114,7 @@ def _depends_on_deferred(state: FileState, command: Command) -> bool:
     return any((command.kind, name) in state.pending for name in names)
 
 
-def _defer_command(state: FileState, command: Command, script: Script) -> None:
+def _defer_command(state: FileState, command: Command, script: ScriptCommand) -> None:
     """Set an MQSC command aside until all files are read, as another may define its object."""
     state.open.append(script)
     if command.verb == "DEFINE":
@@ -159,14 +159,16 @@ def _alter_earlier_system_objects(
         try:
             _check_namelist(command, defined, state.qmgr)
             for owner in (x for x in before if (kind, name) in x.objects):
-                _define_or_alter(owner, command, Script(altered.line, "", "ALTER"), dump=False)
+                _define_or_alter(
+                    owner, command, ScriptCommand(altered.line, "", "ALTER"), dump=False
+                )
         except StatementError as error:
             text = f"ALTER {altered.subtype or kind}({name})"
             state.rejects.append(Reject(state.source, altered.line, text, str(error)))
 
 
 def _apply_deferred(
-    state: FileState, before: Sequence[FileState], script: Script, defined: set[Key]
+    state: FileState, before: Sequence[FileState], script: ScriptCommand, defined: set[Key]
 ) -> None:
     """Apply an MQSC command whose object, or LIKE object, was not defined in its own file."""
     command = _parse_for_qmgr(state, script)
@@ -193,7 +195,7 @@ def _check_namelist(command: Command, defined: set[Key], qmgr: str) -> None:
 
 
 def _apply_deferred_define(
-    state: FileState, owners: Sequence[FileState], command: Command, script: Script
+    state: FileState, owners: Sequence[FileState], command: Command, script: ScriptCommand
 ) -> None:
     """Apply a postponed MQSC DEFINE, copying its LIKE object from the last file that defines it."""
     like = command.attributes.get("LIKE", "")
@@ -216,7 +218,9 @@ def _undefined_object_error(what: str, kind: str) -> StatementError:
     return StatementError(reason)
 
 
-def _define_like(state: FileState, owner: FileState, command: Command, script: Script) -> None:
+def _define_like(
+    state: FileState, owner: FileState, command: Command, script: ScriptCommand
+) -> None:
     """Apply a DEFINE whose LIKE object is defined in another file, `owner`."""
     key = (command.kind, command.attributes["LIKE"])
     redefined = state.objects.get(key)
@@ -228,7 +232,7 @@ def _define_like(state: FileState, owner: FileState, command: Command, script: S
             state.objects[key] = redefined
 
 
-def _parse_for_qmgr(state: FileState, script: Script) -> Command:
+def _parse_for_qmgr(state: FileState, script: ScriptCommand) -> Command:
     """Parse MQSC with +QMNAME+ filled in; raise for other +VARIABLES+ or another's CMDSCOPE."""
     check_complete(script)
     text = script.text.replace("+QMNAME+", state.qmgr)
@@ -256,7 +260,7 @@ def _parse_for_qmgr(state: FileState, script: Script) -> Command:
     return command
 
 
-def _apply_parsed(state: FileState, command: Command, script: Script, *, dump: bool) -> None:
+def _apply_parsed(state: FileState, command: Command, script: ScriptCommand, *, dump: bool) -> None:
     """Apply a parsed MQSC command to a file's objects, ignoring client-connection channels."""
     attributes = command.attributes
     if attributes.get("CHLTYPE") == "CLNTCONN" or attributes.get("CHLTABLE") == "CLNTTBL":
@@ -269,7 +273,7 @@ def _apply_parsed(state: FileState, command: Command, script: Script, *, dump: b
         _define_or_alter(state, command, script, dump=dump)
 
 
-def _change_qmgr(state: FileState, command: Command, script: Script) -> None:
+def _change_qmgr(state: FileState, command: Command, script: ScriptCommand) -> None:
     """Apply ALTER QMGR, SUSPEND QMGR or RESUME QMGR."""
     if command.verb == "ALTER":
         _check_values("qmgr", "", command.attributes)
@@ -302,7 +306,9 @@ def _delete(state: FileState, command: Command) -> None:
         del state.objects[command.kind, command.name]
 
 
-def _define_or_alter(state: FileState, command: Command, script: Script, *, dump: bool) -> None:
+def _define_or_alter(
+    state: FileState, command: Command, script: ScriptCommand, *, dump: bool
+) -> None:
     """Apply an MQSC DEFINE or ALTER to a file's objects; raise if MQ would reject it."""
     old = state.objects.get((command.kind, command.name))
     attributes = {**command.attributes, **command.kept, **script.notes}
@@ -447,7 +453,7 @@ def find_actions(events: Iterable[Event]) -> dict[str, int]:
     """Return each kind of REFRESH or RESET command in a file, with its first line."""
     lines: dict[str, int] = {}
     for event in events:
-        if isinstance(event, Script):
+        if isinstance(event, ScriptCommand):
             action = action_name(event.text)
             if action:
                 lines.setdefault(action, event.line)
@@ -469,7 +475,7 @@ def _describe_skipped(event: Event) -> str | None:
         return event.what
     if isinstance(event, DisplayObject):
         return _describe_skipped_object(event)
-    return _describe_skipped_command(event) if isinstance(event, Script) else ""
+    return _describe_skipped_command(event) if isinstance(event, ScriptCommand) else ""
 
 
 def _describe_skipped_object(record: DisplayObject) -> str | None:
@@ -496,7 +502,7 @@ def _is_default_channel(record: DisplayObject) -> bool:
     return is_default and not (attributes.get("CLUSTER") or attributes.get("CLUSNL"))
 
 
-def _describe_skipped_command(script: Script) -> str | None:
+def _describe_skipped_command(script: ScriptCommand) -> str | None:
     """Return a label, such as "NAMELIST", for an MQSC command that produces no table row.
 
     It is '' if that is not worth reporting, as for a DISPLAY, and None if it may produce a row.
@@ -514,7 +520,7 @@ def _describe_skipped_command(script: Script) -> str | None:
     return "NAMELIST" if kind == "namelist" else None
 
 
-def _describe_skipped_channel(script: Script) -> str | None:
+def _describe_skipped_channel(script: ScriptCommand) -> str | None:
     """Return a label like "SVRCONN channel" if a command's CHLTYPE has no table; else None."""
     match = _CHLTYPE.match(script.text)
     chltype = match[1].upper() if match else ""
@@ -559,7 +565,7 @@ def apply_sections(
         state.captured.update({x.subject: x for x in section.events if isinstance(x, Captured)})
         for event in _without_failed_commands(section.events):
             try:
-                if isinstance(event, Script):
+                if isinstance(event, ScriptCommand):
                     _apply_or_record(state, event, dump=dump)
                 elif event.kind == GROUP_MEMBER:
                     name = event.attributes["QMNAME"]
@@ -574,7 +580,7 @@ def apply_sections(
     return list(states.values()), rejects
 
 
-def _apply_or_record(state: FileState, script: Script, *, dump: bool) -> None:
+def _apply_or_record(state: FileState, script: ScriptCommand, *, dump: bool) -> None:
     """Apply an MQSC command to a file's objects, or only note a REFRESH, STOP or the like."""
     if action_name(script.text):
         state.actions.append(script)
@@ -586,9 +592,9 @@ def _apply_or_record(state: FileState, script: Script, *, dump: bool) -> None:
         apply_command(state, script, dump=dump)
 
 
-def statement_reject(source: str, event: Script | DisplayObject, reason: str) -> Reject:
+def statement_reject(source: str, event: ScriptCommand | DisplayObject, reason: str) -> Reject:
     """Build the reject, with file, line and reason, for an MQSC command or a displayed object."""
-    if isinstance(event, Script):
+    if isinstance(event, ScriptCommand):
         text = event.text
     elif event.unread:
         text = event.unread
@@ -597,15 +603,15 @@ def statement_reject(source: str, event: Script | DisplayObject, reason: str) ->
     return Reject(source, event.line, text[:MAX_REJECT_TEXT], reason)
 
 
-def _without_failed_commands(events: Iterable[Event]) -> list[Script | DisplayObject]:
+def _without_failed_commands(events: Iterable[Event]) -> list[ScriptCommand | DisplayObject]:
     """Return the commands and displayed objects, except commands that MQ answered with an error."""
-    accepted: list[Script | DisplayObject] = []
+    accepted: list[ScriptCommand | DisplayObject] = []
     last: Event | None = None
     for event in events:
-        if isinstance(event, Script | DisplayObject):
+        if isinstance(event, ScriptCommand | DisplayObject):
             accepted.append(event)
             last = event
-        elif isinstance(event, CommandFailure) and isinstance(last, Script):
+        elif isinstance(event, CommandFailure) and isinstance(last, ScriptCommand):
             accepted.pop()
             last = None
     return accepted

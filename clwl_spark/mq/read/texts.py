@@ -26,7 +26,7 @@ from clwl_spark.mq.read.records import (
     FileState,
     QmgrHint,
     Reject,
-    Script,
+    ScriptCommand,
     SessionStart,
     SkippedOutput,
 )
@@ -101,7 +101,7 @@ def parse_file(
         )
     )
     reading = _read_events(events, source, observer)
-    scripts = [x for x in events if isinstance(x, Script)]
+    scripts = [x for x in events if isinstance(x, ScriptCommand)]
     if ini and not (scripts or reading.states or reading.error):
         return FileReading(source, (), tuple(rejects), ini=ini)
     is_named = any(isinstance(x, SessionStart | QmgrHint | DisplayObject) for x in events)

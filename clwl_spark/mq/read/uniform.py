@@ -22,11 +22,11 @@ from clwl_spark.mq.read.deployments import (
     QMNAME,
     Ini,
     UniformMember,
-    channel_command,
     channel_type,
+    parse_channel_command,
 )
 from clwl_spark.mq.read.mqsc import Command
-from clwl_spark.mq.read.records import UNIFORM, Definition, FileState, Script, StatementError
+from clwl_spark.mq.read.records import UNIFORM, Definition, FileState, ScriptCommand, StatementError
 from clwl_spark.mq.read.scan import scan_events
 from clwl_spark.mq.read.texts import FileReading, expand_observer, parse_file
 
@@ -71,15 +71,15 @@ class _File:
         return self.reading.ini or Ini()
 
     @cached_property
-    def commands(self) -> list[Script]:
+    def commands(self) -> list[ScriptCommand]:
         """The MQSC commands in the file."""
         text = self.reading.script
-        return [x for x in scan_events(text) if isinstance(x, Script)] if text else []
+        return [x for x in scan_events(text) if isinstance(x, ScriptCommand)] if text else []
 
     @cached_property
     def channels(self) -> list[Command]:
         """The file's MQSC commands that define, alter or delete a channel."""
-        return [x for x in map(channel_command, self.commands) if x is not None]
+        return [x for x in map(parse_channel_command, self.commands) if x is not None]
 
     @cached_property
     def inserts(self) -> set[str]:

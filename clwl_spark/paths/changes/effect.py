@@ -27,7 +27,7 @@ from clwl_spark.paths.connections import (
 )
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow, flow_of_stopped_sender
-from clwl_spark.paths.model import Answer, Obstacle, Put
+from clwl_spark.paths.model import ChannelAnswer, Obstacle, Put
 from clwl_spark.paths.network import (
     Network,
     cached_per_network,
@@ -216,10 +216,12 @@ def obstacles_for_outside_senders(network: Network) -> list[Obstacle]:
             senders = "clients" if was[c.CHLTYPE] in CLIENT_CHANNELS else "other queue managers"
             text = f"{was[c.CHLTYPE]} {channel} on {dest} {state}, and {senders} may still use it"
             check = f"{commands.display('CHSTATUS', channel, 'ALL')} on {dest}"
-            found.append(Obstacle(Answer.UNKNOWN, "SOURCE", dest, channel, text, f"run {check}"))
+            found.append(
+                Obstacle(ChannelAnswer.UNKNOWN, "SOURCE", dest, channel, text, f"run {check}")
+            )
         elif obstacles := can_start(network, connection).obstacles:
             old = can_start(before, connection).obstacles
-            found += (replace(x, answer=Answer.UNKNOWN) for x in obstacles if x not in old)
+            found += (replace(x, answer=ChannelAnswer.UNKNOWN) for x in obstacles if x not in old)
     return [*dict.fromkeys(found)]
 
 

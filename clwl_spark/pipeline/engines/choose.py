@@ -41,7 +41,7 @@ HERE_ROWS: Final = 2_000_000
 
 
 @dataclass(frozen=True, slots=True)
-class Workload:
+class RoutingWork:
     """The messages that wait in a lake, as known before any engine is loaded.
 
     Attributes:
@@ -58,22 +58,22 @@ class Workload:
         return self.messages > HERE_ROWS
 
 
-def estimate_workload(settings: Settings) -> Workload:
+def estimate_workload(settings: Settings) -> RoutingWork:
     """Estimate a lake's unrouted messages and whether they need Spark, without an engine."""
     if is_left_to_spark(settings):
-        return Workload()
+        return RoutingWork()
     messages, outcomes, runs = (join_path(settings.lake, x.name) for x in _INSPECTED)
     if is_absent(messages):
-        return Workload()
+        return RoutingWork()
     last = greatest_rows(runs, "batch_id")
     row = last.to_pylist()[0] if last is not None and last.num_rows else None
     if row is not None and row.get(_PROGRESS_COLUMN[row["status"]]) is None:
-        return Workload(IN_CHECKPOINT)
+        return RoutingWork(IN_CHECKPOINT)
     count = count_waiting(messages, runs)
     if count > settings.embedded_messages:
         limit = f"embedded_messages = {settings.embedded_messages:,}"
-        return Workload(f"{count:,} messages are waiting to be routed, more than {limit}", count)
-    return Workload(why_tables_need_spark(messages, outcomes), count)
+        return RoutingWork(f"{count:,} messages are waiting to be routed, more than {limit}", count)
+    return RoutingWork(why_tables_need_spark(messages, outcomes), count)
 
 
 def count_waiting(messages: str, runs: str) -> int:

@@ -33,7 +33,7 @@ from clwl_spark.pipeline.engines.tasks import (
     BytesFile,
     PackResult,
     PackTask,
-    RouteResult,
+    RoutedBuckets,
     RouteTask,
     WaitingBlock,
     WriteTask,
@@ -124,13 +124,13 @@ def bucket_tasks(
     ]
 
 
-def merged_states(routed: Iterable[RouteResult]) -> dict[str, bytes]:
+def merged_states(routed: Iterable[RoutedBuckets]) -> dict[str, bytes]:
     """Merge the workers' results into one map of queue manager to serialized routing state."""
     return {qmgr: state for one in routed for qmgr, state in one.sender_states.items()}
 
 
 def write_rejected_file(
-    packed: Iterable[PackResult], routed: Iterable[RouteResult], at: datetime, file: str
+    packed: Iterable[PackResult], routed: Iterable[RoutedBuckets], at: datetime, file: str
 ) -> Dataset:
     """Write the rows for `rejected_messages` to a temporary file, as they may be a whole batch."""
     schema = REJECTED_MESSAGES.arrow(REJECTED_MESSAGES.names)
@@ -143,7 +143,7 @@ def write_rejected_file(
     return dataset(file, format="ipc")
 
 
-def _read_duplicates(routed: Iterable[RouteResult]) -> Iterator[pa.Table]:
+def _read_duplicates(routed: Iterable[RoutedBuckets]) -> Iterator[pa.Table]:
     """Read from the message files, and yield, the messages rejected as duplicates."""
     rows: dict[str, list[pa.Table]] = defaultdict(list)
     for one in routed:
@@ -323,7 +323,7 @@ class EmbeddedResult:
     batch: "_EmbeddedBatch"
     pending: PendingMessages
     packed: Sequence[PackResult]
-    routed: Sequence[RouteResult]
+    routed: Sequence[RoutedBuckets]
 
     @property
     def summary(self) -> RunSummary:
@@ -451,7 +451,7 @@ class _EmbeddedBatch:
         facts: Mapping[str, str],
         states: Mapping[str, bytes],
         rows: int,
-    ) -> list[RouteResult]:
+    ) -> list[RoutedBuckets]:
         """Route a batch's messages, and return the workers' results without storing them.
 
         Queue managers with possible duplicates are routed again after those are looked up.
@@ -473,7 +473,7 @@ class _EmbeddedBatch:
 
     def _route_buckets(
         self, buckets: Sequence[BucketTask], rows: int, name: str
-    ) -> list[RouteResult]:
+    ) -> list[RoutedBuckets]:
         """Route the messages of these groups of queue managers, and return the results.
 
         Worker processes do it, unless the messages are few.
@@ -493,7 +493,7 @@ class _EmbeddedBatch:
         return [*self.engine.workers.do(route, tasks, here=self._fits_in_process(rows))]
 
     def write_files(
-        self, pending: PendingMessages, routed: Iterable[RouteResult]
+        self, pending: PendingMessages, routed: Iterable[RoutedBuckets]
     ) -> list[DataFile]:
         """Write routing results to uncommitted Parquet files in `outcomes`; return the files."""
         blocks: dict[str, list[BytesFile]] = defaultdict(list)
@@ -514,7 +514,7 @@ class _EmbeddedBatch:
         ]
         return [*self.engine.workers.do(write, tasks, here=self._fits_in_process(pending.rows))]
 
-    def summary(self, packed: Sequence[PackResult], routed: Sequence[RouteResult]) -> RunSummary:
+    def summary(self, packed: Sequence[PackResult], routed: Sequence[RoutedBuckets]) -> RunSummary:
         """Return the numbers of messages routed and rejected, and the batch's duration so far."""
         peaks = [*(x.peak_mib for x in packed), *(x.peak_mib for x in routed)]
         unfit = sum(x.messages for one in packed for x in one.rejected)

@@ -267,7 +267,7 @@ class RouteTask:
 
 
 @dataclass(slots=True)
-class RouteResult:
+class RoutedBuckets:
     """The result of a `RouteTask`.
 
     Attributes:
@@ -289,7 +289,7 @@ class RouteResult:
     suspects: dict[str, list[SpilledKeys]] = field(default_factory=dict)
     peak_mib: float = 0.0
 
-    def add(self, other: "RouteResult") -> None:
+    def add(self, other: "RoutedBuckets") -> None:
         """Merge the routing results of another group of queue managers into these."""
         for mine, its in ((self.blocks, other.blocks), (self.duplicates, other.duplicates)):
             for split, parts in its.items():
@@ -300,9 +300,9 @@ class RouteResult:
         self.sender_states |= other.sender_states
 
 
-def route(task: RouteTask) -> RouteResult:
+def route(task: RouteTask) -> RoutedBuckets:
     """Choose the destination of each message of a worker's queue managers, in put_seq order."""
-    routed = RouteResult()
+    routed = RoutedBuckets()
     with Path(task.file).open("wb") as file:
         for bucket in task.buckets:
             _route_bucket(bucket, task, routed, file)
@@ -311,7 +311,7 @@ def route(task: RouteTask) -> RouteResult:
 
 
 def _route_bucket(
-    one: BucketTask, task: RouteTask, routed: RouteResult, file: BufferedWriter
+    one: BucketTask, task: RouteTask, routed: RoutedBuckets, file: BufferedWriter
 ) -> None:
     """Route the messages of one group of queue managers, and add the results to `routed`.
 
@@ -323,7 +323,7 @@ def _route_bucket(
     for waiting in one.blocks:
         parts = waiting.stored.read()
         bucket.add(parts[KEYS], parts[PAYLOAD], waiting.split)
-    of_bucket = RouteResult()
+    of_bucket = RoutedBuckets()
     suspects: list[SpilledKeys] = []
     for block in bucket.route(one.facts, one.earlier_keys):
         if block.kind == KIND_MISSING:
@@ -344,7 +344,7 @@ def _route_bucket(
 
 
 def _collect_block(
-    block: RoutedBlock, routed: RouteResult, file: BufferedWriter, name: str
+    block: RoutedBlock, routed: RoutedBuckets, file: BufferedWriter, name: str
 ) -> None:
     """Add a chunk of routing results, duplicates or round-robin state to `routed`.
 

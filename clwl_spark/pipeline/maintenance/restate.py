@@ -36,7 +36,7 @@ from clwl_spark.pipeline.ledger.staleness import (
     recorded_changes,
     stale_causes,
 )
-from clwl_spark.pipeline.run import WRITTEN, check_restatable, resume, route, route_again
+from clwl_spark.pipeline.run import WRITTEN, check_restatable, resume_killed_run, route, route_again
 from clwl_spark.pipeline.state import (
     Chain,
     earliest_after,
@@ -140,7 +140,7 @@ def finish_restatement(lake: Lake, options: RouteOptions, progress: OnProgress) 
         return
     with exclusively(lake):
         for mark in recorded_changes(lake, ChangeKind.RESTATING):
-            resume(lake, options)
+            resume_killed_run(lake, options)
             _restate_hops(
                 lake, options, Period(_none_if_first(to_epoch_micros(mark.put_time))), progress
             )

@@ -89,9 +89,9 @@ def list_states(lake: Lake, qmgr: str | None = None) -> list[QmgrStateSummary]:
 
 
 def _summaries_of_format_1(lake: Lake) -> list[QmgrStateSummary]:
-    """Summarize each queue manager's round-robin state in data written by the first release.
+    """Rebuild partial summaries of each sender's round-robin state from a format 1 lake's tables.
 
-    That release kept it only in Spark's checkpoint. For newer data the list is empty.
+    That format kept the state itself only in Spark's checkpoint. For newer lakes the list is empty.
     """
     last = newest_run(lake) if lake.exists(RUNS.name) else None
     if last is None or last.get("memory_version") is not None:

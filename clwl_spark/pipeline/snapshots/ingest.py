@@ -214,7 +214,7 @@ _BETWEEN_SOURCES: Final = "; "
 
 
 @dataclass(frozen=True, slots=True)
-class IngestOptions:
+class IngestSettings:
     """How files are ingested.
 
     Attributes:
@@ -293,7 +293,7 @@ def ingest(
     lake: Lake,
     paths: Sequence[Path],
     snapshot_id: str,
-    options: IngestOptions = IngestOptions(),
+    options: IngestSettings = IngestSettings(),
     on_progress: OnProgress | None = None,
 ) -> IngestSummary:
     """Parse MQSC files, dumps, folders or `-` (stdin), and merge them into a lake's snapshot.
@@ -494,7 +494,7 @@ def _describes_cluster(outcome: SnapshotContent) -> bool:
 def _new_snapshot_row(
     stored: tuple[_StoredSnapshot | None, _StoredSnapshot | None],
     work: _IngestContext,
-    options: IngestOptions,
+    options: IngestSettings,
     *,
     changed: bool,
     rebuilt: bool,

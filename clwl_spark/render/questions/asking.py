@@ -22,7 +22,7 @@ _Span = tuple[datetime | None, datetime | None]
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class QueryAnswer:
     """The result of one query."""
 
     result: QueryResult

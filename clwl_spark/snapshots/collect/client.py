@@ -28,7 +28,7 @@ from clwl_spark.errors import ClwlError
 from clwl_spark.filesystem.locations import HIDDEN
 from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.mq.read.captures import with_refusals
-from clwl_spark.mq.read.records import CommandFailure, RefusedDisplay, Script
+from clwl_spark.mq.read.records import CommandFailure, RefusedDisplay, ScriptCommand
 from clwl_spark.snapshots.collect.inventory import Target
 from clwl_spark.text.parsers import load_json
 from clwl_spark.version import __version__
@@ -110,7 +110,7 @@ def refusal_reason(reply: Reply) -> str:
     ]
     for failure in failures:
         # Ask the reader, so that collect and ingest agree on which failures mean "empty".
-        events = with_refusals([Script(1, QUEUES, "DISPLAY"), failure])
+        events = with_refusals([ScriptCommand(1, QUEUES, "DISPLAY"), failure])
         if any(isinstance(x, RefusedDisplay) for x in events):
             return f"{failure.text} (reason {failure.reason})"
     overall = reply.get("overallReasonCode")
@@ -159,7 +159,7 @@ class RequestError(ClwlError):
 
 
 @dataclass(frozen=True, slots=True)
-class Limits:
+class CollectLimits:
     """Bounds of one collection.
 
     Attributes:
@@ -209,7 +209,9 @@ class _Session(requests.Session):
 class Client:
     """A session with one address of one queue manager."""
 
-    def __init__(self, target: Target, url: str, limits: Limits, stop: threading.Event) -> None:
+    def __init__(
+        self, target: Target, url: str, limits: CollectLimits, stop: threading.Event
+    ) -> None:
         """Prepare the session. Setting `stop` abandons the request in progress."""
         self._target, self._url, self._limits, self._stop = target, url, limits, stop
         self._has_token = False

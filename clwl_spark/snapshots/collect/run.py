@@ -35,7 +35,7 @@ from clwl_spark.mq.read.records import SourcedRow
 from clwl_spark.mq.read.rest import FAILED, GAP
 from clwl_spark.mq.read.texts import parse_file
 from clwl_spark.snapshots.collect import client
-from clwl_spark.snapshots.collect.client import Client, Limits, Login, RequestError
+from clwl_spark.snapshots.collect.client import Client, CollectLimits, Login, RequestError
 from clwl_spark.snapshots.collect.inventory import Target
 
 _IGNORED_COLUMNS: Final = ("source", "altered")
@@ -224,7 +224,7 @@ class Replies:
 
 
 def collect_replies(
-    targets: Sequence[Target], out: Path, limits: Limits, progress: OnProgress
+    targets: Sequence[Target], out: Path, limits: CollectLimits, progress: OnProgress
 ) -> Replies:
     """Run DISPLAY commands on queue managers over REST, and save the replies in a new folder.
 
@@ -265,7 +265,7 @@ class _Run:
         logins: by user and password.
     """
 
-    limits: Limits
+    limits: CollectLimits
     end: float
     logins: dict[tuple[str, str], Login] = field(repr=False)
     stop: threading.Event = field(default_factory=threading.Event)

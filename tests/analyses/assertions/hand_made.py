@@ -12,9 +12,9 @@ from clwl_spark.analyses.assertions.model import (
     ClusterDown,
     Destination,
     DownClause,
-    Inventory,
     KnownChannel,
     RouteShare,
+    SnapshotNames,
     WholePath,
 )
 from clwl_spark.analyses.assertions.parse import parse_statement
@@ -22,7 +22,7 @@ from clwl_spark.analyses.assertions.parse import parse_statement
 MEMBERS = {"K": ("APP1", "QM1", "QM2", "QM3", "GATE"), "PUBLIC": ("GATE", "GUEST")}
 HOSTS = {"ORDERS": ("QM1", "QM2", "QM3"), "AUDIT": ("QM1",)}
 
-NETWORK = Inventory(
+NETWORK = SnapshotNames(
     qmgrs=frozenset(x for members in MEMBERS.values() for x in members),
     objects=frozenset((*HOSTS, "AWAY")),
     channels=frozenset(

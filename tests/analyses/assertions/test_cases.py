@@ -4,7 +4,7 @@ import pytest
 from analyses.assertions.hand_made import NETWORK
 
 from clwl_spark.analyses.assertions.evaluate import MAX_CASES, expand_cases
-from clwl_spark.analyses.assertions.model import Inventory, KnownChannel, case_text
+from clwl_spark.analyses.assertions.model import KnownChannel, SnapshotNames, case_text
 from clwl_spark.analyses.assertions.parse import parse_statement
 
 
@@ -127,7 +127,7 @@ def test_a_channel_of_two_queue_managers_is_stopped_to_both():
 
 
 def test_a_sweep_over_nothing_is_no_pass():
-    alone = Inventory(
+    alone = SnapshotNames(
         qmgrs=frozenset({"APP1"}), objects=frozenset({"ORDERS"}), channels=frozenset()
     )
     for kind in ("channel", "queue manager", "cluster"):

@@ -18,7 +18,7 @@ from clwl_spark.checks.gates.validate import run_gates_on_rows
 from clwl_spark.checks.gates.views import read_gate_tables
 from clwl_spark.paths.network import open_network
 from clwl_spark.paths.queues import readers_at
-from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
+from clwl_spark.pipeline.snapshots.ingest import IngestSettings, ingest
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots.diff import diff_frame
 from clwl_spark.snapshots.export import export_snapshot
@@ -80,10 +80,10 @@ def lake(spark, tmp_path_factory):
         more = [summary, instance("one"), instance("two")] if name == "A" else []
         (folder / f"{name}.txt").write_text(session(name, *status(counts), *more))
     lake = Lake(spark, str(root / "lake"))
-    assert ingest(lake, [folder], "S1", IngestOptions(at(1))).rejects == ()
+    assert ingest(lake, [folder], "S1", IngestSettings(at(1))).rejects == ()
     (root / "c.txt").write_text(session("C", *status({"WORK": (0, 1)})))
     (root / "a.txt").write_text(session("A", instance("three")))
-    ingest(lake, [root / "a.txt", root / "c.txt"], "S2", IngestOptions(at(5), base="S1"))
+    ingest(lake, [root / "a.txt", root / "c.txt"], "S2", IngestSettings(at(5), base="S1"))
     return lake
 
 

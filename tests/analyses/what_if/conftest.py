@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 import pytest
 from lakes import lake_with
 
-from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
+from clwl_spark.pipeline.snapshots.ingest import IngestSettings, ingest
 from clwl_spark.tables import MESSAGES
 from clwl_spark.traffic.samples import sample_messages, samples_folder
 
@@ -16,7 +16,7 @@ NEVER = datetime(2099, 1, 1, tzinfo=UTC)
 def lake(spark, tmp_path_factory):
     """The demo's messages and its topology, which is not in force yet; nothing is routed."""
     found = lake_with(spark, tmp_path_factory.mktemp("demo") / "lake", ["messages"])
-    ingest(found, [samples_folder() / "topology"], "demo", IngestOptions(valid_from=NEVER))
+    ingest(found, [samples_folder() / "topology"], "demo", IngestSettings(valid_from=NEVER))
     rows = sample_messages(samples_folder() / "messages.csv")
     found.append("messages", spark.createDataFrame(rows, MESSAGES.schema).repartition(1))
     return found

@@ -19,7 +19,7 @@ from clwl_spark.paths.changes.apply import apply_changes, sides_from_snapshots
 from clwl_spark.paths.changes.mqsc import NothingHitError
 from clwl_spark.paths.changes.parser import parse_change
 from clwl_spark.pipeline.run import route
-from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
+from clwl_spark.pipeline.snapshots.ingest import IngestSettings, ingest
 from clwl_spark.pipeline.snapshots.write import SnapshotRow
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.options import RouteOptions
@@ -141,7 +141,7 @@ def tried(lake, folder, change):
     for text, qmgr in change.items():
         (folder / f"{qmgr}.mqsc").write_text(f"{text}\n")
     files = [folder / f"{qmgr}.mqsc" for qmgr in change.values()]
-    ingest(other, files, "then", IngestOptions(EVER, observer="{stem}", base="demo"))
+    ingest(other, files, "then", IngestSettings(EVER, observer="{stem}", base="demo"))
     return tuple(f"{text} ON {qmgr}" for text, qmgr in change.items()), other
 
 

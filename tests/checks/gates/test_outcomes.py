@@ -17,7 +17,7 @@ from worlds import put_rows
 from clwl_spark.checks.gates.outcomes import reconcile_lake
 from clwl_spark.checks.gates.results import GateScope, GateVerdict
 from clwl_spark.checks.gates.suites import load_gates
-from clwl_spark.checks.gates.validate import ValidateOptions, validate_outcomes
+from clwl_spark.checks.gates.validate import ValidationSettings, validate_outcomes
 from clwl_spark.cli import main
 
 PUTS = 40
@@ -134,7 +134,7 @@ def _doubled():
 
 def _reported(lake, rows=1_500_000):
     """Queue managers by gate that failed; what is about none is left out."""
-    report = validate_outcomes(lake, ValidateOptions(in_memory_rows=rows))
+    report = validate_outcomes(lake, ValidationSettings(in_memory_rows=rows))
     assert report.broken == []
     found = defaultdict(set)
     for result in report.having(GateVerdict.FAILED):

@@ -9,7 +9,7 @@ from waiting_worlds import routed_lake
 from clwl_spark.checks.gates.engines import SqliteEngine
 from clwl_spark.checks.gates.results import GateScope
 from clwl_spark.checks.gates.suites import load_gates
-from clwl_spark.checks.gates.validate import ValidateOptions, validate_outcomes
+from clwl_spark.checks.gates.validate import ValidationSettings, validate_outcomes
 from clwl_spark.errors import SettingsError
 
 OURS = """
@@ -43,7 +43,7 @@ def test_gates_on_outcomes_find_the_failed_puts(spark, tmp_path):
     twice = {"expectation_type": IN_SET, "kwargs": SUCCEEDS}
     unique = {"type": "expect_column_values_to_be_unique", "kwargs": {"column": "put_seq"}}
     files = (tmp_path / "ours.yml", native(tmp_path, "mq.outcomes", twice, unique))
-    report = validate_outcomes(lake, ValidateOptions(files))
+    report = validate_outcomes(lake, ValidationSettings(files))
     found = {x.gate: x.found.failing for x in report.results if x.suite in ("ours", "mq.outcomes")}
     assert not report.broken
     assert found == {

@@ -13,7 +13,7 @@ from small_worlds import snapshot
 from worlds import put_rows
 
 from clwl_spark.checks.gates.results import GateVerdict
-from clwl_spark.checks.gates.validate import ValidateOptions, validate_snapshot
+from clwl_spark.checks.gates.validate import ValidationSettings, validate_snapshot
 from clwl_spark.checks.gates.views import read_gate_tables
 from clwl_spark.cli import main
 from clwl_spark.errors import InputError, SettingsError
@@ -135,18 +135,18 @@ def test_users_rules_find_rows_with_no_code(lake, tmp_path):
         "  - id: ours.named\n    title: Queues begin with APP or NEWS.\n"
         "    sql: SELECT qmgr, queue FROM queues WHERE queue NOT RLIKE '^(APP|NEWS)'\n"
     )
-    report = validate_snapshot(lake, "GOOD", ValidateOptions((tmp_path / "ours.yml",)))
+    report = validate_snapshot(lake, "GOOD", ValidationSettings((tmp_path / "ours.yml",)))
     found = {x.gate: x for x in report.having(GateVerdict.FAILED)}
     assert set(found) == {"ours.enabled", "ours.named"}
     assert {x["queue"] for x in found["ours.named"].found.rows} >= {"FAR.Q", "QM1.XMIT"}
     assert (found["ours.named"].engine, report.status) == ("spark", "QUARANTINED")
     (tmp_path / "ours.yml").write_text("suites: ours\n")
     with pytest.raises(SettingsError, match=r"ours.yml:1: unknown key 'suites'"):
-        validate_snapshot(lake, "GOOD", ValidateOptions((tmp_path / "ours.yml",)))
+        validate_snapshot(lake, "GOOD", ValidationSettings((tmp_path / "ours.yml",)))
 
 
 def test_a_snapshot_beyond_memory_is_judged_by_spark(lake):
-    report = validate_snapshot(lake, "BAD", ValidateOptions(in_memory_rows=3))
+    report = validate_snapshot(lake, "BAD", ValidationSettings(in_memory_rows=3))
     assert {x.gate for x in report.having(GateVerdict.FAILED)} == set(BAD)
     assert {x.engine for x in report.results} == {"spark"}
 

@@ -7,7 +7,7 @@ from clwl_spark.mq.read.records import (
     DisplayObject,
     OtherLine,
     QmgrHint,
-    Script,
+    ScriptCommand,
     SessionEnd,
     SessionStart,
     SkippedOutput,
@@ -37,9 +37,9 @@ def test_a_session_is_its_opening_commands_answers_and_end():
         "2 MQSC commands read.",
     ) == [
         SessionStart(1, "QM.1", "session"),
-        Script(3, "define qlocal(A) cluster(K)", "DEFINE", 1),
+        ScriptCommand(3, "define qlocal(A) cluster(K)", "DEFINE", 1),
         CommandFailure(5),
-        Script(6, "DIS QL(A)", "DIS", 2),
+        ScriptCommand(6, "DIS QL(A)", "DIS", 2),
         DisplayObject(8, "queue", {"QUEUE": "A", "TYPE": "QLOCAL"}),
         SessionEnd(9),
     ]
@@ -111,19 +111,19 @@ def test_a_semicolon_ends_a_command_only_outside_of_quotes():
     command, rest = events("DEF QL(A) DESCR('a;''b;'); DEF QL(B)")
     assert command.text == "DEF QL(A) DESCR('a;''b;')"
     assert (type(rest), rest.text) == (UnreadableText, "DEF QL(B)")
-    assert events("DEF QL(A);  ") == [Script(1, "DEF QL(A)", "DEF")]
+    assert events("DEF QL(A);  ") == [ScriptCommand(1, "DEF QL(A)", "DEF")]
 
 
 def test_notes_are_of_the_next_command_unless_something_stands_between():
     note = "* ALTDATE(2026-01-02)"
     found = events(note, "", "DEF QL(A)", "DEF QL(B)", note, "$ ls", "DEF QL(C)")
-    notes = [x.notes for x in found if isinstance(x, Script)]
+    notes = [x.notes for x in found if isinstance(x, ScriptCommand)]
     assert notes == [{"ALTDATE": "2026-01-02"}, {}, {}]
 
 
 def test_what_a_terminal_adds_is_no_part_of_a_command():
     text = "\ufeff\x1b]0;title\x07\x1b[1;32mDEF\x1b[0m QL(A)\x07\r\n* A comment of some length\r\n"
-    assert events(text) == [Script(1, "DEF QL(A)", "DEF")]
+    assert events(text) == [ScriptCommand(1, "DEF QL(A)", "DEF")]
 
 
 def test_columns_73_to_80_are_cut_off_only_where_every_line_has_a_number_there():
@@ -140,7 +140,7 @@ def test_a_message_of_an_error_log_takes_its_explanation_with_it():
         "Start the channel again.",
         "----- amqrccca.c : 1090 ------",
         "DEF QL(A)",
-    ) == [(SkippedOutput, 1), (Script, 5)]
+    ) == [(SkippedOutput, 1), (ScriptCommand, 5)]
 
 
 def test_a_display_that_gives_no_row_is_passed_over_by_its_name():
@@ -199,4 +199,4 @@ def test_documents_behind_a_list_that_breaks_off_are_read():
 
 @pytest.mark.parametrize("first", ["[mqm@host ~]$ ls", "{{ header }}", '{"name": "x"}', "[1]"])
 def test_a_script_that_only_begins_like_json_is_a_script(first):
-    assert kinds(first, "DEF QL(A)") == [(OtherLine, 1), (Script, 2)]
+    assert kinds(first, "DEF QL(A)") == [(OtherLine, 1), (ScriptCommand, 2)]

@@ -3,7 +3,7 @@
 import pytest
 
 from clwl_spark.errors import IngestError
-from clwl_spark.mq.read.records import DisplayObject, Script
+from clwl_spark.mq.read.records import DisplayObject, ScriptCommand
 from clwl_spark.mq.read.scan import scan_events
 from clwl_spark.mq.read.sections import read_sections, reject_unknown_lines
 from clwl_spark.mq.read.state import action_name, count_skipped_content
@@ -25,7 +25,10 @@ def owners(*parts, observer=None):
     """Line of each command and shown object that counts -> its queue manager."""
     sections, _ = read_sections(events(*parts), "text", observer)
     return {
-        x.line: y.qmgr for y in sections for x in y.events if isinstance(x, Script | DisplayObject)
+        x.line: y.qmgr
+        for y in sections
+        for x in y.events
+        if isinstance(x, ScriptCommand | DisplayObject)
     }
 
 

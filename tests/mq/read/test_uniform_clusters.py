@@ -7,7 +7,7 @@ from clwl_spark.errors import IngestError, UsageError
 from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.texts import parse_file
 from clwl_spark.mq.read.uniform import apply_to_members, parse_members
-from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
+from clwl_spark.pipeline.snapshots.ingest import IngestSettings, ingest
 from clwl_spark.snapshots import input_files
 from clwl_spark.snapshots.export import export_snapshot
 from clwl_spark.store.lake import Lake
@@ -181,7 +181,7 @@ def test_many_files_are_ingested_and_exported_as_a_uniform_cluster(spark, tmp_pa
     (tmp_path / "in" / "u.ini").write_text(INI)
     (tmp_path / "in" / "u.mqsc").write_text(SCRIPT)
     lake = Lake(spark, str(tmp_path / "lake"))
-    summary = ingest(lake, [tmp_path / "in"], "S", IngestOptions(strict=True))
+    summary = ingest(lake, [tmp_path / "in"], "S", IngestSettings(strict=True))
     assert summary.rows["cluster_channels"] == 2
     export_snapshot(lake, "S", None, tmp_path / "out")
     sources = input_files.find_sources([tmp_path / "out"])

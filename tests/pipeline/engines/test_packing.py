@@ -10,7 +10,7 @@ import pyarrow.parquet as pq
 import pytest
 
 from clwl_spark.pipeline.engines.embedded import packed_requests, write_rejected_file
-from clwl_spark.pipeline.engines.tasks import PackTask, RouteResult, pack
+from clwl_spark.pipeline.engines.tasks import PackTask, RoutedBuckets, pack
 from clwl_spark.pipeline.intake import by_arrow
 from clwl_spark.pipeline.intake.by_arrow import SPLIT_ROW, Split
 from clwl_spark.planning.plan_ids import spark_hash
@@ -74,7 +74,7 @@ def test_duplicates_are_stored_once_each_when_their_file_takes_several_batches(
     (split,) = task(tmp_path, "7", *(("A", f"Q{x}") for x in range(18))).splits
     # Buckets report their rows in any order. The second batch of the file has none.
     blocks = [pa.table({SPLIT_ROW: pa.array(x, pa.int32())}) for x in ([17, 3, 8], [11, 0, 12])]
-    routed = RouteResult(duplicates={split.name: blocks})
+    routed = RoutedBuckets(duplicates={split.name: blocks})
     at = datetime(2026, 1, 1, tzinfo=UTC)
     rows = write_rejected_file([], [routed], at, str(tmp_path / "rejected")).to_table().to_pylist()
     assert sorted((x["put_seq"], x["object_name"], x["error"]) for x in rows) == [

@@ -24,7 +24,7 @@ from mqweb import (
 
 from clwl_spark.logs import ignore_progress
 from clwl_spark.snapshots.collect import client
-from clwl_spark.snapshots.collect.client import REJECTED_FILE, Limits
+from clwl_spark.snapshots.collect.client import REJECTED_FILE, CollectLimits
 from clwl_spark.snapshots.collect.inventory import read_inventory
 from clwl_spark.snapshots.collect.run import (
     LAST_KNOWN,
@@ -33,7 +33,9 @@ from clwl_spark.snapshots.collect.run import (
     read_saved_rows,
 )
 
-LIMITS = Limits(concurrency=4, timeout=60, retries=1, deadline=600, reply_bytes=1 << 20, backoff=0)
+LIMITS = CollectLimits(
+    concurrency=4, timeout=60, retries=1, deadline=600, reply_bytes=1 << 20, backoff=0
+)
 EVERY_COMMAND = [*client.REQUIRED, *client.OPTIONAL]
 
 
