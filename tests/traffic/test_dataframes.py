@@ -88,7 +88,7 @@ def test_a_job_routes_its_own_dataframes_on_apache_spark(context, spark):
     _, second = run_job(context)
     # Only Spark reads a lake that is given as a URI, as it does one in a catalog.
     by_uri = replace(context, source=Lake(spark, f"file://{context.lake.root}"))
-    assert put_seqs(read_outcomes(by_uri, second)) == [4, 5, 6, 7]
+    assert put_seqs(read_outcomes(by_uri.lake, second)) == [4, 5, 6, 7]
 
 
 @pytest.mark.parametrize(
