@@ -120,7 +120,7 @@ def check_python(version: tuple[int, ...]) -> Check:
 
 
 def check_java(env: Mapping[str, str]) -> Check:
-    """Check that there is a Java for Spark, and report where it was found."""
+    """Check that Spark has a suitable JVM, and report where it was found."""
     try:
         java = java_home(cache_folder(env), env)
     except JavaMissing as error:

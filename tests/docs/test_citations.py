@@ -61,6 +61,6 @@ def test_citations_of_the_semantics_lead_to_a_paragraph():
 def test_citations_of_the_contract_lead_to_a_heading_and_its_point():
     headings = {*re.findall(r"^##+ (.+)$", CONTRACT, re.MULTILINE)}
     found = [(name, *x) for name, text in texts() for x in _POINT.findall(text)]
-    assert found
+    assert len(found) > 10
     assert [x for x in found if x[1] not in headings] == []
     assert [x for x in found if x[2] and f'<a id="texts-{x[2]}">' not in CONTRACT] == []

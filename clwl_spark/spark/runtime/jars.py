@@ -48,9 +48,9 @@ def proxy_options(env: Mapping[str, str]) -> tuple[str, ...]:
 
 
 def trust_options(folder: Path, env: Mapping[str, str]) -> tuple[str, ...]:
-    """Write this machine's certificate authorities as a Java store; return the options to use it.
+    """Write this machine's CA certificates to a trust store; return the JVM options to use it.
 
-    A Java from a Python package knows only the public authorities, not those that a company adds.
+    A JVM from a Python package trusts only public CAs, and not those that a company adds.
     `env` may name more bundles, in any of `CERTIFICATE_VARIABLES`.
     """
     certificates = _authorities(env)
