@@ -73,8 +73,14 @@ def decode(data: bytes, encoding: str | None = None) -> str:
     `encoding` is any of Python's, or `ebcdic`, `ibm-037`, `cp1047` and the like. An unknown one
     raises `IngestError`.
     """
-    text = _decode_as(data, encoding) if encoding else _detect_and_decode(data)
-    return text.replace("\r\n", "\n").replace("\r", "\n").replace("\ufeff", "")
+    return _normalize(_decode_as(data, encoding) if encoding else _detect_and_decode(data))
+
+
+def _normalize(text: str) -> str:
+    """Convert all line ends to LF, and remove byte order marks."""
+    if "\r" in text:  # A search for one character is much faster than one for two.
+        text = text.replace("\r\n", "\n").replace("\r", "\n")
+    return text.replace("\ufeff", "")
 
 
 def decode_blocks(head: bytes, rest: IO[bytes], encoding: str | None = None) -> Iterator[str]:
@@ -83,19 +89,20 @@ def decode_blocks(head: bytes, rest: IO[bytes], encoding: str | None = None) -> 
     `head` holds the bytes that were already read. Later blocks have about the same size.
     """
     codec = encoding_from_bom(head) or encoding or encoding_from_content(head)
-    ends = [b"\x15", b"\x25"] if detect_ebcdic_page(head) else [b"\n"]
+    ends, carriage_return = [b"\x15", b"\x25"] if detect_ebcdic_page(head) else [b"\n"], b"\r"
     if codec and (wide := encoding_from_bom(head) or encoding_from_content(head)) in _WIDE:
-        ends = ["\n".encode(str(wide))]
-    data = head
+        ends, carriage_return = ["\n".encode(str(wide))], "\r".encode(str(wide))
+    data, width = head, len(carriage_return)
     while more := rest.read(len(head)):
         last = max(map(data.rfind, ends))
-        cut = last + len(ends[0]) if last >= 0 and last % len(ends[0]) == 0 else len(data)
+        if last < 0:  # A CR at the very end may be the first half of a CRLF.
+            last = data.rfind(carriage_return, 0, -width)
+        cut = last + width if last >= 0 and last % width == 0 else len(data)
         block, data = data[:cut], data[cut:] + more
-        if codec:
+        if codec or b"\0" in block:
             yield decode(block, codec)
         else:
-            text = _detect_and_decode(block) if b"\0" in block else _decode_8bit(block)
-            yield text.replace("\r\n", "\n") if "\r" in text else text
+            yield _normalize(_decode_8bit(block))
     yield decode(data, encoding if data is head else codec)
 
 

@@ -3,6 +3,7 @@
 import bz2
 import codecs
 import gzip
+import io
 import lzma
 from itertools import pairwise
 
@@ -12,6 +13,7 @@ from hypothesis import strategies as st
 
 from clwl_spark.text.encoding import (
     decode,
+    decode_blocks,
     detect_compression,
     detect_ebcdic_page,
     encoding_from_content,
@@ -178,3 +180,14 @@ def test_the_encoding_may_change_between_concatenated_files(parts):
 def test_utf_16_without_zero_bytes_in_a_line_stays_utf_16(codec, line):
     text = f"QM1\n{line}\n{line},QM2\r\n{line}\r\n"
     assert to_utf8(("\ufeff" + text).encode(codec)).decode() == text
+
+
+@pytest.mark.parametrize("codec", ["utf-8", "utf-8-sig", "cp1252", "utf-16", "utf-16-be", "utf-32"])
+@pytest.mark.parametrize("line_end", ["\n", "\r\n", "\r"])
+def test_a_file_that_is_read_in_blocks_has_the_same_whole_lines(codec, line_end):
+    text = "".join(f"AMQ9202E: Host 'k\u00f6ln{x}' is not available.\n" for x in range(40))
+    data = text.replace("\n", line_end).encode(codec) * 2
+    for size in range(400, 600, 4):
+        blocks = [*decode_blocks(data[:size], io.BytesIO(data[size:]))]
+        assert "".join(blocks) == text * 2
+        assert all(x.endswith("\n") for x in blocks)
