@@ -467,7 +467,8 @@ def clear_by_spark(lake: TableNames, table: Table, columns: Sequence[str], condi
     """Set columns to null in the rows that meet a Spark SQL condition."""
     name = lake.sql_name(table.name)
     nulls = ", ".join(f"`{x}` = NULL" for x in columns)
-    lake.spark.sql(f"UPDATE {name} SET {nulls} WHERE {condition}")  # noqa: S608
+    with write_settings(lake.spark):
+        lake.spark.sql(f"UPDATE {name} SET {nulls} WHERE {condition}")  # noqa: S608
 
 
 def write_settings(spark: SparkSession) -> AbstractContextManager[None]:

@@ -18,6 +18,7 @@ from clwl_spark.spark.conf import with_settings
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.maintenance import LOG_AT_RISK, Permission, TableUpkeep, maintain_folder
 from clwl_spark.store.retention import FILE_RETENTION, Retention, effective_retention
+from clwl_spark.store.spark_tables import write_settings
 
 _OBEY_RETAIN: Final = {
     "spark.databricks.delta.retentionDurationCheck.enabled": "false",
@@ -141,7 +142,8 @@ def _within_retention(
 
 def _optimize(lake: Lake, name: str) -> int:
     """Run OPTIMIZE, and return the number of data files afterwards."""
-    lake.spark.sql(f"OPTIMIZE {name}").collect()
+    with write_settings(lake.spark):
+        lake.spark.sql(f"OPTIMIZE {name}").collect()
     return _count_files(lake, name)
 
 

@@ -5,7 +5,7 @@ import os
 import subprocess
 import sys
 from collections.abc import Callable
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from functools import partial
 from pathlib import Path
@@ -28,6 +28,8 @@ from clwl_spark.errors import InputError
 from clwl_spark.pipeline.run import RouteOptions, RunSummary, route
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.maintenance import Permission
+from clwl_spark.store.table_maintenance import maintain_table
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGES, QUEUES, SNAPSHOTS
 from clwl_spark.tables.require import conform_to_table
 from clwl_spark.tables.timestamps import FIRST, LAST
@@ -357,4 +359,19 @@ def test_a_given_session_writes_moments_as_numbers_too(
         assert spark.conf.get(name, None) == given
     files = [*Path(lake.path("messages")).glob("*.parquet")]
     assert files
-    assert all("INT96" not in str(pq.ParquetFile(x).schema) for x in files)
+    assert "INT96" not in {y.physical_type for x in files for y in pq.ParquetFile(x).schema}
+
+
+def test_files_that_a_given_session_rewrites_keep_their_timestamp_type(spark, tmp_path):
+    lake = Lake(spark, tmp_path.as_uri())
+    rows = conform_to_table(spark.createDataFrame(four_columns(1)), MESSAGES)
+    only_compact = Permission(compact=True, vacuum=False)
+    with with_settings(spark, {"spark.sql.parquet.outputTimestampType": "INT96"}):
+        for _ in range(2):
+            lake.append("messages", rows)
+        maintain_table(lake, "messages", only_compact, timedelta(days=7), dry_run=False)
+        lake.clear("messages", "open_id", {"qmgr": [rows.first().qmgr]})
+    operations = [x["operation"] for x in DeltaTable(tmp_path / "messages").history()]
+    assert operations[:2] == ["UPDATE", "OPTIMIZE"]
+    for file in (tmp_path / "messages").glob("*.parquet"):
+        assert "INT96" not in {x.physical_type for x in pq.ParquetFile(file).schema}

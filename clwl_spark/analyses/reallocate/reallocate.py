@@ -351,7 +351,5 @@ def _delete_unfinished_events(lake: Lake) -> None:
     killed = events.where(F.col(w.PROGRESS) != w.Progress.DONE.value).select(w.EVENT_ID).collect()
     if not killed:
         return
-    ids = ", ".join(f"'{row[0]}'" for row in killed)
     for table in (REALLOCATIONS, REALLOCATION_CHOICES, REALLOCATION_EVENTS):
-        where = f"{w.EVENT_ID} IN ({ids})"
-        lake.spark.sql(f"DELETE FROM {lake.sql_name(table.name)} WHERE {where}")  # noqa: S608
+        lake.delete(table.name, w.EVENT_ID, *(row[0] for row in killed))
