@@ -72,7 +72,7 @@ def _read_follower(checkpoint: str) -> Follower | None:
 
 
 _OF_ROUTER: Final = re.compile(
-    r"(?:buckets|route|transform|plan|asked|missing)-(.+?)(?:-from-\d+(-by-key-.+)?)?"
+    r"(?:buckets|route|transform|plan|asked|missing|duplicates)-(.+?)(?:-from-\d+(-by-key-.+)?)?"
 )
 _OF_WHAT_IF: Final = re.compile(r"what-if-[0-9a-f]{32}")
 

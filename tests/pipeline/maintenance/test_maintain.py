@@ -399,13 +399,14 @@ def test_checkpoints_of_routers_that_no_run_names_go_once_they_are_old(lake):
     root = Path(lake.checkpoint_root)
     mine = [f"buckets-{ROUTER}", f"asked-{ROUTER}", f"missing-{ROUTER}", "somebody-elses"]
     gone = ["buckets-256-x", "plan-256-x", "asked-256-x", f"what-if-{'0' * 32}"]
+    mine, gone = [*mine, f"duplicates-{ROUTER}"], [*gone, "duplicates-256-x"]
     for name in (*mine, *gone):
         (root / name).mkdir(exist_ok=True)
         (root / name / "file").write_bytes(b"12")
     assert kept_up(lake)[1].checkpoints == ()
     grow_older(root, 8)
     _, found = kept_up(lake)
-    assert (sorted(found.checkpoints), found.checkpoint_bytes) == (sorted(gone), 8)
+    assert (sorted(found.checkpoints), found.checkpoint_bytes) == (sorted(gone), 10)
     assert sorted(x.name for x in root.iterdir()) == sorted(mine)
 
 
