@@ -63,6 +63,11 @@ def split_conname(conname: str | None) -> list[str]:
     return [x.lower().replace(" ", "") for x in conname_addresses(conname)]
 
 
+def addresses_without_default_port(conname: str | None) -> set[str]:
+    """Return a CONNAME's addresses in a form in which `host` equals `HOST(1414)`."""
+    return {x.removesuffix("(1414)") for x in split_conname(conname)} - {""}
+
+
 @dataclass(frozen=True, slots=True)
 class Parameter:
     """One keyword of a command. Without words, numbers or a length, it takes any value.

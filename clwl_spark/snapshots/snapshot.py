@@ -20,6 +20,7 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES, Role, columns_with_role
+from clwl_spark.mq.syntax import addresses_without_default_port
 from clwl_spark.mq.vocabulary import SHARED, ChannelType, ObjectType, QmType, TargetType
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.comparison import CONTENT
@@ -221,7 +222,7 @@ def channel_links(source: TableSource, snapshot_id: str) -> dict[tuple[str, str]
     addresses = _receiver_addresses(source, snapshot_id, rivals)
     partners: dict[tuple[str, str], set[str]] = defaultdict(set)
     for sender, names in senders:
-        conname = _split_conname(sender[c.CONNAME])
+        conname = addresses_without_default_port(sender[c.CONNAME])
         matching = {x for x in names if addresses[x] & conname}
         partners[sender[c.QMGR], sender[c.XMITQ]] |= matching or names
     xmitqs = {(x[c.QMGR], x[c.CHANNEL]): x[c.XMITQ] for x, _ in senders}
@@ -243,13 +244,8 @@ def _receiver_addresses(
         channels = source.read_or_empty(CLUSTER_CHANNELS.name, c.SNAPSHOT_ID, [snapshot_id])
         connames = channels.where(channels[c.QMGR].isin(*qmgrs)).select(c.QMGR, c.CONNAME)
         for qmgr, conname in connames.distinct().collect():
-            addresses[qmgr] |= _split_conname(conname)
+            addresses[qmgr] |= addresses_without_default_port(conname)
     return addresses
-
-
-def _split_conname(conname: str | None) -> set[str]:
-    """Return a CONNAME's addresses, in lower case and without the default port 1414."""
-    return set((conname or "").lower().replace(" ", "").replace("(1414)", "").split(",")) - {""}
 
 
 Condition = Callable[[Callable[[str], Any]], Any]

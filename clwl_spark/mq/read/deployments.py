@@ -20,7 +20,7 @@ from clwl_spark.mq.read import values
 from clwl_spark.mq.read.keywords import MQ_SYNTAX
 from clwl_spark.mq.read.mqsc import Command, changes_definitions, parse_command
 from clwl_spark.mq.read.records import Event, FileState, Reject, ScriptCommand, StatementError
-from clwl_spark.mq.syntax import split_conname
+from clwl_spark.mq.syntax import addresses_without_default_port
 from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH
 from clwl_spark.text.cleaning import clean
 from clwl_spark.text.parsers import YamlError, load_yaml
@@ -363,20 +363,15 @@ def with_repository_names(
     objects = dict(state.objects) if templates else state.objects
     for sender in templates:
         matching = {
-            channel: _addresses_without_default_port(conname)
+            channel: addresses_without_default_port(conname)
             for channel, owners in receivers.items()
             for qmgr, conname in owners.items()
             if qmgr != state.qmgr
             and sender.name.replace(f"+{QMNAME}+", qmgr)[:CHANNEL_NAME_LENGTH] == channel
         }
-        called = _addresses_without_default_port(sender.attributes.get(CONNAME, ""))
+        called = addresses_without_default_port(sender.attributes.get(CONNAME, ""))
         names = [x for x, addresses in matching.items() if addresses & called]
         if len(names) == 1:
             del objects["channel", sender.name]
             objects.setdefault(("channel", names[0]), replace(sender, name=names[0]))
     return replace(state, objects=objects)
-
-
-def _addresses_without_default_port(conname: str) -> set[str]:
-    """Return the set of addresses in a CONNAME, with any "(1414)" removed for comparison."""
-    return {x.removesuffix("(1414)") for x in split_conname(conname)} - {""}
