@@ -38,6 +38,7 @@ from clwl_spark.tables import (
     QUEUE_STATUS,
 )
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.declare import Table
 from clwl_spark.text.lists import join_names
 
 _CHANNEL_INITQ: Final = "SYSTEM.CHANNEL.INITQ"
@@ -316,13 +317,43 @@ def list_connections(network: Network) -> Iterator[Connection]:
     There is one for each CLUSRCVR, SDR and SVR, and each manual CLUSSDR that has a CLUSRCVR.
     """
     snapshot, qmgrs = network.snapshot, sorted(network.defined)
-    receivers = {x[c.CHANNEL]: x[c.QMGR] for x in snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, qmgrs)}
-    yield from (Connection("", *x, is_automatic=True) for x in receivers.items())
+    receivers: dict[str, set[str]] = defaultdict(set)
+    for row in snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, qmgrs):
+        receivers[row[c.CHANNEL]].add(row[c.QMGR])
+    for channel, owners in receivers.items():
+        yield from (Connection("", channel, x, is_automatic=True) for x in sorted(owners))
     manual = {(x[c.QMGR], x[c.CHANNEL]) for x in snapshot.lookup(CLUSTER_SENDERS, c.QMGR, qmgrs)}
-    yield from (Connection(*x, receivers[x[1]]) for x in sorted(manual) if x[1] in receivers)
+    for qmgr, channel in sorted(manual):
+        partners = _clussdr_partners(network, network.channel(qmgr, channel), receivers[channel])
+        yield from (Connection(qmgr, channel, x) for x in partners)
     for row in snapshot.lookup(MESSAGE_CHANNELS, c.CHLTYPE, ["SDR", "SVR"]):
         if row[c.XMITQ] or row[c.CONNAME]:
             yield Connection(row[c.QMGR], row[c.CHANNEL], _identify_partner(network, row))
+
+
+def _clussdr_partners(network: Network, sender: Row, owners: set[str]) -> list[str]:
+    """Return which of the `owners` of a CLUSRCVR with its name a manual CLUSSDR connects to.
+
+    The best match in cluster, address and host is chosen, in that order. A tie returns several.
+    """
+    if len(owners) <= 1:
+        return [*owners]
+    addresses = {*_parse_addresses(sender)}
+    hosts = {host for host, _ in addresses}
+
+    def clusters(table: Table, qmgr: str) -> set[str]:
+        return {x[c.CLUSTER] for x in network.rows(table, qmgr, c.CHANNEL, sender[c.CHANNEL])}
+
+    def match(owner: str) -> tuple[bool, bool, bool]:
+        advertised = _parse_addresses(network.channel(owner, sender[c.CHANNEL]))
+        return (
+            bool(clusters(CLUSTER_SENDERS, sender[c.QMGR]) & clusters(CLUSTER_CHANNELS, owner)),
+            not addresses.isdisjoint(advertised),
+            any(host in hosts for host, _ in advertised),
+        )
+
+    best = max(map(match, owners))
+    return [x for x in sorted(owners) if match(x) == best]
 
 
 def _parse_addresses(row: Row) -> list[Address]:

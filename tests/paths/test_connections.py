@@ -15,6 +15,7 @@ from post_office import (
 from clwl_spark.mq.read.texts import parse_file
 from clwl_spark.paths.changes.effect import obstacles_for_outside_senders
 from clwl_spark.paths.channels import sender_crossing
+from clwl_spark.paths.connections import list_connections
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.queues import as_nonpersistent, channel_fallback, delivery_ending
@@ -276,3 +277,28 @@ def test_a_persistent_and_a_nonpersistent_message_for_a_full_queue(network, line
     fallback = channel_fallback(full, "GATE", "SHOP.GATE", 0)
     ending = fallback.applied_to(delivery_ending(full, "GATE", "FULL", 0))
     assert [x.disposition for x in (ending, as_nonpersistent(full, ending))] == expected
+
+
+@pytest.mark.parametrize(
+    ("clusters", "conname", "partners"),
+    [
+        ("KL", "proxy", ["EAST"]),
+        ("LK", "proxy", ["WEST"]),
+        ("KK", "east(1414)", ["EAST"]),
+        ("KK", "east(1441)", ["EAST"]),
+        ("KK", "west", ["WEST"]),
+        ("KK", "proxy", ["EAST", "WEST"]),
+    ],
+)
+def test_cluster_receivers_with_one_name_are_separate_connections(
+    spark, clusters, conname, partners
+):
+    ends = {
+        "APP": f"CHLTYPE(CLUSSDR) CLUSTER(K) CONNAME('{conname}')",
+        "EAST": f"CHLTYPE(CLUSRCVR) CLUSTER({clusters[0]}) CONNAME('east')",
+        "WEST": f"CHLTYPE(CLUSRCVR) CLUSTER({clusters[1]}) CONNAME('west')",
+    }
+    files = [parse_file(f"DEFINE CHANNEL(TO.FR) {y}\n", f"{x}.mqsc", x) for x, y in ends.items()]
+    source = MemoryTables(spark, tables=read_snapshot(files, "S", None).tables)
+    found = [(x.qmgr, x.dest) for x in list_connections(Network(Snapshot.of(source, "S")))]
+    assert found == [("", "EAST"), ("", "WEST"), *(("APP", x) for x in partners)]
