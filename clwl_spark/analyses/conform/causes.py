@@ -35,7 +35,7 @@ from clwl_spark.analyses.conform.observed_sender import (
 from clwl_spark.analyses.explain.wording import elimination_reasons, verdict_text
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.replay import DIFFERS
-from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP, MAX_WEIGHT, Via, reason_text
+from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP, MAX_WEIGHT, reason_text
 from clwl_spark.paths.put_plans import candidate_order
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import TableSource
@@ -485,7 +485,7 @@ def with_best_hypothesis(
         or confirmation_advice(best, disagreement.qmgr),
         statuses=_channel_statuses(rows),
         history=_history_json(sender, message, best),
-        candidates=_candidates_json(rows, sender),
+        candidates=_candidates_json(rows, sender, message),
         start=_initial_counters_json(sender, best.trial.start)
         if best.cause == MismatchCause.HISTORY_BEFORE_TRACE
         else (),
@@ -520,10 +520,13 @@ def _message_candidates(sender: ObservedSender, message: int) -> list[dict[str, 
     return sorted(rows.filter(pc.equal(rows[c.PLAN_ID], plan)).to_pylist(), key=candidate_order)
 
 
-def _candidates_json(rows: Sequence[dict[str, Any]], sender: ObservedSender) -> list[Row]:
+def _candidates_json(
+    rows: Sequence[dict[str, Any]], sender: ObservedSender, message: int
+) -> list[Row]:
     """Return a JSON row per candidate destination: its attributes and any rule that removed it."""
     x = sender.evidence
-    whys = elimination_reasons(rows, x.qmgr, Via.LOCAL.value, x.semantics.algorithm)
+    via = x.plans[c.VIA][int(sender.plan[message])].as_py()
+    whys = elimination_reasons(rows, x.qmgr, via, x.semantics.algorithm)
     return [
         {**{name: row[name] for name in _CANDIDATE_COLUMNS}, "why": verdict_text(row, why)}
         for row, why in zip(rows, whys, strict=True)

@@ -59,7 +59,7 @@ class SenderEvidence:
         puts: one row per message, in order: put_seq, put_time in microseconds, plan_id, bind,
             open_id, group_id, `seen_*` and `is_seen`.
         strays: records that match no message: object_name, put_time in microseconds and `seen_*`.
-        plans: the `PLAN_COLUMNS` of its `route_plans`.
+        plans: the `PLAN_COLUMNS` and `via` of its `route_plans`.
         senders: its rows of `planning.facts.sender_attributes`, one per snapshot.
         snapshots: all snapshots in use, in order. `resets` are those that reset its history.
         in_force: gives the snapshot of a put; None if the put's plan does.
@@ -133,7 +133,7 @@ def gather_evidence(
             qmgr=qmgr,
             puts=by_qmgr[qmgr].sort_values(c.PUT_SEQ, kind="stable").reset_index(drop=True),
             strays=strays[strays[c.QMGR] == qmgr].reset_index(drop=True),
-            plans=plan_rows[qmgr].select(PLAN_COLUMNS),
+            plans=plan_rows[qmgr].select([*PLAN_COLUMNS, c.VIA]),
             candidates=candidate_rows.get(qmgr, candidates.slice(0, 0)),
             senders=[x for x in rows if x[VIEWER] == qmgr],
             snapshots=snapshots,

@@ -126,11 +126,7 @@ class ObservedSender:
         """Replay up to `limit` puts under a hypothesis, and compare each route with MQ's record."""
         size = min(limit or TRIAL_MESSAGES, TRIAL_MESSAGES, len(self.plan) - self.begin)
         unchanged, pattern, key, time = self._message_arrays(self.begin, self.begin + size)
-        plan = unchanged + trial.variant * self._plans
-        if trial.span is not None:
-            inside = np.zeros(size, np.bool_)
-            inside[slice(*trial.span)] = True
-            plan = np.where(inside, plan, unchanged)
+        plan = self._supposed_plans(unchanged, trial)
         counted = np.arange(size)
         if trial.strays is not None:
             is_near = trial.strays[1] >= (time[0] if self.begin else trial.strays[1])
@@ -147,8 +143,16 @@ class ObservedSender:
     def balance_before(self, message: int, trial: Trial) -> NDArray[np.int64]:
         """Replay puts up to a message, and return each channel's sequence number and factor."""
         history = self._initial_history(trial)
-        self._repeat_choices(trial, *self._message_arrays(self.begin, message), history=history)
+        unchanged, pattern, key, time = self._message_arrays(self.begin, message)
+        plan = self._supposed_plans(unchanged, trial)
+        self._repeat_choices(trial, plan, pattern, key, time, history)
         return history.balance
+
+    def _supposed_plans(self, unchanged: NDArray[np.int32], trial: Trial) -> NDArray[np.int32]:
+        """Return each put's plan index, using a hypothesis's routes for the puts in its span."""
+        plan = unchanged.copy()
+        plan[slice(*trial.span or (0, None))] += trial.variant * self._plans
+        return plan
 
     def _message_arrays(self, begin: int, end: int) -> _Messages:
         """Slice the per-message arrays that a replay of workload balancing needs to a range.

@@ -537,3 +537,12 @@ def test_bindings_are_forgotten_after_the_binding_ttl_of_the_settings(spark, tmp
     assert main(["conform", *words]) == 0
     (one,) = json.loads(capsys.readouterr().out)["first_disagreements"]
     assert (one["cause"], one["fits"]) == ("WEIGHT", 90)
+
+
+@pytest.mark.parametrize(("via", "reason"), [("LOCAL", "CLWLUSEQ"), ("CLUSTER", "cluster channel")])
+def test_the_reason_for_a_local_choice_depends_on_how_the_message_came(lake_of, via, reason):
+    puts = [x | {"via": via} for x in messages(3, "SRV1", "ORDERS")]
+    records = ways(world(), puts)
+    records[1] |= {"dest_qmgr": "SRV2", "channel": None}
+    found = only(conform(lake_of(world(), puts, records), RecordFilter()))
+    assert [x["dest_qmgr"] for x in found.candidates if reason in x["why"]] == ["SRV2", "SRV3"]

@@ -157,3 +157,11 @@ def test_no_more_choices_of_others_are_supposed_than_a_trial_allows():
     found = sender(hosts("ABCD"), "ACB")
     assert found.run_trial(Trial(max_extra=2)).extra.tolist() == [0, 1, 2]
     assert (verdicts(found, max_extra=2), verdicts(found, max_extra=1)) == ("+++", "++-")
+
+
+def test_the_history_before_a_message_follows_the_routes_of_the_hypothesis():
+    without_b = Supposition(MismatchCause.UNKNOWN, "", None, routes(hosts("AC")))
+    found = sender(hosts("ABC"), "A..C", [without_b])
+    assert found.balance_before(3, Trial(variant=1)).tolist() == [[3, 40], [0, 0], [2, 20]]
+    ended = Trial(variant=1, span=(0, 2))
+    assert found.balance_before(3, ended).tolist() == [[1, 20], [3, 20], [2, 20]]
