@@ -141,9 +141,7 @@ class ScriptStatement:
     @property
     def is_stored(self) -> bool:
         """Whether snapshots hold the object this command changes. They omit client channels."""
-        values = self.command.attributes if self.command else {}
-        is_client = values.get("CHLTYPE") == "CLNTCONN" or values.get("CHLTABLE") == "CLNTTBL"
-        return self.command is not None and not is_client
+        return self.command is not None and not self.command.is_client_channel
 
     @property
     def operates_channel(self) -> bool:

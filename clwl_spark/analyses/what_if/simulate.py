@@ -2,7 +2,7 @@
 
 import time
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -29,7 +29,7 @@ from clwl_spark.analyses.what_if.result import WhatIf, advise_added_hosts
 from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.paths.changes.apply import Sides, apply_changes, sides_from_snapshots
 from clwl_spark.paths.changes.effect import Effect
-from clwl_spark.paths.changes.parser import parse_change
+from clwl_spark.paths.changes.parser import DefinitionChange, parse_change
 from clwl_spark.paths.compare import FlowComparison
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
@@ -104,7 +104,8 @@ def simulate_change(
     compare = partial(effect.comparison, messages, all_matter=bool(puts), known=workload.flows)
     # A review cannot end a queue manager, so that is judged as the sweep judges it.
     only = compare() if puts or sides.down else None
-    review = _review_proposal(context, proposal, sides, effect, workload, only)
+    traffic = workload.messages if workload.basis.is_traffic else {}
+    review = _review_proposal(context, proposal, sides, effect, traffic, only)
     flows = only or compare()  # The review has planned these puts among all the others.
     findings = [x for x in review.concerns if x.verdict != Verdict.OK or x.kind == Kind.STOPPED]
     unchecked = [x.summary for x in findings if x.kind == Kind.NOT_CHECKED]
@@ -143,7 +144,7 @@ def _review_proposal(
     proposal: Proposal,
     sides: Sides,
     effect: Effect,
-    workload: Workload,
+    traffic: Mapping[Put, float],
     only: FlowComparison | None,
 ) -> Review:
     """Judge a what-if's change as `clwl review` does, reusing the routes already computed."""
@@ -160,7 +161,7 @@ def _review_proposal(
         run = run_statements(network, statements, rejects, sides.changed)
     criteria = Criteria(
         effect.before.rule_set,
-        workload.messages if workload.basis.is_traffic else {},
+        traffic,
         only_verdict=True,
         checks_order=bool(proposal.scripts or proposal.commands[1:]),
     )
@@ -196,32 +197,50 @@ def apply_proposal(context: Context, proposal: Proposal) -> tuple[Sides, Effect]
     snapshot = version.snapshot(context.source, name)
     paths, cache = _unchanged_paths(snapshot, context.rule_set())
 
+    def with_effect(sides: Sides) -> tuple[Sides, Effect]:
+        return sides, Effect(paths, Network(sides.changed, paths.network.stated))
+
+    def passes_review(sides: Sides) -> bool:
+        review = _review_proposal(context, proposal, *with_effect(sides), {}, None)
+        return review.assessment.verdict == Verdict.OK
+
     def apply() -> tuple[Sides, Effect]:
         if proposal.to is not None:
             sides = sides_from_snapshots(
                 snapshot, snapshot.snapshot_id, version.catalog.chosen(proposal.to)
             )
             sides.changed.check()
-        else:
-            changes, scripts = (
-                [*map(parse_change, proposal.commands)],
-                [*map(Path, proposal.scripts)],
-            )
-            statements, _ = read_scripts(paths.network, read_script_files(scripts), None)
-            acts = any(not x.is_stored and x.words != ("START", "CHANNEL") for x in statements)
-            # Snapshots hold neither secrets nor client channels, so no row would differ.
-            texts = (*proposal.commands, *(x.text for x in statements))
-            acts |= any(without_passwords(x) != x or "CLNTCONN" in x.upper() for x in texts)
-            qmgrs = {x.file: x.qmgr for x in statements if x.qmgr in paths.network.defined}
-            sides = apply_changes(
-                snapshot, snapshot.snapshot_id, changes, scripts, qmgrs=qmgrs, acts=acts
-            )
-        return sides, Effect(paths, Network(sides.changed, paths.network.stated))
+            return with_effect(sides)
+        changes, scripts = [*map(parse_change, proposal.commands)], [*map(Path, proposal.scripts)]
+        statements, _ = read_scripts(paths.network, read_script_files(scripts), None)
+        qmgrs = {x.file: x.qmgr for x in statements if x.qmgr in paths.network.defined}
+        statements += (
+            ScriptStatement(x.on, x.text, "--change", 0)
+            for x in changes
+            if isinstance(x, DefinitionChange)
+        )
+        is_hidden = any(map(_is_hidden_from_snapshots, statements))
+        sides = apply_changes(
+            snapshot,
+            snapshot.snapshot_id,
+            changes,
+            scripts,
+            qmgrs=qmgrs,
+            has_unseen_effect=lambda x: is_hidden or not passes_review(x),
+        )
+        return with_effect(sides)
 
     # A script may have been edited.
     return (
         apply() if proposal.scripts else cache.get((tuple(proposal.commands), proposal.to), apply)
     )
+
+
+def _is_hidden_from_snapshots(statement: ScriptStatement) -> bool:
+    """Return whether a command changes what no snapshot has, such as a password or a CLNTCONN."""
+    if statement.is_stored:
+        return without_passwords(statement.text) != statement.text
+    return statement.words != ("START", "CHANNEL")
 
 
 def _unchanged_paths(snapshot: Snapshot, rule_set: RuleSet) -> tuple[Paths, Memo]:

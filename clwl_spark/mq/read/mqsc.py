@@ -146,6 +146,12 @@ class Command(NamedTuple):
     bare: frozenset[str] = frozenset()
     kept: Mapping[str, str] = MappingProxyType({})
 
+    @property
+    def is_client_channel(self) -> bool:
+        """Whether the command is about a CLNTCONN, which snapshots omit."""
+        values = self.attributes
+        return values.get("CHLTYPE") == "CLNTCONN" or values.get("CHLTABLE") == "CLNTTBL"
+
 
 class _ToCommand(Transformer[Token, Command]):
     """Builds a `Command` during parsing, so that no parse tree is created."""

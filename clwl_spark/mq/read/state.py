@@ -262,8 +262,7 @@ def _parse_for_qmgr(state: FileState, script: ScriptCommand) -> Command:
 
 def _apply_parsed(state: FileState, command: Command, script: ScriptCommand, *, dump: bool) -> None:
     """Apply a parsed MQSC command to a file's objects, ignoring client-connection channels."""
-    attributes = command.attributes
-    if attributes.get("CHLTYPE") == "CLNTCONN" or attributes.get("CHLTABLE") == "CLNTTBL":
+    if command.is_client_channel:
         return
     if command.kind == "qmgr":
         _change_qmgr(state, command, script)

@@ -361,6 +361,11 @@ _STATUS: Final = CHANNEL_STATUS.name
 COMPARED_TABLES: Final = (*CONFIGURATION_TABLES, QUEUE_STATUS.name)
 """The tables in which a change must make a difference."""
 
+_NO_EFFECT: Final = (
+    "the change has no effect: the snapshot already has these values. Check the values in "
+    "the change, or choose another --snapshot"
+)
+
 _OnRejects = Callable[[Sequence[Reject]], None]
 
 
@@ -398,13 +403,13 @@ def apply_changes(
     scripts: Sequence[Path] = (),
     *,
     qmgrs: Mapping[str, str] | None = None,
-    acts: bool = False,
+    has_unseen_effect: Callable[[Sides], bool] = lambda _: False,
 ) -> Sides:
     """Apply MQSC scripts and what-if changes to a snapshot in memory; return before and after.
 
     Args:
         qmgrs: by file name, the queue manager of a script that does not name one.
-        acts: there are commands, such as STOP LISTENER, that need not change any row.
+        has_unseen_effect: called if no row changes. True means that the change matters anyway.
 
     Raises:
         NothingHitError: a change names an unknown object, or nothing would change.
@@ -423,8 +428,10 @@ def apply_changes(
     )
     changes = [_as_svrconn_command(original, x) or x for x in changes]
     sides = _apply_scripts_and_changes(original, readings, changes, _fail_on_rejects)
-    may_change_no_row = acts or any(isinstance(x, OtherCommand) for x in changes)
-    return sides if may_change_no_row else _require_an_effect(sides)
+    may_change_no_row = any(isinstance(x, OtherCommand) for x in changes)
+    if may_change_no_row or _sides_differ(sides) or has_unseen_effect(sides):
+        return sides
+    raise NothingHitError(_NO_EFFECT)
 
 
 def _as_svrconn_command(snapshot: Snapshot, change: Change) -> OtherCommand | None:
@@ -481,7 +488,10 @@ def sides_from_snapshots(lake: TableSource, snapshot_id: str, other_id: str) -> 
         )
     original = Snapshot.of(lake, snapshot_id)
     other = Snapshot.of(original.source, other_id)
-    return _require_an_effect(Sides(original, with_current_views(original, other)))
+    sides = Sides(original, with_current_views(original, other))
+    if not _sides_differ(sides):
+        raise NothingHitError(_NO_EFFECT)
+    return sides
 
 
 def configuration_tables(lake: TableSource, snapshot_id: str) -> SnapshotFrames:
@@ -716,15 +726,10 @@ def _local_instances(snapshot: Snapshot, queues: set[str]) -> dict[tuple[str, st
     }
 
 
-def _require_an_effect(sides: Sides) -> Sides:
-    """Return the before and after snapshots, or raise NothingHitError if they do not differ."""
+def _sides_differ(sides: Sides) -> bool:
+    """Return whether a change ends a queue manager or alters a row of the snapshot."""
     rows = changed_rows(sides.original, sides.changed, (*COMPARED_TABLES, DEFINITIONS.name))
-    if sides.down or not all(_is_fluctuation(x, sides.changed) for x in rows):
-        return sides
-    raise NothingHitError(
-        "the change has no effect: the snapshot already has these values. Check the values in "
-        "the change, or choose another --snapshot"
-    )
+    return bool(sides.down) or not all(_is_fluctuation(x, sides.changed) for x in rows)
 
 
 def _is_fluctuation(row: ChangedRow, snapshot: Snapshot) -> bool:

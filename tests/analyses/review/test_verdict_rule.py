@@ -433,6 +433,10 @@ def test_what_if_and_review_give_the_same_verdict(context, with_messages, tmp_pa
     [
         "DESK DEFINE CHANNEL(NEW) CHLTYPE(CLNTCONN) CONNAME('desk') REPLACE",
         "DESK ALTER CHANNEL(DESK.BANK) CHLTYPE(SDR) PASSWORD('two')",
+        "DESK DELETE CHANNEL(TILLS) CHLTABLE(CLNTTBL)",
+        "DESK DELETE QLOCAL(SYSTEM.CLUSTER.COMMAND.QUEUE)",
+        "DESK DELETE CHANNEL(SYSTEM.ADMIN.SVRCONN)",
+        "DESK ALTER QLOCAL(STAMPS) ALTDATE(2026-01-01)",
     ],
 )
 def test_what_if_judges_a_change_that_no_snapshot_shows(context, line):
