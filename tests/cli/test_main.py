@@ -220,3 +220,18 @@ def test_explain_imports_neither_the_mqsc_parser_nor_other_analyses(tmp_path):
         "print({'lark', 'clwl_spark.analyses.diagnose'} & sys.modules.keys())"
     )
     assert subprocess.check_output([sys.executable, "-c", code]) == b"set()\n"
+
+
+@pytest.mark.core
+def test_the_fast_exit_waits_for_threads_and_then_runs_exit_handlers():
+    """`program` calls private functions of `threading` and `atexit` for this."""
+    script = """
+import atexit, threading
+from clwl_spark.cli.entry import program
+atexit.register(print, "handler")
+threading.Thread(target=lambda: (threading.main_thread().join(), print("thread"))).start()
+program()
+"""
+    command = [sys.executable, "-c", script, "--version"]
+    done = subprocess.run(command, capture_output=True, text=True, check=True, timeout=60)
+    assert done.stdout.split()[-2:] == ["thread", "handler"]
