@@ -251,6 +251,8 @@ class Lake(WritableSource):
         """Return whether the lake has this table."""
         if self.memory is not None:
             return self.memory.exists(table)
+        if (other := self.locations.get(table)) is not None:
+            return other.exists(table)
         delta = self.backend.open_log(table)
         return (delta is not None and not unreadable_features(delta)) or self._load(
             table
@@ -291,6 +293,8 @@ class Lake(WritableSource):
 
     def read_from(self, table: str, at_least: AtLeast) -> DataFrame:
         """Read a table, possibly skipping files below the column minimums in `at_least`."""
+        if (other := self.locations.get(table)) is not None:
+            return self._without_left_out(table, other.read_from(table, at_least))
         frame = None if table in _CONTENT else self._load(table, at_least)
         return self.read(table) if frame is None else conform_to_table(frame, TABLES[table])
 
@@ -315,6 +319,8 @@ class Lake(WritableSource):
         self, table: str, column: str = "", values: Sequence[str] | Sequence[int] = ()
     ) -> DataFrame:
         """Read a table, or its rows with one of `values` in `column`; empty if it is missing."""
+        if (other := self.locations.get(table)) is not None:
+            return self._without_left_out(table, other.read_or_empty(table, column, values))
         frame = self._load_cached(table)
         if frame is None:
             return frame_from_rows(self.spark, [], TABLES[table].schema)
@@ -441,6 +447,8 @@ class Lake(WritableSource):
             without: a transaction whose files are left out, as far as the log still has them.
         """
         schema = self.arrow_schema(table)
+        if table == MESSAGES.name and table in self.locations:
+            return None  # They may be in a catalog, and only DataFrames apply `left_out`.
         if not self.uses_delta_rs or self._selected_steps(table, column, values):
             return None
         left_out: set[str] = set()
