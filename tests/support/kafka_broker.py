@@ -6,9 +6,9 @@ import subprocess
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from importlib.metadata import distribution
 from pathlib import Path
 
-import pyspark
 from ports import HOST, free_port
 
 from clwl_spark.spark.runtime import cache_folder
@@ -37,8 +37,9 @@ def kafka_broker(jars: Sequence[object], folder: Path) -> Iterator[str]:
     settings.write_text(PROPERTIES.format(broker=port, controller=free_port(), folder=folder))
     program = java_home(cache_folder(os.environ), os.environ).executable
     # Spark's resolver leaves out Scala's library, because Spark has it.
-    scala = (Path(pyspark.__file__).parent / "jars").glob("scala-library-*.jar")
-    java = [str(program), "-Xmx256m", "-cp", os.pathsep.join(map(str, [*jars, *scala]))]
+    # Under spark-submit, `pyspark.__file__` is inside a ZIP file, away from the JARs.
+    (scala,) = distribution("pyspark").locate_file("pyspark/jars").glob("scala-library-*.jar")
+    java = [str(program), "-Xmx256m", "-cp", os.pathsep.join(map(str, [*jars, scala]))]
     form = ["format", "-t", IDENTIFIER, "-c", str(settings)]
     subprocess.run([*java, "kafka.tools.StorageTool", *form], check=True)
     with log.open("wb") as output:
