@@ -8,7 +8,7 @@ from pathlib import Path
 import duckdb
 import pytest
 from platform_home import DBT, platform_program
-from platform_lake import in_order, routed_lake, view_of
+from platform_lake import first_hop_shares, in_order, routed_lake
 from render.questions.asking import rows_of, select_all
 
 from clwl_spark.cli import main
@@ -35,7 +35,7 @@ def test_its_model_is_the_view_of_that_name(tmp_path):
     with duckdb.connect(tmp_path / "dbt" / "clwl.duckdb", read_only=True) as built:
         built.execute("SET TimeZone = 'UTC'")
         rows = in_order(rows_of(built, select_all("share_per_hour")))
-    assert rows == view_of(lake, "share_per_hour")
+    assert rows == first_hop_shares(lake)
     assert rows
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pyspark
 import pytest
 from deltalake import DeltaTable
-from platform_lake import in_order, routed_lake, view_of
+from platform_lake import first_hop_shares, in_order, routed_lake
 
 from clwl_spark.spark.conf import INTERPRETED
 from clwl_spark.spark.runtime import cache_folder
@@ -58,7 +58,7 @@ def test_its_materialized_views_are_those_of_the_lake(tmp_path):
     assert "Run is COMPLETED" in done.stdout + done.stderr, (done.stdout + done.stderr)[-3000:]
     made = folder / "spark-warehouse"
     shares = DeltaTable(made / "share_per_hour").to_pyarrow_dataset().to_table().to_pylist()
-    assert in_order(shares) == view_of(lake, "share_per_hour")
+    assert in_order(shares) == first_hop_shares(lake)
     failed = (
         DeltaTable(made / "failures_per_hour")
         .to_pyarrow_dataset()

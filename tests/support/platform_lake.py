@@ -1,7 +1,7 @@
 """A routed lake that a platform reads, and what `clwl`'s own view of it says."""
 
 from deltalake import DeltaTable
-from render.questions.asking import comparable, duck, rows_of, select_all, with_views
+from render.questions.asking import comparable, duck, rows_of, with_views
 
 from clwl_spark.cli import main
 
@@ -17,10 +17,11 @@ def routed_lake(folder, messages=500):
     return folder
 
 
-def view_of(lake, view):
-    """The rows of a view, in DuckDB."""
+def first_hop_shares(lake):
+    """The rows of the view `share_per_hour` for the applications' own puts, from DuckDB."""
     read = {x.name: DeltaTable(x).to_pyarrow_dataset() for x in lake.iterdir() if is_table(x)}
-    return in_order(rows_of(with_views(duck(read)), select_all(view)))
+    query = "SELECT * EXCLUDE (hop, whole_paths) FROM share_per_hour WHERE hop = 1"
+    return in_order(rows_of(with_views(duck(read)), query))
 
 
 def is_table(folder):

@@ -22,7 +22,7 @@ def outcomes() -> DataFrame:
 
 @dp.materialized_view(format="delta")
 def share_per_hour() -> DataFrame:
-    """Where each object's messages went, hour by hour, like clwl's share_per_hour view."""
+    """First hops of each object's messages by hour: clwl's share_per_hour view at hop = 1."""
     routed = SparkSession.active().read.table("outcomes").where("reason = 0")
     by_way = routed.groupBy(*OBJECT, "hour", "dest_qmgr", "channel")
     counted = by_way.agg(F.count("*").alias("messages"))
@@ -32,6 +32,6 @@ def share_per_hour() -> DataFrame:
 
 @dp.materialized_view(format="delta")
 def failures_per_hour() -> DataFrame:
-    """Failed puts, by reason and hour."""
+    """Failed puts, by reason and hour. Messages that fail at a later hop are not counted."""
     failed = SparkSession.active().read.table("outcomes").where("reason <> 0")
     return failed.groupBy("qmgr", *OBJECT, "hour", "reason").agg(F.count("*").alias("messages"))

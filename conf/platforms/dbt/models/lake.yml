@@ -18,7 +18,7 @@ sources:
           delta_table_path: "{{ env_var('CLWL_LAKE') }}/gate_results"
 models:
   - name: share_per_hour
-    description: Where each object's messages went, hour by hour; same as clwl's share_per_hour view
+    description: First hops of each object's messages by hour; clwl's share_per_hour view at hop = 1
     config:
       materialized: table
     columns:
