@@ -27,7 +27,8 @@ def incident(spark, tmp_path_factory):  # noqa: ARG001
 
 @pytest.fixture(scope="session")
 def estate(spark, incident):
-    with served_lakes.serving(spark, incident, limits=served_lakes.Limits(seconds=120)) as client:
+    limits = served_lakes.RequestLimits(seconds=120)
+    with served_lakes.serving(spark, incident, limits=limits) as client:
         yield client
 
 
