@@ -1,13 +1,20 @@
 """Timestamps and periods given as options, such as --at, --since and --until."""
 
 import re
+from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from clwl_spark.errors import UsageError
 from clwl_spark.settings import parse_duration, parse_timestamp
-from clwl_spark.tables.timestamps import FIRST, LAST, from_epoch_micros, to_epoch_micros
+from clwl_spark.tables.timestamps import (
+    FIRST,
+    LAST,
+    format_timestamp,
+    from_epoch_micros,
+    to_epoch_micros,
+)
 
 _OF_A_DAY: Final = re.compile(r"\d\d:\d\d(:\d\d)?(Z|[+-]\d\d:?\d\d)?")
 
@@ -30,7 +37,7 @@ def parse_time_option(option: str, given: TimeOption) -> datetime:
 
 def parse_time_or_age(option: str, given: TimeOption) -> datetime:
     """Parse an option's timestamp, UTC date, or age such as 2d, which is counted back from now."""
-    if isinstance(given, str) and "-" not in given:
+    if isinstance(given, str) and not {"-", "T"} & {*given}:
         try:
             return datetime.now(UTC) - parse_duration(given)
         except (UsageError, OverflowError) as error:
@@ -38,8 +45,51 @@ def parse_time_or_age(option: str, given: TimeOption) -> datetime:
                 f"{option} {given!r} is not valid. Specify a timestamp, a date such as "
                 "2026-06-30, or an age such as 2d"
             ) from error
-    is_date = isinstance(given, str) and ":" not in given
+    is_date = isinstance(given, str) and re.fullmatch(r"\d+-\d+-\d+", given)
     return parse_time_option(option, f"{given}T00:00:00Z" if is_date else given)
+
+
+@dataclass(frozen=True, slots=True)
+class TimeSpan:
+    """The period of --since (inclusive) and --until (exclusive). It is false without a limit."""
+
+    since: datetime | None = None
+    until: datetime | None = None
+
+    @classmethod
+    def parse(cls, since: TimeOption | None, until: TimeOption | None) -> "TimeSpan":
+        """Parse two timestamps, UTC dates or ages; raise `UsageError` if the period is empty."""
+        start, end = parse_since_until(since, until)
+        if start and end and end <= start:
+            raise UsageError(
+                "--until is not later than --since. For one day, specify the next day as --until"
+            )
+        return cls(start, end)
+
+    def __bool__(self) -> bool:
+        """Return whether the period has a limit."""
+        return bool(self.since or self.until)
+
+    def __and__(self, other: "TimeSpan") -> "TimeSpan":
+        """Return the overlap of two periods, which may be empty."""
+        return TimeSpan(
+            max(filter(None, (self.since, other.since)), default=None),
+            min(filter(None, (self.until, other.until)), default=None),
+        )
+
+    @property
+    def text(self) -> str:
+        """A phrase such as "from TIME until TIME"; blank without a limit."""
+        limits = zip(("from", "until"), self.to_json().values(), strict=True)
+        return " ".join(f"{word} {time}" for word, time in limits if time)
+
+    def to_json(self) -> dict[str, str | None]:
+        """Return `since` and `until` in ISO 8601."""
+        limits = {"since": self.since, "until": self.until}
+        return {x: y and format_timestamp(y, "auto") for x, y in limits.items()}
+
+
+ALL_TIME: Final = TimeSpan()
 
 
 def parse_since_until(
@@ -47,8 +97,8 @@ def parse_since_until(
 ) -> tuple[datetime | None, datetime | None]:
     """Parse `--since` and `--until`. One that was not specified stays None."""
     return (
-        None if since is None else parse_time_option("--since", since),
-        None if until is None else parse_time_option("--until", until),
+        None if since is None else parse_time_or_age("--since", since),
+        None if until is None else parse_time_or_age("--until", until),
     )
 
 

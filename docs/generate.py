@@ -25,7 +25,8 @@ from clwl_spark.commands.base.runner import Common
 from clwl_spark.filesystem.access import Storage
 from clwl_spark.mq import vocabulary
 from clwl_spark.mq.algorithm.rules import BY_NUMBER, ORDER
-from clwl_spark.render.questions.sql import all_questions, all_views, required_tables
+from clwl_spark.pipeline.views.definitions import all_views, required_tables
+from clwl_spark.render.questions.sql import all_questions
 from clwl_spark.render.report.page import why_rejected
 from clwl_spark.tables import TABLES, TOPOLOGY, Table
 from clwl_spark.tables.declare import FOR_ANALYSTS, Column

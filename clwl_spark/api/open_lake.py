@@ -138,9 +138,9 @@ from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.route_lake import follow_lake
 from clwl_spark.pipeline.snapshots.ingest import IngestSummary
+from clwl_spark.pipeline.views import frames as view_frames
 from clwl_spark.render import shares as insights_text
 from clwl_spark.render.metrics import prometheus_registry
-from clwl_spark.render.questions import running
 from clwl_spark.render.questions.asking import AnswerPage, open_view
 from clwl_spark.render.repository import render_repository_view
 from clwl_spark.render.terminal import MAX_DOCUMENT_ROWS
@@ -151,7 +151,7 @@ from clwl_spark.spark.conf import session_unchanged
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import LOADS, MESSAGES, REPEATED_PUTS, TABLES
-from clwl_spark.time_options import TimeOption, parse_time_option
+from clwl_spark.time_options import TimeOption, TimeSpan, parse_time_option
 from clwl_spark.traffic import dataframes
 from clwl_spark.traffic.dataframes import Frame, FrameIngestResult, FrameLoadResult
 from clwl_spark.traffic.summary import LoadSummary
@@ -1147,12 +1147,18 @@ class OpenLake:
         return self.tables.read(name)
 
     @checked
-    def view(self, name: str = "puts") -> DataFrame:
+    def view(
+        self,
+        name: str = "puts",
+        *,
+        since: TimeOption | None = None,
+        until: TimeOption | None = None,
+    ) -> DataFrame:
         """Return a built-in view as a Spark DataFrame, which is valid while the lake is open.
 
-        >>> lake.view("puts").where("put_time >= '2026-03-02T00:00:00Z'").groupBy("disposition")
+        >>> lake.view("puts", since="2026-03-02").groupBy("disposition")
         """
-        return open_view(self._context, name, self._opened)
+        return open_view(self._context.during(TimeSpan.parse(since, until)), name, self._opened)
 
     @checked
     def ask(
@@ -1171,10 +1177,10 @@ class OpenLake:
         Args:
             name: Name of the query.
             limit: Maximum number of rows.
-            object_name: Only include this object. Applies to `puts`, `message-hops` and
-                `shares-per-hour`.
-            since: Start of the period. Applies to those queries and to `changes-per-day`.
-            until: End of the period. Applies to the same queries as `since`.
+            object_name: Only include this object. Applies to `arrivals`, `causes`, `failures`,
+                `puts`, `message-hops` and `shares-per-hour`.
+            since: Start of the period: a timestamp, a UTC date, or an age such as "2d".
+            until: End of the period, which is not included.
 
         Returns:
             The query's rows. `attrs["question"]` and `attrs["answers"]` describe them, and
@@ -1216,7 +1222,7 @@ class OpenLake:
         """Create the built-in views in the lake's catalog, and return their names."""
         ask.require_catalog(self.settings)
         with self._use("ask", ask.AskOptions(create_views=True).table_access()):
-            return running.create_views(self.tables)
+            return view_frames.create_views(self.tables)
 
     @checked
     def report(self, out: str | Path) -> Path:

@@ -8,7 +8,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag, switch
+from clwl_spark.commands.base.flags import PeriodOptions
+from clwl_spark.commands.base.options import TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, execute, load_settings, open_lake, open_screen
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True)
-class AskOptions(Options):
+class AskOptions(PeriodOptions):
     name: str | None = flag(
         "NAME",
         "Name of the built-in query (question) to run, such as failures. Omit it to list them all.",
@@ -50,18 +51,8 @@ class AskOptions(Options):
     )
     object_name: str | None = flag(
         "--object NAME",
-        "With the queries puts, message-hops and shares-per-hour: include only messages put to "
-        "this queue or topic string.",
-    )
-    since: str | datetime | None = flag(
-        "--since TIME",
-        "With the queries puts, message-hops, shares-per-hour and changes-per-day: include only "
-        "the puts, hours or days that start at or after this time (ISO 8601).",
-    )
-    until: str | datetime | None = flag(
-        "--until TIME",
-        "With the queries puts, message-hops, shares-per-hour and changes-per-day: include only "
-        "the puts, hours or days that start before this time (ISO 8601).",
+        "With the queries arrivals, causes, failures, puts, message-hops and shares-per-hour: "
+        "include only messages put to this queue or topic string.",
     )
 
     def __post_init__(self) -> None:
@@ -74,25 +65,25 @@ class AskOptions(Options):
         }
         if len(given := [x for x in modes if modes[x]]) > 1:
             raise UsageError(f"{' and '.join(given)} cannot be combined; specify only one")
-        if self.name is None and (self.since, self.until, self.object_name) != (None, None, None):
+        if self.name is None and self.object_name is not None:
             raise UsageError(
-                "--object, --since and --until apply only to a named query, as in `clwl ask "
-                "shares-per-hour`. Run `clwl ask` to list the names"
+                "--object applies only to a named query, as in `clwl ask shares-per-hour`. Run "
+                "`clwl ask` to list the names"
             )
+        if (self.since or self.until) and not (self.name or self.page or self.sql):
+            raise UsageError("--since and --until apply only to a named query, --page or --sql")
 
     def question(self) -> Question:
         """Return the named built-in SQL query, limited by --object, --since and --until."""
         from clwl_spark.render.questions.sql import find_question, with_parameters
-        from clwl_spark.time_options import parse_since_until
 
         name = self.object_name and jms.parse_destination(self.object_name).object_name
-        return with_parameters(
-            find_question(str(self.name)), name, *parse_since_until(self.since, self.until)
-        )
+        return with_parameters(find_question(str(self.name)), name, self.span)
 
     def table_access(self) -> TableAccess:
         """Return the tables that `clwl ask` reads for the named SQL query, or for all queries."""
-        from clwl_spark.render.questions.sql import all_questions, required_tables
+        from clwl_spark.pipeline.views.definitions import required_tables
+        from clwl_spark.render.questions.sql import all_questions
         from clwl_spark.tables import OUTCOMES
 
         if self.create_views:
@@ -106,10 +97,9 @@ def run(context: Context, options: AskOptions) -> QueryAnswer:
     from clwl_spark.render.questions.asking import QueryAnswer, run_questions
     from clwl_spark.snapshots.catalog import snapshot_catalog
     from clwl_spark.tables import SNAPSHOTS
-    from clwl_spark.time_options import parse_since_until
 
-    span = parse_since_until(options.since, options.until)
-    (result,) = run_questions(context, [options.question()], options.limit, span)
+    context = context.during(options.span)
+    (result,) = run_questions(context, [options.question()], options.limit)
     if SNAPSHOTS.name in options.table_access().reads and context.source.exists(SNAPSHOTS.name):
         snapshot_catalog(context.source).note_skipped()
     if result.question.name == "unbalanced":
@@ -140,13 +130,15 @@ def show(_context: Context, _options: AskOptions, answer: QueryAnswer) -> TextPa
 
 def write_page(context: Context, options: AskOptions) -> AnswerPage:
     """Run all built-in SQL queries, and write their results to the --page HTML file."""
+    from clwl_spark.pipeline.views.definitions import all_views
     from clwl_spark.render.output_files import write_output_file
     from clwl_spark.render.questions.answers import answers_page
     from clwl_spark.render.questions.asking import AnswerPage, run_questions
-    from clwl_spark.render.questions.sql import all_views
+    from clwl_spark.render.questions.sql import with_parameters
 
     file = Path(options.page or "")
-    results = run_questions(context, list_questions().questions, options.limit)
+    questions = [with_parameters(x, None, options.span) for x in list_questions().questions]
+    results = run_questions(context.during(options.span), questions, options.limit)
     text = answers_page(context.source.root, results, all_views().values(), datetime.now(UTC))
     write_output_file(file, text, "--page")
     return AnswerPage(file, results)
@@ -159,7 +151,7 @@ def _show_page(_context: Context, _options: AskOptions, written: AnswerPage) -> 
 
 def require_catalog(settings: Settings) -> None:
     """Raise `FolderLakeError` unless the lake is in a catalog, which permanent views need."""
-    from clwl_spark.render.questions.running import FolderLakeError
+    from clwl_spark.pipeline.views.frames import FolderLakeError
 
     if not settings.catalog:
         raise FolderLakeError(settings.lake)
@@ -175,8 +167,8 @@ def list_questions() -> QuestionList:
 
 def list_views() -> ViewList:
     """List the built-in SQL views over the lake's tables, with their columns."""
+    from clwl_spark.pipeline.views.definitions import all_views
     from clwl_spark.render.questions.asking import ViewList
-    from clwl_spark.render.questions.sql import all_views
 
     return ViewList(all_views())
 
@@ -186,8 +178,8 @@ def sql_script(settings: Settings, options: AskOptions) -> str:
     from clwl_spark.render.questions.sql import question_script, views_script
 
     if options.name is None:
-        return views_script(settings.lake)
-    return question_script(options.question(), settings.lake)
+        return views_script(settings.lake, options.span)
+    return question_script(options.question(), settings.lake, options.span)
 
 
 def main(common: Common, options: AskOptions) -> int:
@@ -199,6 +191,8 @@ def main(common: Common, options: AskOptions) -> int:
     [bold]Examples[/bold]
 
     clwl ask
+
+    clwl ask arrivals --lake build/lake --since 2026-09-15 --until 2026-09-16
 
     clwl ask unbalanced --lake build/lake
 
@@ -229,11 +223,11 @@ def main(common: Common, options: AskOptions) -> int:
 
 def _create_views(common: Common, options: AskOptions) -> None:
     """Create the built-in SQL views in the lake's catalog schema, and print their names."""
-    from clwl_spark.render.questions import running
+    from clwl_spark.pipeline.views.frames import create_views
 
     require_catalog(load_settings(common))
     with open_lake(common, options) as (context, screen):
-        names = running.create_views(context.lake)
+        names = create_views(context.lake)
         screen.document({"views": names})
         screen.show(*names)
 

@@ -66,7 +66,7 @@ def run(settings: Settings, options: DdlOptions) -> DdlScript:
     """Generate the SQL statements that create the lake's tables, without running them."""
     from clwl_spark.commands.base.session import check_lake_location
     from clwl_spark.pipeline.maintenance.creation import create_statements
-    from clwl_spark.render.questions.running import view_statements
+    from clwl_spark.pipeline.views.frames import view_statements
     from clwl_spark.store.spark_tables import create_schema_statement
 
     check_lake_location(settings)

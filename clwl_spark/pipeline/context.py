@@ -20,6 +20,7 @@ from clwl_spark.snapshots.snapshot import Memo
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.store.history import States, table_states
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.periods import TIMED_TABLES
 from clwl_spark.store.sessions import Engine, session_engine
 from clwl_spark.tables import (
     MESSAGES,
@@ -29,7 +30,7 @@ from clwl_spark.tables import (
     SNAPSHOTS,
     XMITQ_LINKS,
 )
-from clwl_spark.time_options import TimeOption, parse_time_option
+from clwl_spark.time_options import TimeOption, TimeSpan, parse_time_option
 
 _Cache = TypeVar("_Cache")
 _Result = TypeVar("_Result")
@@ -80,9 +81,13 @@ class Context:
     @property
     def arguments(self) -> list[str]:
         """The `clwl` options (`--lake`, `--catalog` or `--files`) that open the same data."""
-        if isinstance(self.source, MemoryTables):
-            return [*self.source.arguments]
+        if isinstance(memory := self.lake.memory, MemoryTables):
+            return [*memory.arguments]
         return [self.lake.option, self.settings.lake or self.settings.catalog or self.lake.root]
+
+    def during(self, span: TimeSpan) -> Self:
+        """Return a copy that reads only the puts of a period. It shares the caches."""
+        return replace(self, source=self.lake.during(span)) if span else self
 
     def command_line(self, command: str, *arguments: str) -> str:
         """Return a `clwl` command on the same lake, quoted for a shell."""
@@ -106,6 +111,8 @@ class Context:
         states = table_states(self.source, tables) if self.is_long_lived else None
         if states is None:
             return compute()
+        if TIMED_TABLES.intersection(tables):
+            key = (key, self.lake.span)
         latest = self.cache(_CachedResults).by_key.get(key, lambda: Memo(1))
         return latest.get(states, compute)
 

@@ -6,10 +6,10 @@ A path lake is a folder or URI with one Delta table per subfolder. A catalog lak
 
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from pathlib import Path
-from typing import Any, Final, cast
+from typing import Any, Final, Self, cast
 
 import pyarrow as pa
 from deltalake import DeltaTable
@@ -59,7 +59,7 @@ from clwl_spark.store.local_writes import (
     replace_rows,
     update_rows,
 )
-from clwl_spark.store.periods import OneOf, Period, time_literal
+from clwl_spark.store.periods import TIMED_TABLES, OneOf, Period, put_during, time_literal
 from clwl_spark.store.protocol import (
     Transaction,
     arrow_dataset,
@@ -93,7 +93,8 @@ from clwl_spark.store.stored_changes import StoredChange, timeline_steps, with_s
 from clwl_spark.tables import SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, SNAPSHOTS, TABLES, Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.require import check_column_types, conform_to_table
-from clwl_spark.tables.timestamps import FIRST, LAST
+from clwl_spark.tables.timestamps import FIRST, LAST, to_epoch_micros
+from clwl_spark.time_options import ALL_TIME, TimeSpan
 
 CHECKPOINTS: Final = "_checkpoints"
 _IN_MEMORY: Final = "memory://files"
@@ -128,6 +129,7 @@ class Lake(WritableSource):
         in_catalog: whether `root` is a `catalog.schema`.
         checkpoints: folder of the routing's checkpoint.
         memory: holds the tables of a read-only lake that is not stored, such as `cw.files()`.
+        span: only the puts of this period are read from the tables of traffic.
     """
 
     spark: SparkSession
@@ -135,6 +137,15 @@ class Lake(WritableSource):
     in_catalog: bool = False
     checkpoints: str = ""
     memory: TableSource | None = field(default=None, kw_only=True, repr=False, compare=False)
+    span: TimeSpan = field(default=ALL_TIME, kw_only=True)
+
+    def during(self, span: TimeSpan) -> Self:
+        """Return this lake with only the puts that are also in `span`. It is for reading only."""
+        return replace(self, span=self.span & span) if span else self
+
+    def _is_limited(self, table: str) -> bool:
+        """Return whether `span` applies to a table, which then is only read as a DataFrame."""
+        return bool(self.span) and table in TIMED_TABLES
 
     @staticmethod
     def of(source: TableSource) -> "Lake":
@@ -261,7 +272,7 @@ class Lake(WritableSource):
             MissingLakeError: there is no such table.
             MissingColumnsError: it lacks columns, or they have other types.
         """
-        frame = self._load(table) if like else self._load_cached(table)
+        frame = self._load_in_span(table, {}) if like else self._load_cached(table)
         if frame is None:
             raise MissingLakeError(table, f"lake {self.root}")
         return self._select_with_steps(
@@ -271,7 +282,7 @@ class Lake(WritableSource):
     def read_from(self, table: str, at_least: AtLeast) -> DataFrame:
         """Read a table, possibly skipping files below the column minimums in `at_least`."""
         has_files = table not in _CONTENT and self.memory is None
-        frame = self._load(table, at_least) if has_files else None
+        frame = self._load_in_span(table, at_least) if has_files else None
         return self.read(table) if frame is None else conform_to_table(frame, TABLES[table])
 
     def read_period(self, table: str, period: Period, version: int | None = None) -> DataFrame:
@@ -367,6 +378,8 @@ class Lake(WritableSource):
         `names` selects columns, and a missing table has no rows. The result is None if there are
         more than `most` rows, or if only Spark can read them.
         """
+        if self._is_limited(table):
+            return None
         if self.memory is not None:
             return self.memory.few_in_memory(table, column, values, most, names=names)
         columns = self.arrow_schema(table, names).names
@@ -421,7 +434,11 @@ class Lake(WritableSource):
             without: a transaction whose files are left out, as far as the log still has them.
         """
         schema = self.arrow_schema(table)
-        if not self.uses_delta_rs or self._selected_steps(table, column, values):
+        if (
+            not self.uses_delta_rs
+            or self._is_limited(table)
+            or self._selected_steps(table, column, values)
+        ):
             return None
         left_out: set[str] = set()
         if without is not None:
@@ -516,7 +533,7 @@ class Lake(WritableSource):
     def count(self, table: str) -> int:
         """Count the rows of a table, from its log if possible."""
         delta = self.backend.open_log(table)
-        if delta is None or unreadable_features(delta):
+        if delta is None or unreadable_features(delta) or self._is_limited(table):
             return self.read_or_empty(table).count()
         return local_reads.count_rows(self.path(table), delta)
 
@@ -530,13 +547,25 @@ class Lake(WritableSource):
 
     def _load_cached(self, table: str) -> DataFrame | None:
         """Return a table as a DataFrame, from the cache if it is small; None if it is missing."""
-        if self.memory is not None:
-            return self.memory.read_or_empty(table)
+        if self.memory is not None or self._is_limited(table):
+            return self._load_in_span(table, {})
         if (rows := self._read_if_was_small(table)) is not None:
             return frame_from_arrow(self.spark, rows)
         frame = self._load(table)
         rows = None if frame is None else self._read_small(table)
         return frame if rows is None else frame_from_arrow(self.spark, rows)
+
+    def _load_in_span(self, table: str, at_least: AtLeast) -> DataFrame | None:
+        """Return a table's rows in `span`; None if it is missing. `at_least` may skip files."""
+        span = self.span if self._is_limited(table) else ALL_TIME
+        if span.since:
+            at_least = {c.PUT_TIME: to_epoch_micros(span.since), **at_least}
+        frame = (
+            self._load(table, at_least) if self.memory is None else self.memory.read_or_empty(table)
+        )
+        if frame is None or not span:
+            return frame
+        return put_during(conform_to_table(frame, TABLES[table]), span)
 
     def _read_if_was_small(self, table: str) -> pa.Table | None:
         """Return a small table's current rows if an earlier read cached it; otherwise None."""

@@ -1,4 +1,4 @@
-"""The rows from some put time on, as a condition for each backend."""
+"""The rows of a period of put times, as a condition for each backend."""
 
 import json
 from collections.abc import Callable, Sequence
@@ -7,13 +7,31 @@ from typing import Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
 
+from clwl_spark.tables import HOPS, MESSAGES, OBSERVED_ROUTES, OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
+from clwl_spark.time_options import TimeSpan
 
 OneOf = Callable[[str, Sequence[str]], str]
 """Builds `column IN (values)`. Spark and delta-rs quote strings differently."""
 PERIOD_COLUMNS: Final = (c.QMGR, c.PUT_SEQ, c.PUT_TIME)
+TIMED_TABLES: Final = frozenset(
+    x.name for x in (MESSAGES, OUTCOMES, HOPS, REJECTED_MESSAGES, OBSERVED_ROUTES)
+)
+"""The tables to which --since and --until apply."""
+
+
+def put_during(rows: DataFrame, span: TimeSpan) -> DataFrame:
+    """Select the rows whose put_time is in a period, in a form that lets engines skip files."""
+    time = F.col(c.PUT_TIME)
+    if span.since:
+        rows = rows.where(time >= F.timestamp_micros(F.lit(to_epoch_micros(span.since))))
+    if span.until:
+        rows = rows.where(time < F.timestamp_micros(F.lit(to_epoch_micros(span.until))))
+    return rows
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,7 +13,8 @@ from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.cli.parser import COMMANDS
 from clwl_spark.mq.algorithm.rules import EXIT, ORDER, RULE_DESCRIPTIONS
 from clwl_spark.mq.vocabulary import REASON_TEXTS, Algorithm, RejectError
-from clwl_spark.render.questions.sql import all_questions, all_views
+from clwl_spark.pipeline.views.definitions import all_views
+from clwl_spark.render.questions.sql import all_questions
 from clwl_spark.settings import Settings
 from clwl_spark.tables import TABLES
 

@@ -2,12 +2,15 @@
 
 from dataclasses import dataclass
 from datetime import datetime
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
-from typing import Final, Literal
+from typing import TYPE_CHECKING, Final, Literal
 
 from clwl_spark.commands.base.options import REQUIRED, Options, flag
 from clwl_spark.mq import vocabulary as v
+
+if TYPE_CHECKING:
+    from clwl_spark.time_options import TimeSpan
 
 FILES_PANEL: Final = "Reading files"
 _WAITING: Final = "Which messages are waiting"
@@ -153,3 +156,27 @@ class PutOptions(Options):
         default=v.Via.LOCAL,
         case_sensitive=False,
     )
+
+
+@dataclass(frozen=True, kw_only=True)
+class PeriodOptions(Options):
+    """The options of every command that reads traffic. Apply them with `Context.during`."""
+
+    since: str | datetime | None = flag(
+        "--since TIME",
+        "Include only messages put at or after this time: a timestamp (ISO 8601), a UTC date such "
+        "as 2026-06-30, or an age such as 2d.",
+        panel="Period",
+    )
+    until: str | datetime | None = flag(
+        "--until TIME",
+        "Include only messages put before this time. A date means the start of that day.",
+        panel="Period",
+    )
+
+    @cached_property
+    def span(self) -> "TimeSpan":
+        """The period. Reading it raises `UsageError` if a time is invalid."""
+        from clwl_spark.time_options import TimeSpan
+
+        return TimeSpan.parse(self.since, self.until)

@@ -9,9 +9,10 @@ from rich.console import RenderableType
 from rich.text import Text
 
 from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.pipeline.views.definitions import View, required_tables, required_views
 from clwl_spark.render.output_files import html_page
 from clwl_spark.render.questions.running import QueryResult
-from clwl_spark.render.questions.sql import Question, View, required_tables, required_views
+from clwl_spark.render.questions.sql import Question
 from clwl_spark.render.terminal import Listing, printable
 from clwl_spark.render.verdicts import verdict_lines
 from clwl_spark.render.wording import counted

@@ -3,7 +3,6 @@
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
-from datetime import datetime
 from pathlib import Path
 from typing import Any
 
@@ -11,14 +10,15 @@ from pyspark.sql import DataFrame
 
 from clwl_spark.errors import UsageError
 from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.covered_period import covered_period
+from clwl_spark.pipeline.views.definitions import View
+from clwl_spark.pipeline.views.frames import view_frame
 from clwl_spark.render.questions import running
 from clwl_spark.render.questions.answers import answer_document, questions_document, views_document
 from clwl_spark.render.questions.running import QueryResult
-from clwl_spark.render.questions.sql import Question, View
+from clwl_spark.render.questions.sql import Question
 from clwl_spark.spark.frames import named_frames
 from clwl_spark.tables import OUTCOMES
-
-_Span = tuple[datetime | None, datetime | None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,23 +67,21 @@ class ViewList:
         return views_document(self.views)
 
 
-def run_questions(
-    context: Context, questions: Sequence[Question], limit: int, span: _Span = (None, None)
-) -> list[QueryResult]:
+def run_questions(context: Context, questions: Sequence[Question], limit: int) -> list[QueryResult]:
     """Run built-in SQL queries on the lake, and return up to `limit` rows of each.
 
-    A result gets a note if messages put in the period `span` lack their later hops.
+    A result gets a note if messages put in the context's period lack their later hops.
     """
     if limit < 1:
         raise UsageError(f"the row limit must be at least 1, got {limit}")
     context.lake.read(OUTCOMES.name)  # A missing table is an error, not an empty result.
     reading_hops = [x for x in questions if running.reads_hops(x.sql)]
-    note = running.hops_note(context.lake, *span) if reading_hops else ""
-    results = []
+    note = running.hops_note(context.lake) if reading_hops else ""
+    results, period = [], covered_period(context.lake)
     with running.question_sources(context.lake, questions, context.routed_rule_set) as frames:
         for done, question in enumerate(questions):
             context.progress("questions", done, len(questions))
-            result = running.run_question(frames, question, limit)
+            result = replace(running.run_question(frames, question, limit), period=period)
             results.append(replace(result, note=note) if question in reading_hops else result)
         context.progress("questions", len(questions), len(questions))
     return results
@@ -92,4 +90,4 @@ def run_questions(
 def open_view(context: Context, name: str, lifetime: ExitStack) -> DataFrame:
     """Return a built-in SQL view as a DataFrame, which can be read until `lifetime` is closed."""
     frames = lifetime.enter_context(named_frames(context.lake.spark))
-    return running.view_frame(context.lake, frames, name, context.routed_rule_set)
+    return view_frame(context.lake, frames, name, context.routed_rule_set)

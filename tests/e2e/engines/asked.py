@@ -25,10 +25,11 @@ from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.paths.changes.outages import OutageKind, list_components
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.network import open_network
+from clwl_spark.pipeline.views.definitions import all_views
 from clwl_spark.planning.plans import Planner, RuleSet, plan_id
 from clwl_spark.render.questions.running import question_sources
 from clwl_spark.render.questions.sql import Question as Asked
-from clwl_spark.render.questions.sql import all_questions, all_views
+from clwl_spark.render.questions.sql import all_questions
 from clwl_spark.snapshots.views import read_topology
 from clwl_spark.spark.embedded import is_embedded
 from clwl_spark.spark.frames import frame_from_rows

@@ -14,7 +14,7 @@ import pytest
 from deltalake import DeltaTable, write_deltalake
 
 from clwl_spark.cli import main
-from clwl_spark.render.questions.sql import all_views
+from clwl_spark.pipeline.views.definitions import all_views
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, QUEUES, TABLES
 

@@ -6,8 +6,9 @@ from datetime import UTC, datetime
 
 import duckdb
 
+from clwl_spark.pipeline.views.definitions import all_views
 from clwl_spark.render.questions.running import run_question
-from clwl_spark.render.questions.sql import Question, all_views, empty_table_sql
+from clwl_spark.render.questions.sql import Question, empty_table_sql
 from clwl_spark.spark.frames import NamedFrames
 from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, TABLES
 

@@ -21,8 +21,9 @@ from worlds import put_rows
 from clwl_spark.logs import ignore_progress
 from clwl_spark.pipeline.maintenance.restate import route_with_hops
 from clwl_spark.pipeline.run import RouteOptions
+from clwl_spark.pipeline.views.definitions import all_views
 from clwl_spark.render.questions.running import question_sources
-from clwl_spark.render.questions.sql import Question, all_questions, all_views
+from clwl_spark.render.questions.sql import Question, all_questions
 from clwl_spark.tables import TABLES
 
 

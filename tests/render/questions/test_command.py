@@ -7,8 +7,9 @@ import typer
 
 from clwl_spark.cli.parser import build_app
 from clwl_spark.errors import MissingLakeError, UsageError
-from clwl_spark.render.questions.running import FolderLakeError
-from clwl_spark.render.questions.sql import UnknownQuestionError, all_questions, all_views
+from clwl_spark.pipeline.views.definitions import all_views
+from clwl_spark.pipeline.views.frames import FolderLakeError
+from clwl_spark.render.questions.sql import UnknownQuestionError, all_questions
 
 
 def clwl_ask(*words):

@@ -9,8 +9,10 @@ from clwl_spark.commands.ask import AskOptions, main
 from clwl_spark.commands.base.runner import Common
 from clwl_spark.errors import MissingLakeError
 from clwl_spark.mq.algorithm.rules import RULE_DESCRIPTIONS
-from clwl_spark.render.questions.running import create_views, question_sources, run_question
-from clwl_spark.render.questions.sql import Question, all_questions, all_views, required_tables
+from clwl_spark.pipeline.views.definitions import all_views, required_tables
+from clwl_spark.pipeline.views.frames import create_views
+from clwl_spark.render.questions.running import question_sources, run_question
+from clwl_spark.render.questions.sql import Question, all_questions
 from clwl_spark.store.lake import Lake
 
 ZONE = "spark.sql.session.timeZone"

@@ -9,6 +9,7 @@ from rich.text import Text
 
 from clwl_spark.cli.entry import main
 from clwl_spark.commands.base.exit_codes import WRONG_USAGE
+from clwl_spark.pipeline.views.definitions import all_views
 from clwl_spark.render.notebook import render_plain_text
 from clwl_spark.render.questions.answers import (
     answer_document,
@@ -17,7 +18,7 @@ from clwl_spark.render.questions.answers import (
     format_cell,
 )
 from clwl_spark.render.questions.running import QueryResult
-from clwl_spark.render.questions.sql import Question, all_views
+from clwl_spark.render.questions.sql import Question
 from clwl_spark.render.screen import Screen, note
 from clwl_spark.render.terminal import Listing, SafeRenderable
 

@@ -7,18 +7,20 @@ from render.questions.asking import duck, rows_of, with_views
 
 from clwl_spark.mq.algorithm.rules import ORDER
 from clwl_spark.mq.vocabulary import REASON_TEXTS, Algorithm
-from clwl_spark.render.questions import sql
-from clwl_spark.render.questions.sql import (
+from clwl_spark.pipeline.views.definitions import (
     QuestionFileError,
-    UnknownQuestionError,
-    all_questions,
     all_views,
-    find_question,
-    parse_question,
     parse_sql_file,
     parse_view,
     required_tables,
     required_views,
+)
+from clwl_spark.render.questions import sql
+from clwl_spark.render.questions.sql import (
+    UnknownQuestionError,
+    all_questions,
+    find_question,
+    parse_question,
 )
 from clwl_spark.tables import OUTCOMES, TABLES
 

@@ -9,9 +9,9 @@ import pytest
 from deltalake import write_deltalake
 from render.questions.asking import duck
 
+from clwl_spark.pipeline.views.definitions import all_views
 from clwl_spark.render.questions.sql import (
     all_questions,
-    all_views,
     find_question,
     question_script,
     views_script,

@@ -9,8 +9,9 @@ from render.questions.asking import comparable, duck, rows_of, select_all, with_
 import clwl_spark as cw
 from clwl_spark.cli import main
 from clwl_spark.paths.model import UNREADABLE_CAUSES
+from clwl_spark.pipeline.views.definitions import all_views, required_views
 from clwl_spark.render.questions.running import reads_hops
-from clwl_spark.render.questions.sql import all_questions, all_views, find_question, required_views
+from clwl_spark.render.questions.sql import all_questions, find_question
 from clwl_spark.tables import TABLES
 
 ESTATE = """\

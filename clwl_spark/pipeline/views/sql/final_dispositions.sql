@@ -18,11 +18,15 @@
 -- column final_qmgr: Queue manager where the message ends
 -- column final_queue: Queue that holds it; blank = none, or not known
 -- column final_reason: MQ reason code (MQRC) of the put that failed; 0 = none
--- column cause: Kind of cause, such as QUEUE_FULL; blank = none
--- column cause_object: Object at fault; blank = none
+-- column cause: Kind of root cause, such as QUEUE_FULL; blank = none
+-- column cause_object: Object to fix; blank = none
 -- column cause_qmgr: Queue manager on which to fix that object; blank = none
 -- column detail: What is wrong; blank = nothing
 -- column is_expected: True if copies is an expected share, and not a routed choice
+-- column is_harm: True if the message does not arrive, or arrives where it can never be read
+-- column has_arrived: True if it arrives without harm. Both are false for the dispositions unknown
+--   and no_subscriber
+-- column fix: How to fix the cause; blank = none
 SELECT
   h.qmgr,
   h.put_seq,
@@ -44,7 +48,10 @@ SELECT
   e.cause_object,
   e.cause_qmgr,
   e.detail,
-  e.is_expected
+  e.is_expected,
+  {is_harm} AS is_harm,
+  {has_arrived} AS has_arrived,
+  e.fix
 FROM hop_endings AS e
 JOIN hops AS h ON h.ending_id = e.ending_id
 LEFT JOIN route_plans AS p ON p.plan_id = h.first_plan_id

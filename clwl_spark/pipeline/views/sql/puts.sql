@@ -22,6 +22,12 @@
 -- column snapshot_id: Snapshot in effect at put_time
 -- column load_id: Load that supplied the put (loads); null = another writer, or an earlier release
 -- column run_id: Run that routed the first hop (runs); null = none, or an earlier release
+-- column is_harm: True if the message does not arrive, or arrives where it can never be read
+-- column has_arrived: True if it arrives without harm. Both are false if its end is not known, or a
+--   publication has no subscriber
+-- column cause: Kind of root cause, such as QUEUE_FULL; null = none, or not followed
+-- column cause_qmgr: Queue manager on which to fix it
+-- column cause_object: Object to fix
 WITH deciding AS (
   SELECT c.plan_id, max_by(l.rule_name, l.place) AS rule_name
   FROM route_candidates AS c
@@ -34,7 +40,7 @@ known AS (
   SELECT
     qmgr, put_seq, put_time, object_name, message_id, CAST(NULL AS STRING) AS dest_qmgr,
     disposition, final_qmgr, final_queue, subscription, copies, final_reason AS reason, detail,
-    true AS is_final
+    is_harm, has_arrived, cause, cause_qmgr, cause_object, true AS is_final
   FROM final_dispositions
   UNION ALL
   SELECT
@@ -44,7 +50,8 @@ known AS (
     CAST(NULL AS STRING) AS final_queue, CAST(NULL AS STRING) AS subscription,
     CAST(1 AS DOUBLE) AS copies, o.reason,
     CASE WHEN o.reason = 0 THEN 'only the first hop is known: run clwl route --hops' END AS detail,
-    false AS is_final
+    o.reason <> 0 AS is_harm, false AS has_arrived, '' AS cause, '' AS cause_qmgr,
+    '' AS cause_object, false AS is_final
   FROM outcomes AS o
 ),
 endings AS (
@@ -106,7 +113,12 @@ SELECT
   h.deciding_rule,
   h.snapshot_id,
   m.load_id,
-  h.run_id
+  h.run_id,
+  coalesce(e.is_harm, false) AS is_harm,
+  coalesce(e.has_arrived, false) AS has_arrived,
+  nullif(e.cause, '') AS cause,
+  nullif(e.cause_qmgr, '') AS cause_qmgr,
+  nullif(e.cause_object, '') AS cause_object
 FROM supplied AS m
 LEFT JOIN first_hops AS h
   ON h.qmgr = m.qmgr AND h.put_seq = m.put_seq AND h.put_time = m.put_time

@@ -1,0 +1,186 @@
+"""Read the SQL files of the views, and find the views and tables that a query needs.
+
+A file begins with lines `-- key: value`; lines `--   more` continue the value. The rest is one
+query. A view has the keys `title`, `row` (what a row is) and `column NAME` for each column, in
+order.
+"""
+
+import re
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from functools import cache
+from graphlib import TopologicalSorter
+from pathlib import Path
+from typing import Final
+
+from clwl_spark.errors import InputError
+from clwl_spark.mq.algorithm.rules import rules_as_sql_values
+from clwl_spark.paths.model import ARRIVED, HARMFUL, UNREADABLE_CAUSES
+from clwl_spark.store.spark_tables import name_in_catalog
+from clwl_spark.tables import TABLES
+
+_KEYED: Final = re.compile(r"-- (title|row|question|answers|column \w+): (\S.*)")
+_MORE: Final = re.compile(r"-- {3,}(\S.*)")
+_COLUMN: Final = "column "
+_COMMENT_OR_TEXT: Final = re.compile(r"--[^\n]*|'(?:[^']|'')*'")
+_SOURCE: Final = re.compile(r"\b(?:FROM|JOIN)\s+(\w+)", re.IGNORECASE)
+
+
+class QuestionFileError(InputError):
+    """A SQL file's header is incomplete or unreadable."""
+
+    def __init__(self, file: str, problem: str) -> None:
+        super().__init__(
+            f"{file}: {problem}. The file needs '-- key: value' header lines and then a query; "
+            "see the examples in clwl_spark/pipeline/views/sql"
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class SqlFile:
+    """A parsed SQL file: its header's values in order, and its query without the semicolon."""
+
+    header: Mapping[str, str]
+    sql: str
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """A documented SQL view. `row` says what a row is, and `columns` what each column means."""
+
+    name: str
+    title: str
+    row: str
+    columns: Mapping[str, str]
+    sql: str
+
+
+def parse_sql_file(content: str, file: str) -> SqlFile:
+    """Split a SQL file's content into its header and its query; `file` names it in errors.
+
+    Raises:
+        QuestionFileError: a header line is invalid or repeats a key, or there is no query.
+    """
+    values: dict[str, str] = {}
+    lines = content.splitlines()
+    header = next((at for at, x in enumerate(lines) if not x.startswith("--")), len(lines))
+    key = ""
+    for number, line in enumerate(lines[:header], 1):
+        if keyed := _KEYED.fullmatch(line.rstrip()):
+            key = keyed[1]
+            if key in values:
+                raise QuestionFileError(file, f"line {number} has {key!r} for the second time")
+            values[key] = keyed[2]
+        elif key and (more := _MORE.fullmatch(line.rstrip())):
+            values[key] += f" {more[1]}"
+        else:
+            raise QuestionFileError(file, f"line {number} is not 'key: value': {line}")
+    sql = "\n".join(lines[header:]).strip().rstrip(";").rstrip()
+    if not sql:
+        raise QuestionFileError(file, "there is no query")
+    return SqlFile(values, sql)
+
+
+def parse_view(name: str, content: str) -> View:
+    """Parse a SQL file into a documented view; raise an error if its header is incomplete."""
+    text = parse_sql_file(content, f"{name}.sql")
+    columns = {
+        key.removeprefix(_COLUMN): meaning
+        for key, meaning in text.header.items()
+        if key.startswith(_COLUMN)
+    }
+    if not columns:
+        raise QuestionFileError(f"{name}.sql", "'column NAME' is missing")
+    title, row = header_values(text, name, "title", "row")
+    return View(name, title, row, columns, text.sql)
+
+
+@cache
+def all_views() -> Mapping[str, View]:
+    """Return the built-in views by name, each after the views that it uses."""
+    views = {
+        name: parse_view(name, content)
+        for name, content in read_sql_files(Path(__file__).parent / "sql")
+    }
+    uses = {
+        name: sorted(_referenced_names(view.sql, views)) for name, view in sorted(views.items())
+    }
+    order = TopologicalSorter(uses)
+    return {name: views[name] for name in order.static_order()}
+
+
+def required_views(sql: str) -> list[View]:
+    """Return the views that a query needs, directly or indirectly, in an order to create them."""
+    views = all_views()
+    needed: set[str] = set()
+    frontier = _referenced_names(sql, views)
+    while frontier:
+        needed |= frontier
+        frontier = {
+            x for name in frontier for x in _referenced_names(views[name].sql, views)
+        } - needed
+    return [view for name, view in views.items() if name in needed]
+
+
+def required_tables(*queries: str) -> list[str]:
+    """Return the sorted names of the lake's tables that queries read, directly or through views."""
+    views = {view.name: view for sql in queries for view in required_views(sql)}
+    read = (_referenced_names(sql, TABLES) for sql in (*queries, *(x.sql for x in views.values())))
+    return sorted(set().union(*read))
+
+
+def portable_spark_sql(sql: str, schema: str = "") -> str:
+    """Rewrite SQL so that the Spark session's time zone and temporary views do not affect it.
+
+    Hours and days are truncated in UTC. Table names are qualified only if a `catalog.schema` is
+    given.
+    """
+    for unit, seconds in (("HOUR", 3600), ("DAY", 86400)):
+        start = rf"timestamp_seconds(unix_seconds(\1) - pmod(unix_seconds(\1), {seconds}))"
+        sql = re.sub(rf"date_trunc\('{unit}', ([\w.]+)\)", start, sql)
+    names = (*TABLES, *all_views()) if schema else ()
+    return with_sources(sql, {x: name_in_catalog(schema, x) for x in names})
+
+
+def with_sources(sql: str, names: Mapping[str, str]) -> str:
+    """Replace the names of tables and views after FROM or JOIN, except in comments and strings."""
+    return re.sub(
+        f"{_COMMENT_OR_TEXT.pattern}|{_SOURCE.pattern}",
+        lambda x: x[0].removesuffix(x[1]) + names[x[1]] if x[1] in names else x[0],
+        sql,
+    )
+
+
+def _referenced_names(sql: str, names: Iterable[str]) -> set[str]:
+    """Return which of the given table or view names a SQL query has after FROM or JOIN."""
+    return set(_SOURCE.findall(_COMMENT_OR_TEXT.sub("", sql))) & set(names)
+
+
+def header_values(text: SqlFile, name: str, *keys: str) -> list[str]:
+    """Return required keys' values from a SQL file's comment header; fail if one is missing."""
+    missing = [key for key in keys if key not in text.header]
+    if missing:
+        raise QuestionFileError(f"{name}.sql", f"{missing[0]!r} is missing")
+    return [text.header[key] for key in keys]
+
+
+def read_sql_files(folder: Path) -> list[tuple[str, str]]:
+    """Return (name, text) of a folder's SQL files, with their placeholders filled in.
+
+    SQL and Python share one definition of each: `{ladder}` is the workload rules, and `{is_harm}`
+    and `{has_arrived}` are conditions on a row `e` of `hop_endings`.
+    """
+
+    def one_of(column: str, values: Iterable[str]) -> str:
+        return f"coalesce(e.{column}, '') IN ({', '.join(sorted(repr(str(x)) for x in values))})"
+
+    unreadable = one_of("cause", UNREADABLE_CAUSES)
+    values = {
+        "ladder": rules_as_sql_values(),
+        "is_harm": f"({one_of('disposition', HARMFUL)} OR {unreadable})",
+        "has_arrived": f"({one_of('disposition', ARRIVED)} AND NOT {unreadable})",
+    }
+    return [
+        (path.stem, re.sub(r"\{(\w+)\}", lambda x: values[x[1]], path.read_text(encoding="utf-8")))
+        for path in sorted(folder.glob("*.sql"))
+    ]
