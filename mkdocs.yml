@@ -31,7 +31,7 @@ extra:
 extra_css:
   - stylesheets/extra.css
 hooks:
-  - docs/generate.py
+  - docs/site_hooks.py
 plugins:
   - search
   - mkdocstrings:
@@ -97,10 +97,10 @@ nav:
       - Engines and exactly-once routing: concepts/engines.md
       - Glossary: reference/glossary.md
   - Reference:
+      - Views and questions: reference/views.md
+      - Tables: reference/tables.md
       - Commands: reference/commands.md
       - Settings: reference/settings.md
-      - Tables: reference/tables.md
-      - Views and questions: reference/views.md
       - Gates: reference/gates.md
       - Rules: reference/rules.md
       - Reason codes and values: reference/reasons.md
@@ -111,3 +111,5 @@ nav:
       - Contract: contract.md
       - Sources: sources.md
   - Contributing: contributing.md
+  - Changelog: changelog.md
+  - Security: security.md

@@ -60,7 +60,8 @@ FINAL: Final = tuple(ENDING_COLUMNS.values())[:5]
 
 HOP_ENDINGS: Final = Table(
     "hop_endings",
-    "One row per way in which a row of hops ends: that of the message, or of a subscriber's copy",
+    f"{FOR_ANALYSTS} One row per way in which a row of hops ends: that of the message, or of a "
+    "subscriber's copy",
     (
         key(ENDING_ID, "Hash of the rows that belong together", "bigint"),
         key(ORDINAL, "Position among them, from 0; the worst is first", "int"),

@@ -33,6 +33,7 @@ README = ROOT / "README.md"
 PROMPT = "$ "
 _FENCE = re.compile(r' *```(\w+)?(?: title="([^"]+)")?(?: .*)?')
 _EXIT_CODE = re.compile(r"# exit code (\d+)\s*$")
+_GENERATED = "<!-- Generated"
 _ENGINE = "engine: "
 _ASKING = tuple(f"clwl {x} --lake build/demo-lake " for x in ("explain", "trace", "what-if"))
 """What the demo's lake is asked by several pages in the same words is asked once."""
@@ -69,9 +70,10 @@ class _Block:
 
 
 def pages() -> list[Path]:
-    """README and the pages of the documentation, those with nothing to do left out."""
+    """Return the pages that have examples, except generated ones, which repeat the help."""
     found = [README, *sorted((ROOT / "docs").rglob("*.md"))]
-    return [path for path in found if steps_of(path.read_text(encoding="utf-8"))]
+    texts = {path: path.read_text(encoding="utf-8") for path in found}
+    return [x for x, text in texts.items() if steps_of(text) and not text.startswith(_GENERATED)]
 
 
 def steps_of(text: str) -> list[Step]:

@@ -1,7 +1,9 @@
 """The documentation is of this code: generated pages, links, paths and tables."""
 
-import importlib.util
+import os
 import re
+import runpy
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -21,39 +23,45 @@ from clwl_spark.tables import TABLES
 ROOT = Path(__file__).parents[2]
 DOCS = ROOT / "docs"
 WRITTEN = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted(DOCS.rglob("*.md"))]
+HOOKS = runpy.run_path(str(DOCS / "site_hooks.py"))
 
 
 @pytest.fixture(scope="module")
-def generator():
-    spec = importlib.util.spec_from_file_location("docs_generate", DOCS / "generate.py")
-    module = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
-    return module
+def made():
+    """The generated pages by their path within `docs`."""
+    return runpy.run_path(str(DOCS / "generate.py"))["pages"]()
 
 
-@pytest.fixture(scope="module")
-def made(generator):
-    """The generated pages by their path within the site."""
-    return generator.pages()
-
-
-def named(page, names, form="{{ #{0} }}"):
+def named(page, names, form="# {0}\n"):
     """The names of which a page has no section."""
     return [x for x in names if form.format(x) not in page]
 
 
+def test_the_committed_reference_is_current(made):
+    outdated = [x for x, text in made.items() if (DOCS / x).read_text(encoding="utf-8") != text]
+    assert not outdated, "run python docs/generate.py"
+
+
+def test_the_reference_is_the_same_in_another_environment(made, tmp_path):
+    (tmp_path / "reference").mkdir()
+    other = {"COLUMNS": "40", "TZ": "Asia/Tokyo", "LC_ALL": "C", "PYTHONHASHSEED": "7"}
+    command = [sys.executable, shutil.copy(DOCS / "generate.py", tmp_path)]
+    subprocess.run(command, cwd=tmp_path, env=os.environ | other, check=True)
+    assert {x: (tmp_path / x).read_text(encoding="utf-8") for x in made} == made
+
+
 def test_no_two_sections_of_a_page_share_an_anchor(made):
     for path, page in made.items():
-        anchors = re.findall(r"\{ #(\S+) \}", page)
+        anchors = re.findall(r"(?m)^#+ (.+)", page.lower())
         assert len(anchors) == len(set(anchors)), path
 
 
 def test_the_reference_has_all_that_the_code_has(made):
-    assert named(made["reference/commands.md"], COMMANDS) == []
+    assert named(made["reference/commands.md"], COMMANDS, "# clwl {0}\n") == []
     assert named(made["reference/settings.md"], Settings.model_fields) == []
     assert named(made["reference/tables.md"], TABLES) == []
-    questions = [f"ask-{x}" for x in all_questions()]
-    assert named(made["reference/views.md"], [*all_views(), *questions]) == []
+    assert named(made["reference/views.md"], all_views()) == []
+    assert named(made["reference/views.md"], all_questions(), "| `{0}` |") == []
     gates = [x for scope in GateScope for x in load_gates(scope).ids]
     assert named(made["reference/gates.md"], gates, "| `{0}` |") == []
     assert named(made["reference/reasons.md"], [*REASON_TEXTS, *RejectError], "{0}") == []
@@ -62,7 +70,7 @@ def test_the_reference_has_all_that_the_code_has(made):
 def test_every_column_option_and_rule_is_there_with_its_meaning(made):
     columns = [x.name for table in TABLES.values() for x in table.columns]
     assert made["reference/tables.md"].count("\n| `") == len(columns)
-    assert "`--duplicates` `keep|reject`" in made["reference/commands.md"]
+    assert r"`--duplicates keep\|reject`" in made["reference/commands.md"]
     assert named(made["reference/rules.md"], [x.title for x in RULE_DESCRIPTIONS], "{0}") == []
 
 
@@ -74,21 +82,33 @@ def test_the_rules_told_are_the_rules_applied():
     assert (EXIT,) in numbers
 
 
-def test_on_the_site_a_link_to_a_source_leads_to_its_generated_page(generator, made):
-    assert set(generator.SOURCES.values()) == set(made)
-    text = (
-        "[`binding_ttl`](../../conf/default.toml), [gates](../../conf/gates), [start](../start.md)"
-    )
-    assert generator.with_site_links(text, "how-to/page.md") == (
-        "[`binding_ttl`](../reference/settings.md#binding_ttl), [gates](../reference/gates.md), "
-        "[start](../start.md)"
-    )
+@pytest.mark.parametrize(
+    ("page", "link", "on_site"),
+    [
+        ("how-to/a.md", "../../README.md#speed", "../index.md#speed"),
+        ("how-to/a.md", "../start.md", "../start.md"),
+        ("index.md", "docs/images/a.png", "images/a.png"),
+        ("index.md", "CHANGELOG.md", "changelog.md"),
+        ("index.md", "https://x.example/docs/a.md", "https://x.example/docs/a.md"),
+    ],
+)
+def test_links_are_adapted_to_the_site(page, link, on_site):
+    assert HOOKS["with_site_links"](f"[a]({link})", page) == f"[a]({on_site})"
 
 
-def test_every_page_is_in_the_navigation(made):
+def test_the_site_shows_no_backslash_before_a_bar_in_code():
+    assert HOOKS["with_plain_bars"](r"| `a\|b` c\|d `e` |") == r"| `a|b` c\|d `e` |"
+
+
+def test_no_link_leads_into_source_code():
+    link = re.compile(r"\]\((?:\.\./)*(?:clwl_spark|conf)/")
+    assert [x.name for x in WRITTEN if link.search(x.read_text(encoding="utf-8"))] == []
+
+
+def test_every_page_is_in_the_navigation():
     nav = set(re.findall(r"(\S+\.md)$", (ROOT / "mkdocs.yml").read_text(), re.MULTILINE))
     pages = {path.relative_to(DOCS).as_posix() for path in DOCS.rglob("*.md")}
-    assert nav == pages | set(made)
+    assert nav == pages | set(HOOKS["TOP_PAGES"].values())
 
 
 def test_what_contributing_names_is_there():
@@ -121,10 +141,7 @@ def test_the_site_is_built_and_fetches_nothing(tmp_path):
     assert not re.search(r'<(?:script|link|img)[^>]*(?:src|href)="https?:', page)
 
 
-def test_the_readme_and_the_home_page_name_a_question_for_every_command():
-    readme, home = (
-        re.search(r"(?m)^\| Question \|.*\n(?:\|.*\n)+", x.read_text(encoding="utf-8"))[0]
-        for x in (ROOT / "README.md", DOCS / "index.md")
-    )
-    assert readme.replace("](docs/", "](") == home
-    assert named(home, COMMANDS, "`{0}`") == []
+def test_the_readme_names_a_question_for_every_command():
+    readme = (ROOT / "README.md").read_text(encoding="utf-8")
+    table = re.search(r"(?m)^\| Question \|.*\n(?:\|.*\n)+", readme)[0]
+    assert named(table, COMMANDS, "`{0}`") == []
