@@ -66,6 +66,12 @@ class TimeSpan:
             )
         return cls(start, end)
 
+    @classmethod
+    def including(cls, first: datetime | None, last: datetime | None) -> "TimeSpan":
+        """Return the shortest period that includes two times."""
+        end = to_epoch_micros(last) if last else LAST
+        return cls(first, from_epoch_micros(end + 1) if end < LAST else None)
+
     def __bool__(self) -> bool:
         """Return whether the period has a limit."""
         return bool(self.since or self.until)

@@ -16,8 +16,8 @@ from clwl_spark.mq import vocabulary as v
 
 if TYPE_CHECKING:
     from clwl_spark.pipeline.context import Context
-    from clwl_spark.pipeline.hops.dispositions import DispositionCounts
     from clwl_spark.pipeline.route_lake import QuarantinedSnapshot, RouteResult
+    from clwl_spark.pipeline.run_verdict import RoutedRun, RunVerdict
     from clwl_spark.render.screen import Screen
 
 
@@ -90,31 +90,40 @@ def run(context: Context, options: RouteRunOptions) -> RouteResult:
     return route_lake(context, options.hops)
 
 
+def _run_for_json(context: Context, options: RouteRunOptions) -> RouteResult:
+    """Route, and add the keys on the whole lake, which only the JSON document has."""
+    from clwl_spark.pipeline.route_lake import summarize_lake
+
+    result = run(context, options)
+    return replace(result, whole_lake=summarize_lake(context, with_hops=bool(options.hops)))
+
+
 def show(context: Context, _options: RouteRunOptions, result: RouteResult) -> TextParts:
     """Yield terminal text on a routing run: whether messages arrive, its counts and its speed."""
+    from clwl_spark.pipeline.hops.coverage import hop_figures
     from clwl_spark.pipeline.ledger.run_record import own_opens_notes
     from clwl_spark.pipeline.route_lake import stale_note
     from clwl_spark.render.route import hops_table, run_summary_table
 
-    # A route at the first hop does not mean that a message arrives.
-    if result.summary.outcomes or result.hops or result.rejections.by_error:
-        dispositions = result.dispositions or _quick_dispositions(context)
-        yield from _disposition_parts(replace(result, dispositions=dispositions))
-        yield ""
+    verdict = result.summary.run
+    yield from _verdict_parts(
+        verdict if verdict.dispositions else _estimated(context, result.summary)
+    )
     yield from map(_quarantine_note, result.quarantined)
     yield run_summary_table(result.summary)
-    yield from ("", hops_table(result.hops)) if result.hops else ()
+    if verdict.dispositions:
+        yield from ("", hops_table(hop_figures(verdict.dispositions.by_hop)))
     yield from own_opens_notes(result.summary.own_opens)
     yield from map(stale_note, result.stale[:1])
 
 
-def _quick_dispositions(context: Context) -> DispositionCounts | None:
-    """Count routed messages by final fate, such as delivered; None if that would be slow.
+def _estimated(context: Context, summary: RoutedRun) -> RunVerdict:
+    """Return the verdict of a run without hops, with expected dispositions unless that is slow.
 
     It is done only on the embedded engine, and only for small tables.
     """
     from clwl_spark.pipeline.hops.dispositions import MAX_EXPECTED_SNAPSHOTS
-    from clwl_spark.pipeline.route_lake import final_dispositions
+    from clwl_spark.pipeline.run_verdict import assess_run
     from clwl_spark.store.sessions import Engine
     from clwl_spark.tables import OUTCOMES, ROUTE_PLANS, SNAPSHOTS
 
@@ -129,29 +138,34 @@ def _quick_dispositions(context: Context) -> DispositionCounts | None:
         if context.engine is Engine.EMBEDDED and all(
             context.lake.count(x) <= y for x, y in max_rows.items()
         ):
-            return final_dispositions(context)
-    return None
+            return assess_run(context, summary, estimates=True)
+    return summary.run
 
 
-def _disposition_parts(result: RouteResult) -> TextParts:
-    """Yield terminal text on whether routed messages arrive, or that only first hops are known."""
+def _verdict_parts(verdict: RunVerdict) -> TextParts:
+    """Yield terminal text on whether a run's messages arrive, with their period."""
     from rich.text import Text
 
-    from clwl_spark.pipeline.route_lake import FIRST_HOP_ONLY
+    from clwl_spark.pipeline.run_verdict import NOTHING_ROUTED
     from clwl_spark.render.dispositions import disposition_lines
     from clwl_spark.render.verdicts import verdict_lines
 
-    if assessment := result.assessment:
-        yield from verdict_lines(assessment)
-    if result.dispositions:
-        yield Text("This covers all routed messages in the lake.", "dim")
-        yield from disposition_lines(result.dispositions)
-    elif result.summary.outcomes:
-        yield f"Note: {FIRST_HOP_ONLY.summary}"
+    if verdict.assessment == NOTHING_ROUTED:
+        yield NOTHING_ROUTED.summary.capitalize()
+    else:
+        yield from verdict_lines(verdict.assessment)
+    if verdict.period_text:
+        yield Text(verdict.period_text, "dim")
+    if verdict.dispositions:
+        yield from disposition_lines(verdict.dispositions)
+    yield ""
 
 
 def main(common: Common, options: RouteRunOptions) -> int:
     """Predict the destination of every message that is not routed yet, exactly once.
+
+    The output starts with the verdict on the messages of this run. With --json, that is the key
+    run, and the other verdict covers the whole lake.
 
     A lake keeps the --algorithm, --edition and --null-open-id of its first run.
 
@@ -181,9 +195,9 @@ def main(common: Common, options: RouteRunOptions) -> int:
         with open_lake(common, options) as (context, screen):
             _follow(context, screen, options.hops)
         return 0
-    # The text counts dispositions, which takes time and is not in the JSON document.
-    text = None if common.as_json or common.quiet else show
-    return execute(common, options, run, text, progress="route")
+    if common.as_json:
+        return execute(common, options, _run_for_json, None, progress="route")
+    return execute(common, options, run, None if common.quiet else show, progress="route")
 
 
 def _follow(context: Context, screen: Screen, hops: int | None) -> None:
@@ -196,7 +210,9 @@ def _follow(context: Context, screen: Screen, hops: int | None) -> None:
     with _stopped_by_signals() as stopped, showing_progress(context, screen, "route") as reporting:
         for result in follow_lake(reporting, stopped.is_set, hops, reported):
             notes = [_quarantine_note(x) for x in result.quarantined if x not in reported]
-            screen.show(*notes, run_summary_table(result.summary), *_disposition_parts(result))
+            screen.show(
+                *_verdict_parts(result.summary.run), *notes, run_summary_table(result.summary)
+            )
             reported = [*result.quarantined]
             totals.add(result.summary)
     screen.document(totals.to_json())

@@ -1,7 +1,8 @@
 """Summarize the puts that routing has rejected, with the main reason and its fix."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 
 from pyspark.sql import functions as F
 
@@ -11,7 +12,7 @@ from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,13 +34,15 @@ class Rejections:
         return replace(routed, verdict=Verdict.UNKNOWN, summary=summary)
 
 
-def find_rejections(lake: Lake) -> Rejections:
-    """Count the lake's rejected puts, and explain the most frequent error."""
-    if not lake.count(REJECTED_MESSAGES.name):
+def find_rejections(lake: Lake, run_starts: Sequence[datetime] = ()) -> Rejections:
+    """Count the rejected puts of some runs or of all, and explain the most frequent error."""
+    if not run_starts and not lake.count(REJECTED_MESSAGES.name):
         return Rejections()
     rejected = lake.read(REJECTED_MESSAGES.name).where(
         F.col(c.ERROR) != RejectError.DUPLICATE.value
     )
+    if starts := [*map(to_epoch_micros, run_starts)]:
+        rejected = rejected.where(F.unix_micros(c.REJECTED_AT).isin(starts))
     time = F.unix_micros(c.PUT_TIME)
     groups = rejected.groupBy(c.ERROR).agg(F.count(F.lit(1)), F.min(time), F.max(time)).collect()
     if not groups:

@@ -7,26 +7,24 @@ import math
 import time
 from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import dataclass, field, fields, replace
+from datetime import UTC, datetime
 from typing import Any, Final, NamedTuple
 
 import structlog
 
 from clwl_spark.errors import ClwlError, LakeBusyError, first_names
-from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.pipeline import run
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.hops.coverage import count_hops
-from clwl_spark.pipeline.hops.dispositions import (
-    DispositionCounts,
-    count_dispositions,
-)
+from clwl_spark.pipeline.hops.dispositions import count_dispositions
 from clwl_spark.pipeline.hops.gateways import gateways_with_own_puts
 from clwl_spark.pipeline.intake.pending import count_backlog
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.ledger.staleness import StaleCause, stale_causes
 from clwl_spark.pipeline.maintenance.restate import add_missing_hops, prepare_hops, route_with_hops
-from clwl_spark.pipeline.rejections import Rejections, find_rejections
+from clwl_spark.pipeline.rejections import find_rejections
+from clwl_spark.pipeline.run_verdict import FIRST_HOP_ONLY, RoutedRun, RunVerdict, assess_run
 from clwl_spark.pipeline.snapshots.listing import UncheckedSnapshotError, unchecked_snapshots
 from clwl_spark.routing.options import RouteOptions, route_options
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -35,12 +33,6 @@ from clwl_spark.spark.materialize import releasing
 from clwl_spark.tables import SNAPSHOTS
 from clwl_spark.tables.timestamps import format_timestamp
 
-FIRST_HOP_ONLY: Final = Assessment(
-    Verdict.UNKNOWN,
-    "these counts cover only the first hop. `clwl route --hops 10` or `clwl report` shows whether "
-    "messages arrive.",
-)
-"""The verdict of a run that has not counted final dispositions."""
 _STALE_CHECK_SECONDS: Final = 60
 """The check reads all of `runs`, which is too much for every small batch."""
 
@@ -58,32 +50,20 @@ class RouteResult:
 
     Attributes:
         quarantined: the newer snapshots that routing skips.
-        hops: counts for each hop; None if no hops were requested, and from `follow_lake`.
         stale: why `clwl restate` is needed.
-        dispositions: how all routed messages of the lake end; None as for `hops`.
-        rejections: the lake's rejected puts; from `follow_lake`, only if the run added some.
+        whole_lake: the JSON keys that cover all of the lake's puts, if they were requested.
     """
 
-    summary: RunSummary
+    summary: RoutedRun
     quarantined: Sequence[QuarantinedSnapshot] = ()
-    hops: Sequence[Mapping[str, Any]] | None = None
     stale: Sequence[StaleCause] = ()
-    dispositions: DispositionCounts | None = None
-    rejections: Rejections = field(default_factory=Rejections)
-
-    @property
-    def assessment(self) -> Assessment | None:
-        """The verdict on the lake's puts; None if only their first hops are known."""
-        return self.rejections.qualify(self.dispositions.assessment if self.dispositions else None)
+    whole_lake: Mapping[str, Any] = field(default_factory=dict)
 
     def to_json(self) -> dict[str, Any]:
         """Return the document of `clwl route --json`."""
         return {
             **self.summary.to_json(),
-            **({} if self.hops is None else {"hops": self.hops}),
-            **(self.dispositions.to_json() if self.dispositions else {}),
-            **(self.assessment or FIRST_HOP_ONLY).to_json(),
-            "rejections": dict(self.rejections.by_error),
+            **self.whole_lake,
             "quarantined": [x._asdict() for x in self.quarantined],
             "stale": [x.to_json() for x in self.stale],
         }
@@ -98,10 +78,12 @@ class RouteTotals:
     outcomes: int = 0
     rejected: int = 0
     out_of_order: int = 0
+    run: RunVerdict = field(default_factory=RunVerdict)
 
-    def add(self, summary: RunSummary) -> None:
+    def add(self, summary: RoutedRun) -> None:
         """Add one routing run's message counts to the totals."""
         self.runs += 1
+        self.run += summary.run
         self.messages += summary.messages
         self.outcomes += summary.outcomes
         self.rejected += summary.rejected
@@ -109,13 +91,14 @@ class RouteTotals:
 
     def to_json(self) -> dict[str, Any]:
         """Return the document of `clwl route --follow --json`."""
-        return {**asdict(self), **FIRST_HOP_ONLY.to_json()}
+        counts = {x.name: getattr(self, x.name) for x in fields(self)}
+        return {**counts, "run": self.run.to_json(), **FIRST_HOP_ONLY.to_json()}
 
 
 def route_lake(context: Context, hops: int | None = None) -> RouteResult:
     """Route all new messages for up to `hops` hops, store the results, and return a summary."""
     require_checked(context)
-    lake, options = context.lake, lake_route_options(context)
+    lake, options, started = context.lake, lake_route_options(context), datetime.now(UTC)
     if hops:
         summary = route_with_hops(lake, options, hops, context.progress)
     else:
@@ -123,16 +106,21 @@ def route_lake(context: Context, hops: int | None = None) -> RouteResult:
         if summary.outcomes:
             _warn_of_gateways(context)
     structlog.get_logger().info("routed", **summary.to_json())
-    figures = count_hops(lake) if hops else None
-    dispositions = final_dispositions(context) if hops else None
-    return RouteResult(
-        summary,
-        warn_of_quarantined(context),
-        figures,
-        _warn_if_stale(context),
-        dispositions,
-        _warn_of_rejections(context, summary),
-    )
+    routed = _with_verdict(context, summary, started if hops else None)
+    return RouteResult(routed, warn_of_quarantined(context), _warn_if_stale(context))
+
+
+def summarize_lake(context: Context, *, with_hops: bool) -> dict[str, Any]:
+    """Return the keys of `clwl route --json` that cover the whole lake, which this scans."""
+    document: dict[str, Any] = {}
+    routed, rejections = None, find_rejections(context.lake)
+    if with_hops:
+        counts = count_dispositions(context.lake, context.rule_set())
+        document["hops"] = count_hops(context.lake, counts)
+        if counts.totals:
+            document, routed = document | counts.to_json(), counts.assessment
+    verdict = rejections.qualify(routed) or FIRST_HOP_ONLY
+    return {**document, **verdict.to_json(), "rejections": dict(rejections.by_error)}
 
 
 def _warn_of_gateways(context: Context) -> None:
@@ -147,18 +135,14 @@ def _warn_of_gateways(context: Context) -> None:
             structlog.get_logger().warning("forwarded puts", qmgrs=qmgrs, why=why)
 
 
-def _warn_of_rejections(context: Context, summary: RunSummary) -> Rejections:
-    """Return the lake's rejected puts, and log a warning if this run has rejected any."""
-    rejections = find_rejections(context.lake)
-    if summary.rejected and rejections.by_error:
-        structlog.get_logger().warning("rejected puts", why=rejections.text)
-    return rejections
-
-
-def final_dispositions(context: Context) -> DispositionCounts | None:
-    """Count all routed messages by final fate, such as delivered; None if there are none."""
-    found = count_dispositions(context.lake, context.rule_set())
-    return found if found.totals else None
+def _with_verdict(
+    context: Context, summary: RunSummary, restated_since: datetime | None = None
+) -> RoutedRun:
+    """Add the verdict to a run's counts, and log a warning if it has rejected any puts."""
+    verdict = assess_run(context, summary, restated_since)
+    if verdict.rejections.by_error:
+        structlog.get_logger().warning("rejected puts", why=verdict.rejections.text)
+    return RoutedRun.of(summary, verdict)
 
 
 def follow_lake(
@@ -192,6 +176,7 @@ def follow_lake(
     for summary in run.follow(lake, options, poll, stop, progress, prepare):
         with queries_released(lake.spark), releasing():
             structlog.get_logger().info("routed", **summary.to_json())
+            routed = _with_verdict(context, summary)
             reported = warn_of_quarantined(context, reported)
             if not hops and checked == -math.inf:
                 _warn_of_gateways(context)
@@ -199,8 +184,7 @@ def follow_lake(
                 with suppress(LakeBusyError, UncheckedSnapshotError):  # The next check retries.
                     add_missing_hops(lake, options, progress)
                 stale, checked = _warn_if_stale(context, stale), time.monotonic()
-            rejections = _warn_of_rejections(context, summary) if summary.rejected else Rejections()
-        yield RouteResult(summary, reported, stale=stale, rejections=rejections)
+        yield RouteResult(routed, reported, stale)
 
 
 def _warn_if_stale(context: Context, reported: Sequence[StaleCause] = ()) -> list[StaleCause]:

@@ -601,8 +601,10 @@ class Lake(WritableSource):
                 return None
             lacks = [] if delta is None else unreadable_features(delta)
             if delta is not None and not lacks:
+                end = self.span.until if self._is_limited(table) else None
+                before = {c.PUT_TIME: to_epoch_micros(end)} if end else None
                 frame = local_reads.table_frame(
-                    self.spark, delta, folder, at_least, TABLES.get(table)
+                    self.spark, delta, folder, at_least, TABLES.get(table), before
                 )
                 if frame is not None:
                     return frame

@@ -336,16 +336,19 @@ def table_frame(
     folder: str,
     at_least: AtLeast | None = None,
     like: Table | None = None,
+    before: Mapping[str, int] | None = None,
 ) -> DataFrame | None:
     """Read a delta-rs table as a DataFrame of nullable columns; None if Spark should read it.
 
     Args:
         at_least: files without such rows may be skipped.
         like: the table's declaration. Partition columns that it lacks are left out.
+        before: by column, a time in microseconds. Files without earlier rows may be skipped.
     """
     note_read(folder)
     types = _frame_schema(table, like)
-    some = _files_to_read(table, types, at_least)
+    skips = (at_least or before) and not partitions_among(table, types.names)
+    some = files_reaching(table, at_least or {}, before) if skips else None
     actions = add_actions(table) if some is None else some
     names = actions["name"].to_pylist()
     try:
@@ -374,15 +377,6 @@ def _frame_schema(table: DeltaTable, like: Table | None) -> StructType:
         x for x in fields if like is None or x.name.lower() in like.names or x.name not in parts
     )
     return StructType([StructField(x.name, x.dataType) for x in kept])
-
-
-def _files_to_read(
-    table: DeltaTable, types: StructType, at_least: AtLeast | None
-) -> pa.Table | None:
-    """Return the Delta files whose statistics reach the column minimums `at_least`; None = all."""
-    if not at_least or partitions_among(table, types.names):
-        return None
-    return files_reaching(table, at_least)
 
 
 def _is_inlined(spark: SparkSession, table: DeltaTable, files: pa.Table, types: StructType) -> bool:

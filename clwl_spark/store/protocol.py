@@ -216,9 +216,19 @@ def add_actions(table: DeltaTable) -> pa.Table:
     return files.append_column("name", names)
 
 
-def files_reaching(table: DeltaTable, at_least: Mapping[str, int]) -> pa.Table:
-    """Return a Delta table's data files whose statistics reach the column minimums `at_least`."""
+def files_reaching(
+    table: DeltaTable, at_least: Mapping[str, int], before: Mapping[str, int] | None = None
+) -> pa.Table:
+    """Return a Delta table's data files whose statistics reach the column minimums `at_least`.
+
+    Files that start at or after the timestamps in `before`, in microseconds, are left out too.
+    """
     files = add_actions(table)
+    for column, end in (before or {}).items():
+        name = f"min.{column}"
+        if name in files.column_names and getattr(files[name].type, "tz", None):
+            first = files[name].cast(pa.timestamp("us", "UTC")).cast(pa.int64())
+            files = files.filter(pc.less(first, end + SECOND).fill_null(True))
     for column, least in at_least.items():
         if (name := f"max.{column}") in files.column_names:
             files = files.filter(_may_reach(files[name], least))

@@ -120,6 +120,7 @@ def test_following_ends_after_the_batch_in_hand(capsys, lake, monkeypatch):
     totals = document(capsys, ["route", "--lake", str(lake), "--follow", "--poll", "500ms"])
     counts = {"runs": 2, "messages": 7, "outcomes": 7, "rejected": 0, "out_of_order": 0}
     assert "clwl report" in totals.pop("verdict_text")
+    assert totals.pop("run")["verdict"] == "unknown"
     assert totals == counts | {"engine": "embedded", "verdict": "unknown", "assumption": ""}
     assert (signal.getsignal(signal.SIGINT), signal.getsignal(signal.SIGTERM)) == before
 

@@ -3,6 +3,7 @@
 import json
 import shutil
 from collections import Counter, defaultdict
+from datetime import datetime
 
 import pytest
 from cli.readme_commands import README, ROOT, steps_of, words_of
@@ -103,6 +104,11 @@ def run_week(folder, capsys, place, options=()):
         loaded += new
         routed, right, is_late = done["route"], expected(loaded), day in LATE.values()
         assert (routed["messages"], routed["rejected"]) == (len(new), 0), day
+        run, today = routed["run"], expected(new)
+        counts = {x["disposition"]: x["messages"] for x in run["dispositions"]}
+        assert (run["verdict"], counts) == (today["verdict"], today["dispositions"]), day
+        period = [datetime.fromisoformat(run["period"][x]) for x in ("first_put", "last_put")]
+        assert period == [pick(x.time for x in new) for pick in (min, max)], day
         # These keys cover the whole lake, so a healthy day is one that adds no problem.
         counts = {x["disposition"]: x["messages"] for x in routed["dispositions"]}
         assert (routed["verdict"], counts) == (right["verdict"], right["dispositions"]), day

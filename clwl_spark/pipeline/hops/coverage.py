@@ -1,10 +1,12 @@
 """Which of a lake's messages have their whole paths in `hops`."""
 
+from collections import Counter
+from collections.abc import Mapping
 from typing import Any, Final
 
 import pyarrow.compute as pc
-from pyspark.sql import functions as F
 
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts, count_endings
 from clwl_spark.pipeline.hops.migration import earlier_limit, followed_earlier, later_hop_lakes
 from clwl_spark.pipeline.ledger.progress import BATCH, NO_BATCH
 from clwl_spark.pipeline.ledger.runs import DONE, newest_run, run_after
@@ -86,21 +88,26 @@ def _last_committed_batch(lake: Lake) -> int:
     )
 
 
-def count_hops(lake: Lake) -> list[dict[str, Any]]:
+def count_hops(lake: Lake, counted: DispositionCounts | None = None) -> list[dict[str, Any]]:
     """Return a dict for each hop number, with its messages counted by how their paths end there.
 
     GOES_ON counts the paths that continue. REJECTED counts messages that were rejected at a later
-    hop, where they have no row in `hops`.
+    hop, where they have no row in `hops`. The lake's dispositions, if `counted`, save a query.
     """
-    ends = F.coalesce(ENDS, F.lit(GOES_ON)).alias(ENDS)
-    counts: dict[int, dict[str, int]] = {}
-    for hop, end, count in sorted(lake.read(HOPS.name).groupBy(HOP, ends).count().collect()):
-        counts.setdefault(hop, {})[end] = count
+    counts = Counter((counted or count_endings(lake, lake.read(HOPS.name))).by_hop)
     for hop_lake in later_hop_lakes(lake):
         if hop_lake.exists(REJECTED_MESSAGES.name) and (
             count := hop_lake.count(REJECTED_MESSAGES.name)
         ):
-            counts.setdefault(hop_lake.hop, {})[REJECTED] = count
+            counts[hop_lake.hop, REJECTED] = count
+    return hop_figures(counts)
+
+
+def hop_figures(by_hop: Mapping[tuple[int, str | None], int]) -> list[dict[str, Any]]:
+    """Convert message counts by (hop, ends) to a dict for each hop number."""
+    counts: dict[int, dict[str, int]] = {}
+    for hop, end, count in sorted((x, y or GOES_ON, n) for (x, y), n in by_hop.items()):
+        counts.setdefault(hop, {})[end] = count
     return [
         {HOP: hop, "messages": sum(by_end.values()), ENDS: by_end} for hop, by_end in counts.items()
     ]

@@ -145,6 +145,8 @@ class DispositionCounts:
     is_expected: bool = False
     backlogs: Mapping[str, int] = field(default_factory=dict)
     """The messages that were seen undelivered, by the object at fault. They only rank causes."""
+    by_hop: Mapping[tuple[int, str | None], int] = field(default_factory=dict)
+    """The number of stored hops for each hop number and value of `ends`."""
 
     @cached_property
     def endings(self) -> list[tuple[Ending, float]]:
@@ -283,35 +285,72 @@ def completed_tables(
         condition: selects by qmgr, put_seq, message_id, put_time, snapshot_id or first_plan_id.
         paths_of: the snapshots, if the caller has them open.
     """
-    outcomes, hops, endings = (lake.read_or_empty(x.name) for x in (OUTCOMES, HOPS, HOP_ENDINGS))
-    if condition is not None:
-        outcomes = outcomes.withColumn(j.FIRST_PLAN_ID, F.col(c.PLAN_ID))
-        outcomes, hops = outcomes.where(condition), hops.where(condition)
-    missing = _unfollowed_snapshots(outcomes, hops)
-    is_missing = F.coalesce(c.SNAPSHOT_ID, F.lit("")).isin(missing)
-    if not missing:
+    outcomes, hops = _selected(lake, condition)
+    endings = lake.read_or_empty(HOP_ENDINGS.name)
+    if not (missing := _unfollowed_snapshots(outcomes, _group_hops(hops, by_ending=False))):
         return hops, endings
-    paths_of = paths_of or paths_by_snapshot(lake, rule_set)
-    reader = HopReader(lake, paths_of, expected=missing[-MAX_EXPECTED_SNAPSHOTS:])
-    found = follow_stored(lake, reader, outcomes.where(is_missing))
-    # Nothing follows these rows, so the endings of a cut-off count.
-    rows = found.rows.withColumn(j.ENDS, F.coalesce(j.ENDS, F.lit(End.MORE_HOPS.value)))
-    more = frame_from_rows(lake.spark, found.endings, HOP_ENDINGS.schema)
+    rows, new = _estimate(lake, paths_of or paths_by_snapshot(lake, rule_set), outcomes, missing)
+    more = frame_from_rows(lake.spark, new, HOP_ENDINGS.schema)
     return (
-        hops.where(~is_missing).select(*HOPS.names).union(rows.select(*HOPS.names)),
+        hops.where(~_is_under(missing)).select(*HOPS.names).union(rows.select(*HOPS.names)),
         endings.select(*HOP_ENDINGS.names).union(more).distinct(),
     )
 
 
-def _unfollowed_snapshots(outcomes: DataFrame, hops: DataFrame) -> list[str]:
+def _selected(lake: Lake, condition: Column | None) -> tuple[DataFrame, DataFrame]:
+    """Return the outcomes and the hops that meet a condition."""
+    outcomes, hops = (lake.read_or_empty(x.name) for x in (OUTCOMES, HOPS))
+    if condition is None:
+        return outcomes, hops
+    outcomes = outcomes.withColumn(j.FIRST_PLAN_ID, F.col(c.PLAN_ID))
+    return outcomes.where(condition), hops.where(condition)
+
+
+def _is_under(snapshots: list[str]) -> Column:
+    return F.coalesce(c.SNAPSHOT_ID, F.lit("")).isin(snapshots)
+
+
+def _estimate(
+    lake: Lake, paths_of: OpenPaths, outcomes: DataFrame, snapshots: list[str]
+) -> tuple[DataFrame, Sequence[Row]]:
+    """Return a first hop for each outcome of some snapshots, and the endings expected after it."""
+    reader = HopReader(lake, paths_of, expected=snapshots[-MAX_EXPECTED_SNAPSHOTS:])
+    found = follow_stored(lake, reader, outcomes.where(_is_under(snapshots)))
+    # Nothing follows these rows, so the endings of a cut-off count.
+    ends = F.coalesce(j.ENDS, F.lit(End.MORE_HOPS.value))
+    return found.rows.withColumn(j.ENDS, ends), found.endings
+
+
+class _HopGroup(NamedTuple):
+    """Hops that end alike. `is_recent` is false for an earlier release's, which have no endings."""
+
+    snapshot_id: str
+    hop: int
+    ends: str | None
+    is_recent: bool
+    rows: int
+    ending_id: int | None = None
+    plan_id: int | None = None
+
+
+def _group_hops(hops: DataFrame, *, by_ending: bool = True) -> list[_HopGroup]:
+    is_plain = F.col(j.DISPOSITION).isNull() | (F.col(j.DISPOSITION) == Disposition.DELIVERED.value)
+    plan = F.when(~is_plain, F.col(j.FIRST_PLAN_ID)).alias(c.PLAN_ID)
+    is_recent = F.col(j.FIRST_PLAN_ID).isNotNull().alias("is_recent")
+    ending = (F.col(j.ENDING_ID), plan) if by_ending else ()
+    groups = hops.groupBy(c.SNAPSHOT_ID, j.HOP, j.ENDS, is_recent, *ending)
+    rows = to_arrow(groups.agg(F.count(F.lit(1)).alias("rows")))
+    return [_HopGroup(**x) for x in rows.to_pylist()]
+
+
+def _unfollowed_snapshots(outcomes: DataFrame, hops: Sequence[_HopGroup]) -> list[str]:
     """Return the snapshots, oldest first, with messages whose later hops are not all stored."""
     count = F.count(F.lit(1))
     routed = outcomes.groupBy(c.SNAPSHOT_ID).agg(count, F.unix_micros(F.max(c.PUT_TIME))).collect()
-    recent = hops.where(F.col(j.FIRST_PLAN_ID).isNotNull()).groupBy(c.SNAPSHOT_ID, j.HOP)
     owed = Counter({(x[0], 1): x[1] for x in routed})
-    for snapshot_id, hop, rows, ended in recent.agg(count, F.count(j.ENDS)).collect():
-        owed[snapshot_id, hop] -= rows
-        owed[snapshot_id, hop + 1] += rows - ended
+    for group in (x for x in hops if x.is_recent):
+        owed[group.snapshot_id, group.hop] -= group.rows
+        owed[group.snapshot_id, group.hop + 1] += 0 if group.ends else group.rows
     missing = {x for x, _ in +owed}
     return [x[0] or "" for x in sorted(routed, key=lambda x: x[2] or 0) if x[0] in missing]
 
@@ -323,22 +362,65 @@ def count_dispositions(
     paths_of: OpenPaths | None = None,
 ) -> DispositionCounts:
     """Count the lake's routed messages by where they end up, estimating unrouted later hops."""
-    hops, endings = completed_tables(lake, rule_set, condition, paths_of)
-    is_plain = F.col(j.DISPOSITION).isNull() | (F.col(j.DISPOSITION) == Disposition.DELIVERED.value)
-    plan = F.when(~is_plain, F.col(j.FIRST_PLAN_ID)).alias(c.PLAN_ID)
-    groups = hops.groupBy(c.SNAPSHOT_ID, j.ENDING_ID, j.ENDS, plan).count()
+    return count_outcome_endings(lake, rule_set, *_selected(lake, condition), paths_of)
+
+
+def count_outcome_endings(
+    lake: Lake,
+    rule_set: RuleSet,
+    outcomes: DataFrame,
+    hops: DataFrame,
+    paths_of: OpenPaths | None = None,
+) -> DispositionCounts:
+    """Count some outcomes by where they end up, given those of their hops that are stored."""
+    stored = _group_hops(hops)
+    if not (missing := _unfollowed_snapshots(outcomes, stored)):
+        return _with_endings(lake, stored)
+    rows, new = _estimate(lake, paths_of or paths_by_snapshot(lake, rule_set), outcomes, missing)
+    estimated = {*missing}
+    groups = [x for x in stored if (x.snapshot_id or "") not in estimated] + _group_hops(rows)
+    return replace(_with_endings(lake, groups, new), by_hop=_by_hop(stored))
+
+
+def count_endings(lake: Lake, hops: DataFrame) -> DispositionCounts:
+    """Count messages by where they end up, given all of their hops."""
+    return _with_endings(lake, _group_hops(hops))
+
+
+def _by_hop(groups: Sequence[_HopGroup]) -> Counter[tuple[int, str | None]]:
+    counts: Counter[tuple[int, str | None]] = Counter()
+    for group in groups:
+        counts[group.hop, group.ends] += group.rows
+    return counts
+
+
+def _with_endings(
+    lake: Lake, groups: Sequence[_HopGroup], unstored: Sequence[Row] = ()
+) -> DispositionCounts:
+    """Look up the endings and first puts of grouped hops."""
+
+    def lookup(table: str, key: str, names: Sequence[str] = ()) -> list[Row]:
+        ids = [*{getattr(x, key) for x in groups} - {None}]
+        return lake.in_memory(table, key, ids, names=names).to_pylist() if ids else []
+
+    endings: dict[int, dict[int, Row]] = defaultdict(dict)
+    for row in (*lookup(HOP_ENDINGS.name, j.ENDING_ID), *unstored):
+        endings[row[j.ENDING_ID]][row[j.ORDINAL]] = row
     names = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA, c.OBJECT_TYPE)
-    plans = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, *names)
-    rows = to_arrow(groups.join(endings, j.ENDING_ID).join(plans, c.PLAN_ID, "left"))
-    order = (c.SNAPSHOT_ID, j.ENDING_ID, j.ORDINAL, c.PLAN_ID)
+    plans = lookup(ROUTE_PLANS.name, c.PLAN_ID, (c.PLAN_ID, *names))
+    puts = {x[c.PLAN_ID]: Put(*(x[y] for y in names)) for x in plans}
+    sums: Counter[tuple[str, int, int, int]] = Counter()
+    for x in groups:
+        for ordinal, row in endings.get(x.ending_id or 0, {}).items():
+            # A cut-off no longer counts once a later run has followed more hops.
+            if x.ends or row[j.SUBSCRIPTION] or row[j.CAUSE] not in CUT_OFF_CAUSES:
+                sums[x.snapshot_id or "", row[j.ENDING_ID], ordinal, x.plan_id or 0] += x.rows
     counts, is_expected = [], False
-    for row in rows.sort_by([(x, "ascending") for x in order]).to_pylist():
-        if row[j.CAUSE] in CUT_OFF_CAUSES and not (row[j.ENDS] or row[j.SUBSCRIPTION]):
-            continue  # A later run followed more hops.
+    for (snapshot_id, ending_id, ordinal, plan_id), rows in sorted(sums.items()):
+        row = endings[ending_id][ordinal]
         values = {name: row[column] for name, column in j.ENDING_COLUMNS.items()}
         values["diagnosis"] = (values.pop("detail"), values.pop("fix"))
         ending = Ending(Disposition(values.pop(j.DISPOSITION)), **values)
-        put = Put(*(row[x] for x in names)) if row[c.QMGR] else None
-        counts.append(EndingCount(row[c.SNAPSHOT_ID], ending, put, row["count"] * row[j.COPIES]))
+        counts.append(EndingCount(snapshot_id, ending, puts.get(plan_id), rows * row[j.COPIES]))
         is_expected |= row[j.IS_EXPECTED]
-    return DispositionCounts(counts, is_expected)
+    return DispositionCounts(counts, is_expected, by_hop=_by_hop(groups))

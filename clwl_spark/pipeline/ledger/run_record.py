@@ -54,7 +54,7 @@ class RunSummary:
 
     def to_json(self) -> dict[str, Any]:
         """Return a routing run's counts for the output of `clwl route --json`."""
-        return {name: getattr(self, name) for name in self.__slots__}
+        return {name: getattr(self, name) for name in RunSummary.__slots__}
 
 
 @dataclass(frozen=True, slots=True)

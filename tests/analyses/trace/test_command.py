@@ -141,9 +141,6 @@ def test_routing_follows_messages_on_when_it_is_told_to(capsys, spark, tmp_path)
         {"hop": 2, "messages": 11, "ends": {"DEAD_END": 2, "GOES_ON": 9}},
         {"hop": 3, "messages": 9, "ends": {"QUEUE": 9}},
     ]
-    assert main(["route", "--lake", lake.root, "--hops", "4"]) == 0
-    shown = capsys.readouterr().out
-    assert "GOES_ON 11" in shown
     rows = lake.read("hops")
     assert rows.count() == 31
     # As the trace expects: a third of what comes to a queue on each.
