@@ -410,6 +410,8 @@ class OpenLake:
         *,
         snapshot: str | None = None,
         at: TimeOption | None = None,
+        since: TimeOption | None = None,
+        until: TimeOption | None = None,
         **options: Unpack[EvidenceOptions],
     ) -> Result[Diagnosis]:
         """Find out why messages do not arrive. The lake is not modified.
@@ -418,12 +420,17 @@ class OpenLake:
             paths: Further evidence, such as error logs, browsed messages or newer DISPLAY output.
             snapshot: Snapshot to examine. Defaults to the latest valid one.
             at: Examine the snapshot in effect at this time instead.
+            since: Count only messages put at or after this time.
+            until: Count only messages put before this time. The default snapshot is then the
+                last one in effect before it.
             **options: A put that failed, and how to read the files.
 
         Returns:
             The `verdict`, and the `causes` with the most important first.
         """
-        command = diagnose.DiagnoseOptions(as_paths(paths), snapshot=snapshot, at=at, **options)
+        command = diagnose.DiagnoseOptions(
+            as_paths(paths), snapshot=snapshot, at=at, since=since, until=until, **options
+        )
         return self._run_with_text(diagnose.run, diagnose.show, command)
 
     @checked

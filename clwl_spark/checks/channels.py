@@ -90,10 +90,7 @@ def _obstacle_findings(usage: FlowUsage) -> Iterator[Finding]:
             if x in met or x.cause != "CHANNEL_DOWN" or depth:
                 met[x].add(connection)
     for x, own_connections in met.items():
-        if (x.cause, x.answer) != (
-            "NO_RECEIVER",
-            ChannelAnswer.UNKNOWN,
-        ):  # That is a gap in the files.
+        if not x.is_gap:
             yield _obstacle_finding(usage, x, sorted(own_connections), shares[x])
 
 
@@ -123,8 +120,7 @@ def _obstacle_finding(
         as_sentence(obstacle.text),
         as_sentence(obstacle.fix),
         impact,
-        established=is_certain
-        or (is_retrying and obstacle.cause in ("PORT", "LISTENER", "LOCALHOST")),
+        established=obstacle.is_established(is_retrying=is_retrying),
         confirm=obstacle.confirm,
         evidence=tuple(x for row, text in obstacle.evidence for x in evidence_in(row, text)),
         flows=flows,

@@ -2,20 +2,28 @@
 
 import shlex
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
-from difflib import get_close_matches
 from typing import Final
 
 from clwl_spark.checks.usage import FlowUsage, Shares, impact_if_used
 from clwl_spark.mq import commands
 from clwl_spark.mq.vocabulary import Disposition, FailedStep, QueueType
-from clwl_spark.paths.findings import Depth, Finding, Impact, as_sentence, evidence_in
+from clwl_spark.paths.findings import (
+    AffectedFlow,
+    Depth,
+    Finding,
+    Impact,
+    as_sentence,
+    evidence_in,
+    summed_flows,
+)
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Ending
-from clwl_spark.paths.network import Network, cached_per_network
+from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import PlannedPut, describe_queue
 from clwl_spark.paths.queues import channel_fallback
+from clwl_spark.paths.root_causes import at_root, similar_name
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.snapshot import LEADS_TO
 from clwl_spark.tables import MESSAGE_CHANNELS, QUEUE_MANAGERS, QUEUE_STATUS, QUEUES, SUBSCRIPTIONS
@@ -35,25 +43,61 @@ def all_endings(flow: Flow) -> dict[Ending, float]:
 
 def dead_end_findings(usage: FlowUsage) -> Iterator[Finding]:
     """Yield findings for messages that do not reach a reader, and for DEADQ problems."""
-    by_ending: dict[Ending, Shares] = defaultdict(list)
-    blocked: dict[str, Shares] = defaultdict(list)
-    for put, flow in usage.flows.items():
-        for ending, share in all_endings(flow).items():
-            if ending.is_harm or ending.is_unknown or ending.disposition == Disposition.NO_READER:
-                by_ending[ending].append((put, share))
-            if ending.channel and ending.disposition in _NOT_DEAD_LETTERED:
-                blocked[ending.qmgr].append((put, share))
-    for ending, shares in by_ending.items():
-        flows = usage.affected(shares)
-        if impact := _ending_impact(usage, ending, shares, is_used=bool(flows)):
-            put = max((x for x, _ in shares), key=lambda x: usage.traffic.get(x, 0))
-            found = ending_finding(usage.network, usage.flows[put], ending)
-            subjects = found.subjects if impact.is_cause else found.subjects[:1]
-            yield replace(found, impact=impact, flows=flows, subjects=subjects)
+    blocked: dict[str, list[AffectedFlow]] = defaultdict(list)
+    for ending, found in _ending_findings(usage):
+        yield found
+        if ending.channel and ending.disposition in _NOT_DEAD_LETTERED:
+            blocked[ending.qmgr] += found.flows
     for qmgr in usage.network.snapshot.lookup(
         QUEUE_MANAGERS, c.QMGR, sorted(usage.network.defined)
     ):
         yield from dead_letter_queue_findings(usage, qmgr, blocked[qmgr[c.QMGR]])
+
+
+def _problem_shares(usage: FlowUsage) -> dict[tuple[Ending, Ending], Shares]:
+    """Group the puts whose messages may not reach a reader by their ending and its root cause."""
+    groups: dict[tuple[Ending, Ending], Shares] = defaultdict(list)
+    roots: dict[tuple[Ending, int], Ending] = {}
+    for put, flow in usage.flows.items():
+        for ending, share in all_endings(flow).items():
+            if ending.is_harm or ending.is_unknown or ending.disposition == Disposition.NO_READER:
+                # Equal endings can come from different aliases of one missing queue.
+                if (key := (ending, id(ending.plan))) not in roots:
+                    roots[key] = at_root(usage.network, ending)
+                groups[ending, roots[key]].append((put, share))
+    return groups
+
+
+def _ending_findings(usage: FlowUsage) -> Iterator[tuple[Ending, Finding]]:
+    """Yield each expected or routed ending that is a problem, with its finding."""
+    routed = {**usage.history.endings}
+    for (ending, root), shares in _problem_shares(usage).items():
+        # Earlier releases stored the symptom.
+        stored = {x: routed.pop(x) for x in (root, ending) if x in routed}
+        expected = usage.affected(shares, None if ending.is_unknown else ending)
+        flows = usage.routed_flows((x for y in stored.values() for x in y), expected)
+        if impact := _ending_impact(usage, ending, shares, is_used=bool(flows)):
+            put = max((x for x, _ in shares), key=lambda x: usage.traffic.get(x, 0))
+            found = ending_finding(usage.network, usage.flows[put], ending)
+            subjects = found.subjects if impact.is_cause else found.subjects[:1]
+            found = replace(found, impact=impact, flows=flows, subjects=subjects)
+            yield ending, found if ending.is_unknown else _with_causes(found, [root, *stored])
+    # A handle that was bound earlier can meet a fault that every new open avoids.
+    for ending, counts in routed.items():
+        found = ending_finding(usage.network, None, ending)
+        impact = Impact.HARM if ending.is_harm else Impact.UNREAD
+        found = replace(found, impact=impact, flows=usage.routed_flows(counts))
+        if ending.disposition == Disposition.WAITING and ending.cause != "XMITQ_GET":
+            subjects = (*found.subjects, ("status", ending.qmgr, ending.channel))
+            found = replace(found, depth=Depth.EFFECT, subjects=subjects)
+        yield ending, _with_causes(found, [ending])
+
+
+def _with_causes(found: Finding, endings: Iterable[Ending]) -> Finding:
+    """Give a finding the causes of some endings, so that it merges with others that have them."""
+    causes = frozenset(x.stored_cause for x in endings)
+    subjects = sorted(causes) if found.impact.is_cause else []
+    return replace(found, root_causes=causes, subjects=(*found.subjects, *subjects))
 
 
 def _ending_impact(
@@ -85,42 +129,33 @@ def _looks_retired(network: Network, ending: Ending) -> bool:
     if ending.cause != FailedStep.ALIAS_TARGET:
         return False
     exists = network.snapshot.lookup(QUEUES, c.QUEUE, [ending.object], any_case=True)
-    return not exists and not _similar_name(network, ending.qmgr, ending.object)
-
-
-@cached_per_network
-def _similar_name(network: Network, qmgr: str, name: str) -> str:
-    """Return the queue or queue manager that a missing name may be a misspelling of."""
-    shared = network.snapshot.lookup(QUEUES, c.CLUSTER, network.snapshot.clusters(qmgr))
-    rows = (*network.snapshot.lookup(QUEUES, c.QMGR, [qmgr]), *shared)
-    names = {x[c.QUEUE] for x in rows if name not in (x[c.TARGET], x[c.RQMNAME])} | network.defined
-    near = [x for x in names if abs(len(x) - len(name)) <= 1]
-    return "" if name in names else "".join(get_close_matches(name, near, 1, 0.85))
+    return not exists and not similar_name(network, ending.qmgr, ending.object)
 
 
 def spelling_hint(network: Network, ending: Ending) -> str:
     """Return " A similar name is X." if a put fails on a name that looks misspelled, or ''."""
     owner, name = ending.owner or ending.qmgr, ending.object
     is_missing = ending.reason and not network.queue(owner, name)
-    similar = _similar_name(network, owner, name) if is_missing else ""
+    similar = similar_name(network, owner, name) if is_missing else ""
     return similar and f" A similar name is {similar}."
 
 
-def ending_finding(network: Network, flow: Flow, ending: Ending) -> Finding:
+def ending_finding(network: Network, flow: Flow | None, ending: Ending) -> Finding:
     """Build the finding for a put's undelivered or unread messages, citing the definitions."""
     owner, name = ending.owner or ending.qmgr, ending.object
     if ending.is_unknown:
         return _doubt_finding(ending)
-    path = [
-        x for y in flow.path_to(ending) for x in PlannedPut(network.snapshot, y.plan).definitions
-    ]
+    # The finding about a channel's own fault absorbs that of the messages that wait for it.
+    root = ending if ending.disposition == Disposition.WAITING else at_root(network, ending)
+    hops = flow.path_to(ending) if flow else []
+    path = [x for y in hops for x in PlannedPut(network.snapshot, y.plan).definitions]
     queue = network.queue(owner, name)
     effect = (
         "Messages arrive there, but nothing reads them"
         if ending.has_arrived
         else f"Messages are {ending.phrase}"
     )
-    summary = f"{as_sentence(ending.detail)} {effect}."
+    summary = f"{as_sentence(ending.detail)} {effect}.".removeprefix(". ")
     subjects: list[tuple[str, ...]] = [("queue", owner, name)]
     if ending.reason and not queue:
         # A name that exists nowhere, or that fails alike for many applications, is one cause.
@@ -128,11 +163,10 @@ def ending_finding(network: Network, flow: Flow, ending: Ending) -> Finding:
             subjects.append(("name", name))
         summary += spelling_hint(network, ending)
         referrer = next((x for x in reversed(path) if name in (x[y] for y in LEADS_TO)), None)
-        if referrer and referrer[c.QMGR] == owner:
-            name = referrer[c.QUEUE]
-        elif referrer:
+        if referrer and referrer[c.QMGR] != owner:
             summary += f" The name comes from {describe_queue(referrer)} on {referrer[c.QMGR]}."
-    rows = [x for x in (queue, *reversed(path)) if x]
+    owner, name = root.owner or owner, root.object
+    rows = [x for x in (queue or network.queue(owner, name), *reversed(path)) if x]
     evidence = [y for x in rows for y in evidence_in(x, definition_text(x))]
     status = network.row(QUEUE_STATUS, owner, c.QUEUE, name)
     is_of_status = ending.cause in ("QUEUE_FULL", "NO_READER", "STRAY_QUEUE")
@@ -148,17 +182,18 @@ def ending_finding(network: Network, flow: Flow, ending: Ending) -> Finding:
     # The finding about a stray queue's definition has its depth, and absorbs this one.
     is_held = ending.has_arrived and ending.cause != "STRAY_QUEUE"
     found = Finding(
-        ending.fault.kind,
+        ending.fault.kind or "refused",
         owner,
         name,
         summary,
-        as_sentence(ending.fix),
+        as_sentence(root.fix or "open the queue again"),
         confirm=f"{commands.display(subject, name or '*', 'ALL')} on {owner}",
-        evidence=tuple(evidence)
+        evidence=tuple(dict.fromkeys(evidence))
         or evidence_in(network.snapshot.qmgr(owner), f"definitions of {owner}"),
         held=(status.get(c.CURDEPTH) or 0) if is_held else 0,
         depth=Depth.HINT if ending.has_arrived else Depth.DEFINITION,
         subjects=tuple(subjects),
+        also_on=frozenset({ending.owner or owner} - {owner}),
         fault=ending.fault,
     )
     return _relate_to_channels(found, ending)
@@ -216,10 +251,12 @@ def status_text(status: Row) -> str:
     return " ".join(f"{x.upper()}({status[x]})" for x in known)
 
 
-def dead_letter_queue_findings(usage: FlowUsage, row: Row, blocked: Shares) -> Iterator[Finding]:
+def dead_letter_queue_findings(
+    usage: FlowUsage, row: Row, blocked: Iterable[AffectedFlow]
+) -> Iterator[Finding]:
     """Yield a finding if a queue manager's DEADQ is missing or unusable, or holds messages."""
     network, qmgr, name = usage.network, row[c.QMGR], row[c.DEADQ]
-    flows = usage.affected(blocked)
+    flows = summed_flows(blocked)
     # Some sites have no DEADQ on purpose, to keep messages in order.
     if name is None or not (name or flows):
         return

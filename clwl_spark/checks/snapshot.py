@@ -9,7 +9,7 @@ from clwl_spark.checks.dead_ends import dead_end_findings
 from clwl_spark.checks.limits import long_message_findings, stages
 from clwl_spark.checks.references import reference_findings, stranded_findings
 from clwl_spark.checks.starvation import starvation_findings
-from clwl_spark.checks.usage import FlowUsage, Shares, impact_if_used
+from clwl_spark.checks.usage import FlowUsage, History, Shares, impact_if_used
 from clwl_spark.mq.vocabulary import SYSTEM_CLUSTER_TRANSMIT, ObjectType, QueueType
 from clwl_spark.paths.access import Entrance, chlauth_key, has_qmgrmap_rules
 from clwl_spark.paths.channels import is_stalled
@@ -25,11 +25,18 @@ from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_CHANNELS, QUEUES
 from clwl_spark.tables import columns as c
 
 
-def follow_usage(paths: Paths, traffic: Mapping[Put, float], asked: Put | None = None) -> FlowUsage:
+def follow_usage(
+    paths: Paths,
+    traffic: Mapping[Put, float],
+    asked: Put | None = None,
+    history: History | None = None,
+) -> FlowUsage:
     """Return the hop-by-hop paths of recorded puts, and sample puts to each queue and topic."""
-    traffic = paths.merged_by_persistence(traffic)
+    known, merged = history or History(), paths.merged_by_persistence
+    traffic = merged(traffic)
+    known = replace(known, other_times=merged(known.other_times), routed=merged(known.routed))
     puts = [*traffic, *_sample_puts(paths.network), *([asked] if asked else [])]
-    return FlowUsage(paths, paths.flows(puts), traffic, asked)
+    return FlowUsage(paths, paths.flows(puts), traffic, asked, known)
 
 
 def snapshot_findings(usage: FlowUsage) -> list[Finding]:

@@ -1,18 +1,33 @@
 """The flows that a diagnosis examines, and which of them applications really use."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
 from functools import cached_property
 
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.findings import AffectedFlow, Impact, put_names
+from clwl_spark.paths.findings import AffectedFlow, Impact, put_names, summed_flows
 from clwl_spark.paths.flows import Flow, Step
-from clwl_spark.paths.model import Put
+from clwl_spark.paths.model import Ending, Put
 from clwl_spark.paths.network import Network
 
 Shares = list[tuple[Put, float]]
 """Puts, each with a share of its messages."""
+
+
+@dataclass(frozen=True)
+class History:
+    """What a lake knows about parts of the traffic. The rest is judged by its expected shares.
+
+    Attributes:
+        other_times: the messages that were not put under the examined snapshot.
+        routed: those that were routed under it.
+        endings: the first puts and numbers of the routed messages that are lost or not read.
+    """
+
+    other_times: Mapping[Put, float] = field(default_factory=dict)
+    routed: Mapping[Put, float] = field(default_factory=dict)
+    endings: Mapping[Ending, Sequence[tuple[Put, float]]] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -26,29 +41,48 @@ class FlowUsage:
     flows: Mapping[Put, Flow]
     traffic: Mapping[Put, float]
     asked: Put | None = None
+    history: History = field(default_factory=History)
 
     @property
     def network(self) -> Network:
         return self.paths.network
 
-    def affected(self, shares: Iterable[tuple[Put, float]]) -> tuple[AffectedFlow, ...]:
+    def affected(
+        self, shares: Iterable[tuple[Put, float]], ending: Ending | None = None
+    ) -> tuple[AffectedFlow, ...]:
         """Return the share and number of messages that a fault affects, per sender and target.
 
         `shares` has (put, affected share). If there is recorded traffic, puts that are not in it
-        are left out.
+        are left out. With the `ending` that the shares lead to, routed messages are left to
+        `routed_flows`.
         """
         totals: dict[Put, float] = defaultdict(float)
         for put, share in shares:
             is_asked = put == self.asked and put_names(put) not in self._recorded
             if put in self.traffic or not self.traffic or is_asked:
                 totals[put] = min(totals[put] + share, 1.0)
-        weights: dict[tuple[str, str, str, str], float] = defaultdict(float)
-        for put, share in totals.items():
-            weights[put_names(put)] += share * self.traffic.get(put, 1.0)
-        return tuple(
-            AffectedFlow(*names, x / self._recorded.get(names, 1.0), x * (names in self._recorded))
-            for names, x in weights.items()
-        )
+        return summed_flows(self._affected_flow(*x, ending) for x in totals.items())
+
+    def _affected_flow(self, put: Put, share: float, ending: Ending | None) -> AffectedFlow:
+        names, estimated = put_names(put), self.history.other_times.get(put, 0.0)
+        recorded = self.traffic.get(put, 0.0) - estimated
+        if ending and (routed := self.history.routed.get(put)):
+            recorded -= routed
+            # Routing records neither STREAMQ copies nor a fault behind a channel that is down.
+            estimated += routed * (ending not in self.flows[put].endings)
+        part = share * self.traffic.get(put, 1.0) / self._recorded.get(names, 1.0)
+        return AffectedFlow(*names, part, share * recorded, share * estimated)
+
+    def routed_flows(
+        self, counts: Iterable[tuple[Put, float]], expected: Sequence[AffectedFlow] = ()
+    ) -> tuple[AffectedFlow, ...]:
+        """Add numbers of routed messages to the flows that a fault is expected to affect."""
+        flows, known = [*expected], {x[:4] for x in expected}
+        for put, messages in counts:
+            names = put_names(put)
+            share = 0.0 if names in known else messages / self._recorded.get(names, messages)
+            flows.append(AffectedFlow(*names, share, messages))
+        return summed_flows(flows)
 
     @cached_property
     def _recorded(self) -> dict[tuple[str, str, str, str], float]:

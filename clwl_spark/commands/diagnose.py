@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag
+from clwl_spark.commands.base.options import TableAccess, TextParts, flag
 from clwl_spark.commands.base.runner import Common, execute, load_settings, open_screen
 from clwl_spark.errors import UsageError
 from clwl_spark.filesystem.locations import local_path
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True)
-class DiagnoseOptions(Options):
+class DiagnoseOptions(flags.PeriodOptions):
     paths: Sequence[Path] | None = flag(
         "PATH",
         "Error logs, amqsbcg or dmpmqmsg output, definitions, DISPLAY output or traffic, as "
@@ -90,6 +90,7 @@ def run(context: Context, options: DiagnoseOptions) -> Diagnosis:
     """Find why messages do not arrive, from a snapshot, the lake's messages and given files."""
     from clwl_spark.analyses.diagnose.estate import diagnose_snapshot
 
+    context = context.during(options.span)
     snapshot_id = context.snapshot(options.snapshot, options.at)
     with options.read_evidence() as files:
         if not options.has_evidence:
@@ -108,6 +109,8 @@ def run_without_lake(settings: Settings, options: DiagnoseOptions) -> Diagnosis:
 
     if options.snapshot or options.at:
         raise UsageError("--snapshot and --at need a lake; add --lake DIR")
+    if options.since or options.until:
+        raise UsageError("--since and --until select a lake's messages; add --lake DIR")
     if not options.has_evidence:
         raise UsageError(
             "nothing to diagnose; specify a PATH to error logs, dead letters or definitions, a "

@@ -461,13 +461,16 @@ def _explain_resolution_loop(put: PlannedPut, _name: str) -> DetailAndFix:
     )
 
 
+def disabled_topic_hosts(put: PlannedPut, name: str) -> set[str]:
+    """Return the queue managers whose PUB(DISABLED) on a topic object applies to a publisher."""
+    rows = [x for x in put.index.lookup(TOPICS, c.TOPIC, [name]) if x[c.PUB_ENABLED] is False]
+    return {x[c.QMGR] for x in rows} & {put.qmgr} or {x[c.QMGR] for x in rows if x[c.CLUSTER]}
+
+
 def _explain_publish_disabled(put: PlannedPut, name: str) -> DetailAndFix:
     """Return (problem, fix) for a publication that fails because a topic has PUB(DISABLED)."""
     rows = [x for x in put.index.lookup(TOPICS, c.TOPIC, [name]) if x[c.PUB_ENABLED] is False]
-    is_own = any(x[c.QMGR] == put.qmgr for x in rows)
-    hosts = (
-        put.qmgr if is_own else join_names(x[c.QMGR] for x in rows if x[c.CLUSTER]) or "its host"
-    )
+    hosts = join_names(disabled_topic_hosts(put, name)) or "its host"
     strings = (x[c.TOPICSTR] for x in rows if x[c.QMGR] == put.qmgr and not x[c.CLUSTER])
     overrides = any(x[c.CLUSTER] for x in put.index.lookup(TOPICS, c.TOPICSTR, strings))
     local = ", and a local definition overrides the cluster's" if overrides else ""

@@ -30,6 +30,7 @@ from clwl_spark.paths.model import (
     ChannelCheck,
     DetailAndFix,
     Ending,
+    Obstacle,
     Put,
     refused_ending,
     unknown_ending,
@@ -47,6 +48,7 @@ from clwl_spark.tables import (
     Table,
 )
 from clwl_spark.tables import columns as c
+from clwl_spark.text.lists import join_names
 
 _LONG_BACKLOG: Final = 1_000
 
@@ -225,11 +227,46 @@ def _stoppages(
     if status == "STOPPED":
         fix = f"{commands.start_channel(channel)} on {qmgr}"
         yield link.waiting("CHANNEL_DOWN", channel, qmgr, (text, fix))
-    yield from link.endings(check)
+    endings = link.endings(check)
     if _status_tier(status) >= TIER_OF_WAITING:
         fix = f"look for the channel's errors in the error log of {qmgr}"
-        yield link.waiting("CHANNEL_DOWN", channel, qmgr, (text, fix))
+        endings.append(link.waiting("CHANNEL_DOWN", channel, qmgr, (text, fix)))
+    for x in endings:
+        is_symptom = x.is_harm and x.cause == "CHANNEL_DOWN"
+        yield replace(x, root=_why_down(network, link, status, check)) if is_symptom else x
     yield from _backlog_doubts(network, link, status, table)
+
+
+def _why_down(network: Network, link: Link, status: str, check: ChannelCheck) -> Obstacle | None:
+    """Return the fault that best explains why a channel does not run, if the snapshot has one."""
+    qmgr, xmitq, channel, dest = link
+    kind, is_retrying = network.channel(qmgr, channel).get(c.CHLTYPE), status == "RETRYING"
+    obstacles = [*check.obstacles]
+    if kind == ChannelType.CLUSSDR:
+        obstacles += can_start(network, Connection(qmgr, channel, dest)).obstacles
+    faults = [x for x in obstacles if x.cause != "CHANNEL_DOWN" and not x.is_gap]
+    if proven := [x for x in faults if x.is_established(is_retrying=is_retrying)]:
+        return proven[0]
+    if likely := min(faults, key=lambda x: x.cause == "ADDRESS", default=None):
+        return replace(likely, text=f"the channel is down, probably because {likely.text}")
+    trigger = trigger_fault(network, qmgr, xmitq, channel)
+    if trigger and trigger.is_misnamed and (idle := [x for x in obstacles if not x.is_gap]):
+        return replace(idle[0], cause="TRIGGER", object=xmitq)
+    return _unreachable_receiver(network, dest, channel) if is_retrying else None
+
+
+@cached_per_network
+def _unreachable_receiver(network: Network, dest: str, channel: str) -> Obstacle | None:
+    """Blame a CLUSRCVR if several senders are retrying it."""
+    receiver = network.row(CLUSTER_CHANNELS, dest, c.CHANNEL, channel)
+    rows = network.snapshot.lookup(CHANNEL_STATUS, c.CHANNEL, [channel])
+    retrying = [x for x in rows if (x[c.CHLTYPE], x[c.STATUS]) == ("CLUSSDR", "RETRYING")]
+    if not receiver or len(retrying) <= 1:
+        return None
+    text = f"channel {channel} is RETRYING on {join_names(x[c.QMGR] for x in retrying)}"
+    conname = commands.parameter("CONNAME", receiver[c.CONNAME] or "")
+    fix = f"check {conname} of {channel} on {dest}, and that {dest} and its listener run"
+    return Obstacle(ChannelAnswer.UNKNOWN, "CHANNEL_DOWN", dest, channel, text, fix)
 
 
 def _backlog_doubts(network: Network, link: Link, status: str, table: Table) -> Iterator[Ending]:
@@ -284,6 +321,8 @@ def _crossing(
             too_big = refused_ending(
                 qmgr, Reason.MSG_TOO_BIG_FOR_CHANNEL, "MAXMSGL", channel, (text, fix)
             )
+            root = Obstacle(ChannelAnswer.NO, "MAXMSGL", end[c.QMGR], channel, text, fix)
+            too_big = replace(too_big, root=root)
             failure = channel_fallback(network, qmgr, channel, length).applied_to(too_big)
     wait = next((x for x in problems if x.is_harm), None)
     return Crossing(link, failure, wait, doubts, not network.has_status(qmgr))

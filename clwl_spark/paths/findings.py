@@ -8,7 +8,7 @@ from enum import IntEnum, auto
 from typing import Any, Final, NamedTuple
 
 from clwl_spark.mq.evidence.passages import Evidence
-from clwl_spark.paths.model import Ending, Fault, Put
+from clwl_spark.paths.model import Ending, Fault, Put, StoredCause
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.text.lists import join_names
 
@@ -21,6 +21,7 @@ PUT_CAUSE_KEYS: Final = (
 
 _UNITS: Final = {
     "recorded_messages": ("recorded message", "recorded messages"),
+    "estimated_messages": ("estimated message", "estimated messages"),
     "undelivered_messages": ("message seen undelivered", "messages seen undelivered"),
     "flows": ("flow", "flows"),
     "log_entries": ("log entry", "log entries"),
@@ -70,7 +71,10 @@ class Depth(IntEnum):
 
 
 class AffectedFlow(NamedTuple):
-    """A put, the share of its messages that a finding affects, and their number if it is known."""
+    """A put, the share of its messages that a finding affects, and their number if it is known.
+
+    `estimated` counts further messages that it would affect, such as those of other snapshots.
+    """
 
     qmgr: str
     object_name: str
@@ -78,6 +82,7 @@ class AffectedFlow(NamedTuple):
     object_type: str
     share: float
     messages: float
+    estimated: float = 0.0
 
     @property
     def put(self) -> Put:
@@ -105,6 +110,16 @@ def affected_flows(puts: Iterable[tuple[Put, float, float]]) -> tuple[AffectedFl
         largest, messages = flows.get(names, (0.0, 0.0))
         flows[names] = (max(largest, share), messages + share * recorded[put])
     return tuple(AffectedFlow(*names, *sizes) for names, sizes in flows.items())
+
+
+def summed_flows(flows: Iterable[AffectedFlow]) -> tuple[AffectedFlow, ...]:
+    """Add up, per sender and target, flows that describe different messages."""
+    sums: dict[tuple[str, str, str, str], AffectedFlow] = {}
+    for x in flows:
+        y = sums.get(x[:4]) or AffectedFlow(*x[:4], 0.0, 0.0)
+        sizes = (min(x.share + y.share, 1.0), x.messages + y.messages, x.estimated + y.estimated)
+        sums[x[:4]] = AffectedFlow(*x[:4], *sizes)
+    return tuple(sums.values())
 
 
 class Cause(NamedTuple):
@@ -172,6 +187,8 @@ class Finding:
         lasting: what keeps the fault from returning. It is added to the fix, also after a merge.
         fault: its identity, if that is more than its kind, queue manager and object.
         ending: how the messages end, if it is the root cause of an ending.
+        root_causes: the causes under which `hop_endings` stores its messages.
+        counted: the flows whose messages count, if others are only diverted or in doubt.
     """
 
     kind: str
@@ -200,6 +217,8 @@ class Finding:
     lasting: str = field(default="", repr=False)
     fault: Fault | None = field(default=None, repr=False)
     ending: Ending | None = field(default=None, repr=False, compare=False)
+    root_causes: frozenset[StoredCause] = field(default=frozenset(), repr=False)
+    counted: tuple[AffectedFlow, ...] = field(default=(), repr=False)
 
     @classmethod
     def of(cls, ending: Ending) -> "Finding":
@@ -262,8 +281,10 @@ class Finding:
     @property
     def counts(self) -> dict[str, int]:
         """A dict of how many messages, sender-target pairs and log entries this fault affects."""
-        recorded = self.recorded or round(sum(x.messages for x in self.flows))
-        sizes = (recorded, self.held, len(self.flows), self.entries)
+        flows = self.counted or self.flows
+        recorded = self.recorded or round(sum(x.messages for x in flows))
+        estimated = round(sum(x.estimated for x in flows))
+        sizes = (recorded, estimated, self.held, len(self.flows), self.entries)
         return dict(zip(_UNITS, sizes, strict=True))
 
     @property
@@ -296,6 +317,7 @@ class Finding:
             "may_be_deliberate": self.may_be_deliberate,
             "retry": self.retry,
             "messages": self.messages,
+            "root_causes": [x._asdict() for x in sorted(self.root_causes)],
             "flow_count": len(self.flows),
             "counts": self.counts,
             "flows": [x._asdict() for x in self.flows[:MAX_LISTED]],
@@ -333,7 +355,9 @@ class Finding:
 
 def finding_sort_key(x: Finding) -> tuple[Any, ...]:
     """Return the key that ranks findings by impact, then size, with accepted ones last."""
-    size, names = (-x.messages, -len(x.flows)), (x.qmgr, x.object, x.kind)
+    counts = x.counts
+    messages = max(x.held, counts["recorded_messages"] + counts["estimated_messages"])
+    size, names = (-messages, -len(x.flows)), (x.qmgr, x.object, x.kind)
     return x.accepted, x.impact, size, -x.depth, not x.established, -x.entries, names
 
 
@@ -360,36 +384,45 @@ def merge_and_rank(findings: Iterable[Finding]) -> list[Finding]:
     return sorted(map(_merge_group, groups), key=finding_sort_key)
 
 
-def _combined_flows(findings: Iterable[Finding]) -> list[AffectedFlow]:
+def _combined_flows(
+    findings: Iterable[Finding], exact: Iterable[AffectedFlow] = ()
+) -> list[AffectedFlow]:
     """List the distinct sender-target pairs that some faults affect, most messages first."""
     # Several findings can describe the same messages, so a put keeps only its largest share.
     every = sorted((flow for x in findings for flow in x.flows), key=lambda x: x.share)
-    return sorted({x[:4]: x for x in every}.values(), key=lambda x: (-x.messages, -x.share, x))
+    distinct = {x[:4]: x for x in (*every, *exact)}.values()
+    return sorted(distinct, key=lambda x: (-x.messages - x.estimated, -x.share, x))
 
 
 def _merge_group(group: list[Finding]) -> Finding:
     """Merge related findings into the first, with the worst impact and all their evidence."""
-    flows, impact = _combined_flows(group), min(x.impact for x in group)
+    impact = min(x.impact for x in group)
+    # A message ends only once, so the findings about endings add up.
+    ended = summed_flows(y for x in group if x.root_causes and x.impact == impact for y in x.flows)
+    flows = _combined_flows(group, ended)
     first = group[0]
     others = join_names({x.name for x in group if x.kind == first.kind} - {first.name})
     lasting = dict.fromkeys(x.lasting for x in group if x.lasting not in first.fix)
     summary = f"{first.summary} This also concerns {others}." if others else first.summary
     # Messages that only take another route do not count among those that do not arrive.
-    failing = _combined_flows(x for x in group if x.impact != Impact.DIVERTED)
+    failing = _combined_flows((x for x in group if x.impact != Impact.DIVERTED), ended)
     lost, every = (round(sum(x.messages for x in part)) for part in (failing, flows))
-    if is_mixed := impact == Impact.HARM and 0 < lost < every:
+    if impact == Impact.HARM and 0 < lost < every:
         summary += f" It also diverts {every - lost:,} of the recorded messages to other instances."
     return replace(
         first,
         fix=" ".join([first.fix, *lasting]),
         summary=summary,
         impact=impact,
-        recorded=lost if is_mixed else first.recorded,
+        counted=ended or tuple(failing if impact == Impact.HARM else ()),
+        root_causes=frozenset(y for x in group for y in x.root_causes),
         evidence=tuple(dict.fromkeys(line for x in group for line in x.evidence)),
         flows=tuple(flows),
         held=max(sum(x.held for x in group if x.kind == y) for y in {x.kind for x in group}),
         entries=sum(x.entries for x in group),
-        also_on=frozenset(x.qmgr for x in group[1:] if x.kind == first.kind),
+        also_on=frozenset(x.qmgr for x in group[1:] if x.kind == first.kind).union(
+            *(x.also_on for x in group)
+        ),
     )
 
 

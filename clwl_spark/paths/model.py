@@ -196,6 +196,14 @@ class Fault(NamedTuple):
         return f"{self.kind}:{name}:{value}".removesuffix(":")
 
 
+class StoredCause(NamedTuple):
+    """A root cause, as the columns of `hop_endings` have it."""
+
+    cause: str
+    cause_qmgr: str
+    cause_object: str
+
+
 class ChannelAnswer(StrEnum):
     """Whether a channel can start, or can put a message."""
 
@@ -225,6 +233,16 @@ class Obstacle:
     fix: str = field(compare=False)
     confirm: str = field(default="", compare=False)
     evidence: Sequence[tuple[Row, str]] = field(default=(), compare=False)
+
+    @property
+    def is_gap(self) -> bool:
+        """Whether it only means that the files lack the channel's other end."""
+        return (self.cause, self.answer) == ("NO_RECEIVER", ChannelAnswer.UNKNOWN)
+
+    def is_established(self, *, is_retrying: bool) -> bool:
+        """Return whether it is certain, or confirmed by a channel that cannot connect."""
+        is_of_address = self.cause in ("PORT", "LISTENER", "LOCALHOST")
+        return self.answer == ChannelAnswer.NO or (is_retrying and is_of_address)
 
     @property
     def fault(self) -> Fault:
@@ -276,6 +294,8 @@ class Ending:
         channel: the channel that the messages wait for or block.
         consequence: why a failed message did not reach a dead-letter queue.
         diagnosis: the source of `detail` and `fix`; a function where the lookups are expensive.
+        root: the fault of a channel of which this is a symptom. `root_causes.at_root` applies it.
+        plan: the plan of the put that failed, which shows the definitions that led to `object`.
     """
 
     disposition: Disposition
@@ -290,6 +310,13 @@ class Ending:
     diagnosis: DetailAndFix | Callable[["Ending"], DetailAndFix] = field(
         default=("", ""), compare=False
     )
+    root: Obstacle | None = field(default=None, compare=False, repr=False)
+    plan: Row | None = field(default=None, compare=False, repr=False)
+
+    @property
+    def stored_cause(self) -> StoredCause:
+        """The cause, with its queue manager and object."""
+        return StoredCause(self.cause, self.owner, self.object)
 
     @property
     def has_arrived(self) -> bool:

@@ -187,7 +187,12 @@ def failed_put_ending(network: Network, hop: Hop, route: Row | None) -> Ending:
         return gap
     fault = (reason, str(step or ""), name or "", fault_owner(put, step))
     return Ending(
-        Disposition.REFUSED, put.qmgr, "", *fault, diagnosis=partial(_explain_failed_put, put)
+        Disposition.REFUSED,
+        put.qmgr,
+        "",
+        *fault,
+        diagnosis=partial(_explain_failed_put, put),
+        plan=hop.plan,
     )
 
 

@@ -15,7 +15,12 @@ from clwl_spark.pipeline.ledger.runs import newest_run
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.settings import Settings, require_allowed_module
-from clwl_spark.snapshots.catalog import lake_semantics, run_semantics, select_snapshot
+from clwl_spark.snapshots.catalog import (
+    lake_semantics,
+    run_semantics,
+    select_snapshot,
+    snapshot_catalog,
+)
 from clwl_spark.snapshots.snapshot import Memo
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.store.history import States, table_states
@@ -30,6 +35,7 @@ from clwl_spark.tables import (
     SNAPSHOTS,
     XMITQ_LINKS,
 )
+from clwl_spark.tables.timestamps import from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import TimeOption, TimeSpan, parse_time_option
 
 _Cache = TypeVar("_Cache")
@@ -137,11 +143,17 @@ class Context:
     def snapshot(self, name: str | None = None, at: TimeOption | None = None) -> str:
         """Return the snapshot of that name, or in force at that time, or else the latest valid one.
 
+        If the period has an end, the default is the last snapshot in effect before that.
+
         Raises:
             UsageError: both are given, or the time is invalid.
             MissingSnapshotError: there is no such snapshot.
             MissingLakeError: the lake has no snapshots.
         """
+        if name is None and at is None and (until := self.lake.span.until):
+            starts = [x.valid_from for x in snapshot_catalog(self.source).refs]
+            # A period that ends before every snapshot has no puts, and gets the first one.
+            at = from_epoch_micros(max([to_epoch_micros(until) - 1, *starts[:1]]))
         if at is None:
             return select_snapshot(self.source, name)
         if name is not None:

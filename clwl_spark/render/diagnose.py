@@ -53,6 +53,7 @@ def render_diagnosis(diagnosis: Diagnosis, limit: int = 20) -> list[Text]:
             ]
         )
         lines.append(Text(f"Other files, which were skipped: {skipped.count:,} ({names})", "dim"))
+    lines += [Text(diagnosis.scope)] if diagnosis.scope else []
     return [*lines, Text(diagnosis.examined.text, "dim")]
 
 

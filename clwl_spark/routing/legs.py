@@ -28,6 +28,7 @@ from clwl_spark.paths.model import MAX_HOPS, Ending, Hop, Put, refused_ending, u
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan, topic_string
 from clwl_spark.paths.queues import as_nonpersistent, channel_fallback
+from clwl_spark.paths.root_causes import at_root
 from clwl_spark.rows import Row
 from clwl_spark.tables import QUEUES
 from clwl_spark.tables import columns as c
@@ -123,6 +124,7 @@ def evaluate_legs(
             endings = [
                 x._replace(ending=as_nonpersistent(paths.network, x.ending)) for x in endings
             ]
+        endings = [x._replace(ending=at_root(paths.network, x.ending)) for x in endings]
         end = branch.end.end if branch.end else None
         rules = {x[c.ELIMINATED_BY] for x in plans[leg.plan_id].candidates}
         rule = BINDING if leg.bound else deciding_rule(rules, paths.rule_set.semantics.algorithm)

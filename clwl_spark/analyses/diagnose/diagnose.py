@@ -115,7 +115,7 @@ def diagnose_evidence(
         message_ids=dict(sorted(files.logs.ids.items())),
     )
     merged = merge_and_rank(findings)
-    rest = (examined, files.damage, snapshot_id, found.assumption, files.skipped)
+    rest = (examined, files.damage, snapshot_id, found.assumption, files.skipped, found.period)
     if split := estate.split:
         merged.sort(key=lambda x: not x.concerns(split.put))
         return PutDiagnosis(merged, *rest, split=split)

@@ -4,9 +4,6 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import replace
 
-from pyspark.sql import DataFrame
-from pyspark.sql import functions as F
-
 from clwl_spark.analyses.diagnose.diagnose import Symptom, diagnose_evidence
 from clwl_spark.analyses.diagnose.files import EvidenceFiles, evidence_files
 from clwl_spark.analyses.diagnose.logs import StatusLookup
@@ -18,13 +15,14 @@ from clwl_spark.analyses.diagnose.traffic import (
     count_puts_in_files,
     event_findings,
     failed_puts,
-    recorded_puts,
+    is_under,
+    puts_and_history,
     tables_of_files,
 )
 from clwl_spark.checks.channels import in_doubt_findings, worst_channel_status
 from clwl_spark.checks.gates.evaluate import risk_findings
 from clwl_spark.checks.snapshot import follow_usage, snapshot_findings
-from clwl_spark.checks.usage import FlowUsage
+from clwl_spark.checks.usage import FlowUsage, History
 from clwl_spark.errors import UsageError, did_you_mean
 from clwl_spark.mq.read.owners import unconfirmed_names
 from clwl_spark.paths.engine import Paths
@@ -33,14 +31,22 @@ from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, open_network
 from clwl_spark.paths.verdicts import describe_assumptions
 from clwl_spark.pipeline.context import TRAFFIC_TABLES, Context
+from clwl_spark.pipeline.covered_period import covered_period
 from clwl_spark.pipeline.files import FILES_SNAPSHOT_ID
 from clwl_spark.pipeline.snapshots.ingest import snapshot_tables
 from clwl_spark.routing.options import route_options
-from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.reading import read_snapshot
-from clwl_spark.snapshots.table_source import MemoryTables, TableSource
+from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, SNAPSHOTS, XMITQ_LINKS
+from clwl_spark.tables import (
+    HOP_ENDINGS,
+    HOPS,
+    MESSAGES,
+    OBSERVED_ROUTES,
+    OUTCOMES,
+    SNAPSHOTS,
+    XMITQ_LINKS,
+)
 from clwl_spark.tables import columns as c
 from clwl_spark.traffic.load import read_traffic_files
 from clwl_spark.traffic.model import FileOptions, LoadFile
@@ -60,7 +66,8 @@ def diagnose_snapshot(
             return diagnose_evidence(estate, snapshot_id, files, asked)
 
     key = ("diagnose", snapshot_id, asked, context.settings.exit, context.settings.algorithm)
-    tables = (*TRAFFIC_TABLES, OBSERVED_ROUTES.name) if symptom else TRAFFIC_TABLES
+    records = [OBSERVED_ROUTES.name] if symptom else []
+    tables = (*TRAFFIC_TABLES, OUTCOMES.name, HOPS.name, HOP_ENDINGS.name, *records)
     return context.cached(key, tables, compute)
 
 
@@ -76,11 +83,9 @@ def examine_estate(
     Files that cannot be read are recorded in `files`. The findings are not yet ranked.
     """
     loaded = _read_traffic(context, files, observer) if files.traffic else []
-    recorded = recorded_puts(context, by_persistence=True)
     in_files = count_puts_in_files(context.source.spark, loaded)
-    traffic = recorded + in_files
     estate = Estate(
-        Diagnosis((), Examined(messages=traffic.total())),
+        Diagnosis((), Examined(messages=in_files.total())),
         events=[*event_findings(loaded), *in_doubt_findings(files.readings)],
         failures=[*failed_puts(loaded)],
         has_traffic=bool(loaded),
@@ -95,9 +100,13 @@ def examine_estate(
             f"there are no definitions of queue manager {put_to_explain.qmgr!r}: "
             f"{did_you_mean(put_to_explain.qmgr, network.defined)}{hint}"
         )
+    recorded, history = puts_and_history(context.lake, paths, is_edited=bool(files.readings))
+    traffic = recorded + in_files
     guesses = Guesses(files.guessed, () if observer else unconfirmed_names(files.readings))
     put_to_explain = put_to_explain and _with_usual_bind(put_to_explain, traffic)
-    found = _diagnose_unranked(paths, traffic, put_to_explain)
+    found = _diagnose_unranked(paths, traffic, put_to_explain, history)
+    if snapshot_id:
+        found = replace(found, period=covered_period(context.lake, MESSAGES.name))
     split = None
     if put := put_to_explain:
         split = predict_split(network, paths.flow(put), rule_set.algorithm)
@@ -110,11 +119,13 @@ def examine_estate(
             known = Traffic(
                 [*traffic],
                 source.read(MESSAGES.name),
-                _records_under(source, network.snapshot_id),
+                source.read_or_empty(OBSERVED_ROUTES.name).where(
+                    is_under(source, network.snapshot_id)
+                ),
                 route_options(context.settings),
             )
             split, more = with_traffic(paths, split, known)
-            flows = FlowUsage(paths, {}, traffic).affected(own)
+            flows = FlowUsage(paths, {}, traffic, history=history).affected(own)
             more = [replace(x, flows=flows) for x in more]
             found = replace(found, findings=[*found.findings, *more])
     return replace(
@@ -135,18 +146,6 @@ def _with_usual_bind(put: Put, traffic: Mapping[Put, int]) -> Put:
     return replace(put, bind=max(binds, key=binds.__getitem__, default=put.bind))
 
 
-def _records_under(source: TableSource, snapshot_id: str) -> DataFrame:
-    """Return MQ's records of the period in which a snapshot applies, or all those of files."""
-    records, time = source.read_or_empty(OBSERVED_ROUTES.name), F.unix_micros(c.PUT_TIME)
-    if not source.exists(SNAPSHOTS.name):
-        return records
-    starts = {x.snapshot_id: x.valid_from for x in snapshot_catalog(source).refs}
-    if (start := starts.get(snapshot_id)) is None:
-        return records.limit(0)
-    end = min((x for x in starts.values() if x > start), default=2**62)
-    return records.where((time >= start) & (time < end))
-
-
 def diagnose_paths(paths: Paths, traffic: Mapping[Put, float]) -> Diagnosis:
     """Find and rank the problems that stop messages in a snapshot, given message counts per put."""
     found = _diagnose_unranked(paths, traffic)
@@ -154,16 +153,20 @@ def diagnose_paths(paths: Paths, traffic: Mapping[Put, float]) -> Diagnosis:
 
 
 def _diagnose_unranked(
-    paths: Paths, traffic: Mapping[Put, float], put_to_explain: Put | None = None
+    paths: Paths,
+    traffic: Mapping[Put, float],
+    put_to_explain: Put | None = None,
+    history: History | None = None,
 ) -> Diagnosis:
     """Run all checks on a snapshot and its traffic, without merging or ranking the findings."""
-    usage, network = follow_usage(paths, traffic, put_to_explain), paths.network
+    usage, network = follow_usage(paths, traffic, put_to_explain, history), paths.network
     findings = [*snapshot_findings(usage), *risk_findings(network.snapshot)]
     examined = Examined(
         qmgrs=len(network.defined),
         qmgrs_with_status=sum(map(network.has_status, network.defined)),
         flows=len(usage.flows),
         messages=round(sum(traffic.values())),
+        messages_of_other_times=round(sum(usage.history.other_times.values())),
     )
     if put_to_explain:
         findings += [*split_findings(usage, put_to_explain, findings)]

@@ -3,12 +3,15 @@
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from clwl_spark.mq.evidence.passages import Damage
 from clwl_spark.paths.findings import MAX_LISTED, Finding, Impact
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.text.lists import join_names
+
+if TYPE_CHECKING:  # A diagnosis of logs needs no engine.
+    from clwl_spark.pipeline.covered_period import CoveredPeriod
 
 _NOUNS: Final = {
     "files": ("file", "files"),
@@ -36,6 +39,7 @@ class Examined:
     messages: int = 0
     message_ids: Mapping[str, int] = field(default_factory=dict)
     failed_calls: int = 0
+    messages_of_other_times: int = 0
 
     @property
     def text(self) -> str:
@@ -55,6 +59,7 @@ class Diagnosis:
         snapshot_id: the lake's snapshot that was used, if any.
         assumption: the line that says whose channels are assumed to run.
         skipped: unrelated files, which do not affect the verdict.
+        period: that of the lake's messages; None without a lake.
     """
 
     findings: Sequence[Finding]
@@ -63,6 +68,25 @@ class Diagnosis:
     snapshot_id: str | None = None
     assumption: str = ""
     skipped: Damage = field(default_factory=Damage)
+    period: "CoveredPeriod | None" = None
+
+    @property
+    def scope(self) -> str:
+        """Sentences that state the snapshot, the period and what is estimated; '' if no lake."""
+        if not self.period:
+            return ""
+        text = f"Snapshot: {self.snapshot_id}. {self.period.text}"
+        if others := self.examined.messages_of_other_times:
+            text += (
+                f" Puts made under another configuration ({others:,} of "
+                f"{self.examined.messages:,}) only give estimates here; clwl ask causes shows "
+                "what they ran into."
+            )
+        return text
+
+    def finding_for(self, cause: str, qmgr: str, name: str) -> Finding | None:
+        """Return the finding for a stored `cause`, `cause_qmgr` and `cause_object`, if any."""
+        return next((x for x in self.findings if (cause, qmgr, name) in x.root_causes), None)
 
     @property
     def causes(self) -> list[Finding]:
@@ -115,6 +139,8 @@ class Diagnosis:
         return {
             **self.assessment.to_json(),
             "snapshot_id": self.snapshot_id,
+            "period": self.period.to_json() if self.period else None,
+            "scope": self.scope,
             "causes": [x.to_json() for x in self.causes],
             "folded": [
                 {

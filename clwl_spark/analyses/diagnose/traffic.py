@@ -1,6 +1,6 @@
 """What loaded traffic adds to a diagnosis: the puts in use, failed puts and channel events."""
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
@@ -8,21 +8,25 @@ from typing import TYPE_CHECKING, Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
-from pyspark.sql import SparkSession
+from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses.diagnose.failures import Failure
 from clwl_spark.checks.channels import DOWN_STATUSES, status_finding
+from clwl_spark.checks.usage import History
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.evidence.passages import Evidence
-from clwl_spark.mq.vocabulary import Bind, ObjectType
+from clwl_spark.mq.vocabulary import Bind, Disposition, ObjectType
+from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import Finding
-from clwl_spark.paths.model import Put
+from clwl_spark.paths.model import Ending, Put
 from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.hops.dispositions import count_dispositions
 from clwl_spark.routing.intake import valid_messages
-from clwl_spark.snapshots.catalog import SnapshotRef
+from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
-from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, STATUS_EVENTS
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, OUTCOMES, SNAPSHOTS, STATUS_EVENTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import AT
 
@@ -30,6 +34,7 @@ if TYPE_CHECKING:  # Every command imports this module, and most need no parser.
     from clwl_spark.traffic.model import LoadFile
 
 _EVER: Final = -(2**62)
+_PART: Final = "part"
 _WARNINGS: Final = (0, 2049, 2104)
 """Reason codes of puts that succeed."""
 
@@ -39,18 +44,69 @@ def count_puts(lake: TableSource, *, by_persistence: bool = True) -> Counter[Put
 
     A size class spans a factor of 16, and is represented by its longest message.
     """
-    puts: Counter[Put] = Counter()
-    if lake.exists(MESSAGES.name):
-        messages = valid_messages(lake.read(MESSAGES.name), [SnapshotRef("any", _EVER)])
-        length = F.greatest(F.coalesce(c.MSG_LENGTH, F.lit(0)), F.lit(0))
-        size = F.floor(F.log2(length.cast("double") + 1) / 4).alias("size")
-        groups = messages.groupBy(*REQUEST, c.BIND, c.PERSISTENT, size)
-        rows = groups.agg(F.max(length), F.count("*")).collect()
-        for *request, bind, persistent, _, longest, count in rows:
-            put = Put.of(Request(*request), bind or Bind.AS_Q_DEF.value, longest)
-            puts[replace(put, is_persistent=persistent is not False or not by_persistence)] += count
+    if not lake.exists(MESSAGES.name):
+        return Counter()
+    messages = _valid_messages(lake).withColumn(_PART, F.lit("all"))
+    return _count_parts(messages, by_persistence=by_persistence)["all"]
+
+
+def _valid_messages(lake: TableSource) -> DataFrame:
+    return valid_messages(lake.read(MESSAGES.name), [SnapshotRef("any", _EVER)])
+
+
+def _count_parts(messages: DataFrame, *, by_persistence: bool = True) -> dict[str, Counter[Put]]:
+    """Count messages as `count_puts` does, for each value of their column `part`."""
+    length = F.greatest(F.coalesce(c.MSG_LENGTH, F.lit(0)), F.lit(0))
+    size = F.floor(F.log2(length.cast("double") + 1) / 4).alias("size")
+    groups = messages.groupBy(_PART, *REQUEST, c.BIND, c.PERSISTENT, size)
+    rows, counts = groups.agg(F.max(length), F.count("*")).collect(), []
+    for part, *request, bind, persistent, _, longest, count in rows:
+        put = Put.of(Request(*request), bind or Bind.AS_Q_DEF.value, longest)
+        put = replace(put, is_persistent=persistent is not False or not by_persistence)
+        counts.append((put, part, count))
+    parts: dict[str, Counter[Put]] = defaultdict(Counter)
     # Engines return groups in any order, and a finding shows its first put as the example.
-    return Counter(dict(sorted(puts.items())))
+    for put, part, count in sorted(counts):
+        parts[part][put] += count
+    return parts
+
+
+def is_under(source: TableSource, snapshot_id: str) -> Column:
+    """Return the condition that a snapshot is in effect at put_time. That of files always is."""
+    if not source.exists(SNAPSHOTS.name):
+        return F.lit(True)
+    starts = {x.snapshot_id: x.valid_from for x in snapshot_catalog(source).refs}
+    if (start := starts.get(snapshot_id)) is None:
+        return F.lit(False)
+    end = min((x for x in starts.values() if x > start), default=-_EVER)
+    return F.unix_micros(c.PUT_TIME).between(start, end - 1)
+
+
+def puts_and_history(lake: Lake, paths: Paths, *, is_edited: bool) -> tuple[Counter[Put], History]:
+    """Count a lake's messages, and find which were put and routed under the snapshot of `paths`.
+
+    None were if the snapshot `is_edited` by the user's files.
+    """
+    if is_edited or not lake.exists(MESSAGES.name):
+        puts = count_puts(lake)
+        return puts, History(other_times=puts)
+    snapshot_id, messages = paths.network.snapshot_id, _valid_messages(lake)
+    is_own = is_under(lake, snapshot_id)
+    is_routed = is_own & (F.col(c.SNAPSHOT_ID) == snapshot_id)
+    part = F.when(~is_own, "other times")
+    if lake.exists(OUTCOMES.name):
+        # Each queue manager's messages are routed in order.
+        bounds = (F.min(c.PUT_SEQ).alias("lowest"), F.max(c.PUT_SEQ).alias("highest"))
+        ranges = lake.read(OUTCOMES.name).where(is_routed).groupBy(c.QMGR).agg(*bounds)
+        messages = ranges.join(messages, c.QMGR, "right")
+        part = part.when(F.col(c.PUT_SEQ).between(F.col("lowest"), F.col("highest")), "routed")
+    parts = _count_parts(messages.withColumn(_PART, part.otherwise("not routed")))
+    endings: dict[Ending, list[tuple[Put, float]]] = defaultdict(list)
+    if parts["routed"]:
+        for x in count_dispositions(lake, paths.rule_set, is_routed, lambda _: paths).counts:
+            if x.messages and (x.ending.is_harm or x.ending.disposition == Disposition.NO_READER):
+                endings[x.ending].append((x.put or Put(x.ending.qmgr, ""), x.messages))
+    return sum(parts.values(), Counter()), History(parts["other times"], parts["routed"], endings)
 
 
 def count_puts_in_files(spark: SparkSession, files: Sequence["LoadFile"]) -> Counter[Put]:
