@@ -82,7 +82,7 @@ quarantined; a `warn` gate only reports. See [how to use and add gates](../how-t
 _RULES: Final = """\
 An eliminated candidate keeps its row in `route_candidates`, with the rule's number in
 `eliminated_by`. Candidates with null there are the routes. [How MQ
-chooses](../concepts/how-mq-chooses.md) explains each rule."""
+chooses](../concepts/how-mq-chooses.md) explains their consequences."""
 
 
 def pages() -> dict[str, str]:

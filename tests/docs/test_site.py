@@ -74,12 +74,12 @@ def test_every_column_option_and_rule_is_there_with_its_meaning(made):
     assert named(made["reference/rules.md"], [x.title for x in RULE_DESCRIPTIONS], "{0}") == []
 
 
-def test_the_rules_told_are_the_rules_applied():
-    text = (DOCS / "concepts" / "how-mq-chooses.md").read_text(encoding="utf-8")
-    told = re.findall(r"(?m)^\| (\d+)(?:\u2013(\d+))? \|", text)
-    numbers = [tuple(range(int(x), int(y or x) + 1)) for x, y in told]
-    assert numbers == list(ORDER[Algorithm.V9])
-    assert (EXIT,) in numbers
+def test_the_rules_are_listed_in_the_order_of_each_algorithm(made):
+    for algorithm in Algorithm:
+        section = made["reference/rules.md"].split(f"--algorithm {algorithm}")[1].split("##")[0]
+        numbers = [int(x) for x in re.findall(r"(?m)^\| \d+ \| (\d+) \|", section)]
+        assert numbers == [x for step in ORDER[algorithm] for x in step]
+        assert EXIT in numbers
 
 
 @pytest.mark.parametrize(
