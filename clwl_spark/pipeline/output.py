@@ -14,26 +14,25 @@ from typing import Any, Final
 
 import numpy as np
 import pyarrow as pa
-import pyarrow.compute as pc
 import pyarrow.parquet as pq
 from numpy.typing import NDArray
 
 from clwl_spark.filesystem.files import file_size, parquet_sink
 from clwl_spark.filesystem.locations import join_path
 from clwl_spark.pipeline.intake.by_arrow import Split, read_split
-from clwl_spark.routing.answers import ANSWER_SCHEMA, decode_dictionaries
+from clwl_spark.routing.answers import ANSWER_SCHEMA
 from clwl_spark.routing.blocks import GATHERED_ROWS, PAYLOAD, ROW, SPLIT_ROW, from_ipc
 from clwl_spark.routing.hop_rows import PER_HOP
 from clwl_spark.routing.output import ANSWER, ANSWERS, DATA, ROUTED_COLUMNS, ResultReader
 from clwl_spark.store.commits import DataFile
-from clwl_spark.tables import MESSAGES, OUTCOMES
+from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.hops import HOP
 from clwl_spark.tables.timestamps import format_timestamp
 
 NAME: Final = "name"
 ROW_GROUP: Final = 1_000_000
 _OF_MESSAGES: Final = MESSAGES.arrow((c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME))
-_SKIPPED_BY: Final = [x for x in OUTCOMES.skipped_by if x in ANSWER_SCHEMA.names]
 PARQUET_SETTINGS: Final = {
     **{f"parquet.enable.dictionary#{x}": "false" for x in PER_HOP},
     **{
@@ -151,63 +150,45 @@ def write_file(
     parts: Iterable[tuple[Split, SplitAnswers]], folder: str, name: str, run_id: str
 ) -> DataFile:
     """Write routing results to one Parquet file; return its name, size and Delta statistics."""
-    statistics = _Statistics()
-    tables = (_with_run_id(y, run_id) for x in parts for y in _split_outcomes(*x, statistics))
-    return _write_tables(tables, folder, name, statistics)
+    tables = (_with_run_id(y, run_id) for x in parts for y in _split_outcomes(*x))
+    return _write_tables(tables, folder, name)
 
 
 def write_walked(
     reader: ResultReader, blocks: Iterable[pa.RecordBatch], folder: str, name: str, run_id: str
 ) -> DataFile:
     """Write the outcomes or hops of a walk's blocks to one Parquet file."""
-    statistics = _Statistics()
 
     def tables() -> Iterator[pa.Table]:
         for coded in reader.coded(blocks):
-            statistics.add(coded.messages)
-            statistics.add(decode_dictionaries(coded.answers.select(_SKIPPED_BY)))
             rows = coded.expanded(reader.names)
             yield rows if reader.has_hops else _with_run_id(rows, run_id)
 
-    return _write_tables(_row_groups(tables()), folder, name, statistics)
+    return _write_tables(_row_groups(tables()), folder, name)
 
 
-def _write_tables(
-    tables: Iterable[pa.Table], folder: str, name: str, statistics: "_Statistics"
-) -> DataFile:
+def _write_tables(tables: Iterable[pa.Table], folder: str, name: str) -> DataFile:
     writer: pq.ParquetWriter | None = None
+    footers: list[pq.FileMetaData] = []
     with parquet_sink(folder, name) as sink:
         for table in tables:
-            writer = writer or _parquet_writer(sink, table.schema)
+            writer = writer or _parquet_writer(sink, table.schema, footers)
             writer.write_table(table, row_group_size=ROW_GROUP)
         if writer is not None:
             writer.close()
-    return DataFile(name, file_size(join_path(folder, name)), statistics.to_json())
+    statistics = _delta_statistics(footers[0]) if footers else {"numRecords": 0}
+    return DataFile(name, file_size(join_path(folder, name)), statistics)
 
 
 def describe_file(file: Path) -> DataFile:
     """Return a local Parquet file's name, size and Delta statistics, read from its footer."""
-    statistics, footer = _Statistics(), pq.read_metadata(file)
-    schema = OUTCOMES.arrow([x for x in OUTCOMES.skipped_by if x in footer.schema.names])
-    for group in map(footer.row_group, range(footer.num_row_groups)):
-        columns = {
-            x.path_in_schema: x.statistics for x in map(group.column, range(group.num_columns))
-        }
-        spans = {x: columns[x] for x in schema.names}
-        if not all(x is not None and x.has_min_max and not x.null_count for x in spans.values()):
-            return DataFile(file.name, file.stat().st_size, {"numRecords": footer.num_rows})
-        statistics.add(pa.table({x: [y.min, y.max] for x, y in spans.items()}, schema))
-    return DataFile(
-        file.name, file.stat().st_size, statistics.to_json() | {"numRecords": footer.num_rows}
-    )
+    return DataFile(file.name, file.stat().st_size, _delta_statistics(pq.read_metadata(file)))
 
 
-def _split_outcomes(
-    split: Split, part: SplitAnswers, statistics: "_Statistics"
-) -> Iterator[pa.Table]:
+def _split_outcomes(split: Split, part: SplitAnswers) -> Iterator[pa.Table]:
     """Yield the routing results of one file split's messages as rows for table `outcomes`.
 
-    They come in file order, and are added to the Delta `statistics`.
+    They come in file order.
     """
     columns = {
         x: part.answers[x].combine_chunks() for x in ANSWER_SCHEMA.names if x in ROUTED_COLUMNS
@@ -217,22 +198,20 @@ def _split_outcomes(
         low, high = np.searchsorted(part.rows, [first, first + batch.num_rows])
         of_messages = _take_rows(batch, part.rows[low:high] - first)
         first += batch.num_rows
-        statistics.add(of_messages)
         rows = _build_outcomes(of_messages, columns, part.code[low:high], part.late[low:high])
         if part.snapshot is not None:
             snapshots = part.snapshot.slice(low, high - low)
             rows = rows.set_column(
                 rows.schema.get_field_index(c.SNAPSHOT_ID), c.SNAPSHOT_ID, snapshots
             )
-            names = snapshots.unique().dictionary.take(snapshots.unique().indices)
-            statistics.add(pa.table({c.SNAPSHOT_ID: names}))
         yield rows
-    used = np.flatnonzero(np.bincount(part.code, minlength=part.answers.num_rows))
-    skipped_by = [x for x in _SKIPPED_BY if x != c.SNAPSHOT_ID or part.snapshot is None]
-    statistics.add(decode_dictionaries(part.answers.select(skipped_by).take(pa.array(used))))
 
 
-def _parquet_writer(sink: Any, schema: pa.Schema) -> pq.ParquetWriter:  # noqa: ANN401  (`parquet_sink`)
+def _parquet_writer(
+    sink: Any,  # noqa: ANN401  (`parquet_sink`)
+    schema: pa.Schema,
+    footers: list[pq.FileMetaData] | None = None,
+) -> pq.ParquetWriter:
     """Return a Parquet writer whose files Spark reads, without Arrow's own schema."""
     return pq.ParquetWriter(
         sink,
@@ -240,7 +219,8 @@ def _parquet_writer(sink: Any, schema: pa.Schema) -> pq.ParquetWriter:  # noqa: 
         compression="snappy",
         store_schema=False,
         use_dictionary=[x for x in schema.names if x not in PER_HOP],
-        write_statistics=list(OUTCOMES.skipped_by),
+        write_statistics=_indexed_columns(schema.names),
+        metadata_collector=footers,
     )
 
 
@@ -264,36 +244,39 @@ def _build_outcomes(
     return pa.table({name: columns[name] for name in ROUTED_COLUMNS})
 
 
-class _Statistics:
-    """Delta's statistics of a file, for the columns that readers skip files by."""
+def _indexed_columns(names: Sequence[str]) -> list[str]:
+    """Return the columns of a file for which its Delta table expects statistics.
 
-    def __init__(self) -> None:
-        self._rows = 0
-        self._least: dict[str, Any] = {}
-        self._greatest: dict[str, Any] = {}
+    None may be left out: in delta-rs' Arrow datasets, a filter on that column would find no rows.
+    """
+    table = HOPS if HOP in names else OUTCOMES
+    indexed = table.skipped_by or [x.name for x in table.columns if x.type != "binary"]
+    return [x for x in indexed if x in names]
 
-    def add(self, rows: pa.RecordBatch | pa.Table) -> None:
-        """Update a file's Delta min/max statistics; count the rows only if they have put_seq."""
-        names = rows.schema.names
-        if c.PUT_SEQ in names:
-            self._rows += rows.num_rows
-        for name in (x for x in OUTCOMES.skipped_by if x in names and rows.num_rows):
-            span = pc.min_max(rows[name]).as_py()
-            self._least[name] = min(span["min"], self._least.get(name, span["min"]))
-            self._greatest[name] = max(span["max"], self._greatest.get(name, span["max"]))
 
-    def to_json(self) -> dict[str, Any]:
-        """Return a file's statistics for the Delta log, with the latest put_time rounded up."""
-        greatest = dict(self._greatest)
-        if c.PUT_TIME in greatest:
-            last = min(greatest[c.PUT_TIME], _LAST - _MILLISECOND)
-            greatest[c.PUT_TIME] = last + _MILLISECOND
-        return {
-            "numRecords": self._rows,
-            "minValues": {name: _format_statistic(x) for name, x in self._least.items()},
-            "maxValues": {name: _format_statistic(x) for name, x in greatest.items()},
-            "nullCount": dict.fromkeys(self._least, 0),
-        }
+def _delta_statistics(footer: pq.FileMetaData) -> dict[str, Any]:
+    """Return a Parquet file's statistics for the Delta log, with the latest put_time rounded up."""
+    names, least, greatest, nulls = footer.schema.names, {}, {}, {}
+    groups = [x for x in map(footer.row_group, range(footer.num_row_groups)) if x.num_rows]
+    for name in _indexed_columns(names):
+        parts = [x.column(names.index(name)).statistics for x in groups]
+        if any(x is None or x.physical_type == "INT96" for x in parts):
+            return {"numRecords": footer.num_rows}
+        nulls[name] = sum(x.null_count for x in parts)
+        # Parquet omits the bounds of very long strings.
+        bounds = [
+            (x.min, x.max) if x.has_min_max else ("", "\U0010ffff") for x in parts if x.num_values
+        ]
+        if bounds:
+            least[name], greatest[name] = min(x for x, _ in bounds), max(y for _, y in bounds)
+    if c.PUT_TIME in greatest:
+        greatest[c.PUT_TIME] = min(greatest[c.PUT_TIME], _LAST - _MILLISECOND) + _MILLISECOND
+    return {
+        "numRecords": footer.num_rows,
+        "minValues": {name: _format_statistic(x) for name, x in least.items()},
+        "maxValues": {name: _format_statistic(x) for name, x in greatest.items()},
+        "nullCount": nulls,
+    }
 
 
 def _format_statistic(value: Any) -> Any:  # noqa: ANN401  (whatever a column has)

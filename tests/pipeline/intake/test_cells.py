@@ -21,7 +21,7 @@ from clwl_spark.pipeline.intake.by_arrow import (
     routing_keys,
     split_rows,
 )
-from clwl_spark.pipeline.output import _Statistics
+from clwl_spark.pipeline.output import describe_file
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables.timestamps import FIRST, LAST, to_epoch_micros
 
@@ -282,11 +282,10 @@ def test_the_first_reason_counts(tmp_path: Path) -> None:
         (LAST - 2_000, "9999-12-31T23:59:59.998Z"),
     ],
 )
-def test_statistics_cover_the_last_moment_and_the_first(latest: int, said: str) -> None:
-    statistics = _Statistics()
+def test_statistics_cover_the_last_moment_and_the_first(tmp_path, latest: int, said: str) -> None:
     times = pa.array([FIRST, latest]).view(pa.timestamp("us", "UTC"))
-    statistics.add(pa.record_batch({"put_seq": pa.array([1, 2]), "put_time": times}))
-    found = statistics.to_json()
+    pq.write_table(pa.table({"put_seq": [1, 2], "put_time": times}), tmp_path / "file")
+    found = describe_file(tmp_path / "file").statistics
     assert found["numRecords"] == 2
     assert found["minValues"]["put_time"] == "0001-01-01T00:00:00.000Z"
     assert found["maxValues"]["put_time"] == said
