@@ -3,9 +3,11 @@
 import gc
 import os
 import re
+import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 
 import hypothesis
 import pytest
@@ -13,6 +15,7 @@ import structlog
 from killed_lakes import Killed
 from pyspark.sql import SparkSession
 from tiers import is_full_only
+from week import DAYS, Week
 from xdist.remote import Producer
 from xdist.scheduler import LoadScopeScheduling
 
@@ -77,6 +80,25 @@ def _apache_spark() -> Iterator[SparkSession]:
 def killed(spark: SparkSession, tmp_path_factory: pytest.TempPathFactory) -> Killed:
     """A lake with a batch routed and another waiting, to be copied: the copies are disturbed."""
     return Killed(spark, tmp_path_factory.mktemp("killed"))
+
+
+_ROUTE_WEEK = f"""
+from glob import glob
+import clwl_spark as cw
+with cw.lake("lake", settings={{"engine": "embedded"}}) as lake:
+    for day in {DAYS}:
+        lake.ingest(f"{{day}}/dumps", day, valid_from="captured")
+    lake.load(sorted(glob("*/exports/*")))
+    lake.route(hops=8)
+"""
+
+
+@pytest.fixture(scope="session")
+def week_lake(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The realistic week, routed with hops, for reading only. It needs no session."""
+    folder = Week().write(tmp_path_factory.mktemp("week"))
+    subprocess.run([sys.executable, "-c", _ROUTE_WEEK], cwd=folder, check=True)
+    return folder / "lake"
 
 
 @pytest.fixture(autouse=True)

@@ -83,6 +83,7 @@ def answer_frame(answer: QueryAnswer) -> pd.DataFrame:
         answers=question.answers,
         more=result.more,
         note=result.note or None,
+        period=result.period and result.period.to_json(),
     )
 
 

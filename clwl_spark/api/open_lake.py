@@ -1191,8 +1191,8 @@ class OpenLake:
 
         Returns:
             The query's rows. `attrs["question"]` and `attrs["answers"]` describe them, and
-            `attrs["more"]` is true if `limit` cut them short. `attrs["note"]` is set if messages
-            lack their later hops.
+            `attrs["more"]` is true if `limit` cut them short. `attrs["note"]` is set if the
+            answer may be incomplete, and `attrs["period"]` is the period that it covers.
 
         Raises:
             UnknownQuestionError: No query has this name.
@@ -1202,9 +1202,17 @@ class OpenLake:
         return frames.answer_frame(self._run(ask.run, options))
 
     @checked
-    def ask_all(self, page: str | Path, limit: int = 50) -> Result[AnswerPage]:
+    def ask_all(
+        self,
+        page: str | Path,
+        limit: int = 50,
+        *,
+        since: TimeOption | None = None,
+        until: TimeOption | None = None,
+    ) -> Result[AnswerPage]:
         """Run all built-in queries, and write `limit` rows of each to the HTML file `page`."""
-        return Result(self._run(ask.write_page, ask.AskOptions(page=as_path(page), limit=limit)))
+        options = ask.AskOptions(page=as_path(page), limit=limit, since=since, until=until)
+        return Result(self._run(ask.write_page, options))
 
     @checked
     def sql_script(

@@ -168,7 +168,8 @@ def read_sql_files(folder: Path) -> list[tuple[str, str]]:
     """Return (name, text) of a folder's SQL files, with their placeholders filled in.
 
     SQL and Python share one definition of each: `{ladder}` is the workload rules, and `{is_harm}`
-    and `{has_arrived}` are conditions on a row `e` of `hop_endings`.
+    and `{has_arrived}` are conditions on a row `e` of `hop_endings`. `{messages CONDITION}` sums
+    rows of `dispositions_per_hour` to a whole number, and never rounds an estimate down to 0.
     """
 
     def one_of(column: str, values: Iterable[str]) -> str:
@@ -180,7 +181,14 @@ def read_sql_files(folder: Path) -> list[tuple[str, str]]:
         "is_harm": f"({one_of('disposition', HARMFUL)} OR {unreadable})",
         "has_arrived": f"({one_of('disposition', ARRIVED)} AND NOT {unreadable})",
     }
+
+    def filled(match: re.Match[str]) -> str:
+        if match[1]:
+            return values[match[1]]
+        total = f"sum(CASE WHEN {match[2]} THEN messages ELSE 0e0 END)"
+        return f"CAST(greatest(round({total}), sign({total})) AS BIGINT)"
+
     return [
-        (path.stem, re.sub(r"\{(\w+)\}", lambda x: values[x[1]], path.read_text(encoding="utf-8")))
-        for path in sorted(folder.glob("*.sql"))
+        (x.stem, re.sub(r"\{(\w+)\}|\{messages ([^}]+)\}", filled, x.read_text(encoding="utf-8")))
+        for x in sorted(folder.glob("*.sql"))
     ]

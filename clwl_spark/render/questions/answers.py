@@ -21,7 +21,7 @@ from clwl_spark.tables.timestamps import format_timestamp
 _IDENTIFIER_COLUMNS: Final = ("reason", "put_seq", "first_put_seq")
 """Columns whose numbers are identifiers, and so are written without separators."""
 
-_SHARES: Final = ("share", "_share", "share_before", "share_after", "_deviation")
+_SHARES: Final = ("share", "_share", "share_before", "share_after", "_deviation", "_rate")
 
 
 def format_cell(column: str, value: object) -> str:
@@ -31,8 +31,10 @@ def format_cell(column: str, value: object) -> str:
     if isinstance(value, bool):
         return "yes" if value else "no"
     if isinstance(value, datetime):
-        return format_timestamp(value, "seconds")
+        return f"{value:%Y-%m-%d %a}" if column == "day" else format_timestamp(value, "seconds")
     if isinstance(value, float):
+        if column == "arrival_rate" and value < 1:
+            value = min(value, 0.999)  # A day with failures must not read 100.0%.
         return f"{value:.1%}" if column.endswith(_SHARES) else f"{value:,.1f}"
     if isinstance(value, int) and column not in _IDENTIFIER_COLUMNS:
         return f"{value:,}"
@@ -52,6 +54,7 @@ def answer_document(answer: QueryResult) -> dict[str, Any]:
         ],
         "more": answer.more,
         "note": answer.note or None,
+        "period": answer.period and answer.period.to_json(),
     }
 
 
@@ -137,8 +140,9 @@ def answers_page(
         for x in answers
     )
     title = escape(f"Questions about {lake}")
+    period = escape(next((x.period.text for x in answers if x.period), ""))
     body = (
-        f'<h1>{title}</h1><p class="dim">Asked {at:%Y-%m-%d %H:%M:%S} UTC</p>'
+        f'<h1>{title}</h1><p class="dim">Asked {at:%Y-%m-%d %H:%M:%S} UTC. {period}</p>'
         f"<nav><ul>{links}</ul></nav>"
         f"{''.join(map(_answer_section, answers))}{_view_sections(views)}"
     )
@@ -216,14 +220,18 @@ def answer_table(answer: QueryResult) -> list[RenderableType]:
     title, legend = answer.question.question, answer.question.answers
     parts: list[RenderableType] = [Text(f"{title} None.")]
     if answer.question.name == "failures":
-        legend = "Messages whose end is unknown are not listed: see `clwl report`."
+        legend = "Messages whose end is unknown are not listed: see `clwl ask arrivals`."
         parts = [*_failures_report(rows, has_more=answer.more)] if rows else parts
+    elif answer.question.name == "causes" and rows:
+        parts = [Text(title, "bold"), *(x for row in rows for x in _cause_lines(row)), ""]
     elif rows:
         headings = [x.replace("_", " ") for x in answer.columns]
         cells = [[format_cell(*x) for x in row.items()] for row in rows]
         parts = [Listing(headings, cells, [x.replace("_", " ") for x in answer.numbers], title)]
     if answer.more:
         parts.append(Text(f"Showing the first {len(rows):,} rows; use --limit N for more", "dim"))
+    if answer.period:
+        parts.append(Text(answer.period.text))
     if answer.note:
         parts.append(Text(f"Note: {answer.note}"))
     return [*parts, Text(legend, "dim")]
@@ -233,7 +241,7 @@ def _failures_report(rows: list[dict[str, Any]], *, has_more: bool) -> Iterator[
     """Render the rows of the `failures` query as a count of undelivered messages, then details."""
     total = sum(x["failed"] for x in rows)
     verbs = ("does not arrive", "do not arrive")
-    if any(x["is_expected"] for x in rows):
+    if any(x.get("is_expected") for x in rows):
         verbs = ("is not expected to arrive", "are not expected to arrive")
     text = f"{'more than ' if has_more else ''}{counted(total, 'message')} {verbs[total != 1]}."
     yield from verdict_lines(Assessment(Verdict.HARM, text))
@@ -247,7 +255,7 @@ def _failure_lines(row: Mapping[str, Any]) -> Iterator[Text]:
     """Yield how one sender's puts to an object fail, how many do, and when one last succeeded."""
     x = {name: format_cell(name, value) for name, value in row.items()}
     target = " on ".join(filter(None, (x["object_name"], x["object_qmgr"])))
-    count = counted(row["failed"], "expected message" if row["is_expected"] else "message")
+    count = counted(row["failed"], "expected message" if row.get("is_expected") else "message")
     end = f"{x['disposition'].replace('_', ' ')} on {x['final_qmgr']}"
     end += f" with {x['reason']} {x['reason_name']}".rstrip() if row["reason"] else ""
     end += f", because of {x['cause_object']}" if x["cause_object"] else ""
@@ -257,6 +265,15 @@ def _failure_lines(row: Mapping[str, Any]) -> Iterator[Text]:
     )
     if x["last_good_put"]:
         yield Text(f"  last good put: {x['last_good_put']}")
+
+
+def _cause_lines(row: Mapping[str, Any]) -> Iterator[Text]:
+    """Yield a root cause with its messages and their period, what is wrong, and the fix."""
+    x = {name: format_cell(name, value) for name, value in row.items()}
+    name = " on ".join(filter(None, (x["cause_object"], x["cause_qmgr"]))) or x["cause"]
+    count = counted(row["not_arrived"], "expected message" if row.get("is_expected") else "message")
+    yield Text.assemble("- ", (name, "bold"), f": {count}, {x['first_put']} to {x['last_put']}")
+    yield from (Text(f"  {y}") for y in (x["detail"], x["fix"] and f"Fix: {x['fix']}") if y)
 
 
 def view_parts(view: View) -> list[RenderableType]:

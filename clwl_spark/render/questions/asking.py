@@ -11,14 +11,17 @@ from pyspark.sql import DataFrame
 from clwl_spark.errors import UsageError
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.covered_period import covered_period
+from clwl_spark.pipeline.intake.pending import count_backlog
 from clwl_spark.pipeline.views.definitions import View
 from clwl_spark.pipeline.views.frames import view_frame
 from clwl_spark.render.questions import running
 from clwl_spark.render.questions.answers import answer_document, questions_document, views_document
 from clwl_spark.render.questions.running import QueryResult
 from clwl_spark.render.questions.sql import Question
+from clwl_spark.render.wording import counted
 from clwl_spark.spark.frames import named_frames
 from clwl_spark.tables import OUTCOMES
+from clwl_spark.time_options import ALL_TIME
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,19 +73,24 @@ class ViewList:
 def run_questions(context: Context, questions: Sequence[Question], limit: int) -> list[QueryResult]:
     """Run built-in SQL queries on the lake, and return up to `limit` rows of each.
 
-    A result gets a note if messages put in the context's period lack their later hops.
+    A result gets a note if messages are not routed, lack their later hops, or have no known end.
     """
     if limit < 1:
         raise UsageError(f"the row limit must be at least 1, got {limit}")
     context.lake.read(OUTCOMES.name)  # A missing table is an error, not an empty result.
     reading_hops = [x for x in questions if running.reads_hops(x.sql)]
     note = running.hops_note(context.lake) if reading_hops else ""
+    if reading_hops and (backlog := count_backlog(replace(context.lake, span=ALL_TIME))):
+        note += f" The lake has {counted(backlog, 'message')} left to route. Run `clwl route`."
     results, period = [], covered_period(context.lake)
     with running.question_sources(context.lake, questions, context.routed_rule_set) as frames:
         for done, question in enumerate(questions):
             context.progress("questions", done, len(questions))
             result = replace(running.run_question(frames, question, limit), period=period)
-            results.append(replace(result, note=note) if question in reading_hops else result)
+            notes = [note.strip()] if question in reading_hops else []
+            if "dispositions_per_hour" in question.sql:
+                notes.append(running.unconfirmed_note(frames))
+            results.append(replace(result, note=" ".join(filter(None, notes))))
         context.progress("questions", len(questions), len(questions))
     return results
 

@@ -4,9 +4,11 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from datetime import timedelta
+from itertools import compress
 from typing import Any, Final
 
 from clwl_spark.pipeline.covered_period import CoveredPeriod
+from clwl_spark.pipeline.hops.dispositions import format_amount
 from clwl_spark.pipeline.views.definitions import required_tables
 from clwl_spark.pipeline.views.frames import open_views
 from clwl_spark.planning.plans import RuleSet
@@ -23,7 +25,10 @@ _NOT_FOLLOWED: Final = """SELECT
   min(CASE WHEN NOT whole_paths THEN hour END) AS first_hour,
   max(CASE WHEN NOT whole_paths THEN hour END) AS last_hour
 FROM hop_coverage"""
-_WHOLE_PATHS: Final = "whole_paths"
+_UNCONFIRMED: Final = """SELECT sum(messages) FROM dispositions_per_hour
+WHERE disposition IN ('unknown', 'rejected')"""
+_USUAL: Final = {"whole_paths": True, "is_expected": False}
+"""Columns that only mark exceptions, with their usual value."""
 _IN_UTC: Final = {"spark.sql.session.timeZone": "UTC"}
 
 
@@ -35,7 +40,7 @@ class QueryResult:
         numbers: the columns that hold numbers.
         rows: values in the order of `columns`; times are in UTC.
         more: there are rows beyond the limit.
-        note: which messages lack their later hops; "" if none do, or it does not matter.
+        note: why the answer may be incomplete; blank if there is no reason.
     """
 
     question: Question
@@ -47,16 +52,12 @@ class QueryResult:
     period: CoveredPeriod | None = None
 
     def for_readers(self) -> "QueryResult":
-        """Return a query's rows for display, dropping `whole_paths` if it is true in all rows.
-
-        That column only marks the rows whose messages were followed to their last hop.
-        """
-        if _WHOLE_PATHS not in self.columns:
-            return self
-        at = self.columns.index(_WHOLE_PATHS)
-        if not all(x[at] for x in self.rows):
-            return self
-        columns, *rows = (x[:at] + x[at + 1 :] for x in (self.columns, *self.rows))
+        """Return a query's rows for display, without the marker columns that mark no row."""
+        shown = [
+            x not in _USUAL or any(row[at] != _USUAL[x] for row in self.rows)
+            for at, x in enumerate(self.columns)
+        ]
+        columns, *rows = (tuple(compress(x, shown)) for x in (self.columns, *self.rows))
         return replace(self, columns=columns, rows=tuple(rows))
 
 
@@ -99,6 +100,17 @@ def hops_note(lake: Lake) -> str:
     start, end = (format_timestamp(x, "seconds") for x in (first, last + timedelta(hours=1)))
     return (
         f"Later hops are missing for {missing:,} of {messages:,} messages, which were put between "
-        f"{start} and {end}, so this answer can miss part of their paths. Run "
+        f"{start} and {end}, so this answer estimates or misses part of their paths. Run "
         "`clwl route --hops 10` to follow them."
+    )
+
+
+def unconfirmed_note(sources: NamedFrames) -> str:
+    """Return a warning of the messages that a list of problems cannot include, or ""."""
+    ((messages,),) = sources.query(_UNCONFIRMED).collect()
+    if not messages:
+        return ""
+    return (
+        f"{format_amount(messages)} of the messages were rejected or have an unknown end, so they "
+        "are not counted as failures. `clwl report` shows why."
     )

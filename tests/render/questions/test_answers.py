@@ -57,7 +57,7 @@ def test_failures_are_counted_with_their_first_moment(answered, outcomes):
 def test_channels_carry_what_outcomes_and_messages_say(answered, outcomes, sizes):
     counts, known, hours = Counter(), defaultdict(list), defaultdict(Counter)
     for x in outcomes:
-        if x["channel"] is None:
+        if x["channel"] in (None, "TO.E"):  # It is retrying, so it carries nothing.
             continue
         counts[x["channel"]] += 1
         hours[x["channel"]][at_hour(x["put_time"])] += 1
@@ -72,7 +72,6 @@ def test_channels_carry_what_outcomes_and_messages_say(answered, outcomes, sizes
     assert [x["messages"] for x in answered["busiest-channels"]] == sorted(
         counts.values(), reverse=True
     )
-    assert found["TO.E"]["bytes"] is None
 
 
 def test_what_came_late_is_out_of_order(answered, outcomes):
@@ -156,7 +155,7 @@ def test_what_waits_and_what_was_set_aside(answered, outcomes):
 
 
 def test_snapshots_follow_one_another_but_for_quarantined_ones(answered, outcomes):
-    failed = Counter(x["snapshot_id"] for x in outcomes if x["reason"])
+    failed = Counter(x["snapshot_id"] for x in outcomes if x["reason"] or x["channel"] == "TO.E")
     first, refused, second = answered["snapshots"]
     assert (first["snapshot_id"], first["valid_until"]) == ("S1", second["valid_from"])
     assert (refused["status"], refused["messages"], refused["valid_until"]) == (

@@ -29,7 +29,14 @@ def test_questions_are_listed(capsys):
     assert [x["name"] for x in listed] == list(all_questions())
     (one,) = [x for x in listed if x["name"] == "deciding-rules"]
     assert {"ladder", "plan_traffic", "rule_funnel"} <= {*one["views"]}
-    assert one["tables"] == ["hops", "outcomes", "route_candidates", "route_plans", "runs"]
+    assert one["tables"] == [
+        "hop_endings",
+        "hops",
+        "outcomes",
+        "route_candidates",
+        "route_plans",
+        "runs",
+    ]
 
 
 def test_views_are_listed_with_their_columns(capsys):
@@ -49,8 +56,8 @@ def test_sql_is_printed_as_it_is(capsys):
     assert document(capsys, "moved-traffic", "--sql") == {"sql": shown}
     assert clwl_ask("--sql", "--lake", "s3://b/lake") == 0
     shown = capsys.readouterr().out
-    assert shown.count("delta_scan('s3://b/lake/") == 11
-    assert shown.count("CREATE OR REPLACE TEMP VIEW") == 11 + len(all_views())
+    assert shown.count("delta_scan('s3://b/lake/") == 13
+    assert shown.count("CREATE OR REPLACE TEMP VIEW") == 13 + len(all_views())
 
 
 @pytest.mark.parametrize(

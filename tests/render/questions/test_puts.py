@@ -33,7 +33,9 @@ def test_a_put_is_delivered_only_once_its_hops_are_routed(spark, tmp_path):
         assert [*lake.ask("puts")["disposition"]] == [
             "unknown", "unknown", "refused", "unknown", "unknown", "rejected", "not_routed",
         ]  # fmt: skip
-        run = lake.route(hops=3)
+        lake.route(hops=3)
+        # Adding the hops of the earlier puts restates them all, in a run of its own.
+        run = lake.table("runs").orderBy("batch_id").collect()[-1]
         rows = lake.view().orderBy("put_seq", "final_qmgr").collect()
         with with_settings(spark, {"spark.sql.session.timeZone": "Asia/Kolkata"}):
             hours = lake.view("share_per_hour").selectExpr("unix_seconds(hour) % 3600").collect()

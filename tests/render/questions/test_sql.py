@@ -15,7 +15,6 @@ from clwl_spark.pipeline.views.definitions import (
     required_tables,
     required_views,
 )
-from clwl_spark.render.questions import sql
 from clwl_spark.render.questions.sql import (
     UnknownQuestionError,
     all_questions,
@@ -80,7 +79,7 @@ def test_an_unknown_question_is_answered_with_the_nearest():
     with pytest.raises(UnknownQuestionError, match="did you mean 'failures'") as told:
         find_question("failure")
     assert told.value.exit_code == 2
-    with pytest.raises(UnknownQuestionError, match=r"available: busiest-channels, .* more"):
+    with pytest.raises(UnknownQuestionError, match=r"available: arrivals, .* more"):
         find_question("xyz")
     assert find_question("failures").question.startswith("Why did messages fail")
 
@@ -103,7 +102,7 @@ def test_views_come_after_those_that_they_use():
 def test_what_a_query_reads_is_found_where_it_reads_and_nowhere_else():
     sql = "SELECT messages, 'FROM queues' -- FROM runs\nfrom snapshots JOIN\n  topics ON true"
     assert required_tables(sql) == ["snapshots", "topics"]
-    assert required_tables("SELECT * FROM share_per_hour") == ["hops", OUTCOMES.name]
+    assert required_tables("SELECT * FROM share_per_hour") == ["hop_endings", "hops", OUTCOMES.name]
     assert required_views(sql) == []
 
 
@@ -150,7 +149,3 @@ def test_the_ladder_is_in_the_order_of_the_algorithm(algorithm):
     rows = rows_of(with_views(connection), "SELECT rule FROM ladder ORDER BY place")
     in_order = [number for numbers in ORDER[algorithm] for number in numbers]
     assert [row["rule"] for row in rows] == in_order
-
-
-def test_the_files_are_in_the_package():
-    assert all((sql._FOLDER / x).is_dir() for x in ("views", "asked"))

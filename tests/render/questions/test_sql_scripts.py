@@ -33,6 +33,7 @@ def lake(tmp_path):
     rejected = {
         "qmgr": ["A", "A"], "put_seq": [1, 2], "object_name": ["Q", "Q"], "put_time": [AT, AT],
         "bind": ["SOMETIMES"] * 2, "error": ["UNKNOWN_BIND"] * 2,
+        "object_type": ["QUEUE"] * 2, "object_qmgr": [""] * 2,
     }  # fmt: skip
     folder = tmp_path / "it's a lake"
     write_deltalake(str(folder / "rejected_messages"), pa.table(rejected))
@@ -57,7 +58,7 @@ def test_a_question_is_printed_with_the_lakes_tables(lake):
 def test_tables_that_the_lake_lacks_are_empty(lake, name):
     script = question_script(all_questions()[name], str(lake))
     rows = duckdb.connect().execute(_without_extension(script)).fetchall()
-    assert len(rows) == (1 if name == "set-aside" else 0)
+    assert len(rows) == (1 if name in ("set-aside", "arrivals") else 0)
 
 
 def test_optional_columns_that_a_table_lacks_are_null(lake):
@@ -72,7 +73,10 @@ def test_optional_columns_that_a_table_lacks_are_null(lake):
 
 def test_without_a_folder_the_tables_are_the_readers():
     script = question_script(find_question("deciding-rules"))
-    assert "-- It reads the tables hops, outcomes, route_candidates, route_plans, runs." in script
+    assert (
+        "-- It reads the tables hop_endings, hops, outcomes, route_candidates, route_plans, runs."
+        in script
+    )
     assert "delta" not in script
     assert duck().execute(script).fetchall() == []
 

@@ -2,16 +2,16 @@
 
 from datetime import UTC, datetime
 
+import pyarrow.compute as pc
 import pytest
 from deltalake import DeltaTable
 from render.questions.asking import comparable, duck, rows_of, select_all, with_views
 
 import clwl_spark as cw
 from clwl_spark.cli import main
-from clwl_spark.paths.model import UNREADABLE_CAUSES
 from clwl_spark.pipeline.views.definitions import all_views, required_views
 from clwl_spark.render.questions.running import reads_hops
-from clwl_spark.render.questions.sql import all_questions, find_question
+from clwl_spark.render.questions.sql import all_questions
 from clwl_spark.tables import TABLES
 
 ESTATE = """\
@@ -95,7 +95,7 @@ def test_queries_count_the_hops_behind_the_gateway(mixed):
     rules = cells(mixed.ask("deciding-rules"), "rule_name", "messages_decided")
     assert rules == [(RULE, 3), ("none", 20)]
     assert ("GATE", "MILL1") in cells(mixed.ask("single-points"), "qmgr", "only_host")
-    assert cells(mixed.ask("snapshots"), "messages", "failed") == [(16, 1)]
+    assert cells(mixed.ask("snapshots"), "messages", "failed") == [(16, 2)]
     balance = mixed.view("queue_manager_balance").where("object_name = 'BRAN'").toPandas()
     assert cells(balance, "hop", "dest_qmgr", "share", "ideal_share") == [
         (1, "GATE", 1, 1), (2, "MILL1", 0.5, 0.5), (2, "MILL2", 0.5, 0.5),
@@ -127,7 +127,7 @@ def test_answers_report_the_day_without_hops(mixed, capsys):
 
 def test_every_query_on_traffic_reads_the_hops():
     others = {name for name, x in all_questions().items() if not reads_hops(x.sql)}
-    assert others == {"changes-per-day", "counters", "out-of-order", "runs", "set-aside"}
+    assert others == {"changes-per-day", "out-of-order", "runs", "set-aside"}
 
 
 def test_duckdb_agrees_and_marks_the_plans_that_it_lacks(mixed):
@@ -161,4 +161,32 @@ def test_failures_include_every_message_that_the_verdict_counts(spark, tmp_path)
         lake.route(hops=3)
         failures = cells(lake.ask("failures"), "object_name", "disposition", "failed")
     assert [x[::2] for x in failures] == [("FLOUR", 3), ("LOST", 1)]
-    assert all(f"'{x}'" in find_question("failures").sql for x in UNREADABLE_CAUSES)
+
+
+@pytest.mark.parametrize(
+    ("qmgr", "change", "reasons"),
+    [
+        ("MILL1", "ALTER QLOCAL(FLOUR.IN) MAXMSGL(5)", [("GATE", 2082, 1), ("MILL1", 2030, 3)]),
+        ("GATE", "ALTER QALIAS(FLOUR) TARGET(X)", [("GATE", 2082, 1), ("GATE", 2082, 3)]),
+    ],
+)
+def test_a_put_fails_with_or_without_a_route(spark, tmp_path, qmgr, change, reasons):
+    (file := tmp_path / "change.mqsc").write_text(change)
+    with opened(spark, tmp_path) as lake:
+        lake.ingest(file, "two", base="one", observer=qmgr, valid_from="2026-09-15T00:00:00Z")
+        lake.route(hops=3)
+        failed = lake.view("reasons_per_hour").where("reason <> 0").toPandas()
+        assert cells(failed, "qmgr", "reason", "messages") == reasons
+        assert cells(lake.ask("snapshots", since="2026-09-15"), "messages", "failed") == [(8, 4)]
+
+
+@pytest.mark.parametrize("table", ["outcomes", "hops"])
+def test_a_filter_on_any_column_finds_its_rows_through_delta_rs(mixed, table):
+    files = DeltaTable(mixed.tables.path(table)).to_pyarrow_dataset()
+    rows = files.to_table()
+    for name in rows.column_names:
+        column = pc.field(name)
+        for condition in (column.is_null(), *(column == x for x in rows[name].unique())):
+            assert files.to_table(filter=condition).num_rows == rows.filter(condition).num_rows, (
+                name
+            )

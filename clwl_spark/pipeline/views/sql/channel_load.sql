@@ -1,8 +1,8 @@
--- title: Traffic on each cluster channel at any hop, hour by hour. Sender channels are not counted;
---   hop_outcomes has their transmission queues
+-- title: Messages that each cluster or sender channel carries at any hop, hour by hour. Messages
+--   that wait for a channel are not counted
 -- row: a sending queue manager, channel, destination queue manager and hour
 -- column qmgr: Sending queue manager
--- column channel: Channel
+-- column channel: Channel, or the transmission queue if the snapshot lacks its sender channel
 -- column dest_qmgr: Queue manager that the channel leads to
 -- column hour: Start of the hour of put_time, UTC
 -- column messages: Messages over the channel
@@ -10,20 +10,19 @@
 -- column sized: Messages whose length is known
 -- column bytes: Sum of their msg_length; null = no length is known
 -- column whole_paths: False if later hops are missing for messages of that hour (hop_coverage)
+-- column forwarded: Messages that qmgr received from another queue manager and sent on, as a gateway
+-- column day: Start of the day of put_time, UTC
 WITH put_rows AS (
   SELECT
-    qmgr AS first_qmgr,
-    put_seq,
-    msg_length,
-    FALSE AS is_outcome,
-    qmgr,
-    CAST(NULL AS STRING) AS channel,
-    CAST(NULL AS STRING) AS dest_qmgr,
-    put_time
+    qmgr AS first_qmgr, put_seq, msg_length, 0 AS hop, qmgr, '' AS snapshot_id,
+    CAST(NULL AS STRING) AS channel, CAST(NULL AS STRING) AS xmitq,
+    CAST(NULL AS STRING) AS dest_qmgr, put_time, false AS is_sent
   FROM messages
   WHERE msg_length IS NOT NULL
   UNION ALL
-  SELECT first_qmgr, put_seq, NULL, TRUE, qmgr, channel, dest_qmgr, put_time
+  SELECT
+    first_qmgr, put_seq, NULL, hop, qmgr, snapshot_id,
+    channel, CASE WHEN channel IS NULL THEN xmitq END, dest_qmgr, put_time, is_sent
   FROM hop_outcomes
   WHERE reason = 0
 ),
@@ -31,11 +30,7 @@ measured AS (
   -- A window instead of a join: a sort can spill to disk on every engine, and a hash join cannot.
   -- A message that was put twice counts with its greatest length.
   SELECT
-    qmgr,
-    channel,
-    dest_qmgr,
-    put_time,
-    is_outcome,
+    snapshot_id, qmgr, channel, xmitq, dest_qmgr, put_time, hop, is_sent,
     max(msg_length) OVER (
       PARTITION BY first_qmgr ORDER BY put_seq RANGE BETWEEN CURRENT ROW AND CURRENT ROW
     ) AS msg_length
@@ -43,31 +38,63 @@ measured AS (
 ),
 counted AS (
   SELECT
-    qmgr,
-    channel,
-    dest_qmgr,
-    date_trunc('HOUR', put_time) AS hour,
+    snapshot_id, qmgr, channel, xmitq, dest_qmgr, date_trunc('HOUR', put_time) AS hour, is_sent,
     count(*) AS messages,
+    count(*) FILTER (WHERE hop > 1) AS forwarded,
     count(msg_length) AS sized,
-    CAST(sum(CAST(msg_length AS BIGINT)) AS BIGINT) AS bytes
+    sum(CAST(msg_length AS BIGINT)) AS bytes
   FROM measured
-  WHERE is_outcome
-  GROUP BY qmgr, channel, dest_qmgr, date_trunc('HOUR', put_time)
+  WHERE hop > 0
+  GROUP BY 1, 2, 3, 4, 5, 6, 7
 ),
-shared AS (
+receivers AS (
+  SELECT snapshot_id, channel, min(qmgr) AS qmgr
+  FROM message_channels
+  WHERE chltype IN ('RCVR', 'RQSTR')
+  GROUP BY snapshot_id, channel
+  HAVING count(*) = 1
+),
+senders AS (
+  -- An outcome names only the transmission queue. Of several channels, the running one serves it.
   SELECT
-    qmgr,
-    channel,
-    dest_qmgr,
-    hour,
-    messages,
-    messages / CAST(sum(messages) OVER (PARTITION BY qmgr, hour) AS DOUBLE) AS share,
-    sized,
-    bytes
-  FROM counted
+    c.snapshot_id, c.qmgr, c.xmitq, c.channel,
+    coalesce(nullif(s.remote_qmgr, ''), r.qmgr) AS dest_qmgr,
+    row_number() OVER (
+      PARTITION BY c.snapshot_id, c.qmgr, c.xmitq
+      ORDER BY CASE coalesce(s.status, 'INACTIVE') WHEN 'RUNNING' THEN 0 WHEN 'INACTIVE' THEN 1 ELSE 2 END,
+        c.channel
+    ) AS place
+  FROM message_channels AS c
+  LEFT JOIN message_channel_status AS s
+    ON s.snapshot_id = c.snapshot_id AND s.qmgr = c.qmgr AND s.channel = c.channel
+  LEFT JOIN receivers AS r ON r.snapshot_id = c.snapshot_id AND r.channel = c.channel
+  WHERE c.chltype IN ('SDR', 'SVR')
+),
+named AS (
+  SELECT
+    c.qmgr,
+    coalesce(c.channel, s.channel, c.xmitq) AS channel,
+    coalesce(s.dest_qmgr, c.dest_qmgr) AS dest_qmgr,
+    c.hour, c.is_sent, c.messages, c.forwarded, c.sized, c.bytes,
+    sum(c.messages) OVER (PARTITION BY c.qmgr, c.hour) AS routed
+  FROM counted AS c
+  LEFT JOIN (SELECT * FROM senders WHERE place = 1) AS s
+    ON s.snapshot_id = c.snapshot_id AND s.qmgr = c.qmgr AND s.xmitq = c.xmitq
 ),
 hours AS (SELECT hour, bool_and(whole_paths) AS whole_paths FROM hop_coverage GROUP BY hour)
-SELECT s.*, h.whole_paths
-FROM shared AS s
-LEFT JOIN hours AS h ON h.hour = s.hour
-WHERE s.channel IS NOT NULL
+SELECT
+  n.qmgr,
+  n.channel,
+  n.dest_qmgr,
+  n.hour,
+  CAST(sum(n.messages) AS BIGINT) AS messages,
+  sum(n.messages) / CAST(max(n.routed) AS DOUBLE) AS share,
+  CAST(sum(n.sized) AS BIGINT) AS sized,
+  CAST(sum(n.bytes) AS BIGINT) AS bytes,
+  h.whole_paths,
+  CAST(sum(n.forwarded) AS BIGINT) AS forwarded,
+  date_trunc('DAY', n.hour) AS day
+FROM named AS n
+LEFT JOIN hours AS h ON h.hour = n.hour
+WHERE n.is_sent AND n.channel IS NOT NULL
+GROUP BY n.qmgr, n.channel, n.dest_qmgr, n.hour, h.whole_paths

@@ -40,7 +40,8 @@ SELECT
   h.reason AS hop_reason,
   e.subscription,
   e.copies,
-  e.disposition,
+  -- Arrow cannot apply a filter to the strings that delta-rs' MERGE wrote, so none must reach them.
+  coalesce(e.disposition, 'unknown') AS disposition,
   e.final_qmgr,
   e.final_queue,
   e.final_reason,

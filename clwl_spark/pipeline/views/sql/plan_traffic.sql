@@ -13,7 +13,7 @@
 -- column choices: Choices per message: one per copy of a publication, otherwise 1
 -- column messages: Outcomes of the plan; each copy of a publication counts
 -- column routed: Outcomes with reason 0
--- column failed: Outcomes with any other reason
+-- column failed: Outcomes with any other reason. For messages that do not arrive, use puts
 -- column bound: Outcomes bound to the route of an earlier message
 -- column first_put: Earliest put_time; null = no messages
 -- column last_put: Latest put_time

@@ -13,7 +13,17 @@
 -- column last_put: Latest put_time
 -- column hop: Hop number; 1 = the application's put, 2 and up = a gateway (see hop_outcomes)
 -- column whole_paths: False if later hops are missing for messages of that hour (hop_coverage)
-WITH counted AS (
+WITH results AS (
+  SELECT qmgr, object_type, object_name, object_qmgr, put_time, hop, reason
+  FROM hop_outcomes
+  WHERE reason = final_reason
+  UNION ALL
+  -- These puts have a route, and then fail: on a full queue, for example.
+  SELECT at_qmgr, object_type, object_name, object_qmgr, put_time, hop, final_reason
+  FROM hops
+  WHERE reason = 0 AND final_reason <> 0 AND final_qmgr = at_qmgr
+),
+counted AS (
   SELECT
     qmgr,
     object_type,
@@ -25,7 +35,7 @@ WITH counted AS (
     count(*) AS messages,
     min(put_time) AS first_put,
     max(put_time) AS last_put
-  FROM hop_outcomes
+  FROM results
   GROUP BY qmgr, object_type, object_name, object_qmgr, date_trunc('HOUR', put_time), hop, reason
 ),
 hours AS (SELECT hour, bool_and(whole_paths) AS whole_paths FROM hop_coverage GROUP BY hour)

@@ -6,8 +6,8 @@
 -- column valid_until: When the next valid snapshot takes effect; null = still in effect, or not
 --   valid
 -- column previous_id: The valid snapshot before it; null = none, or not valid
--- column messages: Messages routed under it
--- column failed: Messages whose put failed, at any hop
+-- column messages: Messages routed under it; each subscriber's copy of a publication counts
+-- column failed: Messages that do not arrive (is_harm in final_dispositions)
 -- column failed_share: failed / messages; null = no messages
 -- column resets: Queue managers whose balancing history was reset when it took effect
 -- column first_put: put_time of the first message under it
@@ -37,11 +37,11 @@ resets AS (
 counted AS (
   SELECT
     snapshot_id,
-    count(*) FILTER (WHERE hop = 1) AS messages,
-    count(*) FILTER (WHERE reason <> 0) AS failed,
-    min(put_time) AS first_put,
-    max(put_time) AS last_put
-  FROM hop_outcomes
+    {messages true} AS messages,
+    {messages is_harm} AS failed,
+    min(first_put) AS first_put,
+    max(last_put) AS last_put
+  FROM dispositions_per_hour
   GROUP BY snapshot_id
 ),
 followed AS (

@@ -1,7 +1,8 @@
--- question: Which cluster channels carry the most messages, and in which hour?
+-- question: Which channels and gateways carry the most messages, and in which hour?
 -- answers: One row per sending queue manager and channel, busiest first, with its peak hour (the
 --   earliest, if tied) and its traffic in that hour. bytes and average_bytes count only messages
---   whose length is known. Sender channels outside clusters are not counted.
+--   whose length is known. forwarded counts those that came from another queue manager, and
+--   gateway_total is their sum over all of the sender's channels.
 WITH numbered AS (
   SELECT
     qmgr,
@@ -11,6 +12,8 @@ WITH numbered AS (
     messages,
     sized,
     bytes,
+    forwarded,
+    sum(forwarded) OVER (PARTITION BY qmgr) AS gateway_total,
     row_number() OVER (
       PARTITION BY qmgr, channel, dest_qmgr ORDER BY messages DESC, hour
     ) AS busiest
@@ -26,7 +29,9 @@ SELECT
   max(CASE WHEN busiest = 1 THEN hour END) AS busiest_hour,
   max(CASE WHEN busiest = 1 THEN messages END) AS messages_in_it,
   max(CASE WHEN busiest = 1 THEN bytes END) AS bytes_in_it,
-  w.whole_paths
+  w.whole_paths,
+  CAST(sum(forwarded) AS BIGINT) AS forwarded,
+  CAST(max(gateway_total) AS BIGINT) AS gateway_total
 FROM numbered
 CROSS JOIN (SELECT coalesce(bool_and(whole_paths), true) AS whole_paths FROM hop_coverage) AS w
 GROUP BY qmgr, channel, dest_qmgr, w.whole_paths

@@ -4,10 +4,11 @@
 WITH told AS (
   SELECT date_trunc('DAY', valid_from) AS day, 'SNAPSHOT' AS change
   FROM snapshots
-  WHERE status = 'VALID' AND valid_from IS NOT NULL
+  WHERE status = 'VALID' AND valid_from IS NOT NULL AND TRUE /* time: valid_from */
   UNION ALL
   SELECT date_trunc('DAY', e.at) AS day, e.change
   FROM config_events AS e
+  WHERE TRUE /* time: e.at */
 )
 SELECT
   day,
@@ -16,6 +17,5 @@ SELECT
   count(*) FILTER (WHERE change = 'CHANGED') AS changed,
   count(*) FILTER (WHERE change = 'DELETED') AS deleted
 FROM told
-WHERE TRUE /* time: day */
 GROUP BY day
 ORDER BY day

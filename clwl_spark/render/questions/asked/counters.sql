@@ -2,11 +2,11 @@
 -- answers: The balancing history after the last batch. Among channels of weight 50, the lowest
 --   dest_seq_number is chosen next; with other weights, dest_seq_factor decides. behind is the gap
 --   to the queue manager's highest dest_seq_number: the larger it is, the longer the channel has
---   gone unused. messages is the total routed over the channel. Both cover only the puts of the
---   queue manager's own applications, and not the messages that it forwards as a gateway.
+--   gone unused. messages counts the period's messages for which the channel was chosen. After
+--   `clwl route --hops`, both include the messages that a gateway forwards.
 WITH carried AS (
   SELECT qmgr, dest_qmgr, channel, count(*) AS messages
-  FROM outcomes
+  FROM hop_outcomes
   WHERE reason = 0
   GROUP BY qmgr, dest_qmgr, channel
 )

@@ -1,11 +1,12 @@
 -- question: Which queue managers host a queue but received no messages for it?
 -- answers: One row per object, idle host and the rule that eliminated the host's last candidate,
---   with the number of messages put. If there is no rule, the host was a valid route but was never
---   chosen, because of low traffic, binding or CLWLMRUC.
+--   with the number of messages put. If there is no rule, the host was a valid route: its messages
+--   could not be sent, or it was never chosen, because of low traffic, binding or CLWLMRUC. `clwl ask
+--   unused-queues` lists the queues that nothing was put to.
 WITH received AS (
   SELECT object_type, object_name, object_qmgr, dest_qmgr, count(*) AS messages
   FROM hop_outcomes
-  WHERE reason = 0
+  WHERE final_reason = 0 AND (is_sent OR dest_qmgr = qmgr)
   GROUP BY object_type, object_name, object_qmgr, dest_qmgr
 )
 SELECT
@@ -18,6 +19,8 @@ SELECT
   count(DISTINCT h.qmgr) AS putting_queue_managers,
   w.whole_paths
 FROM host_verdicts AS h
+-- A put that names a queue manager chooses among gateways, which do not host its queue.
+JOIN route_plans AS p ON p.plan_id = h.plan_id AND p.kind = 'QUEUE'
 LEFT JOIN received AS r ON r.object_type = h.object_type AND r.object_name = h.object_name
   AND r.object_qmgr = h.object_qmgr AND r.dest_qmgr = h.dest_qmgr
 CROSS JOIN (SELECT coalesce(bool_and(whole_paths), true) AS whole_paths FROM plan_traffic) AS w

@@ -12,5 +12,5 @@ WITH named AS (
 SELECT
   put_time, qmgr, put_seq, hop, at_qmgr, object_name, dest_qmgr, channel, deciding_rule, disposition
 FROM named
-WHERE TRUE /* object: first_object */ AND TRUE /* time: put_time */
+WHERE TRUE /* object: first_object */
 ORDER BY put_time, qmgr, put_seq, hop, at_qmgr, object_name, dest_qmgr NULLS LAST

@@ -5,5 +5,5 @@ SELECT
   put_time, qmgr, put_seq, object_name, disposition, final_qmgr, final_queue, deciding_rule,
   snapshot_id, load_id, run_id
 FROM puts
-WHERE TRUE /* object: object_name */ AND TRUE /* time: put_time */
+WHERE TRUE /* object: object_name */
 ORDER BY put_time NULLS LAST, qmgr, put_seq, final_qmgr NULLS LAST, final_queue, disposition

@@ -2,7 +2,7 @@
 -- answers: Messages that could not be routed, grouped by error. NO_SNAPSHOT means that the put is
 --   older than the first valid snapshot, and UNKNOWN_... means an invalid value. DUPLICATE messages
 --   were already routed and need no action. Fix the others at their source and append them again
---   with a new put_seq. Messages rejected at a later hop N are in the table rejected_messages_hopN.
+--   with a new put_seq.
 SELECT
   qmgr,
   error,

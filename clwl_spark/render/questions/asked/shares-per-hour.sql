@@ -15,5 +15,4 @@ WITH compared AS (
 )
 SELECT object_name, object_qmgr, hour, dest_qmgr, channel, messages, share, points, hop, whole_paths
 FROM compared
-WHERE TRUE /* time: hour */
 ORDER BY object_name, object_qmgr, object_type, hour, hop, dest_qmgr, channel NULLS LAST

@@ -1,7 +1,7 @@
 -- question: When was each snapshot in effect, and did its failure rate change?
 -- answers: One row per snapshot, in time order. points is the change in failed_share from the
 --   previous valid snapshot, in percentage points. resets counts the queue managers whose balancing
---   history was reset. failed counts the puts that fail at any hop.
+--   history was reset. failed counts the messages that do not arrive.
 SELECT
   s.snapshot_id,
   s.status,
@@ -15,4 +15,5 @@ SELECT
   s.whole_paths
 FROM snapshot_history AS s
 LEFT JOIN snapshot_history AS b ON b.snapshot_id = s.previous_id
+WHERE TRUE /* time: s.valid_from, s.valid_until */
 ORDER BY s.valid_from NULLS LAST, s.snapshot_id

@@ -1,12 +1,16 @@
 -- question: Which cluster queues received no messages?
--- answers: Cluster queues in the latest valid snapshot that no message was routed to, with their
+-- answers: Cluster queues in the period's last snapshot that no message was routed to, with their
 --   number of hosts. SYSTEM queues and queue manager aliases are omitted. Either nothing puts to
 --   them, or `clwl ask idle-hosts` shows why their hosts were skipped. Without `clwl route --hops`,
 --   a queue behind another queue manager's alias is listed even if it receives messages.
 WITH newest AS (
   SELECT snapshot_id
-  FROM snapshot_history
-  WHERE status = 'VALID' AND valid_from IS NOT NULL AND valid_until IS NULL
+  FROM (SELECT *, CAST(NULL AS TIMESTAMP) AS valid_until FROM snapshots) AS s
+  WHERE status = 'VALID' AND valid_from IS NOT NULL AND TRUE /* time: valid_from, valid_until */
+    AND snapshot_id NOT IN (SELECT replaces FROM snapshot_replacements AS r JOIN snapshots AS s
+      ON s.snapshot_id = r.snapshot_id WHERE s.status = 'VALID')
+  ORDER BY valid_from DESC, snapshot_id DESC
+  LIMIT 1
 ),
 hosted AS (
   SELECT q.queue, q.cluster, count(DISTINCT q.qmgr) AS hosts,
