@@ -85,7 +85,7 @@ def killed(spark: SparkSession, tmp_path_factory: pytest.TempPathFactory) -> Kil
 _ROUTE_WEEK = f"""
 from glob import glob
 import clwl_spark as cw
-with cw.lake("lake", settings={{"engine": "embedded"}}) as lake:
+with cw.lake("lake", create=True, settings={{"engine": "embedded"}}) as lake:
     for day in {DAYS}:
         lake.ingest(f"{{day}}/dumps", day, valid_from="captured")
     lake.load(sorted(glob("*/exports/*")))
