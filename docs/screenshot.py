@@ -1,6 +1,5 @@
 """Rebuild the README's picture: `python docs/screenshot.py`. Needs Chromium."""
 
-import runpy
 import shutil
 import subprocess
 import sys
@@ -9,19 +8,21 @@ from pathlib import Path
 
 from playwright.sync_api import sync_playwright
 
+import clwl_spark as cw
+
 DOCS = Path(__file__).resolve().parent
-FAULTS = ("channel_stopped", "alias_mistyped", "xmitq_mistyped", "no_reader")
 CLWL = (sys.executable, "-m", "clwl_spark")
 
 
 def save_explorer(folder: str) -> None:
-    """Serve a generated estate with faults, and save the first page as a PNG."""
-    estates = runpy.run_path(str(DOCS.parent / "tests/support/estates.py"))
-    estate, _ = estates["Estate"](200).with_faults(len(FAULTS), FAULTS)
-    estate.write(f"{folder}/in")
-    estate.write_traffic(f"{folder}/puts.csv", 50_000)
-    for command in ("ingest in --snapshot today", "load puts.csv"):
-        subprocess.run([*CLWL, *command.split(), "--lake", "lake"], check=True, cwd=folder)  # noqa: S603
+    """Route the tests' week until its second broken day, and save the first page as a PNG."""
+    week = DOCS.parent / "tests/support/week.py"
+    subprocess.run([sys.executable, week, folder, "24", "3000"], check=True)  # noqa: S603
+    with cw.lake(f"{folder}/lake", create=True) as lake:
+        for day in ("monday", "tuesday", "wednesday"):
+            lake.ingest(f"{folder}/{day}/dumps", day, valid_from="captured")
+            lake.load(f"{folder}/{day}/exports")
+        lake.route(hops=10)
     words = [*CLWL, "serve", "--lake", "lake", "--port", "0", "--no-browser"]
     with (
         subprocess.Popen(words, stdout=subprocess.PIPE, text=True, cwd=folder) as server,  # noqa: S603
@@ -31,8 +32,9 @@ def save_explorer(folder: str) -> None:
             url = server.stdout.readline().split()[-1]
             browser = playwright.chromium.launch(executable_path=shutil.which("chromium"))
             page = browser.new_page(
-                viewport={"width": 1366, "height": 768}, device_scale_factor=1.5
+                viewport={"width": 1366, "height": 900}, device_scale_factor=1.5
             )
+            page.clock.set_fixed_time("2026-03-04T22:05:00Z")
             page.goto(url, wait_until="networkidle", timeout=120_000)
             page.screenshot(path=DOCS / "images/explorer.png")
         finally:

@@ -1240,13 +1240,20 @@ class OpenLake:
             return view_frames.create_views(self.tables)
 
     @checked
-    def report(self, out: str | Path) -> Path:
+    def report(
+        self, out: str | Path, *, since: TimeOption | None = None, until: TimeOption | None = None
+    ) -> Path:
         """Write an HTML report on the routed messages into the folder `out`, and return its path.
 
+        Args:
+            out: Folder for report.html.
+            since: Start of the period: a timestamp, a UTC date, or an age such as "2d".
+            until: End of the period, which is not included.
+
         Raises:
-            NothingRoutedError: No messages have been routed yet.
+            NothingRoutedError: The period has no routed messages.
         """
-        options = report.ReportOptions(as_path(out))
+        options = report.ReportOptions(as_path(out), since=since, until=until)
         return self._run(report.run, options).file
 
     @checked
@@ -1258,6 +1265,8 @@ class OpenLake:
         allow_host: Names = (),
         timeout: float = 60,
         browser: bool = False,
+        since: TimeOption | None = None,
+        until: TimeOption | None = None,
     ) -> RunningExplorer:
         """Start the browser explorer in the background. It never writes to the lake.
 
@@ -1271,6 +1280,8 @@ class OpenLake:
                 then required.
             timeout: Time limit for a request, in seconds.
             browser: Open the explorer in a browser.
+            since: Start of the period: a timestamp, a UTC date, or an age such as "2d".
+            until: End of the period, which is not included.
         """
         from clwl_spark.web import guard, server  # noqa: PLC0415  (FastAPI is slow to import)
 
@@ -1278,7 +1289,8 @@ class OpenLake:
             raise UsageError("port must be between 0 and 65535, and timeout must be above 0")
         names = as_names("allow_host", allow_host)
         access = guard.Access.for_address(host, names, os.environ.get("CLWL_TOKEN"))
-        app = server.create_app(self._context, access, server.RequestLimits(seconds=timeout))
+        context = self._context.during(TimeSpan.parse(since, until))
+        app = server.create_app(context, access, server.RequestLimits(seconds=timeout))
         listener = server.listen(host, port)
         explorer = RunningExplorer(
             server.url_of(listener, access), server.server_for(app), listener

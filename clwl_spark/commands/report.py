@@ -6,7 +6,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, TextParts, flag
+from clwl_spark.commands.base.flags import PeriodOptions
+from clwl_spark.commands.base.options import REQUIRED, TableAccess, TextParts, flag
 from clwl_spark.commands.base.runner import Common, execute
 from clwl_spark.errors import UsageError
 
@@ -18,7 +19,7 @@ _SHOWN_CAUSES: Final = 5
 
 
 @dataclass(frozen=True)
-class ReportOptions(Options):
+class ReportOptions(PeriodOptions):
     out: Path = flag("--out DIR", "Folder to write report.html to.", default=REQUIRED, kind=Path)
 
     def __post_init__(self) -> None:
@@ -47,31 +48,36 @@ def run(context: Context, options: ReportOptions) -> ReportResult:
     """Write an HTML report on the routed messages as report.html in the --out folder."""
     from clwl_spark.render.report.write import write_report
 
-    return write_report(context, options.out)
+    return write_report(context.during(options.span), options.out)
 
 
 def show(_context: Context, _options: ReportOptions, result: ReportResult) -> TextParts:
     """Yield a terminal summary of the HTML report: verdict, totals, main causes and file name."""
-    from clwl_spark.render.report.write import totals_text
+    from clwl_spark.render.report.write import cause_lines, totals_text
     from clwl_spark.render.verdicts import verdict_lines
 
-    yield from verdict_lines(result.traffic.assessment)
+    history = result.traffic.history
+    yield from verdict_lines(result.traffic.now)
+    yield history.routed.period.text
     yield totals_text(result.data)
-    causes = (result.causes or result.surprises)[:_SHOWN_CAUSES]
-    yield from (f"  {at}. {x.summary}" for at, x in enumerate(causes, 1))
+    yield from cause_lines(history, _SHOWN_CAUSES)
+    if not history.causes:
+        yield from (
+            f"  {at}. {x.summary}" for at, x in enumerate(result.surprises[:_SHOWN_CAUSES], 1)
+        )
     yield f"Report: {result.file}"
 
 
 def main(common: Common, options: ReportOptions) -> int:
     """Write an HTML report on the routed messages: the verdict, its causes and a map of the flows.
 
-    The report is a saved copy of the explorer's views, with the shares and rules of the first hop.
+    The report shows arrivals and failures over time, what is broken now and what was repaired.
     It is one file that works offline and can be printed.
 
     [bold]Examples[/bold]
 
     clwl report --lake build/lake --out build/report
 
-    clwl report --lake build/lake --out build/report --json
+    clwl report --lake build/lake --out build/report --since 2026-03-03 --until 2026-03-04
     """
     return execute(common, options, run, show)

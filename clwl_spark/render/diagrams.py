@@ -191,12 +191,18 @@ class _Node(NamedTuple):
     cluster: str = ""
 
 
-class _Stream(NamedTuple):
+class Stream(NamedTuple):
     """The messages from one sender through one queue to one host, now and before a change."""
 
     nodes: tuple[_Node, _Node, _Node]
     amount: float
     before: float = 0.0
+
+    @classmethod
+    def of(cls, put: Put, host: str, disposition: str, state: str, amount: float) -> "Stream":
+        """Build the stream of a put's messages that end in one way on one queue manager."""
+        end = _Node(host, "", disposition, state)
+        return cls((_Node(put.qmgr), _Node(put.object_name, put.object_type), end), amount)
 
 
 def build_flow_map(
@@ -211,8 +217,16 @@ def build_flow_map(
         before: the same flows before a change. Each host then has its earlier amount too.
         max_nodes: the size above which a column is shortened.
     """
-    streams = [*_streams(flows), *(_Stream(x.nodes, 0.0, x.amount) for x in _streams(before))]
-    cluster_of = _cluster_lookup(network, streams)
+    streams = [*_streams(flows), *(Stream(x.nodes, 0.0, x.amount) for x in _streams(before))]
+    return map_streams(network, streams, max_nodes) | {
+        "flow_count": len({(x.put.qmgr, x.put.target, x.put.object_type) for x, _ in flows}),
+        "has_before": bool(before),
+    }
+
+
+def map_streams(network: Network | None, streams: Sequence[Stream], max_nodes: int) -> Row:
+    """Return a flow map's `columns`, `links` and `totals`. `network` supplies the clusters."""
+    cluster_of = _cluster_lookup(network, streams) if network else lambda _: ""
     displayed = [_group_minor_nodes(streams, at, cluster_of, max_nodes) for at in range(3)]
     columns: list[dict[_Node, Row]] = [{}, {}, {}]
     for at, (column, nodes) in enumerate(zip(columns, displayed, strict=True)):
@@ -241,12 +255,10 @@ def build_flow_map(
         "columns": [[*x.values()] for x in columns],
         "links": rows(links.items(), "from", "to", "disposition", "state"),
         "totals": rows(totals.items(), "disposition", "state"),
-        "flow_count": len({(x.put.qmgr, x.put.target, x.put.object_type) for x, _ in flows}),
-        "has_before": bool(before),
     }
 
 
-def _streams(flows: Weighted) -> Iterator[_Stream]:
+def _streams(flows: Weighted) -> Iterator[Stream]:
     """Yield a diagram's sender-queue-host links with message counts, one per put and fate."""
     for flow, messages in flows:
         put, problems = flow.put, flow.problems
@@ -255,12 +267,10 @@ def _streams(flows: Weighted) -> Iterator[_Stream]:
         for ending, share in (*flow.endings.items(), *failed_copies):
             state = ending_state(ending)
             state = "unknown" if is_unsure and state == "ok" else state
-            host = _Node(ending.qmgr, "", ending.disposition.value, state)
-            nodes = (_Node(put.qmgr), _Node(put.object_name, put.object_type), host)
-            yield _Stream(nodes, share * messages)
+            yield Stream.of(put, ending.qmgr, ending.disposition.value, state, share * messages)
 
 
-def _cluster_lookup(network: Network, streams: Sequence[_Stream]) -> Callable[[_Node], str]:
+def _cluster_lookup(network: Network, streams: Sequence[Stream]) -> Callable[[_Node], str]:
     """Return a function that gives the MQ cluster to group a diagram's node under.
 
     A queue manager gets its first cluster by name, and a queue that of its busiest host.
@@ -271,7 +281,7 @@ def _cluster_lookup(network: Network, streams: Sequence[_Stream]) -> Callable[[_
 
 
 def _group_minor_nodes(
-    streams: Sequence[_Stream], column: int, cluster_of: Callable[[_Node], str], max_nodes: int
+    streams: Sequence[Stream], column: int, cluster_of: Callable[[_Node], str], max_nodes: int
 ) -> dict[_Node, _Node]:
     """Shorten a diagram's column by merging its least important nodes, mostly by cluster.
 

@@ -65,6 +65,7 @@ class FlowMap:
         facts = {
             "snapshot_id": paths.network.snapshot_id,
             "unit": "message" if selection.is_recorded else "flow",
+            "is_routed": False,
             "not_followed": selection.not_followed,
             "split": queue_split(queue, flows, paths.rule_set.algorithm) if queue else [],
         }

@@ -31,11 +31,19 @@ from clwl_spark.pipeline.skipped import skipped_json, watching_skipped
 from clwl_spark.render.report.traffic import whole_path_traffic
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
+from clwl_spark.time_options import TimeSpan
 from clwl_spark.web import objects
 from clwl_spark.web import queries as q
 from clwl_spark.web.actions import suggest_actions
 from clwl_spark.web.cluster_map import cluster_map
-from clwl_spark.web.flows import draw_flows, explain_change, find_dependents, put_path, trace_change
+from clwl_spark.web.flows import (
+    draw_flows,
+    draw_routed,
+    explain_change,
+    find_dependents,
+    put_path,
+    trace_change,
+)
 from clwl_spark.web.schemas import responses
 from clwl_spark.web.search import explain_code, search
 
@@ -102,6 +110,14 @@ class Explorer:
     workers: RequestThreads
     replays: RequestThreads
 
+    def during(self, period: q.Period) -> "Explorer":
+        """Return a copy that reads only a request's period, or fail with HTTP 400."""
+        try:
+            span = TimeSpan.parse(period.since or None, period.until or None)
+        except UsageError as error:
+            raise HTTPException(HTTPStatus.BAD_REQUEST, str(error)) from error
+        return replace(self, context=self.context.during(span))
+
     async def answer(self, query: Callable[[Context], HasJson], **extra: object) -> Response:
         """Run a query on a worker thread and return its JSON response, or raise `HTTPException`."""
         text = await self.workers.submit(lambda: self.run(query, self.context, **extra))
@@ -123,6 +139,8 @@ class Explorer:
             message = detail or f"unexpected {type(error).__name__}; see the output of clwl serve"
             raise HTTPException(HTTPStatus.INTERNAL_SERVER_ERROR, message) from error
         extra["engine"] = str(context.engine)
+        if (span := context.lake.span) and "period" not in document:
+            extra["period"] = span.to_json()
         marked = [x | extra for x in document] if isinstance(document, list) else document | extra
         return json.dumps(marked, default=str)
 
@@ -163,13 +181,13 @@ async def get_lake(app: _App) -> Response:
 @router.get("/overview", responses=responses("overview"))
 async def get_overview(app: _App, query: Annotated[q.InSnapshot, Query()]) -> Response:
     """List the clusters, the unhealthy channels, and the unavailable members and instances."""
-    return await app.answer(lambda x: objects.snapshot_overview(x, query.snapshot))
+    return await app.during(query).answer(lambda x: objects.snapshot_overview(x, query.snapshot))
 
 
 @router.get("/diagnose", responses=responses("diagnose"))
 async def get_diagnosis(app: _App, query: Annotated[q.InSnapshot, Query()]) -> Response:
     """Return the document of `clwl diagnose --json`."""
-    return await app.answer(lambda x: diagnose_snapshot(x, query.snapshot))
+    return await app.during(query).answer(lambda x: diagnose_snapshot(x, query.snapshot))
 
 
 @router.get("/split", responses=responses("split"))
@@ -178,13 +196,13 @@ async def get_split(app: _App, query: Annotated[q.PutQuery, Query()]) -> Respons
     symptom = Symptom(None, query.qmgr, query.object_name, query.object_qmgr, query.object_type)
     if not symptom.put_to_explain:
         raise HTTPException(HTTPStatus.BAD_REQUEST, "qmgr and object_name must not be blank")
-    return await app.answer(lambda x: diagnose_snapshot(x, query.snapshot, symptom))
+    return await app.during(query).answer(lambda x: diagnose_snapshot(x, query.snapshot, symptom))
 
 
 @router.post("/diagnose", responses=responses("diagnose"))
 async def post_diagnosis(app: _App, evidence: q.Evidence) -> Response:
     """Diagnose the snapshot with further evidence. `in_upload` marks the causes that it shows."""
-    return await app.answer(lambda x: _diagnose_uploads(x, evidence))
+    return await app.during(evidence).answer(lambda x: _diagnose_uploads(x, evidence))
 
 
 @dataclass(frozen=True, slots=True)
@@ -218,8 +236,8 @@ def _diagnose_uploads(context: Context, evidence: q.Evidence) -> _UploadDiagnosi
 
 @router.get("/flows", responses=responses("flows"))
 async def get_flows(app: _App, query: Annotated[q.Flows, Query()]) -> Response:
-    """Return flows as senders, queues and hosts, with the amount and disposition of each link."""
-    return await app.answer(lambda x: draw_flows(x, **query.model_dump()))
+    """Estimate the flows under one snapshot, as links between senders, queues and hosts."""
+    return await app.during(query).answer(lambda x: draw_flows(x, **query.model_dump()))
 
 
 @router.get("/code", responses=responses("code"))
@@ -231,86 +249,96 @@ async def get_code(app: _App, query: Annotated[q.Code, Query()]) -> Response:
 @router.get("/estate", responses=responses("estate"))
 async def get_estate(app: _App, query: Annotated[q.InSnapshot, Query()]) -> Response:
     """Return all queue managers in groups, with their health and the channels between them."""
-    return await app.answer(lambda x: objects.estate_map(x, query.snapshot))
+    return await app.during(query).answer(lambda x: objects.estate_map(x, query.snapshot))
 
 
 @router.get("/channel", responses=responses("channel"))
 async def get_channel(app: _App, query: Annotated[q.Named, Query()]) -> Response:
     """List a channel's definitions, and its status on each sender."""
-    return await app.answer(lambda x: objects.describe_channel(x, query.name, query.snapshot))
+    return await app.during(query).answer(
+        lambda x: objects.describe_channel(x, query.name, query.snapshot)
+    )
 
 
 @router.get("/dependents", responses=responses("dependents"))
 async def get_dependents(app: _App, query: Annotated[q.Used, Query()]) -> Response:
     """List the flows that use an object at any hop, and what its outage would do to each."""
-    return await app.answer(lambda x: find_dependents(x, **query.model_dump()))
+    return await app.during(query).answer(lambda x: find_dependents(x, **query.model_dump()))
 
 
 @router.get("/path", responses=responses("path"))
 async def get_path(app: _App, query: Annotated[q.RoundTrip, Query()]) -> Response:
     """Return the verdict on a put and its replies, and their hops as diagrams."""
-    return await app.answer(lambda x: put_path(x, query.for_trace(), query.change))
+    return await app.during(query).answer(lambda x: put_path(x, query.for_trace(), query.change))
 
 
 @router.get("/actions", responses=responses("actions"))
 async def get_actions(app: _App, query: Annotated[q.Changeable, Query()]) -> Response:
     """Suggest values for the `change` parameter."""
-    return await app.answer(lambda x: suggest_actions(x, query))
+    return await app.during(query).answer(lambda x: suggest_actions(x, query))
 
 
 @router.post("/review", responses=responses("review"))
 async def post_review(app: _App, script: q.Script) -> Response:
     """Return the document of `clwl review --script --json`, with the back-out."""
     texts, qmgr = {"script": script.text}, script.qmgr or None
-    return await app.answer(lambda x: review_text(x, texts, script.snapshot, qmgr=qmgr))
+    return await app.during(script).answer(
+        lambda x: review_text(x, texts, script.snapshot, qmgr=qmgr)
+    )
 
 
 @router.get("/map", responses=responses("map"))
 async def get_map(app: _App, query: Annotated[q.MapArea, Query()]) -> Response:
     """Return queue managers, cluster outlines and channels; in a large snapshot, only some."""
-    return await app.answer(lambda x: cluster_map(x, **query.model_dump()))
+    return await app.during(query).answer(lambda x: cluster_map(x, **query.model_dump()))
 
 
 @router.get("/search", responses=responses("search"))
 async def get_search(app: _App, query: Annotated[q.Search, Query()]) -> Response:
     """Find objects, host names, reason codes, log message IDs and the IDs of routed messages."""
-    return await app.answer(lambda x: search(x, query.text, query.snapshot, query.kind))
+    return await app.during(query).answer(
+        lambda x: search(x, query.text, query.snapshot, query.kind)
+    )
 
 
 @router.get("/queue-manager", responses=responses("queue-manager"))
 async def get_queue_manager(app: _App, query: Annotated[q.Named, Query()]) -> Response:
     """List a queue manager's channels, queues and topics."""
-    return await app.answer(lambda x: objects.describe_qmgr(x, query.name, query.snapshot))
+    return await app.during(query).answer(
+        lambda x: objects.describe_qmgr(x, query.name, query.snapshot)
+    )
 
 
 @router.get("/instances", responses=responses("instances"))
 async def get_instances(app: _App, query: Annotated[q.Named, Query()]) -> Response:
     """List the definitions of a queue or topic string, and its likely senders."""
-    return await app.answer(lambda x: objects.describe_object(x, query.name, query.snapshot))
+    return await app.during(query).answer(
+        lambda x: objects.describe_object(x, query.name, query.snapshot)
+    )
 
 
 @router.get("/explain", responses=responses("explain"))
 async def get_explain(app: _App, query: Annotated[q.PutQuery, Query()]) -> Response:
     """Return the document of `clwl explain --json`."""
-    return await app.answer(lambda x: explain.run(x, query.for_explain()))
+    return await app.during(query).answer(lambda x: explain.run(x, query.for_explain()))
 
 
 @router.get("/trace", responses=responses("trace"))
 async def get_trace(app: _App, query: Annotated[q.PutQuery, Query()]) -> Response:
     """Return the document of `clwl trace --json`."""
-    return await app.answer(lambda x: trace.run(x, query.for_trace()))
+    return await app.during(query).answer(lambda x: trace.run(x, query.for_trace()))
 
 
 @router.get("/what-if", responses=responses("what-if"))
 async def get_what_if(app: _App, query: Annotated[q.Changes, Query()]) -> Response:
     """Return the document of `clwl what-if --method plans --json`."""
-    return await app.answer(lambda x: what_if.run(x, query.for_what_if()))
+    return await app.during(query).answer(lambda x: what_if.run(x, query.for_what_if()))
 
 
 @router.get("/what-if/explain", responses=responses("what-if/explain"))
 async def get_changed_explain(app: _App, query: Annotated[q.ChangedPut, Query()]) -> Response:
     """Return the document of `clwl explain --json` twice, as `before` and `after`."""
-    return await app.answer(
+    return await app.during(query).answer(
         lambda x: explain_change(x, query.for_what_if().proposal(), query.for_explain())
     )
 
@@ -318,7 +346,7 @@ async def get_changed_explain(app: _App, query: Annotated[q.ChangedPut, Query()]
 @router.get("/what-if/trace", responses=responses("what-if/trace"))
 async def get_changed_trace(app: _App, query: Annotated[q.ChangedPut, Query()]) -> Response:
     """Return the document of `clwl trace --json` twice, as `before` and `after`."""
-    return await app.answer(
+    return await app.during(query).answer(
         lambda x: trace_change(x, query.for_what_if().proposal(), query.for_trace())
     )
 
@@ -334,6 +362,7 @@ async def post_replay(app: _App, query: Annotated[q.Changes, Query()]) -> Respon
     The response is JSON Lines: several `{"progress": {"stage", "done", "total"}}`, and last either
     `{"error": ...}` or `{"result": ...}` with the document of `clwl what-if --json`.
     """
+    app = app.during(query)
     progress: dict[str, object] = {"stage": "starting", "done": 0, "total": 0}
 
     def on_progress(stage: str, done: int, total: int) -> None:
@@ -363,25 +392,33 @@ async def post_replay(app: _App, query: Annotated[q.Changes, Query()]) -> Respon
 @router.get("/findings", responses=responses("findings"))
 async def get_findings(app: _App, query: Annotated[q.InSnapshot, Query()]) -> Response:
     """List the lint findings and the gate failures of the latest validation, by object."""
-    return await app.answer(lambda x: objects.gate_findings(x, query.snapshot))
+    return await app.during(query).answer(lambda x: objects.gate_findings(x, query.snapshot))
 
 
 @router.get("/diff", responses=responses("diff"))
 async def get_diff(app: _App, query: Annotated[q.SnapshotPair, Query()]) -> Response:
     """Return the document of `clwl diff --json`."""
-    return await app.answer(lambda x: diff.run(x, diff.DiffOptions(query.before, query.after)))
+    return await app.during(query).answer(
+        lambda x: diff.run(x, diff.DiffOptions(query.before, query.after))
+    )
 
 
 @router.get("/diff/review", responses=responses("diff/review"))
 async def get_diff_review(app: _App, query: Annotated[q.SnapshotPair, Query()]) -> Response:
     """Return the document of `clwl review BEFORE AFTER --json` for two snapshots."""
-    return await app.answer(lambda x: review_snapshots(x, query.before, query.after))
+    return await app.during(query).answer(lambda x: review_snapshots(x, query.before, query.after))
 
 
 @router.get("/traffic", responses=responses("traffic"))
-async def get_traffic(app: _App) -> Response:
+async def get_traffic(app: _App, query: Annotated[q.Period, Query()]) -> Response:
     """Summarise the routed messages: how they end, over time, by put and by failure."""
-    return await app.answer(whole_path_traffic)
+    return await app.during(query).answer(whole_path_traffic)
+
+
+@router.get("/traffic/flows", responses=responses("traffic/flows"))
+async def get_routed_flows(app: _App, query: Annotated[q.RoutedFlows, Query()]) -> Response:
+    """Return the routed messages as /api/flows does, each under the snapshot of its own time."""
+    return await app.during(query).answer(lambda x: draw_routed(x, **query.model_dump()))
 
 
 @router.get("/where", responses=responses("where"))

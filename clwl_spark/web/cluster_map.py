@@ -12,7 +12,7 @@ from clwl_spark.mq.vocabulary import STATUS_TIERS
 from clwl_spark.pipeline.context import Context
 from clwl_spark.render.diagrams import layout_clusters
 from clwl_spark.render.estate import IS_SENDER, Document, Inventory
-from clwl_spark.render.report.traffic import first_hop_traffic
+from clwl_spark.render.report.traffic import channel_load
 from clwl_spark.rows import Row
 from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_SENDERS
 from clwl_spark.tables import columns as c
@@ -53,7 +53,7 @@ def cluster_map(
         around: the queue managers to show of a large snapshot. One is shown with its neighbours.
         cluster: without `around`, show the most troubled or else busiest member of this cluster.
     """
-    objects, sent = snapshot_inventory(context, snapshot), first_hop_traffic(context).by_channel
+    objects, sent = snapshot_inventory(context, snapshot), channel_load(context)
     drawn, centre = list(objects.receivers), None
     if len(drawn) > _MAX_DRAWN:
         around = [x for x in dict.fromkeys(around) if x in objects.receivers]

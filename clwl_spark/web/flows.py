@@ -27,9 +27,11 @@ from clwl_spark.paths.verdicts import assess
 from clwl_spark.pipeline.context import TRAFFIC_TABLES, Context
 from clwl_spark.render.diagrams import MAX_NODES, ending_state, path_diagram
 from clwl_spark.render.flow_map import FlowMap, Selection, all_flows, flows_of_cause, sample_puts
+from clwl_spark.render.report.traffic import period_history
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.views import check_qmgr
 from clwl_spark.tables import columns as c
+from clwl_spark.web.change_effect import change_effect
 
 _Answer = TypeVar("_Answer", Explanation, Trace)
 _MAX_LISTED: Final = 2_000
@@ -242,6 +244,12 @@ def _flow_row(paths: Paths, flow: Flow) -> Row:
     }
 
 
+def draw_routed(context: Context, cause: str, *, estimate: bool, unfold: bool) -> FlowMap:
+    """Build the diagram of the period's routed messages, or of those of one cause."""
+    max_nodes = _MAX_UNFOLDED if unfold else MAX_NODES
+    return period_history(context).flow_map(cause, estimate=estimate, max_nodes=max_nodes)
+
+
 def draw_flows(
     context: Context,
     kind: str = "",
@@ -280,7 +288,8 @@ def draw_flows(
             is_recorded = bool(traffic)
         after = Selection([(x.after, x.messages) for x in changes], is_recorded, left_out)
         before = [(x.before, x.messages) for x in changes]
-        return FlowMap.of(paths, after, before, queue, max_nodes)
+        drawn = FlowMap.of(paths, after, before, queue, max_nodes)
+        return FlowMap(drawn.document | {"effect": change_effect(changes)})
 
     if kind or change:
         return draw()

@@ -27,6 +27,7 @@ from clwl_spark.render.estate import (
     map_estate,
     sender_channels,
 )
+from clwl_spark.render.report.history import routed_endings
 from clwl_spark.render.report.traffic import first_hop_traffic
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
@@ -38,6 +39,7 @@ from clwl_spark.tables import (
     CLUSTER_SENDERS,
     GATE_FAILURES,
     GATE_RESULTS,
+    HOPS,
     MESSAGE_CHANNELS,
     MESSAGES,
     OUTCOMES,
@@ -92,7 +94,9 @@ class LakeContents(Document):
 def lake_contents(context: Context) -> LakeContents:
     """List a lake's snapshots, and whether it has messages and outcomes; cheap enough to poll."""
     lake = context.source
-    states = table_states(lake, [x.name for x in (SNAPSHOTS, GATE_RESULTS, MESSAGES, OUTCOMES)])
+    states = table_states(
+        lake, [x.name for x in (SNAPSHOTS, GATE_RESULTS, MESSAGES, OUTCOMES, HOPS)]
+    )
     ordered = _cached_snapshot_catalog(context).ordered if lake.exists(SNAPSHOTS.name) else []
     SnapshotCatalog(lake.root, ordered).note_skipped()
     heads = [x for x in ordered if not x.being_written]
@@ -139,7 +143,10 @@ class Overview(Document):
 
 def snapshot_overview(context: Context, snapshot: str | None = None) -> Overview:
     """List a snapshot's unhealthy channels, suspended qmgrs, and put-disabled or unread queues."""
-    objects, sent = snapshot_inventory(context, snapshot), first_hop_traffic(context).by_channel
+    objects, waiting = snapshot_inventory(context, snapshot), Counter[tuple[str, str]]()
+    if objects.unhealthy and context.lake.exists(OUTCOMES.name):
+        for ending, messages in routed_endings(context).counts.problems:
+            waiting[ending.qmgr, ending.channel] += round(messages)
     is_shared = pc.field(c.CLUSTER) != ""
     unread = objects.rows(QUEUE_STATUS, pc.field(c.IPPROCS) == 0)
     names = pa.array({x[c.QUEUE] for x in unread}, pa.string())
@@ -151,7 +158,7 @@ def snapshot_overview(context: Context, snapshot: str | None = None) -> Overview
         "channels": sorted(
             objects.unhealthy,
             key=lambda x: (
-                -sent[x[c.QMGR], x[c.CHANNEL], x[c.REMOTE_QMGR]],
+                -waiting[x[c.QMGR], x[c.CHANNEL]],
                 -STATUS_TIERS[x[c.STATUS]],
             ),
         ),

@@ -14,7 +14,26 @@ class _Query(BaseModel):
     model_config = ConfigDict(extra="forbid", use_enum_values=True, validate_default=True)
 
 
-class InSnapshot(_Query):
+class Period(_Query):
+    """The traffic to read. `Explorer.during` applies it, so it is left out of `model_dump`."""
+
+    since: str | None = Field(
+        None, exclude=True, description="Read only puts from this timestamp, UTC date or age on."
+    )
+    until: str | None = Field(None, exclude=True, description="Read only puts before this time.")
+
+
+class RoutedFlows(Period):
+    """The routed messages to draw."""
+
+    cause: str = Field("", description="ID of a cause in /api/traffic. Default: all messages.")
+    estimate: bool = Field(
+        default=False, description="Follow the period's puts under the latest snapshot instead."
+    )
+    unfold: bool = Field(default=False, description="Name up to 150 nodes in each column.")
+
+
+class InSnapshot(Period):
     """A question about one snapshot."""
 
     snapshot: str | None = Field(None, description="Snapshot. Default: the latest valid one.")
@@ -159,7 +178,7 @@ class Message(_Query):
     message: str = Field(description="QM:PUT_SEQ, or the message ID in hexadecimal.")
 
 
-class SnapshotPair(_Query):
+class SnapshotPair(Period):
     """Two snapshots to compare."""
 
     before: str = Field(description="The snapshot to compare with.")

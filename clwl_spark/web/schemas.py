@@ -11,6 +11,7 @@ from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.findings import Impact
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.render.estate import STATES
+from clwl_spark.render.report.causes import GROUPS
 
 _Shape = dict[str, Any]
 _TYPES: Final[dict[object, str]] = {
@@ -68,7 +69,7 @@ _TRACE: _Shape = {
 }
 _SIDES = _all(float, "before after")
 _LINE: _Shape = {"file": str, "line": int}
-_COUNTS = _all(int, "recorded_messages undelivered_messages flows log_entries")
+_COUNTS = _all(int, "recorded_messages estimated_messages undelivered_messages flows log_entries")
 _COMMAND = _LINE | _all(str, "qmgr command written difference") | {"removed": bool}
 _FINDINGS = [
     {
@@ -123,7 +124,8 @@ _CAUSE: _Shape = {
     **_all(bool, "may_be_deliberate in_upload?"),
     **_all(int, "messages flow_count"),
     "counts": _COUNTS,
-    "flows": [_PUT | _all(float, "share messages")],
+    "root_causes": [_all(str, "cause cause_qmgr cause_object")],
+    "flows": [_PUT | _all(float, "share messages estimated")],
     "evidence": [_LINE | {"text": str}],
 }
 _REVIEW: _Shape = {
@@ -143,11 +145,16 @@ _RECEIVER = _all(str, "qmgr channel cluster") | {"suspended": bool, "clwlwght": 
 _QUEUE = _all(str, "qmgr queue qtype? cluster?") | _all(int, "curdepth? ipprocs?")
 _OBJECTS: _Shape = {"queues": [_QUEUE], "topics": [_all(str, "qmgr topic topicstr? cluster?")]}
 _MEMBER: _Shape = {"qmgr": str, "repository_of": [str]}
-_COMMON: _Shape = {"engine": str, "skipped_snapshots?": [_all(str, "snapshot_id reason used?")]}
+_COMMON: _Shape = {
+    "period?": _all(str, "since? until? first_put? last_put?"),
+    "engine": str,
+    "skipped_snapshots?": [_all(str, "snapshot_id reason used?")],
+}
 
 _DIAGNOSIS = {
     **_VERDICT,
     "snapshot_id": str,
+    "scope": str,
     "causes": [_CAUSE],
     "folded": [{"impact": str, "count": int, "examples": [_CAUSE]}],
     "examined": _all(int, "qmgrs qmgrs_with_status flows messages") | {"text": str},
@@ -207,7 +214,11 @@ _DOCUMENTS: Final[dict[str, _Shape]] = {
         "snapshot_id": str,
         "unit": {"message", "flow"},
         **_all(int, "flow_count not_followed"),
-        "has_before": bool,
+        **_all(bool, "has_before is_routed"),
+        "effect?": {
+            **_all(float, "rerouted stopped not_put unread repaired"),
+            "queues": [_all(str, "queue from to") | _all(float, "rerouted stopped")],
+        },
         "columns": [
             [
                 _all(str, "id name object_type disposition state cluster")
@@ -298,6 +309,18 @@ _DOCUMENTS: Final[dict[str, _Shape]] = {
         **_all(int, "outcomes failed"),
         "dispositions": [{"disposition": {*Disposition}, "messages": float}],
         "dispositions_expected": bool,
+        "now": _VERDICT,
+        "diagnosis?": _DIAGNOSIS,
+        "history": {
+            **_all(float, "messages not_arrived bucket_seconds"),
+            "causes": [
+                _CAUSE
+                | _all(str, "id status_text first_put? last_put? snapshot_id?")
+                | {"status": {*GROUPS}, "routed_messages": float, "qmgrs": [str]}
+            ],
+            "bars": [_all(str, "from result cause") | {"messages": float}],
+            "marks": [_all(str, "snapshot_id valid_from base?") | {"count": int}],
+        },
         "problems": [_ENDING | {"messages": float}],
         "problems_by_cause": [_ENDING | {"messages": float, "qmgrs": str}],
         "rejected": {"*": int},
@@ -310,6 +333,7 @@ _DOCUMENTS: Final[dict[str, _Shape]] = {
 }
 _RESPONSES: Final[_Shape] = {
     **{name: shape | _COMMON for name, shape in _DOCUMENTS.items()},
+    "traffic/flows": {x: y for x, y in _DOCUMENTS["flows"].items() if x != "snapshot_id"} | _COMMON,
     "where": [
         {
             **_COMMON,

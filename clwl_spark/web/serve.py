@@ -6,12 +6,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from threading import Thread
 
-from clwl_spark.commands.base.options import Options, TableAccess, flag
+from clwl_spark.commands.base.flags import PeriodOptions
+from clwl_spark.commands.base.options import TableAccess, flag
 from clwl_spark.commands.base.runner import LakeOrFiles, load_settings, open_lake
 
 
 @dataclass(frozen=True)
-class ServeOptions(Options):
+class ServeOptions(PeriodOptions):
     port: int | None = flag(
         "--port N",
         "Port to listen on. Default: 8414, or any free port if that one is in use.",
@@ -75,7 +76,7 @@ def main(common: LakeOrFiles, options: ServeOptions) -> int:
         open_lake(common, options, tables=tables) as (context, screen),
     ):
         limits, url = server.RequestLimits(seconds=options.timeout), server.url_of(listener, access)
-        app = server.create_app(context, access, limits, common.config)
+        app = server.create_app(context.during(options.span), access, limits, common.config)
         screen.document({"url": url})
         if not common.as_json:
             # Not through `show`, which would wrap a long URL and print nothing with --quiet.

@@ -24,6 +24,7 @@ from clwl_spark.errors import UsageError
 from clwl_spark.filesystem.locations import without_secrets
 from clwl_spark.mq.syntax import quote_name
 from clwl_spark.pipeline.context import Context
+from clwl_spark.render.report.traffic import whole_path_traffic
 from clwl_spark.version import __version__
 from clwl_spark.web.api import Explorer, RequestThreads, router
 from clwl_spark.web.flows import draw_flows
@@ -88,7 +89,9 @@ def _warm_up(context: Context) -> None:
     """Fill the web server's caches with typical queries on the latest snapshot; ignore errors."""
     with suppress(Exception):  # a request that meets the same problem reports it
         estate_map(context)
-        if recorded_puts(context, by_persistence=True):
+        if whole_path_traffic(context).first_hops.outcomes == 0 and recorded_puts(
+            context, by_persistence=True
+        ):
             draw_flows(context)
         snapshot_paths(context, None).explore(recorded_puts(context))
         qmgr = next(iter(snapshot_inventory(context, None).receivers))

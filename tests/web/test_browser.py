@@ -82,8 +82,8 @@ def test_an_incident_from_the_search_to_a_shared_fix(page, client):
     ("queue", "action", "expected"),
     [
         ("ORDERS", "Stop its consumers", "100.0% of these puts go to an instance without a reader"),
-        ("ORDERS", "Put-disable this instance", "Puts that lose their last route"),
-        ("ORDERS", "End the queue manager", "Puts that lose their last route"),
+        ("ORDERS", "Put-disable this instance", "no other host takes over"),
+        ("ORDERS", "End the queue manager", "no other host takes over"),
         ("ORDERS", "Suspend it in SALES", "Rule 7"),
         ("ORDERS", "Stop the channel", "messages wait"),
         ("lower.case", "Put-disable this instance", "ALTER QLOCAL('lower.case') PUT(DISABLED)"),

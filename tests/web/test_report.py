@@ -48,16 +48,16 @@ def test_every_screen_has_the_same_counts_and_the_same_worst_cause(spark, routed
     served_lakes.cli.main(["diagnose", "--lake", str(routed), "--json"])
     terminal = json.loads(capsys.readouterr().out)
     with served_lakes.serving(spark, routed) as client:
-        for name in ("traffic", "diagnose", "flows", "estate"):
+        for name in ("traffic", "traffic/flows", "estate"):
             assert client.get(name) == saved[name] | {"engine": terminal["engine"]}, name
         for view in ("", "traffic", "findings"):
             page.goto(f"{client.url}?view={view}")
             expect(page.locator(".card:visible").first).to_contain_text("Z1B1")
-    assert terminal["causes"] == written["causes"] == saved["diagnose"]["causes"]
+    assert terminal["causes"] == written["causes"] == saved["traffic"]["diagnosis"]["causes"]
     for key in ("verdict_text", "dispositions"):
         assert written[key] == saved["traffic"][key]
     counts = {x["disposition"]: x["messages"] for x in written["dispositions"]}
-    assert counts == {x["disposition"]: x["amount"] for x in saved["flows"]["totals"]}
+    assert counts == {x["disposition"]: x["amount"] for x in saved["traffic/flows"]["totals"]}
     assert counts == {"waiting": 90, "dead_lettered": 50, "delivered": 110}
     assert re.search(r"140 of 250 .* 90 are waiting .*Z1B1", written["verdict_text"])
 

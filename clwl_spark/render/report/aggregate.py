@@ -83,7 +83,13 @@ class NothingRoutedError(InputError):
 
     def __init__(self, lake: Lake) -> None:
         command = shlex.join(["clwl", "route", lake.option, lake.root])
-        super().__init__(f"nothing was routed yet in lake {lake.root}. Run `{command}` first")
+        text = f"nothing was routed yet in lake {lake.root}. Run `{command}` first"
+        if lake.span:
+            text = (
+                f"lake {lake.root} has no routed messages {lake.span.text}. Specify another "
+                f"period, or run `{command}` first"
+            )
+        super().__init__(text)
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,13 +143,13 @@ def sum_outcomes(lake: Lake) -> OutcomeSums:
     )
 
 
-def bucket_width(first: int, last: int) -> int:
-    """Return the shortest round width that cuts a period into at most 60 buckets.
+def bucket_width(first: int, last: int, most: int = MAX_BUCKETS) -> int:
+    """Return the shortest round width that cuts a period into at most `most` buckets.
 
     All values are microseconds, and buckets begin at multiples of the width since 1970. There are
-    at least 24 buckets, unless even the shortest width gives fewer.
+    at least 40% of that many, unless even the shortest width gives fewer.
     """
-    fitting = (x for x in _WIDTHS if last // x - first // x < MAX_BUCKETS)
+    fitting = (x for x in _WIDTHS if last // x - first // x < most)
     return next(fitting, _WIDTHS[-1])
 
 

@@ -13,8 +13,8 @@ from typing import Any
 from clwl_spark.analyses.conform.model import Conformity
 from clwl_spark.mq.vocabulary import Algorithm, ObjectType
 from clwl_spark.paths.engine import Paths
-from clwl_spark.pipeline.hops.dispositions import DispositionCounts
 from clwl_spark.render.report.aggregate import Publication
+from clwl_spark.render.report.endings import RoutedEndings
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,7 +135,7 @@ class ReportHead:
         first: the first put_time, in UTC; None = no message has one.
         messages: routed or rejected; a publication with several copies counts once.
         failed: outcomes whose reason is not 0.
-        waiting: outcomes whose channel was RETRYING or worse when they were put.
+        waiting: messages that wait on the queue manager where they were put.
         place: the command-line option that names the lake; blank = unknown.
         own_opens: messages put ON_OPEN without an open_id, each treated as a separate open.
         snapshots: those that were used, in order of validity.
@@ -247,5 +247,5 @@ class ReportData:
     held: tuple[ChannelFinding, ...] = ()
     conformity: Conformity | None = None
     publications: tuple[Publication, ...] = ()
-    dispositions: DispositionCounts = field(default_factory=DispositionCounts)
+    endings: RoutedEndings = field(default_factory=RoutedEndings)
     paths: Paths | None = None

@@ -214,7 +214,7 @@ def _channel_down_finding(item: ChannelFinding) -> Finding:
         channel,
         item.messages,
         f"{counted(item.messages, 'message')} put on {display_name(item.qmgr)} had to wait for "
-        f"{channel} to {display_name(item.dest_qmgr)}, which was down. Most were put to "
+        f"{channel}, which was not sending. Most were put to "
         f"{_request_text(item)}.",
         _explain_command(item, item.object_qmgr, item.snapshot_id),
     )
@@ -250,7 +250,7 @@ def _idle_channel_finding(item: ChannelFinding) -> Finding:
         SurpriseKind.IDLE,
         display_name(item.channel),
         item.messages,
-        f"{display_name(item.channel)} to {display_name(item.dest_qmgr)} carried nothing from "
+        f"{display_name(item.channel)} to {display_name(item.dest_qmgr)} got no puts from "
         f"{display_name(item.qmgr)}, although it was a valid route for "
         f"{counted(item.messages, 'message')}. Most were put to {_request_text(item)}.",
         _explain_command(item, item.object_qmgr, item.snapshot_id),
@@ -325,6 +325,7 @@ def report_page(
 <main>
 <div id="summary">{paragraphs}<p class="muted">The map and the tables need JavaScript.</p></div>
 <div id="content"></div>
+<section id="timeline" aria-label="Messages over time" hidden></section>
 <div id="stage" hidden><section id="panel" aria-label="Causes" tabindex="0"></section>
 <section id="canvas" aria-label="Map"></section></div>
 <div id="page"></div>
@@ -364,7 +365,7 @@ def first_hop_document(data: ReportData, surprises: Sequence[Finding], warning: 
     return {
         "head": asdict(head),
         "warning": warning,
-        "notes": [*own_opens_notes(head.own_opens)],
+        "notes": [f"In the whole lake, {x}" for x in own_opens_notes(head.own_opens)],
         "surprises": [*map(surprise_json, surprises)],
         "shares": [*map(asdict, data.shares)],
         "pairs": data.pairs,

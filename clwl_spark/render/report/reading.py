@@ -11,7 +11,6 @@ from pyspark.sql import functions as F
 from clwl_spark.analyses.conform.conform import conform
 from clwl_spark.analyses.conform.match import ALL_RECORDS
 from clwl_spark.analyses.conform.model import Conformity
-from clwl_spark.pipeline.hops.dispositions import count_dispositions
 from clwl_spark.pipeline.ledger.run_record import count_own_opens
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.render.report.aggregate import (
@@ -32,6 +31,7 @@ from clwl_spark.render.report.data import (
     ReportHead,
     SnapshotUse,
 )
+from clwl_spark.render.report.endings import read_endings
 from clwl_spark.render.report.routes import (
     actual_and_expected_shares,
     avoided_channels,
@@ -201,9 +201,13 @@ def read_report(lake: Lake, options: RouteOptions = _DEFAULTS) -> ReportData:
 def _path_fields(lake: Lake, aggregate: OutcomeSums, rule_set: RuleSet) -> Row:
     """Return the report's data on what finally becomes of messages and publications, as a dict."""
     paths_of, newest = paths_by_snapshot(lake, rule_set), latest_snapshot(lake)
+    endings = read_endings(lake, rule_set, paths_of)
+    holding, waiting = holding_channels(endings.counts)
     return {
         "paths": paths_of(newest) if newest else None,
-        "dispositions": count_dispositions(lake, rule_set, paths_of=paths_of),
+        "endings": endings,
+        "held": holding,
+        "waiting": waiting,
         "publications": follow_publications(aggregate, paths_of),
     }
 
@@ -239,19 +243,16 @@ def _count_fields(lake: Lake, aggregate: OutcomeSums) -> Row:
 
 
 def _plan_fields(lake: Lake, aggregate: OutcomeSums) -> Row:
-    """Return the report's data on unused or down channels, and on workload rules, as a dict.
+    """Return the report's data on unused channels, and on workload rules, as a dict.
 
     For each workload rule, it counts the candidate destinations that the rule eliminated.
     """
     plans = join_plan_traffic(lake, aggregate)
-    holding, waiting = holding_channels(lake, aggregate, plans)
     return {
         "routed": messages_routed(plans),
         "algorithm": lake_semantics(lake).algorithm,
         "idle": idle_channels(plans),
         "avoided": avoided_channels(plans),
-        "held": holding,
-        "waiting": waiting,
         "funnel": rule_funnel(plans),
     }
 

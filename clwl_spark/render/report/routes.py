@@ -1,5 +1,6 @@
 """The report's routes: actual and expected shares, eliminated candidates and unused channels."""
 
+from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final
@@ -7,7 +8,9 @@ from typing import Any, Final
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.analyses.what_if.comparison import SENDER_CHANNEL_KEY, waiting_channels
+from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.paths.model import Put
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts
 from clwl_spark.render.report.aggregate import COUNT, EXPECTED, PAIR, OutcomeSums
 from clwl_spark.render.report.data import (
     ChannelFinding,
@@ -21,7 +24,7 @@ from clwl_spark.render.report.data import (
 from clwl_spark.rules.marking import keep_most_recently_used
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import with_clwlmruc
-from clwl_spark.spark.frames import frame_from_rows, greatest_by
+from clwl_spark.spark.frames import distinct_rows, frame_from_rows, greatest_by
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import (
     BALANCE_HISTORY,
@@ -49,7 +52,6 @@ _RULE: Final = "rule"
 _CARRIED: Final = "carried"
 _ROUTE_FOR: Final = "route_for"
 _ROUTE_OBJECT: Final = "route_object"
-_HELD: Final = "held"
 _AVOIDED: Final = "avoided"
 _AVOIDED_OBJECT: Final = "avoided_object"
 _AVOIDED_RULE: Final = "avoided_rule"
@@ -127,24 +129,21 @@ def avoided_channels(traffic: PlanTraffic) -> tuple[ChannelFinding, ...]:
     )
 
 
-def holding_channels(
-    lake: TableSource, aggregate: OutcomeSums, traffic: PlanTraffic
-) -> tuple[tuple[ChannelFinding, ...], int]:
-    """Return the channels that were down when messages were put, and the total messages held."""
-    name = F.struct(*_OBJECT, c.SNAPSHOT_ID)
-    waiting = aggregate.rows.join(waiting_channels(lake, aggregate.rows), list(SENDER_CHANNEL_KEY))
-    main_snapshot = greatest_by(c.SNAPSHOT_ID, COUNT).alias(c.SNAPSHOT_ID)
-    by_object = waiting.groupBy(*_LINK, *_OBJECT).agg(F.sum(COUNT).alias(_MESSAGES), main_snapshot)
-    rows = checkpoint(
-        by_object.groupBy(*_LINK)
-        .agg(
-            greatest_by(name, _MESSAGES).alias(_ROUTE_OBJECT),
-            F.sum(_MESSAGES).alias(_HELD),
+def holding_channels(counts: DispositionCounts) -> tuple[tuple[ChannelFinding, ...], int]:
+    """Return the channels for which messages wait on their sender, and the total of those."""
+    held: dict[tuple[str, str], Counter[tuple[Put, str]]] = defaultdict(Counter)
+    for snapshot_id, ending, put, messages in counts.counts:
+        if put and (ending.disposition, ending.qmgr) == (Disposition.WAITING, put.qmgr):
+            held[put.qmgr, ending.channel or ending.queue][put, snapshot_id] += round(messages)
+    findings = [
+        ChannelFinding(
+            qmgr, "", channel, None, put.object_name, puts.total(), None, put.object_type,
+            put.object_qmgr, snapshot_id,
         )
-        .join(traffic.channels.select(*_LINK, c.STATUS), list(_LINK), "left")
-    )
-    ((messages,),) = rows.agg(F.coalesce(F.sum(_HELD), F.lit(0))).collect()
-    return _top_channel_findings(rows, _HELD, _ROUTE_OBJECT, F.lit(None).cast("int")), messages
+        for (qmgr, channel), puts in sorted(held.items(), key=lambda x: (-x[1].total(), x[0]))
+        for (put, snapshot_id), _ in puts.most_common(1)
+    ]  # fmt: skip
+    return tuple(findings[:TOP_FINDINGS]), sum(x.messages for x in findings)
 
 
 def _top_channel_findings(
@@ -186,7 +185,8 @@ def _messages_per_plan(lake: TableSource, aggregate: OutcomeSums) -> DataFrame:
 
 def _with_rule_15(lake: TableSource, weighted: DataFrame) -> DataFrame:
     """Mark the candidate destinations that CLWLMRUC eliminates, given the latest channel use."""
-    limited = with_clwlmruc(weighted, lake.read_or_empty(QUEUE_MANAGERS.name))
+    used = [x for (x,) in distinct_rows(weighted, c.SNAPSHOT_ID) if x]
+    limited = with_clwlmruc(weighted, lake.read_or_empty(QUEUE_MANAGERS.name, c.SNAPSHOT_ID, used))
     return keep_most_recently_used(limited, lake.read_or_empty(BALANCE_HISTORY.name))
 
 

@@ -4,15 +4,16 @@ from collections import Counter
 from dataclasses import asdict, dataclass, field, replace
 from typing import Final
 
-from pyspark.sql import functions as F
-
-from clwl_spark.analyses.diagnose.estate import diagnose_snapshot
 from clwl_spark.analyses.diagnose.result import Diagnosis
+from clwl_spark.analyses.lake_paths import snapshot_paths
+from clwl_spark.mq.vocabulary import RejectError
 from clwl_spark.paths.verdicts import Assessment, Verdict
-from clwl_spark.pipeline.context import SNAPSHOT_TABLES, Context
-from clwl_spark.pipeline.hops.dispositions import DispositionCounts, count_dispositions
-from clwl_spark.render.report.aggregate import COUNT, NothingRoutedError, sum_outcomes
+from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts
+from clwl_spark.pipeline.views.frames import open_views
+from clwl_spark.render.report.aggregate import NothingRoutedError, sum_outcomes
 from clwl_spark.render.report.data import Failures, FlowSeries
+from clwl_spark.render.report.history import ENDING_TABLES, History, read_history, routed_endings
 from clwl_spark.render.report.reading import (
     LISTED_PUTS,
     busiest_puts,
@@ -23,22 +24,23 @@ from clwl_spark.render.report.reading import (
 )
 from clwl_spark.rows import Row
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import HOP_ENDINGS, HOPS, OUTCOMES, REJECTED_MESSAGES, XMITQ_LINKS
+from clwl_spark.tables import OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import SECOND, format_timestamp, from_epoch_micros
 from clwl_spark.text.lists import join_names
 
 _MAX_PUTS: Final = 10_000
+_LOAD: Final = """
+    SELECT qmgr, channel, dest_qmgr, sum(messages) AS messages FROM channel_load GROUP BY 1, 2, 3"""
 
 
 @dataclass(frozen=True, slots=True)
 class Traffic:
-    """The lake's outcomes, in all snapshots. It is empty if nothing was routed.
+    """The period's first hops, in all snapshots. It is empty if nothing was routed.
 
     Attributes:
         failed: the number of outcomes with a reason code.
         over_time: outcomes per time bucket and destination.
-        by_channel: outcomes per (sender, channel, destination).
         puts: the busiest combinations of sender and object, busiest first.
         failures: the most frequent failures.
     """
@@ -46,7 +48,6 @@ class Traffic:
     outcomes: int = 0
     failed: int = 0
     over_time: FlowSeries = field(default_factory=FlowSeries)
-    by_channel: Counter[tuple[str, str, str]] = field(default_factory=Counter)
     puts: tuple[Row, ...] = ()
     failures: Failures = field(default_factory=Failures)
 
@@ -73,9 +74,21 @@ class Traffic:
 
 
 def first_hop_traffic(context: Context) -> Traffic:
-    """Return cached counts of the routed messages by time, channel, put and failure."""
+    """Return cached counts of the routed messages by time, put and failure."""
     tables = (OUTCOMES.name, REJECTED_MESSAGES.name)
     return context.cached("traffic", tables, lambda: _aggregate_outcomes(context.lake))
+
+
+def channel_load(context: Context) -> Counter[tuple[str, str, str]]:
+    """Count the messages that crossed each (sender, channel, destination), at any hop."""
+
+    def read() -> Counter[tuple[str, str, str]]:
+        if not context.lake.exists(OUTCOMES.name):
+            return Counter()
+        with open_views(context.lake, [_LOAD]) as views:
+            return Counter({x[:3]: x[3] for x in views.query(_LOAD).collect()})
+
+    return context.cached("channel load", ENDING_TABLES, read)
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,6 +101,13 @@ class WholePaths:
     first_hops: Traffic
     dispositions: DispositionCounts
     diagnosis: Diagnosis | None = None
+    history: History = field(default_factory=History)
+
+    @classmethod
+    def of(cls, first_hops: Traffic, history: History) -> "WholePaths":
+        """Combine the counts of the first hop with those of the whole paths."""
+        diagnosis = history.present.diagnosis if history.present else None
+        return cls(first_hops, history.routed.counts, diagnosis, history)
 
     @property
     def _ranked(self) -> DispositionCounts:
@@ -107,6 +127,20 @@ class WholePaths:
             return replace(now, summary=f"in the latest snapshot, {name}, {now.summary}")
         return routed
 
+    @property
+    def now(self) -> Assessment:
+        """The verdict on the present, in which a repaired cause is no longer harm."""
+        rejects = self.first_hops.failures.rejected.keys() - {RejectError.DUPLICATE}
+        return self.history.now(self.assessment, has_rejects=bool(rejects))
+
+    def history_json(self) -> Row:
+        """Return the keys `period`, `now` and `history`."""
+        return {
+            "period": self.history.routed.period.to_json(),
+            "now": self.now.to_json(),
+            "history": self.history.to_json(),
+        }
+
     def to_json(self) -> Row:
         """Return the routed messages' counts, final results, problems and verdict as JSON."""
         by_cause = [
@@ -115,41 +149,42 @@ class WholePaths:
             for x in self._ranked.by_cause
         ]
         counts = self.dispositions.to_json() | {"problems_by_cause": by_cause}
-        return self.first_hops.to_json() | counts | self.assessment.to_json()
+        latest = self.history_json() | {"diagnosis": self.diagnosis and self.diagnosis.to_json()}
+        return self.first_hops.to_json() | counts | self.assessment.to_json() | latest
 
 
 def whole_path_traffic(context: Context) -> WholePaths:
     """Return routed message counts by final fate, and the latest configuration's faults."""
-    first_hops = first_hop_traffic(context)
-    if not first_hops.outcomes:
-        return WholePaths(first_hops, DispositionCounts())
-    key = ("dispositions", context.settings.exit, context.settings.algorithm)
-    tables = (*SNAPSHOT_TABLES, OUTCOMES.name, HOPS.name, HOP_ENDINGS.name, XMITQ_LINKS.name)
-    counts = context.cached(
-        key, tables, lambda: count_dispositions(context.lake, context.rule_set())
-    )
+    return WholePaths.of(first_hop_traffic(context), period_history(context))
+
+
+def period_history(context: Context) -> History:
+    """Return the period's messages and causes. They are cached until the lake changes."""
+    if not context.lake.exists(OUTCOMES.name):
+        return History()
     latest = latest_snapshot(context.lake)
-    diagnosis = diagnose_snapshot(context, latest) if latest else None
-    return WholePaths(first_hops, counts, diagnosis)
+
+    def read() -> History:
+        paths = snapshot_paths(context, latest) if latest else None
+        return read_history(context, routed_endings(context), paths)
+
+    key = ("history", context.settings.exit, context.settings.algorithm)
+    return context.cached(key, ENDING_TABLES, read)
 
 
 def _aggregate_outcomes(lake: Lake) -> Traffic:
-    """Count routed messages by time, channel, put and failure; empty if nothing is routed."""
+    """Count routed messages by time, put and failure; empty if nothing is routed."""
     if not lake.exists(OUTCOMES.name):
         return Traffic()
     try:
         aggregate = sum_outcomes(lake)
     except NothingRoutedError:
         return Traffic()
-    messages = F.sum(COUNT).alias("messages")
-    sent = aggregate.rows.where(F.col(c.CHANNEL).isNotNull() & ~F.col(c.IS_LOCAL))
-    channels = sent.groupBy(c.QMGR, c.CHANNEL, c.DEST_QMGR).agg(messages).collect()
     outcomes, failed = outcome_counts(aggregate)
     return Traffic(
         outcomes,
         failed,
         messages_over_time(aggregate),
-        Counter({(qmgr, channel, dest): count for qmgr, channel, dest, count in channels}),
         busiest_puts(aggregate, _MAX_PUTS),
         read_failures(lake, aggregate, failed),
     )

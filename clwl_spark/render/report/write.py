@@ -1,25 +1,20 @@
 """Write the HTML report: the explorer's documents about the routed messages, in one file."""
 
 import time
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
-from clwl_spark.analyses.diagnose.estate import diagnose_paths
-from clwl_spark.analyses.diagnose.result import Diagnosis
-from clwl_spark.analyses.diagnose.traffic import recorded_puts
 from clwl_spark.mq.vocabulary import REASON_TEXTS, STATUS_TIERS
-from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import Finding
-from clwl_spark.paths.model import Put
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.hops.dispositions import format_amount
 from clwl_spark.pipeline.skipped import skipped_text, watching_skipped
 from clwl_spark.render.estate import Inventory, map_estate
-from clwl_spark.render.flow_map import FlowMap, all_flows, flows_of_cause
 from clwl_spark.render.output_files import write_output_file
 from clwl_spark.render.report.data import ReportData
+from clwl_spark.render.report.history import History, read_history
 from clwl_spark.render.report.page import (
     conformity_section,
     first_hop_document,
@@ -28,6 +23,7 @@ from clwl_spark.render.report.page import (
     surprise_json,
 )
 from clwl_spark.render.report.reading import read_report
+from clwl_spark.render.report.repairs import Status
 from clwl_spark.render.report.traffic import Traffic, WholePaths
 from clwl_spark.render.wording import counted
 from clwl_spark.routing.options import route_options
@@ -37,6 +33,12 @@ from clwl_spark.tables import SNAPSHOTS
 
 _MAX_CAUSES: Final = 20
 """The causes that have their own map in the file, and are listed without JavaScript."""
+_HEADINGS: Final = {
+    Status.BROKEN: "Broken now:",
+    Status.UNPROVEN: "Not proven repaired:",
+    Status.REPAIRED: "Repaired:",
+    "minor": "Other findings:",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +60,8 @@ class ReportResult:
         """Return the report's path, verdict, causes and findings, for `clwl report --json`."""
         found, counts = self.data.conformity, ("seen", "compared", "agree")
         return {
-            **self.data.dispositions.to_json(),
+            **self.traffic.dispositions.to_json(),
+            **self.traffic.history_json(),
             **self.traffic.assessment.to_json(),
             "causes": [x.to_json() for x in self.causes],
             "report": str(self.file),
@@ -82,50 +85,55 @@ def write_report(context: Context, folder: Path) -> ReportResult:
             snapshot_catalog(context.lake).note_skipped()
         warning = skipped_text(context, found) if (found := skipped()) else ""
     data = read_report(context.lake, route_options(context.settings))
-    head, first_hop, diagnosis = data.head, first_hop_findings(data), None
-    puts = recorded_puts(context, by_persistence=True)
-    lake = {"has_messages": bool(puts), "reasons": {**REASON_TEXTS}, "tiers": {**STATUS_TIERS}}
+    head, first_hop = data.head, first_hop_findings(data)
+    # With the cache on, the diagnosis and the maps share one count of the loaded puts.
+    history = read_history(replace(context, is_long_lived=True), data.endings, data.paths)
+    first_hops = Traffic(head.outcomes, head.failed, data.timeline, data.puts, data.failures)
+    traffic = WholePaths.of(first_hops, history)
     documents: dict[str, Row] = {
-        "lake": lake,
+        "lake": {"has_messages": True, "reasons": {**REASON_TEXTS}, "tiers": {**STATUS_TIERS}},
         "report": first_hop_document(data, first_hop, warning),
+        "traffic": traffic.to_json(),
+        **_maps(context, history),
     }
-    if data.paths:
-        diagnosis = diagnose_paths(data.paths, puts)
-        documents |= _snapshot_documents(context, data.paths, puts, diagnosis)
-    first_hops = Traffic(
-        head.outcomes, head.failed, data.timeline, puts=data.puts, failures=data.failures
-    )
-    traffic = WholePaths(first_hops, data.dispositions, diagnosis)
-    documents["traffic"] = traffic.to_json()
-    verdict, causes = traffic.assessment, diagnosis.causes[:_MAX_CAUSES] if diagnosis else []
-    lead = [verdict.sentence, verdict.assumption, warning, totals_text(data)]
-    lead += (f"{at}. {x.summary} {x.fix}" for at, x in enumerate(causes, 1))
+    lead = [traffic.now.sentence, traffic.now.assumption, warning, data.endings.period.text]
+    lead += [totals_text(data), *cause_lines(history, _MAX_CAUSES)]
     title, file = f"Routing report: {Path(head.lake).name}", folder / "report.html"
     html = report_page(title, documents, [*filter(None, lead)], conformity_section(data))
     write_output_file(file, html, "report")
     return ReportResult(file, data, traffic, first_hop, round(time.monotonic() - started, 3))
 
 
-def _snapshot_documents(
-    context: Context, paths: Paths, puts: Mapping[Put, float], diagnosis: Diagnosis
-) -> dict[str, Row]:
-    """Return a snapshot's diagnosis and maps as JSON to embed in the report, by request path."""
-    network, traffic = paths.network, paths.merged_by_persistence(puts)
-    objects = Inventory(context.source, network.snapshot_id)
-    selections = {"flows": all_flows(paths, traffic)} | {
-        f"flows?kind=cause&name={at}": flows_of_cause(paths, traffic, x)
-        for at, x in enumerate(diagnosis.causes[:_MAX_CAUSES], 1)
-    }
-    return {
-        "diagnose": diagnosis.to_json(),
-        "estate": map_estate(objects, network, diagnosis.findings).to_json(),
-        **{x: FlowMap.of(paths, y).to_json() for x, y in selections.items()},
-    }
+def _maps(context: Context, history: History) -> dict[str, Row]:
+    """Return the maps to embed in the report, by the request that the explorer would make."""
+    maps = {"traffic/flows": history.flow_map().to_json()}
+    for cause in history.causes[:_MAX_CAUSES]:
+        maps[f"traffic/flows?cause={cause.id}"] = history.flow_map(cause.id).to_json()
+    if present := history.present:
+        network = present.paths.network
+        objects = Inventory(context.source, network.snapshot_id)
+        maps["traffic/flows?estimate=true"] = history.flow_map(estimate=True).to_json()
+        maps["estate"] = map_estate(objects, network, present.diagnosis.findings).to_json()
+    return maps
+
+
+def cause_lines(history: History, most: int) -> Iterator[str]:
+    """Yield the causes as text, with a heading and at most `most` causes for each status."""
+    for status, heading in _HEADINGS.items():
+        if own := [x for x in history.causes if x.group == status]:
+            yield heading
+        for at, x in enumerate(own[:most], 1):
+            size = f" ({counted(round(x.messages), 'message')})" if x.flows else ""
+            advice = {Status.BROKEN: x.finding.fix, Status.UNPROVEN: x.standing.why}
+            text = f"{x.finding.summary} {advice.get(x.standing.status, '')}"
+            yield f"  {at}. {x.finding.name}{size}: {text}".rstrip()
+        if own[most:]:
+            yield f"  and {len(own) - most:,} more"
 
 
 def totals_text(data: ReportData) -> str:
     """Return sentences on how many messages were routed, how they ended, and the rejects."""
-    head, dispositions = data.head, data.dispositions
+    head, dispositions = data.head, data.endings.counts
     text = f"{counted(head.messages, 'message')} produced {counted(head.outcomes, 'outcome')}."
     if totals := [
         f"{format_amount(y)} {x.value.replace('_', ' ')}" for x, y in dispositions.totals.items()

@@ -1,9 +1,11 @@
 // Fetch documents. Views call `use` while they draw, and are drawn again when a document arrives.
 
-import { SAVED, query, redraw } from "./state.js";
+import { SAVED, period, query, redraw } from "./state.js";
 
 const MOST_KEPT = 60;
 const POLL_MS = 3000;
+/** The documents that follow the selected period. A review always weighs all traffic. */
+const TIMED = ["traffic", "traffic/flows", "flows", "what-if", "dependents", "instances", "split"];
 const entries = new Map();
 
 /** The latest document of /api/lake, and `error` while the server cannot be reached. */
@@ -26,6 +28,7 @@ export async function post(path, body) {
 
 /** Return {data} or {error}, or neither while loading. Old data stays visible while it is refreshed. */
 export function use(path, parameters = {}) {
+  if (TIMED.includes(path)) parameters = { ...period(), ...parameters };
   const key = `${path}?${query(parameters)}`;
   if (SAVED) return { data: SAVED[key.replace(/\?$/, "")], error: "This view was not saved in the report. Run clwl serve to see it." };
   const entry = entries.get(key) ?? {};

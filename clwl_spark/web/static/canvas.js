@@ -4,6 +4,7 @@ import { lake, use } from "./api.js";
 import { byId, fill, h } from "./dom.js";
 import { flowDrawing, flowTable, result } from "./flows.js";
 import { estateDrawing, estateLegend, estateTables, estateTitle } from "./map.js";
+import { causeName } from "./problems.js";
 import { SAVED, show } from "./state.js";
 import { count, counted } from "./text.js";
 import { loaded, notice } from "./widgets.js";
@@ -11,7 +12,11 @@ import { loaded, notice } from "./widgets.js";
 let drawn = [];
 
 /** Request the flows of a selection, which is {kind, name}. */
-export const useFlows = (now, snapshot, { kind, name } = {}) => use("flows", { kind, name, snapshot, change: now.change, unfold: now.unfold && "true" });
+export function useFlows(now, snapshot, { kind, name } = {}) {
+  // A cause's number is its rank in the diagnosis of all traffic.
+  const times = kind === "cause" && { since: "", until: "" };
+  return use("flows", { kind, name, snapshot, change: now.change, unfold: now.unfold && "true", ...times });
+}
 
 function flowsBody(flows, now, selection) {
   const incomplete = flows.not_followed > 0 && notice("unknown", `This map is incomplete: ${counted(flows.not_followed, "more possible put")} were not followed.`);
@@ -20,7 +25,7 @@ function flowsBody(flows, now, selection) {
 }
 
 const flowsLegend = (flows) => [
-  h("li", {}, flows.unit === "flow" ? "Possible flows, for lack of recorded messages:" : "Long-run estimate for the loaded messages:"),
+  h("li", {}, flows.is_routed ? "Each under the snapshot of its time:" : flows.unit === "flow" ? "Possible flows, for lack of recorded messages:" : `Estimate, if all were put under snapshot ${flows.snapshot_id}:`),
   flows.totals.map((x) => h("li", {}, h(`i.dot.${x.state}`), `${count(x.amount)} ${result(x)}`)),
 ];
 
@@ -29,14 +34,17 @@ const flowsLegend = (flows) => [
  * Without traffic or a selection, the estate says more than its possible flows do.
  */
 export function drawCanvas(now, snapshot, selection) {
-  const mode = now.table ? "table" : now.map || (lake.has_messages || selection.kind || now.change.length ? "flows" : "estate");
-  const flows = mode !== "estate" && useFlows(now, snapshot, selection);
+  const { isRouted, cause } = selection;
+  const chosen = now.map || selection.map || (lake.has_messages || selection.kind || now.change.length ? "flows" : "estate");
+  const isEstimate = chosen === "estimate" && isRouted && !cause;
+  const mode = now.table ? "table" : chosen === "estate" ? "estate" : "flows";
+  const flows = mode !== "estate" && (isRouted ? use("traffic/flows", { cause, estimate: isEstimate && "true", unfold: now.unfold && "true" }) : useFlows(now, snapshot, selection));
   const estate = mode !== "flows" && use("estate", { snapshot });
   const inputs = [JSON.stringify([now, selection, mode]), flows.data, flows.error, estate.data, estate.error];
   if (mode !== "table" && !flows.error && inputs.every((x, at) => x === drawn[at])) return;
   drawn = inputs;
   const button = (label, update, isOn) => h("button.small", { onclick: () => show(update), "aria-pressed": isOn == null ? null : String(isOn) }, label);
-  const subject = selection.title ?? (now.change.length ? "that move" : "");
+  const subject = selection.title ?? (now.change.length ? "that move" : isEstimate ? "under the latest snapshot (estimate)" : isRouted ? "in this period" : "");
   const title = mode === "estate"
     ? [estateTitle(estate.data), now.change.length > 0 && ", before your changes"]
     : [flows.data ? `${counted(flows.data.flow_count, "flow")} ` : "Flows ", subject, now.change.length > 0 && " after your changes"];
@@ -50,12 +58,21 @@ export function drawCanvas(now, snapshot, selection) {
     h("div.heading", {}, h("h2", {}, title), h("div.modes", {},
       selection.kind === "cause" && button("Clear selection", { cause: "" }),
       !SAVED && mode !== "estate" && (isFolded || now.unfold) && button("More names", { unfold: now.unfold ? "" : "1" }, Boolean(now.unfold)),
-      button("Flows", { map: "flows", table: "" }, mode === "flows"),
+      button("Flows", { map: "flows", table: "" }, mode === "flows" && !isEstimate),
+      isRouted && button("Estimate for now", { map: "estimate", table: "", cause: "" }, mode === "flows" && isEstimate),
       button("Estate", { map: "estate", table: "" }, mode === "estate"),
       button("Table", { table: now.table ? "" : "1" }, mode === "table"))),
     h("div", { id: "map" }, body),
     mode !== "table" && h("ul", { id: "legend", "aria-label": "Legend" }, mode === "estate" ? estateLegend() : flows.data && flowsLegend(flows.data)));
   queueMicrotask(() => (byId("map").querySelector(":focus") ?? byId("map").querySelector(".selected"))?.closest(".box")?.scrollIntoView({ block: "nearest", inline: "nearest" }));
+}
+
+/** The selection of a period's routed messages. Harm that none of them has met yet needs the estimate. */
+export function routedSelection(now, traffic) {
+  const cause = traffic?.history.causes.find((x) => x.id === now.cause);
+  if (cause) return { isRouted: true, map: "flows", kind: "cause", cause: cause.id, title: `of ${causeName(cause)}`, qmgrs: cause.qmgrs };
+  const isNewHarm = traffic?.now.verdict === "harm" && !traffic.history.not_arrived && !now.since && !now.until;
+  return { isRouted: true, map: isNewHarm ? "estimate" : "flows" };
 }
 
 /** The selection for the cause that the URL names, if any. */

@@ -1,14 +1,19 @@
 // The main view: the answer for the selection, next to the map. A put's path takes the whole width.
 
-import { use } from "./api.js";
-import { causeSelection, drawCanvas } from "./canvas.js";
+import { lake, use } from "./api.js";
+import { causeSelection, drawCanvas, routedSelection } from "./canvas.js";
 import { byId, fill, h } from "./dom.js";
 import { codePanel } from "./evidence.js";
 import { channelPanel, objectPanel, overviewTables, qmgrPanel } from "./objects.js";
-import { problemsPanel } from "./problems.js";
+import { currentVerdict, periodCauses, problemsPanel } from "./problems.js";
 import { routesPanel } from "./routes.js";
+import { drawTimeline } from "./timeline.js";
 import { changeList, effectPanel, useEffect } from "./what_if.js";
-import { command } from "./widgets.js";
+import { command, loaded, periodOptions } from "./widgets.js";
+
+/** Whether the view is the first page of a routed lake. An earlier snapshot shows its own diagnosis instead. */
+export const showsPeriod = (now, snapshot) => lake.has_outcomes && (snapshot === lake.latest || now.since || now.until)
+  && !(now.view || now.object || now.channel || now.qmgr || now.code || now.cluster || now.change.length);
 
 /** Return the side panel, and the selection that the map shows. */
 function selected(now, snapshot) {
@@ -24,6 +29,11 @@ function selected(now, snapshot) {
   }
   if (now.qmgr) return [qmgrPanel(inputs), selection("qmgr", now.qmgr, "of", [now.qmgr])];
   if (now.code) return codePanel(now, snapshot);
+  if (showsPeriod(now, snapshot)) {
+    const traffic = use("traffic");
+    const causes = !traffic.error && loaded(traffic, (x) => [currentVerdict(x), periodCauses(x), overviewTables(inputs)]);
+    return [[h("h1", {}, "Do messages arrive now?"), causes], routedSelection(now, traffic.data)];
+  }
   const overview = [inputs.changes, h("h1", {}, "Do messages arrive?"), problemsPanel(snapshot), overviewTables(inputs)];
   return [overview, now.cluster && !now.cause ? selection("cluster", now.cluster, "of cluster") : causeSelection(now, snapshot)];
 }
@@ -31,7 +41,8 @@ function selected(now, snapshot) {
 function equivalentCommand(now, snapshot) {
   const option = (name, value) => (value ? [name, value] : []);
   const at = ["--snapshot", snapshot];
-  if (now.change.length) return command("what-if", ...at, "--method", "plans", ...now.change.flatMap((x) => ["--change", x]));
+  if (showsPeriod(now, snapshot)) return command("report", ...periodOptions(), "--out", "report");
+  if (now.change.length) return command("what-if", ...at, ...periodOptions(), "--method", "plans", ...now.change.flatMap((x) => ["--change", x]));
   if (now.from && now.object) {
     const more = ["object_qmgr", "via", "bind", "length", "reply_to", "reply_to_qmgr"].flatMap((x) => option(`--${x.replaceAll("_", "-")}`, now[x]));
     return command("trace", ...at, "--from", now.from, "--object", now.object, ...option("--object-type", now.type), ...more);
@@ -45,6 +56,7 @@ export function drawExplore(now, snapshot) {
   const [panel, selection] = isPut ? [routesPanel(now, snapshot)] : selected(now, snapshot);
   byId("canvas").hidden = isPut;
   byId("panel").className = isPut ? "whole" : now.object || now.channel || now.qmgr ? "half" : "";
+  drawTimeline(showsPeriod(now, snapshot) ? use("traffic") : null, now);
   fill(byId("panel"), panel);
   if (!isPut) drawCanvas(now, snapshot, selection);
   fill(byId("changes"), changeList(now.change));

@@ -4,12 +4,12 @@ import { lake, use, watchLake } from "./api.js";
 import { diffPage } from "./diff.js";
 import { byId, fill, h, onSubmit } from "./dom.js";
 import { evidencePage, startEvidence } from "./evidence.js";
-import { drawExplore } from "./explore.js";
+import { drawExplore, showsPeriod } from "./explore.js";
 import { findingsPage } from "./findings.js";
 import { reviewPage, startReview } from "./review.js";
 import { startSearch } from "./search.js";
-import { NO_SELECTION, addChange, go, href, state } from "./state.js";
-import { count, duration, time } from "./text.js";
+import { NO_SELECTION, addChange, go, href, redraw, state } from "./state.js";
+import { count, duration, periodText, time } from "./text.js";
 import { trafficPage } from "./traffic.js";
 import { codeBlock, command, copyButton, link, servesFiles } from "./widgets.js";
 
@@ -68,7 +68,14 @@ function banner(now, snapshot) {
   if (skipped && snapshot === skipped.used) {
     return [`You are viewing snapshot ${snapshot}. The newer snapshot ${skipped.snapshot_id} is quarantined, because ${skipped.reason}. `, link({ view: "findings", snapshot: skipped.snapshot_id }, "See why"), "."];
   }
-  return now.snapshot && now.snapshot !== lake.latest && [`This is not the latest snapshot. `, link({ view: "changes" }, "See what changed"), "."];
+  return now.snapshot && now.snapshot !== lake.latest && now.view !== "changes" && !showsPeriod(now, snapshot) && [`This is not the latest snapshot. `, link({ view: "changes" }, "See what changed"), "."];
+}
+
+/** The first page and the traffic state their period themselves. */
+function periodBanner(now, snapshot) {
+  const isSelected = !now.view && (now.since || now.until);
+  if (!(isSelected || lake.period) || showsPeriod(now, snapshot) || now.view === "traffic") return null;
+  return [` Only the messages that were put ${periodText(isSelected ? now : lake.period)} are counted. `, isSelected && link({ since: "", until: "" }, "Count all")];
 }
 
 function draw() {
@@ -85,7 +92,7 @@ function draw() {
   const page = snapshot ? pages.get(now.view)?.() : emptyLake();
   drawHeader(now, snapshot);
   drawAge();
-  fill(byId("banner"), banner(now, snapshot));
+  fill(byId("banner"), banner(now, snapshot), periodBanner(now, snapshot));
   byId("explore").hidden = Boolean(page);
   byId("page").hidden = !page;
   byId("lookup").hidden = !(snapshot && now.view === "traffic" && lake.has_outcomes);
@@ -134,12 +141,13 @@ onSubmit(byId("change"), ({ mqsc }) => {
   addChange(mqsc);
 });
 byId("undo").addEventListener("click", () => go({ change: state().change.slice(0, -1) }));
-byId("snapshot").addEventListener("change", (event) => go({ snapshot: event.target.value, base: "", cause: "" }));
+byId("snapshot").addEventListener("change", (event) => go({ snapshot: event.target.value, base: "", cause: "", since: "", until: "" }));
 byId("skip").addEventListener("click", focusAnswer);
 byId("skip-to-map").addEventListener("click", () => byId("map").querySelector("[tabindex='0']")?.focus());
 setInterval(drawAge, 30_000);
 addEventListener("popstate", navigated);
 addEventListener("redraw", draw);
+addEventListener("resize", () => byId("timeline").hidden || redraw());
 startTheme();
 startEvidence();
 startReview();

@@ -3,8 +3,8 @@
 import { lake, use } from "./api.js";
 import { h } from "./dom.js";
 import { NO_SELECTION, show, state } from "./state.js";
-import { count, counted, percent } from "./text.js";
-import { column, disclosure, firstRows, labelled, link, loaded, numberColumn, putColumns, qmgrLink, section, table, tag, verdict } from "./widgets.js";
+import { capitalised, count, counted, percent, time } from "./text.js";
+import { column, disclosure, firstRows, labelled, link, loaded, notice, numberColumn, putColumns, qmgrLink, section, table, tag, verdict } from "./widgets.js";
 
 const IMPACTS = {
   harm: ["harm", "not arriving"], unread: ["warn", "not read"], suspected: ["unknown", "suspected"],
@@ -16,31 +16,46 @@ const FOLDED = {
 const OPENS_FIRST = !state().cause; // unless the link that was followed selects another
 const UNITS = {
   recorded_messages: ["recorded message", "recorded messages"], undelivered_messages: ["message seen undelivered", "messages seen undelivered"],
-  flows: ["flow", "flows"], log_entries: ["log entry", "log entries"],
+  estimated_messages: ["estimated message", "estimated messages"], flows: ["flow", "flows"], log_entries: ["log entry", "log entries"],
 };
 const COLUMNS = [
-  ...["impact", "qmgr", "object", "summary", "fix", "messages", "flow_count"].map((x) => column(x, x)),
-  ...["recorded_messages", "undelivered_messages"].map((x) => column(x, (cause) => cause.counts[x])),
+  ...["status", "impact", "qmgr", "object", "summary", "fix", "messages", "flow_count"].map((x) => column(x, x)),
+  ...["recorded_messages", "estimated_messages", "undelivered_messages"].map((x) => column(x, (cause) => cause.counts[x])),
 ];
 
-/** A cause with a `number` is shown on the map while it is the one that was opened last. */
-function card(cause, isOpen, number) {
-  const [tone, label] = IMPACTS[cause.impact] ?? ["idle", cause.impact];
-  const name = [cause.object, cause.qmgr].filter(Boolean).join(" on ") || cause.kind;
-  // The units can count the same messages, so each is shown by itself.
-  const size = [...Object.entries(cause.counts).map(([unit, n]) => n > 0 && `${count(n)} ${UNITS[unit][+(n !== 1)]}`), cause.certainty === "likely" && "likely"];
+const STATUSES = { broken: "Broken now, worst first", unproven: "Not proven repaired", repaired: "Repaired", minor: "Other findings" };
+const PAST = { harm: "did not arrive", unread: "not read", unclear: "end unknown" };
+
+export const causeName = (cause) => [cause.object, cause.qmgr].filter(Boolean).join(" on ") || cause.kind;
+
+/** The units can count the same messages, so each is shown by itself. */
+function sizes(cause) {
+  const units = cause.routed_messages ? { ...UNITS, recorded_messages: ["message", "messages"] } : UNITS;
+  const isOutside = cause.id && !cause.routed_messages && cause.status !== "minor";
+  const amounts = Object.entries(cause.counts).map(([unit, n]) => n > 0 && `${count(n)} ${units[unit][+(n !== 1)]}`);
+  return [isOutside && "not among this period's routed messages", ...amounts, cause.certainty === "likely" && "likely"];
+}
+
+/** A cause with a `rank` is shown on the map while it is the one that was opened last. */
+function card(cause, isOpen, rank) {
+  const past = { unproven: "unknown", repaired: "idle" }[cause.status];
+  const [tone, label] = past ? [past, PAST[cause.impact]] : IMPACTS[cause.impact] ?? ["idle", cause.impact];
+  const [name, size, number] = [causeName(cause), sizes(cause), rank && (cause.id ?? rank)];
   const isSelected = number && state().cause === number;
   const amount = lake.has_messages ? numberColumn("Messages", "messages") : numberColumn("Share", "share", percent);
+  const estimated = cause.flows.some((x) => x.estimated) ? [numberColumn("Estimated", "estimated")] : [];
   const note = cause.flow_count > cause.flows.length && `The largest ${cause.flows.length} of ${count(cause.flow_count)}.`;
-  const key = `${name} (${cause.kind})`;
+  const key = `${name} (${cause.kind}${past ? `, ${cause.status}` : ""})`;
   const details = disclosure(key, isOpen || isSelected,
-    [h("strong", {}, number && `${number}. `, name), h("span.facts", {}, tag(tone, label), size.filter(Boolean).join(" · ")), h("span.preview", {}, cause.summary)],
+    [h("strong", {}, rank && [undefined, "broken"].includes(cause.status) && `${rank}. `, name), h("span.facts", {}, tag(tone, label), size.filter(Boolean).join(" · ")), cause.status !== "repaired" && h("span.preview", {}, past ? cause.status_text : cause.summary)],
     h("p", {}, cause.summary),
-    labelled("Fix", cause.fix),
+    cause.first_put && labelled("Puts", `${time(cause.first_put).slice(0, -4)} to ${time(cause.last_put)}`),
+    labelled("Now", cause.status_text),
+    cause.status !== "repaired" && labelled("Fix", cause.fix),
     labelled("To confirm", cause.confirm),
-    table("Flows", [...putColumns(), amount], cause.flows, { most: 3, note, name: `Flows of ${key}` }),
+    table("Flows", [...putColumns(() => (past ? { snapshot: cause.snapshot_id } : {})), amount, ...estimated], cause.flows, { most: 3, note, name: `Flows of ${key}` }),
     h("p.source", {}, number && cause.flow_count > 0 && !isSelected && h("button.small", { onclick: () => show({ cause: number }) }, "Show on the map"), " ",
-      cause.qmgr && [qmgrLink(cause.qmgr), " "], cause.evidence.filter((x) => x.line).slice(0, 2).map((x) => h("span", { title: `${x.file}: ${x.text}` }, ` · ${x.file.split("/").at(-1)}:${x.line}`))));
+      (cause.qmgrs ?? [cause.qmgr]).slice(0, 5).map((x) => x && [qmgrLink(x), " "]), cause.evidence.filter((x) => x.line).slice(0, 2).map((x) => h("span", { title: `${x.file}: ${x.text}` }, ` · ${x.file.split("/").at(-1)}:${x.line}`))));
   if (number) details.firstChild.addEventListener("click", () => (details.open ? isSelected && show({ cause: "" }) : show({ cause: number })));
   return h(`li.card.${tone}${isSelected ? ".selected" : ""}`, {}, details);
 }
@@ -55,11 +70,27 @@ export const problemsOf = (snapshot, test) => loaded(use("diagnose", { snapshot 
 export const foldedFindings = (diagnosis) => diagnosis.folded.map((x) => disclosure(x.impact, x.impact === "unclear" && diagnosis.verdict === "unknown",
   `${counted(x.count, "finding")} ${FOLDED[x.impact] ?? x.impact}`, h("ol.plain", {}, x.examples.map((y) => card(y, false)))));
 
-export const rankedCauses = (diagnosis, most) => [
-  causeList("Causes, worst first", diagnosis.causes, { opensFirst: OPENS_FIRST, isRanked: true, most }),
+const rankedCauses = (diagnosis) => [
+  causeList("Causes, worst first", diagnosis.causes, { opensFirst: OPENS_FIRST, isRanked: true }),
   foldedFindings(diagnosis),
-  h("p.source", {}, diagnosis.examined.text),
+  h("p.source", {}, diagnosis.examined.text, " ", diagnosis.scope),
 ];
+
+/** The verdict on the present. It is plain green only if nothing is open. */
+export const currentVerdict = ({ now, history, diagnosis }) => verdict(now, diagnosis?.verdict === "unknown" || history.causes.some((x) => ["broken", "unproven"].includes(x.status)));
+
+/** The causes of /api/traffic, by what the latest snapshot shows about them. */
+export const causesByStatus = ({ history }, options) => Object.entries(STATUSES).map(([status, title]) =>
+  causeList(title, history.causes.filter((x) => x.status === status), { ...options, opensFirst: options.isRanked && OPENS_FIRST && status === "broken" }));
+
+export function periodCauses(traffic, most) {
+  const { diagnosis } = traffic;
+  return [
+    diagnosis?.verdict === "unknown" && traffic.now.verdict === "ok" && notice("unknown", capitalised(diagnosis.verdict_text)),
+    causesByStatus(traffic, { isRanked: true, most }),
+    diagnosis && [foldedFindings(diagnosis), h("p.source", {}, `Latest snapshot: ${diagnosis.snapshot_id}. ${diagnosis.examined.text}`)],
+  ];
+}
 
 export const problemsPanel = (snapshot) =>
   loaded(use("diagnose", { snapshot }), (x) => [verdict(x, x.causes.length > 0), rankedCauses(x)], "Following the flows of the whole estate…");

@@ -1,15 +1,16 @@
 // Start the report: the explorer's first page and its traffic, drawn from the documents in the file.
 
 import { lake } from "./api.js";
-import { causeSelection, drawCanvas } from "./canvas.js";
+import { drawCanvas, routedSelection } from "./canvas.js";
 import { byId, fill, h } from "./dom.js";
-import { rankedCauses } from "./problems.js";
+import { currentVerdict, periodCauses } from "./problems.js";
 import { SAVED, state } from "./state.js";
-import { capitalised, count, counted, percent, time } from "./text.js";
+import { count, counted, percent, time } from "./text.js";
+import { drawTimeline } from "./timeline.js";
 import { trafficDetails, trafficSummary } from "./traffic.js";
 import { bar, column, disclosure, firstRows, labelled, notice, numberColumn, section, table, tag } from "./widgets.js";
 
-const { report, traffic, diagnose } = SAVED;
+const { report, traffic } = SAVED;
 const { head } = report;
 const shareColumn = (name, share, text = (x) => percent(share(x))) => column(name, share, (x) => h("span.share", {}, bar(share(x)), text(x)));
 
@@ -56,21 +57,19 @@ const part = (title, note, rows, body) => rows.length > 0 && disclosure(title, f
 function draw() {
   const now = state();
   byId("summary").hidden = true;
-  fill(byId("content"), trafficSummary(traffic), report.warning && notice("warn", labelled("Warning", report.warning)), facts());
-  byId("stage").hidden = !diagnose;
-  if (diagnose) {
-    // The page has one verdict. Harm in the snapshot is already part of it.
-    const remark = diagnose.verdict !== "harm" && notice(diagnose.verdict === "ok" ? "idle" : "unknown", capitalised(diagnose.verdict_text));
-    fill(byId("panel"), h("h1", {}, h("span.muted", {}, "Latest snapshot: "), diagnose.snapshot_id), remark, rankedCauses(diagnose, 6));
-    drawCanvas(now, undefined, causeSelection(now));
-  }
-  fill(byId("page"), trafficDetails(traffic), surprises(),
+  fill(byId("content"), currentVerdict(traffic), report.warning && notice("warn", labelled("Warning", report.warning)));
+  drawTimeline({ data: traffic }, now);
+  byId("stage").hidden = false;
+  fill(byId("panel"), h("h1", {}, "Causes"), !traffic.history.causes.length && h("p.lead", {}, "None was found in this period or in the latest snapshot."), periodCauses(traffic, 6));
+  drawCanvas(now, undefined, routedSelection(now, traffic));
+  fill(byId("page"), trafficSummary(traffic), facts(), trafficDetails(traffic), surprises(),
     part("Shares at the first hop", `the ${count(report.shares.length)} busiest of ${counted(report.pairs, "pair")} of sender and object`, report.shares, h("div.cards", {}, report.shares.map(shares))),
     part("Rules", "the candidates that each one eliminates", report.rules, rules()),
     part("Publications", "the busiest, through their topic hosts to the subscriptions", report.publications, report.publications.map(publication)));
 }
 
-Object.assign(lake, SAVED.lake, { snapshots: head.snapshots });
+Object.assign(lake, SAVED.lake);
 for (const event of ["popstate", "redraw"]) addEventListener(event, draw);
+addEventListener("resize", () => drawTimeline({ data: traffic }, state()));
 addEventListener("beforeprint", () => document.querySelectorAll("details").forEach((x) => (x.open = true)));
 draw();

@@ -1,7 +1,7 @@
 // The URL is the only state of a view, so that every view can be shared and reloaded.
 
 const SELECTION = ["view", "from", "object", "type", "object_qmgr", "via", "bind", "length", "reply_to", "reply_to_qmgr", "qmgr", "channel", "cluster", "possible", "cause", "code", "unfold"];
-const KEYS = [...SELECTION, "snapshot", "base", "message", "table", "map"];
+const KEYS = [...SELECTION, "snapshot", "since", "until", "base", "message", "table", "map"];
 
 /** In a report, the documents that were saved with it, by request. In the explorer, null. */
 export const SAVED = JSON.parse(document.getElementById("saved")?.textContent ?? "null");
@@ -9,7 +9,7 @@ export const SAVED = JSON.parse(document.getElementById("saved")?.textContent ??
 // A report can be in a frame or an attachment whose URL cannot be changed.
 let savedQuery = "";
 
-/** Merge this into an update to leave the current selection. Changes and the snapshot stay. */
+/** Merge this into an update to leave the current selection. Changes, the snapshot and the period stay. */
 export const NO_SELECTION = Object.fromEntries(SELECTION.map((key) => [key, ""]));
 
 export function state() {
@@ -23,6 +23,9 @@ export function query(values) {
   const pairs = Object.entries(values).flatMap(([key, value]) => [value].flat().filter(Boolean).map((x) => [key, x]));
   return new URLSearchParams(pairs).toString();
 }
+
+/** The selected period, as parameters of a request. */
+export const period = () => ({ since: state().since, until: state().until });
 
 export const href = (update) => `?${query({ ...state(), ...update })}`;
 

@@ -6,7 +6,15 @@ export const counted = (n, noun) => `${count(n)} ${noun}${count(n) === "1" ? "" 
 export const percent = (share) => (share > 1e-6 && share < 0.0005 ? "<0.1%" : share >= 0.9995 && share < 1 - 1e-6 ? ">99.9%" : `${+(100 * share).toFixed(1)}%`);
 export const time = (iso) => (iso ? `${iso.slice(0, 19).replace("T", " ")} UTC` : "");
 /** Start a clause with a capital, unless its first word could be a name. */
-export const capitalised = (text) => text.replace(/^(?:all|cannot|channel|every|messages|no|nothing|some|the) /, (x) => x[0].toUpperCase() + x.slice(1));
+export const capitalised = (text) => text.replace(/^(?:all|cannot|channel|every|in|messages|no|nothing|some|the|there) /, (x) => x[0].toUpperCase() + x.slice(1));
+
+/** State a document's `period`. */
+export function periodText({ since, until, first_put: first, last_put: last }) {
+  const short = (iso) => iso.slice(0, 19).replace("T", " ").replace(/:00$/, "");
+  if (since?.includes("T00:00:00") && Date.parse(until) - Date.parse(since) === 864e5) return `on ${new Date(since).toUTCString().slice(0, 3)} ${since.slice(0, 10)} (UTC)`;
+  if (since || until) return `${[since && `from ${short(since)}`, until && `until ${short(until)}`].filter(Boolean).join(" ")} UTC`;
+  return first ? `from ${short(first).slice(0, 16)} to ${short(last).slice(0, 16)} UTC` : "";
+}
 
 export function duration(minutes) {
   const [size, unit] = minutes >= 2880 ? [1440, "day"] : minutes >= 120 ? [60, "hour"] : [1, "minute"];

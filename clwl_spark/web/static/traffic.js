@@ -2,15 +2,15 @@
 
 import { lake, use } from "./api.js";
 import { h } from "./dom.js";
-import { worstCause } from "./problems.js";
-import { count, counted, time } from "./text.js";
-import { DISPOSITIONS, codeBlock, column, command, figure, link, loaded, notice, numberColumn, operands, putColumns, putText, qmgrLink, reasonText, section, servesFiles, table, verdict } from "./widgets.js";
+import { causesByStatus, currentVerdict } from "./problems.js";
+import { count, counted, periodText, time } from "./text.js";
+import { DISPOSITIONS, codeBlock, column, command, figure, link, loaded, notice, numberColumn, operands, periodOptions, putColumns, putText, qmgrLink, reasonText, section, servesFiles, table } from "./widgets.js";
 import { selectPut } from "./state.js";
 
 const TONES = { delivered: "", no_subscriber: "", no_reader: "warn", unknown: "unknown" };
 
 /** One labelled row of bars per destination, on a common scale. */
-function chart({ over_time: rows, destinations, bucket_seconds: seconds }, snapshots) {
+function chart({ over_time: rows, destinations, bucket_seconds: seconds }) {
   if (!rows.length) return null;
   const slot = (row) => Math.round((Date.parse(row.from) - Date.parse(rows[0].from)) / (1000 * seconds));
   const slots = slot(rows.at(-1)) + 1;
@@ -27,12 +27,10 @@ function chart({ over_time: rows, destinations, bucket_seconds: seconds }, snaps
       h("span.number", {}, count(own.reduce((sum, x) => sum + x.messages, 0))),
     ];
   };
-  const during = snapshots.filter((x) => x.valid_from && slot({ from: x.valid_from }) > 0 && slot({ from: x.valid_from }) < slots);
   const width = seconds < 120 ? `${seconds} s` : seconds < 7200 ? `${seconds / 60} min` : `${seconds / 3600} h`;
   return section("Messages over time, by first destination", ["from", "dest_qmgr", "messages"].map((x) => column(x, x)), rows,
     h("div.chart", {}, [...destinations, null].map(series),
-      h("div.axis.muted", {}, h("span", {}, time(rows[0].from)), h("span", {}, `one bar per ${width}; the tallest is ${counted(peak, "message")}`), h("span", {}, time(rows.at(-1).from)))),
-    during.length > 0 && h("p.source", {}, `New snapshots in this period: ${during.slice(0, 10).map((x) => `${x.snapshot_id} at ${time(x.valid_from)}`).join(", ")}`, during.length > 10 && ", and more", "."));
+      h("div.axis.muted", {}, h("span", {}, time(rows[0].from)), h("span", {}, `one bar per ${width}; the tallest is ${counted(peak, "message")}`), h("span", {}, time(rows.at(-1).from)))));
 }
 
 function messageCard(message) {
@@ -46,7 +44,7 @@ function messageCard(message) {
 
 const rejections = (traffic) => Object.entries(traffic.rejected).map(([error, messages]) => ({ error, messages }));
 
-/** The verdict on the routed messages, and how they end. */
+/** How the routed messages end. */
 export function trafficSummary(traffic) {
   const rejected = rejections(traffic).reduce((sum, x) => sum + x.messages, 0);
   const total = traffic.dispositions.reduce((sum, x) => sum + x.messages, 0);
@@ -54,9 +52,8 @@ export function trafficSummary(traffic) {
   const unreadable = traffic.problems.filter((x) => x.disposition === "no_reader").reduce((sum, x) => sum + x.messages, 0);
   const ends = traffic.dispositions.map((x) => [DISPOSITIONS[x.disposition], x.messages - (x.disposition === "no_reader" ? unreadable : 0), TONES[x.disposition] ?? "worse"]);
   return [
-    verdict(traffic, traffic.dispositions.some((x) => x.disposition === "no_reader")),
-    h("div.figures", {},
-      figure("messages, in all snapshots", count(total)),
+    h("div.figures.totals", {},
+      figure(`messages ${periodText(traffic.period)}`, count(total)),
       [...ends, ["unreadable", unreadable, "worse"]].map(([label, messages, tone]) => messages > 1e-6 && figure(label, count(messages), tone)),
       rejected > 0 && figure("more rejected as invalid", count(rejected), "unknown")),
     h("p.source", {}, "Each subscriber's copy counts as a message. ",
@@ -65,10 +62,8 @@ export function trafficSummary(traffic) {
 }
 
 export function trafficDetails(traffic) {
-  const where = (x) => `${DISPOSITIONS[x.disposition]} on ${x.qmgrs}${x.reason ? ` with ${reasonText(x.reason)}` : ""}`;
   return [
-    table("Messages that may not arrive", [column("Result", where, (x) => h("p.long", {}, where(x))), column("Why", "detail"), column("Fix", "fix"), numberColumn("Messages", "messages")], traffic.problems_by_cause, { most: 5 }),
-    chart(traffic, lake.snapshots),
+    chart(traffic),
     h("div.cards", {},
       (traffic.failures.length > 0 || rejections(traffic).length > 0) && h("div", {},
         table("Failures", [...putColumns((x) => ({ snapshot: x.snapshot_id })), column("Reason", (x) => reasonText(x.reason)), numberColumn("Messages", "messages")], traffic.failures,
@@ -87,7 +82,7 @@ export function trafficPage(now) {
   }
   const body = [
     now.message && loaded(use("where", { message: now.message }), (x) => (x.length ? x.map(messageCard) : notice("warn", "No such message."))),
-    loaded(use("traffic"), (x) => [trafficSummary(x), worstCause(lake.latest), trafficDetails(x)]),
+    loaded(use("traffic"), (x) => [currentVerdict(x), trafficSummary(x), causesByStatus(x, { most: 3 }), trafficDetails(x)]),
   ];
-  return { body, command: now.message ? command("where", ...operands(now.message)) : command("report", "--out", "report") };
+  return { body, command: now.message ? command("where", ...operands(now.message)) : command("report", ...periodOptions(), "--out", "report") };
 }

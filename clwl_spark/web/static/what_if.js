@@ -1,9 +1,10 @@
 // The effect of the stacked changes on all traffic, the MQSC to copy, and the exact replay.
 
 import { lake, stream, use } from "./api.js";
+import { useFlows } from "./canvas.js";
 import { h } from "./dom.js";
-import { go, query, redraw } from "./state.js";
-import { count, counted, percent } from "./text.js";
+import { go, period, query, redraw } from "./state.js";
+import { count, counted } from "./text.js";
 import { DISPOSITIONS, codeBlock, column, figure, firstRows, labelled, loaded, notice, numberColumn, putColumns, table, verdict } from "./widgets.js";
 
 const replays = new Map();
@@ -50,46 +51,51 @@ function stoppedFlows(effect) {
   return [...Map.groupBy(rows, (x) => JSON.stringify(x.put)).values()].map((own) => ({ ...own[0].put, text: [...new Set(own.map((x) => x.text))].join(", ") }));
 }
 
-function figures(effect) {
-  // Fewer failures are no improvement if the messages are no longer put at all.
-  const notPut = effect.down.length ? effect.outcomes.before - effect.outcomes.after : 0;
-  const pair = (label, { before, after }) => {
-    const [was, is] = [count(before), count(after)];
-    return was === is ? figure(`${label}, as before`, is) : figure(label, `${was} → ${is}`, after > before ? "worse" : notPut > 0 ? undefined : "better");
-  };
-  const unread = effect.without_reader;
-  return h("div.figures", {},
-    figure("move", percent(effect.moved / (effect.outcomes.before || 1))),
-    notPut > 0 && figure("are not put", count(notPut), "worse"),
-    pair("fail", effect.failed),
-    pair("wait", effect.waiting),
-    unread?.before + unread?.after > 0 && pair("have no reader", unread));
+/** The changed flows, followed to their ends. The map draws the same document. */
+function wholePaths({ effect, unit, not_followed: skipped }) {
+  const result = (x) => [
+    x.stopped > 0 && `${count(x.stopped)} stop arriving${x.rerouted ? "" : "; no other host takes over"}`,
+    x.rerouted > 0 && `${count(x.rerouted)} arrive on ${x.to} instead`,
+  ].filter(Boolean).join(", and ") || "their arrival cannot be confirmed";
+  return [
+    h("div.figures", {},
+      figure(`${unit}s stop arriving`, count(effect.stopped), effect.stopped ? "worse" : ""),
+      figure("arrive elsewhere", count(effect.rerouted)),
+      effect.repaired > 0 && figure("arrive again", count(effect.repaired), "better"),
+      effect.unread > 0 && figure("more have no reader", count(effect.unread), "warn"),
+      effect.not_put > 0 && figure("are not put, as their sender is down", count(effect.not_put), "warn")),
+    skipped > 0 && notice("unknown", `These figures leave out ${counted(skipped, "possible put")}.`),
+    table("Queues that lose messages", [column("Queue", "queue"), column("On", "from"), column("Result", result)], effect.queues, { most: 5 }),
+  ];
 }
 
-function basis(effect) {
-  if (effect.method === "replay") return `Exact replay of ${counted(effect.outcomes.before, "message")}.`;
-  if (effect.basis === "messages") return `Long-run estimate for ${counted(effect.outcomes.before, "message")}.`;
-  return "The lake has no messages, so each possible put counts once.";
+function basis(effect, snapshot) {
+  if (effect.basis !== "messages") return "There are no messages, so each possible put counts once.";
+  return `Estimate for the whole paths of ${counted(effect.dispositions.reduce((sum, x) => sum + x.before, 0), "message")}, under snapshot ${snapshot}.`;
+}
+
+function replayed(effect) {
+  const moved = effect.by_queue_manager.filter((x) => x.before !== x.after);
+  return [
+    h("p.lead", {}, `Exact replay of ${counted(effect.outcomes.before, "message")}: ${count(effect.moved)} take another first hop.`),
+    table("Messages by first destination", [column("Queue manager", "dest_qmgr"), numberColumn("Before", "before"), numberColumn("After", "after")], moved, { most: 4 }),
+  ];
 }
 
 export function effectPanel(now, snapshot) {
   const entry = useEffect(now, snapshot);
   if (!entry) return null;
-  const parameters = { change: now.change, snapshot };
+  const parameters = { change: now.change, snapshot, ...period() };
   const key = query({ ...parameters, version: lake.version });
-  return h("div.effect", {}, h("h2", {}, "Effect on all traffic"), loaded(entry, (estimate) => {
+  return h("div.effect", {}, h("h2", {}, now.since || now.until || lake.period ? "Effect on the period's traffic" : "Effect on all traffic"), loaded(entry, (estimate) => {
     const effect = replays.get(key)?.result ?? estimate;
-    const sides = [numberColumn("Before", "before"), numberColumn("After", "after")];
-    const moved = (rows) => rows.filter((x) => count(x.before) !== count(x.after));
     return [
       verdict(effect),
+      loaded(useFlows(now, snapshot), wholePaths),
       table("Flows that stop arriving", [...putColumns(), column("Result", "text")], stoppedFlows(effect), { most: 4 }),
       effect.not_simulated.map((x) => notice("unknown", labelled("Not simulated", x))),
-      h("p.source", {}, "At the first hop:"),
-      figures(effect),
-      h("div.basis", {}, h("span.muted", {}, basis(effect)), replayControls(key, parameters)),
-      table("Puts that lose their last route", [...putColumns(), numberColumn("Messages", "after")], effect.stranded, { most: 5 }),
-      table("Messages by destination", [column("Queue manager", "dest_qmgr"), ...sides], moved(effect.by_queue_manager), { most: 4 }),
+      h("div.basis", {}, h("span.muted", {}, basis(estimate, snapshot)), replayControls(key, parameters)),
+      effect !== estimate && replayed(effect),
       effect.mqsc.length > 0 && h("section", { "aria-label": "MQSC" }, h("h2", {}, "To make this change"),
         firstRows("MQSC", effect.mqsc, 3, (shown) => shown.map((x) => [h("p.muted", {}, `On ${x.qmgr}`), codeBlock(x.text.trim())]))),
     ];

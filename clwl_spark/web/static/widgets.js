@@ -2,7 +2,7 @@
 
 import { forgetErrors, lake } from "./api.js";
 import { h, roving } from "./dom.js";
-import { NO_SELECTION, SAVED, go, href, redraw, selectPut, selectQmgr } from "./state.js";
+import { NO_SELECTION, SAVED, go, href, period, redraw, selectPut, selectQmgr } from "./state.js";
 import { capitalised, count, csv, shellWord } from "./text.js";
 
 export const DISPOSITIONS = {
@@ -94,6 +94,9 @@ export function command(name, ...words) {
   }
   return ["clwl", name, ...source, ...words].map(shellWord).join(" ");
 }
+
+/** The options for the selected period, or else for that of `clwl serve`. */
+export const periodOptions = () => Object.entries(period()).map(([name, x]) => [`--${name}`, x || lake.period?.[name]]).filter(([, x]) => x).flat();
 
 /** Positional arguments of a command, protected from being read as options. */
 export const operands = (...words) => (words.some((x) => x.startsWith("-")) ? ["--", ...words] : words);

@@ -1,0 +1,195 @@
+"""List the causes that a period's messages met, and those that the latest snapshot adds."""
+
+from collections import defaultdict
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from hashlib import sha256
+from typing import Final, TypeVar
+
+from clwl_spark.analyses.diagnose.result import Diagnosis
+from clwl_spark.mq.vocabulary import reason_text
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.findings import (
+    AffectedFlow,
+    Finding,
+    Impact,
+    as_sentence,
+    finding_sort_key,
+    put_names,
+)
+from clwl_spark.paths.model import Fault, Put
+from clwl_spark.render.report.endings import PutNames, RootCause, RoutedEndings, RoutedFlow
+from clwl_spark.render.report.repairs import Standing, Status, check_repair
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.catalog import SnapshotCatalog
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.text.lists import join_names
+
+_IMPACTS: Final = {"harm": Impact.HARM, "warn": Impact.UNREAD, "unknown": Impact.UNCLEAR}
+_MAX_FIXES: Final = 3
+GROUPS: Final = (*Status, "minor")
+_Item = TypeVar("_Item")
+_Key = TypeVar("_Key", bound=Hashable)
+
+
+@dataclass(frozen=True, slots=True)
+class Present:
+    """The latest valid snapshot, and the evidence on it.
+
+    Attributes:
+        puts: the period's loaded puts, with their options.
+        later: the flows that were routed under this snapshot, if the period has none.
+    """
+
+    catalog: SnapshotCatalog
+    paths: Paths
+    diagnosis: Diagnosis
+    puts: Mapping[Put, float]
+    later: Sequence[RoutedFlow] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class ListedCause:
+    """A cause, its status now, and the period's flows that met it, last under `snapshot_id`."""
+
+    finding: Finding
+    standing: Standing
+    flows: Sequence[RoutedFlow] = ()
+    snapshot_id: str | None = None
+
+    @property
+    def id(self) -> str:
+        """A name for URLs, which does not depend on the cause's rank."""
+        names = (self.finding.key, self.finding.impact.name, self.standing.status.value)
+        return f"c{sha256(ascii(names).encode()).hexdigest()[:10]}"
+
+    @property
+    def group(self) -> str:
+        """Its status, or `minor` for a finding despite which messages arrive and are read."""
+        is_minor = self.finding.impact in (Impact.DIVERTED, Impact.RISK)
+        return "minor" if is_minor else self.standing.status.value
+
+    @property
+    def messages(self) -> float:
+        """The routed messages of the period that met it."""
+        return round(sum(x.messages for x in self.flows), 6)
+
+    def to_json(self) -> Row:
+        """Return the cause as `diagnose` does, with its status, routed messages and times."""
+        times = [from_epoch_micros(y) for x in self.flows for y in (x.first_put, x.last_put)]
+        return self.finding.to_json() | {
+            "id": self.id,
+            "status": self.group,
+            "status_text": self.standing.why,
+            "routed_messages": self.messages,
+            "qmgrs": sorted({x.cause.qmgr for x in self.flows} or {self.finding.qmgr}),
+            "first_put": format_timestamp(min(times)) if times else None,
+            "last_put": format_timestamp(max(times)) if times else None,
+            "snapshot_id": self.snapshot_id,
+        }
+
+
+def list_causes(routed: RoutedEndings, present: Present | None) -> list[ListedCause]:
+    """Return the causes in the order of `GROUPS`, and the worst of each group first."""
+    by_cause = _grouped((x for x in routed.flows if x.is_problem), lambda x: x.cause)
+    later = _grouped(
+        (x for x in (present.later if present else ()) if x.is_problem), lambda x: x.cause
+    )
+    unchecked = Standing(Status.UNPROVEN, "The lake has no valid snapshot to check it against.")
+    standings = _standings(later | by_cause, routed, present) if present else {}
+    findings = present.diagnosis.causes if present else []
+    diagnosed = {(x.impact, *y): x for x in findings for y in x.root_causes}
+    groups: dict[Hashable, list[tuple[RootCause, Standing, Finding | None]]] = defaultdict(list)
+    for cause in later | by_cause:
+        standing = standings.get(cause, unchecked)
+        found = diagnosed.get((_IMPACTS[cause.state], *cause[1:]))
+        if found and standing.status == Status.REPAIRED:
+            standing = Standing(
+                Status.BROKEN, "Other puts still meet it under the latest snapshot."
+            )
+        key = id(found) if found else cause._replace(qmgr="")
+        groups[key, standing.status].append((cause, standing, found))
+    totals = {
+        x: sum(z.messages for z in y) for x, y in _grouped(routed.flows, lambda x: x.names).items()
+    }
+    listed = []
+    for group in groups.values():
+        (_, standing, found), causes = group[0], [x[0] for x in group]
+        flows = [y for x in causes for y in by_cause.get(x, ())]
+        finding = found or _describe(flows or [y for x in causes for y in later[x]])
+        if flows:
+            finding = replace(finding, flows=_affected(flows, totals), counted=(), recorded=0)
+        last = max((x.last_put for x in flows), default=None)
+        snapshot_id = present.catalog.in_force(last) if present and last is not None else None
+        listed.append(ListedCause(finding, standing, flows, snapshot_id))
+    used = {key for key, _ in groups}
+    listed += (ListedCause(x, Standing(Status.BROKEN)) for x in findings if id(x) not in used)
+    return sorted(listed, key=lambda x: (GROUPS.index(x.group), finding_sort_key(x.finding)))
+
+
+def _grouped(items: Iterable[_Item], key: Callable[[_Item], _Key]) -> dict[_Key, list[_Item]]:
+    groups: dict[_Key, list[_Item]] = {}
+    for item in items:
+        groups.setdefault(key(item), []).append(item)
+    return groups
+
+
+def _standings(
+    by_cause: Mapping[RootCause, Sequence[RoutedFlow]], routed: RoutedEndings, present: Present
+) -> dict[RootCause, Standing]:
+    """Check each cause against the latest snapshot, following all their puts in one batch."""
+    catalog, every = present.catalog, (*routed.flows, *present.later)
+    latest, newest_put = catalog.refs[-1], max((x.last_put for x in every), default=0)
+    # Routing knows the open handles, so its result counts even where a new open would succeed.
+    recurs = Standing(
+        Status.BROKEN, f"Messages met it under the latest snapshot, {latest.snapshot_id}."
+    )
+    standings = {x.cause: recurs for x in every if x.last_put >= latest.valid_from}
+    for cause in (x for x in by_cause if x.state == "unknown"):
+        standings[cause] = Standing(
+            Status.UNPROVEN, "It is not known whether these messages arrived."
+        )
+    variants = _grouped(present.puts, put_names)
+    puts = {
+        cause: sorted({y for x in flows for y in variants.get(x.names, [x.put])})
+        for cause, flows in by_cause.items()
+        if cause not in standings
+    }
+    retried = present.paths.flows(y for x in puts.values() for y in x)
+    endings = _grouped((x for x, _ in routed.counts.endings), lambda x: x.stored_cause[:])
+    for cause, own in puts.items():
+        last = max(x.last_put for x in by_cause[cause])
+        standings[cause] = check_repair(
+            present.paths.network,
+            by_cause[cause],
+            endings.get(cause[1:], ()),
+            [retried[x] for x in own],
+            has_stopped=catalog.in_force(last) != catalog.in_force(newest_put),
+        )
+    return standings
+
+
+def _describe(flows: Sequence[RoutedFlow]) -> Finding:
+    """Build a finding from the stored texts of a cause."""
+    last = max(flows, key=lambda x: x.last_put)
+    cause, reason = last.cause, f" with {reason_text(last.reason)}" if last.reason else ""
+    result = last.disposition.replace("no_reader", "not read").replace("_", "-")
+    where = join_names(x.final_qmgr for x in flows if x.disposition == last.disposition)
+    effect = "" if cause.state == "unknown" else f"Messages were {result} on {where}{reason}"
+    fixes = [*dict.fromkeys(x.fix for x in flows if x.fix)][:_MAX_FIXES]
+    return Finding(
+        Fault.of(cause.kind or last.disposition, "", "", "").kind,
+        join_names(x.cause.qmgr or x.final_qmgr for x in flows),
+        cause.object,
+        " ".join(as_sentence(x) for x in (last.detail, effect) if x),
+        " ".join(map(as_sentence, fixes)),
+        _IMPACTS[cause.state],
+    )
+
+
+def _affected(
+    flows: Sequence[RoutedFlow], totals: Mapping[PutNames, float]
+) -> tuple[AffectedFlow, ...]:
+    sums = {x: sum(z.messages for z in y) for x, y in _grouped(flows, lambda x: x.names).items()}
+    affected = (AffectedFlow(*x, y / totals[x], y) for x, y in sums.items())
+    return tuple(sorted(affected, key=lambda x: (-x.messages, x)))

@@ -1,0 +1,138 @@
+"""Sum the view `final_dispositions` by flow and over time, for the report and the explorer."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
+
+from clwl_spark.paths.model import Put
+from clwl_spark.pipeline.covered_period import CoveredPeriod, covered_period
+from clwl_spark.pipeline.hops.dispositions import (
+    DispositionCounts,
+    completed_tables,
+    count_dispositions,
+)
+from clwl_spark.pipeline.views.frames import open_views
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.render.report.aggregate import bucket_width
+from clwl_spark.routing.hops import OpenPaths
+from clwl_spark.snapshots.table_source import MemoryTables
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import HOP_ENDINGS, HOPS, ROUTE_PLANS
+from clwl_spark.tables.timestamps import SECOND, to_epoch_micros
+
+_MAX_BARS: Final = 120
+_STATE: Final = """CASE WHEN is_harm THEN 'harm' WHEN disposition = 'unknown' THEN 'unknown'
+    WHEN disposition = 'delivered' THEN 'ok' ELSE 'warn' END AS state"""
+_BY_FLOW: Final = f"""
+    SELECT {_STATE}, cause, cause_qmgr, cause_object,
+           qmgr, coalesce(object_name, '') AS object_name, coalesce(object_qmgr, '') AS object_qmgr,
+           coalesce(object_type, 'QUEUE') AS object_type,
+           disposition, final_qmgr, final_reason, detail, fix, sum(copies) AS messages,
+           min(unix_micros(put_time)) AS first_put, max(unix_micros(put_time)) AS last_put
+    FROM final_dispositions
+    GROUP BY 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13"""  # noqa: S608
+_BY_TIME: Final = f"""
+    SELECT {_STATE}, cause, cause_qmgr, cause_object, has_arrived,
+           unix_micros(put_time) - (unix_micros(put_time) % WIDTH + WIDTH) % WIDTH AS bucket,
+           sum(copies) AS messages
+    FROM final_dispositions WHERE put_time IS NOT NULL
+    GROUP BY 1, 2, 3, 4, 5, 6"""  # noqa: S608
+_UNCONFIRMED: Final = """
+    SELECT DISTINCT p.qmgr, p.object_name, p.object_qmgr, p.object_type
+    FROM hop_endings AS e
+    JOIN hops AS h ON h.ending_id = e.ending_id
+    JOIN route_plans AS p ON p.plan_id = h.first_plan_id
+    WHERE e.copies = 0"""
+
+PutNames = tuple[str, str, str, str]
+
+
+class RootCause(NamedTuple):
+    """A stored root cause. `state` is harm, unknown, warn (no reader or subscriber) or ok."""
+
+    state: str
+    kind: str
+    qmgr: str
+    object: str
+
+
+class RoutedFlow(NamedTuple):
+    """The messages of one put that ended in one way. Times are in microseconds since 1970."""
+
+    cause: RootCause
+    names: PutNames
+    disposition: str
+    final_qmgr: str
+    reason: int
+    detail: str
+    fix: str
+    messages: float
+    first_put: int
+    last_put: int
+
+    @property
+    def put(self) -> Put:
+        """The first put, with default options."""
+        return Put(*self.names[:3], object_type=self.names[3])
+
+    @property
+    def is_problem(self) -> bool:
+        """Whether the messages failed, are not read, or have an unknown end."""
+        return self.disposition not in ("delivered", "no_subscriber")
+
+
+class Bar(NamedTuple):
+    """The messages with one cause, or none, in the time bucket that begins at `start`."""
+
+    cause: RootCause
+    has_arrived: bool
+    start: int
+    messages: float
+
+
+@dataclass(frozen=True, slots=True)
+class RoutedEndings:
+    """How a period's messages ended, each under the snapshot of its own time.
+
+    Attributes:
+        width: the length of a time bucket, in microseconds.
+        unconfirmed: the puts whose delivery rests on an assumption, such as a running channel.
+    """
+
+    period: CoveredPeriod = field(default_factory=CoveredPeriod)
+    counts: DispositionCounts = field(default_factory=DispositionCounts)
+    flows: Sequence[RoutedFlow] = ()
+    bars: Sequence[Bar] = ()
+    width: int = SECOND
+    unconfirmed: frozenset[PutNames] = frozenset()
+
+
+def read_endings(lake: Lake, rule_set: RuleSet, paths_of: OpenPaths | None = None) -> RoutedEndings:
+    """Count a lake's routed messages by how they end, estimating hops that were not routed."""
+    period = covered_period(lake)
+    if not (period.first_put and period.last_put):
+        return RoutedEndings(period)
+    first, last = map(to_epoch_micros, (period.first_put, period.last_put))
+    width = max(SECOND, bucket_width(first, last, _MAX_BARS))
+    # Estimating later hops is slow, so all the queries share one estimate.
+    hops, endings = completed_tables(lake, rule_set, paths_of=paths_of)
+    plans = lake.read_or_empty(ROUTE_PLANS.name)
+    completed = Lake.of(
+        MemoryTables(
+            lake.spark, {HOPS.name: hops, HOP_ENDINGS.name: endings, ROUTE_PLANS.name: plans}
+        )
+    )
+    counts = count_dispositions(completed, rule_set)
+    with open_views(completed, [_BY_FLOW]) as views:
+        flows = views.query(_BY_FLOW).collect()
+        bars = views.query(_BY_TIME.replace("WIDTH", str(width))).collect()
+        has_doubts = not all(x.messages for x in counts.counts)
+        unconfirmed = views.query(_UNCONFIRMED).collect() if has_doubts else []
+    return RoutedEndings(
+        period,
+        counts,
+        sorted(RoutedFlow(RootCause(*x[:4]), x[4:8], *x[8:]) for x in flows),
+        sorted(Bar(RootCause(*x[:4]), *x[4:]) for x in bars),
+        width,
+        frozenset(x[:] for x in unconfirmed),
+    )

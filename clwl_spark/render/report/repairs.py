@@ -1,0 +1,115 @@
+"""Decide whether the latest snapshot shows that the cause of earlier failures is repaired.
+
+A repair needs proof. It is not enough that the failures stopped, that the status which showed them
+is missing, or that a new MQOPEN would avoid the fault.
+"""
+
+from collections.abc import Iterator, Sequence
+from enum import StrEnum
+from typing import Final, NamedTuple
+
+from clwl_spark.checks.channels import DOWN_STATUSES, worst_channel_status
+from clwl_spark.mq.vocabulary import Disposition, PlanKind, Reason
+from clwl_spark.paths.flows import Flow
+from clwl_spark.paths.model import Ending
+from clwl_spark.paths.network import Network
+from clwl_spark.paths.queues import delivery_ending
+from clwl_spark.paths.root_causes import at_root
+from clwl_spark.render.report.endings import RoutedFlow
+from clwl_spark.tables import QUEUE_STATUS
+from clwl_spark.tables import columns as c
+
+_SHOWN_BY: Final = {"QUEUE_FULL": c.CURDEPTH, "NO_READER": c.IPPROCS, "STRAY_QUEUE": c.IPPROCS}
+_UNKNOWN_NAMES: Final = (Reason.UNKNOWN_OBJECT_NAME, Reason.UNKNOWN_REMOTE_Q_MGR)
+_STILL_BOUND: Final = "New opens avoid it, but a handle that is bound to it does not."
+
+
+class Status(StrEnum):
+    """What the latest snapshot shows about a cause. The worst value is first."""
+
+    BROKEN = "broken"
+    UNPROVEN = "unproven"
+    REPAIRED = "repaired"
+
+
+class Standing(NamedTuple):
+    """A cause's status, and the sentence that explains it."""
+
+    status: Status
+    why: str = ""
+
+
+def check_repair(
+    network: Network,
+    failed: Sequence[RoutedFlow],
+    endings: Sequence[Ending],
+    retried: Sequence[Flow],
+    *,
+    has_stopped: bool,
+) -> Standing:
+    """Check one cause against a later snapshot.
+
+    Args:
+        failed: the flows that met the cause.
+        endings: their stored endings, which also name the channels.
+        retried: the same puts, followed under `network`.
+        has_stopped: a later snapshot has routed messages, and none of them met the cause.
+    """
+    cause, name = failed[0].cause, network.snapshot_id
+    met = {x for flow in retried for x in flow.endings if x.cause}
+    # Earlier releases stored the symptom instead of the root cause.
+    if any(cause[1:] in (x.stored_cause, at_root(network, x).stored_cause) for x in met):
+        is_misnamed = all(
+            x.reason in _UNKNOWN_NAMES and cause.object in x.names[1:3] for x in failed
+        )
+        if is_misnamed and has_stopped:
+            return Standing(
+                Status.UNPROVEN,
+                f"The latest traffic has no such puts, but they would still fail under snapshot "
+                f"{name}. Check that the application was corrected.",
+            )
+        return Standing(Status.BROKEN, f"Snapshot {name} still has this fault.")
+    if doubt := next(_doubts(network, failed, endings, retried), ""):
+        return Standing(Status.UNPROVEN, doubt)
+    return Standing(Status.REPAIRED, f"Snapshot {name} no longer has this fault.")
+
+
+def _doubts(
+    network: Network,
+    failed: Sequence[RoutedFlow],
+    endings: Sequence[Ending],
+    retried: Sequence[Flow],
+) -> Iterator[str]:
+    """Yield the reasons why a cause may remain, although new puts no longer meet it."""
+    cause, snapshot = failed[0].cause, f"snapshot {network.snapshot_id}"
+    for x in (x for flow in retried for x in flow.problems):
+        yield f"Under {snapshot}, these messages would be {x.phrase}: {x.detail}."
+    if not cause.object:
+        yield "The object at fault is not known, so it cannot be checked."
+    if cause.kind == "MAXMSGL" and not any(x.put.length for x in retried):
+        yield "The lake no longer has the lengths of these messages."
+    for x in (x for x in endings if x.disposition == Disposition.WAITING):
+        if not network.has_status(x.qmgr):
+            yield f"There is no channel status of {x.qmgr} in {snapshot}."
+        if (status := worst_channel_status(network, x.qmgr, x.channel)) in DOWN_STATUSES:
+            yield f"{x.channel} on {x.qmgr} is {status} in {snapshot}. {_STILL_BOUND}"
+    yield from _queue_doubts(network, failed)
+    hops = [x for flow in retried for x in flow.hops]
+    reached = {x.place.qmgr for x in hops} | {x.qmgr for flow in retried for x in flow.endings}
+    if any(x.plan[c.KIND] == PlanKind.QUEUE for x in hops):
+        for qmgr in sorted({x.final_qmgr for x in failed} - reached):
+            yield f"These puts no longer reach {qmgr} under {snapshot}. {_STILL_BOUND}"
+
+
+def _queue_doubts(network: Network, failed: Sequence[RoutedFlow]) -> Iterator[str]:
+    """Check the queue at fault directly, because a new open may choose another instance."""
+    cause, snapshot = failed[0].cause, f"snapshot {network.snapshot_id}"
+    if not (queue := network.queue(cause.qmgr, cause.object)):
+        return
+    name, column = f"{cause.object} on {cause.qmgr}", _SHOWN_BY.get(cause.kind)
+    is_inhibited = any(x.reason == Reason.PUT_INHIBITED for x in failed)
+    ending = delivery_ending(network, cause.qmgr, cause.object, 0)
+    if (is_inhibited and not queue[c.PUT_ENABLED]) or ending.stored_cause == cause[1:]:
+        yield f"{name} still has this fault in {snapshot}. {_STILL_BOUND}"
+    if column and network.row(QUEUE_STATUS, cause.qmgr, c.QUEUE, cause.object).get(column) is None:
+        yield f"There is no {column.upper()} of {name} in {snapshot}."

@@ -1,0 +1,52 @@
+"""Arrivals and failures over time, by cause, with the snapshots that took effect."""
+
+from collections import defaultdict
+from collections.abc import Sequence
+from itertools import groupby
+
+from clwl_spark.render.report.causes import ListedCause
+from clwl_spark.render.report.endings import RoutedEndings
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.catalog import SnapshotRef
+from clwl_spark.tables.timestamps import SECOND, format_timestamp, from_epoch_micros
+
+
+def timeline_json(
+    routed: RoutedEndings, causes: Sequence[ListedCause], snapshots: Sequence[SnapshotRef]
+) -> Row:
+    """Return the time buckets that have messages, and the marks of the snapshots."""
+    ids = {flow.cause: x.id for x in causes for flow in x.flows}
+    sums: dict[tuple[int, str, str], float] = defaultdict(float)
+    for x in routed.bars:
+        unused = "unread" if x.has_arrived else "no_subscriber"
+        results = {"ok": "arrived", "harm": "not_arrived", "unknown": "unknown", "warn": unused}
+        sums[x.start, results[x.cause.state], ids.get(x.cause, "")] += x.messages
+    return {
+        "bucket_seconds": routed.width / SECOND,
+        "bars": [
+            {"from": _time(start), "result": result, "cause": cause, "messages": round(count, 6)}
+            for (start, result, cause), count in sorted(sums.items())
+        ],
+        "marks": _marks(routed, snapshots) if sums else [],
+    }
+
+
+def _marks(routed: RoutedEndings, snapshots: Sequence[SnapshotRef]) -> list[Row]:
+    """Mark the snapshots from the one in effect at the first put to the one after the last.
+
+    Those of one time bucket share a mark. Its `base` is the snapshot before them.
+    """
+    starts = [x.start for x in routed.bars]
+    first = max(0, sum(x.valid_from <= min(starts) for x in snapshots) - 1)
+    end = sum(x.valid_from < max(starts) + routed.width for x in snapshots) + 1
+    base, marks = snapshots[first - 1].snapshot_id if first else None, []
+    for _, group in groupby(snapshots[first:end], lambda x: x.valid_from // routed.width):
+        *others, last = group
+        mark = {"snapshot_id": last.snapshot_id, "valid_from": _time(last.valid_from)}
+        marks.append({**mark, "base": base, "count": len(others) + 1})
+        base = last.snapshot_id
+    return marks
+
+
+def _time(microseconds: int) -> str:
+    return format_timestamp(from_epoch_micros(microseconds), "seconds")

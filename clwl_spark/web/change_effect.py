@@ -1,0 +1,74 @@
+"""Summarise what a change does to whole paths, for the explorer's what-if panel."""
+
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from clwl_spark.paths.compare import SHARE_TOLERANCE, FlowChange
+from clwl_spark.rows import Row
+from clwl_spark.text.lists import join_names
+
+_MAX_QUEUES: Final = 200
+
+
+@dataclass(slots=True)
+class _QueueEffect:
+    """The messages that a destination queue's hosts lose, and the hosts that take them over."""
+
+    rerouted: float = 0.0
+    stopped: float = 0.0
+    losers: set[str] = field(default_factory=set)
+    gainers: set[str] = field(default_factory=set)
+
+
+def change_effect(changes: Sequence[FlowChange]) -> Row:
+    """Count the messages that arrive elsewhere or no longer arrive, in total and by queue.
+
+    Puts on a queue manager that the change ends are counted separately, as `not_put`. Otherwise
+    they would hide whether another host takes over its queues.
+    """
+    totals = dict.fromkeys(("rerouted", "stopped", "not_put", "unread", "repaired"), 0.0)
+    queues: dict[str, _QueueEffect] = defaultdict(_QueueEffect)
+    for change in (x for x in changes if x.is_changed):
+        if not change.after.steps:
+            totals["not_put"] += change.messages
+            continue
+        shifts = _arrival_shifts(change)
+        lost = -sum(x for x in shifts.values() if x < 0)
+        rerouted = min(lost, sum(x for x in shifts.values() if x > 0))
+        if change.after.is_publication and change.new_harm:
+            rerouted = 0.0  # One subscriber's gain does not make up for another's loss.
+        stopped = min(lost - rerouted, change.messages * sum(change.new_harm.values()))
+        totals["rerouted"] += rerouted
+        totals["stopped"] += stopped
+        totals["unread"] += change.messages * sum(change.newly_unread.values())
+        totals["repaired"] += change.messages * sum(change.repaired.values())
+        for (queue, host), shift in (x for x in shifts.items() if x[1] < 0):
+            effect = queues[queue]
+            effect.rerouted -= rerouted * shift / lost
+            effect.stopped -= stopped * shift / lost
+            effect.losers.add(host)
+            effect.gainers.update(x for (_, x), y in shifts.items() if y > 0 and rerouted)
+    ranked = sorted(queues.items(), key=lambda x: (-x[1].stopped, -x[1].rerouted, x[0]))
+    rows = [
+        {
+            "queue": name,
+            "from": join_names(x.losers),
+            "to": join_names(x.gainers),
+            "rerouted": round(x.rerouted, 6),
+            "stopped": round(x.stopped, 6),
+        }
+        for name, x in ranked[:_MAX_QUEUES]
+    ]
+    return {**{x: round(y, 6) for x, y in totals.items()}, "queues": rows}
+
+
+def _arrival_shifts(change: FlowChange) -> dict[tuple[str, str], float]:
+    """Return how many more messages of a put arrive at each (queue, queue manager)."""
+    shifts: dict[tuple[str, str], float] = defaultdict(float)
+    for sign, flow in ((-1, change.before), (1, change.after)):
+        for ending, share in flow.endings.items():
+            if ending.has_arrived and not ending.is_harm:
+                shifts[ending.queue, ending.qmgr] += sign * share
+    return {x: y * change.messages for x, y in shifts.items() if abs(y) > SHARE_TOLERANCE}

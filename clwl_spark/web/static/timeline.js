@@ -1,0 +1,162 @@
+// Arrivals and failures over time, by cause, with the snapshots marked. In the explorer it selects the period.
+
+import { byId, fill, h, onSubmit, roving } from "./dom.js";
+import { causeName } from "./problems.js";
+import { NO_SELECTION, SAVED, show } from "./state.js";
+import { count, counted, percent, periodText, time } from "./text.js";
+import { column, link, loaded, section } from "./widgets.js";
+
+const [SECOND, MINUTE, HOUR, DAY] = [1e3, 6e4, 36e5, 864e5];
+const STEPS = [SECOND, 5 * SECOND, 15 * SECOND, MINUTE, 5 * MINUTE, 10 * MINUTE, 30 * MINUTE, HOUR, 2 * HOUR, 3 * HOUR, 6 * HOUR, ...[1, 2, 7, 14, 28, 56, 112, 448, 1792, 7168].map((x) => x * DAY)];
+const COLOURS = 5;
+const LEAST_BARS = 12;
+const RESULTS = { arrived: "arrived", unread: "arrived, not read", no_subscriber: "no subscriber", unknown: "unknown", not_arrived: "did not arrive" };
+
+const sum = (rows) => rows.reduce((total, x) => total + x.messages, 0);
+const iso = (ms) => new Date(ms).toISOString().replace(".000", "");
+const select = (since, until) => show({ since: since != null && iso(since), until: until != null && iso(until), cause: "", snapshot: "", map: "" });
+
+function length(ms) {
+  const [size, unit] = [[DAY, "day"], [HOUR, "hour"], [MINUTE, "minute"], [SECOND, "second"]].find(([x]) => ms % x === 0);
+  return ms === size ? unit : counted(ms / size, unit);
+}
+
+/** The time axis. It starts and ends on a labelled step, so that each label selects a whole day or hour. */
+function scaleOf({ bars, bucket_seconds: seconds }, labels) {
+  const width = seconds * SECOND;
+  const first = Date.parse(bars[0].from);
+  const last = Math.max(Date.parse(bars.at(-1).from), first + (LEAST_BARS - 1) * width);
+  const step = STEPS.find((x) => x % width === 0 && Math.floor(last / x) - Math.floor(first / x) < labels) ?? width * Math.ceil((last - first) / width / labels);
+  const [start, end] = [Math.floor(first / step) * step, (Math.floor(last / step) + 1) * step];
+  const at = (ms) => Math.min(100, Math.max(0, (100 * (ms - start)) / (end - start)));
+  return { width, step, start, end, at, place: (from, size) => ({ left: `${at(from)}%`, width: `${at(from + size) - at(from)}%` }) };
+}
+
+/** The series in stacking order. The largest causes have their own colour and pattern. */
+function seriesOf({ bars, causes }) {
+  const named = causes.filter((x) => x.impact === "harm" && x.routed_messages > 0).sort((a, b) => b.routed_messages - a.routed_messages).slice(0, COLOURS);
+  const rows = Map.groupBy(bars, (x) => (named.some((y) => y.id === x.cause) ? x.cause : x.result));
+  return [
+    ...named.map((x, at) => ({ key: x.id, cause: x.id, label: causeName(x), fill: `cause${at}`, fails: true })),
+    { key: "not_arrived", label: "other causes", fill: "other", fails: true },
+    ...["arrived", "unread", "no_subscriber", "unknown"].map((key) => ({ key, label: RESULTS[key], fill: key, fails: false })),
+  ].filter((x) => rows.has(x.key)).map((x) => ({ ...x, rows: rows.get(x.key) }));
+}
+
+/** Select bars by clicking, by dragging, or with Shift and the arrow keys followed by Enter. */
+function makeSelectable(plot, starts, width) {
+  const bars = [...plot.children];
+  let [anchor, end] = [null, null];
+  const paint = (to) => {
+    end = to;
+    bars.forEach((x, at) => x.classList.toggle("chosen", anchor != null && (at - anchor) * (at - to) <= 0));
+  };
+  const commit = (to) => select(starts[Math.min(anchor ?? to, to)], starts[Math.max(anchor ?? to, to)] + width);
+  const nearest = ({ clientX }) => Math.max(0, bars.findLastIndex((x) => x.getBoundingClientRect().left <= clientX));
+  plot.addEventListener("pointerdown", (event) => {
+    if (event.button) return;
+    plot.setPointerCapture(event.pointerId);
+    paint((anchor = nearest(event)));
+  });
+  plot.addEventListener("pointermove", (event) => plot.hasPointerCapture(event.pointerId) && paint(nearest(event)));
+  plot.addEventListener("pointerup", (event) => plot.hasPointerCapture(event.pointerId) && commit(end));
+  plot.addEventListener("pointercancel", () => paint((anchor = null)));
+  plot.addEventListener("click", (event) => event.detail === 0 && bars.includes(event.target) && commit(bars.indexOf(event.target)));
+  plot.addEventListener("keydown", (event) => {
+    if (!/^(Arrow|Home|End|Escape)/.test(event.key)) return;
+    anchor = event.shiftKey ? anchor ?? bars.indexOf(event.target) : null;
+    paint(bars.indexOf(document.activeElement));
+  });
+}
+
+/** Failures have their own lane and scale, so that a few stay visible next to millions of arrivals. */
+function lanes(series, scale, cause) {
+  const parts = series.flatMap((x) => [...Map.groupBy(x.rows, (row) => row.from)].map(([from, rows]) => ({ ...x, start: Date.parse(from), messages: sum(rows) })));
+  const buckets = [...Map.groupBy(parts, (x) => x.start)].sort(([a], [b]) => a - b);
+  const peaks = new Map([true, false].map((fails) => [fails, Math.max(...buckets.map(([, own]) => sum(own.filter((x) => x.fails === fails))))]));
+  const isDimmed = (x) => x.fails && x.cause !== cause && series.some((y) => y.cause === cause);
+  const readout = h("p.readout", { "aria-hidden": "true" });
+  const plot = roving(h("div.plot", { role: "group", "aria-label": "Bars" }, buckets.map(([start, own]) => {
+    const text = `${time(iso(start))}: ${own.map((x) => `${count(x.messages)} ${x.fails ? `did not arrive (${x.label})` : x.label}`).join(", ")}`;
+    const [tell, clear] = [() => fill(readout, text), () => fill(readout)];
+    return h("button", { "aria-label": text, style: scale.place(start, scale.width), onpointerenter: tell, onfocus: tell, onpointerleave: clear, onblur: clear },
+      [...peaks].map(([fails, peak]) => h("span", {}, own.filter((x) => x.fails === fails).map((x) =>
+        h(`i.fill.${x.fill}${isDimmed(x) ? ".dimmed" : ""}`, { style: { height: `${(100 * x.messages) / peak}%` } })))));
+  })));
+  if (!SAVED) makeSelectable(plot, buckets.map(([start]) => start), scale.width);
+  const others = series.some((x) => ["unknown", "no_subscriber"].includes(x.key)) ? "Other messages" : "Arrived";
+  const titles = [...peaks].map(([fails, peak]) => h("p", {}, h("b", {}, fails ? "Did not arrive" : others), peak ? `up to ${count(peak)} a bar` : "none"));
+  return [h("div.lanes", {}, titles), plot, readout];
+}
+
+/** A snapshot outside the axis is marked at its edge. A name is shown if there is room for it. */
+function snapshotMarks(marks, scale, pixels) {
+  const places = marks.map((x) => scale.at(Date.parse(x.valid_from)));
+  const isDense = marks.length * 30 > pixels;
+  return roving(h(`div.marks${isDense ? ".dense" : ""}`, { role: "group", "aria-label": "Snapshots" }, marks.map((x, at) => {
+    const isLater = places[at] === 100;
+    const room = (places[at + 1] ?? 100) - places[at];
+    const text = `Snapshot ${x.snapshot_id}${x.count > 1 ? ` and ${count(x.count - 1)} before it` : ""}, from ${time(x.valid_from)}`;
+    const mark = link({ ...NO_SELECTION, view: "changes", snapshot: x.snapshot_id, base: x.base }, !isDense && room * pixels > 4500 && h("span", {}, x.snapshot_id));
+    Object.assign(mark, { title: text, className: isLater ? "later" : "" }, SAVED ? { role: "img", ariaLabel: text } : { ariaLabel: `${text}: what changed` });
+    Object.assign(mark.style, { left: `${places[at]}%`, maxWidth: `${room}%` });
+    return mark;
+  })));
+}
+
+function axis({ start, end, step, place }) {
+  const day = (ms) => new Date(ms).toUTCString().slice(step > DAY ? 5 : 0, step > 28 * DAY ? 16 : 11).replace(",", "").replace(/\b0/, "");
+  const label = (ms) => (ms % DAY ? iso(ms).slice(11, step < MINUTE ? 19 : 16) : day(ms));
+  const starts = Array.from({ length: (end - start) / step }, (_, at) => start + at * step);
+  return roving(h("div.steps", { role: "group", "aria-label": "Time axis" }, starts.map((x) =>
+    h(SAVED ? "span" : "button", { style: place(x, step), ...(!SAVED && { onclick: () => select(x, x + step), title: `Select this ${length(step)}` }) }, label(x)))));
+}
+
+function periodForm(now, period = {}) {
+  const [since, until] = [period.since, period.until].map(Date.parse);
+  const input = (name, label) => h("input", { name, "aria-label": `${label} (UTC)`, placeholder: `${label} (UTC)`, value: now[name].replace("T00:00:00Z", ""), title: "A date such as 2026-03-03, a timestamp, or an age such as 2d", autocomplete: "off" });
+  const button = (label, onclick, name) => h("button.small", { type: "button", onclick, "aria-label": name, title: name }, label);
+  const form = h("form", { "aria-label": "Period" },
+    now.since && until > since && [button("‹", () => select(2 * since - until, since), "Previous period"), button("›", () => select(until, 2 * until - since), "Next period")],
+    (now.since || now.until) && button("All times", () => select()),
+    input("since", "Since"), input("until", "Until"), h("button.small", {}, "Apply"));
+  onSubmit(form, (x) => show({ since: x.since.trim(), until: x.until.trim(), cause: "", snapshot: "" }));
+  return form;
+}
+
+function headline({ history: { messages, not_arrived: lost, bars }, dispositions_expected: isExpected }) {
+  if (!messages) return "No routed messages in this period";
+  const arrived = sum(bars.filter((x) => ["arrived", "unread"].includes(x.result)));
+  const text = lost ? `${count(lost)} of ${counted(messages, "message")} did not arrive (${percent(lost / messages)})` : `${count(arrived)} of ${counted(messages, "message")} arrived`;
+  return isExpected ? `An estimated ${text}` : text;
+}
+
+function chart({ history }, now, pixels) {
+  if (!history.bars.length) return null;
+  const [series, scale] = [seriesOf(history), scaleOf(history, Math.max(3, Math.min(16, Math.floor(pixels / 68))))];
+  const names = new Map(history.causes.map((x) => [x.id, causeName(x)]));
+  const entry = (x) => {
+    const body = [h(`i.fill.${x.fill}`), `${count(sum(x.rows))} ${x.label}`];
+    const isOn = now.cause === x.cause;
+    return h("li", {}, x.cause ? h("button", { "aria-pressed": String(isOn), onclick: () => show({ cause: isOn ? "" : x.cause }) }, body) : body);
+  };
+  const columns = [column("From", "from"), column("Result", (x) => RESULTS[x.result]), column("Cause", (x) => names.get(x.cause)), column("Messages", "messages")];
+  return section("Arrivals and failures", columns, history.bars,
+    h("div.frame", {}, h("p", {}, "Snapshots"), snapshotMarks(history.marks, scale, pixels), lanes(series, scale, now.cause), h("p", {}, `A bar per ${length(scale.width)}`), axis(scale)),
+    roving(h("ul.key", { "aria-label": "Series" }, series.map(entry), !SAVED && h("li.how", {}, "Click a label or drag to select a period"))));
+}
+
+let drawn = [];
+
+/** Draw a request for /api/traffic. Redrawing without need would interrupt typing and dragging. */
+export function drawTimeline(entry, now) {
+  const element = byId("timeline");
+  element.hidden = !entry;
+  const inputs = [entry?.data, entry?.error, now.since, now.until, now.cause, element.clientWidth];
+  if (!entry || inputs.every((x, at) => x === drawn[at])) return;
+  drawn = inputs;
+  const traffic = entry.data;
+  fill(element,
+    h("div.heading", {}, h("p", {}, traffic && [h("strong", {}, headline(traffic)), " ", h("span.muted", {}, periodText(traffic.period))]), !SAVED && periodForm(now, traffic?.period)),
+    loaded(entry, (x) => chart(x, now, element.clientWidth - 130), "Counting the messages…"));
+}
