@@ -42,8 +42,8 @@ def parse_time_or_age(option: str, given: TimeOption) -> datetime:
             return datetime.now(UTC) - parse_duration(given)
         except (UsageError, OverflowError) as error:
             raise UsageError(
-                f"{option} {given!r} is not valid. Specify a timestamp, a date such as "
-                "2026-06-30, or an age such as 2d"
+                f"{option} {given!r} is not a valid timestamp, date or age. Examples: "
+                "2026-06-30T14:00:00Z, 2026-06-30, 2d"
             ) from error
     is_date = isinstance(given, str) and re.fullmatch(r"\d+-\d+-\d+", given)
     return parse_time_option(option, f"{given}T00:00:00Z" if is_date else given)
@@ -126,17 +126,17 @@ def option_micros(option: str, given: TimeOption) -> int:
 
 
 def optional_micros(option: str, given: TimeOption | None) -> int | None:
-    """Parse an option's timestamp into microseconds since 1970; None stays None."""
-    return None if given is None else option_micros(option, given)
+    """Parse an option's timestamp, date or age into microseconds since 1970; None stays None."""
+    return None if given is None else to_epoch_micros(parse_time_or_age(option, given))
 
 
 def micros_before(option: str, given: TimeOption, last: int) -> int:
-    """Parse an option's timestamp or time of day (14:00) into microseconds since 1970.
+    """Parse an option's timestamp, date, age or time of day (14:00) into microseconds since 1970.
 
     A time of day means its last occurrence up to `last`, in microseconds; without a zone it is UTC.
     """
     if not isinstance(given, str) or not _OF_A_DAY.fullmatch(given):
-        return option_micros(option, given)
+        return to_epoch_micros(parse_time_or_age(option, given))
     zone = "" if given[-1] == "Z" or given[5:].strip("0123456789:") else "Z"
     days = [from_epoch_micros(last) + timedelta(days=x) for x in (1, 0, -1, -2)]
     candidates = (option_micros(option, f"{day:%Y-%m-%d}T{given}{zone}") for day in days)

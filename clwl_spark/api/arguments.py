@@ -13,6 +13,7 @@ from typing import Any, Final, ParamSpec, TypedDict, TypeVar, Unpack, get_args, 
 from clwl_spark.errors import UsageError, did_you_mean
 from clwl_spark.filesystem.locations import local_path
 from clwl_spark.settings import Settings, read_settings
+from clwl_spark.time_options import TimeOption
 
 Paths = str | Path | Sequence[str | Path]
 Names = str | Sequence[str]
@@ -155,6 +156,8 @@ class ReviewOptions(TypedDict, total=False):
         allow_unknown: Do not count the verdict `unknown` as a failure.
         assertions: YAML files or folders of assertions.
         traffic: Files of recorded messages, to rank the findings by.
+        since: Rank them only by the lake's messages from this time, date or age on.
+        until: End of that period, which is not included.
         junit: JUnit XML file to write.
         exit_function: Stand-in for the cluster workload exit, as `MODULE:FUNCTION`.
         observer: Queue manager of the files that do not name one.
@@ -170,6 +173,8 @@ class ReviewOptions(TypedDict, total=False):
     allow_unknown: bool
     assertions: Paths
     traffic: Paths
+    since: TimeOption
+    until: TimeOption
     junit: str | Path
     exit_function: str
     observer: str

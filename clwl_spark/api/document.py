@@ -26,9 +26,10 @@ class _LazyModule:
 if TYPE_CHECKING:
     import pandas as pd
 
-    from clwl_spark.pipeline import skipped
+    from clwl_spark.pipeline import covered_period, skipped
 else:  # The diagnosis of a log needs neither pandas nor PySpark.
     pd, skipped = _LazyModule("pandas"), _LazyModule("clwl_spark.pipeline.skipped")
+    covered_period = _LazyModule("clwl_spark.pipeline.covered_period")
 
 
 class LakeAnswer:
@@ -39,10 +40,18 @@ class LakeAnswer:
     """
 
     skipped_snapshots: Sequence["skipped.SkippedSnapshot"] = ()
+    _period: "covered_period.CoveredPeriod | None" = None
+
+    def _plain_text(self, *parts: RenderableType) -> str:
+        """Render a result's text, with its period after the verdict."""
+        period = [self._period.text] if self._period else []
+        return render_plain_text(*parts[:1], *period, *parts[1:])
 
     def _json(self, document: object) -> Any:  # noqa: ANN401  (an object or a list)
         """Convert a result to plain JSON values, and add the quarantined snapshots it skipped."""
         plain = as_json(document)
+        if self._period:
+            plain["period"] = self._period.to_json()
         if not self.skipped_snapshots:
             return plain
         extra = skipped.skipped_json(self.skipped_snapshots)
@@ -104,7 +113,7 @@ class Result(LakeAnswer, Generic[_Value]):
         return sorted({*super().__dir__(), *self._keys()})
 
     def __repr__(self) -> str:
-        return render_plain_text(
+        return self._plain_text(
             *(document_parts(self.to_json()) if self._text is None else self._text)
         )
 
@@ -114,7 +123,9 @@ class Result(LakeAnswer, Generic[_Value]):
     def _keys(self) -> list[str]:
         """Return the top-level keys of the JSON document; none if it is a list."""
         document = self.value.to_json()
-        return list(document) if isinstance(document, dict) else []
+        return (
+            [*document, *(["period"] if self._period else [])] if isinstance(document, dict) else []
+        )
 
 
 @dataclass(frozen=True, repr=False, kw_only=True)

@@ -137,6 +137,7 @@ from clwl_spark.paths.model import MAX_HOPS
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.route_lake import follow_lake
+from clwl_spark.pipeline.run_verdict import RoutedRun
 from clwl_spark.pipeline.snapshots.ingest import IngestSummary
 from clwl_spark.pipeline.views import frames as view_frames
 from clwl_spark.render import shares as insights_text
@@ -173,6 +174,7 @@ class OpenLake:
 
     - `snapshot`: the name of a snapshot, whatever its status. Defaults to the latest valid one.
     - `at`: use the snapshot that is in force at this time instead.
+    - `since`, `until`: use only the puts of this period. Each is a time, a UTC date or an age.
     - `algorithm`: v9 or v7. Defaults to the one that the lake was first routed with.
     - `exit_function`: a cluster workload exit, as `module:function` or `module:function:data`.
 
@@ -447,9 +449,8 @@ class OpenLake:
         >>> lake.review(script="change").raise_if_failed()
         """
         command = review_options({**options, "before": before, "after": after})
-        return review_result(
-            self._run(review.run, command, exit_function=options.get("exit_function"))
-        )
+        exit_function = options.get("exit_function")
+        return self._answer(review.run, review_result, command, exit_function=exit_function)
 
     @checked
     def lint(
@@ -678,7 +679,7 @@ class OpenLake:
         algorithm: str | None = None,
         exit_function: str | None = None,
         **options: Unpack[RoutingOptions],
-    ) -> RunSummary:
+    ) -> RoutedRun:
         """Route every message that has not been routed yet, exactly once.
 
         >>> lake.outcomes(lake.route()).groupBy("dest_qmgr").count()
@@ -690,7 +691,7 @@ class OpenLake:
             options: Other settings to override for this call.
 
         Returns:
-            A summary of the run.
+            The run's counts, and the `verdict` on its messages, which needs `hops` to be `ok`.
 
         Raises:
             LakeStateError: The lake was already routed with a different algorithm.
@@ -744,7 +745,7 @@ class OpenLake:
         algorithm: str | None = None,
         exit_function: str | None = None,
         **options: Unpack[RoutingOptions],
-    ) -> Generator[RunSummary, None, None]:
+    ) -> Generator[RoutedRun, None, None]:
         """Route messages as they arrive, and yield a summary of each run.
 
         >>> for run in lake.follow(poll="10s"):
@@ -764,7 +765,7 @@ class OpenLake:
             self._context, exit_function=exit_function, algorithm=algorithm, **options, poll=poll
         )
 
-        def runs() -> Generator[RunSummary, None, None]:
+        def runs() -> Generator[RoutedRun, None, None]:
             with (
                 command_scope(context, "route", tables),
                 closing(follow_lake(context, stop or (lambda: False), hops or None)) as results,
@@ -775,7 +776,12 @@ class OpenLake:
 
     @checked
     def outcomes(
-        self, run: RunSummary | str | None = None, *, load_id: str | None = None
+        self,
+        run: RunSummary | str | None = None,
+        *,
+        load_id: str | None = None,
+        since: TimeOption | None = None,
+        until: TimeOption | None = None,
     ) -> DataFrame:
         """Return the outcomes of one run, or of all runs, as a DataFrame of the lake's session.
 
@@ -783,6 +789,8 @@ class OpenLake:
             run: The summary that `route` returned, or its `run_id`.
             load_id: Only the outcomes of this load's puts. Check these in a job that may be
                 retried, because the retry's own run is empty.
+            since: Only return the messages put from this time, date or age on.
+            until: End of that period, which is not included.
 
         Raises:
             LakeStateError: The run is unfinished, or `maintain` has removed its history.
@@ -790,7 +798,7 @@ class OpenLake:
         if not isinstance(run, RunSummary | str | None):
             raise UsageError("invalid run: pass the result of lake.route(), or its run_id")
         # Not within `_use`, which would delete temporary files that the lazy DataFrame reads.
-        found = dataframes.read_outcomes(self.tables, run)
+        found = dataframes.read_outcomes(self.tables.during(TimeSpan.parse(since, until)), run)
         return found if load_id is None else dataframes.filter_by_load(self.tables, found, load_id)
 
     @checked
@@ -962,7 +970,9 @@ class OpenLake:
             fail_under=fail_under,
             html=optional_path(html),
         )
-        result = self._run(conform.run, options)
+        with self._use("conform", options.table_access()) as context:
+            result = conform.run(context, options)
+            answer = _with_period(ConformityResult.of(result.conformity), context, options)
         conform.write_html(options, result)
         if result.failed:
             raise GateError(
@@ -970,7 +980,7 @@ class OpenLake:
                 f"the prediction, but fail_under requires a share of {fail_under:g}. Omit "
                 "fail_under to get the result and see which messages differ"
             )
-        return ConformityResult.of(result.conformity)
+        return answer
 
     @checked
     def shares(
@@ -1015,13 +1025,17 @@ class OpenLake:
         snapshot: str | None = None,
         at: TimeOption | None = None,
         exit_function: str | None = None,
+        since: TimeOption | None = None,
+        until: TimeOption | None = None,
     ) -> TrafficShares:
         """Calculate the expected load if all the lake's messages were routed on one snapshot.
 
         >>> lake.traffic_shares().by_channel
         """
-        options = shares.SharesOptions(traffic=True, snapshot=snapshot, at=at)
-        return TrafficShares(self._run(shares.run_traffic, options, exit_function=exit_function))
+        options = shares.SharesOptions(
+            traffic=True, snapshot=snapshot, at=at, since=since, until=until
+        )
+        return self._answer(shares.run_traffic, TrafficShares, options, exit_function=exit_function)
 
     @checked
     def advise(
@@ -1035,6 +1049,8 @@ class OpenLake:
         snapshot: str | None = None,
         at: TimeOption | None = None,
         exit_function: str | None = None,
+        since: TimeOption | None = None,
+        until: TimeOption | None = None,
     ) -> Result[Advice | NewHost]:
         """Find the channel weights for the shares you `want`, or the definitions for `add_host`.
 
@@ -1045,7 +1061,7 @@ class OpenLake:
         """
         ratio = None if want is None else as_dict("want", want, "{'QM2': 2, 'QM3': 1}")
         options = advise.AdviseOptions(
-            qmgr, object_name, ratio, add_host, object_qmgr, snapshot, at
+            qmgr, object_name, ratio, add_host, object_qmgr, snapshot, at, since=since, until=until
         )
         return self._run_with_text(advise.run, advise.show, options, exit_function=exit_function)
 
@@ -1060,6 +1076,8 @@ class OpenLake:
         snapshot: str | None = None,
         at: TimeOption | None = None,
         exit_function: str | None = None,
+        since: TimeOption | None = None,
+        until: TimeOption | None = None,
     ) -> WhatIfResult:
         """Compare where messages go with and without a change. The lake is not modified.
 
@@ -1077,6 +1095,8 @@ class OpenLake:
             snapshot: Snapshot to start from.
             at: Start from the snapshot that is in force at this time.
             exit_function: Cluster workload exit, as `module:function`.
+            since: Only use the messages put from this time, date or age on.
+            until: End of that period, which is not included.
 
         Returns:
             The `verdict` on whole paths, and first-hop counts before and after the change.
@@ -1091,9 +1111,17 @@ class OpenLake:
                 "specify either MQSC commands or scripts, or to=SNAPSHOT, but not both"
             )
         options = what_if.WhatIfOptions(
-            changes, files, to, puts=volumes, method=method, snapshot=snapshot, at=at
+            changes,
+            files,
+            to,
+            puts=volumes,
+            method=method,
+            snapshot=snapshot,
+            at=at,
+            since=since,
+            until=until,
         )
-        return WhatIfResult(self._run(what_if.run, options, exit_function=exit_function))
+        return self._answer(what_if.run, WhatIfResult, options, exit_function=exit_function)
 
     @checked
     def sweep(
@@ -1103,6 +1131,8 @@ class OpenLake:
         snapshot: str | None = None,
         at: TimeOption | None = None,
         exit_function: str | None = None,
+        since: TimeOption | None = None,
+        until: TimeOption | None = None,
     ) -> pd.DataFrame:
         """Simulate the failure of each channel, queue manager or cluster, one at a time.
 
@@ -1116,9 +1146,14 @@ class OpenLake:
             in `attrs["messages"]`.
         """
         options = what_if.WhatIfOptions(
-            sweep=swept or ("channels",), puts=_as_puts(puts), snapshot=snapshot, at=at
+            sweep=swept or ("channels",),
+            puts=_as_puts(puts),
+            snapshot=snapshot,
+            at=at,
+            since=since,
+            until=until,
         )
-        return frames.sweep_frame(self._run(what_if.sweep, options, exit_function=exit_function))
+        return self._answer(what_if.sweep, frames.sweep_frame, options, exit_function=exit_function)
 
     @checked
     def insights(
@@ -1127,15 +1162,12 @@ class OpenLake:
         *,
         at: TimeOption | None = None,
         exit_function: str | None = None,
+        since: TimeOption | None = None,
+        until: TimeOption | None = None,
     ) -> Result[InsightsResult]:
         """Find the rules that decide routing, the attributes with no effect, and failing puts."""
-        x = self._run(
-            insights.run, insights.InsightsOptions(snapshot, at), exit_function=exit_function
-        )
-        text = insights_text.render_insights(
-            x.findings, x.snapshot_id, x.algorithm, MAX_DOCUMENT_ROWS
-        )
-        return Result(x, [*text, *insights_text.render_failing_puts(x.findings, MAX_DOCUMENT_ROWS)])
+        options = insights.InsightsOptions(snapshot, at, since=since, until=until)
+        return self._answer(insights.run, _insights_result, options, exit_function=exit_function)
 
     # Queries and reports
 
@@ -1563,32 +1595,48 @@ class OpenLake:
         *,
         format: str = "prometheus",  # noqa: A002  (the command's option)
         out: str | Path | None = None,
+        since: TimeOption | None = None,
+        until: TimeOption | None = None,
     ) -> Result[Metrics]:
         """Read the lake's metrics.
 
         Args:
             format: `prometheus` or `otlp`. The result's `text` is in this format.
             out: Also write that text to this file.
+            since: Only count the messages put from this time, date or age on.
+            until: End of that period, which is not included.
         """
-        options = metrics.MetricsOptions(format, optional_path(out))
+        options = metrics.MetricsOptions(format, optional_path(out), since=since, until=until)
         return Result(self._run(metrics.run, options))
 
     @checked
-    def metrics_registry(self) -> CollectorRegistry:
+    def metrics_registry(
+        self, *, since: TimeOption | None = None, until: TimeOption | None = None
+    ) -> CollectorRegistry:
         """Return a Prometheus registry that reads the lake's metrics on each scrape.
 
         This does what `clwl metrics --serve 9464` does:
 
         >>> prometheus_client.start_http_server(9464, "127.0.0.1", lake.metrics_registry())
         """
-        return prometheus_registry(lambda: self.metrics().value.figures)
+        return prometheus_registry(lambda: self.metrics(since=since, until=until).value.figures)
 
     def _run(
         self, run: Callable[[Context, _Options], _Value], options: _Options, **settings: object
     ) -> _Value:
         """Run a clwl command on this lake and return its result. Keywords override settings."""
         with self._use(options.command, options.table_access(), **settings) as context:
-            return run(context, options)
+            return run(options.narrow(context), options)
+
+    def _answer(
+        self,
+        run: Callable[[Context, _Options], _Value],
+        wrap: Callable[[_Value], _Item],
+        options: _Options,
+        **settings: object,
+    ) -> _Item:
+        """Run a command, and wrap its value in a result that states its period."""
+        return self._run(lambda x, y: _with_period(wrap(run(x, y)), x, y), options, **settings)
 
     def _run_with_text(
         self,
@@ -1598,8 +1646,9 @@ class OpenLake:
         **settings: object,
     ) -> Result[_Json]:
         """Run a command, and return a result that prints as the command does."""
-        value = self._run(run, options, **settings)
-        return Result(value, [*show(self._context, options, value)])
+        return self._answer(
+            run, lambda x: Result(x, [*show(self._context, options, x)]), options, **settings
+        )
 
     @contextmanager
     def _use(self, command: str, tables: TableAccess, **settings: object) -> Iterator[Context]:
@@ -1607,6 +1656,21 @@ class OpenLake:
         context = with_overrides(self._context, **settings)
         with queries_released(context.source.spark), command_scope(context, command, tables):
             yield context
+
+
+def _with_period(result: _Item, context: Context, options: Options) -> _Item:
+    """Add the period that a command states to its result."""
+    if period := options.stated_period(context):
+        if isinstance(result, pd.DataFrame):
+            result.attrs["period"] = period.to_json()
+        else:
+            vars(result)["_period"] = period  # The results are frozen.
+    return result
+
+
+def _insights_result(x: InsightsResult) -> Result[InsightsResult]:
+    text = insights_text.render_insights(x.findings, x.snapshot_id, x.algorithm, MAX_DOCUMENT_ROWS)
+    return Result(x, [*text, *insights_text.render_failing_puts(x.findings, MAX_DOCUMENT_ROWS)])
 
 
 def _as_puts(puts: Mapping[tuple[str, str], int] | None) -> list[PutVolume]:

@@ -272,7 +272,7 @@ class WhatIfResult(LakeAnswer):
         return dict(self._json(self.answer.to_json()))
 
     def __repr__(self) -> str:
-        return render_plain_text(*what_if_parts(self.answer, _SHOWN_ROWS))
+        return self._plain_text(*what_if_parts(self.answer, _SHOWN_ROWS))
 
     def _repr_html_(self) -> str:
         """Return the message counts that the simulated change alters, as HTML for a notebook."""
@@ -285,7 +285,7 @@ class WhatIfResult(LakeAnswer):
                 for row in part.itertuples(index=False, name=None)
             ]
             tables.append(HtmlTable(name, list(part.columns), rows, (BEFORE, AFTER, c.REASON)))
-        return notebook_html(self.summary, [], tables)
+        return notebook_html(self.summary, [self._period.text] if self._period else [], tables)
 
     def _changed_rows(self) -> list[tuple[str, pd.DataFrame]]:
         """Return (title, DataFrame) pairs of the message counts that a what-if change alters."""
@@ -516,7 +516,7 @@ class TrafficShares(LakeAnswer):
 
     def __repr__(self) -> str:
         x = self.value
-        return render_plain_text(
+        return self._plain_text(
             *render_traffic(x.snapshot_id, x.messages, x.queue_managers, x.channels)
         )
 

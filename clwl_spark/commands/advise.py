@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, TextParts, flag
+from clwl_spark.commands.base.options import REQUIRED, TableAccess, TextParts, flag
 from clwl_spark.commands.base.runner import Common, execute
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
@@ -27,7 +27,7 @@ def _parse_ratio(text: str) -> Mapping[str, int]:
 
 
 @dataclass(frozen=True)
-class AdviseOptions(Options):
+class AdviseOptions(flags.ReplayOptions):
     qmgr: str = flags.put_qmgr()
     object_name: str = flag(
         "--object O",
@@ -79,6 +79,11 @@ class AdviseOptions(Options):
                 f"invalid want={self.want!r}: give each queue manager a positive whole number for "
                 "its share of the messages, as in {'QM2': 2, 'QM3': 1}"
             )
+
+    @property
+    def replaces_traffic(self) -> str:
+        """The given option, if any, with which the loaded messages are not read."""
+        return "--add-host" if self.add_host else ""
 
     def table_access(self) -> TableAccess:
         """Return the tables that `clwl advise` reads: the MQ configuration and `messages`."""

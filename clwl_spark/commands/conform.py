@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from clwl_spark.commands.base import flags
 from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag
-from clwl_spark.commands.base.runner import Common, open_lake, showing_progress
+from clwl_spark.commands.base.runner import Common, open_lake, print_result, showing_progress
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
 
@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from clwl_spark.analyses.conform.match import RecordFilter
     from clwl_spark.analyses.conform.model import Conformity
     from clwl_spark.pipeline.context import Context
+    from clwl_spark.pipeline.covered_period import CoveredPeriod
 
 
 @dataclass(frozen=True)
@@ -27,11 +28,11 @@ class ConformOptions(Options):
     qmgr: str | None = flag("--from QM", "Compare only messages put on this queue manager.")
     since: str | datetime | None = flag(
         "--since T",
-        "Compare only messages put from this timestamp on (ISO 8601 with Z or an offset).",
+        "Compare only messages put from this time on (ISO 8601, a UTC date, or an age such as 2d).",
     )
     until: str | datetime | None = flag(
         "--until T",
-        "Compare only messages put up to this timestamp (ISO 8601 with Z or an offset).",
+        "Compare only messages put up to this time. A date means the start of that day.",
     )
     limit: int = flags.limit(default=20)
     explain: int = flag(
@@ -72,6 +73,15 @@ class ConformOptions(Options):
             optional_micros("--until", self.until),
         )
         return RecordFilter(self.object_name, self.qmgr, since, until)
+
+    def stated_period(self, context: Context) -> CoveredPeriod:
+        """Return the compared period. The lake is not limited to it: earlier puts explain turns."""
+        from clwl_spark.pipeline.covered_period import covered_period
+        from clwl_spark.time_options import TimeSpan, parse_since_until
+
+        limits = parse_since_until(self.since, self.until)
+        period = covered_period(context.lake.during(TimeSpan.including(*limits)))
+        return replace(period, span=TimeSpan(*limits))
 
     def table_access(self) -> TableAccess:
         """Return the tables that `clwl conform` reads: predicted and observed routes."""
@@ -151,8 +161,7 @@ def main(common: Common, options: ConformOptions) -> int:
     with open_lake(common, options) as (context, screen):
         with showing_progress(context, screen, "conforming") as reporting:
             result = run(reporting, options)
-        screen.document(result.to_json())
-        screen.show(*show(context, options, result))
+        print_result(screen, result, show(context, options, result), options.stated_period(context))
         write_html(options, result)  # Last, so that the result is seen even if this fails.
     if result.failed:
         agree, compared = result.conformity.conforming, result.conformity.compared

@@ -22,14 +22,14 @@ class IncidentOptions(Options):
     object_name: str = flags.put_object()
     since: str | datetime = flag(
         "--since T",
-        "When the incident began, such as 2026-09-14T14:00:00Z (ISO 8601 with Z or an offset). If "
+        "When the incident began, such as 2026-09-14T14:00:00Z, a UTC date, or an age like 2h. If "
         "you give only a time, such as 14:00, it means the last 14:00 UTC before the queue's "
         "newest message.",
         default=REQUIRED,
     )
     until: str | datetime | None = flag(
         "--until T",
-        "When the incident ended (ISO 8601 with Z or an offset). Default: the time of the queue's "
+        "When the incident ended: a timestamp, a date or an age. Default: the time of the queue's "
         "newest message, or now if it has none.",
     )
     qmgr: str | None = flag("--from QM", "Include only messages put on this queue manager.")

@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import Options, TableAccess, TextParts
+from clwl_spark.commands.base.options import TableAccess, TextParts
 from clwl_spark.commands.base.runner import Common, execute
 from clwl_spark.mq.vocabulary import Algorithm, ObjectType, Via
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True)
-class InsightsOptions(Options):
+class InsightsOptions(flags.ReplayOptions):
     snapshot: str | None = flags.snapshot_name()
     at: str | datetime | None = flags.snapshot_time()
     limit: int = flags.limit(default=15)

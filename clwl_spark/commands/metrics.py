@@ -9,7 +9,8 @@ from enum import StrEnum
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from clwl_spark.commands.base.options import Options, TableAccess, flag
+from clwl_spark.commands.base.flags import PeriodOptions
+from clwl_spark.commands.base.options import TableAccess, flag
 from clwl_spark.commands.base.runner import Common, open_lake
 from clwl_spark.errors import UsageError
 from clwl_spark.filesystem.locations import without_secrets
@@ -28,7 +29,7 @@ class MetricsFormat(StrEnum):
 
 
 @dataclass(frozen=True)
-class MetricsOptions(Options):
+class MetricsOptions(PeriodOptions):
     format: str = flag(
         "--format prometheus|otlp",
         "Output format: Prometheus text, or OpenTelemetry (OTLP) JSON.",
@@ -46,6 +47,7 @@ class MetricsOptions(Options):
     )
 
     def __post_init__(self) -> None:
+        _ = self.span  # An invalid time must fail now, and not at the first scrape.
         if self.format not in tuple(MetricsFormat):
             valid = ", ".join(MetricsFormat)
             raise UsageError(f"unknown metrics format {self.format!r}. Valid values: {valid}")
@@ -74,7 +76,11 @@ class Metrics:
     def to_json(self) -> dict[str, Any]:
         """Return the lake's metrics and when they were read, for `clwl metrics --json`."""
         figures = [asdict(x) for x in self.figures.figures]
-        return {"at": self.figures.at.isoformat(), "figures": figures}
+        return {
+            "at": self.figures.at.isoformat(),
+            "period": self.figures.period.to_json(),
+            "figures": figures,
+        }
 
 
 def run(context: Context, options: MetricsOptions) -> Metrics:
@@ -82,7 +88,7 @@ def run(context: Context, options: MetricsOptions) -> Metrics:
     from clwl_spark.render.metrics import otlp_request, prometheus_text, read_lake_metrics
     from clwl_spark.render.output_files import write_output_file
 
-    figures = read_lake_metrics(context.lake, context.rule_set())
+    figures = read_lake_metrics(context.lake.during(options.span), context.rule_set())
     if options.format == MetricsFormat.OTLP:
         text = json.dumps(otlp_request(figures, context.lake.root), ensure_ascii=False) + "\n"
     else:
@@ -98,6 +104,9 @@ def main(common: Common, options: MetricsOptions) -> int:
     Counters are totals from the runs table. clwl_backlog_messages is the number of messages not
     routed yet. The lake is not changed. Alert rules and a Grafana dashboard are in conf/monitoring.
 
+    Arrivals and failures are counted for the period of --since and --until. Without one, they are
+    counted for the latest snapshot that has messages.
+
     [bold]Examples[/bold]
 
     clwl metrics --lake build/lake
@@ -111,7 +120,7 @@ def main(common: Common, options: MetricsOptions) -> int:
     # Prometheus reads standard output, so the line about the engine is left out.
     with open_lake(replace(common, quiet=True), options) as (context, screen):
         if options.serve is not None:
-            _serve(context, *parse_address(options.serve))
+            _serve(context, options, *parse_address(options.serve))
             return 0
         result = run(context, options)
         if options.out is None and not common.as_json:
@@ -131,14 +140,15 @@ def parse_address(text: str) -> tuple[str, int]:
     return host.strip("[]") or "127.0.0.1", int(port)
 
 
-def _serve(context: Context, host: str, port: int) -> None:
+def _serve(context: Context, options: MetricsOptions, host: str, port: int) -> None:
     """Serve the lake's metrics to Prometheus over HTTP until the process is stopped."""
     from prometheus_client import make_wsgi_app, start_http_server
 
     from clwl_spark.render.metrics import prometheus_registry
     from clwl_spark.render.screen import note
 
-    registry = prometheus_registry(lambda: run(context, MetricsOptions()).figures)
+    # A copy of the options counts an age, such as --since 1d, from the time of the scrape.
+    registry = prometheus_registry(lambda: run(context, replace(options)).figures)
     try:
         server, thread = start_http_server(port, host, registry)
     except OSError as error:

@@ -11,18 +11,19 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import Options, TableAccess, flag, switch
-from clwl_spark.commands.base.runner import Common, load_settings, open_lake
+from clwl_spark.commands.base.options import TableAccess, flag, switch
+from clwl_spark.commands.base.runner import Common, load_settings, open_lake, print_result
 from clwl_spark.errors import ClwlError, UsageError
 from clwl_spark.filesystem.locations import without_secrets
 
 if TYPE_CHECKING:
     from clwl_spark.analyses.review.result import BackOut, Review
     from clwl_spark.pipeline.context import Context
+    from clwl_spark.pipeline.covered_period import CoveredPeriod
 
 
 @dataclass(frozen=True)
-class ReviewOptions(Options):
+class ReviewOptions(flags.PeriodOptions):
     before: str | Path | None = flag(
         "BEFORE",
         "The current definitions: a file or folder of MQSC, dumps or DISPLAY output. With --lake, "
@@ -102,6 +103,12 @@ class ReviewOptions(Options):
                     "input. Choose another folder"
                 )
 
+    def stated_period(self, context: Context) -> CoveredPeriod | None:
+        """Return the period of the lake's messages, which rank the findings."""
+        from clwl_spark.pipeline.covered_period import replayed_period
+
+        return None if self.traffic else replayed_period(context.lake.during(self.span), None)
+
     def table_access(self) -> TableAccess:
         """Return the tables that `clwl review` reads: the MQ configuration and `messages`."""
         return replace(super().table_access(), scans_messages=True)
@@ -117,9 +124,15 @@ def run(context: Context, options: ReviewOptions) -> Review:
     from clwl_spark.render.review import review_junit
 
     options.check()
+    if options.span and (options.traffic or context.lake.memory is not None):
+        raise UsageError(
+            "--since and --until select a lake's messages, so they need a lake and cannot be "
+            "combined with --traffic"
+        )
     criteria = Criteria(
         context.rule_set(),
-        count_traffic(context, options.traffic),
+        # The change is to today's definitions, whichever period supplies the messages.
+        count_traffic(context.during(options.span), options.traffic),
         assertions=load_assertions(options.assertions) if options.assertions else (),
         allow_unknown=options.allow_unknown,
         wants_back_out=options.back_out is not None,
@@ -214,13 +227,12 @@ def _review_and_print(common: Common, options: ReviewOptions) -> int:
     has_lake = bool(settings.lake or settings.catalog)
     with open_lake(common, options, has_lake=has_lake) as (context, screen):
         result = run(context, options)
-        if as_json:
-            screen.document(result.to_json())
-        elif options.format == "markdown":
+        if options.format == "markdown":
             links = SourceLinks(os.environ, options.base)
             screen.write(review_markdown(result, options.limit, links))
         elif options.format == "junit":
             screen.write(review_junit(result))
         else:
-            screen.show(*review_lines(result, options.limit))
+            lines = () if as_json else review_lines(result, options.limit)
+            print_result(screen, result, lines, options.stated_period(context))
     return int(result.failed)

@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag, switch
+from clwl_spark.commands.base.options import TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, execute
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
@@ -40,7 +40,7 @@ def _parse_objects(texts: Sequence[str]) -> Counter[str]:
 
 
 @dataclass(frozen=True)
-class SharesOptions(Options):
+class SharesOptions(flags.ReplayOptions):
     """`objects` maps each queue to the number of messages put to it per round."""
 
     qmgr: str | None = flag("--from QM", "Queue manager where the application puts the messages.")
@@ -73,6 +73,11 @@ class SharesOptions(Options):
                     f"invalid put {name!r}: {count!r} in the `puts` argument. Each entry must be "
                     "a queue name with an integer count of at least 1"
                 )
+
+    @property
+    def replaces_traffic(self) -> str:
+        """The given option, if any, with which the loaded messages are not read."""
+        return "" if self.traffic else "--from"
 
     def table_access(self) -> TableAccess:
         """Return the tables that `clwl shares` reads; they include `messages` with --traffic."""

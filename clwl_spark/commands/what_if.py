@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from clwl_spark.analyses.options import SweepTarget, WhatIfMethod
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag
+from clwl_spark.commands.base.options import TableAccess, TextParts, flag
 from clwl_spark.commands.base.runner import LakeOrFiles, execute
 from clwl_spark.commands.shares import parse_object_count
 from clwl_spark.errors import UsageError, did_you_mean
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True)
-class WhatIfOptions(Options):
+class WhatIfOptions(flags.ReplayOptions):
     """A put is a `PutVolume`, or text of the form `QM:OBJECT[=COUNT]`."""
 
     change: Sequence[str] = flag(
@@ -103,6 +103,11 @@ class WhatIfOptions(Options):
     def put_volumes(self) -> list[PutVolume]:
         """Return the --put values, parsed into a queue manager, object and message count each."""
         return [_parse_put(x) if isinstance(x, str) else x for x in self.puts]
+
+    @property
+    def replaces_traffic(self) -> str:
+        """The given option, if any, with which the loaded messages are not read."""
+        return "--put" if self.puts else ""
 
     def table_access(self) -> TableAccess:
         """Return the tables that `clwl what-if` reads; without --put they include `messages`."""

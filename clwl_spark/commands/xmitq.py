@@ -192,7 +192,7 @@ def _switch_request(
     from clwl_spark.analyses.xmitq.steps import Pace
     from clwl_spark.analyses.xmitq.switch import SwitchRequest
     from clwl_spark.tables.timestamps import to_epoch_micros
-    from clwl_spark.time_options import parse_time_option
+    from clwl_spark.time_options import optional_micros, parse_time_option
 
     start = parse_time_option("--start-at", options.start_at or "")
     stop = parse_time_option("--stop-at", options.stop_at) if options.stop_at else None
@@ -201,7 +201,7 @@ def _switch_request(
             "--stop-at is after --start-at, but the channel must stop before it restarts. "
             "Specify an earlier --stop-at"
         )
-    since = to_epoch_micros(parse_time_option("--since", options.since)) if options.since else None
+    since = optional_micros("--since", options.since or None)
     check_waiting_options(to_epoch_micros(stop or start), since, options.backlog)
     return SwitchRequest(
         qmgr=options.qmgr,

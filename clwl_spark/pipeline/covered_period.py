@@ -1,14 +1,15 @@
 """The period that an answer covers, as every command states it."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 
 from pyspark.sql import functions as F
 
+from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import OUTCOMES
+from clwl_spark.tables import MESSAGES, OUTCOMES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
 
@@ -19,6 +20,8 @@ class CoveredPeriod:
     span: TimeSpan = ALL_TIME
     first_put: datetime | None = None
     last_put: datetime | None = None
+    estimated_under: str | None = None
+    """The snapshot that all puts are applied to, if some were put while it was not in force."""
 
     @property
     def text(self) -> str:
@@ -26,12 +29,19 @@ class CoveredPeriod:
         if not (self.first_put and self.last_put):
             return f"Period: {self.span.text or 'the whole lake'}. It has no puts to count."
         first, last = (format_timestamp(x, "seconds") for x in (self.first_put, self.last_put))
-        return f"Period: {self.span.text or f'all puts, from {first} to {last}'}."
+        text = f"Period: {self.span.text or f'all puts, from {first} to {last}'}."
+        if self.estimated_under:
+            text += (
+                f" The counts are estimates: snapshot {self.estimated_under} is applied to puts "
+                "from times when it was not in force."
+            )
+        return text
 
     def to_json(self) -> dict[str, str | None]:
         """Return the value of a document's key `period`."""
         puts = {"first_put": self.first_put, "last_put": self.last_put}
-        return self.span.to_json() | {x: y and format_timestamp(y) for x, y in puts.items()}
+        times = self.span.to_json() | {x: y and format_timestamp(y) for x, y in puts.items()}
+        return times | ({"estimated_under": self.estimated_under} if self.estimated_under else {})
 
 
 def covered_period(lake: Lake, table: str = OUTCOMES.name) -> CoveredPeriod:
@@ -39,3 +49,22 @@ def covered_period(lake: Lake, table: str = OUTCOMES.name) -> CoveredPeriod:
     bounds = (F.unix_micros(x(c.PUT_TIME)) for x in (F.min, F.max))
     (times,) = lake.read_or_empty(table).agg(*bounds).collect()
     return CoveredPeriod(lake.span, *(None if x is None else from_epoch_micros(x) for x in times))
+
+
+def replayed_period(lake: Lake, snapshot_id: str | None) -> CoveredPeriod | None:
+    """Return the period of the loaded messages, for an answer that applies one snapshot to them.
+
+    It is None if there are no messages, and no period was requested.
+    """
+    period = (
+        covered_period(lake, MESSAGES.name)
+        if lake.exists(MESSAGES.name)
+        else CoveredPeriod(lake.span)
+    )
+    if not (period.first_put and period.last_put):
+        return period if lake.span else None
+    if snapshot_id is None:
+        return period
+    catalog = snapshot_catalog(lake)
+    own = {catalog.in_force(to_epoch_micros(x)) for x in (period.first_put, period.last_put)}
+    return period if own == {snapshot_id} else replace(period, estimated_under=snapshot_id)

@@ -5,9 +5,9 @@ Names and units follow Prometheus' conventions: seconds, bytes, and `_total` for
 Source: Prometheus, "Exposition formats"; OpenTelemetry, "OTLP/JSON", ExportMetricsServiceRequest.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any, Final
 
@@ -18,7 +18,8 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import Disposition
-from clwl_spark.pipeline.hops.dispositions import count_dispositions
+from clwl_spark.pipeline.covered_period import CoveredPeriod
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts, count_dispositions
 from clwl_spark.pipeline.intake.pending import count_backlog
 from clwl_spark.pipeline.ledger.runs import DONE, newest_run
 from clwl_spark.pipeline.ledger.staleness import stale_causes
@@ -29,10 +30,12 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import GATE_RESULTS, MESSAGES, OUTCOMES, REJECTED_MESSAGES, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import RESTATES
-from clwl_spark.tables.timestamps import SECOND, from_epoch_micros, to_epoch_micros
+from clwl_spark.tables.timestamps import DAY, SECOND, from_epoch_micros, to_epoch_micros
+from clwl_spark.time_options import TimeSpan
 from clwl_spark.version import __version__
 
 _MIB: Final = 2**20
+_MAX_CAUSES: Final = 50
 _PASSED: Final = "PASSED"
 Labels = Mapping[str, str]
 
@@ -70,11 +73,13 @@ class LakeMetrics:
     Attributes:
         at: when they were read, in UTC.
         since: the start of the first run, when the counters began; None = nothing was routed yet.
+        period: the puts whose arrivals and failures are counted.
     """
 
     at: datetime
     since: datetime | None
     figures: tuple[LakeMetric, ...]
+    period: CoveredPeriod = field(default_factory=CoveredPeriod)
 
 
 def read_lake_metrics(lake: Lake, rule_set: RuleSet | None = None) -> LakeMetrics:
@@ -87,11 +92,12 @@ def read_lake_metrics(lake: Lake, rule_set: RuleSet | None = None) -> LakeMetric
         lambda part: part(lake),
         [_run_metrics, _backlog_metrics, _staleness_metrics, _snapshot_metrics, _gate_metrics],
     )
-    groups.append(_disposition_metrics(lake, rule_set or RuleSet(lake_semantics(lake))))
+    period, traffic = _traffic_metrics(lake, rule_set or RuleSet(lake_semantics(lake)))
+    groups.append(traffic)
     metrics = tuple(x for part in groups for x in part if x.samples)
     ((since,),) = lake.read_or_empty(RUNS.name).agg(F.unix_micros(F.min("started_at"))).collect()
     first = None if since is None else from_epoch_micros(since)
-    return LakeMetrics(datetime.now(UTC), first, metrics)
+    return LakeMetrics(datetime.now(UTC), first, metrics, period)
 
 
 def _run_metrics(lake: Lake) -> list[LakeMetric]:
@@ -119,7 +125,7 @@ def _run_metrics(lake: Lake) -> list[LakeMetric]:
         _counter("clwl_runs", "Routing runs that completed.", of_engine("runs")),
         _counter("clwl_messages_taken", "Messages that were routed or rejected.",
                  of_engine("messages")),
-        _counter("clwl_outcomes", "Outcomes by MQ reason code; 0 = success.",
+        _counter("clwl_outcomes", "First hops by MQ reason code; 0 = success.",
                  [Sample(float(x["n"]), {"reason": str(x["reason"])}) for x in by_reason]),
         _counter("clwl_outcomes_out_of_order", "Outcomes of messages that arrived out of order.",
                  of_engine("out_of_order")),
@@ -165,23 +171,68 @@ def _last_run_metrics(row: Mapping[str, Any] | None) -> list[LakeMetric]:
     ]
 
 
-def _disposition_metrics(lake: Lake, rule_set: RuleSet) -> list[LakeMetric]:
-    """Return a monitoring gauge of routed messages by final fate, such as delivered.
+def _traffic_metrics(lake: Lake, rule_set: RuleSet) -> tuple[CoveredPeriod, list[LakeMetric]]:
+    """Return the gauges of how messages end, and their period.
 
-    It covers only the configuration snapshot of the latest put, which keeps a frequent scrape
-    affordable.
+    By default that is the snapshot of the latest put, which keeps a frequent scrape affordable.
     """
-    outcomes = lake.read_or_empty(OUTCOMES.name)
-    latest = outcomes.orderBy(F.desc(c.PUT_TIME)).select(c.SNAPSHOT_ID).limit(1).collect()
-    if not latest:
-        return []
-    ends = count_dispositions(lake, rule_set, F.col(c.SNAPSHOT_ID) == latest[0][0])
-    basis, totals = "expected" if ends.is_expected else "routed", ends.totals
-    samples = (
-        Sample(totals.get(x, 0.0), {"disposition": x.value, "basis": basis}) for x in Disposition
+    time = F.unix_micros(c.PUT_TIME)
+    by_snapshot = lake.read_or_empty(OUTCOMES.name).groupBy(c.SNAPSHOT_ID)
+    if not (spans := by_snapshot.agg(F.min(time), F.max(time)).collect()):
+        return CoveredPeriod(lake.span), _arrival_metrics(DispositionCounts()) if lake.span else []
+    latest, start, last = max(spans, key=lambda x: x[2])
+    first = min(x[1] for x in spans) if lake.span else start
+
+    def under_latest(since: int) -> DispositionCounts:
+        recent = lake.during(TimeSpan(from_epoch_micros(since)))
+        return count_dispositions(recent, rule_set, F.col(c.SNAPSHOT_ID) == latest)
+
+    ends = count_dispositions(lake, rule_set) if lake.span else under_latest(start)
+    # A repaired application brings no new snapshot, so its failures have to expire.
+    current = max(start, last - DAY)
+    times = (
+        _gauge(
+            f"clwl_{x}_put_timestamp_seconds",
+            f"The period's {x} put.",
+            [Sample(y / SECOND, {})],
+            "seconds",
+        )
+        for x, y in (("first", first), ("last", last))
     )
-    description = "Messages under the latest snapshot that has any, by final disposition."
-    return [_gauge("clwl_final_dispositions", description, samples)]
+    failures = _failure_metric(ends if current == first else under_latest(current))
+    period = CoveredPeriod(lake.span, from_epoch_micros(first), from_epoch_micros(last))
+    return period, [*_arrival_metrics(ends), failures, *times]
+
+
+def _arrival_metrics(ends: DispositionCounts) -> list[LakeMetric]:
+    basis, totals = {"basis": "expected" if ends.is_expected else "routed"}, ends.totals
+    samples = (Sample(totals.get(x, 0.0), {"disposition": x.value, **basis}) for x in Disposition)
+    arrived = Sample(
+        sum((y for x, y in ends.endings if x.has_arrived and not x.is_harm), 0.0), basis
+    )
+    lost = Sample(sum((y for x, y in ends.endings if x.is_harm), 0.0), basis)
+    return [
+        _gauge("clwl_final_dispositions", "The period's messages, by final disposition.", samples),
+        _gauge("clwl_messages_arrived", "The period's messages that arrive.", [arrived]),
+        _gauge("clwl_messages_not_arrived", "The period's messages that do not arrive.", [lost]),
+    ]
+
+
+def _failure_metric(ends: DispositionCounts) -> LakeMetric:
+    """Return a gauge of failures by root cause. The smallest are summed, to limit the series."""
+    sums: dict[tuple[str, str, str], float] = defaultdict(float)
+    for ending, messages in ends.endings:
+        if ending.is_harm:
+            sums[ending.stored_cause] += messages
+    ranked = sorted(sums.items(), key=lambda x: -x[1])
+    others = ("OTHER", "", ""), sum(y for _, y in ranked[_MAX_CAUSES:])
+    samples = (
+        Sample(y, dict(zip(("cause", "cause_qmgr", "cause_object"), x, strict=True)))
+        for x, y in (*ranked[:_MAX_CAUSES], others)
+        if y
+    )
+    description = "Messages that do not arrive, in the latest snapshot's last 24 hours of puts."
+    return _gauge("clwl_current_failures", description, samples)
 
 
 def _backlog_metrics(lake: Lake) -> list[LakeMetric]:

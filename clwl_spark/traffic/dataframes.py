@@ -30,6 +30,7 @@ from clwl_spark.spark.conf import ONE_TASK_ROWS, interpreting
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.periods import put_during
 from clwl_spark.tables import (
     LOADS,
     MESSAGES,
@@ -45,7 +46,7 @@ from clwl_spark.tables import loading as t
 from clwl_spark.tables.normalize.by_spark import is_other_call, normalize
 from clwl_spark.tables.normalize.spellings import IDENTIFIERS, OPERATION
 from clwl_spark.tables.require import cast_to_table, message_columns, unread_name
-from clwl_spark.time_options import TimeOption, parse_time_option
+from clwl_spark.time_options import ALL_TIME, TimeOption, parse_time_option
 from clwl_spark.traffic.fingerprint import HASHES, SOURCE, fingerprint, with_hashes
 from clwl_spark.traffic.frames import NewPuts, prepare_new_puts, survey_senders
 from clwl_spark.traffic.ledger import (
@@ -270,7 +271,11 @@ def read_outcomes(lake: Lake, run: RunSummary | str | None = None) -> DataFrame:
         )
         structlog.get_logger().warning("empty run", why=why)
         return frame_from_rows(lake.spark, [], OUTCOMES.schema)
-    return outcomes_of_run(lake, run if isinstance(run, str) else run.run_id)
+    # An earlier release's run is found by its files, which the lake's period does not filter.
+    rows = outcomes_of_run(
+        replace(lake, span=ALL_TIME), run if isinstance(run, str) else run.run_id
+    )
+    return put_during(rows, lake.span)
 
 
 def filter_by_load(lake: Lake, routed: DataFrame, load_id: str) -> DataFrame:

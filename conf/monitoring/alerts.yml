@@ -40,16 +40,15 @@ groups:
           summary: Messages could not be routed.
           description: The rejected_messages table lists them with the reason.
       - alert: ClwlPutsFail
-        # rate() would miss the first failures with a new reason code.
-        expr: >-
-          (sum(clwl_outcomes_total{reason!="0"})
-          - (sum(clwl_outcomes_total{reason!="0"} offset 1h) or vector(0)))
-          / (sum(clwl_outcomes_total) - sum(clwl_outcomes_total offset 1h)) > 0.01
+        # It clears when puts under a repaired snapshot are routed, or a day of puts without the fault.
+        expr: clwl_current_failures > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: More than 1% of puts failed in the last hour.
-          description: "Run `clwl ask failures` to see the objects and reason codes."
+          summary: >-
+            {{ $value | humanize }} messages do not arrive: {{ $labels.cause }},
+            {{ $labels.cause_object }} on {{ $labels.cause_qmgr }}.
+          description: "Run `clwl ask causes` to see since when, and `clwl diagnose` for the fix."
       - alert: ClwlGateFailed
         expr: clwl_gate_failing{severity="error"} > 0
         labels: {severity: critical}

@@ -1,6 +1,7 @@
 """The project of conf/platforms/dbt is built by a real dbt, in DuckDB."""
 
 import os
+import runpy
 import shutil
 import subprocess
 from pathlib import Path
@@ -8,8 +9,9 @@ from pathlib import Path
 import duckdb
 import pytest
 from platform_home import DBT, platform_program
-from platform_lake import first_hop_shares, in_order, routed_lake
-from render.questions.asking import rows_of, select_all
+from platform_lake import first_hop_shares, in_order
+from render.questions.asking import rows_of
+from week import Week
 
 from clwl_spark.cli import main
 
@@ -21,6 +23,7 @@ pytestmark = pytest.mark.usefixtures("_without_java")
 def build(lake, folder):
     """Build the models over a lake, and ask their tests."""
     shutil.copytree(PROJECT, folder, dirs_exist_ok=True)
+    runpy.run_path(str(folder / "write_models.py"))
     env = os.environ | {"CLWL_LAKE": str(lake), "DBT_SEND_ANONYMOUS_USAGE_STATS": "False"}
     return subprocess.run(
         [platform_program("dbt", DBT), "build", "--profiles-dir", "."],
@@ -28,13 +31,17 @@ def build(lake, folder):
     )  # fmt: skip
 
 
-def test_its_model_is_the_view_of_that_name(tmp_path):
-    lake = routed_lake(tmp_path / "lake")
+def test_its_models_are_the_views_of_those_names(week_lake, tmp_path):
+    lake = week_lake
     done = build(lake, tmp_path / "dbt")
     assert done.returncode == 0, done.stdout[-3000:]
     with duckdb.connect(tmp_path / "dbt" / "clwl.duckdb", read_only=True) as built:
         built.execute("SET TimeZone = 'UTC'")
-        rows = in_order(rows_of(built, select_all("share_per_hour")))
+        first = "SELECT * EXCLUDE (hop, whole_paths) FROM share_per_hour WHERE hop = 1"
+        rows = in_order(rows_of(built, first))
+        lost = "SELECT day::DATE, sum(messages) FROM dispositions_per_hour WHERE is_harm GROUP BY 1"
+        planted = {x.date: y for x in Week().days.values() if (y := x.expected()["not_arrived"])}
+        assert dict(built.execute(lost).fetchall()) == planted
     assert rows == first_hop_shares(lake)
     assert rows
 
@@ -45,4 +52,4 @@ def test_a_gate_that_said_no_fails_its_test(tmp_path):
     done = build(lake, tmp_path / "dbt")
     assert done.returncode == 1
     assert "Failure in test no_gate_said_no" in done.stdout
-    assert "PASS=4" in done.stdout
+    assert "ERROR=1 " in done.stdout

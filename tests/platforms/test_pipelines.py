@@ -11,6 +11,7 @@ import pytest
 from deltalake import DeltaTable
 from platform_lake import first_hop_shares, in_order, routed_lake
 
+import clwl_spark as cw
 from clwl_spark.spark.conf import INTERPRETED
 from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.jars import delta_jars, jars_for
@@ -23,7 +24,7 @@ pytestmark = pytest.mark.usefixtures("_without_java")
 
 
 def test_it_routes_the_messages_as_the_lake_does(tmp_path):
-    lake = routed_lake(tmp_path / "lake")
+    lake = routed_lake(tmp_path / "lake", hops=True)
     folder = shutil.copytree(PIPELINE, tmp_path / "pipeline")
     spec = folder / "spark-pipeline.yml"
     spec.write_text(spec.read_text().replace("/data/pipeline", str(tmp_path / "notes")))
@@ -71,4 +72,5 @@ def test_it_routes_the_messages_as_the_lake_does(tmp_path):
         .to_table()["messages"]
         .to_pylist()
     )
-    assert sum(failed) == sum(x["reason"] != 0 for x in expected) > 0
+    with cw.lake(lake) as opened:
+        assert sum(failed) == opened.ask("failures")["failed"].sum() > 0

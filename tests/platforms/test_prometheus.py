@@ -13,7 +13,7 @@ from clwl_spark.cli import main
 
 CONF = Path(__file__).parents[2] / "conf" / "monitoring"
 ALERTS = CONF / "alerts.yml"
-GOOD, FAILED = 'clwl_outcomes_total{reason="0"}', 'clwl_outcomes_total{reason="2051"}'
+GOOD, FAILED = 'clwl_outcomes_total{reason="0"}', 'clwl_current_failures{cause="QUEUE_FULL"}'
 REJECTED = 'clwl_rejected_messages{error="NO_SNAPSHOT"}'
 UNFINISHED, STARTED = "clwl_run_unfinished", "clwl_last_run_started_timestamp_seconds"
 FINISHED = "clwl_last_run_finished_timestamp_seconds"
@@ -22,14 +22,13 @@ BATCH = {RUNS: "1x120 2x120", GOOD: "1000x120 2000x120"}
 """A value a minute, in promtool's notation: a second batch is routed after two hours."""
 CASES = {
     "all is well": (BATCH, 150, None),
-    "the first puts that fail for a reason": (BATCH | {FAILED: "_x121 50x120"}, 150, "PutsFail"),
-    "more that fail": (BATCH | {FAILED: "5x120 55x120"}, 150, "PutsFail"),
-    "five in a thousand fail": (BATCH | {FAILED: "500x120 505x120"}, 150, None),
-    "they failed more than an hour ago": (BATCH | {FAILED: "_x121 50x120"}, 200, None),
+    "messages do not arrive": (BATCH | {FAILED: "_x121 50x120"}, 150, "PutsFail"),
+    "the fault is hours old": (BATCH | {FAILED: "50x240"}, 200, "PutsFail"),
+    "it was repaired": (BATCH | {FAILED: "50x120 stale"}, 125, None),
     "the first that are set aside": (BATCH | {REJECTED: "_x121 3x120"}, 150, "MessagesRejected"),
     "more are set aside": (BATCH | {REJECTED: "3x120 4x120"}, 150, "MessagesRejected"),
     "none is set aside any more": (BATCH | {REJECTED: "3x240"}, 150, None),
-    "what came before the first scrape": (BATCH | {REJECTED: "3x240", FAILED: "90x240"}, 30, None),
+    "what came before the first scrape": (BATCH | {REJECTED: "3x240"}, 30, None),
     "a run of half an hour": ({UNFINISHED: "1x90", STARTED: "0x90"}, 30, None),
     "a run that does not end": ({UNFINISHED: "1x90", STARTED: "0x90"}, 70, "RunUnfinished"),
     "the last run was this morning": ({FINISHED: "0x1500"}, 600, None),

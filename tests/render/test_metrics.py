@@ -188,8 +188,8 @@ def panels_of_views(lake, since, until):
 def test_the_dashboard_over_the_views_shows_the_hours_of_its_time_range(lake):
     hour = timedelta(hours=1)
     assert panels_of_views(lake, NOON + hour / 2, NOON + hour) == {
-        "Where messages go": [(NOON, "QM1", 10), (NOON, "QM2", 10)],
-        "Failed puts": [(NOON, "MQRC_UNKNOWN_OBJECT_NAME", 3)],
+        "Where messages go": [(NOON, "(unknown)", 21)],
+        "Did not arrive": [(NOON, "NOT_FOLLOWED", 3)],
         "Busiest channels": [("GATE", "TO.QM1", 10), ("GATE", "TO.QM2", 10)],
         "Largest deviations from CLWLWGHT": [("Q", "", x, 10, 0.5, 0.5) for x in ("QM1", "QM2")],
     }

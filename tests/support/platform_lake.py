@@ -8,11 +8,11 @@ from clwl_spark.cli import main
 SIZES = ("--qmgrs", "6", "--instances", "3", "--on-open", "0.2", "--unknown", "0.05")
 
 
-def routed_lake(folder, messages=500):
+def routed_lake(folder, messages=500, *, hops=False):
     """A lake of generated traffic, routed and judged."""
     at = ("--lake", str(folder), "--quiet")
     assert main(["generate", *SIZES, "--messages", str(messages), *at]) == 0
-    assert main(["route", *at]) == 0
+    assert main(["route", *["--hops=8"] * hops, *at]) == 0
     assert main(["validate", *at]) == 0
     return folder
 

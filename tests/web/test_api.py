@@ -62,6 +62,8 @@ def test_the_server_shows_an_incident_as_soon_as_it_is_ingested(spark, tmp_path)
 def test_a_document_is_that_of_the_command(client, lake, capsys, path, parameters, words):
     assert cli.main([*words, "--lake", str(lake), "--json"]) == 0
     varying = {"seconds": 0, "engine": ""}
+    if path == "what-if":  # The explorer states its period once, above all panels.
+        varying["period"] = None
     assert client.get(path, **parameters) | varying == json.loads(capsys.readouterr().out) | varying
 
 

@@ -199,7 +199,8 @@ def apply_proposal(context: Context, proposal: Proposal) -> tuple[Sides, Effect]
     A long-lived context keeps the results of recent changes.
     """
     version = lake_version(context)
-    name = context.snapshot(proposal.snapshot, proposal.at) if proposal.at else proposal.snapshot
+    is_timed = proposal.at or context.lake.span.until
+    name = context.snapshot(proposal.snapshot, proposal.at) if is_timed else proposal.snapshot
     snapshot = version.snapshot(context.source, name)
     paths, cache = _unchanged_paths(snapshot, context.rule_set())
 
@@ -285,7 +286,9 @@ def traffic_workload(
 
     versions = table_states(lake, [MESSAGES.name, REJECTED_MESSAGES.name])
     latest = snapshot.memo.get("traffic", lambda: Memo(1))
-    found = read() if versions is None else latest.get((versions, limits, id(paths)), read)
+    found = (
+        read() if versions is None else latest.get((versions, lake.span, limits, id(paths)), read)
+    )
     if found is None or all(x.is_persistent for x in found.messages):
         return found
     merged = paths.merged_by_persistence(found.messages, Network(changed))

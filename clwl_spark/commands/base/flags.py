@@ -7,9 +7,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, Literal
 
 from clwl_spark.commands.base.options import REQUIRED, Options, flag
+from clwl_spark.errors import UsageError
 from clwl_spark.mq import vocabulary as v
 
 if TYPE_CHECKING:
+    from clwl_spark.pipeline.context import Context
+    from clwl_spark.pipeline.covered_period import CoveredPeriod
     from clwl_spark.time_options import TimeSpan
 
 FILES_PANEL: Final = "Reading files"
@@ -106,7 +109,7 @@ waiting_since = partial(
     flag,
     "--since S",
     "Assume that messages put after this timestamp are still waiting on the transmission queue "
-    "(ISO 8601 with Z or an offset).",
+    "(ISO 8601, a UTC date, or an age such as 2h).",
     panel=_WAITING,
 )
 backlog = partial(
@@ -180,3 +183,32 @@ class PeriodOptions(Options):
         from clwl_spark.time_options import TimeSpan
 
         return TimeSpan.parse(self.since, self.until)
+
+
+class ReplayOptions(PeriodOptions):
+    """The options of a command that applies one snapshot to the loaded messages of a period."""
+
+    snapshot: str | None
+    at: str | datetime | None
+
+    @property
+    def replaces_traffic(self) -> str:
+        """The given option, if any, with which the command does not read the loaded messages."""
+        return ""
+
+    def narrow(self, context: "Context") -> "Context":
+        """Limit the lake to the period; raise `UsageError` if that would have no effect."""
+        if self.span and self.replaces_traffic:
+            raise UsageError(
+                "--since and --until select loaded messages, so they cannot be combined with "
+                f"{self.replaces_traffic}"
+            )
+        return context.during(self.span)
+
+    def stated_period(self, context: "Context") -> "CoveredPeriod | None":
+        """Return the period of the messages, and whether their counts are estimates."""
+        from clwl_spark.pipeline.covered_period import replayed_period
+
+        if self.replaces_traffic:
+            return None
+        return replayed_period(context.lake, context.snapshot(self.snapshot, self.at))

@@ -7,6 +7,9 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
+    from clwl_spark.pipeline.context import Context
+    from clwl_spark.pipeline.covered_period import CoveredPeriod
+
 REQUIRED: Final = MISSING
 """The `default` of a flag that must be given."""
 TextParts = Iterator["RenderableType"]
@@ -136,6 +139,14 @@ class Options:
         from clwl_spark.tables import SNAPSHOTS
 
         return TableAccess(needs=SNAPSHOTS.name)
+
+    def narrow(self, context: "Context") -> "Context":
+        """Return the context that the front ends pass to the command's `run`."""
+        return context
+
+    def stated_period(self, _context: "Context") -> "CoveredPeriod | None":
+        """Return the period that the front ends add to a result which does not state its own."""
+        return None
 
     def setting_overrides(self) -> dict[str, str | None]:
         """Return the values of the flags that override settings; None if a flag is not given."""

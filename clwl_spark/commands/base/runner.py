@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from rich.console import RenderableType
 
     from clwl_spark.pipeline.context import Context
+    from clwl_spark.pipeline.covered_period import CoveredPeriod
     from clwl_spark.render.screen import Screen
     from clwl_spark.settings import Settings
 
@@ -132,10 +133,19 @@ def execute(  # noqa: PLR0913
             result = run(reporting, options)
         if notes:
             screen.note(*notes(options, result))
-        screen.document(result.to_json())
-        if show:
-            screen.show(*show(context, options, result))
+        parts = show(context, options, result) if show else ()
+        print_result(screen, result, parts, options.stated_period(context))
     return exit_code(options, result) if exit_code else 0
+
+
+def print_result(
+    screen: Screen, result: HasJson, parts: Iterable[RenderableType], period: CoveredPeriod | None
+) -> None:
+    """Print a result as JSON or as text. Its period follows the verdict on the first line."""
+    document = result.to_json()
+    screen.document({**document, "period": period.to_json()} if period else document)
+    if text := [*parts]:
+        screen.show(text[0], *([period.text] if period else []), *text[1:])
 
 
 @contextmanager
@@ -188,7 +198,7 @@ def open_lake(
                 session.command_scope(context, command, tables),
                 _reporting_skipped(context, screen, rejected, command) as reporting,
             ):
-                yield context, reporting
+                yield options.narrow(context), reporting
             where = "computed in this process, without Java" if is_embedded else "computed by Spark"
             screen.show(Text(f"engine: {engine} ({where})", "dim"))
 

@@ -85,6 +85,7 @@ def views_document(views: Mapping[str, View]) -> dict[str, Any]:
                 "columns": [{"name": name, "comment": y} for name, y in x.columns.items()],
                 "views": [view.name for view in required_views(x.sql)],
                 "tables": required_tables(x.sql),
+                "sql": x.sql,
             }
             for x in views.values()
         ]

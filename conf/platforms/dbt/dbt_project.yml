@@ -1,4 +1,5 @@
-# A dbt project (DuckDB) over a lake's outcomes and gate results. Run `dbt build` after `clwl route`.
+# A dbt project (DuckDB) over a lake. Run `python write_models.py` once, and then `dbt build` after
+# each `clwl route --hops 8`.
 name: clwl
 version: "1.0"
 profile: clwl

@@ -1,7 +1,8 @@
 """Route a lake's messages, and summarize the outcomes. Set `CLWL_LAKE` to the lake's location.
 
-Each `spark-pipelines run` recomputes the views. Without a lake, use `cw.topology("exports/")` and
-any table of messages that exists before the pipeline starts.
+Each `spark-pipelines run` recomputes the views. The last two read what `clwl route --hops 8` has
+stored. Without a lake, remove those, and use `cw.topology("exports/")` and any table of messages
+that exists before the pipeline starts.
 """
 
 import os
@@ -14,6 +15,7 @@ import clwl_spark as cw
 
 LAKE = os.environ.get("CLWL_LAKE", "/data/lake")
 OBJECT = ("object_type", "object_name", "object_qmgr")
+VIEWS = {x["name"]: x for x in cw.views().to_json()["views"]}
 
 # cw.route needs the messages' schema, and a query function must not ask Spark to analyze a plan.
 # With plan_ahead, the messages are read only when the pipeline runs.
@@ -39,7 +41,17 @@ def share_per_hour() -> DataFrame:
 
 
 @dp.materialized_view(format="delta")
+def dispositions_per_hour() -> DataFrame:
+    """How messages end and why, at any hop. This is clwl's own view, over the lake's tables."""
+    view = VIEWS["dispositions_per_hour"]
+    inputs = [f"{x} AS (TABLE delta.`{LAKE}/{x}`)" for x in view["tables"]]
+    inputs += [f"{x} AS ({VIEWS[x]['sql']}\n)" for x in view["views"]]
+    return SparkSession.active().sql(f"WITH {', '.join(inputs)} ({view['sql']}\n)")
+
+
+@dp.materialized_view(format="delta")
 def failures_per_hour() -> DataFrame:
-    """Failed puts, by reason and hour. Messages that fail at a later hop are not counted."""
-    failed = SparkSession.active().read.table("outcomes").where("reason <> 0")
-    return failed.groupBy("qmgr", *OBJECT, "hour", "reason").agg(F.count("*").alias("messages"))
+    """Messages that did not arrive, by hour and root cause."""
+    failed = SparkSession.active().read.table("dispositions_per_hour").where("is_harm")
+    cause = (F.col("final_reason").alias("reason"), "cause", "cause_qmgr", "cause_object")
+    return failed.groupBy("qmgr", *OBJECT, "hour", *cause).agg(F.sum("messages").alias("messages"))

@@ -56,7 +56,7 @@ def test_a_name_is_never_sql(named, duckdb_lake, name, rows):
     [
         ("runs --object Q", "message-hops, puts"),
         ("--since 2026-01-01T00:00Z", "apply only to a named query"),
-        ("changes-per-day --since yesterday", "--since 'yesterday' is not valid"),
+        ("changes-per-day --since yesterday", "--since 'yesterday' is not a valid"),
         ("changes-per-day --since 2026-01-02T00:00Z --until 2026-01-01T00:00Z", "not later"),
     ],
 )

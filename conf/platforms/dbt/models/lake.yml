@@ -10,15 +10,33 @@ sources:
           - unique:
               arguments:
                 column_name: "qmgr || ' ' || put_seq"
+              config:
+                where: "object_type = 'QUEUE'" # a publication has an outcome for each destination
         columns:
           - name: reason
             data_tests: [not_null]
       - name: gate_results
         config:
           delta_table_path: "{{ env_var('CLWL_LAKE') }}/gate_results"
+      - name: hops
+        config:
+          delta_table_path: "{{ env_var('CLWL_LAKE') }}/hops"
+      - name: hop_endings
+        config:
+          delta_table_path: "{{ env_var('CLWL_LAKE') }}/hop_endings"
+      - name: route_plans
+        config:
+          delta_table_path: "{{ env_var('CLWL_LAKE') }}/route_plans"
+      - name: rejected_messages
+        config:
+          delta_table_path: "{{ env_var('CLWL_LAKE') }}/rejected_messages"
 models:
+  - name: dispositions_per_hour
+    description: How messages end and why. Those that did not arrive are sum(messages) where is_harm
+    config:
+      materialized: table
   - name: share_per_hour
-    description: First hops of each object's messages by hour; clwl's share_per_hour view at hop = 1
+    description: Where each object's messages went, by hour and hop
     config:
       materialized: table
     columns:
