@@ -41,6 +41,7 @@ PROGRAMS: Final = {
     "transformation": "transformation.py",
     "worker_memory": "transformation.py",
     "growth": "growth.py",
+    "daily": "daily.py",
     "explorer": "explorer.py",
     "review": "review.py",
 }
@@ -249,6 +250,18 @@ def _growth(rows: Sequence[Row]) -> list[Row]:
     return table
 
 
+def _daily(rows: Sequence[Row]) -> list[Row]:
+    return [
+        {
+            "Lake": f"{x['days']} days of {x['messages']:,} messages",
+            "Route one day with hops": f"{x['route']:.1f} s",
+            "Report on it": f"{x['report']:.1f} s",
+            "Compared": f"{x['ratio']:.2f}",
+        }
+        for x in rows
+    ]
+
+
 def _only(*columns: str) -> Callable[[Sequence[Row]], list[Row]]:
     """Return a function that keeps the first column of a benchmark's table, and the named ones."""
     return lambda rows: [{y: x[y] for y in (next(iter(x)), *columns)} for x in rows]
@@ -266,6 +279,7 @@ TABLES: Final[Mapping[str, tuple[str, Callable[[Sequence[Row]], Sequence[Row]]]]
     "transformation": ("transformation", _transformation),
     "worker_memory": ("worker_memory", _worker_memory),
     "growth": ("growth", _growth),
+    "daily": ("daily", _daily),
     "explorer": ("explorer", _only("Result")),
     "review": ("review", _only("CPU time", "Memory")),
 }
