@@ -17,11 +17,13 @@ from importlib import import_module
 from pathlib import Path
 from typing import Final
 
-import pandas as pd
+import pyarrow as pa
+import pyarrow.compute as pc
 from lakes import CLWL, WORK, fresh_copy
 from processes import timed_process
 
 import clwl_spark as cw
+from clwl_spark.tables import MESSAGES
 
 FIRST_DAY: Final = date(2026, 3, 2)
 HOPS: Final = 8
@@ -33,16 +35,20 @@ def build(lakes: Mapping[int, Path], messages: int) -> None:
     week = import_module("week")
     monday = week.Week(messages=messages).days["monday"]
     names = [x.split()[0] for x in week.SCHEMA.split(",")]
-    puts = pd.DataFrame([x.row() for x in monday.puts], columns=names).astype({"open_id": "Int64"})
+    rows = [dict(zip(names, x.row(), strict=True), put_seq=n) for n, x in enumerate(monday.puts, 1)]
+    puts = pa.Table.from_pylist(rows, MESSAGES.arrow(MESSAGES.names))
     folder = lakes[max(lakes)].with_name("unfinished")
     shutil.rmtree(folder, ignore_errors=True)
     monday.estate.write(folder / "dumps")
-    with cw.lake(folder / "lake", engine="embedded") as lake:
+    with cw.lake(folder / "lake", engine="embedded", create=True) as lake:
+        lake.tables.create([MESSAGES])
         for day in range(max(lakes)):
             name = str(FIRST_DAY + timedelta(days=day))
             lake.ingest(folder / "dumps", name, valid_from=f"{name}T00:00:00Z")
-            times, numbers = puts.put_time + timedelta(days=day), puts.index + day * len(puts)
-            lake.load_frame(puts.assign(put_time=times, put_seq=numbers), keep_repeated=True)
+            lake.tables.append(MESSAGES.name, puts)
+            for column, step in (("put_time", timedelta(days=1)), ("put_seq", len(puts))):
+                later = pc.add(puts[column], step)
+                puts = puts.set_column(puts.column_names.index(column), column, later)
             if day + 1 in lakes:
                 fresh_copy(folder / "lake").rename(lakes[day + 1])
             lake.route(hops=HOPS)
