@@ -82,8 +82,11 @@ class DiagnoseOptions(flags.PeriodOptions):
         return evidence_files(self.paths or (), self.observer, self.encoding, self.member)
 
     def table_access(self) -> TableAccess:
-        """Return the tables that `clwl diagnose` reads: the MQ configuration and `messages`."""
-        return replace(super().table_access(), scans_messages=True)
+        """Return the tables that `clwl diagnose` reads: the MQ configuration and the traffic."""
+        from clwl_spark.tables import HOP_ENDINGS, HOPS, OUTCOMES
+
+        routed = [x.name for x in (OUTCOMES, HOPS, HOP_ENDINGS)]
+        return replace(super().table_access(), scans_messages=True, scans=routed)
 
 
 def run(context: Context, options: DiagnoseOptions) -> Diagnosis:

@@ -103,6 +103,7 @@ class TableAccess:
         scans_messages: it aggregates all of `messages`, which any engine can do at any size.
         needs: a table without which it has nothing to do. None if it creates what it needs,
             including a catalog's schema.
+        scans: further tables that it only aggregates.
     """
 
     reads: Collection[str] = field(default_factory=_topology_tables)
@@ -111,6 +112,7 @@ class TableAccess:
     is_much: bool = False
     scans_messages: bool = False
     needs: str | None = None
+    scans: Sequence[str] = ()
 
 
 class HasJson(Protocol):

@@ -104,7 +104,7 @@ def plan_session(settings: Settings, tables: TableAccess) -> SessionPlan:
     """
     check_lake_location(settings, tables.needs)
     waiting = estimate_workload(settings) if tables.routes else RoutingWork()
-    scans = [MESSAGES.name] if tables.scans_messages else []
+    scans = [MESSAGES.name, *tables.scans] if tables.scans_messages else tables.scans
     choice = choose_engine(settings, tables.reads, waiting.only_spark, tables.writes, scans)
     needs_workers = choice.engine is Engine.EMBEDDED and waiting.is_for_workers
     return SessionPlan(settings, tables, choice, needs_workers)

@@ -19,6 +19,7 @@ from clwl_spark.mq.vocabulary import Bind, Disposition, End, RejectError, Via
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Ending, Put, rank_endings, unknown_ending
 from clwl_spark.paths.put_plans import PutPlan, plan_requests
+from clwl_spark.paths.root_causes import at_root
 from clwl_spark.paths.verdicts import (
     Assessment,
     Verdict,
@@ -263,7 +264,7 @@ def expected_dispositions(paths: Paths, traffic: Mapping[Put, float]) -> Disposi
         assumed = (Ending(Disposition.UNKNOWN, x, cause=NO_STATUS) for x in flow.assumed)
         doubts = (x for x in (*flow.problems, *assumed) if x.is_unknown)
         for ending, share in {**dict.fromkeys(doubts, 0.0), **flow.endings}.items():
-            sums[ending] += share * traffic[flow.put]
+            sums[at_root(paths.network, ending)] += share * traffic[flow.put]
     why = (f"only the {_MAX_FLOWS:,} busiest puts were followed", "run clwl route --hops 10")
     for put in puts[_MAX_FLOWS:]:
         sums[unknown_ending(put.qmgr, "NOT_FOLLOWED", "", *why)] += traffic[put]

@@ -1,0 +1,158 @@
+"""`diagnose` names the causes that routing stores, and counts a put under its own snapshot."""
+
+from collections import Counter
+from random import Random
+
+import pytest
+from estates import HARMFUL, STATUS_FAULTS, Estate
+from post_office import CLUSRCVR, FAULTS, SENDER, channel, depth, sender, texts, write
+
+import clwl_spark as cw
+from clwl_spark.errors import UsageError
+
+CAUSE = ("cause", "cause_qmgr", "cause_object")
+JOIN = "DEFINE CHANNEL(K.SHOP) CHLTYPE(CLUSRCVR) CLUSTER(K) CONNAME('shop(1414)')"
+FRONT = "DEFINE QALIAS(FRONT) TARGET(ORDRES) CLUSTER(K) DEFBIND(NOTFIXED)"
+RETRYING = [(x, channel("K.DEPOT", "CLUSSDR", "DEPOT", "RETRYING")) for x in ("SHOP", "GATE")]
+NO_LISTENER = "     2 : DISPLAY LSSTATUS(*) ALL\nAMQ8147E: IBM MQ object * not found.\n"
+SEND, BOTH = ["SHOP,SEND"], ["SHOP,ORDERS", "GATE,ORDERS"]
+
+
+def clustered(commands=(), shown=()):
+    return texts([("SHOP", JOIN), *commands], shown)
+
+
+def remote(attributes):
+    return texts([("SHOP", f"ALTER QREMOTE(SEND) {attributes}")], []), SEND
+
+
+def without_listener():
+    files = clustered([], RETRYING)
+    return files | {"DEPOT.txt": files["DEPOT.txt"] + NO_LISTENER}
+
+
+PLANTED = {
+    "OBJECT_NAME SHOP SEND": remote("RNAME(ORDERS.INN)"),
+    "OBJECT_NAME GATE INVOICES": remote("RNAME(INVOICES)"),
+    "QMGR_NAME SHOP SEND": remote("RQMNAME(DEPOTT)"),
+    "XMITQ SHOP SEND": remote("XMITQ(GAET)"),
+    "ALIAS_TARGET DEPOT FRONT": (clustered([("GATE", FRONT), ("DEPOT", FRONT)]), ["SHOP,FRONT"]),
+    "OBJECT_NAME DEPOT ORDERS": (clustered([("DEPOT", "ALTER QLOCAL(ORDERS) CLUSTER(' ')")]), BOTH),
+    "PORT DEPOT K.DEPOT": (
+        clustered([("DEPOT", f"{CLUSRCVR} CONNAME('depot(1441)')")], RETRYING),
+        BOTH,
+    ),
+    "LOCALHOST DEPOT K.DEPOT": (
+        clustered([("DEPOT", f"{CLUSRCVR} CONNAME('localhost')")], RETRYING),
+        BOTH,
+    ),
+    "LISTENER DEPOT L": (without_listener(), BOTH),
+    "CHANNEL_DOWN DEPOT K.DEPOT": (
+        clustered([], [*RETRYING, ("DEPOT", depth("ORDERS", 5000, 1))]),
+        BOTH,
+    ),
+    "ADDRESS SHOP SHOP.GATE": (
+        texts([("SHOP", f"{SENDER} CONNAME('gaet')")], [("SHOP", sender("RETRYING"))]),
+        SEND,
+    ),
+    "MAXMSGL DEPOT K.DEPOT": (clustered([("DEPOT", f"{CLUSRCVR} MAXMSGL(1000)")]), BOTH),
+    "QUEUE_FULL DEPOT ORDERS": (
+        clustered([("DEPOT", "ALTER QMGR DEADQ(' ')")], [("DEPOT", depth("ORDERS", 5000, 1))]),
+        BOTH,
+    ),
+}
+OTHERS = {
+    f"fault {n}": (texts([x[:2]] * (not x.is_status), [x[:2]] * x.is_status), SEND)
+    for n, x in enumerate(FAULTS)
+    if x.verdict == "harm"
+}
+
+
+def loaded_lake(spark, folder, cases):
+    """Build a lake with a snapshot a minute, and three messages for each of its puts."""
+    lake, lines = cw.lake(folder / "lake", spark=spark), ["qmgr,object_name,put_time,msg_length"]
+    for n, (files, puts) in enumerate(cases):
+        lake.ingest(write(folder / f"s{n}", files), f"s{n}", valid_from=minute(n))
+        lines += [f"{x},{minute(n)},2000" for x in puts * 3]
+    (folder / "puts.csv").write_text("\n".join([*lines, ""]))
+    lake.load(folder / "puts.csv")
+    return lake
+
+
+def minute(n):
+    return f"2026-01-01T00:{n:02}:00Z"
+
+
+def stored_harm(lake):
+    found = {}
+    for x in lake.view("final_dispositions").where("is_harm").collect():
+        found.setdefault(x["snapshot_id"], Counter())[tuple(x[y] for y in CAUSE)] += x["copies"]
+    return found
+
+
+def assert_diagnosed(result, stored):
+    left = Counter(stored)
+    for x in (x for x in result.causes if x["impact"] == "harm" and x["root_causes"]):
+        own = {tuple(y.values()) for y in x["root_causes"]} & {*stored}
+        assert x["counts"]["recorded_messages"] == sum(map(left.pop, own)), x
+        assert not own or (x["qmgr"], x["object"]) in {y[1:] for y in own}, x
+    assert not left
+
+
+@pytest.fixture(scope="module")
+def routed(spark, tmp_path_factory):
+    lake = loaded_lake(spark, tmp_path_factory.mktemp("faults"), (PLANTED | OTHERS).values())
+    lake.route(hops=4)
+    return lake, stored_harm(lake)
+
+
+@pytest.mark.parametrize(("n", "name"), [*enumerate(PLANTED | OTHERS)])
+def test_a_fault_is_stored_as_the_one_cause_that_diagnose_names(routed, n, name):
+    lake, stored = routed[0], routed[1][f"s{n}"]
+    (cause,) = stored
+    assert name in OTHERS or " ".join(cause) == name
+    assert_diagnosed(lake.diagnose(since=minute(n), until=minute(n + 1)), stored)
+
+
+@pytest.mark.parametrize("part", range(2))
+def test_several_faults_in_a_generated_estate(spark, tmp_path, part):
+    estate, lake = Estate(12, part), cw.lake(tmp_path / "lake", spark=spark)
+    changes = [estate.change(x, Random(x)) for x in (HARMFUL + STATUS_FAULTS)[part::2]]
+    lake.ingest(estate.changed(*changes).write(tmp_path / "mq"), "S", valid_from=minute(0))
+    estate.write_traffic(tmp_path / "puts.csv")
+    lake.load(tmp_path / "puts.csv")
+    lake.route(hops=8)
+    assert_diagnosed(lake.diagnose(), stored_harm(lake)["S"])
+
+
+def test_puts_of_other_snapshots_are_only_estimates(spark, tmp_path):
+    broken = remote("PUT(DISABLED)")[0]
+    lake = loaded_lake(spark, tmp_path, [(texts([], []), SEND * 3), (broken, SEND), (broken, [])])
+
+    def counts(**options):
+        (cause,) = (x for x in lake.diagnose(**options).causes if x["impact"] == "harm")
+        return cause["counts"]["recorded_messages"], cause["counts"]["estimated_messages"]
+
+    assert counts(snapshot="s1") == (3, 9)
+    lake.route()
+    (tmp_path / "more.csv").write_text(
+        "qmgr,object_name,put_time\nSHOP,SEND,2026-01-01T00:01:30Z\n"
+    )
+    lake.load(tmp_path / "more.csv")
+    assert counts(since=minute(1), until=minute(2)) == (4, 0)
+    assert counts() == (0, 13)
+    healthy = lake.diagnose(until=minute(1))
+    assert (healthy.verdict, healthy.snapshot_id, healthy.period["until"]) == (
+        "ok",
+        "s0",
+        minute(1),
+    )
+    with pytest.raises(UsageError):
+        lake.diagnose(since=minute(1), until=minute(0))
+
+
+def test_a_fault_that_only_a_bound_handle_meets_is_a_cause(spark, week_lake):
+    lake = cw.lake(week_lake, spark=spark)
+    stored = stored_harm(lake)["wednesday"]
+    assert stored["LOCAL_QUEUE", "Z1S1", "Z1.JOBS"] == 8
+    assert_diagnosed(lake.diagnose(snapshot="wednesday"), stored)
