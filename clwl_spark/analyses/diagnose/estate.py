@@ -26,7 +26,7 @@ from clwl_spark.checks.usage import FlowUsage, History
 from clwl_spark.errors import UsageError, did_you_mean
 from clwl_spark.mq.read.owners import unconfirmed_names
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.findings import merge_and_rank, put_names
+from clwl_spark.paths.findings import put_names
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, open_network
 from clwl_spark.paths.verdicts import describe_assumptions
@@ -144,12 +144,6 @@ def _with_usual_bind(put: Put, traffic: Mapping[Put, int]) -> Put:
     for x in (x for x in traffic if put_names(x) == put_names(put)):
         binds[x.bind] += traffic[x]
     return replace(put, bind=max(binds, key=binds.__getitem__, default=put.bind))
-
-
-def diagnose_paths(paths: Paths, traffic: Mapping[Put, float]) -> Diagnosis:
-    """Find and rank the problems that stop messages in a snapshot, given message counts per put."""
-    found = _diagnose_unranked(paths, traffic)
-    return replace(found, findings=merge_and_rank(found.findings))
 
 
 def _diagnose_unranked(

@@ -138,7 +138,7 @@ def test_summaries_use_expected_shares_without_hops(lake, tmp_path, capsys):
     failures = opened.ask("failures").set_index("object_name")
     assert failures["failed"].sum() == 9
     columns = ["reason", "final_qmgr", "cause_object", "is_expected"]
-    assert failures.loc["LOST", columns].tolist() == [2082, "GATE", "NOWHERE", True]
+    assert failures.loc["LOST", columns].tolist() == [2082, "GATE", "LOST", True]
     capsys.readouterr()
     assert main(["report", "--lake", tables.root, "--out", str(tmp_path / "page"), "--json"]) == 0
     report = json.loads(capsys.readouterr().out)
