@@ -11,6 +11,11 @@ from nbclient import NotebookClient
 NOTEBOOKS: Final = Path(__file__).parents[1] / "notebooks"
 
 
+def is_result(output: nbformat.NotebookNode) -> bool:
+    """Return false for logs, and for the blank displays that rich sends to Jupyter."""
+    return output.get("name") != "stderr" and output.get("data", {}).get("text/plain") != ""
+
+
 def refresh(path: Path, folder: str) -> None:
     """Run a notebook in a folder. Save its results, without logs and details of the machine."""
     notebook = nbformat.read(path, as_version=4)
@@ -21,7 +26,7 @@ def refresh(path: Path, folder: str) -> None:
     notebook.metadata = metadata
     for cell in notebook.cells:
         if cell.cell_type == "code":
-            cell.outputs = [x for x in cell.outputs if x.get("name") != "stderr"]
+            cell.outputs = [x for x in cell.outputs if is_result(x)]
     nbformat.write(notebook, path)
 
 

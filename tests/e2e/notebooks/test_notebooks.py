@@ -1,5 +1,6 @@
 """The notebooks run from top to bottom on the demo's lake, and show what they promise."""
 
+import re
 from pathlib import Path
 
 import nbformat
@@ -19,6 +20,8 @@ SHOWN = {
         "<caption>hops</caption>",
         "'TARIFF.REQUEST': ['HUB1', 'HUB2']",
         "<th>last_good_put</th>",
+        "<th>cause_object</th>",
+        "<td>195</td>",
         "<td>BIND_ON_OPEN</td>",
         "FREIGHT.DEPOT1 STOPPED: MOVED",
     ),
@@ -56,23 +59,31 @@ def test_a_notebook_runs_and_shows_its_tables(name, place, monkeypatch, tmp_path
     folder.mkdir()
     resources = {"metadata": {"path": str(folder)}}
     NotebookClient(notebook, timeout=240, kernel_name="python3", resources=resources).execute()
-    outputs = [output for cell in notebook.cells for output in cell.get("outputs", [])]
-    shown = "\n".join(text for output in outputs for text in _texts(output))
-    for words in SHOWN[name]:
-        assert words in shown
+    assert _missing(notebook, name) == []
 
 
 @pytest.mark.parametrize("name", SHOWN)
-def test_a_notebook_is_kept_without_outputs(name):
-    notebook = nbformat.read(NOTEBOOKS / f"{name}.ipynb", as_version=4)
+def test_a_notebook_is_saved_with_the_output_of_one_run(name):
+    text = (NOTEBOOKS / f"{name}.ipynb").read_text(encoding="utf-8")
+    notebook = nbformat.reads(text, as_version=4)
     nbformat.validate(notebook)
-    cells = [cell for cell in notebook.cells if cell.cell_type == "code"]
-    assert all(not cell.outputs and cell.execution_count is None for cell in cells)
+    counts = [cell.execution_count for cell in notebook.cells if cell.cell_type == "code"]
+    assert counts == list(range(1, len(counts) + 1)), "run python docs/run_notebooks.py"
+    assert _missing(notebook, name) == []
+    assert not re.search(r"/(?:tmp|home|var|Users)/|site-packages", text)
+    assert len(text) < 100_000
     assert notebook.cells[0].source.startswith("# ")
 
 
 def test_every_notebook_is_run():
     assert {file.stem for file in NOTEBOOKS.glob("*.ipynb")} == set(SHOWN)
+
+
+def _missing(notebook, name):
+    """Return the expected texts that a notebook's output lacks."""
+    outputs = [output for cell in notebook.cells for output in cell.get("outputs", [])]
+    shown = "\n".join(text for output in outputs for text in _texts(output))
+    return [x for x in SHOWN[name] if x not in shown]
 
 
 def _texts(output):
