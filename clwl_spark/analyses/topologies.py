@@ -222,7 +222,7 @@ def validate_snapshots(
     judge = releasing()(checks.run_snapshot_gates)
     reports = (judge(snapshots.source, x, options) for x in earlier)
     failure = next((x for x in reports if x.failed or x.broken), None)
-    return _log_notes(failure or judge(snapshots.source, newest, options))
+    return _log_notes(failure or judge(snapshots.source, newest, options), gates)
 
 
 def check_outcomes(
@@ -259,7 +259,7 @@ def check_outcomes(
         if latest and may_retry and failing(other := run(latest)) < failing(report):
             note = "The options of the latest cw.route were used. Pass them to cw.check too."
             report = replace(other, notes=(*other.notes, note))
-    return _log_notes(report)
+    return _log_notes(report, gates)
 
 
 def _typed_results(rows: object) -> DataFrame:
@@ -280,8 +280,9 @@ def _typed_results(rows: object) -> DataFrame:
     )
 
 
-def _log_notes(report: ValidationReport) -> ValidationReport:
+def _log_notes(report: ValidationReport, gates: Sequence[Path]) -> ValidationReport:
     """Log which quality gates a validation did not evaluate, and return its report unchanged."""
+    log = structlog.get_logger()
     for note in report.notes:
-        structlog.get_logger().info("gates not evaluated", why=note)
+        (log.warning if gates else log.info)("gates not evaluated", why=note)
     return report

@@ -3,27 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import ExitStack
-from dataclasses import dataclass, replace
-from datetime import datetime
-from functools import cache, partial
+from dataclasses import dataclass
+from functools import cache
 from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag, switch
+from clwl_spark.commands.base.options import TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, collector_paused, open_lake, showing_progress
 from clwl_spark.errors import UsageError
 
 if TYPE_CHECKING:
-    from clwl_spark.checks.gates.outcomes import PutPeriod
     from clwl_spark.checks.gates.results import ValidationReport
     from clwl_spark.pipeline.context import Context
 
 
 @dataclass(frozen=True)
-class ValidateOptions(Options):
+class ValidateOptions(flags.PeriodOptions):
     snapshot: str | None = flag(
         "--snapshot ID",
         "Name of the snapshot (stored cluster configuration) to check. Default: the newest, and "
@@ -38,15 +35,6 @@ class ValidateOptions(Options):
         "--observed",
         "Check the predictions against the message counts and routes that MQ recorded, instead of "
         "checking the cluster's configuration.",
-    )
-    since: str | datetime | None = flag(
-        "--since TIME",
-        "With --outcomes, check only the messages put from this time on: an ISO 8601 timestamp, a "
-        "UTC date, or an age such as 2d.",
-    )
-    until: str | datetime | None = flag(
-        "--until TIME",
-        "With --outcomes, check only the messages put before this timestamp, date or age.",
     )
     gates: Sequence[Path] = flags.gates()
     suite_table: str | None = flag(
@@ -82,27 +70,15 @@ class ValidateOptions(Options):
             )
         if self.on_failure is not None:
             split_hook_command(self.on_failure)
-        if self.period() and not self.outcomes:
-            raise UsageError("--since and --until apply only to --outcomes; add that option")
-
-    def period(self) -> PutPeriod:
-        """Parse --since and --until into the period of puts whose outcomes are checked."""
-        from clwl_spark.checks.gates.outcomes import PutPeriod
-        from clwl_spark.time_options import parse_time_or_age
-
-        since, until = (
-            None if given is None else parse_time_or_age(option, given)
-            for option, given in (("--since", self.since), ("--until", self.until))
-        )
-        if since and until and since >= until:
-            raise UsageError("--since must be earlier than --until")
-        return PutPeriod(since, until)
+        if self.span and not (self.outcomes or self.observed):
+            raise UsageError("--since and --until need --outcomes or --observed; add one of them")
 
     def table_access(self) -> TableAccess:
         """Return the tables that `clwl validate` checks, and those it writes its results to."""
         from clwl_spark.tables import (
             GATE_FAILURES,
             GATE_RESULTS,
+            HOPS,
             MESSAGES,
             OBSERVED_ROUTES,
             OUTCOMES,
@@ -111,7 +87,7 @@ class ValidateOptions(Options):
 
         written = (GATE_RESULTS.name, GATE_FAILURES.name)
         if self.outcomes or self.observed:
-            read = (MESSAGES, OUTCOMES, *([OBSERVED_ROUTES] if self.observed else []))
+            read = (MESSAGES, OUTCOMES, HOPS, *([OBSERVED_ROUTES] if self.observed else []))
             return TableAccess([x.name for x in read], written, needs=SNAPSHOTS.name)
         return TableAccess(
             writes=(*written, SNAPSHOTS.name), scans_messages=True, needs=SNAPSHOTS.name
@@ -140,25 +116,22 @@ def _run_gates(context: Context, options: ValidateOptions) -> ValidationReport:
     import structlog
 
     from clwl_spark.checks.gates import validate as checks
-    from clwl_spark.render.questions.asking import open_view
 
     gate_options = checks.ValidationSettings(
         tuple(options.gates),
         data_docs=options.data_docs,
         least_agreement=context.settings.least_agreement,
         suite_table=options.suite_table,
-        period=options.period(),
+        rule_set=cache(context.routed_rule_set),
     )
     context.progress("gates", 0, 1)
     if options.outcomes:
-        with ExitStack() as lifetime:
-            view = cache(partial(open_view, context, lifetime=lifetime))
-            report = checks.validate_outcomes(context.lake, replace(gate_options, view=view))
+        report = checks.validate_outcomes(context.during(options.span).lake, gate_options)
     elif options.observed:
         # This imports all of routing, which the other gates do not need.
         from clwl_spark.analyses.conform.gates import validate_observed
 
-        report = validate_observed(context.lake, gate_options)
+        report = validate_observed(context.during(options.span).lake, gate_options)
     elif options.snapshot is None:
         report = checks.validate_unchecked(context.lake, gate_options)
     else:
@@ -205,7 +178,7 @@ def main(common: Common, options: ValidateOptions) -> int:
     Expectations expectations or SQL queries that return the failing rows. Results go to the
     gate_results and gate_failures tables.
 
-    Exits with code 1 if a gate with severity error fails, or 2 if a gate itself is invalid.
+    Exits with code 1 if a gate with severity error fails, or 2 if a gate cannot be evaluated.
 
     [bold]Examples[/bold]
 
@@ -221,6 +194,7 @@ def main(common: Common, options: ValidateOptions) -> int:
     """
     from clwl_spark.checks.gates.evaluate import require_evaluated
     from clwl_spark.render.gates import gates_summary
+    from clwl_spark.render.screen import note
 
     with collector_paused():
         import_module("clwl_spark.checks.gates.validate")  # It loads Great Expectations.
@@ -229,6 +203,8 @@ def main(common: Common, options: ValidateOptions) -> int:
             report = _run_gates(reporting, options)
         screen.document(report.to_json())
         screen.show(*show(context, options, report))
+        for why in report.notes if screen.as_json or common.quiet else ():
+            note(f"clwl: {why}")
         if report.failed and screen.as_json:
             screen.note(f"clwl: {report.subject}: {gates_summary(report)}")
         if problem := _deliver_report(context, options, report):

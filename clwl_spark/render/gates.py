@@ -15,6 +15,7 @@ from clwl_spark.checks.gates.results import (
     sort_by_urgency,
 )
 from clwl_spark.checks.gates.suites import SqlRule
+from clwl_spark.pipeline.hops.dispositions import format_amount
 from clwl_spark.render.output_files import html_page
 from clwl_spark.render.terminal import Listing
 from clwl_spark.render.wording import counted
@@ -79,7 +80,7 @@ def gates_page(report: ValidationReport) -> str:
     body = [
         f"<h1>{escape(_subject(report))}</h1>",
         f'<p class="verdict {_report_css_class(report)}">{escape(gates_summary(report))}</p>',
-        *(f"<p>{escape(x)}</p>" for x in report.notes),
+        *(f"<p>{escape(x)}</p>" for x in (*_traffic_lines(report), *report.notes)),
         _checked_at_html(report),
         _counts_html(report),
         *(["<h2>Needs attention</h2>", *map(_gate_article, bad)] if bad else []),
@@ -263,7 +264,19 @@ def rule_list(rules: Iterable[SqlRule]) -> RenderableType:
 
 def _headline(report: ValidationReport) -> Text:
     """Return a bold line with what was validated, and how many quality gates failed."""
-    return Text(f"{report.subject}: {gates_summary(report)}", "bold")
+    summary = Text(f"{report.subject}: {gates_summary(report)}", "bold")
+    return Text("\n").join([summary, *map(Text, _traffic_lines(report))])
+
+
+def _traffic_lines(report: ValidationReport) -> Iterator[str]:
+    """Yield the period that was checked, and how many of its messages did not arrive."""
+    if report.period:
+        yield report.period.text
+    if (found := report.arrivals) and found.messages > found.unknown:
+        verb = "are not expected to arrive" if found.is_expected else "did not arrive"
+        text = f"{format_amount(found.not_arrived)} of {format_amount(found.messages)} messages"
+        unknown = f" It is unknown where {format_amount(found.unknown)} others end."
+        yield f"{text} {verb}.{unknown if found.unknown else ''}"
 
 
 def _notes(report: ValidationReport) -> Iterator[Text]:

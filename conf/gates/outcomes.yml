@@ -1,7 +1,8 @@
 # Gates for `clwl validate --outcomes`, which checks the results of routing.
 # Rules can query outcome_counts, rejected_counts, message_words, ordered_words, plans, candidates,
 # routes, ways, picks, accounts, rejected_days, message_offences and binding_offences. These are
-# defined in clwl_spark/checks/gates/outcomes.py. They can also query the lake's tables.
+# defined in clwl_spark/checks/gates/outcomes.py. disposition_counts sums the view
+# dispositions_per_hour by day, sender and root cause. Rules can also query the lake's tables and views.
 suite: outcomes
 scope: outcomes
 rules:
@@ -200,20 +201,32 @@ rules:
         AND (w.is_weighted = 0 OR NOT EXISTS (
           SELECT 1 FROM reweighted x WHERE x.qmgr = p.qmgr AND x.way IN (a.way, b.way)))
       GROUP BY p.qmgr, p.object_name, a.plan_id, a.way
-  - id: outcomes.reasons
+  - id: outcomes.arrived
     severity: warn
-    title: At most 5% of a queue manager's puts fail on any day.
-    why: >-
-      Many failures suggest that an object is missing from the topology, or that applications use
-      the wrong name.
-    remedy: Ingest the missing object or correct the name. Run clwl explain to see why a put fails.
+    title: Every routed message arrives.
+    why: These messages are refused, wait, loop, are dead-lettered or discarded, or cannot be read.
+    remedy: Run clwl diagnose for the fix. Use --since to leave out the days before a repair.
     runs_on: any
     sql: |
-      SELECT qmgr, day, SUM(CASE WHEN reason <> 0 THEN outcomes ELSE 0 END) AS failed,
-        SUM(outcomes) AS puts, SUM(CASE WHEN reason <> 0 THEN outcomes ELSE 0 END) || ' of '
-          || SUM(outcomes) || ' puts failed (see outcomes.reason)' AS detail
-      FROM outcome_counts GROUP BY qmgr, day
-      HAVING SUM(CASE WHEN reason <> 0 THEN outcomes ELSE 0 END) * 20 > SUM(outcomes)
+      SELECT cause, NULLIF(cause_qmgr, '') AS cause_qmgr, NULLIF(cause_object, '') AS cause_object,
+        CAST(ROUND(SUM(messages)) AS BIGINT) AS messages, MIN(day) AS first_day,
+        MAX(day) AS last_day, MIN(detail) AS detail
+      FROM disposition_counts WHERE is_harm GROUP BY 1, 2, 3 ORDER BY 4 DESC, 1, 2, 3
+  - id: outcomes.reasons
+    severity: warn
+    title: At most 5% of a queue manager's messages fail to arrive on any day.
+    why: >-
+      Many failures suggest an outage, an object that is missing from the topology, or applications
+      that use the wrong name.
+    remedy: See outcomes.arrived for the causes. Run clwl trace to follow one put.
+    runs_on: any
+    sql: |
+      WITH days AS (
+        SELECT qmgr, day, CAST(ROUND(SUM(messages)) AS BIGINT) AS puts,
+          CAST(ROUND(SUM(CASE WHEN is_harm THEN messages ELSE 0 END)) AS BIGINT) AS failed
+        FROM disposition_counts GROUP BY qmgr, day)
+      SELECT qmgr, day, failed, puts, failed || ' of ' || puts || ' did not arrive' AS detail
+      FROM days WHERE failed * 20 > puts
   - id: outcomes.rejected
     severity: warn
     title: No messages are rejected, other than duplicates.

@@ -149,7 +149,9 @@ def test_reversed_weights_are_found(days, topology, hops, number, arguments, gat
 def test_a_second_day_passes_and_shows_what_needs_its_state(days, topology, hops):
     day = days[hops, 2]
     whole = cw.check(day.rows, topology, messages=day.given, state=day.state)
-    assert (whole.findings.empty, whole.value.skipped, whole.value.notes) == (True, (), ())
+    assert whole.findings.empty
+    assert whole.value.skipped == (() if hops else ("outcomes.arrived",))
+    assert len(whole.value.notes) == len(whole.value.skipped)
     unknown = cw.check(day.rows, topology, messages=day.given).raise_if_failed()
     assert unknown.findings.empty
     assert "batch.choices" in unknown.value.skipped

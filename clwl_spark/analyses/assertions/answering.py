@@ -11,9 +11,11 @@ from clwl_spark.analyses.assertions.model import (
     DownClause,
     KnownChannel,
     OutageClause,
+    PathShare,
     PutClause,
     PutQuestion,
     RouteShare,
+    ShareTarget,
     SnapshotNames,
     WholePath,
     XmitqLine,
@@ -29,7 +31,7 @@ from clwl_spark.paths.changes.outages import (
     paths_during,
 )
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.flows import Flow, Step, walk_hops
+from clwl_spark.paths.flows import Flow, Step, Transfer, walk_hops
 from clwl_spark.paths.model import MAX_HOPS, Put
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
@@ -92,6 +94,7 @@ class SnapshotAnswers:
                 if x.is_whole_way
                 else None,
                 legs[flow.put] if x.is_lines else None,
+                tuple(_path_share(paths[x], flow, y) for y in x.targets),
             )
             for x, flow in flows.items()
         }
@@ -130,7 +133,12 @@ def _to_put(request: PutClause) -> Put:
     )
 
 
-def _build_answer(flow: Flow, path: WholePath | None, legs: Iterable[Transport] | None) -> Answer:
+def _build_answer(
+    flow: Flow,
+    path: WholePath | None,
+    legs: Iterable[Transport] | None,
+    shares: tuple[PathShare, ...],
+) -> Answer:
     """Build the result that assertions test for a put: first-hop shares, or its reason code."""
     hop = flow.steps[0].hop
     is_refused = all(x.disposition == Disposition.REFUSED for x in flow.endings)
@@ -150,7 +158,40 @@ def _build_answer(flow: Flow, path: WholePath | None, legs: Iterable[Transport] 
         dest = hop.plan[c.QMGR if hop.plan[c.KIND] == PlanKind.LOCAL else c.RESOLVED_QMGR]
         routes = [RouteShare(dest_qmgr=dest or "", share=1.0)]
     lines = None if legs is None else frozenset(XmitqLine(**x._asdict()) for x in legs)
-    return Answer(routes=tuple(routes), way=path, lines=lines)
+    return Answer(routes=tuple(routes), way=path, lines=lines, shares=shares)
+
+
+def _path_share(paths: Paths, flow: Flow, target: ShareTarget) -> PathShare:
+    """Return the share of a put that is sent to a target. A message counts only the first time."""
+    reached = Put("", "")
+
+    def share(*, waits: bool) -> float:
+        def onward(put: Put) -> Iterator[tuple[Put, float]]:
+            if step := paths.steps.get(put):
+                for x in step.transfers:
+                    if _is_sent_to(step, x, target):
+                        yield reached, x.share
+                    elif x.to and not (waits and x.wait):
+                        yield x.to, x.share
+
+        levels, odds = walk_hops(flow.put, onward, MAX_HOPS)
+        return min(dict(zip(levels, odds.visits, strict=True)).get(reached, 0.0), 1.0)
+
+    is_known = not any(x.is_unknown for x in flow.eventual)
+    return PathShare(
+        target=target, now=share(waits=True), eventually=share(waits=False), is_known=is_known
+    )
+
+
+def _is_sent_to(step: Step, transfer: Transfer, target: ShareTarget) -> bool:
+    """Return whether a route out of a hop has the target's queue manager and channel."""
+    to, over = target
+    if transfer.crossing is None:
+        is_refused = transfer.ending and transfer.ending.disposition == Disposition.REFUSED
+        return not over and not is_refused and to == step.hop.place.qmgr
+    link, plan = transfer.crossing.link, step.hop.plan
+    addressed = plan[c.RESOLVED_QMGR] if plan[c.KIND] == PlanKind.XMITQ else link.dest
+    return to in (None, link.dest, addressed) and over in (None, link.channel)
 
 
 def _summarize_path(

@@ -146,10 +146,14 @@ class Requirement(NamedTuple):
 
 
 class Measurement(NamedTuple):
-    """A measured value and its description. The value is None if there is nothing to compare."""
+    """A measured value and its description. The value is None if there is nothing to compare.
+
+    `eventual` is the value once waiting messages move, if that differs. Both must be as required.
+    """
 
     value: float | None
     text: str
+    eventual: float | None = None
 
 
 class UnansweredError(ClwlError):
@@ -183,8 +187,10 @@ def required_value(statement: Statement) -> Requirement:
 
 def is_met(figure: Measurement, demand: Requirement) -> bool:
     """Return whether a measured value satisfies an assertion's comparison; False if it is None."""
-    return figure.value is not None and _OPERATORS[demand.comparison](
-        _difference_from_target(figure.value, demand), 0.0
+    return figure.value is not None and all(
+        _OPERATORS[demand.comparison](_difference_from_target(x, demand), 0.0)
+        for x in (figure.value, figure.eventual)
+        if x is not None
     )
 
 
@@ -280,7 +286,7 @@ def _measure_separation(fact: SeparateFact, one: Answer, other: Answer | None) -
 
 
 def _measure_share(fact: ShareFact, answer: Answer) -> Measurement:
-    """Sum a put's first-hop share to the queue manager or channel that `share(...)` names."""
+    """Sum a put's share to the queue manager or channel that `share(...)` names, at any hop."""
     share = sum(
         x.share
         for x in answer.routes
@@ -292,7 +298,16 @@ def _measure_share(fact: ShareFact, answer: Answer) -> Measurement:
     breakdown = first_names(
         [f"{name} {precise_percent(part)}" for name, part in parts.most_common()]
     )
-    return Measurement(share, f"the share is {precise_percent(share)} ({breakdown})")
+    path = next((x for x in answer.shares if x.target == (fact.to, fact.over)), None)
+    caveat = ", as far as the path is known" if path and not path.is_known else ""
+    # Copies that topic hosts send each other are not part of the publisher's split among them.
+    if not path or path.eventually <= share + SHARE_TOLERANCE or (share and fact.request.is_topic):
+        return Measurement(share, f"the share is {precise_percent(share)} ({breakdown}){caveat}")
+    share = max(share, path.now)
+    text = f"the share is {precise_percent(share)} (first hop: {breakdown})"
+    if path.eventually > share + SHARE_TOLERANCE:
+        text += f", and {precise_percent(path.eventually)} once the waiting messages are sent"
+    return Measurement(share, text + caveat, path.eventually)
 
 
 def _measure_destinations(answer: Answer) -> Measurement:
@@ -628,11 +643,13 @@ def _distinct_questions(prepared: Iterable[_AssertionCases]) -> _Questions:
     for one in prepared:
         fact = one.assertion.statement.fact
         is_whole_way, is_lines = needs_whole_path(fact), isinstance(fact, SeparateFact)
+        targets = {(fact.to, fact.over)} if isinstance(fact, ShareFact) else set()
         for case, request in product(one.cases, put_clauses(fact)):
             before = questions.get((case, request), PutQuestion(case=case, request=request))
             more = {
                 "is_whole_way": is_whole_way or before.is_whole_way,
                 "is_lines": is_lines or before.is_lines,
+                "targets": before.targets | targets,
             }
             questions[case, request] = before.model_copy(update=more)
     return questions

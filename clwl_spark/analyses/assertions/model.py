@@ -391,6 +391,19 @@ class SnapshotNames(FrozenModel):
         return frozenset(x.cluster for x in self.channels if x.qmgr == qmgr)
 
 
+ShareTarget = tuple[str | None, str | None]
+"""The queue manager and the channel of a `share(...)`; None = any."""
+
+
+class PathShare(FrozenModel):
+    """The share that is sent to a target at any hop: now, and once waiting messages move."""
+
+    target: ShareTarget
+    now: float
+    eventually: float
+    is_known: bool
+
+
 class PutQuestion(FrozenModel):
     """One put to plan while the components in `case` are down.
 
@@ -404,6 +417,7 @@ class PutQuestion(FrozenModel):
     request: PutClause
     is_whole_way: bool = False
     is_lines: bool = False
+    targets: frozenset[ShareTarget] = frozenset()
 
 
 class RouteShare(FrozenModel):
@@ -473,6 +487,7 @@ class Answer(FrozenModel):
     Attributes:
         routes: one per destination queue manager and channel; empty if `reason` is not 0.
         way: None unless it was requested.
+        shares: for the question's `targets`.
         lines: those on all reachable queue managers; None if not requested, or if the put fails.
         error: why there is no answer; blank if there is one.
     """
@@ -480,6 +495,7 @@ class Answer(FrozenModel):
     routes: tuple[RouteShare, ...] = ()
     reason: int = 0
     way: WholePath | None = None
+    shares: tuple[PathShare, ...] = ()
     lines: frozenset[XmitqLine] | None = None
     error: str = ""
 

@@ -5,34 +5,35 @@ The counts, and the outcomes as aggregated for them, must fit in the driver's me
 
 import time
 from collections import Counter
+from dataclasses import replace
 from typing import Final
 
 import pandas as pd
 import pyarrow as pa
 from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
 
 from clwl_spark.analyses.conform.conform import conform
 from clwl_spark.analyses.conform.match import ALL_RECORDS
 from clwl_spark.checks.gates.counts import EDGE_MICROS, compare_counts, count_routed
 from clwl_spark.checks.gates.evaluate import GateInput
-from clwl_spark.checks.gates.expectations import check_expectation_arguments, data_docs
+from clwl_spark.checks.gates.expectations import check_expectation_arguments
 from clwl_spark.checks.gates.results import GateScope, ValidationReport
 from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.checks.gates.validate import (
     ValidationSettings,
-    build_report,
+    evaluate_gates,
     record_report,
-    run_expectations_and_rules,
-    tables_for_expectations,
-    unevaluated_gate_notes,
 )
 from clwl_spark.checks.gates.views import SnapshotRows, to_nullable_pandas
+from clwl_spark.pipeline.covered_period import covered_period
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import OBSERVED_COUNTS, OBSERVED_ROUTES, OUTCOMES
 from clwl_spark.tables import columns as c
+from clwl_spark.time_options import ALL_TIME
 
 _DEFAULT: Final = ValidationSettings()
 COMPARISONS: Final = "comparisons"
@@ -71,33 +72,24 @@ def validate_observed(lake: Lake, options: ValidationSettings = _DEFAULT) -> Val
     started = time.monotonic()
     counts = _read_counts(lake).toArrow()
     tables = _gate_tables(lake, counts, options.least_agreement)
-    rows = tables_for_expectations(lake, SnapshotRows({OBSERVED_COUNTS.name: counts}, {}), gates)
-    inputs = GateInput(
-        lake,
-        tables,
-        {name: frame_from_arrow(lake.spark, table) for name, table in tables.items()},
-        (),
-        {},
-        read_table=lake.read_or_empty,
-    )
-    with data_docs(options.data_docs) as keep:
-        results = run_expectations_and_rules(gates, rows, inputs, keep)
-    return record_report(
-        lake,
-        build_report(
-            GateScope.OBSERVED,
-            "observed counts",
-            results,
-            started,
-            unevaluated_gate_notes(lake, gates),
-        ),
-    )
+    frames = {name: frame_from_arrow(lake.spark, table) for name, table in tables.items()}
+    rows = SnapshotRows({OBSERVED_COUNTS.name: counts}, {})
+    inputs = GateInput(lake, tables, frames, (), {})
+    subject = (GateScope.OBSERVED, "observed counts")
+    report = evaluate_gates(subject, gates, rows, inputs, options, started)
+    return record_report(lake, replace(report, period=covered_period(lake)))
 
 
 def _read_counts(lake: Lake) -> DataFrame:
-    """Read `observed_counts`, which may be absent if the lake has `observed_routes`."""
+    """Read the `observed_counts` whose whole interval is in the lake's period.
+
+    The table may be absent if the lake has `observed_routes`.
+    """
     has_routes = lake.exists(OBSERVED_ROUTES.name)
-    return (lake.read_or_empty if has_routes else lake.read)(OBSERVED_COUNTS.name)
+    counts = (lake.read_or_empty if has_routes else lake.read)(OBSERVED_COUNTS.name)
+    if lake.span.since:
+        counts = counts.where(F.col("from_time") >= F.lit(lake.span.since))
+    return counts.where(F.col("to_time") <= F.lit(lake.span.until)) if lake.span.until else counts
 
 
 def _gate_tables(lake: Lake, counts: pa.Table, least: float) -> dict[str, pa.Table]:
@@ -138,7 +130,8 @@ def count_comparisons(lake: Lake, counts: pa.Table) -> pa.Table:
     Grain: one row per complete count, with expected, lowest, highest, cause and detail.
     """
     usable = _complete_counts(to_nullable_pandas(counts))
-    table = compare_counts(usable, count_routed(lake, _interval_edges(usable)))
+    whole = replace(lake, span=ALL_TIME)  # MQ can count a put from just before an interval.
+    table = compare_counts(usable, count_routed(whole, _interval_edges(usable)))
     for name in _TIMES:
         table[name] = pd.to_datetime(table[name], unit="us").dt.strftime("%Y-%m-%dT%H:%M:%SZ")
     table = table.astype(dict.fromkeys(_COUNT_COLUMNS, "int64"))

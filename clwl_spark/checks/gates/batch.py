@@ -17,7 +17,7 @@ from pyspark.sql import functions as F
 from clwl_spark.checks.gates.outcomes import KEPT_OFFENCES, row_hash
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.algorithm.walk import MAX_HOPS
-from clwl_spark.mq.vocabulary import Duplicates, End, ObjectType, RejectError
+from clwl_spark.mq.vocabulary import Disposition, Duplicates, End, ObjectType, RejectError
 from clwl_spark.routing.answers import decode_dictionaries, possible_answers
 from clwl_spark.routing.blocks import NAMES, NOT_PLANNED
 from clwl_spark.routing.intake import UserFrame
@@ -31,6 +31,7 @@ from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import (
+    HOP_ENDINGS,
     HOPS,
     MESSAGES,
     OUTCOMES,
@@ -118,6 +119,22 @@ class Batch:
             ),
         }
         return MemoryTables.over(source, tables)
+
+    def with_endings(self, tables: MemoryTables) -> MemoryTables:
+        """Add what the views need to the batch's tables, and hide the hops of a topology's lake."""
+        if not self._has_hops or self._is_expected:
+            empty = {x.name: tables.arrow_schema(x.name).empty_table() for x in (HOPS, HOP_ENDINGS)}
+            return MemoryTables.over(tables, empty)
+        rows = {(x[j.ENDING_ID], x[j.ORDINAL]): x for y in self._replay[1] for x in y.endings}
+        # Routing a slice again need not give every ending, but a hop repeats its worst one.
+        queue = F.when(F.col(j.DISPOSITION) == Disposition.DELIVERED.value, F.col(c.DEST_OBJECT))
+        ended = _routed(self.results).dropna(subset=[j.ENDING_ID, j.DISPOSITION])
+        columns = (*(F.min(x).alias(x) for x in j.FINAL), F.min(queue).alias("final_queue"))
+        single = {j.ORDINAL: 0, j.COPIES: 1.0, j.IS_EXPECTED: False}
+        for x in ended.groupBy(j.ENDING_ID).agg(*columns).collect():
+            rows.setdefault((x[j.ENDING_ID], 0), x.asDict() | single)
+        endings = pa.Table.from_pylist([*rows.values()], tables.arrow_schema(HOP_ENDINGS.name))
+        return MemoryTables.over(tables, {HOP_ENDINGS.name: endings})
 
     def differences(self) -> DataFrame:
         """Return the first rows that fail each batch gate: (gate, qmgr, put_seq, detail)."""

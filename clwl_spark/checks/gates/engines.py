@@ -62,6 +62,7 @@ class SqliteEngine:
 
     def add_rows(self, name: str, table: pa.Table) -> None:
         """Load an Arrow table into SQLite, so that quality rules can query it by name."""
+        self._database.execute(f'DROP TABLE IF EXISTS "{name}"')
         self._load_table(name, table)
 
     def failing(self, sql: str, most: int = KEPT_ROWS) -> GateFinding:

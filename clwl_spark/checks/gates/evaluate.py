@@ -20,6 +20,7 @@ from clwl_spark.checks.gates.engines import SparkSqlEngine, SqliteEngine, SqlVie
 from clwl_spark.checks.gates.results import KEPT_ROWS, GateResult, GateScope, Severity
 from clwl_spark.checks.gates.suites import (
     LAKE_VIEWS,
+    PATH_TABLE_COLUMNS,
     ExpectationWords,
     Gates,
     RuleWords,
@@ -28,10 +29,10 @@ from clwl_spark.checks.gates.suites import (
     tables_read_by_gate,
 )
 from clwl_spark.checks.gates.views import (
-    PATH_TABLE_COLUMNS,
     RAW_TABLE_NAME,
     SNAPSHOT_INDEXES,
     SNAPSHOT_TABLES,
+    AllSenderTables,
     LazyFrames,
     PathTables,
     SnapshotRows,
@@ -120,6 +121,7 @@ class GateInput:
         indexes: the columns that rules join on, by table or view.
         read_table: returns a table or view of the lake; None = rules cannot read those.
         paths: a snapshot's flows, which are computed only if a rule names one of their tables.
+        user_paths: the flows for the user's rules.
     """
 
     lake: TableSource
@@ -129,7 +131,8 @@ class GateInput:
     indexes: Mapping[str, Sequence[str]]
     read_table: Callable[[str], DataFrame] | None = None
     paths: PathTables | None = None
-    _added: set[tuple[str, str]] = field(default_factory=set)
+    user_paths: AllSenderTables | None = None
+    _added: dict[tuple[str, str], PathTables] = field(default_factory=dict)
 
     @cached_property
     def in_memory(self) -> SqliteEngine:
@@ -151,10 +154,12 @@ class GateInput:
             return self.in_spark
         small = bool(self.arrow) and rule.words.runs_on == "any"
         engine = self.in_memory if small else self.in_spark
+        own = self.user_paths
+        paths = own if own and rule in own.gates.user_gates else self.paths
         for name in PATH_TABLE_COLUMNS.keys() & re.findall(r"\w+", rule.words.sql):
-            if self.paths and (engine.name, name) not in self._added:
-                self._added.add((engine.name, name))
-                engine.add_rows(name, self.paths.table(name))
+            if paths and self._added.get((engine.name, name)) is not paths:
+                self._added[engine.name, name] = paths
+                engine.add_rows(name, paths.table(name))
         return engine
 
     def close(self) -> None:
@@ -164,7 +169,9 @@ class GateInput:
                 getattr(self, name).close()
 
 
-def snapshot_gate_input(lake: TableSource, rows: SnapshotRows) -> GateInput:
+def snapshot_gate_input(
+    lake: TableSource, rows: SnapshotRows, gates: Gates | None = None
+) -> GateInput:
     """Bundle a snapshot's tables with the SQL views and indexes that quality rules query."""
     return GateInput(
         lake,
@@ -175,6 +182,9 @@ def snapshot_gate_input(lake: TableSource, rows: SnapshotRows) -> GateInput:
         snapshot_views(),
         SNAPSHOT_INDEXES,
         paths=rows.paths,
+        user_paths=AllSenderTables(sample=rows.paths, gates=gates)
+        if gates and gates.user_gates
+        else None,
     )
 
 
@@ -357,6 +367,5 @@ def require_evaluated(results: Sequence[GateResult]) -> None:
         others = f" and {more} more" if more else ""
         raise InputError(
             f"the data quality check (gate) '{first.gate}'{others} could not be evaluated: "
-            f"{first.found.error}. Correct its definition in your --gates file, then run the "
-            "command again"
+            f"{first.found.error}. The gate is in your --gates suite {first.suite!r}"
         )

@@ -9,7 +9,7 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime
 from functools import cache, partial
 from pathlib import Path
@@ -168,6 +168,18 @@ def run_expectations(
             for result in _run_on_table(these, tables[table], keep):
                 results[result.gate] = result
     return [results[x.words.id] for x in expectations]
+
+
+def selects_no_rows(tables: Mapping[str, TableRows], expectation: Expectation) -> bool:
+    """Return whether an expectation has a row condition that no row meets."""
+    given = expectation.words.arguments
+    if not given.get("row_condition"):
+        return False
+    condition = {x: given[x] for x in ("row_condition", "condition_parser") if x in given}
+    count = {"expect": "expect_table_row_count_to_equal", "arguments": {**condition, "value": 0}}
+    probe = replace(expectation, words=expectation.words.model_copy(update=count))
+    with silence_gx():
+        return bool(_validate_with_gx([probe], tables[probe.table], "BOOLEAN_ONLY").success)
 
 
 def _run_on_table(

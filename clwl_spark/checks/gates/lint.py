@@ -4,6 +4,7 @@ import time
 import uuid
 from datetime import UTC, datetime
 
+from clwl_spark.checks.gates.coverage import Coverage
 from clwl_spark.checks.gates.evaluate import (
     IN_MEMORY_ROWS,
     ranked_causes,
@@ -22,13 +23,13 @@ def lint_snapshot(lake: Lake, snapshot_id: str | None, gates: Gates) -> Validati
     started = time.monotonic()
     head = snapshot_catalog(lake).whole(snapshot_id)
     rows = read_gate_tables(lake, head.snapshot_id, IN_MEMORY_ROWS)
-    judged = snapshot_gate_input(lake, rows)
+    judged = snapshot_gate_input(lake, rows, gates)
     try:
         results = run_rules(gates.rules, judged)
     finally:
         judged.close()
     now, seconds = datetime.now(UTC), round(time.monotonic() - started, 3)
-    return ValidationReport(
+    report = ValidationReport(
         uuid.uuid4().hex,
         GateScope.TOPOLOGY,
         head.snapshot_id,
@@ -38,3 +39,7 @@ def lint_snapshot(lake: Lake, snapshot_id: str | None, gates: Gates) -> Validati
         causes=ranked_causes(rows, gates.rules, results),
         notes=gates.notes,
     )
+    coverage = Coverage(
+        lake, lake.read_or_empty, paths=judged.user_paths, snapshot_id=head.snapshot_id
+    )
+    return coverage.applied_to(report, gates)

@@ -14,8 +14,7 @@ Source: SEMANTICS 6, P15, P16, P25; CONTRACT, "Messages and outcomes".
 """
 
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
-from datetime import datetime
+from dataclasses import dataclass, replace
 from functools import reduce
 from typing import Final
 
@@ -30,7 +29,7 @@ from clwl_spark.pipeline.horizon import horizon
 from clwl_spark.pipeline.intake.pending import count_backlog
 from clwl_spark.pipeline.ledger.staleness import stale_causes
 from clwl_spark.snapshots.catalog import lake_semantics
-from clwl_spark.snapshots.table_source import MemoryTables, TableSource
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import with_clwlmruc
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.store.lake import Lake
@@ -44,7 +43,6 @@ from clwl_spark.tables import (
     ROUTE_PLANS,
     RUNS,
     SNAPSHOT_RESETS,
-    TABLES,
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import AT_QMGR, HOP
@@ -52,60 +50,8 @@ from clwl_spark.tables.loading import LOAD_ID
 from clwl_spark.tables.normalize.by_spark import unpadded
 from clwl_spark.tables.runs import RESTATES
 from clwl_spark.tables.timestamps import DAY, format_timestamp, from_epoch_micros, to_epoch_micros
+from clwl_spark.time_options import ALL_TIME, TimeSpan
 from clwl_spark.traffic.overlap import has_message_id
-
-
-@dataclass(frozen=True, slots=True)
-class PutPeriod:
-    """The puts from `since` to before `until`. Without either, it includes every row."""
-
-    since: datetime | None = None
-    until: datetime | None = None
-
-    def __bool__(self) -> bool:
-        return self.since is not None or self.until is not None
-
-    def __str__(self) -> str:
-        ends = (("from", self.since), ("before", self.until))
-        return " and ".join(f"{word} {format_timestamp(x, 'seconds')}" for word, x in ends if x)
-
-    def includes(self, margin: int = 0) -> Column:
-        """True where `put_time` is in this period, widened by `margin` microseconds."""
-        time, inside = F.col(c.PUT_TIME), F.lit(True)
-        if self.since is not None:
-            inside &= time >= F.lit(from_epoch_micros(to_epoch_micros(self.since) - margin))
-        if self.until is not None:
-            inside &= time < F.lit(from_epoch_micros(to_epoch_micros(self.until) + margin))
-        return inside
-
-    def limit(self, rows: DataFrame) -> DataFrame:
-        """Filter a DataFrame to this period by `put_time`, if it has that column."""
-        return rows.where(self.includes()) if self and c.PUT_TIME in rows.columns else rows
-
-    def source(self, lake: TableSource) -> TableSource:
-        """Return the lake's tables, with those that have `put_time` filtered to this period."""
-        if not self:
-            return lake
-        timed = [x for x, table in TABLES.items() if c.PUT_TIME in table.names and lake.exists(x)]
-        return MemoryTables.over(lake, {x: self.limit(lake.read(x)) for x in timed})
-
-    def consecutive_outcomes(self, lake: TableSource) -> DataFrame:
-        """Return this period's routed messages, and others that fill its gaps in put sequence.
-
-        Put times need not follow put_seq, and a round robin with gaps would look unbalanced.
-        """
-        outcomes = lake.read_or_empty(OUTCOMES.name)
-        if not self:
-            return outcomes
-        ends = (F.min(c.PUT_SEQ).alias("first_seq"), F.max(c.PUT_SEQ).alias("last_seq"))
-        ranges = self.limit(outcomes).groupBy(c.QMGR).agg(*ends)
-        near = outcomes.where(self.includes(DAY)).join(F.broadcast(ranges), c.QMGR)
-        is_between = F.col(c.PUT_SEQ).between(F.col("first_seq"), F.col("last_seq"))
-        return near.where(is_between).select(*outcomes.columns)
-
-
-ALL_PUTS: Final = PutPeriod()
-
 
 KEPT_OFFENCES: Final = 5_005
 """The most offences of one kind that gates get as rows. The totals count all of them."""
@@ -154,24 +100,23 @@ class Accounts:
     bindings: DataFrame
 
 
-def reconcile_lake(lake: Lake, period: PutPeriod = ALL_PUTS) -> Accounts:
+def reconcile_lake(lake: Lake) -> Accounts:
     """Match stored messages with routing results; return counts of lost or repeated ones.
 
     Messages that await routing or left their bound route are counted too. Only the messages of
-    `period` that retention has not deleted are checked.
+    the lake's period that retention has not deleted are checked.
     """
-    oldest = horizon(lake) if lake.exists(RUNS.name) else None
+    period, whole = lake.span, replace(lake, span=ALL_TIME)
+    oldest = horizon(whole) if lake.exists(RUNS.name) else None
     is_expired = F.unix_micros(c.PUT_TIME) < to_epoch_micros(oldest) if oldest else F.lit(False)
     is_kept = ~F.coalesce(is_expired, F.lit(False))
     has_horizon = oldest is not None or bool(period)
-    found = reconcile_messages(
-        period.source(lake), lake_semantics(lake), is_kept, has_horizon=has_horizon
-    )
+    found = reconcile_messages(lake, lake_semantics(lake), is_kept, has_horizon=has_horizon)
     figures = found.figures
     figures["starts_within_day"] = int(bool(period.since and to_epoch_micros(period.since) % DAY))
-    if period and figures["lost"] and count_backlog(lake) != 0:
+    if period and figures["lost"] and count_backlog(whole) != 0:
         # The backlog is known only for the whole lake, and must not hide a loss in the period.
-        totals = reconcile_lake(lake).figures
+        totals = reconcile_lake(whole).figures
         figures["waiting"] = max(0, figures["lost"] - max(0, totals["lost"] - totals["waiting"]))
     return found
 
@@ -454,7 +399,7 @@ def _with_qmgr_names(lake: TableSource, bad: DataFrame) -> DataFrame:
 
 def _count_waiting(lake: Lake, puts: int, figures: Mapping[str, int]) -> int:
     """Count the messages that have no outcome only because they have not been routed yet."""
-    if not figures["lost"] or (backlog := count_backlog(lake)) == 0:
+    if lake.span or not figures["lost"] or (backlog := count_backlog(lake)) == 0:
         return 0
     rejected = lake.read_or_empty(REJECTED_MESSAGES.name).where(_has_no_message_key()).count()
     if backlog is None:
@@ -467,32 +412,54 @@ def _count_waiting(lake: Lake, puts: int, figures: Mapping[str, int]) -> int:
     return min(figures["lost"], max(0, backlog - copies - nameless))
 
 
-def outcome_tables(
-    lake: TableSource, accounts: Accounts, period: PutPeriod
-) -> dict[str, DataFrame]:
+def outcome_tables(lake: TableSource, accounts: Accounts) -> dict[str, DataFrame]:
     """Build the summary DataFrames that quality gates on routing outcomes query, by name."""
     figures = sorted(accounts.figures.items())
-    causes = stale_causes(lake) if isinstance(lake, Lake) else []
+    period = Lake.of(lake).span
+    causes = stale_causes(replace(lake, span=ALL_TIME)) if isinstance(lake, Lake) else []
     stale = [
         (format_timestamp(x.since), x.reason)
         for x in causes
         if not period.until or x.since < period.until
     ]
-    puts = period.source(lake)
     return {
         "stale_causes": frame_from_rows(lake.spark, stale, "since string, reason string"),
-        "outcome_counts": _outcome_counts(period.consecutive_outcomes(lake)),
-        "forwarded_counts": _forwarded_counts(lake, period),
-        "rejected_counts": _rejected_counts(puts),
-        "rejected_days": _rejected_days(puts),
-        "message_words": message_words(puts),
-        ORDERED_WORDS: count_ordered_messages(puts),
+        "outcome_counts": _outcome_counts(_consecutive_outcomes(lake)),
+        "forwarded_counts": _forwarded_counts(_with_adjacent_days(lake)),
+        "rejected_counts": _rejected_counts(lake),
+        "rejected_days": _rejected_days(lake),
+        "message_words": message_words(lake),
+        ORDERED_WORDS: count_ordered_messages(lake),
         "plans": _plans_table(lake),
         "candidates": _candidates_table(lake),
         "message_offences": accounts.offences,
         "binding_offences": accounts.bindings,
         "accounts": frame_from_rows(lake.spark, figures, "figure string, counted bigint"),
     }
+
+
+def _with_adjacent_days(lake: TableSource) -> TableSource:
+    """Widen a lake's period, if it has one, by a day at each end."""
+    if not isinstance(lake, Lake) or not lake.span:
+        return lake
+    ends = ((lake.span.since, -DAY), (lake.span.until, DAY))
+    wider = (from_epoch_micros(to_epoch_micros(x) + y) if x else None for x, y in ends)
+    return replace(lake, span=TimeSpan(*wider))
+
+
+def _consecutive_outcomes(lake: TableSource) -> DataFrame:
+    """Return the outcomes of a lake's period, and others that fill its gaps in put sequence.
+
+    Put times need not follow put_seq, and a round robin with gaps would look unbalanced.
+    """
+    outcomes = lake.read_or_empty(OUTCOMES.name)
+    if (wider := _with_adjacent_days(lake)) is lake:
+        return outcomes
+    ends = (F.min(c.PUT_SEQ).alias("first_seq"), F.max(c.PUT_SEQ).alias("last_seq"))
+    ranges = outcomes.groupBy(c.QMGR).agg(*ends)
+    near = wider.read_or_empty(OUTCOMES.name).join(F.broadcast(ranges), c.QMGR)
+    is_between = F.col(c.PUT_SEQ).between(F.col("first_seq"), F.col("last_seq"))
+    return near.where(is_between).select(*outcomes.columns)
 
 
 def message_words(lake: TableSource) -> DataFrame:
@@ -502,7 +469,7 @@ def message_words(lake: TableSource) -> DataFrame:
         lake.read(MESSAGES.name)
         .withColumns(names)
         .groupBy(
-            _utc_day(F.col(c.PUT_TIME)).alias("day"),
+            utc_day(F.col(c.PUT_TIME)).alias("day"),
             c.QMGR,
             c.OBJECT_TYPE,
             c.OBJECT_NAME,
@@ -524,20 +491,20 @@ def _outcome_counts(outcomes: DataFrame) -> DataFrame:
         *(blank_if_null(x) for x in (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.XMITQ)),
         c.IS_LOCAL,
         c.BOUND,
-        _utc_day(F.col(c.PUT_TIME)).alias("day"),
+        utc_day(F.col(c.PUT_TIME)).alias("day"),
     ).agg(
         F.count("*").alias("outcomes"),
         F.sum(F.col(c.OUT_OF_ORDER).cast("int")).alias("late"),
     )
 
 
-def _forwarded_counts(lake: TableSource, period: PutPeriod) -> DataFrame:
+def _forwarded_counts(lake: TableSource) -> DataFrame:
     """Count the forwarded puts that can have taken a turn between a period's own puts."""
     chose = (F.col(HOP) > 1) & (F.col(c.REASON) == 0) & ~F.col(c.BOUND)
     way = F.when(F.col(c.IS_LOCAL), "").otherwise(F.concat_ws(" ", c.DEST_QMGR, c.CHANNEL))
     return (
         lake.read_or_empty(HOPS.name)
-        .where(chose & period.includes(DAY))
+        .where(chose)
         .select(c.SNAPSHOT_ID, F.col(AT_QMGR).alias(c.QMGR), way.alias("way"))
         .groupBy(c.SNAPSHOT_ID, c.QMGR, "way")
         .agg(F.count("*").alias("picks"))
@@ -553,7 +520,7 @@ def _rejected_counts(lake: TableSource) -> DataFrame:
 def _rejected_days(lake: TableSource) -> DataFrame:
     """Count rejected messages by the day of the put and by error."""
     rejected = lake.read_or_empty(REJECTED_MESSAGES.name)
-    day = _utc_day(F.col(c.PUT_TIME)).alias("day")
+    day = utc_day(F.col(c.PUT_TIME)).alias("day")
     return rejected.groupBy(day, c.ERROR).agg(F.count("*").alias("rejected"))
 
 
@@ -602,7 +569,7 @@ def _candidates_table(lake: TableSource) -> DataFrame:
     )
 
 
-def _utc_day(timestamp: Column) -> Column:
+def utc_day(timestamp: Column) -> Column:
     """Return a timestamp column's UTC date as text, whatever the session's time zone is."""
     return F.date_from_unix_date(F.floor(F.unix_micros(timestamp) / DAY).cast("int")).cast("string")
 

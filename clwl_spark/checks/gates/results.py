@@ -6,13 +6,14 @@ import shlex
 import subprocess
 import sys
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime
 from enum import StrEnum
 from typing import Any, Final
 
 from clwl_spark.errors import UsageError
 from clwl_spark.paths.findings import Finding
+from clwl_spark.pipeline.covered_period import CoveredPeriod
 from clwl_spark.rows import Row
 from clwl_spark.tables.timestamps import format_timestamp
 
@@ -103,6 +104,16 @@ class GateResult:
 
 
 @dataclass(frozen=True, slots=True)
+class Arrivals:
+    """The routed messages or copies, and how many of them are harmed or have an unknown end."""
+
+    messages: float
+    not_arrived: float
+    unknown: float
+    is_expected: bool
+
+
+@dataclass(frozen=True, slots=True)
 class ValidationReport:
     """The results of all gates in one validation.
 
@@ -116,6 +127,8 @@ class ValidationReport:
         reused_from: the earlier validation of the same content whose results these are, if any.
         others: the reports of further snapshots that were checked at the same time.
         skipped: the gates that lacked an input. They have no result, and `notes` has the reasons.
+        period: the puts that were checked; None for a snapshot.
+        arrivals: how those puts end; None unless the outcomes were checked.
     """
 
     validation_id: str
@@ -131,6 +144,16 @@ class ValidationReport:
     reused_from: str | None = None
     others: tuple["ValidationReport", ...] = ()
     skipped: tuple[str, ...] = ()
+    period: CoveredPeriod | None = None
+    arrivals: Arrivals | None = None
+
+    def without(self, gate: str, why: str) -> "ValidationReport":
+        """Return this report with a gate as not evaluated, if it passed."""
+        kept = tuple(x for x in self.results if (x.gate, x.verdict) != (gate, GateVerdict.PASSED))
+        if kept == self.results:
+            return self
+        notes = (*self.notes, f"Not evaluated: {gate}, because {why}.")
+        return replace(self, results=kept, skipped=(*self.skipped, gate), notes=notes)
 
     def having(self, verdict: GateVerdict, *severities: Severity) -> list[GateResult]:
         """Return the quality gate results with this verdict, and these severities if given."""
@@ -165,6 +188,8 @@ class ValidationReport:
             "warnings": len(self.having(GateVerdict.FAILED, Severity.WARN)),
             "not_evaluated": len(self.broken),
             "skipped": list(self.skipped),
+            "period": self.period and self.period.to_json(),
+            "arrivals": self.arrivals and asdict(self.arrivals),
             "notes": list(self.notes),
             "causes": [x.to_json() for x in self.causes],
             "results": [x.to_json() for x in sort_by_urgency(self.results)],

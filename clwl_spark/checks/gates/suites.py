@@ -17,6 +17,7 @@ from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationEr
 
 from clwl_spark.checks.gates.results import GateScope, Severity
 from clwl_spark.errors import SettingsError, did_you_mean
+from clwl_spark.pipeline.views.definitions import all_views
 from clwl_spark.tables import SNAPSHOT_CONTENT, TABLES
 from clwl_spark.text.parsers import YamlError, load_json, load_yaml
 from clwl_spark.text.small_files import read_small_text
@@ -115,7 +116,8 @@ def _table_in_name(name: str, tables: Collection[str]) -> str:
     """Find the table named in a suite's name, such as `queues_suite`; '' if none or several."""
     padded = "_" + re.sub(r"\W", "_", name.lower()) + "_"
     found = [x for x in tables if f"_{x}_" in padded]
-    found = [x for x in found if x != "puts"] or found  # `outcomes_of_puts` is about outcomes
+    # `outcomes_of_puts` is about outcomes, but `hop_outcomes` is not.
+    found = [x for x in found if x not in ("puts", "flows", "findings", "ladder")] or found
     longest = max(found, key=len, default="")
     return longest if all(x in longest for x in found) else ""
 
@@ -145,8 +147,14 @@ VALIDATION_VIEWS: Final[dict[str, tuple[str, ...]]] = {
     "message_words": ("day", "qmgr", "object_type", "object_name", "bind", "via", "messages"),
 }
 """The views that a validation builds and a suite's `table` may name, with their columns."""
-LAKE_VIEWS: Final[dict[str, tuple[str, ...]]] = {"puts": ("qmgr", "put_seq")}
-"""The lake's views that a gate may name, with the columns that identify a failing row."""
+LAKE_VIEWS: Final = {name: tuple(x.columns) for name, x in all_views().items()}
+PATH_TABLE_COLUMNS: Final = {
+    "flows": "qmgr object_type object_name object_qmgr share is_harm disposition end_qmgr "
+    "end_queue reason cause owner object detail fix",
+    "flow_routes": "hop qmgr queue cluster dest_qmgr channel is_local status eliminated_by waits",
+    "findings": "kind impact qmgr object detail fix",
+}
+"""One row per put and ending, per candidate of each choice of a queue, and per finding."""
 
 _COLUMN_ARGUMENTS: Final = ("column", "column_A", "column_B")
 _COLUMN_LIST_ARGUMENTS: Final = ("column_list", "column_set")
@@ -156,7 +164,8 @@ _SCOPES: Final = {
     **dict.fromkeys((*TABLES, *VALIDATION_VIEWS, *LAKE_VIEWS), GateScope.OUTCOMES),
     **{x: GateScope.OBSERVED for x in TABLES if x.startswith("observed_")},
     **dict.fromkeys(
-        ("snapshots", "ingest_rejects", *(x.name for x in SNAPSHOT_CONTENT)), GateScope.TOPOLOGY
+        ("snapshots", "ingest_rejects", *PATH_TABLE_COLUMNS, *(x.name for x in SNAPSHOT_CONTENT)),
+        GateScope.TOPOLOGY,
     ),
 }
 """The validation that checks each table."""
@@ -165,7 +174,9 @@ _COMMANDS: Final = {
     GateScope.OUTCOMES: "clwl validate --outcomes",
     GateScope.OBSERVED: "clwl validate --observed",
 }
-_READ: Final = re.compile(r"\b(?:FROM|JOIN)\s+`?(\w+)", re.IGNORECASE)
+_READ: Final = re.compile(
+    r"\b(?:FROM|JOIN)\s+((?:\w+(?:\s+AS)?(?:\s+\w+)?\s*,\s*)*\w+)", re.IGNORECASE
+)
 _DEFINED: Final = re.compile(r"(\w+)\s+AS\s*\(", re.IGNORECASE)
 _AnyGate = TypeVar("_AnyGate", "Expectation", "SqlRule")
 
@@ -183,13 +194,14 @@ class _StrictModel(BaseModel):
 
 
 class _Gate(_StrictModel):
-    """What an expectation and a rule have in common."""
+    """What an expectation and a rule have in common. Unless `strict`, it may match nothing."""
 
     id: str = Field(pattern=r"^[\w.-]+$")
     severity: Literal["error", "warn"] = "error"
     title: str = Field(min_length=1)
     why: str = ""
     remedy: str = ""
+    strict: bool = True
 
 
 class ExpectationWords(_Gate):
@@ -246,11 +258,12 @@ class SqlRule:
 
 @dataclass(frozen=True, slots=True)
 class Gates:
-    """The gates of one validation. `notes` name the user's gates and files that are left out."""
+    """The gates of one validation. `notes` explain the `skipped` gates, and skipped files."""
 
     expectations: tuple[Expectation, ...]
     rules: tuple[SqlRule, ...]
     notes: tuple[str, ...] = ()
+    skipped: tuple[str, ...] = ()
 
     @property
     def ids(self) -> list[str]:
@@ -261,7 +274,8 @@ class Gates:
         """Return only the design lint rules of these checks, noting the user's checks left out."""
         rules = tuple(x for x in self.rules if x.words.kind == "lint")
         others = [x for x in self.user_gates if x not in rules]
-        return Gates((), rules, (*self.notes, *_not_evaluated_notes(others, GateScope.TOPOLOGY)))
+        notes = (*self.notes, *_not_evaluated_notes(others, GateScope.TOPOLOGY))
+        return Gates((), rules, notes, (*self.skipped, *(x.words.id for x in others)))
 
     @property
     def user_gates(self) -> list[Expectation | SqlRule]:
@@ -275,7 +289,13 @@ def tables_read_by_gate(gate: Expectation | SqlRule) -> list[str]:
     if isinstance(gate, Expectation):
         return [gate.table]
     sql = re.sub(r"'[^']*'|--.*", "", gate.words.sql)
-    return sorted({*_READ.findall(sql)}.difference(_DEFINED.findall(sql)).intersection(_SCOPES))
+    names = {x.split()[0] for y in _READ.findall(sql.replace("`", "")) for x in y.split(",")}
+    return sorted(names.difference(_DEFINED.findall(sql)).intersection(_SCOPES))
+
+
+def reads_paths(gate: Expectation | SqlRule) -> bool:
+    """Return whether a gate reads flows, hops or one of the lake's views."""
+    return not {"flows", "flow_routes", "hops", *LAKE_VIEWS}.isdisjoint(tables_read_by_gate(gate))
 
 
 def gates_folder() -> Path:
@@ -318,23 +338,31 @@ def load_gates(
             by_scope[_gate_scope(gate, suite, scope)].append(gate)
     _require_unique_ids(by_scope[scope])
     enabled = [x for x in by_scope.pop(scope) if _is_enabled(x, severities)]
+    skipped: list[Expectation | SqlRule] = []
     for other, gates in by_scope.items():
-        notes += _not_evaluated_notes(
-            [x for x in gates if _is_enabled(x, severities) and _is_user_gate(x)], other
-        )
+        own = [x for x in gates if _is_enabled(x, severities) and _is_user_gate(x)]
+        notes += _not_evaluated_notes(own, other)
+        skipped += own
+    # A job may pass one folder, or one file with mixed content, to each of its validations.
+    is_shared = severities or any(map(_is_user_gate, enabled)) or any(x.is_dir() for x in added)
+    if skipped and not is_shared and all(map(reads_paths, skipped)):
+        raise SettingsError(f"{skipped[0].where}: none of your gates can run. {'. '.join(notes)}")
     return Gates(
         tuple(_with_severity(x, severities) for x in enabled if isinstance(x, Expectation)),
         tuple(_with_severity(x, severities) for x in enabled if isinstance(x, SqlRule)),
         tuple(notes),
+        tuple(x.words.id for x in skipped),
     )
 
 
 def _gate_scope(gate: Expectation | SqlRule, suite: SuiteWords, running: GateScope) -> GateScope:
     """Return what a quality gate checks: configuration, routed messages or MQ's own records."""
+    if isinstance(gate, Expectation) and gate.table not in TABLES:
+        return _SCOPES[gate.table]  # No other validation has that view.
     if suite.scope:
         return GateScope(suite.scope)
     # Released versions evaluate an expectation without a scope along with the snapshot.
-    if running == GateScope.TOPOLOGY and isinstance(gate, Expectation) and gate.table in TABLES:
+    if running == GateScope.TOPOLOGY and isinstance(gate, Expectation):
         return running
     scopes = (_SCOPES[x] for x in tables_read_by_gate(gate))
     return max(scopes, key=[*GateScope].index, default=GateScope.TOPOLOGY)
@@ -444,8 +472,7 @@ def _expectations_in(document: SuiteDocument, suite: SuiteWords) -> list[Expecta
     expectations = []
     for at, gate in enumerate(suite.expectations):
         path: YamlPath = ("expectations", at)
-        if suite.table not in LAKE_VIEWS:  # their columns are known only when the gate runs
-            _check_columns(document, (*path, "with"), gate, suite.table, columns)
+        _check_columns(document, (*path, "with"), gate, suite.table, columns)
         where = document.where(path)
         expectations.append(
             Expectation(gate, suite.suite, suite.table, Severity(gate.severity), where)
@@ -519,6 +546,6 @@ def _with_severity(gate: _AnyGate, severities: Mapping[str, str]) -> _AnyGate:
 
 def _columns_by_table() -> dict[str, tuple[str, ...]]:
     """Return the column names of each table and view that a quality gate can check."""
-    return (
-        {name: tuple(table.names) for name, table in TABLES.items()} | VALIDATION_VIEWS | LAKE_VIEWS
-    )
+    tables = {name: tuple(table.names) for name, table in TABLES.items()}
+    paths = {name: tuple(x.split()) for name, x in PATH_TABLE_COLUMNS.items()}
+    return tables | paths | VALIDATION_VIEWS | LAKE_VIEWS

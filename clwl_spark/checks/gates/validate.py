@@ -12,6 +12,7 @@ import uuid
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -22,6 +23,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.checks.gates.batch import Batch
+from clwl_spark.checks.gates.coverage import Coverage
 from clwl_spark.checks.gates.evaluate import (
     IN_MEMORY_ROWS,
     GateInput,
@@ -36,48 +38,51 @@ from clwl_spark.checks.gates.expectations import (
     data_docs,
     discard_validation,
     run_expectations,
+    selects_no_rows,
 )
 from clwl_spark.checks.gates.library import gx
 from clwl_spark.checks.gates.outcomes import (
-    ALL_PUTS,
     OUTCOME_INDEXES,
     OUTCOME_VIEWS,
-    Accounts,
-    PutPeriod,
     outcome_tables,
     reconcile_lake,
     reconcile_messages,
 )
 from clwl_spark.checks.gates.results import GateResult, GateScope, ValidationReport
 from clwl_spark.checks.gates.suites import (
-    LAKE_VIEWS,
+    PATH_TABLE_COLUMNS,
     VALIDATION_VIEWS,
     Gates,
     load_gates,
-    tables_read_by_gate,
 )
+from clwl_spark.checks.gates.traffic import disposition_counts, table_reader
 from clwl_spark.checks.gates.views import (
     TABLE_KEYS,
     SnapshotRows,
     collect_if_small,
     read_gate_tables,
 )
-from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.pipeline.covered_period import covered_period
 from clwl_spark.pipeline.snapshots.listing import checked_snapshots, unchecked_among
+from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots.catalog import SnapshotHead, lake_semantics, snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
     GATE_FAILURES,
     GATE_RESULTS,
+    MESSAGES,
     SNAPSHOTS,
-    TABLES,
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.gates import DIGEST, REPORT
 from clwl_spark.version import __version__
 
+_ARRIVED: Final = "outcomes.arrived"
+_VIEW_KEYS: Final = (c.QMGR, c.PUT_SEQ, c.OBJECT_NAME, c.DEST_QMGR)
+"""The columns that identify a failing row of a view, as far as it has them."""
 _REPORTS: Final = TypeAdapter(ValidationReport)
 
 
@@ -148,8 +153,7 @@ class ValidationSettings:
         least_agreement: the share of a queue manager's compared records, 0 to 1, that must agree
             with the outcomes.
         suite_table: the table that Great Expectations' own suite files check.
-        period: the puts whose outcomes are checked.
-        view: returns one of the lake's `LAKE_VIEWS`; None = there are none.
+        rule_set: returns the rules for planning later hops; None = do not plan them.
     """
 
     gates: tuple[Path, ...] = ()
@@ -157,8 +161,7 @@ class ValidationSettings:
     data_docs: Path | None = None
     least_agreement: float = 0.99
     suite_table: str | None = None
-    period: PutPeriod = ALL_PUTS
-    view: Callable[[str], DataFrame] | None = None
+    rule_set: Callable[[], RuleSet] | None = None
 
 
 def validate_unchecked(
@@ -225,17 +228,17 @@ def _run_or_reuse_gates(
     gates = load_gates(GateScope.TOPOLOGY, options.gates, options.suite_table)
     check_expectation_arguments(gates.expectations)
     name = snapshot_catalog(source).whole(snapshot_id).snapshot_id
-    started, notes = time.monotonic(), unevaluated_gate_notes(source, gates)
+    started = time.monotonic()
     rows = read_gate_tables(source, name, options.in_memory_rows)
     is_reusable = isinstance(source, Lake) and options.data_docs is None
     digest = validation_digest(source, rows, gates) if is_reusable else None
     if (earlier := stored_report(source, digest)) is not None:
-        report = build_report(GateScope.TOPOLOGY, name, earlier.results, started, notes)
-        return replace(report, causes=earlier.causes, reused_from=earlier.validation_id), digest
-    with data_docs(options.data_docs) as keep:
-        results = run_gates_on_rows(source, rows, gates, keep)
-    report = build_report(GateScope.TOPOLOGY, name, results, started, notes)
-    return replace(report, causes=ranked_causes(rows, gates.rules, results)), digest
+        report = build_report(GateScope.TOPOLOGY, name, earlier.results, started, gates.notes)
+        report = replace(report, skipped=gates.skipped, reused_from=earlier.validation_id)
+        return replace(report, causes=earlier.causes), digest
+    inputs = snapshot_gate_input(source, rows, gates)
+    report = evaluate_gates((GateScope.TOPOLOGY, name), gates, rows, inputs, options, started)
+    return replace(report, causes=ranked_causes(rows, gates.rules, report.results)), digest
 
 
 def validate_outcomes(
@@ -243,7 +246,7 @@ def validate_outcomes(
 ) -> ValidationReport:
     """Run the quality gates on a lake's messages and routing outcomes, and store the results.
 
-    It scans each table twice, and collects only aggregates on the driver.
+    Only the lake's period is checked, and only aggregates are collected on the driver.
 
     Raises:
         SettingsError: a suite is wrong, with file and line.
@@ -252,11 +255,8 @@ def validate_outcomes(
     gates = load_gates(GateScope.OUTCOMES, options.gates, options.suite_table)
     check_expectation_arguments(gates.expectations)
     started = time.monotonic()
-    if period := options.period:
-        gates = replace(gates, notes=(*gates.notes, f"Only the puts {period} were checked."))
-    return record_report(
-        lake, _run_outcome_gates(lake, reconcile_lake(lake, period), gates, options, started)
-    )
+    frames = outcome_tables(lake, reconcile_lake(lake))
+    return record_report(lake, _run_outcome_gates(lake, frames, gates, options, started))
 
 
 def run_gates_on_batch(batch: Batch, options: ValidationSettings) -> ValidationReport:
@@ -279,42 +279,56 @@ def run_gates_on_batch(batch: Batch, options: ValidationSettings) -> ValidationR
     ]
     rules = tuple(x for x in gates.rules if x.words.id not in left_out)
     gates = replace(gates, rules=rules, notes=(*gates.notes, *notes, *batch.notes()))
-    report = _run_outcome_gates(
-        source, accounts, gates, options, started, differences=batch.differences()
-    )
-    return replace(report, skipped=tuple(skipped))
+    frames = outcome_tables(source, accounts) | {"differences": batch.differences()}
+    report = _run_outcome_gates(batch.with_endings(source), frames, gates, options, started)
+    return replace(report, skipped=(*skipped, *report.skipped))
 
 
 def _run_outcome_gates(
     source: TableSource,
-    accounts: Accounts,
+    frames: Mapping[str, DataFrame],
     gates: Gates,
     options: ValidationSettings,
     started: float,
-    **more: DataFrame,
 ) -> ValidationReport:
-    """Summarize routing outcomes, run the quality gates on them, and return the report."""
-    frames = outcome_tables(source, accounts, options.period) | more
-    arrow = collect_if_small(frames, options.in_memory_rows)
+    """Run the quality gates on the summaries of routing outcomes, and on how messages end."""
+    counts, arrivals = disposition_counts(source, options.rule_set)
+    frames = {**frames, "disposition_counts": counts}
+    rows = SnapshotRows(collect_if_small(frames, options.in_memory_rows), frames)
+    inputs = GateInput(source, rows.arrow, frames, OUTCOME_VIEWS, OUTCOME_INDEXES)
+    report = evaluate_gates((GateScope.OUTCOMES, "outcomes"), gates, rows, inputs, options, started)
+    if not arrivals.messages:
+        report = report.without(_ARRIVED, "there are no routed messages to check")
+    elif arrivals.unknown == arrivals.messages:
+        why = "no path is known to its end. Route with hops, and ingest every queue manager"
+        report = report.without(_ARRIVED, why)
+    return replace(report, period=covered_period(Lake.of(source), MESSAGES.name), arrivals=arrivals)
 
-    def read(name: str) -> DataFrame:
-        if name not in LAKE_VIEWS:
-            return options.period.limit(source.read_or_empty(name))
-        if options.view is None:
-            raise UsageError(f"only a lake has the view {name}. Use `clwl validate --outcomes`")
-        return options.period.limit(options.view(name))
 
-    large = {x: read(x) for x in {y.table for y in gates.expectations} if x not in frames}
-    rows = SnapshotRows(arrow, frames | large)
-    gate_input = GateInput(source, arrow, frames, OUTCOME_VIEWS, OUTCOME_INDEXES, read_table=read)
-    with data_docs(options.data_docs) as keep:
-        results = run_expectations_and_rules(
-            gates, tables_for_expectations(source, rows, gates), gate_input, keep
-        )
-    notes = unevaluated_gate_notes(source, gates)
-    if options.period and not accounts.figures["messages"]:
-        notes.append("There are no messages in that period.")
-    return build_report(GateScope.OUTCOMES, "outcomes", results, started, notes)
+def evaluate_gates(
+    subject: tuple[GateScope, str],
+    gates: Gates,
+    rows: SnapshotRows,
+    inputs: GateInput,
+    options: ValidationSettings,
+    started: float,
+) -> ValidationReport:
+    """Run expectations on `rows` and rules on `inputs`; report those that checked nothing."""
+    source, paths = inputs.lake, inputs.user_paths
+    snapshot_id = subject[1] if subject[0] == GateScope.TOPOLOGY else ""
+    with table_reader(source, options.rule_set) as read:
+
+        def read_any(name: str) -> DataFrame:
+            if paths and name in PATH_TABLE_COLUMNS:
+                return frame_from_arrow(source.spark, paths.table(name))
+            return read(name)
+
+        tables = tables_for_expectations(read_any, rows, gates)
+        inputs = inputs if snapshot_id else replace(inputs, read_table=read)
+        with data_docs(options.data_docs) as keep:
+            results = run_expectations_and_rules(gates, tables, inputs, keep)
+        coverage = Coverage(source, read, partial(selects_no_rows, tables), paths, snapshot_id)
+        return coverage.applied_to(build_report(*subject, results, started, gates.notes), gates)
 
 
 def run_gates_on_rows(
@@ -322,7 +336,10 @@ def run_gates_on_rows(
 ) -> list[GateResult]:
     """Run the expectations and SQL quality rules on a snapshot's tables, and store nothing."""
     return run_expectations_and_rules(
-        gates, tables_for_expectations(lake, rows, gates), snapshot_gate_input(lake, rows), keep
+        gates,
+        tables_for_expectations(rows.spark.__getitem__, rows, gates),
+        snapshot_gate_input(lake, rows),
+        keep,
     )
 
 
@@ -362,19 +379,6 @@ def build_report(
     )
 
 
-def unevaluated_gate_notes(lake: TableSource, gates: Gates) -> list[str]:
-    """Return notes on the user's quality gates that were skipped, or had no rows to check."""
-    readers: dict[str, list[str]] = {}
-    for gate in gates.user_gates:
-        for table in tables_read_by_gate(gate):
-            readers.setdefault(table, []).append(gate.words.id)
-    empty = (x for x in readers if x in TABLES and not lake.count(x))
-    return [
-        *gates.notes,
-        *(f"Table {x} has no rows to check: {', '.join(readers[x])}" for x in empty),
-    ]
-
-
 def record_report(
     lake: Lake, report: ValidationReport, subject: _Subject | None = None
 ) -> ValidationReport:
@@ -387,17 +391,18 @@ def record_report(
 
 
 def tables_for_expectations(
-    lake: TableSource, rows: SnapshotRows, gates: Gates
+    read: Callable[[str], DataFrame], rows: SnapshotRows, gates: Gates
 ) -> dict[str, TableRows]:
     """Return the tables that the expectations check, in pandas where they fit in memory."""
     parsers = {(x.table, x.words.arguments.get("condition_parser")) for x in gates.expectations}
 
     def table_rows(name: str) -> TableRows:
-        keys = (TABLE_KEYS | VALIDATION_VIEWS | LAKE_VIEWS).get(name, ())
+        keys = (TABLE_KEYS | VALIDATION_VIEWS).get(name, ())
         # A row condition in the dialect of one engine runs only there.
         if name in rows.arrow and (name, "spark") not in parsers:
             return TableRows.in_memory(rows.arrow[name], keys)
-        frame = rows.spark[name] if name in rows.spark else lake.read_or_empty(name)
+        frame = rows.spark[name] if name in rows.spark else read(name)
+        keys = keys or tuple(x for x in _VIEW_KEYS if x in frame.columns)
         if (name, "pandas") in parsers and (few := collect_if_small({name: frame}, IN_MEMORY_ROWS)):
             return TableRows.in_memory(few[name], keys)
         return TableRows(frame, keys, frame.schema)

@@ -7,9 +7,9 @@ sees it. The tables from the path engine are computed when a rule first names on
 Source: SEMANTICS S2, P1; CONTRACT, "Topology".
 """
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from typing import Any, Final
 
@@ -20,14 +20,16 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.checks.dead_ends import all_endings
+from clwl_spark.checks.gates.conditions import required_values
 from clwl_spark.checks.gates.engines import SqlView
+from clwl_spark.checks.gates.suites import PATH_TABLE_COLUMNS, Gates, tables_read_by_gate
 from clwl_spark.checks.snapshot import follow_usage, snapshot_findings
 from clwl_spark.checks.usage import FlowUsage
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.vocabulary import Bind, ObjectType, PlanKind
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import Finding
-from clwl_spark.paths.network import open_network
+from clwl_spark.paths.network import entry_points, open_network
 from clwl_spark.planning import put_authority
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots import applications
@@ -102,20 +104,22 @@ _TYPES: Final = {
     **dict.fromkeys(("hop", "reason", "eliminated_by"), pa.int64()),
     **dict.fromkeys(("is_harm", "is_local", "waits"), pa.bool_()),
 }
-PATH_TABLE_COLUMNS: Final = {
-    "flows": "qmgr object_type object_name object_qmgr share is_harm disposition end_qmgr "
-    "end_queue reason cause owner object detail fix",
-    "flow_routes": "hop qmgr queue cluster dest_qmgr channel is_local status eliminated_by waits",
-    "findings": "kind impact qmgr object detail fix",
-}
-"""One row per put and ending, per candidate of each choice of a queue, and per finding."""
+_MAX_PUTS: Final = 100_000
 
 
 @dataclass(frozen=True)
 class PathTables:
-    """The flows of a snapshot as tables. Without `open_paths`, they are empty."""
+    """The flows of a snapshot as tables. Without `open_paths`, they are empty.
+
+    Similar senders are represented by one of them, which is enough to find every fault.
+    """
 
     open_paths: Callable[[], Paths] | None = None
+
+    @property
+    def missing(self) -> str:
+        """Why some flows are missing; blank if none is."""
+        return self._usage if isinstance(self._usage, str) else ""
 
     @cached_property
     def _usage(self) -> FlowUsage | str:
@@ -153,6 +157,53 @@ class PathTables:
                 for x in self.findings
             )
         return pa.Table.from_pylist([dict(zip(names, x, strict=True)) for x in rows], schema)
+
+
+@dataclass(frozen=True, kw_only=True)
+class AllSenderTables(PathTables):
+    """The flows of a `sample`, and of every other sender that the user's gates can look at."""
+
+    sample: PathTables
+    gates: Gates
+
+    @property
+    def missing(self) -> str:
+        """Why some flows are missing; blank if none is."""
+        if self.sample.missing or self._usage is not self.sample._usage:  # noqa: SLF001
+            return self.sample.missing
+        return (
+            f"there are over {_MAX_PUTS:,} flows, so only one of each kind of sender was checked. "
+            "Select by qmgr or object_name in each gate on flows"
+        )
+
+    @cached_property
+    def findings(self) -> list[Finding]:
+        """The sample's findings, to which similar senders add nothing."""
+        return self.sample.findings
+
+    @cached_property
+    def _usage(self) -> FlowUsage | str:
+        if isinstance(usage := self.sample._usage, str):  # noqa: SLF001
+            return usage
+        wanted = [
+            required_values(x) if table == "flows" else {}
+            for x in self.gates.user_gates
+            for table in {"flows", "flow_routes"}.intersection(tables_read_by_gate(x))
+        ]
+        chosen: set[tuple[str, ...]] = set()
+
+        def select(kind: str, name: str, qmgr: str, senders: Iterable[str]) -> list[str]:
+            if len(chosen) > _MAX_PUTS:
+                return []
+            gates = [x for x in wanted if name in x.get(c.OBJECT_NAME, [name])]
+            found = [x for x in senders if any(x in y.get(c.QMGR, [x]) for y in gates)]
+            chosen.update((x, kind, name, qmgr) for x in found)
+            return found
+
+        puts = entry_points(usage.network, select=select)
+        if len(chosen) > _MAX_PUTS:
+            return usage
+        return replace(usage, flows={**usage.flows, **usage.paths.flows(puts)})
 
 
 def _flow_rows(usage: FlowUsage) -> Iterator[tuple[Any, ...]]:

@@ -66,6 +66,7 @@ WRONG = {
     "messages.qmgr": {"qmgr": None},
 }
 AS_PUT = {
+    "outcomes.arrived": {None},
     "outcomes.reasons": {"FAILING"},
     "outcomes.rejected": {"WRONG", "BLANK", "REJECTED", ""},
     "outcomes.volume": {"FEWER"},

@@ -45,12 +45,12 @@ def test_gates_on_outcomes_find_the_failed_puts(spark, tmp_path):
     files = (tmp_path / "ours.yml", native(tmp_path, "mq.outcomes", twice, unique))
     report = validate_outcomes(lake, ValidationSettings(files))
     found = {x.gate: x.found.failing for x in report.results if x.suite in ("ours", "mq.outcomes")}
-    assert not report.broken
+    assert [x.gate for x in report.broken] == ["no-rows"]
     assert found == {
         "expected": 2, "failed": 2, "anywhere": 1, "no-rows": 0,
         "mq.outcomes.1": 2, "mq.outcomes.2": 2, "mq.outcomes.3": 0,
     }  # fmt: skip
-    assert [x.split()[-1] for x in report.notes] == ["of-queues", "no-rows"]
+    assert report.skipped == ("of-queues",)
 
 
 @pytest.mark.parametrize("scope", GateScope)

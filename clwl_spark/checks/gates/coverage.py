@@ -1,0 +1,207 @@
+"""Find the user's gates that passed only because they had nothing to check."""
+
+import re
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, replace
+from enum import IntEnum
+from functools import cached_property
+from typing import Final
+
+from pyspark.sql import Column, DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.checks.gates.conditions import (
+    Comparison,
+    comparisons,
+    condition_text,
+    required_values,
+)
+from clwl_spark.checks.gates.results import GateFinding, GateVerdict, Severity, ValidationReport
+from clwl_spark.checks.gates.suites import (
+    LAKE_VIEWS,
+    PATH_TABLE_COLUMNS,
+    Expectation,
+    Gates,
+    SqlRule,
+    reads_paths,
+    tables_read_by_gate,
+)
+from clwl_spark.checks.gates.traffic import ReadTable
+from clwl_spark.checks.gates.views import PathTables
+from clwl_spark.errors import did_you_mean
+from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.pipeline.views.definitions import required_tables
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.tables import HOPS, INGEST_REJECTS, MESSAGES, OUTCOMES, REJECTED_MESSAGES, TABLES
+from clwl_spark.tables import columns as c
+
+_Gate = Expectation | SqlRule
+_TRAFFIC: Final = {MESSAGES.name, OUTCOMES.name, HOPS.name, *LAKE_VIEWS, "flows"}
+_EMPTY_IF_HEALTHY: Final = {INGEST_REJECTS.name, REJECTED_MESSAGES.name, "findings"}
+_OF_FIRST_HOP: Final = {OUTCOMES.name, "puts", "routed_messages"}
+_QMGRS: Final = "queue_managers.qmgr cluster_channels.qmgr queues.qmgr queues.rqmname"
+_DEFINITIONS: Final = {
+    "object_qmgr": f"{_QMGRS} queues.queue",
+    r"(\w+_)?qmgr": _QMGRS,
+    r"(end_|final_)?queue|object_name|dest_object|xmitq": "queues.queue queues.rname "
+    "topics.topicstr subscriptions.topicstr",
+    "channel": "cluster_channels.channel cluster_senders.channel message_channels.channel",
+    "cluster": "cluster_channels.cluster",
+}
+"""By a pattern for column names, the columns of a snapshot that define their values."""
+
+
+class _Gap(IntEnum):
+    """What becomes of a gate that passed without proving its requirement."""
+
+    NOTE = 1
+    """It passes, because it may be meant to match nothing."""
+    SKIP = 2
+    """It is reported as not evaluated. A quiet day must not stop a job."""
+    ERROR = 3
+    """The validation fails, because the gate or the job needs a correction."""
+
+
+@dataclass(frozen=True)
+class Coverage:
+    """The data that gates ran on.
+
+    Attributes:
+        selects_no_rows: tests the row condition of an expectation.
+        snapshot_id: the snapshot that defines the names; blank = any.
+    """
+
+    source: TableSource
+    read: ReadTable
+    selects_no_rows: Callable[[Expectation], bool] = lambda _: False
+    paths: PathTables | None = None
+    snapshot_id: str = ""
+
+    def applied_to(self, report: ValidationReport, gates: Gates) -> ValidationReport:
+        """Return a report in which the user's gates pass only if they checked something."""
+        report = replace(report, skipped=(*gates.skipped, *report.skipped))
+        passed = {x.gate for x in report.having(GateVerdict.PASSED)}
+        for gate in (x for x in gates.user_gates if x.words.id in passed and x.words.strict):
+            name = gate.words.id
+            gap, why = max(self._gaps(gate), key=lambda x: x[0], default=(None, ""))
+            if gap == _Gap.ERROR and gate.severity == Severity.ERROR:
+                found = GateFinding(0, error=why)
+                results = (replace(x, found=found) if x.gate == name else x for x in report.results)
+                report = replace(report, results=tuple(results))
+            elif gap == _Gap.NOTE:
+                report = replace(report, notes=(*report.notes, f"{name} passed, but {why}"))
+            elif gap:
+                report = report.without(name, why)
+        return report
+
+    def _gaps(self, gate: _Gate) -> Iterator[tuple[_Gap, str]]:
+        """Yield each reason why a gate could not have failed."""
+        frames = {x: y for x in tables_read_by_gate(gate) if (y := self._frame(x)) is not None}
+        if self.paths and frames.keys() & PATH_TABLE_COLUMNS and self.paths.missing:
+            yield _Gap.SKIP, self.paths.missing
+        if _needs_later_hops(gate) and self._not_followed:
+            yield (
+                _Gap.ERROR,
+                (
+                    f"{self._not_followed:,} messages were not followed to the end of their paths. "
+                    "Use `clwl route --hops 10`, or pass all rows of cw.route(..., hops=10)"
+                ),
+            )
+        for comparison in comparisons(gate):
+            yield from self._unmatched_names(gate, comparison, frames)
+        if isinstance(gate, Expectation) and gate.words.expect.startswith("expect_table_"):
+            return  # A count of no rows is a valid result.
+        required = required_values(gate)
+        for name, frame in frames.items():
+            if name in _EMPTY_IF_HEALTHY:
+                continue
+            gap = _Gap.SKIP if name in _TRAFFIC and len(frames) == 1 else _Gap.NOTE
+            put = [x for x in (c.QMGR, c.OBJECT_NAME) if x in required and x in frame.columns]
+            put = put if name in _TRAFFIC else []
+            if not _has_row(frame, *(F.col(x).isin(*required[x]) for x in put)):
+                which = " and ".join(f"{x} {' or '.join(required[x])}" for x in put)
+                yield gap, f"{name} has no rows {f'with {which}' if put else 'to check'}"
+            elif isinstance(gate, Expectation) and self.selects_no_rows(gate):
+                yield _Gap.SKIP, "its row condition selects no rows"
+
+    def _unmatched_names(
+        self, gate: _Gate, comparison: Comparison, frames: Mapping[str, DataFrame]
+    ) -> Iterator[tuple[_Gap, str]]:
+        """Yield the names in a comparison that its column cannot have."""
+        column = comparison.column
+        if (known := self._defined_values(column)) is None:
+            return
+        having = {x: y for x, y in frames.items() if column in y.columns}
+        is_first_hop = column == c.DEST_QMGR and having and having.keys() <= _OF_FIRST_HOP
+        for value in (x for x in comparison.values if x not in ("", "*")):
+            pattern, matches = re.escape(value), F.col(column) == value
+            if comparison.is_pattern:
+                pattern = pattern.replace("%", ".*").replace("_", ".")
+                matches = F.col(column).like(value)
+            # MQ's own objects exist even if a dump leaves them out.
+            is_known = value.startswith("SYSTEM.") or any(re.fullmatch(pattern, x) for x in known)
+            if is_known and not is_first_hop:
+                continue
+            if any(_has_row(x, matches) for x in having.values()):
+                continue
+            if not is_known:
+                is_error = having and reads_paths(gate) and not comparison.is_negated
+                yield (
+                    _Gap.ERROR if is_error else _Gap.NOTE,
+                    (
+                        f"there is no {column} {value!r} ({did_you_mean(value, known)}). Correct the "
+                        "name, or add `strict: false` to the gate"
+                    ),
+                )
+            elif _has_row(self.read(HOPS.name), matches):
+                yield (
+                    _Gap.SKIP,
+                    (
+                        f"{column} is the first hop, and messages reach {value} only later. Use "
+                        "final_qmgr of the view puts"
+                    ),
+                )
+
+    def _frame(self, name: str) -> DataFrame | None:
+        if self.paths and name in PATH_TABLE_COLUMNS:
+            return frame_from_arrow(self.source.spark, self.paths.table(name))
+        return self.read(name) if name in TABLES or name in LAKE_VIEWS else None
+
+    def _defined_values(self, column: str) -> set[str] | None:
+        """Return the values that the configuration allows in a column; None if it has no names."""
+        if column == "disposition":
+            return {*(x.value for x in Disposition), "rejected", "not_routed"}
+        places = next((y for x, y in _DEFINITIONS.items() if re.fullmatch(x, column)), "").split()
+        for place in (x for x in places if x not in self._names):
+            table, name = place.split(".")
+            rows = self.read(table)
+            if self.snapshot_id:
+                rows = self.source.read_or_empty(table, c.SNAPSHOT_ID, [self.snapshot_id])
+            self._names[place] = {x for (x,) in rows.select(name).distinct().collect() if x}
+        return {x for place in places for x in self._names[place]} if places else None
+
+    @cached_property
+    def _names(self) -> dict[str, set[str]]:
+        return {}
+
+    @cached_property
+    def _not_followed(self) -> int:
+        return self.read("hop_coverage").agg(F.sum("not_followed")).collect()[0][0] or 0
+
+
+def _needs_later_hops(gate: _Gate) -> bool:
+    """Return whether hops that were not routed could change a gate's verdict."""
+    names = {*tables_read_by_gate(gate)} - {"hop_coverage"}
+    if "puts" in names:  # It lists every put, and its first hop.
+        text = str(gate.words.arguments) if isinstance(gate, Expectation) else condition_text(gate)
+        text = re.sub(r"disposition\s*=\s*'(rejected|not_routed|refused)'", "", text)
+        if not re.search(r"(?i)\b(final_|cause|disposition|is_harm|has_arrived)", text):
+            names.remove("puts")
+    return HOPS.name in required_tables(*(f"FROM {x}" for x in names))
+
+
+def _has_row(frame: DataFrame, *conditions: Column) -> bool:
+    for condition in conditions:
+        frame = frame.where(condition)
+    return bool(frame.take(1))

@@ -1,0 +1,63 @@
+"""The lake's tables and views as gates read them, and the counts of how messages end."""
+
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from functools import cache
+from typing import Final
+
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.checks.gates.outcomes import utc_day
+from clwl_spark.checks.gates.results import Arrivals
+from clwl_spark.pipeline.views.frames import open_views, view_frame
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.spark.frames import frame_from_arrow, named_frames, to_arrow
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import TABLES
+
+ReadTable = Callable[[str], DataFrame]
+_ENDINGS: Final = "SELECT * FROM dispositions_per_hour WHERE disposition <> 'rejected'"
+_KEY: Final = (
+    *("qmgr", "disposition", "is_harm", "has_arrived", "is_expected"),
+    *("cause", "cause_qmgr", "cause_object"),
+)
+
+
+@contextmanager
+def table_reader(
+    source: TableSource, rule_set: Callable[[], RuleSet] | None
+) -> Iterator[ReadTable]:
+    """Yield a function that returns a table or view. Views have routed hops, and no estimates."""
+    with ExitStack() as lifetime:
+
+        @cache
+        def read(name: str) -> DataFrame:
+            if name in TABLES:
+                return source.read_or_empty(name)
+            frames = lifetime.enter_context(named_frames(source.spark))
+            return view_frame(Lake.of(source), frames, name, rule_set)
+
+        yield read
+
+
+def disposition_counts(
+    source: TableSource, rule_set: Callable[[], RuleSet] | None
+) -> tuple[DataFrame, Arrivals]:
+    """Sum `dispositions_per_hour` by day, sender, disposition and root cause, and in total.
+
+    With `rule_set`, hops that were not routed are estimated, as in `clwl ask`.
+    """
+    with open_views(Lake.of(source), [_ENDINGS], rule_set) as views:
+        groups = views.query(_ENDINGS).groupBy(utc_day(F.col("day")).alias("day"), *_KEY)
+        sums = (F.sum("messages").alias("messages"), F.min("detail").alias("detail"))
+        table = to_arrow(groups.agg(*sums))
+    rows = table.to_pylist()
+    arrivals = Arrivals(
+        messages=round(sum(x["messages"] for x in rows), 6),
+        not_arrived=round(sum(x["messages"] for x in rows if x["is_harm"]), 6),
+        unknown=round(sum(x["messages"] for x in rows if x["disposition"] == "unknown"), 6),
+        is_expected=any(x["is_expected"] for x in rows),
+    )
+    return frame_from_arrow(source.spark, table), arrivals

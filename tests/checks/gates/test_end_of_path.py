@@ -1,0 +1,206 @@
+"""Each way to require "at most 10% ends on SMALL", which is behind a gateway."""
+
+import json
+
+import pandas as pd
+import pytest
+
+import clwl_spark as cw
+from clwl_spark.checks.gates import views
+from clwl_spark.checks.gates.conditions import comparisons, required_values
+from clwl_spark.checks.gates.results import GateScope
+from clwl_spark.checks.gates.suites import LAKE_VIEWS, load_gates
+from clwl_spark.errors import SettingsError
+
+MESSAGES = pd.DataFrame(
+    {"qmgr": "APP3", "put_seq": range(1, 41), "put_time": "2026-09-14T08:00Z", "object_name": "IN"}
+)
+ENDS = "SELECT qmgr FROM {} GROUP BY qmgr HAVING avg(IF(final_qmgr = 'SMALL', 1.0, 0.0)) > 0.1"
+FLOWS = "SELECT qmgr FROM flows WHERE qmgr = 'APP3' AND end_qmgr = 'SMALL' AND share > 0.1"
+SHARE = "SELECT share FROM {} WHERE dest_qmgr = 'SMALL' AND hop = 2 AND share > 0.1"
+
+
+def mostly(table, name="SMALL", **more):
+    arguments = {"column": "final_qmgr", "value_set": [name], "mostly": 0.9, **more}
+    return {"table": table, "expect": "expect_column_values_to_not_be_in_set", "with": arguments}
+
+
+def flow_share(condition, parser):
+    arguments = {"column": "share", "max_value": 0.1, "row_condition": condition}
+    expect = {"table": "flows", "expect": "expect_column_values_to_be_between"}
+    return expect | {"with": arguments | {"condition_parser": parser}}
+
+
+ON_TRAFFIC = {
+    **{x: ENDS.format(x) for x in ("puts", "final_dispositions")},
+    **{x: SHARE.format(x) for x in ("share_per_snapshot", "queue_manager_balance")},
+    **{f"gx.{x}": mostly(x) for x in ("puts", "final_dispositions", "hops")},
+    "hops": ENDS.format("hops WHERE disposition IS NOT NULL"),
+}
+ON_FLOWS = {
+    "spark": FLOWS,
+    "sqlite": {"sql": FLOWS.replace("APP3", "APP2"), "runs_on": "any"},
+    "gx": flow_share("qmgr == 'APP3' and end_qmgr == 'SMALL'", "pandas"),
+}
+
+
+def write_gates(folder, gates):
+    folder.mkdir()
+    for name, given in gates.items():
+        gate = {"id": name, "title": "t", **({"sql": given} if isinstance(given, str) else given)}
+        suite = {"suite": "ours", "table": gate.pop("table", "")}
+        suite["rules" if "sql" in gate else "expectations"] = [gate]
+        (folder / f"{name}.json").write_text(json.dumps(suite))
+    return folder
+
+
+def verdicts(result, gates):
+    found = {x.gate: x.verdict.value for x in result.value.results}
+    found |= dict.fromkeys(result.value.skipped, "SKIPPED")
+    return {x: found[x] for x in gates}
+
+
+def estate(spark, folder, weight=95, target="WORK"):
+    def member(name, cluster, weight=50):
+        kind = f"CHLTYPE(CLUSRCVR) CLUSTER({cluster}) CONNAME('{name}') CLWLWGHT({weight})"
+        return f"DEFINE CHANNEL(TO.{name}.{cluster}) {kind}\n"
+
+    work = "ALTER QMGR REPOS(B)\nDEFINE QLOCAL(WORK) CLUSTER(B) DEFBIND(NOTFIXED)"
+    scripts = {x: member(x, "A") for x in ("APP1", "APP2", "APP3", "GATE")}
+    scripts |= {"SMALL": member("SMALL", "B", weight) + work, "BIG": member("BIG", "B", 95) + work}
+    scripts["GATE"] += member("GATE", "B") + (
+        "ALTER QMGR REPOS(A) DEADQ(DEAD)\nDEFINE QLOCAL(DEAD)\n"
+        f"DEFINE QALIAS(IN) TARGET({target}) CLUSTER(A) DEFBIND(NOTFIXED)"
+    )
+    (folder / "in").mkdir()
+    for name, text in scripts.items():
+        (folder / "in" / f"{name}.mqsc").write_text(text)
+    MESSAGES.to_csv(folder / "puts.csv", index=False)
+    lake = cw.lake(folder / "lake", spark=spark, create=True)
+    lake.ingest(folder / "in", "S", observer="{stem}", valid_from="2026-09-01T00:00Z")
+    lake.load(folder / "puts.csv")
+    return lake
+
+
+def check(lake, hops, **options):
+    rows = cw.route(MESSAGES, lake.topology(), hops=hops)
+    return cw.check(rows, lake.topology(), **options)
+
+
+@pytest.mark.parametrize(("weight", "verdict"), [(95, "FAILED"), (5, "PASSED")])
+def test_every_gate_fails_at_50_percent_and_passes_at_5(spark, tmp_path, weight, verdict):
+    lake, gates = estate(spark, tmp_path, weight), ON_TRAFFIC | ON_FLOWS
+    lake.route(hops=4)
+    folder = write_gates(tmp_path / "gates", gates)
+    right = {x: verdict if x in ON_TRAFFIC else "SKIPPED" for x in gates}
+    for result in (lake.validate(outcomes=True, gates=folder), check(lake, 4, gates=folder)):
+        assert verdicts(result, gates) == right, str(result)
+        assert {*result.findings["gate"]} <= {*gates}
+    assert verdicts(lake.validate(gates=folder), ON_FLOWS) == dict.fromkeys(ON_FLOWS, verdict)
+
+
+@pytest.mark.parametrize("weight", [95, 5])
+def test_a_share_assertion_covers_later_hops(spark, tmp_path, weight):
+    lake = estate(spark, tmp_path, weight)
+    facts = {
+        "share(IN from APP3 to SMALL) <= 10%": weight == 5,
+        "share(IN from APP3 over TO.SMALL.B) <= 10%": weight == 5,
+        "share(IN from APP3 to SMALL) = 50%": weight == 95,
+        "share(IN from APP3 to GATE) = 100%": True,
+        "share(IN from APP3 to APP3) = 0": True,
+        "share(IN from APP3 to SMALL) = 100% when BIG down": True,
+        "share(IN from APP3 to SMALL) <= 10% when channel TO.GATE.A stopped": weight == 5,
+        "share(IN from APP3 to SMALL) > 0 when GATE down": False,
+    }
+    (tmp_path / "facts.yml").write_text(json.dumps({"assertions": [*facts]}))
+    results = lake.assertions(tmp_path / "facts.yml").to_json()["results"]
+    assert [x["verdict"] for x in results] == ["PASSED" if x else "FAILED" for x in facts.values()]
+    script = tmp_path / "SMALL.mqsc"
+    script.write_text("ALTER CHANNEL(TO.SMALL.B) CHLTYPE(CLUSRCVR) CLWLWGHT(95)")
+    review = cw.review(tmp_path / "in", script=script, assertions=tmp_path / "facts.yml")
+    assert review.failed == (weight == 5)
+
+
+@pytest.mark.parametrize("hops", [0, 1])
+def test_a_gate_on_paths_that_were_not_followed_is_an_error(spark, tmp_path, hops):
+    lake = estate(spark, tmp_path)
+    lake.route(hops=hops or None)
+    gates = ON_TRAFFIC | {"first": "SELECT qmgr FROM puts WHERE dest_qmgr <> 'GATE'"}
+    folder = write_gates(tmp_path / "gates", gates)
+    for result in (lake.validate(outcomes=True, gates=folder), check(lake, hops, gates=folder)):
+        assert verdicts(result, gates) == dict.fromkeys(gates, "ERROR") | {"first": "PASSED"}
+        assert result.failed
+
+
+def test_a_gate_that_can_match_nothing_does_not_pass(spark, tmp_path, monkeypatch):
+    lake = estate(spark, tmp_path)
+    lake.route(hops=4)
+    typo = ENDS.format("puts").replace("SMALL", "SMAL")
+    nothing = {"row_condition": 'col("put_seq") > 99', "condition_parser": "great_expectations"}
+    cases = {
+        "qmgr": (typo, "ERROR"),
+        "queue": (ENDS.format("puts WHERE object_name LIKE 'INN%'"), "ERROR"),
+        "word": ("SELECT qmgr FROM hops WHERE disposition = 'dead-lettered'", "ERROR"),
+        "gx": (mostly("hops", "small"), "ERROR"),
+        "warning": ({"sql": typo, "severity": "warn"}, "SKIPPED"),
+        "idle": (ENDS.format("puts WHERE qmgr = 'APP1'"), "SKIPPED"),
+        "condition": (mostly("hops", **nothing), "SKIPPED"),
+        "first-hop": ("SELECT qmgr FROM outcomes WHERE dest_qmgr = 'SMALL'", "SKIPPED"),
+        "meant": ({"sql": typo, "strict": False}, "PASSED"),
+        "none-there": ("SELECT qmgr FROM hops WHERE final_qmgr = 'APP1'", "PASSED"),
+        "no-rejects": ("SELECT qmgr FROM rejected_messages", "PASSED"),
+        **{x: (f"SELECT * FROM {x} LIMIT 0", "PASSED") for x in LAKE_VIEWS},  # noqa: S608
+    }
+    folder = write_gates(tmp_path / "gates", {x: y for x, (y, _) in cases.items()})
+    result = lake.validate(outcomes=True, gates=folder)
+    assert verdicts(result, cases) == {x: y for x, (_, y) in cases.items()}, str(result)
+
+    empty = lake.validate(outcomes=True, gates=folder / "none-there.json", since="2026-09-15")
+    assert (empty.failed, {*empty.value.skipped}) == (False, {"none-there", "outcomes.arrived"})
+    with pytest.raises(SettingsError, match="--outcomes"):
+        lake.validate(gates=folder / "qmgr.json")
+
+    gates = {
+        "typo": flow_share("end_qmgr = 'SMAL'", "spark"),
+        "too-many": FLOWS,
+        "retired": "SELECT qmgr FROM queues WHERE queue = 'OLD'",
+    }
+    monkeypatch.setattr(views, "_MAX_PUTS", 1)
+    result = lake.validate(gates=write_gates(tmp_path / "more", gates))
+    assert [*verdicts(result, gates).values()] == ["ERROR", "SKIPPED", "PASSED"]
+    assert "'OLD'" in str(result)
+
+
+def test_built_in_gates_count_dead_letters_by_cause(spark, tmp_path):
+    lake, results = estate(spark, tmp_path, target="MISSING"), []
+    for hops in (None, 4):
+        lake.route(hops=hops)
+        results.append(lake.validate(outcomes=True))
+    ends = cw.route(MESSAGES, lake.topology(), hops=4).where("disposition IS NOT NULL")
+    for result in (*results, check(lake, 4), cw.check(ends, lake.topology())):
+        rows = dict(zip(result.findings["gate"], result.findings["rows"], strict=True))
+        assert [(x["cause_object"], x["messages"]) for x in rows["outcomes.arrived"]] == [
+            ("IN", 40)
+        ]
+        assert [x["failed"] for x in rows["outcomes.reasons"]] == [40]
+        assert (result.failed, result.to_json()["arrivals"]["not_arrived"]) == (False, 40)
+
+
+@pytest.mark.parametrize(
+    ("rest", "names", "required"),
+    [
+        ("f WHERE f.qmgr IN ('A', 'B') AND share > 0 GROUP BY 1", "AB", "AB"),
+        ("WHERE 'A' = qmgr -- AND qmgr = 'B'", "A", "A"),
+        ("WHERE qmgr = 'A' AND is_harm OR share > 0", "A", ""),
+        ("WHERE NOT (is_harm AND qmgr = 'A' AND share > 0)", "A", ""),
+        ("WHERE NOT qmgr = 'A' AND qmgr <> 'B' AND qmgr LIKE 'C'", "ABC", ""),
+        ("WHERE qmgr = 'A' AND share > (SELECT avg(share) FROM flows)", "A", ""),
+        ("a, flows b WHERE a.qmgr = 'A'", "A", ""),
+        ("WHERE qmgr = 'A' || owner", "", ""),
+    ],
+)
+def test_senders_are_left_out_only_if_a_gate_cannot_see_them(tmp_path, rest, names, required):
+    folder = write_gates(tmp_path / "gates", {"x": f"SELECT 1 FROM flows {rest}"})  # noqa: S608
+    (gate,) = load_gates(GateScope.TOPOLOGY, [folder]).user_gates
+    assert [y for _, values, *_ in comparisons(gate) for y in values] == [*names]
+    assert required_values(gate).get("qmgr", ()) == (*required,)
