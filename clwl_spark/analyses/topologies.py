@@ -24,7 +24,7 @@ from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.pipeline.files import Files, check_snapshot_name, read_snapshot_tables
 from clwl_spark.routing.ahead import list_possible_requests
 from clwl_spark.routing.plan_maker import index_requests
-from clwl_spark.routing.replan import plan_again, with_members
+from clwl_spark.routing.replan import plan_again, plan_rows, with_members
 from clwl_spark.routing.router import Router, Snapshots
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.comparison import CONTENT, WRITABLE
@@ -173,13 +173,13 @@ def plans_frame(router: Router, outcomes: DataFrame | None) -> DataFrame:
     It includes the puts of the routed messages in `outcomes`, if given.
     """
     members = _make_plans(router, outcomes)
-    return _with_members(router, _plan_rows(router, ROUTE_PLANS.name), members)
+    return _with_members(router, plan_rows(router, ROUTE_PLANS.name), members)
 
 
 def candidates_frame(router: Router, outcomes: DataFrame | None) -> DataFrame:
     """Return the puts' candidate destinations, with the name of the `rule` that eliminated each."""
     members = _make_plans(router, outcomes)
-    rows = _plan_rows(router, ROUTE_CANDIDATES.name)
+    rows = plan_rows(router, ROUTE_CANDIDATES.name)
     at = pc.index_in(rows[c.ELIMINATED_BY], pa.array([*BY_NUMBER], pa.int32()))
     names = pa.array([x.name for x in BY_NUMBER.values()]).take(at)
     return _with_members(router, rows.append_column("rule", names), members)
@@ -187,7 +187,7 @@ def candidates_frame(router: Router, outcomes: DataFrame | None) -> DataFrame:
 
 def _with_members(router: Router, rows: pa.Table, members: DataFrame | None) -> DataFrame:
     spark = router.snapshots.source.spark
-    plans = frame_from_arrow(spark, _plan_rows(router, ROUTE_PLANS.name))
+    plans = frame_from_arrow(spark, plan_rows(router, ROUTE_PLANS.name))
     return with_members(frame_from_arrow(spark, rows), plans, members)
 
 
@@ -196,18 +196,10 @@ def _make_plans(router: Router, outcomes: DataFrame | None) -> DataFrame | None:
     if outcomes is not None:
         return plan_again(router, outcomes).members
     first, members = router.plans(), router.snapshots.members
-    if not _plan_rows(router, ROUTE_PLANS.name).num_rows:
+    if not plan_rows(router, ROUTE_PLANS.name).num_rows:
         possible = list_possible_requests(first.tables, router.refs, {c.OBJECT_TYPE}, (), None)
         router.make_plans(1, index_requests(possible))
     return reduce(DataFrame.union, members) if members else None
-
-
-def _plan_rows(router: Router, table: str) -> pa.Table:
-    """Return the cached rows of `route_plans` or `route_candidates`, of all hops."""
-    first, onward = router.plans(), router.plans(hop=2)
-    ids = first.tables.in_memory(ROUTE_PLANS.name)[c.PLAN_ID].combine_chunks()
-    later = onward.tables.in_memory(table).filter(~pc.field(c.PLAN_ID).isin(ids))
-    return pa.concat_tables([first.tables.in_memory(table), later])
 
 
 def validate_snapshots(

@@ -5,6 +5,7 @@ from itertools import product
 from typing import NamedTuple
 
 import pyarrow as pa
+import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
@@ -26,6 +27,7 @@ from clwl_spark.routing.hops import timeline_heads
 from clwl_spark.routing.plan_maker import index_requests
 from clwl_spark.routing.router import Router
 from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.tables import ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema
 from clwl_spark.tables.hops import AT_QMGR, HOP
@@ -53,6 +55,14 @@ def plan_again(router: Router, results: DataFrame) -> Replanned:
             new = router.plans(hop).unplanned(requests.values())
             router.make_plans(hop, index_requests(new))
     return Replanned(made[1], _members(used, puts.classes) if puts.classes else None)
+
+
+def plan_rows(router: Router, table: str) -> pa.Table:
+    """Return the cached rows of `route_plans` or `route_candidates`, of all hops."""
+    first, onward = router.plans(), router.plans(hop=2)
+    ids = first.tables.in_memory(ROUTE_PLANS.name)[c.PLAN_ID].combine_chunks()
+    later = onward.tables.in_memory(table).filter(~pc.field(c.PLAN_ID).isin(ids))
+    return pa.concat_tables([first.tables.in_memory(table), later])
 
 
 def with_members(rows: DataFrame, plans: DataFrame, members: DataFrame | None) -> DataFrame:

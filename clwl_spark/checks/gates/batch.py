@@ -21,7 +21,7 @@ from clwl_spark.mq.vocabulary import Disposition, Duplicates, End, ObjectType, R
 from clwl_spark.routing.answers import decode_dictionaries, possible_answers
 from clwl_spark.routing.blocks import NAMES, NOT_PLANNED
 from clwl_spark.routing.intake import UserFrame
-from clwl_spark.routing.replan import Replanned, plan_again, with_members
+from clwl_spark.routing.replan import Replanned, plan_again, plan_rows, with_members
 from clwl_spark.routing.router import Router
 from clwl_spark.routing.state import NO_PUT_SEQ, as_tuples, parse_state
 from clwl_spark.routing.state_frames import StateFrame
@@ -119,6 +119,16 @@ class Batch:
             ),
         }
         return MemoryTables.over(source, tables)
+
+    def with_later_plans(self, tables: MemoryTables) -> MemoryTables:
+        """Add the plans of later hops, which the views of weights and rules need."""
+        members = plan_again(self.router, self.results).members
+        names, used = (ROUTE_PLANS.name, ROUTE_CANDIDATES.name), self.results.select(c.PLAN_ID)
+        rows = {x: frame_from_arrow(tables.spark, plan_rows(self.router, x)) for x in names}
+        rows = {x: with_members(y, rows[ROUTE_PLANS.name], members) for x, y in rows.items()}
+        return MemoryTables.over(
+            tables, {x: y.join(used, c.PLAN_ID, "left_semi") for x, y in rows.items()}
+        )
 
     def with_endings(self, tables: MemoryTables) -> MemoryTables:
         """Add what the views need to the batch's tables, and hide the hops of a topology's lake."""

@@ -150,8 +150,8 @@ class Coverage:
                 yield (
                     _Gap.ERROR if is_error else _Gap.NOTE,
                     (
-                        f"there is no {column} {value!r} ({did_you_mean(value, known)}). Correct the "
-                        "name, or add `strict: false` to the gate"
+                        f"there is no {column} {value!r} ({did_you_mean(value, known)}). "
+                        "Correct the name, or add `strict: false` to the gate"
                     ),
                 )
             elif _has_row(self.read(HOPS.name), matches):

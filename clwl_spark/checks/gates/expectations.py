@@ -146,8 +146,9 @@ def discard_validation(_validation: ExpectationSuiteValidationResult) -> None:
 
 def check_expectation_arguments(expectations: Sequence[Expectation]) -> None:
     """Raise SettingsError, with file and line, for an unknown expectation or argument."""
-    for expectation in expectations:
-        _gx_expectation(expectation)
+    with silence_gx():
+        for expectation in expectations:
+            _gx_expectation(expectation)
 
 
 def run_expectations(

@@ -54,6 +54,7 @@ from clwl_spark.checks.gates.suites import (
     VALIDATION_VIEWS,
     Gates,
     load_gates,
+    reads_paths,
 )
 from clwl_spark.checks.gates.traffic import disposition_counts, table_reader
 from clwl_spark.checks.gates.views import (
@@ -280,6 +281,8 @@ def run_gates_on_batch(batch: Batch, options: ValidationSettings) -> ValidationR
     rules = tuple(x for x in gates.rules if x.words.id not in left_out)
     gates = replace(gates, rules=rules, notes=(*gates.notes, *notes, *batch.notes()))
     frames = outcome_tables(source, accounts) | {"differences": batch.differences()}
+    if any(map(reads_paths, gates.user_gates)):
+        source = batch.with_later_plans(source)
     report = _run_outcome_gates(batch.with_endings(source), frames, gates, options, started)
     return replace(report, skipped=(*skipped, *report.skipped))
 
