@@ -13,8 +13,9 @@ from statistics import fmean
 from typing import Final, NamedTuple
 
 from clwl_spark.analyses.explain.wording import elimination_reasons
+from clwl_spark.mq.algorithm.resolution import dynamic_pattern
 from clwl_spark.mq.algorithm.rules import SAME_ROUTE
-from clwl_spark.mq.vocabulary import Algorithm, Disposition, PlanKind, Via
+from clwl_spark.mq.vocabulary import Algorithm, Disposition, ObjectType, PlanKind, Via
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow, Step
 from clwl_spark.paths.model import Ending, Hop, Put
@@ -206,7 +207,7 @@ class Stream(NamedTuple):
 
 
 def build_flow_map(
-    network: Network, flows: Weighted, before: Weighted = (), max_nodes: int = MAX_NODES
+    paths: Paths, flows: Weighted, before: Weighted = (), max_nodes: int = MAX_NODES
 ) -> Row:
     """Return a diagram of message volumes from senders to queues to hosts, as JSON.
 
@@ -218,15 +219,17 @@ def build_flow_map(
         max_nodes: the size above which a column is shortened.
     """
     streams = [*_streams(flows), *(Stream(x.nodes, 0.0, x.amount) for x in _streams(before))]
-    return map_streams(network, streams, max_nodes) | {
+    return map_streams(paths, streams, max_nodes) | {
         "flow_count": len({(x.put.qmgr, x.put.target, x.put.object_type) for x, _ in flows}),
         "has_before": bool(before),
     }
 
 
-def map_streams(network: Network | None, streams: Sequence[Stream], max_nodes: int) -> Row:
-    """Return a flow map's `columns`, `links` and `totals`. `network` supplies the clusters."""
-    cluster_of = _cluster_lookup(network, streams) if network else lambda _: ""
+def map_streams(paths: Paths | None, streams: Sequence[Stream], max_nodes: int) -> Row:
+    """Return a flow map's `columns`, `links` and `totals`. `paths` supplies the clusters."""
+    prefixes = paths.rule_set.semantics.dynamic_prefixes if paths else ()
+    streams = [_with_dynamic_pattern(x, prefixes) for x in streams]
+    cluster_of = _cluster_lookup(paths.network, streams) if paths else lambda _: ""
     displayed = [_group_minor_nodes(streams, at, cluster_of, max_nodes) for at in range(3)]
     columns: list[dict[_Node, Row]] = [{}, {}, {}]
     for at, (column, nodes) in enumerate(zip(columns, displayed, strict=True)):
@@ -256,6 +259,15 @@ def map_streams(network: Network | None, streams: Sequence[Stream], max_nodes: i
         "links": rows(links.items(), "from", "to", "disposition", "state"),
         "totals": rows(totals.items(), "disposition", "state"),
     }
+
+
+def _with_dynamic_pattern(stream: Stream, prefixes: Sequence[str]) -> Stream:
+    """Draw a dynamic queue under its pattern, such as `AMQ.*`, since each has its own name."""
+    sender, queue, host = stream.nodes
+    pattern = queue.object_type == ObjectType.QUEUE and dynamic_pattern(queue.name, prefixes)
+    return (
+        stream._replace(nodes=(sender, queue._replace(name=pattern), host)) if pattern else stream
+    )
 
 
 def _streams(flows: Weighted) -> Iterator[Stream]:

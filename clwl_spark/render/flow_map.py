@@ -69,7 +69,7 @@ class FlowMap:
             "not_followed": selection.not_followed,
             "split": queue_split(queue, flows, paths.rule_set.algorithm) if queue else [],
         }
-        return cls(build_flow_map(paths.network, flows, before, max_nodes) | facts)
+        return cls(build_flow_map(paths, flows, before, max_nodes) | facts)
 
     def to_json(self) -> Row:
         """Return the sender-queue-host diagram as the JSON that /api/flows serves."""

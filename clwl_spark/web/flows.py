@@ -27,6 +27,7 @@ from clwl_spark.paths.verdicts import assess
 from clwl_spark.pipeline.context import TRAFFIC_TABLES, Context
 from clwl_spark.render.diagrams import MAX_NODES, ending_state, path_diagram
 from clwl_spark.render.flow_map import FlowMap, Selection, all_flows, flows_of_cause, sample_puts
+from clwl_spark.render.report.history import MAX_ROUTED_NODES
 from clwl_spark.render.report.traffic import period_history
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.views import check_qmgr
@@ -246,7 +247,7 @@ def _flow_row(paths: Paths, flow: Flow) -> Row:
 
 def draw_routed(context: Context, cause: str, *, estimate: bool, unfold: bool) -> FlowMap:
     """Build the diagram of the period's routed messages, or of those of one cause."""
-    max_nodes = _MAX_UNFOLDED if unfold else MAX_NODES
+    max_nodes = _MAX_UNFOLDED if unfold else MAX_ROUTED_NODES
     return period_history(context).flow_map(cause, estimate=estimate, max_nodes=max_nodes)
 
 

@@ -41,10 +41,10 @@ def assert_planted(page, week, puts):
     }
     for fault, count in planted["faults"].items():
         group = region(page, "Not proven repaired" if fault == "reply_misspelled" else "Repaired")
-        card = group.locator("summary", has_text=week.faults[fault].object)
+        card = group.locator("summary", has_text=re.compile(f"^{week.faults[fault].object} on"))
         expect(card).to_contain_text(re.compile(rf"\D{count} messages"))
     now = "UNKNOWN" if "reply_misspelled" in planted["faults"] else "OK"
-    expect(page.locator(".verdict strong")).to_have_text(now)
+    expect(page.locator(".verdict strong")).to_contain_text(now)
     expect(page.locator(".card.harm")).to_have_count(0)
 
 
@@ -85,10 +85,11 @@ def test_the_timeline_selects_periods_and_leads_to_changes(week, served, page):
 
 
 def test_stopping_a_redundant_host_differs_from_stopping_the_only_one(served, page):
-    rows = region(page, "Queues that lose messages").get_by_role("row")
+    rows = region(page, "Affected queues").get_by_role("row")
     page.goto(f"{served.url}?since=2026-03-08&change=ENDMQM HUBS2")
     expect(rows.filter(has_text="HUB.SERVICE1")).to_contain_text("arrive on HUBS1 instead")
     expect(page.locator(".figures .worse")).to_have_count(0)
+    expect(page.locator(".effect .verdict")).to_contain_text("No messages from other")
     page.goto(f"{page.url}&change=ENDMQM HUBS1")
     expect(rows.filter(has_text="HUB.SERVICE1")).to_contain_text("no other host")
     expect(page.locator(".figures .worse")).to_have_count(1)

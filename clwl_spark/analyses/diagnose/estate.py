@@ -55,14 +55,22 @@ from clwl_spark.traffic.tabular.containers import PlainFile
 
 
 def diagnose_snapshot(
-    context: Context, snapshot: str | None = None, symptom: Symptom | None = None
+    context: Context,
+    snapshot: str | None = None,
+    symptom: Symptom | None = None,
+    paths: Paths | None = None,
 ) -> Diagnosis:
-    """Find why messages do not arrive in a lake's snapshot. Cached until the lake changes."""
+    """Find why messages do not arrive in a lake's snapshot. Cached until the lake changes.
+
+    `paths` is the snapshot's engine, if the caller has it open.
+    """
     snapshot_id, asked = context.snapshot(snapshot), symptom or Symptom()
 
     def compute() -> Diagnosis:
         with evidence_files(()) as files:
-            estate = examine_estate(context, snapshot_id, files, None, asked.put_to_explain)
+            estate = examine_estate(
+                context, snapshot_id, files, None, asked.put_to_explain, paths=paths
+            )
             return diagnose_evidence(estate, snapshot_id, files, asked)
 
     key = ("diagnose", snapshot_id, asked, context.settings.exit, context.settings.algorithm)
@@ -77,6 +85,8 @@ def examine_estate(
     files: EvidenceFiles,
     observer: str | None,
     put_to_explain: Put | None = None,
+    *,
+    paths: Paths | None = None,
 ) -> Estate:
     """Check the MQ definitions and traffic in the lake and in the given files for problems.
 
@@ -93,7 +103,8 @@ def examine_estate(
     if not (snapshot_id or files.readings):
         return estate
     rule_set = context.rule_set()
-    paths = Paths(network := _open_network(context, snapshot_id, files), rule_set)
+    paths = paths or Paths(_open_network(context, snapshot_id, files), rule_set)
+    network = paths.network
     if put_to_explain and put_to_explain.qmgr not in network.defined:
         hint = "; use --observer NAME for files that name none" if files.guessed else ""
         raise UsageError(

@@ -39,7 +39,7 @@ SENDER_CHANNEL_KEY: Final = (c.SNAPSHOT_ID, c.QMGR, c.DEST_QMGR, c.CHANNEL)
 def waiting_channels(lake: TableSource, outcomes: DataFrame) -> DataFrame:
     """Return the CLUSSDRs that are RETRYING or worse in the snapshots that routed some messages.
 
-    What-if and the report share this definition. It reads the channel status and not the puts'
+    It reads the channel status and not the puts'
     routes, because a bound message keeps a route that is no longer a candidate. It does not show
     whether the messages were sent later; `clwl where` does.
 

@@ -38,7 +38,7 @@ class Present:
 
     Attributes:
         puts: the period's loaded puts, with their options.
-        later: the flows that were routed under this snapshot, if the period has none.
+        later: the flows of the lake's last day of traffic, if the period ends earlier.
     """
 
     catalog: SnapshotCatalog
@@ -116,6 +116,8 @@ def list_causes(routed: RoutedEndings, present: Present | None) -> list[ListedCa
     for group in groups.values():
         (_, standing, found), causes = group[0], [x[0] for x in group]
         flows = [y for x in causes for y in by_cause.get(x, ())]
+        if not flows and standing.status != Status.BROKEN:
+            continue
         finding = found or _describe(flows or [y for x in causes for y in later[x]])
         if flows:
             finding = replace(finding, flows=_affected(flows, totals), counted=(), recorded=0)
@@ -144,7 +146,8 @@ def _standings(
     recurs = Standing(
         Status.BROKEN, f"Messages met it under the latest snapshot, {latest.snapshot_id}."
     )
-    standings = {x.cause: recurs for x in every if x.last_put >= latest.valid_from}
+    last_met = {x.cause: x.last_put for x in sorted(every, key=lambda x: x.last_put)}
+    standings = {x: recurs for x, last in last_met.items() if last >= latest.valid_from}
     for cause in (x for x in by_cause if x.state == "unknown"):
         standings[cause] = Standing(
             Status.UNPROVEN, "It is not known whether these messages arrived."
@@ -158,13 +161,12 @@ def _standings(
     retried = present.paths.flows(y for x in puts.values() for y in x)
     endings = _grouped((x for x, _ in routed.counts.endings), lambda x: x.stored_cause[:])
     for cause, own in puts.items():
-        last = max(x.last_put for x in by_cause[cause])
         standings[cause] = check_repair(
             present.paths.network,
             by_cause[cause],
             endings.get(cause[1:], ()),
             [retried[x] for x in own],
-            has_stopped=catalog.in_force(last) != catalog.in_force(newest_put),
+            has_stopped=catalog.in_force(last_met[cause]) != catalog.in_force(newest_put),
         )
     return standings
 

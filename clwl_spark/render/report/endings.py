@@ -24,25 +24,35 @@ _MAX_BARS: Final = 120
 _STATE: Final = """CASE WHEN is_harm THEN 'harm' WHEN disposition = 'unknown' THEN 'unknown'
     WHEN disposition = 'delivered' THEN 'ok' ELSE 'warn' END AS state"""
 _BY_FLOW: Final = f"""
-    SELECT {_STATE}, cause, cause_qmgr, cause_object,
-           qmgr, coalesce(object_name, '') AS object_name, coalesce(object_qmgr, '') AS object_qmgr,
-           coalesce(object_type, 'QUEUE') AS object_type,
-           disposition, final_qmgr, final_reason, detail, fix, sum(copies) AS messages,
+    SELECT {_STATE}, cause, cause_qmgr, cause_object, f.qmgr,
+           coalesce(f.object_name, '') AS name, coalesce(f.object_qmgr, '') AS named_qmgr,
+           coalesce(f.object_type, 'QUEUE') AS kind, disposition, final_qmgr, final_reason, detail,
+           fix, {{is_unconfirmed}} AS is_unconfirmed, sum(copies) AS messages,
            min(unix_micros(put_time)) AS first_put, max(unix_micros(put_time)) AS last_put
-    FROM final_dispositions
-    GROUP BY 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13"""  # noqa: S608
+    FROM {{source}}
+    GROUP BY 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14"""  # noqa: S608
 _BY_TIME: Final = f"""
     SELECT {_STATE}, cause, cause_qmgr, cause_object, has_arrived,
            unix_micros(put_time) - (unix_micros(put_time) % WIDTH + WIDTH) % WIDTH AS bucket,
            sum(copies) AS messages
     FROM final_dispositions WHERE put_time IS NOT NULL
     GROUP BY 1, 2, 3, 4, 5, 6"""  # noqa: S608
-_UNCONFIRMED: Final = """
-    SELECT DISTINCT p.qmgr, p.object_name, p.object_qmgr, p.object_type
-    FROM hop_endings AS e
-    JOIN hops AS h ON h.ending_id = e.ending_id
-    JOIN route_plans AS p ON p.plan_id = h.first_plan_id
-    WHERE e.copies = 0"""
+_WITHOUT_DOUBTS: Final = _BY_FLOW.format(
+    is_unconfirmed="copies = 0", source="final_dispositions AS f"
+)
+_WITH_DOUBTS: Final = _BY_FLOW.format(
+    is_unconfirmed="d.qmgr IS NOT NULL",
+    source="""(
+      SELECT DISTINCT h.snapshot_id, p.qmgr, p.object_name, p.object_qmgr
+      FROM hop_endings AS e
+      JOIN hops AS h ON h.ending_id = e.ending_id
+      JOIN route_plans AS p ON p.plan_id = h.first_plan_id
+      WHERE e.copies = 0
+    ) AS d
+    RIGHT JOIN final_dispositions AS f ON f.snapshot_id = d.snapshot_id AND f.qmgr = d.qmgr
+      AND f.object_name = d.object_name AND f.object_qmgr = d.object_qmgr""",
+)
+"""A doubt, such as a missing channel status, is an ending without copies. The view omits those."""
 
 PutNames = tuple[str, str, str, str]
 
@@ -66,6 +76,7 @@ class RoutedFlow(NamedTuple):
     reason: int
     detail: str
     fix: str
+    is_unconfirmed: bool
     messages: float
     first_put: int
     last_put: int
@@ -96,7 +107,6 @@ class RoutedEndings:
 
     Attributes:
         width: the length of a time bucket, in microseconds.
-        unconfirmed: the puts whose delivery rests on an assumption, such as a running channel.
     """
 
     period: CoveredPeriod = field(default_factory=CoveredPeriod)
@@ -104,7 +114,6 @@ class RoutedEndings:
     flows: Sequence[RoutedFlow] = ()
     bars: Sequence[Bar] = ()
     width: int = SECOND
-    unconfirmed: frozenset[PutNames] = frozenset()
 
 
 def read_endings(lake: Lake, rule_set: RuleSet, paths_of: OpenPaths | None = None) -> RoutedEndings:
@@ -123,16 +132,14 @@ def read_endings(lake: Lake, rule_set: RuleSet, paths_of: OpenPaths | None = Non
         )
     )
     counts = count_dispositions(completed, rule_set)
-    with open_views(completed, [_BY_FLOW]) as views:
-        flows = views.query(_BY_FLOW).collect()
+    by_flow = _WITHOUT_DOUBTS if all(x.messages for x in counts.counts) else _WITH_DOUBTS
+    with open_views(completed, [by_flow]) as views:
+        flows = views.query(by_flow).collect()
         bars = views.query(_BY_TIME.replace("WIDTH", str(width))).collect()
-        has_doubts = not all(x.messages for x in counts.counts)
-        unconfirmed = views.query(_UNCONFIRMED).collect() if has_doubts else []
     return RoutedEndings(
         period,
         counts,
         sorted(RoutedFlow(RootCause(*x[:4]), x[4:8], *x[8:]) for x in flows),
         sorted(Bar(RootCause(*x[:4]), *x[4:]) for x in bars),
         width,
-        frozenset(x[:] for x in unconfirmed),
     )

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
+from typing import Final
 
 from clwl_spark.analyses.diagnose.estate import diagnose_snapshot
 from clwl_spark.analyses.diagnose.traffic import recorded_puts
@@ -10,8 +11,9 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import Impact
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.pipeline.context import TRAFFIC_TABLES, Context
+from clwl_spark.pipeline.covered_period import covered_period
 from clwl_spark.pipeline.hops.dispositions import format_amount
-from clwl_spark.render.diagrams import MAX_NODES, Stream, map_streams
+from clwl_spark.render.diagrams import Stream, map_streams
 from clwl_spark.render.flow_map import FlowMap, all_flows, flows_of_cause
 from clwl_spark.render.report.causes import ListedCause, Present, list_causes
 from clwl_spark.render.report.endings import RoutedEndings, RoutedFlow, read_endings
@@ -20,10 +22,12 @@ from clwl_spark.render.report.timeline import timeline_json
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import HOP_ENDINGS, HOPS, OUTCOMES
-from clwl_spark.tables.timestamps import from_epoch_micros
+from clwl_spark.tables.timestamps import DAY, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
-ENDING_TABLES = (*TRAFFIC_TABLES, OUTCOMES.name, HOPS.name, HOP_ENDINGS.name)
+MAX_ROUTED_NODES: Final = 10
+"""The timeline leaves less room for this map than other pages have."""
+ENDING_TABLES: Final = (*TRAFFIC_TABLES, OUTCOMES.name, HOPS.name, HOP_ENDINGS.name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,11 +49,11 @@ class History:
         return round(sum(x.messages for x in self.routed.flows), 6)
 
     def now(self, overall: Assessment, *, has_rejects: bool) -> Assessment:
-        """Return the verdict on the present. It is `overall`, unless some harm is in the past."""
-        harms = [x for x in self.causes if x.finding.impact == Impact.HARM]
-        broken, unproven, repaired = ([x for x in harms if x.standing.status == y] for y in Status)
-        is_unchanged = not (unproven or repaired) and (not broken or self.not_arrived)
-        if not self.present or is_unchanged:
+        """Return the verdict on the present. It is `overall` if the period shows the same."""
+        faults = [x for x in self.causes if x.finding.impact <= Impact.UNREAD]
+        broken, unproven, repaired = ([x for x in faults if x.standing.status == y] for y in Status)
+        harms = {x.standing.status for x in faults if x.finding.impact == Impact.HARM}
+        if not self.present or not (unproven or repaired or (harms and not self.not_arrived)):
             return overall
         diagnosed, name = self.present.diagnosis.assessment, self.present.diagnosis.snapshot_id
         parts = [
@@ -65,16 +69,16 @@ class History:
         if self.not_arrived:
             lost, total = map(format_amount, (self.not_arrived, self.messages))
             text += f" In the period, {lost} of {total} messages did not arrive."
-        if broken or unproven:
-            return Assessment(Verdict.HARM if broken else Verdict.UNKNOWN, text)
+        if harms - {Status.REPAIRED}:
+            return Assessment(Verdict.HARM if Status.BROKEN in harms else Verdict.UNKNOWN, text)
         if diagnosed.verdict != Verdict.OK:
             return Assessment(diagnosed.verdict, f"{text} Now {diagnosed.summary}")
         if has_rejects or any(x.finding.verdict == Verdict.UNKNOWN for x in self.causes):
-            return Assessment(Verdict.UNKNOWN, f"{text} Others could not be followed to their end.")
+            return Assessment(Verdict.UNKNOWN, f"{text} Not all puts could be followed.")
         return Assessment(Verdict.OK, text, diagnosed.assumption)
 
     def flow_map(
-        self, cause: str = "", *, estimate: bool = False, max_nodes: int = MAX_NODES
+        self, cause: str = "", *, estimate: bool = False, max_nodes: int = MAX_ROUTED_NODES
     ) -> FlowMap:
         """Draw the routed messages, or only those of the puts that met a cause.
 
@@ -95,11 +99,11 @@ class History:
         names = {x.names for x in (chosen.flows if chosen else self.routed.flows)}
         streams = [self._stream(x) for x in self.routed.flows if x.names in names]
         facts = {"unit": "message", "is_routed": True, "flow_count": len(names), "split": []}
-        drawn = map_streams(present.paths.network if present else None, streams, max_nodes)
+        drawn = map_streams(present.paths if present else None, streams, max_nodes)
         return FlowMap(drawn | facts | {"not_followed": 0, "has_before": False})
 
     def _stream(self, flow: RoutedFlow) -> Stream:
-        is_unsure = flow.cause.state == "ok" and flow.names in self.routed.unconfirmed
+        is_unsure = flow.cause.state == "ok" and flow.is_unconfirmed
         state = "unknown" if is_unsure else flow.cause.state
         return Stream.of(flow.put, flow.final_qmgr, flow.disposition, state, flow.messages)
 
@@ -134,15 +138,31 @@ def read_history(context: Context, routed: RoutedEndings, paths: Paths | None) -
     """Check a period's causes against the latest valid snapshot, whose engine is `paths`."""
     if not paths:
         return History(routed, None, list_causes(routed, None))
-    catalog, current = snapshot_catalog(context.lake), context
-    latest, later = catalog.refs[-1], RoutedEndings()
-    if context.lake.span and all(x.last_put < latest.valid_from for x in routed.flows):
-        # An earlier period cannot show what is broken now, so the latest traffic is read too.
-        whole = replace(context, source=replace(context.lake, span=ALL_TIME))
-        recent = whole.during(TimeSpan(from_epoch_micros(latest.valid_from)))
-        later = routed_endings(recent)
-        current = recent if later.flows else context if routed.flows else whole
-    diagnosis = diagnose_snapshot(current, latest.snapshot_id)
+    catalog = snapshot_catalog(context.lake)
+    latest, current, later = catalog.refs[-1], context, RoutedEndings()
+    if recent := _latest_traffic(context, latest.valid_from, is_empty=not routed.flows):
+        current, later = recent, routed_endings(recent)
+    # A server keeps its engine, which must not grow by every flow that a diagnosis follows.
+    shared = None if context.is_long_lived else paths
+    diagnosis = diagnose_snapshot(current, latest.snapshot_id, paths=shared)
     puts = recorded_puts(context, by_persistence=True)
     present = Present(catalog, paths, diagnosis, puts, later.flows)
     return History(routed, present, list_causes(routed, present))
+
+
+def _latest_traffic(context: Context, valid_from: int, *, is_empty: bool) -> Context | None:
+    """Return the lake during its last day of traffic; None if the period has the last put.
+
+    An earlier period cannot show what is broken now. The day is cut at `valid_from`, the start of
+    the latest snapshot, if there are puts after that.
+    """
+    until = None if is_empty else context.lake.span.until
+    if not (until or is_empty):
+        return None
+    whole = replace(context, source=replace(context.lake, span=ALL_TIME))
+    start = from_epoch_micros(valid_from)
+    for since in dict.fromkeys((max(start, until or start), until)):
+        if last := covered_period(whole.lake.during(TimeSpan(since))).last_put:
+            day = from_epoch_micros(to_epoch_micros(last) - DAY)
+            return whole.during(TimeSpan(max(day, start) if start <= last else day))
+    return None

@@ -21,6 +21,10 @@ from clwl_spark.tables import columns as c
 
 _SHOWN_BY: Final = {"QUEUE_FULL": c.CURDEPTH, "NO_READER": c.IPPROCS, "STRAY_QUEUE": c.IPPROCS}
 _UNKNOWN_NAMES: Final = (Reason.UNKNOWN_OBJECT_NAME, Reason.UNKNOWN_REMOTE_Q_MGR)
+_AFTERWARDS: Final[dict[str, str]] = {
+    Disposition.WAITING: "The waiting messages may have been sent since.",
+    Disposition.DEAD_LETTERED: "Dead letters stay where they are until they are handled.",
+}
 _STILL_BOUND: Final = "New opens avoid it, but a handle that is bound to it does not."
 
 
@@ -71,7 +75,10 @@ def check_repair(
         return Standing(Status.BROKEN, f"Snapshot {name} still has this fault.")
     if doubt := next(_doubts(network, failed, endings, retried), ""):
         return Standing(Status.UNPROVEN, doubt)
-    return Standing(Status.REPAIRED, f"Snapshot {name} no longer has this fault.")
+    left = sorted({_AFTERWARDS[x.disposition] for x in failed if x.disposition in _AFTERWARDS})
+    return Standing(
+        Status.REPAIRED, " ".join([f"Snapshot {name} no longer has this fault.", *left])
+    )
 
 
 def _doubts(

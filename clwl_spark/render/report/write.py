@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
@@ -37,7 +37,7 @@ _HEADINGS: Final = {
     Status.BROKEN: "Broken now:",
     Status.UNPROVEN: "Not proven repaired:",
     Status.REPAIRED: "Repaired:",
-    "minor": "Other findings:",
+    "minor": "Other findings in the latest snapshot:",
 }
 
 
@@ -86,8 +86,7 @@ def write_report(context: Context, folder: Path) -> ReportResult:
         warning = skipped_text(context, found) if (found := skipped()) else ""
     data = read_report(context.lake, route_options(context.settings))
     head, first_hop = data.head, first_hop_findings(data)
-    # With the cache on, the diagnosis and the maps share one count of the loaded puts.
-    history = read_history(replace(context, is_long_lived=True), data.endings, data.paths)
+    history = read_history(context, data.endings, data.paths)
     first_hops = Traffic(head.outcomes, head.failed, data.timeline, data.puts, data.failures)
     traffic = WholePaths.of(first_hops, history)
     documents: dict[str, Row] = {

@@ -23,6 +23,7 @@ const nameOf = (node, at) =>
 
 function target(node, at) {
   if (!node.name) return node.cluster && { ...NO_SELECTION, cluster: node.cluster };
+  if (node.object_type === "QUEUE" && /.\*$/.test(node.name)) return null; // dynamic queues
   return at === 1 ? selectPut({ object_name: node.name, object_type: node.object_type }) : selectQmgr(node.name);
 }
 

@@ -23,7 +23,7 @@ const COLUMNS = [
   ...["recorded_messages", "estimated_messages", "undelivered_messages"].map((x) => column(x, (cause) => cause.counts[x])),
 ];
 
-const STATUSES = { broken: "Broken now, worst first", unproven: "Not proven repaired", repaired: "Repaired", minor: "Other findings" };
+const STATUSES = { broken: "Broken now, worst first", unproven: "Not proven repaired", repaired: "Repaired", minor: "Other findings in the latest snapshot" };
 const PAST = { harm: "did not arrive", unread: "not read", unclear: "end unknown" };
 
 export const causeName = (cause) => [cause.object, cause.qmgr].filter(Boolean).join(" on ") || cause.kind;
@@ -47,7 +47,7 @@ function card(cause, isOpen, rank) {
   const note = cause.flow_count > cause.flows.length && `The largest ${cause.flows.length} of ${count(cause.flow_count)}.`;
   const key = `${name} (${cause.kind}${past ? `, ${cause.status}` : ""})`;
   const details = disclosure(key, isOpen || isSelected,
-    [h("strong", {}, rank && [undefined, "broken"].includes(cause.status) && `${rank}. `, name), h("span.facts", {}, tag(tone, label), size.filter(Boolean).join(" · ")), cause.status !== "repaired" && h("span.preview", {}, past ? cause.status_text : cause.summary)],
+    [h("strong", {}, rank && [undefined, "broken"].includes(cause.status) && `${rank}. `, name), h("span.facts", {}, tag(tone, label), size.filter(Boolean).join(" · ")), h("span.preview", {}, cause.status === "unproven" ? cause.status_text : cause.summary)],
     h("p", {}, cause.summary),
     cause.first_put && labelled("Puts", `${time(cause.first_put).slice(0, -4)} to ${time(cause.last_put)}`),
     labelled("Now", cause.status_text),
@@ -77,7 +77,8 @@ const rankedCauses = (diagnosis) => [
 ];
 
 /** The verdict on the present. It is plain green only if nothing is open. */
-export const currentVerdict = ({ now, history, diagnosis }) => verdict(now, diagnosis?.verdict === "unknown" || history.causes.some((x) => ["broken", "unproven"].includes(x.status)));
+export const currentVerdict = ({ now, history, diagnosis }) => verdict(now, diagnosis?.verdict === "unknown" || history.causes.some((x) => ["broken", "unproven"].includes(x.status)),
+  (now.verdict === "harm") !== history.not_arrived > 0 && " NOW");
 
 /** The causes of /api/traffic, by what the latest snapshot shows about them. */
 export const causesByStatus = ({ history }, options) => Object.entries(STATUSES).map(([status, title]) =>

@@ -85,7 +85,7 @@ function lanes(series, scale, cause) {
   })));
   if (!SAVED) makeSelectable(plot, buckets.map(([start]) => start), scale.width);
   const others = series.some((x) => ["unknown", "no_subscriber"].includes(x.key)) ? "Other messages" : "Arrived";
-  const titles = [...peaks].map(([fails, peak]) => h("p", {}, h("b", {}, fails ? "Did not arrive" : others), peak ? `up to ${count(peak)} a bar` : "none"));
+  const titles = [...peaks].map(([fails, peak]) => h("p", {}, h("b", {}, fails ? "Did not arrive" : others), peak ? `tallest bar: ${count(peak)}` : "none"));
   return [h("div.lanes", {}, titles), plot, readout];
 }
 
@@ -136,14 +136,14 @@ function chart({ history }, now, pixels) {
   const [series, scale] = [seriesOf(history), scaleOf(history, Math.max(3, Math.min(16, Math.floor(pixels / 68))))];
   const names = new Map(history.causes.map((x) => [x.id, causeName(x)]));
   const entry = (x) => {
-    const body = [h(`i.fill.${x.fill}`), `${count(sum(x.rows))} ${x.label}`];
+    const body = [h(`i.fill.${x.fill}`), h("b", {}, count(sum(x.rows))), ` ${x.label}`];
     const isOn = now.cause === x.cause;
     return h("li", {}, x.cause ? h("button", { "aria-pressed": String(isOn), onclick: () => show({ cause: isOn ? "" : x.cause }) }, body) : body);
   };
   const columns = [column("From", "from"), column("Result", (x) => RESULTS[x.result]), column("Cause", (x) => names.get(x.cause)), column("Messages", "messages")];
   return section("Arrivals and failures", columns, history.bars,
     h("div.frame", {}, h("p", {}, "Snapshots"), snapshotMarks(history.marks, scale, pixels), lanes(series, scale, now.cause), h("p", {}, `A bar per ${length(scale.width)}`), axis(scale)),
-    roving(h("ul.key", { "aria-label": "Series" }, series.map(entry), !SAVED && h("li.how", {}, "Click a label or drag to select a period"))));
+    roving(h("ul.key", { "aria-label": "Series" }, series.map(entry), !SAVED && h("li.how", {}, "To select a period, drag or click the axis"))));
 }
 
 let drawn = [];

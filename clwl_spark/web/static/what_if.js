@@ -5,7 +5,7 @@ import { useFlows } from "./canvas.js";
 import { h } from "./dom.js";
 import { go, period, query, redraw } from "./state.js";
 import { count, counted } from "./text.js";
-import { DISPOSITIONS, codeBlock, column, figure, firstRows, labelled, loaded, notice, numberColumn, putColumns, table, verdict } from "./widgets.js";
+import { DISPOSITIONS, codeBlock, column, figure, firstRows, labelled, loaded, notice, numberColumn, putColumns, putText, table, verdict } from "./widgets.js";
 
 const replays = new Map();
 
@@ -45,9 +45,21 @@ function replayControls(key, parameters) {
   return [error && notice("error", error), h("button.small", { onclick: () => replay(key, parameters) }, "Replay exactly")];
 }
 
+const isOwnPut = (x) => x.cause === "QMGR_DOWN" && x.disposition === "refused";
+
+/** Every ended queue manager refuses its own puts, so the verdict leads with what happens to the others. */
+function withOwnPutsLast(effect) {
+  if (effect.verdict !== "harm" || !effect.new_harm.some(isOwnPut)) return effect;
+  const own = `Applications on ${effect.down.join(", ")} cannot put during the outage.`;
+  const worst = effect.new_harm.find((x) => !isOwnPut(x));
+  if (worst) return { ...effect, verdict_text: `Messages from ${worst.puts[0].qmgr} to ${putText(worst.puts[0])} are ${worst.text}: ${worst.detail}. ${own}` };
+  const isSettled = !effect.unknowns.length && !effect.not_simulated.length && effect.findings.every((x) => x.kind === "stopped");
+  return isSettled ? { ...effect, verdict_text: `No messages from other queue managers stop arriving. ${own}` } : effect;
+}
+
 /** One row for each put, however many endings it has. */
 function stoppedFlows(effect) {
-  const rows = effect.new_harm.flatMap((x) => x.puts.map((put) => ({ put, text: `${DISPOSITIONS[x.disposition]} on ${x.qmgr}${x.reason ? ` (${x.reason})` : ""}` })));
+  const rows = effect.new_harm.toSorted((a, b) => isOwnPut(a) - isOwnPut(b)).flatMap((x) => x.puts.map((put) => ({ put, text: `${DISPOSITIONS[x.disposition]} on ${x.qmgr}${x.reason ? ` (${x.reason})` : ""}` })));
   return [...Map.groupBy(rows, (x) => JSON.stringify(x.put)).values()].map((own) => ({ ...own[0].put, text: [...new Set(own.map((x) => x.text))].join(", ") }));
 }
 
@@ -63,9 +75,9 @@ function wholePaths({ effect, unit, not_followed: skipped }) {
       figure("arrive elsewhere", count(effect.rerouted)),
       effect.repaired > 0 && figure("arrive again", count(effect.repaired), "better"),
       effect.unread > 0 && figure("more have no reader", count(effect.unread), "warn"),
-      effect.not_put > 0 && figure("are not put, as their sender is down", count(effect.not_put), "warn")),
+      effect.not_put > 0 && figure("are not put", count(effect.not_put), "warn")),
     skipped > 0 && notice("unknown", `These figures leave out ${counted(skipped, "possible put")}.`),
-    table("Queues that lose messages", [column("Queue", "queue"), column("On", "from"), column("Result", result)], effect.queues, { most: 5 }),
+    table("Affected queues", [column("Queue", "queue"), column("On", "from"), column("Result", result)], effect.queues, { most: 5 }),
   ];
 }
 
@@ -90,7 +102,7 @@ export function effectPanel(now, snapshot) {
   return h("div.effect", {}, h("h2", {}, now.since || now.until || lake.period ? "Effect on the period's traffic" : "Effect on all traffic"), loaded(entry, (estimate) => {
     const effect = replays.get(key)?.result ?? estimate;
     return [
-      verdict(effect),
+      verdict(withOwnPutsLast(effect)),
       loaded(useFlows(now, snapshot), wholePaths),
       table("Flows that stop arriving", [...putColumns(), column("Result", "text")], stoppedFlows(effect), { most: 4 }),
       effect.not_simulated.map((x) => notice("unknown", labelled("Not simulated", x))),

@@ -38,9 +38,9 @@ export const statusTag = (status) => tag(health(status), status ?? "no status");
 export const labelled = (label, text) => text && h("p", {}, h("strong", {}, `${label}: `), text);
 
 /** A document's verdict. An `ok` that has an assumption or a reservation is not green. */
-export function verdict({ verdict: word, verdict_text: text, assumption }, hasReservation = false) {
+export function verdict({ verdict: word, verdict_text: text, assumption }, hasReservation = false, when = "") {
   return h(`div.verdict.${word !== "ok" ? word : assumption ? "unknown" : hasReservation ? "warn" : "ok"}`, { "data-announce": "" },
-    h("strong", {}, word.toUpperCase()), " ", h("p", {}, capitalised(text), assumption && ` ${assumption}`));
+    h("strong", {}, word.toUpperCase(), when), " ", h("p", {}, capitalised(text), assumption && ` ${assumption}`));
 }
 
 const disclosed = new Map();
