@@ -297,6 +297,12 @@ class Finding:
         """The number of messages this fault affects: seen stuck or recorded, whichever is more."""
         return max(self.held, self.counts["recorded_messages"])
 
+    @property
+    def is_estimate(self) -> bool:
+        """Whether no message has met this fault, and only estimated ones would."""
+        is_seen = self.messages or self.entries or self.retry
+        return bool(self.counts["estimated_messages"]) and not is_seen
+
     def concerns(self, put: Put) -> bool:
         """Return whether this fault affects puts with the same sender and target as `put`."""
         names = put_names(put)

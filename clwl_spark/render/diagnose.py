@@ -94,7 +94,9 @@ def cause_lines(
     listed = causes[: limit or None]
     for number, x in enumerate(listed, 1):
         notes = ["established" if x.established else "likely", *x.sizes]
-        title = (f"{number}. {x.name}: {_LABELS[x.impact]}", "bold")
+        is_potential = x.impact == Impact.HARM and x.is_estimate
+        label = "messages would not arrive" if is_potential else _LABELS[x.impact]
+        title = (f"{number}. {x.name}: {label}", "bold")
         yield Text.assemble("\n", title, f" ({', '.join(notes)})")
         yield Text(f"   {x.summary}")
         parts: list[tuple[str, object]] = [("Fix", x.fix), ("Check", x.confirm)]

@@ -105,9 +105,10 @@ class Diagnosis:
         causes = self.causes
         if harms := [x for x in causes if x.verdict == Verdict.HARM]:
             which = "the cause" if len(harms) == 1 else f"the largest of {len(harms):,} causes"
-            return Assessment(
-                Verdict.HARM, f"some messages do not arrive, and {which} concerns {harms[0].name}."
-            )
+            lost = "some messages do not arrive"
+            if all(x.is_estimate for x in harms):
+                lost = "some puts of other times would not arrive under this configuration"
+            return Assessment(Verdict.HARM, f"{lost}, and {which} concerns {harms[0].name}.")
         if doubt := self._reason_for_unknown():
             return Assessment(Verdict.UNKNOWN, f"no harm is established, but {doubt}.")
         text = "nothing in this evidence keeps messages from arriving"
