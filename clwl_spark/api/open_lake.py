@@ -391,8 +391,8 @@ class OpenLake:
             data_docs: Write Great Expectations' Data Docs to this folder.
             on_failure: Command to run if a gate fails.
             suite_table: Table for Great Expectations' own suite files. Defaults to their names.
-            since: With `outcomes`, check only the puts from this time, date or age on.
-            until: With `outcomes`, check only the puts before this time, date or age.
+            since: With `outcomes` or `observed`, check the puts from this time, date or age on.
+            until: With `outcomes` or `observed`, check the puts before this time, date or age.
 
         Returns:
             Whether a gate `failed`, and the `findings`.

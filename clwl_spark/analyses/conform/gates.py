@@ -14,7 +14,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses.conform.conform import conform
-from clwl_spark.analyses.conform.match import ALL_RECORDS
+from clwl_spark.analyses.conform.match import RecordFilter
 from clwl_spark.checks.gates.counts import EDGE_MICROS, compare_counts, count_routed
 from clwl_spark.checks.gates.evaluate import GateInput
 from clwl_spark.checks.gates.expectations import check_expectation_arguments
@@ -33,6 +33,7 @@ from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import OBSERVED_COUNTS, OBSERVED_ROUTES, OUTCOMES
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import to_epoch_micros
 from clwl_spark.time_options import ALL_TIME
 
 _DEFAULT: Final = ValidationSettings()
@@ -110,7 +111,12 @@ def conformity_tables(lake: Lake, least: float) -> tuple[pa.Table, pa.Table]:
     if lake.read_or_empty(OBSERVED_ROUTES.name).isEmpty():
         return _AGREEMENT.empty_table(), _SHARES.empty_table()
     lake.expect(OUTCOMES.name)
-    found = conform(lake, ALL_RECORDS, 0)
+    # Earlier puts explain the turns and bindings, so only the records are limited to the period.
+    records = RecordFilter(
+        since=to_epoch_micros(lake.span.since) if lake.span.since else None,
+        until=to_epoch_micros(lake.span.until) - 1 if lake.span.until else None,
+    )
+    found = conform(replace(lake, span=ALL_TIME), records, 0)
     shares = [x.to_json() for x in found.differences if x.kind == "share"]
     invalid: Counter[str] = Counter()
     for one in found.differences:

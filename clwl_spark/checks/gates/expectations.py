@@ -176,7 +176,9 @@ def selects_no_rows(tables: Mapping[str, TableRows], expectation: Expectation) -
     given = expectation.words.arguments
     if not given.get("row_condition"):
         return False
-    condition = {x: given[x] for x in ("row_condition", "condition_parser") if x in given}
+    condition: dict[str, Any] = {
+        x: given[x] for x in ("row_condition", "condition_parser") if x in given
+    }
     count = {"expect": "expect_table_row_count_to_equal", "arguments": {**condition, "value": 0}}
     probe = replace(expectation, words=expectation.words.model_copy(update=count))
     with silence_gx():

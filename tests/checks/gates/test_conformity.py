@@ -62,6 +62,13 @@ def test_the_least_agreement_is_a_setting(lake, capsys):
         assert "least_agreement" in capsys.readouterr().err
 
 
+def test_a_period_leaves_out_earlier_records(lake, capsys):
+    third = sorted({x["put_time"] for x in lake.rows("messages")})[2].isoformat()
+    assert failing(lake, capsys, "--since", third) == (0, {})
+    _, found = failing(lake, capsys, "--until", third)
+    assert found["observed.conform"][0]["compared"] == 6
+
+
 def test_severities_are_set_as_those_of_others(lake, capsys, tmp_path):
     own = tmp_path / "own.yml"
     own.write_text("suite: ours\nseverities: {observed.conform: warn}\n", encoding="utf-8")
