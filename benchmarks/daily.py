@@ -1,7 +1,7 @@
 """The time to route one day with hops and to report on it, in lakes of 10 and of 100 days.
 
-Each day has its own snapshot, run and files. The goal is a ratio of at most 1.3. The lakes take
-some minutes to build, and are kept in the --work folder.
+Each day has its own snapshot, run and files. To save time, the days in the middle are shifted
+copies of the second one. The lakes are kept in the --work folder. The goal is a ratio of 1.3.
 """
 
 import argparse
@@ -11,7 +11,7 @@ import shutil
 import statistics
 import sys
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import date, timedelta
 from importlib import import_module
 from pathlib import Path
@@ -19,11 +19,15 @@ from typing import Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
+import pyarrow.parquet as pq
+from deltalake import DeltaTable
 from lakes import CLWL, WORK, fresh_copy
 from processes import timed_process
 
 import clwl_spark as cw
-from clwl_spark.tables import MESSAGES
+from clwl_spark.pipeline.ledger.runs import newest_run, run_after
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import BALANCE_HISTORY, MESSAGES, ROUTER_MEMORY, RUNS, TABLES
 
 FIRST_DAY: Final = date(2026, 3, 2)
 HOPS: Final = 8
@@ -40,24 +44,73 @@ def build(lakes: Mapping[int, Path], messages: int) -> None:
     folder = lakes[max(lakes)].with_name("unfinished")
     shutil.rmtree(folder, ignore_errors=True)
     monday.estate.write(folder / "dumps")
-    with cw.lake(folder / "lake", engine="embedded", create=True) as lake:
-        lake.tables.create([MESSAGES])
-        for day in range(max(lakes)):
-            name = str(FIRST_DAY + timedelta(days=day))
-            lake.ingest(folder / "dumps", name, valid_from=f"{name}T00:00:00Z")
-            lake.tables.append(MESSAGES.name, puts)
-            for column, step in (("put_time", timedelta(days=1)), ("put_seq", len(puts))):
-                later = pc.add(puts[column], step)
-                puts = puts.set_column(puts.column_names.index(column), column, later)
-            if day + 1 in lakes:
-                fresh_copy(folder / "lake").rename(lakes[day + 1])
-            lake.route(hops=HOPS)
+
+    def add_day(path: Path, day: int, *, routes: bool = True) -> None:
+        with cw.lake(path) as lake:
+            lake.ingest(folder / "dumps", name_of(day), valid_from=f"{name_of(day)}T00:00:00Z")
+            lake.tables.append(MESSAGES.name, shifted(puts, day, len(puts)))
+            if routes:
+                lake.route(hops=HOPS)
+
+    with cw.lake(root := folder / "lake", engine="embedded", create=True) as growing:
+        add_day(root, 0)
+        first = data_files(root)
+        add_day(root, 1)
+        second = [(x, pq.read_table(y)) for x, y in sorted(data_files(root) - first)]
+        for day in range(2, max(lakes) - 2):
+            repeat_day(growing.tables, second, day - 1, len(puts))
+            if day + 3 in lakes:
+                add_day(copy := fresh_copy(root), day + 1)
+                add_day(copy, day + 2, routes=False)
+                copy.rename(lakes[day + 3])
     shutil.rmtree(folder)
+
+
+def name_of(day: int) -> str:
+    """Return a day's date, which is also the name of its snapshot."""
+    return str(FIRST_DAY + timedelta(days=day))
+
+
+def data_files(lake: Path) -> set[tuple[str, str]]:
+    """Return (table, file) of a lake's current data."""
+    return {(x, y) for x in TABLES for y in DeltaTable(lake / x).file_uris()}
+
+
+def repeat_day(lake: Lake, files: Sequence[tuple[str, pa.Table]], days: int, puts: int) -> None:
+    """Commit each of the second day's files again, as the next run would some days later."""
+    run, written = run_after(newest_run(lake) or {}), set()
+    for table, rows in files:
+        write = lake.merge if table in (ROUTER_MEMORY.name, BALANCE_HISTORY.name) else lake.append
+        later = shifted(rows.cast(lake.arrow_schema(table)), days, puts)
+        write(table, later, None if table in written else run.once(table))
+        written.add(table)
+    lake.backend.compact_small_files(RUNS.name)
+
+
+def shifted(rows: pa.Table, days: int, puts: int) -> pa.Table:
+    """Move the times, names and numbers of any table's rows forward by some days."""
+    counters = ("batch_id", "messages_from", "messages_version", "memory_version")
+    steps = dict.fromkeys((*counters, "plan_id", "first_plan_id"), days) | {"put_seq": days * puts}
+    names = {
+        "snapshot_id": name_of(days + 1),
+        "previous_id": name_of(days),
+        "snapshots": [*map(name_of, range(days + 2))],
+        "run_id": f"{days:032}",
+    }
+
+    def shift(name: str) -> pa.Array:
+        if name in names:
+            return pa.repeat(names[name], len(rows))
+        if name.endswith(("put_time", "valid_from")):
+            return pc.add(rows[name], timedelta(days=days))
+        return pc.add(rows[name], steps[name]) if name in steps else rows[name]
+
+    return pa.table([*map(shift, rows.column_names)], schema=rows.schema)
 
 
 def measure(lake: Path, days: int) -> dict[str, float]:
     """Time both commands on a copy of a lake. The CPU time leaves out routing workers."""
-    copy, last = fresh_copy(lake), FIRST_DAY + timedelta(days=days - 1)
+    copy, last = fresh_copy(lake), name_of(days - 1)
     commands = {"route": [f"--hops={HOPS}"], "report": [f"--since={last}", f"--out={copy}/report"]}
     before = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
     seconds = {
@@ -71,7 +124,9 @@ def measure(lake: Path, days: int) -> dict[str, float]:
 def main() -> None:
     """Measure the lakes in turns, and print the medians."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--days", type=int, nargs="+", default=[10, 100])
+    parser.add_argument(
+        "--days", type=int, nargs="+", default=[10, 100], choices=range(5, 10_000), metavar="N"
+    )
     parser.add_argument("--messages", type=int, default=30_000, help="per day")
     parser.add_argument("--runs", type=int, default=3, help="0 only builds the lakes")
     parser.add_argument("--work", type=Path, default=WORK, help="keeps the lakes")

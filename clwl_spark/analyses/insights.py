@@ -404,7 +404,8 @@ def find_insights(
         idle=attribute_effects(base, candidates, topology),
         illusions=_false_availability(base, candidates),
         views=views,
-        releases=_rule_order_moves(base, other),
+        # Sail fails to plan this comparison without rows.
+        releases=[] if base.plans.isEmpty() else _rule_order_moves(base, other),
         balancing=balancing_moves(base, topology, rules.semantics.edition),
         failing=_failing_requests(base),
     )

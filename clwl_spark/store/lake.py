@@ -59,7 +59,14 @@ from clwl_spark.store.local_writes import (
     replace_rows,
     update_rows,
 )
-from clwl_spark.store.periods import TIMED_TABLES, OneOf, Period, put_during, time_literal
+from clwl_spark.store.periods import (
+    TIMED_TABLES,
+    OneOf,
+    Period,
+    file_bounds,
+    put_during,
+    time_literal,
+)
 from clwl_spark.store.protocol import (
     Transaction,
     arrow_dataset,
@@ -93,7 +100,7 @@ from clwl_spark.store.stored_changes import StoredChange, timeline_steps, with_s
 from clwl_spark.tables import SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, SNAPSHOTS, TABLES, Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.require import check_column_types, conform_to_table
-from clwl_spark.tables.timestamps import FIRST, LAST, to_epoch_micros
+from clwl_spark.tables.timestamps import FIRST, LAST
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
 CHECKPOINTS: Final = "_checkpoints"
@@ -558,11 +565,11 @@ class Lake(WritableSource):
     def _load_in_span(self, table: str, at_least: AtLeast) -> DataFrame | None:
         """Return a table's rows in `span`; None if it is missing. `at_least` may skip files."""
         span = self.span if self._is_limited(table) else ALL_TIME
-        if span.since:
-            at_least = {c.PUT_TIME: to_epoch_micros(span.since), **at_least}
-        frame = (
-            self._load(table, at_least) if self.memory is None else self.memory.read_or_empty(table)
-        )
+        start, end = file_bounds(span)
+        if self.memory is None:
+            frame = self._load(table, {**start, **at_least}, end)
+        else:
+            frame = self.memory.read_or_empty(table)
         if frame is None or not span:
             return frame
         return put_during(conform_to_table(frame, TABLES[table]), span)
@@ -588,10 +595,12 @@ class Lake(WritableSource):
         schema = pa.schema([x.with_nullable(True) for x in self.arrow_schema(table)])
         return None if rows is None else rows.cast(schema)
 
-    def _load(self, table: str, at_least: AtLeast | None = None) -> DataFrame | None:
+    def _load(
+        self, table: str, at_least: AtLeast | None = None, before: Mapping[str, int] | None = None
+    ) -> DataFrame | None:
         """Return a table as a DataFrame, without checking its columns; None if it is missing.
 
-        Files below the column minimums in `at_least` may be skipped. In a local folder, delta-rs
+        Files outside the bounds `at_least` and `before` may be skipped. In a local folder, delta-rs
         reads few rows for either engine, because Spark is slow to open a table.
         """
         if self.uses_delta_rs:
@@ -601,8 +610,6 @@ class Lake(WritableSource):
                 return None
             lacks = [] if delta is None else unreadable_features(delta)
             if delta is not None and not lacks:
-                end = self.span.until if self._is_limited(table) else None
-                before = {c.PUT_TIME: to_epoch_micros(end)} if end else None
                 frame = local_reads.table_frame(
                     self.spark, delta, folder, at_least, TABLES.get(table), before
                 )

@@ -24,6 +24,12 @@ TIMED_TABLES: Final = frozenset(
 """The tables to which --since and --until apply."""
 
 
+def file_bounds(span: TimeSpan) -> tuple[dict[str, int], dict[str, int]]:
+    """Return a period's start and end by column, for skipping files by their statistics."""
+    start, end = ({c.PUT_TIME: to_epoch_micros(x)} if x else {} for x in (span.since, span.until))
+    return start, end
+
+
 def put_during(rows: DataFrame, span: TimeSpan) -> DataFrame:
     """Select the rows whose put_time is in a period, in a form that lets engines skip files."""
     time = F.col(c.PUT_TIME)

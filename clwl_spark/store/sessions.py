@@ -23,8 +23,10 @@ from clwl_spark.store.creation import has_log
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_reads import count_rows
 from clwl_spark.store.local_writes import needs_spark_writer
+from clwl_spark.store.periods import TIMED_TABLES, file_bounds
 from clwl_spark.store.protocol import (
     describe_unsafe_name,
+    files_reaching,
     has_unsafe_name,
     open_table,
     partitions_among,
@@ -33,6 +35,7 @@ from clwl_spark.store.protocol import (
 )
 from clwl_spark.store.spark_tables import require_permanent_catalog
 from clwl_spark.tables import TABLES
+from clwl_spark.time_options import ALL_TIME, TimeSpan
 
 _LAUNCHED: Final = ("PYSPARK_GATEWAY_PORT", "SPARK_REMOTE")
 """Set where spark-submit, or a Connect server, has prepared a session."""
@@ -104,6 +107,7 @@ def choose_engine(
     only_spark: str = "",
     writes: Iterable[str] = (),
     scans: Iterable[str] = (),
+    span: TimeSpan = ALL_TIME,
 ) -> EngineChoice:
     """Choose the embedded engine if it can do the work, and otherwise Spark.
 
@@ -113,6 +117,7 @@ def choose_engine(
         writes: the tables that the work may write. They do not rule out an explicit `embedded`,
             because the work may leave them alone.
         scans: likewise, the tables that it may scan, however many rows they have.
+        span: the period of the puts that it reads.
 
     Raises:
         EngineError: `embedded` was requested and cannot do the work.
@@ -126,7 +131,7 @@ def choose_engine(
         )
     if name == "auto" and is_session_given():
         return EngineChoice(Engine.SPARK, "a Spark session was supplied")
-    embedded = _try_embedded(settings, tables, only_spark)
+    embedded = _try_embedded(settings, tables, only_spark, span)
     if not embedded.why and name != _EMBEDDED:
         why = _why_cannot_write(settings, writes) or _why_cannot_scan(settings, [*scans])
         embedded = replace(embedded, why=why)
@@ -138,7 +143,7 @@ def choose_engine(
 
 
 def _try_embedded(
-    settings: Settings, tables: Iterable[str] | None, only_spark: str
+    settings: Settings, tables: Iterable[str] | None, only_spark: str, span: TimeSpan = ALL_TIME
 ) -> EngineChoice:
     """Return whether the embedded engine can read these tables, as an `EngineChoice`.
 
@@ -149,7 +154,7 @@ def _try_embedded(
         return EngineChoice(Engine.EMBEDDED, reason)
     if lacking := why_no_embedded_engine():
         return EngineChoice(Engine.EMBEDDED, lacking, is_lacking=True)
-    survey = _survey_tables(settings, tables or ())
+    survey = _survey_tables(settings, tables or (), span)
     reason = survey.reason
     if not reason and survey.rows > settings.embedded_rows:
         reason = (
@@ -263,17 +268,19 @@ def count_logged_rows(settings: Settings, tables: Iterable[str] | None) -> int |
     return None if survey.reason else survey.rows
 
 
-def _survey_tables(settings: Settings, tables: Iterable[str]) -> _TableSurvey:
+def _survey_tables(
+    settings: Settings, tables: Iterable[str], span: TimeSpan = ALL_TIME
+) -> _TableSurvey:
     """Count the tables' rows in parallel, and find the first that needs Spark."""
     folders = [join_path(settings.lake, x) for x in dict.fromkeys(tables)]
     with ThreadPoolExecutor() as pool:
-        surveys: Sequence[_TableSurvey] = list(pool.map(_survey_table, folders))
+        surveys: Sequence[_TableSurvey] = list(pool.map(lambda x: _survey_table(x, span), folders))
     return _TableSurvey(
         sum(x.rows for x in surveys), next((x.reason for x in surveys if x.reason), "")
     )
 
 
-def _survey_table(folder: str) -> _TableSurvey:
+def _survey_table(folder: str, span: TimeSpan) -> _TableSurvey:
     """Count a table's rows from its log, or say why only Spark can read it."""
     if not has_log(folder):
         return _TableSurvey()
@@ -287,4 +294,8 @@ def _survey_table(folder: str) -> _TableSurvey:
             reason=f"table '{base_name(folder)}' uses Delta features that only Spark can read "
             f"({', '.join(lacks)})"
         )
-    return _TableSurvey(count_rows(folder, table), why_files_elsewhere(folder))
+    rows, name = count_rows(folder, table), base_name(folder)
+    if span and name in TIMED_TABLES and not partitions_among(table, TABLES[name].names):
+        counts = files_reaching(table, *file_bounds(span))["num_records"].to_pylist()
+        rows = rows if None in counts else sum(counts)
+    return _TableSurvey(rows, why_files_elsewhere(folder))

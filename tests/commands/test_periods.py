@@ -75,3 +75,4 @@ def test_an_empty_period_gives_no_all_clear(lake, capsys):
     found = json.loads(capsys.readouterr().out)
     assert (found["verdict"], found["period"]["first_put"]) == ("unknown", None)
     assert main([*command, "--from=Z1A1", "--object=Q"]) == 2
+    assert lake.insights(since="2027-01-01").verdict == "unknown"

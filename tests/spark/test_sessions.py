@@ -11,6 +11,7 @@ import textwrap
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime
 from importlib import metadata
 from pathlib import Path
 
@@ -30,6 +31,7 @@ from clwl_spark.spark.embedded import SAIL, plain_path, why_no_embedded_engine
 from clwl_spark.store import sessions
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.sessions import Engine, choose_engine
+from clwl_spark.time_options import TimeSpan
 
 TABLE = "snapshots"
 SNAPSHOT = {"snapshot_id": "S1", "status": "VALID"}
@@ -68,6 +70,16 @@ def needing(folder, *features):
 def test_a_small_lake_in_a_folder_is_answered_by_the_engine_embedded(folder):
     choice = choose_engine(settings(folder), [TABLE, "queues"])
     assert (choice.engine, choice.why, choice.rows) == (Engine.EMBEDDED, "", 1)
+
+
+@pytest.mark.usefixtures("alone")
+def test_only_the_files_of_a_period_count_towards_the_limit(spark, tmp_path):
+    lake = lake_with(spark, tmp_path, ["messages"])
+    for day in (1, 2, 3):
+        put_rows(lake, "messages", [{"put_time": datetime(2026, 3, day, 12, tzinfo=UTC)}])
+    span = TimeSpan.parse("2026-03-02", "2026-03-03")
+    choice = choose_engine(settings(tmp_path, "embedded_rows=2"), ["messages"], span=span)
+    assert (choice.engine, choice.rows) == (Engine.EMBEDDED, 1)
 
 
 @pytest.mark.usefixtures("alone")

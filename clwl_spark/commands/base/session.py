@@ -43,6 +43,7 @@ from clwl_spark.tables import (
     SNAPSHOT_CONTENT,
     SNAPSHOTS,
 )
+from clwl_spark.time_options import ALL_TIME, TimeSpan
 
 ANY_USE: Final = TableAccess(ROUTED, routes=True, needs=SNAPSHOTS.name)
 """The table access of a caller that may run any command on an existing lake."""
@@ -94,8 +95,8 @@ def plan_without_lake(settings: Settings) -> SessionPlan:
     return SessionPlan(settings, TableAccess(needs=SNAPSHOTS.name), choice, needs_workers=False)
 
 
-def plan_session(settings: Settings, tables: TableAccess) -> SessionPlan:
-    """Choose Spark or the embedded engine for a command that uses these tables.
+def plan_session(settings: Settings, tables: TableAccess, span: TimeSpan = ALL_TIME) -> SessionPlan:
+    """Choose Spark or the embedded engine for a command that uses these tables, for a period.
 
     Raises:
         UsageError: the settings name no lake.
@@ -105,7 +106,7 @@ def plan_session(settings: Settings, tables: TableAccess) -> SessionPlan:
     check_lake_location(settings, tables.needs)
     waiting = estimate_workload(settings) if tables.routes else RoutingWork()
     scans = [MESSAGES.name, *tables.scans] if tables.scans_messages else tables.scans
-    choice = choose_engine(settings, tables.reads, waiting.only_spark, tables.writes, scans)
+    choice = choose_engine(settings, tables.reads, waiting.only_spark, tables.writes, scans, span)
     needs_workers = choice.engine is Engine.EMBEDDED and waiting.is_for_workers
     return SessionPlan(settings, tables, choice, needs_workers)
 
