@@ -166,7 +166,7 @@ def test_an_empty_lake_fills_without_a_reload(page, spark, tmp_path):
         served_lakes.route(lake)
         expect(region(page, "Busiest puts")).to_contain_text("ORDERS")
         served_lakes.ingest(lake, "tuesday", "2026-01-06T00:00:00Z", weight=70)
-        page.get_by_role("link", name="What changed").click()
+        page.get_by_role("link", name="What changed", exact=True).click()
         expect(region(page, "Changed objects")).to_contain_text("CLWLWGHT 50 → 70")
         run_shown_command(page)
 

@@ -68,7 +68,7 @@ function banner(now, snapshot) {
   if (skipped && snapshot === skipped.used) {
     return [`You are viewing snapshot ${snapshot}. The newer snapshot ${skipped.snapshot_id} is quarantined, because ${skipped.reason}. `, link({ view: "findings", snapshot: skipped.snapshot_id }, "See why"), "."];
   }
-  return now.snapshot && now.snapshot !== lake.latest && now.view !== "changes" && !showsPeriod(now, snapshot) && [`This is not the latest snapshot. `, link({ view: "changes" }, "See what changed"), "."];
+  return now.snapshot && now.snapshot !== lake.latest && now.view !== "changes" && !showsPeriod(now, snapshot) && [`This is not the latest snapshot. `, link({ view: "changes" }, "See what changed"), " or ", link({ snapshot: "", base: "", cause: "" }, "return to the latest"), "."];
 }
 
 /** The first page and the traffic state their period themselves. */

@@ -41,14 +41,15 @@ function card(cause, isOpen, rank) {
   const past = { unproven: "unknown", repaired: "idle" }[cause.status];
   const [tone, label] = past ? [past, PAST[cause.impact]] : IMPACTS[cause.impact] ?? ["idle", cause.impact];
   const [name, size, number] = [causeName(cause), sizes(cause), rank && (cause.id ?? rank)];
+  const summary = past ? `At the time: ${cause.summary}` : cause.summary;
   const isSelected = number && state().cause === number;
   const amount = lake.has_messages ? numberColumn("Messages", "messages") : numberColumn("Share", "share", percent);
   const estimated = cause.flows.some((x) => x.estimated) ? [numberColumn("Estimated", "estimated")] : [];
   const note = cause.flow_count > cause.flows.length && `The largest ${cause.flows.length} of ${count(cause.flow_count)}.`;
   const key = `${name} (${cause.kind}${past ? `, ${cause.status}` : ""})`;
   const details = disclosure(key, isOpen || isSelected,
-    [h("strong", {}, rank && [undefined, "broken"].includes(cause.status) && `${rank}. `, name), h("span.facts", {}, tag(tone, label), size.filter(Boolean).join(" · ")), h("span.preview", {}, cause.status === "unproven" ? cause.status_text : cause.summary)],
-    h("p", {}, cause.summary),
+    [h("strong", {}, rank && [undefined, "broken"].includes(cause.status) && `${rank}. `, name), h("span.facts", {}, tag(tone, label), size.filter(Boolean).join(" · ")), h("span.preview", {}, cause.status === "unproven" ? cause.status_text : summary)],
+    h("p", {}, summary),
     cause.first_put && labelled("Puts", `${time(cause.first_put).slice(0, -4)} to ${time(cause.last_put)}`),
     labelled("Now", cause.status_text),
     cause.status !== "repaired" && labelled("Fix", cause.fix),

@@ -26,8 +26,11 @@ function scaleOf({ bars, bucket_seconds: seconds }, labels) {
   const width = seconds * SECOND;
   const first = Date.parse(bars[0].from);
   const last = Math.max(Date.parse(bars.at(-1).from), first + (LEAST_BARS - 1) * width);
-  const step = STEPS.find((x) => x % width === 0 && Math.floor(last / x) - Math.floor(first / x) < labels) ?? width * Math.ceil((last - first) / width / labels);
-  const [start, end] = [Math.floor(first / step) * step, (Math.floor(last / step) + 1) * step];
+  const startOf = (step) => Math.floor(first / Math.min(step, DAY)) * Math.min(step, DAY);
+  const fits = (x) => x % width === 0 && (last - startOf(x)) / x < labels && (x >= DAY || last - first < DAY);
+  const step = STEPS.find(fits) ?? width * Math.ceil((last - first) / width / labels);
+  const start = startOf(step);
+  const end = start + (Math.floor((last - start) / step) + 1) * step;
   const at = (ms) => Math.min(100, Math.max(0, (100 * (ms - start)) / (end - start)));
   return { width, step, start, end, at, place: (from, size) => ({ left: `${at(from)}%`, width: `${at(from + size) - at(from)}%` }) };
 }
@@ -106,7 +109,7 @@ function snapshotMarks(marks, scale, pixels) {
 
 function axis({ start, end, step, place }) {
   const day = (ms) => new Date(ms).toUTCString().slice(step > DAY ? 5 : 0, step > 28 * DAY ? 16 : 11).replace(",", "").replace(/\b0/, "");
-  const label = (ms) => (ms % DAY ? iso(ms).slice(11, step < MINUTE ? 19 : 16) : day(ms));
+  const label = (ms) => (step < DAY ? iso(ms).slice(11, step < MINUTE ? 19 : 16) : day(ms));
   const starts = Array.from({ length: (end - start) / step }, (_, at) => start + at * step);
   return roving(h("div.steps", { role: "group", "aria-label": "Time axis" }, starts.map((x) =>
     h(SAVED ? "span" : "button", { style: place(x, step), ...(!SAVED && { onclick: () => select(x, x + step), title: `Select this ${length(step)}` }) }, label(x)))));
@@ -133,7 +136,7 @@ function headline({ history: { messages, not_arrived: lost, bars }, dispositions
 
 function chart({ history }, now, pixels) {
   if (!history.bars.length) return null;
-  const [series, scale] = [seriesOf(history), scaleOf(history, Math.max(3, Math.min(16, Math.floor(pixels / 68))))];
+  const [series, scale] = [seriesOf(history), scaleOf(history, Math.max(4, Math.min(16, Math.floor(pixels / 68))))];
   const names = new Map(history.causes.map((x) => [x.id, causeName(x)]));
   const entry = (x) => {
     const body = [h(`i.fill.${x.fill}`), h("b", {}, count(sum(x.rows))), ` ${x.label}`];
