@@ -44,7 +44,7 @@ def assert_planted(page, week, puts):
         card = group.locator("summary", has_text=re.compile(f"^{week.faults[fault].object} on"))
         expect(card).to_contain_text(re.compile(rf"\D{count} messages"))
     now = "UNKNOWN" if "reply_misspelled" in planted["faults"] else "OK"
-    expect(page.locator(".verdict strong")).to_contain_text(now)
+    expect(page.locator(f".verdict.{now.lower()} strong")).to_contain_text(now)
     expect(page.locator(".card.harm")).to_have_count(0)
 
 

@@ -99,7 +99,9 @@ def list_causes(routed: RoutedEndings, present: Present | None) -> list[ListedCa
     standings = _standings(later | by_cause, routed, present) if present else {}
     findings = present.diagnosis.causes if present else []
     diagnosed = {(x.impact, *y): x for x in findings for y in x.root_causes}
-    groups: dict[Hashable, list[tuple[RootCause, Standing, Finding | None]]] = defaultdict(list)
+    groups: dict[tuple[Hashable, Status], list[tuple[RootCause, Standing, Finding | None]]] = (
+        defaultdict(list)
+    )
     for cause in later | by_cause:
         standing = standings.get(cause, unchecked)
         found = diagnosed.get((_IMPACTS[cause.state], *cause[1:]))

@@ -37,9 +37,11 @@ export const tag = (kind, text) => h(`span.tag.${kind}`, {}, text);
 export const statusTag = (status) => tag(health(status), status ?? "no status");
 export const labelled = (label, text) => text && h("p", {}, h("strong", {}, `${label}: `), text);
 
-/** A document's verdict. An `ok` that has an assumption or a reservation is not green. */
+/** A document's verdict. An `ok` that rests on missing input, or has a reservation, is not green. */
 export function verdict({ verdict: word, verdict_text: text, assumption }, hasReservation = false, when = "") {
-  return h(`div.verdict.${word !== "ok" ? word : assumption ? "unknown" : hasReservation ? "warn" : "ok"}`, { "data-announce": "" },
+  // No snapshot can list dynamic queues, so that assumption is no gap in the input. Any other comes before it.
+  const hasGap = assumption && !assumption.startsWith("The dynamic queues");
+  return h(`div.verdict.${word !== "ok" ? word : hasGap ? "unknown" : hasReservation ? "warn" : "ok"}`, { "data-announce": "" },
     h("strong", {}, word.toUpperCase(), when), " ", h("p", {}, capitalised(text), assumption && ` ${assumption}`));
 }
 
