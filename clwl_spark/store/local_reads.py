@@ -27,7 +27,7 @@ from pyspark.sql.types import StructField, StructType
 
 from clwl_spark.filesystem import access
 from clwl_spark.filesystem.files import first_missing, parquet_file, parquet_source, read_text
-from clwl_spark.filesystem.locations import is_store, is_uri, join_path
+from clwl_spark.filesystem.locations import base_name, is_store, is_uri, join_path
 from clwl_spark.spark.embedded import is_embedded, plain_path
 from clwl_spark.spark.files import escape_glob
 from clwl_spark.spark.frames import frame_from_arrow
@@ -37,6 +37,7 @@ from clwl_spark.store.protocol import (
     INT96_AS_MICROS,
     add_actions,
     arrow_dataset,
+    cached_per_version,
     cached_rows,
     files_reaching,
     has_long_lists,
@@ -46,7 +47,7 @@ from clwl_spark.store.protocol import (
     unreadable_features,
 )
 from clwl_spark.store.table_access import note_read
-from clwl_spark.tables import Table
+from clwl_spark.tables import SNAPSHOTS, Table
 from clwl_spark.tables.cells import with_valid_utf8
 from clwl_spark.tables.declare import to_arrow_schema
 
@@ -110,12 +111,19 @@ def scan(
     """
     table = open_table(folder)
     try:
-        rows = cached_rows(table) if table is not None and arrow_dataset(table) is source else None
+        read = _snapshot_rows if base_name(folder) == SNAPSHOTS.name else cached_rows
+        rows = read(table) if table is not None and arrow_dataset(table) is source else None
         if rows is not None:
             return select_in_memory(rows, columns, one_of)
         return read_selected(source, columns, one_of, max_rows)
     except (OSError, pa.ArrowException):
         return None
+
+
+@cached_per_version
+def _snapshot_rows(table: DeltaTable) -> pa.Table:
+    """Return all of `snapshots`. It gains a file a day, and a command reads it dozens of times."""
+    return _read_all_rows(table).combine_chunks()
 
 
 def read_selected(
