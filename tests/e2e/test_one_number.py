@@ -1,0 +1,152 @@
+"""Every surface gives the planted counts of the realistic week, for each day and for all of it."""
+
+import json
+import re
+from collections import Counter
+from datetime import timedelta
+
+import pytest
+from cli.readme_commands import ROOT
+from deltalake import DeltaTable
+from render.questions.asking import duck
+from week import Week, expected
+
+import clwl_spark as cw
+from clwl_spark.cli import main
+
+WEEK = Week()
+PERIODS = {
+    name: ({"since": str(x.date), "until": str(x.date + timedelta(days=1))}, x.puts)
+    for name, x in WEEK.days.items()
+} | {"week": ({}, WEEK.puts)}
+MANUAL = re.findall(
+    r"\? \| `(.+)` \| `(SELECT .+)` \|",
+    (ROOT / "docs/how-to/python-and-sql.md").read_text(encoding="utf-8"),
+)
+"""The arguments of `clwl ask`, and the SELECT, for each of the manual's questions."""
+each_period = pytest.mark.parametrize(("period", "puts"), PERIODS.values(), ids=PERIODS)
+
+
+@pytest.fixture
+def clwl(spark, week_lake, capsys):  # noqa: ARG001  (commands use the active session)
+    def run(*words, **period):
+        options = [f"--{x}={y}" for x, y in period.items()]
+        assert main([*map(str, words), *options, f"--lake={week_lake}", "--json"]) == 0
+        return json.loads(capsys.readouterr().out)
+
+    return run
+
+
+def in_duckdb(folder, script):
+    tables = (x.parent for x in folder.glob("*/_delta_log"))
+    return duck({x.name: DeltaTable(x).to_pyarrow_dataset().to_table() for x in tables}).execute(script)
+
+
+def views_script(capsys, **period):
+    assert main(["ask", "--sql", *(f"--{x}={y}" for x, y in period.items())]) == 0
+    return capsys.readouterr().out
+
+
+def planted_causes(puts):
+    return Counter(WEEK.faults[x.end.fault].object for x in puts if x.end.is_harm)
+
+
+def sums(rows, key, amount):
+    return sum((Counter({x[key]: x[amount]}) for x in rows), Counter())
+
+
+@each_period
+def test_queries(clwl, period, puts):
+    right, arrivals = expected(puts), clwl("ask", "arrivals", **period)
+    assert arrivals["note"] is None
+    assert arrivals["period"]["first_put"].startswith(f"{puts[0].time:%Y-%m-%dT%H:%M:%S}")
+    snapshots = clwl("ask", "snapshots", **period)["rows"]
+    for rows, failed in ((arrivals["rows"], "not_arrived"), (snapshots, "failed")):
+        assert sum(x["messages"] for x in rows) == sum(right["dispositions"].values())
+        assert sum(x[failed] for x in rows) == right["not_arrived"]
+    for name, failed in (("causes", "not_arrived"), ("failures", "failed")):
+        rows = clwl("ask", name, **period)["rows"]
+        assert sums(rows, "cause_object", failed) == planted_causes(puts)
+
+
+@each_period
+def test_views_in_duckdb(week_lake, capsys, period, puts):
+    connection = in_duckdb(week_lake, views_script(capsys, **period))
+    for view in ("puts", "final_dispositions", "dispositions_per_hour"):
+        rows = connection.table(view).df().to_dict("records")
+        check_rows(rows, puts)
+
+
+def check_rows(rows, puts):
+    amount = "copies" if "copies" in rows[0] else "messages"
+    assert sums(rows, "disposition", amount) == expected(puts)["dispositions"]
+    assert sums((x for x in rows if x["is_harm"]), "cause_object", amount) == planted_causes(puts)
+
+
+def check_answers(failed, rates, causes, load, unread, idle):
+    """Compare answers to the manual's questions, shaped like its SELECTs', with the right ones."""
+    assert failed == [(WEEK.days["tuesday"].expected()["not_arrived"],)]
+    days = [x.expected() for x in WEEK.days.values()]
+    right = [1 - x["not_arrived"] / sum(x["dispositions"].values()) for x in days]
+    assert [x[1] for x in rates] == pytest.approx(right)
+    assert [(x[0], x[2]) for x in causes] == planted_causes(WEEK.puts).most_common()
+    assert unread == [("Z1S2", "Z1.AUDIT", expected(WEEK.puts)["faults"]["no_reader"])]
+    # One handle on Z1.LEDGER stays bound to the other host all week.
+    assert sorted(idle) == [("Z1S2", "Z1.ARCHIVE"), ("Z1S2", "Z1.LEDGER")]
+    # On Tuesday the branch sends nothing. A gateway forwards what passes between zone and hub.
+    assert "Z1B1" not in {x[0] for x in load}
+    assert {x[0] for x in load if x[1] and x[3]} == {"Z1G1", "Z1G2"}
+    crossing = [
+        x
+        for x in WEEK.days["tuesday"].puts
+        if not x.end.is_harm and "G" not in x.qmgr and x.qmgr[0] != x.end.qmgrs[0][0]
+    ]
+    assert sum(x[3] for x in load if x[1]) == len(crossing)
+
+
+def test_each_question_of_the_manual_takes_one_ask(clwl):
+    columns = (
+        "not_arrived", "day arrival_rate", "cause_object cause on_all_qmgrs",
+        "qmgr channel messages forwarded", "qmgr queue unread", "dest_qmgr object_name",
+    )  # fmt: skip
+    answers = (
+        (tuple(map(row.get, names.split())) for row in clwl("ask", *words.split())["rows"])
+        for (words, _), names in zip(MANUAL, columns, strict=True)
+    )
+    check_answers(*([*dict.fromkeys(x)] for x in answers))
+
+
+def test_each_question_of_the_manual_takes_one_select(week_lake, capsys):
+    connection = in_duckdb(week_lake, views_script(capsys))
+    check_answers(*(connection.execute(x).fetchall() for _, x in MANUAL))
+
+
+def test_a_sender_channel_carries_only_the_messages_that_it_can_send(clwl):
+    rows = [x for x in clwl("ask", "busiest-channels")["rows"] if x["qmgr"] == "Z1B1"]
+    channel = WEEK.faults["wrong_conname"].object
+    sent = sum(x.qmgr == "Z1B1" and not x.end.is_harm for x in WEEK.puts)
+    found = [(x["channel"], x["dest_qmgr"], x["messages"]) for x in rows]
+    assert found == [(channel, channel.split(".")[1], sent)]
+
+
+@pytest.mark.spark
+def test_views_in_a_catalog(spark, week_lake, tmp_path):
+    spark.sql(f"CREATE SCHEMA one_number LOCATION '{tmp_path}'")
+    spark.sql("USE one_number")
+    try:
+        for table in (x.parent for x in week_lake.glob("*/_delta_log")):
+            spark.sql(f"CREATE TABLE {table.name} USING DELTA LOCATION '{table}'")
+        with cw.lake(catalog="spark_catalog.one_number", spark=spark) as lake:
+            lake.create_views()
+            period, puts = PERIODS["tuesday"]
+            causes = lake.ask("causes", **period).to_dict("records")
+            assert sums(causes, "cause_object", "not_arrived") == planted_causes(puts)
+        for view, time in (("puts", "put_time"), ("dispositions_per_hour", "day")):
+            rows = spark.table(view).toArrow().to_pylist()
+            check_rows(rows, WEEK.puts)
+            for day in WEEK.days.values():
+                check_rows([x for x in rows if x[time].date() == day.date], day.puts)
+        check_answers(*([*map(tuple, spark.sql(x).collect())] for _, x in MANUAL))
+    finally:
+        spark.sql("USE default")
+        spark.sql("DROP SCHEMA one_number CASCADE")
