@@ -23,6 +23,7 @@ README: Final = DOCS.parent / "README.md"
 
 FLOOR: Final = "pyarrow copy"
 IMPORT: Final = "import of PySpark's Connect client"
+WITH_HOPS: Final = "embedded, with two hops"
 IN_CATALOG: Final = "spark, in a catalog"
 ROUND_ROBIN: Final = "hand-written round-robin"
 BASELINES: Final = {
@@ -30,6 +31,7 @@ BASELINES: Final = {
     "lake.route, in a catalog": ROUND_ROBIN,
     ROUND_ROBIN: "Spark copy",
     "embedded": FLOOR,
+    WITH_HOPS: "embedded",
     IN_CATALOG: "spark",
     "explain": IMPORT,
     **dict.fromkeys(("validate", "insights", "what-if"), "explain"),
@@ -39,6 +41,7 @@ PROGRAMS: Final = {
     "timings": "run.py",
     "scale_out": "scale_out.py",
     "transformation": "transformation.py",
+    "gateway": "transformation.py --gateway",
     "worker_memory": "transformation.py",
     "growth": "growth.py",
     "daily": "daily.py",
@@ -129,41 +132,44 @@ def ratios(timings: Sequence[Row]) -> list[Row]:
 
 
 def _block(name: str, measured: Measured) -> str:
+    if name == "headline":
+        return _headline(measured)
     part, table = TABLES[name]
     command = f"`python benchmarks/{PROGRAMS[part]}`"
     rows = table(measured[part]["rows"]) if part in measured else []
     if not rows:
         return f"Not measured yet. Run {command}."
+    return f"{_markdown(rows)}\n\n{_origin(measured[part])} by {command}."
+
+
+def _markdown(rows: Sequence[Row]) -> str:
     head = [*rows[0]]
     lines = [head, ["---"] * len(head), *([str(x[y]) for y in head] for x in rows)]
-    release, where = measured[part]["release"], measured[part]["machine"]
-    origin = f"release {release} on {where['cores']} cores ({where['processor']})"
-    text = "\n".join(f"| {' | '.join(x)} |" for x in lines)
-    more = " See [Performance](docs/performance.md)." if name == "headline" else ""
-    return f"{text}\n\nMeasured with {origin} by {command}.{more}"
+    return "\n".join(f"| {' | '.join(x)} |" for x in lines)
 
 
-def _headline(timings: Sequence[Row]) -> list[Row]:
-    tasks = {
-        "explain": "Explain a put",
-        "embedded": "Route {} messages on the embedded engine",
-        FLOOR: "For comparison: copy {} messages with pyarrow, without routing",
-        "spark": "Route {} messages on a local Spark",
-        IN_CATALOG: "Route {} messages on a local Spark, in a catalog",
-    }
-    largest = max(x["messages"] for x in timings)
-    return [
-        {
-            "Task": task.format(_millions(x)),
-            "Time, including start-up": f"{x['seconds']:.1f} s",
-            "Messages per second": f"{round(x['messages'] / x['seconds'], -3):,.0f}"
-            if x["messages"]
-            else "",
-        }
-        for name, task in tasks.items()
-        for x in timings
-        if x["program"] == name and x["messages"] in (0, largest)
-    ]
+def _origin(part: Row) -> str:
+    release, where = part["release"], part["machine"]
+    return f"Measured with release {release} on {where['cores']} cores ({where['processor']})"
+
+
+def _headline(measured: Measured) -> str:
+    """Return the README's table, which has the main programs at their largest size."""
+    tasks = (
+        ("transformation", "cw.route", "`cw.route` on Spark, from Delta to Delta"),
+        ("gateway", "cw.route", "`cw.route` on Spark, three hops through gateways, not written"),
+        ("timings", "embedded", "`clwl route` on the embedded engine, with start-up"),
+        ("timings", WITH_HOPS, "The same with two hops"),
+    )
+    table = []
+    for part, program, task in tasks:
+        rows = measured.get(part, {}).get("rows", ())
+        if own := [x for x in rows if x["program"] == program]:
+            row = max(own, key=lambda x: x["messages"])
+            cells = {"Task": task, "Messages": _millions(row), "Time": f"{row['seconds']:.1f} s"}
+            table.append(cells | _compared(row, rows))
+    more = "See [Performance](docs/performance.md)."
+    return f"{_markdown(table)}\n\n{_origin(measured['transformation'])}. {more}"
 
 
 def _routing(timings: Sequence[Row]) -> list[Row]:
@@ -272,11 +278,11 @@ def _millions(row: Row) -> str:
 
 
 TABLES: Final[Mapping[str, tuple[str, Callable[[Sequence[Row]], Sequence[Row]]]]] = {
-    "headline": ("timings", _headline),
     "routing": ("timings", _routing),
     "commands": ("timings", _commands),
     "scale_out": ("scale_out", _scale_out),
     "transformation": ("transformation", _transformation),
+    "gateway": ("gateway", _transformation),
     "worker_memory": ("worker_memory", _worker_memory),
     "growth": ("growth", _growth),
     "daily": ("daily", _daily),

@@ -19,7 +19,7 @@ import lakes
 import publish
 from deltalake import DeltaTable
 from processes import TREE, Run, timed_process
-from publish import FLOOR, IMPORT, IN_CATALOG
+from publish import FLOOR, IMPORT, IN_CATALOG, WITH_HOPS
 
 ROUNDS: Final = {"spark": 2, "embedded": 5, "commands": 5}
 """The groups of programs, and the default number of rounds for each."""
@@ -70,7 +70,9 @@ def main() -> None:
         run_once(routing("embedded", work, small))
     if options.embedded:
         programs = [
-            y for x in (small, large) for y in (routing("embedded", work, x), floor(work, x))
+            y
+            for x in (small, large)
+            for y in (routing("embedded", work, x), routing(WITH_HOPS, work, x), floor(work, x))
         ]
         rows += in_turns(programs, options.embedded, checksums)
     if options.spark:
@@ -90,9 +92,8 @@ def routing(name: str, work: Path, messages: int) -> Program:
     if name == IN_CATALOG:
         program = str(Path(__file__).with_name("in_catalog.py"))
         return Program(name, [program], lake, messages, lakes.create_routing_tables)
-    return Program(
-        name, (*lakes.CLWL, "route", "--engine", name, "--json", "--lake"), lake, messages
-    )
+    options = ("--engine", "embedded", "--hops", "2") if name == WITH_HOPS else ("--engine", name)
+    return Program(name, (*lakes.CLWL, "route", *options, "--json", "--lake"), lake, messages)
 
 
 def floor(work: Path, messages: int) -> Program:

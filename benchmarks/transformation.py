@@ -192,8 +192,8 @@ def main() -> None:
     parser.add_argument("--publish", action="store_true", help="store the figures in the docs")
     parser.add_argument("--one-case", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
-    if options.gateway and (options.lake or options.publish):
-        parser.error("--gateway cannot be combined with --lake or --publish")
+    if options.gateway and options.lake:
+        parser.error("--gateway cannot be combined with --lake")
     if options.one_case:
         print(json.dumps(peak_memory(options.memory[0], options.busy[0], gateway=options.gateway)))
         return
@@ -207,7 +207,8 @@ def main() -> None:
         case = [__file__, "--one-case", "--memory", str(messages), "--busy", str(busy)]
         memory.append(timed_process(case + ["--gateway"] * options.gateway).output)
         print(json.dumps(memory[-1]), file=sys.stderr, flush=True)
-    document = {"transformation": times, "ratios": publish.ratios(times), "worker_memory": memory}
+    keys = ("gateway", "gateway_memory") if options.gateway else ("transformation", "worker_memory")
+    document = {keys[0]: times, "ratios": publish.ratios(times), keys[1]: memory}
     print(json.dumps(document, indent=1))
     if options.publish:
         publish.publish([document])
