@@ -92,7 +92,7 @@ class TimeSpan:
     def to_json(self) -> dict[str, str | None]:
         """Return `since` and `until` in ISO 8601."""
         limits = {"since": self.since, "until": self.until}
-        return {x: y and format_timestamp(y, "auto") for x, y in limits.items()}
+        return {x: format_timestamp(y) if y else None for x, y in limits.items()}
 
 
 ALL_TIME: Final = TimeSpan()

@@ -40,7 +40,9 @@ class CoveredPeriod:
     def to_json(self) -> dict[str, str | None]:
         """Return the value of a document's key `period`."""
         puts = {"first_put": self.first_put, "last_put": self.last_put}
-        times = self.span.to_json() | {x: y and format_timestamp(y) for x, y in puts.items()}
+        times = self.span.to_json() | {
+            x: format_timestamp(y) if y else None for x, y in puts.items()
+        }
         return times | ({"estimated_under": self.estimated_under} if self.estimated_under else {})
 
 
@@ -48,7 +50,8 @@ def covered_period(lake: Lake, table: str = OUTCOMES.name) -> CoveredPeriod:
     """Return a lake's period, with the first and last put that a table has in it."""
     bounds = (F.unix_micros(x(c.PUT_TIME)) for x in (F.min, F.max))
     (times,) = lake.read_or_empty(table).agg(*bounds).collect()
-    return CoveredPeriod(lake.span, *(None if x is None else from_epoch_micros(x) for x in times))
+    first, last = (None if x is None else from_epoch_micros(x) for x in times)
+    return CoveredPeriod(lake.span, first, last)
 
 
 def replayed_period(lake: Lake, snapshot_id: str | None) -> CoveredPeriod | None:

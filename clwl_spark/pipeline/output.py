@@ -256,7 +256,9 @@ def _indexed_columns(names: Sequence[str]) -> list[str]:
 
 def _delta_statistics(footer: pq.FileMetaData) -> dict[str, Any]:
     """Return a Parquet file's statistics for the Delta log, with the latest put_time rounded up."""
-    names, least, greatest, nulls = footer.schema.names, {}, {}, {}
+    least: dict[str, Any] = {}
+    greatest: dict[str, Any] = {}
+    names, nulls = footer.schema.names, {}
     groups = [x for x in map(footer.row_group, range(footer.num_row_groups)) if x.num_rows]
     for name in _indexed_columns(names):
         parts = [x.column(names.index(name)).statistics for x in groups]
@@ -264,7 +266,7 @@ def _delta_statistics(footer: pq.FileMetaData) -> dict[str, Any]:
             return {"numRecords": footer.num_rows}
         nulls[name] = sum(x.null_count for x in parts)
         # Parquet omits the bounds of very long strings.
-        bounds = [
+        bounds: list[tuple[Any, Any]] = [
             (x.min, x.max) if x.has_min_max else ("", "\U0010ffff") for x in parts if x.num_values
         ]
         if bounds:
