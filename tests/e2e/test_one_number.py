@@ -1,4 +1,8 @@
-"""Every surface gives the planted counts of the realistic week, for each day and for all of it."""
+"""Every surface gives the planted counts of the realistic week, for each day and for all of it.
+
+The report and the explorer are checked in tests/web/test_week.py, metrics in
+tests/commands/test_periods.py, gates in test_end_of_path.py, and `route` in test_daily_job.py.
+"""
 
 import json
 import re
@@ -39,7 +43,8 @@ def clwl(spark, week_lake, capsys):  # noqa: ARG001  (commands use the active se
 
 def in_duckdb(folder, script):
     tables = (x.parent for x in folder.glob("*/_delta_log"))
-    return duck({x.name: DeltaTable(x).to_pyarrow_dataset().to_table() for x in tables}).execute(script)
+    rows = {x.name: DeltaTable(x).to_pyarrow_dataset().to_table() for x in tables}
+    return duck(rows).execute(script)
 
 
 def views_script(capsys, **period):
