@@ -10,7 +10,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
-from functools import partial, reduce
+from functools import lru_cache, partial, reduce
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import unquote
@@ -52,6 +52,8 @@ from clwl_spark.tables.cells import with_valid_utf8
 from clwl_spark.tables.declare import to_arrow_schema
 
 _FEW_COMMITS: Final = 100
+_HASHES: Final = ("plan_id", "ending_id")
+"""Columns by which statistics cannot skip files."""
 _AN_ADD: Final = {"dataChange": True}
 
 
@@ -147,10 +149,25 @@ def read_selected(
     column, values = one_of
     if values is None:
         return read(None)
+    if column in _HASHES and isinstance(source, FileSystemDataset):
+        source = _files_with(source, column, values)
     try:
         return read(pc.field(column).isin(values))
     except pa.ArrowNotImplementedError:
         return read(pc.coalesce(pc.field(column)).isin(values))
+
+
+def _files_with(source: FileSystemDataset, column: str, values: pa.Array) -> Dataset:
+    """Return the files that have one of the values, by reading only that column."""
+    # Without the files' statistics, which Arrow would compare with every value.
+    files = [source.format.make_fragment(x, source.filesystem) for x in source.files]
+    batches = (
+        FileSystemDataset(files, source.schema, source.format)
+        .scanner(columns=[column])
+        .scan_batches()
+    )
+    found = {x.fragment.path for x in batches if pc.is_in(x.record_batch[0], values).true_count}
+    return _without_files(source, {*source.files} - found)
 
 
 def searchable(source: Dataset, column: str, values: Sequence[str]) -> Dataset:
@@ -457,8 +474,12 @@ def _group_by_schema(folder: str, sail_folder: str, names: Iterable[str]) -> lis
     """
     groups: dict[str, list[str]] = defaultdict(list)
     for name in names:
-        schema = pq.read_metadata(parquet_source(join_path(folder, name))).schema
-        types = [(x.name, str(x.type)) for x in schema.to_arrow_schema()]
-        paths = [schema.column(x).path for x in range(len(schema))]
-        groups[json.dumps([types, paths])].append(f"{sail_folder}/{name}")
+        groups[_file_layout(join_path(folder, name))].append(f"{sail_folder}/{name}")
     return list(groups.values())
+
+
+@lru_cache(maxsize=4096)  # Delta never changes a data file.
+def _file_layout(file: str) -> str:
+    schema = pq.read_metadata(parquet_source(file)).schema
+    types = [(x.name, str(x.type)) for x in schema.to_arrow_schema()]
+    return json.dumps([types, [schema.column(x).path for x in range(len(schema))]])

@@ -196,9 +196,10 @@ def cached_per_version(function: Callable[[DeltaTable], Fact]) -> Callable[[Delt
     @wraps(function)
     def cached(table: DeltaTable) -> Fact:
         results: dict[object, tuple[int, Fact]] = vars(table).setdefault("_clwl_facts", {})
-        version, entry = table.version(), results.get(function)
-        if entry is None or entry[0] != version:
-            entry = results[function] = (version, function(table))
+        with vars(table).setdefault("_clwl_lock", threading.RLock()):  # Threads share the work.
+            version, entry = table.version(), results.get(function)
+            if entry is None or entry[0] != version:
+                entry = results[function] = (version, function(table))
         return entry[1]
 
     return cached
