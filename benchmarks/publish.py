@@ -159,7 +159,7 @@ def _headline(measured: Measured) -> str:
         ("transformation", "cw.route", "`cw.route` on Spark, from Delta to Delta"),
         ("gateway", "cw.route", "`cw.route` on Spark, three hops through gateways, not written"),
         ("timings", "embedded", "`clwl route` on the embedded engine, with start-up"),
-        ("timings", WITH_HOPS, "The same with two hops"),
+        ("timings", WITH_HOPS, "The same with two hops, which writes three rows per message"),
     )
     table = []
     for part, program, task in tasks:

@@ -20,7 +20,8 @@ def timing(program, seconds):
 def test_tables_match_the_measurements():
     pages = "".join(x.read_text(encoding="utf-8") for x in (publish.PAGE, publish.README))
     assert publish.with_tables(pages, MEASURED) == pages
-    assert all(f"<!-- measured: {name} -->" in pages for name in publish.TABLES)
+    shown = {y for x, (y, _) in publish.TABLES.items() if f"<!-- measured: {x} -->" in pages}
+    assert shown == {*MEASURED}
 
 
 def test_a_new_measurement_replaces_only_its_own_part():
