@@ -4,7 +4,6 @@ from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime
-from functools import cached_property
 from typing import Any, Final
 
 from pyspark.sql import DataFrame, Window
@@ -108,16 +107,16 @@ class RunVerdict:
 class RoutedRun(RunSummary):
     """The counts of a run, and the verdict on the puts that it routed."""
 
-    @cached_property
+    @property
     def run(self) -> RunVerdict:
         """How the puts end. It is not a field, so that `asdict` still returns plain counts."""
-        return RunVerdict(outcomes=self.outcomes)
+        return vars(self).get("_run") or RunVerdict(outcomes=self.outcomes)
 
     @classmethod
     def of(cls, summary: RunSummary, run: RunVerdict) -> "RoutedRun":
         """Add a verdict to a run's counts."""
         routed = cls(**asdict(summary))
-        vars(routed)["run"] = run
+        vars(routed)["_run"] = run
         return routed
 
     @property

@@ -33,14 +33,17 @@ def counts(document):
     return document["verdict"], {x["disposition"]: x["messages"] for x in document["dispositions"]}
 
 
-@pytest.mark.parametrize(
-    "engine",
-    [
-        pytest.param("embedded", marks=pytest.mark.core),
-        pytest.param("spark", marks=pytest.mark.spark),
-    ],
-)
-def test_a_late_file_has_its_own_verdict(engine, lake, put, capsys):
+@pytest.mark.core
+def test_a_late_file_has_its_own_verdict(lake, put, capsys):
+    check_late_file("embedded", lake, put, capsys)
+
+
+@pytest.mark.spark
+def test_a_late_file_has_its_own_verdict_on_spark(lake, put, capsys):
+    check_late_file("spark", lake, put, capsys)
+
+
+def check_late_file(engine, lake, put, capsys):
     put("TYPO", 1, 3, 5)
     first = lake.route(hops=2)
     assert (first.engine, first.verdict) == (engine, "harm")
