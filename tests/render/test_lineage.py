@@ -21,9 +21,9 @@ TOLD = ("--set", "lineage=true", "--quiet")
 def events(tmp_path, monkeypatch):
     """What was told since it was last asked, in order."""
     file = tmp_path / "events.json"
-    transport = {"type": "file", "log_file_path": str(file), "append": True}
+    transport = {"type": "file", "log_file_path": str(file), "append": "true"}
     for name, value in transport.items():
-        monkeypatch.setenv(f"OPENLINEAGE__TRANSPORT__{name.upper()}", str(value).lower())
+        monkeypatch.setenv(f"OPENLINEAGE__TRANSPORT__{name.upper()}", value)
 
     def read():
         found = [json.loads(x) for x in file.read_text().splitlines()] if file.exists() else []
