@@ -1,6 +1,5 @@
 """Fill a lake with the sample cluster, a day of its traffic, and a change that has a mistake."""
 
-from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Final
@@ -13,9 +12,10 @@ from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.ledger.run_record import RunSummary
-from clwl_spark.pipeline.route_lake import route_lake
+from clwl_spark.pipeline.maintenance.restate import route_with_hops
 from clwl_spark.pipeline.snapshots.ingest import IngestSettings, IngestSummary, ingest
 from clwl_spark.pipeline.snapshots.listing import unchecked_snapshots
+from clwl_spark.routing.options import route_options
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.store.lake import Lake
@@ -64,11 +64,12 @@ def build_demo_lake(
     for name in unchecked_snapshots(lake):
         validate_snapshot(lake, name)
     settings = context.settings.model_copy(update={"state_partitions": _STATE_PARTITIONS})
-    routed = route_lake(replace(context, settings=settings), _HOPS)
+    # Some sample puts are invalid on purpose, so the warnings of `clwl route` are not wanted.
+    routed = route_with_hops(lake, route_options(settings), _HOPS, progress)
     progress("gates", 0, 1)
     night = _check_night(lake, samples / "change" / NIGHT_SCRIPT)
     progress("gates", 1, 1)
-    return ingested, routed.summary, night
+    return ingested, routed, night
 
 
 def _check_is_demo(lake: Lake) -> None:

@@ -4,6 +4,7 @@ import gc
 import subprocess
 import sys
 from contextlib import contextmanager
+from types import SimpleNamespace
 
 import pytest
 from pyspark.sql import SparkSession
@@ -62,7 +63,7 @@ def sessions(monkeypatch):
     @contextmanager
     def started(*_):
         told.append("started")
-        yield f"session {len(told)}"
+        yield SimpleNamespace(number=len(told))
         told.append("ended")
 
     monkeypatch.setattr(SparkSession, "getActiveSession", lambda: None)
@@ -78,7 +79,7 @@ def test_a_folder_that_is_not_there_starts_no_session(sessions, tmp_path):
 
 def test_a_session_that_was_started_ends_with_the_block_and_not_before(sessions, tmp_path):
     with cw.lake(tmp_path) as lake:
-        assert lake.tables.spark == "session 1"
+        assert lake.tables.spark.number == 1
         other = cw.lake(tmp_path)
         del other
         gc.collect()
@@ -89,8 +90,9 @@ def test_a_session_that_was_started_ends_with_the_block_and_not_before(sessions,
 
 
 def test_a_session_that_is_given_goes_on(sessions, tmp_path):
-    with cw.lake(tmp_path, spark="mine") as lake:
-        assert lake.tables.spark == "mine"
+    mine = SimpleNamespace()
+    with cw.lake(tmp_path, spark=mine) as lake:
+        assert lake.tables.spark is mine
     assert sessions == []
 
 
