@@ -13,7 +13,6 @@ from typing import Any, Final, ParamSpec, TypedDict, TypeVar, Unpack, get_args, 
 from clwl_spark.errors import UsageError, did_you_mean
 from clwl_spark.filesystem.locations import local_path
 from clwl_spark.settings import Settings, read_settings
-from clwl_spark.time_options import TimeOption
 
 Paths = str | Path | Sequence[str | Path]
 Names = str | Sequence[str]
@@ -173,8 +172,8 @@ class ReviewOptions(TypedDict, total=False):
     allow_unknown: bool
     assertions: Paths
     traffic: Paths
-    since: TimeOption
-    until: TimeOption
+    since: str | datetime
+    until: str | datetime
     junit: str | Path
     exit_function: str
     observer: str
