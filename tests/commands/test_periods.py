@@ -76,3 +76,9 @@ def test_an_empty_period_gives_no_all_clear(lake, capsys):
     assert (found["verdict"], found["period"]["first_put"]) == ("unknown", None)
     assert main([*command, "--from=Z1A1", "--object=Q"]) == 2
     assert lake.insights(since="2027-01-01").verdict == "unknown"
+
+
+def test_a_priority_that_prefers_a_queue_manager_to_its_aliases_is_no_finding(lake):
+    found = lake.diagnose(since="2026-03-08").to_json()
+    assert found["verdict"] == "ok"
+    assert "Z1.Z1A1" not in [x["object"] for x in found["causes"]]
