@@ -90,6 +90,8 @@ def run_questions(context: Context, questions: Sequence[Question], limit: int) -
             notes = [note.strip()] if question in reading_hops else []
             if "dispositions_per_hour" in question.sql:
                 notes.append(running.unconfirmed_note(frames))
+            if question.name == "unread-queues":
+                notes.append(running.readers_note(context.lake, context.routed_rule_set))
             results.append(replace(result, note=" ".join(filter(None, notes))))
         context.progress("questions", len(questions), len(questions))
     return results

@@ -27,6 +27,10 @@ _NOT_FOLLOWED: Final = """SELECT
 FROM hop_coverage"""
 _UNCONFIRMED: Final = """SELECT sum(messages) FROM dispositions_per_hour
 WHERE disposition IN ('unknown', 'rejected')"""
+_WITHOUT_STATUS: Final = """SELECT sum(d.messages) FROM dispositions_per_hour AS d
+LEFT ANTI JOIN queue_status AS s
+  ON s.snapshot_id = d.snapshot_id AND s.qmgr = d.final_qmgr AND s.ipprocs IS NOT NULL
+WHERE d.disposition = 'delivered'"""
 _USUAL: Final = {"whole_paths": True, "is_expected": False}
 """Columns that only mark exceptions, with their usual value."""
 _IN_UTC: Final = {"spark.sql.session.timeZone": "UTC"}
@@ -113,4 +117,16 @@ def unconfirmed_note(sources: NamedFrames) -> str:
     return (
         f"{format_amount(messages)} of the messages were rejected or have an unknown end, so they "
         "are not counted as failures. `clwl report` shows why."
+    )
+
+
+def readers_note(lake: Lake, get_rule_set: Callable[[], RuleSet]) -> str:
+    """Return a warning of the messages whose queue managers have no status of readers, or ""."""
+    with open_views(lake, [_WITHOUT_STATUS], get_rule_set) as sources:
+        ((messages,),) = sources.query(_WITHOUT_STATUS).collect()
+    if not messages:
+        return ""
+    return (
+        f"It is not known whether {format_amount(messages)} of the messages have a reader. Ingest "
+        "the output of DISPLAY QSTATUS(*) ALL from each queue manager that hosts queues."
     )
