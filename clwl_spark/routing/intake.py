@@ -144,11 +144,6 @@ def _reject_cell(column: str, put_time: Column) -> Column:
     return F.make_valid_utf8(cells) if column in _STRING_COLUMNS else cells
 
 
-def distinct_requests(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataFrame:
-    """Return the distinct puts (snapshot, sender, target) of valid messages, with plan_id."""
-    return deduplicate_requests(routable_requests(messages, refs))
-
-
 def routable_requests(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataFrame:
     """Select the snapshot, sender and target columns of each message that passes validation."""
     return valid_messages(messages, refs).select(*REQUEST)
@@ -161,16 +156,6 @@ def valid_messages(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataFram
         # A filter that is pushed down repeats the normalization for every rule. This stops it.
         rows = rows.withColumn(c.ERROR, F.explode(F.array(c.ERROR)))
     return rows.where(F.col(c.ERROR).isNull())
-
-
-def deduplicate_requests(routable: DataFrame) -> DataFrame:
-    """Reduce puts to the distinct (snapshot, sender, target), and add their plan_id.
-
-    This groups and counts instead of calling `distinct`, because Spark uses its fast hash map only
-    for aggregates. That takes little more than half the time.
-    """
-    requests = routable.groupBy(*REQUEST).count()
-    return requests.where("count > 0").select(plan_id().alias(c.PLAN_ID), *REQUEST)
 
 
 def _first_error(messages: DataFrame) -> Column:

@@ -56,7 +56,12 @@ class Found:
     def __init__(self, world, known, requests):
         self.requests = requests
         looking = LookupContext(
-            known, world.topology, Edition(2), is_onward=False, materialize=inline
+            known,
+            world.topology,
+            Edition(2),
+            is_onward=False,
+            materialize=inline,
+            dynamic_prefixes=(),
         )
         met = _LOOKUPS[ObjectType(requests[0].object_type)](world.asked(requests), looking)
         self.resolved, self.candidates = met.resolved.collect(), met.candidates.collect()

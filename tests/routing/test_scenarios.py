@@ -14,11 +14,12 @@ from scenario_files import START, TABLES, Line, Scenario, counted, read_scenario
 from worlds import frame
 
 from clwl_spark.planning.facts import build_facts_from_frames
+from clwl_spark.planning.plan_ids import plan_id
 from clwl_spark.planning.plans import Planner, RuleSet
 from clwl_spark.routing.bindings import BindingRules
 from clwl_spark.routing.blocks import KIND_FACTS, KIND_MESSAGES, pack_blocks
 from clwl_spark.routing.bucket import Bucket
-from clwl_spark.routing.intake import distinct_requests, select_block_columns
+from clwl_spark.routing.intake import routable_requests, select_block_columns
 from clwl_spark.routing.output import ANSWERS, DATA, KIND_OUTCOMES, ResultReader, RoutedBlock
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.table_source import MemoryTables
@@ -44,7 +45,8 @@ class Scenarios:
         )
         tables = MemoryTables(spark, {name: self.table(spark, name).toArrow() for name in TABLES})
         topology = read_topology(tables, [x.name for x in self.all])
-        requests = distinct_requests(messages, self.refs).localCheckpoint()
+        distinct = routable_requests(messages, self.refs).distinct()
+        requests = distinct.select(plan_id().alias("plan_id"), "*").localCheckpoint()
         made = Planner(topology, RuleSet(), lambda x: x.localCheckpoint()).plan(requests)
         found = build_facts_from_frames(made.plans, made.candidates, topology)
         self.facts = {row["qmgr"]: row["facts"] for row in found.collect()}

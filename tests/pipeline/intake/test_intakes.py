@@ -26,7 +26,7 @@ from clwl_spark.pipeline.intake.by_arrow import (
     routable_request_numbers,
     routing_keys,
 )
-from clwl_spark.routing.intake import distinct_requests, select_block_columns
+from clwl_spark.routing.intake import routable_requests, select_block_columns
 from clwl_spark.routing.reject_rules import REJECT_RULES, RejectCondition, RejectRule
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.store.commits import DataFile, commit_files, why_unreadable
@@ -164,7 +164,7 @@ def _by_frames(messages: DataFrame) -> tuple[list[tuple[Any, ...]], set[Any]]:
     """The same by Spark's functions."""
     error = F.get_json_object("reject", "$.error").alias("error")
     found = select_block_columns(messages, PINS).select(*KEYS, error).toArrow()
-    asked = distinct_requests(messages, PINS).drop("plan_id").toArrow().to_pylist()
+    asked = routable_requests(messages, PINS).distinct().toArrow().to_pylist()
     return _rows(found, "error"), {tuple(x.values()) for x in asked}
 
 
