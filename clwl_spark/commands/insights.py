@@ -68,9 +68,8 @@ def run(context: Context, options: InsightsOptions) -> InsightsResult:
     context.progress("requests", 0, 1)
     views = count_view_mismatches(lake, snapshot_id)
     findings = find_insights(count_lake_traffic(lake, snapshot_id), topology, rule_set, views)
-    dispositions = expected_dispositions(
-        Paths(open_network(lake, snapshot_id), rule_set), count_puts(lake)
-    )
+    paths = Paths(open_network(lake, snapshot_id), rule_set)
+    dispositions = expected_dispositions(paths, count_puts(lake, paths))
     context.progress("requests", 1, 1)
     return InsightsResult(snapshot_id, rule_set.algorithm, findings, dispositions)
 

@@ -40,6 +40,9 @@ FEW_NAMES: Final = 100
 """Up to this many puts with one placeholder are planned by name. That costs next to nothing, and
 the explanation of a misspelled name can then suggest the right one."""
 COUNT: Final = "count"
+LEAST: Final = "least_value"
+GREATEST: Final = "greatest_value"
+_AGGREGATES: Final = {COUNT: "sum", LEAST: "min", GREATEST: "max"}
 REQUEST_SCHEMA: Final = ROUTE_PLANS.arrow(REQUEST)
 OTHER_SENDER: Final = "<sender>"
 """In a stream's plans, it stands for every queue manager that the snapshots do not mention."""
@@ -144,9 +147,10 @@ def _choose(classes: NameClasses, rows: pa.Table) -> DistinctPuts:
 
 
 def _summed(rows: pa.Table) -> pa.Table:
-    keys = [x for x in rows.column_names if x != COUNT]
-    totals = rows.group_by(keys, use_threads=False).aggregate([(COUNT, "sum")])
-    return totals.rename_columns([*keys, COUNT]).select(rows.column_names)
+    values = {x: y for x, y in _AGGREGATES.items() if x in rows.column_names}
+    keys = [x for x in rows.column_names if x not in values]
+    totals = rows.group_by(keys, use_threads=False).aggregate([*values.items()])
+    return totals.rename_columns([*keys, *values]).select(rows.column_names)
 
 
 @dataclass(frozen=True, slots=True)

@@ -29,6 +29,7 @@ from clwl_spark.render.diagrams import MAX_NODES, ending_state, path_diagram
 from clwl_spark.render.flow_map import FlowMap, Selection, all_flows, flows_of_cause, sample_puts
 from clwl_spark.render.report.history import MAX_ROUTED_NODES
 from clwl_spark.render.report.traffic import period_history
+from clwl_spark.routing.class_counts import merged_by_class
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.views import check_qmgr
 from clwl_spark.tables import columns as c
@@ -94,14 +95,15 @@ def put_path(context: Context, options: TraceOptions, changes: Sequence[str] = (
     stored = snapshot_paths(context, options.snapshot)
     paths = snapshot_paths(context, options.snapshot, changes) if changes else stored
     check_qmgr(put.qmgr, paths.network.defined, paths.network.snapshot_id)
-    recorded = recorded_puts(context)
-    of_sender = (x for x in recorded if x.qmgr == put.qmgr)
+    of_sender = (x for x in recorded_puts(context) if x.qmgr == put.qmgr)
     flows = paths.flows(
         [put, *(x for x in of_sender if replace(put, bind=x.bind, length=x.length) == x)]
     )
     flow = flows[put]
     hosts = {x.qmgr for x in flow.eventual if x.has_arrived and not flow.is_publication}
-    answers = stored.flows(x for x in recorded if x.qmgr in hosts and x.object_qmgr)
+    answers = stored.flows(
+        x for x in recorded_puts(context, stored) if x.qmgr in hosts and x.object_qmgr
+    )
     reply_queues = {
         (x.object_name, x.object_qmgr)
         for x, answer in answers.items()
@@ -193,7 +195,8 @@ def find_dependents(
         possible: follow every put that the definitions allow, and not only the recorded ones.
             This is also done if no recorded put uses the object.
     """
-    paths, recorded = snapshot_paths(context, snapshot), recorded_puts(context)
+    paths = snapshot_paths(context, snapshot)
+    recorded = recorded_puts(context, paths)
     flows, possible, not_followed = flows_through(paths, recorded, kind, name, possible=possible)
     effects = (
         _outage_effects(paths, flows, Outage(_OUTAGES[kind], name)) if kind in _OUTAGES else {}
@@ -274,11 +277,17 @@ def draw_flows(
 
     def draw() -> FlowMap:
         paths = snapshot_paths(context, snapshot_id)
-        traffic = paths.merged_by_persistence(recorded_puts(context, by_persistence=True))
         if not change:
+            traffic = paths.merged_by_persistence(
+                recorded_puts(context, paths, by_persistence=True)
+            )
             selection = _select_flows(context, paths, traffic, kind, name)
             return FlowMap.of(paths, selection, (), queue, max_nodes)
         _, effect = apply_proposal(context, Proposal(change, snapshot=snapshot_id))
+        named = recorded_puts(context, by_persistence=True)
+        traffic = paths.merged_by_persistence(
+            merged_by_class(named, paths, effect.changed.snapshot)
+        )
         if kind:
             selection = _select_flows(context, paths, traffic, kind, name)
             weights, left_out = {x.put: y for x, y in selection.flows}, selection.not_followed

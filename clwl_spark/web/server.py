@@ -89,11 +89,11 @@ def _warm_up(context: Context) -> None:
     """Fill the web server's caches with typical queries on the latest snapshot; ignore errors."""
     with suppress(Exception):  # a request that meets the same problem reports it
         estate_map(context)
-        if whole_path_traffic(context).first_hops.outcomes == 0 and recorded_puts(
-            context, by_persistence=True
-        ):
+        paths = snapshot_paths(context, None)
+        recorded = recorded_puts(context, paths)
+        if whole_path_traffic(context).first_hops.outcomes == 0 and recorded:
             draw_flows(context)
-        snapshot_paths(context, None).explore(recorded_puts(context))
+        paths.explore(recorded)
         qmgr = next(iter(snapshot_inventory(context, None).receivers))
         explain.run(context, explain.ExplainOptions(qmgr, "SYSTEM.DEFAULT.LOCAL.QUEUE"))
         what_if.run(

@@ -34,6 +34,7 @@ from clwl_spark.pipeline.context import TRAFFIC_TABLES, Context
 from clwl_spark.pipeline.covered_period import covered_period
 from clwl_spark.pipeline.files import FILES_SNAPSHOT_ID
 from clwl_spark.pipeline.snapshots.ingest import snapshot_tables
+from clwl_spark.routing.class_counts import merged_by_class
 from clwl_spark.routing.options import route_options
 from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
@@ -112,7 +113,7 @@ def examine_estate(
             f"{did_you_mean(put_to_explain.qmgr, network.defined)}{hint}"
         )
     recorded, history = puts_and_history(context.lake, paths, is_edited=bool(files.readings))
-    traffic = recorded + in_files
+    traffic = recorded + Counter(merged_by_class(in_files, paths))
     guesses = Guesses(files.guessed, () if observer else unconfirmed_names(files.readings))
     put_to_explain = put_to_explain and _with_usual_bind(put_to_explain, traffic)
     found = _diagnose_unranked(paths, traffic, put_to_explain, history)

@@ -20,11 +20,15 @@ from clwl_spark.mq.vocabulary import Bind, Disposition, ObjectType
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.model import Ending, Put
-from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.context import TRAFFIC_TABLES, Context
 from clwl_spark.pipeline.hops.dispositions import count_dispositions
+from clwl_spark.routing.class_counts import Collect, by_class
+from clwl_spark.routing.classes import COUNT, GREATEST
 from clwl_spark.routing.intake import valid_messages
+from clwl_spark.routing.state import as_tuples
 from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
+from clwl_spark.spark.frames import to_arrow
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, OUTCOMES, SNAPSHOTS, STATUS_EVENTS
 from clwl_spark.tables import columns as c
@@ -39,28 +43,34 @@ _WARNINGS: Final = (0, 2049, 2104)
 """Reason codes of puts that succeed."""
 
 
-def count_puts(lake: TableSource, *, by_persistence: bool = True) -> Counter[Put]:
+def count_puts(
+    lake: TableSource, paths: Paths | None = None, *, by_persistence: bool = True
+) -> Counter[Put]:
     """Count a lake's valid messages by sender, target, put options and size class.
 
-    A size class spans a factor of 16, and is represented by its longest message.
+    A size class spans a factor of 16, and is represented by its longest message. Many names that
+    `paths` treats alike, such as dynamic queues, are counted as one.
     """
     if not lake.exists(MESSAGES.name):
         return Counter()
     messages = _valid_messages(lake).withColumn(_PART, F.lit("all"))
-    return _count_parts(messages, by_persistence=by_persistence)["all"]
+    collect = by_class(paths.network.snapshot, paths.rule_set) if paths else to_arrow
+    return _count_parts(messages, collect, by_persistence=by_persistence)["all"]
 
 
 def _valid_messages(lake: TableSource) -> DataFrame:
     return valid_messages(lake.read(MESSAGES.name), [SnapshotRef("any", _EVER)])
 
 
-def _count_parts(messages: DataFrame, *, by_persistence: bool = True) -> dict[str, Counter[Put]]:
+def _count_parts(
+    messages: DataFrame, collect: Collect, *, by_persistence: bool = True
+) -> dict[str, Counter[Put]]:
     """Count messages as `count_puts` does, for each value of their column `part`."""
     length = F.greatest(F.coalesce(c.MSG_LENGTH, F.lit(0)), F.lit(0))
     size = F.floor(F.log2(length.cast("double") + 1) / 4).alias("size")
     groups = messages.groupBy(_PART, *REQUEST, c.BIND, c.PERSISTENT, size)
-    rows, counts = groups.agg(F.max(length), F.count("*")).collect(), []
-    for part, *request, bind, persistent, _, longest, count in rows:
+    rows, counts = collect(groups.agg(F.max(length).alias(GREATEST), F.count("*").alias(COUNT))), []
+    for part, *request, bind, persistent, _, longest, count in as_tuples(rows):
         put = Put.of(Request(*request), bind or Bind.AS_Q_DEF.value, longest)
         put = replace(put, is_persistent=persistent is not False or not by_persistence)
         counts.append((put, part, count))
@@ -88,7 +98,7 @@ def puts_and_history(lake: Lake, paths: Paths, *, is_edited: bool) -> tuple[Coun
     None were if the snapshot `is_edited` by the user's files.
     """
     if is_edited or not lake.exists(MESSAGES.name):
-        puts = count_puts(lake)
+        puts = count_puts(lake, paths)
         return puts, History(other_times=puts)
     snapshot_id, messages = paths.network.snapshot_id, _valid_messages(lake)
     is_own = is_under(lake, snapshot_id)
@@ -100,10 +110,13 @@ def puts_and_history(lake: Lake, paths: Paths, *, is_edited: bool) -> tuple[Coun
         ranges = lake.read(OUTCOMES.name).where(is_routed).groupBy(c.QMGR).agg(*bounds)
         messages = ranges.join(messages, c.QMGR, "right")
         part = part.when(F.col(c.PUT_SEQ).between(F.col("lowest"), F.col("highest")), "routed")
-    parts = _count_parts(messages.withColumn(_PART, part.otherwise("not routed")))
+    collect = by_class(paths.network.snapshot, paths.rule_set)
+    parts = _count_parts(messages.withColumn(_PART, part.otherwise("not routed")), collect)
     endings: dict[Ending, list[tuple[Put, float]]] = defaultdict(list)
     if parts["routed"]:
-        for x in count_dispositions(lake, paths.rule_set, is_routed, lambda _: paths).counts:
+        for x in count_dispositions(
+            lake, paths.rule_set, is_routed, lambda _: paths, collect
+        ).counts:
             if x.messages and (x.ending.is_harm or x.ending.disposition == Disposition.NO_READER):
                 endings[x.ending].append((x.put or Put(x.ending.qmgr, ""), x.messages))
     return sum(parts.values(), Counter()), History(parts["other times"], parts["routed"], endings)
@@ -158,7 +171,10 @@ def event_findings(files: Sequence["LoadFile"]) -> Iterator[Finding]:
     return (status_finding([x]) for x in latest.values() if x[c.STATUS] in DOWN_STATUSES)
 
 
-def recorded_puts(context: Context, *, by_persistence: bool = False) -> Counter[Put]:
-    """Count a lake's messages, routed or not, by sender, target and put options. It is cached."""
-    count = partial(count_puts, context.source, by_persistence=by_persistence)
-    return context.cached(("puts", by_persistence), [MESSAGES.name], count)
+def recorded_puts(
+    context: Context, paths: Paths | None = None, *, by_persistence: bool = False
+) -> Counter[Put]:
+    """Return `count_puts` of a lake, cached. `paths` must be those of a stored snapshot."""
+    count = partial(count_puts, context.source, paths, by_persistence=by_persistence)
+    key = ("puts", by_persistence, paths and (paths.network.snapshot_id, context.settings.exit))
+    return context.cached(key, TRAFFIC_TABLES, count)

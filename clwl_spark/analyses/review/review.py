@@ -31,6 +31,7 @@ from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, entry_points
 from clwl_spark.paths.verdicts import Verdict, describe_assumptions
 from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.class_counts import merged_by_class
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES
 from clwl_spark.tables import columns as c
 from clwl_spark.text.lists import join_names
@@ -104,11 +105,12 @@ def review_change(
     Channels, commands, assertions and quality gates are checked too. Pass `effect` if some paths
     are computed already. `only` limits the review to those puts.
     """
-    before, after, traffic = change.before, change.after, criteria.traffic
+    before, after = change.before, change.after
     edits = edits_between(
         before.snapshot, after.snapshot, change.statements, is_scripted=change.is_scripted
     )
     effect = effect or Effect(Paths(before, criteria.rule_set), after)
+    traffic = merged_by_class(criteria.traffic, effect.before, after.snapshot)
     is_small = not criteria.only_verdict and (
         len(before.defined) * before.snapshot.select(QUEUES.name).num_rows <= _SMALL_ESTATE
     )
@@ -117,8 +119,7 @@ def review_change(
         puts += entry_points(before) if is_small else ()
         comparison = effect.comparison({x: traffic.get(x, 0.0) for x in puts})
     blame = Blame(edits, (before, after))
-    senders = frozenset(x.qmgr for x in traffic)
-    flows = FlowReview(effect, blame, senders, not criteria.only_verdict)
+    flows = FlowReview(effect, blame, frozenset(x.qmgr for x in traffic), not criteria.only_verdict)
     concerns = [*flows.concerns(comparison.changes), *change.concerns]
     affected = [x for x in comparison.changes if x.before is not x.after]
     faults, unused = NewFaults(effect, affected, edits, blame), change.new_qmgrs

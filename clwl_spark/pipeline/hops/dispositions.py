@@ -8,7 +8,7 @@ lake stores only the plans of first puts, so later hops are planned again when t
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Final, NamedTuple
 
 from pyspark.sql import Column, DataFrame
@@ -29,6 +29,8 @@ from clwl_spark.paths.verdicts import (
 )
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.class_counts import Collect
+from clwl_spark.routing.classes import COUNT
 from clwl_spark.routing.hops import (
     OPTIONS,
     FollowedHop,
@@ -39,6 +41,7 @@ from clwl_spark.routing.hops import (
     timeline_heads,
 )
 from clwl_spark.routing.legs import CUT_OFF_CAUSES, NO_STATUS
+from clwl_spark.routing.state import as_tuples
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.views import read_topology
@@ -128,7 +131,7 @@ class EndingCount(NamedTuple):
     """The messages, or copies, of one snapshot that end in one way.
 
     Attributes:
-        put: their first put; None for messages that arrive or were not routed.
+        put: their first put, if it was asked for and the messages are not simply delivered.
         messages: how many; 0 if `ending` is only a doubt about their path.
     """
 
@@ -288,7 +291,7 @@ def completed_tables(
     """
     outcomes, hops = _selected(lake, condition)
     endings = lake.read_or_empty(HOP_ENDINGS.name)
-    if not (missing := _unfollowed_snapshots(outcomes, _group_hops(hops, by_ending=False))):
+    if not (missing := _unfollowed_snapshots(outcomes, _group_hops(hops))):
         return hops, endings
     rows, new = _estimate(lake, paths_of or paths_by_snapshot(lake, rule_set), outcomes, missing)
     more = frame_from_rows(lake.spark, new, HOP_ENDINGS.schema)
@@ -329,19 +332,33 @@ class _HopGroup(NamedTuple):
     hop: int
     ends: str | None
     is_recent: bool
+    ending_id: int | None
     rows: int
-    ending_id: int | None = None
-    plan_id: int | None = None
+    put: Put | None = None
 
 
-def _group_hops(hops: DataFrame, *, by_ending: bool = True) -> list[_HopGroup]:
-    is_plain = F.col(j.DISPOSITION).isNull() | (F.col(j.DISPOSITION) == Disposition.DELIVERED.value)
-    plan = F.when(~is_plain, F.col(j.FIRST_PLAN_ID)).alias(c.PLAN_ID)
+def _hop_counts(hops: DataFrame, *keys: Column) -> DataFrame:
     is_recent = F.col(j.FIRST_PLAN_ID).isNotNull().alias("is_recent")
-    ending = (F.col(j.ENDING_ID), plan) if by_ending else ()
-    groups = hops.groupBy(c.SNAPSHOT_ID, j.HOP, j.ENDS, is_recent, *ending)
-    rows = to_arrow(groups.agg(F.count(F.lit(1)).alias("rows")))
-    return [_HopGroup(**x) for x in rows.to_pylist()]
+    groups = hops.groupBy(c.SNAPSHOT_ID, j.HOP, j.ENDS, is_recent, j.ENDING_ID, *keys)
+    return groups.agg(F.count(F.lit(1)).alias(COUNT))
+
+
+def _group_hops(hops: DataFrame) -> list[_HopGroup]:
+    return [_HopGroup(*x) for x in as_tuples(to_arrow(_hop_counts(hops)))]
+
+
+def _group_hops_by_put(lake: Lake, collect: Collect, hops: DataFrame) -> list[_HopGroup]:
+    """Group hops, and divide those that end in a problem by their first put."""
+    plan = F.when(F.col(j.DISPOSITION) != Disposition.DELIVERED.value, F.col(j.FIRST_PLAN_ID))
+    counts = _hop_counts(hops, plan.alias(c.PLAN_ID))
+    names = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA, c.OBJECT_TYPE)
+    plans = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, *names)
+    own = [x for x in counts.columns if x != c.PLAN_ID]
+    rows = counts.join(plans, c.PLAN_ID, "left").select(
+        *own, *(F.coalesce(x, F.lit("")).alias(x) for x in names)
+    )
+    parts = ((x[: len(own)], Put(*x[len(own) :])) for x in as_tuples(collect(rows)))
+    return [_HopGroup._make((*x, put if put.qmgr else None)) for x, put in parts]
 
 
 def _unfollowed_snapshots(outcomes: DataFrame, hops: Sequence[_HopGroup]) -> list[str]:
@@ -361,9 +378,13 @@ def count_dispositions(
     rule_set: RuleSet,
     condition: Column | None = None,
     paths_of: OpenPaths | None = None,
+    by_put: Collect | None = None,
 ) -> DispositionCounts:
-    """Count the lake's routed messages by where they end up, estimating unrouted later hops."""
-    return count_outcome_endings(lake, rule_set, *_selected(lake, condition), paths_of)
+    """Count the lake's routed messages by where they end up, estimating unrouted later hops.
+
+    With `by_put`, which collects the groups, each count of a problem also has its first put.
+    """
+    return count_outcome_endings(lake, rule_set, *_selected(lake, condition), paths_of, by_put)
 
 
 def count_outcome_endings(
@@ -372,14 +393,16 @@ def count_outcome_endings(
     outcomes: DataFrame,
     hops: DataFrame,
     paths_of: OpenPaths | None = None,
+    by_put: Collect | None = None,
 ) -> DispositionCounts:
     """Count some outcomes by where they end up, given those of their hops that are stored."""
-    stored = _group_hops(hops)
+    group = partial(_group_hops_by_put, lake, by_put) if by_put else _group_hops
+    stored = group(hops)
     if not (missing := _unfollowed_snapshots(outcomes, stored)):
         return _with_endings(lake, stored)
     rows, new = _estimate(lake, paths_of or paths_by_snapshot(lake, rule_set), outcomes, missing)
     estimated = {*missing}
-    groups = [x for x in stored if (x.snapshot_id or "") not in estimated] + _group_hops(rows)
+    groups = [x for x in stored if (x.snapshot_id or "") not in estimated] + group(rows)
     return replace(_with_endings(lake, groups, new), by_hop=_by_hop(stored))
 
 
@@ -398,30 +421,25 @@ def _by_hop(groups: Sequence[_HopGroup]) -> Counter[tuple[int, str | None]]:
 def _with_endings(
     lake: Lake, groups: Sequence[_HopGroup], unstored: Sequence[Row] = ()
 ) -> DispositionCounts:
-    """Look up the endings and first puts of grouped hops."""
-
-    def lookup(table: str, key: str, names: Sequence[str] = ()) -> list[Row]:
-        ids = [*{getattr(x, key) for x in groups} - {None}]
-        return lake.in_memory(table, key, ids, names=names).to_pylist() if ids else []
-
+    """Look up the endings of grouped hops."""
+    ids = [*{x.ending_id for x in groups if x.ending_id is not None}]
+    stored = lake.rows(HOP_ENDINGS.name, j.ENDING_ID, ids) if ids else []
     endings: dict[int, dict[int, Row]] = defaultdict(dict)
-    for row in (*lookup(HOP_ENDINGS.name, j.ENDING_ID), *unstored):
+    for row in (*stored, *unstored):
         endings[row[j.ENDING_ID]][row[j.ORDINAL]] = row
-    names = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA, c.OBJECT_TYPE)
-    plans = lookup(ROUTE_PLANS.name, c.PLAN_ID, (c.PLAN_ID, *names))
-    puts = {x[c.PLAN_ID]: Put(*(x[y] for y in names)) for x in plans}
-    sums: Counter[tuple[str, int, int, int]] = Counter()
+    sums: Counter[tuple[str, int, int, Put | None]] = Counter()
     for x in groups:
         for ordinal, row in endings.get(x.ending_id or 0, {}).items():
             # A cut-off no longer counts once a later run has followed more hops.
             if x.ends or row[j.SUBSCRIPTION] or row[j.CAUSE] not in CUT_OFF_CAUSES:
-                sums[x.snapshot_id or "", row[j.ENDING_ID], ordinal, x.plan_id or 0] += x.rows
+                sums[x.snapshot_id or "", row[j.ENDING_ID], ordinal, x.put] += x.rows
     counts, is_expected = [], False
-    for (snapshot_id, ending_id, ordinal, plan_id), rows in sorted(sums.items()):
+    ordered = sorted(sums.items(), key=lambda x: (*x[0][:3], x[0][3] or Put("", "")))
+    for (snapshot_id, ending_id, ordinal, put), rows in ordered:
         row = endings[ending_id][ordinal]
         values = {name: row[column] for name, column in j.ENDING_COLUMNS.items()}
         values["diagnosis"] = (values.pop("detail"), values.pop("fix"))
         ending = Ending(Disposition(values.pop(j.DISPOSITION)), **values)
-        counts.append(EndingCount(snapshot_id, ending, puts.get(plan_id), rows * row[j.COPIES]))
+        counts.append(EndingCount(snapshot_id, ending, put, rows * row[j.COPIES]))
         is_expected |= row[j.IS_EXPECTED]
     return DispositionCounts(counts, is_expected, by_hop=_by_hop(groups))

@@ -14,10 +14,16 @@ from clwl_spark.pipeline.hops.dispositions import (
 from clwl_spark.pipeline.views.frames import open_views
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.render.report.aggregate import bucket_width
+from clwl_spark.routing.class_counts import by_class
+from clwl_spark.routing.classes import COUNT, GREATEST, LEAST
 from clwl_spark.routing.hops import OpenPaths
+from clwl_spark.routing.state import as_tuples
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
+from clwl_spark.spark.frames import to_arrow
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import HOP_ENDINGS, HOPS, ROUTE_PLANS
+from clwl_spark.tables import HOP_ENDINGS, HOPS, ROUTE_PLANS, SNAPSHOTS
 from clwl_spark.tables.timestamps import SECOND, to_epoch_micros
 
 _MAX_BARS: Final = 120
@@ -25,10 +31,10 @@ _STATE: Final = """CASE WHEN is_harm THEN 'harm' WHEN disposition = 'unknown' TH
     WHEN disposition = 'delivered' THEN 'ok' ELSE 'warn' END AS state"""
 _BY_FLOW: Final = f"""
     SELECT {_STATE}, cause, cause_qmgr, cause_object, f.qmgr,
-           coalesce(f.object_name, '') AS name, coalesce(f.object_qmgr, '') AS named_qmgr,
-           coalesce(f.object_type, 'QUEUE') AS kind, disposition, final_qmgr, final_reason, detail,
-           fix, {{is_unconfirmed}} AS is_unconfirmed, sum(copies) AS messages,
-           min(unix_micros(put_time)) AS first_put, max(unix_micros(put_time)) AS last_put
+           coalesce(f.object_name, '') AS object_name, coalesce(f.object_qmgr, '') AS object_qmgr,
+           coalesce(f.object_type, 'QUEUE') AS object_type, disposition, final_qmgr, final_reason,
+           detail, fix, {{is_unconfirmed}} AS is_unconfirmed, sum(copies) AS {COUNT},
+           min(unix_micros(put_time)) AS {LEAST}, max(unix_micros(put_time)) AS {GREATEST}
     FROM {{source}}
     GROUP BY 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14"""  # noqa: S608
 _BY_TIME: Final = f"""
@@ -131,10 +137,13 @@ def read_endings(lake: Lake, rule_set: RuleSet, paths_of: OpenPaths | None = Non
             lake.spark, {HOPS.name: hops, HOP_ENDINGS.name: endings, ROUTE_PLANS.name: plans}
         )
     )
-    counts = count_dispositions(completed, rule_set)
+    # The flows are followed again under the latest snapshot, so its classes of names apply.
+    refs = snapshot_catalog(lake).refs if lake.exists(SNAPSHOTS.name) else ()
+    collect = by_class(Snapshot.of(lake, refs[-1].snapshot_id), rule_set) if refs else to_arrow
+    counts = count_dispositions(completed, rule_set, by_put=collect)
     by_flow = _WITHOUT_DOUBTS if all(x.messages for x in counts.counts) else _WITH_DOUBTS
     with open_views(completed, [by_flow]) as views:
-        flows = views.query(by_flow).collect()
+        flows = as_tuples(collect(views.query(by_flow)))
         bars = views.query(_BY_TIME.replace("WIDTH", str(width))).collect()
     return RoutedEndings(
         period,

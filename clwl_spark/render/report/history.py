@@ -145,7 +145,7 @@ def read_history(context: Context, routed: RoutedEndings, paths: Paths | None) -
     # A server keeps its engine, which must not grow by every flow that a diagnosis follows.
     shared = None if context.is_long_lived else paths
     diagnosis = diagnose_snapshot(current, latest.snapshot_id, paths=shared)
-    puts = recorded_puts(context, by_persistence=True)
+    puts = recorded_puts(context, paths, by_persistence=True)
     present = Present(catalog, paths, diagnosis, puts, later.flows)
     return History(routed, present, list_causes(routed, present))
 

@@ -1,0 +1,79 @@
+"""Analyses follow a class of names once, and still count every message."""
+
+import pytest
+
+import clwl_spark as cw
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.render.report.endings import read_endings
+from clwl_spark.routing import classes
+
+NAMES = 150
+MQSC = """
+ALTER QMGR REPOS(C) DEADQ(DLQ)
+DEFINE QLOCAL(DLQ)
+DEFINE QLOCAL(EVENTS) {put}
+DEFINE CHANNEL(TO.{qmgr}) CHLTYPE(CLUSRCVR) CONNAME('{qmgr}(1414)') CLUSTER(C)
+DEFINE CHANNEL(TO.{other}) CHLTYPE(CLUSSDR) CONNAME('{other}(1414)') CLUSTER(C)
+DEFINE SUB(ALL) TOPICSTR('orders/#') DEST(EVENTS)
+"""
+
+
+@pytest.fixture(scope="module")
+def lake(spark, tmp_path_factory):
+    """A's replies and publications arrive. B's publications fail, and one of its puts."""
+    folder = tmp_path_factory.mktemp("names")
+    for qmgr, other, put in (("A", "B", ""), ("B", "A", "PUT(DISABLED)")):
+        (folder / f"{qmgr}.mqsc").write_text(MQSC.format(qmgr=qmgr, other=other, put=put))
+    lines = ["put_time,qmgr,object_type,object_name,object_qmgr"]
+    for n in range(NAMES):
+        puts = (f"A,QUEUE,AMQ.{n:016X},B", f"A,TOPIC,orders/{n},", f"B,TOPIC,orders/{n},")
+        lines += (f"2026-03-02T10:{n // 60:02}:{n % 60:02}Z,{x}" for x in puts)
+    (folder / "puts.csv").write_text("\n".join([*lines, "2026-03-02T11:00:00Z,B,QUEUE,EVENT,\n"]))
+    with cw.lake(folder / "lake", create=True, spark=spark) as opened:
+        opened.ingest(sorted(folder.glob("*.mqsc")), "s", valid_from="2026-03-01T00:00:00Z")
+        opened.load(folder / "puts.csv")
+        opened.route(hops=3)
+        yield opened
+
+
+def test_a_diagnosis_has_one_flow_for_a_class(lake):
+    found = lake.diagnose().to_json()
+    counts = {x["object"]: x["counts"]["recorded_messages"] for x in found["causes"]}
+    assert counts == {"EVENTS": NAMES, "EVENT": 1}
+    assert found["examined"]["flows"] < 20
+
+
+@pytest.mark.parametrize("rows_at_once", [50_000, 120])
+def test_the_report_keeps_the_counts_and_times_of_a_class(lake, monkeypatch, rows_at_once):
+    monkeypatch.setattr(classes, "_ROWS_AT_ONCE", rows_at_once)
+    flows = read_endings(lake.tables, RuleSet()).flows
+    seconds = [(x.names[:2], x.messages, (x.last_put - x.first_put) / 1e6) for x in flows]
+    assert sorted(seconds) == [
+        (("A", "AMQ.*"), NAMES, NAMES - 1),
+        (("A", "orders/<any>"), NAMES, NAMES - 1),
+        (("B", "EVENT"), 1, 0),
+        (("B", "orders/<any>"), NAMES, NAMES - 1),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("change", "lost"),
+    [
+        ("ALTER QLOCAL(EVENTS) PUT(DISABLED) ON A", NAMES),
+        ("STOP CHANNEL(TO.B) ON A", NAMES),
+        ("DEFINE TOPIC(ONE) TOPICSTR('orders/7') PUB(DISABLED) ON A", 1),
+        (f"DEFINE QLOCAL(AMQ.{7:016X}) PUT(DISABLED) ON B", 1),
+    ],
+)
+def test_a_review_finds_harm_to_a_class_and_to_one_of_its_names(lake, tmp_path, change, lost):
+    command, qmgr = change.split(" ON ")
+    (tmp_path / f"{qmgr}.mqsc").write_text(command)
+    review = lake.review(script=tmp_path).to_json()
+    assert review["verdict"] == "harm"
+    assert review["findings"][0]["messages"] == lost
+
+
+def test_unread_queues_are_not_ruled_out_without_queue_status(lake, spark, week_lake):
+    assert str(2 * NAMES) in lake.ask("unread-queues").attrs["note"]
+    with cw.lake(week_lake, spark=spark) as week:
+        assert not week.ask("unread-queues").attrs.get("note")
