@@ -150,7 +150,7 @@ def _starving_settings(hop: Hop, name: str, *, is_asked: bool) -> Iterator[tuple
             # A local instance has no channel to compare, and other senders may still choose it.
             if not is_asked and (is_standby or (x[c.IS_LOCAL] and compared.startswith("channel"))):
                 continue
-            # Preferring a queue manager to its aliases keeps messages from looping between gateways.
+            # Preferring a queue manager to its aliases prevents loops between gateways.
             if not is_asked and hop.plan[c.KIND] == PlanKind.QMGR and hosts == {name}:
                 continue
             first = _attribute_owner(hop, name, best, compared)
