@@ -70,6 +70,9 @@ def trigger_fault(network: Network, qmgr: str, xmitq: str, channel: str) -> Trig
             command += f" and {commands.alter('QLOCAL', _CHANNEL_INITQ, GET=True, PUT=True)}"
         return TriggerFault(f"{xmitq} {text}", f"{command} on {qmgr}", is_certain, is_misnamed)
 
+    if not xmitq:
+        display = f"{commands.display('CHANNEL', channel, 'XMITQ')} on {qmgr}"
+        return TriggerFault("its transmission queue is not known", display, is_certain=False)
     if not network.queue(qmgr, xmitq).get(c.TRIGGERED):
         is_known = network.is_scripted(qmgr) or value("TRIGTYPE", "FIRST") is not None
         return fault("does not trigger it", is_certain=is_known)
