@@ -122,7 +122,8 @@ def test_aliases_of_the_queue_manager_are_among_the_others(spark):
     tables = world()
     more = (
         alias("ME", "MY.A", "ORDERS"),
-        remote("ME", "MY.R", "BILLS", ""),
+        remote("ME", "MY.R", "BILLS", "ANY"),
+        remote("ME", "ANY", "", ""),
         alias("ME", "X", "OTHER"),
     )
     tables["queues"] += [{**row, "snapshot_id": "S1", "observer": "*"} for _, row in more]
