@@ -423,7 +423,7 @@ def _with_endings(
 ) -> DispositionCounts:
     """Look up the endings of grouped hops."""
     ids = [*{x.ending_id for x in groups if x.ending_id is not None}]
-    stored = lake.rows(HOP_ENDINGS.name, j.ENDING_ID, ids) if ids else []
+    stored = lake.in_memory(HOP_ENDINGS.name, j.ENDING_ID, ids).to_pylist() if ids else []
     endings: dict[int, dict[int, Row]] = defaultdict(dict)
     for row in (*stored, *unstored):
         endings[row[j.ENDING_ID]][row[j.ORDINAL]] = row
