@@ -77,11 +77,11 @@ def test_a_put_from_the_future_passes_a_gateway_only_once(spark, tmp_path):
         return sorted(x[:3] for x in rows), {x.put_seq: x.at_seq for x in rows if x.hop == 2}
 
     before, arrivals = hops()
-    job.lake.restate(since=day(2))
+    assert job.lake.restate(since=day(2)).to_json()["messages"] == 4
     after, new_arrivals = hops()
     assert after == before
-    assert new_arrivals[9] == arrivals[9]
-    assert new_arrivals[10] != arrivals[10]
+    assert new_arrivals == arrivals
+    assert sorted(arrivals.values()) == [*range(1, 14)]
 
 
 def test_a_put_from_the_future_leaves_other_opens_bound(spark, tmp_path):
