@@ -46,8 +46,12 @@ def test_memory_is_taken_over_by_the_next_run(
     spark: SparkSession, tmp_path: Path, version: int
 ) -> None:
     world = world_of(spark, tmp_path, version)
-    expected = Counter(comparable(row) for at in (0, 1) for row in world.expected(at))
     stored = world.outcomes()
+    # Stored outcomes keep their last two columns, `bound` and `out_of_order`, though later releases
+    # corrected those.
+    first = of_the_others(comparable(row)[:-2] for row in world.expected(0))
+    assert of_the_others(x[:-2] for x in stored.elements()) == first
+    expected = stored + Counter(map(comparable, world.expected(1)))
     world.route(engine="spark")
     assert of_the_others(world.outcomes()) == of_the_others(expected)
     memories = {row["qmgr"] for row in world.lake.read("router_memory").collect()}
