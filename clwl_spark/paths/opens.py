@@ -284,7 +284,7 @@ def repository_lookup_problem(network: Network, hop: Hop) -> Ending | None:
     if plan[c.KIND] == PlanKind.TOPIC or any(x[c.IS_LOCAL] for x in hop.candidates):
         return None
     problems = [
-        _find_isolation(network, qmgr, x) for x in sorted({y[c.CLUSTER] for y in hop.routes})
+        _find_isolation(network, qmgr, x) for x in sorted({y[c.CLUSTER] or "" for y in hop.routes})
     ]
     if not all(problems) or not (problem := next(iter(problems), None)):
         return None
