@@ -52,6 +52,7 @@ from clwl_spark.pipeline.state import (
 )
 from clwl_spark.routing.hops import check_hops
 from clwl_spark.routing.options import RouteOptions
+from clwl_spark.spark.embedded import queries_released
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import PERIOD_COLUMNS, Period
 from clwl_spark.tables import (
@@ -144,9 +145,10 @@ def route_with_hops(
     lake: Lake, options: RouteOptions, hops: int, progress: OnProgress = ignore_progress
 ) -> RunSummary:
     """Route the new messages for up to `hops` hops, and complete the paths of earlier ones."""
-    options = prepare_hops(lake, options, hops)
-    summary = route(lake, options, progress)
-    add_missing_hops(lake, options, progress)
+    with queries_released(lake.spark):
+        options = prepare_hops(lake, options, hops)
+        summary = route(lake, options, progress)
+        add_missing_hops(lake, options, progress)
     return summary
 
 
