@@ -90,7 +90,9 @@ def transform(spark: SparkSession, folder: str) -> None:
     writer.trigger(availableNow=True).start(f"{folder}-live", "parquet").awaitTermination()
     streamed = spark.read.parquet(f"{folder}-live")
     assert streamed.dropDuplicates(["qmgr", "put_seq"]).count() == 300
-    assert streamed.where("qmgr = 'SHOP1'").agg({"out_of_order": "min"}).collect()[0][0]
+    puts = streamed.where("qmgr = 'SHOP1'").select("put_seq", "out_of_order").collect()
+    last = max(x.put_seq for x in puts)  # It ties with the state's last put, so it is in order.
+    assert {x.put_seq for x in puts if not x.out_of_order} == {last}
 
 
 if __name__ == "__main__":

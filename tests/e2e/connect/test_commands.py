@@ -126,6 +126,7 @@ def test_what_spark_says_of_its_streams_is_told_over_connect_too(embedded, conne
         for x, _ in (embedded, connect)
     )
     assert without["stream"].null_count == without.num_rows
+    told = told.filter(told["restates"].is_null())  # Adding hops to the first batch is no stream.
     batches = dict(
         zip(told["batch_id"].to_pylist(), map(dict, told["stream"].to_pylist()), strict=True)
     )
@@ -142,6 +143,8 @@ def test_a_client_that_is_killed_loses_and_doubles_nothing(embedded, server, tmp
     for table in (*TOPOLOGY, SNAPSHOTS):
         shutil.copytree(done / table.name, lake / table.name)
     put(lake, 0, 10_000)
+    undisturbed = shutil.copytree(lake, tmp_path / "undisturbed")
+    clwl(None)([["route", "--lake", str(undisturbed)]])
     words = ["route", "--lake", str(lake), "--set", "state_partitions=2"]
     with process(server, words) as client:
         written = lake / "outcomes" / "_delta_log" / f"{1:020}.json"
@@ -151,7 +154,7 @@ def test_a_client_that_is_killed_loses_and_doubles_nothing(embedded, server, tmp
     assert client.returncode == -signal.SIGKILL
     clwl(server)([words])
     for table in ("outcomes", "rejected_messages", "balance_history", "route_candidates"):
-        assert rows(lake, table) == rows(done, table), table
+        assert rows(lake, table) == rows(undisturbed, table), table
     (run,) = DeltaTable(lake / "runs").to_pyarrow_dataset().to_table().to_pylist()
     assert (run["status"], run["messages"]) == ("DONE", 4212)
 
