@@ -4,13 +4,12 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from itertools import permutations
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from clwl_spark.checks.usage import FlowUsage, Shares, impact_if_used
 from clwl_spark.mq import commands
 from clwl_spark.mq.evidence.catalog import UNKNOWN, fill_template, message_meaning
 from clwl_spark.mq.evidence.passages import Evidence
-from clwl_spark.mq.read.texts import FileReading
 from clwl_spark.paths.channels import is_stalled
 from clwl_spark.paths.connections import (
     Connection,
@@ -34,6 +33,9 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.text.lists import join_names
+
+if TYPE_CHECKING:  # `clwl explain` imports this module, and needs no parser.
+    from clwl_spark.mq.read.texts import FileReading
 
 DOWN_STATUSES: Final = ("RETRYING", "STOPPED", "PAUSED")
 _STATUS_TABLES: Final = (CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS)
@@ -223,7 +225,7 @@ def _down_channel_finding(usage: FlowUsage, rows: Sequence[Row]) -> Finding:
     return replace(found, impact=impact_if_used(Impact.SUSPECTED, is_cluster or not is_idle))
 
 
-def in_doubt_findings(readings: Sequence[FileReading]) -> Iterator[Finding]:
+def in_doubt_findings(readings: Sequence["FileReading"]) -> Iterator[Finding]:
     """Yield a finding for each channel that is down with INDOUBT(YES), also in saved status.
 
     A running channel is in doubt for a moment in every batch.
