@@ -7,7 +7,6 @@ import pytest
 import structlog
 from cli.readme_commands import steps_of
 from prometheus_client import generate_latest
-from pyspark.sql import functions as F
 
 import clwl_spark as cw
 from clwl_spark import api
@@ -23,36 +22,13 @@ DEFINE QLOCAL(Q) CLUSTER(K) DEFBIND(NOTFIXED)
 PREFER_QM1 = "clwl_spark.rules.exit_examples:prefer_qmgr:QM1"
 
 
-def topology_and_orders(spark):
-    qmgrs = spark.createDataFrame([("APP",), ("QM1",), ("QM2",)], "qmgr string")
-    channels = spark.createDataFrame(
-        [
-            ("APP", "TO.APP", "SALES", 50),
-            ("QM1", "TO.QM1", "SALES", 50),
-            ("QM2", "TO.QM2", "SALES", 25),
-        ],
-        "qmgr string, channel string, cluster string, clwlwght int",
-    )
-    queues = spark.createDataFrame(
-        [(qmgr, "ORDERS", "QLOCAL", "SALES", "NOTFIXED") for qmgr in ("QM1", "QM2")],
-        "qmgr string, queue string, qtype string, cluster string, defbind string",
-    )
-    messages = spark.range(1, 601).select(
-        F.lit("APP").alias("qmgr"),
-        F.col("id").alias("put_seq"),
-        F.lit("2026-03-02T09:00:00Z").alias("put_time"),
-        F.lit("ORDERS").alias("object_name"),
-    )
-    return {"queue_managers": qmgrs, "cluster_channels": channels, "queues": queues}, messages
-
-
 def run_the_documented_job(spark, place):
     (source,) = (x.what for x in steps_of(PAGE.read_text(encoding="utf-8")) if x.kind == "file")
     job = {}
     exec(source, job)  # noqa: S102
     spark.range(1).count()  # Delta's extension sets two Parquet options at a session's first query.
     before = dict(spark.conf.getAll)
-    counts = job["predict"](spark, place, *topology_and_orders(spark))
+    counts = job["predict"](spark, place)
     assert counts == {"QM1": 400, "QM2": 200}
     assert dict(spark.conf.getAll) == before
     assert spark.catalog.listTables() == []
