@@ -25,6 +25,8 @@ GOLDEN = Path(__file__).with_name("golden")
 CASES = (21, 6)
 CORRECTED = ("C001.QM1", "C005.QM1")
 """Their stored plans accept puts that are rejected now. They keep those plans (SEMANTICS P45)."""
+ZERO_GROUP = "C004.QM5"
+"""The old release bound a put by its all-zero GroupId, so this history lacks one choice."""
 
 
 def world_of(spark: SparkSession, folder: Path, version: int) -> World:
@@ -62,10 +64,11 @@ def test_memory_is_taken_over_by_the_next_run(
     assert of_the_others(world.outcomes()) == of_the_others(expected)
     assert world.outcomes() >= stored
     assert verify(world.lake).differences == []
-    assert of_the_others(world.history()) == of_the_others(
+    assert of_the_others(x for x in world.history() if x[0] != ZERO_GROUP) == of_the_others(
         (x["qmgr"], x["dest_qmgr"], x["channel"], x["dest_seq_number"], x["dest_seq_factor"])
         for reference in world.references
         for x in reference.balance_history()
+        if x["qmgr"] != ZERO_GROUP
     )
 
 
