@@ -14,8 +14,7 @@ from scenario_files import START, TABLES, Line, Scenario, counted, read_scenario
 from worlds import frame
 
 from clwl_spark.planning.facts import build_facts_from_frames
-from clwl_spark.planning.plan_ids import plan_id
-from clwl_spark.planning.plans import Planner, RuleSet
+from clwl_spark.planning.plans import Planner, RuleSet, plan_id
 from clwl_spark.routing.bindings import BindingRules
 from clwl_spark.routing.blocks import KIND_FACTS, KIND_MESSAGES, pack_blocks
 from clwl_spark.routing.bucket import Bucket
