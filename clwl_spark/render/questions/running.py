@@ -27,10 +27,14 @@ _NOT_FOLLOWED: Final = """SELECT
 FROM hop_coverage"""
 _UNCONFIRMED: Final = """SELECT sum(messages) FROM dispositions_per_hour
 WHERE disposition IN ('unknown', 'rejected')"""
-_WITHOUT_STATUS: Final = """SELECT sum(d.messages) FROM dispositions_per_hour AS d
+# A dynamic or managed queue has no status of its own, so any status of its queue manager counts.
+_WITHOUT_STATUS: Final = """SELECT sum(d.messages) FROM (
+  SELECT snapshot_id, final_qmgr, final_queue, sum(messages) AS messages
+  FROM dispositions_per_hour WHERE disposition = 'delivered' GROUP BY 1, 2, 3
+) AS d
 LEFT ANTI JOIN queue_status AS s
   ON s.snapshot_id = d.snapshot_id AND s.qmgr = d.final_qmgr AND s.ipprocs IS NOT NULL
-WHERE d.disposition = 'delivered'"""
+  AND (s.queue = d.final_queue OR d.final_queue = '' OR d.final_queue LIKE '%*')"""
 _USUAL: Final = {"whole_paths": True, "is_expected": False}
 """Columns that only mark exceptions, with their usual value."""
 _IN_UTC: Final = {"spark.sql.session.timeZone": "UTC"}
@@ -121,7 +125,7 @@ def unconfirmed_note(sources: NamedFrames) -> str:
 
 
 def readers_note(lake: Lake, get_rule_set: Callable[[], RuleSet]) -> str:
-    """Return a warning of the messages whose queue managers have no status of readers, or ""."""
+    """Return a warning of the messages whose queues have no status of readers, or ""."""
     with open_views(lake, [_WITHOUT_STATUS], get_rule_set) as sources:
         ((messages,),) = sources.query(_WITHOUT_STATUS).collect()
     if not messages:
