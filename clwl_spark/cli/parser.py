@@ -107,7 +107,11 @@ def _typer_function(main: Callable[..., int]) -> Callable[..., int]:
             arguments = _build_options(common, values), _build_options(options, values)
         return main(*arguments)
 
-    parameters = [_typer_parameter(x) for x in (*fields(options), *fields(common)) if x.init]
+    parameters = [
+        _typer_parameter(x)
+        for x in (*fields(options), *fields(common))
+        if x.init and Flag in x.metadata
+    ]
     call.__annotations__ = {x.name: x.annotation for x in parameters}
     call.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
     return call

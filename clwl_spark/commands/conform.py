@@ -110,6 +110,8 @@ class ConformResult:
 
 def run(context: Context, options: ConformOptions) -> ConformResult:
     """Compare predicted with recorded routes, and diagnose each sender's first disagreement."""
+    import structlog
+
     from clwl_spark.analyses.conform.conform import conform
     from clwl_spark.snapshots.catalog import snapshot_catalog
     from clwl_spark.tables import SNAPSHOTS
@@ -119,6 +121,8 @@ def run(context: Context, options: ConformOptions) -> ConformResult:
     if context.lake.exists(SNAPSHOTS.name):
         snapshot_catalog(context.lake).note_skipped()
     context.progress("records", 1, 1)
+    for why in conformity.threshold_notes(options.fail_under):
+        structlog.get_logger().warning("agreement not proven", why=why)
     return ConformResult(conformity, options.fail_under)
 
 

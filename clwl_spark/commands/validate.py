@@ -58,6 +58,7 @@ class ValidateOptions(flags.PeriodOptions):
         "Command to run if a check fails, such as 'notify --team mq'. It runs without a shell, "
         "and receives the results as JSON on standard input.",
     )
+    is_daily: bool = False
 
     def __post_init__(self) -> None:
         from clwl_spark.checks.gates.results import split_hook_command
@@ -123,6 +124,7 @@ def _run_gates(context: Context, options: ValidateOptions) -> ValidationReport:
         least_agreement=context.settings.least_agreement,
         suite_table=options.suite_table,
         rule_set=cache(context.routed_rule_set),
+        is_daily=options.is_daily,
     )
     context.progress("gates", 0, 1)
     if options.outcomes:

@@ -3,8 +3,8 @@
 # - comparisons: one row per count, with the expected value, the range (lowest to highest) that
 #   random variation and MQ's own cluster traffic explain, and the cause of any deviation.
 # - conformity: one row per queue manager, plus '*' for all of them, with the number of records
-#   compared, those that agree with the simulation's choice, valid (those that are not part of a
-#   difference), and least (the least_agreement setting).
+#   compared, those that agree with the simulation's choice, valid (those that clwl conform
+#   counts as conforming), and least (the least_agreement setting).
 # - share_differences: qmgr, object_name and text of each split that unseen messages do not explain.
 # - observed_rows: the number of counts and of compared records.
 suite: observed

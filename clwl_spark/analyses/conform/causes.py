@@ -124,14 +124,27 @@ def share_difference(split: Split, ruled_out: Collection[str] = ()) -> Differenc
 def with_hypotheses(found: Disagreement, possible: Sequence[str]) -> Disagreement:
     """Add to an explained message its cause, and then the other causes that are left."""
     texts = {found.cause: found.why} | {x: CAUSES[x] for x in possible if x != found.cause}
-    scores = {"fits": found.fits, "of": found.of, "bits": round(log2(len(possible) or 1), 1)}
-    span = {"from_put_seq": None, "to_put_seq": None}
-    rows: list[Row] = [
-        {"cause": x, "told": y, "changes": int(x in CAUSES), **scores, **span}
-        | {"also": [CAUSES[z] for z in possible if z != x]}
+    rows = [
+        hypothesis(x, found.fits, found.of, log2(len(possible) or 1) * (x in CAUSES))
+        | {"told": y, "also": [CAUSES[z] for z in possible if z != x]}
         for x, y in texts.items()
     ]
     return replace(found, hypotheses=rows, changes=rows[0]["changes"])
+
+
+def hypothesis(cause: str, fits: int, total: int, bits: float) -> Row:
+    """Return an item of `hypotheses`. `bits` describe the cause; those of the misfits are added."""
+    return {
+        "cause": cause,
+        "told": CAUSES.get(cause, ""),
+        "changes": int(cause in CAUSES),
+        "fits": fits,
+        "of": total,
+        "bits": round(bits + (total - fits) * log2(total or 1), 1),
+        "from_put_seq": None,
+        "to_put_seq": None,
+        "also": [],
+    }
 
 
 def _advice(qmgr: str, name: str, causes: Sequence[str]) -> str:

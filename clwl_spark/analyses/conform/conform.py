@@ -1,5 +1,6 @@
 """Check MQ's records against the valid routes, the bindings and the predicted shares."""
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Final
@@ -35,7 +36,8 @@ from clwl_spark.analyses.conform.match import (
 from clwl_spark.analyses.conform.model import Conformity, Difference, Disagreement
 from clwl_spark.analyses.conform.names import collect_tally
 from clwl_spark.analyses.conform.share_causes import ruled_out_causes
-from clwl_spark.analyses.shares.comparison import ShareVerdict, compare_splits
+from clwl_spark.analyses.conform.start import first_choices, with_start
+from clwl_spark.analyses.shares.comparison import ShareVerdict, Split, compare_splits
 from clwl_spark.errors import InputError
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rows import Row
@@ -47,6 +49,7 @@ from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 
 DEFAULT_EXPLAINED: Final = 20
 """The default number of queue managers whose first disagreement is explained."""
+_UNDECIDED: Final = (ShareVerdict.TOO_FEW, ShareVerdict.UNKNOWN)
 
 
 def conform(
@@ -114,6 +117,11 @@ def conform(
         else _disagreement(x)
         for at, x in enumerate(_first_disagreements(compared))
     ]
+    suspect = _suspect_messages(splits)
+    faulty = {*suspect, *(x.qmgr for x in differences)}
+    healthy = [x.qmgr for x in first if x.cause and x.qmgr not in faulty]
+    records, by_factor = first_choices(pairs, healthy), rule_set.semantics.by_factor
+    first = [with_start(x, records[x.qmgr], plans, by_factor=by_factor) for x in first]
     return Conformity(
         seen=_count_records(tally),
         compared=_count_records(compared),
@@ -128,7 +136,17 @@ def conform(
         counts=counts,
         differences=differences,
         shares=[x.to_json() for x in splits],
+        suspect=suspect,
+        undecided=sum(x.mismatched for x in splits if x.verdict in _UNDECIDED and not x.is_suspect),
     )
+
+
+def _suspect_messages(splits: Sequence[Split]) -> Counter[str]:
+    """Count by sender the messages of suspect splits that differ from the simulation."""
+    counts: Counter[str] = Counter()
+    for split in (x for x in splits if x.is_suspect):
+        counts[split.put.qmgr] += split.mismatched
+    return counts
 
 
 def _count_records(rows: Sequence[Row]) -> int:

@@ -4,7 +4,6 @@ The counts, and the outcomes as aggregated for them, must fit in the driver's me
 """
 
 import time
-from collections import Counter
 from dataclasses import replace
 from typing import Final
 
@@ -15,6 +14,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.analyses.conform.conform import conform
 from clwl_spark.analyses.conform.match import RecordFilter
+from clwl_spark.analyses.conform.model import Conformity
 from clwl_spark.checks.gates.counts import EDGE_MICROS, compare_counts, count_routed
 from clwl_spark.checks.gates.evaluate import GateInput
 from clwl_spark.checks.gates.expectations import check_expectation_arguments
@@ -72,13 +72,15 @@ def validate_observed(lake: Lake, options: ValidationSettings = _DEFAULT) -> Val
     check_expectation_arguments(gates.expectations)
     started = time.monotonic()
     counts = _read_counts(lake).toArrow()
-    tables = _gate_tables(lake, counts, options.least_agreement)
+    found = _compare_routes(lake)
+    tables = _gate_tables(lake, counts, found, options.least_agreement)
     frames = {name: frame_from_arrow(lake.spark, table) for name, table in tables.items()}
     rows = SnapshotRows({OBSERVED_COUNTS.name: counts}, {})
     inputs = GateInput(lake, tables, frames, (), {})
     subject = (GateScope.OBSERVED, "observed counts")
     report = evaluate_gates(subject, gates, rows, inputs, options, started)
-    return record_report(lake, replace(report, period=covered_period(lake)))
+    notes = (*report.notes, *found.threshold_notes(options.least_agreement))
+    return record_report(lake, replace(report, period=covered_period(lake), notes=notes))
 
 
 def _read_counts(lake: Lake) -> DataFrame:
@@ -93,9 +95,11 @@ def _read_counts(lake: Lake) -> DataFrame:
     return counts.where(F.col("to_time") <= F.lit(lake.span.until)) if lake.span.until else counts
 
 
-def _gate_tables(lake: Lake, counts: pa.Table, least: float) -> dict[str, pa.Table]:
+def _gate_tables(
+    lake: Lake, counts: pa.Table, found: Conformity, least: float
+) -> dict[str, pa.Table]:
     """Build the observed-versus-predicted tables that quality gates query, by name."""
-    agreeing, shares = conformity_tables(lake, least)
+    agreeing, shares = _conformity_tables(found, least)
     compared = agreeing["compared"][0].as_py() if agreeing.num_rows else 0
     row_counts = {OBSERVED_COUNTS.name: counts.num_rows, OBSERVED_ROUTES.name: compared}
     return {
@@ -106,21 +110,24 @@ def _gate_tables(lake: Lake, counts: pa.Table, least: float) -> dict[str, pa.Tab
     }
 
 
-def conformity_tables(lake: Lake, least: float) -> tuple[pa.Table, pa.Table]:
-    """Build the tables `conformity` and `share_differences`, which observed.yml describes."""
+def _compare_routes(lake: Lake) -> Conformity:
+    """Compare the recorded routes of the lake's period with the predictions."""
     if lake.read_or_empty(OBSERVED_ROUTES.name).isEmpty():
-        return _AGREEMENT.empty_table(), _SHARES.empty_table()
+        return Conformity(0, 0, 0, [], [], [], [])
     lake.expect(OUTCOMES.name)
     # Earlier puts explain the turns and bindings, so only the records are limited to the period.
     records = RecordFilter(
         since=to_epoch_micros(lake.span.since) if lake.span.since else None,
         until=to_epoch_micros(lake.span.until) - 1 if lake.span.until else None,
     )
-    found = conform(replace(lake, span=ALL_TIME), records, 0)
+    return conform(replace(lake, span=ALL_TIME), records, 0)
+
+
+def _conformity_tables(found: Conformity, least: float) -> tuple[pa.Table, pa.Table]:
+    """Build the tables `conformity` and `share_differences`, which observed.yml describes."""
     shares = [x.to_json() for x in found.differences if x.kind == "share"]
-    invalid: Counter[str] = Counter()
-    for one in found.differences:
-        invalid.update({one.qmgr: one.messages, DEFAULT_OBSERVER: one.messages})
+    invalid = found.nonconforming
+    invalid[DEFAULT_OBSERVER] = invalid.total()
     total: Row = {c.QMGR: DEFAULT_OBSERVER, "compared": found.compared, "agree": found.agree}
     rows = [
         x | {"valid": max(x["compared"] - invalid[x[c.QMGR]], 0), "least": least}

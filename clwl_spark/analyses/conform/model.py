@@ -1,7 +1,7 @@
 """The results of `clwl conform`."""
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 
 from clwl_spark.analyses.shares.comparison import ShareVerdict
@@ -47,7 +47,8 @@ class Disagreement:
         put_time: ISO 8601; None if unknown.
         predicted: the reason, dest_qmgr, channel and xmitq of its outcome.
         seen: the same fields of MQ's record; None where the record omits one.
-        cause: that of the queue manager's largest `Difference`, or UNKNOWN; `why` is its text.
+        cause: that of the queue manager's largest `Difference`, and `why` is its text. Without
+            one, it is HISTORY_BEFORE_TRACE or UNKNOWN.
         fits: the messages that fit the snapshot, out of `of` compared ones.
         settle: how to confirm the cause.
         statuses: the statuses of the candidates' channels.
@@ -56,7 +57,8 @@ class Disagreement:
         changes: 1 if a cause is named, otherwise 0.
         hypotheses: `cause`, and then the other causes that the records leave possible.
         history: each channel's sequence number and factor before the message.
-        start, suspects: empty, because no initial counters are fitted and no channel is skipped.
+        start: the counters before the first record, if the cause is HISTORY_BEFORE_TRACE.
+        suspects: None, because no channel is skipped.
     """
 
     qmgr: str
@@ -95,6 +97,9 @@ class Conformity:
         counts: MQ's channel counts, next to the predicted ones.
         differences: what the records prove, the largest first.
         shares: the three splits of each put that has several hosts, with a verdict.
+        suspect: by queue manager, the messages that differ from the simulation in a sample that is
+            too small for a verdict, and does not fit a rotation.
+        undecided: the other messages that differ from the simulation in shares without a verdict.
     """
 
     seen: int
@@ -108,11 +113,35 @@ class Conformity:
     counts: Sequence[Row] = ()
     differences: Sequence[Difference] = ()
     shares: Sequence[Row] = ()
+    suspect: Mapping[str, int] = field(default_factory=dict)
+    undecided: int = 0
+
+    @property
+    def nonconforming(self) -> Counter[str]:
+        """By queue manager, the messages that are suspect or part of a difference."""
+        counts = Counter(self.suspect)
+        for x in self.differences:
+            counts[x.qmgr] += x.messages
+        return counts
 
     @property
     def conforming(self) -> int:
-        """The number of compared messages that are not part of a difference."""
-        return max(self.compared - sum(x.messages for x in self.differences), 0)
+        """The number of compared messages that are neither suspect nor part of a difference."""
+        return max(self.compared - self.nonconforming.total(), 0)
+
+    def threshold_notes(self, least: float | None) -> list[str]:
+        """Return a note if the share `least` is reached only by counting undecided messages."""
+        if not (least and self.compared):
+            return []
+        proven = self.conforming - self.undecided
+        if not proven / self.compared < least <= self.conforming / self.compared:
+            return []
+        note = (
+            f"An agreement of {least:g} is not proven: {self.undecided:,} of {self.compared:,} "
+            "messages took another valid route than predicted, and the records cannot confirm "
+            "their shares. Compare a longer period"
+        )
+        return [note]
 
     @property
     def verdict(self) -> str:
@@ -127,14 +156,18 @@ class Conformity:
 
     @property
     def start(self) -> list[Row]:
-        """Always empty: initial counters cannot be told from unseen messages."""
-        return []
+        """The senders' counters before their first records, where those explain every choice."""
+        return [
+            {"qmgr": x.qmgr, "counters": [*x.start], "fits": x.fits, "of": x.of}
+            for x in self.first_disagreements
+            if x.start
+        ]
 
     def to_json(self) -> Row:
         """Return the document of `clwl conform --json`."""
         names = (
             "seen", "compared", "agree", "by_object", "by_queue_manager", "by_channel",
-            "not_compared", "verdict", "conforming",
+            "not_compared", "verdict", "conforming", "undecided",
         )  # fmt: skip
         return {
             **{name: getattr(self, name) for name in names},

@@ -9,7 +9,7 @@ from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
-from math import log
+from math import log, sqrt
 from statistics import NormalDist
 from typing import Final
 
@@ -32,6 +32,8 @@ REACHED: Final = "reached"
 _UNSEEN_PER_CHOICE: Final = UNSEEN_SHARE / (1 - UNSEEN_SHARE)
 _FALSE_ALARM_RATE: Final = 0.002
 """For each sender, if its choices were random. A rotation varies much less."""
+_SUSPECT_RATE: Final = 0.05
+"""An upper bound for all small samples together."""
 _NOTABLE: Final = 0.05
 _Ranges = dict[str, tuple[float, float]]
 
@@ -60,6 +62,7 @@ class Split:
         mismatched: the records with a valid route other than the one that the simulation chose.
         doubt: why the shares cannot be tested, if they cannot.
         verdict: set by `compare_splits`.
+        is_suspect: the choices are too few for a verdict, but their counts fit no rotation.
     """
 
     put: Put
@@ -73,6 +76,7 @@ class Split:
     mismatched: int = 0
     doubt: str = ""
     verdict: ShareVerdict = ShareVerdict.TOO_FEW
+    is_suspect: bool = False
 
     @property
     def hosts(self) -> list[str]:
@@ -178,29 +182,59 @@ def with_recorded_end(records: DataFrame) -> DataFrame:
 def compare_splits(splits: Iterable[Split]) -> None:
     """Set each split's verdict. Pass all puts of a sender, because they affect each other."""
     senders: dict[str, dict[Hashable, list[Split]]] = defaultdict(lambda: defaultdict(list))
+    turns: dict[str, Counter[str]] = defaultdict(Counter)
     for x in splits:
+        # All senders take turns in a gateway's rotation.
+        sender = "" if x.is_end else x.put.qmgr
+        turns[sender].update(x.recorded)
         if x.unplaced > _NOTABLE * x.recorded.total():
             x.doubt = x.doubt or f"{x.unplaced:,} records do not show which host got the message"
         if x.doubt:
             x.verdict = ShareVerdict.UNKNOWN
         else:
-            # All senders take turns in a gateway's rotation.
-            sender = "" if x.is_end else x.put.qmgr
             senders[sender][x.channels, frozenset(x.weights.items())].append(x)
-    for rotations in senders.values():
+    small = []
+    for sender, rotations in senders.items():
         roles: dict[str, list[tuple[int, float]]] = defaultdict(list)
         for number, members in enumerate(rotations.values()):
             for host, share in members[0].weights.items():
                 roles[host].append((number, share))
         threshold = _threshold(sum(x < 1 for role in roles.values() for _, x in role))
         for members in rotations.values():
-            _compare_rotation(members, roles, threshold)
+            whole = _compare_rotation(members, roles, threshold)
+            if whole.verdict == ShareVerdict.TOO_FEW and whole.recorded and len(whole.weights) > 1:
+                small.append((members, _rotation_score(whole, roles, turns[sender])))
+    _mark_suspects(small)
+
+
+def _mark_suspects(small: Sequence[tuple[Sequence[Split], float]]) -> None:
+    """Mark the splits of the rotations whose score is too high for so many small samples."""
+    for members, score in small:
+        if score > -NormalDist().inv_cdf(_SUSPECT_RATE / (2 * len(small))):
+            for x in members:
+                x.is_suspect, x.doubt = True, "the counts do not fit the predicted rotation"
+
+
+def _rotation_score(split: Split, roles: Mapping[str, object], turns: Counter[str]) -> float:
+    """Return by how many standard deviations the counts miss a rotation's, beyond one turn.
+
+    A rotation is not random. Its counts vary only as far as other messages take turns in it:
+    unseen ones, and the rest of the sender's `turns` on the same hosts.
+    """
+    total, scores = split.recorded.total(), []
+    foreign = 1 - (1 - UNSEEN_SHARE) * total / sum(turns[x] for x in split.hosts)
+    for host, (lowest, highest) in _plausible_ranges(split, roles).items():
+        count, share = split.recorded[host], split.weights.get(host, 0.0)
+        plausible = (lowest * total, highest * total, split.routed[host])
+        gap = max(min(plausible) - count, count - max(plausible)) - 1
+        scores.append(gap / sqrt(max(total * share * (1 - share) * foreign, 1)))
+    return max(scores)
 
 
 def _compare_rotation(
     members: Sequence[Split], roles: Mapping[str, object], threshold: float
-) -> None:
-    """Set the verdicts of puts that have the same routes.
+) -> Split:
+    """Set the verdicts of puts that have the same routes, and return their sum.
 
     Only their sum is balanced. Two queues that alternate can each keep to one host, and which one
     depends on the counters before the trace.
@@ -209,7 +243,7 @@ def _compare_rotation(
     for x in members:
         whole.routed.update(x.routed)
         whole.recorded.update(x.recorded)
-    verdict = _verdict(whole, roles, threshold)
+    verdict = whole.verdict = _verdict(whole, roles, threshold)
     is_off = [_verdict(x, roles, threshold) == ShareVerdict.DIFFERS for x in members]
     for x, off in zip(members, is_off, strict=True):
         x.verdict = verdict
@@ -218,6 +252,7 @@ def _compare_rotation(
             x.verdict, x.doubt = ShareVerdict.UNKNOWN, f"it takes turns with other puts to {others}"
         elif verdict == ShareVerdict.UNKNOWN:
             x.doubt = "the order of other puts on the same channels decides the split"
+    return whole
 
 
 def _verdict(split: Split, roles: Mapping[str, object], threshold: float) -> ShareVerdict:

@@ -82,7 +82,9 @@ class Coverage:
         """Return a report in which the user's gates pass only if they checked something."""
         report = replace(report, skipped=(*gates.skipped, *report.skipped))
         passed = {x.gate for x in report.having(GateVerdict.PASSED)}
-        for gate in (x for x in gates.user_gates if x.words.id in passed and x.words.strict):
+        for gate in (
+            x for x in gates.user_gates if x.words.id in passed and x.words.strict is not False
+        ):
             name = gate.words.id
             gap, why = max(self._gaps(gate), key=lambda x: x[0], default=(None, ""))
             if gap == _Gap.ERROR and gate.severity == Severity.ERROR:
@@ -146,12 +148,13 @@ class Coverage:
             if any(_has_row(x, matches) for x in having.values()):
                 continue
             if not is_known:
-                is_error = having and reads_paths(gate) and not comparison.is_negated
+                # A gate that forbids something, such as TEST%, rightly names what does not exist.
+                is_sought = having and reads_paths(gate) and not comparison.is_negated
                 yield (
-                    _Gap.ERROR if is_error else _Gap.NOTE,
+                    _Gap.ERROR if is_sought and gate.words.strict else _Gap.NOTE,
                     (
                         f"there is no {column} {value!r} ({did_you_mean(value, known)}). "
-                        "Correct the name, or add `strict: false` to the gate"
+                        "Correct the name, or set `strict: false` in the gate"
                     ),
                 )
             elif _has_row(self.read(HOPS.name), matches):

@@ -194,14 +194,18 @@ class _StrictModel(BaseModel):
 
 
 class _Gate(_StrictModel):
-    """What an expectation and a rule have in common. Unless `strict`, it may match nothing."""
+    """What an expectation and a rule have in common.
+
+    An unknown name in the gate is an error if `strict` is true, and a warning if it is not set.
+    If it is false, the gate may match nothing.
+    """
 
     id: str = Field(pattern=r"^[\w.-]+$")
     severity: Literal["error", "warn"] = "error"
     title: str = Field(min_length=1)
     why: str = ""
     remedy: str = ""
-    strict: bool = True
+    strict: bool | None = None
 
 
 class ExpectationWords(_Gate):
@@ -311,11 +315,13 @@ def load_gates(
     suite_table: str | None = None,
     *,
     has_batch: bool = False,
+    is_daily: bool = False,
 ) -> Gates:
     """Load the built-in and the user's quality gates for snapshots, outcomes or observed data.
 
     `suite_table` is the table that suites in Great Expectations' own format check. `has_batch` adds
-    the gates that only `cw.check` can run.
+    the gates that only `cw.check` can run. `is_daily` means that the same command validates both
+    the snapshots and the outcomes, so neither reports the other's gates as skipped.
 
     Raises:
         SettingsError: a file is missing or not a suite, a key, table or column is unknown, or two
@@ -335,11 +341,15 @@ def load_gates(
             *_rules_in(document, suite),
         ]
         for gate in gates:
-            by_scope[_gate_scope(gate, suite, scope)].append(gate)
+            by_scope[_gate_scope(gate, suite, GateScope.OUTCOMES if is_daily else scope)].append(
+                gate
+            )
     _require_unique_ids(by_scope[scope])
     enabled = [x for x in by_scope.pop(scope) if _is_enabled(x, severities)]
     skipped: list[Expectation | SqlRule] = []
     for other, gates in by_scope.items():
+        if is_daily and other != GateScope.OBSERVED:
+            continue
         own = [x for x in gates if _is_enabled(x, severities) and _is_user_gate(x)]
         notes += _not_evaluated_notes(own, other)
         skipped += own

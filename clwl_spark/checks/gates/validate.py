@@ -155,6 +155,7 @@ class ValidationSettings:
             with the outcomes.
         suite_table: the table that Great Expectations' own suite files check.
         rule_set: returns the rules for planning later hops; None = do not plan them.
+        is_daily: the same command validates both the snapshots and the outcomes.
     """
 
     gates: tuple[Path, ...] = ()
@@ -163,6 +164,7 @@ class ValidationSettings:
     least_agreement: float = 0.99
     suite_table: str | None = None
     rule_set: Callable[[], RuleSet] | None = None
+    is_daily: bool = False
 
 
 def validate_unchecked(
@@ -226,7 +228,9 @@ def _run_or_reuse_gates(
     source: TableSource, snapshot_id: str | None, options: ValidationSettings
 ) -> tuple[ValidationReport, str | None]:
     """Run a snapshot's quality gates, or reuse cached results; return the report and cache key."""
-    gates = load_gates(GateScope.TOPOLOGY, options.gates, options.suite_table)
+    gates = load_gates(
+        GateScope.TOPOLOGY, options.gates, options.suite_table, is_daily=options.is_daily
+    )
     check_expectation_arguments(gates.expectations)
     name = snapshot_catalog(source).whole(snapshot_id).snapshot_id
     started = time.monotonic()
@@ -253,7 +257,9 @@ def validate_outcomes(
         SettingsError: a suite is wrong, with file and line.
         MissingLakeError: there is no table `messages`.
     """
-    gates = load_gates(GateScope.OUTCOMES, options.gates, options.suite_table)
+    gates = load_gates(
+        GateScope.OUTCOMES, options.gates, options.suite_table, is_daily=options.is_daily
+    )
     check_expectation_arguments(gates.expectations)
     started = time.monotonic()
     frames = outcome_tables(lake, reconcile_lake(lake))

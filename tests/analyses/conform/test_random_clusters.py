@@ -4,11 +4,14 @@ from collections import Counter
 
 import pytest
 from hidden_worlds import FAULTS, HEALTHY, hidden_worlds
+from orders_worlds import ways
 from waiting_worlds import SECOND, routed_lake
 from worlds import put_rows
 
 from clwl_spark.analyses.conform.conform import conform
 from clwl_spark.analyses.conform.match import ALL_RECORDS
+from clwl_spark.analyses.shares.comparison import Split, as_shares, compare_splits
+from clwl_spark.paths.model import Put
 
 
 @pytest.mark.full
@@ -25,3 +28,20 @@ def test_healthy_clusters_pass_and_planted_faults_are_found(spark, tmp_path):
     assert {x["verdict"] for x in found.shares} == {"agrees", "differs"}
     assert failed[HEALTHY] <= 1
     assert sum(failed[x] for x in FAULTS) >= 95
+
+
+@pytest.mark.parametrize("size", [10, 40, 100])
+def test_small_samples_of_healthy_clusters_are_rarely_suspect(size):
+    failed = Counter()
+    for seed, kind in enumerate([HEALTHY] * 200 + ["weight"] * 100):
+        tables, messages, records = hidden_worlds(seed, [kind], size)
+        hosts = {x["qmgr"] for x in tables["queues"]}
+        weights = {
+            x["qmgr"]: x["clwlwght"] for x in tables["cluster_channels"] if x["qmgr"] in hosts
+        }
+        counts = (Counter(x["dest_qmgr"] for x in y) for y in (ways(tables, messages), records))
+        split = Split(Put("C0.0", "C0"), as_shares(weights), *counts)
+        compare_splits([split])
+        failed[kind] += split.is_suspect or split.verdict == "differs"
+    print(size, failed)  # noqa: T201
+    assert failed[HEALTHY] <= 2

@@ -8,7 +8,6 @@ from small_worlds import messages, qmgr, rcvr, tables
 from waiting_worlds import routed_lake
 from worlds import put_rows
 
-from clwl_spark.analyses.conform.gates import conformity_tables
 from clwl_spark.checks.gates.results import GateScope
 from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.cli import main
@@ -81,7 +80,6 @@ def test_records_alone_are_enough_and_records_of_nobody_are_none(spark, tmp_path
     lake = routed_lake(spark, tmp_path / "lake", world(), puts)
     lake.remove_folder(lake.path("observed_counts"))
     put_rows(lake, "observed_routes", [{**x, "qmgr": "NOBODY"} for x in ways(world(), puts)])
-    assert conformity_tables(lake, 0.99)[0].num_rows == 0
     assert [*failing(lake, capsys)[1]] == ["observed.some"]
     put_rows(lake, "observed_routes", ways(world(), puts))
     assert failing(lake, capsys) == (0, {})

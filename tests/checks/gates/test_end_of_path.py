@@ -139,11 +139,18 @@ def test_a_gate_that_can_match_nothing_does_not_pass(spark, tmp_path, monkeypatc
     typo = ENDS.format("puts").replace("SMALL", "SMAL")
     nothing = {"row_condition": 'col("put_seq") > 99', "condition_parser": "great_expectations"}
     cases = {
-        "qmgr": (typo, "ERROR"),
-        "queue": (ENDS.format("puts WHERE object_name LIKE 'INN%'"), "ERROR"),
-        "word": ("SELECT qmgr FROM hops WHERE disposition = 'dead-lettered'", "ERROR"),
-        "gx": (mostly("hops", "small"), "ERROR"),
-        "warning": ({"sql": typo, "severity": "warn"}, "SKIPPED"),
+        "qmgr": ({"sql": typo, "strict": True}, "ERROR"),
+        "forbidden": ("SELECT qmgr FROM hops WHERE final_qmgr LIKE 'TEST%'", "PASSED"),
+        "queue": (
+            {"sql": ENDS.format("puts WHERE object_name LIKE 'INN%'"), "strict": True},
+            "ERROR",
+        ),
+        "word": (
+            {"sql": "SELECT qmgr FROM hops WHERE disposition = 'dead-lettered'", "strict": True},
+            "ERROR",
+        ),
+        "gx": (mostly("hops", "small") | {"strict": True}, "ERROR"),
+        "warning": ({"sql": typo, "severity": "warn", "strict": True}, "SKIPPED"),
         "idle": (ENDS.format("puts WHERE qmgr = 'APP1'"), "SKIPPED"),
         "condition": (mostly("hops", **nothing), "SKIPPED"),
         "first-hop": ("SELECT qmgr FROM outcomes WHERE dest_qmgr = 'SMALL'", "SKIPPED"),
@@ -155,6 +162,7 @@ def test_a_gate_that_can_match_nothing_does_not_pass(spark, tmp_path, monkeypatc
     folder = write_gates(tmp_path / "gates", {x: y for x, (y, _) in cases.items()})
     result = lake.validate(outcomes=True, gates=folder)
     assert verdicts(result, cases) == {x: y for x, (_, y) in cases.items()}, str(result)
+    assert [x.split()[0] for x in result.value.notes if "TEST%" in x] == ["forbidden"]
 
     empty = lake.validate(outcomes=True, gates=folder / "none-there.json", since="2026-09-15")
     assert (empty.failed, {*empty.value.skipped}) == (False, {"none-there", "outcomes.arrived"})
@@ -162,7 +170,7 @@ def test_a_gate_that_can_match_nothing_does_not_pass(spark, tmp_path, monkeypatc
         lake.validate(gates=folder / "qmgr.json")
 
     gates = {
-        "typo": flow_share("end_qmgr = 'SMAL'", "spark"),
+        "typo": flow_share("end_qmgr = 'SMAL'", "spark") | {"strict": True},
         "too-many": FLOWS,
         "retired": "SELECT qmgr FROM queues WHERE queue = 'OLD'",
     }

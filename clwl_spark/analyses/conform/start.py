@@ -1,0 +1,106 @@
+"""Infer the balancing counters with which a sender's recorded choices began.
+
+Source: SEMANTICS 5 (balancing).
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from math import log2
+from typing import Final
+
+from pyspark.sql import DataFrame, Window
+from pyspark.sql import functions as F
+
+from clwl_spark.analyses.conform.causes import CAUSES, hypothesis
+from clwl_spark.analyses.conform.choices import Plan
+from clwl_spark.analyses.conform.match import AGREES, IS_CHOICE, SEEN, WHY_NOT
+from clwl_spark.analyses.conform.model import Disagreement
+from clwl_spark.mq.vocabulary import DEFAULT_MRUC, DEFAULT_WEIGHT, LARGEST_STEP
+from clwl_spark.rows import Row
+from clwl_spark.spark.frames import to_arrow
+from clwl_spark.tables import columns as c
+
+_MAX_CHOICES: Final = 2_000
+_CAUSE: Final = "HISTORY_BEFORE_TRACE"
+_Channel = tuple[str, str]
+_Choice = tuple[_Channel, Mapping[_Channel, int]]
+"""The chosen destination and channel, and the CLWLWGHT of each one that was eligible."""
+
+
+def first_choices(pairs: DataFrame, qmgrs: Sequence[str]) -> defaultdict[str, list[Row]]:
+    """Read the first recorded choices of each of these senders, in put order."""
+    records = defaultdict(list)
+    if qmgrs:
+        own = pairs.where(F.col(c.QMGR).isin(*qmgrs) & F.col(WHY_NOT).isNull() & F.col(IS_CHOICE))
+        turn = F.row_number().over(Window.partitionBy(c.QMGR).orderBy(c.PUT_SEQ)).alias("turn")
+        turns = own.select(c.QMGR, turn, c.PLAN_ID, AGREES, *SEEN.values())
+        for x in to_arrow(turns.where(F.col("turn") <= _MAX_CHOICES)).sort_by("turn").to_pylist():
+            records[x[c.QMGR]].append(x)
+    return records
+
+
+def with_start(
+    found: Disagreement, records: Sequence[Row], plans: Mapping[int, Plan], *, by_factor: bool
+) -> Disagreement:
+    """Name the earlier history as the cause, if some counters reproduce every recorded choice."""
+    eligible = {
+        plan_id: {(x[c.DEST_QMGR], x[c.CHANNEL]): x[c.CLWLWGHT] for x in plan.routes}
+        for plan_id, plan in plans.items()
+        if plan.put.qmgr == found.qmgr
+        and any(x[c.CLWLWGHT] and not x[c.IS_LOCAL] for x in plan.routes)
+    }
+    records = [x for x in records if x[c.PLAN_ID] in eligible]
+    choices = []
+    for record in records:
+        plan = plans[record[c.PLAN_ID]]
+        taken = {(x[c.DEST_QMGR], x[c.CHANNEL]) for x in plan.fitting(record, plan.routes)}
+        is_limited = len(plan.routes) > (plan.row[c.CLWLMRUC] or DEFAULT_MRUC)
+        if len(taken) != 1 or plan.row["choices"] != 1 or is_limited:
+            return found
+        choices.append((taken.pop(), eligible[record[c.PLAN_ID]]))
+    total, agree = len(records), sum(bool(x[AGREES]) for x in records)
+    if agree == total or not (start := initial_counters(choices, by_factor=by_factor)):
+        return found
+    bits = sum(log2(x[c.DEST_SEQ_NUMBER] * (1 + x[c.DEST_SEQ_FACTOR])) for x in start)
+    best, other = (
+        hypothesis(_CAUSE, total, total, bits),
+        hypothesis("OTHER_PUTTERS", agree, total, 0),
+    )
+    if other["bits"] < best["bits"]:  # A few unseen puts are the simpler explanation.
+        return found
+    return replace(
+        found, cause=_CAUSE, why=CAUSES[_CAUSE], fits=total, of=total, changes=1, start=start,
+        hypotheses=[best, other],
+    )  # fmt: skip
+
+
+def initial_counters(choices: Sequence[_Choice], *, by_factor: bool) -> list[Row]:
+    """Return the lowest counters from which balancing makes these choices; [] if there are none.
+
+    The order of first use gives the sequence numbers. Each weighted choice then sets a minimum
+    for how far the other channels' factors were ahead of the chosen one's at the start.
+    """
+    channels = dict.fromkeys([*(x for x, _ in choices), *(y for _, x in choices for y in x)])
+    numbers = {x: at for at, x in enumerate(channels, 1)}
+    last_used, added = dict(numbers), Counter[_Channel]()
+    leads: dict[tuple[_Channel, _Channel], int] = {}
+    for turn, (chosen, weights) in enumerate(choices, len(channels) + 1):
+        is_weighted = by_factor or any(x != DEFAULT_WEIGHT for x in weights.values())
+        for other in weights:
+            wins_tie = last_used[other] < last_used[chosen]
+            if is_weighted:
+                lead = added[chosen] - added[other] + wins_tie
+                leads[chosen, other] = max(lead, leads.get((chosen, other), lead))
+            elif wins_tie:
+                return []
+        last_used[chosen] = turn
+        added[chosen] += LARGEST_STEP // weights[chosen]
+    factors = dict.fromkeys(channels, 0)
+    for _ in channels:  # Bellman-Ford
+        for (chosen, other), lead in leads.items():
+            factors[other] = max(factors[other], factors[chosen] + lead)
+    if any(factors[y] - factors[x] < lead for (x, y), lead in leads.items()):
+        return []
+    names = (c.DEST_QMGR, c.CHANNEL, c.DEST_SEQ_NUMBER, c.DEST_SEQ_FACTOR)
+    return [dict(zip(names, (*x, numbers[x], factors[x]), strict=True)) for x in sorted(channels)]
