@@ -39,10 +39,10 @@ PYTEST := PYTHONDONTWRITEBYTECODE= $(RUN) -m pytest -n $(JOBS) --dist loadscope 
 FIXED  := CLWL_SEED=$${CLWL_SEED:-1} CLWL_CASES=$${CLWL_CASES:-30}
 
 quick: $(TOOLS) $(STORES) ## the tests of `make test` that need no JVM
-	@$(FIXED) $(PYTEST) -m "not full and not platforms and not spark and not java"
+	@$(FIXED) $(PYTEST) --tier quick
 
 test: $(TOOLS) $(SPARK) $(STORES) ## unit tests, every command, the docs and all engines, with fixed seeds
-	@$(FIXED) $(PYTEST) -m "not full and not platforms"
+	@$(FIXED) $(PYTEST) --tier core
 
 test-full: $(TOOLS) $(SPARK) $(STORES) ## everything except `make platforms`, with fresh seeds, in JOBS processes of up to 6 GB
 	@$(PYTEST)

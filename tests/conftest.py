@@ -14,7 +14,7 @@ import pytest
 import structlog
 from killed_lakes import Killed
 from pyspark.sql import SparkSession
-from tiers import is_full_only
+from tiers import TIERS, runs_in
 from week import DAYS, Week
 from xdist.remote import Producer
 from xdist.scheduler import LoadScopeScheduling
@@ -134,15 +134,15 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
         metafunc.parametrize("spark", [engine], indirect=True, scope="session")
 
 
-def pytest_itemcollected(item: pytest.Item) -> None:
-    """Mark the tests that only the full tier runs."""
-    if is_full_only(item):
-        item.add_marker(pytest.mark.full)
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--tier", choices=TIERS, default="full", help="run only this tier's tests")
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """First what has a session of Spark, which takes one process longest; last what starts Java."""
-    items.sort(key=_order)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Select the tier. Tests on Spark run first, and those that start their own JVM run last."""
+    tier = config.getoption("tier")
+    config.hook.pytest_deselected(items=[x for x in items if not runs_in(x, tier)])
+    items[:] = sorted((x for x in items if runs_in(x, tier)), key=_order)
 
 
 def pytest_collection_finish() -> None:

@@ -149,6 +149,7 @@ def test_a_module_that_is_allowed_is_taken(tmp_path, allowed):
     assert read_settings(assignments=given).exit == "a.b:g"
 
 
+@pytest.mark.full
 def test_a_file_that_never_ends_is_not_read(tmp_path):
     os.mkfifo(tmp_path / "pipe")
     for path in (tmp_path / "pipe", Path("/dev/zero"), tmp_path):

@@ -26,6 +26,8 @@ from clwl_spark.render.shares import render_insights
 from clwl_spark.snapshots.views import read_topology
 from clwl_spark.spark.frames import frame_from_rows
 
+pytestmark = pytest.mark.full
+
 WORLD = (
     snapshot("S1"),
     qmgr("APP"),
@@ -229,6 +231,7 @@ def test_the_older_balancing_of_ten_billion_messages_is_estimated(spark, tmp_pat
     assert ["estimates" in x for x in said] == [True, False]
 
 
+@pytest.mark.quick
 def test_where_nothing_is_set_that_is_what_is_said():
     nothing = Insights([], [], [], [], [], [])
     text = " ".join(str(x) for x in render_insights(nothing, "S1", Algorithm.V9, 10))

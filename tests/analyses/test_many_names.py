@@ -7,6 +7,8 @@ from clwl_spark.planning.plans import RuleSet
 from clwl_spark.render.report.endings import read_endings
 from clwl_spark.routing import classes
 
+pytestmark = pytest.mark.full
+
 NAMES = 150
 MQSC = """
 ALTER QMGR REPOS(C) DEADQ(DLQ)

@@ -14,6 +14,8 @@ from clwl_spark.paths.model import Put
 from clwl_spark.pipeline.snapshots.ingest import IngestSettings, ingest
 from clwl_spark.planning.plans import RuleSet
 
+pytestmark = pytest.mark.full
+
 SCENARIOS = ("into_cluster_1", "into_cluster_2", "into_cluster_3", "between_clusters_4",
              "between_clusters_5")  # fmt: skip
 
@@ -236,6 +238,7 @@ def test_a_queue_that_nobody_shares_has_to_be_shared_first(mixed):
     assert others == {("QM1", "ALTER QLOCAL(ALONE) CLUSTER(<cluster>)")}
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(("qtype", "words"), [("QALIAS", ""), ("QLOCAL", " CLWLUSEQ(ANY)")])
 def test_an_attribute_of_local_queues_is_copied_to_no_other(qtype, words):
     """Tables that another program writes may have CLWLUSEQ of an alias, which MQ does not take."""
@@ -246,6 +249,7 @@ def test_an_attribute_of_local_queues_is_copied_to_no_other(qtype, words):
     assert need.command == f"DEFINE {qtype}(Q){target} CLUSTER(K){words}"
 
 
+@pytest.mark.quick
 def test_an_alias_that_leads_elsewhere_on_the_new_host_is_to_lead_where_the_others_do():
     rows = [shared_queue("QM1", qtype="QALIAS"), shared_queue("NEW", qtype="QALIAS", target="X")]
     (need,) = queue_needs(
@@ -254,6 +258,7 @@ def test_an_alias_that_leads_elsewhere_on_the_new_host_is_to_lead_where_the_othe
     assert need.command == "ALTER QALIAS(Q) TARGET(T)"
 
 
+@pytest.mark.quick
 def test_a_new_queue_is_ranked_as_high_as_any():
     """What has less gets nothing beside them (rules 4 and 14)."""
     hosts = ("QM1", "QM2", "QM3")
@@ -266,6 +271,7 @@ def test_a_new_queue_is_ranked_as_high_as_any():
     assert "differ in CLWLRANK, CLWLPRTY" in need.why
 
 
+@pytest.mark.quick
 def test_the_best_of_several_channels_is_the_one_that_has_to_be_as_good():
     """In whatever order the rows lie; one row that says so suspends the queue manager (P8)."""
     hosts = [receiver("QM1", "TO.QM1", clwlrank=5, clwlprty=3)]
@@ -280,6 +286,7 @@ def test_the_best_of_several_channels_is_the_one_that_has_to_be_as_good():
         assert [x.command for x in needs] == [RESUMED]
 
 
+@pytest.mark.quick
 def test_a_cluster_sender_that_the_new_host_has_comes_into_the_cluster():
     """The full repository has one CLUSRCVR for both clusters, whose name a CLUSSDR has to have."""
     channels = [receiver("FR", "TO.FR", qmtype="REPOS"), receiver("NEW", "TO.NEW", cluster="J")]

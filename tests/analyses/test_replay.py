@@ -9,6 +9,8 @@ from clwl_spark.analyses.lake_shares import lake_traffic_shares
 from clwl_spark.pipeline.context import Context
 from clwl_spark.settings import read_settings
 
+pytestmark = pytest.mark.full
+
 
 @pytest.mark.spark
 def test_a_replay_checks_the_length_of_messages_in_a_catalog(spark, tmp_path):

@@ -36,6 +36,8 @@ from clwl_spark.snapshots.views import TOPOLOGY_DEFAULTS
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import checkpoint
 
+pytestmark = pytest.mark.full
+
 SNAPSHOT = "S4"
 FIGURES = (
     "messages_moved", "messages_waiting", "messages_not_put", "requests_hit", "requests_stranded",
@@ -340,6 +342,7 @@ def test_a_channel_without_traffic_may_let_a_better_one_in_when_it_stops(spark):
     assert (survival.messages_moved, survival.busiest_channel) == (12.0, "A.SLOW")
 
 
+@pytest.mark.quick
 def test_the_reference_moves_everything_when_that_channel_stops():
     """So that the test above says what SEMANTICS 4 does, rules 8 to 13."""
     now = tables_of(rcvr("ME"), *NETWORK_PRIORITY)
@@ -366,6 +369,7 @@ CHANNELS = Components(
 )  # fmt: skip
 
 
+@pytest.mark.quick
 def test_every_single_failure_is_listed_once_and_in_order():
     assert [str(x) for x in CHANNELS.outages()] == [
         "channel ANY to B stopped", "channel ANY to C stopped", "channel TO.A to A stopped",
@@ -375,6 +379,7 @@ def test_every_single_failure_is_listed_once_and_in_order():
     assert [x.name for x in CHANNELS.outages([OutageKind.CLUSTER])] == ["K", "L"]
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("case", "hits"),
     [
@@ -398,6 +403,7 @@ def test_a_failure_hits_channels_and_the_worst_state_counts(case, hits):
     assert found == hits
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("outage", "said"),
     [
@@ -414,6 +420,7 @@ def test_a_failure_of_what_is_not_there_is_bad_input(outage, said):
     assert isinstance(raised.value, InputError)
 
 
+@pytest.mark.quick
 def test_a_queue_manager_without_a_cluster_channel_can_be_down_too():
     known = Components(CHANNELS.rows, frozenset({"A", "ALONE"}))
     assert known.hits([Outage(OutageKind.QMGR, "ALONE")]) == []
@@ -421,6 +428,7 @@ def test_a_queue_manager_without_a_cluster_channel_can_be_down_too():
         known.hits([Outage(OutageKind.CHANNEL, "ALONE")])
 
 
+@pytest.mark.quick
 def test_the_queue_managers_that_are_down_put_nothing():
     case = [
         Outage(OutageKind.QMGR, "B"),

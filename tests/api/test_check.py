@@ -12,6 +12,8 @@ from worlds import World, frame, random_cases
 import clwl_spark as cw
 from clwl_spark.spark.materialize import checkpoint
 
+pytestmark = pytest.mark.full
+
 SHARED = (
     "DEFINE QLOCAL(MORE) CLUSTER(C) DEFBIND(OPEN)\nDEFINE QLOCAL(INBOX)\n"
     "DEFINE SUB(S) TOPICSTR('news') DEST(INBOX)\n"

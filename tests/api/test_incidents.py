@@ -7,6 +7,8 @@ from waiting_worlds import routed_lake
 import clwl_spark as cw
 from clwl_spark.errors import UsageError
 
+pytestmark = pytest.mark.full
+
 LONG_AGO = "2026-01-01T00:00Z"
 
 

@@ -12,6 +12,8 @@ import clwl_spark as cw
 from clwl_spark import api
 from clwl_spark.logs import start_logs
 
+pytestmark = pytest.mark.full
+
 PAGE = Path(__file__).parents[2] / "docs/how-to/pipeline.md"
 START = "2026-03-02T00:00:00Z"
 MQSC = """\

@@ -13,6 +13,8 @@ import clwl_spark as cw
 from clwl_spark.commands.base import session
 from clwl_spark.errors import MissingLakeError, UsageError
 
+pytestmark = pytest.mark.full
+
 
 def test_settings_are_those_of_the_commands(sessions, tmp_path):
     file = tmp_path / "own.toml"

@@ -14,6 +14,8 @@ import clwl_spark as cw
 from clwl_spark.routing import ahead
 from clwl_spark.spark.materialize import inline
 
+pytestmark = pytest.mark.full
+
 LATE = NOON.replace(year=2030)
 COLUMNS = "qmgr string, object_name string, object_qmgr string"
 

@@ -15,6 +15,8 @@ import clwl_spark as cw
 from clwl_spark.routing import transform
 from clwl_spark.routing.blocks import side_key
 
+pytestmark = pytest.mark.full
+
 MANUAL = Path(__file__).parents[2] / "docs/how-to/transform.md"
 DAYS = [date(2026, 9, x) for x in (14, 15, 16)]
 

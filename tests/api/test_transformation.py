@@ -10,6 +10,8 @@ from pyspark.sql import functions as F
 import clwl_spark as cw
 from clwl_spark.tables import HOPS, OUTCOMES
 
+pytestmark = pytest.mark.full
+
 SCRIPTS = {
     "APP": "",
     "GATE": "ALTER QMGR REPOS(C)\nDEFINE QALIAS(FAR) TARGET(WORK) CLUSTER(C) DEFBIND(NOTFIXED)",

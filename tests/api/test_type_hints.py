@@ -4,8 +4,11 @@ import inspect
 import typing
 
 import pandas as pd
+import pytest
 
 import clwl_spark as cw
+
+pytestmark = pytest.mark.full
 
 
 def test_the_annotations_of_results_resolve():

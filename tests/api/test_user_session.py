@@ -13,7 +13,7 @@ from clwl_spark.snapshots import private_source
 from clwl_spark.spark import helper_process
 from clwl_spark.spark.conf import with_settings
 
-pytestmark = pytest.mark.spark
+pytestmark = [pytest.mark.full, pytest.mark.spark]
 
 
 @pytest.mark.parametrize("helper", ["works", "fails", "cannot hold the tables"])

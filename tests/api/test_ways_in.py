@@ -15,6 +15,8 @@ import clwl_spark as cw
 from clwl_spark.planning.name_classes import NameClasses
 from clwl_spark.routing import ahead
 
+pytestmark = pytest.mark.full
+
 HOST = """DEFINE QLOCAL(OPENED) CLUSTER(C) DEFBIND(OPEN)
 DEFINE QLOCAL(GROUPED) CLUSTER(C) DEFBIND(GROUP)
 DEFINE SUB(S) TOPICSTR('news/#') DEST(OPENED)"""

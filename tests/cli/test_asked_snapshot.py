@@ -9,6 +9,8 @@ from worlds import put_rows
 
 from clwl_spark.cli import main
 
+pytestmark = pytest.mark.full
+
 PUT = ["--from", "QM1", "--object", "Q"]
 COMMANDS = {
     "explain": PUT,

@@ -10,6 +10,8 @@ from mqweb import DEMO, PASSWORD, demo_cluster, mqweb, refuse, runmqsc, write_in
 
 from clwl_spark import cli
 
+pytestmark = pytest.mark.full
+
 
 @pytest.fixture
 def server():

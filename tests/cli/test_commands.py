@@ -21,6 +21,8 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import SNAPSHOTS, TABLES
 from clwl_spark.traffic.samples import samples_folder
 
+pytestmark = pytest.mark.full
+
 SIZES = ["--qmgrs", "6", "--queues", "4", "--instances", "2", "--messages", "300"]
 
 
@@ -71,6 +73,7 @@ def test_route_prints_one_document_and_logs_to_standard_error(capsys, lake):
     assert document(capsys, ["route", "--lake", str(lake)])["messages"] == 0
 
 
+@pytest.mark.quick
 def test_reasons_are_named_in_the_summary():
     summary = RunSummary("r", 7, 7, by_reason={"2085": 4, "0": 3}, seconds=2.0)
     lines = [x.split() for x in lines_of(run_summary_table(summary))]

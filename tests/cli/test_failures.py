@@ -28,11 +28,13 @@ def test_our_own_errors_keep_their_words():
     assert describe_failure(SetupError("words")) == ("words", 3)
 
 
+@pytest.mark.full
 def test_a_name_that_no_folder_can_have_is_bad_input(tmp_path, capsys):
     assert main(["snapshots", "--lake", str(tmp_path / ("x" * 300))]) == 2
     assert "too long for its file system" in capsys.readouterr().err
 
 
+@pytest.mark.full
 def test_tables_and_the_commands_that_make_them_are_those_that_there_are(capsys):
     assert MAKERS.keys() <= TABLES.keys()
     for command in {x.split()[0] for makers in MAKERS.values() for x in makers}:
@@ -119,6 +121,7 @@ def test_a_file_is_written_whole_or_not_at_all(tmp_path, monkeypatch):
         write_output_file(file / "below a file", "new", "--html")
 
 
+@pytest.mark.full
 def test_what_cannot_be_written_or_read_leaves_no_folder(tmp_path, capsys):
     words = ["report", "--lake", str(tmp_path / "nowhere"), "--out"]
     assert main([*words, str(tmp_path / "new" / "report")]) == 2
@@ -169,6 +172,7 @@ def test_java_that_is_gone_and_a_library_that_is_missing_have_a_remedy():
     assert describe_failure(lacking)[0].endswith("not installed; run: pip install 'pyarrow>=18'")
 
 
+@pytest.mark.full
 def test_a_row_that_a_constraint_refuses_is_bad_input(spark, tmp_path):
     lake = Lake(spark, str(tmp_path))
     lake.create([SNAPSHOTS])

@@ -11,7 +11,7 @@ import clwl_spark as cw
 from clwl_spark import cli
 from clwl_spark.web import server
 
-pytestmark = pytest.mark.usefixtures("spark")
+pytestmark = [pytest.mark.full, pytest.mark.usefixtures("spark")]
 
 PUT = ["--from", "Z1A1", "--object", "Z1.SERVICE1"]
 VOLATILE = ("seconds", "judged_at", "run_id", "validation_id", "valid_from")

@@ -7,7 +7,7 @@ from screens import check_fits, lines_of, watch_screen
 
 from clwl_spark.cli import main
 
-pytestmark = pytest.mark.usefixtures("spark")
+pytestmark = [pytest.mark.full, pytest.mark.usefixtures("spark")]
 
 APP, ONE, TWO, QUEUE, ALIAS, CLUSTER, TOPIC = (
     f"{x}.".ljust(47, "X") + "9" for x in ("APP", "ONE", "TWO", "QUEUE", "ALIAS", "CL", "TOPIC")

@@ -14,6 +14,8 @@ from clwl_spark.commands.generate import GenerateOptions
 from clwl_spark.errors import GateError
 from clwl_spark.traffic.synthetic.spec import GenerateSpec
 
+pytestmark = pytest.mark.full
+
 COMMANDS = [command.name for command in cli.app.registered_commands]
 LATER = "2026-09-15T00:00:00Z"
 EXPLAIN = ["explain", "--from", "QM1", "--object", "Q"]
@@ -177,6 +179,7 @@ def test_generating_what_cannot_be_is_wrong_usage(capsys):
     assert "generate: instances is 99" in said
 
 
+@pytest.mark.quick
 def test_the_options_of_generate_are_those_of_its_spec():
     assert [x.name for x in fields(GenerateOptions)] == [x.name for x in fields(GenerateSpec)]
     assert GenerateOptions().spec() == GenerateSpec()

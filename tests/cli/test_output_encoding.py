@@ -8,6 +8,8 @@ import pytest
 
 from clwl_spark.cli import main
 
+pytestmark = pytest.mark.full
+
 WORDS = "Défaillance Ω 𠮷"
 
 

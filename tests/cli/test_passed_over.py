@@ -8,7 +8,7 @@ from mq.read.mqsc_texts import HEADER, chstatus, session
 
 from clwl_spark.cli import main
 
-pytestmark = pytest.mark.usefixtures("spark")
+pytestmark = [pytest.mark.full, pytest.mark.usefixtures("spark")]
 
 SVRCONN = chstatus("CHANNEL(APP.SVRCONN)", "CHLTYPE(SVRCONN)", "CONNAME(10.0.0.1)", "CURRENT")
 QUEUE = HEADER.format(qmgr="QM1") + "DEFINE QLOCAL(A)\n"

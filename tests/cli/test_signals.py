@@ -17,7 +17,7 @@ from small_worlds import messages, queue, rcvr, tables
 from whole_runs import clwl, complains
 from worlds import put_rows
 
-pytestmark = pytest.mark.fault(26)
+pytestmark = [pytest.mark.full, pytest.mark.fault(26)]
 
 # Whoever runs the tests in the background has Ctrl-C ignored; and few messages start no workers.
 # The parent waits, so that the signal comes while they load.

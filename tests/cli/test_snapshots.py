@@ -11,6 +11,8 @@ import pytest
 
 from clwl_spark.cli import main
 
+pytestmark = pytest.mark.full
+
 MONDAY = """
 DEFINE CHANNEL(TO.QM1) CHLTYPE(CLUSRCVR) CONNAME('one(1414)') CLUSTER(K)
 DEFINE QLOCAL(APP.Q) CLUSTER(K) CLWLRANK(1)

@@ -14,6 +14,8 @@ from clwl_spark.store import sessions
 from clwl_spark.store.sessions import Engine, EngineChoice
 from clwl_spark.tables import ROUTED, TOPOLOGY_TABLES
 
+pytestmark = pytest.mark.full
+
 CASES = {
     "few rows": (100, "snapshots", ROUTED, SMALL_WORK),
     "millions of statuses": (9_000_000, "snapshots", TOPOLOGY_TABLES, {}),
@@ -27,6 +29,7 @@ CASES = {
 }
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(("rows", "needs", "reads", "wanted"), CASES.values(), ids=CASES)
 def test_java_keeps_its_second_compiler_where_many_rows_may_come(rows, needs, reads, wanted):
     assert (

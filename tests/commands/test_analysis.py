@@ -45,6 +45,7 @@ def context(spark, tmp_path):
     return Context(lake_of(spark, tmp_path / "lake", named), read_settings())
 
 
+@pytest.mark.full
 def test_cached_traces_equal_fresh_ones_and_follow_changes_to_the_lake(context):
     cached = replace(context, is_long_lived=True)
     edge = TraceOptions("EDGE", "ORDERS")
@@ -64,6 +65,7 @@ def test_cached_traces_equal_fresh_ones_and_follow_changes_to_the_lake(context):
     assert [x.place.qmgr for x in trace.run(cached, edge).hops] == ["EDGE", "QMA", "QMB"]
 
 
+@pytest.mark.full
 def test_shares_and_advice_take_mappings(context):
     result = shares.run(context, SharesOptions("QMA", {"Q": 3})).to_json()
     found = {x["dest_qmgr"]: x["share"] for x in result["queue_managers"]}
@@ -72,6 +74,7 @@ def test_shares_and_advice_take_mappings(context):
     assert [x["after"] for x in advice.shares] == pytest.approx([0.75, 0.25])
 
 
+@pytest.mark.full
 def test_validate_writes_its_page(context, tmp_path):
     page = tmp_path / "gates.html"
     report = validate.run(context, ValidateOptions("two", html=page))

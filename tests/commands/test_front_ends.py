@@ -313,6 +313,7 @@ def stable(document, folder):
     return json.loads(text, object_hook=lambda x: {k: v for k, v in x.items() if k not in VARYING})
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("case", CASES, ids=lambda x: " ".join(x.line.split()[:2]).split("/")[0])
 def test_both_front_ends_give_the_same_result(case, demo, tmp_path, monkeypatch, capsys):
     monkeypatch.setattr(doctor, "check_spark", check_embedded)  # Do not start a JVM.
@@ -348,6 +349,7 @@ def test_both_front_ends_give_the_same_result(case, demo, tmp_path, monkeypatch,
     assert stable(actual, tmp_path / "api") == expected
 
 
+@pytest.mark.full
 def test_both_front_ends_collect_the_same_files_without_a_lake(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     with mqweb(demo_cluster()) as server:
@@ -377,6 +379,7 @@ def test_both_front_ends_agree_on_a_small_lake(line, call, small, capsys):
     assert stable(call(cw.lake(small)).to_json(), small) == expected
 
 
+@pytest.mark.full
 def test_the_explorer_started_from_python_answers_as_the_command_does(small, capsys):
     cli.main(["explain", "--from", "GATE", "--object", "IN", "--lake", small, "--json"])
     expected = json.loads(capsys.readouterr().out)

@@ -10,6 +10,8 @@ from week import Week, expected
 import clwl_spark as cw
 from clwl_spark.cli import main
 
+pytestmark = pytest.mark.full
+
 TUESDAY = {"since": "2026-03-03", "until": "2026-03-04"}
 
 

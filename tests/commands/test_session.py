@@ -7,6 +7,8 @@ from clwl_spark.commands.base.session import NEW_LAKE, command_scope, open_conte
 from clwl_spark.errors import UsageError
 from clwl_spark.settings import read_settings
 
+pytestmark = pytest.mark.full
+
 
 def test_a_new_lake_is_created_in_the_given_session_which_keeps_running(spark, tmp_path):
     settings = read_settings(None, [], {"lake": str(tmp_path / "new")})

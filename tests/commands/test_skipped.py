@@ -51,6 +51,7 @@ def test_only_snapshots_of_the_period_count_as_skipped(since, until, expected):
     assert {x.snapshot_id: used for x, used in skipped.items()} == expected
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "text",
     [HEALTHY + OUTAGE, "* Queue manager name: A\nDEFINE QLOCAL(Q)\n"],

@@ -22,6 +22,8 @@ from clwl_spark.snapshots import snapshot as held_snapshot
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.web.flows import explain_change, trace_change
 
+pytestmark = pytest.mark.full
+
 DEFINITIONS = {
     "GATE": ["DEFINE QALIAS(IN) TARGET(ORDERS)"],
     "QM1": ["DEFINE QLOCAL(ORDERS) CLUSTER(K)", "DEFINE QLOCAL(AUDIT) CLUSTER(K)"],

@@ -6,6 +6,8 @@ from deltalake import DeltaTable
 import clwl_spark as cw
 from clwl_spark.errors import LakeStateError
 
+pytestmark = pytest.mark.full
+
 SCRIPT = """ALTER QMGR DEADQ(DEAD)
 DEFINE QLOCAL(WORK) TRIGGER STREAMQ(' ') STRMQOS(BESTEF)
 DEFINE QALIAS(IN) TARGET(WORK) TARGTYPE(QUEUE)

@@ -42,6 +42,7 @@ def test_the_committed_reference_is_current(made):
     assert not outdated, "run python docs/generate.py"
 
 
+@pytest.mark.full
 def test_the_reference_is_the_same_in_another_environment(made, tmp_path):
     (tmp_path / "reference").mkdir()
     other = {"COLUMNS": "40", "TZ": "Asia/Tokyo", "LC_ALL": "C", "PYTHONHASHSEED": "7"}
@@ -130,6 +131,7 @@ def test_pictures_say_what_they_show():
         assert any(picture.name in x.read_text(encoding="utf-8") for x in WRITTEN), picture.name
 
 
+@pytest.mark.full
 def test_the_site_is_built_and_fetches_nothing(tmp_path):
     pytest.importorskip("mkdocs")
     pytest.importorskip("material")

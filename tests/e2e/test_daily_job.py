@@ -12,6 +12,8 @@ from week import DAYS, LATE, Week, expected
 import clwl_spark as cw
 from clwl_spark.cli import main
 
+pytestmark = pytest.mark.full
+
 
 def run_job(capsys, replacements=None, options=()):
     """Run the README's block with some arguments replaced. Return each command's last document."""

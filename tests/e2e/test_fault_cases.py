@@ -29,6 +29,8 @@ from clwl_spark.store import local_writes
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGES, QUEUES, SNAPSHOTS
 
+pytestmark = pytest.mark.full
+
 CASES = {
     1: "killed at a random moment",
     2: "killed after Delta's commit, before Spark's",
@@ -60,6 +62,7 @@ CASES = {
 _MARK = re.compile(r"@pytest\.mark\.fault\(([\d, ]+)\)|^def test_case_(\d\d)_", re.MULTILINE)
 
 
+@pytest.mark.quick
 def test_every_case_has_a_test() -> None:
     found: set[int] = set()
     for file in Path(__file__).parents[1].rglob("test_*.py"):

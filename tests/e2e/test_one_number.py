@@ -18,6 +18,8 @@ from week import Week, expected
 import clwl_spark as cw
 from clwl_spark.cli import main
 
+pytestmark = pytest.mark.full
+
 WEEK = Week()
 PERIODS = {
     name: ({"since": str(x.date), "until": str(x.date + timedelta(days=1))}, x.puts)

@@ -6,7 +6,10 @@ import pytest
 import soak
 from killed_lakes import HOP_STEPS, STEPS, Killed
 
+pytestmark = pytest.mark.full
 
+
+@pytest.mark.quick
 def test_a_seed_tells_the_same_stories() -> None:
     told = [*soak.stories(7, 200, soak.ENGINES)]
     assert told == [*soak.stories(7, 200, soak.ENGINES)]
@@ -17,7 +20,6 @@ def test_a_seed_tells_the_same_stories() -> None:
     assert {x.point for x in kills} >= {f"after:{x}" for x in (*STEPS, *HOP_STEPS)}
 
 
-@pytest.mark.full
 def test_two_kills_are_survived(capsys: pytest.CaptureFixture[str]) -> None:
     assert soak.main(["--kills", "2", "--seed", "3", "--engines", "embedded"]) == 0
     said = capsys.readouterr().out

@@ -3,9 +3,13 @@
 import ast
 from pathlib import Path
 
+import pytest
+
 import clwl_spark
 from clwl_spark.mq import commands, syntax
 from clwl_spark.mq.read.strict import rejection_reason, split_command
+
+pytestmark = pytest.mark.full
 
 
 def built(call):

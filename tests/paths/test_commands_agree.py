@@ -20,6 +20,8 @@ from clwl_spark.commands.trace import TraceOptions
 from clwl_spark.pipeline.context import Context
 from clwl_spark.web.flows import find_dependents, put_path
 
+pytestmark = pytest.mark.full
+
 PUT = ("qmgr", "object_type", "object_name", "object_qmgr")
 CHANGED = CAPTURED + timedelta(hours=12)
 ARRIVED = {"delivered", "no_reader"}

@@ -19,6 +19,8 @@ from clwl_spark.pipeline.files import Files, open_files
 from clwl_spark.settings import read_settings
 from clwl_spark.web.flows import put_path
 
+pytestmark = pytest.mark.full
+
 CASES = int(os.environ.get("CLWL_CASES", "30"))
 ORDER = ["ok", "unknown", "harm"]
 

@@ -15,6 +15,8 @@ from worlds import CANDIDATE, World, comparable, random_cases
 
 from clwl_spark.mq.algorithm.resolution import REQUEST
 
+pytestmark = pytest.mark.full
+
 ENGINES = ("spark", "embedded", "spark", "spark")
 """They take turns on one lake, so that one goes on with what another one remembers."""
 CASES = int(os.environ.get("CLWL_CASES", "130"))

@@ -14,6 +14,8 @@ from clwl_spark.pipeline.ledger import runs
 from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.spark.embedded import scratch_folder
 
+pytestmark = pytest.mark.full
+
 CASES = 20
 
 

@@ -11,7 +11,7 @@ from clwl_spark.pipeline import commit
 from clwl_spark.pipeline.ledger.progress import newest_mark
 from clwl_spark.pipeline.ledger.runs import begin_run
 
-pytestmark = pytest.mark.spark
+pytestmark = [pytest.mark.full, pytest.mark.spark]
 
 
 def route_until(pipeline, function):

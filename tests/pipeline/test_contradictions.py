@@ -3,10 +3,14 @@
 import json
 from datetime import UTC, datetime
 
+import pytest
+
 from clwl_spark.cli import main
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, QUEUES
+
+pytestmark = pytest.mark.full
 
 TEXT = """
 DEFINE CHANNEL(TO.QM1) CHLTYPE(CLUSRCVR) CONNAME('one(1414)') CLUSTER(K)

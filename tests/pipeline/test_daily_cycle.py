@@ -10,6 +10,8 @@ from clwl_spark.planning.plans import Planner
 from clwl_spark.routing import plan_maker
 from clwl_spark.spark.conf import with_settings
 
+pytestmark = pytest.mark.full
+
 MOST_JOBS = 130
 SPARKS_DEFAULTS = {"spark.sql.adaptive.enabled": "true", "spark.sql.shuffle.partitions": "200"}
 

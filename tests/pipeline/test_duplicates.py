@@ -32,6 +32,8 @@ from clwl_spark.routing import blocks
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGES, QUEUES, SNAPSHOTS, TABLES
 
+pytestmark = pytest.mark.full
+
 Row = dict[str, Any]
 AT = datetime(2026, 1, 1, 12, tzinfo=UTC)
 MINE = {"snapshot_id": "S", "observer": "*"}

@@ -15,6 +15,8 @@ from clwl_spark.mq.algorithm.rules import SemanticsOptions
 from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.store.lake import Lake
 
+pytestmark = pytest.mark.full
+
 LATE_SNAPSHOT = {
     "snapshot_id": "S9",
     "valid_from": None,

@@ -28,6 +28,8 @@ from clwl_spark.errors import CannotWriteError, OutOfMemoryError
 from clwl_spark.pipeline.run import explaining_failures
 from clwl_spark.tables import OUTCOMES
 
+pytestmark = pytest.mark.full
+
 CELLS = {"string": "A", "bigint": 1, "int": 0, "boolean": False, "binary": b"1", "timestamp": NOON}
 SMALL_FILE = 16 * 1024
 FREE_KIB = (0, 100)

@@ -17,6 +17,8 @@ from clwl_spark.pipeline.engines.choose import count_waiting
 from clwl_spark.pipeline.ledger.progress import newest_mark
 from clwl_spark.pipeline.ledger.runs import begin_run, claim
 
+pytestmark = pytest.mark.full
+
 
 def test_messages_are_found_in_newer_files_where_theirs_were_put_together(
     killed: Killed, tmp_path: Path

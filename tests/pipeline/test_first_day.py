@@ -118,6 +118,7 @@ def test_the_printed_commands_repair_a_snapshot_that_starts_too_late(lake, clwl)
     clwl("validate --outcomes")
 
 
+@pytest.mark.full
 def test_one_rejected_put_is_not_ok_and_does_not_hide_harm(lake, clwl):
     clwl("ingest FILES --snapshot monday --valid-from captured")
     put(lake, 1, 1)
@@ -130,6 +131,7 @@ def test_one_rejected_put_is_not_ok_and_does_not_hide_harm(lake, clwl):
     assert "NO_SNAPSHOT" in routed["verdict_text"]
 
 
+@pytest.mark.full
 def test_earlier_days_do_not_hide_a_rejected_day(lake, clwl):
     clwl("ingest FILES --snapshot monday --valid-from captured")
     put(lake, 4, 50)
@@ -138,6 +140,7 @@ def test_earlier_days_do_not_hide_a_rejected_day(lake, clwl):
     assert "5 of 5 puts" in json.dumps(clwl("validate --outcomes", 1))
 
 
+@pytest.mark.full
 def test_rejected_duplicates_are_ok(lake, clwl):
     clwl("ingest FILES --snapshot monday --valid-from captured")
     for _ in range(3):
@@ -147,6 +150,7 @@ def test_rejected_duplicates_are_ok(lake, clwl):
     clwl("validate --outcomes")
 
 
+@pytest.mark.full
 def test_a_retry_or_an_unchanged_folder_leaves_the_past_alone(lake, clwl):
     clwl("ingest FILES --snapshot monday")
     clwl("ingest FILES --snapshot monday --valid-from captured")

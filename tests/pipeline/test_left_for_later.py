@@ -20,6 +20,8 @@ from clwl_spark.snapshots.history_resets import read_resets
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import TABLES
 
+pytestmark = pytest.mark.full
+
 RUN = Run("R1", 0, (SnapshotRef("S", 0),), NEWEST, "1-a", datetime(2024, 1, 1, tzinfo=UTC))
 FACTS = pa.table({"qmgr": ["L"], "facts": ["{}"]})
 

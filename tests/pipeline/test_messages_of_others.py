@@ -34,7 +34,7 @@ from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGES, QUEUES, SNAPSHOTS
 from clwl_spark.tables.require import conform_to_table
 from clwl_spark.tables.timestamps import FIRST, LAST
 
-pytestmark = pytest.mark.spark
+pytestmark = [pytest.mark.full, pytest.mark.spark]
 
 AT = datetime(2026, 1, 1, 12, tzinfo=UTC)
 YEAR_ONE = datetime(1, 1, 1, tzinfo=UTC)

@@ -32,6 +32,8 @@ from clwl_spark.routing.state import parse_state, serialize_state
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES
 
+pytestmark = pytest.mark.full
+
 SHARED = SemanticsOptions(null_open_id=NullOpenId.SHARED)
 OWN = SemanticsOptions(null_open_id=NullOpenId.OWN)
 LEAST = -(2**63)
@@ -173,6 +175,7 @@ def test_a_lake_of_opens_of_their_own_says_nothing_and_refuses_to_share(lake: La
         route(lake, options())
 
 
+@pytest.mark.quick
 def test_semantics_are_said_as_before_where_opens_are_not_shared() -> None:
     assert Semantics().to_json() == {"algorithm": "v9", "edition": 2}
     assert str(Semantics()) == "algorithm v9, edition 2"

@@ -8,6 +8,8 @@ from worlds import put_rows
 from clwl_spark.cli import main
 from clwl_spark.pipeline.run import RouteOptions, route
 
+pytestmark = pytest.mark.full
+
 
 def lake_of_opens(spark, folder):
     there = [qmgr("GATE"), *(rcvr(x) for x in ("GATE", "QM1", "QM2"))]

@@ -14,6 +14,8 @@ from clwl_spark.store import local_reads as reads
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES
 
+pytestmark = pytest.mark.full
+
 HOURS = ("2026-01-01 10:00", "plain", "ü [*] 50% {a}+/b", None)
 CLUSTER = tables(*map(rcvr, "ABC"), queue("B", "Q", "K"), queue("C", "Q", "K"))
 

@@ -24,6 +24,8 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.store.protocol import add_actions
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGES, OUTCOMES, QUEUES, SNAPSHOTS, TABLES
 
+pytestmark = pytest.mark.full
+
 AT = datetime(2026, 1, 1, tzinfo=UTC)
 SNAPSHOT = {"snapshot_id": "S", "valid_from": AT, "status": "VALID"}
 MINE = {"snapshot_id": "S", "observer": "*"}
@@ -130,6 +132,7 @@ def test_missing_tables_and_columns_are_named(spark: SparkSession, tmp_path: Pat
         route(lake, RouteOptions())
 
 
+@pytest.mark.quick
 def test_every_table_and_column_says_what_it_is() -> None:
     assert all(table.comment and table.columns for table in TABLES.values())
     assert all(column.comment for table in TABLES.values() for column in table.columns)

@@ -9,6 +9,8 @@ from clwl_spark.cli import main
 from clwl_spark.pipeline import commit
 from clwl_spark.pipeline.route_lake import RouteTotals
 
+pytestmark = pytest.mark.full
+
 
 @pytest.fixture
 def lake(spark, tmp_path):

@@ -19,6 +19,8 @@ from clwl_spark.store.commits import why_unwritable
 from clwl_spark.store.retention import TRANSACTION_RETENTION
 from clwl_spark.tables import OUTCOMES
 
+pytestmark = pytest.mark.full
+
 
 @pytest.fixture
 def shared(spark, tmp_path):

@@ -20,6 +20,8 @@ from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import Period
 
+pytestmark = pytest.mark.full
+
 GOLDEN = Path(__file__).with_name("golden")
 """By version of the state: a lake of `random_cases(21, 6)`, batch 0 routed and batch 1 put."""
 CASES = (21, 6)

@@ -26,6 +26,8 @@ from clwl_spark.snapshots.views import (
 from clwl_spark.spark.frames import frame_from_rows, rows_at_hand
 from clwl_spark.spark.materialize import inline
 
+pytestmark = pytest.mark.full
+
 
 def asked_in(case, rng) -> list[Request]:
     """Puts of a world: names that are there or not, with and without a queue manager."""

@@ -8,6 +8,8 @@ from clwl_spark.mq.vocabulary import Edition, ObjectType
 from clwl_spark.planning.plans import _LOOKUPS, LookupContext
 from clwl_spark.spark.materialize import inline
 
+pytestmark = pytest.mark.full
+
 # L's own view has A, and queues on A and B; of B's and C's channels it knows nothing yet.
 CACHED = (rcvr("A"), queue("A", "CACHED", "K"), queue("B", "HALF", "K"))
 DEFINITIONS = (

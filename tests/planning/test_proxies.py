@@ -7,6 +7,8 @@ from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.planning.topic_tree import receiving_subscriptions, subscribed_qmgrs, with_scopes
 from clwl_spark.spark.materialize import inline
 
+pytestmark = pytest.mark.full
+
 
 def user(name, sub_name, topicstr, **more):
     return "subscriptions", {"qmgr": name, "sub_name": sub_name, "topicstr": topicstr, **more}

@@ -13,6 +13,8 @@ from clwl_spark.planning.topic_tree import (
     scopes_with_origin,
 )
 
+pytestmark = pytest.mark.full
+
 DEFINITIONS = (
     rcvr("L"),
     rcvr("L", "J", "J.L"),

@@ -10,6 +10,8 @@ from worlds import put_rows
 from clwl_spark.errors import LakeStateError
 from clwl_spark.snapshots.snapshot import read_checked_topology
 
+pytestmark = pytest.mark.full
+
 Q = queue("A", "Q", "K")
 BY_SNAPSHOT = {
     "FINE": (Q, queue("A", "q", "K"), queue("A", "Q", "J"), *seen_by("L", Q)),

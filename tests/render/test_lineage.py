@@ -14,6 +14,8 @@ from clwl_spark.render.lineage import reporting_lineage
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES
 
+pytestmark = pytest.mark.full
+
 TOLD = ("--set", "lineage=true", "--quiet")
 
 
@@ -99,6 +101,7 @@ def test_a_server_that_does_not_answer_keeps_nobody_from_working(tmp_path, monke
     assert "untold=START" in capsys.readouterr().err
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("root", "expected"),
     [
@@ -112,6 +115,7 @@ def test_folders_have_the_names_that_other_producers_give_them(root, expected):
     assert lineage._dataset_name(Lake(None, root), "runs") == expected
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("root", "settings", "expected"),
     [

@@ -28,6 +28,8 @@ from clwl_spark.render.metrics import read_lake_metrics
 from clwl_spark.render.questions.running import question_sources
 from clwl_spark.render.questions.sql import find_question
 
+pytestmark = pytest.mark.full
+
 CONF = Path(__file__).parents[2] / "conf" / "monitoring"
 WORLD = tables(
     qmgr("GATE"), qmgr("QM1"), qmgr("QM2"), rcvr("GATE"), rcvr("QM1"), rcvr("QM2"),

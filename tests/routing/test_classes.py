@@ -15,6 +15,8 @@ from clwl_spark.planning.plans import RuleSet
 from clwl_spark.planning.topic_strings import topic_matches
 from clwl_spark.routing import classes
 
+pytestmark = pytest.mark.full
+
 ESTATE = """
 * Queue manager name: TILL
 DEFINE CHANNEL(GRAIN.TILL) CHLTYPE(CLUSRCVR) CLUSTER(GRAIN) CONNAME('till.example')
@@ -60,6 +62,7 @@ def with_many_names(messages, rng):
             yield message | {"object_name": name, "object_qmgr": to}
 
 
+@pytest.mark.quick
 def test_a_topic_class_matches_what_its_strings_match():
     rng = random.Random(SEED)
 
@@ -78,6 +81,7 @@ def test_a_topic_class_matches_what_its_strings_match():
                 assert len({topic_matches(pattern, "TOPIC", x) for x in (name, string)}) == 1, SEED
 
 
+@pytest.mark.quick
 def test_character_wildcards_have_an_example_of_every_string():
     rng = random.Random(SEED)
 

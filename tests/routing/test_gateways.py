@@ -9,6 +9,8 @@ from worlds import frame
 
 import clwl_spark as cw
 
+pytestmark = pytest.mark.full
+
 STATE_PER_HOP = Path(__file__).parents[1] / "compat/releases/hops/state.parquet"
 """The state that release 1704febb returned for EARLIER, with `hops=3`."""
 EARLIER = [

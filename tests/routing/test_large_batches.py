@@ -57,6 +57,7 @@ def world(spark, tmp_path):
     return world
 
 
+@pytest.mark.full
 @pytest.mark.spark
 def test_large_blocks_are_routed_like_small_ones(world):
     summary = world.route(engine="spark")
@@ -64,6 +65,7 @@ def test_large_blocks_are_routed_like_small_ones(world):
     assert world.outcomes() == Counter(map(comparable, world.expected(0)))
 
 
+@pytest.mark.full
 @pytest.mark.spark
 def test_nothing_is_committed_if_a_block_misses_its_bucket(world, monkeypatch):
     pack = transform.pack_messages

@@ -14,6 +14,8 @@ from clwl_spark.cli import main
 from clwl_spark.errors import ExitFunctionError
 from clwl_spark.pipeline.run import RouteOptions, route
 
+pytestmark = pytest.mark.full
+
 COMPARED = ("qmgr", "put_seq", "message_id", "reason", "dest_qmgr", "channel", "xmitq", "bound")
 HOSTS = ("QM1", "QM2", "QM3")
 EXIT = "message_exits:"

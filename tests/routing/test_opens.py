@@ -4,6 +4,8 @@ import pytest
 
 import clwl_spark as cw
 
+pytestmark = pytest.mark.full
+
 MEMBER = """* Queue manager name: {0}
 ALTER QMGR DEADQ(DLQ) REPOS(TOWN)
 DEFINE QLOCAL(DLQ)

@@ -41,6 +41,8 @@ from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import TABLES
 
+pytestmark = pytest.mark.full
+
 LISTS = (PLANS, ROUTES, SENDERS, RESETS)
 
 
@@ -176,6 +178,7 @@ def test_two_requests_of_one_id_are_refused(world: World, maker: PlanMaker) -> N
         maker.make({row["plan_id"]: other})
 
 
+@pytest.mark.quick
 def test_thousands_of_queue_managers_get_their_own_rows() -> None:
     names = [f"QM{at}" for at in range(3_000)]
     shuffled = random.Random(SEED).sample(names, len(names))

@@ -15,6 +15,8 @@ from clwl_spark.pipeline.engines import embedded
 from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.routing import plan_maker
 
+pytestmark = pytest.mark.full
+
 WRITTEN = ("route_plans", "route_candidates", "snapshot_resets", "outcomes")
 
 

@@ -17,6 +17,8 @@ from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import keep_lazy
 
+pytestmark = pytest.mark.full
+
 LINE = (SnapshotRef("H", 0), *(SnapshotRef(f"H{x}", 10 * x, continues=True) for x in (1, 2, 3, 4)))
 PINS = (
     *LINE,
@@ -100,6 +102,7 @@ def test_each_line_begins_with_its_own_head_and_only_its_requests_have_steps(lin
     assert steps == [(0, 70, REQUEST._replace(snapshot_id="K1"), ((A, "RUNNING"),))]
 
 
+@pytest.mark.quick
 def test_statuses_that_come_back_bring_back_the_plan_that_had_them_first():
     flapping = [*enumerate(["RUNNING", "STOPPED", "RUNNING", "STOPPED"])]
     line = PlanTimeline(LINE, {"L": {A: flapping, B: [(0, "RUNNING"), (4, "RETRYING")]}})
@@ -113,6 +116,7 @@ def test_statuses_that_come_back_bring_back_the_plan_that_had_them_first():
     assert steps(OWN) == []
 
 
+@pytest.mark.quick
 def test_only_a_channel_that_comes_into_the_first_tier_may_reset():
     a = [(0, "STOPPED"), (1, "RETRYING"), (3, "INACTIVE"), (4, "RUNNING")]
     b = [(0, "RUNNING"), (1, "BINDING"), (3, "RUNNING")]
@@ -124,6 +128,7 @@ PLAN_IDS = [2**62, -7, 0, 5]
 IDS = st.sampled_from(PLAN_IDS)
 
 
+@pytest.mark.quick
 @settings(derandomize=True, deadline=None, max_examples=60)
 @given(st.dictionaries(st.tuples(IDS, st.integers(-3, 3)), IDS, max_size=8))
 def test_a_message_has_the_plan_of_the_last_step_of_its_own_plan_up_to_its_put_time(steps):
@@ -142,6 +147,7 @@ def test_a_message_has_the_plan_of_the_last_step_of_its_own_plan_up_to_its_put_t
         assert [PLAN_IDS[x] for x in found.at(np.full(len(times), at, np.int32), times)] == wanted
 
 
+@pytest.mark.quick
 def test_a_snapshot_is_in_force_from_its_very_microsecond_and_the_later_of_two_wins():
     pins = [
         SnapshotRef("A", -5),

@@ -24,6 +24,8 @@ from clwl_spark.routing.classes import ClassMap
 from clwl_spark.routing.plan_maker import index_requests
 from clwl_spark.tables import HOPS, TABLES
 
+pytestmark = pytest.mark.full
+
 CASES = int(os.environ.get("CLWL_CASES", "60"))
 ON_SPARK = max(4, CASES // 10)
 VALID = sorted((x for x in SNAPSHOTS if x["status"] == "VALID"), key=lambda x: x["valid_from"])

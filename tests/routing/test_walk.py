@@ -15,6 +15,8 @@ from worlds import World, frame, random_cases
 
 import clwl_spark as cw
 
+pytestmark = pytest.mark.full
+
 CASES = max(2, int(os.environ.get("CLWL_CASES", "60")) // 15)
 HOPS = 5
 COMPARED = ("qmgr", "put_seq", "hop", "at_qmgr", "at_seq", "came_back", "ends", *OF_OUTCOME)

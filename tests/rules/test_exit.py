@@ -20,6 +20,8 @@ from clwl_spark.rules.exit import load_exit
 from clwl_spark.rules.exit_examples import GOOD, prefer_channel, prefer_qmgr
 from clwl_spark.tables import MESSAGES
 
+pytestmark = pytest.mark.full
+
 EXAMPLES = "clwl_spark.rules.exit_examples"
 SEEN = {
     "snapshot_id": "S1", "qmgr": "QM1", "object_type": "QUEUE", "object_name": "Q",
@@ -174,6 +176,7 @@ def test_an_error_of_the_exit_is_told_as_its_own(capsys, lake, own_exit, exit_, 
     assert said in told
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("text", "said"),
     [

@@ -13,6 +13,8 @@ from clwl_spark.snapshots.snapshot import caveats_for, read_caveats
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import QUEUE_MANAGERS, QUEUES
 
+pytestmark = pytest.mark.full
+
 SCRIPT = """\
 ALTER QMGR CLWLEXIT('pick(Entry)') CHADEXIT('auto(Entry)') PSMODE(COMPAT) PSCLUS(DISABLED) +
   PARENT(TOP) NOVEL(1)

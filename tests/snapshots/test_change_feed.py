@@ -13,6 +13,8 @@ from clwl_spark.pipeline.snapshots.write import SnapshotRow
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import QUEUES, TOPOLOGY
 
+pytestmark = pytest.mark.full
+
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)
 HEAD = SnapshotRow("S1", NOON, "test")
 QUEUE_NUMBERS = range(400)

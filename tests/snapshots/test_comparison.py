@@ -24,6 +24,7 @@ def random_value(rng, attribute):
     return rng.choice([None, attribute.null_equals, *others])
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("in_memory", [pytest.param(True, marks=pytest.mark.core), False])
 def test_diff_and_what_if_agree_on_random_changes(spark, monkeypatch, in_memory):
     rng, tables, expected = Random(SEED), {}, set()

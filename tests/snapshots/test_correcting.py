@@ -6,6 +6,8 @@ import pytest
 
 import clwl_spark as cw
 
+pytestmark = pytest.mark.full
+
 MONDAY, TUESDAY, WEDNESDAY = (f"2026-09-{x}T00:00:00Z" for x in (14, 15, 16))
 RIGHT, WRONG = {"A": 3, "B": 3}, {"B": 6}
 

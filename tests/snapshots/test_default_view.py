@@ -8,6 +8,8 @@ from mq.read.mqsc_texts import clusqmgr, queue, session
 from clwl_spark.pipeline.snapshots.ingest import STEM, IngestSettings, ingest
 from clwl_spark.store.lake import Lake
 
+pytestmark = pytest.mark.full
+
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)
 RECEIVER = "DEFINE CHANNEL(TO.{0}) CHLTYPE(CLUSRCVR) CONNAME('{0}(1414)') CLUSTER(K)\n"
 SCRIPTS = {

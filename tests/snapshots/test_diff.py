@@ -12,6 +12,8 @@ from clwl_spark.pipeline.snapshots.write import SnapshotRow
 from clwl_spark.snapshots.diff import compare_snapshots, diff_frame
 from clwl_spark.store.lake import Lake
 
+pytestmark = pytest.mark.full
+
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)
 BEFORE = (
     qmgr("QM1", clwlmruc=3),

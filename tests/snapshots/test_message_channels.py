@@ -14,6 +14,8 @@ from clwl_spark.pipeline.snapshots.ingest import IngestSettings, ingest
 from clwl_spark.snapshots.diff import compare_snapshots
 from clwl_spark.store.lake import Lake
 
+pytestmark = pytest.mark.full
+
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)
 CLUSTER = "DEFINE CHANNEL(TO.{0}) CHLTYPE(CLUSRCVR) CLUSTER(K) CONNAME('{0}')\n"
 SENDERS = (

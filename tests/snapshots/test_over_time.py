@@ -18,6 +18,8 @@ from clwl_spark.snapshots.diff import compare_snapshots
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import QUEUES, SNAPSHOTS
 
+pytestmark = pytest.mark.full
+
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)
 QM1 = """
 DEFINE CHANNEL(TO.QM1) CHLTYPE(CLUSRCVR) CONNAME('one(1414)') CLUSTER(K) CLWLWGHT(10)

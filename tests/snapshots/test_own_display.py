@@ -10,6 +10,8 @@ from worlds import put_rows
 from clwl_spark.pipeline.snapshots.ingest import IngestSettings, ingest
 from clwl_spark.snapshots.export import export_snapshot
 
+pytestmark = pytest.mark.full
+
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)
 DUMP = """* Queue manager name: {0}
 ALTER QMGR CLWLUSEQ(ANY) CLWLMRUC(7) {1}

@@ -15,6 +15,8 @@ from clwl_spark.pipeline.snapshots.ingest import IngestSettings, ingest
 from clwl_spark.snapshots.diff import diff_frame
 from clwl_spark.store.lake import Lake
 
+pytestmark = pytest.mark.full
+
 COMMANDS = "SYSTEM.CLUSTER.COMMAND.QUEUE"
 DEFINED = HEADER.format(qmgr="QM1") + (
     "DEFINE CHANNEL(TO.QM1) CHLTYPE(CLUSRCVR) CLUSTER(K) CONNAME('one')\n"

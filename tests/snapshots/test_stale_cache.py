@@ -93,6 +93,7 @@ def test_an_entry_that_appears_after_the_dump_is_a_new_object():
     assert names(later) == names(read(cache("FR"), base=later, merging=True)) == {"Q", "T"}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("host", "ending"), [(DUMP, "dead_lettered"), (SCRIPT, "delivered")], ids=["dump", "script"]
 )
@@ -124,6 +125,7 @@ def test_a_sender_with_the_entry_still_chooses_the_host(spark, tmp_path, host, e
     assert verdicts == ["unknown" if host == DUMP else "ok", "ok"]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("deleted", "verdict"),
     [("", "ok"), (RECEIVER.format("SRV"), "unknown")],
@@ -147,6 +149,7 @@ def test_a_receiver_that_only_a_repository_has_is_no_all_clear(spark, tmp_path, 
     assert lake.trace("FR", "Q").to_json()["verdict"] == verdict
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("selection", "verdict"), [("ALL", "ok"), ("WHERE(CLUSQMGR NE SRV) ALL", "unknown")]
 )

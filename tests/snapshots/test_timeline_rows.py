@@ -22,6 +22,8 @@ from clwl_spark.pipeline.snapshots.write import (
     write_timeline,
 )
 
+pytestmark = pytest.mark.full
+
 CHANNEL = {"observer": "*", "qmgr": "A", "channel": "TO.A", "cluster": "K"}
 STATUS = {"qmgr": "L", "channel": "TO.A", "chltype": "CLUSSDR", "remote_qmgr": "A"}
 STOP = RowChange("channel_status", {**STATUS, "status": "STOPPED"}, "CHANGED", "C:/logs/l.log:7")

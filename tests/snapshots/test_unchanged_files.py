@@ -1,9 +1,13 @@
 """Ingesting again skips unchanged files, with the same result as reading all of them."""
 
+import pytest
+
 from clwl_spark.pipeline.snapshots.ingest import ingest
 from clwl_spark.snapshots import input_files
 from clwl_spark.snapshots.diff import compare_snapshots
 from clwl_spark.store.lake import Lake
+
+pytestmark = pytest.mark.full
 
 
 def test_only_changed_files_are_read_again(spark, tmp_path, monkeypatch):

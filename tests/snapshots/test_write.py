@@ -17,6 +17,8 @@ from clwl_spark.pipeline.snapshots.write import SnapshotRow, write_topology
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import ROUTE_PLANS
 
+pytestmark = pytest.mark.full
+
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)
 ODD_NAME = "it's a \\ 'snapshot' / ünusual"
 WORLD = (

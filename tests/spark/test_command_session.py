@@ -10,6 +10,8 @@ import pytest
 from clwl_spark.spark.command_session import stopping_on_signal
 from clwl_spark.spark.signals import on_stop
 
+pytestmark = pytest.mark.full
+
 
 def end(number: int) -> None:
     raise SystemExit(number)

@@ -4,6 +4,8 @@ import pytest
 
 from clwl_spark.spark.conf import interpreting, with_settings
 
+pytestmark = pytest.mark.full
+
 SET = "spark.sql.session.timeZone"
 UNSET = "spark.sql.maxMetadataStringLength"
 

@@ -9,6 +9,8 @@ from pyspark.sql import functions as F
 
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, greatest_by
 
+pytestmark = pytest.mark.full
+
 NOON = datetime(2024, 5, 6, 12)  # noqa: DTZ001
 TYPES = "name string, at timestamp, many array<string>, counts map<string,bigint>, raw binary"
 CELLS = ("A", NOON, ["x", "y"], [("p", 1)], b"\0")

@@ -8,6 +8,8 @@ import pytest
 from clwl_spark.spark.frames import INLINE_BYTES, frame_from_arrow
 from clwl_spark.spark.materialize import checkpoint, constant_columns, inline
 
+pytestmark = pytest.mark.full
+
 COPIES = 20
 MOST_OF_A_PLAN = 128 * 2**20
 

@@ -73,6 +73,7 @@ def test_a_process_pool_lists_its_processes():
         assert pool._processes == {}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("numbers", [[], [1, None, 3]])
 def test_rows_and_their_schema_reach_the_engine_and_come_back(spark, numbers):
     rows = pa.table({"n": pa.array(numbers, pa.int64())})
@@ -81,6 +82,7 @@ def test_rows_and_their_schema_reach_the_engine_and_come_back(spark, numbers):
     assert to_arrow(frame.select("n")) == rows
 
 
+@pytest.mark.full
 @pytest.mark.spark
 def test_the_jvm_has_what_is_called_there(spark, tmp_path):
     assert internals.has_jvm(spark)

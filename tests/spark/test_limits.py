@@ -5,7 +5,7 @@ import pytest
 from clwl_spark.spark.conf import limit_to_serverless, serverless_folder, setting, with_settings
 from clwl_spark.spark.materialize import checkpoint, persisted, releasing
 
-pytestmark = pytest.mark.spark
+pytestmark = [pytest.mark.full, pytest.mark.spark]
 
 TAKEN, REFUSED = "spark.sql.shuffle.partitions", "spark.sql.codegen.wholeStage"
 

@@ -54,6 +54,7 @@ def test_without_limits_every_core_of_this_process_counts(tmp_path):
     assert machine_cores(tmp_path) == len(os.sched_getaffinity(0))
 
 
+@pytest.mark.full
 def test_a_system_that_is_not_linux_has_workers(tmp_path, monkeypatch):
     monkeypatch.delattr(os, "sched_getaffinity", raising=False)
     assert machine_cores(tmp_path) == os.cpu_count()
@@ -73,6 +74,7 @@ ctypes.CDLL(None).malloc_stats()
 """
 
 
+@pytest.mark.full
 @pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="counts glibc's arenas")
 @pytest.mark.parametrize(("setting", "arenas"), [(None, 1), ("4", 2)])
 def test_threads_share_one_arena_unless_the_user_chose(monkeypatch, setting, arenas):

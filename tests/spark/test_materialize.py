@@ -10,6 +10,8 @@ from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.spark.parallel import run_parallel
 
+pytestmark = pytest.mark.full
+
 
 def held(spark):
     """What the session keeps: folders, or what is in Spark's memory."""

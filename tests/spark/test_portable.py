@@ -5,6 +5,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 import clwl_spark
 
 PACKAGE = Path(clwl_spark.__file__).parent
@@ -48,6 +50,7 @@ def test_the_rule_sees_what_the_room_uses():
     assert ".localCheckpoint" not in inside, "its rows are lost with their executor"
 
 
+@pytest.mark.full
 def test_every_module_can_be_imported_with_only_the_connect_client():
     script = """
 import importlib, pkgutil, sys

@@ -33,6 +33,8 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.store.sessions import Engine, choose_engine
 from clwl_spark.time_options import TimeSpan
 
+pytestmark = pytest.mark.full
+
 TABLE = "snapshots"
 SNAPSHOT = {"snapshot_id": "S1", "status": "VALID"}
 
@@ -99,6 +101,7 @@ def test_settings_lead_to_spark(folder, assignments, why):
     assert (choice.engine, choice.why, choice.rows) == (Engine.SPARK, why, 1)
 
 
+@pytest.mark.quick
 @pytest.mark.usefixtures("alone")
 def test_other_places_lead_to_spark():
     places = ({"lake": "hdfs://names/lake"}, {"lake": "file:///a/lake"}, {"catalog": "main.mq"})
@@ -261,6 +264,7 @@ def test_a_panic_of_sail_prints_nothing():
     assert done.stderr.splitlines() == ["ours", "and again"]
 
 
+@pytest.mark.quick
 def test_a_session_from_which_nothing_came_for_long_is_not_forgotten(monkeypatch):
     monkeypatch.setenv("SAIL_SPARK__SESSION_TIMEOUT_SECS", "1")
     monkeypatch.setattr(embedded, "_ALIVE_SECONDS", 0.2)

@@ -89,6 +89,7 @@ def serve_as_java(door: socket.socket, calls: list[list[str]]) -> None:
             words = []
 
 
+@pytest.mark.full
 def test_under_spark_submit_standard_error_goes_to_javas_for_the_block_and_output_does_not():
     calls: list[list[str]] = []
     with socket.create_server(("127.0.0.1", 0)) as door:
@@ -130,6 +131,7 @@ except Exception as error:
 """
 
 
+@pytest.mark.full
 def test_a_server_that_goes_away_is_not_waited_for():
     words = [sys.executable, "-c", SERVER_GOES]
     said = subprocess.check_output(words, env=environment(), text=True, timeout=120)

@@ -39,6 +39,7 @@ def test_an_error_that_has_more_to_tell_keeps_its_words():
     assert raised_within("java.lang.IllegalStateException: clwl_spark is not to blame") is None
 
 
+@pytest.mark.full
 @pytest.mark.spark
 def test_batches_are_handed_out_once_and_raise_our_errors(spark, tmp_path):
     rows, seen = tmp_path / "rows", []
@@ -89,6 +90,7 @@ class Listener(StreamingQueryListener):
     onQueryStarted = onQueryTerminated = lambda *_: None  # noqa: N815
 
 
+@pytest.mark.full
 @pytest.mark.spark
 def test_the_figures_of_a_batch_are_those_that_a_listener_is_told(spark, tmp_path):
     spark.range(3).write.parquet(str(tmp_path / "rows"))

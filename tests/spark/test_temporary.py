@@ -45,6 +45,7 @@ def other_process(place: Path, prefix: str) -> Iterator[tuple[subprocess.Popen[s
         yield process, folder
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("prefix", PREFIXES)
 def test_the_folder_of_a_process_that_was_killed_goes_with_the_next_run(
     place: Path, prefix: str

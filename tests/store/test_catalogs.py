@@ -20,6 +20,7 @@ KEPT = {
 }
 
 
+@pytest.mark.full
 def test_a_session_of_its_own_refuses_what_it_would_forget(tmp_path):
     words = [sys.executable, "-m", "clwl_spark", "init", "--catalog", "spark_catalog.mq"]
     env = {"PATH": "/usr/bin:/bin", "JAVA_HOME": str(tmp_path)}
@@ -51,6 +52,7 @@ def test_another_catalog_has_to_be_known(monkeypatch):
     require_permanent_catalog("main.mq", {})
 
 
+@pytest.mark.full
 def test_a_table_of_a_later_hop_that_cannot_be_made_is_told_by_its_own_name(spark, monkeypatch):
     monkeypatch.setattr(Lake, "_create_or_upgrade", Mock(side_effect=PySparkException("no right")))
     lake = Lake(spark, "main.mq", in_catalog=True)

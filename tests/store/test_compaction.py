@@ -270,6 +270,7 @@ def test_one_that_is_killed_changes_no_row_and_what_it_leaves_goes(tmp_path, mon
     assert not scratch.exists()
 
 
+@pytest.mark.full
 @pytest.mark.spark
 def test_spark_reads_the_same_rows_and_takes_the_commit_for_one_that_brings_none(
     spark, tmp_path, monkeypatch

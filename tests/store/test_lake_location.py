@@ -8,6 +8,8 @@ from clwl_spark.store.protocol import open_table
 from clwl_spark.store.spark_tables import name_in_catalog, name_of_folder
 from clwl_spark.tables import RUNS
 
+pytestmark = pytest.mark.full
+
 
 @pytest.mark.parametrize("end", ["", "/", "//"])
 @pytest.mark.parametrize("root", ["/data/lake", "lake", "s3://bucket/lake"])

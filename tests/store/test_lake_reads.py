@@ -13,6 +13,8 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.store.protocol import NO_TRANSACTION, Transaction
 from clwl_spark.tables import BALANCE_HISTORY
 
+pytestmark = pytest.mark.full
+
 HISTORY = "balance_history"
 COLUMNS = ["qmgr", "dest_qmgr", "channel", "dest_seq_number", "dest_seq_factor"]
 FIRST = [("QM1", "A", "TO.A", 1, 20), ("qm1", "A", "TO.A", 7, None)]

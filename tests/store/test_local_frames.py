@@ -13,6 +13,8 @@ from pyspark.sql.types import LongType, StringType, StructField, StructType, Tim
 from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.store.local_reads import INLINE_ROWS, files_frame, table_frame
 
+pytestmark = pytest.mark.full
+
 TYPES = StructType([StructField("n", LongType(), False), StructField("word", StringType(), False)])
 SIZES = [3, INLINE_ROWS + 1]
 

@@ -24,6 +24,8 @@ from clwl_spark.store.local_reads import (
 )
 from clwl_spark.tables import SNAPSHOTS, TABLES
 
+pytestmark = pytest.mark.full
+
 NAME = "snapshots"
 WANTED = SNAPSHOTS.arrow(SNAPSHOTS.names)
 TYPES = [(x.name, x.type) for x in SNAPSHOTS.columns]
@@ -172,6 +174,7 @@ def test_more_rows_than_few_are_left_to_spark(spark, tmp_path):
     assert lake.read(NAME, "snapshot_id", many).count() == 200
 
 
+@pytest.mark.quick
 def test_a_column_that_a_table_may_lack_is_null(tmp_path):
     rows = pa.table({"qmgr": ["QM1"], "channel": ["TO.QM2"]})
     write_deltalake(tmp_path / "t", rows)
@@ -184,11 +187,13 @@ def test_a_column_that_a_table_may_lack_is_null(tmp_path):
     ]
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("folder", ["hdfs://host/lake/snapshots", "file:/lake/snapshots"])
 def test_other_places_are_left_to_spark(folder):
     assert open_dataset(folder, WANTED) is None
 
 
+@pytest.mark.quick
 def test_a_folder_that_is_no_delta_table_is_left_to_spark(tmp_path):
     (tmp_path / "_delta_log").mkdir()
     assert open_dataset(str(tmp_path), WANTED) is None

@@ -22,6 +22,8 @@ from clwl_spark.store.local_writes import append_rows, delete_rows, merge_rows
 from clwl_spark.store.protocol import Transaction
 from clwl_spark.tables import BALANCE_HISTORY, OUTCOMES, RUNS, SNAPSHOTS, TABLES
 
+pytestmark = pytest.mark.full
+
 SPARKS = (PySparkException, Py4JJavaError)
 AT = datetime(2024, 5, 6, 12, 30, 0, 250_001, tzinfo=UTC)
 RUN = {"started_at": AT, "status": "RUNNING", "batch_id": 0, "snapshots": ["S", None, "Ü"]}
@@ -158,6 +160,7 @@ def test_a_table_is_made_once_by_many(lakes, tmp_path):
     assert [x.name for x in Path(folder, "_delta_log").iterdir()] == [f"{0:020}.json"]
 
 
+@pytest.mark.quick
 def test_a_table_is_made_once_there_is_room_for_it(tmp_path, monkeypatch):
     """What a full disk or a killed process left of its first commit is in nobody's way."""
 

@@ -82,6 +82,7 @@ def test_a_renewal_by_spark_that_is_killed_leaves_a_check_and_is_finished_by_eit
     assert DeltaTable(folder).metadata().configuration == {CHECK: NEW}
 
 
+@pytest.mark.full
 def test_new_words_are_known_after_a_table_was_asked_for(
     spark: SparkSession, tmp_path: Path
 ) -> None:
@@ -99,6 +100,7 @@ def test_new_words_are_known_after_a_table_was_asked_for(
     assert lake.read(NAME).count() == 1
 
 
+@pytest.mark.full
 @pytest.mark.spark
 def test_spark_does_it_where_delta_rs_cannot(spark: SparkSession, tmp_path: Path) -> None:
     lake = Lake(spark, str(tmp_path / "[x]"))

@@ -21,7 +21,7 @@ from clwl_spark.store.protocol import Transaction
 from clwl_spark.store.spark_tables import after_append, writing_through
 from clwl_spark.tables import SNAPSHOT_CHANGES, SNAPSHOTS
 
-pytestmark = pytest.mark.spark
+pytestmark = [pytest.mark.full, pytest.mark.spark]
 
 
 @pytest.fixture

@@ -13,6 +13,8 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.store.protocol import Transaction
 from clwl_spark.tables import BALANCE_HISTORY as HISTORY
 
+pytestmark = pytest.mark.full
+
 ONE_A, ONE_B, TWO_A = ROWS = [
     ("QM1", "A", "TO.A", 1, 20),
     ("QM1", "B", "TO.B", 2, 20),

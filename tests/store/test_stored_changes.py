@@ -10,6 +10,8 @@ from lakes import lake_with
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.stored_changes import StoredChange, timeline_steps
 
+pytestmark = pytest.mark.full
+
 STATUS = "channel_status"
 BASES = {"R": None, "R1": "R", "R2": "R1", "R3": "R2", "R4": "R3", "S": None, "S1": "S"}
 CHANGES = [
@@ -75,6 +77,7 @@ def expected(*names: str) -> list[tuple]:
     return sorted((x, *y) for x in names for y in WHOLE[x].items())
 
 
+@pytest.mark.quick
 def test_a_step_comes_behind_its_base_in_whatever_order_rows_are():
     rows = [snapshot("Z", None), snapshot("B", "Z"), snapshot("A", "B"), snapshot("C", "A")]
     for order in permutations(rows):
@@ -82,11 +85,13 @@ def test_a_step_comes_behind_its_base_in_whatever_order_rows_are():
         assert found == [(x, StoredChange(x, "Z", at)) for at, x in enumerate("BAC", 1)]
 
 
+@pytest.mark.quick
 def test_a_whole_snapshot_with_a_base_is_no_step_and_may_be_a_root():
     rows = [snapshot("A", "R"), snapshot("W", "A", as_changes=False), snapshot("B", "W")]
     assert timeline_steps(rows) == {"A": StoredChange("A", "R", 1), "B": StoredChange("B", "W", 1)}
 
 
+@pytest.mark.quick
 def test_bases_that_go_round_in_a_circle_are_no_line():
     assert timeline_steps([snapshot("A", "B"), snapshot("B", "A"), snapshot("C", "C")]) == {}
 

@@ -258,6 +258,7 @@ def test_a_text_of_ebcdic_is_read_like_any_other(name, page):
         assert tables == read(text.encode())[1]
 
 
+@pytest.mark.full
 def test_a_file_of_ebcdic_may_grow(lake, load, tmp_path):
     file = tmp_path / "puts.csv"
     file.write_bytes(in_ebcdic(CSV, "cp1047"))
@@ -270,6 +271,7 @@ def test_a_file_of_ebcdic_may_grow(lake, load, tmp_path):
     assert lake.read("messages").count() == 4
 
 
+@pytest.mark.full
 def test_a_page_that_is_not_known_is_named_with_what_to_do(load, tmp_path):
     file = tmp_path / "puts.json"
     file.write_bytes(TEXTS["JSON lines"].encode("cp273"))
@@ -279,6 +281,7 @@ def test_a_page_that_is_not_known_is_named_with_what_to_do(load, tmp_path):
     assert "binary, not text. If it contains SMF records" in load(file, code=2)
 
 
+@pytest.mark.full
 def test_a_csv_may_have_the_line_ends_of_old(load, tmp_path):
     file = tmp_path / "puts.csv"
     file.write_bytes(CSV.replace("\n", "\r").encode())
@@ -305,6 +308,7 @@ def test_a_series_that_leads_nowhere_is_set_aside(old, new, why):
     assert [(x.line, x.reason) for x in found.rejects] == [(2, why)]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("form", [spans_in_rows, spans_in_columns, spans_in_json])
 def test_a_table_of_spans_is_what_the_collector_s_lines_are(lake, load, tmp_path, form):
     write_deltalake(str(tmp_path / "traces"), form())

@@ -10,6 +10,8 @@ import clwl_spark as cw
 from clwl_spark.errors import InputError
 from clwl_spark.spark.conf import with_settings
 
+pytestmark = pytest.mark.full
+
 
 @pytest.mark.spark
 def test_a_catalog_table_is_followed_by_version_and_can_be_unloaded(spark, tmp_path):

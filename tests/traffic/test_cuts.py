@@ -179,6 +179,7 @@ def test_lines_of_a_part_count_from_the_one_that_it_begins_with(text, taken, ref
     assert ([x for x, _ in found.records], [x.line for x in found.refused]) == (taken, refused)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("text", "more", "line"),
     [
@@ -215,6 +216,7 @@ def test_a_file_may_grow_by_a_run_of_its_tool_that_found_nothing(text, more):
     )
 
 
+@pytest.mark.full
 def test_a_counter_whose_type_was_loaded_before_counts_by_its_differences(lake, load, tmp_path):
     file = tmp_path / "grows.txt"
     file.write_text(scrape(0, 70))

@@ -20,6 +20,8 @@ from clwl_spark.settings import read_settings
 from clwl_spark.store.lake import Lake
 from clwl_spark.traffic.dataframes import ingest_frames, load_frame, read_outcomes
 
+pytestmark = pytest.mark.full
+
 START = "2026-01-01T00:00:00Z"
 NOON = datetime(2026, 1, 1, 12, tzinfo=UTC)
 QMGRS = ["APP", "QM1", "QM2"]

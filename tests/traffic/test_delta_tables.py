@@ -15,6 +15,8 @@ from deltalake.transaction import AddAction
 from clwl_spark.store.protocol import arrow_dataset
 from clwl_spark.traffic import delta_tables
 
+pytestmark = pytest.mark.full
+
 BEGIN = datetime(2026, 9, 14, 8, tzinfo=UTC)
 
 
@@ -145,6 +147,7 @@ def test_a_far_time_as_spark_writes_it_is_not_taken_for_another(lake, puts, load
     assert lake.read("messages").toArrow()["put_time"].to_pylist() == [far]
 
 
+@pytest.mark.quick
 def test_the_rows_of_a_table_are_not_held_in_memory(puts):
     write_deltalake(puts, pa.table({"put_seq": range(1_000_000)}))
     before = pa.total_allocated_bytes()

@@ -22,6 +22,8 @@ from clwl_spark.traffic.model import FileOptions
 from clwl_spark.traffic.samples import sample_messages, samples_folder
 from clwl_spark.traffic.tabular.cells import ReadOptions, convert_to_messages
 
+pytestmark = pytest.mark.full
+
 PUTS = """qmgr,put_time,object_name,bind,open_id,message_id,persistent,msg_length
 QM1,2026-09-14T08:00:00Z,ORDERS,NOT_FIXED,,0A0B,true,100
 QM1,2026-09-14T08:00:02.5+00:00,ORDERS,ON_OPEN,7,,no,
@@ -214,6 +216,7 @@ PUT = "QM1,2026-09-14T08:00:00Z,ORDERS\n"
 PUT_IN_JSON = '{"qmgr": "QM1", "put_time": "2026-09-14T08:00:00Z", "queue": "ORDERS"}\n'
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("head", "put", "before"),
     [
@@ -270,6 +273,7 @@ def test_whole_seconds_in_json_lines_keep_their_time_zone(lake, load, tmp_path):
     ]
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("zone", "text", "moment"),
     [
@@ -297,6 +301,7 @@ def test_a_moment_is_in_its_zone_whatever_it_looks_like(zone, text, moment):
     assert (moment is None) == bool(cells.reasons)
 
 
+@pytest.mark.quick
 def test_numbers_of_json_lines_keep_their_digits_beside_any_others():
     put = {"qmgr": "QM1", "queue": "ORDERS", "put_time": "2026-09-14T08:00:00Z"}
     numbers = [2**53 + 1, 1.0, 2**63, float("nan"), -(2**53) - 1]
@@ -309,6 +314,7 @@ def test_numbers_of_json_lines_keep_their_digits_beside_any_others():
         ]
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("kind", [pa.binary(24), pa.binary_view(), pa.large_binary()])
 def test_bytes_of_any_width_are_identifiers_and_names(kind):
     """MsgId and MQ's names have a width of their own, which Parquet and Arrow can tell."""

@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.full
+
 PUTS = 60_000
 MOST_BYTES = 60
 """Of memory for each further put. What delta-rs writes it collects in memory, up to a row group of

@@ -164,6 +164,7 @@ def test_what_cannot_be_used_is_told_with_its_line_and_the_rest_is_taken():
     }
 
 
+@pytest.mark.full
 def test_records_are_loaded_once_each_into_its_table(lake, tmp_path, capsys):
     folder = tmp_path / "records"
     folder.mkdir()
@@ -192,6 +193,7 @@ def test_records_are_loaded_once_each_into_its_table(lake, tmp_path, capsys):
     assert row.from_time.astimezone(UTC) == datetime(2026, 9, 14, 8, tzinfo=UTC)
 
 
+@pytest.mark.full
 def test_spans_of_exports_that_overlap_count_once(lake, tmp_path, capsys):
     def loaded(*exports, fraction=123456):
         for seconds in exports:
@@ -242,6 +244,7 @@ def others():
     return sorted(str(x.relative_to(SAMPLES)) for x in files)
 
 
+@pytest.mark.full
 @pytest.mark.skipif(not SAMPLES.is_dir(), reason="no records of others here")
 @pytest.mark.parametrize("name", OTHERS)
 def test_records_of_others_give_rows_or_say_what_they_hold(name, lake, capsys):

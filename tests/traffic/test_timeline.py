@@ -20,6 +20,8 @@ from clwl_spark.traffic.synthetic.generate import generate_messages, generate_to
 from clwl_spark.traffic.synthetic.spec import GenerateSpec
 from clwl_spark.traffic.timeline import Definitions, clock_differences, find_out_of_order
 
+pytestmark = pytest.mark.full
+
 START = datetime(2026, 3, 2, 8, tzinfo=UTC)
 REASONS = {
     "RUNNING": (2282, None),
@@ -487,6 +489,7 @@ def test_an_image_after_a_change_is_what_the_object_is_then(lake, load, tmp_path
     assert rows_of(lake, "queues", fourth) == []
 
 
+@pytest.mark.quick
 def test_an_event_changes_one_row_however_many_objects_exist():
     definitions = Definitions({})
     for number in range(5_000):
@@ -495,6 +498,7 @@ def test_an_event_changes_one_row_however_many_objects_exist():
         assert len(definitions.pop_changes()) == 1
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("data", "why"),
     [
@@ -521,6 +525,7 @@ FIELDS = st.dictionaries(
 )  # fmt: skip
 
 
+@pytest.mark.quick
 @settings(deadline=None)
 @given(st.sampled_from(["Queue", "Channel", "Queue Mgr", "Topic"]), st.integers(2366, 2371), FIELDS)
 def test_any_configuration_event_gives_a_row_or_a_reason_or_nothing(kind, reason, data):
@@ -546,6 +551,7 @@ def test_a_base_that_is_none_is_refused(lake, load, tmp_path):
 MOMENTS = st.lists(st.integers(0, 40).map(lambda x: START + timedelta(seconds=x)), max_size=30)
 
 
+@pytest.mark.quick
 @settings(deadline=None)
 @given(MOMENTS)
 def test_what_is_left_is_in_order_and_no_fewer_would_do(moments):
@@ -558,6 +564,7 @@ def test_what_is_left_is_in_order_and_no_fewer_would_do(moments):
     assert len(kept) == max(best, default=0)
 
 
+@pytest.mark.quick
 @settings(deadline=None)
 @given(st.lists(st.integers(0, 10_000), min_size=3, unique=True), st.integers(-900, 900))
 def test_clocks_differ_by_what_their_starts_are_apart(seconds, apart):

@@ -14,6 +14,8 @@ import clwl_spark as cw
 from clwl_spark.errors import LakeStateError, UsageError
 from clwl_spark.store.lake import Lake
 
+pytestmark = pytest.mark.full
+
 HEADER = "qmgr,put_seq,put_time,object_name,message_id\n"
 
 

@@ -17,6 +17,8 @@ from clwl_spark.web import api
 from clwl_spark.web.guard import Access
 from clwl_spark.web.server import RequestLimits, listen
 
+pytestmark = pytest.mark.full
+
 ORDERS = {"qmgr": "QM1", "object_name": "ORDERS"}
 FIX = "START CHANNEL(TO.QM3) ON QM1"
 
@@ -183,6 +185,7 @@ def test_requests_are_checked(client, path, options, status):
     assert status == 200 or response.json()["error"]
 
 
+@pytest.mark.quick
 def test_only_loopback_needs_no_token():
     assert [Access.for_address(x).token for x in ("127.0.0.1", "::1", "localhost")] == [None] * 3
     tokens = {Access.for_address(x).token for x in ("0.0.0.0", "", "::", "mq.example")}  # noqa: S104

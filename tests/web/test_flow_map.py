@@ -13,6 +13,8 @@ from evidence_texts import amqsbcg, attempt, header
 from clwl_spark.mq.evidence.catalog import searchable_codes
 from clwl_spark.web.search import explain_code
 
+pytestmark = pytest.mark.full
+
 
 def column(flows, at):
     return {x["name"]: x["amount"] for x in flows["columns"][at]}
@@ -114,6 +116,7 @@ def test_a_code_is_explained_or_rejected(client):
     assert client.send("api/code", params={"name": "nonsense"}).status_code == 400
 
 
+@pytest.mark.quick
 def test_every_known_code_has_a_complete_explanation():
     for code in map(explain_code, searchable_codes()):
         assert "not named" not in code.meaning + code.fix, code

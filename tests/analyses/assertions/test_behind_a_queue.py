@@ -11,6 +11,8 @@ from clwl_spark.analyses.assertions.results import AssertionVerdict
 from clwl_spark.paths.network import open_network
 from clwl_spark.planning.plans import RuleSet
 
+pytestmark = pytest.mark.full
+
 FACTS = {
     "reachable(FAR from ME)": True,
     "goes to B (FAR from ME)": True,

@@ -14,6 +14,8 @@ from clwl_spark.analyses.conform.conform import conform
 from clwl_spark.analyses.conform.match import ALL_RECORDS, RecordFilter
 from clwl_spark.cli import main
 
+pytestmark = pytest.mark.full
+
 CAUSES = {
     "APP1": {"WEIGHT"},
     "UNCOUNTED": {"WEIGHT", "OTHER_PUTTERS"},

@@ -35,6 +35,8 @@ from clwl_spark.errors import InputError
 from clwl_spark.mq.vocabulary import NullOpenId
 from clwl_spark.tables.timestamps import to_epoch_micros
 
+pytestmark = pytest.mark.full
+
 
 @pytest.fixture
 def lake_of(spark, tmp_path):

@@ -11,6 +11,8 @@ from clwl_spark.analyses.conform.conform import conform
 from clwl_spark.analyses.conform.match import ALL_RECORDS, RecordFilter
 from clwl_spark.cli import main
 
+pytestmark = pytest.mark.full
+
 CASES = {
     "SHIFTED": (["Q"], "BA", "agrees", []),
     "STARVED": (["Q"], "A", "differs", [("share", "UNKNOWN")]),

@@ -9,6 +9,8 @@ from worlds import put_rows
 from clwl_spark.analyses.conform.conform import conform
 from clwl_spark.analyses.conform.match import RecordFilter
 
+pytestmark = pytest.mark.full
+
 
 @pytest.fixture
 def document(spark, tmp_path):

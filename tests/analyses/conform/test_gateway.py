@@ -11,6 +11,8 @@ from worlds import put_rows
 import clwl_spark as cw
 from clwl_spark.analyses.shares.comparison import with_recorded_end
 
+pytestmark = pytest.mark.full
+
 
 def estate(**change):
     """The alias binds on open, so only the unbound puts of the traffic get past it."""

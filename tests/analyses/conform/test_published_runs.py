@@ -13,6 +13,8 @@ from worlds import put_rows
 from clwl_spark.analyses.conform.conform import conform
 from clwl_spark.analyses.conform.match import ALL_RECORDS
 
+pytestmark = pytest.mark.full
+
 SEQUENCES = {
     3: "AAAAA",
     4: "AB" * 10,

@@ -13,8 +13,9 @@ from clwl_spark.analyses.conform.match import ALL_RECORDS
 from clwl_spark.analyses.shares.comparison import Split, as_shares, compare_splits
 from clwl_spark.paths.model import Put
 
+pytestmark = pytest.mark.full
 
-@pytest.mark.full
+
 def test_healthy_clusters_pass_and_planted_faults_are_found(spark, tmp_path):
     kinds = [HEALTHY] * 100 + [*FAULTS] * 25
     tables, messages, records = hidden_worlds(1, kinds)

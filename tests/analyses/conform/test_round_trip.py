@@ -18,6 +18,8 @@ from clwl_spark.cli import main
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import SNAPSHOT_CONTENT, SNAPSHOTS
 
+pytestmark = pytest.mark.full
+
 CLUSTER = (
     "--qmgrs", "10", "--queues", "6", "--instances", "4", "--snapshots", "2", "--changed", "0.3",
     "--non-default", "0.4", "--bad-status", "0.1", "--put-disabled", "0.05", "--suspended", "0.1",

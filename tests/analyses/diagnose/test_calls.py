@@ -217,6 +217,7 @@ def test_a_reason_code_needs_no_names(reason):
     assert [(x["kind"], x["impact"]) for x in result.causes] == [("reason-2538", "suspected")]
 
 
+@pytest.mark.full
 def test_definitions_show_the_fault(tmp_path):
     (tmp_path / "shop.mqsc").write_text(
         "* Queue manager name: SHOP\nALTER QMGR DEADQ(' ')\nDEFINE QALIAS(POTS.IN) TARGET(GONE)\n"

@@ -108,6 +108,7 @@ def answer(*paths):
     return found["verdict"], found["damaged"], [[x[y] for y in keys] for x in found["causes"]]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(12))
 def test_envelopes_and_other_files_keep_the_causes(seed, tmp_path):
     draw = random.Random(seed)
@@ -152,6 +153,7 @@ def test_a_large_export_is_read_in_pieces(name, monkeypatch):
         diagnosed(EXPORTS["list"](text))
 
 
+@pytest.mark.full
 def test_one_container_does_not_cancel_the_failure_of_another(tmp_path):
     fails = attempt("AMQ9202E", layout="container")
     works = entry("AMQ9001I", minute=9, layout="container")
@@ -167,6 +169,7 @@ def test_a_namesake_that_works_leaves_the_failure_open():
     assert [x.impact for x in diagnosed(attempt("AMQ9202E") + works).findings] == [Impact.SUSPECTED]
 
 
+@pytest.mark.full
 def test_rotated_logs_without_a_name_are_one_history(tmp_path):
     for name, text in (("02", attempt("AMQ9202E")), ("01", entry("AMQ9001I", minute=9))):
         (tmp_path / f"AMQERR{name}.LOG").write_text(text.replace(" QMgr(SHOP)", ""))
@@ -216,6 +219,7 @@ def test_a_connection_that_names_no_channel_is_not_harm(layout):
     assert diagnosed(entry("AMQ9999E", "????", layout=layout)).assessment.verdict == "unknown"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("day", "verdict"), [("January 05", "ok"), ("March 31", "unknown")])
 def test_an_fdc_file_matters_only_if_it_is_recent(day, verdict, tmp_path):
     (tmp_path / "AMQERR01.LOG").write_text(entry("AMQ9002I"))
@@ -242,6 +246,7 @@ def test_text_after_an_entry_is_never_printed(message, after):
     assert "SECRET" not in json.dumps(result.to_json())
 
 
+@pytest.mark.full
 def test_only_an_unreadable_file_from_mq_is_damage(tmp_path):
     (tmp_path / "README.md").write_bytes(OTHER_FILES["README.md"])
     with pytest.raises(InputError, match="README"):
@@ -252,6 +257,7 @@ def test_only_an_unreadable_file_from_mq_is_damage(tmp_path):
     assert answer(tmp_path)[0] == "unknown"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "text",
     [
@@ -272,6 +278,7 @@ def test_a_dead_letter_that_ends_after_its_queue_is_still_a_cause():
     assert [(x.kind, x.object) for x in result.causes] == [("reason-2085", "ORDERS")]
 
 
+@pytest.mark.full
 def test_a_client_error_is_one_cause_also_with_its_reason_specified(tmp_path):
     (log := tmp_path / "app.log").write_text(
         "AMQ9204: Connection to host 'mq:1414(1414)' rejected. "
@@ -282,6 +289,7 @@ def test_a_client_error_is_one_cause_also_with_its_reason_specified(tmp_path):
     assert "host(1414)" in cause["fix"]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name", [{"qmgr": "YARD"}, {"object_name": "TO.MILL"}])
 def test_one_name_puts_its_causes_first(name, tmp_path):
     (log := tmp_path / "a.log").write_text(

@@ -10,6 +10,8 @@ from evidence_texts import amqsbcg, attempt, header
 import clwl_spark as cw
 from clwl_spark import cli
 
+pytestmark = pytest.mark.full
+
 
 def member(name):
     repository = "FR2" if name == "FR1" else "FR1"

@@ -6,6 +6,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.full
+
 ROOT = Path(__file__).parents[3]
 LOG = """03/31/26 08:00:00 - Process(1.1) User(mqm) Program(runmqchl)
                     Host(shop) Installation(Installation1)

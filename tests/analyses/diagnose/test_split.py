@@ -7,6 +7,8 @@ from recorded_files import as_spans
 
 import clwl_spark as cw
 
+pytestmark = pytest.mark.full
+
 HOSTS = ("KILN1", "KILN2")
 
 

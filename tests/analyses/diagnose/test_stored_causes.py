@@ -10,6 +10,8 @@ from post_office import CLUSRCVR, FAULTS, SENDER, channel, depth, sender, texts,
 import clwl_spark as cw
 from clwl_spark.errors import UsageError
 
+pytestmark = pytest.mark.full
+
 CAUSE = ("cause", "cause_qmgr", "cause_object")
 JOIN = "DEFINE CHANNEL(K.SHOP) CHLTYPE(CLUSRCVR) CLUSTER(K) CONNAME('shop(1414)')"
 FRONT = "DEFINE QALIAS(FRONT) TARGET(ORDRES) CLUSTER(K) DEFBIND(NOTFIXED)"

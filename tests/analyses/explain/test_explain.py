@@ -32,6 +32,8 @@ from clwl_spark.tables import (
     TABLES,
 )
 
+pytestmark = pytest.mark.full
+
 # Which of a scenario's different requests.
 REQUESTS = {
     "weights": 0,

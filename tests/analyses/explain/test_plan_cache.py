@@ -15,6 +15,8 @@ from clwl_spark.paths import engine
 from clwl_spark.paths.put_plans import plan_requests
 from clwl_spark.tables import ROUTE_CANDIDATES
 
+pytestmark = pytest.mark.full
+
 
 @pytest.fixture(scope="module")
 def routed(spark, tmp_path_factory):

@@ -26,6 +26,8 @@ from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables.timestamps import to_epoch_micros
 
+pytestmark = pytest.mark.full
+
 HOSTS = ("A", "B", "C")
 QUEUES = """
 DEFINE QLOCAL(WORK) CLUSTER(K) DEFBIND(NOTFIXED)

@@ -40,6 +40,8 @@ from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots.catalog import MissingSnapshotError
 from clwl_spark.tables.timestamps import to_epoch_micros
 
+pytestmark = pytest.mark.full
+
 SINCE = NOON + timedelta(hours=1)
 AT = "2024-05-06T13:00:00Z"
 
@@ -354,6 +356,7 @@ def test_the_last_of_many_queue_managers_is_looked_at_too(spark, tmp_path):
     assert [(x.qmgr, x.of_object) for x in found.waiting] == [(x, 1) for x in names]
 
 
+@pytest.mark.quick
 def test_of_many_remedies_the_first_are_told_and_how_many_there_are():
     way = IncidentWay("SRV1", "TO.SRV1", 1.0, 0.0, 1, 0, "", "rule 8", "")
     lost = [

@@ -29,6 +29,8 @@ from clwl_spark.mq.vocabulary import Algorithm, Edition
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.tables.timestamps import to_epoch_micros
 
+pytestmark = pytest.mark.full
+
 CASES = int(os.environ.get("CLWL_CASES", "80"))
 CLOSING, MOVING = "SHUT.", "MOVE."
 """Of the cases made by hand, for outcomes that a draw may lack."""

@@ -17,6 +17,8 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import CHANNEL_EVENTS
 from clwl_spark.tables.timestamps import to_epoch_micros
 
+pytestmark = pytest.mark.full
+
 AT = "2024-05-06T12:01:00Z"
 EVENT = ["--qmgr", "GATE", "--channel", "TO.QM1", "--status", "stopped", "--at", AT]
 

@@ -7,6 +7,8 @@ from post_office import channel
 
 from clwl_spark.cli import main
 
+pytestmark = pytest.mark.full
+
 CASES = {
     "BATCH": ("RETRYING", "INDOUBT(YES) CURMSGS(7)", 7),
     "NOSIZE": ("STOPPED", "INDOUBT(YES)", 50),

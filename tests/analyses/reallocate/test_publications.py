@@ -15,6 +15,8 @@ from clwl_spark.analyses.xmitq.switch import SwitchRequest, simulate_switch
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.tables.timestamps import to_epoch_micros
 
+pytestmark = pytest.mark.full
+
 
 @pytest.mark.parametrize(
     ("now", "expected"),

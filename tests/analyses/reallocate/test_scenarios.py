@@ -20,6 +20,8 @@ from clwl_spark.analyses.reallocate.reallocate import reallocate
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.tables import CHANNEL_EVENTS
 
+pytestmark = pytest.mark.full
+
 FOLDER = Path(__file__).parent / "scenarios"
 NAMES = sorted(folder.name for folder in FOLDER.iterdir() if folder.is_dir())
 COLUMNS = (

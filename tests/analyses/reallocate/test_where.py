@@ -35,6 +35,8 @@ from clwl_spark.store.local_writes import append_rows
 from clwl_spark.tables import REALLOCATIONS, TABLES
 from clwl_spark.tables.timestamps import to_epoch_micros
 
+pytestmark = pytest.mark.full
+
 PUTS = {1: 1, 2: 2, 3: 3, 4: 5, 5: 7, 6: 9, 7: 9.5}
 
 
@@ -274,6 +276,7 @@ def test_a_copy_was_chosen_from_the_routes_to_its_own_queue_manager(spark, tmp_p
     assert chosen_from == [["TO.QM1"], ["TO.QM2"]]
 
 
+@pytest.mark.quick
 def test_a_publication_at_its_topic_host_is_from_a_queue_manager_and_not_on_it():
     put = {"qmgr": "PUB", "put_seq": 1, "put_time": "", "object_name": "news", "summary": ""}
     hop = {**put, "hop": 2, "qmgr": "HOST", "object_qmgr": "PUB", "way": "", "state": "", "why": ""}
@@ -283,6 +286,7 @@ def test_a_publication_at_its_topic_host_is_from_a_queue_manager_and_not_on_it()
         assert f"HOST  news {word} PUB" in shown.renderables[1].plain
 
 
+@pytest.mark.quick
 def test_every_copy_that_was_sent_is_told():
     row = {"object_type": "TOPIC", "object_name": "news", "qmgr": "PUB"}
     copies = [MessageHop(1, {**row, "dest_qmgr": x}, MessageState.SENT) for x in ("QM1", "QM2")]
@@ -294,6 +298,7 @@ def test_every_copy_that_was_sent_is_told():
     assert summarize_hops([copies[0], on]).startswith("It is with the subscribers to news at QM1")
 
 
+@pytest.mark.quick
 def test_what_goes_on_from_a_transmission_queue_of_no_cluster_is_one_message():
     row = {"object_type": "QUEUE", "dest_object": "Q", "dest_qmgr": "GATE"}
     outside = MessageHop(1, {**row, "qmgr": "OUT", "xmitq": "TO.GATE"}, MessageState.ON_XMITQ)
@@ -322,6 +327,7 @@ def test_what_has_no_outcome_is_told(lake):
         parse_message_identifier("GATE:5", 0, "QM1")
 
 
+@pytest.mark.quick
 def test_a_number_too_long_for_python_to_read_names_no_message_and_zeros_before_one_do_no_harm():
     with pytest.raises(UsageError, match="not a valid message identifier"):
         parse_message_identifier("GATE:" + "9" * 5000, 0)

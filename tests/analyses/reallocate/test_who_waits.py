@@ -24,6 +24,8 @@ from clwl_spark.tables import CHANNEL_EVENTS
 from clwl_spark.tables.timestamps import to_epoch_micros
 from clwl_spark.tables.waiting import WaitingBy
 
+pytestmark = pytest.mark.full
+
 SENDER = ("GATE", "TO.QM1")
 HALF = timedelta(minutes=30)
 PUTS = {1: 1, 2: 2, 3: 3, 4: 5, 5: 7, 6: 9, 7: 9.5}
@@ -286,6 +288,7 @@ def test_several_senders_of_one_name_count_together(spark, tmp_path):
     assert [waited(lake, x) for x in found[3:]] == [[10], [10]]
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("tiers", "down_from"),
     [

@@ -9,6 +9,8 @@ from small_worlds import at, qmgr, queue, rcvr, seen_by, snapshot
 
 from clwl_spark import cli
 
+pytestmark = pytest.mark.full
+
 SCENARIOS = Path(__file__).parent / "scenarios"
 LOST = str(SCENARIOS / "lost_queue_manager" / "events.toml")
 

@@ -14,6 +14,8 @@ from clwl_spark.analyses.repository.model import RepositoryError
 from clwl_spark.analyses.repository.view import repository_view
 from clwl_spark.snapshots.catalog import MissingSnapshotError
 
+pytestmark = pytest.mark.full
+
 CLUSTER = (
     qmgr("FR1"), qmgr("QM1"), qmgr("QM2"), qmgr("QM3"),
     rcvr("FR1", qmtype="REPOS"), rcvr("QM1", clwlprty=3), rcvr("QM2"), rcvr("QM3", "OTHER"),

@@ -74,6 +74,7 @@ def test_patterns(pattern, moved_to, expected):
     assert Acceptance([pattern]).covers(Put("QM", "IN"), moved_to=moved_to) == expected
 
 
+@pytest.mark.full
 @pytest.mark.usefixtures("spark")
 @pytest.mark.parametrize(
     ("qmgr", "script", "too_little", "names"),
@@ -98,6 +99,7 @@ def test_only_its_keys_or_names_accept_a_change(tmp_path, qmgr, script, too_litt
     assert cw.review(before, script=change, accept=names.split() or keys)
 
 
+@pytest.mark.full
 @pytest.mark.usefixtures("spark")
 def test_retiring_a_subscriber_does_not_accept_the_loss_of_another(tmp_path):
     before, accept = write(tmp_path / "mq", **FILES), ["SHED", "*@SHED"]

@@ -18,6 +18,8 @@ from clwl_spark.snapshots.mqsc_writer import qmgr_file_contents
 from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
 
+pytestmark = pytest.mark.full
+
 CASES = max(2, int(os.environ.get("CLWL_CASES", "30")) // 5)
 START = """* Queue manager name: QM1
 ALTER QMGR REPOS(K) DEFXMITQ(OUT)

@@ -44,6 +44,7 @@ SCRIPT = [
 ]
 
 
+@pytest.mark.full
 @pytest.mark.usefixtures("spark")
 def test_only_the_commands_that_mq_rejects_are_reported(tmp_path):
     before, script = tmp_path / "QM1.mqsc", tmp_path / "change.mqsc"

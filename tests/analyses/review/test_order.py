@@ -18,6 +18,8 @@ from clwl_spark.paths.network import Network, entry_points, open_network
 from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
 
+pytestmark = pytest.mark.full
+
 CASES = max(2, int(os.environ.get("CLWL_CASES", "30")) // 10)
 
 

@@ -17,6 +17,8 @@ from clwl_spark.logs import ignore_progress
 from clwl_spark.snapshots.input_files import find_definition_sources, read_with_notes
 from clwl_spark.snapshots.project import PROJECT_FILE
 
+pytestmark = pytest.mark.full
+
 QUEUE = "DEFINE QLOCAL(MILK) REPLACE\n"
 ALIAS = "DEFINE QALIAS(MILK.IN) TARGET(MILK) REPLACE\n"
 SCRIPT = QUEUE + ALIAS
@@ -91,11 +93,13 @@ LAYOUTS = {
 }
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_a_deployment_names_the_queue_manager(layout):
     assert read(write("mq", LAYOUTS[layout])) == {"DAIRY": {"MILK", "MILK.IN"}}
 
 
+@pytest.mark.quick
 def test_another_deployment_is_not_part_of_a_uniform_cluster():
     ini = "AutoCluster:\n  Type=Uniform\n  ClusterName=U\n"
     ini += "  Repository1Name=A\n  Repository1Conname=a(1)\n"
@@ -103,6 +107,7 @@ def test_another_deployment_is_not_part_of_a_uniform_cluster():
     assert [x for x, names in read(write("mq", files)).items() if "MILK.IN" in names] == ["DAIRY"]
 
 
+@pytest.mark.quick
 def test_rendered_output_gives_each_queue_manager_its_own_config_map():
     documents = [config_map(SENDER, "m"), config_map(RECEIVER, "b")]
     documents += [resource("MILL", "m"), resource("BAKERY", "b")]
@@ -112,6 +117,7 @@ def test_rendered_output_gives_each_queue_manager_its_own_config_map():
     }
 
 
+@pytest.mark.quick
 def test_ingest_uses_the_project_file_and_skips_leftovers():
     project = """\
 files:
@@ -131,6 +137,7 @@ files:
     assert [x.name for x in find_definition_sources([Path("prod/rollback")]).files] == ["A.mqsc"]
 
 
+@pytest.mark.quick
 def test_a_script_that_defines_backout_queues_is_not_a_back_out():
     files = {
         "backout.mqsc": f"{HEADER}DEFINE QLOCAL(APP.BACKOUT)",
@@ -139,6 +146,7 @@ def test_a_script_that_defines_backout_queues_is_not_a_back_out():
     assert read(write("mq", files)) == {"DAIRY": {"APP.BACKOUT"}}
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     "text",
     [
@@ -159,6 +167,7 @@ def test_an_invalid_project_file(text):
         read("mq")
 
 
+@pytest.mark.quick
 def test_ingest_does_not_merge_environments():
     write("mq", {"dev/a.mqsc": HEADER + SCRIPT, "prod/a.mqsc": HEADER + QUEUE})
     with pytest.raises(IngestError, match="dev and prod"):

@@ -20,6 +20,8 @@ from clwl_spark.commands.base.session import without_lake
 from clwl_spark.pipeline.files import Files, open_files
 from clwl_spark.settings import read_settings
 
+pytestmark = pytest.mark.full
+
 EXAMPLES = Path(__file__).parents[3] / "conf" / "platforms"
 OF_HOST = "* Queue manager name: Z1S1\n"
 FILES = {

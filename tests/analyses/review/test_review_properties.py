@@ -16,6 +16,8 @@ from clwl_spark.snapshots.definitions import DEFINING_TABLES
 from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
 
+pytestmark = pytest.mark.full
+
 CASES = max(2, int(os.environ.get("CLWL_CASES", "30")) // 5)
 ABOUT_FLOWS = {"stopped", "diverted", "unconfirmed", "no_reader", "shifted", "repaired"}
 

@@ -7,6 +7,8 @@ from secret_scripts import SCRIPTS
 
 from clwl_spark import cli
 
+pytestmark = pytest.mark.full
+
 BASE = "DEFINE QLOCAL(X) USAGE(XMITQ)\nDEFINE QLOCAL(Q)\n"
 VALID = """\
 DEFINE CHANNEL(OLD) CHLTYPE(SDR) CONNAME('h(1)') XMITQ(X) PASSWORD('hush1') SENDDATA('pwd=hush2')

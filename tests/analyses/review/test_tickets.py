@@ -19,6 +19,8 @@ from clwl_spark.render.review import review_junit, review_markdown
 from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
 
+pytestmark = pytest.mark.full
+
 CASES = max(2, int(os.environ.get("CLWL_CASES", "30")) // 10)
 LISTENER = "DEFINE LISTENER(TCP) TRPTYPE(TCP) PORT(1414) CONTROL(QMGR)\n"
 LONG = "MAXMSGL(20000000)"

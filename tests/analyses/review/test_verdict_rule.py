@@ -17,6 +17,8 @@ from clwl_spark.mq.attributes import Risk, attribute_declaration, command_declar
 from clwl_spark.mq.read.keywords import DEFINED, OTHER_OBJECTS, OTHER_VERBS
 from clwl_spark.pipeline.context import Context
 
+pytestmark = pytest.mark.full
+
 CASES = int(os.environ.get("CLWL_CASES", "30"))
 TLS = "SSLCIPH(ANY_TLS12_OR_HIGHER)"
 

@@ -10,6 +10,8 @@ from clwl_spark.analyses.assertions.results import AssertionVerdict
 from clwl_spark.paths.network import open_network
 from clwl_spark.planning.plans import RuleSet
 
+pytestmark = pytest.mark.full
+
 FACTS = {
     # One host and one cluster: one channel.
     "separate(BILLS from GATE, NOTES from GATE)": (

@@ -25,6 +25,8 @@ from clwl_spark.snapshots.views import UnknownQueueManagerError, defined_qmgr_na
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import inline
 
+pytestmark = pytest.mark.full
+
 
 def lines_of(lake, **question):
     found = read_separation(lake, SeparationQuestion(limit=2**63, **question), RuleSet())

@@ -10,6 +10,8 @@ from small_worlds import qmgr, queue, snapshot
 import clwl_spark as cw
 from clwl_spark import cli
 
+pytestmark = pytest.mark.full
+
 OPTIONS = ["--get", "A=1", "--get", "B=2", "--put", "A=100", "--runs", "20", "--messages", "50"]
 SCENARIO = Path(__file__).parent / "scenarios" / "local_getter_first" / "group.toml"
 

@@ -20,6 +20,8 @@ from clwl_spark.paths.network import open_network
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.tables import TABLES
 
+pytestmark = pytest.mark.full
+
 MESSAGES = 3_000
 ORDERS = PutVolume("ME", "ORDERS")
 
@@ -112,6 +114,7 @@ def test_what_cannot_be_advised(spark, name, wanted, words):
         advise_weights(PutVolume("ME", name), wanted, paths_of(spark, world()))
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("words", ["A", "A=0", "A=1,A=2", "=1", "A=1.5", "A=1,", ""])
 def test_words_that_say_no_shares(words):
     with pytest.raises(UsageError, match="list each queue manager once"):

@@ -11,6 +11,8 @@ from clwl_spark.analyses.shares.balance import compute_balance, equivalent_weigh
 from clwl_spark.analyses.shares.expected import PutVolume
 from clwl_spark.planning.plans import RuleSet
 
+pytestmark = pytest.mark.full
+
 PERIODS = 400
 
 
@@ -115,6 +117,7 @@ def test_what_others_see_of_the_sender_does_not_hide_its_clwlmruc(spark):
     assert found == {("ORDERS", "A", "TO.A"): 1.0, ("ORDERS", "B", "TO.B"): 0.0}
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("weights", "groups"),
     [

@@ -24,6 +24,7 @@ from clwl_spark.spark.materialize import checkpoint
 SNAPSHOTS = ("S1", "S4")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("edition", Edition)
 @pytest.mark.parametrize(("algorithm", "cases", "several"), [("v9", 130, 150), ("v7", 60, 60)])
 def test_shares_are_those_of_the_reference_in_random_clusters(

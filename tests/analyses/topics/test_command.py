@@ -10,6 +10,8 @@ from clwl_spark.cli import main
 from clwl_spark.errors import UsageError
 from clwl_spark.planning.topic_strings import check_topic_string
 
+pytestmark = pytest.mark.full
+
 
 @pytest.fixture(scope="module")
 def lake(spark, tmp_path_factory):
@@ -120,6 +122,7 @@ def test_bad_words_end_with_2_and_one_sentence(capsys, lake, words, said):
     assert shown.out == ""
 
 
+@pytest.mark.quick
 def test_what_is_no_topic_string():
     for text in ("", "  ", "a/+/b", "#", "a\0b", "x" * 10_241):
         with pytest.raises(UsageError, match="is not a valid topic string"):

@@ -22,6 +22,8 @@ from clwl_spark.planning.topic_strings import reaches_below, topic_matches
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import TOPIC_COSTS
 
+pytestmark = pytest.mark.full
+
 TOPICS = ("/a", "/a/b", "/a/b/c", "/b", "c")
 ASKED = ("/a", "/a/#", "/a/b", "/a/+/c", "/a/b/c/d", "#", "/+/b", "/b/x", "/b/#", "c/+", "x", "/+")
 
@@ -249,6 +251,7 @@ def test_the_definition_altered_first_was_there_first(spark):
     }  # fmt: skip
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("levels", [2, 3])
 def test_a_string_reaches_below_a_topic_as_trying_says(levels):
     rng = random.Random(levels)
@@ -263,6 +266,7 @@ def test_a_string_reaches_below_a_topic_as_trying_says(levels):
     assert [x for x in pairs if reaches_below(x[0], "TOPIC", x[1]) != reaches(*x)] == []
 
 
+@pytest.mark.quick
 def test_a_string_by_characters_reaches_below_a_topic_as_trying_says():
     rng = random.Random(3)
     below = ["", *("/" + "".join(x) for n in range(5) for x in itertools.product("ab/", repeat=n))]

@@ -32,6 +32,7 @@ def lake(spark, tmp_path_factory):
     return lake_of(spark, tmp_path_factory.mktemp("topics") / "lake", named)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name", NAMES)
 def test_a_design_is_judged_as_expected(lake, name):
     expected = tomllib.loads((FOLDER / name / "design.toml").read_text(encoding="utf-8"))

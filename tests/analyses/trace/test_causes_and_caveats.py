@@ -11,6 +11,8 @@ from clwl_spark.paths.model import Put
 from clwl_spark.snapshots import snapshot
 from clwl_spark.snapshots.snapshot import channel_links
 
+pytestmark = pytest.mark.full
+
 
 def member(name, script="", repository="TO.HUB", cluster="SHOP"):
     return f"""

@@ -12,6 +12,8 @@ from clwl_spark.commands.trace import parse_links
 from clwl_spark.errors import UsageError
 from clwl_spark.tables import XMITQ_LINKS
 
+pytestmark = pytest.mark.full
+
 
 def outside():
     """A queue manager whose transmission queue is not named for the gateway that it leads to."""
@@ -123,6 +125,7 @@ def test_bad_words_end_with_2_and_one_sentence(capsys, lake, words, said):
     assert shown.out == ""
 
 
+@pytest.mark.quick
 def test_links_are_read():
     assert parse_links(["A:X.Y=B", "A:Z=C"]) == {("A", "X.Y"): "B", ("A", "Z"): "C"}
     for text in ("A", "A:X", "A=B", ":X=B", "A:X="):

@@ -33,6 +33,8 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import HOPS, TABLES
 from clwl_spark.tables.timestamps import to_epoch_micros
 
+pytestmark = pytest.mark.full
+
 OPTIONS = RouteOptions(state_partitions=2)
 COMPARED = [x.name for x in HOPS.columns if x.name != "plan_id" and not x.optional]
 
@@ -95,6 +97,7 @@ def assert_each_message_ends_once(rows, keys):
         assert [row["came_back"] for row in found] == back
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("form", ["{}", "ID:{}", "X'{}'", "0x{}"])
 @pytest.mark.parametrize("digits", ["414d5120" * 6, "0" * 47 + "7"])
 def test_a_message_id_is_accepted_as_applications_print_it(form, digits):

@@ -2,6 +2,7 @@
 
 import random
 
+import pytest
 from lakes import lake_with
 from random_clusters import merged_tables, random_case
 from seed import SEED
@@ -14,6 +15,8 @@ from clwl_spark.paths.put_plans import PlannedPut, plan_requests
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.views import read_topology
+
+pytestmark = pytest.mark.full
 
 
 def puts_in(case, rng):

@@ -15,6 +15,8 @@ from clwl_spark.paths.model import Put
 from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.render.report.reading import read_report
 
+pytestmark = pytest.mark.full
+
 
 def sub(name, sub_name, topicstr, **attributes):
     """A user subscription on queue manager `name`."""

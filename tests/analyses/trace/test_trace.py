@@ -14,6 +14,7 @@ def lake(spark, tmp_path_factory):
     return lake_of_all(spark, tmp_path_factory.mktemp("ways") / "lake")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("name", "at"), PUTS)
 def test_a_put_takes_the_way_that_is_expected(lake, name, at):
     put = puts(name)[at]

@@ -27,6 +27,8 @@ from clwl_spark.snapshots.comparison import CONFIGURATION_TABLES
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import TABLES
 
+pytestmark = pytest.mark.full
+
 EVER = datetime(1970, 1, 1, tzinfo=UTC)
 OPTIONS = RouteOptions(state_partitions=2)
 UNTOLD = ("snapshot_id", "source", "altered")

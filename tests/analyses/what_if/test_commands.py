@@ -15,6 +15,8 @@ from clwl_spark.paths.changes.parser import parse_change
 from clwl_spark.pipeline.snapshots.write import SnapshotRow
 from clwl_spark.planning.plans import RuleSet
 
+pytestmark = pytest.mark.full
+
 
 @pytest.fixture
 def called(lake, capsys):

@@ -6,6 +6,8 @@ from worlds import put_rows
 
 from clwl_spark.analyses.what_if.comparison import compare_routed_lakes
 
+pytestmark = pytest.mark.full
+
 PUT = {"qmgr": "ME", "object_type": "QUEUE", "object_name": "Q", "object_qmgr": ""}
 VIAS = ("LOCAL", "CLUSTER")
 FAILED = {"reason": 2085}

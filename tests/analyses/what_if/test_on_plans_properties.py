@@ -29,6 +29,8 @@ from clwl_spark.snapshots.snapshot import Snapshot, every_row
 from clwl_spark.snapshots.views import read_topology
 from clwl_spark.tables import TOPOLOGY_TABLES
 
+pytestmark = pytest.mark.full
+
 MESSAGES = 1_000
 TOLERANCE = 0.03 * MESSAGES
 """Balancing starts from an empty history, and the last round of the weights is incomplete."""

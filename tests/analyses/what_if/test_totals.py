@@ -42,6 +42,7 @@ def test_rounding_keeps_the_totals_and_invents_no_change(counts):
         assert row.before != row.after or Decimal(line.split()[-1]) == 0
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("change", "options"),
     [

@@ -28,6 +28,8 @@ from clwl_spark.analyses.xmitq.associations import (
 from clwl_spark.snapshots.catalog import MissingSnapshotError, select_snapshot
 from clwl_spark.snapshots.views import UnknownQueueManagerError
 
+pytestmark = pytest.mark.full
+
 OLD = "SYSTEM.CLUSTER.TRANSMIT.QUEUE"
 
 
@@ -63,6 +65,7 @@ def test_unknown_names_are_refused(lake):
     assert select_snapshot(lake, None) == select_snapshot(lake, "S1") == "S1"
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("matches", "why"),
     [
@@ -95,6 +98,7 @@ def test_a_pending_switch_says_which_change_it_comes_from(lake):
     assert "number of messages on SYSTEM.CLUSTER.TRANSMIT.QUEUE" in switching.text
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("present", "following", "matches", "cause"),
     [
@@ -117,6 +121,7 @@ def test_the_three_kinds_of_change(present, following, matches, cause):
     assert switch_cause(present, following, matches) is cause
 
 
+@pytest.mark.quick
 def test_what_the_old_queue_holds():
     assert "unknown: check XQMSGSA" in backlog_text(CurrentXmitq("A"))
     assert "holds no message" in backlog_text(CurrentXmitq("A", backlog=0))

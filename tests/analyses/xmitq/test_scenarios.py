@@ -47,6 +47,7 @@ def lake(spark, tmp_path_factory):
     return lake_of(spark, tmp_path_factory.mktemp("switches") / "lake", named)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name", NAMES)
 def test_scenario(lake, name):
     before, after = (

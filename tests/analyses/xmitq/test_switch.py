@@ -18,6 +18,8 @@ from clwl_spark.planning.plans import RuleSet
 from clwl_spark.settings import parse_timestamp
 from clwl_spark.tables.timestamps import to_epoch_micros
 
+pytestmark = pytest.mark.full
+
 OLD = "SYSTEM.CLUSTER.TRANSMIT.QUEUE"
 NEW = "XMITQ.CL1.QM1"
 DAY = "2024-05-06T12:00:"

@@ -12,6 +12,8 @@ from clwl_spark.checks.gates.results import GateScope
 from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.cli import main
 
+pytestmark = pytest.mark.full
+
 ELSEWHERE = {"APP1": range(0), "APP2": range(1), "APP3": range(2)}
 """By queue manager, which of its 100 records are of other destinations."""
 
@@ -85,6 +87,7 @@ def test_records_alone_are_enough_and_records_of_nobody_are_none(spark, tmp_path
     assert failing(lake, capsys) == (0, {})
 
 
+@pytest.mark.quick
 def test_gates_on_what_was_observed_say_why_and_what_to_do():
     gates = load_gates(GateScope.OBSERVED)
     for gate in (*gates.expectations, *gates.rules):

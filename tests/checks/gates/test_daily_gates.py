@@ -11,6 +11,8 @@ from clwl_spark.errors import LakeStateError, UsageError
 from clwl_spark.pipeline import route_lake
 from clwl_spark.pipeline.snapshots.listing import unchecked_snapshots
 
+pytestmark = pytest.mark.full
+
 DAYS = {"monday": 14, "tuesday": 15, "wednesday": 16}
 
 

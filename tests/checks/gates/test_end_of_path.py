@@ -13,6 +13,8 @@ from clwl_spark.checks.gates.results import GateScope
 from clwl_spark.checks.gates.suites import LAKE_VIEWS, load_gates
 from clwl_spark.errors import SettingsError
 
+pytestmark = pytest.mark.full
+
 MESSAGES = pd.DataFrame(
     {"qmgr": "APP3", "put_seq": range(1, 41), "put_time": "2026-09-14T08:00Z", "object_name": "IN"}
 )
@@ -196,6 +198,7 @@ def test_built_in_gates_count_dead_letters_by_cause(spark, tmp_path):
         assert (result.failed, result.to_json()["arrivals"]["not_arrived"]) == (False, 40)
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("rest", "names", "required"),
     [

@@ -19,6 +19,8 @@ from clwl_spark.checks.gates.suites import Gates, load_gates
 from clwl_spark.checks.gates.views import SnapshotRows, collect_if_small
 from clwl_spark.store.lake import Lake
 
+pytestmark = pytest.mark.full
+
 SKIPPED = {"cluster-size", "publishing-cluster-size"}
 
 
@@ -101,6 +103,7 @@ def _views(spark):
     return {name for name in names if re.match(r"clwl_[0-9a-f]{12}_", name)}
 
 
+@pytest.mark.quick
 def test_the_candidates_of_a_plan_are_found_without_reading_all():
     rows = pa.table({"plan_id": [1], "dest_qmgr": ["QM1"]})
     small = SqliteEngine({"candidates": rows}, [], OUTCOME_INDEXES)

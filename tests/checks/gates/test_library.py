@@ -5,6 +5,8 @@ import sys
 
 import pytest
 
+pytestmark = pytest.mark.full
+
 NOTEBOOK = """
 import sys, types
 from clwl_spark.checks.gates import library

@@ -98,6 +98,7 @@ _OUTSIDE = adding(
 _NEITHER = {"rank-behind-stopped": 0, "queue-rank-behind-stopped": 0}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("changes", "found"),
     [
@@ -120,6 +121,7 @@ def test_rules_on_routes_and_their_near_misses(changes, found, spark):
     assert {x.gate: x.found.failing for x in results if x.gate in found} == found
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("gate", [None, *ON_PATHS])
 def test_a_fault_on_a_path_is_reported_by_its_gates_and_only_warns(gate, spark):
     changes, expected = ON_PATHS.get(gate, ([], set()))
@@ -127,6 +129,7 @@ def test_a_fault_on_a_path_is_reported_by_its_gates_and_only_warns(gate, spark):
     assert all(x.severity == "warn" for x in GATES.rules if x.words.id in expected)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "gate",
     [

@@ -18,6 +18,8 @@ from clwl_spark.analyses.conform.gates import count_comparisons
 from clwl_spark.cli import main
 from clwl_spark.tables import OBSERVED_COUNTS
 
+pytestmark = pytest.mark.full
+
 PUTS = 2_000
 END = NOON + timedelta(seconds=PUTS + 1)
 APPLICATIONS = ("FREE", "BOUND", "MIXED", "MOVED")

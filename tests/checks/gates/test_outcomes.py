@@ -20,6 +20,8 @@ from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.checks.gates.validate import ValidationSettings, validate_outcomes
 from clwl_spark.cli import main
 
+pytestmark = pytest.mark.full
+
 PUTS = 40
 DAY = timedelta(days=1)
 CORRUPTIONS = {

@@ -11,6 +11,8 @@ from clwl_spark.checks.gates.results import Severity
 from clwl_spark.checks.gates.suites import Expectation, ExpectationWords
 from clwl_spark.spark.frames import frame_from_arrow
 
+pytestmark = pytest.mark.full
+
 TIMES = [datetime(2026, 9, 14, x, tzinfo=UTC) for x in (7, 8, 9)]
 ROWS = pa.table(
     {

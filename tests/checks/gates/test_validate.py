@@ -20,6 +20,8 @@ from clwl_spark.errors import InputError, SettingsError
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import SNAPSHOTS, TABLES, TOPOLOGY
 
+pytestmark = pytest.mark.full
+
 BAD = ("queues.clwlrank", "duplicate-qmid", "bind-on-open")
 
 
@@ -213,6 +215,7 @@ def test_words_that_do_not_go_together_are_refused(words, said, capsys, tmp_path
     assert said in capsys.readouterr().err
 
 
+@pytest.mark.quick
 def test_the_topology_tables_have_suites():
     suites = {x.name for x in TOPOLOGY}
     from clwl_spark.checks.gates.results import GateScope  # noqa: PLC0415

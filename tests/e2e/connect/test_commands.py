@@ -17,7 +17,7 @@ from pyspark.sql.connect.proto import commands_pb2 as commands
 from clwl_spark.snapshots.input_files import FEW_FILES
 from clwl_spark.tables import SNAPSHOTS, TOPOLOGY
 
-pytestmark = [pytest.mark.spark, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.full, pytest.mark.spark, pytest.mark.timeout(1800)]
 
 HALF = 2000
 MANY = [

@@ -16,7 +16,7 @@ from clwl_spark.spark.embedded import CONNECT_MODE
 from clwl_spark.spark.internals import keeping_active_session
 from clwl_spark.spark.materialize import checkpoint, releasing
 
-pytestmark = pytest.mark.spark
+pytestmark = [pytest.mark.full, pytest.mark.spark]
 
 
 @pytest.fixture(params=["classic", "connect"])

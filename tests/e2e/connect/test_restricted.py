@@ -9,7 +9,7 @@ import pytest
 from api.test_transformation import write_scripts
 from e2e.connect.allowed import refused
 
-pytestmark = pytest.mark.spark
+pytestmark = [pytest.mark.full, pytest.mark.spark]
 
 
 @pytest.mark.parametrize("engine", ["auto", "spark"])

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from e2e.connect.session_used import state_of, use
 
-pytestmark = [pytest.mark.spark, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.full, pytest.mark.spark, pytest.mark.timeout(900)]
 
 SCRIPT = Path(__file__).with_name("session_used.py")
 TESTS = SCRIPT.parents[2]

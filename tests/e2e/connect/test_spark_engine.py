@@ -6,7 +6,7 @@ import pytest
 from deltalake import DeltaTable
 from e2e.connect.sides import INGEST, clwl, put, rows, serverless
 
-pytestmark = [pytest.mark.spark, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.full, pytest.mark.spark, pytest.mark.timeout(1800)]
 
 
 def test_outcomes_are_the_same_whoever_writes_them(server, tmp_path):

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from e2e.engines.asked import questions
 
-pytestmark = [pytest.mark.spark, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.full, pytest.mark.spark, pytest.mark.timeout(1800)]
 
 PROGRAM = Path(__file__).with_name("by_embedded.py")
 TESTS = PROGRAM.parents[2]

@@ -12,6 +12,8 @@ from clwl_spark.spark.conf import SMALL_WORK
 from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.java import java_home
 
+pytestmark = pytest.mark.full
+
 JOBS = Path(__file__).parents[3] / "jobs"
 SIZES = ["--qmgrs", "4", "--queues", "2", "--instances", "2", "--messages", "50"]
 FEW_ROWS = {
@@ -53,6 +55,7 @@ def test_the_ingest_job_ends_with_the_commands_exit_code(capsys, tmp_path):
     assert capsys.readouterr().err.startswith("clwl: ")
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("path", sorted(JOBS.glob("*.py")), ids=lambda path: path.stem)
 def test_a_job_is_the_command_of_its_name(capsys, path):
     is_any = path.stem == "clwl"

@@ -74,6 +74,7 @@ def test_the_bundle_installs_only_the_slim_wheel():
         assert task["python_wheel_task"]["package_name"] == slim["name"]
 
 
+@pytest.mark.full
 def test_a_task_fails_by_an_exception_and_leaves_its_python_alive(tmp_path):
     (job,) = yaml.safe_load((FOLDER / "databricks.yml").read_text())["resources"]["jobs"].values()
     (entry,) = {
@@ -108,6 +109,7 @@ def test_the_cron_job_routes_alone_and_retries_what_a_retry_helps(name):
     assert set(re.findall(r"\$\((\w+)\)", text)) <= {x["name"] for x in container["env"]}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name", ["kubernetes.yml", "kubernetes-spark.yml"])
 @pytest.mark.parametrize(
     ("failing", "code", "steps"),

@@ -26,6 +26,8 @@ from clwl_spark.store.local_writes import append_rows, merge_rows
 from clwl_spark.store.protocol import arrow_dataset, open_table
 from clwl_spark.tables import SNAPSHOTS
 
+pytestmark = pytest.mark.full
+
 QUICK = ("--set", "storage.timeout_seconds=1", "--set", "storage.retries=5")
 COMMIT = re.compile(r"/_delta_log/\d{20}\.json$")
 DATA = re.compile(r"\.parquet$")

@@ -5,6 +5,8 @@ import pytest
 from clwl_spark.filesystem import access
 from clwl_spark.filesystem.access import Storage, spark_settings
 
+pytestmark = pytest.mark.full
+
 PLACES = ("s3://bucket/lake", "abfss://lakes@account.dfs.core.windows.net/lake", "gs://bucket/lake")
 
 

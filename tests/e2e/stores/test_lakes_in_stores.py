@@ -21,6 +21,8 @@ from clwl_spark.filesystem.files import delete_folder, list_files, write_new
 from clwl_spark.store.creation import delta_table
 from clwl_spark.store.maintenance import Permission, maintain_folder
 
+pytestmark = pytest.mark.full
+
 MESSAGES = 110_000
 """So many that worker processes route them."""
 CLUSTER = ("--qmgrs", "6", "--instances", "3", "--on-open", "0.2", "--unknown", "0.01")

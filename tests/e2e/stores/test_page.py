@@ -9,6 +9,8 @@ from object_stores import BUCKET
 from clwl_spark.cli import main
 from clwl_spark.filesystem.files import delete_folder
 
+pytestmark = pytest.mark.full
+
 PAGE = ROOT / "docs" / "how-to" / "deploy.md"
 LINES = [
     x

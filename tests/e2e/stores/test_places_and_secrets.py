@@ -12,6 +12,8 @@ from clwl_spark.filesystem.locations import HIDDEN, without_secrets
 from clwl_spark.logs import LogFormat, Loudness, configure_logs, structlog
 from clwl_spark.settings import read_settings
 
+pytestmark = pytest.mark.full
+
 PLANTED = "Pl4nted/Se+cret"
 
 

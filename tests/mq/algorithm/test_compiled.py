@@ -27,6 +27,7 @@ assert len(choose.choose_in_order.nopython_signatures) == 1
 """
 
 
+@pytest.mark.full
 def test_no_command_waits_for_numba_before_it_calls_a_loop():
     subprocess.run([sys.executable, "-c", IMPORTING], check=True)
 

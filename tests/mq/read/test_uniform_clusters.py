@@ -175,6 +175,7 @@ def test_ambiguous_clusters_and_invalid_members_are_errors():
         parse_members(["not a name"])
 
 
+@pytest.mark.full
 def test_many_files_are_ingested_and_exported_as_a_uniform_cluster(spark, tmp_path, monkeypatch):
     monkeypatch.setattr(input_files, "FEW_FILES", 1)
     (tmp_path / "in").mkdir()

@@ -6,6 +6,8 @@ from clwl_spark.paths.changes.apply import propagate_to_views
 from clwl_spark.snapshots.snapshot import Snapshot, every_row
 from clwl_spark.store.lake import Lake
 
+pytestmark = pytest.mark.full
+
 
 def channel(observer, qmgr, cluster="K", **rest):
     return {"observer": observer, "qmgr": qmgr, "channel": f"TO.{qmgr}", "cluster": cluster, **rest}

@@ -16,6 +16,8 @@ from clwl_spark.paths.compare import compare_flows
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.network import Network, entry_points
 
+pytestmark = pytest.mark.full
+
 FAILS_NO_PUT = ("description", "local_queue_shadows", "cipher_mismatch")
 
 

@@ -19,6 +19,8 @@ from clwl_spark.pipeline.ledger.run_record import IntakeMark
 from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.tables import MESSAGES
 
+pytestmark = pytest.mark.full
+
 FAR = datetime(2500, 1, 1, tzinfo=UTC)
 KINDS = {
     "plain": {"qmgr": ["A", None], "put_seq": [1, 2]},

@@ -26,7 +26,7 @@ from clwl_spark.store import sessions
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGES, OUTCOMES, QUEUES, SNAPSHOTS
 
-pytestmark = pytest.mark.spark
+pytestmark = [pytest.mark.full, pytest.mark.spark]
 
 
 AT = datetime(2026, 1, 1, 12, tzinfo=UTC)

@@ -20,6 +20,8 @@ from clwl_spark.pipeline.hops.dispositions import (
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.store.lake import Lake
 
+pytestmark = pytest.mark.full
+
 MEMBER = """
 * Queue manager name: {0}
 ALTER QMGR DEADQ(DEAD) REPOS(K)
@@ -168,6 +170,7 @@ def test_flows_in_parts_end_the_same_and_are_not_kept(lake, monkeypatch):
     assert (paths.plans, paths.steps, paths.network.results) == ({}, {}, {})
 
 
+@pytest.mark.quick
 def test_the_verdict_names_the_cause_that_holds_most_messages_on_all_senders():
     waiting = [Ending(Disposition.WAITING, x, "XQ", channel="TO.BARN") for x in "ABC"]
     full = Ending(Disposition.DEAD_LETTERED, "SILO", "DLQ", 2053)

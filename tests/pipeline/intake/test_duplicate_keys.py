@@ -118,6 +118,7 @@ def run_after(version: int) -> Run:
     )
 
 
+@pytest.mark.full
 def test_outcomes_answer_by_the_whole_key_as_they_were_when_the_batch_began(lake):
     routed = [("A", 1, b""), ("A", 2, b"x"), ("A", 9, b"")]
     others = [("A", 1, b"x"), ("A", 2, b""), ("A", 3, b"x"), ("A", 4, b"x")]
@@ -126,6 +127,7 @@ def test_outcomes_answer_by_the_whole_key_as_they_were_when_the_batch_began(lake
     assert tuples(routed_before(lake, run_after(0), asked)) == []
 
 
+@pytest.mark.full
 def test_outcomes_that_cannot_be_read_matter_only_where_something_is_looked_for(lake):
     for file in Path(lake.path("outcomes")).glob("*.parquet"):
         file.write_bytes(b"damaged")
@@ -134,6 +136,7 @@ def test_outcomes_that_cannot_be_read_matter_only_where_something_is_looked_for(
         routed_before(lake, run_after(1), asking(("A", 1, b"")))
 
 
+@pytest.mark.full
 @pytest.mark.spark
 def test_keys_that_are_set_aside_are_those_routed_and_those_there_twice_each_once(lake):
     notes = DuplicateNotes(lake, run_after(1))

@@ -35,6 +35,8 @@ from clwl_spark.store.local_reads import active_files, newest_version
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables.timestamps import to_epoch_micros
 
+pytestmark = pytest.mark.full
+
 UTC_MICROS = pa.timestamp("us", tz="UTC")
 PINS = [
     SnapshotRef("S1", to_epoch_micros(datetime(2020, 1, 1, tzinfo=UTC))),
@@ -181,6 +183,7 @@ def test_both_intakes_say_the_same_of_every_row(spark: SparkSession, messages: p
     assert asked >= spark_asked
 
 
+@pytest.mark.quick
 def test_rules_are_looked_for_in_the_order_of_their_reasons() -> None:
     reasons = [x.error for x in REJECT_RULES]
     assert [*reasons, RejectError.DUPLICATE] == list(RejectError)

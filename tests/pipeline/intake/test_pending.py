@@ -4,9 +4,12 @@ from pathlib import Path
 
 import pyarrow as pa
 import pyarrow.compute as pc
+import pytest
 from deltalake import DeltaTable, write_deltalake
 from pyspark.sql import SparkSession
 from worlds import World
+
+pytestmark = pytest.mark.full
 
 SAME = "t.qmgr = s.qmgr AND t.put_seq = s.put_seq"
 

@@ -20,7 +20,7 @@ from clwl_spark.pipeline.maintenance.compaction import old_checkpoints
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES
 
-pytestmark = pytest.mark.spark
+pytestmark = [pytest.mark.full, pytest.mark.spark]
 
 
 def upsert(world, rows):

@@ -29,6 +29,8 @@ from clwl_spark.routing.options import APPLY
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES
 
+pytestmark = pytest.mark.full
+
 ONE, TWO, THREE, FOUR = (("QM", x, None) for x in (1, 2, 3, 4))
 FIRST_RUN = Run("R", 0, (), NEWEST, "1-a", datetime(2024, 1, 1, tzinfo=UTC))
 

@@ -68,6 +68,7 @@ def test_the_hash_of_words_is_a_number_of_64_bits(words: list[str | None]) -> No
     assert -(2**63) <= spark_hash(words) < 2**63
 
 
+@pytest.mark.full
 @pytest.mark.spark
 def test_the_hash_of_words_is_sparks(spark: SparkSession) -> None:
     words = ["", "a", "QM1", "Ä€𝄞", "x" * 31, "y" * 32, "z" * 100, None]

@@ -19,6 +19,8 @@ from clwl_spark.pipeline.ledger.lock import (
 from clwl_spark.spark.files import hadoop_path
 from clwl_spark.store.lake import Lake
 
+pytestmark = pytest.mark.full
+
 
 @pytest.fixture(autouse=True)
 def _quick_beats(monkeypatch):
@@ -50,6 +52,7 @@ def assert_told_apart(file, monkeypatch) -> None:
     assert not file.write_new("it is the new run's")
 
 
+@pytest.mark.quick
 def test_a_heartbeat_tells_a_run_that_lives_from_one_that_was_killed(tmp_path, monkeypatch):
     assert_told_apart(DirectPath(str(tmp_path / HEARTBEAT)), monkeypatch)
 
@@ -59,6 +62,7 @@ def test_it_does_through_the_file_systems_of_spark(spark, tmp_path, monkeypatch)
     assert_told_apart(hadoop_path(spark, f"file:{tmp_path}/new/{HEARTBEAT}"), monkeypatch)
 
 
+@pytest.mark.quick
 def test_who_watches_a_run_end_goes_on(tmp_path):
     file = DirectPath(str(tmp_path / HEARTBEAT))
     file.write_new("the last beat")
@@ -69,6 +73,7 @@ def test_who_watches_a_run_end_goes_on(tmp_path):
     assert "clwl routes on" in Path(file.file).read_text()
 
 
+@pytest.mark.quick
 def test_a_heartbeat_that_cannot_be_written_stops_no_run(tmp_path):
     file = DirectPath(str(tmp_path / "no folder" / HEARTBEAT))
     assert not is_another_alive(file)

@@ -30,6 +30,8 @@ from clwl_spark.pipeline.maintenance.compaction import maintain, parse_keep
 from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.store.lake import Lake
 
+pytestmark = pytest.mark.full
+
 REPAIR = r"has lost batch 1 .*table runs.* shows that it was written.* run `clwl state repair`"
 BATCHES = 2
 

@@ -23,6 +23,8 @@ from clwl_spark.store import maintenance, protocol
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import ROUTER_MEMORY, RUNS, SNAPSHOTS
 
+pytestmark = pytest.mark.full
+
 START = datetime(2026, 1, 1, tzinfo=UTC)
 HOURS = [f"h{x}" for x in range(20)]
 

@@ -10,6 +10,8 @@ from pipeline_lakes import Pipeline, day, write_cluster
 import clwl_spark as cw
 from clwl_spark.errors import LakeStateError
 
+pytestmark = pytest.mark.full
+
 FUTURE = "2162-01-01T00:00:00Z"
 
 

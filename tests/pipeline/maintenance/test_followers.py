@@ -8,6 +8,8 @@ import pytest
 from clwl_spark.pipeline.maintenance.compaction import BEFORE_ALL, Follower, followers
 from clwl_spark.store.lake import Lake
 
+pytestmark = pytest.mark.full
+
 
 def before(version: int, **other) -> dict:
     """Delta's offset of a batch that has taken all before a version."""

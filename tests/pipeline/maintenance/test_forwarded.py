@@ -21,6 +21,8 @@ from clwl_spark.pipeline.state import current_state_rows, state_rows, states_in
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.state import parse_state, serialize_state
 
+pytestmark = pytest.mark.full
+
 
 def with_own_puts(spark, folder, **cells):
     """The gateway G puts to Q whenever A puts to FAR, which G forwards to Q."""

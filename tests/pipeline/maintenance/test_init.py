@@ -18,6 +18,8 @@ from clwl_spark.pipeline.views.definitions import all_views
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, QUEUES, TABLES
 
+pytestmark = pytest.mark.full
+
 AT = datetime(2026, 9, 14, 6, tzinfo=UTC)
 ROW = {"qmgr": "QM1", "put_seq": 1, "put_time": AT, "object_name": "ORDERS"}
 MERGED = {"mode": "append", "schema_mode": "merge"}

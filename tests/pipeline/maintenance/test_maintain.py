@@ -25,6 +25,8 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.store.maintenance import Permission, compact, maintain_folder
 from clwl_spark.tables import BALANCE_HISTORY, OUTCOMES, TABLES
 
+pytestmark = pytest.mark.full
+
 AT = datetime(2026, 9, 14, 6, tzinfo=UTC)
 WEEK = timedelta(days=7)
 HOUR = timedelta(hours=1)
@@ -497,6 +499,7 @@ def test_retention_that_a_table_asks_for_is_kept(lake, interval):
     assert kept_up(lake)[0]["outcomes"].files_deleted == 3
 
 
+@pytest.mark.quick
 def test_what_compaction_will_do_is_known_before(tmp_path):
     draw = random.Random(1)
     for trial in range(4):

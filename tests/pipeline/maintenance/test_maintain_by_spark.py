@@ -17,7 +17,7 @@ from clwl_spark.store.maintenance import Permission
 from clwl_spark.store.table_maintenance import maintain_by_spark
 from clwl_spark.tables import MESSAGES, SNAPSHOTS
 
-pytestmark = pytest.mark.spark
+pytestmark = [pytest.mark.full, pytest.mark.spark]
 
 SIZES = ["--qmgrs", "4", "--queues", "2", "--instances", "2", "--messages", "40"]
 AT = datetime(2026, 1, 2, tzinfo=UTC)

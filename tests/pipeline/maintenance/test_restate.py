@@ -18,6 +18,8 @@ from clwl_spark.pipeline.maintenance.deletion import parse_expiry
 from clwl_spark.pipeline.run import RouteOptions, follow
 from clwl_spark.render.metrics import read_lake_metrics
 
+pytestmark = pytest.mark.full
+
 
 def routed(spark, folder, first_snapshot=0, days=4, **options):
     """Return a lake in which one batch routed the first days."""
@@ -239,6 +241,7 @@ def test_messages_that_are_waiting_or_stale_do_not_expire(pipeline):
     assert pipeline.lake.count("messages") == 70
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("given", ["", "soon", "2026-13-01", "-3d", "90", "999999999d"])
 def test_an_invalid_expiry_is_rejected(given):
     with pytest.raises(UsageError, match="--expire-before"):

@@ -8,6 +8,8 @@ from pipeline_lakes import Pipeline, day
 from clwl_spark.errors import LakeStateError
 from clwl_spark.settings import format_duration, parse_duration
 
+pytestmark = pytest.mark.full
+
 
 @pytest.fixture
 def pipeline(spark, tmp_path):
@@ -17,6 +19,7 @@ def pipeline(spark, tmp_path):
     return pipeline
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("text", ["1ms", "90m", "24h", "30d", "1d1h1m1s1ms"])
 def test_a_duration_is_stored_exactly(text):
     assert (

@@ -13,6 +13,8 @@ from worlds import World
 from clwl_spark.cli import main
 from clwl_spark.pipeline.maintenance.state_export import list_states
 
+pytestmark = pytest.mark.full
+
 
 @pytest.fixture(scope="module")
 def world(spark: SparkSession, tmp_path_factory: pytest.TempPathFactory) -> World:

@@ -12,7 +12,7 @@ from clwl_spark.pipeline.maintenance.verify import verify
 from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.store.lake import Lake
 
-pytestmark = pytest.mark.spark
+pytestmark = [pytest.mark.full, pytest.mark.spark]
 OPTIONS = RouteOptions(state_partitions=3)
 BATCHES = 2
 

@@ -26,6 +26,8 @@ from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.routing.state import RoutingState, serialize_state
 from clwl_spark.store.lake import Lake
 
+pytestmark = pytest.mark.full
+
 
 class Moving:
     """A world after one batch, after both, and its memory between them."""

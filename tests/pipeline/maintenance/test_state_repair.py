@@ -19,6 +19,8 @@ from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES
 
+pytestmark = pytest.mark.full
+
 LOST = ("outcomes", "rejected_messages", "router_memory")
 BATCHES = 3
 

@@ -22,6 +22,8 @@ from clwl_spark.pipeline.state import current_state_rows
 from clwl_spark.routing.state import RoutingState, parse_state, serialize_state
 from clwl_spark.store.lake import Lake
 
+pytestmark = pytest.mark.full
+
 BATCHES = 3
 
 

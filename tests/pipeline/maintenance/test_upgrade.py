@@ -15,6 +15,8 @@ from clwl_spark.store.local_writes import append_rows, merge_rows, needs_spark_w
 from clwl_spark.tables import TABLES
 from clwl_spark.traffic.samples import samples_folder
 
+pytestmark = pytest.mark.full
+
 GOLDEN = Path(__file__).parents[2] / "pipeline" / "golden"
 
 
@@ -83,6 +85,7 @@ def test_cells_come_to_their_columns_in_a_table_that_got_some_of_them_later(lake
     assert [found.count(x) for x in rows.to_pylist()] == [1, 1, 1]
 
 
+@pytest.mark.quick
 def test_no_table_takes_spark_for_what_it_will_be_given_before_it_is_written(lake):
     assert not [x for x, y in TABLES.items() if needs_spark_writer(str(lake / x), y)]
 

@@ -15,6 +15,8 @@ from clwl_spark.render.questions.running import question_sources, run_question
 from clwl_spark.render.questions.sql import Question, all_questions
 from clwl_spark.store.lake import Lake
 
+pytestmark = pytest.mark.full
+
 ZONE = "spark.sql.session.timeZone"
 
 

@@ -65,6 +65,7 @@ def test_rows_beyond_the_limit_are_told_of():
     assert "first 1 rows; use --limit N" in _shown(_answer(("Q", 1), more=True))
 
 
+@pytest.mark.full
 def test_names_give_a_terminal_and_a_page_no_commands(capsys):
     evil = "\x1b[31mQ\x07\u202e\nR"
     answer = _answer((evil, 1))
@@ -84,6 +85,7 @@ def test_names_give_a_terminal_and_a_page_no_commands(capsys):
     assert not commands & set(said)
 
 
+@pytest.mark.full
 def test_nor_do_they_in_json_in_mqsc_or_in_a_traceback(capsys, tmp_path):
     evil = "\x1bc\x9b2Jä"
     document, piped, terminal = StringIO(), StringIO(), StringIO()

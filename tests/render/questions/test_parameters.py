@@ -19,6 +19,8 @@ from clwl_spark.render.questions.sql import (
 from clwl_spark.tables import TABLES
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
+pytestmark = pytest.mark.full
+
 ONE, THREE = (NOON + timedelta(hours=x) for x in (1, 3))
 EAST = timezone(timedelta(hours=5))
 

@@ -12,6 +12,8 @@ from worlds import put_rows
 import clwl_spark as cw
 from clwl_spark.spark.conf import with_settings
 
+pytestmark = pytest.mark.full
+
 WORLD = tables(
     *map(rcvr, "ABC"),
     queue("B", "Q", "K", clwlprty=5),

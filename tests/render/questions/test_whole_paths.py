@@ -14,6 +14,8 @@ from clwl_spark.render.questions.running import reads_hops
 from clwl_spark.render.questions.sql import all_questions
 from clwl_spark.tables import TABLES
 
+pytestmark = pytest.mark.full
+
 ESTATE = """\
 * Queue manager name: TILL
 DEFINE CHANNEL(TOWN.TILL) CHLTYPE(CLUSRCVR) CLUSTER(TOWN) CONNAME('till')
@@ -125,6 +127,7 @@ def test_answers_report_the_day_without_hops(mixed, capsys):
     assert "--hops" in capsys.readouterr().out
 
 
+@pytest.mark.quick
 def test_every_query_on_traffic_reads_the_hops():
     others = {name for name, x in all_questions().items() if not reads_hops(x.sql)}
     assert others == {"changes-per-day", "out-of-order", "runs", "set-aside"}

@@ -23,6 +23,8 @@ from clwl_spark.render.report.reading import read_report
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.store.lake import Lake
 
+pytestmark = pytest.mark.full
+
 CLUSTER = [
     qmgr("GATE"), qmgr("QM1"), qmgr("QM2"),
     rcvr("GATE"), rcvr("QM1"), rcvr("QM2"),

@@ -68,6 +68,7 @@ def test_the_session_that_it_is_made_of_is_told_where(monkeypatch, tmp_path, jav
     assert '-XX:ArchiveClassesAtExit="/somewhere/it.jsa"' in archive_options(tmp_path, java)
 
 
+@pytest.mark.full
 @pytest.mark.spark
 def test_the_tests_session_has_the_archive_that_make_test_made(spark):
     cache = cache_folder(os.environ)

@@ -130,6 +130,7 @@ def test_a_session_that_does_not_start_is_a_check_too(monkeypatch):
     assert doctor.check_spark().found == "no Java"
 
 
+@pytest.mark.full
 def test_a_running_session_writes_and_reads_a_table(spark):
     assert doctor.check_spark().ok
     assert spark.range(1).count() == 1

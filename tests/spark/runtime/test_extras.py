@@ -8,6 +8,8 @@ import pytest
 from clwl_spark.cli import main
 from clwl_spark.spark.libraries import install_command
 
+pytestmark = pytest.mark.full
+
 LACKING = """
 import sys
 sys.modules.update(dict.fromkeys({given!r}))  # not found, and not to be imported

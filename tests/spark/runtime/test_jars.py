@@ -135,6 +135,7 @@ def test_the_telling_line_is_picked(output, line):
     assert jars._complaint(output) == line
 
 
+@pytest.mark.full
 @pytest.mark.network
 def test_sparks_resolver_brings_exactly_the_two_jars(tmp_path, monkeypatch):
     monkeypatch.setattr(jars, "ATTEMPTS", 2)

@@ -72,6 +72,7 @@ def output_of(program: Path, *words: str) -> str:
     return subprocess.run([program, *words], capture_output=True, text=True, check=True).stdout
 
 
+@pytest.mark.full
 def test_java_opens_the_store(tmp_path):
     java = java_home(tmp_path, os.environ).executable
     if not trust_options(tmp_path, {}):

@@ -95,12 +95,14 @@ def test_pip_accepts_the_pysparks_for_which_there_is_a_delta_jar(version):
     )
 
 
+@pytest.mark.full
 def test_make_alone_lists_what_can_be_made():
     done = subprocess.run(["make"], cwd=ROOT, capture_output=True, text=True, check=True)
     listed = {line.split()[1] for line in done.stdout.splitlines() if line.startswith("  make ")}
     assert listed >= {"help", "setup", "demo", "test", "bench", "lint", "doctor", "clean"}
 
 
+@pytest.mark.full
 def test_an_old_python_is_refused_in_one_sentence(tmp_path):
     for name in ("Makefile", "requirements.txt", "requirements-dev.txt", "pyproject.toml"):
         (tmp_path / name).write_bytes((ROOT / name).read_bytes())

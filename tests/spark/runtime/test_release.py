@@ -13,6 +13,8 @@ import pytest
 from other_versions import wheel_of_this
 from packaging.requirements import Requirement
 
+pytestmark = pytest.mark.full
+
 ROOT = Path(__file__).parents[3]
 BUILT = (
     "clwl_spark", "conf", "data/samples", "jobs", "notebooks",

@@ -14,6 +14,8 @@ from clwl_spark.traffic.records.counters import (
 )
 from clwl_spark.traffic.writing import add_counts_from_readings, keep_last_per_key
 
+pytestmark = pytest.mark.full
+
 GREATEST = 2**63 - 1
 CHANNEL = {"qmgr": "QM1", "object_type": "CHANNEL", "object_name": "TO.QM2", "remote_qmgr": "QM2"}
 MIDNIGHT = datetime(2026, 9, 14, tzinfo=UTC)
@@ -139,12 +141,14 @@ def test_counts_of_readings_come_behind_those_that_files_gave(lake):
     assert (messages(tables["observed_counts"]), messages(found.rows)) == ([3, 4], [4])
 
 
+@pytest.mark.quick
 def test_accounting_is_added_up_by_object_and_time_and_statistics_are_left_as_they_are():
     others = [count(4, to_time=at(10)), count(8, object_name="OTHER")]
     rows = of_counts(count(1), count(90, "a:2"), *others, count(90, "a:3"), count(2), count(None))
     assert messages(sum_accounting_counts(rows)) == [3, 90, 4, 8, 90]
 
 
+@pytest.mark.quick
 def test_the_sum_of_accounting_is_no_more_than_a_column_holds():
     assert messages(sum_accounting_counts(of_counts(count(GREATEST), count(1)))) == [GREATEST]
 
@@ -175,6 +179,7 @@ def test_accounting_is_added_to_the_lakes_only_where_the_same_file_grew(lake):
     assert stands("C:/mq/b", "C:/mq/a", "C:/mq/b") == [7]
 
 
+@pytest.mark.quick
 def test_of_rows_with_one_key_the_last_stays_in_its_place():
     rows = of_counts(count(1), count(2, qmgr="QM2"), count(3), count(4, from_time=at(7)))
     assert messages(keep_last_per_key(rows, "observed_counts")) == [2, 3, 4]

@@ -11,6 +11,8 @@ from traffic.tool_texts import AMQSMON, SMF_WQ, chstatus, otlp, scrape
 from clwl_spark.cli import main
 from clwl_spark.store.lake import Lake
 
+pytestmark = pytest.mark.full
+
 
 @pytest.fixture
 def load(lake, tmp_path, capsys):

@@ -4,6 +4,8 @@ import pytest
 
 from clwl_spark.cli import main
 
+pytestmark = pytest.mark.full
+
 SHOWN = {8: 100, 9: 130, 10: 145, 11: 146}
 
 

@@ -97,6 +97,7 @@ def test_another_seed_makes_the_same_messages_at_other_moments():
     )
 
 
+@pytest.mark.full
 def test_of_the_lakes_counts_those_are_made_that_are_in_the_bounds_and_were_not_before(lake):
     made, late = count(1, "MADE"), count(2, "LATE", to_time=at(10))
     lake.create([OBSERVED_COUNTS])

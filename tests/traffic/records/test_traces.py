@@ -24,6 +24,8 @@ from clwl_spark.traffic.records.trace_puts import FILE, derive_traced_puts
 from clwl_spark.traffic.samples import sample_messages, samples_folder
 from clwl_spark.traffic.unload import unload
 
+pytestmark = pytest.mark.full
+
 UNTIL = datetime(2026, 9, 14, 8, 12, tzinfo=UTC)
 FORMS = {
     "json": written.as_json,
@@ -361,6 +363,7 @@ def test_terse_text_gives_what_it_has(lake, load, tmp_path):
     assert complete_records_size(cut.encode()) == 0
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("form", [written.as_json, written.as_amqsact, written.as_terse])
 def test_a_put_that_ends_with_a_warning_is_a_message(form):
     (event,) = written.events_of(puts_of(2, reason=2241))
@@ -370,6 +373,7 @@ def test_a_put_that_ends_with_a_warning_is_a_message(form):
     assert [x for x in found.routes["reason"].to_pylist() if x] == [2241]
 
 
+@pytest.mark.quick
 def test_a_put_to_another_object_is_not_of_the_mqopen_before_a_gap_in_the_trace():
     (event,) = written.events_of(puts_of(2))
     *_, first, second = event["eventData"]["activityTrace"]
@@ -535,6 +539,7 @@ def taken(text):
     return derive_traced_puts(table, ["trace"])
 
 
+@pytest.mark.quick
 @settings(deadline=None, max_examples=150)
 @given(st.sampled_from(TEXTS), st.data())
 def test_any_cut_and_any_change_of_a_file_is_read_without_a_crash(text, data):
@@ -546,6 +551,7 @@ def test_any_cut_and_any_change_of_a_file_is_read_without_a_crash(text, data):
     assert len(taken(text).messages) == 3
 
 
+@pytest.mark.quick
 @settings(deadline=None, max_examples=100)
 @given(
     st.recursive(

@@ -11,6 +11,8 @@ from clwl_spark.tables import columns as c
 from clwl_spark.traffic.synthetic.generate import generate_topology
 from clwl_spark.traffic.synthetic.spec import GenerateSpec
 
+pytestmark = pytest.mark.full
+
 RICH = GenerateSpec(
     qmgrs=23,
     clusters=3,

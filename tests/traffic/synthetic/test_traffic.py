@@ -11,6 +11,8 @@ from clwl_spark.traffic.synthetic import generate as d
 from clwl_spark.traffic.synthetic.generate import generate_messages, generate_topology
 from clwl_spark.traffic.synthetic.spec import GenerateSpec
 
+pytestmark = pytest.mark.full
+
 RICH = GenerateSpec(
     messages=20_000,
     snapshots=2,
