@@ -73,6 +73,7 @@ from clwl_spark.commands import (
     assert_,
     collect,
     conform,
+    daily,
     demo,
     diagnose,
     diff,
@@ -112,6 +113,7 @@ from clwl_spark.commands.assert_ import AssertResult
 from clwl_spark.commands.base.options import HasJson, Options, TableAccess
 from clwl_spark.commands.base.session import command_scope
 from clwl_spark.commands.collect import Collection
+from clwl_spark.commands.daily import DailyResult
 from clwl_spark.commands.explain_reallocation import ReallocationExplanation
 from clwl_spark.commands.export import ExportResult
 from clwl_spark.commands.generate import GenerateResult
@@ -216,6 +218,64 @@ class OpenLake:
     def close(self) -> None:
         """Stop this lake's explorers, and its session if that was started for it."""
         self._opened.close()
+
+    @checked
+    def daily(
+        self,
+        topology: Paths = (),
+        records: Paths = (),
+        *,
+        table: Names = (),
+        snapshot: str | None = None,
+        observer: str | None = None,
+        fields: Mapping[str, str] | str | Path | None = None,
+        time_zone: str | None = None,
+        time_format: str | None = None,
+        hops: int | None = None,
+        gates: Paths = (),
+        on_failure: str | None = None,
+        since: TimeOption | None = None,
+        report: str | Path | None = None,
+    ) -> CheckResult[DailyResult]:
+        """Run the daily job: ingest, validate, load, route, restate and check the outcomes.
+
+        It is safe to retry. A failed gate does not raise an error until you call `raise_if_failed`.
+
+        >>> lake.daily("dumps/", "puts.csv").raise_if_failed().verdict
+
+        Args:
+            topology: Files or folders with the whole MQ configuration, if there is a new one.
+            records: Files or folders of puts or MQ's traffic records.
+            table: Delta tables of puts in a catalog. This needs Apache Spark.
+            snapshot: Name of the new snapshot. Defaults to the files' capture time and hash.
+            observer: Queue manager for topology files that do not name one.
+            fields: Maps lake columns to the fields of the records, as in `load`.
+            time_zone: Time zone for timestamps that do not include one.
+            time_format: A strptime format or "epoch", for timestamps in tables.
+            hops: The hop limit. Defaults to 8, or the lake's earlier limit if that is higher.
+            gates: Files or folders with your own gates, on snapshots or outcomes.
+            on_failure: Command to run if a gate fails.
+            since: Check and report only the puts from this time, date or age on.
+            report: Write report.html to this folder.
+
+        Returns:
+            Whether a gate `failed`, the `verdict` on the latest puts, and its `causes`.
+        """
+        options = daily.DailyOptions(
+            as_paths(topology), as_paths(records), table=as_names("table", table),
+            snapshot=snapshot, observer=observer, map=_as_map(fields), time_zone=time_zone,
+            time_format=time_format, hops=hops, gates=as_paths(gates), on_failure=on_failure,
+            since=since, report=optional_path(report),
+        )  # fmt: skip
+        result = self._run(daily.run, options)
+        _warn_of_rejects("ingest_rejects", len(result.ingest.rejects) if result.ingest else 0)
+        _warn_of_rejects("load_rejects", len(result.load.summary.rejects) if result.load else 0)
+        return CheckResult(
+            result,
+            [*daily.show(self._context, options, result)],
+            failed=any(x.failed or x.broken for x in result.validations),
+            _error=GateError if result.failed else InputError,
+        )
 
     # Cluster configuration
 
@@ -614,13 +674,8 @@ class OpenLake:
             NothingLoadedError: The files contain no messages, or `strict` is set and a record is
                 invalid.
         """
-        if isinstance(fields, str | Path):
-            maps = [f"@{as_path(fields)}"]
-        else:
-            pairs = as_dict("fields", fields or {}, "{'object_name': 'queue'}")
-            maps = [f"{column}={field or ''}" for column, field in pairs.items()]
         options = load.LoadOptions(
-            [x for path in paths for x in as_paths(path)], map=parse_map_options(maps),
+            [x for path in paths for x in as_paths(path)], map=_as_map(fields),
             save_map=optional_path(save_map), observer=observer, time_zone=time_zone,
             time_format=time_format, since=since, until=until, redact=redact,
             synthesize=seed is not None, seed=seed or 0, timeline=timeline, step=as_text(step),
@@ -1671,6 +1726,14 @@ def _with_period(result: _Item, context: Context, options: Options) -> _Item:
 def _insights_result(x: InsightsResult) -> Result[InsightsResult]:
     text = insights_text.render_insights(x.findings, x.snapshot_id, x.algorithm, MAX_DOCUMENT_ROWS)
     return Result(x, [*text, *insights_text.render_failing_puts(x.findings, MAX_DOCUMENT_ROWS)])
+
+
+def _as_map(fields: Mapping[str, str] | str | Path | None) -> Mapping[str, str]:
+    """Return the input field of each column, from a dict or from a file that `save_map` wrote."""
+    if isinstance(fields, str | Path):
+        return parse_map_options([f"@{as_path(fields)}"])
+    pairs = as_dict("fields", fields or {}, "{'object_name': 'queue'}")
+    return parse_map_options([f"{column}={field or ''}" for column, field in pairs.items()])
 
 
 def _as_puts(puts: Mapping[tuple[str, str], int] | None) -> list[PutVolume]:

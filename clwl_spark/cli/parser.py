@@ -20,7 +20,7 @@ from clwl_spark.filesystem.locations import local_path
 from clwl_spark.version import __version__
 
 PANELS: Final = {
-    "Main tasks": ("route", "explain", "review", "diagnose", "serve"),
+    "Main tasks": ("daily", "route", "explain", "review", "diagnose", "serve"),
     "Getting started": ("doctor", "demo", "generate"),
     "Cluster configuration": (
         "collect", "ingest", "snapshots", "diff", "export", "validate", "lint", "assert",

@@ -27,7 +27,7 @@ class ReportOptions(PeriodOptions):
         if not existing.is_dir():
             raise UsageError(
                 f"cannot write the report into {self.out}, because {existing} is a file. Specify "
-                "a folder with --out"
+                "a folder"
             )
 
     def table_access(self) -> TableAccess:

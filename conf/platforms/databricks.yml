@@ -1,8 +1,8 @@
 # A Databricks Asset Bundle that ingests, loads, routes, restates, checks and maintains every day.
 # Copy it to the root of a project that has dist/clwl_spark_slim-*.whl, and add your permissions.
 #   databricks bundle deploy --var catalog=main --var schema=mq --var node_type=m6gd.xlarge
-# To collect from running queue managers instead of ingesting files, replace the parameters of the
-# first task as its comment shows.
+# To collect from running queue managers, uncomment spark_env_vars, the task collect and the
+# dependency on it, and remove --topology.
 bundle:
   name: clwl
 
@@ -44,102 +44,46 @@ resources:
             # spark_env_vars:       # for an inventory with password_env: MQ_PASSWORD
             #   MQ_PASSWORD: "{{secrets/mq/password}}"
       tasks:
-        - task_key: ingest
+        - task_key: daily
+          # depends_on: [{task_key: collect}]
           job_cluster_key: main
           libraries: &libraries     # the slim wheel keeps the runtime's Spark, pandas and pyarrow
             - whl: ./dist/clwl_spark_slim-*.whl
-          python_wheel_task:
-            package_name: clwl-spark-slim
-            entry_point: task
-            parameters:
-              - ingest
-              - ${var.landing}
-              - --snapshot=run-{{job.run_id}}   # unique, or it would replace a snapshot
-              - --valid-from=captured           # add --time-zone if the dumps are not in UTC
-              - --catalog=${var.catalog}.${var.schema}
-            # To collect instead, use these parameters, and uncomment spark_env_vars above.
-            # parameters:
-            #   - collect
-            #   - /Volumes/main/mq/config/inventory.yml
-            #   - --out=${var.landing}
-            #   - --allow-gaps
-            #   - --catalog=${var.catalog}.${var.schema}
-        - task_key: validate
-          depends_on: [{task_key: ingest}]
-          job_cluster_key: main
-          libraries: *libraries
-          python_wheel_task:
-            package_name: clwl-spark-slim
-            entry_point: task
-            parameters: [validate, "--catalog=${var.catalog}.${var.schema}"]
-        - task_key: load
-          depends_on: [{task_key: ingest}, {task_key: validate}]
-          run_if: AT_LEAST_ONE_SUCCESS   # after a quarantine, use the last valid snapshot
-          job_cluster_key: main
-          libraries: *libraries
-          python_wheel_task:
-            package_name: clwl-spark-slim
-            entry_point: task
-            parameters: [load, "${var.records}", "--catalog=${var.catalog}.${var.schema}"]
-        - task_key: route
-          depends_on: [{task_key: load}]
-          job_cluster_key: main
-          libraries: *libraries
           max_retries: 2
           min_retry_interval_millis: 60000
           python_wheel_task:
             package_name: clwl-spark-slim
             entry_point: task
             parameters:
-              - route
-              - --hops=8
-              - --set=unchecked_snapshots=reject
-              - --catalog=${var.catalog}.${var.schema}
-              - --set=checkpoints=${var.checkpoints}
-        - task_key: restate
-          depends_on: [{task_key: route}]
-          job_cluster_key: main
-          libraries: *libraries
-          python_wheel_task:
-            package_name: clwl-spark-slim
-            entry_point: task
-            parameters:
-              - restate
+              - daily
+              - --topology=${var.landing}   # add --time-zone if the dumps are not in UTC
+              - --records=${var.records}
+              - --report=${var.reports}
               - --set=unchecked_snapshots=reject
               - --set=checkpoints=${var.checkpoints}
               - --catalog=${var.catalog}.${var.schema}
-        - task_key: check
-          depends_on: [{task_key: restate}]
-          job_cluster_key: main
-          libraries: *libraries
-          python_wheel_task:
-            package_name: clwl-spark-slim
-            entry_point: task
-            parameters:
-              - validate
-              - --outcomes
-              - --catalog=${var.catalog}.${var.schema}
+        # - task_key: collect
+        #   job_cluster_key: main
+        #   libraries: *libraries
+        #   python_wheel_task:
+        #     package_name: clwl-spark-slim
+        #     entry_point: task
+        #     parameters:
+        #       - collect
+        #       - /Volumes/main/mq/config/inventory.yml
+        #       - --out=${var.landing}
+        #       - --allow-gaps
+        #       - --catalog=${var.catalog}.${var.schema}
         - task_key: conform         # needs MQ's traffic records; remove it if you have none
-          depends_on: [{task_key: check}]
+          depends_on: [{task_key: daily}]
           job_cluster_key: main
           libraries: *libraries
           python_wheel_task:
             package_name: clwl-spark-slim
             entry_point: task
             parameters: [conform, "--catalog=${var.catalog}.${var.schema}"]
-        - task_key: report
-          depends_on: [{task_key: check}]
-          job_cluster_key: main
-          libraries: *libraries
-          python_wheel_task:
-            package_name: clwl-spark-slim
-            entry_point: task
-            parameters:
-              - report
-              - --catalog=${var.catalog}.${var.schema}
-              - --out=${var.reports}
         - task_key: maintain
-          depends_on: [{task_key: report}]
+          depends_on: [{task_key: daily}]
           job_cluster_key: main
           libraries: *libraries
           python_wheel_task:
@@ -149,11 +93,3 @@ resources:
               - maintain            # add --expire-before=90d to delete old puts
               - --set=checkpoints=${var.checkpoints}
               - --catalog=${var.catalog}.${var.schema}
-        - task_key: snapshots       # a failed validate fails this last task, and so the run
-          depends_on: [{task_key: validate}, {task_key: maintain}]
-          job_cluster_key: main
-          libraries: *libraries
-          python_wheel_task:
-            package_name: clwl-spark-slim
-            entry_point: task
-            parameters: [snapshots, "--catalog=${var.catalog}.${var.schema}"]

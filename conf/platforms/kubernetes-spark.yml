@@ -46,31 +46,20 @@ spec:
               image: clwl-spark:latest
               imagePullPolicy: IfNotPresent   # the default for :latest ignores a local image
               # After a quarantine (exit code 1), routing continues and the job fails at its end.
-              # For retention, add `clwl maintain --expire-before 90d "$@"` after restate.
               command:
-                - sh
-                - -c
-                - |
-                  clwl() {
-                    /opt/spark/bin/spark-submit \
-                      --master=k8s://https://kubernetes.default.svc:443 \
-                      --conf=spark.driver.host=$(POD_IP) \
-                      --conf=spark.executor.instances=4 \
-                      --conf=spark.executor.cores=1 \
-                      --conf=spark.executor.memory=2g \
-                      --conf=spark.executor.memoryOverhead=2g \
-                      --conf=spark.kubernetes.authenticate.executor.serviceAccountName=clwl \
-                      --conf=spark.kubernetes.container.image=clwl-spark:latest \
-                      --conf=spark.kubernetes.driver.pod.name=$(POD_NAME) \
-                      --conf=spark.kubernetes.namespace=$(POD_NAMESPACE) \
-                      /opt/clwl/jobs/clwl.py "$@"
-                  }
-                  clwl validate "$@"; gates=$?
-                  [ "$gates" -le 1 ] || exit "$gates"
-                  clwl route --hops 8 "$@" && clwl restate "$@" &&
-                    clwl validate --outcomes "$@" && exit "$gates"
-                - sh
-              args: [--lake, "s3a://lakes/mq", --log, json, --set, unchecked_snapshots=reject]
+                - /opt/spark/bin/spark-submit
+                - --master=k8s://https://kubernetes.default.svc:443
+                - --conf=spark.driver.host=$(POD_IP)
+                - --conf=spark.executor.instances=4
+                - --conf=spark.executor.cores=1
+                - --conf=spark.executor.memory=2g
+                - --conf=spark.executor.memoryOverhead=2g
+                - --conf=spark.kubernetes.authenticate.executor.serviceAccountName=clwl
+                - --conf=spark.kubernetes.container.image=clwl-spark:latest
+                - --conf=spark.kubernetes.driver.pod.name=$(POD_NAME)
+                - --conf=spark.kubernetes.namespace=$(POD_NAMESPACE)
+                - /opt/clwl/jobs/clwl.py
+              args: [daily, --lake, "s3a://lakes/mq", --log, json, --set, unchecked_snapshots=reject]
               env:
                 - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
                 - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}

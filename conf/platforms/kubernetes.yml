@@ -27,18 +27,8 @@ spec:
               image: clwl:latest
               imagePullPolicy: IfNotPresent   # the default for :latest ignores a local image
               # After a quarantine (exit code 1), routing continues and the job fails at its end.
-              # For retention, add `clwl maintain --expire-before 90d "$@"` after restate.
-              command:
-                - sh
-                - -c
-                - |
-                  clwl() { python -m clwl_spark "$@"; }
-                  clwl validate "$@"; gates=$?
-                  [ "$gates" -le 1 ] || exit "$gates"
-                  clwl route --hops 8 "$@" && clwl restate "$@" &&
-                    clwl validate --outcomes "$@" && exit "$gates"
-                - sh
-              args: [--lake, /lake, --log, json, --set, unchecked_snapshots=reject]
+              # Add --topology and --records to read files from a volume.
+              args: [daily, --lake, /lake, --log, json, --set, unchecked_snapshots=reject]
               env:
                 - {name: HOME, value: /tmp}
               resources:

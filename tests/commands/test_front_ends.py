@@ -54,6 +54,7 @@ MODES = {
 }
 """Options that select another method or function."""
 RENAMED = {
+    "daily": {"map": "fields"},
     "load": {"map": "fields", "synthesize": "seed"},
     "shares": {"objects": "puts"},
     "what-if": {"change": "changes", "script": "scripts"},
@@ -172,6 +173,10 @@ CASES = [
     Case(
         "collect ../inventory.yml --snapshot live",
         lambda x: x.collect("../inventory.yml", snapshot="live"),
+    ),
+    Case(
+        "daily --records ../puts.csv --map object_name=target",
+        lambda x: x.daily(records="../puts.csv", fields={"object_name": "target"}),
     ),
     Case("diagnose", lambda x: x.diagnose()),
     Case("collect --script", lambda _: cw.collect_script(), lambda x: x["script"]),

@@ -16,16 +16,14 @@ pytestmark = pytest.mark.full
 
 
 def run_job(capsys, replacements=None, options=()):
-    """Run the README's block with some arguments replaced. Return each command's last document."""
+    """Run the README's command with some arguments replaced, and return its JSON."""
     section = README.read_text(encoding="utf-8").split("## Run it every day")[1].split("\n## ")[0]
-    documents = {}
-    for step in steps_of(section):
-        words = [str((replacements or {}).get(x, x)) for x in words_of(step.what)]
-        code = main([*words, *options, "--json"])
-        printed = capsys.readouterr()
-        assert code == 0, (words, printed)
-        documents[words[0]] = json.loads(printed.out)
-    return documents
+    (step,) = steps_of(section)
+    words = [str((replacements or {}).get(x, x)) for x in words_of(step.what)]
+    code = main([*words, *options, "--json"])
+    printed = capsys.readouterr()
+    assert code == 0, (words, printed)
+    return json.loads(printed.out)
 
 
 @pytest.mark.core
@@ -33,8 +31,8 @@ def run_job(capsys, replacements=None, options=()):
 def test_the_job_routes_every_sample_put(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "data").symlink_to(ROOT / "data")
-    routed = run_job(capsys)["route"]
-    assert (routed["verdict"], routed["outcomes"], routed["rejected"]) == ("ok", 376, 0)
+    done = run_job(capsys)
+    assert (done["verdict"], done["route"]["outcomes"], done["route"]["rejected"]) == ("ok", 376, 0)
 
 
 def test_the_week(spark, tmp_path, capsys):
@@ -101,25 +99,28 @@ def run_week(folder, capsys, place, options=()):
             "data/samples/topology": folder / day / "dumps",
             "data/samples/records": folder / day / "exports",
         }
-        done = run_job(capsys, {**files, **place, "monday": day}, options)
+        done = run_job(capsys, {**files, **place}, options)
         new = [x for puts in week.arriving(day).values() for x in puts]
         loaded += new
-        routed, right, is_late = done["route"], expected(loaded), day in LATE.values()
-        assert (routed["messages"], routed["rejected"]) == (len(new), 0), day
-        run, today = routed["run"], expected(new)
-        counts = {x["disposition"]: x["messages"] for x in run["dispositions"]}
-        assert (run["verdict"], counts) == (today["verdict"], today["dispositions"]), day
-        period = [datetime.fromisoformat(run["period"][x]) for x in ("first_put", "last_put")]
-        assert period == [pick(x.time for x in new) for pick in (min, max)], day
-        # These keys cover the whole lake, so a healthy day is one that adds no problem.
-        counts = {x["disposition"]: x["messages"] for x in routed["dispositions"]}
-        assert (routed["verdict"], counts) == (right["verdict"], right["dispositions"]), day
-        problems = Counter()
-        for problem in routed["problems"]:
-            (fault,) = (x for x, y in week.faults.items() if y.object in problem["detail"])
-            problems[fault] += problem["messages"]
-        assert problems == Counter(x.end.fault for x in loaded if x.end.is_harm), day
-        assert bool(routed["stale"]) == bool(done["restate"]["messages"]) == is_late, day
+        assert (done["route"]["messages"], done["route"]["rejected"]) == (len(new), 0), day
+        assert bool(done["restate"]["messages"]) == (day in LATE.values()), day
+        # After a late file, the verdict includes the days that were restated.
+        first_day = min(x.time for x in new).date()
+        covered = [x for x in loaded if x.time.date() >= first_day]
+        counts, right = (
+            {x["disposition"]: x["messages"] for x in done["dispositions"]},
+            expected(covered),
+        )
+        assert (done["verdict"], counts) == (right["verdict"], right["dispositions"]), day
+        period = [datetime.fromisoformat(done["period"][x]) for x in ("first_put", "last_put")]
+        assert period == [pick(x.time for x in covered) for pick in (min, max)], day
+        causes = Counter()
+        for cause in done["causes"]:
+            (fault,) = (x for x, y in week.faults.items() if y.object in cause["detail"])
+            causes[fault] += cause["not_arrived"]
+        assert causes == Counter(x.end.fault for x in covered if x.end.is_harm), day
+        lost = done["validate_outcomes"]["arrivals"]["not_arrived"]
+        assert lost == sum(x.end.is_harm for x in loaded), day
     return week
 
 
@@ -130,8 +131,8 @@ def check_each_put(week, lake):
     assert len(ends) == len(week.puts)
     for put in week.puts:
         rows = ends[put.message_id]
-        found = [(x.disposition, x.final_reason, x.object_name, x.snapshot_id) for x in rows]
-        right = (put.end.disposition, put.end.reason, put.name, DAYS[put.time.weekday()])
+        found = [(x.disposition, x.final_reason, x.object_name, x.snapshot_id[:10]) for x in rows]
+        right = (put.end.disposition, put.end.reason, put.name, str(put.time.date()))
         assert found == [right] * put.copies, put
         hosts = {x.final_qmgr for x in rows}
         assert len(hosts.intersection(put.end.qmgrs)) == put.copies, put

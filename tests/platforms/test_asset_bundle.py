@@ -54,15 +54,14 @@ def words_of(task, variables):
 
 
 @pytest.mark.timeout(2400)
-def test_its_tasks_run_in_the_platform_s_python_and_each_run_has_a_snapshot(tmp_path):
+def test_its_tasks_run_in_the_platform_s_python_and_a_retry_adds_no_snapshot(tmp_path):
     variables = {
         "catalog": "spark_catalog", "schema": "mq", "landing": ROOT / "data/samples/topology",
-        "checkpoints": tmp_path / "checkpoints", "reports": tmp_path / "reports", "job.run_id": 1,
+        "checkpoints": tmp_path / "checkpoints", "reports": tmp_path / "reports",
         "records": ROOT / "data/samples/records",
     }  # fmt: skip
     tasks = {x["task_key"]: x for x in JOB["tasks"]}
-    entry = [tasks["route"]["python_wheel_task"][x] for x in ("package_name", "entry_point")]
-    at = "--catalog=spark_catalog.mq"
+    entry = [tasks["daily"]["python_wheel_task"][x] for x in ("package_name", "entry_point")]
     session = SESSION.format(config=str(hive_settings(tmp_path)))
     with wheel_tasks(tmp_path, session, seconds=900) as run:
 
@@ -70,12 +69,11 @@ def test_its_tasks_run_in_the_platform_s_python_and_each_run_has_a_snapshot(tmp_
             ending = run(*entry, [str(x) for x in words])
             assert ending.error is None, ending.said[-3000:]
 
-        do("ingest", variables["landing"], "--snapshot=old", "--valid-from=2026-09-14T06:00Z", at)
         for task in tasks.values():
             do(*words_of(task, variables))
-        do(*words_of(tasks["ingest"], {**variables, "job.run_id": 2}))
+        do(*words_of(tasks["daily"], variables))
     tables = tmp_path / "warehouse" / "mq.db"
     snapshots = DeltaTable(tables / "snapshots").to_pyarrow_dataset().to_table()["snapshot_id"]
-    assert set(snapshots.to_pylist()) >= {"old", "run-1", "run-2"}
+    assert len(snapshots) == 1
     assert DeltaTable(tables / "outcomes").to_pyarrow_dataset().to_table().num_rows > 0
     assert (tmp_path / "reports" / "report.html").is_file()

@@ -1,6 +1,7 @@
 """Declare a command's options. Each field of an `Options` dataclass is one flag or argument."""
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from copy import copy
 from dataclasses import MISSING, dataclass, field, fields
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
@@ -75,6 +76,11 @@ def switch(usage: str, help_text: str, *, panel: str | None = None) -> Any:  # n
     return flag(usage, help_text, default=False, panel=panel)
 
 
+def same_flag(options_class: type, name: str) -> Any:  # noqa: ANN401
+    """Declare a field with the flag, help and default that it has in another command."""
+    return copy(next(x for x in fields(options_class) if x.name == name))
+
+
 def declared_flags(options_class: type) -> dict[str, Flag]:
     """Return the command-line flags that an options dataclass declares, by field name."""
     return {x.name: x.metadata[Flag] for x in fields(options_class) if Flag in x.metadata}
@@ -113,6 +119,16 @@ class TableAccess:
     scans_messages: bool = False
     needs: str | None = None
     scans: Sequence[str] = ()
+
+    def __or__(self, later: "TableAccess") -> "TableAccess":
+        """Return the access of this command and a later one, which finds the tables it needs."""
+        merged: dict[str, Any] = {}
+        for name in (x.name for x in fields(self) if x.name != "needs"):
+            own, other = getattr(self, name), getattr(later, name)
+            merged[name] = (
+                own or other if isinstance(own, bool) else (*dict.fromkeys((*own, *other)),)
+            )
+        return TableAccess(needs=self.needs, **merged)
 
 
 class HasJson(Protocol):

@@ -1,5 +1,7 @@
-"""Choose the start of a snapshot for `--valid-from captured`."""
+"""Choose a snapshot's start and name by when its files were captured."""
 
+import hashlib
+import os
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
@@ -63,6 +65,17 @@ def captured_start(
         captured = format_timestamp(start.time)
         return Start(now, f"which is now, because the files' time {captured} {why}")
     return start
+
+
+def capture_name(sources: Sources, zone: tzinfo | None) -> str:
+    """Name a snapshot by its files' capture time and content, so that a retry finds it again."""
+    start = _latest_stated(sources, zone) or _last_modified(sources)
+    projects = [(x.entries, x.values_files) for x in sources.projects]
+    digest = hashlib.sha256(repr((sources.observer, projects)).encode())
+    for path in sources.files:
+        with path.open("rb") as file:
+            digest.update(os.fsencode(path.name) + hashlib.file_digest(file, "sha256").digest())
+    return (f"{start.time:%Y-%m-%dT%H%M%SZ}-" if start else "") + digest.hexdigest()[:6]
 
 
 def _latest_stated(sources: Sources, zone: tzinfo | None) -> Start | None:

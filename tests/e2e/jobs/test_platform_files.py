@@ -1,8 +1,11 @@
 """Files for platforms: what is not run here is read, and its commands have to be ones of `clwl`."""
 
 import ast
+import json
+import os
 import re
 import subprocess
+import sys
 import tomllib
 from pathlib import Path
 
@@ -35,34 +38,18 @@ def test_the_asset_bundle_runs_commands_one_run_at_a_time():
     assert job["max_concurrent_runs"] == 1
     tasks = {x["task_key"]: x for x in job["tasks"]}
     for name, task in tasks.items():
-        assert parses(task["python_wheel_task"]["parameters"]) == {"check": "validate"}.get(
-            name, name
-        )
+        assert parses(task["python_wheel_task"]["parameters"]) == name
         assert {x["task_key"] for x in task.get("depends_on", [])} <= tasks.keys()
-    assert list(tasks) == [
-        "ingest",
-        "validate",
-        "load",
-        "route",
-        "restate",
-        "check",
-        "conform",
-        "report",
-        "maintain",
-        "snapshots",
-    ]
-    assert tasks["route"]["depends_on"] == [{"task_key": "load"}]
-    assert tasks["load"]["run_if"] == "AT_LEAST_ONE_SUCCESS"
-    assert {"task_key": "validate"} in tasks["snapshots"]["depends_on"]
+    assert list(tasks) == ["daily", "conform", "maintain"]
     named = re.findall(r"\$\{var\.(\w+)\}", (FOLDER / "databricks.yml").read_text())
     assert set(named) == bundle["variables"].keys()
 
 
 def test_the_bundle_collects_once_its_optional_lines_are_uncommented():
-    optional = re.compile(r"^( +)# (?=\s|\w+:)", re.MULTILINE)
+    optional = re.compile(r"^( +)# (?=\s|- |\w+:)", re.MULTILINE)
     bundle = yaml.safe_load(optional.sub(r"\1", (FOLDER / "databricks.yml").read_text()))
     (job,) = bundle["resources"]["jobs"].values()
-    assert parses(job["tasks"][0]["python_wheel_task"]["parameters"]) == "collect"
+    assert parses(job["tasks"][1]["python_wheel_task"]["parameters"]) == "collect"
     assert "MQ_PASSWORD" in job["job_clusters"][0]["new_cluster"]["spark_env_vars"]
 
 
@@ -103,6 +90,7 @@ def test_the_cron_job_routes_alone_and_retries_what_a_retry_helps(name):
     (container,) = pod["containers"]
     assert rule["onExitCodes"]["containerName"] == container["name"]
     assert container["imagePullPolicy"] == "IfNotPresent"
+    assert parses(container["args"]) == "daily"
     assert pod["restartPolicy"] == "Never"
     mounted = {x["name"] for x in container.get("volumeMounts", [])}
     assert mounted == {x["name"] for x in pod.get("volumes", [])}
@@ -110,29 +98,19 @@ def test_the_cron_job_routes_alone_and_retries_what_a_retry_helps(name):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("name", ["kubernetes.yml", "kubernetes-spark.yml"])
-@pytest.mark.parametrize(
-    ("failing", "code", "steps"),
-    [
-        ("", 0, 4),
-        ("validate --lake", 1, 4),
-        ("validate --lake", 3, 1),
-        ("route --hops", 2, 2),
-        ("restate --lake", 3, 3),
-        ("validate --outcomes", 1, 4),
-    ],
-)
-def test_the_cron_job_continues_only_after_a_quarantine(name, failing, code, steps):
-    documents = yaml.safe_load_all((FOLDER / name).read_text())
-    (cron,) = (x["spec"] for x in documents if x["kind"] == "CronJob")
-    (container,) = cron["jobTemplate"]["spec"]["template"]["spec"]["containers"]
-    stub = f'clwl() {{ echo "$@"; [ "$1 $2" != "{failing}" ] || return {code}; }}'
-    command = [re.sub(r"clwl\(\) \{[^}]*\}", stub, x) for x in container["command"]]
-    done = subprocess.run(
-        [*command, *container["args"]], capture_output=True, text=True, check=False
-    )
-    called = [parses(x.split()) for x in done.stdout.splitlines()]
-    assert (done.returncode, called) == (code, ["validate", "route", "restate", "validate"][:steps])
+def test_the_image_routes_with_the_kernel_that_its_build_compiled(tmp_path):
+    text = re.sub(r"/(tmp|opt)/", rf"{tmp_path}/\1/", (FOLDER / "Containerfile").read_text())
+    last = dict(x.split(" ", 1) for x in text.replace("\\\n", "").splitlines())
+    env = os.environ | dict(x.split("=") for x in last["ENV"].split())
+    env |= {"PATH": f"{Path(sys.executable).parent}:{env['PATH']}", "NUMBA_DEBUG_CACHE": "1"}
+    for name in ("tmp", "opt"):
+        (tmp_path / name).mkdir()
+    subprocess.run(["/bin/sh", "-c", last["RUN"]], env=env, check=True)
+    for words in ("generate --qmgrs 6 --instances 3 --messages 100000", "daily"):
+        command = [*json.loads(last["ENTRYPOINT"]), *words.split(), f"--lake={tmp_path}/lake"]
+        printed = subprocess.check_output(command, env=env, text=True)
+    assert "data loaded from" in printed
+    assert "data saved to" not in printed
 
 
 def test_the_airflow_dag_has_commands_of_clwl():
@@ -156,5 +134,4 @@ def test_the_container_file_copies_what_a_checkout_has():
     text = (FOLDER / "Containerfile").read_text()
     (copied,) = re.findall(r"^COPY (.*) /tmp/$", text, re.MULTILINE)
     assert copied.split() == ["requirements-dev.txt", "dist/clwl_spark-*.whl"]
-    assert 'ENTRYPOINT ["python", "-m", "clwl_spark"]' in text
     assert "\nUSER clwl\n" in text

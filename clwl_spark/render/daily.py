@@ -1,0 +1,65 @@
+"""The parts of the summary of `clwl daily`, for a terminal."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from rich.console import RenderableType
+from rich.text import Text
+
+from clwl_spark.checks.gates.results import GateVerdict, Severity, ValidationReport
+from clwl_spark.pipeline.maintenance.restate import Restatement
+from clwl_spark.render.gates import explain_failed_gates, gates_summary
+from clwl_spark.render.questions.running import QueryResult
+from clwl_spark.render.terminal import Listing
+from clwl_spark.render.wording import counted
+from clwl_spark.text.lists import join_names
+from clwl_spark.traffic.summary import LoadSummary
+
+SHOWN_CAUSES = 5
+
+
+def causes_table(causes: QueryResult) -> Listing:
+    """Return the first rows of the query `causes`, with their fixes."""
+    rows = (dict(zip(causes.columns, x, strict=True)) for x in causes.rows[:SHOWN_CAUSES])
+    cells = [
+        (f"{x['not_arrived']:,}", x["cause_qmgr"] or "", f"{x['detail']}. Fix: {x['fix']}")
+        for x in rows
+    ]
+    return Listing(("messages", "on", "cause"), cells, ("messages",))
+
+
+def gates_text(report: ValidationReport) -> str:
+    """Summarize a validation in one line, with the names of the gates that warn."""
+    warning = [x.gate for x in report.having(GateVerdict.FAILED, Severity.WARN)]
+    return gates_summary(report) + (
+        f" ({join_names(warning)})" if warning and not report.failed else ""
+    )
+
+
+def load_text(load: LoadSummary) -> str:
+    """Summarize a load in one line. Rejects of files that were loaded before count too."""
+    known = f"; {counted(load.known, 'file')} loaded before" if load.known else ""
+    return (
+        f"{counted(load.rows.get('messages', 0), 'put')} from {counted(load.files, 'new file')}"
+        f"{known}; {counted(len(load.rejects) + load.set_aside, 'record')} rejected"
+    )
+
+
+def restatement_text(done: Restatement) -> str:
+    """Summarize in one line what was routed again, and the earliest reason."""
+    if done.period is None:
+        return "nothing was stale"
+    return ": ".join(
+        [f"{counted(done.messages, 'message')} routed again", *(x.reason for x in done.causes[:1])]
+    )
+
+
+def failed_gates(report: ValidationReport) -> Iterator[RenderableType]:
+    """Yield the rows and fixes of the gates that fail the job, without the warnings."""
+    if report.failed or report.broken:
+        warnings = report.having(GateVerdict.FAILED, Severity.WARN)
+        errors = tuple(x for x in report.results if x not in warnings)
+        # The summary already has the headline.
+        yield from explain_failed_gates(replace(report, results=errors, causes=()))[1:]
+    else:
+        yield from (Text(x, "yellow") for x in report.notes)

@@ -1,0 +1,108 @@
+"""`clwl daily`: retries, quarantines, missing inputs and the user's gates."""
+
+import json
+import shutil
+from contextlib import chdir
+from pathlib import Path
+
+import pytest
+
+import clwl_spark as cw
+from clwl_spark.cli import main
+from clwl_spark.commands import daily
+
+pytestmark = pytest.mark.full
+
+DUMP = """\
+* Script generated on 2026-03-0{day} at 06.00.00
+* Queue manager name: QM1
+ALTER QMGR REPOS(K)
+DEFINE CHANNEL(K.QM1) CHLTYPE(CLUSRCVR) CLUSTER(K) CONNAME('qm1(1414)')
+DEFINE QLOCAL(GOOD)
+* Queue manager name: QM2
+DEFINE CHANNEL({channel}) CHLTYPE(CLUSRCVR) CLUSTER(K) CONNAME('qm2(1414)')
+"""
+BOTH = ("--topology=dump.mqsc", "--records=puts.csv")
+
+
+def write_day(day, *queues, is_broken=False):
+    Path("dump.mqsc").write_text(DUMP.format(day=day, channel="K.QM1" if is_broken else "K.QM2"))
+    rows = (f"QM1,2026-03-0{day}T09:00:0{n}Z,{x}\n" for n, x in enumerate(queues))
+    Path("puts.csv").write_text("qmgr,put_time,object_name\n" + "".join(rows))
+
+
+@pytest.fixture(scope="module")
+def first_day(spark, tmp_path_factory):
+    """A folder with a lake that has had only a topology, and then only one failing put."""
+    with chdir(folder := tmp_path_factory.mktemp("daily")):
+        write_day(1, "OLD.TYPO")
+        with cw.lake("lake", spark=spark, create=True) as lake:
+            assert lake.daily("dump.mqsc").raise_if_failed().verdict == "unknown"
+            assert lake.daily(records="puts.csv").raise_if_failed().verdict == "harm"
+    return folder
+
+
+@pytest.fixture
+def job(first_day, tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(shutil.copytree(first_day, tmp_path / "copy"))
+
+    def run(*options, lake="lake"):
+        code = main(["daily", *options, "--lake", lake, "--json"])
+        return code, json.loads(capsys.readouterr().out or "null")
+
+    return run
+
+
+def test_retries_after_each_step_store_the_day_once_and_report_it(job, monkeypatch):
+    write_day(2, "GOOD", "TYPO", "TYPO")
+    step = daily._step
+    for failing in ("validate", "load", "route", "restate", "validate outcomes", "summary"):
+        with monkeypatch.context() as patch:
+            patch.setattr(daily, "_step", lambda x, y, at=failing: 1 / 0 if y == at else step(x, y))
+            assert job(*BOTH) == (3, None)
+    code, done = job(*BOTH, "--report=pages")
+    assert (code, done["verdict"], done["route"]["messages"]) == (0, "harm", 0)
+    assert [(x["cause_object"], x["not_arrived"]) for x in done["causes"]] == [("TYPO", 2)]
+    assert Path(done["report"]).is_file()
+    with cw.lake("lake") as lake:
+        assert [lake.table(x).count() for x in ("snapshots", "outcomes", "hops")] == [2, 4, 4]
+    assert len(job("--since=2026-03-01")[1]["causes"]) == 2
+
+
+def test_a_quarantine_fails_the_job_after_routing_until_the_dump_is_corrected(job):
+    write_day(2, "GOOD", is_broken=True)
+    for new in (1, 0):
+        code, done = job(*BOTH)
+        assert (code, done["verdict"], done["route"]["outcomes"]) == (1, "unknown", new)
+    write_day(2, "GOOD")
+    code, done = job(*BOTH)
+    assert (code, done["verdict"], done["restate"]["messages"]) == (0, "ok", 1)
+    write_day(2, "GOOD", is_broken=True)
+    assert job(*BOTH)[0] == 1
+
+
+def test_puts_are_rejected_if_the_only_snapshot_is_quarantined(job):
+    write_day(2, "GOOD", is_broken=True)
+    code, done = job(*BOTH, lake="new")
+    assert (code, done["verdict"], done["rejections"]) == (1, "unknown", {"NO_SNAPSHOT": 1})
+
+
+@pytest.mark.parametrize(
+    ("sql", "code", "outcomes"),
+    [("SELECT qmgr FROM puts WHERE is_harm", 1, 2), ("SELECT missing FROM queues", 2, 1)],
+)
+def test_each_of_the_users_gates_runs_in_its_own_step(job, sql, code, outcomes):
+    rule = {"id": "ours", "title": "Ours.", "sql": sql}
+    Path("gates.yml").write_text(json.dumps({"suite": "ours", "rules": [rule]}))
+    write_day(2, "GOOD")
+    found, done = job(*BOTH, "--gates=gates.yml")
+    assert (found, cw.lake("lake").table("outcomes").count()) == (code, outcomes)
+    assert not done or (done["validate"]["status"], done["validate"]["skipped"]) == ("VALID", [])
+
+
+@pytest.mark.parametrize(
+    "option", ["--hops=0", "--since=soon", "--time-zone=Mars", "--report=puts.csv", "--records=-"]
+)
+def test_an_invalid_option_of_any_step_writes_nothing(job, option):
+    assert job(*BOTH, option, lake="new") == (2, None)
+    assert not Path("new").exists()
