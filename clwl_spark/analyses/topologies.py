@@ -33,7 +33,7 @@ from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_hand, to_arrow
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.tables import (
-    HOPS,
+    HOP_RESULTS,
     MESSAGES,
     OUTCOMES,
     ROUTE_CANDIDATES,
@@ -262,9 +262,9 @@ def _typed_results(rows: object) -> DataFrame:
             "read its sink table"
         )
     dtypes = dict(rows.dtypes)
-    table = HOPS if AT_QMGR in dtypes else OUTCOMES
+    table = HOP_RESULTS if AT_QMGR in dtypes else OUTCOMES
     check_column_types(dtypes, table)
-    if table is HOPS and (missing := [x for x in HOPS.names if x not in dtypes]):
+    if table is HOP_RESULTS and (missing := [x for x in HOP_RESULTS.names if x not in dtypes]):
         raise UsageError(f"the hops have no column {missing[0]!r}; pass what route() returned")
     types = {x.name: x.type for x in table.columns} | {c.ERROR: "string"}
     return rows.withColumns(

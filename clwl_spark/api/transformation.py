@@ -24,7 +24,7 @@ from clwl_spark.routing.state_frames import StateFrame
 from clwl_spark.spark.conf import session_unchanged
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.store.sessions import Engine, session_engine
-from clwl_spark.tables import HOP_ENDINGS, HOPS, OUTCOMES
+from clwl_spark.tables import HOP_ENDINGS, HOP_RESULTS, OUTCOMES
 from clwl_spark.time_options import TimeOption, parse_time_option
 from clwl_spark.traffic.dataframes import Frame
 from clwl_spark.traffic.pandas_frames import messages_frame
@@ -280,7 +280,7 @@ def route(  # noqa: PLR0913
     if hops:
         check_hops(hops)
     messages = messages_frame(_require_topology(topology).spark, messages)
-    given = UserFrame.of(messages, HOPS if hops else OUTCOMES, scans=not plan_ahead)
+    given = UserFrame.of(messages, HOP_RESULTS if hops else OUTCOMES, scans=not plan_ahead)
     _check_same_engine(messages, topology)
     router = topology._router(algorithm=algorithm, exit_function=exit_function, **options)  # noqa: SLF001
     is_live, rejects = messages.isStreaming, router.options.duplicates == "reject"

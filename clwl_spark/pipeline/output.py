@@ -71,9 +71,7 @@ def write_blocks(
 
     Grain: one row per block in, one row (name) out; none for a task without blocks.
     """
-    groups = (
-        x if reader.has_hops else _with_run_id(x, run_id) for x in _row_groups(reader.rows(batches))
-    )
+    groups = (_with_run_id(x, run_id) for x in _row_groups(reader.rows(batches)))
     first = next(groups, None)
     if first is None:
         return
@@ -158,13 +156,8 @@ def write_walked(
     reader: ResultReader, blocks: Iterable[pa.RecordBatch], folder: str, name: str, run_id: str
 ) -> DataFile:
     """Write the outcomes or hops of a walk's blocks to one Parquet file."""
-
-    def tables() -> Iterator[pa.Table]:
-        for coded in reader.coded(blocks):
-            rows = coded.expanded(reader.names)
-            yield rows if reader.has_hops else _with_run_id(rows, run_id)
-
-    return _write_tables(_row_groups(tables()), folder, name)
+    tables = (_with_run_id(x, run_id) for x in _row_groups(reader.rows(blocks)))
+    return _write_tables(tables, folder, name)
 
 
 def _write_tables(tables: Iterable[pa.Table], folder: str, name: str) -> DataFile:

@@ -6,7 +6,7 @@ from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime
 from typing import Any, Final
 
-from pyspark.sql import DataFrame, Window
+from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.paths.model import Ending
@@ -204,17 +204,5 @@ def _rows_of_runs(lake: Lake, run_ids: list[str]) -> tuple[DataFrame, DataFrame,
     bounds = outcomes.groupBy(is_own.alias("own")).agg(F.min(time), F.max(time)).collect()
     times = {x[0]: x[1:] for x in bounds}
     outcomes = outcomes.where(is_own)
-    if others := times.get(False):
-        # Hops do not name their run, so they are matched by key where runs overlap in time. A sort
-        # can spill to disk on every engine, and a hash join cannot.
-        overlaps = time.between(*others)
-        keys = outcomes.where(overlaps).select(c.QMGR, c.PUT_SEQ, c.PUT_TIME, c.RUN_ID)
-        same_put = Window.partitionBy(c.QMGR).orderBy(c.PUT_SEQ, c.PUT_TIME).rangeBetween(0, 0)
-        matched = (
-            hops.where(overlaps)
-            .unionByName(keys, allowMissingColumns=True)
-            .withColumn("own", F.count(c.RUN_ID).over(same_put))
-            .where((F.col("own") > 0) & F.col(c.RUN_ID).isNull())
-        )
-        hops = hops.where(~overlaps).select(*HOPS.names).union(matched.select(*HOPS.names))
+    hops = hops.where(is_own)
     return outcomes, hops, _period([*map(from_epoch_micros, times.get(True, ()))])

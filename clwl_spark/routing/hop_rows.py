@@ -13,7 +13,7 @@ from clwl_spark.mq.vocabulary import End
 from clwl_spark.routing.answers import ANSWER_SCHEMA
 from clwl_spark.routing.blocks import CLASS_ID, ROW, from_ipc
 from clwl_spark.routing.classes import split_by_name, with_real_names
-from clwl_spark.tables import HOPS
+from clwl_spark.tables import HOP_RESULTS, HOPS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
 
@@ -21,7 +21,8 @@ KIND_WALKED: Final = "WALKED"
 CODE: Final = "code"
 PER_HOP: Final = (c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME, j.AT_SEQ)
 """The columns of `hops` that differ between the messages on one leg."""
-HOP_ANSWERS: Final = (*(x for x in HOPS.names if x not in PER_HOP), CLASS_ID)
+HOP_ANSWERS: Final = (*(x for x in HOP_RESULTS.names if x not in PER_HOP), CLASS_ID)
+STORED_ANSWERS: Final = tuple(x for x in HOPS.names if x not in (*PER_HOP, c.RUN_ID))
 
 
 class CodedRows(NamedTuple):
@@ -61,8 +62,13 @@ class WalkedBlock:
         messages = pa.table({**self._message_columns(row), c.OUT_OF_ORDER: late})
         return CodedRows(answers.select(ANSWER_SCHEMA.names), codes, messages)
 
-    def hops(self, passed: Sequence[str] = (), cargo: bytes | None = None) -> CodedRows:
-        """Return all hops, with HOP_ANSWERS, then PER_HOP and `passed` of the payload or cargo."""
+    def hops(
+        self,
+        passed: Sequence[str] = (),
+        cargo: bytes | None = None,
+        shared: Sequence[str] = HOP_ANSWERS,
+    ) -> CodedRows:
+        """Return all hops, with `shared`, then PER_HOP and `passed` of the payload or cargo."""
         tables = (self._payload, from_ipc(cargo)) if cargo else (self._payload,)
         carried = {y: x[y] for x in tables for y in x.column_names}
         first_leg = np.empty(self._keys.num_rows, np.int64)
@@ -87,7 +93,7 @@ class WalkedBlock:
             j.CAME_BACK: came_back,
             j.ENDS: pc.if_else(is_loop, End.LOOP.value, ends).dictionary_encode(),
         }
-        answers = pa.table({x: columns[x] if x in columns else legs[x] for x in HOP_ANSWERS})
+        answers = pa.table({x: columns[x] if x in columns else legs[x] for x in shared})
         own = self._message_columns(self._row)
         own[j.AT_SEQ] = pc.if_else(self._is_first, own[c.PUT_SEQ], self._steps[j.AT_SEQ])
         own |= {x: carried[x].take(self._row) for x in passed}

@@ -24,7 +24,14 @@ from clwl_spark.paths.put_plans import PutPlan, candidate_order
 from clwl_spark.paths.queues import length_limits
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.legs import Leg, LegEnding, LegResult, evaluate_legs, unevaluated_result
+from clwl_spark.routing.legs import (
+    SETTLED,
+    Leg,
+    LegEnding,
+    LegResult,
+    evaluate_legs,
+    unevaluated_result,
+)
 from clwl_spark.routing.state import table_from_tuples
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog
@@ -36,8 +43,10 @@ from clwl_spark.spark.materialize import BROADCAST_ROWS
 from clwl_spark.tables import (
     CHANNEL_STATUS,
     CLUSTER_CHANNELS,
+    HOP_RESULTS,
     HOPS,
     MESSAGE_CHANNELS,
+    MESSAGES,
     QUEUE_MANAGERS,
     QUEUES,
     ROUTE_CANDIDATES,
@@ -55,7 +64,10 @@ def empty_bytes() -> Column:
 
 OPTIONS: Final = (c.BIND, c.GROUP_ID, c.MSG_LENGTH, c.PERSISTENT)
 """Columns of `messages` that decide how an outcome continues."""
-LEG_RESULT: Final = HOPS.arrow((j.ENDS, j.DECIDING_RULE, *j.FINAL, j.ENDING_ID))
+_RETURNED: Final = (j.ENDS, j.DECIDING_RULE, *j.FINAL, j.ENDING_ID)
+LEG_RESULT: Final = pa.schema(
+    [*HOPS.arrow((*_RETURNED, j.READER_STATE, j.HAPPENS)), *MESSAGES.arrow((c.BIND, c.PERSISTENT))]
+)
 _LEG_ID: Final = "leg_id"
 _LIMITS_EXCEEDED: Final = "limits_exceeded"
 _LEG_KEY: Final = (*Leg._fields[:-1], _LIMITS_EXCEEDED)
@@ -134,7 +146,7 @@ class ExpectedLegs(NamedTuple):
             keyed.join(legs, _LEG_ID, "left") if outcomes.isStreaming else legs.join(keyed, _LEG_ID)
         )
         rows = rows.withColumns({j.HOP: F.lit(1), j.CAME_BACK: F.lit(False)})
-        return rows.select(*HOPS.names, *passed)
+        return rows.select(*HOP_RESULTS.names, *passed)
 
 
 class LegRow(NamedTuple):
@@ -178,7 +190,7 @@ class HopReader:
         # Equal endings share the first leg's explanation, so the order must not be the engine's.
         ids = {Leg(*x[1:]): x[0] for x in sorted(cells, key=lambda x: x[0])}
         results, endings = self.results(ids)
-        table = table_from_tuples([results[x].cells for x in ids], LEG_RESULT)
+        table = table_from_tuples([results[x].cells for x in ids], LEG_RESULT).select(_RETURNED)
         table = table.append_column(_LEG_ID, pa.array(ids.values(), pa.int64()))
         return ExpectedLegs(table, limits, endings)
 
@@ -229,7 +241,7 @@ class HopReader:
         """Return how each distinct leg ends or continues, and the rows of `hop_endings`."""
         described: dict[tuple[Any, ...], list[Row]] = {}
         rows, cut_off = {}, End.MORE_HOPS.value if self.is_last else None
-        for leg, (endings, end, to, arrival, rule) in self._evaluate_legs(legs):
+        for leg, (endings, end, to, arrival, rule, reader) in self._evaluate_legs(legs):
             is_expected = self.expected is not None and to is not None
             # Equal endings can have different explanations in other snapshots or for other lengths.
             key = (leg.snapshot_id, leg.msg_length, endings, is_expected)
@@ -237,7 +249,8 @@ class HopReader:
                 ending_rows = described[key] = _ending_rows(endings, is_expected=is_expected)
             worst = ending_rows[0] if ending_rows and ending_rows[0][j.COPIES] else {}
             final = (*map(worst.get, j.FINAL), ending_rows[0][j.ENDING_ID] if ending_rows else None)
-            rows[leg] = LegRow((end.value if end else cut_off, rule, *final), to, arrival)
+            stored = (reader, leg.arrival != SETTLED, leg.bind, not leg.nonpersistent)
+            rows[leg] = LegRow((end.value if end else cut_off, rule, *final, *stored), to, arrival)
         unique = {(x[j.ENDING_ID], x[j.ORDINAL]): x for y in described.values() for x in y}
         return rows, [*unique.values()]
 

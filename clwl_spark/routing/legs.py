@@ -24,10 +24,18 @@ from clwl_spark.mq.vocabulary import (
 )
 from clwl_spark.paths.engine import Paths, build_hop
 from clwl_spark.paths.flows import Step, Transfer, build_flow
-from clwl_spark.paths.model import MAX_HOPS, Ending, Hop, Put, refused_ending, unknown_ending
+from clwl_spark.paths.model import (
+    ARRIVED,
+    MAX_HOPS,
+    Ending,
+    Hop,
+    Put,
+    refused_ending,
+    unknown_ending,
+)
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan, topic_string
-from clwl_spark.paths.queues import as_nonpersistent, channel_fallback
+from clwl_spark.paths.queues import as_nonpersistent, channel_fallback, readers_at
 from clwl_spark.paths.root_causes import at_root
 from clwl_spark.rows import Row
 from clwl_spark.tables import QUEUES
@@ -93,6 +101,7 @@ class LegResult(NamedTuple):
     to: Put | None = None
     arrival: str = ""
     deciding_rule: str | None = None
+    reader_state: str | None = None
 
 
 def evaluate_legs(
@@ -129,7 +138,25 @@ def evaluate_legs(
         rules = {x[c.ELIMINATED_BY] for x in plans[leg.plan_id].candidates}
         rule = BINDING if leg.bound else deciding_rule(rules, paths.rule_set.semantics.algorithm)
         results.append(LegResult(tuple(dict.fromkeys(endings)), end, branch.to, arrival, rule))
-    return results
+    return _with_reader_states(paths.network, legs, results)
+
+
+def _with_reader_states(
+    network: Network, legs: Sequence[Leg], results: Sequence[LegResult]
+) -> list[LegResult]:
+    """Add the state of the queue's reader to the legs that deliver to a local queue."""
+    queues = {
+        at: (x.qmgr, x.queue)
+        for at, (leg, result) in enumerate(zip(legs, results, strict=True))
+        for x, copies, subscription in result.endings
+        if leg.is_local and copies and not subscription and x.disposition in ARRIVED
+    }
+    readers = readers_at(network.snapshot, ((*x, 1.0) for x in queues.values()))
+    states = {(x.qmgr, x.queue): x.state.value for x in readers}
+    return [
+        x._replace(reader_state=states.get(queues[at])) if at in queues else x
+        for at, x in enumerate(results)
+    ]
 
 
 def _is_onward(transfer: Transfer) -> bool:

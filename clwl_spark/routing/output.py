@@ -35,7 +35,14 @@ from clwl_spark.routing.blocks import (
 from clwl_spark.routing.bucket_plans import SnapshotSchedule
 from clwl_spark.routing.bypass import with_cargo
 from clwl_spark.routing.classes import class_members
-from clwl_spark.routing.hop_rows import HOP_ANSWERS, KIND_WALKED, PER_HOP, CodedRows, WalkedBlock
+from clwl_spark.routing.hop_rows import (
+    HOP_ANSWERS,
+    KIND_WALKED,
+    PER_HOP,
+    STORED_ANSWERS,
+    CodedRows,
+    WalkedBlock,
+)
 from clwl_spark.routing.window import Spool
 from clwl_spark.spark.machine import peak_mib
 from clwl_spark.tables import HOPS, OUTCOMES
@@ -185,7 +192,16 @@ class ResultReader:
 
     @property
     def names(self) -> Sequence[str]:
-        return HOPS.names if self.has_hops else ROUTED_COLUMNS
+        return [x for x in HOPS.names if x != c.RUN_ID] if self.has_hops else ROUTED_COLUMNS
+
+    @property
+    def grouped_schema(self) -> StructType:
+        """The schema of the rows that `grouped` yields."""
+        schema = results_schema((), has_hops=self.has_hops)
+        if not self.has_hops:
+            return schema
+        answers = from_arrow_schema(HOPS.arrow(STORED_ANSWERS))
+        return StructType([*answers, schema[GROUP], schema[c.ERROR]])
 
     def coded(
         self, batches: Iterable[pa.RecordBatch], passed: Sequence[str] = ()
@@ -196,7 +212,9 @@ class ResultReader:
         for batch in batches:
             for cells in zip(batch[DATA], batch[ANSWERS], batch[PAYLOAD], strict=True):
                 block = WalkedBlock(self.legs, *(x.as_buffer() for x in cells))
-                yield block.hops(passed) if self.has_hops else block.outcomes()
+                yield (
+                    block.hops(passed, None, STORED_ANSWERS) if self.has_hops else block.outcomes()
+                )
 
     def rows(self, batches: Iterable[pa.RecordBatch]) -> Iterator[pa.Table]:
         return (x.expanded(self.names) for x in self.coded(batches))

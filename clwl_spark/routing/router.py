@@ -94,7 +94,7 @@ from clwl_spark.spark.frames import frame_from_arrow, with_plain_strings
 from clwl_spark.spark.internals import has_jvm
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.spark.parallel import session_cores
-from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, ROUTE_PLANS
+from clwl_spark.tables import HOP_RESULTS, MESSAGES, OUTCOMES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
 
@@ -257,7 +257,7 @@ class Router:
         if ahead and hops:
             routed = F.when(F.col(c.ERROR).isNull(), F.col(j.DISPOSITION))
             results = results.withColumn(j.DISPOSITION, routed.otherwise(_unrouted_disposition()))
-        return frame.result(results, HOPS if hops else OUTCOMES)
+        return frame.result(results, HOP_RESULTS if hops else OUTCOMES)
 
     def _distinct_puts(self, frame: UserFrame, hops: int) -> DistinctPuts:
         """Read a batch, and count its messages by put."""
@@ -398,7 +398,7 @@ class Router:
         )
         if legs is None:
             return frame.result(outcomes, OUTCOMES)
-        return frame.result(self._expected_hops(outcomes, frame, class_map, legs), HOPS)
+        return frame.result(self._expected_hops(outcomes, frame, class_map, legs), HOP_RESULTS)
 
     def _plan_stream(
         self, ahead: Ahead, hops: int

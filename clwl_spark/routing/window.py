@@ -21,6 +21,7 @@ import pyarrow.compute as pc
 from numpy.typing import NDArray
 
 from clwl_spark.routing.blocks import (
+    COUNTED_LENGTH,
     DOCUMENT,
     SPLIT_ROW,
     WAS_ROUTED,
@@ -230,7 +231,8 @@ class Payloads:
     def carried_names(self, block: int) -> list[str]:
         """List the columns that travel with a block's messages, other than IDs and bookkeeping."""
         names = pa.ipc.open_stream(self.spool.payload(block)).schema.names
-        return [x for x in names if x not in (c.MESSAGE_ID, SPLIT_ROW, DOCUMENT, WAS_ROUTED)]
+        own = (c.MESSAGE_ID, SPLIT_ROW, DOCUMENT, WAS_ROUTED, COUNTED_LENGTH)
+        return [x for x in names if x not in own]
 
     def lookup_message_ids(self, window: Window) -> pa.Array:
         """Read the IDs of some spooled messages. A null ID becomes an empty one (P25)."""

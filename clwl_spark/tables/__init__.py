@@ -21,6 +21,7 @@ from clwl_spark.tables.gates import GATE_FAILURES, GATE_RESULTS
 from clwl_spark.tables.hops import (
     HOP_BATCHES,
     HOP_ENDINGS,
+    HOP_RESULTS,
     HOP_SAVED_STATES,
     HOP_STATES,
     HOPS,
@@ -96,6 +97,7 @@ __all__ = [
     "HOPS",
     "HOP_BATCHES",
     "HOP_ENDINGS",
+    "HOP_RESULTS",
     "HOP_SAVED_STATES",
     "HOP_STATES",
     "INGESTED_FILES",

@@ -35,6 +35,9 @@ SUBSCRIPTION: Final = "subscription"
 COPIES: Final = "copies"
 DISPOSITION: Final = "disposition"
 CAUSE: Final = "cause"
+READER_STATE: Final = "reader_state"
+HAPPENS: Final = "happens"
+CLASS_ID: Final = "class_id"
 IS_EXPECTED: Final = "is_expected"
 
 
@@ -71,7 +74,7 @@ HOP_ENDINGS: Final = Table(
         boolean(IS_EXPECTED, "True if copies is an expected share, and not a routed choice"),
     ),
 )
-HOPS: Final = Table(
+HOP_RESULTS: Final = Table(
     "hops",
     f"{FOR_ANALYSTS} One row per message and queue manager it passes through; each copy of a "
     "DIRECT publication has its own row",
@@ -91,7 +94,9 @@ HOPS: Final = Table(
             "manager that sent it",
         ),
         text(c.SNAPSHOT_ID, "Snapshot in effect at put_time"),
-        Column(c.PLAN_ID, "bigint", "Plan of the put; route_plans has those of hop 1"),
+        Column(
+            c.PLAN_ID, "bigint", "Plan of the put (route_plans), unless it only delivers locally"
+        ),
         Column(c.REASON, "int", "MQ reason code (MQRC) of the put; 0 = success"),
         text(c.DEST_QMGR, "Next queue manager; null = the put failed"),
         text(c.DEST_OBJECT, "Destination object"),
@@ -128,6 +133,37 @@ HOPS: Final = Table(
         ),
     ),
 )
+"""The columns of `hops` that `cw.route` returns. The others could hide a user's own columns."""
+
+_FORMAT_6: Final = "null = routed before lake format 7"
+
+HOPS: Final = replace(
+    HOP_RESULTS,
+    columns=(
+        *HOP_RESULTS.columns,
+        text(c.VIA, f"How the put reaches at_qmgr, as in route_plans; {_FORMAT_6}", optional=True),
+        text(
+            READER_STATE,
+            "Whether the local queue that gets the message has a reader: READ, NO_READER, "
+            "TRIGGERED or UNKNOWN; null = this hop delivers to no application's queue",
+            optional=True,
+        ),
+        boolean(
+            HAPPENS,
+            "False if the message stops on an earlier hop, so that this row only shows where its "
+            f"route leads; {_FORMAT_6}",
+            optional=True,
+        ),
+        Column(
+            CLASS_ID,
+            "bigint",
+            "Plan of the class of names that routed the put (route_plans); null = plan_id did",
+            optional=True,
+        ),
+        text(c.RUN_ID, f"Run that wrote it (runs); {_FORMAT_6}", optional=True),
+    ),
+)
+
 _FORMAT_4: Final = "null since lake format 5"
 HOP_BATCHES: Final = Table(
     "hop_batches",

@@ -8,7 +8,7 @@ import pytest
 from pyspark.sql import functions as F
 
 import clwl_spark as cw
-from clwl_spark.tables import HOPS, OUTCOMES
+from clwl_spark.tables import HOP_RESULTS, OUTCOMES
 
 pytestmark = pytest.mark.full
 
@@ -138,7 +138,7 @@ def test_messages_on_both_sides_of_a_change(spark, topology, tmp_path):
 def test_hops_end_with_dispositions_and_keep_own_columns(spark, topology):
     messages = puts(spark, 4, "FAR").withColumns({"msg_length": F.lit(500), "own": F.lit("x")})
     hops = cw.route(messages, topology, hops=4)
-    assert hops.columns == [*HOPS.names, "error", "msg_length", "own"]
+    assert hops.columns == [*HOP_RESULTS.names, "error", "msg_length", "own"]
     ends = hops.where("disposition IS NOT NULL")
     assert Counter((x.final_qmgr, x.final_reason, x.own) for x in ends.collect()) == {
         ("ONE", 2030, "x"): 2,

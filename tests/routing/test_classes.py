@@ -42,7 +42,7 @@ def puts(spark, rows):
 
 
 def counted(rows, *without):
-    return Counter(str(x) for x in rows.drop("run_id", *without).toArrow().to_pylist())
+    return Counter(str(x) for x in rows.drop("run_id", "class_id", *without).toArrow().to_pylist())
 
 
 def with_many_names(messages, rng):

@@ -22,7 +22,7 @@ from clwl_spark.routing.ahead import list_possible_requests
 from clwl_spark.routing.blocks import NOT_PLANNED
 from clwl_spark.routing.classes import ClassMap
 from clwl_spark.routing.plan_maker import index_requests
-from clwl_spark.tables import HOPS, TABLES
+from clwl_spark.tables import HOP_RESULTS, TABLES
 
 pytestmark = pytest.mark.full
 
@@ -209,7 +209,7 @@ def test_hops_are_those_of_a_lake(spark, tmp_path):
     rows = _chained([lake.topology()] * 2, batches, hops=3)
 
     def counted(hops):
-        return Counter(tuple(x[name] for name in HOPS.names) for x in hops)
+        return Counter(tuple(x[name] for name in HOP_RESULTS.names) for x in hops)
 
     found, stored = (
         counted(x for x in rows if not x["error"]),

@@ -144,7 +144,7 @@ def _route(paths: Paths, messages: pa.Table, options: RouteOptions) -> list[Row]
     snapshot = paths.network.snapshot
     snapshots = Snapshots(snapshot, (SnapshotRef(snapshot.snapshot_id, 0),))
     hops = Router(snapshots, options, paths.rule_set.semantics).route_batch(
-        UserFrame.of(frame_from_arrow(snapshot.spark, messages), j.HOPS),
+        UserFrame.of(frame_from_arrow(snapshot.spark, messages), j.HOP_RESULTS),
         _HOPS,
         StateFrame(snapshot.spark, None, is_returned=False),
     )

@@ -32,6 +32,7 @@ from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import (
     HOP_ENDINGS,
+    HOP_RESULTS,
     HOPS,
     MESSAGES,
     OUTCOMES,
@@ -196,7 +197,7 @@ class Batch:
 
     @property
     def _table(self) -> Table:
-        return HOPS if self._has_hops else OUTCOMES
+        return HOP_RESULTS if self._has_hops else OUTCOMES
 
     def _first(self, rows: DataFrame) -> DataFrame:
         return rows.where(F.col(j.HOP) == 1) if self._has_hops else rows
@@ -440,7 +441,7 @@ class Batch:
         rows, hop, none = _routed(self.results), F.col(j.HOP), F.lit(None).cast("string")
         # Without a channel, `dest_qmgr` is only the name in the transmission header.
         to = F.when(F.col(c.CHANNEL).isNotNull(), F.col(c.DEST_QMGR)).otherwise("?")
-        own = row_hash(rows, (*HOPS.names, c.ERROR)).alias(_OWN_COLUMNS)
+        own = row_hash(rows, (*HOP_RESULTS.names, c.ERROR)).alias(_OWN_COLUMNS)
         key = (*_KEY, c.PUT_TIME, j.FIRST_PLAN_ID)
         is_copy = (F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value).alias("is_copy")
         sent = rows.where(F.col(j.ENDS).isNull()).select(

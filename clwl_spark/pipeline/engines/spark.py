@@ -46,6 +46,7 @@ from clwl_spark.pipeline.state import (
 )
 from clwl_spark.planning.facts import FACTS
 from clwl_spark.routing.blocks import (
+    COUNTED_LENGTH,
     FOR_WALK,
     KIND,
     KIND_REJECTS,
@@ -74,7 +75,6 @@ from clwl_spark.routing.output import (
     check_none_stranded,
     missing_plan_ids,
     parse_figures,
-    results_schema,
     unpack_rejects,
     unpack_rows,
 )
@@ -256,7 +256,8 @@ class _Query:
             schema = f"{c.QMGR} string, {FACTS} string"
             facts = frame_from_rows(lake.spark, [(x, None) for x in documents], schema)
             messages = messages.withColumns({y: F.col(x) for x, y in FOR_WALK.items()})
-            carried = (*carried, *FOR_WALK.values())
+            messages = messages.withColumn(COUNTED_LENGTH, F.col(c.MSG_LENGTH))
+            carried = (*carried, *FOR_WALK.values(), COUNTED_LENGTH)
         else:
             facts = self.provider.facts()
         facts = _with_starting_state(lake, run, facts)
@@ -497,7 +498,7 @@ class _SparkResult:
         reader, blocks = ResultReader(walk and walk.legs, table == HOPS.name), self._routed_blocks()
         if not missing_only and lake.backend.takes_files(table):
             return _write_result_files(lake, table, blocks, reader, run_id)
-        grouped = blocks.mapInArrow(reader.grouped, results_schema((), has_hops=reader.has_hops))
+        grouped = blocks.mapInArrow(reader.grouped, reader.grouped_schema)
         rows = grouped.select("*", F.inline(GROUP), F.lit(run_id).alias(c.RUN_ID))
         rows = rows.select(*TABLES[table].names)
         return with_new_keys(rows, lake.read(table)) if missing_only else rows

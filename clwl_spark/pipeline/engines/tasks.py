@@ -31,6 +31,7 @@ from clwl_spark.pipeline.output import ordered_answers, write_file, write_walked
 from clwl_spark.routing.bindings import BindingRules
 from clwl_spark.routing.blocks import (
     BUCKET,
+    COUNTED_LENGTH,
     FOR_WALK,
     KEYS,
     KIND,
@@ -227,7 +228,7 @@ def pack(task: PackTask) -> PackResult:
     packed = PackResult()
     cache = _requests_seen(task.packing, task.refs)
     seen_qmgrs: set[str] = set()
-    payload = [SPLIT_ROW, *task.carried]
+    payload = [SPLIT_ROW, *task.carried, *([COUNTED_LENGTH] if task.is_walked else [])]
 
     def read(split: Split, file: BufferedWriter) -> Iterator[pa.Table]:
         for table in _read_keys(split, cache.requests, task):
@@ -274,6 +275,7 @@ def _read_keys(split: Split, requests: Requests, task: PackTask) -> Iterator[pa.
     options = FOR_WALK if task.is_walked else {}
     for keys in routing_keys(split, requests, (*task.carried, *options)):
         copies = {y: keys[x] for x, y in options.items()}
+        copies |= {COUNTED_LENGTH: keys[c.MSG_LENGTH]} if task.is_walked else {}
         yield pa.table([*keys.columns, *copies.values()], [*keys.column_names, *copies])
 
 

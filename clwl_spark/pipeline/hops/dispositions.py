@@ -48,7 +48,7 @@ from clwl_spark.snapshots.views import read_topology
 from clwl_spark.spark.frames import distinct_rows, frame_from_rows, to_arrow
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_reads import AtLeast
-from clwl_spark.tables import HOP_ENDINGS, HOPS, MESSAGES, OUTCOMES, ROUTE_PLANS
+from clwl_spark.tables import HOP_ENDINGS, HOP_RESULTS, HOPS, MESSAGES, OUTCOMES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
 from clwl_spark.tables.hops import AT_QMGR
@@ -296,7 +296,9 @@ def completed_tables(
     rows, new = _estimate(lake, paths_of or paths_by_snapshot(lake, rule_set), outcomes, missing)
     more = frame_from_rows(lake.spark, new, HOP_ENDINGS.schema)
     return (
-        hops.where(~_is_under(missing)).select(*HOPS.names).union(rows.select(*HOPS.names)),
+        hops.where(~_is_under(missing))
+        .select(*HOP_RESULTS.names)
+        .union(rows.select(*HOP_RESULTS.names)),
         endings.select(*HOP_ENDINGS.names).union(more).distinct(),
     )
 

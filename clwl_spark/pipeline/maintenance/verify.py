@@ -303,7 +303,7 @@ def _repeated_keys(outcomes: Outcomes) -> pa.Table:
 
 
 _MESSAGE: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME)
-_COPIED: Final = [x for x in HOPS.names if x in OUTCOMES.names and x != c.BOUND]
+_COPIED: Final = [x for x in HOPS.names if x in OUTCOMES.names and x not in (c.BOUND, c.RUN_ID)]
 
 
 def broken_paths(lake: Lake) -> Iterator[tuple[str, str, int]]:
