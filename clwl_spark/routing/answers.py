@@ -26,7 +26,7 @@ from clwl_spark.planning.facts import FACTS, parse_facts
 from clwl_spark.routing.blocks import CLASS_ID, Numbering, to_ipc
 from clwl_spark.routing.bucket_plans import BucketPlans, read_facts
 from clwl_spark.routing.classes import split_by_name, with_real_names, without_placeholders
-from clwl_spark.routing.state import as_tuples
+from clwl_spark.routing.state import as_tuples, compact_dictionary
 from clwl_spark.tables import columns as c
 
 _DICTIONARY: Final = pa.dictionary(pa.int32(), pa.string())
@@ -345,16 +345,10 @@ def _serialize_answers(table: pa.Table, row: NDArray[np.int32]) -> CodedAnswers:
 def _compact_dictionaries(answers: pa.Table) -> pa.Table:
     """Remove the unused values from all dictionary columns of an Arrow table."""
     columns = [
-        _compact_dictionary(x.combine_chunks()) if x.type == _DICTIONARY else x
+        compact_dictionary(x.combine_chunks()) if x.type == _DICTIONARY else x
         for x in answers.columns
     ]
     return pa.table(columns, schema=answers.schema)
-
-
-def _compact_dictionary(column: pa.DictionaryArray) -> pa.DictionaryArray:
-    """Remove the unused values from one array's dictionary."""
-    used = column.indices.dictionary_encode()
-    return pa.DictionaryArray.from_arrays(used.indices, column.dictionary.take(used.dictionary))
 
 
 def dictionary_encode(rows: pa.Table) -> pa.Table:

@@ -1,17 +1,19 @@
 """Bindings: which messages share one choice, and the route that they are bound to.
 
-Only the bindings that a window of messages uses are unpacked, so `worker_memory_mib` limits them
-as it limits the window.
+Each queue manager's bindings form a *log*, least recently used first. It begins with the stored
+ones, and each window of messages appends those that it used, which replace their earlier rows. A
+`BindingIndex` finds a key's route and row. So the log is read only to match the stored bindings
+with a batch, and to store it again.
 
 Source: SEMANTICS 6, P15.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from itertools import pairwise
-from typing import Any, Final
+from typing import Final, NamedTuple
 
 import numpy as np
 import pandas as pd
@@ -20,29 +22,32 @@ import pyarrow.compute as pc
 from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN
-from clwl_spark.planning.name_classes import OTHER_QUEUE
+from clwl_spark.planning.name_classes import QUEUE_PLACEHOLDER
+from clwl_spark.routing.answers import dictionary_encode
+from clwl_spark.routing.binding_index import NO_ROW, BindingIndex, IdFilter, key_digests
 from clwl_spark.routing.blocks import NAMES
 from clwl_spark.routing.bucket_plans import BY_GROUP, BY_OPEN, NO_BINDING, BucketPlans
 from clwl_spark.routing.classes import without_placeholders
+from clwl_spark.routing.scratch import ArrayFile, Extent, TableFile
 from clwl_spark.routing.state import (
-    BINDINGS,
+    CODED_BINDINGS,
     IDS,
-    PART_ROWS,
     ROUTE,
-    BindingsPart,
     Route,
     StoredBindings,
     as_tuples,
+    coded_bindings,
     cut_into_parts,
     factorize_rows,
-    id_ranges,
 )
+from clwl_spark.routing.window import Spool
 from clwl_spark.tables import columns as c
 
 EFFECTIVE_BINDING = np.array([NO_BINDING, BY_OPEN, NO_BINDING, BY_GROUP], dtype=np.int8)
 _SENDER: Final = "sender"
+_ROUTE: Final = "route"
 _KEY: Final = (*IDS, c.OBJECT_NAME, c.OBJECT_QMGR)
-_KEYS: Final = pa.schema([(_SENDER, pa.int32()), *(BINDINGS.field(x) for x in _KEY)])
+_KEYS: Final = pa.schema([(_SENDER, pa.int32()), *(CODED_BINDINGS.field(x) for x in _KEY)])
 BoundTo = tuple[NDArray[np.int64], NDArray[np.int64]]
 """The route of each key, or NOT_CHOSEN, and its greatest put_time in microseconds."""
 
@@ -61,6 +66,13 @@ class BindingRules:
     shares_null_opens: bool = False
 
 
+class _LogPart(NamedTuple):
+    """Consecutive rows of a log. Row numbers run through the logs of all queue managers."""
+
+    first_row: int
+    read: Callable[[], pa.Table]
+
+
 class Bindings:
     """The bindings of a bucket's queue managers during a batch."""
 
@@ -75,7 +87,8 @@ class Bindings:
         """Start with each sender's `stored` bindings, and their routes as given to `read_facts`."""
         self._plans = plans
         self._shares_null_opens = shares_null_opens
-        self._parts = [[*x.parts] for x in stored]
+        self._files, self._rows = ExitStack(), 0
+        self._logs = [[self._log_part(y.count, y.rows) for y in x.parts] for x in stored]
         self._has_several = np.diff(plans.first_route[plans.first_choice]) > 1
         self._keys = _KEYS.empty_table()
         # The kernel numbers a sender's routes: first those of its plans, then the restored ones.
@@ -84,6 +97,28 @@ class Bindings:
             {route: number for number, route in enumerate(restored[qmgr], first)}
             for qmgr, first in zip(plans.qmgrs, planned, strict=True)
         ]
+
+    def match_stored(self, batch: Spool) -> None:
+        """Index the stored bindings that a batch's messages may use. Call this first."""
+        if not self._rows:
+            return
+        blocks = map(batch.read_keys, range(len(batch.blocks)))
+        ids = IdFilter(blocks, sum(x.messages for x in batch.blocks))
+        for sender, part in ((at, y) for at, x in enumerate(self._logs) for y in x):
+            rows = part.read()
+            if not len(used := np.flatnonzero(ids.may_use(rows))):
+                continue
+            rows = rows.take(used)
+            codes, routes = factorize_rows(rows.select(ROUTE))
+            numbers = np.array([self._numbers[sender][x] for x in as_tuples(routes)])
+            slots = self._index.slots(key_digests(np.full(len(used), sender, np.int32), rows))
+            entries, time = self._index.entries, rows[c.PUT_TIME].to_numpy()
+            entries["route"][slots], entries["time"][slots] = numbers[codes], time
+            entries["row"][slots] = part.first_row + used
+
+    def close(self) -> None:
+        self._logs.clear()
+        self._files.close()
 
     def number_keys(
         self, slices: Sequence[pa.Table], plans: Sequence[NDArray[np.int32]]
@@ -123,27 +158,36 @@ class Bindings:
         time = np.zeros(self._keys.num_rows, dtype=np.int64)
         # In order of last use, which does not depend on where windows and batches end.
         used = pd.unique(key[key != NO_KEY][::-1])[::-1] if len(route) else key[:0]
-        if len(used):
-            self._take_out(used, (route, time))
+        if not len(used):
+            yield route, time
+            return
+        keys = self._keys.take(used)
+        slots = self._index.slots(key_digests(keys[_SENDER].to_numpy(), keys))
+        entries = self._index.entries.take(slots)
+        route[used], time[used] = entries["route"], entries["time"]
         yield route, time
-        used = used[route[used] != NOT_CHOSEN]
-        if len(used):
-            self._put_back(self._keys.take(used), route[used], time[used])
+        self._is_replaced.cells[entries["row"][entries["row"] != NO_ROW]] = True
+        entries["route"], entries["time"] = route[used], time[used]
+        is_bound = entries["route"] != NOT_CHOSEN
+        entries["row"] = np.where(is_bound, self._rows + np.cumsum(is_bound) - 1, NO_ROW)
+        self._index.entries.put(slots, entries)
+        if is_bound.any():
+            self._append(keys.filter(is_bound), route[used[is_bound]], time[used[is_bound]])
 
-    def remaining(self, sender: int, oldest: int, *, continues: bool = False) -> StoredBindings:
-        """Return a queue manager's MQOPENs and groups that are still bound, with their routes.
+    def remaining(self, sender: int, oldest: int) -> StoredBindings:
+        """Return a queue manager's bindings, except those whose last put is before `oldest`."""
+        parts, self._logs[sender] = self._logs[sender], []
 
-        Those whose last put is before `oldest` have expired. Unless `continues` is set, the working
-        copy is freed.
-        """
-        parts = [*self._parts[sender]] if continues else self._parts[sender]
-        if not parts:
-            return StoredBindings()
-        least = max(oldest, np.iinfo(np.int64).min)
-        tables = (parts.pop(0).rows() for _ in range(len(parts)))
-        return StoredBindings(
-            cut_into_parts(x.filter(pc.greater_equal(x[c.PUT_TIME], least)) for x in tables)
-        )
+        def current_rows() -> Iterator[pa.Table]:
+            for part in parts:
+                rows = part.read()
+                is_kept = rows[c.PUT_TIME].to_numpy() >= max(oldest, np.iinfo(np.int64).min)
+                is_kept &= ~self._is_replaced.cells[part.first_row :][: rows.num_rows]
+                if is_kept.any():
+                    self._logs[sender].append(part)
+                    yield rows if is_kept.all() else rows.filter(is_kept)
+
+        return StoredBindings(cut_into_parts(current_rows()) if parts else ())
 
     def binding_kinds(
         self, keys: pa.Table, plan: NDArray[np.int32]
@@ -182,7 +226,8 @@ class Bindings:
             return request[plan], requests
         names = pa.concat_tables(x.select(NAMES) for x in slices).filter(bound)
         rows = names.append_column(_SENDER, pa.array(self._plans.sender[plan]))
-        return factorize_rows(rows.cast(requests.schema))
+        codes, distinct = factorize_rows(rows)
+        return codes, distinct.cast(requests.schema)
 
     def _add_keys(
         self, name: str, ids: pa.Array, request: NDArray[np.int64], requests: pa.Table
@@ -205,94 +250,47 @@ class Bindings:
         codes, first = factorize_rows(rows)
         return codes, first.cast(pa.schema(map(_KEYS.field, first.column_names)))
 
-    def _take_out(self, used: NDArray[np.int32], bound_to: BoundTo) -> None:
-        """Unpack the stored routes of the MQOPENs and groups in use, so routing can update them."""
-        keys = self._keys.take(used)
-        ranges, senders = id_ranges(keys), pc.unique(keys[_SENDER]).to_pylist()
-        parts = [
-            (sender, at)
-            for sender in senders
-            for at, part in enumerate(self._parts[sender])
-            if part.may_contain(ranges)
-        ]
-        if not parts:
-            return
-        used_keys = _joinable_keys(keys, "key", used)
-        # Each join reads all wanted keys, so it gets about as many stored ones.
-        group: list[tuple[int, int]] = []
-        count = 0
-        for sender, at in parts:
-            group.append((sender, at))
-            count += self._parts[sender][at].count
-            if count >= max(len(used), PART_ROWS) or (sender, at) == parts[-1]:
-                self._take_out_of_parts(group, used_keys, bound_to)
-                group, count = [], 0
-        for sender in senders:
-            self._parts[sender] = [x for x in self._parts[sender] if x.count]
+    @cached_property
+    def _index(self) -> BindingIndex:
+        return self._files.enter_context(closing(BindingIndex()))
 
-    def _take_out_of_parts(
-        self, parts: Sequence[tuple[int, int]], keys: pa.Table, bound_to: BoundTo
-    ) -> None:
-        """Move the bound routes of some MQOPENs and groups from stored Arrow chunks into arrays."""
-        tables = [self._parts[sender][at].rows() for sender, at in parts]
-        counts = [x.num_rows for x in tables]
-        senders = np.repeat(np.array([x for x, _ in parts], np.int32), counts)
-        rows = pa.concat_tables(tables).append_column(_SENDER, pa.array(senders))
-        stored = _joinable_keys(rows, "row", np.arange(rows.num_rows))
-        both = stored.join(keys, stored.column_names[:-1], join_type="inner", use_threads=False)
-        if not both.num_rows:
-            return
-        row, key = both["row"].to_numpy(), both["key"].to_numpy()
-        codes, routes = factorize_rows(rows.select([_SENDER, *ROUTE]).take(row))
-        numbers = np.array([self._route_number(x[0], x[1:]) for x in as_tuples(routes)])
-        bound_to[0][key], bound_to[1][key] = numbers[codes], rows[c.PUT_TIME].to_numpy()[row]
-        is_left = np.ones(rows.num_rows, dtype=np.bool_)
-        is_left[row] = False
-        masks = np.split(is_left, np.cumsum(counts)[:-1])
-        for (sender, at), table, mask in zip(parts, tables, masks, strict=True):
-            if not mask.all():
-                self._parts[sender][at] = BindingsPart.of(table.filter(mask))
+    @cached_property
+    def _is_replaced(self) -> ArrayFile:
+        """Whether a later message has used the key of each row of the logs."""
+        return self._files.enter_context(closing(ArrayFile(np.bool_)))
 
-    def _route_number(self, sender: int, route: Route) -> int:
-        """Return a stored route's number. All the names of a class share that of its route."""
-        numbers = self._numbers[sender]
-        return numbers[route if route in numbers else (route[0], OTHER_QUEUE, *route[2:])]
+    @cached_property
+    def _appended(self) -> TableFile:
+        return self._files.enter_context(closing(TableFile()))
 
-    def _put_back(self, keys: pa.Table, route: NDArray[np.int64], time: NDArray[np.int64]) -> None:
-        """Store the route that each MQOPEN or message group is bound to, and its last put time."""
+    def _log_part(self, count: int, read: Callable[[], pa.Table]) -> _LogPart:
+        self._rows += count
+        self._is_replaced.reserve(self._rows)
+        return _LogPart(self._rows - count, read)
+
+    def _append(self, keys: pa.Table, route: NDArray[np.int64], time: NDArray[np.int64]) -> None:
+        """Add bindings, which are ordered by sender, to the logs."""
         sender = keys[_SENDER].to_numpy()
+        rows = {x: keys[x] for x in _KEY}
+        rows |= {_ROUTE: self._plans.route_indexes(sender, route), c.PUT_TIME: time}
+        extent = self._appended.write(pa.table(rows))
         ends = np.flatnonzero(sender[1:] != sender[:-1]) + 1
         for start, end in pairwise([0, *ends.tolist(), len(sender)]):
-            owner = int(sender[start])
-            for first in range(start, end, PART_ROWS):
-                rows = np.arange(first, min(first + PART_ROWS, end))
-                routes = self._plans.routes.take(
-                    self._plans.route_indexes(sender[rows], route[rows])
-                )
-                own = keys.select(_KEY).take(rows)
-                cells = [
-                    *own.columns,
-                    *_with_names(routes, own[c.OBJECT_NAME]).columns,
-                    pa.array(time[rows]),
-                ]
-                self._parts[owner].append(
-                    BindingsPart.of(pa.Table.from_arrays(cells, schema=BINDINGS))
-                )
-                numbers, at = np.unique(route[rows], return_index=True)
-                distinct = _with_names(routes.take(at), pa.repeat(OTHER_QUEUE, len(at)))
-                found = zip(as_tuples(distinct), numbers.tolist(), strict=True)
-                self._numbers[owner].update(found)
+            read = partial(self._read_appended, extent, slice(start, end))
+            self._logs[sender[start]].append(self._log_part(end - start, read))
 
+    def _read_appended(self, extent: Extent, own: slice) -> pa.Table:
+        rows = self._appended.read(extent)[0][own]
+        all_routes, is_of_class = self._routes
+        routes = all_routes.take(rows[_ROUTE]).columns
+        if is_of_class[rows[_ROUTE].to_numpy()].any():
+            at = ROUTE.index(c.DEST_OBJECT)
+            routes[at] = without_placeholders(routes[at], rows[c.OBJECT_NAME])
+        return coded_bindings([*rows.select(_KEY).columns, *routes, rows[c.PUT_TIME]])
 
-def _with_names(routes: pa.Table, names: pa.ChunkedArray) -> pa.Table:
-    objects = without_placeholders(routes[c.DEST_OBJECT], names)
-    return routes.set_column(ROUTE.index(c.DEST_OBJECT), c.DEST_OBJECT, objects)
-
-
-def _joinable_keys(keys: pa.Table, name: str, numbers: NDArray[np.integer[Any]]) -> pa.Table:
-    """Replace null open and group IDs, so that an Arrow join matches them; append `numbers`."""
-    columns = {x: keys[x] for x in (_SENDER, c.OBJECT_NAME, c.OBJECT_QMGR)}
-    for column, filler in zip(IDS, (0, b""), strict=True):
-        columns[column] = keys[column].fill_null(filler)
-        columns[f"has_{column}"] = keys[column].is_valid()
-    return pa.table({**columns, name: np.ascontiguousarray(numbers)})
+    @cached_property
+    def _routes(self) -> tuple[pa.Table, NDArray[np.bool_]]:
+        """All routes, and whether each has a placeholder as its destination object."""
+        routes = self._plans.routes
+        is_of_class = pc.match_substring_regex(routes[c.DEST_OBJECT], QUEUE_PLACEHOLDER)
+        return dictionary_encode(routes), np.array(is_of_class, np.bool_)

@@ -238,12 +238,14 @@ class BlockForm:
         passed: looks up message columns, given a split and rows of its payloads.
         set_aside: builds the reject payload for rows of a block; None if the block lacks the data.
         compresses: whether outcomes are compressed.
+        saves_days: whether the states at the end of each day are wanted, as in a lake.
     """
 
     wanted_columns: tuple[str, ...] = ()
     passed: Callable[[str, pa.Table, Sequence[str]], pa.Table] = columns_from_payload
     set_aside: Callable[[bytes, NDArray[np.int32]], pa.Table | None] = reject_documents_from_payload
     compresses: bool = False
+    saves_days: bool = True
 
 
 WITH_IDS: Final = BlockForm(compresses=True)

@@ -9,6 +9,7 @@ Source: SEMANTICS 5, 6, C2, P15, P25.
 import json
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import closing
 from itertools import pairwise
 from typing import Any, Final
 
@@ -42,6 +43,7 @@ from clwl_spark.routing.state import (
     StoredBindings,
     chosen_channels,
     history_table,
+    in_bounded_groups,
     parse_state,
     serialize_state,
     table_from_tuples,
@@ -193,10 +195,12 @@ class BucketBatch:
 
     def route(self, spool: Spool) -> Iterator[RoutedBlock]:
         """Route a batch's messages; yield the serialized results, then the balancing history."""
-        yield from self._route_messages(spool)
-        if self._duplicates.is_asking:
-            return
-        self._update_states()
+        with closing(self._bindings):
+            self._bindings.match_stored(spool)
+            yield from self._route_messages(spool)
+            if self._duplicates.is_asking:
+                return
+            self._update_states()
         history = [history_table(*x) for x in self.chosen.items()]
         if history:
             rows = pa.concat_tables(history).combine_chunks()
@@ -264,15 +268,14 @@ class BucketBatch:
             qmgr = self._plans.qmgrs[at]
             state = self._states[qmgr]
             put_seq, span = state.highest_put_seq, state.span
-            if state.is_used:
-                self._update_state(at, state, continues=True)
+            if state.is_used and self._form.saves_days:
+                self._update_state(at, state)
                 oldest, newest = (None if x == FIRST else x for x in (span.oldest, span.newest))
                 rows.append(
                     (qmgr, put_seq, newest, span.after, oldest, put_time, serialize_state(state))
                 )
             state.span = Span(put_seq, put_time, put_time)
-        if rows:
-            yield RoutedBlock(KIND_SAVED, data=to_ipc(table_from_tuples(rows, SAVED_SCHEMA)))
+        yield from saved_blocks(rows)
 
     def _route_part(self, window: Window, exit_input: ExitInput | None) -> None:
         """Choose a route for each of some sorted messages, and buffer the results for output."""
@@ -345,20 +348,17 @@ class BucketBatch:
         """Copy balancing history and bound routes into each active queue manager's state."""
         for at, (qmgr, state) in enumerate(self._states.items()):
             if self._senders[at].has_routed:
-                self._update_state(at, state, continues=False)
+                self._update_state(at, state)
                 self.chosen[qmgr] = chosen_channels(state)
 
-    def _update_state(self, at: int, state: RoutingState, *, continues: bool) -> None:
-        """Save one sender's balancing history and unexpired bindings in its routing state.
-
-        Unless it `continues`, the working copy of its bindings is released.
-        """
+    def _update_state(self, at: int, state: RoutingState) -> None:
+        """Save one sender's balancing history and unexpired bindings in its routing state."""
         sender = self._senders[at]
         if sender.has_routed:
             sender.write_back_history()
             self._available[at].record(state)
             oldest = sender.reached - BINDINGS_KEPT_FOR * self._ttl
-            state.bindings = self._bindings.remaining(at, oldest, continues=continues)
+            state.bindings = self._bindings.remaining(at, oldest)
 
     def _plan_indexes(self, keys: pa.Table) -> NDArray[np.int32]:
         """Return the index of each message's set of possible routes, as of its put_time."""
@@ -366,6 +366,12 @@ class BucketBatch:
         index = [self._plans.index[x] for x in ids.dictionary.to_pylist()]
         requested: NDArray[np.int32] = np.array(index, dtype=np.int32).take(ids.indices.to_numpy())
         return self._plans.steps.at(requested, keys[c.PUT_TIME].to_numpy())
+
+
+def saved_blocks(rows: Sequence[tuple[Any, ...]]) -> Iterator[RoutedBlock]:
+    """Serialize rows of `saved_states`."""
+    for group in in_bounded_groups(rows):
+        yield RoutedBlock(KIND_SAVED, data=to_ipc(table_from_tuples(group, SAVED_SCHEMA)))
 
 
 def by_sender(window: Window) -> Iterator[tuple[int, slice]]:

@@ -29,7 +29,7 @@ from clwl_spark.routing.blocks import (
     PAYLOAD,
     SPLIT,
 )
-from clwl_spark.routing.turns import TableFile
+from clwl_spark.routing.scratch import TableFile
 from clwl_spark.spark.frames import repartition_by_number
 from clwl_spark.tables import columns as c
 

@@ -503,7 +503,9 @@ class Router:
         memory_mib = min(options.worker_memory_mib, _MAX_WORKER_MIB)
         settings = BucketOptions(refs, binding_rules(options, self.semantics), buckets, memory_mib)
         other = "".join(facts.filter(pc.field(c.QMGR) == OTHER_SENDER)[FACTS].to_pylist())
-        return replace(settings, message_exit=options.message_exit, other_sender=other)
+        return replace(
+            settings, message_exit=options.message_exit, other_sender=other, saves_days=False
+        )
 
 
 def _plan_on_copy(

@@ -30,7 +30,7 @@ import xxhash
 from numpy.typing import NDArray
 
 from clwl_spark.errors import DamagedMemoryError, LakeStateError
-from clwl_spark.routing.blocks import from_ipc, to_ipc
+from clwl_spark.routing.blocks import BLOCK_BYTES, from_ipc, to_ipc
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import FIRST
@@ -56,45 +56,32 @@ BINDINGS: Final = pa.schema(
         (c.PUT_TIME, pa.int64()),
     ]
 )
+CODED_BINDINGS: Final = pa.schema(
+    x.with_type(pa.dictionary(pa.int32(), x.type)) if x.type == pa.string() else x for x in BINDINGS
+)
 PART_ROWS: Final = 2**16
 PLAIN_ROWS: Final = 1_000
 """Up to this many bindings are one uncompressed Arrow stream, as earlier releases stored all."""
 _IN_PARTS: Final = b"bindings in parts"
 _LENGTH_BYTES: Final = 8
 
-IdRanges = Mapping[str, tuple[Any, Any]]
-"""The lowest and highest value of each id column that has values."""
-
 
 @dataclass(frozen=True)
 class BindingsPart:
-    """Some bindings: a table of BINDINGS, or its compressed Arrow stream."""
+    """Some bindings: a table of CODED_BINDINGS, or its compressed Arrow stream."""
 
     data: pa.Table | pa.Buffer
     count: int
-    ranges: IdRanges | None
 
     @classmethod
-    def of(cls, rows: pa.Table, packed: pa.Buffer | None = None) -> "BindingsPart":
-        """Wrap a table of the routes that MQOPENs and groups are bound to; compress it if large.
-
-        Pass `packed` if you have the compressed form.
-        """
-        if rows.num_rows <= PLAIN_ROWS:
-            return cls(rows, rows.num_rows, None)
-        data = _compress_bindings(rows) if packed is None else packed
-        return cls(data, rows.num_rows, id_ranges(rows))
+    def of(cls, rows: pa.Table) -> "BindingsPart":
+        """Copy rows into a form that depends only on their values, and compress it if large."""
+        # A slice keeps its whole table in memory, and serializes its neighbours.
+        rows = coded_bindings(rows.take(np.arange(rows.num_rows)).columns)
+        return cls(rows if rows.num_rows <= PLAIN_ROWS else _compress_bindings(rows), rows.num_rows)
 
     def rows(self) -> pa.Table:
-        """Return a stored chunk of MQOPENs and groups with their bound routes, as Arrow."""
-        return self.data if isinstance(self.data, pa.Table) else _read_bindings(self.data)
-
-    def may_contain(self, ranges: IdRanges | None) -> bool:
-        """Return whether a chunk of bound routes may have open or group IDs in the ranges."""
-        if self.ranges is None or ranges is None:
-            return True
-        both = ((x, ranges[name]) for name, x in self.ranges.items() if name in ranges)
-        return any(x[0] <= y[1] and y[0] <= x[1] for x, y in both)
+        return self.data if isinstance(self.data, pa.Table) else from_ipc(self.data)
 
 
 class StoredBindings(Mapping[BindingKey, tuple[Route, int]]):
@@ -116,7 +103,7 @@ class StoredBindings(Mapping[BindingKey, tuple[Route, int]]):
             for (by_group, key_id, name, qmgr), (route, at) in bindings.items()
         )
         rows = [dict(zip(BINDINGS.names, x, strict=True)) for x in cells]
-        return cls(cut_into_parts([pa.Table.from_pylist(rows, BINDINGS)] if rows else []))
+        return cls(cut_into_parts([pa.Table.from_pylist(rows, CODED_BINDINGS)] if rows else []))
 
     @classmethod
     def from_bytes(cls, data: pa.Buffer) -> "StoredBindings":
@@ -129,13 +116,13 @@ class StoredBindings(Mapping[BindingKey, tuple[Route, int]]):
         parts = []
         while length := stream.read(_LENGTH_BYTES):
             packed = stream.read_buffer(int.from_bytes(length, "little"))
-            parts.append(BindingsPart.of(_read_bindings(packed), packed))
+            parts.append(BindingsPart(packed, _read_bindings(packed).num_rows))
         return cls(parts)
 
     def to_bytes(self) -> bytes:
         """Serialize the routes that MQOPENs and groups are bound to, compressed if many."""
         if len(self) <= PLAIN_ROWS:
-            return b"".join(to_ipc(x.rows()) for x in self.parts)
+            return b"".join(to_ipc(x.rows().cast(BINDINGS)) for x in self.parts)
         packed = (
             x.data if isinstance(x.data, pa.Buffer) else _compress_bindings(x.data)
             for x in self.parts
@@ -167,7 +154,7 @@ class StoredBindings(Mapping[BindingKey, tuple[Route, int]]):
     @cached_property
     def _by_key(self) -> dict[BindingKey, tuple[Route, int]]:
         """Each bound open or message group -> its route and last put time."""
-        rows = (y for x in self.parts for y in as_tuples(x.rows()))
+        rows = (y for x in self.parts for y in as_tuples(x.rows().cast(BINDINGS)))
         return {
             (group is not None, open_id if group is None else group, name, qmgr): (tuple(route), at)
             for open_id, group, name, qmgr, *route, at in rows
@@ -179,31 +166,45 @@ def cut_into_parts(tables: Iterable[pa.Table]) -> Iterator[BindingsPart]:
 
     Equal rows then serialize alike, however the input tables were cut.
     """
-    waiting = BINDINGS.empty_table()
+    waiting = CODED_BINDINGS.empty_table()
     for table in tables:
         waiting = pa.concat_tables([waiting, table])
         while waiting.num_rows >= PART_ROWS:
-            yield BindingsPart.of(_copy_slice(waiting[:PART_ROWS]))
+            yield BindingsPart.of(waiting[:PART_ROWS])
             waiting = waiting[PART_ROWS:]
     if waiting.num_rows:
-        yield BindingsPart.of(_copy_slice(waiting))
+        yield BindingsPart.of(waiting)
 
 
-def id_ranges(rows: pa.Table) -> IdRanges | None:
-    """Return the lowest and highest open_id and group_id; None if a row has neither."""
-    if sum(rows[x].null_count for x in IDS) > rows.num_rows:
-        return None
-    ends = {x: pc.min_max(rows[x]) for x in IDS if rows[x].null_count < rows.num_rows}
-    return {name: (x["min"].as_py(), x["max"].as_py()) for name, x in ends.items()}
+def coded_bindings(columns: Sequence[pa.ChunkedArray]) -> pa.Table:
+    """Build a table of CODED_BINDINGS whose dictionaries have only the values in use."""
+    arrays = (x.cast(y.type).combine_chunks() for x, y in zip(columns, CODED_BINDINGS, strict=True))
+    compact = [compact_dictionary(x) if pa.types.is_dictionary(x.type) else x for x in arrays]
+    return pa.table(compact, schema=CODED_BINDINGS)
+
+
+def compact_dictionary(column: pa.DictionaryArray) -> pa.DictionaryArray:
+    """Remove the unused values from a dictionary, and order the others by their first use."""
+    if len(column.dictionary) == 1 and column.null_count < len(column):
+        return column
+    used = column.indices.dictionary_encode()
+    return pa.DictionaryArray.from_arrays(used.indices, column.dictionary.take(used.dictionary))
 
 
 def factorize_rows(rows: pa.Table) -> tuple[NDArray[np.int64], pa.Table]:
-    """Return the index of each row among the distinct rows, and the distinct rows."""
-    codes = np.zeros(rows.num_rows, dtype=np.int64)
+    """Return the index of each row among the distinct rows, and those without dictionaries."""
+    codes, size = np.zeros(rows.num_rows, dtype=np.int64), 1
     for column in rows.columns:
-        values = column.combine_chunks().dictionary_encode(null_encoding="encode")
-        codes = pd.factorize(codes * len(values.dictionary) + values.indices.to_numpy())[0]
-    return codes, rows.take(np.unique(codes, return_index=True)[1])
+        values = column.combine_chunks().dictionary_encode()
+        count = len(values.dictionary) + 1
+        if size * count > np.iinfo(np.int64).max:
+            codes, size = pd.factorize(codes)[0], rows.num_rows
+        codes, size = codes * count + values.indices.fill_null(count - 1).to_numpy(), size * count
+    codes, distinct = pd.factorize(codes)
+    example = np.empty(len(distinct), np.int64)
+    example[codes] = np.arange(len(codes))
+    plain = pa.schema(x.with_type(getattr(x.type, "value_type", x.type)) for x in rows.schema)
+    return codes, rows.take(example).cast(plain)
 
 
 def as_tuples(rows: pa.Table) -> Iterator[tuple[Any, ...]]:
@@ -211,23 +212,15 @@ def as_tuples(rows: pa.Table) -> Iterator[tuple[Any, ...]]:
     return zip(*(x.to_pylist() for x in rows.columns), strict=True)
 
 
-def _copy_slice(rows: pa.Table) -> pa.Table:
-    """Copy rows, because a slice keeps its whole table in memory and serializes its neighbours."""
-    return rows.take(np.arange(rows.num_rows)).combine_chunks()
-
-
 def _compress_bindings(rows: pa.Table) -> pa.Buffer:
-    """Serialize bound routes as a dictionary-encoded, compressed Arrow stream."""
-    columns = [x.dictionary_encode() if x.type == pa.string() else x for x in rows.columns]
-    table = pa.table(columns, names=rows.column_names).combine_chunks()
-    return pa.py_buffer(to_ipc(table, compress=True))
+    return pa.py_buffer(to_ipc(rows, compress=True))
 
 
 def _read_bindings(data: pa.Buffer) -> pa.Table:
     """Read and validate an Arrow stream of bound routes, compressed or not."""
     rows = from_ipc(data)
     rows.validate(full=True)
-    return rows.cast(BINDINGS)
+    return rows.cast(CODED_BINDINGS)
 
 
 STATE_SCHEMA: Final = "version int, payload binary"
@@ -364,6 +357,19 @@ def merge_hop_states(qmgr: str, by_hop: Mapping[int, bytes]) -> bytes:
         merged.balance = {x: (number, 0) for x, (number, _) in merged.balance.items()}
     merged.bindings = bindings
     return serialize_state(merged)
+
+
+def in_bounded_groups(rows: Iterable[tuple[Any, ...]]) -> Iterator[list[tuple[Any, ...]]]:
+    """Group rows that end with a serialized state, so that no cell has to hold all of them."""
+    group, size = list[tuple[Any, ...]](), 0
+    for row in rows:
+        if group and size + len(row[-1]) > BLOCK_BYTES:
+            yield group
+            group, size = [], 0
+        group.append(row)
+        size += len(row[-1])
+    if group:
+        yield group
 
 
 def pack_bucket_state(states: Mapping[str, bytes]) -> tuple[int, bytes]:

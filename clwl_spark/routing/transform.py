@@ -6,9 +6,8 @@ starting state reach the function as data. A bucket that lacks a plan routes not
 """
 
 import os
-import tempfile
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from functools import partial
 from itertools import chain
@@ -56,7 +55,13 @@ from clwl_spark.routing.classes import facts_for_other_sender
 from clwl_spark.routing.duplicates import IS_LOOKED_UP
 from clwl_spark.routing.options import TRANSFORM, RouteOptions
 from clwl_spark.routing.output import ANSWERS, DATA, KIND_HELD, KIND_STATE, RoutedBlock
-from clwl_spark.routing.state import STATE_SCHEMA, pack_bucket_state, unpack_bucket_state
+from clwl_spark.routing.scratch import scratch_file
+from clwl_spark.routing.state import (
+    STATE_SCHEMA,
+    in_bounded_groups,
+    pack_bucket_state,
+    unpack_bucket_state,
+)
 from clwl_spark.routing.transitions import Transitions
 from clwl_spark.routing.walker import Walker
 from clwl_spark.snapshots.catalog import SnapshotRef
@@ -111,6 +116,7 @@ class BucketOptions:
         passed_qmgrs: the facts of each queue manager that a stream's walk can pass.
         bypass: the number of tasks that build a batch's rows after a walk; 0 = its own task does.
         cargo: the columns that go to those tasks without passing the walk.
+        saves_days: as in `BlockForm`.
     """
 
     refs: Sequence[SnapshotRef]
@@ -125,6 +131,7 @@ class BucketOptions:
     passed_qmgrs: Mapping[str, str] = field(default_factory=dict)
     bypass: int = 0
     cargo: Sequence[str] = ()
+    saves_days: bool = True
 
 
 def binding_rules(options: RouteOptions, semantics: Semantics) -> BindingRules:
@@ -236,6 +243,7 @@ def _route_rows(
 
     This updates `states`, and yields the changed ones last.
     """
+    form = replace(form, saves_days=options.saves_days)
     settings = (options.binding, options.memory_mib, form, options.message_exit)
     bucket = Bucket(states, options.refs, *settings)
     documents: dict[str, Mapping[str, Any]] = {}
@@ -263,9 +271,8 @@ def _route_rows(
         documents[qmgr] = facts_for_other_sender(options.other_sender, qmgr)
     walker = partial(Walker, options.transitions) if options.transitions else None
     yield from bucket.route(documents, looked_up if options.rejects_duplicates else None, walker)
-    if bucket.routed:
-        _, changed = pack_bucket_state({x: states[x] for x in sorted(bucket.routed)})
-        yield RoutedBlock(KIND_STATE, data=changed)
+    for group in in_bounded_groups((x, states[x]) for x in sorted(bucket.routed)):
+        yield RoutedBlock(KIND_STATE, data=pack_bucket_state(dict(group))[1])
 
 
 def _block_row(block: RoutedBlock) -> tuple[Any, ...]:
@@ -363,9 +370,11 @@ def bucket_state_function(options: BucketOptions, rows_per_byte: float = 0.0) ->
                 yield _Input("", KIND_MESSAGES, keys, payload, messages, None, None, told=False)
             yield from _iter_rows(frames)
 
+        is_stored = False
         for block in _route_rows(options, states, rows(), WITH_IDS):
-            if block.kind == KIND_STATE:
+            if block.kind == KIND_STATE and not is_stored:
                 state.update(pack_bucket_state(states))
+                is_stored = True
             yield from outbox.add(block)
         if counts:
             yield from outbox.add(RoutedBlock(KIND_HELD, -sum(counts)))
@@ -394,7 +403,7 @@ class _SpilledBlocks:
         """Write a chunk of messages to disk and return its count; pass rejects straight on."""
         if row.kind == KIND_REJECTS:
             return RoutedBlock(KIND_REJECTS, row.messages, payload=row.payload)
-        file = self._file = self._file or tempfile.TemporaryFile()  # noqa: SIM115
+        file = self._file = self._file or scratch_file()
         extent = (file.seek(0, os.SEEK_END), file.write(row.keys), file.write(row.payload))
         self._offsets.setdefault(bucket, []).append((*extent, row.messages))
         return RoutedBlock(KIND_HELD, row.messages)

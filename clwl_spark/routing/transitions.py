@@ -50,6 +50,7 @@ from clwl_spark.routing.state import (
     Route,
     StoredBindings,
     as_tuples,
+    factorize_rows,
     parse_state,
     table_from_tuples,
 )
@@ -142,7 +143,7 @@ def bound_routes(states: Iterable[tuple[str, bytes]]) -> pa.Table:
     tables = [BOUND_ROUTES.empty_table()]
     for qmgr, state in states:
         for part in StoredBindings.of(parse_state(state, qmgr).bindings).parts:
-            rows = part.rows()
+            _, rows = factorize_rows(part.rows().select([*NAMES, *ROUTE]))
             columns = {c.QMGR: pa.repeat(qmgr, len(rows)), **{x: rows[x] for x in (*NAMES, *ROUTE)}}
             # Each reply can have its own queue, but they all take the same few channels.
             is_own = pc.equal(rows[c.OBJECT_NAME], rows[c.DEST_OBJECT])

@@ -6,47 +6,22 @@ the sender's name, and then by the sender's own order.
 Source: SEMANTICS 11 (turns).
 """
 
-import mmap
-import os
 from bisect import bisect_right
 from collections.abc import Iterator
 from functools import partial
-from tempfile import TemporaryFile
 from typing import Any, Final
 
 import numpy as np
 import pyarrow as pa
 from numpy.typing import NDArray
 
-from clwl_spark.routing.blocks import from_ipc
+from clwl_spark.routing.scratch import Extent, TableFile
 from clwl_spark.routing.window import SAMPLE_EVERY
 
 TURN: Final = "turn"
 SENDER: Final = "sender"
-Extent = tuple[int, int]
 _Position = tuple[int, int, int, int]
 """Turn, sender, run and row: the order of all messages."""
-
-
-class TableFile:
-    """Arrow tables in a temporary file. A table takes memory only while its rows are in use."""
-
-    def __init__(self) -> None:
-        self._file = TemporaryFile()  # noqa: SIM115 - closed by close()
-
-    def write(self, table: pa.Table) -> Extent:
-        start = self._file.seek(0, os.SEEK_END)
-        with pa.ipc.new_stream(self._file, table.schema) as writer:
-            writer.write_table(table.combine_chunks())
-        self._file.flush()
-        return start, self._file.tell()
-
-    def read(self, *extents: Extent) -> list[pa.Table]:
-        mapped = pa.py_buffer(mmap.mmap(self._file.fileno(), 0, access=mmap.ACCESS_READ))
-        return [from_ipc(mapped[start:end]) for start, end in extents]
-
-    def close(self) -> None:
-        self._file.close()
 
 
 class TurnOrder:

@@ -39,14 +39,15 @@ from clwl_spark.mq.algorithm.walk import (
 )
 from clwl_spark.mq.vocabulary import Via
 from clwl_spark.routing.blocks import NAMES, OPTIONAL_KEYS, ROW, START, argsort_by_group, to_ipc
-from clwl_spark.routing.bucket import SAVED_SCHEMA, BucketBatch, by_sender
+from clwl_spark.routing.bucket import BucketBatch, by_sender, saved_blocks
 from clwl_spark.routing.hop_rows import CODE, KIND_WALKED
 from clwl_spark.routing.message_exit import ExitInput, MessageExit, at_later_hops
-from clwl_spark.routing.output import KIND_SAVED, RoutedBlock, count_by_reason
+from clwl_spark.routing.output import RoutedBlock, count_by_reason
+from clwl_spark.routing.scratch import Extent, TableFile
 from clwl_spark.routing.sender import EXIT_CHUNK_MESSAGES, NOT_DETERMINISTIC, ChoiceRows
-from clwl_spark.routing.state import Route, Span, as_tuples, serialize_state, table_from_tuples
+from clwl_spark.routing.state import Route, Span, as_tuples, serialize_state
 from clwl_spark.routing.transitions import Transitions
-from clwl_spark.routing.turns import TURN, Extent, TableFile, TurnOrder
+from clwl_spark.routing.turns import TURN, TurnOrder
 from clwl_spark.routing.window import Payloads, Slice, Spool, Window, sort_window
 from clwl_spark.spark.machine import peak_mib
 from clwl_spark.tables import columns as c
@@ -343,8 +344,9 @@ class Walker(BucketBatch):
         """Serialize the states that have not reached a day. Only the walk shows which ones will."""
         for at, state in enumerate(self._states.values()):
             if state.span.newest // DAY < day and at not in self._before_day:
-                self._update_state(at, state, continues=True)
-                payload = serialize_state(state) if state.is_used else b""
+                if is_saved := state.is_used and self._form.saves_days:
+                    self._update_state(at, state)
+                payload = serialize_state(state) if is_saved else b""
                 self._before_day[at] = state.highest_put_seq, state.span, payload
 
     def _note_turns(
@@ -373,8 +375,7 @@ class Walker(BucketBatch):
                 late[own] = sender.late(window.put_seq[own])
             if turns[at, FIRST_ARRIVAL] <= LAST:
                 sender.note_arrivals(*turns[at].tolist())
-        if saved:
-            yield RoutedBlock(KIND_SAVED, data=to_ipc(table_from_tuples(saved, SAVED_SCHEMA)))
+        yield from saved_blocks(saved)
 
     def _walked_block(self, at: int, steps: pa.Table, spool: Spool) -> RoutedBlock:
         """Return a block's steps, with the keys that its rows need in place of answers."""

@@ -12,7 +12,6 @@ import os
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, fields
-from tempfile import SpooledTemporaryFile
 from typing import Any, Final
 
 import numpy as np
@@ -30,6 +29,7 @@ from clwl_spark.routing.blocks import (
     from_ipc,
     rank_message_ids,
 )
+from clwl_spark.routing.scratch import scratch_file
 from clwl_spark.tables import columns as c
 
 BYTES_PER_MESSAGE: Final = 400
@@ -72,7 +72,7 @@ class Spool:
 
     def __init__(self, memory_mib: int) -> None:
         """Hold at most half of `memory_mib` in memory; windows get the other half."""
-        self._file = SpooledTemporaryFile(max_size=1)  # noqa: SIM115 - closed by close()
+        self._file = scratch_file()
         half = memory_mib * 2**20 // 2
         self._max_bytes = min(half, _MAX_BYTES_IN_MEMORY)
         self.window = min(max(half // BYTES_PER_MESSAGE, SAMPLE_EVERY), _FASTEST_WINDOW)

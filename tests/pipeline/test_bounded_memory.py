@@ -66,8 +66,7 @@ def _result(lake: Lake) -> tuple[pa.Table, list[bytes]]:
 
 @pytest.fixture
 def small_parts(monkeypatch: pytest.MonkeyPatch) -> None:
-    for module in (state, bindings):
-        monkeypatch.setattr(module, "PART_ROWS", PART)
+    monkeypatch.setattr(state, "PART_ROWS", PART)
     monkeypatch.setattr(state, "PLAIN_ROWS", 10)
 
 
@@ -86,7 +85,7 @@ def looked_up(monkeypatch: pytest.MonkeyPatch) -> list[int]:
 
         monkeypatch.setattr(owner, name, counted)
 
-    count(bindings, "_joinable_keys", lambda _, result: result)
+    count(bindings, "key_digests", lambda _, result: result)
     count(routed_before, "routed_before", lambda arguments, _: arguments[2])
     count(duplicates.DuplicateFilter, "_load_routed_keys", lambda _, result: result)
     return sizes
