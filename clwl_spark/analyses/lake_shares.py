@@ -5,9 +5,16 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields, replace
 from typing import Any
 
-from pyspark.sql import functions as F
+import pyarrow as pa
+import pyarrow.compute as pc
 
 from clwl_spark.analyses import replay
+from clwl_spark.analyses.route_counts import (
+    IS_FIRST,
+    expected_routes,
+    later_requests,
+    without_deliveries,
+)
 from clwl_spark.analyses.shares import advice as weights
 from clwl_spark.analyses.shares.advice import Advice
 from clwl_spark.analyses.shares.balance import Balance, compute_balance
@@ -15,13 +22,9 @@ from clwl_spark.analyses.shares.expected import (
     MESSAGE_COUNT,
     SHARE,
     PutVolume,
-    count_lake_traffic,
-    plan_traffic,
-    taken_channel,
 )
-from clwl_spark.analyses.what_if.on_plans import count_lake_puts
+from clwl_spark.analyses.what_if.on_plans import Basis, Workload, count_lake_puts, maxmsgl_limits
 from clwl_spark.errors import ClwlError
-from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import open_network
@@ -67,6 +70,7 @@ class TrafficSharesResult:
         requests: by the columns of `replay.ROUTE`.
         dispositions: how the messages end.
         warnings: why the messages could not be replayed, if they could not.
+        all_hops: the three lists, counting forwarded puts too. Those above have only first hops.
     """
 
     snapshot_id: str
@@ -76,6 +80,7 @@ class TrafficSharesResult:
     requests: Sequence[Row]
     dispositions: DispositionCounts = field(default_factory=DispositionCounts)
     warnings: Sequence[str] = ()
+    all_hops: Row = field(default_factory=dict)
 
     def to_json(self) -> Row:
         """Return the document of `clwl shares --traffic --json`."""
@@ -108,27 +113,29 @@ def lake_traffic_shares(context: Context, snapshot_id: str) -> TrafficSharesResu
     context.lake.expect(MESSAGES.name)
     paths, warnings = Paths(open_network(context.lake, snapshot_id), context.rule_set()), []
     try:
-        found = _replay(context, paths)
+        found = replay.replay_traffic(context.lake, paths, route_options(context.settings))
     except ClwlError as error:
         found = _balance_separately(context, paths)
         warnings.append(f"each object was balanced separately, because the replay failed: {error}")
-    delivered = [x for x in found.routes if not x[c.REASON]]
     return TrafficSharesResult(
         snapshot_id,
         found.messages,
-        _sum_expected(delivered, (c.DEST_QMGR,)),
-        _sum_expected([x for x in delivered if x[c.CHANNEL]], (c.DEST_QMGR, c.CHANNEL)),
-        _sum_expected(found.routes, replay.ROUTE),
-        found.dispositions,
-        warnings,
+        **_loads(found.routes.filter(pc.field(IS_FIRST))),
+        dispositions=found.dispositions,
+        warnings=warnings,
+        all_hops=_loads(without_deliveries(found.routes)),
     )
 
 
-def _replay(context: Context, paths: Paths, qmgr: str | None = None) -> replay.Replay:
-    # Without a length, no MAXMSGL hides the later hops of shorter messages.
-    puts = count_lake_puts(context.lake, paths.network.snapshot_id, ())
-    short = {replace(x, length=0) for x in puts}
-    return replay.replay_traffic(context.lake, paths, route_options(context.settings), short, qmgr)
+def _loads(routes: pa.Table) -> Row:
+    """Sum counted routes by destination, by channel and by request."""
+    rows = routes.to_pylist()
+    delivered = [x for x in rows if not x[c.REASON]]
+    return {
+        "queue_managers": _sum_expected(delivered, (c.DEST_QMGR,)),
+        "channels": _sum_expected([x for x in delivered if x[c.CHANNEL]], (c.DEST_QMGR, c.CHANNEL)),
+        "requests": _sum_expected(rows, replay.ROUTE),
+    }
 
 
 def _balance_separately(context: Context, paths: Paths) -> replay.Replay:
@@ -136,21 +143,24 @@ def _balance_separately(context: Context, paths: Paths) -> replay.Replay:
 
     This is the fallback for when routing the messages one by one fails.
     """
-    traffic = count_lake_traffic(context.source, paths.network.snapshot_id)
-    base = plan_traffic(traffic, paths.network.topology, paths.rule_set)
-    expected = (F.col(MESSAGE_COUNT) * F.col(SHARE)).alias(replay.EXPECTED)
-    routes = base.ends.select(*replay.ROUTE[:-1], taken_channel(), expected).collect()
-    rows = traffic.select(*Request._fields, MESSAGE_COUNT).collect()
-    puts = {Put.of(Request(*x[:-1])): x[-1] for x in rows}
-    dispositions = expected_dispositions(paths, puts)
-    return replay.Replay(sum(puts.values(), 0.0), [x.asDict() for x in routes], dispositions)
+    name = paths.network.snapshot_id
+    puts = count_lake_puts(context.source, name, maxmsgl_limits(paths.network.snapshot))
+    traffic = Workload(Basis.MESSAGES, puts, paths)
+    later = later_requests(((y, puts[x]) for x, y in traffic.flows.items()), name)
+    routes = [
+        expected_routes(paths, traffic.requests, is_first=True),
+        expected_routes(paths, later, is_first=False),
+    ]
+    return replay.Replay(
+        sum(puts.values(), 0.0), pa.concat_tables(routes), expected_dispositions(paths, puts)
+    )
 
 
 def _sum_expected(routes: Sequence[Row], keys: tuple[str, ...]) -> list[Row]:
     """Sum the routes' expected messages by `keys`, largest first, with each share of the total."""
     sums: dict[tuple[Any, ...], float] = defaultdict(float)
     for row in routes:
-        sums[tuple(row[x] for x in keys)] += row[replay.EXPECTED]
+        sums[tuple(row[x] for x in keys)] += row[MESSAGE_COUNT]
     total = sum(sums.values())
     return [
         {**dict(zip(keys, key, strict=True)), replay.EXPECTED: count, SHARE: count / total}
@@ -164,7 +174,8 @@ def advise_weights_in_lake(
 ) -> Advice:
     """Return the channel weights that come closest to a ratio of messages between the hosts.
 
-    If the lake has messages of the same sender, the advice includes how they would move.
+    If the same sender puts or forwards any of the lake's messages,
+    the advice includes how they would move.
 
     Raises:
         NotAdvisableError: weights cannot give this ratio.
@@ -173,12 +184,13 @@ def advise_weights_in_lake(
     paths = Paths(open_network(lake, snapshot_id), rule_set)
     check_qmgr(qmgr, paths.network.defined, snapshot_id)
     advice = weights.advise_weights(put, ratio, paths)
-    if lake.read_or_empty(MESSAGES.name).where(F.col(c.QMGR) == qmgr).isEmpty():
+    if lake.read_or_empty(MESSAGES.name).isEmpty():
         return advice
     advised = {(x[c.DEST_QMGR], x[c.CHANNEL]): x["advised"] for x in advice.weights}
     changed = weights.with_weights(paths, advised)
     try:
-        routed = _replay(context, changed, qmgr)
+        routed = replay.replay_traffic(lake, changed, route_options(context.settings))
     except ClwlError as error:
         return replace(advice, warnings=[f"{qmgr}'s other traffic was not simulated: {error}"])
-    return weights.with_replayed_shares(advice, routed.routes)
+    own = without_deliveries(routed.routes.filter(pc.field(c.QMGR) == qmgr))
+    return weights.with_replayed_shares(advice, own.to_pylist())

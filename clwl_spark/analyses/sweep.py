@@ -1,7 +1,7 @@
 """Simulate the failure of each queue manager, channel or cluster in turn.
 
-Each case gets a verdict on whole flows, and a cost at the first hop: the messages that move, wait
-or are not put, and the load of the busiest channel.
+Each case gets a verdict on whole flows, and a cost: the messages that move, wait or are not put,
+and the load of the busiest channel. The cost is counted for first hops, and for all hops.
 """
 
 from collections import Counter, defaultdict
@@ -12,8 +12,9 @@ from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
 from clwl_spark.analyses.options import SweepTarget
+from clwl_spark.analyses.route_counts import FirstHop, first_hops, visited_steps
 from clwl_spark.analyses.what_if.comparison import waits_for_sender
-from clwl_spark.analyses.what_if.on_plans import Basis, FirstHop, Workload, first_hops
+from clwl_spark.analyses.what_if.on_plans import Basis, Workload
 from clwl_spark.logs import OnProgress
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.paths.changes.outages import (
@@ -26,7 +27,7 @@ from clwl_spark.paths.changes.outages import (
 )
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.flows import Endings, Flow, flow_of_stopped_sender
+from clwl_spark.paths.flows import Endings, Flow, Step, flow_of_stopped_sender
 from clwl_spark.paths.model import Ending, Put, rank_endings
 from clwl_spark.paths.put_plans import PutPlan, Statuses, replan_with_statuses
 from clwl_spark.paths.verdicts import Assessment, Verdict, describe_assumptions, verdict_on_endings
@@ -58,7 +59,7 @@ Loads = dict[tuple[str, str], float]
 
 @dataclass(slots=True)
 class OutageCost:
-    """The first-hop cost of one failure, in expected messages. Each publication copy counts.
+    """The cost of one failure, in expected messages. Each publication copy counts.
 
     Attributes:
         messages_moved: messages that take another route.
@@ -86,8 +87,19 @@ class OutageCost:
         """A sort key that ranks outages by their waiting, then failed, then rerouted messages."""
         return -self.messages_waiting, -self.messages_not_put, -self.messages_moved, self.case
 
+    def set_busiest(self, usual: Loads, shifts: Loads) -> None:
+        """Find the busiest channel during the failure, and round all figures."""
+        loads = _sum_loads(usual, shifts)
+        busiest = min(loads, key=lambda x: (-round(loads[x], _DIGITS), x), default=None)
+        if busiest and loads[busiest] > _TOLERANCE:
+            self.busiest_qmgr, self.busiest_channel = busiest
+            self.busiest_before, self.busiest_after = usual.get(busiest, 0.0), loads[busiest]
+        for name, value in asdict(self).items():
+            if isinstance(value, float):
+                setattr(self, name, round(value, _DIGITS) + 0.0)
+
     def to_json(self) -> dict[str, Any]:
-        """Return an outage's first-hop figures for `cases` in `clwl what-if --sweep --json`."""
+        """Return an outage's figures for `cases` in `clwl what-if --sweep --json`."""
         return {**asdict(self), "case": [str(outage) for outage in self.case]}
 
 
@@ -115,6 +127,7 @@ class FirstHopCosts:
 
     Attributes:
         survivals: by case. Call `finish` before reading them.
+        usual: the channels' loads before any failure, after `finish`.
         copies: all messages, with a publication counted once per copy.
         waiting: messages that wait for a cluster channel before any failure.
         stranded: requests whose messages all do.
@@ -126,6 +139,7 @@ class FirstHopCosts:
         self.survivals = {x: OutageCost(x) for x in cases}
         self.copies = self.waiting = self.failing = 0.0
         self.stranded = 0
+        self.usual: Loads = {}
         self._hits = {x: sorted(components.hits(x), key=lambda y: y.tier) for x in cases}
         self._put: dict[str, float] = defaultdict(float)
         self._loads: dict[str, Loads] = defaultdict(lambda: defaultdict(float))
@@ -148,25 +162,17 @@ class FirstHopCosts:
 
     def finish(self) -> None:
         """Complete each outage's totals with its busiest channel and the down qmgrs' own puts."""
-        usual: Loads = defaultdict(float)
-        for sender_loads in self._loads.values():
-            for channel, load in sender_loads.items():
-                usual[channel] += load
+        usual = _sum_loads(*self._loads.values())
         for case, survival in self.survivals.items():
-            down, loads = down_qmgrs(case), {**usual}
-            survival.messages_not_put += sum(self._put[x] for x in down)
-            silenced = ((x, -y) for qmgr in down for x, y in self._loads[qmgr].items())
-            for channel, shift in (*self._shifts[case].items(), *silenced):
-                loads[channel] = loads.get(channel, 0.0) + shift
-            busiest = min(loads, key=lambda x: (-round(loads[x], _DIGITS), x), default=None)
-            if busiest and loads[busiest] > _TOLERANCE:
-                survival.busiest_qmgr, survival.busiest_channel = busiest
-                survival.busiest_before = usual.get(busiest, 0.0)
-                survival.busiest_after = loads[busiest]
-            for name, value in asdict(survival).items():
-                if isinstance(value, float):
-                    setattr(survival, name, round(value, _DIGITS) + 0.0)
+            survival.messages_not_put += sum(self._put[x] for x in down_qmgrs(case))
+            survival.set_busiest(usual, self.shifts(case))
+        self.usual = usual
         self.waiting, self.failing = (round(x, _DIGITS) for x in (self.waiting, self.failing))
+
+    def shifts(self, case: OutageCase) -> Loads:
+        """Return how an outage changes the channels' loads."""
+        silenced = ({x: -y for x, y in self._loads[qmgr].items()} for qmgr in down_qmgrs(case))
+        return _sum_loads(self._shifts[case], *silenced)
 
     def _group_requests(
         self, paths: Paths, requests: Mapping[Request, float]
@@ -277,6 +283,79 @@ def _add_load(loads: Loads, hops: Mapping[FirstHop, float], messages: float) -> 
             loads[hop.dest_qmgr, hop.channel] += messages * share
 
 
+def _sum_loads(*parts: Loads) -> Loads:
+    loads: Loads = defaultdict(float)
+    for part in parts:
+        for channel, load in part.items():
+            loads[channel] += load
+    return loads
+
+
+class LaterHopCosts:
+    """Adds up what failures do to the puts that queue managers forward.
+
+    A failure also changes how many messages reach each gateway, so whole flows are compared.
+    """
+
+    def __init__(self, cases: Iterable[OutageCase]) -> None:
+        self._costs = {x: OutageCost(x) for x in cases}
+        self._usual: Loads = defaultdict(float)
+        self._shifts: dict[OutageCase, Loads] = defaultdict(lambda: defaultdict(float))
+
+    def add_usual(self, flow: Flow, messages: float) -> None:
+        """Add a flow to the channels' loads before any failure."""
+        _add_later_loads(self._usual, flow, messages)
+
+    def add(self, case: OutageCase, paths: Paths, change: FlowChange, messages: float) -> None:
+        """Add the effect of a failure on one flow. `paths` are those without the failure."""
+        _add_later_loads(self._shifts[case], change.before, -messages)
+        _add_later_loads(self._shifts[case], change.after, messages)
+        cost = self._costs[case]
+        for step, visits in [*visited_steps(change.after)][1:]:
+            if (usual := paths.steps[step.hop.place]) is not step:
+                old, new = _sent_shares(usual), _sent_shares(step)
+                gains = {x: messages * visits * max(y - old[x], 0.0) for x, y in new.items()}
+                cost.messages_waiting += gains.pop(None, 0.0)
+                cost.messages_moved += sum(gains.values())
+
+    def with_first_hops(self, case: OutageCase, first: FirstHopCosts) -> OutageCost:
+        """Return the moved and waiting messages and the busiest channel of all hops."""
+        own, other = self._costs[case], first.survivals[case]
+        cost = OutageCost(
+            case,
+            own.messages_moved + other.messages_moved,
+            own.messages_waiting + other.messages_waiting,
+        )
+        cost.set_busiest(
+            _sum_loads(first.usual, self._usual), _sum_loads(first.shifts(case), self._shifts[case])
+        )
+        return cost
+
+
+def _add_later_loads(loads: Loads, flow: Flow, messages: float) -> None:
+    for step, visits in [*visited_steps(flow)][1:]:
+        for x in step.hop.branches:
+            if x.route and not (x.route[c.IS_LOCAL] or x.route[c.PUT_REASON]):
+                copies = messages * visits * step.hop.plan["choices"]
+                loads[x.route[c.DEST_QMGR], x.route[c.CHANNEL]] += copies * x.share
+
+
+def _sent_shares(step: Step) -> defaultdict[Hashable, float]:
+    """Return a hop's shares by channel. The key is blank if they stay, and None if they wait."""
+    shares: defaultdict[Hashable, float] = defaultdict(float)
+    # A route has a transfer for each subscriber at its end.
+    for x in {id(x.branch): x for x in step.transfers if x.branch}.values():
+        if x.crossing:
+            shares[None if x.wait else x.crossing.link] += x.share
+        elif not (x.ending and x.ending.reason):
+            shares[""] += x.share
+    return shares
+
+
+_ALL_HOPS: Final = (
+    "messages_moved", "messages_waiting", "busiest_channel", "busiest_qmgr", "busiest_before",
+    "busiest_after",
+)  # fmt: skip
 _PUTS_AT_ONCE: Final = 20_000
 _MAX_EXAMPLES: Final = 5
 
@@ -309,6 +388,7 @@ class SweepCase:
 
     Attributes:
         survival: its cost at the first hop.
+        all_hops: the moved and waiting messages and the busiest channel, with forwarded puts.
         new_harm: the messages that no longer arrive, at any hop, or are no longer put.
         unknowns: what is not known about the flows that it touches.
         messages_harmed: messages of other queue managers that no longer arrive.
@@ -320,6 +400,7 @@ class SweepCase:
     unknowns: ProblemTally = field(default_factory=ProblemTally)
     messages_harmed: float = 0.0
     flows_harmed: int = 0
+    all_hops: OutageCost = field(default_factory=lambda: OutageCost(()))
 
     @property
     def name(self) -> str:
@@ -348,6 +429,7 @@ class SweepCase:
         """Return an element of `cases` in `clwl what-if --sweep --json`."""
         return {
             "verdict": self.verdict.value,
+            "all_hops": {x: getattr(self.all_hops, x) for x in _ALL_HOPS},
             **self.survival.to_json(),
             "messages_harmed": round(self.messages_harmed, 6),
             "flows_harmed": self.flows_harmed,
@@ -416,7 +498,7 @@ def run_sweep(workload: Workload, kinds: Iterable[OutageKind], progress: OnProgr
     components = list_components(network)
     costs = FirstHopCosts(components, [(x,) for x in components.outages(kinds)])
     cases = {case: SweepCase(x) for case, x in costs.survivals.items()}
-    uncounted = {**workload.requests}
+    later, uncounted = LaterHopCosts(cases), {**workload.requests}
     old, assumed = ProblemTally(), dict[str, Flow]()
     # Puts to the same name share their later hops, so they belong in the same batch.
     puts = sorted(workload.messages, key=lambda x: (x.object_name, x))
@@ -429,10 +511,15 @@ def run_sweep(workload: Workload, kinds: Iterable[OutageKind], progress: OnProgr
             assumed |= dict.fromkeys(flow.assumed, flow)
         requests = dict.fromkeys(x.request(network.snapshot_id) for x in flows)
         costs.add(paths, {x: uncounted.pop(x) for x in requests if x in uncounted})
-        _count_outage_effects(cases, paths, flows, workload)
+        _count_outage_effects(cases, paths, flows, workload, later)
     costs.finish()
+    for case, result in cases.items():
+        result.all_hops = later.with_first_hops(case, costs)
     progress("flows", len(puts), len(puts))
-    ranking = sorted(cases.values(), key=lambda x: (-round(x.messages_harmed, 6), x.survival.cost))
+    ranking = sorted(
+        cases.values(),
+        key=lambda x: (-round(x.messages_harmed, 6), x.survival.cost[:2], x.all_hops.cost),
+    )
     return SweepResult(
         network.snapshot_id,
         workload.basis,
@@ -451,21 +538,35 @@ def _count_outage_effects(
     paths: Paths,
     flows: Mapping[Put, Flow],
     workload: Workload,
+    later: LaterHopCosts,
 ) -> None:
     """Add to each outage in `cases` the messages of a batch of puts that it stops or delays."""
     messages = workload.messages
-    for case, changes in flow_changes_during(paths, flows, [*cases]):
+    counted = {
+        x: messages[x] * (x.request(paths.network.snapshot_id) in workload.requests) for x in flows
+    }
+    forwarded = {
+        x for x, y in flows.items() if counted[x] and any(z.crossings for z in y.steps[1:])
+    }
+    for case, changes in flow_changes_during(paths, flows, [*cases], forwarded):
         for change in changes:
             cases[case].add(change, messages[change.put])
+            later.add(case, paths, change, counted[change.put])
         # The first-hop figures come from cluster choices, so they lack the sender channels.
-        delayed = [x.put for x in changes if waits_for_sender(x.after) > waits_for_sender(x.before)]
+        delayed = [
+            x.put
+            for x in changes
+            if waits_for_sender(x.after.steps[0]) > waits_for_sender(x.before.steps[0])
+        ]
         survival, requests = cases[case].survival, len({x.request("") for x in delayed})
         survival.messages_waiting += sum(messages[x] for x in delayed)
         survival.requests_hit += requests
         survival.requests_stranded += requests
-    ended = {x: y for case, y in cases.items() for x in down_qmgrs(case)}
-    for put, flow in flows.items() if workload.basis.is_traffic else ():
-        if sender_case := ended.get(put.qmgr):
-            sender_case.new_harm.add(
-                put, FlowChange(flow, flow_of_stopped_sender(put)).new_harm, messages[put]
-            )
+    ended = {x: case for case in cases for x in down_qmgrs(case)}
+    for put, flow in flows.items():
+        later.add_usual(flow, counted[put])
+        if own := ended.get(put.qmgr):
+            stopped = FlowChange(flow, flow_of_stopped_sender(put))
+            later.add(own, paths, stopped, counted[put])
+            if workload.basis.is_traffic:
+                cases[own].new_harm.add(put, stopped.new_harm, messages[put])

@@ -34,7 +34,7 @@ _ROUTE: Final = (*ROUTE[:-1], "step", SHARE, EXPECTED_SHARE)
 _CASE: Final = (
     "case", "part", "name", "to", "messages_waiting", "messages_not_put", "messages_moved",
     "requests_hit", "requests_stranded", "busiest_channel", "busiest_qmgr", "busiest_before",
-    "busiest_after", "verdict", "messages_harmed", "flows_harmed",
+    "busiest_after", "verdict", "messages_harmed", "flows_harmed", "all_hops",
 )  # fmt: skip
 
 

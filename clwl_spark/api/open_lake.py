@@ -1154,7 +1154,7 @@ class OpenLake:
             until: End of that period, which is not included.
 
         Returns:
-            The `verdict` on whole paths, and first-hop counts before and after the change.
+            The `verdict` on whole paths, and the counts of first hops and of `all_hops`.
 
         Raises:
             UnknownChangeError: A command is not recognised.

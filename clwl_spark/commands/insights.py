@@ -13,7 +13,7 @@ from clwl_spark.commands.base.runner import Common, execute
 from clwl_spark.mq.vocabulary import Algorithm, ObjectType, Via
 
 if TYPE_CHECKING:
-    from clwl_spark.analyses.insights import Insights
+    from clwl_spark.analyses.insights.insights import Insights
     from clwl_spark.pipeline.context import Context
     from clwl_spark.pipeline.hops.dispositions import DispositionCounts
 
@@ -53,23 +53,17 @@ class InsightsResult:
 def run(context: Context, options: InsightsOptions) -> InsightsResult:
     """Find the workload rules that decide routing, attributes with no effect, and failing puts."""
     from clwl_spark.analyses.diagnose.traffic import count_puts
-    from clwl_spark.analyses.insights import find_insights
+    from clwl_spark.analyses.insights.insights import find_insights
     from clwl_spark.analyses.repository.view import count_view_mismatches
-    from clwl_spark.analyses.shares.expected import count_lake_traffic
     from clwl_spark.paths.engine import Paths
     from clwl_spark.paths.network import open_network
-    from clwl_spark.pipeline.hops.dispositions import expected_dispositions
-    from clwl_spark.snapshots.snapshot import read_checked_topology
-    from clwl_spark.spark.materialize import checkpoint
 
     lake, snapshot_id = context.source, context.snapshot(options.snapshot, options.at)
     rule_set = context.rule_set()
-    topology = read_checked_topology(lake, [snapshot_id], checkpoint)
     context.progress("requests", 0, 1)
     views = count_view_mismatches(lake, snapshot_id)
-    findings = find_insights(count_lake_traffic(lake, snapshot_id), topology, rule_set, views)
     paths = Paths(open_network(lake, snapshot_id), rule_set)
-    dispositions = expected_dispositions(paths, count_puts(lake, paths))
+    findings, dispositions = find_insights(paths, count_puts(lake, paths), views)
     context.progress("requests", 1, 1)
     return InsightsResult(snapshot_id, rule_set.algorithm, findings, dispositions)
 

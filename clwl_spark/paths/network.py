@@ -1,6 +1,7 @@
 """A snapshot as the path engine reads it: objects by name, channel links and entry points."""
 
 import json
+import re
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -12,7 +13,15 @@ from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.attributes import READ_BY_PATHS
 from clwl_spark.mq.syntax import unquote_value
-from clwl_spark.mq.vocabulary import CHLAUTH, ClusterRoute, ObjectType, QueueType, Usage, Via
+from clwl_spark.mq.vocabulary import (
+    CHLAUTH,
+    ClusterRoute,
+    ObjectType,
+    QueueType,
+    SubType,
+    Usage,
+    Via,
+)
 from clwl_spark.paths.model import ANY_QUEUE, Put, StatusOverrides
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.default_view import SHOWS_IT
@@ -426,12 +435,30 @@ def with_later_hops(network: Network, requests: Sequence[Request]) -> list[Reque
 
 
 def _guess_topic_hops(network: Network, request: Request) -> Iterator[Request]:
-    """Yield the routing requests that a publication probably causes on its topic hosts."""
+    """Yield the routing requests that a publication probably causes on hosts and subscribers."""
     if request.via != Via.CLUSTER:
+        to_queue = request._replace(object_type=ObjectType.QUEUE.value, scope=None)
+        for prefix, qmgr, name, object_qmgr in _subscribed_queues(network):
+            if request.object_name.startswith(prefix):
+                yield to_queue._replace(qmgr=qmgr, object_name=name, object_qmgr=object_qmgr)
         onward = request._replace(object_qmgr=request.qmgr, via=Via.CLUSTER.value)
         for row in network.snapshot.lookup(TOPICS, c.CLROUTE, [ClusterRoute.TOPICHOST.value]):
             if request.object_name.startswith(row[c.TOPICSTR] or ""):
                 yield onward._replace(qmgr=row[c.QMGR])
+
+
+@cached_per_network
+def _subscribed_queues(network: Network) -> list[tuple[str, str, str, str]]:
+    """Return a few subscriptions: the topic string before any wildcard, and the put of a copy."""
+    names = (c.TOPICSTR, c.QMGR, c.DEST, c.DEST_QMGR)
+    rows = network.snapshot.distinct(
+        "subscriptions",
+        names,
+        lambda col: (col(c.DEST) != "") & (col(c.SUBTYPE) != SubType.PROXY.value),
+    )
+    return [
+        (re.split(r"/?[#+*?]", x or "")[0], y, z, at or "") for x, y, z, at in rows[:_MAX_GUESSES]
+    ]
 
 
 def _guess_queue_hops(network: Network, request: Request) -> Iterator[Request]:

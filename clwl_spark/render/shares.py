@@ -5,7 +5,8 @@ from typing import Any, Final
 
 from rich.console import RenderableType
 
-from clwl_spark.analyses.insights import BALANCING_SENDERS, Insights
+from clwl_spark.analyses.insights.balancing import BALANCING_SENDERS
+from clwl_spark.analyses.insights.insights import Insights
 from clwl_spark.analyses.shares.balance import Balance, equivalent_weights
 from clwl_spark.analyses.shares.expected import MESSAGE_COUNT, SHARE
 from clwl_spark.mq.algorithm.rules import BY_NUMBER
@@ -47,7 +48,9 @@ def render_traffic(
     snapshot_id: str, messages: float, queue_managers: Sequence[Row], channels: Sequence[Row]
 ) -> Iterator[RenderableType]:
     """Render the expected message counts of the busiest destinations and channels."""
-    title = f"{messages:,.0f} messages on snapshot {snapshot_id}, by first hop"
+    title = (
+        f"{messages:,.0f} messages on snapshot {snapshot_id}, counted on each hop that routes them"
+    )
     for loads, heading in ((queue_managers, "queue manager"), (channels, "channel")):
         rows = [
             (row.get(c.CHANNEL) or row[c.DEST_QMGR], f"{row['expected']:,.0f}", f"{row[SHARE]:.2%}")

@@ -134,7 +134,7 @@ class _TableLine(NamedTuple):
 
 def what_if_parts(answer: WhatIf, limit: int) -> list[RenderableType]:
     """Render a simulated change's verdict, problems and before-and-after message counts."""
-    parts = [*_flow_parts(answer, limit), *_first_hop_parts(answer, limit)]
+    parts = [*_flow_parts(answer, limit), *_route_parts(answer, limit)]
     parts += _earlier_problems_note([(x.ending, x.messages) for x in answer.flows.old_problems])
     if answer.plans is not None:
         parts += _mqsc_lines(answer, limit)
@@ -223,13 +223,13 @@ def _earlier_problems_note(problems: Sequence[tuple[Ending, float]]) -> Iterator
         )
 
 
-def _first_hop_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
-    """Yield terminal tables of how a simulated change alters messages' first destinations."""
-    moves = answer.moves
-    moved = f"{_count_text(moves.moved)} of {_messages_text(moves.before)}"
-    yield _heading(
-        f"At the first hop, {moved} ({moves.moved / (moves.before or 1):.1%}) go elsewhere"
-    )
+def _route_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
+    """Yield terminal tables of how a simulated change alters the routes at every hop."""
+    moves = answer.moves.all_hops or answer.moves
+    moved = f"{_count_text(moves.moved)} of {_count_text(moves.before)} puts"
+    yield _heading(f"{moved} ({moves.moved / (moves.before or 1):.1%}) go elsewhere")
+    if (moves.before, moves.after) != (answer.moves.before, answer.moves.after):
+        yield Text("A forwarded message counts on each queue manager that routes it.", "dim")
     if answer.plans is not None:
         yield Text("Counts are expected values from long-run shares.", "dim")
     if destinations := _destination_rows(answer, limit):
@@ -260,9 +260,9 @@ def _first_hop_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
 def _destination_rows(answer: WhatIf, limit: int) -> list[_TableLine]:
     """Return table rows of messages by destination before and after a change; none if equal.
 
-    Every message is in one row, so that both sides add up.
+    Every put is in one row.
     """
-    moves = answer.moves
+    moves = answer.moves.all_hops or answer.moves
     channels = _comparison_rows(moves.by_channel, (c.DEST_QMGR, c.CHANNEL))
     rows = [*channels]
     for x in _comparison_rows(moves.by_qmgr, (c.DEST_QMGR,)):
@@ -274,7 +274,7 @@ def _destination_rows(answer: WhatIf, limit: int) -> list[_TableLine]:
         return []
     failed = _TableLine(("(the put fails)", ""), *moves.failed)
     others = _remainder_row(("(all others)", ""), moves.before, moves.after, [*rows, failed])
-    lost = max(moves.before - moves.after, 0) if answer.down else 0
+    lost = max(answer.moves.before - answer.moves.after, 0) if answer.down else 0
     not_put = _TableLine((f"(not put: {join_names(answer.down)} down)", ""), 0, lost)
     return [*rows, *(x for x in (others, failed, not_put) if max(x.before, x.after) > _TOLERANCE)]
 
@@ -409,7 +409,7 @@ def sweep_parts(result: SweepResult, limit: int) -> list[RenderableType]:
 
 def _failure_cases(result: SweepResult, limit: int) -> Iterator[RenderableType]:
     """Render a table of the simulated outages that stop or reroute messages."""
-    cases = [x for x in result.cases if x.verdict != Verdict.OK or x.survival.messages_moved]
+    cases = [x for x in result.cases if x.verdict != Verdict.OK or x.all_hops.messages_moved]
     numbers = ("do not arrive", "not put", "rerouted")
     rows = [
         (
@@ -417,16 +417,16 @@ def _failure_cases(result: SweepResult, limit: int) -> Iterator[RenderableType]:
             x.verdict.value,
             *map(
                 _count_text,
-                (x.messages_harmed, x.survival.messages_not_put, x.survival.messages_moved),
+                (x.messages_harmed, x.survival.messages_not_put, x.all_hops.messages_moved),
             ),
-            _peak_load_text(x.survival),
+            _peak_load_text(x.all_hops),
         )
         for x in cases[:limit]
     ]
     if rows:
         yield _heading("Messages in each failure", len(cases), limit)
         yield Listing(("failure", "verdict", *numbers, "new peak load"), rows, numbers)
-        yield Text("Rerouting and load are those of the first hop.", "dim")
+        yield Text("Rerouting and load count every hop.", "dim")
     if any(x.survival.messages_not_put for x in cases[:limit]):
         text = (
             "A queue manager's own messages ('not put') do not make it a single point of failure."

@@ -264,11 +264,14 @@ def result_blocks(blocks: DataFrame) -> DataFrame:
 
 
 def group_results(
-    passed: Sequence[str], batches: Iterable[pa.RecordBatch], legs: pa.Table | None = None
+    passed: Sequence[str],
+    batches: Iterable[pa.RecordBatch],
+    legs: pa.Table | None = None,
+    shared: Sequence[str] = HOP_ANSWERS,
 ) -> Iterator[pa.RecordBatch]:
     """Unpack routing results and rejects into rows that each have a list of their messages.
 
-    With the `legs` of a walk, the rows are hops.
+    With the `legs` of a walk, the rows are hops with the columns `shared`.
 
     Raises:
         InputError: a plan is missing, or Spark read other messages when it repeated a task.
@@ -279,7 +282,7 @@ def group_results(
         kind = block[KIND][0].as_py()
         if kind == KIND_WALKED:
             walked = WalkedBlock(legs, *(block[x][0].as_buffer() for x in (DATA, ANSWERS, PAYLOAD)))
-            yield from _grouped_rows(walked.hops(passed, cargo))
+            yield from _grouped_rows(walked.hops(passed, cargo, shared))
         elif kind == KIND_OUTCOMES:
             yield from ResultReader().grouped([block], passed)
         elif kind == KIND_REJECTS:

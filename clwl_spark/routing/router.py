@@ -12,6 +12,7 @@ import pyarrow.compute as pc
 import structlog
 from pyspark.sql import Column, DataFrame, SparkSession, Window
 from pyspark.sql import functions as F
+from pyspark.sql.pandas.types import from_arrow_schema
 from pyspark.sql.types import StructField, StructType
 
 from clwl_spark.errors import UsageError
@@ -52,6 +53,7 @@ from clwl_spark.routing.classes import (
     collect_puts,
     counted_requests,
 )
+from clwl_spark.routing.hop_counts import HOP_COUNTS, count_hops
 from clwl_spark.routing.hops import (
     OPTIONS,
     ExpectedLegs,
@@ -207,7 +209,7 @@ class Router:
     def _make_plans(self, hop: int, requests: Mapping[int, Request]) -> None:
         self.plans(hop).make(requests, self.refs)
 
-    def route_batch(
+    def route_batch(  # noqa: PLR0913
         self,
         frame: UserFrame,
         hops: int,
@@ -216,12 +218,13 @@ class Router:
         ahead: Ahead | None = None,
         *,
         on_walk: Callable[[WalkPlan], None] = lambda _: None,
+        only_counts: bool = False,
     ) -> DataFrame:
         """Route a batch DataFrame of messages, and return a row per message, or per hop if `hops`.
 
         This updates `state`. `earlier` has the results of previous batches, for rejecting
         duplicates. With `ahead`, the messages are not read for planning. `on_walk` receives the
-        plan of all possible hops.
+        plan of all possible hops. With `hops` and `only_counts`, the rows are HOP_COUNTS.
         """
         messages, spark = frame.messages, frame.messages.sparkSession
         puts = ahead or self._distinct_puts(frame, hops)
@@ -241,7 +244,9 @@ class Router:
         route = partial(
             route_blocks, rows, inputs, options, add_keys=walk.starts if walk else class_map
         )
-        unpack = _result_unpacker(messages, frame.passed, walk.legs if walk else None)
+        unpack = _result_unpacker(
+            messages, frame.passed, walk.legs if walk else None, only_counts=only_counts
+        )
         if state.is_returned or options.bypass:
             blocks = route()
             if state.is_returned:
@@ -251,6 +256,8 @@ class Router:
             results = blocks.mapInArrow(*unpack)
         else:
             results = route(unpack)
+        if only_counts:
+            return results
         if class_map:
             self.snapshots.members.append(results.select(*MEMBER_SCHEMA.names))
         results = _explode_outcomes(results)
@@ -547,9 +554,16 @@ def _for_walk(
 
 
 def _result_unpacker(
-    messages: DataFrame, passed: Sequence[str], legs: pa.Table | None = None
+    messages: DataFrame,
+    passed: Sequence[str],
+    legs: pa.Table | None = None,
+    *,
+    only_counts: bool = False,
 ) -> Unpack:
     """Return the `mapInArrow` function and schema that unpack serialized routing results."""
+    if only_counts:
+        schema = with_plain_strings(messages.sparkSession, from_arrow_schema(HOP_COUNTS))
+        return partial(count_hops, legs), schema
     fields = [StructField(x, messages.schema[x].dataType) for x in passed]
     schema = results_schema(fields, has_hops=legs is not None)
     unpack = partial(group_results, [*passed], legs=legs)

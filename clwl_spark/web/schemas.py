@@ -95,6 +95,7 @@ _WHAT_IF: _Shape = {
     **_all([str], "changes down not_simulated"),
     **_all(_SIDES, "outcomes failed waiting without_reader?"),
     **_all([_SIDES], "by_object by_queue_manager by_channel by_reason by_unread_queue stranded"),
+    "all_hops": dict,
     "busiest_channel": _all(dict, "before? after?"),
     "requests?": _all(int, "total replanned"),
     **_all([dict], "new_hosts changed_objects?"),

@@ -4,27 +4,19 @@ import shlex
 
 import pytest
 from lakes import lake_with
-from pyspark.sql import functions as F
 from small_worlds import message, qmgr, queue, rcvr, sender, snapshot, topic
 from topology_frames import frames
 from worlds import put_rows
 
-from clwl_spark.analyses.insights import Insights, find_insights
+from clwl_spark.analyses.diagnose.traffic import count_puts
+from clwl_spark.analyses.insights.insights import Insights, find_insights
 from clwl_spark.analyses.repository.view import count_view_mismatches
-from clwl_spark.analyses.shares.expected import (
-    AS_Q_DEF,
-    MESSAGE_COUNT,
-    PutVolume,
-    count_lake_traffic,
-    plan_traffic_for_rule_sets,
-)
 from clwl_spark.cli import main
-from clwl_spark.mq.algorithm.resolution import REQUEST, REQUEST_TYPES
 from clwl_spark.mq.vocabulary import Algorithm
-from clwl_spark.planning.plans import RuleSet, plan_id
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.model import Put
+from clwl_spark.paths.network import open_network
 from clwl_spark.render.shares import render_insights
-from clwl_spark.snapshots.views import read_topology
-from clwl_spark.spark.frames import frame_from_rows
 
 pytestmark = pytest.mark.full
 
@@ -86,28 +78,14 @@ COUNTED_PUTS = {("APP", "WIDE"): 20, ("APP", "NARROW"): 10, ("APP", "FREE"): 4,
                 ("SMALL", "FREE"): 12, ("QM3", "LOOSE"): 6, ("QM3", "SHUT"): 3}  # fmt: skip
 
 
-def traffic_from(spark, snapshot_id, puts):
-    """The traffic of some `PutVolume`s, as `count_lake_traffic` would count it."""
-    rows = [(*x.request(snapshot_id), float(x.messages)) for x in puts]
-    schema = f"{REQUEST_TYPES}, {MESSAGE_COUNT} double"
-    summed = (
-        frame_from_rows(spark, rows, schema)
-        .groupBy(*REQUEST)
-        .agg(F.sum(MESSAGE_COUNT).alias(MESSAGE_COUNT))
-    )
-    by_default = F.col(MESSAGE_COUNT).alias(AS_Q_DEF)
-    return summed.select(plan_id().alias("plan_id"), *REQUEST, MESSAGE_COUNT, by_default)
-
-
 def insights_of(spark, root, world, counts):
     lake = lake_with(spark, root)
     for name, frame in frames(spark, *world, snapshot_id="S1").items():
         lake.append(name, frame)
-    puts = [PutVolume(qmgr, name, messages=count) for (qmgr, name), count in counts.items()]
-    traffic = traffic_from(spark, "S1", puts)
+    traffic = {Put(*x): y for x, y in counts.items()}
     return find_insights(
-        traffic, read_topology(lake, ["S1"]), RuleSet(), count_view_mismatches(lake, "S1")
-    )
+        Paths(open_network(lake, "S1")), traffic, count_view_mismatches(lake, "S1")
+    )[0]
 
 
 @pytest.fixture(scope="module")
@@ -121,16 +99,8 @@ def counted(spark, tmp_path_factory):
 
 
 def test_planning_a_few_requests_at_a_time_finds_the_same(spark, tmp_path, monkeypatch, found):
-    planned = []
-
-    def counting(traffic, *others):
-        planned.append(traffic.count())
-        return plan_traffic_for_rule_sets(traffic, *others)
-
-    monkeypatch.setattr("clwl_spark.analyses.insights._PLANNED_AT_ONCE", 2)
-    monkeypatch.setattr("clwl_spark.analyses.insights.plan_traffic_for_rule_sets", counting)
+    monkeypatch.setattr("clwl_spark.analyses.insights.insights._PUTS_AT_ONCE", 2)
     assert insights_of(spark, tmp_path, WORLD, PUTS) == found
-    assert sum(planned) == len(PUTS) > max(planned)
 
 
 def test_every_message_has_one_deciding_rule(found):
@@ -280,9 +250,7 @@ def test_defbind_counts_only_for_messages_that_leave_it_to_the_queue(spark, tmp_
     puts = [message("APP", "WIDE", at, bind=bind) for at, bind in enumerate(binds, 1)]
     puts += [message("APP", "FREE", at, bind="NOT_FIXED") for at in range(18, 22)]
     put_rows(lake, "messages", puts)
-    found = find_insights(
-        count_lake_traffic(lake, "S1"), read_topology(lake, ["S1"]), RuleSet(), []
-    )
+    found, _ = find_insights(Paths(open_network(lake, "S1")), count_puts(lake), [])
     held = [(x["object_name"], x["messages"]) for x in found.illusions if "DEFBIND" in x["why"]]
     assert held == [("WIDE", 5.0)]
     idle = {row["attribute"]: row for row in found.idle}
@@ -296,7 +264,7 @@ def test_what_was_set_aside_as_a_duplicate_is_no_traffic(spark, tmp_path):
     kept = message("APP", "FREE", 3)
     put_rows(lake, "messages", [*again, *again, *again, other, kept, kept])
     put_rows(lake, "rejected_messages", [{**x, "error": "DUPLICATE"} for x in again * 2])
-    found = {x.object_name: x.messages for x in count_lake_traffic(lake, "S1").collect()}
+    found = {x.object_name: y for x, y in count_puts(lake).items()}
     assert found == {"WIDE": 3, "FREE": 2}
 
 

@@ -13,7 +13,7 @@ from fractions import Fraction
 
 from pyspark.sql import functions as F
 
-from clwl_spark.analyses.shares.expected import PutVolume
+from clwl_spark.analyses.shares.expected import MESSAGE_COUNT, PutVolume
 from clwl_spark.errors import InputError, UsageError
 from clwl_spark.mq.algorithm.shares import nearest_weights
 from clwl_spark.mq.commands import alter
@@ -175,8 +175,12 @@ def with_replayed_shares(advice: Advice, routes: Sequence[Row]) -> Advice:
     put, got, rivals = advice.put, Counter[str](), set()
     channels = {x[c.CHANNEL] for x in advice.weights}
     for x in routes:
-        if (x[c.OBJECT_NAME], x[c.OBJECT_QMGR]) == (put.object_name, put.object_qmgr):
-            got[x[c.DEST_QMGR]] += round(x["expected"])
+        # A channel can name the gateway itself, whose remote queue then makes the same choice.
+        is_same = x[c.OBJECT_QMGR] == put.object_qmgr or (
+            x[c.OBJECT_QMGR] == put.qmgr and x[c.CHANNEL] in channels
+        )
+        if x[c.OBJECT_NAME] == put.object_name and is_same:
+            got[x[c.DEST_QMGR]] += round(x[MESSAGE_COUNT])
         elif x[c.CHANNEL] in channels:
             rivals.add(x[c.OBJECT_NAME])
     why = (

@@ -5,7 +5,7 @@ The shares are computed as columns, so the rows never reach the driver.
 Source: SEMANTICS 4 (R1, R2, R5), 5, P33.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final
@@ -16,8 +16,7 @@ from pyspark.sql import functions as F
 from clwl_spark.mq import jms
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.algorithm.shares import Route, long_run_shares
-from clwl_spark.mq.vocabulary import Bind, ObjectType, PlanKind, Reason, RejectError, Via
-from clwl_spark.planning.plans import Planner, RuleSet, plan_id
+from clwl_spark.mq.vocabulary import ObjectType, PlanKind, Reason, RejectError, Via
 from clwl_spark.routing.duplicates import KEY
 from clwl_spark.routing.intake import valid_messages
 from clwl_spark.rows import Row
@@ -25,13 +24,10 @@ from clwl_spark.rules.marking import ROUTE_ORDER, in_play
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import TOPOLOGY_DEFAULTS, VIEWER, TopologyFrames, local_rows
-from clwl_spark.spark.materialize import Materialize, checkpoint, materializer_for
 from clwl_spark.tables import MESSAGES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
 
 MESSAGE_COUNT: Final = "messages"
-AS_Q_DEF: Final = "as_q_def"
-"""The column that counts the messages whose binding comes from the queue's DEFBIND."""
 _BEGINNING_OF_TIME: Final = -(2**62)
 _COPY_NUMBER: Final = "place"
 
@@ -61,20 +57,6 @@ class PutVolume:
         return Request(
             snapshot_id, self.qmgr, self.object_type, self.object_name, self.object_qmgr, self.via
         )
-
-
-def count_lake_traffic(lake: TableSource, snapshot_id: str) -> DataFrame:
-    """Count the lake's messages by distinct put, as if all were put under one snapshot.
-
-    Messages that routing would reject are left out, and so are rejected duplicates.
-
-    Grain: one row per distinct request: (plan_id, *REQUEST, messages, as_q_def).
-    """
-    counted = routable_messages(lake, snapshot_id).groupBy(*REQUEST)
-    by_default = F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value)) == Bind.AS_Q_DEF.value
-    sums = {MESSAGE_COUNT: F.count(F.lit(1)), AS_Q_DEF: F.count_if(by_default)}
-    summed = counted.agg(*(x.cast("double").alias(name) for name, x in sums.items()))
-    return summed.select(plan_id().alias(c.PLAN_ID), *REQUEST, *sums)
 
 
 def routable_messages(lake: TableSource, snapshot_id: str) -> DataFrame:
@@ -259,60 +241,3 @@ def _no_route_columns() -> tuple[Column, ...]:
         F.lit(None).cast("int").alias(c.CLWLWGHT),
         F.lit(1.0).alias(SHARE),
     )
-
-
-@dataclass(frozen=True, slots=True)
-class Baseline:
-    """The plans of some traffic, as DataFrames.
-
-    Attributes:
-        plans: one row per request: `route_plans` without `reset_epoch`, and `messages`.
-        candidates: their rows of `route_candidates`.
-        ends: their `route_shares`.
-    """
-
-    plans: DataFrame
-    candidates: DataFrame
-    ends: DataFrame
-    topology: TopologyFrames
-    rules: RuleSet
-
-
-def plan_traffic(
-    traffic: DataFrame,
-    topology: TopologyFrames,
-    rules: RuleSet,
-    materialize: Materialize = checkpoint,
-) -> Baseline:
-    """Compute the routes and long-run shares of one snapshot's distinct puts, as DataFrames.
-
-    `traffic` has the columns (plan_id, *REQUEST, messages).
-    """
-    return plan_traffic_for_rule_sets(traffic, topology, [rules], materialize)[0]
-
-
-def plan_traffic_for_rule_sets(
-    traffic: DataFrame,
-    topology: TopologyFrames,
-    rule_sets: Sequence[RuleSet],
-    materialize: Materialize = checkpoint,
-) -> list[Baseline]:
-    """Compute the puts' routes and shares under each rule set, resolving their names only once.
-
-    The rule sets must have the same edition. `materialize` is applied to the frames that several
-    steps read.
-    """
-    traffic = materialize(traffic)
-    requests = traffic.select(c.PLAN_ID, *REQUEST)
-    by_type = {x[0]: x[1] for x in traffic.groupBy(c.OBJECT_TYPE).count().collect()}
-    meanwhile = materializer_for(sum(by_type.values()))
-    types = by_type or tuple(ObjectType)
-    resolved = Planner(topology, rule_sets[0], meanwhile).draft(meanwhile(requests), types)
-
-    def planned(rules: RuleSet) -> Baseline:
-        eliminated = Planner(topology, rules, materialize).finish(resolved)
-        plans = materialize(eliminated.plans.join(traffic.drop(*REQUEST), c.PLAN_ID))
-        ends = materialize(route_shares(plans, eliminated.candidates, topology))
-        return Baseline(plans, eliminated.candidates, ends, topology, rules)
-
-    return [planned(x) for x in rule_sets]

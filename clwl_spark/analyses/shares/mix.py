@@ -29,7 +29,7 @@ from clwl_spark.mq.algorithm.choose import (
     choose_in_order,
 )
 from clwl_spark.mq.algorithm.shares import ChannelKey, Route
-from clwl_spark.mq.vocabulary import LARGEST_STEP
+from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP
 
 _MAX_CHOICES: Final = 50_000_000
 _MAX_SINGLE_PERIODS: Final = 2_000
@@ -150,7 +150,13 @@ class _Simulation:
         sizes = [len(stream.routes) for stream in streams]
         self.routes = len(every)
         self._groups = _competing_channels(streams, keys)
-        self._farthest = LARGEST_STEP * len(order) + 1
+        weighted = [
+            x for x in streams if by_factor or {y.clwlwght for y in x.routes} != {DEFAULT_WEIGHT}
+        ]
+        self._factor_groups = [x for x in _competing_channels(weighted, keys) if len(x) > 1]
+        # No channel's factor grows by this much in one period.
+        steps = [LARGEST_STEP // x.clwlwght for x in every] * np.repeat(np.bincount(order), sizes)
+        self._farthest = int(np.bincount(channel, steps).max()) + 1
         self._choices = Choices(
             choice_start=np.arange(len(streams) + 1, dtype=np.int32),
             route_start=np.concatenate([[0], np.cumsum(sizes)]).astype(np.int32),
@@ -199,6 +205,7 @@ class _Simulation:
         gaps: list[Longs] = []
         for group in self._groups:
             key += np.unique(number[group], return_inverse=True)[1].tolist()
+        for group in self._factor_groups:
             order = np.argsort(factor[group], kind="stable")
             steps = np.diff(factor[group][order])
             far = np.minimum(steps, self._farthest)

@@ -1,21 +1,23 @@
-"""The puts that a what-if or a sweep follows, and their long-run shares at the first hop."""
+"""The puts that a what-if or a sweep follows, and their long-run shares."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from functools import cached_property
-from typing import Any, Final, NamedTuple
+from operator import attrgetter
+from typing import Any, Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
 from pyspark.sql import functions as F
 
-from clwl_spark.analyses.shares.expected import MESSAGE_COUNT, routable_messages
-from clwl_spark.analyses.what_if.comparison import AFTER, BEFORE, ENDS, Moves, summarize_moves
+from clwl_spark.analyses.route_counts import PUT, expected_routes, later_requests, request_keys
+from clwl_spark.analyses.shares.expected import routable_messages
+from clwl_spark.analyses.what_if.comparison import AFTER, BEFORE, Moves, on_sides, summarize_moves
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
-from clwl_spark.mq.vocabulary import TIER_OF_WAITING, Bind, ObjectType, PlanKind, Reason
+from clwl_spark.mq.vocabulary import Bind
 from clwl_spark.paths import queues
 from clwl_spark.paths.changes.apply import COMPARED_TABLES
 from clwl_spark.paths.changes.effect import Effect
@@ -25,7 +27,6 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import ANY_QUEUE, Put
 from clwl_spark.paths.network import entry_points
-from clwl_spark.paths.put_plans import PutPlan, shares_by_choice
 from clwl_spark.snapshots.snapshot import Memo, Snapshot
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import to_arrow
@@ -133,22 +134,6 @@ def one_message_each(puts: Iterable[Put]) -> dict[Put, float]:
     return counts
 
 
-_NUMBER: Final = "number"
-_ENDS: Final = pa.schema([*ENDS, (_NUMBER, pa.int64()), (MESSAGE_COUNT, pa.float64())])
-
-
-class FirstHop(NamedTuple):
-    """Where one choice sends a message, or why it fails. After `choice`, these are in `ENDS`."""
-
-    choice: int
-    reason: int
-    dest_qmgr: str | None = None
-    dest_object: str | None = None
-    channel: str | None = None
-    is_local: bool = False
-    waits: bool = False
-
-
 @dataclass(frozen=True, slots=True)
 class PlanDetails:
     """The scope of a what-if on plans: its requests, those replanned, and the changed rows."""
@@ -170,82 +155,30 @@ class PlanDetails:
 def compare_plans(
     effect: Effect, workload: Workload, flows: Sequence[FlowChange]
 ) -> tuple[Moves, PlanDetails]:
-    """Estimate how a configuration change moves messages between first-hop destinations.
+    """Estimate how a configuration change moves messages between destinations.
 
     It uses each route's long-run share, and does not route the messages one by one.
     """
-    numbered = dict(enumerate(workload.requests.items()))
-    old = workload.memo.get("ends", lambda: _expected_first_hops(workload.paths, numbered))
-    touched = {at: x for at, x in numbered.items() if effect.affects(x[0])}
-    is_touched = pc.is_in(old[_NUMBER], pa.array(touched, pa.int64()))
-    new = _expected_first_hops(
-        effect.after, {at: x for at, x in touched.items() if x[0].qmgr not in effect.changed.down}
-    )
-    ends = pa.concat_tables(
-        [_as_side_counts(old.filter(is_touched), BEFORE), _as_side_counts(new, AFTER)]
-    )
-    unchanged = _as_side_counts(old.filter(pc.invert(is_touched)), BEFORE, AFTER)
-    moves = summarize_moves(ends, (effect.before.network, effect.changed), flows, unchanged)
-    rows = [x for x in effect.differences if x.table in COMPARED_TABLES]
-    return moves, PlanDetails(workload.basis, len(numbered), len(touched), rows)
-
-
-def _expected_first_hops(paths: Paths, requests: Mapping[int, tuple[Request, float]]) -> pa.Table:
-    """Return an Arrow table of each put's expected message count per first-hop destination."""
-    in_snapshot = {
-        x: x._replace(snapshot_id=paths.network.snapshot_id) for x, _ in requests.values()
+    name, first = workload.paths.network.snapshot_id, workload.requests
+    counted = [x for x in flows if x.put.request(name) in first]
+    later = later_requests(((x.before, x.messages) for x in counted), name)
+    after = later_requests(((x.after, x.messages) for x in counted), name)
+    replanned = [*filter(effect.affects, first)]
+    touched = {*replanned} | {
+        x for x in later | after if later.get(x) != after.get(x) or effect.affects(x)
     }
-    plans = paths.plans_of(in_snapshot.values())
-    rows = [
-        (put.qmgr, put.object_type, put.object_name, put.object_qmgr, put.via, *end[1:], at, n * x)
-        for at, (put, n) in requests.items()
-        for end, x in first_hops(plans[in_snapshot[put]]).items()
-    ]
-    return pa.table([*zip(*rows, strict=True)], schema=_ENDS) if rows else _ENDS.empty_table()
-
-
-def first_hops(put: PutPlan) -> dict[FirstHop, float]:
-    """Return the share of a put's messages per first-hop destination or reason code.
-
-    The shares add up to 1, for each copy if the put is a publication.
-    """
-    plan = put.plan
-    is_queue = plan[c.OBJECT_TYPE] != ObjectType.TOPIC
-    if plan[c.REASON] == 0 and plan[c.KIND] in (PlanKind.LOCAL, PlanKind.XMITQ):
-        is_local = plan[c.KIND] == PlanKind.LOCAL
-        qmgr = plan[c.QMGR if is_local else c.RESOLVED_QMGR]
-        queue = plan[c.RESOLVED_OBJECT] if is_queue else None
-        return {FirstHop(0, 0, qmgr, queue, is_local=is_local): 1.0}
-    if plan[c.REASON] != 0 and plan["choices"] == 1:
-        return {FirstHop(0, plan[c.REASON]): 1.0}
-    routes = shares_by_choice(put.candidates, put.clwlmruc or 1)
-    shares: dict[FirstHop, float] = defaultdict(float)
-    # Each copy of a publication is a choice of its own, and fails if no route in it works (R5).
-    for choice in range(plan["choices"]):
-        reasons = (row[c.PUT_REASON] or 0 for row, _ in routes.get(choice, ()))
-        if reason := min(reasons, default=Reason.NO_DESTINATIONS_AVAILABLE.value):
-            shares[FirstHop(choice, reason)] = 1.0
-            continue
-        for row, share in (x for x in routes[choice] if x[1]):
-            is_local = row[c.IS_LOCAL]
-            hop = FirstHop(
-                choice,
-                0,
-                row[c.DEST_QMGR],
-                row[c.DEST_OBJECT] if is_queue else None,
-                None if is_local else row[c.CHANNEL],
-                is_local,
-                not is_local and row[c.STATUS_TIER] >= TIER_OF_WAITING,
-            )
-            outcome = FirstHop(choice, row[c.PUT_REASON]) if row[c.PUT_REASON] else hop
-            shares[outcome] += float(share)
-    return shares
-
-
-def _as_side_counts(ends: pa.Table, *sides: str) -> pa.Table:
-    """Return a table with its message counts moved to the `before` or `after` column, or both.
-
-    A column that is not named in `sides` is 0.
-    """
-    counts = {x: pc.multiply(ends[MESSAGE_COUNT], float(x in sides)) for x in (BEFORE, AFTER)}
-    return pa.table({x: ends[x] for x in ENDS.names} | counts)
+    old = workload.memo.get("routes", lambda: expected_routes(workload.paths, first, is_first=True))
+    old = pa.concat_tables([old, expected_routes(workload.paths, later, is_first=False)])
+    keys = {*map(attrgetter(*PUT, c.VIA), touched)}
+    is_touched = pa.array([x in keys for x in request_keys(old)], pa.bool_())
+    ends = [on_sides(old.filter(is_touched), BEFORE)]
+    for counts in (first, after):
+        new = {
+            x: y for x, y in counts.items() if x in touched and x.qmgr not in effect.changed.down
+        }
+        ends.append(on_sides(expected_routes(effect.after, new, is_first=counts is first), AFTER))
+    unchanged = on_sides(old.filter(pc.invert(is_touched)), BEFORE, AFTER)
+    networks = (effect.before.network, effect.changed)
+    moves = summarize_moves(pa.concat_tables(ends), networks, flows, unchanged)
+    rows = [x for x in effect.differences if x.table in COMPARED_TABLES]
+    return moves, PlanDetails(workload.basis, len(first), len(replanned), rows)

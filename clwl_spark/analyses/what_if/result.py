@@ -76,7 +76,7 @@ class WhatIf:
 
     Attributes:
         said: the change as it was given, without passwords.
-        moves: the comparison of first hops.
+        moves: the comparison of first hops, with that of all hops.
         new_hosts: what each new instance of an existing cluster queue also needs.
         down: queue managers that the change ends.
         commands: queue manager -> the MQSC that makes the change there.

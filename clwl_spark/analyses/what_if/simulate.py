@@ -4,13 +4,11 @@ import time
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 from typing import Final
 
 from clwl_spark.analyses.explain.explain import LakeVersion, PlanCache
 from clwl_spark.analyses.options import WhatIfMethod
-from clwl_spark.analyses.replay import with_needed_hops
 from clwl_spark.analyses.review.inputs import read_script_files, simulated_change
 from clwl_spark.analyses.review.result import Kind, Review
 from clwl_spark.analyses.review.review import Criteria, review_change
@@ -19,6 +17,7 @@ from clwl_spark.analyses.review.statements import ScriptStatement
 from clwl_spark.analyses.shares.expected import PutVolume
 from clwl_spark.analyses.what_if.comparison import compare_by_replay
 from clwl_spark.analyses.what_if.on_plans import (
+    SMALL_NETWORK_QMGRS,
     Basis,
     Workload,
     compare_plans,
@@ -38,7 +37,7 @@ from clwl_spark.paths.network import Network, open_network
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.pipeline.context import Context
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.options import route_options, with_lake_semantics
+from clwl_spark.routing.options import route_options
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.snapshot import Memo, Snapshot
 from clwl_spark.snapshots.views import check_qmgr
@@ -79,7 +78,7 @@ def simulate_change(
 ) -> WhatIf:
     """Predict how an MQ configuration change affects the paths of puts. The lake is not changed.
 
-    The first-hop figures come from a replay of the lake's messages by default. If puts are given
+    The counts by route come from a replay of the lake's messages by default. If puts are given
     or the lake has no messages, they come from long-run shares.
 
     Raises:
@@ -102,9 +101,15 @@ def simulate_change(
     # That a stopped queue manager puts nothing is harm only if it is known to have traffic.
     silent = () if workload.basis.is_traffic else sides.down
     messages = {x: count for x, count in workload.messages.items() if x.qmgr not in silent}
-    compare = partial(effect.comparison, messages, all_matter=bool(puts), known=workload.flows)
+
+    def compare() -> FlowComparison:
+        return effect.comparison(messages, all_matter=bool(puts), known=workload.flows)
+
     # A review cannot end a queue manager, so that is judged as the sweep judges it.
     only = compare() if puts or sides.down else None
+    if only is None and len(effect.before.network.defined) <= SMALL_NETWORK_QMGRS:
+        # The review follows the possible puts. Planning has mostly fixed costs, so do it once.
+        effect.before.explore([*messages, *effect.possible_puts()])
     traffic = workload.messages if workload.basis.is_traffic else {}
     review = _review_proposal(context, proposal, sides, effect, traffic, only)
     flows = only or compare()  # The review has planned these puts among all the others.
@@ -115,25 +120,20 @@ def simulate_change(
             f"replies addressed to {join_names(sides.down)}, as no messages are loaded"
         )
     context.progress("planning", 1, 1)
-    may_replay = method == WhatIfMethod.AUTO and workload.basis == Basis.MESSAGES
-    if method == WhatIfMethod.REPLAY or may_replay:
-        known = flows.changes if workload.basis == Basis.MESSAGES else ()
-        routing = with_needed_hops(
-            lake,
-            with_lake_semantics(route_options(context.settings), lake),
-            [y for x in known for y in (x.before, x.after)],
-        )
-        moves, details = (
-            compare_by_replay(lake, sides, flows.changes, routing, context.progress),
-            None,
-        )
+    if method == WhatIfMethod.REPLAY or (
+        method == WhatIfMethod.AUTO and workload.basis == Basis.MESSAGES
+    ):
+        routing, details = route_options(context.settings), None
+        moves = compare_by_replay(lake, effect, flows.changes, routing, context.progress)
     else:
         moves, details = compare_plans(effect, workload, flows.changes)
     return WhatIf(
         snapshot_id,
         described,
         moves,
-        advise_added_hosts(lake, snapshot_id, sides, moves.by_object, effect.before.rule_set),
+        advise_added_hosts(
+            lake, snapshot_id, sides, (moves.all_hops or moves).by_object, effect.before.rule_set
+        ),
         round(time.monotonic() - started, 3),
         sides.down,
         sides.commands,

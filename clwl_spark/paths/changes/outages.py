@@ -283,11 +283,15 @@ def paths_during(base: Paths, puts: Mapping[OutageCase, Iterable[Put]]) -> dict[
 
 
 def flow_changes_during(
-    base: Paths, flows: Mapping[Put, Flow], cases: Sequence[OutageCase]
+    base: Paths,
+    flows: Mapping[Put, Flow],
+    cases: Sequence[OutageCase],
+    watched: Collection[Put] = (),
 ) -> Iterator[tuple[OutageCase, list[FlowChange]]]:
     """Yield each set of outages that may harm some puts, with their paths before and during it.
 
-    The puts of a queue manager that is down are left out.
+    The puts of a queue manager that is down are left out. The `watched` puts are included even if
+    an outage only moves their messages to routes that they already use.
     """
     streams = {put: [x for x, _ in base.streams(y)] for put, y in flows.items() if y.streamed}
     copies = base.flows(x for group in streams.values() for x in group)
@@ -297,7 +301,7 @@ def flow_changes_during(
             users[name].add(put)
     # Losing one route can close a loop, and an exit can react to any status.
     plain = {x for x, y in flows.items() if not (y.problems or y.streamed) and _leads_forward(y)}
-    plain = set() if base.rule_set.exit_function else plain
+    plain = set() if base.rule_set.exit_function else plain.difference(watched)
     batch: dict[OutageCase, list[Put]] = {}
     for number, case in enumerate(cases, 1):
         during = _CasePaths(base, case)

@@ -256,6 +256,13 @@ def format_amount(messages: float) -> str:
     return f"{messages:.2g}" if messages < 1 else f"{messages:,.0f}"
 
 
+def stored_ending(row: Row) -> Ending:
+    """Return the ending that a row of `hop_endings` describes."""
+    values = {name: row[column] for name, column in j.ENDING_COLUMNS.items()}
+    values["diagnosis"] = (values.pop("detail"), values.pop("fix"))
+    return Ending(Disposition(values.pop(j.DISPOSITION)), **values)
+
+
 def expected_dispositions(paths: Paths, traffic: Mapping[Put, float]) -> DispositionCounts:
     """Estimate how many messages are delivered, stuck or lost, given a volume for each put.
 
@@ -439,9 +446,6 @@ def _with_endings(
     ordered = sorted(sums.items(), key=lambda x: (*x[0][:3], x[0][3] or Put("", "")))
     for (snapshot_id, ending_id, ordinal, put), rows in ordered:
         row = endings[ending_id][ordinal]
-        values = {name: row[column] for name, column in j.ENDING_COLUMNS.items()}
-        values["diagnosis"] = (values.pop("detail"), values.pop("fix"))
-        ending = Ending(Disposition(values.pop(j.DISPOSITION)), **values)
-        counts.append(EndingCount(snapshot_id, ending, put, rows * row[j.COPIES]))
+        counts.append(EndingCount(snapshot_id, stored_ending(row), put, rows * row[j.COPIES]))
         is_expected |= row[j.IS_EXPECTED]
     return DispositionCounts(counts, is_expected, by_hop=_by_hop(groups))

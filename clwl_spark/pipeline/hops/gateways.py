@@ -4,7 +4,7 @@ Every plain `route` asks, so later hops are planned only for puts that probably 
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
 import pyarrow.compute as pc
@@ -57,16 +57,6 @@ def gateways_with_own_puts(lake: Lake, rule_set: RuleSet) -> list[str]:
         if any(x & channels and (balances or len(x) > 1) for x in own.get(hop.place.qmgr, ())):
             found.add(hop.place.qmgr)
     return sorted(found)
-
-
-def forwarding_matters(flows: Collection[Flow]) -> bool:
-    """Return whether a forwarded put can use a channel that a first hop chooses among others."""
-
-    def channels(hops: Iterable[Hop]) -> set[tuple[str, str, str]]:
-        return {(x.place.qmgr, y[c.DEST_QMGR], y[c.CHANNEL]) for x in hops for y in x.routes}
-
-    balanced = (y.hop for x in flows for y in x.steps[:1] if len(y.hop.routes) > 1)
-    return not channels(balanced).isdisjoint(channels(_forwarded_hops(flows)))
 
 
 def _forwarded_hops(flows: Iterable[Flow]) -> Iterator[Hop]:

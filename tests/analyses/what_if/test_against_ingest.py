@@ -16,8 +16,11 @@ from clwl_spark.analyses.what_if.result import advise_added_hosts
 from clwl_spark.errors import InputError
 from clwl_spark.logs import ignore_progress
 from clwl_spark.paths.changes.apply import apply_changes, sides_from_snapshots
+from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.changes.mqsc import NothingHitError
 from clwl_spark.paths.changes.parser import parse_change
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.network import Network
 from clwl_spark.pipeline.run import route
 from clwl_spark.pipeline.snapshots.ingest import IngestSettings, ingest
 from clwl_spark.pipeline.snapshots.write import SnapshotRow
@@ -71,7 +74,8 @@ def changed(lake, *words):
 def answer(lake, words):
     sides = changed(lake, *words)
     before = files_below(lake)
-    found = compare_by_replay(lake, sides, (), OPTIONS, ignore_progress)
+    effect = Effect(Paths(Network(sides.original)), Network(sides.changed))
+    found = compare_by_replay(lake, effect, (), OPTIONS, ignore_progress)
     assert files_below(lake) == before
     assert not list(Path(lake.root).rglob("what-if-*"))
     return sides, found

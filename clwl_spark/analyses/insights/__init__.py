@@ -1,0 +1,1 @@
+"""What decides routing in a whole topology, for all of its traffic."""

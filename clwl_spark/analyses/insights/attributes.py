@@ -1,0 +1,143 @@
+"""Find the workload attributes that differ from MQ's defaults, and the puts that they decide.
+
+Source: SEMANTICS 4 to 6.
+"""
+
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass, replace
+from typing import Final
+
+from clwl_spark.analyses.route_counts import first_hops
+from clwl_spark.mq.algorithm.rules import PUT_ENABLED
+from clwl_spark.mq.vocabulary import DEFAULT_MRUC, LARGEST_STEP, Bind, PlanKind, Reason
+from clwl_spark.paths.engine import Paths, build_hop
+from clwl_spark.paths.model import Hop, Put
+from clwl_spark.paths.put_plans import PutPlan, shares_by_choice
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.snapshots.views import DEFAULT_OBSERVER, TOPOLOGY_DEFAULTS
+from clwl_spark.tables import columns as c
+
+Objects = frozenset[tuple[str, str]]
+"""The (owner, name) of the objects on which an attribute is set."""
+DEFBIND: Final = "DEFBIND"
+_QMGRS, _CHANNELS, _QUEUES = "queue_managers", "cluster_channels", "queues"
+
+
+@dataclass(frozen=True, slots=True)
+class _Attribute:
+    """A workload attribute, and the rules by which it eliminates destinations."""
+
+    table: str
+    column: str
+    rules: tuple[int, ...] = ()
+
+
+_ATTRIBUTES: Final = {
+    "CLWLRANK of channels": _Attribute(_CHANNELS, c.CLWLRANK, (3,)),
+    "CLWLRANK of queues": _Attribute(_QUEUES, c.CLWLRANK, (3, 4)),
+    "PUT(DISABLED)": _Attribute(_QUEUES, c.PUT_ENABLED, (PUT_ENABLED,)),
+    "CLWLUSEQ of queues": _Attribute(_QUEUES, c.CLWLUSEQ),
+    "CLWLUSEQ of queue managers": _Attribute(_QMGRS, c.CLWLUSEQ),
+    "SUSPEND QMGR": _Attribute(_CHANNELS, c.SUSPENDED, (7,)),
+    "NETPRTY": _Attribute(_CHANNELS, c.NETPRTY, (12,)),
+    "CLWLPRTY of channels": _Attribute(_CHANNELS, c.CLWLPRTY, (13,)),
+    "CLWLPRTY of queues": _Attribute(_QUEUES, c.CLWLPRTY, (13, 14)),
+    "CLWLMRUC": _Attribute(_QMGRS, c.CLWLMRUC),
+    "CLWLWGHT": _Attribute(_CHANNELS, c.CLWLWGHT),
+    DEFBIND: _Attribute(_QUEUES, c.DEFBIND),
+}
+"""An alias's CLWLRANK and CLWLPRTY count in rules 3 and 13."""
+
+
+class SetAttributes:
+    """The `objects` on which each workload attribute of a snapshot is not MQ's default."""
+
+    def __init__(self, snapshot: Snapshot) -> None:
+        self.objects = {x: _objects_with(snapshot, y) for x, y in _ATTRIBUTES.items()}
+        self._owners = {x: {owner for owner, _ in y} for x, y in self.objects.items()}
+
+    def deciding(self, put: PutPlan) -> set[str]:
+        """Return the attributes that decide a put's routes, apart from DEFBIND."""
+        applied = {x[c.ELIMINATED_BY] for x in put.candidates}
+        by_rule = {
+            name
+            for name, attribute in _ATTRIBUTES.items()
+            if applied.intersection(attribute.rules)
+            and any(self._is_set_on(name, x) for x in put.candidates)
+        }
+        local, of_queues = [x for x in put.candidates if x[c.IS_LOCAL]], "CLWLUSEQ of queues"
+        competing = {(x[c.DEST_QMGR], x[c.DEST_OBJECT]) for x in local if not x[c.USES_LOCAL]}
+        steps = ({LARGEST_STEP // x[c.CLWLWGHT] for x in used} for used in _used_routes(put))
+        others = {
+            "PUT(DISABLED)": put.plan[c.REASON] == Reason.PUT_INHIBITED,
+            of_queues: any(self._is_set_on(of_queues, x) for x in local),
+            "CLWLUSEQ of queue managers": put.plan[c.KIND] == PlanKind.QUEUE
+            and not competing <= self.objects[of_queues],
+            "CLWLMRUC": exceeds_clwlmruc(put),
+            "CLWLWGHT": any(len(x) > 1 for x in steps),
+        }
+        return by_rule | {x for x, decides in others.items() if decides}
+
+    def _is_set_on(self, name: str, candidate: Row) -> bool:
+        """Return whether a candidate has an attribute. An alias is matched by its owner."""
+        owner = candidate[c.DEST_QMGR]
+        if _ATTRIBUTES[name].table == _CHANNELS:
+            return (owner, candidate[c.CHANNEL]) in self.objects[name]
+        if candidate[c.IS_ALIAS]:
+            return owner in self._owners[name]
+        return (owner, candidate[c.DEST_OBJECT]) in self.objects[name]
+
+
+def _objects_with(snapshot: Snapshot, attribute: _Attribute) -> Objects:
+    """Return the objects whose owners set an attribute. Others' cached copies do not count."""
+    table, column = attribute.table, attribute.column
+    default = TOPOLOGY_DEFAULTS[table][column]
+    if table == _QMGRS:
+        names = snapshot.names(table, c.QMGR, lambda col: col(column) != default)
+        return frozenset((x, x) for x in names if snapshot.qmgr(x).get(column, default) != default)
+    key = (c.QMGR, c.QUEUE if table == _QUEUES else c.CHANNEL)
+    return frozenset(
+        snapshot.distinct(
+            table, key, lambda col: (col(c.OBSERVER) == DEFAULT_OBSERVER) & (col(column) != default)
+        )
+    )
+
+
+def _used_routes(put: PutPlan) -> Iterator[list[Row]]:
+    """Yield the routes that get messages, for each copy of a publication."""
+    for routes in shares_by_choice(put.candidates, put.clwlmruc or DEFAULT_MRUC).values():
+        yield [x for x, share in routes if share and not x[c.PUT_REASON]]
+
+
+def exceeds_clwlmruc(put: PutPlan) -> bool:
+    """Return whether a choice has more remote routes than its sender's CLWLMRUC."""
+    limit = put.clwlmruc or DEFAULT_MRUC
+    choices = shares_by_choice(put.candidates, limit).values() if len(put.routes) > limit else ()
+    return any(sum(not x[c.IS_LOCAL] for x, _ in routes) > limit for routes in choices)
+
+
+def decided_by_defbind(paths: Paths, hops: Collection[Hop]) -> set[Put]:
+    """Return the puts that would be routed differently with MQ's default, DEFBIND(OPEN).
+
+    They have several routes, or the next queue manager treats them differently if the transmission
+    header names it, as a gateway's alias does.
+    """
+    name, default = paths.network.snapshot_id, TOPOLOGY_DEFAULTS[_QUEUES][c.DEFBIND]
+    decided, pairs = set(), []
+    for hop in hops:
+        put = hop.place
+        if put.bind != Bind.AS_Q_DEF or hop.plan[c.BIND_DEFAULT] in (None, default):
+            continue
+        if any(len(x) > 1 for x in _used_routes(paths.plans[put.request(name)])):
+            decided.add(put)
+            continue
+        bound = build_hop(
+            replace(put, bind=Bind.ON_OPEN.value), hop.plan, hop.routes, paths.network
+        )
+        branches = zip(hop.branches, bound.branches, strict=True)
+        pairs += [
+            (put, x.to.request(name), y.to.request(name)) for x, y in branches if x.to and y.to
+        ]
+    plans = paths.plans_of([x for _, *both in pairs for x in both])
+    return decided | {put for put, x, y in pairs if first_hops(plans[x]) != first_hops(plans[y])}

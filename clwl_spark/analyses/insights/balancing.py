@@ -1,0 +1,47 @@
+"""Compare how MQ 7 and MQ 9 balance the same routes.
+
+Source: SEMANTICS 5, R3.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from fractions import Fraction
+from typing import Final
+
+from clwl_spark.analyses.shares.mix import RequestStream, mixed_shares
+
+BALANCING_SENDERS: Final = 20
+"""The number of queue managers whose balancing is compared. The busiest are chosen."""
+_SIMULATED_CHOICES: Final = 2_000_000
+"""The choices to count per queue manager if its shares do not repeat."""
+_EXACT_TOLERANCE: Final = 1e-6
+_COUNTED_TOLERANCE: Final = 1e-3
+"""The fraction of a request's messages by which counted shares can differ by chance."""
+
+
+def balanced_differently(
+    streams: Sequence[RequestStream], mruc: int
+) -> Iterator[tuple[int, float, bool]]:
+    """Yield the index of each of a sender's puts that differs, its moved share, and if it is exact.
+
+    MQ 9 takes turns if all weights are 50, while MQ 7 always balances by the factor. They differ
+    where puts share some of their channels but not all.
+    """
+    channels = {frozenset(x.key for x in stream.routes) for stream in streams}
+    if not any(one & other for one in channels for other in channels if one != other):
+        return
+    new, old = (
+        mixed_shares(streams, mruc, by_factor=x, choices=_SIMULATED_CHOICES) for x in (False, True)
+    )
+    is_exact, total = new.is_exact and old.is_exact, sum(x.messages for x in streams)
+    for at, stream in enumerate(streams):
+        gains: dict[int | None, Fraction] = defaultdict(Fraction)
+        for number, route in enumerate(stream.routes):  # All local routes are one destination.
+            gains[None if route.is_local else number] += (
+                new.shares[at][number] - old.shares[at][number]
+            )
+        moved = float(sum(x for x in gains.values() if x > 0))
+        # When counting stops, each route may be one choice ahead, which matters for a rare request.
+        chance = len(stream.routes) * total / (_SIMULATED_CHOICES * stream.messages)
+        if moved > (_EXACT_TOLERANCE if is_exact else max(_COUNTED_TOLERANCE, chance)):
+            yield at, moved, is_exact

@@ -1,0 +1,300 @@
+"""Find what decides routing in a whole topology, for all of its traffic.
+
+- Deciding rules: the last rule that eliminated a destination, by number of messages.
+- Idle attributes: those that differ from MQ's default but decide no put.
+- False availability: a queue has several hosts, but its messages depend on one.
+- Views: objects that a queue manager sees differently from their owner, or does not see.
+- Releases: where MQ 7's rules or balancing would route differently from MQ 9's.
+
+A put that a gateway forwards counts on the gateway, by its expected share of the messages.
+
+Source: SEMANTICS 4, 5, R3, S2; the MQSC reference; Dick's article (rank and priority); Hughson's
+deck (views, the older algorithm).
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import asdict, dataclass, replace
+from functools import lru_cache
+from typing import Final
+
+from clwl_spark.analyses.insights.attributes import (
+    DEFBIND,
+    SetAttributes,
+    decided_by_defbind,
+    exceeds_clwlmruc,
+)
+from clwl_spark.analyses.insights.balancing import BALANCING_SENDERS, balanced_differently
+from clwl_spark.analyses.route_counts import MESSAGES, PUT, first_hops, visited_steps
+from clwl_spark.analyses.shares.expected import as_routes
+from clwl_spark.analyses.shares.mix import RequestStream
+from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.mq.algorithm.rules import PUT_ENABLED, RECENTLY_USED, rule_numbers_in_order
+from clwl_spark.mq.algorithm.shares import Route
+from clwl_spark.mq.vocabulary import DEFAULT_MRUC, Algorithm, Bind, DefBind, Edition, PlanKind, Via
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.model import Hop, Put
+from clwl_spark.paths.put_plans import PutPlan, replan_with_statuses
+from clwl_spark.pipeline.hops.dispositions import (
+    DispositionCounts,
+    EndingCount,
+    expected_dispositions,
+)
+from clwl_spark.rows import Row
+from clwl_spark.spark.embedded import queries_released
+from clwl_spark.spark.materialize import releasing
+from clwl_spark.tables import columns as c
+
+_PUTS_AT_ONCE: Final = 10_000
+_DIGITS: Final = 6
+_MEMBERSHIP_RULES: Final = (1, 2)
+_RANK_RULES: Final = (3, 4)
+_NAMES: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
+
+
+@dataclass(frozen=True, slots=True)
+class Insights:
+    """The results of `clwl insights`. A message counts on each queue manager that routes it.
+
+    Attributes:
+        deciding: (rule, messages, requests). Rule 0 means balancing, or a single destination.
+        idle: (attribute, set_on, requests_decided, messages_decided) of each attribute in use.
+        illusions: (qmgr, object_name, object_qmgr, hosts, destinations, why, messages).
+        views: (observer, table, differs, unknown, absent): the rows that an observer sees
+            differently, that nobody defines, and that are missing from its view.
+        releases: (qmgr, object_name, object_qmgr, messages, moved) by the other release's rules.
+        balancing: the same and is_exact, by the other release's balancing over the same routes.
+        failing: (qmgr, object_type, object_name, object_qmgr, via, reason, messages).
+    """
+
+    deciding: Sequence[Row]
+    idle: Sequence[Row]
+    illusions: Sequence[Row]
+    views: Sequence[Row]
+    releases: Sequence[Row]
+    balancing: Sequence[Row]
+    failing: Sequence[Row] = ()
+
+    def to_json(self) -> Row:
+        """Return the document of `clwl insights --json`."""
+        return asdict(self)
+
+
+@dataclass(slots=True)
+class _Decision:
+    """What is kept of a request's plan, with the messages of all flows that make this put.
+
+    Attributes:
+        rule: the last one that eliminated a destination; 0 = none did, None = it had no candidates.
+        illusion: hosts, destinations and why, if its messages depend on one of several hosts.
+        routes: those that its sender balances; empty if there is no single choice to balance.
+        moved: the share that the other release's rules route differently.
+        as_q_def: the messages that leave their binding to the queue.
+    """
+
+    reason: int
+    rule: int | None
+    attributes: set[str]
+    illusion: Row | None
+    routes: Sequence[Route]
+    moved: float = 0.0
+    messages: float = 0.0
+    as_q_def: float = 0.0
+
+
+_Decisions = dict[Request, _Decision]
+
+
+def find_insights(
+    paths: Paths, traffic: Mapping[Put, float], views: Sequence[Row]
+) -> tuple[Insights, DispositionCounts]:
+    """Report what decides the traffic's routes at every hop, and how its messages end.
+
+    Args:
+        views: the rows for `Insights.views`.
+    """
+    attributes, decisions, endings = (
+        SetAttributes(paths.network.snapshot),
+        _Decisions(),
+        list[EndingCount](),
+    )
+    # Puts to the same name share their later hops. Only one batch of plans is in memory.
+    puts = sorted(traffic, key=lambda x: (x.object_name, x))
+    for start in range(0, len(puts), _PUTS_AT_ONCE):
+        batch = {x: traffic[x] for x in puts[start : start + _PUTS_AT_ONCE]}
+        part = Paths(replace(paths.network), paths.rule_set)
+        with queries_released(paths.network.snapshot.spark), releasing():
+            _add_puts(decisions, part, batch, attributes)
+            endings += expected_dispositions(part, batch).counts
+    illusions = (
+        _row(x, count) | y.illusion
+        for x, y in decisions.items()
+        if y.illusion and (count := y.messages if y.illusion["destinations"] == 1 else y.as_q_def)
+    )
+    releases = (
+        _row(x, y.messages) | {"moved": y.moved * y.messages}
+        for x, y in decisions.items()
+        if y.moved
+    )
+    failing = (
+        _row(x, y.messages, (*PUT, c.VIA)) | {c.REASON: y.reason}
+        for x, y in decisions.items()
+        if y.reason
+    )
+    found = Insights(
+        deciding=_deciding_rules(decisions),
+        idle=_attribute_effects(decisions, attributes),
+        illusions=_largest_first(illusions, MESSAGES),
+        views=views,
+        releases=_largest_first(releases, "moved"),
+        balancing=_largest_first(_balancing_moves(decisions, paths), "moved"),
+        failing=_largest_first(failing, MESSAGES),
+    )
+    return found, DispositionCounts(endings, is_expected=True)
+
+
+def _add_puts(
+    decisions: _Decisions, paths: Paths, traffic: Mapping[Put, float], attributes: SetAttributes
+) -> None:
+    """Follow some puts, and add their messages to the decision of each hop."""
+    name, counts = paths.network.snapshot_id, defaultdict[Put, float](float)
+    for put, flow in paths.flows(traffic).items():
+        for step, visits in visited_steps(flow):
+            if step.hop.place == put or not _is_delivery(step.hop):
+                counts[step.hop.place] += traffic[put] * visits
+    new = paths.plans_of([y for x in counts if (y := x.request(name)) not in decisions])
+    decisions |= {x: _decision(y, paths.rule_set.algorithm, attributes) for x, y in new.items()}
+    for request, moved in _moved_by_other_release(paths, new):
+        decisions[request].moved = moved
+    for put in decided_by_defbind(paths, [paths.steps[x].hop for x in counts]):
+        decisions[put.request(name)].attributes.add(DEFBIND)
+    for put, messages in counts.items():
+        decision = decisions[put.request(name)]
+        decision.messages += messages
+        decision.as_q_def += messages * (put.bind == Bind.AS_Q_DEF)
+
+
+def _is_delivery(hop: Hop) -> bool:
+    """Return whether a later put stays local, as it must unless something overrides that."""
+    # A cluster channel prefers the local instance, so other instances give it no choice.
+    options = hop.routes if hop.place.via == Via.CLUSTER else hop.candidates
+    is_local = hop.plan[c.KIND] != PlanKind.XMITQ and all(x[c.IS_LOCAL] for x in options)
+    return is_local and not hop.plan[c.REASON]
+
+
+def _decision(put: PutPlan, algorithm: Algorithm, attributes: SetAttributes) -> _Decision:
+    applied = {x[c.ELIMINATED_BY] for x in put.candidates} - {0, *_MEMBERSHIP_RULES}
+    rule = next((x for x in reversed(rule_numbers_in_order(algorithm)) if x in applied), 0)
+    routes = as_routes(x for x in put.routes if not x[c.PUT_REASON])
+    is_balanced = put.plan["choices"] == 1 and not all(x.is_local for x in routes)
+    return _Decision(
+        put.plan[c.REASON],
+        (RECENTLY_USED if exceeds_clwlmruc(put) else rule) if put.candidates else None,
+        attributes.deciding(put),
+        _false_availability(put),
+        _interned(*routes) if is_balanced else (),
+    )
+
+
+@lru_cache(maxsize=1024)
+def _interned(*routes: Route) -> tuple[Route, ...]:
+    """Return one copy of the routes that many senders have, to save memory."""
+    return routes
+
+
+def _false_availability(put: PutPlan) -> Row | None:
+    """Describe why a put to a queue with several hosts still depends on one, if it does.
+
+    CLWLRANK and PUT(DISABLED) cause this because they ignore channel status, and DEFBIND(OPEN) does
+    for each open. A host that a later rule eliminates takes over when the chosen one is down.
+    """
+
+    def hosts_after(*rules: int) -> int:
+        left = (x for x in put.candidates if x[c.ELIMINATED_BY] not in (*_MEMBERSHIP_RULES, *rules))
+        return len({x[c.DEST_QMGR] for x in left})
+
+    if put.plan[c.KIND] != PlanKind.QUEUE or (hosts := hosts_after()) <= 1:
+        return None
+    used = len({x.dest_qmgr for x in first_hops(put) if not x.reason})
+    if used == 1 == hosts_after(*_RANK_RULES, PUT_ENABLED):
+        why = "PUT(DISABLED) on the other hosts"
+        if hosts_after(*_RANK_RULES) < hosts:
+            why = "CLWLRANK: the other hosts get nothing, even if this one is down"
+    elif used > 1 and put.plan[c.BIND_DEFAULT] == DefBind.OPEN:
+        why = "DEFBIND(OPEN): each open stays bound to one host, even if it is down"
+    else:
+        return None
+    return {"hosts": hosts, "destinations": used, "why": why}
+
+
+def _moved_by_other_release(
+    paths: Paths, plans: Mapping[Request, PutPlan]
+) -> Iterator[tuple[Request, float]]:
+    """Yield the share of each put that MQ 7's and MQ 9's rule order route differently."""
+    rules, choosing = paths.rule_set, {x: y for x, y in plans.items() if y.candidates}
+    other = Algorithm.V7 if rules.algorithm is Algorithm.V9 else Algorithm.V9
+    rules = replace(rules, semantics=replace(rules.semantics, algorithm=other))
+    replanned = replan_with_statuses(
+        [(x, {}) for x in choosing.values()], paths.network.snapshot, rules
+    )
+    for request, plan in zip(choosing, replanned, strict=True):
+        own, others = first_hops(plans[request]), first_hops(plan)
+        yield request, round(sum(max(y - others.get(x, 0.0), 0.0) for x, y in own.items()), 9)
+
+
+def _deciding_rules(decisions: _Decisions) -> list[Row]:
+    counts = defaultdict(list)
+    for x in decisions.values():
+        if x.rule is not None:
+            counts[x.rule].append(x.messages)
+    rows = (
+        {"rule": x, MESSAGES: round(sum(y), _DIGITS), "requests": len(y)} for x, y in counts.items()
+    )
+    return sorted(rows, key=lambda x: (-x[MESSAGES], x["rule"]))
+
+
+def _attribute_effects(decisions: _Decisions, attributes: SetAttributes) -> list[Row]:
+    counts = defaultdict(list)
+    for x in decisions.values():
+        for name in x.attributes:
+            counts[name].append(x.as_q_def if name == DEFBIND else x.messages)
+    rows: list[Row] = [
+        {
+            "attribute": name,
+            "set_on": len(objects),
+            "requests_decided": len(counts[name]),
+            "messages_decided": round(sum(counts[name], 0.0), _DIGITS),
+        }
+        for name, objects in attributes.objects.items()
+        if objects
+    ]
+    return sorted(rows, key=lambda x: (x["messages_decided"], x["attribute"]))
+
+
+def _balancing_moves(decisions: _Decisions, paths: Paths) -> Iterator[Row]:
+    """Yield the puts of the busiest queue managers that MQ 7 and MQ 9 balance differently."""
+    if paths.rule_set.semantics.edition < Edition.SECOND:  # It has only one way to balance.
+        return
+    totals, balanced = defaultdict[str, float](float), defaultdict(list)
+    for request, decision in decisions.items():
+        totals[request.qmgr] += decision.messages
+        if decision.routes:
+            balanced[request.qmgr].append((request, decision))
+    for qmgr in sorted(totals, key=lambda x: (-totals[x], x))[:BALANCING_SENDERS]:
+        own = sorted(balanced[qmgr], key=lambda x: x[0].in_order)
+        streams = [RequestStream(x.routes, max(round(x.messages), 1)) for _, x in own]
+        limit = paths.network.snapshot.qmgr(qmgr).get(c.CLWLMRUC) or DEFAULT_MRUC
+        for at, moved, is_exact in balanced_differently(streams, limit):
+            request, decision = own[at]
+            yield _row(request, decision.messages) | {
+                "moved": moved * decision.messages,
+                "is_exact": is_exact,
+            }
+
+
+def _row(request: Request, messages: float, names: Sequence[str] = _NAMES) -> Row:
+    return {x: getattr(request, x) for x in names} | {MESSAGES: round(messages, _DIGITS)}
+
+
+def _largest_first(rows: Iterable[Row], size: str) -> list[Row]:
+    return sorted(rows, key=lambda x: (-x[size], *(x[y] for y in _NAMES)))

@@ -1,0 +1,128 @@
+"""Count puts by route on every queue manager that messages pass.
+
+A put that a channel makes counts like an application's, unless it only delivers to a local queue.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
+from math import isfinite
+from typing import Final, NamedTuple
+
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.mq.vocabulary import TIER_OF_WAITING, ObjectType, PlanKind, Reason
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.flows import Flow, Step
+from clwl_spark.paths.put_plans import PutPlan, shares_by_choice
+from clwl_spark.routing.state import as_tuples, table_from_tuples
+from clwl_spark.tables import columns as c
+
+WAITS: Final = "waits"
+IS_FIRST: Final = "is_first"
+MESSAGES: Final = "messages"
+PUT: Final = (c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
+DESTINATION: Final = (c.REASON, c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.IS_LOCAL)
+_TYPES: Final = {c.REASON: pa.int32(), **dict.fromkeys((c.IS_LOCAL, WAITS, IS_FIRST), pa.bool_())}
+ROUTES: Final = pa.schema(
+    [(x, _TYPES.get(x, pa.string())) for x in (*PUT, c.VIA, *DESTINATION, WAITS, IS_FIRST)]
+)
+"""A put on `qmgr`, one of its results, and whether it is a first hop. Tables add their counts."""
+
+
+def visited_steps(flow: Flow) -> Iterator[tuple[Step, float]]:
+    """Yield each hop of a flow with its puts per message. An endless loop counts one round."""
+    return ((x, y if isfinite(y) else 1.0) for x, y in zip(flow.steps, flow.visits, strict=True))
+
+
+def later_requests(flows: Iterable[tuple[Flow, float]], snapshot_id: str) -> dict[Request, float]:
+    """Count the expected puts after the first hop, given flows and their numbers of messages."""
+    counts: dict[Request, float] = defaultdict(float)
+    for flow, messages in flows:
+        for step, visits in [*visited_steps(flow)][1:]:
+            counts[step.hop.place.request(snapshot_id)] += messages * visits
+    return {**counts}
+
+
+def expected_routes(paths: Paths, requests: Mapping[Request, float], *, is_first: bool) -> pa.Table:
+    """Divide puts by their long-run shares in the snapshot of `paths`: ROUTES and MESSAGES."""
+    own = {x._replace(snapshot_id=paths.network.snapshot_id): y for x, y in requests.items()}
+    rows = [
+        (
+            x.qmgr,
+            x.object_type,
+            x.object_name,
+            x.object_qmgr,
+            x.via,
+            *hop[1:],
+            is_first,
+            own[x] * share,
+        )
+        for x, plan in paths.plans_of(own).items()
+        for hop, share in first_hops(plan).items()
+    ]
+    return table_from_tuples(rows, ROUTES.append(pa.field(MESSAGES, pa.float64())))
+
+
+def without_deliveries(routes: pa.Table) -> pa.Table:
+    """Drop the later hops of the requests that reach a local queue in all of their rows."""
+    is_delivery = pc.field(c.IS_LOCAL) & (pc.field(c.REASON) == 0)
+    deciding = {*request_keys(routes.filter(~is_delivery))}
+    is_kept = pa.array([x in deciding for x in request_keys(routes)], pa.bool_())
+    return routes.filter(pc.or_(routes[IS_FIRST], is_kept))
+
+
+def request_keys(routes: pa.Table) -> Iterable[tuple[str, ...]]:
+    """Return the PUT and `via` of each row."""
+    return as_tuples(routes.select([*PUT, c.VIA]))
+
+
+class FirstHop(NamedTuple):
+    """Where one choice sends a message, or why it fails. After `choice`, these are in `ROUTES`."""
+
+    choice: int
+    reason: int
+    dest_qmgr: str | None = None
+    dest_object: str | None = None
+    channel: str | None = None
+    is_local: bool = False
+    waits: bool = False
+
+
+def first_hops(put: PutPlan) -> dict[FirstHop, float]:
+    """Return the share of a put's messages per first-hop destination or reason code.
+
+    The shares add up to 1, for each copy if the put is a publication.
+    """
+    plan = put.plan
+    is_queue = plan[c.OBJECT_TYPE] != ObjectType.TOPIC
+    if plan[c.REASON] == 0 and plan[c.KIND] in (PlanKind.LOCAL, PlanKind.XMITQ):
+        is_local = plan[c.KIND] == PlanKind.LOCAL
+        qmgr = plan[c.QMGR if is_local else c.RESOLVED_QMGR]
+        queue = plan[c.RESOLVED_OBJECT] if is_queue else None
+        return {FirstHop(0, 0, qmgr, queue, is_local=is_local): 1.0}
+    if plan[c.REASON] != 0 and plan["choices"] == 1:
+        return {FirstHop(0, plan[c.REASON]): 1.0}
+    routes = shares_by_choice(put.candidates, put.clwlmruc or 1)
+    shares: dict[FirstHop, float] = defaultdict(float)
+    # Each copy of a publication is a choice of its own, and fails if no route in it works (R5).
+    for choice in range(plan["choices"]):
+        reasons = (row[c.PUT_REASON] or 0 for row, _ in routes.get(choice, ()))
+        if reason := min(reasons, default=Reason.NO_DESTINATIONS_AVAILABLE.value):
+            shares[FirstHop(choice, reason)] = 1.0
+            continue
+        for row, share in (x for x in routes[choice] if x[1]):
+            is_local = row[c.IS_LOCAL]
+            hop = FirstHop(
+                choice,
+                0,
+                row[c.DEST_QMGR],
+                row[c.DEST_OBJECT] if is_queue else None,
+                None if is_local else row[c.CHANNEL],
+                is_local,
+                not is_local and row[c.STATUS_TIER] >= TIER_OF_WAITING,
+            )
+            outcome = FirstHop(choice, row[c.PUT_REASON]) if row[c.PUT_REASON] else hop
+            shares[outcome] += float(share)
+    return shares

@@ -1,0 +1,148 @@
+"""The same puts, made on a gateway and through it: every command says the same about the gateway.
+
+GATE sends an invoice to BIG, by rank, before each job. So SMALL always has the turn for the job.
+"""
+
+from datetime import UTC, datetime, timedelta
+
+import pandas as pd
+import pytest
+
+import clwl_spark as cw
+
+pytestmark = pytest.mark.full
+
+HOSTS = ("BIG", "SMALL")
+
+
+def member(name, cluster, repository):
+    return [
+        f"DEFINE CHANNEL({cluster}.{x}) CHLTYPE({kind}) CLUSTER({cluster}) CONNAME('{x}(1414)')"
+        for x, kind in ((name, "CLUSRCVR"), (repository, "CLUSSDR"))
+    ]
+
+
+def gateway(name):
+    aliases = [
+        f"DEFINE QALIAS(TO.{x}) TARGET({x}) CLUSTER(OUTER) DEFBIND(NOTFIXED)"
+        for x in ("INVOICES", "JOBS")
+    ]
+    return [*member(name, "OUTER", "SHOP"), *member(name, "INNER", "BIG"), *aliases]
+
+
+def host(name, other, rank):
+    return [
+        "ALTER QMGR REPOS(INNER)",
+        *member(name, "INNER", other),
+        "DEFINE QLOCAL(JOBS) CLUSTER(INNER) DEFBIND(NOTFIXED)",
+        f"DEFINE QLOCAL(INVOICES) CLUSTER(INNER) DEFBIND(NOTFIXED) CLWLRANK({rank})",
+    ]
+
+
+def loaded_lake(spark, folder, sender, gateways=("GATE",)):
+    estate = {
+        "SHOP": ["ALTER QMGR REPOS(OUTER)", member("SHOP", "OUTER", "")[0]],
+        "BIG": host("BIG", "SMALL", 3),
+        "SMALL": host("SMALL", "BIG", 0),
+        **{x: gateway(x) for x in gateways},
+    }
+    lines = (y for x, own in estate.items() for y in (f"* Queue manager name: {x}", *own))
+    (folder / "estate.mqsc").write_text("\n".join(lines) + "\n")
+    start, lake = (
+        datetime(2026, 3, 2, tzinfo=UTC),
+        cw.lake(folder / "lake", spark=spark, create=True),
+    )
+    lake.ingest(folder / "estate.mqsc", "s", valid_from=start)
+    puts = [
+        (sender, x + 1, start + timedelta(seconds=x), ("TO.INVOICES", "TO.JOBS")[x % 2])
+        for x in range(400)
+    ]
+    lake.load_frame(pd.DataFrame(puts, columns=["qmgr", "put_seq", "put_time", "object_name"]))
+    return lake
+
+
+@pytest.fixture(scope="module")
+def lakes(spark, tmp_path_factory):
+    both = [loaded_lake(spark, tmp_path_factory.mktemp(x), x) for x in ("GATE", "SHOP")]
+    for lake in both:
+        lake.route(hops=8)
+    return both
+
+
+def on_gateway(rows, *names):
+    return sorted(tuple(x[y] for y in names) for x in rows if x["qmgr"] == "GATE")
+
+
+def insights(lake):
+    found = lake.insights()
+    return (
+        [x["messages"] for x in found.deciding if x["rule"] == 4],
+        [x["attribute"] for x in found.idle if not x["messages_decided"]],
+        on_gateway(found.illusions, "object_name", "messages"),
+    )
+
+
+def advise(lake):
+    found = lake.advise("GATE", "TO.JOBS", want=dict.fromkeys(HOSTS, 1)).to_json()
+    return [x["replayed"] for x in found["shares"]], len(found["warnings"])
+
+
+def shares(lake):
+    rows = lake.traffic_shares().all_hops.by_request.to_dict("records")
+    return on_gateway(rows, "object_name", "dest_qmgr", "expected")
+
+
+def what_if(lake, method="replay"):
+    changes = ["STOP CHANNEL(INNER.BIG) ON GATE", "STOP CONSUMERS(JOBS) ON SMALL"]
+    found = lake.what_if(*changes, method=method).to_json()["all_hops"]
+    after = (found[x]["after"] for x in ("waiting", "without_reader"))
+    return found["moved"], *after, on_gateway(found["stranded"], "object_name")
+
+
+def what_if_on_plans(lake):
+    return what_if(lake, "plans")
+
+
+def what_if_moving(lake):
+    found = lake.what_if("SUSPEND QMGR(SMALL) CLUSTER(INNER)").all_hops
+    rows = found.by_object.query("before != after").to_dict("records")
+    return found.to_json()["moved"], on_gateway(rows, "dest_qmgr", "before", "after")
+
+
+def sweep(lake):
+    cases = lake.sweep("queue-managers").set_index("name")["all_hops"]
+    return [(cases[x]["messages_moved"], cases[x]["messages_waiting"]) for x in HOSTS]
+
+
+ANSWERS = {
+    insights: ([200], [], [("TO.INVOICES", 200)]),
+    advise: ([0, 1], 1),
+    shares: [("TO.INVOICES", "BIG", 200), ("TO.JOBS", "SMALL", 200)],
+    what_if: (0, 200, 200, [("TO.INVOICES",)]),
+    what_if_on_plans: (100, 200, 200, [("TO.INVOICES",)]),
+    what_if_moving: (200, [("BIG", 0, 200), ("SMALL", 200, 0)]),
+    sweep: [(100, 200), (100, 0)],
+}
+
+
+@pytest.mark.parametrize("question", ANSWERS)
+def test_a_forwarded_put_is_a_put(lakes, question):
+    assert [*map(question, lakes)] == [ANSWERS[question]] * 2
+
+
+def test_first_hop_keys_leave_out_forwarded_puts(lakes):
+    assert lakes[1].traffic_shares().by_queue_manager["dest_qmgr"].tolist() == ["GATE"]
+    assert lakes[1].what_if("ENDMQM SMALL", method="plans").to_json()["moved"] == 0
+
+
+def test_defbind_decides_a_single_route_if_it_lets_a_gateway_resolve_its_alias(lakes):
+    found = ({x["attribute"]: x["messages_decided"] for x in y.insights().idle} for y in lakes)
+    assert [x["DEFBIND"] for x in found] == [200, 600]
+
+
+def test_the_load_behind_a_failed_gateway_moves_to_the_others(spark, tmp_path):
+    lake = loaded_lake(spark, tmp_path, "SHOP", ("GATE", "GATE2", "GATE3"))
+    cases = lake.sweep("queue-managers").set_index("name")["all_hops"]
+    names = ("messages_moved", "busiest_channel", "busiest_before", "busiest_after")
+    assert [cases["GATE"][x] for x in names] == pytest.approx([400 / 3, "INNER.BIG", 300, 300])
+    assert [cases["SMALL"][x] for x in names] == pytest.approx([100, "INNER.BIG", 300, 400])
