@@ -35,17 +35,34 @@ demo: $(PACKAGE) ## a small cluster and its traffic, from texts to report
 	@$(VENV)/bin/clwl demo --lake $(LAKE)
 
 # Bytecode is cached so that the workers and the tests' subprocesses do not each compile the sources.
-PYTEST := PYTHONDONTWRITEBYTECODE= $(RUN) -m pytest -n $(JOBS) --dist loadscope --no-loadscope-reorder
+SERIAL := PYTHONDONTWRITEBYTECODE= $(RUN) -m pytest
+PYTEST := $(SERIAL) -n $(JOBS) --dist loadscope --no-loadscope-reorder
 FIXED  := CLWL_SEED=$${CLWL_SEED:-1} CLWL_CASES=$${CLWL_CASES:-30}
 
-quick: $(TOOLS) $(STORES) ## the tests of `make test` that need no JVM
+quick: $(TOOLS) ## unit tests and the main path on the embedded engine; needs no JVM
 	@$(FIXED) $(PYTEST) --tier quick
 
-test: $(TOOLS) $(SPARK) $(STORES) ## unit tests, every command, the docs and all engines, with fixed seeds
+test: $(TOOLS) $(SPARK) $(STORES) ## also every command, the README and a day on Spark, with fixed seeds
 	@$(FIXED) $(PYTEST) --tier core
 
+# A shard that passes leaves a stamp, so an interrupted or failed run continues with the others.
+# The stamps' folder is named after the sources and the seed: any change starts a new run.
+SHARDS     := jvm-1 jvm-2 jvm-3 jvm-4 $(addprefix embedded-,1 2 3 4 5 6 7 8 9 10 11 12)
+SOURCES    := Makefile *.md *.toml *.txt *.yml benchmarks clwl_spark conf data docs jobs notebooks slim tests
+ON_jvm      := (spark or java)
+ON_embedded := not $(ON_jvm)
+shard_part   = $(word $(1),$(subst -, ,$(*F)))
+
 test-full: $(TOOLS) $(SPARK) $(STORES) ## everything except `make platforms`, with fresh seeds, in JOBS processes of up to 6 GB
-	@$(PYTEST)
+	@run=build/test-full/$$( (env | grep ^CLWL_; find $(SOURCES) -name __pycache__ -prune -o -type f -exec cksum {} +) | sort | cksum | cut -d' ' -f1) && \
+	  $(MAKE) --no-print-directory --keep-going --jobs $(JOBS) $(patsubst %,$$run/%.passed,$(or $(ONLY),$(SHARDS))) \
+	  $(if $(ONLY),,&& rm -r $$run/*.passed $$run/lakes)
+
+build/test-full/%.passed:
+	@mkdir -p $(@D) && echo "$(*F): started, see $(@:.passed=.log)"
+	@CLWL_TEST_LAKES="$(CURDIR)/$(@D)/lakes" $(SERIAL) -m "$(ON_$(call shard_part,1)) and not platforms" --durations 25 \
+	  --splits $(words $(filter $(call shard_part,1)-%,$(SHARDS))) --group $(call shard_part,2) > $(@:.passed=.log) 2>&1 && touch $@; \
+	  { grep -E '^(FAILED|ERROR) ' $(@:.passed=.log); tail -1 $(@:.passed=.log); } | sed 's/^/$(*F): /'; test -e $@
 
 # None of these tests' Javas lives until its second compiler, or a collector of many threads, pays.
 platforms: export JAVA_TOOL_OPTIONS := -XX:+IgnoreUnrecognizedVMOptions -XX:TieredStopAtLevel=1 \

@@ -3,7 +3,6 @@
 import gc
 import os
 import re
-import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -15,7 +14,7 @@ import structlog
 from killed_lakes import Killed
 from pyspark.sql import SparkSession
 from tiers import TIERS, runs_in
-from week import DAYS, Week
+from week_lakes import copy_week_lake
 from xdist.remote import Producer
 from xdist.scheduler import LoadScopeScheduling
 
@@ -40,6 +39,7 @@ hypothesis.settings.load_profile("clwl")
 JAVA_OPTIONS = (
     "-XX:ReservedCodeCacheSize=400m",
     "-XX:+UseSerialGC",
+    "-XX:MetaspaceSize=256m",
     "-Xms2g",
     "-Xmn1g",
     *(["-XX:+UseTransparentHugePages"] if sys.platform == "linux" else []),
@@ -49,17 +49,22 @@ JAVA_OPTIONS = (
 @pytest.fixture(scope="session")
 def spark(request: pytest.FixtureRequest) -> Iterator[SparkSession]:
     """A session of the engine that the test's file is for (`pytest_generate_tests`)."""
-    with ENGINES[request.param]() as session:
+    if request.param == "spark":
+        engine = _apache_spark(is_short=request.config.getoption("tier") != "full")
+    else:
+        engine = embedded_session()
+    with engine as session:
         yield session
 
 
 @contextmanager
-def _apache_spark() -> Iterator[SparkSession]:
+def _apache_spark(*, is_short: bool) -> Iterator[SparkSession]:
     """One session for all tests that Spark has to run: two cores, one shuffle partition.
 
-    Unlike a command's, this JVM lives long enough for the C2 compiler to pay off.
+    Only in the full tier does this JVM live long enough for the C2 compiler to pay off.
     It can serve Spark Connect as well (tests/e2e/connect/conftest.py).
     """
+    options = (*JAVA_OPTIONS, "-XX:TieredStopAtLevel=1") if is_short else JAVA_OPTIONS
     session = spark_session(
         {
             **SMALL_WORK,
@@ -67,7 +72,7 @@ def _apache_spark() -> Iterator[SparkSession]:
             "spark.connect.grpc.binding.port": "0",
             "spark.databricks.delta.snapshotPartitions": "1",
             "spark.driver.memory": "5g",
-            "spark.driver.extraJavaOptions": " ".join(JAVA_OPTIONS),
+            "spark.driver.extraJavaOptions": " ".join(options),
             "spark.master": "local[2]",
             "spark.sql.shuffle.partitions": "1",
         }
@@ -82,23 +87,10 @@ def killed(spark: SparkSession, tmp_path_factory: pytest.TempPathFactory) -> Kil
     return Killed(spark, tmp_path_factory.mktemp("killed"))
 
 
-_ROUTE_WEEK = f"""
-from glob import glob
-import clwl_spark as cw
-with cw.lake("lake", create=True, settings={{"engine": "embedded"}}) as lake:
-    for day in {DAYS}:
-        lake.ingest(f"{{day}}/dumps", day, valid_from="captured")
-    lake.load(sorted(glob("*/exports/*")))
-    lake.route(hops=8)
-"""
-
-
 @pytest.fixture(scope="session")
 def week_lake(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The realistic week, routed with hops, for reading only. It needs no session."""
-    folder = Week().write(tmp_path_factory.mktemp("week"))
-    subprocess.run([sys.executable, "-c", _ROUTE_WEEK], cwd=folder, check=True)
-    return folder / "lake"
+    return copy_week_lake(tmp_path_factory.mktemp("week") / "lake")
 
 
 @pytest.fixture(autouse=True)
@@ -117,8 +109,6 @@ def two_partitions(spark: SparkSession) -> Iterator[None]:
 
 ON_SPARK = re.compile(r"[\[-]spark[\]-]")
 """In the name of a test that has a session of Spark."""
-ENGINES = {"embedded": embedded_session, "spark": _apache_spark, "stores": embedded_session}
-"""The embedded session learns when it starts which object store there is (tests/e2e/stores)."""
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
@@ -130,7 +120,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
         marked = metafunc.definition.get_closest_marker("spark") is not None
         engine = os.environ.get("CLWL_TEST_ENGINE", "spark" if marked else "embedded")
         if metafunc.definition.path.parent.name == "stores":
-            engine = "stores"
+            engine = "stores"  # An embedded session reads the store's address when it starts.
         metafunc.parametrize("spark", [engine], indirect=True, scope="session")
 
 
@@ -145,14 +135,15 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     items[:] = sorted((x for x in items if runs_in(x, tier)), key=_order)
 
 
-def pytest_collection_finish() -> None:
-    """What is there once all tests are known stays: Python looks through it for garbage no more.
+def pytest_configure() -> None:
+    """Collect garbage as rarely as a command does (`clwl_spark.cli.entry`)."""
+    gc.set_threshold(50_000)
 
-    Through what comes later it looks as rarely as in a command (`clwl_spark.cli.entry`).
-    """
+
+def pytest_collection_finish() -> None:
+    """Keep the modules and the tests out of later garbage collections."""
     gc.collect()
     gc.freeze()
-    gc.set_threshold(50_000)
 
 
 def pytest_unconfigure() -> None:

@@ -73,7 +73,11 @@ def pages() -> list[Path]:
     """Return the pages that have examples, except generated ones, which repeat the help."""
     found = [README, *sorted((ROOT / "docs").rglob("*.md"))]
     texts = {path: path.read_text(encoding="utf-8") for path in found}
-    return [x for x, text in texts.items() if steps_of(text) and not text.startswith(_GENERATED)]
+    return [x for x, text in texts.items() if steps_of(text) and not is_generated(text)]
+
+
+def is_generated(text: str) -> bool:
+    return text.startswith(_GENERATED)
 
 
 def steps_of(text: str) -> list[Step]:

@@ -3,20 +3,13 @@
 `pytest tests/cli/test_readme.py -k ingest.md` runs one page.
 """
 
-import json
-import os
-import shutil
-import subprocess
-import sys
-from pathlib import Path
-
 import pytest
 import typer
+from cli.page_runner import page_runner
 from cli.readme_commands import (
     README,
     ROOT,
     Step,
-    as_json,
     difference,
     exit_code_of,
     pages,
@@ -28,73 +21,20 @@ from clwl_spark.cli import app
 
 pytestmark = pytest.mark.core
 
-PROGRAM = Path(__file__).with_name("readme_commands.py")
 PAGES = {str(path.relative_to(ROOT)): path for path in pages()}
-WIDTH = "130"
-MAKE_DEMO = "clwl demo --lake build/demo-lake"
 
 
 @pytest.fixture(scope="module")
-def run_steps(tmp_path_factory):
-    """Return a function that runs steps in a folder. All pages share one process, to save time."""
-    top = tmp_path_factory.mktemp("runner")
-    log = top / "stderr.txt"
-    with (
-        log.open("w") as errors,
-        subprocess.Popen(
-            [sys.executable, str(PROGRAM)],
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=errors,
-            cwd=top,
-            env=_without_java(top),
-            text=True,
-        ) as process,
-    ):
-
-        def run(folder, steps):
-            print(json.dumps([str(folder), as_json(steps)]), file=process.stdin, flush=True)
-            answer = process.stdout.readline()
-            assert answer, log.read_text()
-            assert not (top / "java was called").exists()
-            return json.loads(answer)
-
+def run_page(tmp_path_factory):
+    with page_runner(tmp_path_factory.mktemp("runner")) as run:
         yield run
 
 
-@pytest.fixture(scope="module")
-def demo_build(run_steps, tmp_path_factory):
-    """Return the `build` folder that `make demo` leaves."""
-    folder = tmp_path_factory.mktemp("demo")
-    [(code, _, errors)] = run_steps(folder, [Step("clwl", 0, MAKE_DEMO)])
-    assert code == 0, errors
-    return folder / "build"
-
-
-def _without_java(folder: Path) -> dict[str, str]:
-    """Variables with which a Java that is called leaves a note."""
-    program = folder / "bin" / "java"
-    program.parent.mkdir()
-    program.write_text(f'#!/bin/sh\ntouch "{folder}/java was called"\nexit 1\n')
-    program.chmod(0o755)
-    known = {x: y for x, y in os.environ.items() if "SPARK" not in x}
-    return known | {
-        "PATH": f"{program.parent}:/usr/bin:/bin",
-        "JAVA_HOME": str(folder),
-        "COLUMNS": WIDTH,
-        "PYTHONPATH": f"{ROOT}:{ROOT / 'tests' / 'support'}",
-    }
-
-
 @pytest.mark.parametrize("page", PAGES)
-def test_every_step_works_and_says_what_the_page_shows(page, run_steps, tmp_path, request):
+def test_every_step_works_and_says_what_the_page_shows(page, run_page, tmp_path):
     steps = steps_of(PAGES[page].read_text(encoding="utf-8"))
-    (tmp_path / "data").symlink_to(ROOT / "data")
-    run = [x.what for x in steps if x.kind != "said"]
-    if MAKE_DEMO not in run and any("build/demo-lake" in x for x in run):
-        shutil.copytree(request.getfixturevalue("demo_build"), tmp_path / "build")
     wrong = []
-    for step, (code, out, err) in zip(steps, run_steps(tmp_path, steps), strict=True):
+    for step, (code, out, err) in zip(steps, run_page(tmp_path, steps), strict=True):
         if code != exit_code_of(step) or "Traceback" in err:
             wrong.append((step.line, step.what, f"exit code {code}\n{err}"))
         errors = [x for x in err.splitlines() if x.startswith("clwl: ")]

@@ -17,7 +17,7 @@ from typing import Any
 
 import pyarrow as pa
 import pytest
-from killed_lakes import Killed, environment, world_in
+from killed_lakes import Killed, environment
 from lakes import share_plans
 from pyspark.sql import SparkSession
 from worlds import World, put_rows
@@ -133,7 +133,7 @@ def begun_by_spark(killed: Killed, tmp_path_factory: pytest.TempPathFactory) -> 
     world = killed.planned_copy(folder / "lake")
     world.route(engine="spark")
     world.append("messages", killed.world.batch(2), files=2)
-    whole = world_in(killed.spark, shutil.copytree(world.lake.root, folder / "whole"))
+    whole = killed.world.at(shutil.copytree(world.lake.root, folder / "whole"))
     whole.route(engine="embedded")
     share_plans(whole.lake, world.lake)
     return folder / "lake", killed.tables(whole.lake)
@@ -145,7 +145,7 @@ def test_case_06_a_file_of_spark_s_state_is_damaged(
     killed: Killed, begun_by_spark: Begun, tmp_path: Path, damage: Callable[[Path], None]
 ) -> None:
     """Nothing is routed with another state than the one that was."""
-    world = world_in(killed.spark, shutil.copytree(begun_by_spark[0], tmp_path / "lake"))
+    world = killed.world.at(shutil.copytree(begun_by_spark[0], tmp_path / "lake"))
     for file in states_of(world.lake, (".delta", ".snapshot", ".zip", ".changelog")):
         damage(file)
     _routed_as(killed, world, begun_by_spark[1])
@@ -161,7 +161,7 @@ def test_case_07_spark_s_offsets_or_commits_are_damaged(
     folder: str,
     damage: Callable[[Path], None],
 ) -> None:
-    world = world_in(killed.spark, shutil.copytree(begun_by_spark[0], tmp_path / "lake"))
+    world = killed.world.at(shutil.copytree(begun_by_spark[0], tmp_path / "lake"))
     for place in Path(world.lake.checkpoint_root).glob(f"*/{folder}"):
         damage(max((x for x in place.iterdir() if x.name.isdecimal()), key=lambda x: int(x.name)))
     _routed_as(killed, world, begun_by_spark[1])
@@ -201,7 +201,7 @@ def test_case_17_order_and_files_of_messages_change_nothing(
     killed: Killed, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, files: int, is_here: bool
 ) -> None:
     """Nor does it whether worker processes route, and how many messages each gets."""
-    world = World.made(killed.spark, tmp_path / "lake", killed.world.cases, "v9")
+    world = World.daily(killed.spark, tmp_path / "lake", killed.world.cases)
     monkeypatch.setattr(embedded, "HERE_ROWS", 100_000 if is_here else 0)
     monkeypatch.setattr(embedded, "_TASK_ROWS", 1_000_000 if is_here else 50)
     for at in (0, 1):
@@ -209,7 +209,7 @@ def test_case_17_order_and_files_of_messages_change_nothing(
         for part in range(files):
             put_rows(world.lake, "messages", rows[part::files])
         world.route()
-    tables = ("outcomes", "rejected_messages", "balance_history")
+    tables = ("outcomes", "hops", "rejected_messages", "balance_history")
     there = killed.tables(world.lake)
     assert {x: there[x] for x in tables} == {x: killed.expected[x] for x in tables}
 
@@ -300,7 +300,7 @@ def test_case_26_a_signal_ends_a_run_without_a_word(
     world = killed.copy(tmp_path / "lake")
     command = ["-m", "clwl_spark.cli", "route", "--lake", world.lake.root, "--engine", "embedded"]
     with subprocess.Popen(
-        [sys.executable, *command, "--json", "--quiet"],
+        [sys.executable, *command, f"--hops={world.hops}", "--json", "--quiet"],
         env=environment(),
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,

@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from killed_lakes import STEPS, Killed
+from killed_lakes import HOP_STEPS, STEPS, Killed
 from seed import SEED
 
 from clwl_spark.errors import LakeStateError
@@ -31,7 +31,7 @@ LATE_SNAPSHOT = {
     "point",
     [
         pytest.param(x, marks=[pytest.mark.core] if x == "outcomes" else [])
-        for x in STEPS
+        for x in (*STEPS, *HOP_STEPS)
         if x != "snapshot_resets"
     ],
 )
@@ -43,6 +43,15 @@ def test_a_kill_after_a_commit_loses_and_doubles_nothing(
     killed.kill(world, f"after:{point}")
     first = killed.world.lake.read("snapshots").orderBy("valid_from").first()
     world.append("snapshots", [LATE_SNAPSHOT | {"valid_from": first.valid_from}])
+    world.route()
+    killed.check(world)
+
+
+def test_kills_without_hops_lose_and_double_nothing(spark, tmp_path):
+    killed = Killed(spark, tmp_path, hops=0)
+    world = killed.copy(tmp_path / "lake")
+    for table in ("route_plans", "outcomes", "router_memory"):
+        killed.kill(world, f"after:{table}")
     world.route()
     killed.check(world)
 
@@ -110,6 +119,7 @@ def test_of_two_runs_one_routes(killed: Killed, tmp_path: Path) -> None:
     """The other one ends with a sentence, or finds nothing left."""
     world = killed.copy(tmp_path / "lake")
     command = ["-m", "clwl_spark.cli", "route", "--lake", world.lake.root, "--engine", "embedded"]
+    command.append(f"--hops={world.hops}")
     both = [
         subprocess.Popen([sys.executable, *command], stderr=subprocess.PIPE, stdout=subprocess.PIPE)
         for _ in range(2)

@@ -15,7 +15,7 @@ from pathlib import Path
 import pyarrow as pa
 import pytest
 from deltalake import DeltaTable
-from killed_lakes import Killed, world_in
+from killed_lakes import Killed
 from lakes import lake_with
 from pyspark.errors import PySparkException
 from pyspark.sql import functions as F
@@ -228,4 +228,4 @@ def test_a_folder_whose_name_delta_rs_takes_for_another_one(
     words = (f"the name of {tmp_path / name} has", "rename it", "--engine spark")
     complains(route(world, alone=True), 2, *words)
     (tmp_path / name).rename(tmp_path / "renamed")
-    goes_on(killed, world_in(world.spark, tmp_path / "renamed"))
+    goes_on(killed, world.at(tmp_path / "renamed"))

@@ -72,7 +72,7 @@ def lake_in(spark: SparkSession, root: Path) -> Lake:
     lake.create([SNAPSHOTS, CLUSTER_CHANNELS, QUEUES])
     for name, rows in TOPOLOGY.items():
         put_rows(lake, name, rows)
-    planned = template(spark, TOPOLOGY, partial(_planned, spark))
+    planned = template(TOPOLOGY, partial(_planned, spark))
     share_plans(Lake(spark, str(planned)), lake)
     return lake
 

@@ -10,10 +10,11 @@ import sys
 from pathlib import Path
 from typing import Any
 
+import pyarrow as pa
 from damaged_lakes import ROUTED
-from lakes import share_plans
-from pyspark.sql import DataFrame, SparkSession
-from worlds import World
+from lakes import DAILY_HOPS, share_plans
+from pyspark.sql import SparkSession
+from worlds import World, random_cases
 
 from clwl_spark.store.lake import Lake
 
@@ -36,27 +37,30 @@ COUNTED = ("batch_id", "status", "messages", "outcomes", "rejected", "out_of_ord
 class Killed:
     """A lake with a batch routed and another waiting; copies of it are killed."""
 
-    def __init__(self, spark: SparkSession, folder: Path, seed: int = 5, hops: int = 0) -> None:
+    def __init__(
+        self, spark: SparkSession, folder: Path, seed: int = 5, hops: int = DAILY_HOPS
+    ) -> None:
         self.spark, self.hops = spark, hops
-        self.world = World.random(spark, folder / "whole", seed, 25, "v9")
+        self.world = World.daily(spark, folder / "whole", random_cases(seed, 10, 2), hops)
         self.world.append("messages", self.world.batch(0), files=2)
-        self.world.route(hops=hops)
+        self.world.route()
         self.world.append("messages", self.world.batch(1), files=2)
         self.waiting = folder / "waiting"
         shutil.copytree(folder / "whole", self.waiting)
-        self.world.route(hops=hops)
+        self.world.route()
         self.expected = self.tables(self.world.lake)
+        assert not hops or max(self.world.lake.in_memory("hops")["hop"].to_pylist()) > 1
 
     def tables(self, lake: Lake) -> dict[str, list[tuple[Any, ...]]]:
         """Every routed table, ordered, and what `runs` counts."""
         names = (*ROUTED, *HOP_STEPS) if self.hops else ROUTED
-        found = {name: _rows(lake.read(name).drop("rejected_at", "run_id")) for name in names}
-        return {**found, "runs": _rows(lake.read("runs").select(*COUNTED))}
+        found = {name: _rows(lake.in_memory(name)) for name in names}
+        return {**found, "runs": _rows(lake.in_memory("runs").select(COUNTED))}
 
     def copy(self, folder: Path) -> World:
         """A copy of the waiting lake."""
         shutil.copytree(self.waiting, folder)
-        return world_in(self.spark, folder)
+        return self.world.at(folder)
 
     def planned_copy(self, folder: Path) -> World:
         """A copy of the waiting lake whose requests are planned already."""
@@ -80,19 +84,17 @@ class Killed:
             assert found[name] == rows, (name, said)
 
 
-def world_in(spark: SparkSession, folder: Path) -> World:
-    """The lake in a folder, as far as routing it goes."""
-    return World(Lake(spark, str(folder)))
-
-
 def environment() -> dict[str, str]:
     """Of a process whose session is another one than this process's."""
     return {x: y for x, y in os.environ.items() if x != "SPARK_CONNECT_MODE_ENABLED"}
 
 
-def _rows(frame: DataFrame) -> list[tuple[Any, ...]]:
-    return sorted(tuple(map(_said, row)) for row in frame.collect())
+def _rows(table: pa.Table) -> list[tuple[str, ...]]:
+    """Return sorted rows, without the columns that differ from run to run."""
+    names = [x for x in table.column_names if x not in ("rejected_at", "run_id")]
+    rows = table.select(names).to_pylist(maps_as_pydicts="strict")
+    return sorted(tuple(map(_as_text, row.values())) for row in rows)
 
 
-def _said(value: object) -> str:
+def _as_text(value: object) -> str:
     return str(sorted(value.items()) if isinstance(value, dict) else value)

@@ -1,49 +1,76 @@
-"""Lakes for tests: what many of them begin with is made once per process, and copied."""
+"""Template lakes: each is built once per test run, by whichever process first needs it."""
 
 import atexit
+import fcntl
 import hashlib
+import os
+import pickle
 import shutil
+import subprocess
+import sys
 import tempfile
 from collections.abc import Callable, Iterable
-from functools import cache
 from pathlib import Path
 
 from pyspark.sql import SparkSession
 
+from clwl_spark.spark.embedded import embedded_session, is_embedded
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOT_RESETS, TABLES
+
+DAILY_HOPS = 8
+
+# Workers inherit the variable, and `make test-full` gives all of its shards the same folder.
+if "CLWL_TEST_LAKES" not in os.environ:
+    os.environ["CLWL_TEST_LAKES"] = tempfile.mkdtemp(prefix="clwl-templates-")
+    atexit.register(shutil.rmtree, os.environ["CLWL_TEST_LAKES"], ignore_errors=True)
+_TEMPLATES = Path(os.environ["CLWL_TEST_LAKES"])
 
 
 def lake_with(spark: SparkSession, folder: Path | str, tables: Iterable[str] = TABLES) -> Lake:
     """A lake in a folder with these tables, empty."""
+    empty = template("empty tables", lambda x: Lake(spark, str(x)).create([*TABLES.values()]))
     for name in tables:
-        shutil.copytree(Path(_made(spark, name)), Path(folder) / name)
+        shutil.copytree(empty / name, Path(folder) / name)
     return Lake(spark, str(folder))
 
 
 def made_once(
-    spark: SparkSession, folder: Path | str, told: object, make: Callable[[Path], object]
+    spark: SparkSession, folder: Path | str, key: object, build: Callable[[Path], object]
 ) -> Lake:
-    """A lake in a folder: a copy of that of `template`."""
-    shutil.copytree(template(spark, told, make), folder, dirs_exist_ok=True)
+    """Copy a `template` lake to a folder."""
+    shutil.copytree(template(key, build), folder, dirs_exist_ok=True)
     return Lake(spark, str(folder))
 
 
-def template(spark: SparkSession, told: object, make: Callable[[Path], object]) -> Path:
-    """The folder of the lake that the session has made for what is told; nobody changes it.
+def template(key: object, build: Callable[[Path], object]) -> Path:
+    """Return the folder that `build` has filled. Tests must copy it before they change anything.
 
-    Args:
-        spark: the session.
-        told: all that the lake depends on; its text tells it.
-        make: makes it in a folder.
+    The `repr` of `key` must include everything that the contents depend on.
     """
-    made = _templates() / hashlib.sha256(repr((id(spark), told)).encode()).hexdigest()
-    if not made.exists():
-        unfinished = made.with_suffix(".unfinished")
-        shutil.rmtree(unfinished, ignore_errors=True)
-        make(unfinished)
-        unfinished.rename(made)
-    return made
+    folder = _TEMPLATES / hashlib.sha256(repr(key).encode()).hexdigest()
+    _TEMPLATES.mkdir(parents=True, exist_ok=True)
+    with folder.with_suffix(".lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not folder.exists():
+            unfinished = folder.with_suffix(".unfinished")
+            shutil.rmtree(unfinished, ignore_errors=True)
+            unfinished.mkdir()
+            build(unfinished)
+            unfinished.rename(folder)
+    return folder
+
+
+def run_embedded(spark: SparkSession | None, function: Callable, *arguments: object) -> None:
+    """Call `function(session, *arguments)` on the embedded engine, which builds small lakes faster.
+
+    That takes another process unless `spark` is an embedded session.
+    """
+    if spark is not None and is_embedded(spark):
+        function(spark, *arguments)
+        return
+    call = pickle.dumps((function, arguments))
+    subprocess.run([sys.executable, __file__], input=call, check=True)
 
 
 def share_plans(planned: Lake, lake: Lake) -> None:
@@ -57,15 +84,7 @@ def share_plans(planned: Lake, lake: Lake) -> None:
         shutil.copytree(planned.path(table.name), lake.path(table.name))
 
 
-@cache
-def _made(spark: SparkSession, name: str) -> str:
-    lake = Lake(spark, str(_templates()))
-    lake.create([TABLES[name]])
-    return lake.path(name)
-
-
-@cache
-def _templates() -> Path:
-    folder = Path(tempfile.mkdtemp(prefix="clwl-templates-"))
-    atexit.register(shutil.rmtree, folder, ignore_errors=True)
-    return folder
+if __name__ == "__main__":
+    function, arguments = pickle.load(sys.stdin.buffer)  # noqa: S301  (from `run_embedded`)
+    with embedded_session() as session:
+        function(session, *arguments)

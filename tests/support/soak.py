@@ -21,7 +21,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from killed_lakes import HOP_STEPS, SCRIPT, STEPS, Killed, environment, world_in
+from killed_lakes import HOP_STEPS, SCRIPT, STEPS, Killed, environment
 
 from clwl_spark.spark.embedded import embedded_session
 
@@ -105,7 +105,7 @@ def play(killed: Killed, story: Story, folder: Path) -> str:
     if done.returncode:
         return f"exit {done.returncode}: {done.stderr.strip().splitlines()[-1:]}"
     try:
-        killed.check(world_in(world.spark, folder))
+        killed.check(world.at(folder))
     except AssertionError as error:
         return f"differs: {str(error).splitlines()[0][:200]}"
     return ""

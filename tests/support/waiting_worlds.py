@@ -3,7 +3,7 @@
 from pathlib import Path
 from typing import Any
 
-from lakes import lake_with, made_once
+from lakes import lake_with, made_once, run_embedded
 from pyspark.sql import SparkSession
 from worlds import put_rows
 
@@ -26,11 +26,13 @@ def routed_lake(
 ) -> Lake:
     """A lake of these rows, routed; of the first edition, in which all that was put waits."""
     rows = {**tables, "messages": messages}
+    options = RouteOptions(state_partitions=2, wanted=semantics.wanted)
+    key = ("routed", rows, options)
+    return made_once(spark, folder, key, lambda x: run_embedded(spark, _route, x, rows, options))
 
-    def routed(made: Path) -> None:
-        lake = lake_with(spark, made)
-        for name, found in rows.items():
-            put_rows(lake, name, found)
-        route(lake, RouteOptions(state_partitions=2, wanted=semantics.wanted))
 
-    return made_once(spark, folder, ("routed", rows, semantics), routed)
+def _route(spark, folder, rows, options):
+    lake = lake_with(spark, folder)
+    for name, found in rows.items():
+        put_rows(lake, name, found)
+    route(lake, options)

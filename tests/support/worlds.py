@@ -3,10 +3,11 @@
 import random
 from collections import Counter
 from collections.abc import Sequence
+from copy import copy
 from pathlib import Path
 from typing import Any, Final
 
-from lakes import lake_with
+from lakes import DAILY_HOPS, lake_with
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.types import StructField, StructType
 from random_clusters import Case, merged_tables, random_case
@@ -48,6 +49,7 @@ class World:
 
     edition: int = 1
     null_open_id: str = "own"
+    hops: int = 0
 
     def __init__(
         self, lake: Lake, cases: Sequence[Case] = (), algorithm: str = "v9", edition: int = 1
@@ -88,6 +90,19 @@ class World:
     ) -> "World":
         return cls.made(spark, folder, random_cases(seed, cases, edition), algorithm, edition)
 
+    @classmethod
+    def daily(cls, spark, folder, cases, hops=DAILY_HOPS):
+        """The cases in a new lake that is routed as the daily job does it: edition 2, with hops."""
+        world = cls.made(spark, folder, cases, "v9", 2)
+        world.hops = hops
+        return world
+
+    def at(self, folder):
+        """The same world, with the copy of its lake that is in a folder."""
+        world = copy(self)
+        world.lake = Lake(self.spark, str(folder))
+        return world
+
     def sharing_null_opens(self) -> "World":
         """The same world, whose messages without an open_id share one open."""
         self.null_open_id = "shared"
@@ -116,7 +131,7 @@ class World:
         wanted = Semantics(
             Algorithm(self.algorithm), Edition(self.edition), NullOpenId(self.null_open_id)
         ).wanted
-        settings = {"wanted": wanted, "state_partitions": 3} | options
+        settings = {"wanted": wanted, "state_partitions": 3, "hops": self.hops} | options
         return route(self.lake, RouteOptions(**settings))
 
     def outcomes(self) -> Counter[tuple[Any, ...]]:

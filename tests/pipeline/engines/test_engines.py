@@ -74,7 +74,7 @@ def _unplanned(spark: SparkSession, root: Path) -> Lake:
 
 
 def _planned(spark: SparkSession) -> Lake:
-    return Lake(spark, str(template(spark, TABLES, lambda x: _routed(_unplanned(spark, x)))))
+    return Lake(spark, str(template(TABLES, lambda x: _routed(_unplanned(spark, x)))))
 
 
 def _routed(lake: Lake, engine: str = "auto") -> RunSummary:
