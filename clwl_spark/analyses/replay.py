@@ -28,6 +28,7 @@ from clwl_spark.routing.classes import COUNT, DistinctPuts
 from clwl_spark.routing.hop_counts import COUNTED
 from clwl_spark.routing.hops import OpenPaths
 from clwl_spark.routing.intake import UserFrame
+from clwl_spark.routing.leg_cases import Possibilities
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.router import Router, Snapshots
 from clwl_spark.routing.state import as_tuples
@@ -63,7 +64,9 @@ class _PathsRouter(Router):
 
     paths: Paths
 
-    def _plan_walk(self, puts: DistinctPuts, hops: int, bound: pa.Table) -> WalkPlan:
+    def _plan_walk(
+        self, puts: DistinctPuts, hops: int, bound: pa.Table, ahead: Possibilities | None
+    ) -> WalkPlan:
         # As a first hop, a received publication has another plan (`RuleSet.is_onward`).
         received = {
             x for x in puts.requests.values() if x.object_type == ObjectType.TOPIC and x.object_qmgr
@@ -75,7 +78,7 @@ class _PathsRouter(Router):
             (ROUTE_PLANS.name, [x.plan | {c.RESET_EPOCH: 0} for x in known]),
         ):
             tables.add_rows(name, pa.Table.from_pylist(rows, tables.arrow_schema(name)))
-        return super()._plan_walk(puts, hops, bound)
+        return super()._plan_walk(puts, hops, bound, ahead)
 
     def paths_of(self) -> OpenPaths:
         return lambda _: self.paths

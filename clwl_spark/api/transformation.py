@@ -1,7 +1,7 @@
 """Routing as a Spark transformation: `topology`, `route` and `check`. They need no lake."""
 
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import ExitStack
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from types import EllipsisType, TracebackType
 from typing import Literal, Self, Unpack, overload
@@ -21,8 +21,10 @@ from clwl_spark.routing.intake import UserFrame
 from clwl_spark.routing.options import route_options
 from clwl_spark.routing.router import Ahead, Router, Snapshots
 from clwl_spark.routing.state_frames import StateFrame
+from clwl_spark.routing.stored_endings import endings_of
 from clwl_spark.spark.conf import session_unchanged
 from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.spark.materialize import releasing
 from clwl_spark.store.sessions import Engine, session_engine
 from clwl_spark.tables import HOP_ENDINGS, HOP_RESULTS, OUTCOMES
 from clwl_spark.time_options import TimeOption, parse_time_option
@@ -121,12 +123,33 @@ class Topology:
         """
         return topologies.candidates_frame(self._router(), outcomes)
 
-    def endings(self) -> DataFrame:
-        """Return the details and fixes for each `ending_id` of the hops routed so far.
+    @checked
+    @session_unchanged()
+    def endings(self, hops: DataFrame | None = None) -> DataFrame:
+        """Return the details and fixes for each `ending_id`, with the columns of `hop_endings`.
 
-        The columns are those of `hop_endings`.
+        Args:
+            hops: Stored hops of these snapshots, or some of them. Without them, you get the endings
+                of the hops that this object has routed.
         """
-        return frame_from_rows(self.spark, [*self._snapshots.endings.values()], HOP_ENDINGS.schema)
+        known = self._snapshots.endings.values()
+        rows = [*known] if hops is None else endings_of(self._router(), hops)
+        return frame_from_rows(self.spark, rows, HOP_ENDINGS.schema)
+
+    @contextmanager
+    def temporary_results(self) -> Iterator[None]:
+        """Free what `route` caches or copies in a `with` block, when the block ends.
+
+        Store the results and the state inside the block, and do not use their DataFrames after it.
+        """
+        members = self._snapshots.members
+        earlier = [*members]
+        try:
+            with releasing():
+                yield
+        finally:
+            members.clear()
+            members.extend(earlier)
 
     def _router(self, **options: object) -> Router:
         """Return the object that routes messages; without settings, the one that was last used."""
@@ -198,6 +221,7 @@ def route(
     topology: Topology,
     *,
     hops: int = 0,
+    whole_paths: bool = False,
     state: DataFrame | None = None,
     return_state: Literal[False] = False,
     plan_ahead: bool = False,
@@ -216,6 +240,7 @@ def route(
     topology: Topology,
     *,
     hops: int = 0,
+    whole_paths: bool = False,
     state: DataFrame | None = None,
     return_state: Literal[True],
     plan_ahead: bool = False,
@@ -235,6 +260,7 @@ def route(  # noqa: PLR0913
     topology: Topology,
     *,
     hops: int = 0,
+    whole_paths: bool = False,
     state: DataFrame | None = None,
     return_state: bool = False,
     plan_ahead: bool = False,
@@ -255,8 +281,9 @@ def route(  # noqa: PLR0913
             and `object_name`, and can have the others of the `messages` table. Your own columns
             pass through.
         topology: From `clwl_spark.topology` or `OpenLake.topology`.
-        hops: Follow each message for up to this many hops, and return the columns of `hops`. A
-            stream returns the first hop, with the disposition that is expected after it.
+        hops: Follow each message for up to this many hops, and return the columns of `hops`.
+        whole_paths: Make a stream return every hop, as a batch always does. Without it, a stream
+            returns the first hop and the worst expected disposition. It needs its own checkpoint.
         state: The state that an earlier batch returned, or a lake's `router_memory` table.
         return_state: Route the batch now, and also return the state after it.
         plan_ahead: Plan every put that the topology allows, instead of reading the batch now. A
@@ -279,6 +306,8 @@ def route(  # noqa: PLR0913
     """
     if hops:
         check_hops(hops)
+    elif whole_paths:
+        raise UsageError("whole_paths needs a hop limit, such as hops=4")
     messages = messages_frame(_require_topology(topology).spark, messages)
     given = UserFrame.of(messages, HOP_RESULTS if hops else OUTCOMES, scans=not plan_ahead)
     _check_same_engine(messages, topology)
@@ -300,9 +329,11 @@ def route(  # noqa: PLR0913
     if plan_for is not None:
         sample = UserFrame.of(messages_frame(topology.spark, plan_for))
         examples = router.example_requests(sample.messages)
-    ahead = Ahead(given.columns, [senders] if isinstance(senders, str) else [*senders], examples)
+    names = [senders] if isinstance(senders, str) else [*senders]
+    ahead = Ahead(given.columns, names, examples, is_live)
     if is_live:
-        rows = router.route_stream(given, hops, frame, ahead)
+        route_stream = router.walk_stream if whole_paths else router.route_stream
+        rows = route_stream(given, hops, frame, ahead)
     else:
         rows = router.route_batch(given, hops, frame, earlier, ahead if plan_ahead else None)
     topology._latest = router  # noqa: SLF001

@@ -35,6 +35,15 @@ class RouteRunOptions(Options):
         case_sensitive=False,
         is_setting=True,
     )
+    channel_handles: str | None = flag(
+        "--channel-handles kept|per_message",
+        "With --hops: how long a receiving channel keeps a queue open. kept: until it stops, so "
+        "DEFBIND(OPEN) sends all its messages to one instance. per_message: each message is "
+        "balanced. Default: as in the last run, or kept.",
+        kind=v.ChannelHandles,
+        case_sensitive=False,
+        is_setting=True,
+    )
     binding_ttl: str | None = flag(
         "--binding-ttl 24h",
         "Assume that an open handle or message group has ended after this long without a put, so "

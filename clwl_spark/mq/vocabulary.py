@@ -160,6 +160,13 @@ class NullOpenId(StrEnum):
     SHARED = "shared"
 
 
+class ChannelHandles(StrEnum):
+    """Whether a receiving channel keeps a queue open until it stops, or for one message."""
+
+    KEPT = "kept"
+    PER_MESSAGE = "per_message"
+
+
 class Via(StrEnum):
     """Put by a local application, or received over a cluster channel."""
 

@@ -240,6 +240,11 @@ class Transfer(NamedTuple):
         """Why these messages stay on the transmission queue; None if they do not."""
         return self.crossing.wait if self.crossing else None
 
+    @property
+    def next_hop(self) -> Put | None:
+        """The message's own next put, by a channel or a topic host; not a subscriber's copy."""
+        return None if self.subscription else self.to
+
 
 @dataclass(frozen=True, slots=True)
 class Step:
@@ -257,11 +262,13 @@ class Step:
     @property
     def next_puts(self) -> list[Put]:
         """The puts that channels and subscriptions make after this hop, even if now blocked."""
-        onward = [x.to for x in self.hop.branches if x.to]
-        return [
-            *onward,
-            *(x.to for x in self.transfers if x.to and (x.subscription or not x.branch)),
-        ]
+        return [*self.next_hops, *(x.to for x in self.transfers if x.to and x.subscription)]
+
+    @property
+    def next_hops(self) -> list[Put]:
+        """The puts that the hop's routes lead to, whether or not its messages get there."""
+        routed = (x.to for x in self.hop.branches)
+        return [*filter(None, dict.fromkeys((*routed, *(x.next_hop for x in self.transfers))))]
 
 
 def publication_arrivals(hop: Hop, snapshot_id: str) -> list[Arrival]:
@@ -419,7 +426,16 @@ def _topics_above(network: Network, arrival: Arrival) -> list[Row]:
     clusters = network.snapshot.clusters(arrival.qmgr)
     topics = network.snapshot.lookup(TOPICS, c.TOPICSTR, strings)
     seen = (x for x in topics if x[c.QMGR] == arrival.qmgr or x[c.CLUSTER] in clusters)
-    return sorted(seen, key=lambda x: (-len(x[c.TOPICSTR]), x[c.QMGR] != arrival.qmgr))
+    return sorted(
+        seen,
+        key=lambda x: (
+            -len(x[c.TOPICSTR]),
+            x[c.QMGR] != arrival.qmgr,
+            x[c.TOPIC],
+            x[c.CLUSTER] or "",
+            x[c.QMGR],
+        ),
+    )
 
 
 def _inherited_topic_value(topics: Sequence[Row], column: str) -> str | None:
@@ -433,8 +449,11 @@ def _forward_from_topic_host(network: Network, hop: Hop, arrival: Arrival) -> It
     The application's own put is local, so the copies are routed as if the host had received it.
     """
     topics, qmgr = _topics_above(network, arrival), arrival.qmgr
-    hosts = {x[c.QMGR] for x in topics if x[c.CLUSTER] and x[c.CLROUTE] == ClusterRoute.TOPICHOST}
-    is_kept = Reach.QMGR in (hop.place.scope, _inherited_topic_value(topics, c.PUB_SCOPE))
+    shared = [x for x in topics if x[c.CLUSTER] in network.snapshot.clusters(qmgr)]
+    nearest = (x for x in shared if x[c.TOPIC] == hop.plan[c.RESOLVED_OBJECT])
+    hosts = {x[c.QMGR] for x in nearest if x[c.CLROUTE] == ClusterRoute.TOPICHOST}
+    inherited = _inherited_topic_value([x for x in topics if x[c.TOPICSTR]], c.PUB_SCOPE)
+    is_kept = Reach.QMGR in (hop.place.scope, inherited)
     if arrival.is_local and hop.plan[c.KIND] == PlanKind.LOCAL and qmgr in hosts and not is_kept:
         received = (Via.CLUSTER.value, ObjectType.TOPIC.value)
         yield Transfer(

@@ -1,16 +1,17 @@
 """List the puts to plan before any message is known, for a stream or with `plan_ahead`.
 
 Each sender gets the names that it knows, and a placeholder for all others. `ClassMap` relies on
-that: a name without a plan is one that cannot matter on the sender. It can matter on a later hop,
-so a walk gets more names, and rejects the rest.
+that: a name without a plan is one that cannot matter on the sender. In a walk, the placeholder
+travels on until a queue manager resolves it, and only that one plans the names that it knows.
 
 Source: SEMANTICS 2.
 """
 
+import re
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
-from functools import partial
+from functools import cache, partial
 from itertools import islice, product
 from typing import Final
 
@@ -21,15 +22,23 @@ from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import SHARED, ObjectType, QueueType, Reach, Via
 from clwl_spark.paths.model import ANY_QUEUE
 from clwl_spark.paths.network import Network, entry_points, open_network
-from clwl_spark.planning.name_classes import OTHER_QMGR, OTHER_QUEUE, SYSTEM, NameClasses
+from clwl_spark.paths.queues import length_limits
+from clwl_spark.planning.name_classes import (
+    OTHER_QMGR,
+    OTHER_QUEUE,
+    QUEUE_PLACEHOLDER,
+    SYSTEM,
+    NameClasses,
+)
 from clwl_spark.routing.classes import OTHER_SENDER
 from clwl_spark.routing.hops import timeline_heads
+from clwl_spark.routing.leg_cases import Possibilities
 from clwl_spark.routing.starts import START_SCHEMA, possible_options
 from clwl_spark.routing.state import table_from_tuples
 from clwl_spark.snapshots.catalog import SnapshotRef, timeline_starts
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import check_qmgr
-from clwl_spark.tables import CLUSTER_CHANNELS, QUEUE_MANAGERS, QUEUES
+from clwl_spark.tables import AUTHORITIES, CLUSTER_CHANNELS, QUEUE_MANAGERS, QUEUES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.normalize.spellings import DESTINATION
 
@@ -38,7 +47,7 @@ MAX_STREAM_REQUESTS: Final = 1_000_000
 MAX_STARTS: Final = 500_000
 """The transition table for more first puts than this takes gigabytes in the driver."""
 FEW_STARTS: Final = 50_000
-"""Up to this many first puts, a walk is also planned for names that are used in the wrong place."""
+"""Up to this many first puts, a walk is also planned for unusual names and lengths."""
 
 
 def list_possible_requests(
@@ -80,8 +89,8 @@ def list_possible_starts(  # noqa: PLR0913
     *,
     limits: Sequence[int],
     examples: Collection[Request],
-) -> pa.Table:
-    """List the first puts of a walk, with all options that messages with `columns` can have.
+) -> tuple[pa.Table, Possibilities]:
+    """List the first puts of a walk, and what else messages with `columns` can differ in.
 
     Args:
         limits: the `length_limits`, if the messages have a length.
@@ -93,41 +102,63 @@ def list_possible_starts(  # noqa: PLR0913
     heads, positions = timeline_starts(refs), defaultdict(list)
     for at, head in enumerate(timeline_heads(refs).values()):
         positions[head].append(at)
-    options, longest = possible_options(columns), max(limits, default=-1) + 1
-    variants = len(options) * (len(limits) + 1) * len(refs) // len(heads)
-    known = {x.snapshot_id: _KnownNames(open_network(source, x.snapshot_id)) for x in heads}
+    known = [_KnownNames(open_network(source, x.snapshot_id)) for x in heads]
 
     def requests(given: Collection[str], *, anywhere: bool) -> Iterator[Request]:
-        first = _list_requests(source, heads, senders, classes, given, follows_replies=True)
-        for x in (x for x in first if x.qmgr != OTHER_SENDER):
+        first = _list_requests(source, heads, senders, classes, given, follows_replies=False)
+        for x in dict.fromkeys(x._replace(snapshot_id="") for x in first if x.qmgr != OTHER_SENDER):
             if x.object_type == ObjectType.TOPIC or x.object_name != ANY_QUEUE:
                 yield x
-            if classes and (x.object_name, x.object_qmgr) == (OTHER_QUEUE, ""):  # once per sender
-                names = known[x.snapshot_id].followed_from(
-                    x.qmgr, classes, given, anywhere=anywhere
-                )
-                yield from (x._replace(object_name=y, object_qmgr=z) for y, z in names)
+            is_once_per_sender = (x.object_name, x.object_qmgr) == (OTHER_QUEUE, "")
+            if classes and is_once_per_sender and c.OBJECT_QMGR in given:
+                names = {z for y in known for z in y.addressed(x.qmgr, classes, anywhere=anywhere)}
+                yield from (x._replace(object_name=y, object_qmgr=z) for y, z in sorted(names))
 
     # A JMS URI can name a topic or a queue manager without the DESTINATION columns.
     for given, anywhere, most in (
         ({*columns, *DESTINATION}, True, FEW_STARTS),
-        (columns, True, FEW_STARTS),
         (columns, False, MAX_STARTS),
     ):
         with suppress(UsageError):
-            found = [*islice(requests(given, anywhere=anywhere), most // variants + 1)]
-            if len(found) * variants <= most:
-                starts = [
-                    (*x, *y, 0, longest, None)
-                    for x in dict.fromkeys([*found, *examples])
-                    for y in product(positions[x.snapshot_id], options)
-                ]
-                return table_from_tuples(starts, START_SCHEMA)
-    raise UsageError(
-        f"the topology and the messages' columns allow more than {MAX_STARTS:,} different puts, "
-        "which is too many to plan ahead with hops. Pass the queue managers that send as "
-        "senders=[...], drop the optional columns that you do not use, or omit plan_ahead"
-    )
+            found = [*islice(requests(given, anywhere=anywhere), most // len(refs) + 1)]
+            if (count := len(found) * len(refs)) <= most:
+                break
+    else:
+        raise UsageError(
+            f"the topology allows more than {MAX_STARTS:,} different puts, which is too many to "
+            "plan ahead with hops. Pass the queue managers that send as senders=[...], or use "
+            "fewer snapshots with lake.topology(since=...)"
+        )
+    # Every snapshot gets the names of all, because a binding outlives the queue's definition.
+    puts = dict.fromkeys(x[1:] for x in (*found, *examples))
+    starts = [(y, *x, at, 0, 0, 0, None) for x in puts for y in positions for at in positions[y]]
+    lengths = [*limits[1:], *(x + 1 for x in limits[-1:])]
+    if count > FEW_STARTS:  # Nearly every object has the default MAXMSGL, or a higher one.
+        lengths = [x for x, y in zip(lengths, limits, strict=True) if y < length_limits([None])[0]]
+    options = tuple(possible_options(columns))
+    possible = Possibilities(options, limits, [None, *lengths], _names_told_apart(known, classes))
+    return table_from_tuples(starts, START_SCHEMA), possible
+
+
+def _names_told_apart(
+    known: Sequence["_KnownNames"], classes: NameClasses | None
+) -> Callable[[Request], Collection[str]]:
+    """Return the function `Possibilities.names_at`."""
+
+    @cache
+    def by_object_qmgr(qmgr: str) -> dict[str, set[str]]:
+        names = defaultdict(set)
+        for snapshot in known:
+            for name, object_qmgr in snapshot.opened_by(qmgr, classes, follows_replies=False):
+                names[object_qmgr].add(name)
+        return names
+
+    def names_at(put: Request) -> Collection[str]:
+        if put.object_type == ObjectType.TOPIC or not re.search(QUEUE_PLACEHOLDER, put.object_name):
+            return ()
+        return sorted(by_object_qmgr(put.qmgr)[put.object_qmgr] - {ANY_QUEUE, OTHER_QUEUE})
+
+    return names_at
 
 
 def _list_requests(
@@ -183,7 +214,7 @@ class _KnownNames:
         self._own: dict[str, set[str]] = defaultdict(set)
         self._shared: dict[str, set[str]] = defaultdict(set)
         self._aliases: dict[str, set[tuple[str, str]]] = defaultdict(set)
-        self._targets: dict[str, set[str]] = defaultdict(set)
+        self._addresses = {xmitq for _, xmitq in network.links}
         distinct = network.snapshot.distinct
         self._groups = [x for x in distinct(QUEUE_MANAGERS.name, (c.QMGR, c.QSGNAME)) if x[1]]
         for qmgr, cluster in distinct(CLUSTER_CHANNELS.name, (c.QMGR, c.CLUSTER)):
@@ -198,11 +229,9 @@ class _KnownNames:
             if qtype == QueueType.QREMOTE and not rname:
                 self._aliases[qmgr].add((name, to or ""))
                 self._cluster_qmgrs[cluster].add(name)
-                self._targets[name].add(to or qmgr)
-        for (_, xmitq), other_end in network.links.items():
-            self._targets[xmitq].add(other_end)
-        for qmgr, group in self._groups:
-            self._targets[group].add(qmgr)
+                self._addresses.add(name)
+        self._addresses.update(group for _, group in self._groups)
+        self._secured = {x for (x,) in distinct(AUTHORITIES.name, (c.QMGR,))}
 
     def opened_by(
         self, qmgr: str, classes: NameClasses | None, *, follows_replies: bool
@@ -225,25 +254,21 @@ class _KnownNames:
             remote |= {x for x, _ in self._aliases[qmgr]} | (own & classes.qmgrs)
             yield from product(classes.queue_names if follows_replies else (), remote)
 
-    def followed_from(
-        self, qmgr: str, classes: NameClasses, columns: Collection[str], *, anywhere: bool
+    def addressed(
+        self, qmgr: str, classes: NameClasses, *, anywhere: bool
     ) -> Iterator[tuple[str, str]]:
-        """Yield the (object name, object queue manager) that only a walk tells apart.
+        """Yield a sender's (object name, object queue manager) for puts to other queue managers.
 
-        These are the queues that each addressed queue manager knows, or with `anywhere` all queues.
+        `anywhere` adds those that it does not know, and the queues that have authority records.
         """
-        everyone = {"", OTHER_QMGR, *classes.qmgrs, *self._targets}
-        near = {y for x in self._clusters[qmgr] for y in self._cluster_qmgrs[x]} | self._own[qmgr]
-        for addressed in sorted(everyone if anywhere else everyone & near):
-            if addressed and c.OBJECT_QMGR not in columns:
-                continue
-            hosts = {*self._own} if anywhere else {addressed}
-            while more := {y for x in hosts for y in self._targets.get(x, ())} - hosts:
-                hosts |= more
-            names = {y for x in hosts for y in self._own[x] if not y.startswith(SYSTEM)}
-            if addressed in self._targets:
-                names.update(*(self._cluster_queues[y] for x in hosts for y in self._clusters[x]))
-            yield from product([*sorted(names), *classes.queue_names], [addressed])
+        everyone = {OTHER_QMGR, *classes.qmgrs, *self._addresses}
+        groups = {y for x, y in self._groups if x == qmgr}
+        near = {OTHER_QMGR, *self._own[qmgr], *(x for x, y in self._groups if y in groups)}
+        near.update(*(self._cluster_qmgrs[x] for x in self._clusters[qmgr]))
+        yield from product([OTHER_QUEUE], everyone if anywhere else everyone & near)
+        for host in self._secured & near if anywhere else ():
+            names = (x for x in self._own[host] if not x.startswith(SYSTEM))
+            yield from product([*names, *classes.queue_names], [host])
 
     def _with_aliases(self, qmgr: str, names: set[str]) -> set[str]:
         """Add the queue manager aliases that lead to one of the names."""

@@ -64,7 +64,7 @@ def _find_or_add(digests: Longs, slots: Ints, table: Ints, known: Longs, count: 
     for at in range(digests.shape[0]):
         high, low = digests[at, 0], digests[at, 1]
         cell = high & mask
-        while (found := table[cell]) and (known[found - 1, 0], known[found - 1, 1]) != (high, low):
+        while table[cell] and (known[table[cell] - 1, 0], known[table[cell] - 1, 1]) != (high, low):
             cell = (cell + 1) & mask
         if not table[cell]:
             known[count, 0], known[count, 1] = high, low

@@ -148,6 +148,8 @@ COUNTED_LENGTH: Final = "counted_length"
 
 START: Final = "start"
 """The key with each message's first node, in a batch that is walked."""
+TRAITS: Final = "traits"
+"""The key with `Walkers.traits`, if the walk was planned ahead."""
 ROW: Final = "row"
 AddKeys = Callable[[pa.Table], pa.Table]
 """Adds key columns to valid messages before they are packed."""
@@ -192,7 +194,7 @@ OPTIONAL_KEYS: Final = {
 _NOT_CARRIED: Final = frozenset(
     {c.QMGR, REJECT, *_KEY_COLUMNS, *REQUESTED.values(), *FOR_WALK.values()}
 )
-_ADDED_KEYS: Final = (CLASS_ID, *NAMES, START)
+_ADDED_KEYS: Final = (CLASS_ID, *NAMES, START, TRAITS)
 _DICTIONARIES: Final = (c.PLAN_ID, c.OPEN_ID, c.GROUP_ID, CLASS_ID, *NAMES)
 _UNCOMPRESSED: Final = pa.ipc.IpcWriteOptions()
 """Passed explicitly, because pyarrow otherwise reads environment variables on every call."""

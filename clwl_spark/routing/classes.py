@@ -24,7 +24,13 @@ from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.paths.model import ANY_QUEUE
 from clwl_spark.planning.facts import PLANNED_IN, PLANS, parse_facts
-from clwl_spark.planning.name_classes import OTHER_QMGR, QUEUE_PLACEHOLDER, SYSTEM, NameClasses
+from clwl_spark.planning.name_classes import (
+    OTHER_QMGR,
+    OTHER_QUEUE,
+    QUEUE_PLACEHOLDER,
+    SYSTEM,
+    NameClasses,
+)
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.blocks import CLASS_ID, NAMES, REQUESTED
@@ -162,7 +168,7 @@ class ClassMap:
         planned: the IDs of the plans that exist, ascending.
         is_ahead: they are those of `list_possible_requests`. A name that has no plan there cannot
             matter on the first hop.
-        has_hops: such a name can matter on a later hop, so no other plan may stand in for it.
+        has_hops: such a name can matter on a later hop, which the walk's `Cases` allow for.
     """
 
     classes: NameClasses | None
@@ -217,7 +223,10 @@ class ClassMap:
             names = (common.object_name, self.classes.topic_like(common.object_name))
             qmgr = common.object_qmgr if self.has_hops else ""
             options += (common._replace(object_name=x, object_qmgr=qmgr) for x in names)
-        elif self.is_ahead and not self.has_hops:
+        elif self.is_ahead and self.has_hops:
+            names = (self.classes.unknown_as(common.object_name), OTHER_QUEUE)
+            options += (common._replace(object_name=x) for x in names)
+        elif self.is_ahead:
             names = (ANY_QUEUE, self.classes.unknown_as(common.object_name))
             options += (common._replace(object_name=x) for x in names)
             if not common.object_qmgr.startswith(SYSTEM):
@@ -264,6 +273,17 @@ def with_real_names(rows: pa.Table, placeholders: pa.Table, names: pa.Table) -> 
     ids[at] = np.fromiter(map(spark_hash, as_tuples(requests.cast(REQUEST_SCHEMA))), np.int64)
     columns[CLASS_ID], columns[c.PLAN_ID] = pc.if_else(is_changed, rows[c.PLAN_ID], None), ids
     return pa.table(columns)
+
+
+def placeholders_of(legs: pa.Table, first: pa.Table) -> pa.Table:
+    """Return the NAMES that stand for a message's own on some legs, given their first legs.
+
+    In a walk that is planned ahead, a later hop can narrow the placeholder, such as to `AMQ.*`.
+    """
+    names = legs[c.OBJECT_NAME].combine_chunks()
+    is_class = pc.match_substring_regex(names.dictionary, QUEUE_PLACEHOLDER).take(names.indices)
+    is_own = pc.and_(is_class, pc.equal(legs[c.OBJECT_TYPE], ObjectType.QUEUE.value))
+    return pa.table([pc.if_else(is_own, names, first[c.OBJECT_NAME]), first[c.OBJECT_QMGR]], NAMES)
 
 
 def split_by_name(

@@ -12,7 +12,7 @@ from numpy.typing import NDArray
 from clwl_spark.mq.vocabulary import End
 from clwl_spark.routing.answers import ANSWER_SCHEMA
 from clwl_spark.routing.blocks import CLASS_ID, ROW, from_ipc
-from clwl_spark.routing.classes import split_by_name, with_real_names
+from clwl_spark.routing.classes import placeholders_of, split_by_name, with_real_names
 from clwl_spark.tables import HOP_RESULTS, HOPS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
@@ -81,7 +81,7 @@ class WalkedBlock:
             pairs = pairs[old]
         first, legs = self._legs.take(pairs // size), self._legs.take(pairs % size // 2)
         if names is not None:
-            legs = with_real_names(legs, first, names)
+            legs = with_real_names(legs, placeholders_of(legs, first), names)
             _, at, back = np.unique(_one_row_each(codes, self._row), True, True)
             first = with_real_names(first.take(at), first.take(at), names.take(at)).take(back)
         came_back, ends = pa.array(pairs % 2 == 1), legs[j.ENDS].cast(pa.string())

@@ -22,6 +22,7 @@ from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, open_network
 from clwl_spark.paths.put_plans import PutPlan, candidate_order
 from clwl_spark.paths.queues import length_limits
+from clwl_spark.planning.name_classes import OTHER_QMGR, OTHER_QUEUE
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.legs import (
@@ -73,6 +74,12 @@ _LIMITS_EXCEEDED: Final = "limits_exceeded"
 _LEG_KEY: Final = (*Leg._fields[:-1], _LIMITS_EXCEEDED)
 _OPEN_SNAPSHOTS: Final = 4
 _LEGS_AT_ONCE: Final = 50_000
+UNKNOWN_ROUTE: Final = (OTHER_QMGR, OTHER_QUEUE, "<channel>", "", False)
+"""Stands for a route in a stream's checkpoint that none of its snapshots has."""
+_UNKNOWN_ROUTE_TEXTS: Final = (
+    "an open handle or a group is bound to a route that this topology does not have",
+    "reopen the queue, or also pass the earlier topology as `after`",
+)
 
 OpenPaths = Callable[[str], Paths]
 
@@ -198,7 +205,10 @@ class HopReader:
         """Yield each distinct put and chosen route with how it ends or continues."""
         by_snapshot = defaultdict(list)
         for leg in legs:
-            by_snapshot[leg.snapshot_id].append(leg)
+            if (leg.dest_qmgr, leg.bound) == (UNKNOWN_ROUTE[0], True):
+                yield leg, unevaluated_result(leg, *_UNKNOWN_ROUTE_TEXTS)
+            else:
+                by_snapshot[leg.snapshot_id].append(leg)
         mode = {"is_last": self.is_last, "expects": self.expected is not None}
         for snapshot_id, group in by_snapshot.items():
             if self.expected is not None and snapshot_id not in self.expected:

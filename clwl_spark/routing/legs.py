@@ -13,6 +13,7 @@ from clwl_spark.mq.vocabulary import (
     Bind,
     DefBind,
     Disposition,
+    Edition,
     End,
     FailedStep,
     ObjectType,
@@ -116,17 +117,26 @@ def evaluate_legs(
     """
     steps = paths.steps_of([_leg_hop(paths.network, x, plans[x.plan_id]) for x in legs])
     transfers = (x for step in steps for x in step.transfers if not x.wait)
-    paths.explore(x.to for x in transfers if x.to and (is_last or expects or not _is_onward(x)))
+    # Where a topic host's own forwarding is not routed, its copies end with the publisher's hop.
+    forwards = not (is_last or expects) and paths.rule_set.semantics.edition > Edition.FIRST
+
+    def is_onward(x: Transfer) -> bool:
+        return bool(x.next_hop and not x.wait and (x.crossing or forwards))
+
+    paths.explore(x.to for x in transfers if x.to and (is_last or expects or not is_onward(x)))
     results = []
     for leg, step in zip(legs, steps, strict=True):
         (branch,) = step.hop.branches
-        onward = next(filter(_is_onward, step.transfers), None)
+        onward = next(filter(is_onward, step.transfers), None)
+        if forwards and step.next_hops:
+            branch = branch._replace(to=step.next_hops[0], end=None)
         endings, arrival = [], SETTLED
         if leg.arrival != SETTLED:
             endings = [*_leg_endings(paths, leg, step, None if expects else onward)]
-            if onward and onward.crossing:
+            if onward:
+                channel = onward.crossing.link.channel if onward.crossing else ""
                 has_copies = leg.arrival[:1] == _COPIED or any(x.subscription for x in endings)
-                arrival = (_COPIED if has_copies else _SENT) + onward.crossing.link.channel
+                arrival = (_COPIED if has_copies else _SENT) + channel
             if onward and is_last:
                 endings.append(LegEnding(_hop_limit_ending(paths, step, onward)))
         if leg.nonpersistent:
@@ -159,9 +169,9 @@ def _with_reader_states(
     ]
 
 
-def _is_onward(transfer: Transfer) -> bool:
-    """Return whether a message goes on to be routed at the next hop; subscriber copies do not."""
-    return bool(transfer.to and transfer.branch) and not (transfer.subscription or transfer.wait)
+def arrivals_over(channels: Sequence[str]) -> list[str]:
+    """List the values of `Leg.arrival` for a message that comes over one of some channels."""
+    return [x + y for y in channels for x in (_SENT, _COPIED)]
 
 
 def unevaluated_result(leg: Leg, why: str, remedy: str) -> LegResult:
@@ -300,7 +310,9 @@ def _transfer_endings(
     """Trace a message from one hop to its end, and return each delivery result with its share."""
     put = step.hop.place
     if ending := transfer.wait or transfer.ending:
-        if ending.disposition == Disposition.REFUSED and (leg.arrival or put.via == Via.CLUSTER):
+        is_own = leg.arrival and (put.object_type, put.object_qmgr) == (ObjectType.TOPIC, put.qmgr)
+        by_channel = (leg.arrival or put.via == Via.CLUSTER) and not is_own
+        if ending.disposition == Disposition.REFUSED and by_channel:
             fallback = channel_fallback(paths.network, put.qmgr, leg.arrival[1:], put.length)
             ending = fallback.applied_to(ending)
         return [(ending, 1.0)]

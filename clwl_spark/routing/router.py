@@ -5,7 +5,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from threading import Lock
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple, TypeVar, cast
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -38,6 +38,7 @@ from clwl_spark.routing.blocks import (
     BIND_CODES,
     CLASS_ID,
     FOR_WALK,
+    KIND,
     NAMES,
     NOT_PLANNED,
     OPTIONAL_KEYS,
@@ -70,15 +71,26 @@ from clwl_spark.routing.intake import (
     tie_breakers,
     valid_messages,
 )
+from clwl_spark.routing.leg_cases import Possibilities
 from clwl_spark.routing.legs import BINDING
 from clwl_spark.routing.message_exit import load_message_exit
 from clwl_spark.routing.options import RouteOptions
-from clwl_spark.routing.output import GROUP, REJECTED, group_results, result_blocks, results_schema
+from clwl_spark.routing.output import (
+    DATA,
+    GROUP,
+    KIND_HISTORY,
+    KIND_STATE,
+    REJECTED,
+    group_results,
+    result_blocks,
+    results_schema,
+)
 from clwl_spark.routing.plan_cache import CachedPlans, InMemoryPlans
 from clwl_spark.routing.starts import count_starts
 from clwl_spark.routing.state import SENDER_STATE
 from clwl_spark.routing.state_frames import StateFrame
 from clwl_spark.routing.transform import (
+    FIGURES,
     BucketOptions,
     Unpack,
     binding_rules,
@@ -105,6 +117,14 @@ _PARTITIONS: Final = "spark.sql.shuffle.partitions"
 _WAS_BOUND: Final = "was_bound"
 _STREAM_BUCKETS: Final = 64
 """A stream's state is keyed by bucket, so changing this would lose the state in checkpoints."""
+_WALK_STATE: Final = "version bigint, payload binary"
+"""A walk has one bucket. Its state has another type, so that Spark rejects the checkpoint of a
+stream with many buckets instead of silently losing their history."""
+_FIRST_HOPS_ONLY: Final = (
+    "this stream gives each message the worst disposition that is expected after its first hop, so "
+    "counts by host or disposition are wrong behind a gateway. Pass whole_paths=True, and use a "
+    "new checkpoint"
+)
 _MESSAGES_PER_TASK: Final = 100_000
 """Starting another task costs about as much as routing this many messages."""
 _MAX_WORKER_MIB: Final = 128
@@ -145,11 +165,13 @@ class Ahead(NamedTuple):
         columns: the contract's columns that they have.
         senders: plan only for these queue managers; empty = all.
         examples: further puts, which are planned in every snapshot.
+        is_stream: a checkpoint has their routing state.
     """
 
     columns: frozenset[str]
     senders: Collection[str]
     examples: Collection[Request]
+    is_stream: bool = False
 
     def examples_in(self, refs: Sequence[SnapshotRef]) -> list[Request]:
         selected = (x for x in self.examples if not self.senders or x.qmgr in self.senders)
@@ -262,8 +284,7 @@ class Router:
             self.snapshots.members.append(results.select(*MEMBER_SCHEMA.names))
         results = _explode_outcomes(results)
         if ahead and hops:
-            routed = F.when(F.col(c.ERROR).isNull(), F.col(j.DISPOSITION))
-            results = results.withColumn(j.DISPOSITION, routed.otherwise(_unrouted_disposition()))
+            results = _with_unrouted(results)
         return frame.result(results, HOP_RESULTS if hops else OUTCOMES)
 
     def _distinct_puts(self, frame: UserFrame, hops: int) -> DistinctPuts:
@@ -288,10 +309,12 @@ class Router:
         self, puts: DistinctPuts | Ahead, hops: int, bound: pa.Table | None, *, has_state: bool
     ) -> tuple[pa.Table, ClassMap | None, WalkPlan | None]:
         """Return the senders' facts, what finds each message's plan, and the walk if any."""
-        if isinstance(puts, Ahead):
-            heads = timeline_starts(self.refs)
-            puts = self._possible_starts(puts) if hops else self._possible_puts(puts, heads)
-        walk = self._plan_walk(puts, hops, bound) if hops else None
+        possible = None
+        if isinstance(puts, Ahead) and hops:
+            puts, possible = self._possible_starts(puts)
+        elif isinstance(puts, Ahead):
+            puts = self._possible_puts(puts, timeline_starts(self.refs))
+        walk = self._plan_walk(puts, hops, bound, possible) if hops else None
         facts = self.plans(2 if walk else 1).facts(
             walk.requests if walk else puts.requests,
             self.refs,
@@ -300,7 +323,7 @@ class Router:
         )
         return facts, walk.starts.class_map if walk else puts.class_map(), walk
 
-    def _name_classes(self) -> NameClasses | None:
+    def name_classes(self) -> NameClasses | None:
         if self.options.exit_function:  # An exit sees the name.
             return None
         names = [x.snapshot_id for x in timeline_starts(self.refs)]
@@ -309,17 +332,17 @@ class Router:
     def _possible_puts(
         self, ahead: Ahead, refs: Sequence[SnapshotRef], *, follows_replies: bool = False
     ) -> DistinctPuts:
-        source, classes = self.snapshots.source, self._name_classes()
+        source, classes = self.snapshots.source, self.name_classes()
         possible = list_possible_requests(
             source, refs, ahead.columns, ahead.senders, classes, follows_replies=follows_replies
         )
         rows = counted_requests([*possible, *ahead.examples_in(refs)])
         return DistinctPuts(rows, classes, is_ahead=True)
 
-    def _possible_starts(self, ahead: Ahead) -> DistinctPuts:
+    def _possible_starts(self, ahead: Ahead) -> tuple[DistinctPuts, Possibilities]:
         source, classes, heads = (
             self.snapshots.source,
-            self._name_classes(),
+            self.name_classes(),
             timeline_starts(self.refs),
         )
         limits = []
@@ -328,16 +351,17 @@ class Router:
                 [x.snapshot_id for x in heads]
             )
         examples = ahead.examples_in(heads)
-        rows = list_possible_starts(
+        rows, possible = list_possible_starts(
             source,
             self.refs,
             ahead.columns,
             ahead.senders,
             classes,
-            limits=limits,
+            limits=sorted({max(x, 0) for x in limits}),
             examples=examples,
         )
-        return DistinctPuts(rows, classes, is_ahead=True)
+        possible = replace(possible, hides_bindings=ahead.is_stream)
+        return DistinctPuts(rows, classes, is_ahead=True), possible
 
     def _block_columns(
         self, frame: UserFrame, earlier: DataFrame | None, *, has_hops: bool, has_classes: bool
@@ -353,7 +377,9 @@ class Router:
         )
         return rows.drop(*(OPTIONAL_KEYS.keys() - frame.columns))
 
-    def _plan_walk(self, puts: DistinctPuts, hops: int, bound: pa.Table) -> WalkPlan:
+    def _plan_walk(
+        self, puts: DistinctPuts, hops: int, bound: pa.Table, ahead: Possibilities | None
+    ) -> WalkPlan:
         """Plan all hops together, because each planning pass has a high fixed cost."""
         first, onward = self.plans(), self.plans(2)
         # Only in these does a first put differ from a later one (`RuleSet.is_onward`).
@@ -366,7 +392,36 @@ class Router:
             first.make(received, self.refs)
             onward.adopt(first.tables, received)
         with releasing():
-            return plan_walk(puts, onward, self.refs, self.paths_of(), hops, bound)
+            return plan_walk(puts, onward, self.refs, self.paths_of(), hops, bound, ahead=ahead)
+
+    def walk_stream(
+        self, frame: UserFrame, hops: int, state: StateFrame, ahead: Ahead
+    ) -> DataFrame:
+        """Return a stream of the hops that `route_batch` would return for each micro-batch."""
+        spark = frame.messages.sparkSession
+        self._check_stream(spark)
+        plan = partial(
+            Router._plan_batch, puts=ahead, hops=hops, bound=state.bound_routes(), has_state=True
+        )
+        facts, _, planned = self.privately(plan)
+        walk = cast("WalkPlan", planned)
+        self._store_endings(walk.endings)
+        options = replace(
+            self._bucket_options(self.refs, 1, facts),
+            operator=self.options.operator,
+            transitions=walk.transitions,
+            passed_qmgrs={x[c.QMGR]: x[FACTS] for x in facts.to_pylist()},
+            state_schema=_WALK_STATE,
+        )
+        rows = self._block_columns(frame, None, has_hops=True, has_classes=True)
+        rows, options = _for_walk(rows, options, frame.own)
+        states = _with_states(frame_from_arrow(spark, facts[:0]), state.sender_states())
+        blocks = route_blocks(rows, states, options, add_keys=walk.starts)
+        # All partitions build rows. The blocks that only count messages have no data, and so meet.
+        blocks = blocks.where(~F.col(KIND).isin(KIND_STATE, KIND_HISTORY)).drop(FIGURES)
+        unpack = _result_unpacker(frame.messages, frame.passed, walk.legs)
+        results = _explode_outcomes(blocks.repartition(DATA).mapInArrow(*unpack))
+        return frame.result(_with_unrouted(results), HOP_RESULTS)
 
     def route_stream(
         self, frame: UserFrame, hops: int, state: StateFrame, ahead: Ahead
@@ -379,15 +434,10 @@ class Router:
             hops: 0 for outcomes.
             state: to start from, for senders that the checkpoint does not know.
         """
-        if self.options.duplicates == Duplicates.REJECT:
-            raise UsageError(
-                "a stream cannot look up which messages were routed before. To use "
-                "duplicates='reject', route each micro-batch in foreachBatch with `state` and "
-                "`earlier`. Spark's dropDuplicatesWithinWatermark also removes duplicates, but it "
-                "silently drops every message that arrives later than the watermark"
-            )
         spark, refs = frame.messages.sparkSession, without_timelines(self.refs)
-        _warn_of_many_partitions(spark)
+        self._check_stream(spark)
+        if hops:
+            structlog.get_logger().warning("only first hops are routed", why=_FIRST_HOPS_ONLY)
         facts, class_map, legs = self.privately(
             partial(Router._plan_stream, ahead=ahead, hops=hops)
         )
@@ -418,6 +468,16 @@ class Router:
         class_map = ClassMap.of(puts.classes, requests, is_ahead=True)
         legs = self._expected_legs(ahead.columns, facts, class_map) if hops else None
         return facts, class_map, legs
+
+    def _check_stream(self, spark: SparkSession) -> None:
+        if self.options.duplicates == Duplicates.REJECT:
+            raise UsageError(
+                "a stream cannot look up which messages were routed before. To use "
+                "duplicates='reject', route each micro-batch in foreachBatch with `state` and "
+                "`earlier`. Spark's dropDuplicatesWithinWatermark also removes duplicates, but it "
+                "silently drops every message that arrives later than the watermark"
+            )
+        _warn_of_many_partitions(spark)
 
     def example_requests(self, examples: DataFrame) -> list[Request]:
         """List the distinct puts of some messages, whenever they were made."""
@@ -635,6 +695,11 @@ def _renamed(column: str, names: Mapping[str, str]) -> Column:
     return F.coalesce(
         *(F.when(F.col(column) == F.col(x), F.col(y)) for x, y in names.items()), column
     )
+
+
+def _with_unrouted(hops: DataFrame) -> DataFrame:
+    routed = F.when(F.col(c.ERROR).isNull(), F.col(j.DISPOSITION))
+    return hops.withColumn(j.DISPOSITION, routed.otherwise(_unrouted_disposition()))
 
 
 def _unrouted_disposition() -> Column:

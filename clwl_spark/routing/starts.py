@@ -4,7 +4,7 @@ A path depends on a message's length only through the MAXMSGL limits that it exc
 after the messages, so lengths are first summarized as a range for each power of two.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import product
 from typing import Any, Final
@@ -18,8 +18,8 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.resolution import REQUEST
-from clwl_spark.mq.algorithm.walk import NO_NODE
-from clwl_spark.routing.blocks import BIND_CODES, CLASS_ID, FOR_WALK, START
+from clwl_spark.mq.algorithm.walk import NO_NODE, OPTION_CODES, PAIR
+from clwl_spark.routing.blocks import BIND_CODES, CLASS_ID, FOR_WALK, START, TRAITS
 from clwl_spark.routing.classes import COUNT, REQUEST_SCHEMA, ClassMap
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.tables import columns as c
@@ -33,7 +33,6 @@ SHORTEST, LONGEST = "shortest", "longest"
 START_SCHEMA: Final = pa.schema(
     [*REQUEST_SCHEMA, *((x, pa.int64()) for x in (POSITION, OPTIONS, SHORTEST, LONGEST, COUNT))]
 )
-_OPTION_CODES: Final = 2 * NONPERSISTENT
 _MAGNITUDE: Final = "magnitude"
 
 
@@ -100,31 +99,53 @@ class StartMap:
         since: the microsecond from which each valid snapshot is in force.
         limits: the `length_limits`.
         starts: (starts, 5) plan ID, position, options, limits exceeded, and then the node.
+        names: if the walk was planned ahead, the numbers of queue names in its `Cases`. The starts
+            then have no options and exceed no limits.
+        planned_lengths: the number of classes of lengths that were planned ahead.
     """
 
     class_map: ClassMap | None
     since: NDArray[np.int64]
     limits: Sequence[int]
     starts: NDArray[np.int64]
+    names: Mapping[str, int] | None = None
+    planned_lengths: int = 0
 
     def __call__(self, messages: pa.Table) -> pa.Table:
         """Add START to valid messages. It is NO_NODE if the transition table lacks their put."""
         if self.class_map is not None:
             messages = self.class_map(messages)
+        options = _option_codes(messages)
+        exceeded = np.searchsorted(self.limits, _lengths(messages))
+        if self.names is not None:
+            traits = self._name_numbers(self.names, messages) * PAIR + exceeded * OPTION_CODES
+            plan = pc.if_else(exceeded < self.planned_lengths, messages[CLASS_ID], None)
+            messages = messages.drop_columns(CLASS_ID).append_column(CLASS_ID, plan)
+            messages = messages.append_column(TRAITS, pa.array(traits + options))
+            options[:] = exceeded[:] = 0
         own = self._codes(
             messages[CLASS_ID if self.class_map else c.PLAN_ID].fill_null(0).to_numpy(),
             _positions(self.since, messages[c.PUT_TIME]),
-            _option_codes(messages),
-            np.searchsorted(self.limits, _lengths(messages)),
+            options,
+            exceeded,
         )
         at = pd.Index(self._codes(*self.starts.T[:-1])).get_indexer(pd.Index(own))
         nodes = np.append(self.starts[:, -1], NO_NODE).astype(np.int32)
         return messages.append_column(START, pa.array(nodes[at]))
 
+    def _name_numbers(self, numbers: Mapping[str, int], messages: pa.Table) -> NDArray[np.int64]:
+        """Return the number of each message's queue name, or else that of its placeholder."""
+        if not (classes := self.class_map and self.class_map.classes):
+            return np.zeros(messages.num_rows, np.int64)
+        names = messages[c.OBJECT_NAME].combine_chunks().dictionary_encode()
+        distinct = names.dictionary.to_pylist()
+        found = [numbers.get(x) or numbers.get(classes.unknown_as(x), 0) for x in distinct]
+        return np.array(found, np.int64).take(np.asarray(names.indices))
+
     def _codes(self, plan_id: NDArray[np.int64], *others: NDArray[Any]) -> NDArray[np.int64]:
         """Combine the parts of starts into one number each; negative for an unknown plan."""
         codes = pd.Index(np.unique(self.starts[:, 0])).get_indexer(pd.Index(plan_id))
-        sizes = (len(self.since), _OPTION_CODES, len(self.limits) + 1)
+        sizes = (len(self.since), OPTION_CODES, len(self.limits) + 1)
         for part, size in zip(others, sizes, strict=True):
             codes = codes * size + part
         return codes

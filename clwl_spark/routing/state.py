@@ -288,6 +288,17 @@ class Forwarded(NamedTuple):
     own_newest: int | None = None
 
 
+class ChannelHandle(NamedTuple):
+    """A queue that the channel from `sender` has open. `last_turn` is of any of its messages."""
+
+    sender: str
+    channel: str
+    object_name: str
+    object_qmgr: str
+    last_turn: int
+    route: Route
+
+
 @dataclass
 class RoutingState:
     """The balancing history and the bindings of one queue manager.
@@ -310,6 +321,7 @@ class RoutingState:
     span: Span = field(default=Span(), compare=False)
     available: bytes | None = None
     forwarded: Forwarded = field(default=Forwarded(), compare=False)
+    channel_handles: tuple[ChannelHandle, ...] = ()
 
     @property
     def is_used(self) -> bool:
@@ -406,6 +418,8 @@ def serialize_state(state: RoutingState, chosen: pa.Table | None = None) -> byte
         meta["span"] = state.span
     if state.forwarded != Forwarded():
         meta["forwarded"] = state.forwarded
+    if state.channel_handles:
+        meta["channel_handles"] = state.channel_handles
     packed = {} if state.available is None else {_AVAILABLE: state.available}
     if len(state.brought) <= _MAX_LISTED_SNAPSHOTS:
         meta["brought"] = sorted(state.brought)
@@ -509,6 +523,9 @@ def _parse_unsealed(payload: bytes) -> RoutingState:
         span=Span(*meta.get("span", ())),
         available=history.schema.metadata.get(_AVAILABLE),
         forwarded=Forwarded(*meta.get("forwarded", ())),
+        channel_handles=tuple(
+            ChannelHandle._make((*x, tuple(route))) for *x, route in meta.get("channel_handles", ())
+        ),
     )
 
 

@@ -117,6 +117,7 @@ class BucketOptions:
         bypass: the number of tasks that build a batch's rows after a walk; 0 = its own task does.
         cargo: the columns that go to those tasks without passing the walk.
         saves_days: as in `BlockForm`.
+        state_schema: of a bucket's row in a stream's state store.
     """
 
     refs: Sequence[SnapshotRef]
@@ -132,6 +133,7 @@ class BucketOptions:
     bypass: int = 0
     cargo: Sequence[str] = ()
     saves_days: bool = True
+    state_schema: str = STATE_SCHEMA
 
 
 def binding_rules(options: RouteOptions, semantics: Semantics) -> BindingRules:
@@ -167,9 +169,7 @@ def route_blocks(
         return _route_batch(blocks, facts, options, unpack)
     blocks = pack_messages(messages, options, taken, add_keys)
     rows = blocks.join(F.broadcast(facts), c.QMGR, "left").select(BUCKET, *_Input._fields)
-    routed = _apply_with_state(
-        rows.groupBy(BUCKET), bucket_state_function(options, sent), options.operator
-    )
+    routed = _apply_with_state(rows.groupBy(BUCKET), bucket_state_function(options, sent), options)
     routed = routed.where(F.col(KIND).isNotNull())
     return routed if unpack is None else routed.mapInArrow(*unpack)
 
@@ -280,11 +280,13 @@ def _block_row(block: RoutedBlock) -> tuple[Any, ...]:
     return tuple(getattr(block, x) for x in _ROUTED.names)
 
 
-def _apply_with_state(grouped: GroupedData, function: StateFunction, operator: str) -> DataFrame:
+def _apply_with_state(
+    grouped: GroupedData, function: StateFunction, options: BucketOptions
+) -> DataFrame:
     """Run a function per group with `applyInPandasWithState` or `transformWithStateInPandas`."""
-    if operator == TRANSFORM:
+    if options.operator == TRANSFORM:
         return grouped.transformWithStateInPandas(
-            statefulProcessor=StateProcessor(function),
+            statefulProcessor=StateProcessor(function, options.state_schema),
             outputStructType=ROUTED_SCHEMA,
             outputMode="append",
             timeMode="none",
@@ -292,7 +294,7 @@ def _apply_with_state(grouped: GroupedData, function: StateFunction, operator: s
     return grouped.applyInPandasWithState(
         function,
         outputStructType=ROUTED_SCHEMA,
-        stateStructType=STATE_SCHEMA,
+        stateStructType=options.state_schema,
         outputMode="append",
         timeoutConf="NoTimeout",
     )
@@ -308,12 +310,12 @@ def state_settings(spark: SparkSession, operator: str) -> dict[str, str]:
 class StateProcessor(StatefulProcessor):
     """Adapts a function for `applyInPandasWithState` to `transformWithStateInPandas`."""
 
-    def __init__(self, function: StateFunction) -> None:
-        self._function = function
+    def __init__(self, function: StateFunction, schema: str = STATE_SCHEMA) -> None:
+        self._function, self._schema = function, schema
 
     def init(self, handle: StatefulProcessorHandle) -> None:
         """Open the Spark value state that holds the routing state of a group of senders."""
-        self._value = handle.getValueState(_STATE, STATE_SCHEMA)
+        self._value = handle.getValueState(_STATE, self._schema)
 
     def handleInputRows(  # noqa: N802  (Spark's name)
         self,

@@ -10,7 +10,8 @@ from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from itertools import groupby
+from functools import cache
+from itertools import groupby, pairwise
 from typing import Any, Final, NamedTuple
 
 import numpy as np
@@ -19,18 +20,34 @@ import pyarrow.compute as pc
 from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.choose import NOT_CHOSEN
-from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.mq.algorithm.walk import NO_NODE
-from clwl_spark.mq.vocabulary import End, ObjectType
+from clwl_spark.mq.algorithm.resolution import Request, binds_channel
+from clwl_spark.mq.algorithm.walk import NO_NODE, PAIR, Cases
+from clwl_spark.mq.vocabulary import End, ObjectType, PlanKind
 from clwl_spark.paths.network import with_later_hops
 from clwl_spark.planning.facts import FACTS, parse_facts
+from clwl_spark.planning.name_classes import OTHER_QUEUE, NameClasses
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.routing.answers import AnswerCodes, decode_dictionaries, dictionary_encode
-from clwl_spark.routing.bindings import EFFECTIVE_BINDING
 from clwl_spark.routing.blocks import BIND_CODES, NAMES
-from clwl_spark.routing.bucket_plans import BY_GROUP, BY_OPEN, BucketPlans, read_facts
+from clwl_spark.routing.bucket_plans import BY_GROUP, BY_OPEN, ROUTE_SCHEMA, BucketPlans, read_facts
+from clwl_spark.routing.channel_handles import (
+    ChannelUse,
+    HandleTable,
+    Instance,
+    Place,
+    idle_limit,
+    last_stops,
+)
 from clwl_spark.routing.classes import DistinctPuts, requests_in
-from clwl_spark.routing.hops import LEG_RESULT, HopReader, OpenPaths
+from clwl_spark.routing.hops import LEG_RESULT, UNKNOWN_ROUTE, HopReader, LegRow, OpenPaths
+from clwl_spark.routing.leg_cases import (
+    Case,
+    LegResults,
+    Possibilities,
+    binding_kind,
+    find_cases,
+    options_by_header,
+)
 from clwl_spark.routing.legs import SETTLED, Leg
 from clwl_spark.routing.plan_cache import InMemoryPlans
 from clwl_spark.routing.plan_maker import index_requests
@@ -56,15 +73,15 @@ from clwl_spark.routing.state import (
 )
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotRef
-from clwl_spark.tables import HOPS
+from clwl_spark.tables import HOPS, ROUTE_CANDIDATES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import ENDING_ID, ENDS, HOP
+from clwl_spark.tables.hops import ENDING_ID, ENDS, HOP, ORDINAL
 
 BOUND_ROUTES: Final = pa.schema([(c.QMGR, pa.string()), *map(BINDINGS.field, (*NAMES, *ROUTE))])
 """The distinct routes of stored bindings. A blank object name stands for the name of each put."""
 _BINDS: Final = {code: name for name, code in BIND_CODES.items()}
-_Place = tuple[str, str, str]
-"""A queue manager, and the two names that are opened on it."""
+_OTHER_CLUSTER: Final = (1, 2)
+"""The rules that eliminate what a queue manager cannot reach at all."""
 
 
 class Node(NamedTuple):
@@ -75,6 +92,8 @@ class Node(NamedTuple):
         options: as in `routing.starts`.
         length: a length that exceeds the same limits as the messages'; 0 if they exceed none.
         arrival: as in `Leg`.
+
+    In a walk that is planned ahead, `options` and `length` are 0: see `routing.leg_cases`.
     """
 
     hop: int
@@ -85,7 +104,7 @@ class Node(NamedTuple):
     arrival: str = ""
 
     @property
-    def place(self) -> _Place:
+    def place(self) -> Place:
         return self.request.qmgr, self.request.object_name, self.request.object_qmgr
 
 
@@ -111,6 +130,7 @@ class Transitions:
     takes_turn: NDArray[np.bool_]
     first_leg: NDArray[np.int32]
     first_bound: NDArray[np.int32]
+    has_handle: NDArray[np.bool_]
     to: NDArray[np.int32]
     rows: NDArray[np.int64]
     reason: NDArray[np.int32]
@@ -118,6 +138,8 @@ class Transitions:
     is_cut_off: NDArray[np.bool_]
     binding_nodes: Mapping[int, Sequence[int]]
     bound_routes: Mapping[int, Route]
+    cases: Cases
+    handles: HandleTable
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,13 +176,15 @@ def bound_routes(states: Iterable[tuple[str, bytes]]) -> pa.Table:
     return pa.concat_tables(tables).group_by(BOUND_ROUTES.names).aggregate([])
 
 
-def plan_walk(
+def plan_walk(  # noqa: PLR0913
     puts: DistinctPuts,
     plans: InMemoryPlans,
     refs: Sequence[SnapshotRef],
     paths_of: OpenPaths,
     hops: int,
     bound: pa.Table,
+    *,
+    ahead: Possibilities | None = None,
 ) -> WalkPlan:
     """Plan every hop that some messages can take.
 
@@ -169,16 +193,21 @@ def plan_walk(
         plans: receives the missing plans, under a rule set with `is_onward`.
         hops: the hop limit.
         bound: the `bound_routes` of the states that the walk starts from.
+        ahead: what the messages can be like, if they were not read.
     """
     reader = HopReader(plans.tables, paths_of)
-    limits: list[int] = []
+    limits = ahead.limits if ahead else []
     if pc.max(puts.rows[LONGEST]).as_py():
         snapshots = puts.rows[c.SNAPSHOT_ID].unique().to_pylist()
         limits = sorted({max(x, 0) for x in reader.length_limits(snapshots)})
-    table = _TableBuilder(plans, refs, reader, hops)
+    table = _TableBuilder(plans, refs, reader, hops, ahead)
+    planned = {*as_tuples(puts.rows.select([c.QMGR, *NAMES]))} if len(bound) else set()
     for qmgr, name, object_qmgr, *route in as_tuples(bound):
         own = Request("", qmgr, ObjectType.QUEUE.value, name, object_qmgr)
-        for x in (own, puts.classes.of(own) if puts.classes else own):
+        forms = {own, puts.classes.of(own) if puts.classes else own}
+        if ahead and puts.classes and name and (qmgr, name, object_qmgr) not in planned:
+            forms.add(own._replace(object_name=puts.classes.unknown_as(name)))
+        for x in forms:
             table.routes[qmgr, x.object_name, x.object_qmgr].add(tuple(route))
     starts = [
         (spark_hash(x.request), x.position, x.options, bisect_left(limits, x.length), table.add(x))
@@ -188,8 +217,10 @@ def plan_walk(
     since = np.array([x.valid_from for x in refs], np.int64)
     class_map = puts.class_map(has_hops=True)
     found = StartMap(class_map, since, limits, np.array(starts, np.int64).reshape(-1, 5))
+    if ahead:
+        found = replace(found, names=table.names, planned_lengths=len(ahead.lengths))
     requests = index_requests({x.request for x in table.nodes})
-    return WalkPlan(found, *table.result(), table.endings, requests)
+    return WalkPlan(found, *table.result(puts.classes), [*table.endings.values()], requests)
 
 
 def _first_nodes(rows: pa.Table, refs: Sequence[SnapshotRef], limits: Sequence[int]) -> list[Node]:
@@ -219,7 +250,18 @@ class _NewLeg(NamedTuple):
     plan: int
     copy: int
     number: int
-    bound_to: Route | None = None
+    route: Route | None
+    is_bound: bool = False
+
+
+class _DoneLeg(NamedTuple):
+    """A leg with its next node. A `case` is one of the leg with the index `base`."""
+
+    leg: _NewLeg
+    to: int
+    use: ChannelUse | None
+    base: int
+    case: Case | None
 
 
 class _TableBuilder:
@@ -227,21 +269,33 @@ class _TableBuilder:
 
     Attributes:
         routes: those that a binding can have at each place, from any snapshot or stored state.
+        names: the numbers of the queue names in `Cases`.
     """
 
     def __init__(
-        self, plans: InMemoryPlans, refs: Sequence[SnapshotRef], reader: HopReader, hops: int
+        self,
+        plans: InMemoryPlans,
+        refs: Sequence[SnapshotRef],
+        reader: HopReader,
+        hops: int,
+        ahead: Possibilities | None,
     ) -> None:
         self.nodes: list[Node] = []
-        self.routes: dict[_Place, set[Route]] = defaultdict(set)
-        self.endings: list[Row] = []
+        self.routes: dict[Place, set[Route]] = defaultdict(set)
+        self.endings: dict[tuple[int, int], Row] = {}
+        self.names = {OTHER_QUEUE: 0}
         self._plans, self._refs, self._reader, self._hops = plans, refs, reader, hops
+        self._ahead, self._semantics = ahead, plans.rule_set.semantics
+        self._results = {x: LegResults(reader, is_last=x) for x in (False, True)}
         self._numbers: dict[Node, int] = {}
         self._plan_ids: list[int] = []
         self._bound: dict[int, set[Route]] = {}
         """For each node where messages can be bound, the routes that have a leg."""
-        self._legs: list[_NewLeg] = []
-        self._to: list[int] = []
+        self._kept: dict[int, set[Route]] = {}
+        """For each node where a channel's handle binds them, the routes that it can keep."""
+        self._named: dict[int, dict[int, int]] = {}
+        """For each node that a leg leads to, the nodes that replace it, by number of name."""
+        self._legs: list[_DoneLeg] = []
         self._rows: list[pa.Table] = []
 
     def add(self, node: Node) -> int:
@@ -266,7 +320,8 @@ class _TableBuilder:
             for node, route in bound:
                 plan = plans.index[self._plan_ids[node]]
                 number = restored[self.nodes[node].request.qmgr][route]
-                legs.append(_NewLeg(node, plan, 0, planned[plans.sender[plan]] + number, route))
+                number += planned[plans.sender[plan]]
+                legs.append(_NewLeg(node, plan, 0, number, route, is_bound=True))
                 self._bound[node].add(route)
             legs.sort(key=self._is_last)
             for is_last, group in groupby(legs, self._is_last):
@@ -279,7 +334,8 @@ class _TableBuilder:
         for node, done in self._bound.items():
             qmgr, name, object_qmgr = place = self.nodes[node].place
             of_replies = {(x[0], name, *x[2:]) for x in self.routes[qmgr, "", object_qmgr]}
-            yield from ((node, x) for x in sorted((self.routes[place] | of_replies) - done))
+            possible = self._kept.get(node) or self.routes[place] | of_replies
+            yield from ((node, x) for x in sorted(possible - done))
 
     def _read_plans(
         self, nodes: Collection[int], restored: Mapping[str, Collection[Route]]
@@ -310,32 +366,53 @@ class _TableBuilder:
         in_force = plans.steps.at(heads, times)
         self._plan_ids += plans.plans[c.PLAN_ID].take(in_force).to_pylist()
         routes = [*as_tuples(plans.routes)]
+        resolved = [*as_tuples(plans.plans.select([c.KIND, c.BIND_DEFAULT]))]
+        first_route, first_choice = plans.first_route.tolist(), plans.first_choice.tolist()
+        want_candidates: dict[int, list[set[Route]]] = defaultdict(list)
         for number, node, plan in zip(new, nodes, in_force.tolist(), strict=True):
-            sender = plans.sender[plan]
-            bounds = plans.first_route[plans.first_choice[plan] : plans.first_choice[plan + 1] + 1]
-            own = (bounds - plans.first_planned_route[sender]).tolist()
-            for copy in range(len(own) - 1):
-                choices = range(own[copy], own[copy + 1]) or [NOT_CHOSEN]
-                yield from (_NewLeg(number, plan, copy, x) for x in choices)
-            if self._can_bind(node, plans, plan):
+            sender, local = plans.sender[plan], None
+            bounds = first_route[first_choice[plan] : first_choice[plan + 1] + 1]
+            first, own = int(plans.first_planned_route[sender]), routes[bounds[0] : bounds[-1]]
+            if plans.local_route[plan] != NOT_CHOSEN:
+                own.append(local := routes[plans.first_restored[sender] + plans.local_route[plan]])
+            for copy, (begin, end) in enumerate(pairwise(bounds)):
+                choices = [(x - first, routes[x]) for x in range(begin, end)]
+                yield from (
+                    _NewLeg(number, plan, copy, *x) for x in choices or [(NOT_CHOSEN, local)]
+                )
+            if plans.is_publication[plan] or node.arrival == SETTLED:
+                continue
+            is_kept = node.arrival and own and self._semantics.keeps_channel_handles
+            if is_kept and binds_channel(node.request, *resolved[plan]):
+                self._bound[number], self._kept[number] = set(), {*own}
+                want_candidates[self._plan_ids[number]].append(self._kept[number])
+            elif self._can_bind(node, int(plans.bind_default[plan])):
                 self._bound[number] = set()
-                self.routes[node.place].update(routes[bounds[0] : bounds[-1]])
-                if (local := plans.local_route[plan]) != NOT_CHOSEN:
-                    self.routes[node.place].add(routes[plans.first_restored[sender] + local])
+                self.routes[node.place].update(own)
+                if self._ahead and self._ahead.hides_bindings:
+                    self.routes[node.place].add(UNKNOWN_ROUTE)
+                    want_candidates[self._plan_ids[number]].append(self.routes[node.place])
+        self._add_candidates(want_candidates)
 
-    def _can_bind(self, node: Node, plans: BucketPlans, plan: int) -> bool:
-        if plans.is_publication[plan] or node.arrival == SETTLED:
-            return False
-        bind = node.options % HAS_OPEN
-        kind = EFFECTIVE_BINDING[bind] if bind else plans.bind_default[plan]
-        has_open = node.options & HAS_OPEN or self._plans.rule_set.semantics.shares_null_opens
-        return bool(has_open if kind == BY_OPEN else kind == BY_GROUP and node.options & IN_GROUP)
+    def _add_candidates(self, routes: Mapping[int, Sequence[set[Route]]]) -> None:
+        """Add to sets of routes all those that their plan may have chosen at another time."""
+        rows = self._plans.tables.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, [*routes])
+        names = [c.PLAN_ID, c.ELIMINATED_BY, *ROUTE_SCHEMA.names]
+        for plan_id, rule, *route in as_tuples(rows.select(names)):
+            for known in () if rule in _OTHER_CLUSTER else routes[plan_id]:
+                known.add(tuple(route))
+
+    def _can_bind(self, node: Node, bind_default: int) -> bool:
+        """Return whether an application's handle or a group can bind a node's messages."""
+        options = self._ahead.options if self._ahead else (node.options,)
+        shared = HAS_OPEN * self._semantics.shares_null_opens
+        return _can_bind(options, bind_default, shared, is_first=node.hop == 1)
 
     def _evaluate(self, plans: BucketPlans, new: Sequence[_NewLeg], *, is_last: bool) -> None:
         """Find out how some legs end, and add the nodes that they lead to."""
         nodes, coder = [self.nodes[x.node] for x in new], AnswerCodes(plans)
         plan, copy, number = np.array([x[1:4] for x in new], np.int64).T
-        is_bound = np.array([x.bound_to is not None for x in new])
+        is_bound = np.array([x.is_bound for x in new])
         answers = decode_dictionaries(coder.answers(coder.codes(plan, copy, number, is_bound)))
         columns: dict[str, Any] = {x: answers[x] for x in answers.column_names}
         columns[c.SNAPSHOT_ID] = [self._refs[x.position].snapshot_id for x in nodes]
@@ -343,63 +420,159 @@ class _TableBuilder:
         rows = plans.with_requests(pa.table(columns))
         routed = as_tuples(rows.select([c.SNAPSHOT_ID, c.PLAN_ID, c.QMGR, *Leg._fields[3:11]]))
         legs = [Leg._make((*x, *_leg_options(y))) for x, y in zip(routed, nodes, strict=True)]
-        results, endings = replace(self._reader, is_last=is_last).results(dict.fromkeys(legs))
-        for node, leg in zip(nodes, legs, strict=True):
-            _, to, arrival = results[leg]
-            if to is None or is_last:
-                self._to.append(NO_NODE)
-                continue
-            # The channel opens the queue, so its DEFBIND applies and there is no open_id.
-            options = node.options & (IN_GROUP | NONPERSISTENT)
-            request = to.request(node.request.snapshot_id)
-            following = Node(node.hop + 1, node.position, request, options, node.length, arrival)
-            self._to.append(self.add(following))
-        cells = table_from_tuples([results[x].cells for x in legs], LEG_RESULT)
+        results = self._results[is_last]
+        cases = self._cases(plans, new, legs, results)
+        results.add(y.leg for x in cases for y in x)
+        # Only a few snapshots stay open at a time.
+        order = sorted(range(len(new)), key=lambda x: nodes[x].position)
+        for at in order:
+            base = len(self._legs)
+            for case in cases[at]:
+                result = results.rows[case.leg]
+                to, use = (NO_NODE, None) if is_last else self._next(nodes[at], case.leg, result)
+                is_base = len(self._legs) == base
+                self._legs.append(_DoneLeg(new[at], to, use, base, None if is_base else case))
+                self.endings |= {(x[ENDING_ID], x[ORDINAL]): x for x in results.endings(case.leg)}
+        ends = [results.rows[y.leg].cells for x in order for y in cases[x]]
+        rows, cells = (
+            rows.take([x for x in order for _ in cases[x]]),
+            table_from_tuples(ends, LEG_RESULT),
+        )
         self._rows.append(
             pa.table(rows.columns + cells.columns, rows.schema.names + LEG_RESULT.names)
         )
-        self._legs += new
-        self.endings += endings
 
-    def result(self) -> tuple[Transitions, pa.Table]:
-        """Return the finished table, and the legs' rows in its order."""
-        nodes, places = self.nodes, dict[_Place, int]()
-        node = np.array([x.node for x in self._legs], np.int64)
-        order = np.argsort(node, kind="stable")
-        legs, to = [self._legs[x] for x in order], np.array(self._to, np.int32)[order]
-        first_leg = np.searchsorted(node[order], np.arange(len(nodes) + 1)).astype(np.int32)
-        bound = np.array([len(self._bound.get(x, ())) for x in range(len(nodes))], np.int32)
-        rows, binding = np.ones(len(nodes), np.int64), defaultdict[int, set[int]](set)
-        for leg, after in sorted(
-            zip(legs, to.tolist(), strict=True), key=lambda x: -nodes[x[0].node].hop
-        ):
-            rows[leg.node] = max(
-                rows[leg.node], 1 + (leg.copy if after == NO_NODE else rows[after])
+    def _cases(
+        self, plans: BucketPlans, new: Sequence[_NewLeg], legs: Sequence[Leg], results: LegResults
+    ) -> list[list[Case]]:
+        """Return the forms of each leg. The first is for the messages that no other one fits."""
+        if self._ahead is None:
+            return [[Case(0, 0, x)] for x in legs]
+        headers, kinds = [], plans.plans[c.KIND].to_pylist()
+        for x, leg in zip(new, legs, strict=True):
+            can_differ = leg.channel and not leg.bound and kinds[x.plan] == PlanKind.QUEUE
+            default = int(plans.bind_default[x.plan]) if can_differ else None
+            headers.append(
+                options_by_header(self._ahead.options, default, is_first=not leg.arrival)
             )
-            if self._bound.get(after) or after in binding:
-                binding[leg.node] |= {x for x in (after, *binding[after]) if self._bound.get(x)}
+        return find_cases(legs, headers, self._ahead.lengths, results)
+
+    def _next(self, node: Node, leg: Leg, result: LegRow) -> tuple[int, ChannelUse | None]:
+        """Add the node that a leg leads to. Return it, and the channel on the way."""
+        _, put, arrival = result
+        if put is None:
+            return NO_NODE, None
+        # The channel opens the queue, so its DEFBIND applies and there is no open_id.
+        options = node.options & (IN_GROUP | NONPERSISTENT)
+        request = put.request(node.request.snapshot_id)
+        following = Node(node.hop + 1, node.position, request, options, node.length, arrival)
+        if (to := self.add(following)) not in self._named:
+            self._named[to] = {
+                self.names.setdefault(x, len(self.names)): self.add(
+                    following._replace(request=request._replace(object_name=x))
+                )
+                for x in (self._ahead.names_at(request) if self._ahead else ())
+            }
+        if arrival == SETTLED or not self._semantics.keeps_channel_handles:
+            return to, None
+        # A cluster-sender channel has the attributes of the CLUSRCVR.
+        channel, owner = arrival[1:], put.qmgr if leg.channel else leg.at_qmgr
+        idle = idle_limit(self._reader.paths_of(request.snapshot_id).network, owner, channel)
+        return to, ChannelUse(Instance(leg.at_qmgr, channel, put.qmgr), node.position, idle)
+
+    def result(self, classes: NameClasses | None) -> tuple[Transitions, pa.Table]:
+        """Return the finished table, and the legs' rows in its order, which has the cases last."""
+        nodes = self.nodes
+        places = {x: at for at, x in enumerate(dict.fromkeys(x.place for x in nodes))}
+        group = np.array([x.leg.node + len(nodes) * bool(x.case) for x in self._legs], np.int64)
+        order = np.argsort(group, kind="stable")
+        legs = [self._legs[x] for x in order]
+        first_leg = np.searchsorted(group[order], np.arange(len(nodes) + 1)).astype(np.int32)
+        bound = np.array([len(self._bound.get(x, ())) for x in range(len(nodes))], np.int32)
+        rows, binding = self._look_ahead()
         table = pa.concat_tables(self._rows or [HOPS.arrow(HOPS.names).empty_table()]).take(order)
         transitions = Transitions(
             qmgrs=sorted({x.request.qmgr for x in nodes}),
             plan_id=np.array(self._plan_ids, np.int64),
             snapshot=np.array([x.position for x in nodes], np.int32),
-            place=np.array([places.setdefault(x.place, len(places)) for x in nodes], np.int32),
+            place=np.array([places[x.place] for x in nodes], np.int32),
             takes_turn=np.array([x.arrival != SETTLED for x in nodes], np.bool_),
             first_leg=first_leg,
             first_bound=first_leg[1:] - bound,
-            to=to,
-            rows=rows,
+            has_handle=np.isin(np.arange(len(nodes)), [*self._kept]),
+            to=np.array([x.to for x in legs], np.int32),
+            rows=np.array(rows, np.int64),
             reason=table[c.REASON].to_numpy(),
             ending=table[ENDING_ID].fill_null(0).to_numpy(),
             is_cut_off=table[ENDS].to_numpy() == End.MORE_HOPS.value,
             binding_nodes={x: sorted(y) for x, y in binding.items() if nodes[x].hop == 1},
             bound_routes={
-                at: (x[0], "" if x[1] == nodes[leg.node].request.object_name else x[1], *x[2:])
-                for at, leg in enumerate(legs)
-                if (x := leg.bound_to)
+                at: _without_own_name(leg.route, nodes[leg.node])
+                for at, (leg, *_, case) in enumerate(legs)
+                if leg.is_bound and leg.route and not case and leg.node not in self._kept
             },
+            cases=self._case_table(legs, np.argsort(order), classes),
+            handles=self._handle_table(legs, places),
         )
         return transitions, dictionary_encode(table)
+
+    def _targets(self, to: int) -> list[int]:
+        return [] if to == NO_NODE else [to, *self._named[to].values()]
+
+    def _look_ahead(self) -> tuple[list[int], dict[int, set[int]]]:
+        """Return each node's most rows, and the later nodes where a key can bind its messages."""
+        rows, binding = [1] * len(self.nodes), defaultdict[int, set[int]](set)
+
+        @cache
+        def behind(to: int) -> tuple[int, set[int]]:
+            targets = self._targets(to)
+            own = {x for x in targets if self._bound.get(x) and x not in self._kept}
+            most = max((rows[x] for x in targets), default=0)
+            return most, own.union(*(binding.get(x, ()) for x in targets))
+
+        for leg, to, *_ in sorted(self._legs, key=lambda x: -self.nodes[x.leg.node].hop):
+            most, later = behind(to)
+            rows[leg.node] = max(rows[leg.node], 1 + leg.copy + most)
+            if later:
+                binding[leg.node] |= later
+        return rows, binding
+
+    def _case_table(
+        self, legs: Sequence[_DoneLeg], position: NDArray[np.int64], classes: NameClasses | None
+    ) -> Cases:
+        """Build the kernel's cases. `position` has the new index of each of the unsorted legs."""
+        cells = [(position[x.base], *x.case[:2], at) for at, x in enumerate(legs) if x.case]
+        cases = np.array(cells, np.int64).reshape(-1, 4)
+        named = sorted((x * PAIR + y, z) for x, own in self._named.items() for y, z in own.items())
+        placeholders = map(classes.unknown_as, self.names) if classes else self.names
+        return Cases(
+            np.searchsorted(cases[:, 0], np.arange(len(legs) + 1)),
+            cases[:, 1:].copy(),
+            np.array([x for x, _ in named], np.int64),
+            np.array([x for _, x in named], np.int32),
+            np.array([self.names.get(x, 0) for x in placeholders], np.int64),
+        )
+
+    def _handle_table(self, legs: Sequence[_DoneLeg], places: Mapping[Place, int]) -> HandleTable:
+        kept = {x: [y for y in self._targets(x) if y in self._kept] for x in self._named}
+        handles = {(x.use.instance, self.nodes[y].place) for x in legs if x.use for y in kept[x.to]}
+        uses = [x.use for x in legs]
+        routes = [x.leg.route if x.leg.node in self._kept else None for x in legs]
+        stops = last_stops(self._plans.tables, self._refs, {*filter(None, uses)})
+        return HandleTable.of(uses, routes, stops, handles, places)
+
+
+@cache
+def _can_bind(options: tuple[int, ...], bind_default: int, implied: int, *, is_first: bool) -> bool:
+    """Return whether a message with one of the options, and the `implied` flags, has a key."""
+    needed = {BY_OPEN: HAS_OPEN, BY_GROUP: IN_GROUP}
+    own = ((x if is_first else x & IN_GROUP) | implied for x in options)
+    return any(x & needed.get(binding_kind(x, bind_default), 0) for x in own)
+
+
+def _without_own_name(route: Route, node: Node) -> Route:
+    is_own = route[1] == node.request.object_name and route != UNKNOWN_ROUTE
+    return (route[0], "", *route[2:]) if is_own else route
 
 
 def _leg_options(node: Node) -> tuple[str, bool, bool, str, int | None]:

@@ -24,12 +24,14 @@ from numpy.typing import NDArray
 from clwl_spark.errors import ExitFunctionError, LakeStateError
 from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices
 from clwl_spark.mq.algorithm.walk import (
+    ANY_CHANNEL,
     ANY_OBJECT,
     FIRST_ARRIVAL,
     FIRST_CHOICE,
     NEWEST_PUT,
     NO_LEG,
     NO_NODE,
+    Handles,
     Histories,
     Legs,
     Nodes,
@@ -38,14 +40,24 @@ from clwl_spark.mq.algorithm.walk import (
     walk,
 )
 from clwl_spark.mq.vocabulary import Via
-from clwl_spark.routing.blocks import NAMES, OPTIONAL_KEYS, ROW, START, argsort_by_group, to_ipc
+from clwl_spark.routing.blocks import (
+    NAMES,
+    OPTIONAL_KEYS,
+    ROW,
+    START,
+    TRAITS,
+    argsort_by_group,
+    to_ipc,
+)
 from clwl_spark.routing.bucket import BucketBatch, by_sender, saved_blocks
+from clwl_spark.routing.channel_handles import OpenHandles
 from clwl_spark.routing.hop_rows import CODE, KIND_WALKED
+from clwl_spark.routing.hops import UNKNOWN_ROUTE
 from clwl_spark.routing.message_exit import ExitInput, MessageExit, at_later_hops
 from clwl_spark.routing.output import RoutedBlock, count_by_reason
 from clwl_spark.routing.scratch import Extent, TableFile
 from clwl_spark.routing.sender import EXIT_CHUNK_MESSAGES, NOT_DETERMINISTIC, ChoiceRows
-from clwl_spark.routing.state import Route, Span, as_tuples, serialize_state
+from clwl_spark.routing.state import Route, RoutingState, Span, as_tuples, serialize_state
 from clwl_spark.routing.transitions import Transitions
 from clwl_spark.routing.turns import TURN, TurnOrder
 from clwl_spark.routing.window import Payloads, Slice, Spool, Window, sort_window
@@ -80,7 +92,9 @@ class Walker(BucketBatch):
             table.takes_turn,
             table.first_leg,
             table.first_bound,
+            table.has_handle,
         )
+        self._handles = OpenHandles(table.handles, self._states)
         self._legs = self._number_bound_routes()
         self._first_channel = np.cumsum([0, *(len(x.history.balance) for x in self._senders)])
         self._choices = self._all_choices()
@@ -100,9 +114,11 @@ class Walker(BucketBatch):
 
         of_leg = np.zeros((len(self._table.to), 2), np.int32)
         for leg, route in self._table.bound_routes.items():
-            of_leg[leg] = numbers(route)
-        of_route = [*map(numbers, as_tuples(self._plans.routes))] if channels else []
-        return Legs(self._table.to, of_leg, np.array(of_route, np.int32).reshape(-1, 2))
+            of_leg[leg] = ANY_CHANNEL if route == UNKNOWN_ROUTE else numbers(route)
+        table = self._table
+        routes = [*map(numbers, as_tuples(self._plans.routes))] if table.bound_routes else []
+        of_route = np.array(routes, np.int32).reshape(-1, 2)
+        return Legs(table.to, of_leg, of_route, table.cases, table.handles.crossings)
 
     def _all_choices(self) -> Choices:
         """Return the plans of all queue managers, with routes and channels numbered throughout."""
@@ -148,6 +164,7 @@ class Walker(BucketBatch):
             nodes.plan
         ]
         is_recorded[self._table.to[self._table.to != NO_NODE]] = False
+        is_recorded[self._table.cases.named_node] = False
         return is_recorded
 
     def _sort(
@@ -178,6 +195,8 @@ class Walker(BucketBatch):
         window = window.taken(in_turn)
         columns = {TURN: turn[in_turn], **{x: getattr(window, x) for x in _WINDOW}}
         columns[START] = node[window.key]
+        if TRAITS in keys.column_names:
+            columns[TRAITS] = keys[TRAITS].take(window.key)
         for name in (*OPTIONAL_KEYS, *NAMES) if self._table.bound_routes else ():
             if name in keys.column_names:
                 kind = getattr(keys[name].type, "value_type", keys[name].type)
@@ -222,7 +241,10 @@ class Walker(BucketBatch):
         first_key, key_node, key = self._binding_keys(rows, node)
         hashes = np.array(rows[_ID_HASH] if len(self._recorded) else [], np.int64)
         times = (window.put_time.copy(), rows[TURN].to_numpy().copy())
-        messages = Walkers(node, *times, first, hashes, self._recorded, first_key, key_node, key)
+        traits = np.array(rows[TRAITS] if TRAITS in rows.column_names else [], np.int64)
+        messages = Walkers(
+            node, *times, first, hashes, self._recorded, first_key, key_node, key, traits
+        )
         qmgr = self._nodes.qmgr[key_node]
         with self._bindings.lend_to_kernel(key[np.argsort(qmgr, kind="stable")]) as (route, time):
             owner = np.zeros(len(route), np.int32)
@@ -238,7 +260,12 @@ class Walker(BucketBatch):
             own.balance[:] = after.balance[self._first_channel[at] : self._first_channel[at + 1]]
             own.pending[:] = after.pending[at]
             state.forwarded = state.forwarded._replace(arrivals=int(after.arrivals[at]))
+        self._handles.arrays = after.handles
         return steps, after.turns
+
+    def _update_state(self, at: int, state: RoutingState) -> None:
+        super()._update_state(at, state)
+        state.channel_handles = self._handles.of(self._plans.qmgrs[at], self._senders[at].reached)
 
     def _binding_keys(
         self, rows: pa.Table, node: NDArray[np.int32]
@@ -314,6 +341,7 @@ class Walker(BucketBatch):
             self._first_channel,
             np.array([x.forwarded.arrivals for x in self._states.values()], np.int64),
             turns,
+            Handles._make(x.copy() for x in self._handles.arrays),
         )
 
     def _ask_exit(

@@ -12,7 +12,7 @@ import pyarrow as pa
 
 from clwl_spark.errors import InputError, LakeStateError
 from clwl_spark.mq.algorithm.rules import NEWEST, Semantics
-from clwl_spark.mq.vocabulary import Algorithm, Edition, NullOpenId, SnapshotStatus
+from clwl_spark.mq.vocabulary import Algorithm, ChannelHandles, Edition, NullOpenId, SnapshotStatus
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import CHANNEL_STATUS, RUNS, SNAPSHOT_REPLACEMENTS, SNAPSHOTS
 from clwl_spark.tables import columns as c
@@ -338,6 +338,7 @@ def run_semantics(row: Mapping[str, Any]) -> Semantics:
             Edition(row.get("edition") or Edition.FIRST),
             NullOpenId(row.get("null_open_id") or NullOpenId.OWN),
             tuple(row.get(DYNAMIC_PREFIXES) or NEWEST.dynamic_prefixes),
+            ChannelHandles(row.get("channel_handles") or NEWEST.channel_handles),
         )
     except ValueError as error:
         raise LakeStateError(

@@ -187,6 +187,11 @@ RUNS: Final = Table(
             HOP_LIMIT, "int", "Value of --hops; null = none, or an earlier release", optional=True
         ),
         Column(CUT_OFF_PATHS, "bigint", "Paths that continue beyond hop_limit", optional=True),
+        text(
+            "channel_handles",
+            "The run's channel_handles setting; null = an earlier release",
+            optional=True,
+        ),
     ),
 )
 ROUTER_MEMORY: Final = Table(

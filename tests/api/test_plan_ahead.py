@@ -42,10 +42,9 @@ def test_random_estates_give_the_rows_of_an_ordinary_batch(spark, tmp_path, hops
     world = World.made(spark, tmp_path, cases, "v9", 2)
     everything = [y for x in world.batches() for y in world.batch(x)]
     rows = [*with_many_names(everything, random.Random(SEED))]
-    if hops:  # Each snapshot and each option multiplies the planning.
+    if hops:  # Each snapshot multiplies the planning.
         rows = [x | {"put_time": LATE + timedelta(seconds=at)} for at, x in enumerate(rows)]
-    unused = ("bind", "group_id", "msg_length", "persistent", "via", "scope") if hops else ()
-    messages = frame(spark, "messages", rows).drop(*unused)
+    messages = frame(spark, "messages", rows)
     topology = cw.lake(world.lake.root, spark=spark).topology(since=LATE if hops else None)
     found = inline(cw.route(messages, topology, hops=hops, plan_ahead=True))
     if hops:
@@ -76,14 +75,15 @@ def test_hops_follow_every_option_and_name(spark, topology):
         assert_same_rows(found, expected)
 
 
-def test_a_large_estate_does_not_guess_how_a_misaddressed_put_ends(spark, topology, monkeypatch):
+def test_a_large_estate_does_not_guess_how_an_unplanned_put_ends(spark, topology, monkeypatch):
     monkeypatch.setattr(ahead, "FEW_STARTS", 0)
     rows = [("APP", "REPLY", "TWO"), ("APP", "REPLY", "ONE"), ("NOBODY", "WORK", "")]
     messages = messages_of(spark, rows)
     hops = cw.route(messages, topology, hops=3, plan_ahead=True).where("disposition IS NOT NULL")
     assert [(x.disposition, x.error) for x in hops.orderBy("put_seq").collect()] == [
         ("delivered", None),
-        *[("unknown", "NOT_PLANNED")] * 2,
+        ("blocking", None),
+        ("unknown", "NOT_PLANNED"),
     ]
     found = cw.route(messages, topology, hops=3, plan_ahead=True, plan_for=messages)
     assert_same_rows(found, cw.route(messages, topology, hops=3))

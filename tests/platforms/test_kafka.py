@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+from collections import Counter
 from pathlib import Path
 
 import pyspark
@@ -16,6 +17,12 @@ from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.jars import RESOLVER
 
 ROOT = Path(__file__).parents[2]
+SCRIPTS = {
+    "QM1": "DEFINE QLOCAL(REPLIES)",
+    "QM2": "",
+    "GATE": "ALTER QMGR REPOS(C)\nDEFINE QALIAS(ORDERS) TARGET(WORK) CLUSTER(C) DEFBIND(NOTFIXED)",
+    **dict.fromkeys("ABCD", "DEFINE QLOCAL(WORK) CLUSTER(C)"),
+}
 
 pytestmark = pytest.mark.usefixtures("_without_java")
 
@@ -26,6 +33,12 @@ def test_puts_of_a_topic_come_once_each_in_put_order(tmp_path):
     (tmp_path / "from_kafka.py").write_text(program, encoding="utf-8")
     for form in ("json", "avro"):
         assert main(["init", "--lake", str(tmp_path / form), "--quiet"]) == 0
+    (exports := tmp_path / "exports").mkdir()
+    for name, text in SCRIPTS.items():
+        channel = f"DEFINE CHANNEL(TO.{name}) CHLTYPE(CLUSRCVR) CLUSTER(C) CONNAME('{name}')"
+        (exports / f"{name}.mqsc").write_text(f"{channel}\n{text}\n")
+    snapshot = ["--snapshot", "S", "--valid-from", "2026-01-01T00:00:00Z"]
+    assert main(["ingest", str(exports), *snapshot, "--lake", str(tmp_path / "avro")]) == 0
     # Spark's own look into ~/.m2 first, and fail where Maven has left a POM without its JAR.
     (tmp_path / "ivysettings.xml").write_text(RESOLVER)
     home = Path(pyspark.__file__).parent
@@ -66,3 +79,11 @@ def test_puts_of_a_topic_come_once_each_in_put_order(tmp_path):
             assert len({x["put_seq"] for x in own}) == 40
             assert [x["put_time"] for x in own] == sorted(x["put_time"] for x in own)
         assert {x["bind"] for x in good} == {"NOT_FIXED", None}
+        assert sum(x["object_qmgr"] == "QM1" for x in good) == 20
+    hops = DeltaTable(str(tmp_path / "hops")).to_pyarrow_dataset().to_table().to_pylist()
+    # Each run forwards 30 orders, so a history that was lost in between would give 16, 16, 14, 14.
+    ends = {("delivered", x): 15 for x in "ABCD"} | {
+        ("delivered", "QM1"): 20,
+        ("rejected", None): 2,
+    }
+    assert Counter((x["disposition"], x["final_qmgr"]) for x in hops if x["disposition"]) == ends

@@ -36,6 +36,7 @@ def chain_of_clusters(rng):
         yield remote(name, "HOME", "", "FARM", cluster="TOWN")
     for name, bind in zip(GATES, ("GROUP", "NOTFIXED"), strict=True):
         yield alias(name, "ORDER", "FLOUR", cluster="TOWN", defbind=bind)
+        yield alias(name, "SACK", "BRAN", cluster="TOWN", defbind="OPEN")
         yield remote(name, "FARM", "", "HOME", cluster="GRAIN")
         yield remote(name, "TILL", "", "TILL", cluster="GRAIN")  # Replies can bounce.
         yield topic(name, "NEWS", "news", "GRAIN", clroute="TOPICHOST")
@@ -55,7 +56,8 @@ def gateway_case(rng, size=150):
         *product(RELAYS, ["ORDER"], [""]),
         *product(GATES, ["BRAN", "ORDER"], [""]),
         *product(MILLS, ["REPLY{}"], ["FARM", "TILL"]),
-        ("MILL1", "news/{}", ""),
+        *product(("TILL", *RELAYS), ["SACK"], [""]),
+        *product(("MILL1", "GATE1"), ["news/{}"], [""]),
     ]
     clock, messages = START, []
     for number in range(3 * size):

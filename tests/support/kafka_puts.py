@@ -18,7 +18,7 @@ FORMS = ("json", "avro")
 
 
 def puts(spark: SparkSession, first: int, count: int) -> DataFrame:
-    """Puts of two queue managers by turns, a second apart."""
+    """Puts of two queue managers by turns, a second apart. Half of QM2's are replies."""
     number = F.col("id")
     return (
         spark.range(first, first + count)
@@ -26,9 +26,11 @@ def puts(spark: SparkSession, first: int, count: int) -> DataFrame:
         .select(
             F.concat(F.lit("QM"), (number % 2 + 1).cast("string")).alias("qmgr"),
             F.timestamp_micros(F.lit(1789372800_000000) + number * 1_000_000).alias("put_time"),
-            F.lit("ORDERS").alias("object_name"),
+            F.when(number % 4 == 1, "REPLIES").otherwise("ORDERS").alias("object_name"),
             F.when(number % 2 == 0, "NOT_FIXED").alias("bind"),
-            F.hex(number.cast("string")).alias("message_id"),
+            F.concat(F.lit("ID:"), F.hex(number.cast("string"))).alias("message_id"),
+            F.when(number % 4 == 1, "QM1").alias("object_qmgr"),
+            F.lit(None).cast("bigint").alias("open_id"),
         )
     )
 
@@ -36,6 +38,9 @@ def puts(spark: SparkSession, first: int, count: int) -> DataFrame:
 def produce(rows: DataFrame, form: str, schema: str, servers: str) -> None:
     """Write puts to a topic, by queue manager, and after them a record that is none."""
     value = F.to_json(F.struct("*")) if form == "json" else to_avro(F.struct("*"), schema)
+    if form == "avro":  # QM1's producer knows only the first five fields.
+        short = F.substring(value, F.lit(1), F.length(value) - 2)
+        value = F.when(F.col("qmgr") == "QM1", short).otherwise(value)
     records = rows.select(F.col("qmgr").alias("key"), value.alias("value"))
     wrong = rows.sparkSession.createDataFrame([("QM1", bytearray(b"{"))], records.schema)
     for some in (records, wrong):
@@ -57,6 +62,8 @@ def main() -> None:
                 lake, checkpoint = str(folder / form), str(folder / f"{form}.checkpoint")
                 sys.argv = [recipe, servers, f"puts.{form}", form, lake, checkpoint]
                 runpy.run_path(recipe, run_name="__main__")
+            sys.argv[-1:] = [str(folder / "hops.checkpoint"), str(folder / "hops")]
+            runpy.run_path(recipe, run_name="__main__")
 
 
 def _avro_of(recipe: str) -> str:

@@ -14,6 +14,7 @@ Choices, where the text can be read in more than one way (other modules have mor
 """
 
 from copy import deepcopy
+from dataclasses import astuple, replace
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -207,7 +208,9 @@ class Reference:
             "snapshot_id": snapshot,
         }
         view = self._view(snapshot, qmgr)
-        if takes_turn:
+        if takes_turn and self._has_channel_handle(message, plan):
+            ends = self._through_channel_handle(message, plan, view, memory)
+        elif takes_turn:
             ends = self._bound_or_new(message, plan, view, memory)
         else:
             ends = self._decide(plan, view, deepcopy(memory))
@@ -222,6 +225,33 @@ class Reference:
                 if old is not None and self.snapshots.is_reset(qmgr, old, this):
                     self.resets += 1
                     memory.reset()
+
+    def _has_channel_handle(self, message: Row, plan: Plan) -> bool:
+        """Whether the channel that makes a put, and has the `handles`, binds it (P51)."""
+        if "handles" not in message or self.null_open_id == "shared":
+            return False
+        passes = plan.kind == "QMGR" and message["object_qmgr"] not in ("", message["qmgr"])
+        if plan.kind not in ("QUEUE", "QMGR") or passes or plan.bind_default != "OPEN":
+            return False
+        chooses = plan.choices and plan.choices[0].reason == 0
+        return bool(chooses) and (message["via"] == "LOCAL" or not is_local_only(plan.choices[0]))
+
+    def _through_channel_handle(
+        self, message: Row, plan: Plan, view: View, memory: Memory
+    ) -> list[Row]:
+        handles, key = (
+            message["handles"],
+            ("ON_OPEN", 0, message["object_name"], message["object_qmgr"]),
+        )
+        rows = self.plan(*request_of(self.snapshots.at(message["put_time"]), message))["candidates"]
+        names = ("dest_qmgr", "dest_object", "channel", "channel_cluster")
+        known = {tuple(map(x.get, names)) for x in rows if x["eliminated_by"] not in (1, 2)}
+        if (route := handles.pop(key, None)) and astuple(route)[:4] in known:
+            handles[key] = replace(route, last=message["put_time"])
+        own, memory.bound = memory.bound, handles
+        ends = self._bound_or_new(message | {"open_id": 0}, plan, view, memory)
+        memory.bound = own
+        return ends
 
     def _bound_or_new(self, message: Row, plan: Plan, view: View, memory: Memory) -> list[Row]:
         """Use the route the open or the group is bound to, else decide (section 6)."""

@@ -11,6 +11,7 @@ from clwl_spark.analyses.diagnose.sources import PutSplit, SplitDestination
 from clwl_spark.analyses.explain.wording import elimination_reasons
 from clwl_spark.analyses.fixes import extract_commands, paths_after_commands
 from clwl_spark.analyses.shares.comparison import arrival_shares, shares_text
+from clwl_spark.checks.bound_channels import bound_channel_finding, bound_hops, defbind_fix
 from clwl_spark.checks.dead_ends import definition_text
 from clwl_spark.checks.starvation import is_lopsided
 from clwl_spark.checks.usage import FlowUsage
@@ -23,7 +24,6 @@ from clwl_spark.mq.vocabulary import (
     Algorithm,
     Bind,
     DefBind,
-    PlanKind,
     Via,
 )
 from clwl_spark.paths.causes import excluded_instances
@@ -32,7 +32,7 @@ from clwl_spark.paths.findings import Depth, Finding, Impact, as_sentence, evide
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Hop, Put
 from clwl_spark.paths.network import Network
-from clwl_spark.paths.put_plans import EXPECTED_SHARE, PlannedPut, describe_queue
+from clwl_spark.paths.put_plans import EXPECTED_SHARE, PlannedPut
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 from clwl_spark.text.lists import join_names
@@ -92,7 +92,11 @@ def split_findings(usage: FlowUsage, put: Put, known: Sequence[Finding]) -> Iter
             *_uneven_channel_findings(network, hop),
             *_clwlmruc_findings(network, hop),
             *_excluded_instance_findings(network, flow, planned, reached, unshared),
-            *_bind_on_open_findings(network, hop, planned),
+            *(
+                [bound_channel_finding(network, hop)]
+                if hop in bound_hops(usage.paths, flow)
+                else _bind_on_open_findings(network, hop, planned)
+            ),
         )
         yield from (replace(x, flows=flows) for x in found)
 
@@ -328,15 +332,7 @@ def _bind_on_open_findings(network: Network, hop: Hop, planned: PlannedPut) -> I
     # Over a cluster channel, the binding is the one that the sender chose.
     if len(hosts) <= 1 or planned.is_from_cluster or hop.plan[c.BIND_DEFAULT] != DefBind.OPEN:
         return
-    name = planned.name if hop.plan[c.KIND] == PlanKind.QUEUE else planned.named_qmgr
-    rows = planned.definitions[:1]
-    if not rows or rows[0][c.QUEUE] == name:
-        rows = [x for host in hosts if (x := network.queue(host, name))]
-    bound = [x for x in rows if x[c.DEFBIND] in (None, DefBind.OPEN)]
-    fixes: dict[str, list[str]] = defaultdict(list)
-    for x in bound:
-        fixes[commands.alter(x[c.QTYPE], x[c.QUEUE], DEFBIND="NOTFIXED")].append(x[c.QMGR])
-    fix = " and ".join(f"{x} on {', '.join(on)}" for x, on in fixes.items())
+    fix, evidence = defbind_fix(network, hop, hosts)
     yield Finding(
         "bind-on-open",
         hop.place.qmgr,
@@ -351,11 +347,7 @@ def _bind_on_open_findings(network: Network, hop: Hop, planned: PlannedPut) -> I
         established=False,
         confirm=f"{commands.display('CONN', '*', 'OBJNAME', 'OPENOPTS', 'DESTQMGR', TYPE='HANDLE')}"
         f" on {hop.place.qmgr}",
-        evidence=tuple(
-            y
-            for x in bound
-            for y in evidence_in(x, f"{describe_queue(x)} DEFBIND(OPEN) on {x[c.QMGR]}")
-        ),
+        evidence=evidence,
         may_be_deliberate=True,
         depth=Depth.HINT,
     )

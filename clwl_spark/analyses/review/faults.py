@@ -10,6 +10,7 @@ from clwl_spark.analyses.review.acceptance import Concern, named
 from clwl_spark.analyses.review.blame import Blame
 from clwl_spark.analyses.review.edits import Edit
 from clwl_spark.analyses.review.result import Kind, change_finding
+from clwl_spark.checks.bound_channels import bound_channel_finding, bound_hops
 from clwl_spark.checks.dead_ends import dead_letter_queue_findings
 from clwl_spark.checks.gates.evaluate import quarantine_findings, rule_failures
 from clwl_spark.checks.limits import (
@@ -78,6 +79,26 @@ class NewFaults:
         after = {(x.identity, x.established): x for x in check(self.effect.after)}
         before = {(x.identity, x.established) for x in check(self.effect.before)} if after else ()
         return [y for x, y in after.items() if x not in before and (x[0], True) not in before]
+
+    def of_bound_channels(self) -> Iterator[Finding]:
+        """Yield a note where a channel's handle keeps messages from a new or changed split."""
+        effect, seen = self.effect, set()
+        for change in self.flows:
+            old = {x.place: x.onward for x in bound_hops(effect.before, change.before)}
+            for hop in bound_hops(effect.after, change.after):
+                if hop.place not in seen and old.get(hop.place) != hop.onward:
+                    seen.add(hop.place)
+                    x = bound_channel_finding(effect.changed, hop)
+                    yield change_finding(
+                        Kind.SHIFTED,
+                        Verdict.OK,
+                        x.summary.removesuffix("."),
+                        self.blame.causes(change, None),
+                        about=(x.qmgr, x.object),
+                        fix=x.fix,
+                        confirm=x.confirm,
+                        fault=x.identity,
+                    )
 
     def of_objects(self) -> Iterator[Concern]:
         """Yield the new references to unusable objects, and the messages that are left behind."""

@@ -128,7 +128,7 @@ def review_change(
     if only is None:
         concerns += (*faults.of_channels(), *faults.of_objects(), *faults.of_design())
         concerns += [*faults.of_gates(change.rejects)] or _quarantine(change)
-        concerns += _bound_handles(drained, traffic)
+        concerns += (*_bound_handles(drained, traffic), *faults.of_bound_channels())
         concerns += (*_lost_repositories(after, edits), *_failing_assertions(change, criteria))
     unproven = UnprovenChanges(
         effect,

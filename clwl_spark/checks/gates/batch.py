@@ -438,21 +438,30 @@ class Batch:
 
     def _broken_paths(self) -> DataFrame:
         """Compare the queue managers that each message was sent to with those of its next hop."""
-        rows, hop, none = _routed(self.results), F.col(j.HOP), F.lit(None).cast("string")
+        rows, hop = _routed(self.results), F.col(j.HOP)
         # Without a channel, `dest_qmgr` is only the name in the transmission header.
         to = F.when(F.col(c.CHANNEL).isNotNull(), F.col(c.DEST_QMGR)).otherwise("?")
         own = row_hash(rows, (*HOP_RESULTS.names, c.ERROR)).alias(_OWN_COLUMNS)
         key = (*_KEY, c.PUT_TIME, j.FIRST_PLAN_ID)
-        is_copy = (F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value).alias("is_copy")
-        sent = rows.where(F.col(j.ENDS).isNull()).select(
-            *key, own, (hop + 1).alias(j.HOP), is_copy, to.alias("to"), none.alias("at")
+        is_copy = F.col(c.OBJECT_TYPE).eqNullSafe(ObjectType.TOPIC.value)
+        # The copies of a publication are one arrival.
+        copy_at = F.when(
+            is_copy, F.concat_ws("#", j.AT_QMGR, F.col(j.AT_SEQ).cast("string"))
+        ).alias("copy_at")
+        single_at = F.when(~is_copy, F.col(j.AT_QMGR)).alias("at")
+        sent = rows.where(F.col(j.ENDS).isNull()).withColumn(j.HOP, hop + 1)
+        common = (*key, own, hop, is_copy.alias("is_copy"))
+        arrived = rows.where(hop > 1).select(*common, single_at, copy_at)
+        both = sent.select(*common, to.alias("to")).unionByName(arrived, allowMissingColumns=True)
+        links = both.groupBy(*key, _OWN_COLUMNS, j.HOP).agg(
+            *(F.collect_list(x).alias(x) for x in ("to", "at")),
+            F.collect_set("copy_at").alias("copy_at"),
+            F.max("is_copy").alias("is_copy"),
         )
-        arrived = rows.where(hop > 1).select(*key, own, hop, is_copy, none, j.AT_QMGR)
-        places = (F.concat_ws(" ", F.sort_array(F.collect_list(x))).alias(x) for x in ("to", "at"))
-        groups = sent.union(arrived).groupBy(*key, _OWN_COLUMNS, j.HOP)
-        is_uneven = (F.count("to") != F.count("at")).alias("is_uneven")
-        links = groups.agg(*places, is_uneven, F.max("is_copy").alias("is_copy"))
-        to, at = F.col("to"), F.col("at")
+        places = {"to": F.col("to"), "at": F.concat("at", "copy_at")}
+        links = links.withColumn("is_uneven", F.size(places["to"]) != F.size(places["at"]))
+        links = links.withColumns({x: F.concat_ws(" ", F.sort_array(y)) for x, y in places.items()})
+        to, at = F.col("to"), F.regexp_replace("at", r"#\S*", "")
         is_broken = F.col("is_uneven") | ((to != at) & ~to.contains("?"))
         if self.may_lack_rows:
             is_broken &= (to != "") & (at != "") & ~F.col("is_copy")

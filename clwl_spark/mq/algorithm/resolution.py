@@ -429,3 +429,15 @@ def header_qmgr(
         return resolved_qmgr
     option = BIND_OF[bind_default] if bind == Bind.AS_Q_DEF else bind
     return dest_qmgr if option == Bind.ON_OPEN or (option == Bind.ON_GROUP and in_group) else ""
+
+
+def binds_channel(request: Request, kind: str, bind_default: str) -> bool:
+    """Return whether a channel's handle keeps the route that this put chooses.
+
+    A message that only passes through to another queue manager meets no queue's DEFBIND.
+
+    Source: SEMANTICS P51.
+    """
+    is_passing = kind == PlanKind.QMGR and request.object_qmgr not in ("", request.qmgr)
+    has_choice = kind in (PlanKind.QUEUE, PlanKind.QMGR)
+    return has_choice and bind_default == DefBind.OPEN and not is_passing

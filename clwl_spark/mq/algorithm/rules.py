@@ -7,12 +7,12 @@ Source: SEMANTICS 4 (the rules and their order), 5 (rule 15), 6, R1, R3, R4 and 
 """
 
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from itertools import groupby
 from typing import Any, Final
 
 from clwl_spark.mq.algorithm.resolution import DYNAMIC_PREFIXES
-from clwl_spark.mq.vocabulary import NEWEST_EDITION, Algorithm, Edition, NullOpenId
+from clwl_spark.mq.vocabulary import NEWEST_EDITION, Algorithm, ChannelHandles, Edition, NullOpenId
 
 EXIT: Final = 100
 SAME_ROUTE: Final = 0
@@ -216,17 +216,19 @@ class Semantics:
         algorithm: the order of the rules.
         edition: the edition of SEMANTICS.
         null_open_id: how to treat messages that are put ON_OPEN without an open_id.
-        dynamic_prefixes: those of dynamic queues. Unlike the others, a later run can change them.
+        dynamic_prefixes: those of dynamic queues. A later run can change them.
+        channel_handles: how long a receiving channel keeps a queue open. It can change too.
     """
 
     algorithm: Algorithm = Algorithm.V9
     edition: Edition = NEWEST_EDITION
     null_open_id: NullOpenId = NullOpenId.OWN
     dynamic_prefixes: tuple[str, ...] = DYNAMIC_PREFIXES
+    channel_handles: ChannelHandles = ChannelHandles.KEPT
 
     def can_continue(self, other: "Semantics") -> bool:
         """Return whether a routing state of the other semantics is valid under these."""
-        return replace(other, dynamic_prefixes=self.dynamic_prefixes) == self
+        return other.to_json() == self.to_json()
 
     @property
     def by_factor(self) -> bool:
@@ -239,10 +241,19 @@ class Semantics:
         return self.null_open_id == NullOpenId.SHARED
 
     @property
+    def keeps_channel_handles(self) -> bool:
+        """Whether each receiving channel has handles of its own, which stay open (P51)."""
+        return self.channel_handles == ChannelHandles.KEPT and not self.shares_null_opens
+
+    @property
     def wanted(self) -> "SemanticsOptions":
         """These workload algorithm settings (version, edition, null_open_id) as user options."""
         return SemanticsOptions(
-            self.algorithm, self.edition, self.null_open_id, self.dynamic_prefixes
+            self.algorithm,
+            self.edition,
+            self.null_open_id,
+            self.dynamic_prefixes,
+            self.channel_handles,
         )
 
     def to_json(self) -> dict[str, Any]:
@@ -266,6 +277,7 @@ class SemanticsOptions:
     edition: Edition | None = None
     null_open_id: NullOpenId | None = None
     dynamic_prefixes: tuple[str, ...] | None = None
+    channel_handles: ChannelHandles | None = None
 
     def or_those(self, others: Semantics) -> Semantics:
         """Return the user's workload algorithm settings, with unset ones taken from `others`."""
@@ -274,6 +286,7 @@ class SemanticsOptions:
             self.edition or others.edition,
             self.null_open_id or others.null_open_id,
             self.dynamic_prefixes or others.dynamic_prefixes,
+            self.channel_handles or others.channel_handles,
         )
 
     def __str__(self) -> str:

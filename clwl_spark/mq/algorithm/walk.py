@@ -30,7 +30,12 @@ from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP
 
 NO_NODE = -1
 NO_LEG = -1
+NO_CHANNEL = -1
 ANY_OBJECT = -1
+ANY_CHANNEL = -1
+OPTION_CODES = 32
+PAIR = 2**32
+"""Two numbers are looked up as `first * PAIR + second`."""
 MAX_HOPS = 64
 FIRST_ARRIVAL, LAST_ARRIVAL, FIRST_CHOICE, LAST_CHOICE, NEWEST_PUT = range(5)
 """The columns of `Histories.turns`."""
@@ -47,6 +52,7 @@ class Nodes(NamedTuple):
         takes_turn: False where the message never gets, so that the hop only shows the way.
         first_leg: (nodes + 1,) a leg per route of each choice, or one if it has none, comes first.
         first_bound: the legs of bound messages follow from here.
+        has_handle: the handle of the channel that makes the put keeps its route.
     """
 
     qmgr: Ints
@@ -56,6 +62,43 @@ class Nodes(NamedTuple):
     takes_turn: Flags
     first_leg: Ints
     first_bound: Ints
+    has_handle: Flags
+
+
+class Cases(NamedTuple):
+    """The legs and nodes that replace others for some messages, in a walk that is planned ahead.
+
+    Attributes:
+        first_case: (legs + 1,) each leg's range in `of_leg`. The last case that fits applies.
+        of_leg: (cases, 3) a bit for each code of options, the least limits exceeded, and the leg.
+        named: ascending pairs of a node for a placeholder, and the number of a queue name.
+        named_node: the node that replaces it for that name.
+        placeholder: (names,) the name to try if a node has no case for the name itself.
+    """
+
+    first_case: Longs
+    of_leg: Longs
+    named: Longs
+    named_node: Ints
+    placeholder: Longs
+
+
+class Crossings(NamedTuple):
+    """The channels that legs cross, and the handles that these can keep.
+
+    Attributes:
+        channel: (legs,) its number, or NO_CHANNEL.
+        idle: (legs,) it stops after this many microseconds without a message.
+        stopped: (legs,) when a snapshot last showed that it had stopped.
+        route: (legs,) the number of the leg's route, on nodes with `has_handle`.
+        handles: ascending pairs of a channel and a place.
+    """
+
+    channel: Longs
+    idle: Longs
+    stopped: Longs
+    route: Longs
+    handles: Longs
 
 
 class Legs(NamedTuple):
@@ -64,13 +107,31 @@ class Legs(NamedTuple):
     Attributes:
         to: (legs,) the next node, or NO_NODE.
         of_leg: (legs, 2) numbers for a bound leg's channel and its destination object. ANY_OBJECT
-            stands for the put's own object name.
+            stands for the put's own object name, and ANY_CHANNEL for all routes without a leg.
         of_route: (routes, 2) the same numbers for each route that a binding can have.
     """
 
     to: Ints
     of_leg: Ints
     of_route: Ints
+    cases: Cases
+    crossings: Crossings
+
+
+class Handles(NamedTuple):
+    """The state of receiving channels, changed in place.
+
+    Attributes:
+        last_turn: (channels,) of its latest message.
+        starts: (channels,) how often it has started in this batch.
+        route: (handles,) as in `Crossings`, or NOT_CHOSEN.
+        opened_in: (handles,) its channel's `starts` when it was opened. A later start closes it.
+    """
+
+    last_turn: Longs
+    starts: Longs
+    route: Longs
+    opened_in: Longs
 
 
 class Walkers(NamedTuple):
@@ -85,6 +146,7 @@ class Walkers(NamedTuple):
         first_key: (messages + 1,) its range in `key_node` and `key`.
         key_node: a node where the message can be bound.
         key: its binding key there, or NO_KEY.
+        traits: for `Cases`, or empty: pairs of its name and `exceeded * OPTION_CODES + options`.
     """
 
     node: Ints
@@ -96,6 +158,7 @@ class Walkers(NamedTuple):
     first_key: Longs
     key_node: Ints
     key: Ints
+    traits: Longs
 
 
 class Histories(NamedTuple):
@@ -118,6 +181,7 @@ class Histories(NamedTuple):
     first_channel: Longs
     arrivals: Longs
     turns: Longs
+    handles: Handles
 
 
 class Steps(NamedTuple):
@@ -157,17 +221,22 @@ def walk(  # noqa: C901, PLR0912, PLR0913, PLR0915, PLR0917
     that the transition table lacks.
     """
     code, at_seq, wanted, offers = steps
-    starts, put_time, turn, first_row, id_hash, recorded, first_key, key_node, keys = messages
-    qmgrs, plans, snapshots, places, takes_turn, first_leg, first_bound = nodes
+    starts, put_time, turn, first_row, id_hash, recorded, first_key, key_node, keys = messages[:-1]
+    qmgrs, plans, snapshots, places, takes_turn, first_leg, first_bound, has_handle = nodes
     choice_start, route_start, channel, weight, _, mruc, by_factor, local_route = choices
     counter, balance, brought, pending, key_route, key_time = histories[:6]
-    first_channel, arrivals, turns = histories[6:]
-    to, increment, trail = legs.to, LARGEST_STEP // weight, np.empty(MAX_HOPS, np.int32)
+    first_channel, arrivals, turns, (last_turn, restarts, kept_route, opened_in) = histories[6:]
+    to, of_leg, of_route, cases, (crossed, idle, stopped, leg_route, handles) = legs
+    traits = messages.traits
+    increment, trail = LARGEST_STEP // weight, np.empty(MAX_HOPS, np.int32)
     other_weights = np.concatenate((np.zeros(1, np.int64), np.cumsum(weight != DEFAULT_WEIGHT)))
     offered = 0
     for message in range(starts.shape[0]):
         node, row, hop, counts = starts[message], first_row[message], 0, True
+        leg = NO_LEG
         while node != NO_NODE:
+            if hop and traits.shape[0]:
+                node = _node_for_name(node, traits[message] // PAIR, cases)
             qmgr, plan = qmgrs[node], plans[node]
             came_back, number = 0, 0
             for earlier in range(hop):
@@ -194,6 +263,19 @@ def walk(  # noqa: C901, PLR0912, PLR0913, PLR0915, PLR0917
             if hop and chooses:
                 turns[qmgr, FIRST_CHOICE] = min(turns[qmgr, FIRST_CHOICE], turn[message])
                 turns[qmgr, LAST_CHOICE] = turn[message]
+            handle, bound_leg = NO_KEY, NO_LEG
+            if hop and counts and crossed[leg] != NO_CHANNEL:
+                inbound = crossed[leg]
+                if last_turn[inbound] < max(turn[message] - idle[leg], stopped[leg]):
+                    restarts[inbound] += 1
+                last_turn[inbound] = max(last_turn[inbound], turn[message])
+                if has_handle[node]:
+                    handle = int(np.searchsorted(handles, inbound * PAIR + places[node]))
+                    if opened_in[handle] == restarts[inbound]:
+                        for other in range(first_bound[node], first_leg[node + 1]):
+                            if leg_route[other] == kept_route[handle]:
+                                bound_leg = other
+                    opened_in[handle] = restarts[inbound]
             hop += 1
             key = NO_KEY
             for at in range(first_key[message], first_key[message + 1]):
@@ -201,9 +283,12 @@ def walk(  # noqa: C901, PLR0912, PLR0913, PLR0915, PLR0917
                     key = keys[at]
             time = put_time[message]
             if key != NO_KEY and renew_binding(key, time, binding_ttl, key_route, key_time):
-                leg = _bound_leg(first_bound[node], first_leg[node + 1], key_route[key], legs)
-                if leg == NO_LEG:
+                bound_to = of_route[key_route[key], 0], of_route[key_route[key], 1]
+                bound_leg = _bound_leg(first_bound[node], first_leg[node + 1], bound_to, of_leg)
+                if bound_leg == NO_LEG:
                     return NO_LEG
+            if bound_leg != NO_LEG:
+                leg = _leg_for(bound_leg, traits[message], cases) if traits.shape[0] else bound_leg
                 code[row], at_seq[row] = 2 * leg + came_back, number
                 row, node = row + 1, to[leg]
                 continue
@@ -238,6 +323,10 @@ def walk(  # noqa: C901, PLR0912, PLR0913, PLR0915, PLR0917
                     key_route[key] = route if end > begin else local_route[plan]
                     key_time[key] = time
                 leg = choice_leg + route - begin
+                if handle != NO_KEY:
+                    kept_route[handle] = leg_route[leg]
+                if traits.shape[0]:
+                    leg = _leg_for(leg, traits[message], cases)
                 choice_leg += max(end - begin, 1)
                 code[row], at_seq[row] = 2 * leg + came_back, number
                 row += 1
@@ -246,17 +335,41 @@ def walk(  # noqa: C901, PLR0912, PLR0913, PLR0915, PLR0917
 
 
 @internal
-def _bound_leg(begin: int, end: int, route: int, legs: Legs) -> int:
+def _bound_leg(begin: int, end: int, route: tuple[int, int], of_leg: Ints) -> int:
     """Return the leg in a range that stands for a bound route, or NO_LEG."""
-    _, of_leg, of_route = legs
     found = NO_LEG
     for leg in range(begin, end):
-        if of_leg[leg, 0] == of_route[route, 0]:
-            if of_leg[leg, 1] == of_route[route, 1]:
+        if of_leg[leg, 0] == route[0]:
+            if of_leg[leg, 1] == route[1]:
                 return leg
             if of_leg[leg, 1] == ANY_OBJECT:
                 found = leg
+        elif of_leg[leg, 0] == ANY_CHANNEL and found == NO_LEG:
+            found = leg
     return found
+
+
+@internal
+def _leg_for(leg: int, traits: int, cases: Cases) -> int:
+    """Return the case of a leg for a message's options and length."""
+    exceeded, options = traits % PAIR // OPTION_CODES, traits % OPTION_CODES
+    found = leg
+    for at in range(cases.first_case[leg], cases.first_case[leg + 1]):
+        if cases.of_leg[at, 0] >> options & 1 and exceeded >= cases.of_leg[at, 1]:
+            found = cases.of_leg[at, 2]
+    return found
+
+
+@internal
+def _node_for_name(node: int, name: int, cases: Cases) -> int:
+    """Return the node for a message's queue name, if its queue manager tells that name apart."""
+    for number in (name, cases.placeholder[name]):
+        pair = np.int64(node) * PAIR + number
+        at = np.searchsorted(cases.named, pair)
+        if at < cases.named.shape[0] and cases.named[at] == pair:
+            node = cases.named_node[at]
+            break
+    return node
 
 
 @internal

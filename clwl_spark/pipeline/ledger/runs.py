@@ -451,6 +451,7 @@ def _build_row(
         [*run.semantics.dynamic_prefixes],
         run.hop_limit or None,
         run.cut_off if run.hop_limit else None,
+        run.semantics.channel_handles.value,
     )
     return lake.arrow_rows(RUNS.name, [row])
 

@@ -5,14 +5,17 @@ knows those that random clusters have: a channel that is down, and a wrong USAGE
 """
 
 from collections import Counter
+from datetime import datetime, timedelta
 from itertools import groupby
 from typing import Any
 
 from reference import Reference
 from reference_outcomes import BIND_OF_DEFBIND, message_with_defaults
 from reference_plans import request_of
+from reference_publishing import publication_scope, topic_of
 
 Row = dict[str, Any]
+DISCINT = timedelta(seconds=6000)
 OF_OUTCOME = (
     "message_id", "put_time", "object_type", "object_name", "object_qmgr", "snapshot_id", "reason",
     "dest_qmgr", "dest_object", "channel", "cluster", "xmitq", "is_local", "bound",
@@ -32,6 +35,7 @@ class ReferenceJourneys:
         self.rows: list[Row] = []
         self._reached: Row = {}
         self._arrivals: Counter[str] = Counter()
+        self._channels: dict[tuple[str, str, str], tuple[datetime, Row]] = {}
 
     def route(self, messages: list[Row]) -> None:
         accepted = [*map(message_with_defaults, self.reference.accept(messages))]
@@ -41,19 +45,20 @@ class ReferenceJourneys:
             if x["via"] == "CLUSTER" and x.get("message_id")
             if not all(route["is_local"] for route in self._plan(x)["routes"])
         }
-        for message in self._in_turn(accepted):
-            self._walk(message, recorded)
+        for turn, message in self._in_turn(accepted):
+            self._walk(message, turn, recorded)
+        self._channels = {x: y for x, y in self._channels.items() if y[1]}
 
-    def _in_turn(self, accepted: list[Row]) -> list[Row]:
+    def _in_turn(self, accepted: list[Row]) -> list[tuple[datetime, Row]]:
         turns = []
         for (qmgr, _), group in groupby(accepted, lambda x: (x["qmgr"], x["put_seq"])):
             tied = [*group]
             newest = max(x["put_time"] for x in tied)
             self._reached[qmgr] = max(self._reached.get(qmgr, newest), newest)
             turns += [(self._reached[qmgr], x) for x in tied]
-        return [x for _, x in sorted(turns, key=lambda x: x[0])]
+        return sorted(turns, key=lambda x: x[0])
 
-    def _walk(self, first: Row, recorded: set[tuple[bytes, str]]) -> None:
+    def _walk(self, first: Row, turn: datetime, recorded: set[tuple[bytes, str]]) -> None:
         put, been, takes_turn = first, [], True
         for hop in range(1, self.most_hops + 1):
             place, plan = (put["qmgr"], put["object_name"], put["object_qmgr"]), self._plan(put)
@@ -61,6 +66,12 @@ class ReferenceJourneys:
                 by_alias = plan["topicstr"] is not None and not outcome["bound"]
                 is_topic = outcome["object_type"] == "TOPIC" or by_alias
                 end, to, for_qmgr = self._end(outcome, plan, put, is_topic=is_topic)
+                if (
+                    end == "TOPIC"
+                    and hop < self.most_hops
+                    and self._is_own_host(outcome, plan, put)
+                ):
+                    end, to, for_qmgr = None, put["qmgr"], put["qmgr"]
                 if end is None and hop == self.most_hops:
                     end = "LOOP" if place in been else "MORE_HOPS"
                 self.rows.append({
@@ -81,8 +92,37 @@ class ReferenceJourneys:
                 "object_type": "TOPIC" if is_topic else "QUEUE",
                 "object_name": topic if is_topic else outcome["dest_object"],
                 "object_qmgr": for_qmgr, "came_from": for_qmgr if is_topic else "",
-                "via": "CLUSTER" if outcome["channel"] else "LOCAL",
+                "via": "CLUSTER" if outcome["channel"] or is_topic else "LOCAL",
             })  # fmt: skip
+            if takes_turn:
+                put["handles"] = self._handles(outcome, to, turn)
+
+    def _handles(self, outcome: Row, to: str, turn: datetime) -> Row:
+        """The open handles of the channel that a message crosses (P51)."""
+        qmgr, channel, snapshots = outcome["qmgr"], outcome["channel"], self.reference.snapshots
+        last, handles = self._channels.get((qmgr, channel, to), (turn, {}))
+        since = {x["snapshot_id"] for x in self.tables["snapshots"] if x["valid_from"] > last}
+        has_stopped = any(
+            x["snapshot_id"] in since.intersection(snapshots.up_to(outcome["snapshot_id"])[:-1])
+            and (x["qmgr"], x["remote_qmgr"] or "")
+            in ((qmgr, to), (to, qmgr), (qmgr, ""), (to, ""))
+            for x in self.tables["channel_status"]
+            if x["channel"] == channel and x["status"] in ("STOPPED", "RETRYING")
+        )
+        handles = {} if has_stopped or turn - last > DISCINT else handles
+        self._channels[qmgr, channel, to] = max(last, turn), handles
+        return handles
+
+    def _is_own_host(self, outcome: Row, plan: Row, put: Row) -> bool:
+        """Whether a publication starts on one of its topic hosts, and may leave it."""
+        is_received = (put["via"], put["object_type"]) == ("CLUSTER", "TOPIC")
+        is_kept = (put["scope"], put["object_type"]) == ("QMGR", "TOPIC")
+        view = self.reference.snapshots.view(outcome["snapshot_id"], put["qmgr"])
+        string = plan["topicstr"] or put["object_name"]
+        if self.reference.edition == 1 or is_received or is_kept:
+            return False
+        topic = topic_of(view, string)
+        return bool(topic and topic.is_hosted_here) and publication_scope(view, string) == "ALL"
 
     def _plan(self, put: Row) -> Row:
         return self.reference.plan(*request_of(self.reference.snapshots.at(put["put_time"]), put))

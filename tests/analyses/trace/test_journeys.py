@@ -23,7 +23,7 @@ from worlds import put_rows
 from clwl_spark.analyses.where import locate_messages, parse_message_identifier
 from clwl_spark.errors import LakeStateError, UsageError
 from clwl_spark.mq.algorithm.rules import SemanticsOptions
-from clwl_spark.mq.vocabulary import Edition, NullOpenId
+from clwl_spark.mq.vocabulary import ChannelHandles, Edition, NullOpenId
 from clwl_spark.pipeline.hops.coverage import count_hops
 from clwl_spark.pipeline.maintenance.repair import repair
 from clwl_spark.pipeline.maintenance.restate import restate, route_with_hops
@@ -449,7 +449,12 @@ def test_arrivals_that_share_an_open_are_bound_across_batches(spark, tmp_path, n
     for row in tables["queues"]:
         row["defbind"] = "OPEN"
     lake = lake_of(spark, tmp_path / "lake", {"S1": tables})
-    options = replace(OPTIONS, wanted=SemanticsOptions(null_open_id=null_open_id))
+    options = replace(
+        OPTIONS,
+        wanted=SemanticsOptions(
+            null_open_id=null_open_id, channel_handles=ChannelHandles.PER_MESSAGE
+        ),
+    )
     for first in (1, 4):
         put(lake, "QMA", "ACQ1", 3, first=first, bind="NOT_FIXED")
         rows = [x for x in followed(lake, 2, options) if x["hop"] == 2]

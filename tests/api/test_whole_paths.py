@@ -1,0 +1,136 @@
+"""Hops outside a single batch call: in a stream, and after they were stored."""
+
+import re
+from pathlib import Path
+
+import pytest
+from api.test_plan_ahead import COLUMNS, assert_same_rows, messages_of
+from api.test_transformation import puts, write_scripts
+from pyspark.errors import PySparkException
+from structlog.testing import capture_logs
+from week import DAYS, SCHEMA, Week
+
+import clwl_spark as cw
+from clwl_spark.spark.embedded import is_embedded, scratch_folder
+from clwl_spark.spark.materialize import inline
+
+pytestmark = pytest.mark.full
+
+MANUAL = Path(__file__).parents[2] / "docs/how-to/transform.md"
+
+
+def topology_of(spark, week, days, folder):
+    topology = None
+    for day in map(week.days.get, days):
+        dumps, since = day.estate.write(folder / day.name), f"{day.date}T06:00:00Z"
+        topology = cw.topology(dumps, spark=spark, name=day.name, valid_from=since, after=topology)
+    return topology
+
+
+def week_puts(spark, week, days):
+    return spark.createDataFrame([y.row() for x in days for y in week.days[x].puts], SCHEMA)
+
+
+@pytest.fixture
+def one_partition(spark):
+    before = spark.conf.get(name := "spark.sql.shuffle.partitions")
+    spark.conf.set(name, "1")
+    yield
+    spark.conf.set(name, before)
+
+
+@pytest.mark.spark
+@pytest.mark.usefixtures("one_partition")
+def test_the_printed_stream_follows_a_week_of_topologies_like_one_batch(spark, tmp_path):
+    blocks = re.findall(r"```py\n(.*?)```", MANUAL.read_text(), re.DOTALL)
+    (recipe,) = (x for x in blocks if "current_topology" in x)
+    week, source = Week(), tmp_path / "puts"
+    # Each topology lacks the earlier days. On Wednesday, only the checkpoint knows a handle's host.
+    periods = [DAYS[:2], DAYS[2:4], DAYS[4:]]
+
+    def current_topology():
+        days = periods.pop(0)
+        week_puts(spark, week, days).write.parquet(str(source), mode="append")
+        return topology_of(spark, week, days, tmp_path)
+
+    source.mkdir()
+    names = {"cw": cw, "stream": spark.readStream.schema(SCHEMA).parquet(str(source)), "pause": 0}
+    names |= {"root": tmp_path, "is_running": lambda: periods, "current_topology": current_topology}
+    exec(recipe, names)  # noqa: S102
+    batch = cw.route(week_puts(spark, week, DAYS), topology_of(spark, week, DAYS, tmp_path), hops=8)
+    assert_same_rows(spark.read.parquet(str(tmp_path / "hops")), batch)
+
+
+@pytest.mark.spark
+@pytest.mark.usefixtures("one_partition")
+def test_a_stream_never_guesses_what_its_checkpoint_means(spark, tmp_path):
+    def run(number, scripts, **options):
+        batch = puts(spark, 1, first=number).selectExpr("*", "'ON_OPEN' bind", "1L open_id")
+        batch.write.parquet(str(tmp_path / "in"), mode="append")
+        stream = spark.readStream.schema(batch.schema).parquet(str(tmp_path / "in"))
+        topology = cw.topology(write_scripts(tmp_path / str(number), **scripts), spark=spark)
+        writer = cw.route(stream, topology, hops=3, senders="APP", **options).writeStream
+        writer = writer.option("checkpointLocation", str(tmp_path / "checkpoint"))
+        writer.trigger(availableNow=True).start(str(tmp_path / "out"), "parquet").awaitTermination()
+
+    run(1, {}, whole_paths=True)
+    run(2, {"ONE": "DELETE QLOCAL(WORK)"}, whole_paths=True)
+    with capture_logs() as logs, pytest.raises(PySparkException, match="SCHEMA_NOT_COMPATIBLE"):
+        run(3, {})
+    assert any("whole_paths" in x.get("why", "") for x in logs)
+    ends = spark.read.parquet(str(tmp_path / "out")).dropna(subset="disposition").orderBy("put_seq")
+    assert [x.disposition for x in ends.collect()] == ["delivered", "unknown"]
+
+
+def test_another_program_explains_any_selection_of_stored_hops(spark, tmp_path):
+    week, days = Week(), DAYS[1:3]
+    job, later = (topology_of(spark, week, days, tmp_path) for _ in range(2))
+    hops = inline(cw.route(week_puts(spark, week, days), job, hops=8))
+    for stored in (hops, hops.where("disposition = 'dead_lettered'")):
+        expected = job.endings().join(stored, "ending_id", "left_semi").collect()
+        assert expected
+        assert sorted(later.endings(stored).collect()) == sorted(expected)
+
+
+@pytest.mark.parametrize("hops", [1, 3])
+def test_hops_are_explained_without_the_columns_of_their_messages(spark, tmp_path, hops):
+    job = cw.topology(write_scripts(tmp_path / "in"), spark=spark)
+    rows = [
+        ("APP", "WORK", "ONE", 5000, False),
+        *(("APP", f"Q{x}", "TWO", 1, True) for x in range(200)),
+    ]
+    messages = messages_of(spark, rows, f"{COLUMNS}, msg_length int, persistent boolean")
+    stored = inline(cw.route(messages, job, hops=hops).drop("msg_length", "persistent"))
+    found = cw.topology(tmp_path / "in", spark=spark).endings(stored)
+    expected = job.endings().join(stored, "ending_id", "left_semi")
+    one, other = (sorted(x.drop("detail", "fix").collect()) for x in (found, expected))
+    assert one == other
+    changed = write_scripts(tmp_path / "other", APP="DEFINE QLOCAL(NEW)")
+    assert cw.topology(changed, spark=spark).endings(stored).isEmpty()
+
+
+def check_release(spark, folder):
+    def cached():
+        if is_embedded(spark):
+            return {*scratch_folder(spark).glob("checkpoints/*")}
+        return {*spark.sparkContext._jsc.getPersistentRDDs()}
+
+    topology, before = cw.topology(write_scripts(folder / "in"), spark=spark), cached()
+    messages = puts(spark, 200).selectExpr(
+        "qmgr", "put_seq", "put_time", "'Q' || put_seq object_name"
+    )
+    with topology.temporary_results():
+        outcomes, _ = cw.route(messages, topology, return_state=True)
+        assert outcomes.count() == 200
+        assert cached() - before
+    assert not cached() - before
+    assert topology.plans().count()
+
+
+def test_temporary_files_are_released(spark, tmp_path):
+    check_release(spark, tmp_path)
+
+
+@pytest.mark.spark
+def test_sparks_cache_is_released(spark, tmp_path):
+    check_release(spark, tmp_path)
