@@ -1,5 +1,6 @@
 """The figures that `what-if` prints add up."""
 
+import json
 import re
 from decimal import Decimal
 
@@ -52,7 +53,11 @@ def test_rounding_keeps_the_totals_and_invents_no_change(counts):
     ],
 )
 def test_every_message_is_in_one_row_on_both_sides(lake, capsys, change, options):
-    assert main(["what-if", "--lake", lake.root, "--change", change, *options]) == 0
-    ends, first_hops = totals_of(capsys.readouterr().out.splitlines())
-    assert first_hops == (4210, 4210)
+    words = ["what-if", "--lake", lake.root, "--change", change, *options]
+    assert main(words) == 0
+    ends, puts = totals_of(capsys.readouterr().out.splitlines())
+    assert main([*words, "--json"]) == 0
+    found = json.loads(capsys.readouterr().out)
+    forwarded = (found["all_hops"]["outcomes"][x] - y for x, y in found["outcomes"].items())
+    assert puts == tuple(4210 + round(x) for x in forwarded)
     assert ends[0] == 4410  # 200 publications have two subscribers.
