@@ -14,8 +14,9 @@ from clwl_spark.store.lake import Lake
 def routed(
     request: pytest.FixtureRequest, spark: SparkSession, tmp_path_factory: pytest.TempPathFactory
 ) -> Routed:
-    """A world of as many batches as the test's file says with BATCHES."""
-    return Routed(spark, tmp_path_factory.mktemp("routed"), request.module.BATCHES)
+    """A `routed_world` with the module's BATCHES and, if it sets that, FIRST_HOPS."""
+    folder, module = tmp_path_factory.mktemp("routed"), request.module
+    return Routed(spark, folder, module.BATCHES, first_hops=getattr(module, "FIRST_HOPS", False))
 
 
 @pytest.fixture

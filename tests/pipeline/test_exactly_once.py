@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from killed_lakes import HOP_STEPS, STEPS, Killed
 from seed import SEED
+from worlds import random_cases
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.rules import SemanticsOptions
@@ -48,7 +49,7 @@ def test_a_kill_after_a_commit_loses_and_doubles_nothing(
 
 
 def test_kills_without_hops_lose_and_double_nothing(spark, tmp_path):
-    killed = Killed(spark, tmp_path, hops=0)
+    killed = Killed(spark, tmp_path, random_cases(5, 25), hops=0)
     world = killed.copy(tmp_path / "lake")
     for table in ("route_plans", "outcomes", "router_memory"):
         killed.kill(world, f"after:{table}")

@@ -18,7 +18,7 @@ pytestmark = pytest.mark.spark
 @pytest.fixture(scope="module")
 def routed(spark: SparkSession, tmp_path_factory: pytest.TempPathFactory) -> Routed:
     """A lake whose three batches the default operator has routed."""
-    return Routed(spark, tmp_path_factory.mktemp("routed"), 3)
+    return Routed(spark, tmp_path_factory.mktemp("routed"), 3, first_hops=True)
 
 
 def test_what_one_operator_remembers_the_other_one_goes_on_with(

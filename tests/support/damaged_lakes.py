@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from deltalake import DeltaTable
-from pyspark.sql import SparkSession
+from shop_estate import shop_case
 from worlds import World
 
 from clwl_spark.store.lake import Lake
@@ -21,9 +21,15 @@ ROUTED = (
 )
 
 
-def routed_world(spark: SparkSession, folder: Path, batches: int = 2) -> World:
-    """Random clusters whose first batches are routed, each by a run of its own."""
-    world = World.random(spark, folder, 11, 6, "v9")
+def routed_world(spark, folder, batches=2, *, first_hops=False):
+    """Route a world's first batches, one run each, as the daily job does.
+
+    With `first_hops`, it has random clusters with resets and late puts, routed in edition 1.
+    """
+    if first_hops:
+        world = World.random(spark, folder, 11, 6, "v9")
+    else:
+        world = World.daily(spark, folder, [shop_case()])
     for at in range(batches):
         world.append("messages", world.batch(at), files=2)
         world.route()

@@ -13,8 +13,8 @@ from typing import Any
 import pyarrow as pa
 from damaged_lakes import ROUTED
 from lakes import DAILY_HOPS, share_plans
-from pyspark.sql import SparkSession
-from worlds import World, random_cases
+from shop_estate import shop_case
+from worlds import World
 
 from clwl_spark.store.lake import Lake
 
@@ -37,11 +37,9 @@ COUNTED = ("batch_id", "status", "messages", "outcomes", "rejected", "out_of_ord
 class Killed:
     """A lake with a batch routed and another waiting; copies of it are killed."""
 
-    def __init__(
-        self, spark: SparkSession, folder: Path, seed: int = 5, hops: int = DAILY_HOPS
-    ) -> None:
+    def __init__(self, spark, folder, cases=(), hops=DAILY_HOPS):
         self.spark, self.hops = spark, hops
-        self.world = World.daily(spark, folder / "whole", random_cases(seed, 10, 2), hops)
+        self.world = World.daily(spark, folder / "whole", cases or [shop_case()], hops)
         self.world.append("messages", self.world.batch(0), files=2)
         self.world.route()
         self.world.append("messages", self.world.batch(1), files=2)

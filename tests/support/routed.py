@@ -1,9 +1,6 @@
 """A world that was routed batch by batch, as it was after each of them."""
 
-from pathlib import Path
-
 from damaged_lakes import copied, routed_world, tables
-from pyspark.sql import SparkSession
 
 
 class Routed:
@@ -16,8 +13,8 @@ class Routed:
         expected: the rows of its tables.
     """
 
-    def __init__(self, spark: SparkSession, folder: Path, batches: int) -> None:
-        self.world = routed_world(spark, folder / "lake", 1)
+    def __init__(self, spark, folder, batches, *, first_hops=False):
+        self.world = routed_world(spark, folder / "lake", 1, first_hops=first_hops)
         self.lake = self.world.lake
         self.after = []
         for at in range(1, batches):

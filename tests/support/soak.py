@@ -22,6 +22,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from killed_lakes import HOP_STEPS, SCRIPT, STEPS, Killed, environment
+from worlds import random_cases
 
 from clwl_spark.spark.embedded import embedded_session
 
@@ -144,7 +145,8 @@ def soak(told: Sequence[Story], folder: Path) -> int:
     counts: Counter[str] = Counter()
     started, kills = time.monotonic(), sum(len(x.kills) for x in told)
     with embedded_session() as spark:
-        lakes = {x: Killed(spark, folder / f"lake-{x}", hops=x) for x in {x.hops for x in told}}
+        cases = random_cases(5, 25, 2)
+        lakes = {x: Killed(spark, folder / f"lake-{x}", cases, x) for x in {x.hops for x in told}}
         for story in told:
             copy = folder / f"copy-{story.number}"
             said = play(lakes[story.hops], story, copy)

@@ -18,7 +18,7 @@ pytestmark = pytest.mark.full
 
 @pytest.fixture(scope="module")
 def world(spark: SparkSession, tmp_path_factory: pytest.TempPathFactory) -> World:
-    return routed_world(spark, tmp_path_factory.mktemp("state") / "lake")
+    return routed_world(spark, tmp_path_factory.mktemp("state") / "lake", first_hops=True)
 
 
 def test_a_memory_has_what_was_routed(world: World) -> None:

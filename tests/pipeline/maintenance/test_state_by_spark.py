@@ -15,6 +15,7 @@ from clwl_spark.store.lake import Lake
 pytestmark = [pytest.mark.full, pytest.mark.spark]
 OPTIONS = RouteOptions(state_partitions=3)
 BATCHES = 2
+FIRST_HOPS = True
 
 
 def test_its_outcomes_lead_to_its_memory(lake: Lake) -> None:

@@ -33,7 +33,7 @@ class Moving:
     """A world after one batch, after both, and its memory between them."""
 
     def __init__(self, spark: SparkSession, folder: Path) -> None:
-        self.world = routed_world(spark, folder / "lake", 1)
+        self.world = routed_world(spark, folder / "lake", 1, first_hops=True)
         self.lake = self.world.lake
         self.file = folder / "memory.parquet"
         self.between = copied(self.lake, folder / "between")

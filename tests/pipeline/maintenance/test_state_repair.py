@@ -23,6 +23,7 @@ pytestmark = pytest.mark.full
 
 LOST = ("outcomes", "rejected_messages", "router_memory")
 BATCHES = 3
+FIRST_HOPS = True
 
 
 def repaired(lake: Lake, **options: Any) -> list[tuple[int, tuple[str, ...]]]:

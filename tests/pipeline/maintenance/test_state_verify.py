@@ -25,6 +25,7 @@ from clwl_spark.store.lake import Lake
 pytestmark = pytest.mark.full
 
 BATCHES = 3
+FIRST_HOPS = True
 
 
 @pytest.mark.parametrize("algorithm", ["v9", "v7"])
