@@ -6,8 +6,9 @@ They are found from `runs`, so a job that is retried after routing reports the s
 from dataclasses import replace
 
 from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.covered_period import covered_period
-from clwl_spark.pipeline.hops.dispositions import count_dispositions
+from clwl_spark.pipeline.hops.dispositions import sum_dispositions
 from clwl_spark.pipeline.ledger.progress import BATCH
 from clwl_spark.pipeline.ledger.runs import DONE
 from clwl_spark.pipeline.rejections import find_rejections
@@ -38,7 +39,7 @@ def assess_latest_puts(context: Context, new_messages: int, span: TimeSpan) -> R
             return verdict
         span = TimeSpan(min(times) if all(times) else None)  # Early releases stored no time.
     lake = lake.during(span)
-    counts = count_dispositions(lake, context.rule_set())
+    counts = sum_dispositions(read_counts(lake), context.rule_set())
     return replace(
         verdict, period=covered_period(lake), dispositions=counts if counts.totals else None
     )

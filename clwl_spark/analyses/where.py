@@ -45,7 +45,9 @@ from clwl_spark.mq.vocabulary import Edition, ObjectType, PlanKind, Via, reason_
 from clwl_spark.paths.failures import put_failures
 from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.put_plans import PlannedPut, topic_string
-from clwl_spark.pipeline.hops.dispositions import DispositionCounts, count_dispositions, replan_hops
+from clwl_spark.pipeline.counts.reading import Counts
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts, sum_dispositions
+from clwl_spark.pipeline.hops.later_plans import replan_hops
 from clwl_spark.pipeline.hops.migration import hop_lake_at, unpack_ticket
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.hops import paths_by_snapshot
@@ -462,7 +464,7 @@ def with_dispositions(lake: Lake, rule_set: RuleSet, found: Iterable[Row]) -> It
             qmgr, put_seq, message_id = (document[name] for name in _KEY)
             is_message = (F.col(c.QMGR) == qmgr) & (F.col(c.PUT_SEQ) == put_seq)
             is_message &= F.hex(c.MESSAGE_ID).eqNullSafe(F.lit(message_id).cast("string"))
-            counts = count_dispositions(lake, rule_set, is_message, paths_of)
+            counts = sum_dispositions(Counts.of_detail(lake, is_message), rule_set, paths_of)
         endings = [(x, share) for x, share in counts.endings if share]
         added: Row = {
             "dispositions": [{**x.to_json(), "share": share} for x, share in endings],

@@ -84,12 +84,15 @@ class AskOptions(PeriodOptions):
         """Return the tables that `clwl ask` reads for the named SQL query, or for all queries."""
         from clwl_spark.pipeline.views.definitions import required_tables
         from clwl_spark.render.questions.sql import all_questions
-        from clwl_spark.tables import OUTCOMES
+        from clwl_spark.tables import COUNT_MARKS, OUTCOMES
 
         if self.create_views:
             return TableAccess(needs=OUTCOMES.name)
         questions = all_questions().values() if self.name is None else [self.question()]
-        return TableAccess(required_tables(*(x.sql for x in questions)), needs=OUTCOMES.name)
+        marks = [COUNT_MARKS.name] if all(x.uses_counts for x in questions) else []
+        return TableAccess(
+            [*required_tables(*(x.sql for x in questions)), *marks], needs=OUTCOMES.name
+        )
 
 
 def run(context: Context, options: AskOptions) -> QueryAnswer:

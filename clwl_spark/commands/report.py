@@ -33,6 +33,7 @@ class ReportOptions(PeriodOptions):
     def table_access(self) -> TableAccess:
         """Return the tables that `clwl report` reads: configuration, messages and routes."""
         from clwl_spark.tables import (
+            COUNT_MARKS,
             OBSERVED_ROUTES,
             OUTCOMES,
             ROUTE_CANDIDATES,
@@ -41,7 +42,7 @@ class ReportOptions(PeriodOptions):
         )
 
         reads = (*ROUTED, ROUTE_PLANS.name, ROUTE_CANDIDATES.name, OBSERVED_ROUTES.name)
-        return TableAccess(reads, needs=OUTCOMES.name)
+        return TableAccess((*reads, COUNT_MARKS.name), needs=OUTCOMES.name)
 
 
 def run(context: Context, options: ReportOptions) -> ReportResult:

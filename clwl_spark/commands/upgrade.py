@@ -51,6 +51,7 @@ def run(context: Context, options: UpgradeOptions) -> UpgradeResult:
     """
     import structlog
 
+    from clwl_spark.pipeline.counts.writing import refresh_counts
     from clwl_spark.pipeline.hops.migration import later_hop_lakes
     from clwl_spark.pipeline.maintenance.creation import upgrade_tables
     from clwl_spark.tables import SNAPSHOTS
@@ -59,6 +60,8 @@ def run(context: Context, options: UpgradeOptions) -> UpgradeResult:
     tables = upgrade_tables([lake, *later_hop_lakes(lake)], dry_run=dry_run)
     if not tables:
         raise MissingLakeError(SNAPSHOTS.name, f"lake {lake.root}")
+    if not dry_run:
+        refresh_counts(lake)
     changed = [x for x in tables if x.columns or x.checks]
     structlog.get_logger().info(
         "upgraded", lake=lake.root, dry_run=dry_run, there=len(tables), changed=len(changed)
@@ -80,7 +83,7 @@ def main(common: Common, options: UpgradeOptions) -> int:
     """Add this version's columns and CHECK constraints to the tables of an older lake.
 
     No rows change. Other commands upgrade a table automatically before they write to it. Use this
-    one to upgrade all tables at a time you choose.
+    one to upgrade all tables at a time you choose. It also counts the paths of a lake with hops.
 
     [bold]Examples[/bold]
 

@@ -74,10 +74,21 @@ class ValidateOptions(flags.PeriodOptions):
         if self.span and not (self.outcomes or self.observed):
             raise UsageError("--since and --until need --outcomes or --observed; add one of them")
 
+    def _gates_need_detail(self) -> bool:
+        if not self.gates:
+            return False
+        from clwl_spark.checks.gates.results import GateScope
+        from clwl_spark.checks.gates.suites import load_gates
+        from clwl_spark.checks.gates.traffic import reads_detail
+
+        return reads_detail(load_gates(GateScope.OUTCOMES, self.gates, self.suite_table))
+
     def table_access(self) -> TableAccess:
         """Return the tables that `clwl validate` checks, and those it writes its results to."""
         from clwl_spark.tables import (
+            COUNT_MARKS,
             GATE_FAILURES,
+            GATE_MARKS,
             GATE_RESULTS,
             HOPS,
             MESSAGES,
@@ -88,7 +99,9 @@ class ValidateOptions(flags.PeriodOptions):
 
         written = (GATE_RESULTS.name, GATE_FAILURES.name)
         if self.outcomes or self.observed:
-            read = (MESSAGES, OUTCOMES, HOPS, *([OBSERVED_ROUTES] if self.observed else []))
+            read = [MESSAGES, OUTCOMES, HOPS, *([OBSERVED_ROUTES] if self.observed else [])]
+            if self.outcomes and not self.span and not self._gates_need_detail():
+                read += [COUNT_MARKS, GATE_MARKS]
             return TableAccess([x.name for x in read], written, needs=SNAPSHOTS.name)
         return TableAccess(
             writes=(*written, SNAPSHOTS.name), scans_messages=True, needs=SNAPSHOTS.name

@@ -1,14 +1,14 @@
 """The commit sequence of every batch: routed, resumed, restated or repaired, on any engine.
 
-The order is copies of plans, endings, outcomes, rejected messages, hops, saved states, balancing
-history, routing state, and last the run's row. Every write is idempotent, so a batch that is killed
-anywhere is routed and committed again.
+The order is copies of plans, endings, outcomes, rejected messages, hops, counts, saved states,
+balancing history, routing state, and last the run's row. Every write is idempotent, so a batch that
+is killed anywhere is routed and committed again.
 
 A restatement replaces its period in one commit per table, where other batches append.
 """
 
 from collections import Counter
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final, Protocol, TypeAlias
@@ -18,6 +18,9 @@ from pyarrow.dataset import Dataset
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.pipeline.counts.walked import PathCounter
+from clwl_spark.pipeline.counts.writing import COUNT_TABLES, CountUpdate
+from clwl_spark.pipeline.engines.walks import store_later_plans
 from clwl_spark.pipeline.horizon import first_put_time
 from clwl_spark.pipeline.ledger.progress import ends_before, may_have_expired
 from clwl_spark.pipeline.ledger.run_record import Run, RunSummary
@@ -40,6 +43,7 @@ from clwl_spark.store.delta_log import repeat_application
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import Period
 from clwl_spark.store.protocol import Transaction
+from clwl_spark.store.time_ranges import END, NEVER, TimeRanges
 from clwl_spark.tables import (
     BALANCE_HISTORY,
     HOP_ENDINGS,
@@ -74,6 +78,13 @@ class RoutedBatch(Protocol):
 
     def endings(self) -> Sequence[Row]:
         """Return the rows of `hop_endings` that the batch's hops refer to."""
+
+    @property
+    def walk(self) -> WalkPlan | None:
+        """The plan of its walk; None if it has no hops."""
+
+    def counted(self, counter: PathCounter) -> DataFrame | pa.Table:
+        """Return the results of `counter.count` for all of its blocks."""
 
     def results(self, table: str, *, missing_only: bool) -> Results:
         """Return the rows for `outcomes` or `hops`; with `missing_only`, those not yet stored."""
@@ -123,15 +134,33 @@ def write_batch(
     Return the run, which is not marked DONE yet, and its message counts.
     """
     lake.check_writable([*_STATE, *([REJECTED_MESSAGES.name] if batch.summary.rejected else [])])
-    lake.check_writable([HOPS.name, HOP_ENDINGS.name] if run.hop_limit else [])
+    lake.check_writable([x.name for x in (HOPS, HOP_ENDINGS, *COUNT_TABLES) if run.hop_limit])
     _copy_class_plans(lake, batch.members())
     _write_endings(lake, batch.endings())
+    store_counts = _prepare_counts(lake, run, batch)
     for table in (*_RESULTS, HOPS.name) if run.hop_limit else _RESULTS:
         once = _unused_transaction(lake, run, table) if may_grow else run.once(table)
         write = _Write(once, may_grow or may_have_expired(lake, run, table))
         _write_results(lake, run, batch, table, write)
+    store_counts()
     run = _write_state(lake, run, batch, is_repeated=may_grow)
     return run if run.restates else with_earlier_releases(lake, run), batch.summary
+
+
+def _prepare_counts(lake: Lake, run: Run, batch: RoutedBatch) -> Callable[[], object]:
+    """Count a walk and store its later plans; return what stores the counts after the results."""
+    if batch.walk is None or not batch.summary.outcomes:
+        return lambda: None
+    counter = PathCounter(batch.walk.legs, run.run_id)
+    paths, counts = counter.combine(batch.counted(counter))
+    store_later_plans(lake, batch.walk, paths)
+    period, replaces = run.restates, NEVER
+    if run.resumed or (period and (period.stragglers or period.kept)):
+        return lambda: None  # Only a recount shows what the tables have afterwards.
+    if period:
+        replaces = TimeRanges.of([(FIRST if period.since is None else period.since, END)])
+    update = CountUpdate.begin(lake)
+    return partial(update.store, (OUTCOMES.name, HOPS.name), (paths, counts), replaces)
 
 
 def _copy_class_plans(lake: Lake, members: DataFrame | None) -> None:

@@ -3,12 +3,15 @@
 from dataclasses import dataclass, replace
 from datetime import datetime
 
+from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.pipeline.counts.reading import stored_counts
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, OUTCOMES
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.counts import FIRST_PUT, LAST_PUT
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
@@ -48,10 +51,18 @@ class CoveredPeriod:
 
 def covered_period(lake: Lake, table: str = OUTCOMES.name) -> CoveredPeriod:
     """Return a lake's period, with the first and last put that a table has in it."""
-    bounds = (F.unix_micros(x(c.PUT_TIME)) for x in (F.min, F.max))
-    (times,) = lake.read_or_empty(table).agg(*bounds).collect()
+    both = (c.PUT_TIME, F.col(c.PUT_TIME).alias(LAST_PUT))
+    if table != OUTCOMES.name or (stored := stored_counts(lake)) is None:
+        return period_of(lake.read_or_empty(table).select(*both), lake.span)
+    rest = lake.read_times(table, stored.outdated | stored.edges).select(*both)
+    return period_of(rest.union(stored.counts.select(FIRST_PUT, LAST_PUT)), lake.span)
+
+
+def period_of(rows: DataFrame, span: TimeSpan = ALL_TIME) -> CoveredPeriod:
+    """Return the period from the first `put_time` to the last `last_put` of weighted rows."""
+    (times,) = rows.agg(F.unix_micros(F.min(c.PUT_TIME)), F.unix_micros(F.max(LAST_PUT))).collect()
     first, last = (None if x is None else from_epoch_micros(x) for x in times)
-    return CoveredPeriod(lake.span, first, last)
+    return CoveredPeriod(span, first, last)
 
 
 def replayed_period(lake: Lake, snapshot_id: str | None) -> CoveredPeriod | None:

@@ -16,8 +16,9 @@ import structlog
 from clwl_spark.errors import ClwlError, LakeBusyError, first_names
 from clwl_spark.pipeline import run
 from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.hops.coverage import count_hops
-from clwl_spark.pipeline.hops.dispositions import count_dispositions
+from clwl_spark.pipeline.hops.dispositions import sum_dispositions
 from clwl_spark.pipeline.hops.gateways import gateways_with_own_puts
 from clwl_spark.pipeline.intake.pending import count_backlog
 from clwl_spark.pipeline.ledger.run_record import RunSummary
@@ -115,7 +116,7 @@ def summarize_lake(context: Context, *, with_hops: bool) -> dict[str, Any]:
     document: dict[str, Any] = {}
     routed, rejections = None, find_rejections(context.lake)
     if with_hops:
-        counts = count_dispositions(context.lake, context.rule_set())
+        counts = sum_dispositions(read_counts(context.lake), context.rule_set())
         document["hops"] = count_hops(context.lake, counts)
         if counts.totals:
             document, routed = document | counts.to_json(), counts.assessment

@@ -37,6 +37,7 @@ from clwl_spark.errors import (
 from clwl_spark.filesystem.files import as_store_error
 from clwl_spark.filesystem.locations import is_store
 from clwl_spark.logs import OnProgress, ignore_progress
+from clwl_spark.pipeline.counts.writing import COUNT_TABLES
 from clwl_spark.pipeline.engines.choose import (
     EMBEDDED,
     count_waiting,
@@ -320,7 +321,9 @@ def _prepare_and_run(
     with queries_released(lake.spark), releasing(), explaining_failures(lake):
         lake.expect("messages")
         lake.expect("snapshots")
-        lake.create([*WRITTEN, *((HOPS, HOP_ENDINGS, XMITQ_LINKS) if options.hops else ())])
+        lake.create(
+            [*WRITTEN, *((HOPS, HOP_ENDINGS, XMITQ_LINKS, *COUNT_TABLES) if options.hops else ())]
+        )
         # The workers load the exit again. This reports a wrong name even without messages.
         load_message_exit(options.message_exit)
         call = _Call(
@@ -384,6 +387,8 @@ def _route_with_engine(call: _Call, run: Run) -> RunSummary:
         binding_ttl=format_duration(call.options.binding_ttl),
         message_exit=call.options.message_exit,
     )
+    if run.hop_limit and not call.options.hops:  # An earlier release may have begun the batch.
+        call.lake.create([HOPS, *COUNT_TABLES])
     rule_set = RuleSet(run.semantics, call.exit_function)
     if call.exit_function is not None:
         run = replace(run, refs=without_timelines(run.refs))

@@ -6,18 +6,15 @@ from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime
 from typing import Any, Final
 
-from pyspark.sql import DataFrame
-from pyspark.sql import functions as F
-
 from clwl_spark.paths.model import Ending
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.pipeline.context import Context
-from clwl_spark.pipeline.covered_period import CoveredPeriod
+from clwl_spark.pipeline.counts.reading import read_counts
+from clwl_spark.pipeline.covered_period import CoveredPeriod, period_of
 from clwl_spark.pipeline.hops.dispositions import (
     DispositionCounts,
     EndingCount,
-    count_endings,
-    count_outcome_endings,
+    sum_dispositions,
 )
 from clwl_spark.pipeline.ledger.progress import BATCH
 from clwl_spark.pipeline.ledger.run_record import RunSummary
@@ -25,10 +22,10 @@ from clwl_spark.pipeline.ledger.runs import DONE, newest_run
 from clwl_spark.pipeline.rejections import Rejections, find_rejections
 from clwl_spark.rows import Row
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import HOPS, OUTCOMES, RUNS
+from clwl_spark.tables import OUTCOMES, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import HOP_LIMIT, NEWEST_PUT_TIME, OLDEST_PUT_TIME, RESTATES
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.tables.timestamps import format_timestamp
 from clwl_spark.time_options import TimeSpan
 
 FIRST_HOP_ONLY: Final = Assessment(
@@ -165,12 +162,9 @@ def assess_run(
     if not (any(has_hops) or (estimates and routed)):
         return verdict
     lake = context.lake.during(TimeSpan.including(period.first_put, period.last_put))
-    outcomes, hops, period = _rows_of_runs(lake, [x[c.RUN_ID] for x in routed])
-    if all(has_hops):
-        counts = count_endings(lake, hops)
-    else:
-        counts = count_outcome_endings(lake, context.rule_set(), outcomes, hops)
-    return replace(verdict, period=period, dispositions=counts)
+    counts = read_counts(lake, run_ids=[x[c.RUN_ID] for x in routed])
+    dispositions = sum_dispositions(counts, context.rule_set())
+    return replace(verdict, period=period_of(counts.outcomes), dispositions=dispositions)
 
 
 def _batches(lake: Lake, summary: RunSummary, restated_since: datetime | None) -> list[Row]:
@@ -194,15 +188,3 @@ def _batches(lake: Lake, summary: RunSummary, restated_since: datetime | None) -
 def _period(times: Sequence[datetime | None]) -> CoveredPeriod:
     known = [*filter(None, times)]
     return CoveredPeriod(first_put=min(known, default=None), last_put=max(known, default=None))
-
-
-def _rows_of_runs(lake: Lake, run_ids: list[str]) -> tuple[DataFrame, DataFrame, CoveredPeriod]:
-    """Return the outcomes and hops of some runs, and the period of their puts."""
-    outcomes, hops = lake.read(OUTCOMES.name), lake.read_or_empty(HOPS.name)
-    is_own = F.coalesce(F.col(c.RUN_ID).isin(run_ids), F.lit(False))
-    time = F.unix_micros(c.PUT_TIME)
-    bounds = outcomes.groupBy(is_own.alias("own")).agg(F.min(time), F.max(time)).collect()
-    times = {x[0]: x[1:] for x in bounds}
-    outcomes = outcomes.where(is_own)
-    hops = hops.where(is_own)
-    return outcomes, hops, _period([*map(from_epoch_micros, times.get(True, ()))])

@@ -18,8 +18,9 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.covered_period import CoveredPeriod
-from clwl_spark.pipeline.hops.dispositions import DispositionCounts, count_dispositions
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts, sum_dispositions
 from clwl_spark.pipeline.intake.pending import count_backlog
 from clwl_spark.pipeline.ledger.runs import DONE, newest_run
 from clwl_spark.pipeline.ledger.staleness import stale_causes
@@ -27,8 +28,9 @@ from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import GATE_RESULTS, MESSAGES, OUTCOMES, REJECTED_MESSAGES, RUNS
+from clwl_spark.tables import GATE_RESULTS, MESSAGES, REJECTED_MESSAGES, RUNS
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.counts import LAST_PUT
 from clwl_spark.tables.runs import RESTATES
 from clwl_spark.tables.timestamps import DAY, SECOND, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import TimeSpan
@@ -176,18 +178,18 @@ def _traffic_metrics(lake: Lake, rule_set: RuleSet) -> tuple[CoveredPeriod, list
 
     By default that is the snapshot of the latest put, which keeps a frequent scrape affordable.
     """
-    time = F.unix_micros(c.PUT_TIME)
-    by_snapshot = lake.read_or_empty(OUTCOMES.name).groupBy(c.SNAPSHOT_ID)
-    if not (spans := by_snapshot.agg(F.min(time), F.max(time)).collect()):
+    counts = read_counts(lake)
+    bounds = (F.unix_micros(F.min(c.PUT_TIME)), F.unix_micros(F.max(LAST_PUT)))
+    if not (spans := counts.outcomes.groupBy(c.SNAPSHOT_ID).agg(*bounds).collect()):
         return CoveredPeriod(lake.span), _arrival_metrics(DispositionCounts()) if lake.span else []
     latest, start, last = max(spans, key=lambda x: x[2])
     first = min(x[1] for x in spans) if lake.span else start
 
     def under_latest(since: int) -> DispositionCounts:
         recent = lake.during(TimeSpan(from_epoch_micros(since)))
-        return count_dispositions(recent, rule_set, F.col(c.SNAPSHOT_ID) == latest)
+        return sum_dispositions(read_counts(recent).under(latest), rule_set)
 
-    ends = count_dispositions(lake, rule_set) if lake.span else under_latest(start)
+    ends = sum_dispositions(counts, rule_set) if lake.span else under_latest(start)
     # A repaired application brings no new snapshot, so its failures have to expire.
     current = max(start, last - DAY)
     times = (

@@ -56,6 +56,12 @@ MEMBER_SCHEMA: Final = pa.schema(
     [(c.PLAN_ID, pa.int64()), (CLASS_ID, pa.int64()), *((x, pa.string()) for x in NAMES)]
 )
 """A put that was routed with the plan of its class."""
+RENAMED: Final = {
+    c.OBJECT_NAME: (c.OBJECT_NAME, c.DEST_OBJECT, ENDING_COLUMNS["object"]),
+    c.OBJECT_QMGR: (c.OBJECT_QMGR, c.DEST_QMGR, ENDING_COLUMNS["object"], ENDING_COLUMNS["qmgr"]),
+}
+"""For each name of a first put, the columns of its results that can repeat it."""
+
 _ROWS_AT_ONCE: Final = 50_000
 _PLACEHOLDER: Final = "placeholder"
 _ROLE: Final = "role"
@@ -256,11 +262,7 @@ def with_real_names(rows: pa.Table, placeholders: pa.Table, names: pa.Table) -> 
     """
     columns = {x: rows[x] for x in rows.column_names}
     is_changed = pa.repeat(False, rows.num_rows)
-    cause = ENDING_COLUMNS["object"]
-    for name, targets in (
-        (c.OBJECT_NAME, (c.OBJECT_NAME, c.DEST_OBJECT, cause)),
-        (c.OBJECT_QMGR, (c.OBJECT_QMGR, c.DEST_QMGR, cause, ENDING_COLUMNS["qmgr"])),
-    ):
+    for name, targets in RENAMED.items():
         placeholder, real = (x[name].cast(pa.string()) for x in (placeholders, names))
         is_other = pc.not_equal(placeholder, real)
         for target in (x for x in targets if x in columns and pc.any(is_other).as_py()):

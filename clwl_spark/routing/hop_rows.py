@@ -11,7 +11,7 @@ from numpy.typing import NDArray
 
 from clwl_spark.mq.vocabulary import End
 from clwl_spark.routing.answers import ANSWER_SCHEMA
-from clwl_spark.routing.blocks import CLASS_ID, ROW, from_ipc
+from clwl_spark.routing.blocks import CLASS_ID, COUNTED_LENGTH, ROW, from_ipc
 from clwl_spark.routing.classes import placeholders_of, split_by_name, with_real_names
 from clwl_spark.tables import HOP_RESULTS, HOPS
 from clwl_spark.tables import columns as c
@@ -98,6 +98,25 @@ class WalkedBlock:
         own[j.AT_SEQ] = pc.if_else(self._is_first, own[c.PUT_SEQ], self._steps[j.AT_SEQ])
         own |= {x: carried[x].take(self._row) for x in passed}
         return CodedRows(answers, codes, pa.table(own))
+
+    def paths(self) -> tuple[list[bytes], NDArray[np.intp], pa.Table]:
+        """Return the distinct sequences of codes, each message's index into them, and the messages.
+
+        The messages have put_time in microseconds, out_of_order and msg_length.
+        """
+        starts = np.flatnonzero(np.diff(self._row, prepend=-1))
+        ends = np.append(starts[1:], len(self._row))
+        # A code implies its hop, so a hash of the codes need not depend on their order.
+        hashes = pd.util.hash_array(np.arange(1, 2 * self._legs.num_rows + 1))
+        path, _ = pd.factorize(np.add.reduceat(hashes[self._code], starts))
+        examples = _one_row_each(path, np.arange(len(path), dtype=np.int32))
+        codes = [self._code[starts[x] : ends[x]].astype(np.int32).tobytes() for x in examples]
+        messages = {
+            c.PUT_TIME: self._keys[c.PUT_TIME].take(self._row[starts]),
+            c.OUT_OF_ORDER: self._steps[c.OUT_OF_ORDER].take(starts),
+            c.MSG_LENGTH: self._payload[COUNTED_LENGTH].take(self._row[starts]),
+        }
+        return codes, path, pa.table(messages)
 
     def _message_columns(self, row: NDArray[np.int32]) -> dict[str, pa.ChunkedArray]:
         return {

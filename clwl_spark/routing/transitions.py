@@ -151,6 +151,7 @@ class WalkPlan:
         legs: for the tasks that build rows: each leg's hop, request, answer and LEG_RESULT.
         endings: the rows of `hop_endings` that the legs refer to, whether or not any is taken.
         requests: the puts whose facts the walk needs.
+        plans: the legs' rows of `route_plans` and `route_candidates`, if a lake is to store them.
     """
 
     starts: StartMap
@@ -158,6 +159,7 @@ class WalkPlan:
     legs: pa.Table
     endings: Sequence[Row]
     requests: Mapping[int, Request]
+    plans: Mapping[str, pa.Table] | None = None
 
 
 def bound_routes(states: Iterable[tuple[str, bytes]]) -> pa.Table:

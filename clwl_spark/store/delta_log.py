@@ -11,7 +11,7 @@ identifiers. Delta Lake's manual: table history, operation metrics, RESTORE, `sk
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final
 from urllib.parse import unquote
 
@@ -63,11 +63,13 @@ class Commit:
         changes_rows: rows were added, changed or deleted. Compaction only moves them.
         hides_rows: its files may hold both new and old rows, which only their keys tell apart.
         new_rows: how many rows are new; None = unknown.
+        edits_rows: it is an UPDATE or a MERGE.
     """
 
     changes_rows: bool
     hides_rows: bool = False
     new_rows: int | None = None
+    edits_rows: bool = field(default=False, compare=False)
 
     @property
     def is_append(self) -> bool:
@@ -108,12 +110,13 @@ def _classify(info: CommitInfo, *, adds: bool, removes: bool) -> Commit:
         return Commit(removes, new_rows=0)
     operation = info.get("operation")
     inserted = _metric(info, "numtargetrowsinserted") if operation == "MERGE" else None
+    edits = operation in ("UPDATE", "MERGE")
     if removes and (operation in _CHANGE_OLD_ROWS or inserted == 0):
-        return Commit(True, new_rows=0)
+        return Commit(True, new_rows=0, edits_rows=edits)
     parameters = info.get("operationParameters") or {}
     mode = str(parameters.get("mode", parameters.get("outputMode"))).lower()
     if removes or operation not in _APPEND or mode in _REPLACING_MODES:
-        return Commit(True, True, inserted)
+        return Commit(True, True, inserted, edits)
     # The files count, not the metric: a writer that reports no rows may still have added some.
     return Commit(True, False, inserted or _metric(info, "numoutputrows", "numaddedrows") or None)
 

@@ -24,6 +24,7 @@ from clwl_spark.spark.files import delete_session_folder, shares_local_files
 from clwl_spark.spark.frames import (
     frame_from_arrow,
     frame_from_rows,
+    is_known_empty,
     rows_at_hand,
     to_arrow,
     where_in,
@@ -97,6 +98,7 @@ from clwl_spark.store.spark_tables import (
     writing_through,
 )
 from clwl_spark.store.stored_changes import StoredChange, timeline_steps, with_steps
+from clwl_spark.store.time_ranges import ALWAYS, TimeRanges
 from clwl_spark.tables import SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, SNAPSHOTS, TABLES, Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.require import check_column_types, conform_to_table
@@ -300,6 +302,19 @@ class Lake(WritableSource):
             rows = conform_to_table(self.frame_as_of(table, version), TABLES[table])
         is_valid = F.unix_micros(c.PUT_TIME).between(FIRST, LAST)
         return rows.where(F.expr(period.sql(spark_one_of)) & is_valid)
+
+    def read_times(self, table: str, times: TimeRanges) -> DataFrame:
+        """Return a table's rows with some put times, whatever `span` is; empty if it is missing."""
+        spans, rows = [*times.spans()], None
+        # Any file can have null times, so none is skipped for a range without a start.
+        if spans and self.uses_delta_rs and spans[0].since:
+            rows = self._load(table, *file_bounds(TimeSpan(spans[0].since, spans[-1].until)))
+            rows = None if rows is None else conform_to_table(rows, TABLES[table])
+        elif spans:
+            rows = replace(self, span=ALL_TIME).read_or_empty(table)
+        if rows is None:
+            return frame_from_rows(self.spark, [], TABLES[table].schema)
+        return rows if times == ALWAYS or is_known_empty(rows) else rows.where(times.condition)
 
     def expect(self, table: str) -> None:
         """Raise unless a table exists with its declared columns and types."""
@@ -777,6 +792,11 @@ class Lake(WritableSource):
         if not self._write_staged(table, rows, replace):
             frame = self._as_frame(table, rows)
             replace_frame(self, TABLES[table], frame, period.sql(spark_one_of), once)
+
+    def replace_times(self, table: str, rows: DataFrame | pa.Table, times: TimeRanges) -> None:
+        """Replace a table's rows that have some put times with these, in one commit."""
+        if not self._write_staged(table, rows, partial(replace_rows, condition=times.sql)):
+            replace_frame(self, TABLES[table], self._as_frame(table, rows), times.sql)
 
     def delete_period(self, table: str, period: Period | None) -> None:
         """Delete a table's rows that were put in a period, or all rows if it is None."""

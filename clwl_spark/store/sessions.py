@@ -23,6 +23,7 @@ from clwl_spark.store.creation import has_log
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_reads import count_rows
 from clwl_spark.store.local_writes import needs_spark_writer
+from clwl_spark.store.marks import read_mark_in_folder
 from clwl_spark.store.periods import TIMED_TABLES, file_bounds
 from clwl_spark.store.protocol import (
     describe_unsafe_name,
@@ -34,7 +35,15 @@ from clwl_spark.store.protocol import (
     why_files_elsewhere,
 )
 from clwl_spark.store.spark_tables import require_permanent_catalog
-from clwl_spark.tables import TABLES
+from clwl_spark.store.time_ranges import ALWAYS, NEVER, TimeRanges
+from clwl_spark.tables import (
+    COUNT_MARKS,
+    GATE_MARKS,
+    OBSERVED_ROUTES,
+    ROUTE_CANDIDATES,
+    ROUTE_PLANS,
+    TABLES,
+)
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
 _LAUNCHED: Final = ("PYSPARK_GATEWAY_PORT", "SPARK_REMOTE")
@@ -271,16 +280,30 @@ def count_logged_rows(settings: Settings, tables: Iterable[str] | None) -> int |
 def _survey_tables(
     settings: Settings, tables: Iterable[str], span: TimeSpan = ALL_TIME
 ) -> _TableSurvey:
-    """Count the tables' rows in parallel, and find the first that needs Spark."""
-    folders = [join_path(settings.lake, x) for x in dict.fromkeys(tables)]
+    """Count the tables' rows in parallel, and find the first that needs Spark.
+
+    Work that reads a table of marks needs only the traffic that those marks do not cover.
+    """
+    names = [*dict.fromkeys(tables)]
+    marks = [x for x in names if x in (COUNT_MARKS.name, GATE_MARKS.name)]
+    times = NEVER if marks else ALWAYS
+    for table in marks:
+        times |= read_mark_in_folder(settings.lake, table).outdated_in_folder(settings.lake)
+
+    def survey(name: str) -> _TableSurvey:
+        needed = ALWAYS if name == OBSERVED_ROUTES.name else times
+        found = _survey_table(join_path(settings.lake, name), needed & TimeRanges.during(span))
+        is_looked_up = times != ALWAYS and name in (ROUTE_PLANS.name, ROUTE_CANDIDATES.name)
+        return _TableSurvey(reason=found.reason) if is_looked_up else found
+
     with ThreadPoolExecutor() as pool:
-        surveys: Sequence[_TableSurvey] = list(pool.map(lambda x: _survey_table(x, span), folders))
+        surveys: Sequence[_TableSurvey] = list(pool.map(survey, names))
     return _TableSurvey(
         sum(x.rows for x in surveys), next((x.reason for x in surveys if x.reason), "")
     )
 
 
-def _survey_table(folder: str, span: TimeSpan) -> _TableSurvey:
+def _survey_table(folder: str, times: TimeRanges) -> _TableSurvey:
     """Count a table's rows from its log, or say why only Spark can read it."""
     if not has_log(folder):
         return _TableSurvey()
@@ -295,7 +318,9 @@ def _survey_table(folder: str, span: TimeSpan) -> _TableSurvey:
             f"({', '.join(lacks)})"
         )
     rows, name = count_rows(folder, table), base_name(folder)
-    if span and name in TIMED_TABLES and not partitions_among(table, TABLES[name].names):
-        counts = files_reaching(table, *file_bounds(span))["num_records"].to_pylist()
+    if times != ALWAYS and name in TIMED_TABLES and not partitions_among(table, TABLES[name].names):
+        parts = (files_reaching(table, *file_bounds(x)) for x in times.spans())
+        files = (y for x in parts for y in x.select(["name", "num_records"]).to_pylist())
+        counts = {x["name"]: x["num_records"] for x in files}.values()
         rows = rows if None in counts else sum(counts)
     return _TableSurvey(rows, why_files_elsewhere(folder))

@@ -16,6 +16,7 @@ from clwl_spark.tables.administration import (
     MESSAGE_CHANNELS,
     QUEUE_STATUS,
 )
+from clwl_spark.tables.counts import COUNT_MARKS, GATE_MARKS, PATH_COUNTS, PATHS
 from clwl_spark.tables.declare import Column, Table
 from clwl_spark.tables.gates import GATE_FAILURES, GATE_RESULTS
 from clwl_spark.tables.hops import (
@@ -90,9 +91,11 @@ __all__ = [
     "CLUSTER_SENDERS",
     "CONFIG_EVENTS",
     "COUNTER_READINGS",
+    "COUNT_MARKS",
     "DATA_CHANGES",
     "DEFINITIONS",
     "GATE_FAILURES",
+    "GATE_MARKS",
     "GATE_RESULTS",
     "HOPS",
     "HOP_BATCHES",
@@ -111,6 +114,8 @@ __all__ = [
     "OBSERVED_COUNTS",
     "OBSERVED_ROUTES",
     "OUTCOMES",
+    "PATHS",
+    "PATH_COUNTS",
     "QUEUES",
     "QUEUE_MANAGERS",
     "QUEUE_STATUS",
@@ -209,11 +214,15 @@ TABLES: Final[dict[str, Table]] = {
         HOP_STATES,
         HOP_SAVED_STATES,
         HOP_ENDINGS,
+        PATHS,
+        PATH_COUNTS,
+        COUNT_MARKS,
         XMITQ_LINKS,
         TOPIC_COSTS,
         TOPIC_CONFLICTS,
         GATE_RESULTS,
         GATE_FAILURES,
+        GATE_MARKS,
         OBSERVED_COUNTS,
         LOADS,
         LOAD_REJECTS,

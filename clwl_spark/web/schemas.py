@@ -164,6 +164,11 @@ _DIAGNOSIS = {
     "skipped": [_LINE],
     "skipped_count": int,
 }
+_SERIES: Final[_Shape] = {
+    "bucket_seconds": float,
+    "destinations": [str],
+    "over_time": [{"from": str, "dest_qmgr?": str, "messages": int}],
+}
 _DOCUMENTS: Final[dict[str, _Shape]] = {
     "lake": {
         **_all(str, "version latest? status_command"),
@@ -325,9 +330,8 @@ _DOCUMENTS: Final[dict[str, _Shape]] = {
         "problems": [_ENDING | {"messages": float}],
         "problems_by_cause": [_ENDING | {"messages": float, "qmgrs": str}],
         "rejected": {"*": int},
-        "bucket_seconds": float,
-        "destinations": [str],
-        "over_time": [{"from": str, "dest_qmgr?": str, "messages": int}],
+        "choices": _SERIES,
+        **_SERIES,
         "puts": [_PUT | {"messages": int}],
         "failures": [_all(str, "qmgr object_name") | _all(int, "reason messages")],
     },

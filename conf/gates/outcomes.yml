@@ -1,7 +1,8 @@
 # Gates for `clwl validate --outcomes`, which checks the results of routing.
 # Rules can query outcome_counts, rejected_counts, message_words, ordered_words, plans, candidates,
 # routes, ways, picks, accounts, rejected_days, message_offences and binding_offences. These are
-# defined in clwl_spark/checks/gates/outcomes.py. disposition_counts sums the view
+# defined in clwl_spark/checks/gates/outcomes.py. choice_counts is outcome_counts with the choices
+# of gateways. disposition_counts sums the view
 # dispositions_per_hour by day, sender and root cause. Rules can also query the lake's tables and views.
 suite: outcomes
 scope: outcomes
@@ -70,15 +71,15 @@ rules:
       SELECT qmgr, put_seq, messages || ' messages' AS detail
       FROM message_offences WHERE offence = 'repeated'
   - id: outcomes.eliminated
-    title: No outcome uses a candidate that a rule eliminated.
+    title: No outcome or later hop uses a candidate that a rule eliminated.
     why: If one does, the plans and outcomes are inconsistent and explanations will be wrong.
-    remedy: Restore outcomes, route_plans and route_candidates to the same point in time.
+    remedy: Restore outcomes, hops, route_plans and route_candidates to the same point in time.
     runs_on: any
     sql: |
       SELECT o.qmgr, o.object_name, o.plan_id, o.dest_qmgr, o.channel,
         CASE WHEN MIN(e.eliminated_by) IS NULL THEN 'no candidate'
           ELSE 'eliminated by rule ' || MIN(e.eliminated_by) END AS detail
-      FROM outcome_counts o JOIN plans p ON p.plan_id = o.plan_id
+      FROM choice_counts o JOIN plans p ON p.plan_id = o.plan_id
       LEFT JOIN candidates k ON k.plan_id = o.plan_id AND k.eliminated_by IS NULL
         AND k.dest_qmgr = o.dest_qmgr AND k.dest_object = o.dest_object
         AND ((k.is_local AND o.is_local) OR (k.channel = o.channel AND k.cluster = o.cluster))
@@ -95,12 +96,12 @@ rules:
     runs_on: any
     sql: |
       SELECT o.qmgr, o.object_name, o.plan_id, SUM(o.outcomes) || ' outcomes' AS detail
-      FROM outcome_counts o LEFT JOIN plans p ON p.plan_id = o.plan_id
+      FROM choice_counts o LEFT JOIN plans p ON p.plan_id = o.plan_id
       WHERE p.plan_id IS NULL GROUP BY o.qmgr, o.object_name, o.plan_id
       UNION ALL
       SELECT o.qmgr, o.object_name, o.plan_id, SUM(o.outcomes)
         || ' outcomes, but no candidates' AS detail
-      FROM outcome_counts o JOIN plans p ON p.plan_id = o.plan_id
+      FROM choice_counts o JOIN plans p ON p.plan_id = o.plan_id
       WHERE p.kind IN ('QUEUE', 'QMGR', 'TOPIC') AND p.reason = 0
         AND NOT EXISTS (SELECT 1 FROM candidates k WHERE k.plan_id = o.plan_id)
       GROUP BY o.qmgr, o.object_name, o.plan_id
@@ -108,13 +109,13 @@ rules:
     # Bound messages are skipped: they follow the first message of their open or group.
     title: Every outcome matches its plan's reason code, destination and number of copies.
     why: If they differ, neither the plan nor the outcome can be trusted.
-    remedy: Restore outcomes, route_plans and route_candidates to the same point in time.
+    remedy: Restore outcomes, hops, route_plans and route_candidates to the same point in time.
     runs_on: any
     sql: |
       WITH o AS (
         SELECT o.*, p.kind, p.reason AS planned, p.choices, p.resolved_object, p.resolved_qmgr,
           p.xmitq AS planned_xmitq
-        FROM outcome_counts o JOIN plans p ON p.plan_id = o.plan_id WHERE NOT o.bound)
+        FROM choice_counts o JOIN plans p ON p.plan_id = o.plan_id WHERE NOT o.bound)
       SELECT qmgr, object_name, plan_id, dest_qmgr, SUM(outcomes) || ' outcomes with reason '
         || reason || ', but the plan has ' || planned AS detail
       FROM o WHERE reason <> planned AND NOT (choices > 1 AND reason = 2270)
@@ -191,7 +192,7 @@ rules:
       FROM plan_ways w JOIN plans p ON p.plan_id = w.plan_id
       JOIN ways a ON a.plan_id = w.plan_id AND a.choice = w.choice
       JOIN ways b ON b.plan_id = w.plan_id AND b.choice = w.choice AND b.way <> a.way
-      JOIN picks n ON n.plan_id = a.plan_id AND n.way = a.way
+      JOIN turns n ON n.plan_id = a.plan_id AND n.way = a.way
       LEFT JOIN picked t ON t.qmgr = p.qmgr AND t.way = b.way
       JOIN accounts h ON h.figure = 'has_horizon'
       WHERE w.remote_channels <= p.clwlmruc AND (w.is_weighted = 0 OR h.counted = 0)

@@ -9,7 +9,8 @@ from seed import SEED
 from worlds import World, frame, random_cases
 
 import clwl_spark as cw
-from clwl_spark.pipeline.hops.dispositions import count_dispositions
+from clwl_spark.pipeline.counts.reading import read_counts
+from clwl_spark.pipeline.hops.dispositions import sum_dispositions
 from clwl_spark.planning.name_classes import TopicClasses
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.planning.topic_strings import topic_matches
@@ -164,9 +165,9 @@ def test_a_lake_keeps_a_prefix_that_is_added_later(spark, estate, tmp_path):
     lake.ingest(estate, "s", valid_from="2026-01-01T00:00:00Z")
     lake.load_frame(puts(spark, [("MILL", "APP.7", "TILL")]))
     lake.route(hops=3)
-    assert count_dispositions(lake.tables, RuleSet()).to_json()["verdict"] == "harm"
+    assert sum_dispositions(read_counts(lake.tables), RuleSet()).to_json()["verdict"] == "harm"
     cw.lake(tmp_path / "lake", spark=spark, settings={"dynamic_queues": "APP."}).restate(since=NOON)
     lake.restate(since=NOON)
-    result = count_dispositions(lake.tables, RuleSet()).to_json()
+    result = sum_dispositions(read_counts(lake.tables), RuleSet()).to_json()
     assert result["verdict"] == "ok"
     assert result["assumption"].count("APP.*") == 1

@@ -30,7 +30,15 @@ WEIGHTS = {
 }  # fmt: skip
 # at_seq numbers the arrivals by batch, and restatements leave gaps in it.
 _VARYING = ("run_id", "load_id", "rejected_at", "at_seq")
-_WRITERS = ("append", "merge", "add_files", "replace", "replace_period", "_delete_where")
+_WRITERS = (
+    "append",
+    "merge",
+    "add_files",
+    "replace",
+    "replace_period",
+    "replace_times",
+    "_delete_where",
+)
 
 
 def day(number: float) -> datetime:

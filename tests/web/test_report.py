@@ -71,7 +71,7 @@ def test_the_report_is_short_and_its_map_follows_the_cause(report):
     report.get_by_role("button", name="Estate").click()
     expect(report.locator("#map .chip.harm")).to_have_count(3)
     report.get_by_role("button", name="Flows", exact=True).click()
-    for name in ("Shares at the first hop", "Rules", "Publications"):
+    for name in ("Shares on senders and gateways", "Rules", "Publications"):
         report.locator("summary", has_text=name).click()
     expect(region(report, "PAY.IN from Z1A1")).to_contain_text(re.compile(r"Z1G1.*4050%50%"))
     expect(region(report, f"{HOSTILE} from Z1A2, snapshot today")).to_contain_text(MARKUP)

@@ -16,12 +16,16 @@ from clwl_spark.checks.channels import DOWN_STATUSES, status_finding
 from clwl_spark.checks.usage import History
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.evidence.passages import Evidence
-from clwl_spark.mq.vocabulary import Bind, Disposition, ObjectType
+from clwl_spark.mq.vocabulary import Bind, Disposition, ObjectType, RejectError
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.model import Ending, Put
 from clwl_spark.pipeline.context import TRAFFIC_TABLES, Context
-from clwl_spark.pipeline.hops.dispositions import count_dispositions
+from clwl_spark.pipeline.counts.reading import Counts, counted_puts, read_counts, with_unit_weight
+from clwl_spark.pipeline.counts.recount import length_class
+from clwl_spark.pipeline.hops.dispositions import sum_dispositions
+from clwl_spark.pipeline.ledger.staleness import stale_causes
+from clwl_spark.planning.name_classes import OTHER_LEVEL, OTHER_QMGR, OTHER_QUEUE
 from clwl_spark.routing.class_counts import Collect, by_class
 from clwl_spark.routing.classes import COUNT, GREATEST
 from clwl_spark.routing.intake import valid_messages
@@ -30,14 +34,25 @@ from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, OUTCOMES, SNAPSHOTS, STATUS_EVENTS
+from clwl_spark.tables import (
+    MESSAGES,
+    OBSERVED_ROUTES,
+    OUTCOMES,
+    REJECTED_MESSAGES,
+    SNAPSHOTS,
+    STATUS_EVENTS,
+)
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.counts import WEIGHT
 from clwl_spark.tables.loading import AT
+from clwl_spark.time_options import ALL_TIME
 
 if TYPE_CHECKING:  # Every command imports this module, and most need no parser.
     from clwl_spark.traffic.model import LoadFile
 
 _EVER: Final = -(2**62)
+_ANY: Final = SnapshotRef("any", _EVER)
+_COLUMNS: Final = (*REQUEST[1:], c.BIND, c.PERSISTENT, c.MSG_LENGTH, c.PUT_TIME, WEIGHT)
 _PART: Final = "part"
 _WARNINGS: Final = (0, 2049, 2104)
 """Reason codes of puts that succeed."""
@@ -49,17 +64,60 @@ def count_puts(
     """Count a lake's valid messages by sender, target, put options and size class.
 
     A size class spans a factor of 16, and is represented by its longest message. Many names that
-    `paths` treats alike, such as dynamic queues, are counted as one.
+    `paths` treats alike, such as dynamic queues, are counted as one. Rejected duplicates are left
+    out.
     """
     if not lake.exists(MESSAGES.name):
         return Counter()
-    messages = _valid_messages(lake).withColumn(_PART, F.lit("all"))
+    messages = _from_counts(lake, paths) or _from_messages(lake)
+    messages = messages.withColumn(_PART, F.lit("all"))
     collect = by_class(paths.network.snapshot, paths.rule_set) if paths else to_arrow
     return _count_parts(messages, collect, by_persistence=by_persistence)["all"]
 
 
-def _valid_messages(lake: TableSource) -> DataFrame:
-    return valid_messages(lake.read(MESSAGES.name), [SnapshotRef("any", _EVER)])
+def _from_messages(lake: TableSource) -> DataFrame:
+    """Return the valid messages with the weight 1, and each rejected duplicate with -1."""
+    return _with_duplicates(lake, _valid(lake.read(MESSAGES.name)))
+
+
+def _from_counts(lake: TableSource, paths: Paths | None) -> DataFrame | None:
+    """Return the same from the stored counts; None if they cannot stand for the messages.
+
+    A class of unknown names holds only in its own snapshot, because another may define some.
+    """
+    if not paths or paths.rule_set.exit_function or (puts := counted_puts(Lake.of(lake))) is None:
+        return None
+    snapshot, routed = paths.network.snapshot, puts.routed
+    is_class = F.concat(c.OBJECT_NAME, c.OBJECT_QMGR).rlike(
+        f"{OTHER_QUEUE}|{OTHER_QMGR}|{OTHER_LEVEL}"
+    )
+    is_stored = isinstance(snapshot.source, Lake) and not snapshot.edits()
+    if routed.where(
+        is_class & ~(F.lit(is_stored) & (F.col(c.SNAPSHOT_ID) == snapshot.snapshot_id))
+    ).take(1):
+        return None
+    rows = routed.select(F.lit(_ANY.snapshot_id).alias(c.SNAPSHOT_ID), *_COLUMNS)
+    if puts.others is not None:
+        rows = rows.unionByName(_valid(puts.others), allowMissingColumns=True)
+    return _with_duplicates(lake, rows)
+
+
+def _valid(messages: DataFrame) -> DataFrame:
+    return with_unit_weight(valid_messages(messages, [_ANY])).select(
+        c.SNAPSHOT_ID, *_COLUMNS, c.PUT_SEQ
+    )
+
+
+def _with_duplicates(lake: TableSource, rows: DataFrame) -> DataFrame:
+    if (
+        not isinstance(lake, Lake)
+        or lake.memory is not None
+        or not lake.count(REJECTED_MESSAGES.name)
+    ):
+        return rows
+    repeated = lake.read(REJECTED_MESSAGES.name, c.ERROR, [RejectError.DUPLICATE.value])
+    negative = _valid(repeated.select(*MESSAGES.names)).withColumn(WEIGHT, -F.col(WEIGHT))
+    return rows.unionByName(negative, allowMissingColumns=True)
 
 
 def _count_parts(
@@ -67,16 +125,19 @@ def _count_parts(
 ) -> dict[str, Counter[Put]]:
     """Count messages as `count_puts` does, for each value of their column `part`."""
     length = F.greatest(F.coalesce(c.MSG_LENGTH, F.lit(0)), F.lit(0))
-    size = F.floor(F.log2(length.cast("double") + 1) / 4).alias("size")
+    size = length_class(length).alias("size")
     groups = messages.groupBy(_PART, *REQUEST, c.BIND, c.PERSISTENT, size)
-    rows, counts = collect(groups.agg(F.max(length).alias(GREATEST), F.count("*").alias(COUNT))), []
+    rows, counts = (
+        collect(groups.agg(F.max(length).alias(GREATEST), F.sum(WEIGHT).alias(COUNT))),
+        [],
+    )
     for part, *request, bind, persistent, _, longest, count in as_tuples(rows):
         put = Put.of(Request(*request), bind or Bind.AS_Q_DEF.value, longest)
         put = replace(put, is_persistent=persistent is not False or not by_persistence)
         counts.append((put, part, count))
     parts: dict[str, Counter[Put]] = defaultdict(Counter)
     # Engines return groups in any order, and a finding shows its first put as the example.
-    for put, part, count in sorted(counts):
+    for put, part, count in sorted(x for x in counts if x[2] > 0):
         parts[part][put] += count
     return parts
 
@@ -100,11 +161,19 @@ def puts_and_history(lake: Lake, paths: Paths, *, is_edited: bool) -> tuple[Coun
     if is_edited or not lake.exists(MESSAGES.name):
         puts = count_puts(lake, paths)
         return puts, History(other_times=puts)
-    snapshot_id, messages = paths.network.snapshot_id, _valid_messages(lake)
+    snapshot_id, counted = paths.network.snapshot_id, _from_counts(lake, paths)
     is_own = is_under(lake, snapshot_id)
-    is_routed = is_own & (F.col(c.SNAPSHOT_ID) == snapshot_id)
+    # Stale outcomes can be counted together across the start of a snapshot that came later.
+    if counted and stale_causes(replace(lake, span=ALL_TIME)):
+        counted = None
+    messages, is_routed = (
+        counted or _from_messages(lake),
+        is_own & (F.col(c.SNAPSHOT_ID) == snapshot_id),
+    )
     part = F.when(~is_own, "other times")
-    if lake.exists(OUTCOMES.name):
+    if counted:
+        part = part.when(F.lit(True), "routed")
+    elif lake.exists(OUTCOMES.name):
         # Each queue manager's messages are routed in order.
         bounds = (F.min(c.PUT_SEQ).alias("lowest"), F.max(c.PUT_SEQ).alias("highest"))
         ranges = lake.read(OUTCOMES.name).where(is_routed).groupBy(c.QMGR).agg(*bounds)
@@ -114,9 +183,10 @@ def puts_and_history(lake: Lake, paths: Paths, *, is_edited: bool) -> tuple[Coun
     parts = _count_parts(messages.withColumn(_PART, part.otherwise("not routed")), collect)
     endings: dict[Ending, list[tuple[Put, float]]] = defaultdict(list)
     if parts["routed"]:
-        for x in count_dispositions(
-            lake, paths.rule_set, is_routed, lambda _: paths, collect
-        ).counts:
+        routed = (
+            read_counts(lake).under(snapshot_id) if counted else Counts.of_detail(lake, is_routed)
+        )
+        for x in sum_dispositions(routed, paths.rule_set, lambda _: paths, collect).counts:
             if x.messages and (x.ending.is_harm or x.ending.disposition == Disposition.NO_READER):
                 endings[x.ending].append((x.put or Put(x.ending.qmgr, ""), x.messages))
     return sum(parts.values(), Counter()), History(parts["other times"], parts["routed"], endings)

@@ -62,7 +62,8 @@ from clwl_spark.paths.queues import (
     suspect_applications,
 )
 from clwl_spark.paths.verdicts import Assessment, Verdict
-from clwl_spark.pipeline.hops.dispositions import DispositionCounts, count_dispositions
+from clwl_spark.pipeline.counts.reading import Counts
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts, sum_dispositions
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.hops import paths_by_snapshot
 from clwl_spark.snapshots.catalog import MissingSnapshotError, SnapshotCatalog, snapshot_catalog
@@ -365,7 +366,9 @@ def investigate_incident(
     on_paths = objects_on_paths(topology, object_name, puts, flows, changes)
     near = [x for x in changes if on_paths.concerns(x)]
     bound = _bound_to_lost_routes(put_counts, lost)
-    routed = count_dispositions(lake, rules, in_period(lake, by_request, span), paths_of)
+    routed = sum_dispositions(
+        Counts.of_detail(lake, in_period(lake, by_request, span)), rules, paths_of
+    )
     fixes = [*dict.fromkeys(path_fixes(flows, puts))][:_MAX_FIXES]
     fix_check, still_lost = simulate_advice(new, flows, puts, fixes)
     return Incident(

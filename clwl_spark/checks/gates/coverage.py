@@ -30,11 +30,23 @@ from clwl_spark.checks.gates.traffic import ReadTable
 from clwl_spark.checks.gates.views import PathTables
 from clwl_spark.errors import did_you_mean
 from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.views.definitions import required_tables
+from clwl_spark.pipeline.views.frames import open_views
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_arrow
-from clwl_spark.tables import HOPS, INGEST_REJECTS, MESSAGES, OUTCOMES, REJECTED_MESSAGES, TABLES
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import (
+    HOPS,
+    INGEST_REJECTS,
+    MESSAGES,
+    OUTCOMES,
+    PATHS,
+    REJECTED_MESSAGES,
+    TABLES,
+)
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import HOUR
 
 _Gate = Expectation | SqlRule
 _TRAFFIC: Final = {MESSAGES.name, OUTCOMES.name, HOPS.name, *LAKE_VIEWS, "flows"}
@@ -190,7 +202,9 @@ class Coverage:
 
     @cached_property
     def _not_followed(self) -> int:
-        return self.read("hop_coverage").agg(F.sum("not_followed")).collect()[0][0] or 0
+        sql = "SELECT sum(not_followed) FROM hop_coverage"
+        with open_views(read_counts(Lake.of(self.source), HOUR), [sql]) as views:
+            return views.query(sql).collect()[0][0] or 0
 
 
 def _needs_later_hops(gate: _Gate) -> bool:
@@ -201,7 +215,7 @@ def _needs_later_hops(gate: _Gate) -> bool:
         text = re.sub(r"disposition\s*=\s*'(rejected|not_routed|refused)'", "", text)
         if not re.search(r"(?i)\b(final_|cause|disposition|is_harm|has_arrived)", text):
             names.remove("puts")
-    return HOPS.name in required_tables(*(f"FROM {x}" for x in names))
+    return not {HOPS.name, PATHS.name}.isdisjoint(required_tables(*(f"FROM {x}" for x in names)))
 
 
 def _has_row(frame: DataFrame, *conditions: Column) -> bool:

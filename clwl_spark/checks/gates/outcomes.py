@@ -1,6 +1,7 @@
 """The tables that gates on outcomes can query, each built in one pass over the data.
 
 - `outcome_counts`: outcomes by plan, route, reason and day.
+- `choice_counts`: the same with the later hops, each as a put on its own queue manager.
 - `forwarded_counts`: the choices of later hops, by snapshot, queue manager and route.
 - `rejected_counts`: rejected messages by queue manager and error.
 - `rejected_days`: the same by day and error.
@@ -24,28 +25,30 @@ from pyspark.sql import functions as F
 from clwl_spark.checks.gates.engines import SqlView
 from clwl_spark.checks.gates.views import ORDERED_WORDS, blank_if_null, count_ordered_messages
 from clwl_spark.mq.algorithm.rules import Semantics
-from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, RejectError
+from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, RejectError, Via
+from clwl_spark.pipeline.counts.reading import Counts, counted_puts, read_counts, with_unit_weight
+from clwl_spark.pipeline.counts.recount import bucket_start
 from clwl_spark.pipeline.horizon import horizon
 from clwl_spark.pipeline.intake.pending import count_backlog
 from clwl_spark.pipeline.ledger.staleness import stale_causes
+from clwl_spark.routing.classes import RENAMED
 from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import with_clwlmruc
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
-    HOPS,
     MESSAGES,
     OUTCOMES,
     QUEUE_MANAGERS,
     REJECTED_MESSAGES,
-    ROUTE_CANDIDATES,
     ROUTE_PLANS,
     RUNS,
     SNAPSHOT_RESETS,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import AT_QMGR, HOP
+from clwl_spark.tables.counts import STEP_NAMES, WEIGHT
+from clwl_spark.tables.hops import AT_QMGR, CLASS_ID, HAPPENS, HOP
 from clwl_spark.tables.loading import LOAD_ID
 from clwl_spark.tables.normalize.by_spark import unpadded
 from clwl_spark.tables.runs import RESTATES
@@ -73,13 +76,18 @@ _DEFAULT: Final = "default_option"
 _ROUTE: Final = "route"
 _BOUND: Final = "bound_rows"
 _LATE: Final = "late_rows"
-_DETAILS: Final = (_COPIES, _OPEN_KEY, _GROUP_KEY, _OPTION, _DEFAULT, _ROUTE, _BOUND, _LATE)
+_DAY: Final = "day"
+_DETAILS: Final = (_COPIES, _OPEN_KEY, _GROUP_KEY, _OPTION, _DEFAULT, _ROUTE, _BOUND, _LATE, _DAY)
 _KEY: Final = "binding_key"
 _OPEN: Final = 1
 _GROUP: Final = 2
 _NEITHER: Final = 0
 OFFENCE: Final = "offence"
 _OFFENCES: Final = ("lost", "repeated", "orphan", "wrong", "unbound", "partial")
+_OFFENCE_COLUMNS: Final = (
+    "qmgr string, put_seq bigint, messages bigint, outcomes bigint, rejects bigint, copies int, "
+    "offence string"
+)
 _PUTS: Final = "puts"
 _SUSPICIOUS: Final = "suspicious"
 
@@ -93,26 +101,41 @@ class Accounts:
         offences: (qmgr, put_seq, messages, outcomes, rejects, copies, offence), the first of each
             kind.
         bindings: the same columns for the first bound messages that left their binding.
+        offending_days: the days since 1970 on which any message has an offence.
     """
 
     figures: dict[str, int]
     offences: DataFrame
     bindings: DataFrame
+    offending_days: DataFrame
+
+    @property
+    def is_clean(self) -> bool:
+        """Whether every message has its outcomes, and every outcome its message."""
+        return not any(self.figures[x] for x in _OFFENCES)
 
 
-def reconcile_lake(lake: Lake) -> Accounts:
+def reconcile_lake(lake: Lake, part: TableSource | None = None) -> Accounts:
     """Match stored messages with routing results; return counts of lost or repeated ones.
 
     Messages that await routing or left their bound route are counted too. Only the messages of
-    the lake's period that retention has not deleted are checked.
+    the lake's period that retention has not deleted are checked. `part` selects some of them, and
+    must include those that await routing.
     """
     period, whole = lake.span, replace(lake, span=ALL_TIME)
     oldest = horizon(whole) if lake.exists(RUNS.name) else None
     is_expired = F.unix_micros(c.PUT_TIME) < to_epoch_micros(oldest) if oldest else F.lit(False)
     is_kept = ~F.coalesce(is_expired, F.lit(False))
     has_horizon = oldest is not None or bool(period)
-    found = reconcile_messages(lake, lake_semantics(lake), is_kept, has_horizon=has_horizon)
+    found = reconcile_messages(
+        part or lake,
+        lake_semantics(lake),
+        is_kept,
+        has_horizon=has_horizon or bool(part),
+        whole=lake,
+    )
     figures = found.figures
+    figures["has_horizon"] = int(has_horizon)
     figures["starts_within_day"] = int(bool(period.since and to_epoch_micros(period.since) % DAY))
     if period and figures["lost"] and count_backlog(whole) != 0:
         # The backlog is known only for the whole lake, and must not hide a loss in the period.
@@ -137,12 +160,14 @@ def reconcile_messages(
     *,
     has_horizon: bool,
     may_lack_copies: bool = False,
+    whole: TableSource | None = None,
 ) -> Accounts:
     """Match messages with routing outcomes, to find lost, repeated or wrongly bound ones.
 
     It takes one pass, unless something is wrong. `has_horizon` means that earlier messages were
     routed, but are not among these. With `may_lack_copies`, a publication that lacks some of its
-    outcomes is counted as "partial", which no gate reports.
+    outcomes is counted as "partial", which no gate reports. `whole` is the lake, if these are only
+    its newer rows.
     """
 
     def match(*, compares: bool) -> tuple[DataFrame, dict[str, int | None]]:
@@ -161,16 +186,17 @@ def reconcile_messages(
     suspicious = summed.pop(_SUSPICIOUS)
     figures = {name: int(count or 0) for name, count in summed.items()}
     puts = figures.pop(_PUTS)
-    figures["waiting"] = _count_waiting(lake, puts, figures) if isinstance(lake, Lake) else 0
+    whole = whole or lake
+    figures["waiting"] = _count_waiting(whole, puts, figures) if isinstance(whole, Lake) else 0
     figures |= {"has_horizon": int(has_horizon), "starts_within_day": 0}
     kinds = [_first_offences(each.where(F.col(OFFENCE) == x)) for x in _OFFENCES if figures[x]]
-    bad = reduce(DataFrame.unionByName, kinds) if kinds else each.limit(0)
-    strayed = (
-        _first_offences(_messages_off_binding(each, has_horizon=has_horizon))
-        if suspicious
-        else each.limit(0)
-    )
-    return Accounts(figures, _with_qmgr_names(lake, bad), _with_qmgr_names(lake, strayed))
+    bad = strayed = frame_from_rows(lake.spark, [], _OFFENCE_COLUMNS)
+    if kinds:
+        bad = _with_qmgr_names(lake, reduce(DataFrame.unionByName, kinds))
+    if suspicious:
+        off_binding = _messages_off_binding(each, has_horizon=has_horizon)
+        strayed = _with_qmgr_names(lake, _first_offences(off_binding))
+    return Accounts(figures, bad, strayed, each.dropna(subset=[OFFENCE]).select(_DAY).distinct())
 
 
 def _rows_by_message(
@@ -281,6 +307,7 @@ def _as_counted_rows(frame: DataFrame, name: str) -> DataFrame:
     types = dict.fromkeys((_OPEN_KEY, _GROUP_KEY, _ROUTE), "bigint") | {_CONTENT: "string"}
     if name != _MESSAGES:  # Earlier releases stored a queue manager's name with its padding.
         frame = frame.withColumn(c.QMGR, unpadded(c.QMGR))
+    frame = frame.withColumn(_DAY, F.floor(F.unix_micros(c.PUT_TIME) / DAY))
     return frame.where(~_has_no_message_key()).select(
         F.xxhash64(c.QMGR).alias(_OWNER),
         c.PUT_SEQ,
@@ -412,7 +439,9 @@ def _count_waiting(lake: Lake, puts: int, figures: Mapping[str, int]) -> int:
     return min(figures["lost"], max(0, backlog - copies - nameless))
 
 
-def outcome_tables(lake: TableSource, accounts: Accounts) -> dict[str, DataFrame]:
+def outcome_tables(
+    lake: TableSource, accounts: Accounts, counts: Counts | None = None
+) -> dict[str, DataFrame]:
     """Build the summary DataFrames that quality gates on routing outcomes query, by name."""
     figures = sorted(accounts.figures.items())
     period = Lake.of(lake).span
@@ -422,16 +451,26 @@ def outcome_tables(lake: TableSource, accounts: Accounts) -> dict[str, DataFrame
         for x in causes
         if not period.until or x.since < period.until
     ]
+    counts = counts or Counts.of_detail(Lake.of(lake))
+    wider = _with_adjacent_days(lake)
+    # The order of a period's puts matters at its ends, and only the detail has it.
+    own = counts if wider is lake else Counts.of_detail(counts.lake)
+    first = counts.outcomes if wider is lake else with_unit_weight(_consecutive_outcomes(lake))
     return {
         "stale_causes": frame_from_rows(lake.spark, stale, "since string, reason string"),
-        "outcome_counts": _outcome_counts(_consecutive_outcomes(lake)),
-        "forwarded_counts": _forwarded_counts(_with_adjacent_days(lake)),
+        "outcome_counts": _outcome_counts(first),
+        "later_counts": _later_counts(counts),
+        "forwarded_counts": _forwarded_counts(
+            counts if wider is lake else read_counts(Lake.of(wider))
+        ),
         "rejected_counts": _rejected_counts(lake),
         "rejected_days": _rejected_days(lake),
-        "message_words": message_words(lake),
+        "message_words": _message_words(
+            lake, is_counted=counts.stored is not None and accounts.is_clean
+        ),
         ORDERED_WORDS: count_ordered_messages(lake),
-        "plans": _plans_table(lake),
-        "candidates": _candidates_table(lake),
+        "plans": _plans_table(lake, own.plans),
+        "candidates": _candidates_table(own.candidates),
         "message_offences": accounts.offences,
         "binding_offences": accounts.bindings,
         "accounts": frame_from_rows(lake.spark, figures, "figure string, counted bigint"),
@@ -462,12 +501,15 @@ def _consecutive_outcomes(lake: TableSource) -> DataFrame:
     return near.where(is_between).select(*outcomes.columns)
 
 
-def message_words(lake: TableSource) -> DataFrame:
+def _message_words(lake: TableSource, *, is_counted: bool) -> DataFrame:
     """Count messages by day, queue manager, object, bind and via. A blank name becomes null."""
     names = {x: F.nullif(F.col(x), F.lit("")) for x in (c.QMGR, c.OBJECT_NAME)}
+    puts = counted_puts(Lake.of(lake)) if is_counted else None
+    rows = puts.routed if puts else with_unit_weight(lake.read(MESSAGES.name))
+    if puts and puts.others is not None:
+        rows = rows.unionByName(with_unit_weight(puts.others), allowMissingColumns=True)
     return (
-        lake.read(MESSAGES.name)
-        .withColumns(names)
+        rows.withColumns(names)
         .groupBy(
             utc_day(F.col(c.PUT_TIME)).alias("day"),
             c.QMGR,
@@ -476,11 +518,11 @@ def message_words(lake: TableSource) -> DataFrame:
             c.BIND,
             c.VIA,
         )
-        .agg(F.count("*").alias("messages"))
+        .agg(F.sum(WEIGHT).alias("messages"))
     )
 
 
-def _outcome_counts(outcomes: DataFrame) -> DataFrame:
+def _outcome_counts(outcomes: DataFrame, *keys: str) -> DataFrame:
     """Count routed messages, and those out of order, by put, route, reason code and day."""
     return outcomes.groupBy(
         c.PLAN_ID,
@@ -492,22 +534,54 @@ def _outcome_counts(outcomes: DataFrame) -> DataFrame:
         c.IS_LOCAL,
         c.BOUND,
         utc_day(F.col(c.PUT_TIME)).alias("day"),
+        *keys,
     ).agg(
-        F.count("*").alias("outcomes"),
-        F.sum(F.col(c.OUT_OF_ORDER).cast("int")).alias("late"),
+        F.sum(WEIGHT).alias("outcomes"),
+        F.sum(F.col(c.OUT_OF_ORDER).cast("int") * F.col(WEIGHT)).alias("late"),
     )
 
 
-def _forwarded_counts(lake: TableSource) -> DataFrame:
+def _later_counts(counts: Counts) -> DataFrame:
+    """Count the later hops that happen in the same way, if the lake has stored their plans.
+
+    Hop 1 is included for the puts of a channel, which show that a gateway was traced.
+    """
+    is_wanted = (F.col(HOP) > 1) | (F.col(c.VIA) == Via.CLUSTER.value)
+    hops = counts.hops.where(is_wanted & F.col(HAPPENS) & F.col(c.VIA).isNotNull())
+    own = {
+        c.QMGR: F.col(AT_QMGR),
+        c.PLAN_ID: F.coalesce(CLASS_ID, c.PLAN_ID),
+        c.OUT_OF_ORDER: F.lit(False),
+    }
+    hops = hops.where(F.col(c.OBJECT_TYPE) != ObjectType.TOPIC.value).withColumns(own)
+    if counts.detail and counts.lake.memory is None:
+        # These rows have real names, where the plans have those of their class.
+        hops = hops.withColumn(c.PUT_TIME, F.timestamp_micros(bucket_start(F.col(c.PUT_TIME), DAY)))
+        hops = hops.groupBy(*STEP_NAMES, CLASS_ID, c.PUT_TIME, c.OUT_OF_ORDER).agg(
+            F.sum(WEIGHT).alias(WEIGHT)
+        )
+        common = counts.lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, *RENAMED)
+        hops = hops.join(common.toDF(CLASS_ID, *(f"class_{x}" for x in RENAMED)), CLASS_ID, "left")
+        for name, targets in RENAMED.items():
+            hops = hops.withColumns(
+                {
+                    x: F.coalesce(F.when(F.col(x) == F.col(name), F.col(f"class_{name}")), x)
+                    for x in targets
+                }
+            )
+    return _outcome_counts(hops, HOP)
+
+
+def _forwarded_counts(counts: Counts) -> DataFrame:
     """Count the forwarded puts that can have taken a turn between a period's own puts."""
     chose = (F.col(HOP) > 1) & (F.col(c.REASON) == 0) & ~F.col(c.BOUND)
+    chose &= F.coalesce(HAPPENS, F.lit(True))
     way = F.when(F.col(c.IS_LOCAL), "").otherwise(F.concat_ws(" ", c.DEST_QMGR, c.CHANNEL))
     return (
-        lake.read_or_empty(HOPS.name)
-        .where(chose)
-        .select(c.SNAPSHOT_ID, F.col(AT_QMGR).alias(c.QMGR), way.alias("way"))
+        counts.hops.where(chose)
+        .select(c.SNAPSHOT_ID, F.col(AT_QMGR).alias(c.QMGR), way.alias("way"), WEIGHT)
         .groupBy(c.SNAPSHOT_ID, c.QMGR, "way")
-        .agg(F.count("*").alias("picks"))
+        .agg(F.sum(WEIGHT).alias("picks"))
     )
 
 
@@ -524,12 +598,11 @@ def _rejected_days(lake: TableSource) -> DataFrame:
     return rejected.groupBy(day, c.ERROR).agg(F.count("*").alias("rejected"))
 
 
-def _plans_table(lake: TableSource) -> DataFrame:
+def _plans_table(lake: TableSource, planned: DataFrame) -> DataFrame:
     """Return the DataFrame `plans` for quality rules: how each kind of put's name resolves.
 
     It adds the sender's CLWLMRUC, and `epochs`, the number of its round-robin restarts plus one.
     """
-    planned = lake.read_or_empty(ROUTE_PLANS.name)
     plans = with_clwlmruc(planned, lake.read_or_empty(QUEUE_MANAGERS.name))
     resets = (
         lake.read_or_empty(SNAPSHOT_RESETS.name)
@@ -553,9 +626,9 @@ def _plans_table(lake: TableSource) -> DataFrame:
     )
 
 
-def _candidates_table(lake: TableSource) -> DataFrame:
+def _candidates_table(candidates: DataFrame) -> DataFrame:
     """Return a DataFrame of each put's candidate destinations, for quality rules to query."""
-    return lake.read_or_empty(ROUTE_CANDIDATES.name).select(
+    return candidates.select(
         c.PLAN_ID,
         c.CHOICE,
         c.DEST_QMGR,
@@ -580,10 +653,19 @@ OUTCOME_INDEXES: Final[Mapping[str, tuple[str, ...]]] = {
     "routes": ("plan_id, way",),
     "ways": ("plan_id, choice", "plan_id, way"),
     "picks": ("plan_id, way",),
+    "turns": ("plan_id, way",),
+    "plans": ("plan_id",),
     "picked": ("qmgr, way",),
     "plan_ways": ("plan_id, choice",),
 }
 OUTCOME_VIEWS: Final = [
+    SqlView(
+        # A later hop that only delivers to a local queue has no stored plan.
+        "choice_counts",
+        "SELECT o.*, 1 AS hop FROM outcome_counts o UNION ALL SELECT l.* FROM later_counts l "
+        "LEFT JOIN plans p ON p.plan_id = l.plan_id "
+        "WHERE l.hop > 1 AND (p.plan_id IS NOT NULL OR l.reason <> 0 OR NOT l.is_local)",
+    ),
     SqlView(
         # Surviving candidates. All local ones share one `way`: a local outcome names no channel.
         "routes",
@@ -615,6 +697,16 @@ OUTCOME_VIEWS: Final = [
         "ON r.plan_id = o.plan_id WHERE o.reason = 0 AND NOT o.bound "
         "GROUP BY o.plan_id, o.qmgr, CASE WHEN o.is_local THEN '' "
         "ELSE o.dest_qmgr || ' ' || o.channel END",
+    ),
+    SqlView(
+        # The same with later hops. Those that a gateway's trace repeats take no turn, nor do the
+        # hops after them, so the later hops of such a snapshot are left out.
+        "turns",
+        "SELECT plan_id, way, SUM(picks) AS picks FROM (SELECT plan_id, way, picks FROM picks "
+        "UNION ALL SELECT l.plan_id, CASE WHEN l.is_local THEN '' "
+        "ELSE l.dest_qmgr || ' ' || l.channel END AS way, l.outcomes AS picks FROM later_counts l "
+        "WHERE l.hop > 1 AND l.reason = 0 AND NOT l.bound AND l.snapshot_id NOT IN "
+        "(SELECT snapshot_id FROM later_counts WHERE hop = 1)) x GROUP BY plan_id, way",
     ),
     SqlView(
         "picked",

@@ -117,7 +117,8 @@ def _table_in_name(name: str, tables: Collection[str]) -> str:
     padded = "_" + re.sub(r"\W", "_", name.lower()) + "_"
     found = [x for x in tables if f"_{x}_" in padded]
     # `outcomes_of_puts` is about outcomes, but `hop_outcomes` is not.
-    found = [x for x in found if x not in ("puts", "flows", "findings", "ladder")] or found
+    common_words = ("puts", "flows", "findings", "ladder", "paths", "traffic")
+    found = [x for x in found if x not in common_words] or found
     longest = max(found, key=len, default="")
     return longest if all(x in longest for x in found) else ""
 

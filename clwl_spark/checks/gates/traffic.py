@@ -1,5 +1,6 @@
 """The lake's tables and views as gates read them, and the counts of how messages end."""
 
+import re
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import cache
@@ -8,13 +9,17 @@ from typing import Final
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.checks.gates.outcomes import utc_day
+from clwl_spark.checks.gates.outcomes import OUTCOME_VIEWS, utc_day
 from clwl_spark.checks.gates.results import Arrivals
+from clwl_spark.checks.gates.suites import Expectation, Gates, tables_read_by_gate
+from clwl_spark.pipeline.counts.reading import Counts
+from clwl_spark.pipeline.views.definitions import required_tables
 from clwl_spark.pipeline.views.frames import open_views, view_frame
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_arrow, named_frames, to_arrow
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.periods import TIMED_TABLES
 from clwl_spark.tables import TABLES
 
 ReadTable = Callable[[str], DataFrame]
@@ -23,6 +28,29 @@ _KEY: Final = (
     *("qmgr", "disposition", "is_harm", "has_arrived", "is_expected"),
     *("cause", "cause_qmgr", "cause_object"),
 )
+
+
+_WITH_NAMES: Final = {
+    "outcome_counts",
+    "message_words",
+    "plans",
+    "candidates",
+    "accounts",
+    *(x.name for x in OUTCOME_VIEWS),
+}
+"""The summaries that users' gates get with literal names, and for all messages."""
+
+
+def reads_summaries(gates: Gates) -> bool:
+    """Return whether a user's gate reads a summary that the stored counts would change."""
+    texts = (x.table if isinstance(x, Expectation) else x.words.sql for x in gates.user_gates)
+    return any(_WITH_NAMES.intersection(re.findall(r"\w+", x.lower())) for x in texts)
+
+
+def reads_detail(gates: Gates) -> bool:
+    """Return whether a user's gate needs a row for each message."""
+    read = (f"FROM {y}" for x in gates.user_gates for y in tables_read_by_gate(x))
+    return reads_summaries(gates) or not TIMED_TABLES.isdisjoint(required_tables(*read))
 
 
 @contextmanager
@@ -43,13 +71,13 @@ def table_reader(
 
 
 def disposition_counts(
-    source: TableSource, rule_set: Callable[[], RuleSet] | None
+    counts: Counts, rule_set: Callable[[], RuleSet] | None
 ) -> tuple[DataFrame, Arrivals]:
     """Sum `dispositions_per_hour` by day, sender, disposition and root cause, and in total.
 
     With `rule_set`, hops that were not routed are estimated, as in `clwl ask`.
     """
-    with open_views(Lake.of(source), [_ENDINGS], rule_set) as views:
+    with open_views(counts, [_ENDINGS], rule_set) as views:
         groups = views.query(_ENDINGS).groupBy(utc_day(F.col("day")).alias("day"), *_KEY)
         sums = (F.sum("messages").alias("messages"), F.min("detail").alias("detail"))
         table = to_arrow(groups.agg(*sums))
@@ -60,4 +88,4 @@ def disposition_counts(
         unknown=round(sum(x["messages"] for x in rows if x["disposition"] == "unknown"), 6),
         is_expected=any(x["is_expected"] for x in rows),
     )
-    return frame_from_arrow(source.spark, table), arrivals
+    return frame_from_arrow(counts.lake.spark, table), arrivals

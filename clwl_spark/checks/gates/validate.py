@@ -41,6 +41,7 @@ from clwl_spark.checks.gates.expectations import (
     selects_no_rows,
 )
 from clwl_spark.checks.gates.library import gx
+from clwl_spark.checks.gates.new_rows import reconcile_new_rows
 from clwl_spark.checks.gates.outcomes import (
     OUTCOME_INDEXES,
     OUTCOME_VIEWS,
@@ -56,7 +57,7 @@ from clwl_spark.checks.gates.suites import (
     load_gates,
     reads_paths,
 )
-from clwl_spark.checks.gates.traffic import disposition_counts, table_reader
+from clwl_spark.checks.gates.traffic import disposition_counts, reads_summaries, table_reader
 from clwl_spark.checks.gates.views import (
     TABLE_KEYS,
     SnapshotRows,
@@ -64,6 +65,7 @@ from clwl_spark.checks.gates.views import (
     read_gate_tables,
 )
 from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.pipeline.counts.reading import Counts, read_counts
 from clwl_spark.pipeline.covered_period import covered_period
 from clwl_spark.pipeline.snapshots.listing import checked_snapshots, unchecked_among
 from clwl_spark.planning.plans import RuleSet
@@ -79,6 +81,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.gates import DIGEST, REPORT
+from clwl_spark.tables.timestamps import DAY
 from clwl_spark.version import __version__
 
 _ARRIVED: Final = "outcomes.arrived"
@@ -262,8 +265,11 @@ def validate_outcomes(
     )
     check_expectation_arguments(gates.expectations)
     started = time.monotonic()
-    frames = outcome_tables(lake, reconcile_lake(lake))
-    return record_report(lake, _run_outcome_gates(lake, frames, gates, options, started))
+    is_literal = reads_summaries(gates)
+    counts = Counts.of_detail(lake) if is_literal else read_counts(lake, DAY)
+    accounts = reconcile_lake(lake) if is_literal or lake.span else reconcile_new_rows(lake)
+    frames = outcome_tables(lake, accounts, counts)
+    return record_report(lake, _run_outcome_gates(lake, frames, gates, options, started, counts))
 
 
 def run_gates_on_batch(batch: Batch, options: ValidationSettings) -> ValidationReport:
@@ -299,10 +305,13 @@ def _run_outcome_gates(
     gates: Gates,
     options: ValidationSettings,
     started: float,
+    counts: Counts | None = None,
 ) -> ValidationReport:
     """Run the quality gates on the summaries of routing outcomes, and on how messages end."""
-    counts, arrivals = disposition_counts(source, options.rule_set)
-    frames = {**frames, "disposition_counts": counts}
+    ends, arrivals = disposition_counts(
+        counts or Counts.of_detail(Lake.of(source)), options.rule_set
+    )
+    frames = {**frames, "disposition_counts": ends}
     rows = SnapshotRows(collect_if_small(frames, options.in_memory_rows), frames)
     inputs = GateInput(source, rows.arrow, frames, OUTCOME_VIEWS, OUTCOME_INDEXES)
     report = evaluate_gates((GateScope.OUTCOMES, "outcomes"), gates, rows, inputs, options, started)

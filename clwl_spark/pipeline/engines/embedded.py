@@ -34,6 +34,7 @@ from clwl_spark.pipeline.commit import (
     used_endings,
     with_put_times,
 )
+from clwl_spark.pipeline.counts.walked import COUNTED_SCHEMA, PathCounter
 from clwl_spark.pipeline.engines.choose import HERE_ROWS
 from clwl_spark.pipeline.engines.plans import FactsCache, drop_candidates_without_plan
 from clwl_spark.pipeline.engines.tasks import (
@@ -373,6 +374,10 @@ class EmbeddedResult:
 
     def endings(self) -> Sequence[Row]:
         return used_endings(self.walk, (x for one in self.routed for x in one.figures))
+
+    def counted(self, counter: PathCounter) -> pa.Table:
+        blocks = (z.as_row() for x in self.routed for y in x.blocks.values() for z in y)
+        return pa.Table.from_batches(counter.count(blocks), COUNTED_SCHEMA)
 
     def results(self, table: str, *, missing_only: bool) -> Results:
         """Write the outcomes or hops to uncommitted Parquet files, and return those."""

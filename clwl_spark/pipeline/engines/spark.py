@@ -27,6 +27,7 @@ from clwl_spark.pipeline.commit import (
     with_put_times,
     write_batch,
 )
+from clwl_spark.pipeline.counts.walked import COUNTED_SCHEMA, PathCounter
 from clwl_spark.pipeline.engines.plans import PlanProvider
 from clwl_spark.pipeline.intake.duplicates import DuplicateNotes
 from clwl_spark.pipeline.intake.stream import needs_keys, new_messages, with_new_keys
@@ -154,6 +155,8 @@ PLANNING_ATTEMPTS: Final = 5
 _STATE_KINDS: Final = (KIND_SAVED, KIND_HISTORY, KIND_STATE)
 _BRIEF_BYTES: Final = 2**13
 """State blocks up to this size come to the driver with the counts, which saves a job each."""
+_COLLECTED_COUNTS: Final = 200_000
+"""The counts of up to this many messages are combined on the driver, which saves several jobs."""
 _PARTITIONS: Final = "spark.sql.shuffle.partitions"
 
 
@@ -491,6 +494,17 @@ class _SparkResult:
 
     def endings(self) -> Sequence[dict[str, Any]]:
         return used_endings(self.batch.walk, (x[FIGURES] for x in self.headers))
+
+    @property
+    def walk(self) -> WalkPlan | None:
+        return self.batch.walk
+
+    def counted(self, counter: PathCounter) -> DataFrame | pa.Table:
+        schema = from_arrow_schema(COUNTED_SCHEMA)
+        if self.counts.outcomes > _COLLECTED_COUNTS:
+            return self._routed_blocks().mapInArrow(counter.count, schema)
+        blocks = self._blocks_of_kind(KIND_WALKED).select(DATA, ANSWERS, BLOCK_PAYLOAD)
+        return blocks.mapInArrow(counter.count, schema).toArrow().cast(COUNTED_SCHEMA)
 
     def results(self, table: str, *, missing_only: bool) -> Results:
         """Return the outcomes or hops, as uncommitted files if the table can take those."""

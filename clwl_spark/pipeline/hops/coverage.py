@@ -6,7 +6,7 @@ from typing import Any, Final
 
 import pyarrow.compute as pc
 
-from clwl_spark.pipeline.hops.dispositions import DispositionCounts, count_endings
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts
 from clwl_spark.pipeline.hops.migration import earlier_limit, followed_earlier, later_hop_lakes
 from clwl_spark.pipeline.ledger.progress import BATCH, NO_BATCH
 from clwl_spark.pipeline.ledger.runs import DONE, newest_run, run_after
@@ -88,13 +88,13 @@ def _last_committed_batch(lake: Lake) -> int:
     )
 
 
-def count_hops(lake: Lake, counted: DispositionCounts | None = None) -> list[dict[str, Any]]:
+def count_hops(lake: Lake, counted: DispositionCounts) -> list[dict[str, Any]]:
     """Return a dict for each hop number, with its messages counted by how their paths end there.
 
     GOES_ON counts the paths that continue. REJECTED counts messages that were rejected at a later
-    hop, where they have no row in `hops`. The lake's dispositions, if `counted`, save a query.
+    hop, where they have no row in `hops`.
     """
-    counts = Counter((counted or count_endings(lake, lake.read(HOPS.name))).by_hop)
+    counts = Counter(counted.by_hop)
     for hop_lake in later_hop_lakes(lake):
         if hop_lake.exists(REJECTED_MESSAGES.name) and (
             count := hop_lake.count(REJECTED_MESSAGES.name)

@@ -1,24 +1,21 @@
-"""Follow stored outcomes to their final dispositions, and count those.
+"""Sum routed messages by their final dispositions.
 
-The counts come from `hops` for each snapshot whose messages `route --hops` has followed completely.
-For the others, the first hop is the routed one and the later hops have their expected shares. The
-lake stores only the plans of first puts, so later hops are planned again when they are needed.
+The sums are exact for each snapshot whose messages `route --hops` has followed completely. For the
+others, the first hop is the routed one and the later hops have their expected shares.
 """
 
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cached_property, partial
+from functools import cached_property
 from typing import Final, NamedTuple
 
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.mq.vocabulary import Bind, Disposition, End, RejectError, Via
+from clwl_spark.mq.vocabulary import Bind, Disposition, End, RejectError
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Ending, Put, rank_endings, unknown_ending
-from clwl_spark.paths.put_plans import PutPlan, plan_requests
 from clwl_spark.paths.root_causes import at_root
 from clwl_spark.paths.verdicts import (
     Assessment,
@@ -27,7 +24,7 @@ from clwl_spark.paths.verdicts import (
     describe_missing_status,
     verdict_on_endings,
 )
-from clwl_spark.planning.plan_ids import spark_hash
+from clwl_spark.pipeline.counts.reading import Counts, weighted_columns, with_unit_weight
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.class_counts import Collect
 from clwl_spark.routing.classes import COUNT
@@ -38,20 +35,17 @@ from clwl_spark.routing.hops import (
     OpenPaths,
     empty_bytes,
     paths_by_snapshot,
-    timeline_heads,
 )
 from clwl_spark.routing.legs import CUT_OFF_CAUSES, NO_STATUS
 from clwl_spark.routing.state import as_tuples
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.snapshots.views import read_topology
 from clwl_spark.spark.frames import distinct_rows, frame_from_rows, to_arrow
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_reads import AtLeast
-from clwl_spark.tables import HOP_ENDINGS, HOP_RESULTS, HOPS, MESSAGES, OUTCOMES, ROUTE_PLANS
+from clwl_spark.tables import HOP_ENDINGS, HOPS, MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
-from clwl_spark.tables.hops import AT_QMGR
+from clwl_spark.tables.counts import LAST_PUT, WEIGHT
 from clwl_spark.text.lists import join_names
 
 _BOUNDS: Final = (c.PUT_SEQ, c.PUT_TIME)
@@ -94,32 +88,6 @@ def follow_stored(lake: Lake, reader: HopReader, outcomes: DataFrame) -> Followe
 
 def _snapshots_of(outcomes: DataFrame) -> list[str]:
     return [x for (x,) in distinct_rows(outcomes, c.SNAPSHOT_ID) if x]
-
-
-PUT: Final = (c.SNAPSHOT_ID, AT_QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
-"""The columns of `hops` that, with `plan_id`, identify the put of a later hop."""
-
-
-def recorded_request(row: Row, heads: Mapping[str, str]) -> Request:
-    """Rebuild from a row of `hops` the put that forwarded a message at a later hop."""
-    request = Request(*(row[x] for x in PUT))
-    # `hops` does not record how a message arrived, but its plan ID is a hash of the whole request.
-    names = (request.snapshot_id, heads.get(request.snapshot_id, request.snapshot_id))
-    local = (request._replace(snapshot_id=x, via=Via.LOCAL.value) for x in names)
-    is_local = row[c.PLAN_ID] in map(spark_hash, local)
-    return request._replace(via=(Via.LOCAL if is_local else Via.CLUSTER).value)
-
-
-def replan_hops(lake: Lake, rows: Sequence[Row], rule_set: RuleSet) -> list[PutPlan | None]:
-    """Return the possible routes at each recorded hop, recomputed; None if its snapshot is gone."""
-    catalog = snapshot_catalog(lake)
-    heads, stored = timeline_heads(catalog.refs), {x.snapshot_id for x in catalog.ordered}
-    requests = [recorded_request(x, heads) for x in rows]
-    if not (plannable := [x for x in dict.fromkeys(requests) if x.snapshot_id in stored]):
-        return [None] * len(rows)
-    topology = read_topology(lake, sorted({x.snapshot_id for x in plannable}))
-    plans = plan_requests(plannable, topology, replace(rule_set, is_onward=True))
-    return [*map(plans.get, requests)]
 
 
 MAX_EXPECTED_SNAPSHOTS: Final = 10
@@ -282,41 +250,36 @@ def expected_dispositions(paths: Paths, traffic: Mapping[Put, float]) -> Disposi
     return DispositionCounts(counts, is_expected=True)
 
 
-def completed_tables(
-    lake: Lake,
-    rule_set: RuleSet,
-    condition: Column | None = None,
-    paths_of: OpenPaths | None = None,
-) -> tuple[DataFrame, DataFrame]:
-    """Return DataFrames of each message's hops and of the ways in which their paths end.
+class CompletedHops(NamedTuple):
+    """Weighted rows of `hops` that end every message's path, and the rows that they refer to."""
 
-    These are `hops` and `hop_endings`, plus estimates where later hops were not routed.
+    hops: DataFrame
+    source: Counts
+    """It has the same messages, and their plans. An estimate needs the detail."""
+    estimated_endings: Sequence[Row]
+    stored: Sequence["_HopGroup"]
+    """The hops that were really routed."""
 
-    Args:
-        condition: selects by qmgr, put_seq, message_id, put_time, snapshot_id or first_plan_id.
-        paths_of: the snapshots, if the caller has them open.
-    """
-    outcomes, hops = _selected(lake, condition)
-    endings = lake.read_or_empty(HOP_ENDINGS.name)
-    if not (missing := _unfollowed_snapshots(outcomes, _group_hops(hops))):
-        return hops, endings
-    rows, new = _estimate(lake, paths_of or paths_by_snapshot(lake, rule_set), outcomes, missing)
-    more = frame_from_rows(lake.spark, new, HOP_ENDINGS.schema)
-    return (
-        hops.where(~_is_under(missing))
-        .select(*HOP_RESULTS.names)
-        .union(rows.select(*HOP_RESULTS.names)),
-        endings.select(*HOP_ENDINGS.names).union(more).distinct(),
+    def endings(self) -> DataFrame:
+        lake = self.source.lake
+        stored = lake.read_or_empty(HOP_ENDINGS.name)
+        if not self.estimated_endings:
+            return stored
+        more = frame_from_rows(lake.spark, self.estimated_endings, HOP_ENDINGS.schema)
+        return stored.select(*HOP_ENDINGS.names).union(more).distinct()
+
+
+def complete_hops(counts: Counts, paths_of: OpenPaths) -> CompletedHops:
+    """Return the counted hops, with estimates for the snapshots whose later hops are missing."""
+    stored, lake = _group_hops(counts.hops), counts.lake
+    if not (missing := _unfollowed_snapshots(counts.outcomes, stored)):
+        return CompletedHops(counts.hops, counts, (), stored)
+    detail = Counts.of_detail(lake, counts.condition)
+    rows, new = _estimate(lake, paths_of, detail.outcomes, missing)
+    estimated = weighted_columns(with_unit_weight(rows), HOPS)
+    return CompletedHops(
+        detail.hops.where(~_is_under(missing)).union(estimated), detail, new, stored
     )
-
-
-def _selected(lake: Lake, condition: Column | None) -> tuple[DataFrame, DataFrame]:
-    """Return the outcomes and the hops that meet a condition."""
-    outcomes, hops = (lake.read_or_empty(x.name) for x in (OUTCOMES, HOPS))
-    if condition is None:
-        return outcomes, hops
-    outcomes = outcomes.withColumn(j.FIRST_PLAN_ID, F.col(c.PLAN_ID))
-    return outcomes.where(condition), hops.where(condition)
 
 
 def _is_under(snapshots: list[str]) -> Column:
@@ -349,19 +312,19 @@ class _HopGroup(NamedTuple):
 def _hop_counts(hops: DataFrame, *keys: Column) -> DataFrame:
     is_recent = F.col(j.FIRST_PLAN_ID).isNotNull().alias("is_recent")
     groups = hops.groupBy(c.SNAPSHOT_ID, j.HOP, j.ENDS, is_recent, j.ENDING_ID, *keys)
-    return groups.agg(F.count(F.lit(1)).alias(COUNT))
+    return groups.agg(F.sum(WEIGHT).alias(COUNT))
 
 
 def _group_hops(hops: DataFrame) -> list[_HopGroup]:
     return [_HopGroup(*x) for x in as_tuples(to_arrow(_hop_counts(hops)))]
 
 
-def _group_hops_by_put(lake: Lake, collect: Collect, hops: DataFrame) -> list[_HopGroup]:
+def _group_hops_by_put(plans: DataFrame, collect: Collect, hops: DataFrame) -> list[_HopGroup]:
     """Group hops, and divide those that end in a problem by their first put."""
     plan = F.when(F.col(j.DISPOSITION) != Disposition.DELIVERED.value, F.col(j.FIRST_PLAN_ID))
     counts = _hop_counts(hops, plan.alias(c.PLAN_ID))
     names = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA, c.OBJECT_TYPE)
-    plans = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, *names)
+    plans = plans.select(c.PLAN_ID, *names)
     own = [x for x in counts.columns if x != c.PLAN_ID]
     rows = counts.join(plans, c.PLAN_ID, "left").select(
         *own, *(F.coalesce(x, F.lit("")).alias(x) for x in names)
@@ -372,8 +335,8 @@ def _group_hops_by_put(lake: Lake, collect: Collect, hops: DataFrame) -> list[_H
 
 def _unfollowed_snapshots(outcomes: DataFrame, hops: Sequence[_HopGroup]) -> list[str]:
     """Return the snapshots, oldest first, with messages whose later hops are not all stored."""
-    count = F.count(F.lit(1))
-    routed = outcomes.groupBy(c.SNAPSHOT_ID).agg(count, F.unix_micros(F.max(c.PUT_TIME))).collect()
+    count = F.sum(WEIGHT)
+    routed = outcomes.groupBy(c.SNAPSHOT_ID).agg(count, F.unix_micros(F.max(LAST_PUT))).collect()
     owed = Counter({(x[0], 1): x[1] for x in routed})
     for group in (x for x in hops if x.is_recent):
         owed[group.snapshot_id, group.hop] -= group.rows
@@ -382,42 +345,30 @@ def _unfollowed_snapshots(outcomes: DataFrame, hops: Sequence[_HopGroup]) -> lis
     return [x[0] or "" for x in sorted(routed, key=lambda x: x[2] or 0) if x[0] in missing]
 
 
-def count_dispositions(
-    lake: Lake,
+def sum_dispositions(
+    counts: Counts,
     rule_set: RuleSet,
-    condition: Column | None = None,
     paths_of: OpenPaths | None = None,
     by_put: Collect | None = None,
 ) -> DispositionCounts:
-    """Count the lake's routed messages by where they end up, estimating unrouted later hops.
+    """Sum routed messages by where they end up, estimating later hops that were not routed.
 
-    With `by_put`, which collects the groups, each count of a problem also has its first put.
+    Args:
+        paths_of: the snapshots, if the caller has them open.
+        by_put: collects the groups. With it, each count of a problem also has its first put.
     """
-    return count_outcome_endings(lake, rule_set, *_selected(lake, condition), paths_of, by_put)
+    paths_of = paths_of or paths_by_snapshot(counts.lake, rule_set)
+    return sum_completed(complete_hops(counts, paths_of), by_put)
 
 
-def count_outcome_endings(
-    lake: Lake,
-    rule_set: RuleSet,
-    outcomes: DataFrame,
-    hops: DataFrame,
-    paths_of: OpenPaths | None = None,
-    by_put: Collect | None = None,
-) -> DispositionCounts:
-    """Count some outcomes by where they end up, given those of their hops that are stored."""
-    group = partial(_group_hops_by_put, lake, by_put) if by_put else _group_hops
-    stored = group(hops)
-    if not (missing := _unfollowed_snapshots(outcomes, stored)):
-        return _with_endings(lake, stored)
-    rows, new = _estimate(lake, paths_of or paths_by_snapshot(lake, rule_set), outcomes, missing)
-    estimated = {*missing}
-    groups = [x for x in stored if (x.snapshot_id or "") not in estimated] + group(rows)
-    return replace(_with_endings(lake, groups, new), by_hop=_by_hop(stored))
-
-
-def count_endings(lake: Lake, hops: DataFrame) -> DispositionCounts:
-    """Count messages by where they end up, given all of their hops."""
-    return _with_endings(lake, _group_hops(hops))
+def sum_completed(completed: CompletedHops, by_put: Collect | None = None) -> DispositionCounts:
+    """Do the same for hops that are completed already."""
+    hops, source, estimated, groups = completed
+    if by_put:
+        groups = _group_hops_by_put(source.plans, by_put, hops)
+    elif estimated:
+        groups = _group_hops(hops)
+    return replace(_with_endings(source.lake, groups, estimated), by_hop=_by_hop(completed.stored))
 
 
 def _by_hop(groups: Sequence[_HopGroup]) -> Counter[tuple[int, str | None]]:
@@ -448,4 +399,4 @@ def _with_endings(
         row = endings[ending_id][ordinal]
         counts.append(EndingCount(snapshot_id, stored_ending(row), put, rows * row[j.COPIES]))
         is_expected |= row[j.IS_EXPECTED]
-    return DispositionCounts(counts, is_expected, by_hop=_by_hop(groups))
+    return DispositionCounts(counts, is_expected)

@@ -9,6 +9,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeStateError, UsageError
+from clwl_spark.pipeline.counts.writing import CountUpdate
 from clwl_spark.pipeline.hops.coverage import hop_limit, hops_missing_from
 from clwl_spark.pipeline.hops.migration import later_hop_lakes
 from clwl_spark.pipeline.intake.pending import count_backlog
@@ -33,10 +34,12 @@ from clwl_spark.settings import parse_duration, parse_timestamp
 from clwl_spark.snapshots.catalog import require_snapshots, snapshot_catalog
 from clwl_spark.snapshots.comparison import SNAPSHOT_TABLES
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.time_ranges import TimeRanges
 from clwl_spark.tables import (
     DATA_CHANGES,
     MESSAGES,
     OUTCOMES,
+    PATH_COUNTS,
     REJECTED_MESSAGES,
     RUNS,
     TABLES,
@@ -45,7 +48,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import NEXT_PUT_TIME, ChangeKind
-from clwl_spark.tables.timestamps import DAY, from_epoch_micros, to_epoch_micros
+from clwl_spark.tables.timestamps import DAY, FIRST, from_epoch_micros, to_epoch_micros
 
 DROPPED_FROM: Final = (TOPIC_COSTS.name, TOPIC_CONFLICTS.name, *SNAPSHOT_TABLES)
 
@@ -155,8 +158,12 @@ def expire(lake: Lake, before: datetime, *, dry_run: bool = False) -> dict[str, 
             delete_changes(
                 lake, [x for x in recorded_changes(lake, ChangeKind.EARLY) if x.put_time < before]
             )
+            update = CountUpdate.begin(lake)
             for owner, table in counts:
                 owner.delete_before(table, _EXPIRED_BY[table], to_epoch_micros(before))
+            if update.last.versions and lake.exists(PATH_COUNTS.name):
+                expired = TimeRanges.of([(FIRST + 1, to_epoch_micros(before))])
+                update.store([y for x, y in counts if x is lake], replaces=expired)
     return {owner.name_of(table): count for (owner, table), count in counts.items()}
 
 

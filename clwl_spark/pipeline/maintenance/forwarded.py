@@ -19,7 +19,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.vocabulary import Disposition, ObjectType, Via
-from clwl_spark.pipeline.hops.dispositions import PUT, recorded_request
+from clwl_spark.pipeline.hops.later_plans import PUT, hop_request
 from clwl_spark.pipeline.ledger.progress import BATCH
 from clwl_spark.pipeline.ledger.staleness import credible_until
 from clwl_spark.pipeline.maintenance.replay import (
@@ -217,14 +217,14 @@ class ForwardedReplay:
         return replace(outcomes, batch=np.maximum(batches, min(self._batches))[place])
 
     def _choices(self, rows: pa.Table, outcomes: Outcomes) -> AnswerChoices:
-        """Look up each put's route. The lake has the plans of first hops; others are made again."""
+        """Look up each put's route. Plans that the lake lacks are made again."""
         heads = timeline_heads(self._refs)
         puts = rows.group_by([c.PLAN_ID, *PUT]).aggregate([]).to_pylist()
         plans = self._lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, [x[c.PLAN_ID] for x in puts])
         stored = {x[0]: Request(*x[1:]) for x in as_tuples(plans.select([c.PLAN_ID, *REQUEST]))}
         requests = {}
         for put in (x for x in puts if x[c.SNAPSHOT_ID] in heads):
-            request = stored.get(put[c.PLAN_ID]) or recorded_request(put, heads)
+            request = stored.get(put[c.PLAN_ID]) or hop_request(put, heads)
             request = request._replace(snapshot_id=heads[put[c.SNAPSHOT_ID]])
             requests[spark_hash(request)] = request
         self._plans.adopt(self._lake, stored.keys() & requests.keys())

@@ -18,6 +18,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import EngineError, LakeStateError
 from clwl_spark.logs import OnProgress, ignore_progress
+from clwl_spark.pipeline.counts.writing import refresh_counts
 from clwl_spark.pipeline.hops.coverage import (
     HOP_TABLES,
     hop_limit,
@@ -131,6 +132,7 @@ def restate(
         waiting = route(lake, latest, progress).messages
         causes, period = _what_to_restate(lake, since, options.hops)
         if period is None:
+            refresh_counts(lake)
             return Restatement(new_messages=waiting)
         options = with_period_settings(lake, options, period)
         check_restatement(lake)
@@ -138,6 +140,7 @@ def restate(
         for earlier in (x for x in later_hop_lakes(lake) if x.exists(REJECTED_MESSAGES.name)):
             earlier.delete_period(REJECTED_MESSAGES.name, Period(period.start))
         delete_changes(lake, recorded_changes(lake, *clears))
+        refresh_counts(lake)
     return Restatement(causes, period, summary.messages, summary, waiting)
 
 
@@ -162,10 +165,12 @@ def prepare_hops(lake: Lake, options: RouteOptions, hops: int) -> RouteOptions:
 
 
 def add_missing_hops(lake: Lake, options: RouteOptions, progress: OnProgress) -> None:
-    """Restate the days that were routed without hops, or that a lower limit has cut off."""
+    """Restate the days whose hops are missing or cut off, and count those that lack counts."""
     if cause := _missing_hops(lake, options.hops):
         # Only `clwl restate` renumbers late puts, and it finds them by their STALE marks.
         restate(lake, options, cause.since, progress, clears=[ChangeKind.RESTATING])
+    elif options.hops:
+        refresh_counts(lake)
 
 
 def check_restatement(lake: Lake) -> None:

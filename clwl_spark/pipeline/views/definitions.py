@@ -19,8 +19,12 @@ from clwl_spark.paths.model import ARRIVED, HARMFUL, UNREADABLE_CAUSES
 from clwl_spark.store.spark_tables import name_in_catalog
 from clwl_spark.tables import TABLES
 
+COUNTED: Final = frozenset({"counted_outcomes", "counted_hops", "counted_lengths"})
+"""The views that stored counts can replace."""
+
 _KEYED: Final = re.compile(r"-- (title|row|question|answers|column \w+): (\S.*)")
 _MORE: Final = re.compile(r"-- {3,}(\S.*)")
+_PLACEHOLDER: Final = r"\{(\w+)\}|\{messages ([^}]+)\}|\{count ([^}]+)\}"
 _COLUMN: Final = "column "
 _COMMENT_OR_TEXT: Final = re.compile(r"--[^\n]*|'(?:[^']|'')*'")
 _SOURCE: Final = re.compile(r"\b(?:FROM|JOIN)\s+(\w+)", re.IGNORECASE)
@@ -129,6 +133,22 @@ def required_tables(*queries: str) -> list[str]:
     return sorted(set().union(*read))
 
 
+def sources_of(sql: str) -> set[str]:
+    """Return the tables and views that a query names itself."""
+    return _referenced_names(sql, (*TABLES, *all_views()))
+
+
+def can_use_counts(sql: str) -> bool:
+    """Return whether a query only sums messages, so that stored counts can answer it."""
+    views = {x.name: x.sql for x in required_views(sql)}
+    read = {
+        y for name, x in {**views, "": sql}.items() if name not in COUNTED for y in sources_of(x)
+    }
+    return bool(read & COUNTED) and read.isdisjoint(
+        {"messages", "outcomes", "hops", "hop_outcomes"}
+    )
+
+
 def portable_spark_sql(sql: str, schema: str = "") -> str:
     """Rewrite SQL so that the Spark session's time zone and temporary views do not affect it.
 
@@ -170,6 +190,8 @@ def read_sql_files(folder: Path) -> list[tuple[str, str]]:
     SQL and Python share one definition of each: `{ladder}` is the workload rules, and `{is_harm}`
     and `{has_arrived}` are conditions on a row `e` of `hop_endings`. `{messages CONDITION}` sums
     rows of `dispositions_per_hour` to a whole number, and never rounds an estimate down to 0.
+    `{count}` and `{count CONDITION}` sum the weights of the other `counted_` views. `{is_final}`
+    selects the rows `e` that end the messages of a hop `h`.
     """
 
     def one_of(column: str, values: Iterable[str]) -> str:
@@ -177,18 +199,25 @@ def read_sql_files(folder: Path) -> list[tuple[str, str]]:
 
     unreadable = one_of("cause", UNREADABLE_CAUSES)
     values = {
+        "count": "CAST(sum(messages) AS BIGINT)",
         "ladder": rules_as_sql_values(),
         "is_harm": f"({one_of('disposition', HARMFUL)} OR {unreadable})",
+        # A cut-off no longer counts once a later run has followed more hops.
+        "is_final": "e.copies > 0\n  AND (h.ends IS NOT NULL OR e.subscription IS NOT NULL "
+        "OR e.cause NOT IN ('HOP_LIMIT', 'LOOP'))",
         "has_arrived": f"({one_of('disposition', ARRIVED)} AND NOT {unreadable})",
     }
 
     def filled(match: re.Match[str]) -> str:
         if match[1]:
             return values[match[1]]
+        if match[3]:
+            weight = f"CASE WHEN {match[3]} THEN messages ELSE 0 END"
+            return f"CAST(sum({weight}) AS BIGINT)"
         total = f"sum(CASE WHEN {match[2]} THEN messages ELSE 0e0 END)"
         return f"CAST(greatest(round({total}), sign({total})) AS BIGINT)"
 
     return [
-        (x.stem, re.sub(r"\{(\w+)\}|\{messages ([^}]+)\}", filled, x.read_text(encoding="utf-8")))
+        (x.stem, re.sub(_PLACEHOLDER, filled, x.read_text(encoding="utf-8")))
         for x in sorted(folder.glob("*.sql"))
     ]

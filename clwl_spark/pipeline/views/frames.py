@@ -6,65 +6,37 @@ from typing import Final
 
 from pyspark.errors import UnsupportedOperationException
 from pyspark.sql import DataFrame
-from pyspark.sql import functions as F
 
 from clwl_spark.errors import UsageError, did_you_mean
-from clwl_spark.pipeline.hops.dispositions import PUT, completed_tables, replan_hops
+from clwl_spark.pipeline.counts.reading import Counts, current_tables
+from clwl_spark.pipeline.hops.dispositions import CompletedHops, complete_hops
+from clwl_spark.pipeline.hops.later_plans import with_later_plans
 from clwl_spark.pipeline.views.definitions import (
+    COUNTED,
     View,
     all_views,
     portable_spark_sql,
     required_tables,
     required_views,
+    sources_of,
     with_sources,
 )
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.spark.frames import NamedFrames, frame_from_rows, named_frames
+from clwl_spark.routing.hops import paths_by_snapshot
+from clwl_spark.spark.frames import NamedFrames, named_frames
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.spark_tables import name_in_catalog
-from clwl_spark.tables import HOP_ENDINGS, HOPS, ROUTE_CANDIDATES, ROUTE_PLANS, TABLES
-from clwl_spark.tables import columns as c
-from clwl_spark.tables import hops as j
+from clwl_spark.tables import (
+    HOP_ENDINGS,
+    PATH_COUNTS,
+    PATHS,
+    ROUTE_CANDIDATES,
+    ROUTE_PLANS,
+    TABLES,
+)
 
-_MAX_PLANS: Final = 50_000
-"""The newest plans are kept. `plan_traffic.whole_paths` marks the snapshots of the others."""
-
-
-def with_later_plans(lake: Lake, get_rule_set: Callable[[], RuleSet]) -> dict[str, DataFrame]:
-    """Return the tables of puts' possible routes, extended to hops after the first, by name.
-
-    The tables are `route_plans` and `route_candidates`; nothing is stored. Views need the extra
-    rows to show those hops' candidates and weights. The dict is empty if none are missing.
-    """
-    stored = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID)
-    needs_plan = (F.col(j.HOP) > 1) & ((F.col(c.REASON) != 0) | ~F.col(c.IS_LOCAL))
-    missing = (
-        lake.read_or_empty(HOPS.name)
-        .where(needs_plan)
-        .groupBy(c.PLAN_ID, *PUT)
-        .agg(F.unix_micros(F.max(c.PUT_TIME)).alias(c.PUT_TIME))
-        .join(stored, c.PLAN_ID, "left_anti")
-        .orderBy(F.desc(c.PUT_TIME), c.PLAN_ID)
-        .limit(_MAX_PLANS)
-    )
-    if not (puts := [x.asDict() for x in missing.collect()]):
-        return {}
-    found = zip(puts, replan_hops(lake, puts, get_rule_set()), strict=True)
-    plans = [y for x, y in found if y and y.plan[c.PLAN_ID] == x[c.PLAN_ID]]
-    new = {
-        ROUTE_PLANS: [x.plan for x in plans],
-        ROUTE_CANDIDATES: [row for x in plans for row in x.candidates],
-    }
-    return {
-        table.name: lake.read_or_empty(table.name).unionByName(
-            frame_from_rows(lake.spark, rows, table.schema)
-        )
-        for table, rows in new.items()
-    }
-
-
-_ESTIMATED: Final = ("final_dispositions", "dispositions_per_hour")
+_ESTIMATED: Final = ("counted_endings", "dispositions_per_hour")
 _VIEWS_OF_PLANS: Final = frozenset({"plan_traffic", "plan_routes"})
 
 
@@ -90,51 +62,79 @@ def view_frame(
     if name not in all_views():
         raise UsageError(f"unknown view {name!r}: {did_you_mean(name, all_views())}")
     sql = f"SELECT * FROM {name}"  # noqa: S608  (one of our views)
-    register_views(lake, sources, [sql], get_rule_set)
+    _register_views(Counts.of_detail(lake), sources, [sql], get_rule_set)
     return sources.query(sql)
 
 
 @contextmanager
 def open_views(
-    lake: Lake, queries: Sequence[str], get_rule_set: Callable[[], RuleSet] | None = None
+    counts: Counts,
+    queries: Sequence[str],
+    get_rule_set: Callable[[], RuleSet] | None = None,
+    completed: CompletedHops | None = None,
 ) -> Iterator[NamedFrames]:
     """Register the tables and views that some SQL queries read, within a `with` block.
 
-    A table that the lake lacks is empty. With `get_rule_set`, the plans of later hops are added,
-    and dispositions are estimated where later hops were not routed (`is_expected`).
+    The views sum `counts`, and a table that the lake lacks is empty. With `get_rule_set`, missing
+    plans are added, and dispositions are estimated where later hops were not routed
+    (`is_expected`). `completed` has that estimate if the caller has made it.
     """
-    with named_frames(lake.spark) as sources:
-        register_views(lake, sources, queries, get_rule_set, estimates=True)
+    needed = {view.name for sql in queries for view in required_views(sql)}
+    if get_rule_set and not completed and "dispositions_per_hour" in needed:
+        completed = complete_hops(counts, paths_by_snapshot(counts.lake, get_rule_set()))
+    with named_frames(counts.lake.spark) as sources:
+        _register_views(counts, sources, queries, get_rule_set, completed)
         yield sources
 
 
-def register_views(
-    lake: Lake,
+def _register_views(
+    counts: Counts,
     sources: NamedFrames,
     queries: Sequence[str],
     get_rule_set: Callable[[], RuleSet] | None,
-    *,
-    estimates: bool = False,
+    completed: CompletedHops | None = None,
 ) -> None:
-    """Add the tables and views that some SQL queries read to `sources`, as in `open_views`."""
-    tables = required_tables(*queries)
-    frames = dict(zip(tables, run_parallel(lake.spark, lake.read_or_empty, tables), strict=True))
-    needed = {view.name for sql in queries for view in required_views(sql)}
-    views = {x: portable_spark_sql(y.sql) for x, y in all_views().items() if x in needed}
+    lake, needed = counts.lake, {view.name for sql in queries for view in required_views(sql)}
+    views = {x: portable_spark_sql(y.sql) for x, y in all_views().items() if x in needed - COUNTED}
+    read = {y for x in (*queries, *views.values()) for y in sources_of(x)} - views.keys()
+    frames = _counted_frames(counts, read)
     if get_rule_set and needed & _VIEWS_OF_PLANS:
-        frames |= with_later_plans(lake, get_rule_set)
-    final, hourly = _ESTIMATED
-    if get_rule_set and estimates and (hourly in needed or any(final in x for x in queries)):
-        completed = {HOPS.name: "completed_hops", HOP_ENDINGS.name: "completed_endings"}
-        frames |= zip(completed.values(), completed_tables(lake, get_rule_set()), strict=True)
-        if "puts" in views:  # It lists single messages, so it keeps to what was really routed.
-            puts = with_sources(views["puts"], {final: "routed_dispositions"})
-            views = {"routed_dispositions": views[final], **views, "puts": puts}
-        views |= {x: with_sources(views[x], completed) for x in _ESTIMATED if x in views}
+        frames[ROUTE_PLANS.name], frames[ROUTE_CANDIDATES.name] = with_later_plans(
+            counts, get_rule_set
+        )
+    if completed and completed.estimated_endings:
+        own = {
+            "counted_outcomes": completed.source.outcomes,
+            "counted_hops": completed.hops,
+            HOP_ENDINGS.name: completed.endings(),
+            ROUTE_PLANS.name: completed.source.plans,
+        }
+        names = {x: f"completed_{x}" for x in own}
+        frames |= {names[x]: y for x, y in own.items()}
+        views |= {x: with_sources(views[x], names) for x in _ESTIMATED if x in views}
+    tables = sorted(read - frames.keys())
+    frames |= zip(tables, run_parallel(lake.spark, lake.read_or_empty, tables), strict=True)
     for name, frame in frames.items():
         sources.add(name, frame)
     for name, sql in views.items():
         sources.add(name, sources.query(sql))
+
+
+def _counted_frames(counts: Counts, names: set[str]) -> dict[str, DataFrame]:
+    """Return those of some tables and views that the counts supply."""
+    suppliers: dict[str, Callable[[], DataFrame]] = {
+        "counted_outcomes": lambda: counts.outcomes.select(
+            *all_views()["counted_outcomes"].columns
+        ),
+        "counted_hops": lambda: counts.hops.select(*all_views()["counted_hops"].columns),
+        "counted_lengths": lambda: counts.lengths,
+        ROUTE_PLANS.name: lambda: counts.plans,
+        ROUTE_CANDIDATES.name: lambda: counts.candidates,
+    }
+    frames = {x: y() for x, y in suppliers.items() if x in names}
+    if PATH_COUNTS.name in names:
+        frames[PATHS.name], frames[PATH_COUNTS.name] = current_tables(counts.lake)
+    return frames
 
 
 def create_views(lake: Lake) -> list[str]:

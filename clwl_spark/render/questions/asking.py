@@ -1,6 +1,6 @@
 """Run the built-in queries on a lake, and hold their results."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -77,24 +77,33 @@ def run_questions(context: Context, questions: Sequence[Question], limit: int) -
     """
     if limit < 1:
         raise UsageError(f"the row limit must be at least 1, got {limit}")
-    context.lake.read(OUTCOMES.name)  # A missing table is an error, not an empty result.
+    context.lake.expect(OUTCOMES.name)  # A missing table is an error, not an empty result.
+    results, period = {}, covered_period(context.lake)
+    context.progress("questions", 0, len(questions))
+    for uses_counts in {x.uses_counts for x in questions}:
+        for result in _answers(
+            context, [x for x in questions if x.uses_counts == uses_counts], limit
+        ):
+            results[result.question] = replace(result, period=period)
+            context.progress("questions", len(results), len(questions))
+    return [results[x] for x in questions]
+
+
+def _answers(context: Context, questions: Sequence[Question], limit: int) -> Iterator[QueryResult]:
+    """Run queries on the same views, and add their notes."""
     reading_hops = [x for x in questions if running.reads_hops(x.sql)]
-    note = running.hops_note(context.lake) if reading_hops else ""
-    if reading_hops and (backlog := count_backlog(replace(context.lake, span=ALL_TIME))):
-        note += f" The lake has {counted(backlog, 'message')} left to route. Run `clwl route`."
-    results, period = [], covered_period(context.lake)
     with running.question_sources(context.lake, questions, context.routed_rule_set) as frames:
-        for done, question in enumerate(questions):
-            context.progress("questions", done, len(questions))
-            result = replace(running.run_question(frames, question, limit), period=period)
+        note = running.hops_note(frames) if reading_hops else ""
+        if reading_hops and (backlog := count_backlog(replace(context.lake, span=ALL_TIME))):
+            note += f" The lake has {counted(backlog, 'message')} left to route. Run `clwl route`."
+        for question in questions:
             notes = [note.strip()] if question in reading_hops else []
             if "dispositions_per_hour" in question.sql:
                 notes.append(running.unconfirmed_note(frames))
-            if question.name == "unread-queues":
-                notes.append(running.readers_note(context.lake, context.routed_rule_set))
-            results.append(replace(result, note=" ".join(filter(None, notes))))
-        context.progress("questions", len(questions), len(questions))
-    return results
+            if question.name == running.UNREAD_QUEUES:
+                notes.append(running.readers_note(frames))
+            result = running.run_question(frames, question, limit)
+            yield replace(result, note=" ".join(filter(None, notes)))
 
 
 def open_view(context: Context, name: str, lifetime: ExitStack) -> DataFrame:

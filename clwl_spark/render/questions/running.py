@@ -1,12 +1,13 @@
 """Run one built-in query on a lake."""
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from itertools import compress
 from typing import Any, Final
 
+from clwl_spark.pipeline.counts.reading import Counts, read_counts
 from clwl_spark.pipeline.covered_period import CoveredPeriod
 from clwl_spark.pipeline.hops.dispositions import format_amount
 from clwl_spark.pipeline.views.definitions import required_tables
@@ -17,7 +18,9 @@ from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.frames import MAX_LIMIT, NamedFrames, to_arrow
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import HOPS
-from clwl_spark.tables.timestamps import format_timestamp
+from clwl_spark.tables.timestamps import HOUR, format_timestamp
+
+UNREAD_QUEUES: Final = "unread-queues"
 
 _NOT_FOLLOWED: Final = """SELECT
   CAST(sum(not_followed) AS BIGINT) AS not_followed,
@@ -71,7 +74,7 @@ class QueryResult:
 
 @contextmanager
 def question_sources(
-    lake: Lake, questions: Iterable[Question], get_rule_set: Callable[[], RuleSet] | None = None
+    lake: Lake, questions: Collection[Question], get_rule_set: Callable[[], RuleSet] | None = None
 ) -> Iterator[NamedFrames]:
     """Register the tables and views that built-in SQL queries read, within a `with` block.
 
@@ -79,7 +82,11 @@ def question_sources(
         MissingColumnsError: a table lacks columns, or has them with other types.
     """
     queries = [question.sql for question in questions]
-    with with_settings(lake.spark, _IN_UTC), open_views(lake, queries, get_rule_set) as sources:
+    queries += [_NOT_FOLLOWED] if any(map(reads_hops, queries)) else []
+    queries += [_WITHOUT_STATUS for x in questions if x.name == UNREAD_QUEUES]
+    is_counted = all(x.uses_counts for x in questions)
+    counts = read_counts(lake, HOUR) if is_counted else Counts.of_detail(lake)
+    with with_settings(lake.spark, _IN_UTC), open_views(counts, queries, get_rule_set) as sources:
         yield sources
 
 
@@ -98,10 +105,9 @@ def reads_hops(sql: str) -> bool:
     return HOPS.name in required_tables(sql)
 
 
-def hops_note(lake: Lake) -> str:
+def hops_note(sources: NamedFrames) -> str:
     """Return a warning of how many of a period's messages lack predicted later hops, or ""."""
-    with open_views(lake, [_NOT_FOLLOWED]) as sources:
-        (row,) = to_arrow(sources.query(_NOT_FOLLOWED)).to_pylist()
+    (row,) = to_arrow(sources.query(_NOT_FOLLOWED)).to_pylist()
     missing, messages, first, last = row.values()
     if not missing:
         return ""
@@ -124,10 +130,9 @@ def unconfirmed_note(sources: NamedFrames) -> str:
     )
 
 
-def readers_note(lake: Lake, get_rule_set: Callable[[], RuleSet]) -> str:
+def readers_note(sources: NamedFrames) -> str:
     """Return a warning of the messages whose queues have no status of readers, or ""."""
-    with open_views(lake, [_WITHOUT_STATUS], get_rule_set) as sources:
-        ((messages,),) = sources.query(_WITHOUT_STATUS).collect()
+    ((messages,),) = sources.query(_WITHOUT_STATUS).collect()
     if not messages:
         return ""
     return (

@@ -20,6 +20,7 @@ from clwl_spark.filesystem.locations import is_uri
 from clwl_spark.pipeline.views.definitions import (
     View,
     all_views,
+    can_use_counts,
     header_values,
     parse_sql_file,
     read_sql_files,
@@ -28,7 +29,7 @@ from clwl_spark.pipeline.views.definitions import (
     with_sources,
 )
 from clwl_spark.store.periods import TIMED_TABLES
-from clwl_spark.tables import HOPS, SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, TABLES, Table
+from clwl_spark.tables import HOPS, PATH_COUNTS, SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, TABLES, Table
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
 _FOLDER: Final = Path(__file__).parent
@@ -51,6 +52,12 @@ class Question:
     question: str
     answers: str
     sql: str
+    has_literal_name: bool = False
+
+    @property
+    def uses_counts(self) -> bool:
+        """Whether the stored counts can answer it. They have classes of names, such as AMQ.*."""
+        return not self.has_literal_name and can_use_counts(self.sql)
 
 
 def parse_question(name: str, content: str) -> Question:
@@ -101,7 +108,9 @@ def with_parameters(question: Question, object_name: str | None, span: TimeSpan)
             f"the query {question.name} does not accept --object. Remove the option, or use a "
             f"query that does: {others}"
         )
-    return replace(question, sql=_OBJECT.sub(_name_condition(object_name), sql))
+    return replace(
+        question, sql=_OBJECT.sub(_name_condition(object_name), sql), has_literal_name=True
+    )
 
 
 def _time_condition(span: TimeSpan, start: str, end: str | None = None) -> str:
@@ -137,6 +146,7 @@ _TYPES: Final[Mapping[str, str]] = {
     "boolean": "BOOLEAN",
     "binary": "BLOB",
     "timestamp": "TIMESTAMPTZ",
+    "date": "DATE",
     "array<string>": "VARCHAR[]",
     "map<string,string>": "MAP(VARCHAR, VARCHAR)",
     "map<string,bigint>": "MAP(VARCHAR, BIGINT)",
@@ -167,7 +177,9 @@ def views_script(lake: str = "", span: TimeSpan = ALL_TIME) -> str:
 def _script(head: list[str], body: list[str], lake: str, span: TimeSpan) -> str:
     """Join comment lines and statements, which then read only a period of the lake's tables."""
     tables = required_tables(*body)
-    limited = {x: f"{x}_in_period" for x in tables if span and x in TIMED_TABLES}
+    limited = {
+        x: f"{x}_in_period" for x in tables if span and x in {*TIMED_TABLES, PATH_COUNTS.name}
+    }
     condition = _time_condition(span, "put_time")
     periods = [
         f"CREATE OR REPLACE TEMP VIEW {y} AS SELECT * FROM {x} WHERE {condition};"  # noqa: S608

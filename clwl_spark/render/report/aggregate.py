@@ -1,7 +1,4 @@
-"""Aggregate outcomes for the report, with their expected shares and subscribers.
-
-The outcomes are read twice: once for the sums that everything else uses, and once for counts over
-time.
+"""Sum the choices of every queue manager for the report, with expected shares and subscribers.
 
 For publications, outcomes show only the first hop. A topic host makes no choice, because every
 queue manager that subscribes gets a copy, so the later counts follow from the first.
@@ -12,7 +9,7 @@ Source: SEMANTICS 9, P18.
 import shlex
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Final
 
@@ -21,11 +18,14 @@ from pyspark.sql import functions as F
 
 from clwl_spark.analyses.shares.expected import SHARE, route_shares, taken_channel
 from clwl_spark.errors import InputError, MissingLakeError
-from clwl_spark.mq.vocabulary import ObjectType
+from clwl_spark.mq.vocabulary import ObjectType, Via
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Step
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.queues import Subscription
+from clwl_spark.pipeline.counts.reading import Counts, read_counts, stored_counts
+from clwl_spark.pipeline.covered_period import CoveredPeriod, covered_period
+from clwl_spark.pipeline.views.frames import open_views
 from clwl_spark.routing.hops import OpenPaths
 from clwl_spark.snapshots.snapshot import read_checked_topology
 from clwl_spark.snapshots.table_source import TableSource
@@ -33,15 +33,28 @@ from clwl_spark.spark.materialize import Materialize, checkpoint, inline
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, OUTCOMES, ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import DAY, HOUR, MILLISECOND, MINUTE, SECOND, from_epoch_micros
+from clwl_spark.tables.counts import BUCKET, WEIGHT
+from clwl_spark.tables.hops import HOP
+from clwl_spark.tables.timestamps import (
+    DAY,
+    HOUR,
+    MILLISECOND,
+    MINUTE,
+    SECOND,
+    from_epoch_micros,
+    to_epoch_micros,
+)
 
 COUNT: Final = "outcomes"
 OUT_OF_ORDER: Final = "late"
 FIRST: Final = "first_put"
-_LAST: Final = "last_put"
+_IS_FIRST: Final = "is_first"
 _BUCKET: Final = "bucket"
 _MAX_DRIVER_ROWS: Final = 20_000
 """Up to this many rows of sums are kept on the driver."""
+
+_MAX_DETAIL_MESSAGES: Final = 100_000
+"""Up to this many messages are read singly, for a chart that is finer than the stored counts."""
 
 _SUMS: Final = f"""
     SELECT plan_id, snapshot_id, qmgr,
@@ -51,21 +64,14 @@ _SUMS: Final = f"""
            CAST(coalesce(reason, 0) AS INT) AS reason,
            dest_qmgr, channel,
            coalesce(is_local, false) AS is_local,
-           count(*) AS {COUNT},
-           count(CASE WHEN out_of_order THEN 1 END) AS {OUT_OF_ORDER},
-           min(put_time) AS {FIRST},
-           max(put_time) AS {_LAST}
-    FROM {{rows}}
-    GROUP BY 1, 2, 3, 4, 5, 6, 7, 8, 9, 10"""  # noqa: S608
+           hop = 1 AS {_IS_FIRST},
+           unix_micros(put_time) - (unix_micros(put_time) % WIDTH + WIDTH) % WIDTH AS {_BUCKET},
+           sum(messages) AS {COUNT},
+           sum(CASE WHEN out_of_order THEN messages ELSE 0 END) AS {OUT_OF_ORDER},
+           unix_micros(min(put_time)) AS {FIRST}
+    FROM counted_choices
+    GROUP BY 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12"""  # noqa: S608
 """Tables that other programs wrote may have nulls, which get their default meaning."""
-
-_COUNTS: Final = f"""
-    SELECT micros - (micros % {{width}} + {{width}}) % {{width}} AS {_BUCKET},
-           dest_qmgr,
-           count(*) AS {COUNT}
-    FROM (SELECT unix_micros(put_time) AS micros, dest_qmgr FROM {{rows}}
-          WHERE coalesce(reason, 0) = 0 AND dest_qmgr IS NOT NULL AND put_time IS NOT NULL)
-    GROUP BY 1, 2"""  # noqa: S608
 
 _WIDTHS: Final = (
     *(n * MILLISECOND for n in (1, 2, 5, 10, 20, 50, 100, 200, 500)),
@@ -94,27 +100,35 @@ class NothingRoutedError(InputError):
 
 @dataclass(frozen=True, slots=True)
 class OutcomeSums:
-    """The lake's outcomes, summed up and materialized.
+    """The choices of all hops, summed up and materialized.
 
     Attributes:
         rows: one row per plan, request, route and reason: (plan_id, snapshot_id, qmgr, object_type,
             object_name, object_qmgr, reason, dest_qmgr, channel, is_local, outcomes, late,
             first_put in microseconds since 1970).
-        over_time: the successful outcomes, by (bucket's start in microseconds, destination).
+        over_time: the successful outcomes, by (bucket's start in microseconds, destination, whether
+            it is the first hop).
         first: the earliest put_time; None = no outcome has one.
         width: the length of a bucket, in microseconds.
         keep: materializes a frame derived from `rows` that several steps read.
     """
 
     rows: DataFrame
-    over_time: Mapping[tuple[int, str], int]
+    over_time: Mapping[tuple[int, str, bool], int]
     first: datetime | None
     last: datetime | None
     width: int
     keep: Materialize
+    counts: Counts
+
+    @property
+    def first_hops(self) -> "OutcomeSums":
+        """Only the applications' own puts, in which each message counts once."""
+        over_time = {x: y for x, y in self.over_time.items() if x[2]}
+        return replace(self, rows=self.rows.where(_IS_FIRST), over_time=over_time)
 
 
-def sum_outcomes(lake: Lake) -> OutcomeSums:
+def sum_choices(lake: Lake) -> OutcomeSums:
     """Return the counts of routed messages that the report is built from.
 
     They are grouped by put, route and reason code, and separately by time interval.
@@ -123,24 +137,43 @@ def sum_outcomes(lake: Lake) -> OutcomeSums:
         MissingLakeError: there are neither outcomes nor messages.
         NothingRoutedError: there are no outcomes yet.
     """
-    summed = _query_outcomes(lake, _SUMS)
-    ((first, last, count),) = summed.agg(
-        F.unix_micros(F.min(FIRST)), F.unix_micros(F.max(_LAST)), F.count(F.lit(1))
-    ).collect()
-    if not count:
+    if not lake.exists(OUTCOMES.name) and not lake.exists(MESSAGES.name):
+        raise MissingLakeError(OUTCOMES.name, f"lake {lake.root}")
+    period = covered_period(lake)
+    width = chart_width(lake, period, MAX_BUCKETS)
+    counts = read_counts(lake, width)
+    with open_views(counts, [_SUMS]) as views:
+        timed = checkpoint(views.query(_SUMS.replace("WIDTH", str(width))))
+    timed = _without_repeated(timed, counts)
+    totals = {COUNT: F.sum, OUT_OF_ORDER: F.sum, FIRST: F.min}
+    groups = timed.groupBy(*(x for x in timed.columns if x not in (*totals, _BUCKET)))
+    rows = groups.agg(*(y(x).alias(x) for x, y in totals.items()))
+    if not (count := rows.count()):
         raise NothingRoutedError(lake)
-    width, keep = (
-        bucket_width(first or 0, last or 0),
-        inline if count <= _MAX_DRIVER_ROWS else checkpoint,
-    )
+    keep = inline if count <= _MAX_DRIVER_ROWS else checkpoint
+    series = timed.where(F.col(c.REASON) == 0).groupBy(_BUCKET, c.DEST_QMGR, _IS_FIRST).sum(COUNT)
+    over_time = {x[:3]: x[3] for x in series.collect() if None not in tuple(x)}
     return OutcomeSums(
-        keep(summed.withColumn(FIRST, F.unix_micros(FIRST)).drop(_LAST)),
-        _count_over_time(lake, width),
-        optional_datetime(first),
-        optional_datetime(last),
-        width,
-        keep,
+        keep(rows), over_time, period.first_put, period.last_put, width, keep, counts
     )
+
+
+def _without_repeated(sums: DataFrame, counts: Counts) -> DataFrame:
+    """Leave out the later hops on a gateway whose own trace has the same puts."""
+    traced = counts.hops.where((F.col(HOP) == 1) & (F.col(c.VIA) == Via.CLUSTER.value))
+    qmgrs = [x for (x,) in traced.select(c.QMGR).distinct().collect()]
+    return sums.where(F.col(_IS_FIRST) | ~F.col(c.QMGR).isin(qmgrs)) if qmgrs else sums
+
+
+def chart_width(lake: Lake, period: CoveredPeriod, most: int) -> int:
+    """Return `bucket_width` for a period. With many messages, it is one that the counts have."""
+    first, last = (to_epoch_micros(x) if x else 0 for x in (period.first_put, period.last_put))
+    width = bucket_width(first, last, most)
+    if width % BUCKET and (stored := stored_counts(lake)):
+        ((messages,),) = stored.counts.agg(F.sum(WEIGHT)).collect()
+        if (messages or 0) > _MAX_DETAIL_MESSAGES:
+            return width + -width % BUCKET
+    return width
 
 
 def bucket_width(first: int, last: int, most: int = MAX_BUCKETS) -> int:
@@ -156,27 +189,6 @@ def bucket_width(first: int, last: int, most: int = MAX_BUCKETS) -> int:
 def optional_datetime(microseconds: int | None) -> datetime | None:
     """Convert microseconds since 1970 to a UTC datetime, and None to None."""
     return None if microseconds is None else from_epoch_micros(microseconds)
-
-
-def _read_outcomes(lake: Lake) -> DataFrame:
-    """Read the table `outcomes`, or raise an error that says why the lake has none."""
-    if lake.exists(OUTCOMES.name):
-        return lake.read(OUTCOMES.name)
-    if lake.exists(MESSAGES.name):
-        raise NothingRoutedError(lake)
-    raise MissingLakeError(OUTCOMES.name, f"lake {lake.root}")
-
-
-def _count_over_time(lake: Lake, width: int) -> dict[tuple[int, str], int]:
-    """Count successfully routed messages by time interval and destination queue manager."""
-    counts = _query_outcomes(lake, _COUNTS, width=width).collect()
-    return {(row[_BUCKET], row[c.DEST_QMGR]): row[COUNT] for row in counts}
-
-
-def _query_outcomes(lake: Lake, template: str, **parameters: int) -> DataFrame:
-    """Run a SQL template on `outcomes`, which it calls `{rows}`, and checkpoint the result."""
-    sql = template.format(rows="{rows}", **parameters)
-    return checkpoint(lake.spark.sql(sql, rows=_read_outcomes(lake)))
 
 
 EXPECTED: Final = "expected"

@@ -230,6 +230,8 @@ class ReportData:
         held: channels that were down and had messages put to them.
         conformity: the comparison with MQ's own records; None = there are no records.
         paths: the path engine of the latest valid snapshot, if there is one.
+        choices: as `timeline`, which has first hops, for every hop.
+        failed_choices: the same for the rows of `failures`.
     """
 
     head: ReportHead
@@ -249,3 +251,5 @@ class ReportData:
     publications: tuple[Publication, ...] = ()
     endings: RoutedEndings = field(default_factory=RoutedEndings)
     paths: Paths | None = None
+    choices: FlowSeries = field(default_factory=FlowSeries)
+    failed_choices: tuple[FailedPuts, ...] = ()

@@ -1,30 +1,35 @@
-"""Sum the view `final_dispositions` by flow and over time, for the report and the explorer."""
+"""Sum the view `counted_endings` by flow and over time, for the report and the explorer."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
+from pyspark.sql import DataFrame
+
 from clwl_spark.paths.model import Put
+from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.covered_period import CoveredPeriod, covered_period
 from clwl_spark.pipeline.hops.dispositions import (
+    CompletedHops,
     DispositionCounts,
-    completed_tables,
-    count_dispositions,
+    complete_hops,
+    sum_completed,
 )
 from clwl_spark.pipeline.views.frames import open_views
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.render.report.aggregate import bucket_width
+from clwl_spark.render.report.aggregate import chart_width
 from clwl_spark.routing.class_counts import by_class
 from clwl_spark.routing.classes import COUNT, GREATEST, LEAST
-from clwl_spark.routing.hops import OpenPaths
+from clwl_spark.routing.hops import OpenPaths, paths_by_snapshot
 from clwl_spark.routing.state import as_tuples
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.snapshot import Snapshot
-from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import HOP_ENDINGS, HOPS, ROUTE_PLANS, SNAPSHOTS
-from clwl_spark.tables.timestamps import SECOND, to_epoch_micros
+from clwl_spark.tables import SNAPSHOTS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.hops import COPIES, ENDING_ID, FIRST_PLAN_ID
+from clwl_spark.tables.timestamps import SECOND
 
 _MAX_BARS: Final = 120
 _STATE: Final = """CASE WHEN is_harm THEN 'harm' WHEN disposition = 'unknown' THEN 'unknown'
@@ -33,29 +38,23 @@ _BY_FLOW: Final = f"""
     SELECT {_STATE}, cause, cause_qmgr, cause_object, f.qmgr,
            coalesce(f.object_name, '') AS object_name, coalesce(f.object_qmgr, '') AS object_qmgr,
            coalesce(f.object_type, 'QUEUE') AS object_type, disposition, final_qmgr, final_reason,
-           detail, fix, {{is_unconfirmed}} AS is_unconfirmed, sum(copies) AS {COUNT},
-           min(unix_micros(put_time)) AS {LEAST}, max(unix_micros(put_time)) AS {GREATEST}
+           detail, fix, {{is_unconfirmed}} AS is_unconfirmed, sum(messages) AS {COUNT},
+           min(unix_micros(put_time)) AS {LEAST}, max(unix_micros(last_put)) AS {GREATEST}
     FROM {{source}}
     GROUP BY 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14"""  # noqa: S608
 _BY_TIME: Final = f"""
     SELECT {_STATE}, cause, cause_qmgr, cause_object, has_arrived,
            unix_micros(put_time) - (unix_micros(put_time) % WIDTH + WIDTH) % WIDTH AS bucket,
-           sum(copies) AS messages
-    FROM final_dispositions WHERE put_time IS NOT NULL
+           sum(messages) AS messages
+    FROM counted_endings WHERE put_time IS NOT NULL
     GROUP BY 1, 2, 3, 4, 5, 6"""  # noqa: S608
 _WITHOUT_DOUBTS: Final = _BY_FLOW.format(
-    is_unconfirmed="copies = 0", source="final_dispositions AS f"
+    is_unconfirmed="messages = 0", source="counted_endings AS f"
 )
 _WITH_DOUBTS: Final = _BY_FLOW.format(
     is_unconfirmed="d.qmgr IS NOT NULL",
-    source="""(
-      SELECT DISTINCT h.snapshot_id, p.qmgr, p.object_name, p.object_qmgr
-      FROM hop_endings AS e
-      JOIN hops AS h ON h.ending_id = e.ending_id
-      JOIN route_plans AS p ON p.plan_id = h.first_plan_id
-      WHERE e.copies = 0
-    ) AS d
-    RIGHT JOIN final_dispositions AS f ON f.snapshot_id = d.snapshot_id AND f.qmgr = d.qmgr
+    source="""doubted_puts AS d
+    RIGHT JOIN counted_endings AS f ON f.snapshot_id = d.snapshot_id AND f.qmgr = d.qmgr
       AND f.object_name = d.object_name AND f.object_qmgr = d.object_qmgr""",
 )
 """A doubt, such as a missing channel status, is an ending without copies. The view omits those."""
@@ -127,22 +126,18 @@ def read_endings(lake: Lake, rule_set: RuleSet, paths_of: OpenPaths | None = Non
     period = covered_period(lake)
     if not (period.first_put and period.last_put):
         return RoutedEndings(period)
-    first, last = map(to_epoch_micros, (period.first_put, period.last_put))
-    width = max(SECOND, bucket_width(first, last, _MAX_BARS))
+    width = max(SECOND, chart_width(lake, period, _MAX_BARS))
     # Estimating later hops is slow, so all the queries share one estimate.
-    hops, endings = completed_tables(lake, rule_set, paths_of=paths_of)
-    plans = lake.read_or_empty(ROUTE_PLANS.name)
-    completed = Lake.of(
-        MemoryTables(
-            lake.spark, {HOPS.name: hops, HOP_ENDINGS.name: endings, ROUTE_PLANS.name: plans}
-        )
+    completed = complete_hops(
+        read_counts(lake, width), paths_of or paths_by_snapshot(lake, rule_set)
     )
     # The flows are followed again under the latest snapshot, so its classes of names apply.
     refs = snapshot_catalog(lake).refs if lake.exists(SNAPSHOTS.name) else ()
     collect = by_class(Snapshot.of(lake, refs[-1].snapshot_id), rule_set) if refs else to_arrow
-    counts = count_dispositions(completed, rule_set, by_put=collect)
+    counts = sum_completed(completed, collect)
     by_flow = _WITHOUT_DOUBTS if all(x.messages for x in counts.counts) else _WITH_DOUBTS
-    with open_views(completed, [by_flow]) as views:
+    with open_views(completed.source, [by_flow], completed=completed) as views:
+        views.add("doubted_puts", _doubted_puts(completed))
         flows = as_tuples(collect(views.query(by_flow)))
         bars = views.query(_BY_TIME.replace("WIDTH", str(width))).collect()
     return RoutedEndings(
@@ -152,3 +147,11 @@ def read_endings(lake: Lake, rule_set: RuleSet, paths_of: OpenPaths | None = Non
         sorted(Bar(RootCause(*x[:4]), *x[4:]) for x in bars),
         width,
     )
+
+
+def _doubted_puts(completed: CompletedHops) -> DataFrame:
+    doubts = completed.endings().where(f"{COPIES} = 0").select(ENDING_ID)
+    hops = doubts.join(completed.hops, ENDING_ID).select(c.SNAPSHOT_ID, FIRST_PLAN_ID).distinct()
+    names = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
+    puts = completed.source.plans.select(c.PLAN_ID, *names).toDF(FIRST_PLAN_ID, *names)
+    return hops.join(puts, FIRST_PLAN_ID).select(c.SNAPSHOT_ID, *names).distinct()

@@ -67,7 +67,7 @@ def surprise_json(finding: Finding) -> dict[str, Any]:
     return dict(zip(("kind", "about", "messages", "sentence", "ask"), values, strict=True))
 
 
-def first_hop_findings(data: ReportData) -> list[Finding]:
+def route_findings(data: ReportData) -> list[Finding]:
     """Return the report's failed puts, skewed shares and idle channels, most messages first."""
     ranked = sorted(_all_findings(data), key=lambda x: (finding_sort_key(x), x.summary))
     lake_option = data.head.place
@@ -81,7 +81,8 @@ def _all_findings(data: ReportData) -> Iterator[Finding]:
     """Yield report findings for failed, rejected or late puts, odd shares and unused channels."""
     newest = data.head.newest
     yield from (
-        _failed_puts_finding(_without_default_snapshot(x, newest)) for x in data.failures.rows
+        _failed_puts_finding(_without_default_snapshot(x, newest))
+        for x in data.failed_choices or data.failures.rows
     )
     yield from (_rejected_messages_finding(error, n) for error, n in data.failures.rejected.items())
     yield from (_out_of_order_finding(qmgr, n) for qmgr, n in data.failures.out_of_order.items())
@@ -359,8 +360,8 @@ def _csp_hash(text: str) -> str:
     return f"'sha256-{b64encode(sha256(text.encode()).digest()).decode()}'"
 
 
-def first_hop_document(data: ReportData, surprises: Sequence[Finding], warning: str) -> Row:
-    """Return the HTML report's JSON on the first hop: totals, findings, shares and rule counts."""
+def route_document(data: ReportData, surprises: Sequence[Finding], warning: str) -> Row:
+    """Return the HTML report's JSON on the routes: totals, findings, shares and rule counts."""
     head = data.head
     return {
         "head": asdict(head),

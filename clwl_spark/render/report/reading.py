@@ -11,6 +11,7 @@ from pyspark.sql import functions as F
 from clwl_spark.analyses.conform.conform import conform
 from clwl_spark.analyses.conform.match import ALL_RECORDS
 from clwl_spark.analyses.conform.model import Conformity
+from clwl_spark.pipeline.hops.later_plans import with_later_plans
 from clwl_spark.pipeline.ledger.run_record import count_own_opens
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.render.report.aggregate import (
@@ -21,7 +22,7 @@ from clwl_spark.render.report.aggregate import (
     expected_route_shares,
     follow_publications,
     optional_datetime,
-    sum_outcomes,
+    sum_choices,
 )
 from clwl_spark.render.report.data import (
     FailedPuts,
@@ -49,11 +50,17 @@ from clwl_spark.routing.options import RouteOptions
 from clwl_spark.rows import Row
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
-from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.spark.frames import greatest_by
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import OBSERVED_ROUTES, REJECTED_MESSAGES, SNAPSHOTS
+from clwl_spark.tables import (
+    OBSERVED_ROUTES,
+    REJECTED_MESSAGES,
+    ROUTE_CANDIDATES,
+    ROUTE_PLANS,
+    SNAPSHOTS,
+)
 from clwl_spark.tables import columns as c
 
 TOP_DESTINATIONS: Final = 7
@@ -100,17 +107,23 @@ def busiest_puts(aggregate: OutcomeSums, limit: int) -> tuple[dict[str, Any], ..
 def messages_over_time(aggregate: OutcomeSums) -> FlowSeries:
     """Count messages per time bucket for the busiest destinations, and for the others together."""
     in_all: Counter[str] = Counter()
-    for (_, dest), count in aggregate.over_time.items():
+    for (_, dest, _), count in aggregate.over_time.items():
         in_all[dest] += count
     busiest = sorted(in_all, key=lambda name: (-in_all[name], name))[:TOP_DESTINATIONS]
     counts: Counter[tuple[int, str | None]] = Counter()
-    for (bucket, dest), count in aggregate.over_time.items():
+    for (bucket, dest, _), count in aggregate.over_time.items():
         counts[bucket, dest if dest in busiest else None] += count
     return FlowSeries(aggregate.width, tuple(busiest), dict(counts))
 
 
 def read_failures(lake: TableSource, aggregate: OutcomeSums, failed: int) -> Failures:
     """Count the most frequent failed puts, rejected messages by error, and out-of-order ones."""
+    top = _failed_puts(aggregate) if failed else ()
+    others = failed - sum(x.messages for x in top)
+    return Failures(top, others, _count_rejects_by_error(lake), _count_out_of_order(aggregate))
+
+
+def _failed_puts(aggregate: OutcomeSums) -> tuple[FailedPuts, ...]:
     request = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.OBJECT_TYPE)
     main_snapshot = greatest_by(c.SNAPSHOT_ID, COUNT).alias(c.SNAPSHOT_ID)
     by_reason = aggregate.rows.groupBy(*request, c.REASON).agg(
@@ -124,17 +137,13 @@ def read_failures(lake: TableSource, aggregate: OutcomeSums, failed: int) -> Fai
         .limit(TOP_FAILURES)
         .collect()
     )
-    top_failures = tuple(
+    return tuple(
         FailedPuts(
             row[c.QMGR], row[c.OBJECT_NAME], row[c.OBJECT_QMGR], row[c.REASON], row[COUNT],
             row[_ALL], row[c.OBJECT_TYPE], row[c.SNAPSHOT_ID] or "",
         )
         for row in rows
     )  # fmt: skip
-    others = failed - sum(x.messages for x in top_failures)
-    return Failures(
-        top_failures, others, _count_rejects_by_error(lake), _count_out_of_order(aggregate)
-    )
 
 
 def _count_rejects_by_error(lake: TableSource) -> dict[str, int]:
@@ -172,14 +181,16 @@ def read_report(lake: Lake, options: RouteOptions = _DEFAULTS) -> ReportData:
         MissingLakeError: there are neither outcomes nor messages.
         NothingRoutedError: there are no outcomes yet.
     """
-    aggregate = sum_outcomes(lake)
+    aggregate = sum_choices(lake)
     rule_set = RuleSet(lake_semantics(lake), load_exit(options.exit_function))
+    plans, candidates = with_later_plans(aggregate.counts, lambda: rule_set)
+    planned = MemoryTables.over(lake, {ROUTE_PLANS.name: plans, ROUTE_CANDIDATES.name: candidates})
     # Each is a row of small questions about few rows: while one is planned, another one runs.
     parts: list[Callable[[], Row]] = [
         lambda: _path_fields(lake, aggregate, rule_set),  # the longest
         lambda: _count_fields(lake, aggregate),
-        lambda: _plan_fields(lake, aggregate),
-        lambda: _share_fields(lake, aggregate),
+        lambda: _plan_fields(planned, aggregate),
+        lambda: _share_fields(planned, aggregate),
         lambda: {"conformity": _compare_with_observed(lake, options)},
     ]
     sections = run_parallel(lake.spark, lambda part: part(), parts)
@@ -202,13 +213,13 @@ def _path_fields(lake: Lake, aggregate: OutcomeSums, rule_set: RuleSet) -> Row:
     """Return the report's data on what finally becomes of messages and publications, as a dict."""
     paths_of, newest = paths_by_snapshot(lake, rule_set), latest_snapshot(lake)
     endings = read_endings(lake, rule_set, paths_of)
-    holding, waiting = holding_channels(endings.counts)
+    holding, waiting = holding_channels(endings.counts, aggregate.counts)
     return {
         "paths": paths_of(newest) if newest else None,
         "endings": endings,
         "held": holding,
         "waiting": waiting,
-        "publications": follow_publications(aggregate, paths_of),
+        "publications": follow_publications(aggregate.first_hops, paths_of),
     }
 
 
@@ -228,8 +239,9 @@ def _compare_with_observed(lake: Lake, options: RouteOptions) -> Conformity | No
 
 def _count_fields(lake: Lake, aggregate: OutcomeSums) -> Row:
     """Return the report's message totals, failures, route changes and time series, as a dict."""
-    outcomes, failed = outcome_counts(aggregate)
-    used, missing = snapshots_used(lake, aggregate), read_failures(lake, aggregate, failed)
+    first = aggregate.first_hops
+    outcomes, failed = outcome_counts(first)
+    used, missing = snapshots_used(lake, first), read_failures(lake, first, failed)
     return {
         "outcomes": outcomes,
         "failed": failed,
@@ -237,19 +249,21 @@ def _count_fields(lake: Lake, aggregate: OutcomeSums) -> Row:
         "snapshots": used,
         "failures": missing,
         "moves": find_traffic_shifts(aggregate, used),
-        "timeline": messages_over_time(aggregate),
-        "puts": busiest_puts(aggregate, LISTED_PUTS),
+        "timeline": messages_over_time(first),
+        "choices": messages_over_time(aggregate),
+        "failed_choices": _failed_puts(aggregate),
+        "puts": busiest_puts(first, LISTED_PUTS),
     }
 
 
-def _plan_fields(lake: Lake, aggregate: OutcomeSums) -> Row:
+def _plan_fields(lake: TableSource, aggregate: OutcomeSums) -> Row:
     """Return the report's data on unused channels, and on workload rules, as a dict.
 
     For each workload rule, it counts the candidate destinations that the rule eliminated.
     """
     plans = join_plan_traffic(lake, aggregate)
     return {
-        "routed": messages_routed(plans),
+        "routed": messages_routed(lake, aggregate.first_hops),
         "algorithm": lake_semantics(lake).algorithm,
         "idle": idle_channels(plans),
         "avoided": avoided_channels(plans),
@@ -257,7 +271,7 @@ def _plan_fields(lake: Lake, aggregate: OutcomeSums) -> Row:
     }
 
 
-def _share_fields(lake: Lake, aggregate: OutcomeSums) -> Row:
+def _share_fields(lake: TableSource, aggregate: OutcomeSums) -> Row:
     """Return the report's fields that compare each route's share with the expected one."""
     route_shares = aggregate.keep(
         actual_and_expected_shares(aggregate, expected_route_shares(lake, aggregate))

@@ -10,6 +10,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.model import Put
+from clwl_spark.pipeline.counts.reading import Counts
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts
 from clwl_spark.render.report.aggregate import COUNT, EXPECTED, PAIR, OutcomeSums
 from clwl_spark.render.report.data import (
@@ -28,12 +29,15 @@ from clwl_spark.spark.frames import distinct_rows, frame_from_rows, greatest_by
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import (
     BALANCE_HISTORY,
+    HOP_ENDINGS,
     QUEUE_MANAGERS,
     ROUTE_CANDIDATES,
     ROUTE_PLANS,
     SNAPSHOTS,
 )
 from clwl_spark.tables import columns as c
+from clwl_spark.tables import hops as j
+from clwl_spark.tables.counts import WEIGHT
 
 TOP_FINDINGS: Final = 50
 NOT_ELIMINATED: Final = -1
@@ -64,15 +68,12 @@ class PlanTraffic:
     """Plans, candidates and channels with their numbers of messages, materialized.
 
     Attributes:
-        weights: one row per plan that outcomes name: (plan_id, qmgr, object_name, object_type,
-            object_qmgr, snapshot_id, messages).
-        weighted: one row per candidate of these plans, with the plan's weights.
+        weighted: one row per candidate of the plans in use, with the plan's put and messages.
         after_rule_15: the same with rule 15 applied, by the history after the last routed batch.
         channels: one row per sender, destination and channel (null = none): (`_LINK`, carried,
             status, route_for, route_object, avoided, avoided_object, avoided_rule).
     """
 
-    weights: DataFrame
     weighted: DataFrame
     after_rule_15: DataFrame
     channels: DataFrame
@@ -91,13 +92,14 @@ def join_plan_traffic(lake: TableSource, aggregate: OutcomeSums) -> PlanTraffic:
     channels = both.groupBy(*_LINK).agg(
         *(F.max(x).alias(x) for x in usage.columns if x not in _LINK)
     )
-    return PlanTraffic(weights, weighted, _with_rule_15(lake, weighted), checkpoint(channels))
+    return PlanTraffic(weighted, _with_rule_15(lake, weighted), checkpoint(channels))
 
 
-def messages_routed(traffic: PlanTraffic) -> int:
+def messages_routed(lake: TableSource, first_hops: OutcomeSums) -> int:
     """Count the routed messages. A publication with several copies counts once."""
     messages: float
-    ((messages,),) = traffic.weights.agg(F.coalesce(F.sum(_MESSAGES), F.lit(0.0))).collect()
+    weights = _messages_per_plan(lake, first_hops)
+    ((messages,),) = weights.agg(F.coalesce(F.sum(_MESSAGES), F.lit(0.0))).collect()
     return round(messages)
 
 
@@ -129,12 +131,20 @@ def avoided_channels(traffic: PlanTraffic) -> tuple[ChannelFinding, ...]:
     )
 
 
-def holding_channels(counts: DispositionCounts) -> tuple[tuple[ChannelFinding, ...], int]:
-    """Return the channels for which messages wait on their sender, and the total of those."""
+def holding_channels(
+    ends: DispositionCounts, counts: Counts
+) -> tuple[tuple[ChannelFinding, ...], int]:
+    """Return the channels for which messages wait, and how many wait on their sender."""
     held: dict[tuple[str, str], Counter[tuple[Put, str]]] = defaultdict(Counter)
-    for snapshot_id, ending, put, messages in counts.counts:
+    for snapshot_id, ending, put, messages in ends.counts:
         if put and (ending.disposition, ending.qmgr) == (Disposition.WAITING, put.qmgr):
             held[put.qmgr, ending.channel or ending.queue][put, snapshot_id] += round(messages)
+    on_senders = sum(x.total() for x in held.values())
+    if any(x.ending.disposition == Disposition.WAITING for x in ends.counts):
+        for qmgr, channel, messages, (name, kind, named, snapshot_id) in _held_on_gateways(counts):
+            held[qmgr, channel][Put(qmgr, name, named, object_type=kind), snapshot_id] += round(
+                messages
+            )
     findings = [
         ChannelFinding(
             qmgr, "", channel, None, put.object_name, puts.total(), None, put.object_type,
@@ -143,7 +153,26 @@ def holding_channels(counts: DispositionCounts) -> tuple[tuple[ChannelFinding, .
         for (qmgr, channel), puts in sorted(held.items(), key=lambda x: (-x[1].total(), x[0]))
         for (put, snapshot_id), _ in puts.most_common(1)
     ]  # fmt: skip
-    return tuple(findings[:TOP_FINDINGS]), sum(x.messages for x in findings)
+    return tuple(findings[:TOP_FINDINGS]), on_senders
+
+
+def _held_on_gateways(counts: Counts) -> list[Any]:
+    """List each (gateway, channel, forwarded messages that wait for it, most frequent put)."""
+    endings = counts.lake.read_or_empty(
+        HOP_ENDINGS.name, j.DISPOSITION, [Disposition.WAITING.value]
+    )
+    channel = F.coalesce(F.nullif(F.col(c.CHANNEL), F.lit("")), "final_queue").alias(c.CHANNEL)
+    waits = endings.select(j.ENDING_ID, F.col("final_qmgr").alias(j.AT_QMGR), channel, j.COPIES)
+    hops = counts.hops.where(F.col(j.AT_QMGR) != F.col(c.QMGR)).drop(c.CHANNEL)
+    put = (*_OBJECT, c.SNAPSHOT_ID)
+    return (
+        waits.join(hops, [j.ENDING_ID, j.AT_QMGR])
+        .groupBy(j.AT_QMGR, c.CHANNEL, *put)
+        .agg(F.sum(F.col(WEIGHT) * F.col(j.COPIES)).alias(_TOTAL))
+        .groupBy(j.AT_QMGR, c.CHANNEL)
+        .agg(F.sum(_TOTAL), greatest_by(F.struct(*put), _TOTAL))
+        .collect()
+    )
 
 
 def _top_channel_findings(

@@ -9,9 +9,10 @@ from clwl_spark.analyses.lake_paths import snapshot_paths
 from clwl_spark.mq.vocabulary import RejectError
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts
 from clwl_spark.pipeline.views.frames import open_views
-from clwl_spark.render.report.aggregate import NothingRoutedError, sum_outcomes
+from clwl_spark.render.report.aggregate import NothingRoutedError, sum_choices
 from clwl_spark.render.report.data import Failures, FlowSeries
 from clwl_spark.render.report.history import ENDING_TABLES, History, read_history, routed_endings
 from clwl_spark.render.report.reading import (
@@ -24,7 +25,7 @@ from clwl_spark.render.report.reading import (
 )
 from clwl_spark.rows import Row
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import OUTCOMES, REJECTED_MESSAGES
+from clwl_spark.tables import HOPS, OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import SECOND, format_timestamp, from_epoch_micros
 from clwl_spark.text.lists import join_names
@@ -43,6 +44,7 @@ class Traffic:
         over_time: outcomes per time bucket and destination.
         puts: the busiest combinations of sender and object, busiest first.
         failures: the most frequent failures.
+        choices: as `over_time`, for every hop that sends a message on.
     """
 
     outcomes: int = 0
@@ -50,32 +52,40 @@ class Traffic:
     over_time: FlowSeries = field(default_factory=FlowSeries)
     puts: tuple[Row, ...] = ()
     failures: Failures = field(default_factory=Failures)
+    choices: FlowSeries = field(default_factory=FlowSeries)
 
     def to_json(self) -> Row:
         """Return the routed messages' totals, time series, busiest puts and failures as JSON."""
-        counts = sorted(self.over_time.counts.items(), key=lambda item: item[0][0])
         return {
             "outcomes": self.outcomes,
             "failed": self.failed,
             "rejected": dict(self.failures.rejected),
-            "bucket_seconds": self.over_time.width / SECOND,
-            "destinations": list(self.over_time.destinations),
-            "over_time": [
-                {
-                    "from": format_timestamp(from_epoch_micros(start)),
-                    c.DEST_QMGR: dest,
-                    "messages": count,
-                }
-                for (start, dest), count in counts
-            ],
+            "choices": _series_json(self.choices),
+            **_series_json(self.over_time),
             "puts": list(self.puts[:LISTED_PUTS]),
             "failures": [asdict(x) for x in self.failures.rows],
         }
 
 
+def _series_json(series: FlowSeries) -> Row:
+    counts = sorted(series.counts.items(), key=lambda x: (x[0][0], x[0][1] or ""))
+    return {
+        "bucket_seconds": series.width / SECOND,
+        "destinations": list(series.destinations),
+        "over_time": [
+            {
+                "from": format_timestamp(from_epoch_micros(start)),
+                c.DEST_QMGR: dest,
+                "messages": count,
+            }
+            for (start, dest), count in counts
+        ],
+    }
+
+
 def first_hop_traffic(context: Context) -> Traffic:
     """Return cached counts of the routed messages by time, put and failure."""
-    tables = (OUTCOMES.name, REJECTED_MESSAGES.name)
+    tables = (OUTCOMES.name, HOPS.name, REJECTED_MESSAGES.name)
     return context.cached("traffic", tables, lambda: _aggregate_outcomes(context.lake))
 
 
@@ -85,7 +95,7 @@ def channel_load(context: Context) -> Counter[tuple[str, str, str]]:
     def read() -> Counter[tuple[str, str, str]]:
         if not context.lake.exists(OUTCOMES.name):
             return Counter()
-        with open_views(context.lake, [_LOAD]) as views:
+        with open_views(read_counts(context.lake), [_LOAD]) as views:
             return Counter({x[:3]: x[3] for x in views.query(_LOAD).collect()})
 
     return context.cached("channel load", ENDING_TABLES, read)
@@ -177,9 +187,10 @@ def _aggregate_outcomes(lake: Lake) -> Traffic:
     if not lake.exists(OUTCOMES.name):
         return Traffic()
     try:
-        aggregate = sum_outcomes(lake)
+        choices = sum_choices(lake)
     except NothingRoutedError:
         return Traffic()
+    aggregate = choices.first_hops
     outcomes, failed = outcome_counts(aggregate)
     return Traffic(
         outcomes,
@@ -187,4 +198,5 @@ def _aggregate_outcomes(lake: Lake) -> Traffic:
         messages_over_time(aggregate),
         busiest_puts(aggregate, _MAX_PUTS),
         read_failures(lake, aggregate, failed),
+        messages_over_time(choices),
     )

@@ -17,9 +17,9 @@ from clwl_spark.render.report.data import ReportData
 from clwl_spark.render.report.history import History, read_history
 from clwl_spark.render.report.page import (
     conformity_section,
-    first_hop_document,
-    first_hop_findings,
     report_page,
+    route_document,
+    route_findings,
     surprise_json,
 )
 from clwl_spark.render.report.reading import read_report
@@ -85,13 +85,15 @@ def write_report(context: Context, folder: Path) -> ReportResult:
             snapshot_catalog(context.lake).note_skipped()
         warning = skipped_text(context, found) if (found := skipped()) else ""
     data = read_report(context.lake, route_options(context.settings))
-    head, first_hop = data.head, first_hop_findings(data)
+    head, findings = data.head, route_findings(data)
     history = read_history(context, data.endings, data.paths)
-    first_hops = Traffic(head.outcomes, head.failed, data.timeline, data.puts, data.failures)
+    first_hops = Traffic(
+        head.outcomes, head.failed, data.timeline, data.puts, data.failures, data.choices
+    )
     traffic = WholePaths.of(first_hops, history)
     documents: dict[str, Row] = {
         "lake": {"has_messages": True, "reasons": {**REASON_TEXTS}, "tiers": {**STATUS_TIERS}},
-        "report": first_hop_document(data, first_hop, warning),
+        "report": route_document(data, findings, warning),
         "traffic": traffic.to_json(),
         **_maps(context, history),
     }
@@ -100,7 +102,7 @@ def write_report(context: Context, folder: Path) -> ReportResult:
     title, file = f"Routing report: {Path(head.lake).name}", folder / "report.html"
     html = report_page(title, documents, [*filter(None, lead)], conformity_section(data))
     write_output_file(file, html, "report")
-    return ReportResult(file, data, traffic, first_hop, round(time.monotonic() - started, 3))
+    return ReportResult(file, data, traffic, findings, round(time.monotonic() - started, 3))
 
 
 def _maps(context: Context, history: History) -> dict[str, Row]:

@@ -23,9 +23,9 @@ function facts() {
 
 function surprises() {
   const line = (x) => h("li", {}, tag("idle", x.kind), " ", x.sentence, x.ask && h("p", {}, h("code.muted", {}, x.ask)));
-  const [title, rows] = ["Findings at the first hop", report.surprises];
+  const [title, rows] = ["Findings on routes", report.surprises];
   return section(title, ["kind", "about", "messages", "sentence", "ask"].map((x) => column(x, x)), rows,
-    rows.length ? firstRows(title, rows, 5, (shown) => h("ol.plain.lines", {}, shown.map(line))) : h("p", {}, "Every put took its expected first hop."));
+    rows.length ? firstRows(title, rows, 5, (shown) => h("ol.plain.lines", {}, shown.map(line))) : h("p", {}, "Every put took its expected route."));
 }
 
 function shares(one) {
@@ -63,7 +63,7 @@ function draw() {
   fill(byId("panel"), h("h1", {}, "Causes"), !traffic.history.causes.length && h("p.lead", {}, "None was found in this period or in the latest snapshot."), periodCauses(traffic, 6));
   drawCanvas(now, undefined, routedSelection(now, traffic));
   fill(byId("page"), trafficSummary(traffic), facts(), trafficDetails(traffic), surprises(),
-    part("Shares at the first hop", `the ${count(report.shares.length)} busiest of ${counted(report.pairs, "pair")} of sender and object`, report.shares, h("div.cards", {}, report.shares.map(shares))),
+    part("Shares on senders and gateways", `the ${count(report.shares.length)} busiest of ${counted(report.pairs, "pair")} of sender and object`, report.shares, h("div.cards", {}, report.shares.map(shares))),
     part("Rules", "the candidates that each one eliminates", report.rules, rules()),
     part("Publications", "the busiest, through their topic hosts to the subscriptions", report.publications, report.publications.map(publication)));
 }

@@ -28,7 +28,7 @@ function chart({ over_time: rows, destinations, bucket_seconds: seconds }) {
     ];
   };
   const width = seconds < 120 ? `${seconds} s` : seconds < 7200 ? `${seconds / 60} min` : `${seconds / 3600} h`;
-  return section("Messages over time, by first destination", ["from", "dest_qmgr", "messages"].map((x) => column(x, x)), rows,
+  return section("Messages over time, by destination of each hop", ["from", "dest_qmgr", "messages"].map((x) => column(x, x)), rows,
     h("div.chart", {}, [...destinations, null].map(series),
       h("div.axis.muted", {}, h("span", {}, time(rows[0].from)), h("span", {}, `one bar per ${width}; the tallest is ${counted(peak, "message")}`), h("span", {}, time(rows.at(-1).from)))));
 }
@@ -63,7 +63,7 @@ export function trafficSummary(traffic) {
 
 export function trafficDetails(traffic) {
   return [
-    chart(traffic),
+    chart(traffic.choices),
     h("div.cards", {},
       (traffic.failures.length > 0 || rejections(traffic).length > 0) && h("div", {},
         table("Failures", [...putColumns((x) => ({ snapshot: x.snapshot_id })), column("Reason", (x) => reasonText(x.reason)), numberColumn("Messages", "messages")], traffic.failures,

@@ -24,11 +24,14 @@ from clwl_spark.analyses.where import locate_messages, parse_message_identifier
 from clwl_spark.errors import LakeStateError, UsageError
 from clwl_spark.mq.algorithm.rules import SemanticsOptions
 from clwl_spark.mq.vocabulary import ChannelHandles, Edition, NullOpenId
+from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.hops.coverage import count_hops
+from clwl_spark.pipeline.hops.dispositions import sum_dispositions
 from clwl_spark.pipeline.maintenance.repair import repair
 from clwl_spark.pipeline.maintenance.restate import restate, route_with_hops
 from clwl_spark.pipeline.maintenance.verify import verify
 from clwl_spark.pipeline.run import RouteOptions, route
+from clwl_spark.planning.plans import RuleSet
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import HOPS, TABLES
 from clwl_spark.tables.timestamps import to_epoch_micros
@@ -357,7 +360,11 @@ def test_a_run_takes_up_what_another_run_has_cut_off_meanwhile(twice):
     put(twice, "QMA", "ACQ1", 3, first=34)
     followed(twice, 1)
     followed(twice, 2)
-    assert count_hops(twice)[0] == {"hop": 1, "messages": 36, "ends": {"GOES_ON": 36}}
+    assert count_hops(twice, sum_dispositions(read_counts(twice), RuleSet()))[0] == {
+        "hop": 1,
+        "messages": 36,
+        "ends": {"GOES_ON": 36},
+    }
     version = twice.version("hops")
     followed(twice, 2)
     assert twice.version("hops") == version
@@ -489,7 +496,11 @@ def followed_as_by_the_plain_router(spark, tmp_path, worlds, edition, null_open_
     keys = {(x["qmgr"], x["put_seq"]) for x in batch} - rejected
     assert_each_message_ends_once(rows, keys)
     assert max(row["hop"] for row in rows) == 3
-    return rows, {end for row in count_hops(lake) for end in row["ends"]}
+    return rows, {
+        end
+        for row in count_hops(lake, sum_dispositions(read_counts(lake), RuleSet()))
+        for end in row["ends"]
+    }
 
 
 @pytest.mark.parametrize(

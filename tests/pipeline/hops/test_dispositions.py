@@ -11,11 +11,12 @@ from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Ending, Put
 from clwl_spark.paths.network import open_network
+from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.hops.dispositions import (
     DispositionCounts,
     EndingCount,
-    count_dispositions,
     expected_dispositions,
+    sum_dispositions,
 )
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.store.lake import Lake
@@ -95,7 +96,7 @@ def lake(spark, tmp_path):
 
 
 def assert_ends_as_flows(tables, *, is_expected):
-    found = count_dispositions(tables, RuleSet())
+    found = sum_dispositions(read_counts(tables), RuleSet())
     assert (found.totals, found.is_expected) == (TOTALS, is_expected)
     flows = expected_dispositions(Paths(open_network(tables, "S1")), dict.fromkeys(PUTS, 1))
     assert dict(found.endings) == dict(flows.endings)
@@ -125,7 +126,7 @@ def test_each_message_and_copy_ends_as_its_flow(lake):
 def test_a_cut_off_is_unknown_until_more_hops_are_followed(lake):
     opened, tables = lake
     opened.route(hops=1)
-    assert count_dispositions(tables, RuleSet()).totals["unknown"] == 9
+    assert sum_dispositions(read_counts(tables), RuleSet()).totals["unknown"] == 9
     opened.route(hops=3)
     assert_ends_as_flows(tables, is_expected=False)
     assert_one_disposition_each(tables)

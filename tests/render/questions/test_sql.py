@@ -8,6 +8,7 @@ from render.questions.asking import duck, rows_of, with_views
 from clwl_spark.mq.algorithm.rules import ORDER
 from clwl_spark.mq.vocabulary import REASON_TEXTS, Algorithm
 from clwl_spark.pipeline.views.definitions import (
+    COUNTED,
     QuestionFileError,
     all_views,
     parse_sql_file,
@@ -31,7 +32,7 @@ VIEW = """\
 --   failed ones among them
 -- A remark would end up in the header: there is none.
 """
-TYPES = {"BIGINT", "BOOLEAN", "DOUBLE", "INTEGER", "VARCHAR", "TIMESTAMP WITH TIME ZONE"}
+TYPES = {"BIGINT", "BOOLEAN", "DATE", "DOUBLE", "INTEGER", "VARCHAR", "TIMESTAMP WITH TIME ZONE"}
 
 
 @pytest.fixture(scope="module")
@@ -91,8 +92,10 @@ def test_views_come_after_those_that_they_use():
         seen.add(name)
     assert [x.name for x in required_views("SELECT * FROM rule_funnel")][-1] == "rule_funnel"
     assert {x.name for x in required_views("SELECT * FROM rule_funnel")} == {
+        "counted_choices",
+        "counted_hops",
+        "counted_outcomes",
         "hop_coverage",
-        "hop_outcomes",
         "ladder",
         "plan_traffic",
         "rule_funnel",
@@ -119,7 +122,7 @@ def test_no_view_has_the_name_of_a_table():
 def test_a_view_has_the_columns_that_its_header_describes(empty, name):
     described = empty.table(name)
     assert described.columns == list(all_views()[name].columns)
-    assert {str(x) for x in described.types} <= TYPES
+    assert {str(x) for x in described.types} <= TYPES | ({"BLOB"} if name in COUNTED else set())
 
 
 @pytest.mark.parametrize("name", sorted(all_questions()))

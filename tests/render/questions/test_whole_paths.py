@@ -134,6 +134,7 @@ def test_every_query_on_traffic_reads_the_hops():
 
 
 def test_duckdb_agrees_and_marks_the_plans_that_it_lacks(mixed):
+    mixed.maintain()  # It counts the day without hops.
     connection = in_duckdb(mixed)
     for name in all_views():
         if not {x.name for x in required_views(select_all(name))} & {"plan_traffic", "plan_routes"}:

@@ -18,9 +18,9 @@ from clwl_spark.render.report.aggregate import bucket_width
 from clwl_spark.render.report.data import Funnel
 from clwl_spark.render.report.page import (
     conformity_section,
-    first_hop_document,
-    first_hop_findings,
     report_page,
+    route_document,
+    route_findings,
 )
 from clwl_spark.render.report.traffic import Traffic, WholePaths
 from clwl_spark.render.wording import counted, display_name, format_share
@@ -46,7 +46,7 @@ def test_the_file_has_every_script_that_it_imports():
 
 
 def test_surprises_come_by_messages_and_say_what_to_ask():
-    found = first_hop_findings(parcels())
+    found = route_findings(parcels())
     assert [x.messages for x in found] == [1_700, 450, 300, 220, 25, 20, 12, 5, 2, 1]
     assert all(x >= y for x, y in pairwise([x.messages for x in found]))
     told = {x.messages: x for x in found}
@@ -63,7 +63,7 @@ def test_surprises_come_by_messages_and_say_what_to_ask():
 
 
 def rules(data):
-    return [tuple(x.values()) for x in first_hop_document(data, [], "")["rules"]]
+    return [tuple(x.values()) for x in route_document(data, [], "")["rules"]]
 
 
 def test_the_rules_eliminate_candidates_in_the_order_of_the_algorithm():
@@ -93,9 +93,9 @@ def test_predictions_are_compared_with_what_was_seen():
 
 def test_messages_without_an_open_id_are_noted():
     data = parcels()
-    assert first_hop_document(data, [], "")["notes"] == []
+    assert route_document(data, [], "")["notes"] == []
     data = replace(data, head=replace(data.head, own_opens=4_400))
-    assert "4,400" in first_hop_document(data, [], "")["notes"][0]
+    assert "4,400" in route_document(data, [], "")["notes"][0]
 
 
 def traffic(*endings, causes=(), rejected=False):

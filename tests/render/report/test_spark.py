@@ -18,7 +18,7 @@ from worlds import put_rows
 from clwl_spark.cli import main
 from clwl_spark.errors import InputError, MissingLakeError
 from clwl_spark.render.report import reading
-from clwl_spark.render.report.page import SurpriseKind, first_hop_findings
+from clwl_spark.render.report.page import SurpriseKind, route_findings
 from clwl_spark.render.report.reading import read_report
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.store.lake import Lake
@@ -132,7 +132,7 @@ def test_surprises_of_a_lake(routed, monkeypatch):
     types = "qmgr string, object_name string, dest_qmgr string, channel string, expected double"
     told = frame_from_rows(routed[0].spark, halves, types)
     monkeypatch.setattr(reading, "expected_route_shares", lambda *_: told)
-    found = {x.kind: x for x in first_hop_findings(read_report(routed[0]))}
+    found = {x.kind: x for x in route_findings(read_report(routed[0]))}
     assert found[SurpriseKind.AVOIDED].messages == 60
     assert "SLOW.QM1 to QM1 because it is RETRYING" in found[SurpriseKind.AVOIDED].summary
     # Most of them were put under the earlier snapshot; the failures under the one that is asked.
@@ -181,7 +181,7 @@ def test_a_lake_whose_snapshots_are_gone_or_not_valid_has_a_report(routed, tmp_p
     shutil.copytree(routed[0].root, tmp_path / "lake")
     lake = Lake(routed[0].spark, str(tmp_path / "lake"))
     lake.delete("snapshots", "snapshot_id", "S1", "S2")
-    found = {x.kind: x for x in first_hop_findings(read_report(lake))}
+    found = {x.kind: x for x in route_findings(read_report(lake))}
     assert "--object NOWHERE --snapshot S2 --lake" in found[SurpriseKind.FAILS].confirm
     shutil.rmtree(tmp_path / "lake" / "snapshots")
     assert read_report(lake).head.newest == ""
@@ -234,10 +234,8 @@ def test_what_waits_is_one_number(spark, tmp_path, capsys):
     assert expected >= 26
     data = read_report(lake)
     assert data.head.waiting == expected
-    assert (
-        sum(x.messages for x in first_hop_findings(data) if x.kind == SurpriseKind.HELD) == expected
-    )
-    assert f"--object Q --object-qmgr QM1 --lake {lake.root}" in first_hop_findings(data)[0].confirm
+    assert sum(x.messages for x in route_findings(data) if x.kind == SurpriseKind.HELD) == expected
+    assert f"--object Q --object-qmgr QM1 --lake {lake.root}" in route_findings(data)[0].confirm
     words = ["--lake", lake.root, "--json"]
     capsys.readouterr()
     change = "ALTER QLOCAL(Q) CLWLPRTY(1) ON QM2"

@@ -21,15 +21,15 @@ WITH counted AS (
     object_name,
     object_qmgr,
     date_trunc('HOUR', put_time) AS hour,
-    count(*) AS messages,
-    count(*) FILTER (WHERE bound) AS bound,
-    count(*) FILTER (WHERE bound) / CAST(count(*) AS DOUBLE) AS bound_share,
-    count(*) FILTER (WHERE out_of_order) AS out_of_order,
-    count(*) FILTER (WHERE out_of_order) / CAST(count(*) AS DOUBLE) AS out_of_order_share,
-    count(*) FILTER (WHERE reason = 0) AS routed,
-    count(*) FILTER (WHERE reason = 0 AND NOT bound) AS choices,
+    {count} AS messages,
+    {count bound} AS bound,
+    {count bound} / CAST({count} AS DOUBLE) AS bound_share,
+    {count out_of_order} AS out_of_order,
+    {count out_of_order} / CAST({count} AS DOUBLE) AS out_of_order_share,
+    {count reason = 0} AS routed,
+    {count reason = 0 AND NOT bound} AS choices,
     hop
-  FROM hop_outcomes
+  FROM counted_choices
   GROUP BY qmgr, object_type, object_name, object_qmgr, date_trunc('HOUR', put_time), hop
 ),
 hours AS (SELECT hour, bool_and(whole_paths) AS whole_paths FROM hop_coverage GROUP BY hour)

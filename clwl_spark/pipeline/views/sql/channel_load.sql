@@ -14,16 +14,15 @@
 -- column day: Start of the day of put_time, UTC
 WITH put_rows AS (
   SELECT
-    qmgr AS first_qmgr, put_seq, msg_length, 0 AS hop, qmgr, '' AS snapshot_id,
+    qmgr AS first_qmgr, put_seq, sized, bytes, 0 AS messages, 0 AS hop, qmgr, '' AS snapshot_id,
     CAST(NULL AS STRING) AS channel, CAST(NULL AS STRING) AS xmitq,
     CAST(NULL AS STRING) AS dest_qmgr, put_time, false AS is_sent
-  FROM messages
-  WHERE msg_length IS NOT NULL
+  FROM counted_lengths
   UNION ALL
   SELECT
-    first_qmgr, put_seq, NULL, hop, qmgr, snapshot_id,
+    first_qmgr, put_seq, NULL, NULL, messages, hop, qmgr, snapshot_id,
     channel, CASE WHEN channel IS NULL THEN xmitq END, dest_qmgr, put_time, is_sent
-  FROM hop_outcomes
+  FROM counted_choices
   WHERE reason = 0
 ),
 measured AS (
@@ -31,18 +30,19 @@ measured AS (
   -- A message that was put twice counts with its greatest length.
   SELECT
     snapshot_id, qmgr, channel, xmitq, dest_qmgr, put_time, hop, is_sent,
-    max(msg_length) OVER (
-      PARTITION BY first_qmgr ORDER BY put_seq RANGE BETWEEN CURRENT ROW AND CURRENT ROW
-    ) AS msg_length
+    messages, max(sized) OVER one_put AS sized, max(bytes) OVER one_put AS bytes
   FROM put_rows
+  WINDOW one_put AS (
+    PARTITION BY first_qmgr ORDER BY put_seq RANGE BETWEEN CURRENT ROW AND CURRENT ROW
+  )
 ),
 counted AS (
   SELECT
     snapshot_id, qmgr, channel, xmitq, dest_qmgr, date_trunc('HOUR', put_time) AS hour, is_sent,
-    count(*) AS messages,
-    count(*) FILTER (WHERE hop > 1) AS forwarded,
-    count(msg_length) AS sized,
-    sum(CAST(msg_length AS BIGINT)) AS bytes
+    {count} AS messages,
+    {count hop > 1} AS forwarded,
+    coalesce(sum(sized), 0) AS sized,
+    sum(bytes) AS bytes
   FROM measured
   WHERE hop > 0
   GROUP BY 1, 2, 3, 4, 5, 6, 7

@@ -26,18 +26,20 @@
 -- column last_put: Latest put_time
 WITH first_hops AS (
   -- Subtracting counts is much cheaper than joining outcomes to hops.
-  SELECT put_time, snapshot_id, qmgr, object_type, object_name, object_qmgr, reason, 1 AS owed
-  FROM outcomes
+  SELECT put_time, snapshot_id, qmgr, object_type, object_name, object_qmgr, reason, last_put,
+    messages AS owed
+  FROM counted_outcomes
   UNION ALL
-  SELECT put_time, snapshot_id, qmgr, object_type, object_name, object_qmgr, reason, -1 AS owed
-  FROM hops
+  SELECT put_time, snapshot_id, qmgr, object_type, object_name, object_qmgr, reason, last_put,
+    -messages AS owed
+  FROM counted_hops
   WHERE hop = 1 AND first_plan_id IS NOT NULL
 ),
 not_followed AS (
   SELECT
     date_trunc('HOUR', put_time) AS hour, snapshot_id, qmgr,
     coalesce(object_type, 'QUEUE') AS object_type, object_name, object_qmgr, reason,
-    CAST(sum(owed) AS DOUBLE) AS messages, min(put_time) AS first_put, max(put_time) AS last_put
+    CAST(sum(owed) AS DOUBLE) AS messages, min(put_time) AS first_put, max(last_put) AS last_put
   FROM first_hops
   GROUP BY 1, 2, 3, 4, 5, 6, 7
 ),
@@ -55,8 +57,8 @@ counted AS (
     date_trunc('HOUR', put_time) AS hour, snapshot_id, qmgr, object_type, object_name, object_qmgr,
     disposition, is_harm, has_arrived, final_qmgr, final_queue, final_reason,
     cause, cause_qmgr, cause_object, detail, fix, is_expected,
-    sum(copies) AS messages, min(put_time) AS first_put, max(put_time) AS last_put
-  FROM final_dispositions
+    sum(messages) AS messages, min(put_time) AS first_put, max(last_put) AS last_put
+  FROM counted_endings
   GROUP BY 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18
   UNION ALL
   SELECT

@@ -56,6 +56,4 @@ SELECT
 FROM hop_endings AS e
 JOIN hops AS h ON h.ending_id = e.ending_id
 LEFT JOIN route_plans AS p ON p.plan_id = h.first_plan_id
-WHERE e.copies > 0
-  -- A cut-off no longer counts once a later run has followed more hops.
-  AND (h.ends IS NOT NULL OR e.subscription IS NOT NULL OR e.cause NOT IN ('HOP_LIMIT', 'LOOP'))
+WHERE {is_final}

@@ -12,22 +12,20 @@ WITH counted AS (
     snapshot_id,
     date_trunc('HOUR', put_time) AS hour,
     0 AS hop,
-    count(*) AS arrived,
-    count(*) FILTER (WHERE reason = 0) AS sent_on,
+    {count} AS arrived,
+    {count reason = 0} AS sent_on,
     0 AS cut_off
-  FROM outcomes
+  FROM counted_outcomes
   GROUP BY snapshot_id, date_trunc('HOUR', put_time)
   UNION ALL
   SELECT
     snapshot_id,
     date_trunc('HOUR', put_time) AS hour,
     hop,
-    count(*) FILTER (WHERE hop > 1 OR reason = 0) AS arrived,
-    count(*) FILTER (WHERE ends IS NULL) AS sent_on,
-    count(*) FILTER (
-      WHERE ends IN ('MORE_HOPS', 'LOOP') AND coalesce(disposition, '') <> 'looping'
-    ) AS cut_off
-  FROM hops
+    {count hop > 1 OR reason = 0} AS arrived,
+    {count ends IS NULL} AS sent_on,
+    {count ends IN ('MORE_HOPS', 'LOOP') AND coalesce(disposition, '') <> 'looping'} AS cut_off
+  FROM counted_hops
   GROUP BY snapshot_id, date_trunc('HOUR', put_time), hop
 ),
 compared AS (

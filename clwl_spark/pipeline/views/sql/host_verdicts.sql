@@ -24,8 +24,8 @@ WITH hosts AS (
   GROUP BY c.plan_id, c.dest_qmgr
 ),
 received AS (
-  SELECT plan_id, dest_qmgr, count(*) AS messages
-  FROM hop_outcomes
+  SELECT plan_id, dest_qmgr, {count} AS messages
+  FROM counted_choices
   WHERE reason = 0
   GROUP BY plan_id, dest_qmgr
 )

@@ -1,5 +1,5 @@
--- title: Plans and their message counts. The table route_plans has the plans of first hops;
---   `clwl ask` and `lake.view` add those of later hops
+-- title: Plans and their message counts. `clwl ask` and `lake.view` add the plans of later hops
+--   that route_plans lacks
 -- row: a plan (route_plans): a distinct request in a snapshot
 -- column plan_id: Plan ID
 -- column snapshot_id: Snapshot that the plan applies to
@@ -22,13 +22,13 @@ WITH counted AS (
   SELECT
     plan_id,
     min(snapshot_id) AS snapshot_id,
-    count(*) AS messages,
-    count(*) FILTER (WHERE reason = 0) AS routed,
-    count(*) FILTER (WHERE reason <> 0) AS failed,
-    count(*) FILTER (WHERE bound) AS bound,
+    {count} AS messages,
+    {count reason = 0} AS routed,
+    {count reason <> 0} AS failed,
+    {count bound} AS bound,
     min(put_time) AS first_put,
-    max(put_time) AS last_put
-  FROM hop_outcomes
+    max(last_put) AS last_put
+  FROM counted_choices
   GROUP BY plan_id
 ),
 joined AS (

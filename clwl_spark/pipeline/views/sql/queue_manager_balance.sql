@@ -19,8 +19,8 @@
 -- column hop: Hop number; 1 = the application's put, 2 and up = a gateway (see hop_outcomes)
 -- column whole_paths: False if any later hops, or their plans, are missing (plan_traffic)
 WITH counted AS (
-  SELECT plan_id, object_type, object_name, object_qmgr, hop, dest_qmgr, bound, count(*) AS messages
-  FROM hop_outcomes
+  SELECT plan_id, object_type, object_name, object_qmgr, hop, dest_qmgr, bound, {count} AS messages
+  FROM counted_choices
   WHERE reason = 0
   GROUP BY plan_id, object_type, object_name, object_qmgr, hop, dest_qmgr, bound
 ),

@@ -14,13 +14,14 @@
 -- column hop: Hop number; 1 = the application's put, 2 and up = a gateway (see hop_outcomes)
 -- column whole_paths: False if later hops are missing for messages of that hour (hop_coverage)
 WITH results AS (
-  SELECT qmgr, object_type, object_name, object_qmgr, put_time, hop, reason
-  FROM hop_outcomes
+  SELECT qmgr, object_type, object_name, object_qmgr, put_time, hop, reason, messages, last_put
+  FROM counted_choices
   WHERE reason = final_reason
   UNION ALL
   -- These puts have a route, and then fail: on a full queue, for example.
-  SELECT at_qmgr, object_type, object_name, object_qmgr, put_time, hop, final_reason
-  FROM hops
+  SELECT at_qmgr, object_type, object_name, object_qmgr, put_time, hop, final_reason, messages,
+    last_put
+  FROM counted_hops
   WHERE reason = 0 AND final_reason <> 0 AND final_qmgr = at_qmgr
 ),
 counted AS (
@@ -32,9 +33,9 @@ counted AS (
     date_trunc('HOUR', put_time) AS hour,
     hop,
     reason,
-    count(*) AS messages,
+    {count} AS messages,
     min(put_time) AS first_put,
-    max(put_time) AS last_put
+    max(last_put) AS last_put
   FROM results
   GROUP BY qmgr, object_type, object_name, object_qmgr, date_trunc('HOUR', put_time), hop, reason
 ),

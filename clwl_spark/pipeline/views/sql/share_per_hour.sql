@@ -20,8 +20,8 @@ WITH counted AS (
     hop,
     dest_qmgr,
     channel,
-    count(*) AS messages
-  FROM hop_outcomes
+    {count} AS messages
+  FROM counted_choices
   WHERE reason = 0
   GROUP BY
     object_type, object_name, object_qmgr, date_trunc('HOUR', put_time), hop, dest_qmgr, channel

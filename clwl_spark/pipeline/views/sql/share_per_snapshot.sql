@@ -10,8 +10,8 @@
 -- column hop: Hop number; 1 = the application's put, 2 and up = a gateway (see hop_outcomes)
 -- column whole_paths: False if later hops are missing for messages of that snapshot (hop_coverage)
 WITH counted AS (
-  SELECT object_type, object_name, object_qmgr, snapshot_id, hop, dest_qmgr, count(*) AS messages
-  FROM hop_outcomes
+  SELECT object_type, object_name, object_qmgr, snapshot_id, hop, dest_qmgr, {count} AS messages
+  FROM counted_choices
   WHERE reason = 0
   GROUP BY object_type, object_name, object_qmgr, snapshot_id, hop, dest_qmgr
 ),

@@ -5,8 +5,8 @@
 --   gone unused. messages counts the period's messages for which the channel was chosen. After
 --   `clwl route --hops`, both include the messages that a gateway forwards.
 WITH carried AS (
-  SELECT qmgr, dest_qmgr, channel, count(*) AS messages
-  FROM hop_outcomes
+  SELECT qmgr, dest_qmgr, channel, {count} AS messages
+  FROM counted_choices
   WHERE reason = 0
   GROUP BY qmgr, dest_qmgr, channel
 )

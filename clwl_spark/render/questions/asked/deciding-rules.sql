@@ -10,11 +10,12 @@ WITH plans AS (
     max(messages) AS messages,
     max(CASE WHEN is_deciding THEN place END) AS place
   FROM rule_funnel
+  WHERE messages > 0
   GROUP BY plan_id
   UNION ALL
   -- A later hop records its rule, so it counts even if its plan is not available.
-  SELECT h.plan_id, count(*) AS messages, max(l.place) AS place
-  FROM hops AS h
+  SELECT h.plan_id, {count} AS messages, max(l.place) AS place
+  FROM counted_hops AS h
   LEFT JOIN route_plans AS p ON p.plan_id = h.plan_id
   LEFT JOIN ladder AS l ON l.rule_name = h.deciding_rule
   WHERE h.hop > 1 AND p.plan_id IS NULL AND h.bound IS NOT NULL
@@ -32,6 +33,7 @@ taken AS (
     CAST(sum(eliminated) AS BIGINT) AS eliminated,
     CAST(sum(eliminated_messages) AS BIGINT) AS eliminated_messages
   FROM rule_funnel
+  WHERE messages > 0
   GROUP BY place
 )
 SELECT

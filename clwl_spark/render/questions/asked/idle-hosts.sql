@@ -4,8 +4,8 @@
 --   could not be sent, or it was never chosen, because of low traffic, binding or CLWLMRUC. `clwl ask
 --   unused-queues` lists the queues that nothing was put to.
 WITH received AS (
-  SELECT object_type, object_name, object_qmgr, dest_qmgr, count(*) AS messages
-  FROM hop_outcomes
+  SELECT object_type, object_name, object_qmgr, dest_qmgr, {count} AS messages
+  FROM counted_choices
   WHERE final_reason = 0 AND (is_sent OR dest_qmgr = qmgr)
   GROUP BY object_type, object_name, object_qmgr, dest_qmgr
 )

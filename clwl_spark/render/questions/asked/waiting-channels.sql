@@ -10,12 +10,12 @@ SELECT
   s.status,
   o.dest_qmgr,
   o.xmitq,
-  count(*) AS messages,
-  count(*) FILTER (WHERE o.bound) AS bound,
+  {count} AS messages,
+  {count o.bound} AS bound,
   min(o.put_time) AS first_put,
-  max(o.put_time) AS last_put,
+  max(o.last_put) AS last_put,
   w.whole_paths
-FROM hop_outcomes AS o
+FROM counted_choices AS o
 JOIN channel_status AS s ON s.snapshot_id = o.snapshot_id AND s.qmgr = o.qmgr
   AND s.channel = o.channel AND s.remote_qmgr = o.dest_qmgr AND s.chltype = 'CLUSSDR'
 CROSS JOIN (SELECT coalesce(bool_and(whole_paths), true) AS whole_paths FROM hop_coverage) AS w

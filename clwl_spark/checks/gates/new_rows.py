@@ -1,0 +1,97 @@
+"""Match messages with their outcomes on the days that no earlier validation has cleared.
+
+`gate_marks` has the table versions that were matched. A day with an offence is not cleared, so it
+is read, and fails, until it is corrected.
+"""
+
+from typing import Final
+
+import structlog
+from pyspark.errors import PySparkException
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.checks.gates.outcomes import Accounts, reconcile_lake
+from clwl_spark.errors import ClwlError
+from clwl_spark.pipeline.intake.pending import count_backlog
+from clwl_spark.routing.hops import timeline_heads
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.table_source import MemoryTables
+from clwl_spark.spark.frames import distinct_rows, frame_from_rows, is_known_empty
+from clwl_spark.spark.java_errors import Py4JJavaError
+from clwl_spark.store.history import commits_after
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.marks import Mark, current_versions, read_mark, write_mark
+from clwl_spark.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
+from clwl_spark.tables import GATE_MARKS, MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTE_PLANS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import DAY, FIRST
+
+_MATCHED: Final = (MESSAGES, OUTCOMES, REJECTED_MESSAGES)
+
+
+def reconcile_new_rows(lake: Lake) -> Accounts:
+    """Do what `reconcile_lake` does, without reading the days that are known to be in order."""
+    lake.expect(MESSAGES.name)
+    versions, last = current_versions(lake, _MATCHED), read_mark(lake, GATE_MARKS)
+    times = _times_to_match(lake, last)
+    accounts = reconcile_lake(lake, None if times == ALWAYS else _rows_during(lake, times))
+    pending = NEVER if accounts.is_clean else _days(accounts.offending_days)
+    if not is_known_empty(accounts.bindings) and accounts.bindings.take(1):
+        pending = times  # The messages that chose the routes can be on any of these days.
+    if (versions, pending) != (last.versions, last.pending):
+        try:
+            lake.create([GATE_MARKS])
+            write_mark(lake, GATE_MARKS, Mark(versions, pending, last.number + 1))
+        except (ClwlError, PySparkException, Py4JJavaError) as error:
+            why = f"the next validation has to read the same messages again: {error}"
+            structlog.get_logger().warning("gate_marks not written", why=why)
+    return accounts
+
+
+def _times_to_match(lake: Lake, last: Mark) -> TimeRanges:
+    times = last.outdated(lake).rounded(DAY)
+    if times in (ALWAYS, NEVER):
+        return times
+    # An edited route has to be compared with its whole binding, which can begin on any day.
+    commits = commits_after(lake, OUTCOMES.name, last.versions[OUTCOMES.name].number)
+    if commits is None or any(x.edits_rows for x in commits) or count_backlog(lake) is None:
+        return ALWAYS
+    return (times | _days_with_same_keys(lake, times)).rounded(DAY)
+
+
+def _days_with_same_keys(lake: Lake, times: TimeRanges) -> TimeRanges:
+    """Find the other days that can have a copy of these messages, by their ranges of put_seq."""
+    senders = lake.read_times(MESSAGES.name, times).groupBy(F.xxhash64(c.QMGR))
+    ranges = senders.agg(F.min(c.PUT_SEQ), F.max(c.PUT_SEQ)).collect()
+    if (lowest := min((x[1] for x in ranges if x[1] is not None), default=None)) is None:
+        return NEVER
+    others = lake.read_from(MESSAGES.name, {c.PUT_SEQ: lowest})
+    others = others.where((F.col(c.PUT_SEQ) >= lowest) & (~times).condition)
+    bounds = F.broadcast(
+        frame_from_rows(lake.spark, ranges, "sender bigint, low bigint, high bigint")
+    )
+    near = bounds.join(others.withColumn("sender", F.xxhash64(c.QMGR)), "sender")
+    near = near.where(F.col(c.PUT_SEQ).between(F.col("low"), F.col("high")))
+    return _days(near.select(F.floor(F.unix_micros(c.PUT_TIME) / DAY)).distinct())
+
+
+def _days(numbers: DataFrame) -> TimeRanges:
+    """Collect days since 1970. A null or invalid one counts as the first or last valid day."""
+    starts = (
+        FIRST if x is None else min(max(x * DAY, FIRST), END - DAY) for (x,) in numbers.collect()
+    )
+    return TimeRanges.of((x, x + DAY) for x in starts)
+
+
+def _rows_during(lake: Lake, times: TimeRanges) -> MemoryTables:
+    """Return the lake with only the puts of some times, and the plans of their snapshots."""
+    tables = {x.name: lake.read_times(x.name, times) for x in _MATCHED}
+    heads = timeline_heads(snapshot_catalog(lake).refs)
+    used = {heads.get(x) for (x,) in distinct_rows(tables[OUTCOMES.name], c.SNAPSHOT_ID)}
+    if None not in used:
+        snapshots = [x for x, head in heads.items() if head in used]
+        tables[ROUTE_PLANS.name] = lake.read_or_empty(
+            ROUTE_PLANS.name, c.SNAPSHOT_ID, snapshots or [""]
+        )
+    return MemoryTables.over(lake, tables)

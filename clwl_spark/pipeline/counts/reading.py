@@ -1,0 +1,289 @@
+"""Read a period's routed messages as weighted rows: stored counts, completed from the detail."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property, reduce
+from operator import or_
+from typing import Final, NamedTuple
+
+from pyspark.sql import Column, DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.mq.algorithm.resolution import REQUEST
+from clwl_spark.pipeline.counts.recount import bucket_start, recount, sum_counts
+from clwl_spark.pipeline.intake.pending import count_backlog
+from clwl_spark.spark.frames import frame_from_arrow, is_known_empty, to_arrow
+from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.marks import read_mark
+from clwl_spark.store.time_ranges import NEVER, TimeRanges
+from clwl_spark.tables import (
+    COUNT_MARKS,
+    HOPS,
+    MESSAGES,
+    OUTCOMES,
+    PATH_COUNTS,
+    PATHS,
+    REJECTED_MESSAGES,
+    ROUTE_CANDIDATES,
+    ROUTE_PLANS,
+    Table,
+)
+from clwl_spark.tables import columns as c
+from clwl_spark.tables import counts as k
+from clwl_spark.tables import hops as j
+from clwl_spark.tables.timestamps import FIRST
+from clwl_spark.time_options import ALL_TIME
+
+_MAX_PLANS: Final = 200_000
+"""Up to this many plans are read into memory."""
+_LENGTHS: Final = (c.QMGR, c.PUT_SEQ, c.PUT_TIME, k.SIZED, k.BYTES)
+
+
+class StoredCounts(NamedTuple):
+    """The valid rows of `path_counts` in a lake's period, and the times that they leave out.
+
+    Attributes:
+        outdated: the put times whose counts are missing or out of date.
+        edges: those in the buckets that the period cuts.
+    """
+
+    counts: DataFrame
+    outdated: TimeRanges
+    edges: TimeRanges
+
+
+def stored_counts(lake: Lake) -> StoredCounts | None:
+    """Return the counts of a lake's period; None if it has no valid ones."""
+    if not (mark := read_mark(lake, COUNT_MARKS)).versions:
+        return None
+    period = TimeRanges.during(lake.span)
+    # This comes before the check, which then notices any commit that it includes.
+    counts = lake.read_times(PATH_COUNTS.name, period.rounded(k.BUCKET))
+    outdated = mark.outdated(lake).rounded(k.BUCKET)
+    if not period & ~outdated:
+        return None
+    if cut := (~period).rounded(k.BUCKET) & period.rounded(k.BUCKET) & ~outdated:
+        # A bucket can still be used if all of its puts are in the period.
+        bounds = (F.unix_micros(F.min(k.FIRST_PUT)), F.unix_micros(F.max(k.LAST_PUT)))
+        buckets = counts.where(cut.condition).groupBy(F.unix_micros(c.PUT_TIME)).agg(*bounds)
+        used = (
+            TimeRanges.of([(FIRST, FIRST + 1) if x is None else (x, y + 1)])
+            for _, x, y in buckets.collect()
+        )
+        cut = reduce(or_, (x for x in used if x & ~period), NEVER).rounded(k.BUCKET)
+    counts = counts.where((~(outdated | cut)).condition) if outdated or cut else counts
+    return StoredCounts(counts, outdated & period, cut & period)
+
+
+def current_tables(lake: Lake) -> tuple[DataFrame, DataFrame]:
+    """Return `paths` and `path_counts` for a lake's period, with whatever the stored ones lack."""
+    if (stored := stored_counts(lake)) is None:
+        return recount(lake, TimeRanges.during(lake.span))
+    return _with_recounted(lake, stored.counts, stored.outdated | stored.edges)
+
+
+def _with_recounted(
+    lake: Lake, counts: DataFrame, times: TimeRanges
+) -> tuple[DataFrame, DataFrame]:
+    paths = lake.read(PATHS.name)
+    if not times:
+        return paths, counts
+    more_paths, more_counts = recount(lake, times)
+    return paths.unionByName(more_paths), counts.unionByName(more_counts)
+
+
+@dataclass(frozen=True)
+class Counts:
+    """The routed messages of a lake's period, as rows of `outcomes` and `hops` with a weight.
+
+    The rows that share a qmgr and put_seq stand for `messages` messages on one path, which were put
+    from `put_time` to `last_put`. Names can be those of a class, such as AMQ.*.
+
+    Attributes:
+        stored: the rows that come from counts.
+        detail: the put times whose rows come from the detail, each with the weight 1.
+        condition: selects some of the messages.
+    """
+
+    lake: Lake
+    stored: DataFrame | None
+    detail: TimeRanges
+    condition: Column | None = None
+
+    @classmethod
+    def of_detail(cls, lake: Lake, condition: Column | None = None) -> "Counts":
+        """Use no stored counts, for a question about single messages or literal names.
+
+        `condition` can use `first_plan_id`, and the columns that both tables have.
+        """
+        return cls(lake, None, TimeRanges.during(lake.span), condition)
+
+    def under(self, snapshot_id: str) -> "Counts":
+        """Select the messages that were routed under one snapshot."""
+        condition = F.col(c.SNAPSHOT_ID) == snapshot_id
+        return replace(
+            self, condition=condition if self.condition is None else condition & self.condition
+        )
+
+    @cached_property
+    def outcomes(self) -> DataFrame:
+        return self._rows(OUTCOMES, F.col(j.HOP) == k.OUTCOME_HOP)
+
+    @cached_property
+    def hops(self) -> DataFrame:
+        return self._rows(HOPS, F.col(j.HOP) != k.OUTCOME_HOP)
+
+    @property
+    def lengths(self) -> DataFrame:
+        """The rows of the view `counted_lengths`."""
+        messages = self.lake.read_times(MESSAGES.name, self.detail)
+        is_empty, messages = is_known_empty(messages), messages.dropna(subset=[c.MSG_LENGTH])
+        sizes = {k.SIZED: F.lit(1), k.BYTES: F.col(c.MSG_LENGTH)}
+        rows = messages.withColumns({x: y.cast("bigint") for x, y in sizes.items()}).select(
+            *_LENGTHS
+        )
+        if self.stored is None:
+            return rows
+        stored = self.stored.where(F.col(k.STEP) == 1).select(*_LENGTHS)
+        return stored if is_empty else stored.union(rows)
+
+    @cached_property
+    def plans(self) -> DataFrame:
+        """The rows of `route_plans` that these messages use, and possibly others."""
+        return self._planned(ROUTE_PLANS)
+
+    @cached_property
+    def candidates(self) -> DataFrame:
+        """The same of `route_candidates`."""
+        return self._planned(ROUTE_CANDIDATES)
+
+    def _planned(self, table: Table) -> DataFrame:
+        # The tables also have a copy for each name in a class, so they can grow with the messages.
+        if not self._plan_ids:
+            return self.lake.read_or_empty(table.name)
+        return frame_from_arrow(
+            self.lake.spark, self.lake.in_memory(table.name, c.PLAN_ID, self._plan_ids)
+        )
+
+    @cached_property
+    def _plan_ids(self) -> list[int]:
+        if self.stored is None:
+            return []
+        used = self.outcomes.select(c.PLAN_ID).union(
+            self.hops.select(F.coalesce(j.CLASS_ID, c.PLAN_ID))
+        )
+        ids = to_arrow(used.distinct().limit(_MAX_PLANS))[0]
+        return ids.drop_null().to_pylist() if len(ids) < _MAX_PLANS else []
+
+    def _rows(self, table: Table, is_own: Column) -> DataFrame:
+        parts = [] if self.stored is None else [self.stored.where(is_own)]
+        detail = self.lake.read_times(table.name, self.detail)
+        if not (parts and is_known_empty(detail)):  # Sail fails on some unions with no rows.
+            parts.append(with_unit_weight(detail))
+        first, *others = (weighted_columns(x, table) for x in parts)
+        rows = first.union(others[0]) if others else first
+        if self.condition is None:
+            return rows
+        if table is HOPS:
+            return rows.where(self.condition)
+        return (
+            rows.withColumn(j.FIRST_PLAN_ID, F.col(c.PLAN_ID))
+            .where(self.condition)
+            .drop(j.FIRST_PLAN_ID)
+        )
+
+
+def with_unit_weight(rows: DataFrame) -> DataFrame:
+    """Make each row stand for one message."""
+    return rows.withColumns({k.WEIGHT: F.lit(1).cast("bigint"), k.LAST_PUT: F.col(c.PUT_TIME)})
+
+
+def weighted_columns(rows: DataFrame, table: Table) -> DataFrame:
+    """Select a table's columns, which are null if they are missing, and the weight."""
+    names = {*rows.columns}
+    cells = (
+        x.name if x.name in names else f"CAST(NULL AS {x.type}) AS {x.name}" for x in table.columns
+    )
+    return rows.selectExpr(*cells, k.WEIGHT, k.LAST_PUT)
+
+
+def read_counts(lake: Lake, grain: int | None = None, run_ids: Sequence[str] = ()) -> Counts:
+    """Return the routed messages of a lake's period.
+
+    Args:
+        grain: no row spans a multiple of this many microseconds; None = times do not matter.
+        run_ids: selects the messages of these runs.
+    """
+    condition = F.col(c.RUN_ID).isin(*run_ids) if run_ids else None
+    if (grain and grain % k.BUCKET) or (stored := stored_counts(lake)) is None:
+        return Counts.of_detail(lake, condition)
+    # The detail has literal names, so a class would otherwise be listed next to its members.
+    recounted = stored.edges if stored.edges and _has_classes(lake, stored.edges) else NEVER
+    paths, counts = _with_recounted(lake, stored.counts, recounted)
+    detail = stored.outdated | (stored.edges & ~recounted)
+    keys = [k.PATH_ID, c.OUT_OF_ORDER]
+    if condition is not None:
+        counts, keys = counts.where(condition), [*keys, c.RUN_ID]
+    if grain:
+        counts, keys = (
+            counts.withColumn("start", bucket_start(F.col(c.PUT_TIME), grain)),
+            [*keys, "start"],
+        )
+    sums = sum_counts(counts, *keys).withColumn(c.PUT_SEQ, F.xxhash64(*keys))
+    rows = paths.distinct().join(sums.withColumnRenamed(k.FIRST_PUT, c.PUT_TIME), k.PATH_ID)
+    return Counts(lake, checkpoint(rows), detail, condition)
+
+
+def _has_classes(lake: Lake, times: TimeRanges) -> bool:
+    return bool(lake.read_times(HOPS.name, times).select(j.CLASS_ID).dropna().take(1))
+
+
+class CountedPuts(NamedTuple):
+    """All rows of `messages` in a period, in two parts.
+
+    Attributes:
+        routed: a row for each day, snapshot, request, bind option, persistence and length class.
+            It has the weight `messages`, and the greatest `msg_length`.
+        others: rejected messages, and those at the edges of the period; None = there are none.
+    """
+
+    routed: DataFrame
+    others: DataFrame | None
+
+
+def counted_puts(lake: Lake) -> CountedPuts | None:
+    """Summarize `messages` from the counts; None unless these account for all of its rows."""
+    whole = replace(lake, span=ALL_TIME)
+    stored = stored_counts(whole)
+    if stored is None or stored.outdated or count_backlog(whole) != 0:
+        return None
+    ((routed,),) = stored.counts.agg(F.sum(k.WEIGHT)).collect()
+    if (routed or 0) + (rejects := whole.count(REJECTED_MESSAGES.name)) != whole.count(
+        MESSAGES.name
+    ):
+        return None
+    period = TimeRanges.during(lake.span)
+    buckets = ~(~period).rounded(k.BUCKET)
+    first = (
+        lake.read(PATHS.name).where(F.col(k.STEP) == 1).select(k.PATH_ID, c.PLAN_ID, c.SNAPSHOT_ID)
+    )
+    paths = to_arrow(first.distinct().limit(_MAX_PLANS))
+    ids, request = paths[c.PLAN_ID].unique(), [c.PLAN_ID, *REQUEST[1:]]
+    if paths.num_rows == _MAX_PLANS:
+        return None
+    plans = lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, ids.to_pylist(), names=request)
+    if plans.num_rows != len(ids):
+        return None
+    key = (k.PATH_ID, k.PUT_DATE, c.BIND, c.PERSISTENT, k.LENGTH_CLASS)
+    sums = sum_counts(stored.counts.where(buckets.condition), *key)
+    rows = frame_from_arrow(lake.spark, paths.join(plans, c.PLAN_ID)).join(sums, k.PATH_ID)
+    parts = {
+        REJECTED_MESSAGES.name: buckets if rejects else NEVER,
+        MESSAGES.name: period & ~buckets,
+    }
+    others = [lake.read_times(x, y).select(*MESSAGES.names) for x, y in parts.items() if y]
+    return CountedPuts(
+        rows.withColumnsRenamed({k.FIRST_PUT: c.PUT_TIME, k.LONGEST: c.MSG_LENGTH}),
+        reduce(DataFrame.union, others) if others else None,
+    )

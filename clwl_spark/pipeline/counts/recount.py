@@ -1,0 +1,125 @@
+"""Derive paths and their counts from the rows of `outcomes`, `hops` and `messages`.
+
+The rows of a message are brought together by a sort, which can spill to disk on every engine.
+"""
+
+from functools import reduce
+from typing import Final
+
+from pyspark.sql import Column, DataFrame, Window
+from pyspark.sql import functions as F
+
+from clwl_spark.mq.vocabulary import Bind, Disposition, ObjectType
+from clwl_spark.paths.model import HARMFUL
+from clwl_spark.pipeline.counts.path_ids import with_path_ids
+from clwl_spark.routing.blocks import NAMES
+from clwl_spark.routing.classes import RENAMED
+from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.time_ranges import TimeRanges
+from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, PATH_COUNTS, PATHS, ROUTE_PLANS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables import counts as k
+from clwl_spark.tables import hops as j
+from clwl_spark.tables.timestamps import DAY
+
+_MESSAGE: Final = "message_key"
+_FIRST_CLASS: Final = "first_class"
+_OPTIONS: Final = (c.BIND, c.PERSISTENT, c.MSG_LENGTH)
+
+
+def recount(lake: Lake, times: TimeRanges) -> tuple[DataFrame, DataFrame]:
+    """Return the rows of `paths` and `path_counts` for some put times."""
+    rows = with_path_ids(_by_class(lake, times, _message_rows(lake, times)), _MESSAGE)
+    rows = checkpoint(
+        rows.select(*PATHS.names, c.PUT_TIME, c.RUN_ID, c.OUT_OF_ORDER, *_OPTIONS), on_disk=True
+    )
+    time, length = F.col(c.PUT_TIME), F.col(c.MSG_LENGTH)
+    cells = {
+        k.FIRST_PUT: time,
+        k.LAST_PUT: time,
+        k.PUT_DATE: F.date_from_unix_date((bucket_start(time, DAY) / DAY).cast("int")),
+        c.PUT_TIME: F.timestamp_micros(bucket_start(time, k.BUCKET)),
+        c.BIND: F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value)),
+        c.PERSISTENT: F.coalesce(c.PERSISTENT, F.lit(True)),
+        k.LENGTH_CLASS: length_class(length),
+        k.WEIGHT: F.lit(1),
+        k.SIZED: length.isNotNull().cast("int"),
+        k.BYTES: length.cast("bigint"),
+        k.LONGEST: length,
+    }
+    puts = rows.where(F.col(k.STEP) == 1)
+    puts = puts.select(*(cells.get(x, F.col(x)).alias(x) for x in PATH_COUNTS.names))
+    return rows.select(*PATHS.names).distinct(), sum_counts(puts, *k.COUNT_KEY)
+
+
+def sum_counts(counts: DataFrame, *keys: Column | str) -> DataFrame:
+    """Combine the rows of `path_counts` that have the same keys."""
+    return counts.groupBy(*keys).agg(*(F.expr(f"{y}({x})").alias(x) for x, y in k.TOTALS.items()))
+
+
+def bucket_start(time: Column, width: int) -> Column:
+    """Round a timestamp down to a multiple of `width`, in microseconds since 1970."""
+    micros = F.unix_micros(time)
+    return micros - (micros % width + width) % width
+
+
+def length_class(length: Column) -> Column:
+    return sum((F.when(length >= x, 1).otherwise(0) for x in k.LENGTH_BOUNDS), F.lit(0))
+
+
+def _message_rows(lake: Lake, times: TimeRanges) -> DataFrame:
+    """Return the outcomes and hops, each with the options and the first put of its message."""
+    key = (c.QMGR, c.PUT_SEQ, c.PUT_TIME, c.MESSAGE_ID)
+    parts = (
+        lake.read_times(HOPS.name, times).select(*HOPS.names),
+        lake.read_times(OUTCOMES.name, times).withColumn(j.HOP, F.lit(k.OUTCOME_HOP)),
+        lake.read_times(MESSAGES.name, times).select(*key, *_OPTIONS),
+    )
+    rows = reduce(lambda x, y: x.unionByName(y, allowMissingColumns=True), parts)
+    hop, message = F.col(j.HOP), Window.partitionBy(_MESSAGE)
+    message_id = F.coalesce(c.MESSAGE_ID, F.unhex(F.lit("")))
+    rows = rows.withColumn(
+        _MESSAGE, F.xxhash64(c.QMGR, c.PUT_SEQ, F.unix_micros(c.PUT_TIME), message_id)
+    )
+    rows = rows.withColumns({x: F.max(x).over(message) for x in _OPTIONS}).where(hop.isNotNull())
+    # Puts without an ID can share a key. Their plans and runs tell most of them apart.
+    first_plan = F.when(hop == k.OUTCOME_HOP, F.col(c.PLAN_ID)).otherwise(F.col(j.FIRST_PLAN_ID))
+    is_recent = F.count(c.VIA).over(message) > 0
+    own_key = F.xxhash64(_MESSAGE, first_plan, c.RUN_ID)
+    rows = rows.withColumn(_MESSAGE, F.when(is_recent, own_key).otherwise(F.col(_MESSAGE)))
+    # Before format 7, only the disposition of an earlier hop shows that a hop does not happen.
+    stops = F.col(j.DISPOSITION).isin([x.value for x in HARMFUL if x != Disposition.LOOPING])
+    stops &= F.col(c.OBJECT_TYPE) == ObjectType.QUEUE.value
+    is_reached = hop <= F.coalesce(F.min(F.when(stops, hop)).over(message), hop)
+    first = {_FIRST_CLASS: j.CLASS_ID, **{f"real_{x}": x for x in NAMES}}
+    return rows.withColumns(
+        {
+            j.HAPPENS: F.when(hop != k.OUTCOME_HOP, F.coalesce(j.HAPPENS, is_reached)),
+            **{x: F.max(F.when(hop == 1, F.col(y))).over(message) for x, y in first.items()},
+        }
+    )
+
+
+def _by_class(lake: Lake, times: TimeRanges, rows: DataFrame) -> DataFrame:
+    """Give the messages that were routed by class its names and plans: undo `with_real_names`."""
+    used = lake.read_times(HOPS.name, times).where(F.col(j.HOP) == 1).select(j.CLASS_ID)
+    if not (ids := [x for (x,) in used.distinct().collect() if x is not None]):
+        return rows
+    plans = lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, ids, names=(c.PLAN_ID, *NAMES))
+    plans = plans.group_by(plans.column_names).aggregate([])
+    plans = plans.rename_columns([_FIRST_CLASS, *(f"class_{x}" for x in NAMES)])
+    rows = F.broadcast(frame_from_arrow(lake.spark, plans)).join(rows, _FIRST_CLASS, "right")
+    for name, targets in RENAMED.items():
+        real, common = F.col(f"real_{name}"), F.col(f"class_{name}")
+        rows = rows.withColumns(
+            {x: F.coalesce(F.when(F.col(x) == real, common), x) for x in targets}
+        )
+    is_outcome = F.col(j.HOP) == k.OUTCOME_HOP
+    return rows.withColumns(
+        {
+            c.PLAN_ID: F.coalesce(j.CLASS_ID, F.when(is_outcome, F.col(_FIRST_CLASS)), c.PLAN_ID),
+            j.FIRST_PLAN_ID: F.when(~is_outcome, F.coalesce(_FIRST_CLASS, j.FIRST_PLAN_ID)),
+        }
+    )

@@ -1,0 +1,135 @@
+"""Keep `paths` and `path_counts` equal to the rows of `outcomes` and `hops`.
+
+An operation updates the counts only if its own commits are the only new ones, and then writes a
+mark. In every other case, such as after a kill, it leaves the counts and the mark alone. Readers
+then take the changed put times from the detail, until `refresh_counts` replaces their counts. So no
+message is counted twice.
+"""
+
+from collections.abc import Collection, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Final
+
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.errors import LakeBusyError
+from clwl_spark.pipeline.counts.recount import bucket_start, recount
+from clwl_spark.pipeline.ledger.lock import one_runner
+from clwl_spark.spark.embedded import queries_released
+from clwl_spark.spark.materialize import releasing
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.marks import Mark, Version, current_versions, read_mark, write_mark
+from clwl_spark.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
+from clwl_spark.tables import COUNT_MARKS, HOPS, OUTCOMES, PATH_COUNTS, PATHS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.counts import BUCKET, PATH_ID
+from clwl_spark.tables.timestamps import FIRST
+
+COUNT_TABLES: Final = (PATHS, PATH_COUNTS, COUNT_MARKS)
+_WATCHED: Final = (OUTCOMES, HOPS, PATHS, PATH_COUNTS)
+_RECOUNTED_AT_ONCE: Final = 1_000_000
+"""The hops that the embedded engine sorts at a time, which bounds its memory and disk space."""
+
+
+@dataclass(frozen=True, slots=True)
+class CountUpdate:
+    """The state of a lake's counts before an operation changes its messages' results."""
+
+    lake: Lake
+    versions: Mapping[str, Version]
+    outdated: TimeRanges
+    last: Mark
+
+    @classmethod
+    def begin(cls, lake: Lake) -> "CountUpdate":
+        # Versions come first, so that a concurrent commit is among the outdated times.
+        versions, mark = current_versions(lake, _WATCHED), read_mark(lake, COUNT_MARKS)
+        outdated = mark.pending if mark.versions == versions else mark.outdated(lake)
+        if not mark.versions and all(
+            y.number <= 0 and not lake.count(x) for x, y in versions.items()
+        ):
+            outdated = NEVER
+        return cls(lake, versions, outdated.rounded(BUCKET), mark)
+
+    def store(
+        self,
+        changed: Collection[str],
+        rows: tuple[DataFrame | pa.Table, DataFrame | pa.Table] | None = None,
+        replaces: TimeRanges = NEVER,
+    ) -> bool:
+        """Store rows of `paths` and `path_counts`, unless another writer has intervened.
+
+        Args:
+            changed: the tables to which the operation has made one commit each.
+            replaces: the put times whose earlier counts are deleted.
+
+        Returns:
+            Whether the counts were stored and marked as valid.
+        """
+        lake, now = self.lake, current_versions(self.lake, _WATCHED)
+        expected = {x: (y.table_id, y.number + (x in changed)) for x, y in self.versions.items()}
+        if expected != {x: y[:2] for x, y in now.items()}:
+            return False
+        if self.last.versions and self.outdated == ALWAYS:  # The paths may have been edited too.
+            lake.delete_period(PATHS.name, None)
+            now |= current_versions(lake, [PATHS])
+        if rows:
+            _add_paths(lake, rows[0])
+        counts = rows[1] if rows else lake.arrow_schema(PATH_COUNTS.name).empty_table()
+        if replaces:
+            lake.replace_times(PATH_COUNTS.name, counts, replaces)
+        else:
+            lake.append(PATH_COUNTS.name, counts)
+        written = current_versions(lake, (PATHS, PATH_COUNTS))
+        if any(y.number > now[x].number + 1 for x, y in written.items()):
+            return False
+        mark = Mark(now | written, self.outdated & ~replaces, self.last.number + 1)
+        write_mark(lake, COUNT_MARKS, mark)
+        for table in written:
+            lake.backend.compact_small_files(table)
+        return True
+
+
+def _add_paths(lake: Lake, paths: DataFrame | pa.Table) -> None:
+    if isinstance(paths, DataFrame):
+        stored = lake.read(PATHS.name).select(PATH_ID).distinct()
+        lake.append(PATHS.name, paths.join(stored, PATH_ID, "left_anti"))
+        return
+    snapshots = paths[c.SNAPSHOT_ID].unique().to_pylist()
+    ids = lake.in_memory(PATHS.name, c.SNAPSHOT_ID, snapshots, names=[PATH_ID])[PATH_ID]
+    lake.append(PATHS.name, paths.filter(pc.invert(pc.is_in(paths[PATH_ID], ids.combine_chunks()))))
+
+
+def refresh_counts(lake: Lake) -> None:
+    """Count again the messages whose counts are missing or outdated, if the lake has hops.
+
+    This also gives a lake of an earlier release its counts. It is left to another process that is
+    routing the lake.
+    """
+    if not (lake.exists(HOPS.name) and lake.exists(OUTCOMES.name)):
+        return
+    if not read_mark(lake, COUNT_MARKS).outdated(lake) or not lake.count(HOPS.name):
+        return
+    with suppress(LakeBusyError), one_runner(lake):
+        lake.create(COUNT_TABLES)
+        for times in _parts(lake, CountUpdate.begin(lake).outdated):
+            with queries_released(lake.spark), releasing():
+                if not CountUpdate.begin(lake).store((), recount(lake, times), times):
+                    return
+
+
+def _parts(lake: Lake, times: TimeRanges) -> list[TimeRanges]:
+    """Divide put times into parts that are counted and committed one after another."""
+    bounds, rows = [FIRST], 0
+    if lake.is_embedded and lake.count(HOPS.name) > _RECOUNTED_AT_ONCE:
+        hops = lake.read_times(HOPS.name, times).dropna(subset=[c.PUT_TIME])
+        buckets = hops.groupBy(bucket_start(F.col(c.PUT_TIME), BUCKET).alias("start")).count()
+        for start, count in sorted(buckets.collect()):
+            if rows >= _RECOUNTED_AT_ONCE:
+                bounds, rows = [*bounds, start], 0
+            rows += count
+    return [times & TimeRanges.of([x]) for x in zip(bounds, [*bounds[1:], END], strict=True)]

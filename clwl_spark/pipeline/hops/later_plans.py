@@ -1,0 +1,81 @@
+"""Plan again the later hops whose plans the lake does not store.
+
+Those are final deliveries, publications, single names of a class, and hops of earlier releases.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from typing import Final
+
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.mq.vocabulary import Via
+from clwl_spark.paths.put_plans import PutPlan, plan_requests
+from clwl_spark.pipeline.counts.reading import Counts
+from clwl_spark.planning.plan_ids import spark_hash
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.hops import timeline_heads
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.views import read_topology
+from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.hops import AT_QMGR, HOP
+
+PUT: Final = (c.SNAPSHOT_ID, AT_QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
+"""The columns of `hops` that, with `via`, identify the put of a later hop."""
+
+_MAX_PLANS: Final = 50_000
+"""The newest plans are kept. `plan_traffic.whole_paths` marks the snapshots of the others."""
+
+
+def hop_request(row: Row, heads: Mapping[str, str]) -> Request:
+    """Return the put of a row of `hops`."""
+    request = Request(*(row[x] for x in PUT))
+    if via := row.get(c.VIA):
+        return request._replace(via=via)
+    # Before format 7 there is no `via`, but the plan ID is a hash of the whole request.
+    names = (request.snapshot_id, heads.get(request.snapshot_id, request.snapshot_id))
+    local = (request._replace(snapshot_id=x, via=Via.LOCAL.value) for x in names)
+    is_local = row[c.PLAN_ID] in map(spark_hash, local)
+    return request._replace(via=(Via.LOCAL if is_local else Via.CLUSTER).value)
+
+
+def replan_hops(lake: Lake, rows: Sequence[Row], rule_set: RuleSet) -> list[PutPlan | None]:
+    """Return the possible routes at each recorded hop, recomputed; None if its snapshot is gone."""
+    catalog = snapshot_catalog(lake)
+    heads, stored = timeline_heads(catalog.refs), {x.snapshot_id for x in catalog.ordered}
+    requests = [hop_request(x, heads) for x in rows]
+    if not (plannable := [x for x in dict.fromkeys(requests) if x.snapshot_id in stored]):
+        return [None] * len(rows)
+    topology = read_topology(lake, sorted({x.snapshot_id for x in plannable}))
+    plans = plan_requests(plannable, topology, replace(rule_set, is_onward=True))
+    return [*map(plans.get, requests)]
+
+
+def with_later_plans(
+    counts: Counts, get_rule_set: Callable[[], RuleSet]
+) -> tuple[DataFrame, DataFrame]:
+    """Return the plans and candidates of every hop that sends a counted message on or fails."""
+    needs_plan = (F.col(HOP) > 1) & ((F.col(c.REASON) != 0) | ~F.col(c.IS_LOCAL))
+    missing = (
+        counts.hops.where(needs_plan)
+        .groupBy(c.PLAN_ID, *PUT)
+        .agg(F.max(c.VIA).alias(c.VIA), F.unix_micros(F.max(c.PUT_TIME)).alias(c.PUT_TIME))
+        .join(counts.plans.select(c.PLAN_ID), c.PLAN_ID, "left_anti")
+        .orderBy(F.desc(c.PUT_TIME), c.PLAN_ID)
+        .limit(_MAX_PLANS)
+    )
+    if not (puts := [x.asDict() for x in missing.collect()]):
+        return counts.plans, counts.candidates
+    found = zip(puts, replan_hops(counts.lake, puts, get_rule_set()), strict=True)
+    new, spark = [y for x, y in found if y and y.plan[c.PLAN_ID] == x[c.PLAN_ID]], counts.lake.spark
+    plans = frame_from_rows(spark, [x.plan for x in new], ROUTE_PLANS.schema)
+    candidates = frame_from_rows(
+        spark, [y for x in new for y in x.candidates], ROUTE_CANDIDATES.schema
+    )
+    return counts.plans.unionByName(plans), counts.candidates.unionByName(candidates)

@@ -1,0 +1,34 @@
+-- title: Internal: final_dispositions with a weight, for other views to sum
+-- row: a row of final_dispositions
+-- column qmgr: As in final_dispositions
+-- column put_time: As in final_dispositions
+-- column object_type: As in final_dispositions
+-- column object_name: As in final_dispositions
+-- column object_qmgr: As in final_dispositions
+-- column snapshot_id: As in final_dispositions
+-- column disposition: As in final_dispositions
+-- column final_qmgr: As in final_dispositions
+-- column final_queue: As in final_dispositions
+-- column final_reason: As in final_dispositions
+-- column cause: As in final_dispositions
+-- column cause_object: As in final_dispositions
+-- column cause_qmgr: As in final_dispositions
+-- column detail: As in final_dispositions
+-- column is_expected: As in final_dispositions
+-- column is_harm: As in final_dispositions
+-- column has_arrived: As in final_dispositions
+-- column fix: As in final_dispositions
+-- column messages: Messages that the row stands for
+-- column last_put: Latest put_time of those messages
+SELECT
+  h.qmgr, h.put_time, p.object_type, p.object_name, p.object_qmgr, h.snapshot_id,
+  coalesce(e.disposition, 'unknown') AS disposition,
+  e.final_qmgr, e.final_queue, e.final_reason, e.cause, e.cause_object, e.cause_qmgr, e.detail,
+  e.is_expected,
+  {is_harm} AS is_harm,
+  {has_arrived} AS has_arrived,
+  e.fix, e.copies * h.messages AS messages, h.last_put
+FROM hop_endings AS e
+JOIN counted_hops AS h ON h.ending_id = e.ending_id
+LEFT JOIN route_plans AS p ON p.plan_id = h.first_plan_id
+WHERE {is_final}

@@ -1,0 +1,57 @@
+-- title: How many messages end where and why. It reads the counts that `clwl route --hops` stores,
+--   so its speed does not depend on the number of messages. Rejected puts are not included
+-- row: a row of path_counts and one way in which its messages end
+-- column put_date: Date of the puts in UTC. As a DATE, it is the same in every session time zone
+-- column put_time: Start of the ten minutes in which the messages were put
+-- column snapshot_id: Snapshot in effect at put_time
+-- column run_id: Run that routed them (runs); null = an earlier release
+-- column path_id: Their path (paths)
+-- column qmgr: Queue manager where the messages were put
+-- column object_type: QUEUE or TOPIC
+-- column object_name: Queue name or topic string that the application used, or its class of names,
+--   such as AMQ.*
+-- column object_qmgr: Object queue manager named by the put; blank = none
+-- column bind: As in path_counts
+-- column persistent: As in path_counts
+-- column disposition: As in final_dispositions; unknown if the end of the path is not stored
+-- column is_harm: As in final_dispositions
+-- column has_arrived: As in final_dispositions
+-- column final_qmgr: As in final_dispositions
+-- column final_queue: As in final_dispositions
+-- column final_reason: As in final_dispositions
+-- column subscription: As in final_dispositions
+-- column cause: As in final_dispositions
+-- column cause_qmgr: As in final_dispositions
+-- column cause_object: As in final_dispositions
+-- column detail: As in final_dispositions
+-- column fix: As in final_dispositions
+-- column messages: Number of messages; each subscriber's copy of a publication counts
+-- column bytes: Sum of their known lengths; null = none is known
+-- column first_put: Earliest put_time
+-- column last_put: Latest put_time
+WITH steps AS (
+  SELECT DISTINCT
+    path_id, step, snapshot_id, qmgr, object_type, object_name, object_qmgr, ends, ending_id
+  FROM paths
+),
+endings AS (
+  SELECT h.path_id, e.*
+  FROM hop_endings AS e
+  JOIN steps AS h ON h.ending_id = e.ending_id
+  WHERE {is_final}
+)
+SELECT
+  n.put_date, n.put_time, p.snapshot_id, n.run_id, n.path_id,
+  p.qmgr, p.object_type, p.object_name, p.object_qmgr, n.bind, n.persistent,
+  coalesce(e.disposition, 'unknown') AS disposition,
+  {is_harm} AS is_harm,
+  {has_arrived} AS has_arrived,
+  e.final_qmgr, e.final_queue, e.final_reason, e.subscription,
+  e.cause, e.cause_qmgr, e.cause_object, e.detail, e.fix,
+  n.messages * coalesce(e.copies, 1e0) AS messages,
+  n.bytes * coalesce(e.copies, 1e0) AS bytes,
+  n.first_put, n.last_put
+FROM steps AS p
+LEFT JOIN endings AS e ON e.path_id = p.path_id
+JOIN path_counts AS n ON n.path_id = p.path_id
+WHERE p.step = 1

@@ -1,0 +1,102 @@
+"""The distinct paths of routed messages, their counts, and the marks that say what is counted."""
+
+from dataclasses import replace
+from typing import Final
+
+from clwl_spark.tables import columns as c
+from clwl_spark.tables import hops as j
+from clwl_spark.tables.declare import Column, Table, boolean, text
+from clwl_spark.tables.timestamps import MINUTE
+
+PATH_ID: Final = "path_id"
+STEP: Final = "step"
+PUT_DATE: Final = "put_date"
+LENGTH_CLASS: Final = "length_class"
+WEIGHT: Final = "messages"
+SIZED: Final = "sized"
+BYTES: Final = "bytes"
+LONGEST: Final = "longest"
+FIRST_PUT: Final = "first_put"
+LAST_PUT: Final = "last_put"
+MARK_ID: Final = "mark_id"
+MARK: Final = "mark"
+
+BUCKET: Final = 10 * MINUTE
+"""The time that one row of `path_counts` covers, in microseconds."""
+LENGTH_BOUNDS: Final = tuple(16**x - 1 for x in range(1, 8))
+"""The shortest length of each length class after class 0."""
+OUTCOME_HOP: Final = 0
+"""The `hop` of a path's rows that come from `outcomes`."""
+
+_PER_MESSAGE: Final = (c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME, j.AT_SEQ, j.CLASS_ID, c.RUN_ID)
+_COMMENTS: Final = {
+    j.HOP: "Hop number; 0 = the row of outcomes, which has only that table's columns",
+    c.OBJECT_NAME: "Object that is put to on at_qmgr, or its class of names, such as AMQ.*",
+}
+_STEP_COLUMNS: Final = tuple(
+    Column(x.name, x.type, _COMMENTS.get(x.name, "As in hops"))
+    for x in j.HOPS.columns
+    if x.name not in _PER_MESSAGE
+)
+STEP_NAMES: Final = tuple(x.name for x in _STEP_COLUMNS)
+
+PATHS: Final = Table(
+    "paths",
+    "One row per distinct path and row that its messages have in outcomes or hops. Concurrent "
+    "writers can repeat a row, so select distinct rows",
+    (
+        Column(PATH_ID, "bigint", "Hash of the path's rows"),
+        Column(STEP, "int", "Position of the row in its path, from 1"),
+        *_STEP_COLUMNS,
+    ),
+    skipped_by=(c.SNAPSHOT_ID,),
+)
+
+PATH_COUNTS: Final = Table(
+    "path_counts",
+    "One row per path, ten minutes, run and kind of message. The views traffic and hop_traffic "
+    "join it to paths",
+    (
+        Column(PATH_ID, "bigint", "The path (paths)"),
+        Column(c.PUT_TIME, "timestamp", "Start of the ten minutes in which the messages were put"),
+        Column(PUT_DATE, "date", "Its date in UTC"),
+        text(c.RUN_ID, "Run that routed them (runs); null = an earlier release"),
+        text(c.BIND, "Their bind option"),
+        boolean(c.PERSISTENT, "False if they are known not to be persistent"),
+        Column(LENGTH_CLASS, "int", "floor(log16(msg_length + 1)); 0 if the length is unknown"),
+        boolean(c.OUT_OF_ORDER, "As in outcomes"),
+        Column(WEIGHT, "bigint", "Number of puts; a publication counts once"),
+        Column(SIZED, "bigint", "Messages whose length is known"),
+        Column(BYTES, "bigint", "Sum of their lengths; null = none is known"),
+        Column(LONGEST, "int", "Greatest length; null = none is known"),
+        Column(FIRST_PUT, "timestamp", "Earliest put_time"),
+        Column(LAST_PUT, "timestamp", "Latest put_time"),
+    ),
+    skipped_by=(c.PUT_TIME, PUT_DATE),
+)
+TOTALS: Final = {
+    WEIGHT: "sum",
+    SIZED: "sum",
+    BYTES: "sum",
+    LONGEST: "max",
+    FIRST_PUT: "min",
+    LAST_PUT: "max",
+}
+"""The aggregate functions that combine rows of `path_counts`."""
+COUNT_KEY: Final = tuple(x for x in PATH_COUNTS.names if x not in TOTALS)
+
+COUNT_MARKS: Final = Table(
+    "count_marks",
+    "One row per update of path_counts, with the table versions that it covers",
+    (
+        Column(MARK_ID, "bigint", "The row with the highest number applies"),
+        text(MARK, "Internal: the versions, and the put times that are not covered, as JSON"),
+    ),
+    skipped_by=(MARK_ID,),
+)
+
+GATE_MARKS: Final = replace(
+    COUNT_MARKS,
+    name="gate_marks",
+    comment="One row per validation of outcomes, with the table versions whose rows it has matched",
+)

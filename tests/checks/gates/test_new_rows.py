@@ -1,0 +1,86 @@
+"""Outcome gates read only new and changed days, and check the choices of gateways."""
+
+import shutil
+
+import pyarrow as pa
+import pytest
+from deltalake import DeltaTable, write_deltalake
+from pipeline_lakes import Pipeline, day
+
+import clwl_spark as cw
+from clwl_spark.checks.gates.new_rows import reconcile_new_rows
+from clwl_spark.commands.ask import AskOptions
+from clwl_spark.commands.validate import ValidateOptions
+from clwl_spark.store.sessions import count_logged_rows
+
+pytestmark = pytest.mark.full
+
+FIRST_DAY = f"put_time < '{day(1).isoformat()}'"
+
+
+@pytest.fixture(scope="module")
+def two_days(spark, tmp_path_factory):
+    """A lake with 14 messages a day, of which only the first day has been validated."""
+    pipeline = Pipeline(spark, tmp_path_factory.mktemp("days"), hops=8)
+    pipeline.ingest(0)
+    pipeline.load(0, 1)
+    pipeline.route()
+    assert not pipeline.api.validate(outcomes=True).failed
+    pipeline.load(1, 1)
+    pipeline.route()
+    return pipeline.lake.root
+
+
+@pytest.fixture
+def lake(spark, two_days, tmp_path):
+    with cw.lake(shutil.copytree(two_days, tmp_path / "lake"), spark=spark) as copy:
+        yield copy
+
+
+def failing(lake):
+    lake.validate(outcomes=True)
+    rows = lake.tables.rows("gate_results")
+    last = max(x["judged_at"] for x in rows)
+    return {x["gate"] for x in rows if x["judged_at"] == last and x["verdict"] != "PASSED"}
+
+
+def test_each_day_is_matched_once(lake):
+    assert [reconcile_new_rows(lake.tables).figures["messages"] for _ in range(2)] == [14, 0]
+
+
+def test_covered_rows_do_not_count_against_the_embedded_engine(lake, monkeypatch):
+    monkeypatch.setattr("clwl_spark.store.sessions.is_session_given", lambda: False)
+
+    def rows(options):
+        return count_logged_rows(lake.settings, options.table_access().reads)
+
+    before, hops = rows(ValidateOptions(outcomes=True)), lake.tables.count("hops")
+    reconcile_new_rows(lake.tables)
+    assert rows(ValidateOptions(outcomes=True)) < 14 < before < 4 * 14 + hops
+    assert rows(AskOptions("arrivals")) < hops < rows(AskOptions("arrivals", object_name="Q"))
+
+
+def test_a_loss_on_a_validated_day_fails_until_it_is_restored(lake):
+    table = DeltaTable(lake.tables.path("outcomes"))
+    table.delete(f"put_seq = 3 AND {FIRST_DAY}")
+    assert "outcomes.lost" in failing(lake)
+    assert reconcile_new_rows(lake.tables).figures["lost"] == 2
+    table.restore(table.version() - 1)
+    assert reconcile_new_rows(lake.tables).is_clean
+
+
+def test_a_copy_of_a_validated_message_is_found_on_another_day(lake):
+    messages = lake.tables.in_memory("messages")
+    first = messages.sort_by("put_time").to_pylist()[0]
+    copy = pa.Table.from_pylist([first | {"put_time": day(4)}], messages.schema)
+    write_deltalake(lake.tables.path("messages"), copy, mode="append")
+    assert [reconcile_new_rows(lake.tables).figures["repeated"] for _ in range(2)] == [1, 1]
+
+
+@pytest.mark.parametrize(("host", "gate"), [("E", "outcomes.eliminated"), ("C", "outcomes.shares")])
+def test_altered_choices_of_a_gateway_fail(lake, host, gate):
+    route = {"dest_qmgr": f"'{host}'", "channel": f"'TO.{host}'"}
+    DeltaTable(lake.tables.path("hops")).update(route, predicate="at_qmgr = 'G'")
+    assert gate in failing(lake)
+    lake.maintain()  # It counts the altered rows.
+    assert gate in failing(lake)
