@@ -9,6 +9,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.analyses import replay
+from clwl_spark.analyses.diagnose.traffic import count_puts
 from clwl_spark.analyses.route_counts import (
     IS_FIRST,
     expected_routes,
@@ -184,12 +185,18 @@ def advise_weights_in_lake(
     paths = Paths(open_network(lake, snapshot_id), rule_set)
     check_qmgr(qmgr, paths.network.defined, snapshot_id)
     advice = weights.advise_weights(put, ratio, paths)
-    if lake.read_or_empty(MESSAGES.name).isEmpty():
+    puts = count_puts(lake, paths)
+    # Without a length, no MAXMSGL hides the later hops of shorter messages.
+    later = (y for x in paths.each_flow(replace(x, length=0) for x in puts) for y in x.steps[1:])
+    forwards = any(x.hop.place.qmgr == qmgr and x.crossings for x in later)
+    if not forwards and all(x.qmgr != qmgr for x in puts):
         return advice
     advised = {(x[c.DEST_QMGR], x[c.CHANNEL]): x["advised"] for x in advice.weights}
     changed = weights.with_weights(paths, advised)
     try:
-        routed = replay.replay_traffic(lake, changed, route_options(context.settings))
+        routed = replay.replay_traffic(
+            lake, changed, route_options(context.settings), "" if forwards else qmgr
+        )
     except ClwlError as error:
         return replace(advice, warnings=[f"{qmgr}'s other traffic was not simulated: {error}"])
     own = without_deliveries(routed.routes.filter(pc.field(c.QMGR) == qmgr))

@@ -84,13 +84,15 @@ class _PathsRouter(Router):
         return lambda _: self.paths
 
 
-def replay_traffic(lake: Lake, paths: Paths, options: RouteOptions) -> Replay:
+def replay_traffic(lake: Lake, paths: Paths, options: RouteOptions, sender: str = "") -> Replay:
     """Route the stored messages to their ends under the snapshot of `paths`, and count the hops.
 
     The snapshot applies to every message, whenever it was put. A queue manager that is down puts
-    nothing. Duplicates are rejected if the lake rejected any.
+    nothing. Duplicates are rejected if the lake rejected any. `sender` leaves out all others.
     """
     snapshot, messages = paths.network.snapshot, lake.read(MESSAGES.name)
+    if sender:
+        messages = messages.where(F.col(c.QMGR) == sender)
     if down := paths.network.down:
         messages = messages.where(~F.col(c.QMGR).isin(sorted(down)))
     if not rejected_duplicates(lake).isEmpty():

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from clwl_spark.pipeline.run_verdict import RunVerdict
     from clwl_spark.pipeline.snapshots.ingest import IngestSummary
     from clwl_spark.render.questions.asking import QueryAnswer
+    from clwl_spark.time_options import TimeSpan
 
 _HOPS: Final = 8
 _MAX_CAUSES: Final = 1_000
@@ -117,6 +118,10 @@ class DailyOptions(Options):
             since=self.since if outcomes else None,
             is_daily=True,
         )
+
+    def period_read(self) -> TimeSpan:
+        """Return the period of --since."""
+        return self.validating(outcomes=True).span
 
     def table_access(self) -> TableAccess:
         """Return the tables that any of the steps reads or writes."""

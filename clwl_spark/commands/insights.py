@@ -27,9 +27,7 @@ class InsightsOptions(flags.ReplayOptions):
 
     def table_access(self) -> TableAccess:
         """Return the tables that `clwl insights` reads: the MQ configuration and `messages`."""
-        from clwl_spark.tables import WITH_MESSAGES
-
-        return replace(super().table_access(), reads=WITH_MESSAGES)
+        return replace(super().table_access(), scans_messages=True)
 
 
 @dataclass(frozen=True, slots=True)

@@ -81,7 +81,9 @@ class ValidateOptions(flags.PeriodOptions):
         from clwl_spark.checks.gates.suites import load_gates
         from clwl_spark.checks.gates.traffic import reads_detail
 
-        return reads_detail(load_gates(GateScope.OUTCOMES, self.gates, self.suite_table))
+        return reads_detail(
+            load_gates(GateScope.OUTCOMES, self.gates, self.suite_table, is_daily=self.is_daily)
+        )
 
     def table_access(self) -> TableAccess:
         """Return the tables that `clwl validate` checks, and those it writes its results to."""

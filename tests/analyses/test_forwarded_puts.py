@@ -3,12 +3,18 @@
 GATE sends an invoice to BIG, by rank, before each job. So SMALL always has the turn for the job.
 """
 
+import io
+import json
+import shutil
+from contextlib import redirect_stdout
 from datetime import UTC, datetime, timedelta
 
 import pandas as pd
 import pytest
+from deltalake import DeltaTable
 
 import clwl_spark as cw
+from clwl_spark.cli import main
 
 pytestmark = pytest.mark.full
 
@@ -114,7 +120,30 @@ def sweep(lake):
     return [(cases[x]["messages_moved"], cases[x]["messages_waiting"]) for x in HOSTS]
 
 
+def report(lake):
+    with redirect_stdout(io.StringIO()) as printed:
+        main(["report", f"--lake={lake.tables.root}", f"--out={lake.tables.root}-report", "--json"])
+    found = json.loads(printed.getvalue())["surprises"]
+    return [(x["kind"], x["messages"]) for x in found if "GATE" in x["sentence"]]
+
+
+def gates(lake):
+    """Validate a copy, before and after another writer sends the invoices to an eliminated host."""
+    root = shutil.copytree(lake.tables.root, f"{lake.tables.root}-altered")
+    was_failed = cw.lake(root).validate(outcomes=True).failed
+    for table, qmgr in (("outcomes", "qmgr"), ("hops", "at_qmgr")):
+        DeltaTable(f"{root}/{table}").update(
+            new_values={"dest_qmgr": "SMALL", "channel": "INNER.SMALL"},
+            predicate=f"{qmgr} = 'GATE' AND object_name = 'TO.INVOICES'",
+        )
+    return was_failed, "outcomes.eliminated" in {
+        *cw.lake(root).validate(outcomes=True).findings["gate"]
+    }
+
+
 ANSWERS = {
+    report: [("DEVIATES", 100)],
+    gates: (False, True),
     insights: ([200], [], [("TO.INVOICES", 200)]),
     advise: ([0, 1], 1),
     shares: [("TO.INVOICES", "BIG", 200), ("TO.JOBS", "SMALL", 200)],

@@ -2,6 +2,8 @@
 
 import json
 import shutil
+import subprocess
+import sys
 from contextlib import chdir
 from pathlib import Path
 
@@ -106,3 +108,12 @@ def test_each_of_the_users_gates_runs_in_its_own_step(job, sql, code, outcomes):
 def test_an_invalid_option_of_any_step_writes_nothing(job, option):
     assert job(*BOTH, option, lake="new") == (2, None)
     assert not Path("new").exists()
+
+
+def test_only_the_period_counts_against_the_embedded_engine(job):
+    write_day(2, "GOOD")
+    rows = "".join(f"QM1,2026-03-01T10:00:00.{x:04}Z,GOOD\n" for x in range(2000))
+    Path("many.csv").write_text(f"qmgr,put_time,object_name\n{rows}")
+    assert job("--records=many.csv")[0] == 0
+    options = ["--lake=lake", "--since=2026-03-02", "--engine=embedded", "--set=embedded_rows=1000"]
+    subprocess.run([sys.executable, "-m", "clwl_spark", "daily", *BOTH, *options], check=True)

@@ -184,6 +184,10 @@ class PeriodOptions(Options):
 
         return TimeSpan.parse(self.since, self.until)
 
+    def period_read(self) -> "TimeSpan":
+        """Return the period of --since and --until."""
+        return self.span
+
 
 class ReplayOptions(PeriodOptions):
     """The options of a command that applies one snapshot to the loaded messages of a period."""

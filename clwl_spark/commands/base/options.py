@@ -10,6 +10,7 @@ if TYPE_CHECKING:
 
     from clwl_spark.pipeline.context import Context
     from clwl_spark.pipeline.covered_period import CoveredPeriod
+    from clwl_spark.time_options import TimeSpan
 
 REQUIRED: Final = MISSING
 """The `default` of a flag that must be given."""
@@ -157,6 +158,12 @@ class Options:
         from clwl_spark.tables import SNAPSHOTS
 
         return TableAccess(needs=SNAPSHOTS.name)
+
+    def period_read(self) -> "TimeSpan":
+        """Return the period whose rows count when the engine is chosen."""
+        from clwl_spark.time_options import ALL_TIME
+
+        return ALL_TIME
 
     def narrow(self, context: "Context") -> "Context":
         """Return the context that the front ends pass to the command's `run`."""

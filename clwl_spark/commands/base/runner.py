@@ -170,12 +170,11 @@ def open_lake(
         from clwl_spark.spark.command_session import stopping_on_signal
         from clwl_spark.spark.embedded import without_panic_texts
         from clwl_spark.store.sessions import Engine, is_session_given
-        from clwl_spark.time_options import ALL_TIME
 
         command, tables = options.command, tables or options.table_access()
     settings = load_settings(common, options)
     files = _file_options(common)
-    span = options.span if isinstance(options, flags.PeriodOptions) else ALL_TIME
+    span = options.period_read()
     plan = (
         session.plan_session(settings, tables, span)
         if has_lake and not files
