@@ -53,7 +53,7 @@ def destinations(outcomes):
     return [x.dest_qmgr for x in outcomes.orderBy("put_seq").collect()]
 
 
-@pytest.mark.core
+@pytest.mark.quick
 def test_own_columns_pass_through_and_invalid_rows_come_back(spark, topology):
     own = {
         "order.no": F.col("put_seq") * 10,

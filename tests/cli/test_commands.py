@@ -231,7 +231,6 @@ def test_init_creates_the_tables_that_ddl_prints(capsys, tmp_path):
     assert created == statements.keys() == TABLES.keys()
 
 
-@pytest.mark.core
 @pytest.mark.usefixtures("spark")
 def test_report_covers_every_routed_message(capsys, tmp_path):
     lake = ["--lake", str(tmp_path / "lake")]

@@ -22,6 +22,7 @@ from clwl_spark.cli import app
 pytestmark = pytest.mark.core
 
 PAGES = {str(path.relative_to(ROOT)): path for path in pages()}
+SLOW_PAGES = {f"docs/how-to/{x}.md" for x in ("explain", "extend", "test-a-change")}
 
 
 @pytest.fixture(scope="module")
@@ -30,7 +31,9 @@ def run_page(tmp_path_factory):
         yield run
 
 
-@pytest.mark.parametrize("page", PAGES)
+@pytest.mark.parametrize(
+    "page", [pytest.param(x, marks=pytest.mark.full) if x in SLOW_PAGES else x for x in PAGES]
+)
 def test_every_step_works_and_says_what_the_page_shows(page, run_page, tmp_path):
     steps = steps_of(PAGES[page].read_text(encoding="utf-8"))
     wrong = []

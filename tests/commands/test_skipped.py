@@ -63,7 +63,7 @@ def test_an_unhealthy_or_unclustered_estate_is_not_quarantined(text, spark, tmp_
         assert lake.validate().raise_if_failed().status == "VALID"
 
 
-@pytest.mark.core
+@pytest.mark.full
 def test_every_front_end_names_the_skipped_snapshot(spark, tmp_path, capsys):
     root = tmp_path / "lake"
     with cw.lake(root, spark=spark) as lake:

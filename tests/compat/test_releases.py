@@ -60,6 +60,7 @@ def test_a_lake_of_a_release_opens_whole_and_routing_continues(archive, tmp_path
     assert main(["state", "verify", "--lake", str(lake)]) == 0
 
 
+@pytest.mark.full
 @pytest.mark.spark
 @pytest.mark.usefixtures("spark")
 def test_a_killed_run_of_the_arrow_engine_resumes_from_its_checkpoint(tmp_path):

@@ -26,7 +26,7 @@ def run_job(capsys, replacements=None, options=()):
     return json.loads(printed.out)
 
 
-@pytest.mark.core
+@pytest.mark.quick
 @pytest.mark.usefixtures("spark")
 def test_the_job_routes_every_sample_put(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)

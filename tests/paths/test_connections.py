@@ -28,7 +28,7 @@ from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
 
-pytestmark = pytest.mark.core
+pytestmark = pytest.mark.quick
 
 IDLE, RUNNING = [], [("SHOP", sender("RUNNING"))]
 SERVER = "DELETE CHANNEL(SHOP.GATE)\nDEFINE CHANNEL(SHOP.GATE) CHLTYPE(SVR) XMITQ(GATE)"

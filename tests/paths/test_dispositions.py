@@ -10,7 +10,7 @@ from clwl_spark.paths.network import entry_points, open_network
 from clwl_spark.paths.verdicts import assess
 from clwl_spark.store.lake import Lake
 
-pytestmark = pytest.mark.core
+pytestmark = pytest.mark.quick
 
 DLQ = "ALTER QMGR DEADQ(DLQ)\nDEFINE QLOCAL(DLQ)\n"
 TRIGGER = "TRIGGER INITQ(SYSTEM.CHANNEL.INITQ)"

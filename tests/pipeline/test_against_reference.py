@@ -64,8 +64,7 @@ def test_engines_take_turns_with_shared_opens(spark: SparkSession, tmp_path: Pat
 @pytest.mark.usefixtures("two_partitions")
 @pytest.mark.parametrize(
     ("algorithm", "edition", "paths"),
-    # Path objects take Spark several more planning passes, so the core run leaves them out.
-    [pytest.param("v9", 2, False, marks=pytest.mark.core), ("v7", 2, True), ("v9", 1, True)],
+    [("v9", 2, False), ("v7", 2, True), ("v9", 1, True)],
 )
 def test_engines_take_turns(
     spark: SparkSession,

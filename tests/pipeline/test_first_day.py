@@ -103,7 +103,7 @@ def put(lake, day, count, name="IN", **values):
     put_rows(lake, "messages", rows)
 
 
-@pytest.mark.core
+@pytest.mark.full
 def test_the_printed_commands_repair_a_snapshot_that_starts_too_late(lake, clwl):
     clwl("ingest FILES --snapshot monday")
     put(lake, 4, 10)

@@ -35,7 +35,7 @@ def counts(document):
     return document["verdict"], {x["disposition"]: x["messages"] for x in document["dispositions"]}
 
 
-@pytest.mark.core
+@pytest.mark.quick
 def test_a_late_file_has_its_own_verdict(lake, put, capsys):
     check_late_file("embedded", lake, put, capsys)
 

@@ -12,7 +12,7 @@ from clwl_spark.planning.candidates import (
 from clwl_spark.snapshots.views import channels_after_first_open, with_channel_status
 from clwl_spark.spark.materialize import inline
 
-pytestmark = pytest.mark.core
+pytestmark = pytest.mark.quick
 
 DEFINITIONS = (
     qmgr("ANYONE", clwluseq="ANY"),

@@ -12,7 +12,7 @@ from clwl_spark.snapshots.history_resets import (
 from clwl_spark.snapshots.views import channels_in_view, with_channel_status
 from clwl_spark.spark.materialize import inline
 
-pytestmark = pytest.mark.core
+pytestmark = pytest.mark.quick
 
 DEFINITIONS = (
     rcvr("L", clwlwght=10),

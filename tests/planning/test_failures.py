@@ -66,7 +66,7 @@ FAILURES = {
 }
 
 
-@pytest.mark.core
+@pytest.mark.quick
 def test_a_plan_names_the_step_and_the_object_that_failed(planning):
     requests = {x: Request("S1", x[0], "QUEUE", *x[1:]) for x in FAILURES}
     plans = plan_requests(list(requests.values()), planning(*DEFINITIONS).topology, RuleSet())

@@ -12,7 +12,7 @@ from clwl_spark.planning.names import (
 )
 from clwl_spark.spark.materialize import inline
 
-pytestmark = pytest.mark.core
+pytestmark = pytest.mark.quick
 
 # L is in J and K. P is in K and has a view of its own, in which B's ORDERS is missing.
 DEFINITIONS = (

@@ -17,7 +17,7 @@ from clwl_spark.planning.topics import (
 from clwl_spark.snapshots.views import channels_after_first_open
 from clwl_spark.spark.materialize import inline
 
-pytestmark = pytest.mark.core
+pytestmark = pytest.mark.quick
 
 HOST = {"clroute": "TOPICHOST"}
 # L, H, A, B and P are in K; L, B and C in J; FAR in X. Of the others, P's own view has only A.

@@ -9,7 +9,7 @@ from clwl_spark.mq.algorithm.transmit import (
     xmitq_after_next_start,
 )
 
-pytestmark = pytest.mark.core
+pytestmark = pytest.mark.quick
 
 SEED_3 = [
     ("XMITQ.CL.QM", "CL*.QM*"),

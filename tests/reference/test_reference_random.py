@@ -95,6 +95,7 @@ def check_case(seed: int, algorithm: str) -> None:
         check_chosen(outcome, messages[key_of(outcome)], reference)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("algorithm", ["v9", "v7"])
 @pytest.mark.parametrize("first", range(0, 300, 50))
 def test_every_message_is_accounted_for(first, algorithm):
@@ -129,6 +130,7 @@ def test_the_order_of_rows_in_tables_changes_nothing(seed):
     assert [o for batch in case.batches for o in reference.route(batch)] == expected
 
 
+@pytest.mark.full
 def test_the_cases_cover_every_rule_reason_kind_and_error():
     seen: Counter[Any] = Counter()
     for seed in range(CASES):
@@ -156,6 +158,7 @@ def test_the_cases_cover_every_rule_reason_kind_and_error():
     assert {key[1] for key in seen if key[0] == "rule"} == {None, *RULES}
 
 
+@pytest.mark.full
 def test_the_cases_with_path_objects_cover_each_of_them():
     seen: Counter[Any] = Counter()
     for seed in range(240):

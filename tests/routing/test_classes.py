@@ -141,7 +141,7 @@ def test_a_batch_routed_by_class_equals_one_routed_by_name(spark, tmp_path, monk
     assert (sorted(by_name - by_class)[:2], sorted(by_class - by_name)[:2]) == ([], []), SEED
 
 
-@pytest.mark.core
+@pytest.mark.quick
 def test_replies_to_dynamic_queues_arrive_and_misspelled_ones_do_not(spark, estate):
     expected = {
         ("MILL", "RECIEPT", "TILL"): "dead_lettered",

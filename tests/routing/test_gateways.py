@@ -47,7 +47,7 @@ def in_turn(source, count):
     return [message(*(("GATE", "AUDIT") if x % 2 else (source, "IN")), x) for x in range(count)]
 
 
-@pytest.mark.parametrize("source", ["GATE", pytest.param("APP", marks=pytest.mark.core)])
+@pytest.mark.parametrize("source", ["GATE", pytest.param("APP", marks=pytest.mark.quick)])
 def test_own_and_forwarded_puts_share_the_channels_equally(topology, source):
     found = Counter(x.dest_qmgr for x in on_gateway(topology, in_turn(source, 600)))
     assert found == {"A": 200, "B": 200, "C": 200}

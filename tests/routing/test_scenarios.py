@@ -24,7 +24,7 @@ from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.snapshots.views import read_topology
 
-pytestmark = pytest.mark.core
+pytestmark = pytest.mark.quick
 
 DAY = timedelta(days=1)
 HOUR = 3_600_000_000

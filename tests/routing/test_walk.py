@@ -106,7 +106,7 @@ def assert_same_paths(rows, references):
     assert not found - expected, SEED
 
 
-@pytest.mark.core
+@pytest.mark.quick
 def test_requests_and_replies_through_gateways_take_the_reference_paths(spark):
     rng = random.Random(SEED)
     rows = tables(*chain_of_clusters(rng))

@@ -18,7 +18,7 @@ from clwl_spark.rules.marking import ROUTE_ORDER, keep_most_recently_used
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import BALANCE_HISTORY, ROUTE_CANDIDATES
 
-pytestmark = pytest.mark.core
+pytestmark = pytest.mark.quick
 
 CASES = 400
 ALL = 999_999_999

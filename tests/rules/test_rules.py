@@ -15,7 +15,7 @@ from clwl_spark.rules.exit import load_exit
 from clwl_spark.rules.marking import CHOICE_KEY, choice_reason
 from clwl_spark.spark.materialize import Materialize, checkpoint, inline
 
-pytestmark = pytest.mark.core
+pytestmark = pytest.mark.quick
 
 V9, V7 = Algorithm.V9, Algorithm.V7
 
@@ -174,6 +174,7 @@ def test_a_rule_needs_a_window_only_where_rows_that_it_compares_differ(
     assert capsys.readouterr().out.count("WindowAggExec") == windows
 
 
+@pytest.mark.core
 @pytest.mark.spark
 @pytest.mark.usefixtures("two_partitions")
 @pytest.mark.parametrize("algorithm", list(Algorithm))

@@ -148,6 +148,7 @@ def random_display(rng, objects):
     return display(viewer, f"{subject}{selection * (subject != 'QMGR')} {' '.join(asked)}", *shown)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("case", range(20))
 def test_a_true_partial_display_changes_no_route(case):
     rng = Random(f"{SEED}/{case}")

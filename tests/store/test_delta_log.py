@@ -39,6 +39,7 @@ def folder(tmp_path):
     return str(tmp_path)
 
 
+@pytest.mark.full
 def test_expired_commits_go_with_the_next_checkpoint(folder):
     first = Path(folder, "_delta_log", f"{0:020}.json")
     DeltaTable(folder).create_checkpoint()

@@ -82,6 +82,7 @@ def test_lines_that_a_terminal_has_padded_give_the_same_rows(name):
     assert [x.reason for x in padded.rejects] == [x.reason for x in plain.rejects]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name", SAMPLES)
 @settings(max_examples=20, deadline=None)
 @given(st.floats(0, 1), st.floats(0, 1))
@@ -92,6 +93,7 @@ def test_a_part_of_a_file_gives_rows_or_rejects(name, begin, end):
     check_loading(data[:last])
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name", SAMPLES)
 @settings(max_examples=30, deadline=None)
 @given(CHANGES)
@@ -132,6 +134,7 @@ def altered(document, path, value, *, gone):
     return copy
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name", DOCUMENTS)
 @settings(max_examples=40, deadline=None)
 @given(st.data())

@@ -12,6 +12,8 @@ from worlds import put_rows
 from clwl_spark.analyses.conform.start import initial_counters
 from clwl_spark.cli import main
 
+pytestmark = pytest.mark.full
+
 PUTS = messages(40, "APP1", "ORDERS")
 
 

@@ -73,14 +73,14 @@ def named(result):
     return [(x["kind"], x["qmgr"], x["object"]) for x in result.causes]
 
 
-@pytest.mark.core
+@pytest.mark.quick
 def test_a_healthy_estate_is_ok_and_its_unused_alias_is_only_counted(estate):
     result = cw.diagnose(estate())
     assert (result.verdict, result.causes, result.examined["messages"]) == ("ok", [], 57)
     assert [(x["impact"], x["count"]) for x in result.folded] == [("unused", 1)]
 
 
-@pytest.mark.core
+@pytest.mark.quick
 def test_each_fault_is_one_cause_and_the_largest_comes_first(estate):
     changes = {
         "FR1": "DELETE QLOCAL(HELD)",
@@ -185,7 +185,7 @@ def test_a_lake_supplies_definitions_but_its_older_status_does_not_overrule_a_lo
         assert lake.diagnose().verdict == "ok"
 
 
-@pytest.mark.core
+@pytest.mark.quick
 def test_standard_input_can_mix_a_log_and_dead_letters(monkeypatch, capsys):
     text = attempt("AMQ9526E") + amqsbcg(header("ORDERS", "DEPOT", 2053))
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(text.encode())))
@@ -196,7 +196,7 @@ def test_standard_input_can_mix_a_log_and_dead_letters(monkeypatch, capsys):
     ]
 
 
-@pytest.mark.core
+@pytest.mark.quick
 @pytest.mark.parametrize(
     "line", ["", "missing.log", "--reason x", "--reason x --from A --object B"]
 )

@@ -123,7 +123,7 @@ def test_a_script(qmgr, script, expected):
     assert review.back_out["verified"], review
 
 
-@pytest.mark.core
+@pytest.mark.quick
 def test_replace_resets_attributes_and_the_back_out_restores_them():
     scripts = {"SRV.mqsc": "DEFINE QLOCAL(ORDERS.V1) MAXDEPTH(99999) REPLACE\nCLEAR QLOCAL(OLD)"}
     with without_lake(read_settings(None, [], {}), "test") as empty:
@@ -177,7 +177,7 @@ def test_a_safe_order_within_a_file_and_between_files():
     assert cw.review("mq", script=write("one", APP="\n".join(lines[::-1]))).findings == []
 
 
-@pytest.mark.core
+@pytest.mark.quick
 def test_accepting_a_removal_does_not_accept_what_still_points_to_it():
     review = cw.review("mq", script=write("change", SRV="DELETE QALIAS(ORDERS)"), accept="ORDERS")
     flows = {x["flows"][0]["object_name"]: x["accepted"] for x in review.findings}

@@ -46,6 +46,7 @@ def random_group(seed):
     return make_group(told | {"seed": seed}, "test")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(CASES))
 def test_means_agree(seed):
     group = random_group(seed)

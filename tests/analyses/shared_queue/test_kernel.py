@@ -36,6 +36,7 @@ def test_even_puts_to_a_fixed_getter_by_hand():
     assert totals[0, simulation.WAITED] == pytest.approx(sum(0.6e-3 * n for n in range(7)))
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("getters", "rate"), [(1, 600.0), (3, 2400.0)])
 def test_waiting_is_that_of_erlang_where_nothing_takes_time_but_service(getters, rate):
     # M/M/c, whose mean wait every textbook has.

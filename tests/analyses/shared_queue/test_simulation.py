@@ -44,6 +44,7 @@ def test_an_interval_is_centred_on_the_mean_and_vanishes_without_variation():
     assert estimate_mean(np.ones(10), 0.99).to_json() == {"mean": 1.0, "low": 1.0, "high": 1.0}
 
 
+@pytest.mark.full
 def test_intervals_hold_the_true_share_as_often_as_they_say():
     """Ninety times of a hundred, give or take three standard deviations of such a count."""
     truth = simulate_group(make_group(GROUP | {"runs": 40_000, "seed": 99}, "t")).members[0].share

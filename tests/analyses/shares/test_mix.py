@@ -115,6 +115,7 @@ def random_mix(rng, weights):
     return streams, rng.choice((1, 2, 3, ALL, ALL))
 
 
+@pytest.mark.full
 def test_random_mixes_that_repeat_are_exact():
     rng, exact = random.Random(20240507), 0
     for _ in range(200):
@@ -128,6 +129,7 @@ def test_random_mixes_that_repeat_are_exact():
     assert exact > 30
 
 
+@pytest.mark.full
 def test_other_random_mixes_come_close_in_the_long_run():
     """Where factors drift apart no state comes twice, though the choices repeat."""
     rng, drifting = random.Random(20240508), 0
@@ -160,6 +162,7 @@ LONG_CYCLES = {
 }
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("weights", LONG_CYCLES.values(), ids=LONG_CYCLES)
 def test_shares_that_do_not_repeat_soon_are_counted_and_close(weights):
     """Requests for all channels and for the heavier half of them: factors stay side by side."""

@@ -79,6 +79,7 @@ def random_routes(rng, shared):
     return routes
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("cases", "shared", "messages", "close"),
     [(4000, False, 4000, 0.006), (150, True, 20_000, 0.006)],

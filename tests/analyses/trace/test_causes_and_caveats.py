@@ -137,7 +137,6 @@ def ends(document):
     return {(x["qmgr"], x["queue"]): x["share"] for x in document["ends"]}
 
 
-@pytest.mark.core
 @pytest.mark.parametrize(
     ("put", "reason", "named", "fix"),
     [

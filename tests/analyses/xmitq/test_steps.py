@@ -40,6 +40,7 @@ def in_order(placed, how):
         assert placed[how == PUT_ON_NEW].min() >= switched.max()
 
 
+@pytest.mark.full
 def test_a_transaction_may_be_greater_than_any_memory():
     placed, _, step_2, _ = run(longs(0, 0), Pace(SECOND, 1, 10**15))
     assert (placed.tolist(), step_2) == ([3 * SECOND] * 2, 3 * SECOND)

@@ -32,6 +32,7 @@ def test_no_gate_says_anything_of_a_good_snapshot():
     assert [x.gate for x in results] == GATES.ids
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("gate", MUTANTS)
 def test_a_corruption_is_reported_by_its_gate_and_no_other(gate):
     changes, expected = MUTANTS[gate]
@@ -39,6 +40,7 @@ def test_a_corruption_is_reported_by_its_gate_and_no_other(gate):
     assert complaints(changed(*changes), GATES) == expected
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("gate", LINT)
 def test_failing_rows_say_what_is_wrong(gate):
     found = next(

@@ -56,7 +56,6 @@ def append_more(lake):
     write_deltalake(table, rows.slice(0, 1_000).set_column(at, "put_seq", later), mode="append")
 
 
-@pytest.mark.core
 def test_its_tables_are_those_of_the_disk_row_for_row(two, proxy):
     for lake in two:
         do("generate", "--lake", lake, "--messages", MESSAGES, *CLUSTER)

@@ -165,6 +165,7 @@ def plain_choices(
     return chosen
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("weights", [[50] * 5, [1, 99, 50, 7, 50]])
 def test_more_choices_than_fit_between_two_settlings(weights: list[int]) -> None:
     count = (1 << 20) + 1000

@@ -141,6 +141,7 @@ def test_long_malformed_input_is_rejected_with_a_short_excerpt(name):
     assert len(reading.rows["queues"]) == (name == "open z/OS value")
 
 
+@pytest.mark.full
 def test_the_laws_of_reading_hold_of_samples_that_are_cut_mixed_and_spoilt():
     samples = [file.read_bytes() for file in sorted(SAMPLES.iterdir())]
     for seed in range(300):

@@ -539,7 +539,6 @@ def taken(text):
     return derive_traced_puts(table, ["trace"])
 
 
-@pytest.mark.quick
 @settings(deadline=None, max_examples=150)
 @given(st.sampled_from(TEXTS), st.data())
 def test_any_cut_and_any_change_of_a_file_is_read_without_a_crash(text, data):
@@ -551,7 +550,6 @@ def test_any_cut_and_any_change_of_a_file_is_read_without_a_crash(text, data):
     assert len(taken(text).messages) == 3
 
 
-@pytest.mark.quick
 @settings(deadline=None, max_examples=100)
 @given(
     st.recursive(
