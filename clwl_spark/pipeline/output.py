@@ -21,7 +21,7 @@ from clwl_spark.filesystem.files import file_size, parquet_sink
 from clwl_spark.filesystem.locations import join_path
 from clwl_spark.pipeline.intake.by_arrow import Split, read_split
 from clwl_spark.routing.answers import ANSWER_SCHEMA
-from clwl_spark.routing.blocks import GATHERED_ROWS, PAYLOAD, ROW, SPLIT_ROW, from_ipc
+from clwl_spark.routing.blocks import BLOCK_ROWS, GATHERED_ROWS, PAYLOAD, ROW, SPLIT_ROW, from_ipc
 from clwl_spark.routing.hop_rows import PER_HOP
 from clwl_spark.routing.output import ANSWER, ANSWERS, DATA, ROUTED_COLUMNS, ResultReader
 from clwl_spark.store.commits import DataFile
@@ -87,7 +87,7 @@ def _with_run_id(rows: pa.Table, run_id: str) -> pa.Table:
     return rows.append_column(c.RUN_ID, same)
 
 
-def _row_groups(tables: Iterable[pa.Table]) -> Iterator[pa.Table]:
+def _row_groups(tables: Iterable[pa.Table], least: int = GATHERED_ROWS) -> Iterator[pa.Table]:
     """Concatenate small Arrow tables, and yield them in the size of Parquet row groups.
 
     Each has one dictionary per column, which Parquet then reuses.
@@ -97,7 +97,7 @@ def _row_groups(tables: Iterable[pa.Table]) -> Iterator[pa.Table]:
     for table in tables:
         waiting.append(table)
         rows += table.num_rows
-        if rows >= GATHERED_ROWS:
+        if rows >= least:
             yield pa.concat_tables(waiting).combine_chunks()
             waiting, rows = [], 0
     if waiting:
@@ -156,7 +156,7 @@ def write_walked(
     reader: ResultReader, blocks: Iterable[pa.RecordBatch], folder: str, name: str, run_id: str
 ) -> DataFile:
     """Write the outcomes or hops of a walk's blocks to one Parquet file."""
-    tables = (_with_run_id(x, run_id) for x in _row_groups(reader.rows(blocks)))
+    tables = (_with_run_id(x, run_id) for x in _row_groups(reader.rows(blocks), BLOCK_ROWS))
     return _write_tables(tables, folder, name)
 
 
@@ -211,6 +211,7 @@ def _parquet_writer(
         schema,
         compression="snappy",
         store_schema=False,
+        write_batch_size=2**16,  # The statistics of a dictionary column cost time for each batch.
         use_dictionary=[x for x in schema.names if x not in PER_HOP],
         write_statistics=_indexed_columns(schema.names),
         metadata_collector=footers,

@@ -15,6 +15,7 @@ import numpy as np
 import pandas as pd
 import pyarrow as pa
 import pyarrow.compute as pc
+import xxhash
 from numpy.typing import NDArray
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
@@ -33,7 +34,7 @@ from clwl_spark.planning.name_classes import (
 )
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.blocks import CLASS_ID, NAMES, REQUESTED
+from clwl_spark.routing.blocks import CLASS_ID, NAMES, REQUESTED, ROW
 from clwl_spark.routing.plan_maker import index_requests
 from clwl_spark.routing.state import as_tuples, table_from_tuples
 from clwl_spark.snapshots.table_source import TableSource
@@ -131,7 +132,9 @@ def _classify(classes: NameClasses, tables: Iterable[pa.Table]) -> Iterator[pa.T
     members: dict[str, set[Request]] = {}
     for part in (pa.table(y) for x in tables for y in x.to_batches(_ROWS_AT_ONCE) if len(y)):
         cells: list[tuple[object, ...]] = []
-        for at, own in enumerate(requests_in(part)):
+        numbered = part.select(REQUEST).append_column(ROW, pa.array(np.arange(len(part))))
+        distinct = numbered.group_by(REQUEST, use_threads=False).aggregate([(ROW, "list")])
+        for at, own in enumerate(requests_in(distinct)):
             if (common := classes.of(own)) == own:
                 cells.append((at, own.object_name, own.object_qmgr, "", _OWN))
                 continue
@@ -141,7 +144,9 @@ def _classify(classes: NameClasses, tables: Iterable[pa.Table]) -> Iterator[pa.T
                 seen.add(own)
                 cells.append((at, own.object_name, own.object_qmgr, key, _MEMBER))
         taken, *changed = map(pa.array, zip(*cells, strict=True))
-        rows = part.take(taken)
+        positions = distinct.columns[-1].combine_chunks().take(taken)
+        rows = part.take(positions.flatten())
+        changed = [x.take(positions.value_parent_indices()) for x in changed]
         columns = {x: rows[x] for x in rows.column_names}
         columns.update(zip((*NAMES, _PLACEHOLDER, _ROLE), changed, strict=True))
         yield _summed(pa.table(columns))
@@ -272,7 +277,7 @@ def with_real_names(rows: pa.Table, placeholders: pa.Table, names: pa.Table) -> 
             is_changed = pc.or_(is_changed, replaces) if target == name else is_changed
     at, ids = np.flatnonzero(is_changed), rows[c.PLAN_ID].to_numpy().copy()
     requests = pa.table([columns[x] for x in (PLANNED_IN, *REQUEST[1:])], REQUEST).take(at)
-    ids[at] = np.fromiter(map(spark_hash, as_tuples(requests.cast(REQUEST_SCHEMA))), np.int64)
+    ids[at] = _plan_ids(requests)
     columns[CLASS_ID], columns[c.PLAN_ID] = pc.if_else(is_changed, rows[c.PLAN_ID], None), ids
     return pa.table(columns)
 
@@ -286,6 +291,23 @@ def placeholders_of(legs: pa.Table, first: pa.Table) -> pa.Table:
     is_class = pc.match_substring_regex(names.dictionary, QUEUE_PLACEHOLDER).take(names.indices)
     is_own = pc.and_(is_class, pc.equal(legs[c.OBJECT_TYPE], ObjectType.QUEUE.value))
     return pa.table([pc.if_else(is_own, names, first[c.OBJECT_NAME]), first[c.OBJECT_QMGR]], NAMES)
+
+
+def _plan_ids(requests: pa.Table) -> NDArray[np.int64]:
+    """Return the `spark_hash` of each row. Rows share the work for their equal first columns."""
+    hashes, prefix = [spark_hash(())], np.zeros(requests.num_rows, np.int64)
+    for column in requests.columns:
+        coded = (
+            column.cast(pa.string()).cast(pa.binary()).combine_chunks().dictionary_encode("encode")
+        )
+        texts = coded.dictionary.to_numpy(zero_copy_only=False)
+        prefix, pairs = pd.factorize(prefix * len(texts) + coded.indices.to_numpy())
+        seeds, codes = np.divmod(pairs, max(len(texts), 1))
+        hashes = [
+            hashes[x] if text is None else xxhash.xxh64_intdigest(text, hashes[x])
+            for x, text in zip(seeds.tolist(), texts[codes], strict=True)
+        ]
+    return np.array(hashes, np.uint64).view(np.int64)[prefix]
 
 
 def split_by_name(

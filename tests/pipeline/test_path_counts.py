@@ -11,6 +11,9 @@ from pipeline_lakes import DAYS, KilledError, Pipeline, after_each_write, day
 
 from clwl_spark.pipeline.counts.reading import read_counts, stored_counts
 from clwl_spark.pipeline.counts.recount import recount
+from clwl_spark.pipeline.counts.writing import refresh_counts
+from clwl_spark.pipeline.views.frames import view_statements
+from clwl_spark.spark.conf import with_settings
 from clwl_spark.store.time_ranges import ALWAYS, TimeRanges
 from clwl_spark.tables.timestamps import DAY, HOUR, to_epoch_micros
 from clwl_spark.time_options import ALL_TIME, TimeSpan
@@ -25,9 +28,9 @@ KEYS = {
 }
 
 
-def pipeline_with_bursts(spark, folder, seed=0):
+def pipeline_with_bursts(spark, folder, seed=0, catalog=""):
     """Return a pipeline whose puts come in bursts, so that periods can cut their buckets."""
-    pipeline, chance = Pipeline(spark, folder, seed, hops=8), random.Random(seed)
+    pipeline, chance = Pipeline(spark, folder, seed, 8, catalog), random.Random(seed)
     pipeline.puts = [
         x
         | {
@@ -147,6 +150,33 @@ def test_a_recount_gives_the_rows_that_the_walk_stored(spark, tmp_path):
     assert [*pipeline.api.ask("arrivals", object_name=f"AMQ.{2:016X}")["messages"]] == [1]
 
 
+@pytest.mark.spark
+def test_counts_in_a_catalog_survive_a_kill_and_a_delete(spark, tmp_path, monkeypatch):
+    monkeypatch.setattr("clwl_spark.pipeline.engines.spark._COLLECTED_COUNTS", 0)
+    schema = "spark_catalog.path_counts"
+    pipeline = pipeline_with_bursts(spark, tmp_path, catalog=schema)
+    lake = pipeline.lake
+    pipeline.load(0, 1)
+    pipeline.route()
+    assert_all_stored(lake)
+    pipeline.load(1, 1)
+    kill_after(pipeline, "hops", pipeline.route)
+    (outdated,) = stored_counts(lake).outdated.spans()
+    assert day(1) <= outdated.since < outdated.until < day(2)
+    assert_equal_to_detail(lake, TimeSpan(pipeline.puts[3]["put_time"]), HOUR)
+    pipeline.route()
+    assert_all_stored(lake)
+    spark.sql(view_statements(schema)["traffic"])
+    with with_settings(spark, {"spark.sql.session.timeZone": "Pacific/Auckland"}):
+        second_day = spark.table(f"{schema}.traffic").where("put_date = '2026-03-02'")
+        assert second_day.groupBy().sum("messages").first() == (84,)
+    lake.delete("hops", "put_seq", 9)
+    assert stored_counts(lake) is None
+    refresh_counts(lake)
+    assert_all_stored(lake)
+
+
+@pytest.mark.quick
 def test_time_ranges_are_sets():
     chance = random.Random(SEED)
 

@@ -28,6 +28,7 @@ from clwl_spark.pipeline.intake.by_arrow import (
     split_rows,
 )
 from clwl_spark.pipeline.output import ordered_answers, write_file, write_walked
+from clwl_spark.routing.answers import dictionary_encode
 from clwl_spark.routing.bindings import BindingRules
 from clwl_spark.routing.blocks import (
     BUCKET,
@@ -203,9 +204,11 @@ class _PackCache:
 
     def _requests_of(self, plan_ids: pa.ChunkedArray) -> pa.Table:
         ids, errors = self.requests.plan_ids, self.requests.errors
-        numbers = np.flatnonzero(np.isin(ids, plan_ids) & (errors == NO_ERROR))
+        numbers = np.flatnonzero(np.isin(ids, plan_ids.unique()) & (errors == NO_ERROR))
         rows = counted_requests([x for _, x in self.requests.with_ids(numbers)])
-        return rows.select(REQUEST).take(pc.index_in(plan_ids, pa.array(ids[numbers])))
+        return dictionary_encode(rows.select(REQUEST)).take(
+            pc.index_in(plan_ids, pa.array(ids[numbers]))
+        )
 
     def forget_if_many(self) -> None:
         """Start again if the requests grow with the messages, as those of replies do."""
