@@ -95,6 +95,7 @@ nav:
   - Concepts:
       - How MQ chooses: concepts/how-mq-chooses.md
       - Engines and exactly-once routing: concepts/engines.md
+      - Stored counts: concepts/counts.md
       - Glossary: reference/glossary.md
   - Reference:
       - Views and questions: reference/views.md

@@ -1,7 +1,7 @@
 """The time to route one day with hops and to report on it, in lakes of 10 and of 100 days.
 
 Each day has its own snapshot, run and files. To save time, the days in the middle are shifted
-copies of the second one. The lakes are kept in the --work folder. The goal is a ratio of 1.3.
+copies of the second one. The lakes are kept in the --work folder. The goal is a ratio of 1.2.
 """
 
 import argparse
@@ -27,7 +27,17 @@ from processes import timed_process
 import clwl_spark as cw
 from clwl_spark.pipeline.ledger.runs import newest_run, run_after
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import BALANCE_HISTORY, MESSAGES, ROUTER_MEMORY, RUNS, TABLES
+from clwl_spark.store.marks import Mark, current_versions, read_mark, write_mark
+from clwl_spark.tables import (
+    BALANCE_HISTORY,
+    COUNT_MARKS,
+    MESSAGES,
+    PATH_COUNTS,
+    PATHS,
+    ROUTER_MEMORY,
+    RUNS,
+    TABLES,
+)
 
 FIRST_DAY: Final = date(2026, 3, 2)
 HOPS: Final = 8
@@ -79,18 +89,23 @@ def data_files(lake: Path) -> set[tuple[str, str]]:
 def repeat_day(lake: Lake, files: Sequence[tuple[str, pa.Table]], days: int, puts: int) -> None:
     """Commit each of the second day's files again, as the next run would some days later."""
     run, written = run_after(newest_run(lake) or {}), set()
-    for table, rows in files:
+    for table, rows in (x for x in files if x[0] != COUNT_MARKS.name):
         write = lake.merge if table in (ROUTER_MEMORY.name, BALANCE_HISTORY.name) else lake.append
         later = shifted(rows.cast(lake.arrow_schema(table)), days, puts)
         write(table, later, None if table in written else run.once(table))
         written.add(table)
-    lake.backend.compact_small_files(RUNS.name)
+    last = read_mark(lake, COUNT_MARKS)
+    versions = current_versions(lake, (TABLES[x] for x in last.versions))
+    write_mark(lake, COUNT_MARKS, Mark(versions, last.pending, last.number + 1))
+    for small in (RUNS, PATHS, PATH_COUNTS):
+        lake.backend.compact_small_files(small.name)
 
 
 def shifted(rows: pa.Table, days: int, puts: int) -> pa.Table:
     """Move the times, names and numbers of any table's rows forward by some days."""
     counters = ("batch_id", "messages_from", "messages_version", "memory_version")
-    steps = dict.fromkeys((*counters, "plan_id", "first_plan_id"), days) | {"put_seq": days * puts}
+    ids = ("plan_id", "first_plan_id", "class_id", "path_id")
+    steps = dict.fromkeys((*counters, *ids), days) | {"put_seq": days * puts}
     names = {
         "snapshot_id": name_of(days + 1),
         "previous_id": name_of(days),
@@ -101,8 +116,8 @@ def shifted(rows: pa.Table, days: int, puts: int) -> pa.Table:
     def shift(name: str) -> pa.Array:
         if name in names:
             return pa.repeat(names[name], len(rows))
-        if name.endswith(("put_time", "valid_from")):
-            return pc.add(rows[name], timedelta(days=days))
+        if name.endswith(("put_time", "put_date", "_put", "valid_from")):
+            return pc.add(rows[name], timedelta(days=days)).cast(rows[name].type)
         return pc.add(rows[name], steps[name]) if name in steps else rows[name]
 
     return pa.table([*map(shift, rows.column_names)], schema=rows.schema)

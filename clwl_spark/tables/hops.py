@@ -95,7 +95,7 @@ HOP_RESULTS: Final = Table(
         ),
         text(c.SNAPSHOT_ID, "Snapshot in effect at put_time"),
         Column(
-            c.PLAN_ID, "bigint", "Plan of the put (route_plans), unless it only delivers locally"
+            c.PLAN_ID, "bigint", "Plan of the put; route_plans has those of hop 1 and of gateways"
         ),
         Column(c.REASON, "int", "MQ reason code (MQRC) of the put; 0 = success"),
         text(c.DEST_QMGR, "Next queue manager; null = the put failed"),

@@ -153,6 +153,18 @@ rules:
       FROM message_offences WHERE offence = 'unbound'
       UNION ALL
       SELECT qmgr, put_seq, 'route differs from its open or group' FROM binding_offences
+      UNION ALL
+      SELECT l.qmgr, NULL, SUM(l.outcomes) || ' forwarded puts to ' || l.object_name
+        || ' are bound to ' || l.dest_qmgr || ', which was never a route'
+      FROM later_counts l JOIN plans p ON p.plan_id = l.plan_id AND p.kind = 'QUEUE'
+      JOIN accounts h ON h.figure = 'has_horizon' AND h.counted = 0
+      JOIN (SELECT DISTINCT qmgr, object_name FROM later_counts WHERE NOT bound) f
+        ON f.qmgr = l.qmgr AND f.object_name = l.object_name
+      LEFT JOIN (SELECT DISTINCT q.qmgr, q.object_name, k.dest_qmgr FROM plans q
+        JOIN candidates k ON k.plan_id = q.plan_id WHERE k.eliminated_by IS NULL) r
+        ON r.qmgr = l.qmgr AND r.object_name = l.object_name AND r.dest_qmgr = l.dest_qmgr
+      WHERE l.hop > 1 AND l.bound AND l.channel <> '' AND r.qmgr IS NULL
+      GROUP BY l.qmgr, l.object_name, l.dest_qmgr
   - id: outcomes.order
     severity: warn
     title: Messages put in logical order all take the same route.

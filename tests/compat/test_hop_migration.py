@@ -13,7 +13,9 @@ from deltalake import DeltaTable
 from killed_lakes import environment
 from pyspark.sql import functions as F
 
+import clwl_spark as cw
 from clwl_spark.errors import LakeStateError
+from clwl_spark.pipeline.counts.reading import stored_counts
 from clwl_spark.pipeline.hops.migration import migrate_hops, unpack_ticket
 from clwl_spark.pipeline.state import current_state_rows, state_chains, states_in
 from clwl_spark.routing.options import RouteOptions
@@ -73,6 +75,19 @@ def test_the_next_day_and_a_restatement_equal_a_new_lake(name, expected, tmp_pat
     clwl(lake, "state", "verify")
     clwl(lake, "restate", "--from", "2026-09-02")
     assert paths(lake) == expected
+
+
+@pytest.mark.parametrize("name", ["1704febb-complete", "5fe384c6-complete"])
+def test_an_upgrade_counts_the_stored_hops_and_changes_no_answer(name, spark, tmp_path):
+    folder = unpacked(name, tmp_path)
+    with cw.lake(folder, spark=spark) as lake:
+        stored, before = paths(folder), [lake.ask(x) for x in ("arrivals", "busiest-channels")]
+        clwl(folder, "upgrade")
+        assert not stored_counts(lake.tables).outdated
+        assert lake.ask("arrivals").equals(before[0])
+        assert lake.ask("busiest-channels").equals(before[1])
+        assert lake.view("hop_traffic").groupBy().sum("messages").first() == (len(stored),)
+    assert paths(folder) == stored
 
 
 @pytest.mark.java

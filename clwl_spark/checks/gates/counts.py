@@ -34,7 +34,7 @@ from clwl_spark.tables import (
     SNAPSHOTS,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import AT_QMGR, HOP
+from clwl_spark.tables.hops import AT_QMGR, HAPPENS, HOP
 from clwl_spark.tables.timestamps import HOUR, SECOND
 
 PUTTER: Final = "putter"
@@ -365,7 +365,10 @@ def count_routed(lake: TableSource, timestamps: Sequence[int]) -> RoutedCounts:
 def _messages_by_route(lake: TableSource, bounds: _TimeSlots) -> DataFrame:
     """Count successfully routed messages, later hops included, by time slot and route."""
     first = lake.read(OUTCOMES.name).withColumn(HOP, F.lit(1))
-    later = lake.read_or_empty(HOPS.name).where(F.col(HOP) > 1)
+    # The hop before a plain delivery already names that queue.
+    is_delivery = F.col(c.IS_LOCAL) & (F.col(c.DEST_OBJECT) == F.col(c.OBJECT_NAME))
+    is_new = (F.col(HOP) > 1) & F.coalesce(HAPPENS, F.lit(True)) & ~is_delivery
+    later = lake.read_or_empty(HOPS.name).where(is_new)
     later = later.withColumn(c.QMGR, F.col(AT_QMGR)).withColumn(c.BOUND, F.lit(False))
     names = (c.QMGR, HOP, c.PLAN_ID, c.PUT_TIME, c.OBJECT_TYPE, c.REASON, c.BOUND, c.XMITQ, *_ROUTE)
     at = F.unix_micros(c.PUT_TIME)

@@ -84,3 +84,9 @@ def test_altered_choices_of_a_gateway_fail(lake, host, gate):
     assert gate in failing(lake)
     lake.maintain()  # It counts the altered rows.
     assert gate in failing(lake)
+
+
+def test_a_forwarded_put_cannot_be_bound_to_a_host_that_was_never_a_route(lake):
+    route = {"dest_qmgr": "'E'", "channel": "'TO.E'", "bound": "true"}
+    DeltaTable(lake.tables.path("hops")).update(route, predicate="at_qmgr = 'G' AND put_seq > 9")
+    assert "outcomes.binding" in failing(lake)

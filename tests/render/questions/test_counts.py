@@ -1,14 +1,17 @@
 """Answers from the stored counts equal those from the detail, on the realistic week."""
 
 from dataclasses import replace
+from functools import partial
 
 import pytest
 from deltalake import DeltaTable
 from render.questions.asking import all_rows, comparable, duck, with_views
 
 from clwl_spark.pipeline.counts.reading import stored_counts
+from clwl_spark.planning.plans import RuleSet
 from clwl_spark.render.questions.running import question_sources
 from clwl_spark.render.questions.sql import all_questions
+from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.store.lake import Lake
 from clwl_spark.time_options import TimeSpan
 
@@ -28,7 +31,11 @@ def test_counts_give_the_answers_of_the_detail_in_a_period_that_cuts_buckets(spa
     assert stored_counts(lake).edges
     counted = [x for x in all_questions().values() if x.uses_counts]
     literal = [replace(x, has_literal_name=True) for x in counted]
-    with question_sources(lake, counted) as counts, question_sources(lake, literal) as detail:
+    rules = partial(RuleSet, lake_semantics(lake))
+    with (
+        question_sources(lake, counted) as counts,
+        question_sources(lake, literal, rules) as detail,
+    ):
         for x in counted:
             found, expected = (without_reply_queues(all_rows(y, x)) for y in (counts, detail))
             assert found == expected, x.name
