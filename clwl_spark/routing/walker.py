@@ -239,9 +239,12 @@ class Walker(BucketBatch):
         """Run the kernel, and update histories and bindings. Also return `Histories.turns`."""
         plans, node = self._plans, window.key
         first_key, key_node, key = self._binding_keys(rows, node)
-        hashes = np.array(rows[_ID_HASH] if len(self._recorded) else [], np.int64)
+        # numba would compile the kernel again for Arrow's read-only arrays.
+        hashes, traits = (
+            rows[x].to_numpy().copy() if x in rows.column_names else np.empty(0, np.int64)
+            for x in (_ID_HASH, TRAITS)
+        )
         times = (window.put_time.copy(), rows[TURN].to_numpy().copy())
-        traits = np.array(rows[TRAITS] if TRAITS in rows.column_names else [], np.int64)
         messages = Walkers(
             node, *times, first, hashes, self._recorded, first_key, key_node, key, traits
         )

@@ -157,6 +157,8 @@ _BRIEF_BYTES: Final = 2**13
 """State blocks up to this size come to the driver with the counts, which saves a job each."""
 _COLLECTED_COUNTS: Final = 200_000
 """The counts of up to this many messages are combined on the driver, which saves several jobs."""
+_DRIVER_STATE_BYTES: Final = 2**27
+_SIZE: Final = "size"
 _PARTITIONS: Final = "spark.sql.shuffle.partitions"
 
 
@@ -382,7 +384,9 @@ class _MicroBatch:
         with persisted(blocks) as cached:
             is_brief = F.col(KIND).isin(*_STATE_KINDS) & (F.length(DATA) <= _BRIEF_BYTES)
             data = F.when((F.col(KIND) == KIND_MISSING) | is_brief, F.col(DATA)).alias(DATA)
-            rows = cached.select(KIND, MESSAGES, FIGURES, data).collect()
+            rows = cached.select(
+                KIND, MESSAGES, FIGURES, data, F.length(DATA).alias(_SIZE)
+            ).collect()
             check_none_stranded(sum(x[MESSAGES] for x in rows if x[KIND] == KIND_HELD))
             missing = (bytes(x[DATA]) for x in rows if x[KIND] == KIND_MISSING)
             self._report_missing_plans([x for ids in missing for x in missing_plan_ids(ids)])
@@ -552,9 +556,10 @@ class _SparkResult:
 
     @property
     def _fits_on_driver(self) -> bool:
-        """Whether the batch's routing state has few enough channels to collect it."""
+        """Whether the batch's routing state has few enough channels and bindings to collect it."""
         buckets = (parse_figures(x[FIGURES]) for x in self.headers if x[KIND] == KIND_HISTORY)
-        return sum(int(x[CHANNELS]) for x in buckets) <= DRIVER_ROWS
+        size = sum(x[_SIZE] for x in self.headers if x[KIND] in (KIND_SAVED, KIND_STATE))
+        return size <= _DRIVER_STATE_BYTES and sum(int(x[CHANNELS]) for x in buckets) <= DRIVER_ROWS
 
     def _unpack_state_rows(
         self, kind: str, table: Table, unpack: Callable[..., Any] = unpack_rows, *, is_small: bool
