@@ -203,6 +203,11 @@ class Router:
             lambda: InMemoryPlans(source, RuleSet(self.semantics, load_exit(name), hop > 1)),
         )
 
+    @property
+    def may_embed(self) -> bool:
+        """Whether the options allow small queries to run on the embedded engine."""
+        return self.options.engine not in ("spark", "arrow")
+
     def privately(self, work: Callable[["Router"], _Result]) -> _Result:
         """Call a picklable function that plans, if possible outside the user's session."""
         known, caches = self.snapshots, (self.plans(), self.plans(2))
@@ -217,8 +222,7 @@ class Router:
                 self.semantics,
                 [x.export() for x in caches],
             )
-            may_embed = self.options.engine not in ("spark", "arrow")
-            result, extended = run_privately(job, known.source, may_embed=may_embed)
+            result, extended = run_privately(job, known.source, may_embed=self.may_embed)
             for cache, contents in zip(caches, extended, strict=True):
                 cache.restore(contents)
         return result

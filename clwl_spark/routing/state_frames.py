@@ -20,8 +20,8 @@ from clwl_spark.routing.state import (
     unpack_bucket_state,
 )
 from clwl_spark.routing.transitions import BOUND_ROUTES, bound_routes
-from clwl_spark.spark.frames import frame_from_rows, to_arrow
-from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.spark.frames import frame_from_rows, rows_at_hand, to_arrow
+from clwl_spark.spark.materialize import checkpoint, is_known_unique
 from clwl_spark.tables import ROUTER_MEMORY
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema
@@ -73,6 +73,8 @@ class StateFrame:
         """Collect the distinct routes of the stored bindings."""
         if (states := self.sender_states()) is None:
             return BOUND_ROUTES.empty_table()
+        if self._before is not None and (rows := rows_at_hand(self._before)) is not None:
+            return bound_routes((x[c.QMGR], x[_PAYLOAD] or b"") for x in rows.to_pylist())
         return collect_bound_routes(states)
 
     def update(self, blocks: DataFrame) -> None:
@@ -135,6 +137,10 @@ def _validate_state(state: object) -> DataFrame:
     rows = conform_to_table(state.withColumn(HOP, hop), ROUTER_MEMORY, [HOP])
     # The caller may overwrite the stored state before Spark evaluates the outcomes.
     rows = checkpoint(rows.select(*_KEY, BATCH_ID, _VERSION, _PAYLOAD), detached=True)
+    if (few := rows_at_hand(rows)) is not None and is_known_unique(rows, _KEY):
+        kinds = {(x[HOP], x[_VERSION]) for x in few.select([HOP, _VERSION]).to_pylist()}
+        if kinds <= {(1, SENDER_STATE_VERSION)}:
+            return rows
     is_other = F.max(~F.col(_VERSION).eqNullSafe(SENDER_STATE_VERSION)).alias("is_other")
     by_key = rows.groupBy(*_KEY).agg(F.count(F.lit(1)).alias("rows"), is_other)
     unusual = by_key.where(f"rows > 1 OR is_other OR {HOP} > 1").collect()

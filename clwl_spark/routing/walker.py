@@ -411,15 +411,16 @@ class Walker(BucketBatch):
     def _walked_block(self, at: int, steps: pa.Table, spool: Spool) -> RoutedBlock:
         """Return a block's steps, with the keys that its rows need in place of answers."""
         leg, is_first = steps[CODE].to_numpy() // 2, steps[AT_SEQ].to_numpy() == 0
-        endings = {*self._table.ending[pd.unique(leg)].tolist()} - self._endings
+        uses = np.bincount(leg, minlength=len(self._table.ending))
+        endings = {*self._table.ending[uses > 0].tolist()} - self._endings
         self._endings |= endings
         figures = {
             ENDINGS: sorted(endings),
-            "outcomes": int(is_first.sum()),
-            "out_of_order": int(steps[c.OUT_OF_ORDER].to_numpy()[is_first].sum()),
+            "outcomes": int(np.count_nonzero(is_first)),
+            "out_of_order": int(np.count_nonzero(steps[c.OUT_OF_ORDER].to_numpy() & is_first)),
             "own_opens": self._separate_opens[at],
             "by_reason": count_by_reason(self._table.reason, leg[is_first]),
-            CUT_OFF: int(self._table.is_cut_off[leg].sum()),
+            CUT_OFF: int(uses @ self._table.is_cut_off),
             "peak_mib": peak_mib(),
         }
         keys, block, compress = spool.read_keys(at), spool.blocks[at], self._form.compresses

@@ -21,7 +21,7 @@ from pyspark.sql.types import (
 from clwl_spark.errors import EngineError
 from clwl_spark.spark.conf import serverless_folder
 from clwl_spark.spark.files import delete_or_warn, escape_glob
-from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.spark.frames import frame_from_arrow, rows_at_hand, with_rows
 from clwl_spark.spark.internals import has_jvm
 from clwl_spark.spark.java_errors import Py4JError
 
@@ -45,7 +45,8 @@ def copy_rows(frame: DataFrame, cleanup: ExitStack | None) -> DataFrame:
     # Tables do not accept every column name.
     plain = frame.toDF(*(f"_{x}" for x in range(len(frame.columns))))
     if (copy := _copy_if_small(plain)) is not None:
-        return copy.toDF(*frame.columns)
+        rows, named = rows_at_hand(copy), copy.toDF(*frame.columns)
+        return named if rows is None else with_rows(named, rows.rename_columns(frame.columns))
     try:
         copy = _copy_to_storage(plain, cleanup or _cleanup_at_stop(spark))
     except (PySparkException, Py4JError, EngineError) as error:

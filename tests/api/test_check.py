@@ -271,3 +271,27 @@ def test_results_along_a_timeline_of_channel_events_pass(spark, files, tmp_path)
     assert rows.select("snapshot_id").distinct().count() == 4
     result = cw.check(rows, lake.topology(), messages=messages, state=None)
     assert result.findings.empty, str(result)
+
+
+def test_results_with_too_many_counts_give_the_same_report(days, topology, monkeypatch):
+    day = days[4, 2]
+    rows = changed(day.rows, "put_seq = 60 AND hop = 1", reason="2085")
+
+    def report():
+        found = cw.check(rows, topology, messages=day.given, state=day.state).value
+        return found.arrivals, [(x.gate, x.found) for x in found.results]
+
+    counted = report()
+    monkeypatch.setattr("clwl_spark.checks.gates.batch_counts._MAX_ROWS", 1)
+    assert report() == counted
+
+
+@pytest.mark.spark
+def test_a_correct_day_takes_few_jobs(spark, topology):
+    state = cw.route(traffic(spark, 1), topology, hops=4, return_state=True)[1]
+    messages = traffic(spark, 49)
+    rows = checkpoint(cw.route(messages, topology, hops=4, state=state))
+    jobs = spark._jsc.sc().dagScheduler().numTotalJobs
+    before = jobs()
+    assert cw.check(rows, topology, messages=messages, state=state).findings.empty
+    assert jobs() - before <= 30

@@ -136,4 +136,6 @@ def test_a_topic_hosts_own_publications_cross_its_channels(spark, topology):
         (2, "TO.B", "delivered"): 3,
     }
     assert not cw.check(hops, topology, messages=messages, state=None).failed
+    fewer = hops.where("hop = 1 OR put_seq <> 2 OR channel <> 'TO.B'")
+    assert "has 1 of 2 copies" in str(cw.check(fewer, topology, messages=messages, state=None))
     assert {x.disposition for x in cw.route(messages, topology, hops=1).collect()} == {"delivered"}

@@ -1,9 +1,12 @@
 """Blocks that wait: in memory as on disk they are the same, and come in windows of put_seq."""
 
+from unittest.mock import patch
+
 import numpy as np
 import pyarrow as pa
 import pytest
 
+from clwl_spark.routing import scratch
 from clwl_spark.routing.blocks import to_ipc
 from clwl_spark.routing.window import Spool
 
@@ -71,3 +74,10 @@ def test_blocks_that_do_not_overlap_come_in_order_and_are_read_for_their_own_win
     assert np.array_equal(put_seq, np.arange(BLOCKS * ROWS))
     assert read == [x.block for x in slices]
     spool.close()
+
+
+def test_blocks_wait_in_sparks_local_folders(tmp_path, monkeypatch):
+    monkeypatch.setenv("SPARK_LOCAL_DIRS", f"{tmp_path},{tmp_path}")
+    with patch.object(scratch, "TemporaryFile", wraps=scratch.TemporaryFile) as opened:
+        filled(1).close()
+    assert {x.kwargs["dir"] for x in opened.call_args_list} == {str(tmp_path)}

@@ -11,9 +11,16 @@ from types import EllipsisType
 from typing import Final, NamedTuple
 
 import pyarrow as pa
+import pyarrow.compute as pc
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.checks.gates.batch_counts import (
+    Summaries,
+    count_results,
+    plan_first_hops,
+    summarize,
+)
 from clwl_spark.checks.gates.outcomes import KEPT_OFFENCES, row_hash
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.algorithm.walk import MAX_HOPS
@@ -27,8 +34,10 @@ from clwl_spark.routing.state import NO_PUT_SEQ, as_tuples, parse_state
 from clwl_spark.routing.state_frames import StateFrame
 from clwl_spark.routing.transitions import WalkPlan
 from clwl_spark.rows import Row
+from clwl_spark.snapshots.private_source import run_privately
 from clwl_spark.snapshots.table_source import MemoryTables
-from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
+from clwl_spark.spark.conf import must_stay_unchanged
+from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import (
     HOP_ENDINGS,
@@ -99,12 +108,11 @@ class Batch:
     def tables(self) -> MemoryTables:
         """Return the batch as the tables of a lake, with only the plans that it uses."""
         source, (requests, members) = self.router.plans().tables, self._replanned
-        planned = {
-            x: frame_from_arrow(source.spark, source.in_memory(x, c.PLAN_ID, [*requests]))
-            for x in (ROUTE_PLANS.name, ROUTE_CANDIDATES.name)
-        }
-        plans = planned[ROUTE_PLANS.name]
-        tables = {x: with_members(y, plans, members) for x, y in planned.items()}
+        names = (ROUTE_PLANS.name, ROUTE_CANDIDATES.name)
+        tables = {x: source.in_memory(x, c.PLAN_ID, [*requests]) for x in names}
+        if members is not None:
+            rows = {x: frame_from_arrow(source.spark, y) for x, y in tables.items()}
+            tables = {x: with_members(y, rows[ROUTE_PLANS.name], members) for x, y in rows.items()}
         first = self._first(self.results)
         if self._has_hops:
             tables[HOPS.name] = _routed(self.results).drop(c.ERROR)
@@ -119,6 +127,9 @@ class Batch:
                 *MESSAGES.names, c.ERROR, F.lit(None).cast("timestamp").alias(c.REJECTED_AT)
             ),
         }
+        if self._facts["routed"] == self._facts["rows"]:
+            empty = source.arrow_schema(REJECTED_MESSAGES.name).empty_table()
+            tables[REJECTED_MESSAGES.name] = empty
         return MemoryTables.over(source, tables)
 
     def with_later_plans(self, tables: MemoryTables) -> MemoryTables:
@@ -138,21 +149,43 @@ class Batch:
             return MemoryTables.over(tables, empty)
         rows = {(x[j.ENDING_ID], x[j.ORDINAL]): x for y in self._replay[1] for x in y.endings}
         # Routing a slice again need not give every ending, but a hop repeats its worst one.
-        queue = F.when(F.col(j.DISPOSITION) == Disposition.DELIVERED.value, F.col(c.DEST_OBJECT))
-        ended = _routed(self.results).dropna(subset=[j.ENDING_ID, j.DISPOSITION])
-        columns = (*(F.min(x).alias(x) for x in j.FINAL), F.min(queue).alias("final_queue"))
         single = {j.ORDINAL: 0, j.COPIES: 1.0, j.IS_EXPECTED: False}
-        for x in ended.groupBy(j.ENDING_ID).agg(*columns).collect():
-            rows.setdefault((x[j.ENDING_ID], 0), x.asDict() | single)
+        for x in self._worst_endings():
+            rows.setdefault((x[j.ENDING_ID], 0), x | single)
         endings = pa.Table.from_pylist([*rows.values()], tables.arrow_schema(HOP_ENDINGS.name))
         return MemoryTables.over(tables, {HOP_ENDINGS.name: endings})
 
+    def _worst_endings(self) -> list[dict[str, object]]:
+        names, rows = [*j.FINAL, c.DEST_OBJECT], self._counted
+        if rows is None:
+            groups = _routed(self.results).groupBy(j.ENDING_ID, j.DISPOSITION)
+            rows = to_arrow(groups.agg(*(F.min(x).alias(x) for x in names if x != j.DISPOSITION)))
+        rows = rows.filter(pc.field(j.ENDING_ID).is_valid() & pc.field(j.DISPOSITION).is_valid())
+        is_delivered = pc.equal(rows[j.DISPOSITION], Disposition.DELIVERED.value)
+        names[-1] = "final_queue"
+        rows = rows.append_column(names[-1], pc.if_else(is_delivered, rows[c.DEST_OBJECT], None))
+        least = rows.group_by(j.ENDING_ID).aggregate([(x, "min") for x in names])
+        return [*least.rename_columns({f"{x}_min": x for x in names}).to_pylist()]
+
+    def summaries(self, tables: MemoryTables) -> Summaries | None:
+        """Build the gates' small tables outside the user's session, if the counts allow it."""
+        if self._counted is None or self._is_expected:
+            return None
+        work = partial(summarize, self._counted)
+        if not must_stay_unchanged(tables.spark):
+            return work(tables)
+        return run_privately(work, tables, may_embed=self.router.may_embed)
+
     def differences(self) -> DataFrame:
         """Return the first rows that fail each batch gate: (gate, qmgr, put_seq, detail)."""
-        found = {_PUTS: _examples(self._other_puts()), _CHOICES: self._other_choices}
-        found[_ROUTES] = _examples(self._impossible_routes())
+        found = {_CHOICES: self._other_choices}
+        if not self._equals_replay:
+            found[_PUTS] = _examples(self._other_puts())
+            found[_ROUTES] = _examples(self._impossible_routes())
         if self._has_hops:
             found[_PATHS] = _examples(self._broken_paths())
+            if not (self._equals_replay or self.may_lack_rows) and self._is_determined:
+                found[_PATHS] += _examples(self._lost_copies())
         schema = f"gate string, {c.QMGR} string, {c.PUT_SEQ} bigint, {_DETAIL} string"
         rows = [(gate, *x) for gate, examples in found.items() for x in examples]
         return frame_from_rows(self.results.sparkSession, rows, schema)
@@ -185,7 +218,8 @@ class Batch:
             yield "There are no outcomes to check."
         if self._is_expected:
             yield "The dispositions were not checked, because they are a stream's expected ones."
-        if self._has_hops and (count := self._facts["routed"] - self._traceable.count()):
+        may_skip = self._has_hops and not self._equals_replay
+        if may_skip and (count := self._facts["routed"] - self._traceable.count()):
             yield (
                 f"{_ROUTES} skipped {count:,} hops, because their first put or their binding is "
                 "not known. Pass the messages and the state that cw.route had."
@@ -212,6 +246,7 @@ class Batch:
             "span": F.max(time) - F.min(time),
             "bound": F.max(c.BOUND),
             "duplicates": F.max(error == RejectError.DUPLICATE.value),
+            "checksum": self._checksum,
             "unplanned": F.max(error == NOT_PLANNED),
         }
         if self._has_hops:
@@ -224,6 +259,22 @@ class Batch:
         else:
             facts |= {"late": F.max(c.OUT_OF_ORDER), "of_lake": F.count(c.RUN_ID)}
         return self.results.agg(*(y.alias(x) for x, y in facts.items())).collect()[0].asDict()
+
+    @property
+    def _checksum(self) -> Column:
+        """An aggregate that is equal for the same rows in any order."""
+        ignored = {c.RUN_ID, j.ENDING_ID}
+        names = [x for x in (*self._table.names, c.ERROR) if x not in ignored]
+        return F.sum(_digest(names).cast("decimal(28,0)"))
+
+    @cached_property
+    def _equals_replay(self) -> bool:
+        """Whether routing again gave exactly these rows, so that none needs to be compared."""
+        return bool(self._replayed.agg(self._checksum).collect()[0][0] == self._facts["checksum"])
+
+    @cached_property
+    def _counted(self) -> pa.Table | None:
+        return count_results(_routed(self.results), self._table)
 
     @property
     def _hop_limit(self) -> int:
@@ -241,7 +292,11 @@ class Batch:
 
     @cached_property
     def _replanned(self) -> Replanned:
-        return plan_again(self.router, self._first(self.results))
+        if self._counted is None:
+            return plan_again(self.router, self._first(self.results))
+        requests, rows = self.router.privately(partial(plan_first_hops, self._counted))
+        spark = self.results.sparkSession
+        return Replanned(requests, None if rows is None else frame_from_arrow(spark, rows))
 
     @cached_property
     def _messages(self) -> DataFrame:
@@ -384,6 +439,8 @@ class Batch:
 
     @cached_property
     def _other_choices(self) -> list[tuple[object, ...]]:
+        if self._equals_replay:
+            return []
         key, found = (*_KEY, j.HOP) if self._has_hops else _KEY, self._comparable
         columns = self._compared(x for x in (*self._table.names, c.ERROR) if x not in key)
         if self.state is ... and self.given is not None:  # `outcomes.orphan` reports the others.
@@ -435,6 +492,19 @@ class Batch:
             if x not in (c.QMGR, c.OBJECT_TYPE)
         )
         return self._not_possible(rows, columns).withColumn(_DETAIL, F.concat_ws(", ", *cells))
+
+    def _lost_copies(self) -> DataFrame:
+        """Return the arrivals of publications that have only some of their copies."""
+        is_copy = (F.col(j.HOP) > 1) & (F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value)
+        key = (*_KEY, j.HOP, j.AT_QMGR)
+        found, expected = (
+            x.where(is_copy).select(*key, F.lit(y).alias("found"))
+            for x, y in ((self.results, 1), (self._replayed, 0))
+        )
+        sums = (F.sum("found").alias("copies"), F.sum(1 - F.col("found")).alias("due"))
+        arrivals = found.union(expected).groupBy(*key).agg(*sums)
+        text = F.format_string("hop %s on %s has %s of %s copies", *key[-2:], "copies", "due")
+        return arrivals.where("copies > 0 AND copies < due").withColumn(_DETAIL, text)
 
     def _broken_paths(self) -> DataFrame:
         """Compare the queue managers that each message was sent to with those of its next hop."""

@@ -35,7 +35,7 @@ from clwl_spark.routing.classes import RENAMED
 from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import with_clwlmruc
-from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.spark.frames import frame_from_rows, is_known_empty
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
     MESSAGES,
@@ -463,8 +463,8 @@ def outcome_tables(
         "forwarded_counts": _forwarded_counts(
             counts if wider is lake else read_counts(Lake.of(wider))
         ),
-        "rejected_counts": _rejected_counts(lake),
-        "rejected_days": _rejected_days(lake),
+        "rejected_counts": _rejected_counts(lake, blank_if_null(c.QMGR)),
+        "rejected_days": _rejected_counts(lake, utc_day(F.col(c.PUT_TIME)).alias("day")),
         "message_words": _message_words(
             lake, is_counted=counts.stored is not None and accounts.is_clean
         ),
@@ -475,6 +475,19 @@ def outcome_tables(
         "binding_offences": accounts.bindings,
         "accounts": frame_from_rows(lake.spark, figures, "figure string, counted bigint"),
     }
+
+
+def counted_tables(counts: Counts, *, has_hops: bool) -> dict[str, DataFrame]:
+    """Build those of a batch's `outcome_tables` that do not read single messages."""
+    tables = {
+        "outcome_counts": _outcome_counts(counts.outcomes),
+        "plans": _plans_table(counts.lake, counts.plans),
+        "candidates": _candidates_table(counts.candidates),
+    }
+    if has_hops:
+        tables["later_counts"] = _later_counts(counts)
+        tables["forwarded_counts"] = _forwarded_counts(counts)
+    return tables
 
 
 def _with_adjacent_days(lake: TableSource) -> TableSource:
@@ -585,17 +598,11 @@ def _forwarded_counts(counts: Counts) -> DataFrame:
     )
 
 
-def _rejected_counts(lake: TableSource) -> DataFrame:
-    """Count rejected messages by queue manager and error."""
+def _rejected_counts(lake: TableSource, key: Column) -> DataFrame:
+    """Count rejected messages by a key and their error."""
     rejected = lake.read_or_empty(REJECTED_MESSAGES.name)
-    return rejected.groupBy(blank_if_null(c.QMGR), c.ERROR).agg(F.count("*").alias("rejected"))
-
-
-def _rejected_days(lake: TableSource) -> DataFrame:
-    """Count rejected messages by the day of the put and by error."""
-    rejected = lake.read_or_empty(REJECTED_MESSAGES.name)
-    day = utc_day(F.col(c.PUT_TIME)).alias("day")
-    return rejected.groupBy(day, c.ERROR).agg(F.count("*").alias("rejected"))
+    counts = rejected.groupBy(key, c.ERROR).agg(F.count("*").alias("rejected"))
+    return frame_from_rows(lake.spark, [], counts.schema) if is_known_empty(rejected) else counts
 
 
 def _plans_table(lake: TableSource, planned: DataFrame) -> DataFrame:

@@ -49,7 +49,7 @@ from clwl_spark.checks.gates.outcomes import (
     reconcile_lake,
     reconcile_messages,
 )
-from clwl_spark.checks.gates.results import GateResult, GateScope, ValidationReport
+from clwl_spark.checks.gates.results import Arrivals, GateResult, GateScope, ValidationReport
 from clwl_spark.checks.gates.suites import (
     PATH_TABLE_COLUMNS,
     VALIDATION_VIEWS,
@@ -72,6 +72,7 @@ from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots.catalog import SnapshotHead, lake_semantics, snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.spark.materialize import frame_at_hand
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
     GATE_FAILURES,
@@ -85,6 +86,7 @@ from clwl_spark.tables.timestamps import DAY
 from clwl_spark.version import __version__
 
 _ARRIVED: Final = "outcomes.arrived"
+_ENDS: Final = "disposition_counts"
 _VIEW_KEYS: Final = (c.QMGR, c.PUT_SEQ, c.OBJECT_NAME, c.DEST_QMGR)
 """The columns that identify a failing row of a view, as far as it has them."""
 _REPORTS: Final = TypeAdapter(ValidationReport)
@@ -269,7 +271,8 @@ def validate_outcomes(
     counts = Counts.of_detail(lake) if is_literal else read_counts(lake, DAY)
     accounts = reconcile_lake(lake) if is_literal or lake.span else reconcile_new_rows(lake)
     frames = outcome_tables(lake, accounts, counts)
-    return record_report(lake, _run_outcome_gates(lake, frames, gates, options, started, counts))
+    frames[_ENDS], arrivals = disposition_counts(counts, options.rule_set)
+    return record_report(lake, _run_outcome_gates(lake, frames, gates, options, started, arrivals))
 
 
 def run_gates_on_batch(batch: Batch, options: ValidationSettings) -> ValidationReport:
@@ -293,9 +296,15 @@ def run_gates_on_batch(batch: Batch, options: ValidationSettings) -> ValidationR
     rules = tuple(x for x in gates.rules if x.words.id not in left_out)
     gates = replace(gates, rules=rules, notes=(*gates.notes, *notes, *batch.notes()))
     frames = outcome_tables(source, accounts) | {"differences": batch.differences()}
+    source = batch.with_endings(source)
+    if summaries := batch.summaries(source):
+        frames |= {x: frame_at_hand(source.spark, y) for x, y in summaries.tables.items()}
+        arrivals = summaries.arrivals
+    else:
+        frames[_ENDS], arrivals = disposition_counts(Counts.of_detail(Lake.of(source)), None)
     if any(map(reads_paths, gates.user_gates)):
         source = batch.with_later_plans(source)
-    report = _run_outcome_gates(batch.with_endings(source), frames, gates, options, started)
+    report = _run_outcome_gates(source, frames, gates, options, started, arrivals)
     return replace(report, skipped=(*skipped, *report.skipped))
 
 
@@ -305,13 +314,9 @@ def _run_outcome_gates(
     gates: Gates,
     options: ValidationSettings,
     started: float,
-    counts: Counts | None = None,
+    arrivals: Arrivals,
 ) -> ValidationReport:
     """Run the quality gates on the summaries of routing outcomes, and on how messages end."""
-    ends, arrivals = disposition_counts(
-        counts or Counts.of_detail(Lake.of(source)), options.rule_set
-    )
-    frames = {**frames, "disposition_counts": ends}
     rows = SnapshotRows(collect_if_small(frames, options.in_memory_rows), frames)
     inputs = GateInput(source, rows.arrow, frames, OUTCOME_VIEWS, OUTCOME_INDEXES)
     report = evaluate_gates((GateScope.OUTCOMES, "outcomes"), gates, rows, inputs, options, started)

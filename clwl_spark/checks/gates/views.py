@@ -39,7 +39,7 @@ from clwl_spark.snapshots.snapshot import MAX_ROWS_IN_MEMORY
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER, TOPOLOGY_DEFAULTS
 from clwl_spark.spark.conf import interpreting
-from clwl_spark.spark.frames import frame_from_rows, to_arrow
+from clwl_spark.spark.frames import frame_from_rows, rows_at_hand, to_arrow
 from clwl_spark.tables import (
     ADMINISTRATION,
     APPLICATION_STATUS,
@@ -390,7 +390,8 @@ def collect_if_small(frames: Mapping[str, DataFrame], max_rows: int) -> dict[str
     """Collect DataFrames as sorted Arrow tables; empty if one has more than `max_rows` rows."""
 
     def fetched(name: str) -> pa.Table:
-        return _sort_rows(to_arrow(frames[name].limit(max_rows + 1)))
+        rows = rows_at_hand(frames[name])
+        return _sort_rows(to_arrow(frames[name].limit(max_rows + 1)) if rows is None else rows)
 
     with ThreadPoolExecutor(_READERS) as pool:
         arrow = dict(zip(frames, pool.map(fetched, frames), strict=True))
