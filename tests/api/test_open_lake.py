@@ -80,7 +80,7 @@ def test_a_change_is_told_in_a_sentence_and_frames(lake):
     assert set(found.by_channel["channel"]) == {"TO.QM1", "TO.QM2"}
     assert set(found.by_object["object_name"]) == {"Q", "ONE"}
     assert "of 14 outcomes on snapshot S1, 6 (42.9%) go elsewhere" in found.summary
-    assert "6 of 14 messages (42.9%) go elsewhere" in repr(found)
+    assert "6 of 14 puts (42.9%) go elsewhere" in repr(found)
     assert "<caption>by channel</caption>" in found._repr_html_()
 
 
