@@ -37,7 +37,7 @@ def test_puts_of_a_topic_come_once_each_in_put_order(tmp_path):
     for name, text in SCRIPTS.items():
         channel = f"DEFINE CHANNEL(TO.{name}) CHLTYPE(CLUSRCVR) CLUSTER(C) CONNAME('{name}')"
         (exports / f"{name}.mqsc").write_text(f"{channel}\n{text}\n")
-    snapshot = ["--snapshot", "S", "--valid-from", "2026-01-01T00:00:00Z"]
+    snapshot = ["--snapshot", "S", "--valid-from", "2026-01-01T00:00:00Z", "--observer", "{stem}"]
     assert main(["ingest", str(exports), *snapshot, "--lake", str(tmp_path / "avro")]) == 0
     # Spark's own look into ~/.m2 first, and fail where Maven has left a POM without its JAR.
     (tmp_path / "ivysettings.xml").write_text(RESOLVER)

@@ -5,10 +5,12 @@ from collections import Counter
 from datetime import timedelta
 
 import pytest
+from deltalake import DeltaTable
 from small_worlds import NOON
 
 import clwl_spark as cw
 from clwl_spark.cli import main
+from clwl_spark.pipeline.ledger.runs import run_of_batch
 
 pytestmark = pytest.mark.full
 
@@ -109,6 +111,18 @@ def test_a_lake_keeps_the_setting_of_its_last_run(spark, tmp_path):
         lake.load_frame(puts(spark, [first, first + 1]))
         lake.route(hops=4, channel_handles=value)
     assert hosts(lake.tables.read("hops")) == "ABABAA"
+
+
+def test_a_batch_of_an_earlier_release_is_repeated_without_channel_handles(spark, tmp_path):
+    lake = cw.lake(tmp_path / "lake", spark=spark, create=True)
+    lake.ingest(estate(tmp_path / "in"), "S", valid_from=NOON)
+    lake.load_frame(puts(spark, [0, 1]))
+    lake.route(hops=4, channel_handles="per_message")
+    DeltaTable(tmp_path / "lake" / "runs").update({"channel_handles": "NULL"})
+    assert not run_of_batch(lake.tables, 0).semantics.keeps_channel_handles
+    lake.load_frame(puts(spark, [2, 3]))
+    lake.route(hops=4)
+    assert hosts(lake.tables.read("hops")) == "ABAA"
 
 
 def test_diagnose_and_review_name_the_channels_handle(tmp_path, capsys):

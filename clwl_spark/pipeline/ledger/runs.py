@@ -23,7 +23,7 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import LakeBusyError, LakeStateError, UsageError
 from clwl_spark.filesystem.files import first_missing
 from clwl_spark.mq.algorithm.rules import ANY, NEWEST, Semantics, SemanticsOptions
-from clwl_spark.mq.vocabulary import Algorithm, Duplicates, Edition, NullOpenId
+from clwl_spark.mq.vocabulary import Algorithm, ChannelHandles, Duplicates, Edition, NullOpenId
 from clwl_spark.pipeline.ledger.run_record import (
     UNKNOWN,
     IntakeMark,
@@ -333,6 +333,8 @@ def _run_from_row(lake: Lake, row: dict[str, Any]) -> Run:
     omitted = row.get(OMITTED_SNAPSHOTS) if omits_start_of(row, _snapshot_ids(snapshots)) else None
     before, upto = row["messages_from"], _end_mark(row)
     memory_version, expected = row["memory_version"], row.get(MESSAGES_EXPECTED)
+    if row.get(HOP_LIMIT) and not row.get("channel_handles"):  # as its release routed it
+        row = row | {"channel_handles": ChannelHandles.PER_MESSAGE.value}
     return Run(
         row[c.RUN_ID],
         row[_BATCH],
