@@ -355,21 +355,35 @@ def count_routed(lake: TableSource, timestamps: Sequence[int]) -> RoutedCounts:
     """
     bounds = _TimeSlots(tuple(timestamps) or (0,))
     taken = _messages_by_route(lake, bounds).toPandas()
-    bound = taken.pop(c.BOUND).fillna(0).sum()
-    opens = _open_sizes(lake, bounds) if bound else _open_sizes(lake, bounds).limit(0)
+    is_first, bound = taken.pop(HOP) == 1, taken.pop(c.BOUND) > 0
+    opens = [_forwarded_opens(taken[bound & ~is_first])]
+    if (bound & is_first).any():
+        opens.append(_open_sizes(lake, bounds).toPandas())
+    all_opens = pd.concat([x for x in opens if len(x)] or opens[:1])
     return RoutedCounts(
-        taken, _plan_routes(lake).toPandas(), opens.toPandas(), _history_resets(lake).toPandas()
+        taken, _plan_routes(lake).toPandas(), all_opens, _history_resets(lake).toPandas()
     )
+
+
+def _forwarded_opens(taken: pd.DataFrame) -> pd.DataFrame:
+    """Return `RoutedCounts.opens` for bound later hops. Each route may have had only one handle."""
+    opens = taken.groupby([c.PLAN_ID, *_ROUTE], as_index=False).agg(
+        first_at=(_AT, "min"), last_at=(_AT, "max"), largest=("outcomes", "sum")
+    )
+    return opens.drop(columns=[*_ROUTE]).assign(squares=opens.largest * (opens.largest - 1))
 
 
 def _messages_by_route(lake: TableSource, bounds: _TimeSlots) -> DataFrame:
     """Count successfully routed messages, later hops included, by time slot and route."""
     first = lake.read(OUTCOMES.name).withColumn(HOP, F.lit(1))
-    # The hop before a plain delivery already names that queue.
-    is_delivery = F.col(c.IS_LOCAL) & (F.col(c.DEST_OBJECT) == F.col(c.OBJECT_NAME))
-    is_new = (F.col(HOP) > 1) & F.coalesce(HAPPENS, F.lit(True)) & ~is_delivery
-    later = lake.read_or_empty(HOPS.name).where(is_new)
-    later = later.withColumn(c.QMGR, F.col(AT_QMGR)).withColumn(c.BOUND, F.lit(False))
+    later = lake.read_or_empty(HOPS.name).where((F.col(HOP) > 1) & F.coalesce(HAPPENS, F.lit(True)))
+    # The previous hop counts a message on the queue that it names, and has the choice's variance.
+    is_counted = (
+        F.col(c.IS_LOCAL)
+        & (F.col(c.DEST_OBJECT) == F.col(c.OBJECT_NAME))
+        & F.coalesce(c.OBJECT_QMGR, F.lit("")).isin(F.lit(""), F.col(AT_QMGR))
+    )
+    later = later.where(~is_counted.eqNullSafe(True)).withColumn(c.QMGR, F.col(AT_QMGR))
     names = (c.QMGR, HOP, c.PLAN_ID, c.PUT_TIME, c.OBJECT_TYPE, c.REASON, c.BOUND, c.XMITQ, *_ROUTE)
     at = F.unix_micros(c.PUT_TIME)
     is_topic = F.coalesce(c.OBJECT_TYPE, F.lit("")) == ObjectType.TOPIC.value
@@ -381,12 +395,13 @@ def _messages_by_route(lake: TableSource, bounds: _TimeSlots) -> DataFrame:
         .select(
             bounds.slot(at).alias(_AT),
             c.QMGR,
-            _plan_key(F.col(HOP)),
+            HOP,
+            _plan_key(),
             c.BOUND,
             *(blank_if_null(x) for x in texts),
             F.when(~is_topic, blank_if_null(c.DEST_OBJECT)).otherwise("").alias(c.DEST_OBJECT),
         )
-        .groupBy(_AT, c.QMGR, c.PLAN_ID, *_ROUTE, c.XMITQ)
+        .groupBy(_AT, c.QMGR, HOP, c.PLAN_ID, *_ROUTE, c.XMITQ)
         .agg(F.count("*").alias("outcomes"), F.count_if(c.BOUND).alias(c.BOUND))
     )
 
@@ -402,7 +417,7 @@ def _plan_routes(lake: TableSource) -> DataFrame:
     return (
         routes.withColumn(c.CHANNEL, channel)
         .join(plans, c.PLAN_ID)
-        .select(c.QMGR, _plan_key(F.lit(1)), *(blank_if_null(x) for x in _ROUTE))
+        .select(c.QMGR, _plan_key(), *(blank_if_null(x) for x in _ROUTE))
         .distinct()
     )
 
@@ -439,7 +454,7 @@ def _open_sizes(lake: TableSource, bounds: _TimeSlots) -> DataFrame:
     each = (
         put.join(messages, [c.QMGR, c.PUT_SEQ, c.MESSAGE_ID, c.OBJECT_NAME])
         .join(F.broadcast(plans), c.PLAN_ID)
-        .groupBy(_plan_key(F.lit(1)), key.alias("key"))
+        .groupBy(_plan_key(), key.alias("key"))
         .agg(F.min(_AT).alias(_FIRST), F.max(_AT).alias(_LAST), F.count("*").alias(_SIZE))
         .where(F.col("key").isNotNull() & (F.col(_SIZE) > 1))
     )
@@ -460,6 +475,6 @@ def _history_resets(lake: TableSource) -> DataFrame:
     return resets.join(starts, c.SNAPSHOT_ID).select(c.QMGR, _AT)
 
 
-def _plan_key(hop: Column) -> Column:
-    """Return a column that identifies a put's set of routes across hops: "HOP PLAN_ID"."""
-    return F.concat_ws(" ", hop, c.PLAN_ID).alias(c.PLAN_ID)
+def _plan_key() -> Column:
+    """Return `plan_id` as text, because pandas would round a 64-bit column that has nulls."""
+    return F.concat_ws("", c.PLAN_ID).alias(c.PLAN_ID)

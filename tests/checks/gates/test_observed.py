@@ -10,7 +10,7 @@ from datetime import timedelta
 
 import pyarrow as pa
 import pytest
-from small_worlds import NOON, at, message, queue, rcvr, sender, snapshot, tables
+from small_worlds import NOON, at, message, queue, rcvr, remote, sender, snapshot, tables
 from waiting_worlds import routed_lake
 from worlds import put_rows
 
@@ -118,6 +118,21 @@ def test_what_has_one_way_only_leaves_nothing_to_chance(lake):
     assert found["MIXED1", "ONE.Q"] == ("NOT_COUNTED", share)
     found = compared(lake, count("MIXED1", "ONE.Q", share + 20, "QUEUE"))
     assert found["MIXED1", "ONE.Q"] == ("OTHER_TRAFFIC", share)
+
+
+@pytest.mark.parametrize(("defbind", "cause"), [("NOTFIXED", "UNKNOWN"), ("OPEN", "BIND_ON_OPEN")])
+def test_a_message_counts_once_on_its_queue_behind_a_gateway(spark, tmp_path, defbind, cause):
+    world = tables(
+        *(rcvr(x, "TOWN", f"TOWN.{x}") for x in ("SHOP", "GATE")),
+        *(rcvr(x) for x in ("GATE", "GATE1", "GATE2")),
+        remote("GATE", "ANY", "", "", cluster="TOWN", defbind=defbind),
+        *(queue(x, "Q", "K", defbind=defbind) for x in ("GATE1", "GATE2")),
+    )
+    puts = [message("SHOP", "Q", seq, object_qmgr="ANY") for seq in range(1, PUTS + 1)]
+    lake = routed_lake(spark, tmp_path, world, puts)
+    found = compared(lake, count("GATE1", "Q", 0, "QUEUE"), count("GATE2", "Q", PUTS, "QUEUE"))
+    assert sum(expected for _, expected in found.values()) == PUTS
+    assert {x for x, _ in found.values()} == {cause}
 
 
 def test_one_channel_alone_tells_of_traffic_only_beyond_all_messages(lake):
