@@ -15,7 +15,8 @@ LONG_AGO = "2026-01-01T00:00Z"
 def test_a_message_is_followed_hop_by_hop(lake):
     found = lake.where("GATE:1")
     assert found[["hop", "qmgr", "put_seq", "object_name"]].to_numpy().tolist() == [
-        [1, "GATE", 1, "Q"]
+        [1, "GATE", 1, "Q"],
+        [2, "QM1", 1, "Q"],
     ]
     assert len(found.attrs["summary"]) == 1
     with pytest.raises(UsageError, match="cannot be used together"):

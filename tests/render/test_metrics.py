@@ -42,7 +42,7 @@ PUTS += [message("GATE", None, 24)]
 
 @pytest.fixture(scope="module")
 def lake(spark, tmp_path_factory):
-    found = routed_lake(spark, tmp_path_factory.mktemp("metrics"), WORLD, PUTS)
+    found = routed_lake(spark, tmp_path_factory.mktemp("metrics"), WORLD, PUTS, hops=0)
     put_rows(found, "messages", [message("GATE", "Q", n) for n in range(25, 30)])
     return found
 

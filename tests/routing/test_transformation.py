@@ -129,7 +129,7 @@ def _streamed(spark, folder, runs, **options):
 
 @pytest.mark.parametrize(
     ("algorithm", "null_open_id"),
-    [pytest.param("v9", "own", marks=pytest.mark.core), ("v7", "shared")],
+    [("v9", "own"), ("v7", "shared")],
 )
 def test_batches_and_a_lake_give_the_reference_outcomes(spark, tmp_path, algorithm, null_open_id):
     world = _world(spark, tmp_path, CASES, algorithm)

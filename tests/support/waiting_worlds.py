@@ -3,7 +3,7 @@
 from pathlib import Path
 from typing import Any
 
-from lakes import lake_with, made_once, run_embedded
+from lakes import DAILY_HOPS, lake_with, made_once, run_embedded
 from pyspark.sql import SparkSession
 from worlds import put_rows
 
@@ -22,11 +22,12 @@ def routed_lake(
     folder: Path,
     tables: dict[str, list[Row]],
     messages: list[Row],
-    semantics: Semantics = FIRST,
+    semantics: Semantics = SECOND,
+    hops: int = DAILY_HOPS,
 ) -> Lake:
-    """A lake of these rows, routed; of the first edition, in which all that was put waits."""
+    """Copy a lake with these rows to a folder. By default it is routed as in the daily job."""
     rows = {**tables, "messages": messages}
-    options = RouteOptions(state_partitions=2, wanted=semantics.wanted)
+    options = RouteOptions(state_partitions=2, wanted=semantics.wanted, hops=hops)
     key = ("routed", rows, options)
     return made_once(spark, folder, key, lambda x: run_embedded(spark, _route, x, rows, options))
 

@@ -90,5 +90,5 @@ def test_v7_has_put_disabled_aliases_away_before(spark, tmp_path, rows):
 
 
 def test_in_the_first_edition_every_name_binds(spark, tmp_path, rows):
-    lake = routed_lake(spark, tmp_path, rows, puts())
+    lake = routed_lake(spark, tmp_path, rows, puts(), FIRST)
     assert set(outcomes(lake, FIRST).values()) == {ALONE}

@@ -246,7 +246,7 @@ def test_a_table_of_events_says_it_for_each(lake, capsys):
 
 def test_in_the_first_edition_all_waits_unless_an_option_says_which(spark, tmp_path):
     puts = [message("GATE", "SOLE", x, put_time=half(y)) for x, y in PUTS.items()]
-    lake = routed_lake(spark, tmp_path, world(), puts)
+    lake = routed_lake(spark, tmp_path, world(), puts, FIRST)
     everything, told = run(lake, event(7.5), event(7.6, backlog=1), semantics=FIRST)
     assert waited(lake, everything) == [1, 2, 3, 4, 5]
     assert waited(lake, told) == [5]

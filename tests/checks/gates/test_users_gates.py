@@ -39,7 +39,7 @@ def native(folder, name, *more):
 def test_gates_on_outcomes_find_the_failed_puts(spark, tmp_path):
     world = tables(snapshot("S1"), *at("S1", qmgr("A"), *map(rcvr, "AB"), queue("B", "Q", "K")))
     puts = [message("A", name, seq) for seq, name in enumerate(["Q", "NO", "NO"], 1)]
-    lake = routed_lake(spark, tmp_path / "lake", world, puts)
+    lake = routed_lake(spark, tmp_path / "lake", world, puts, hops=0)
     (tmp_path / "ours.yml").write_text(OURS)
     twice = {"expectation_type": IN_SET, "kwargs": SUCCEEDS}
     unique = {"type": "expect_column_values_to_be_unique", "kwargs": {"column": "put_seq"}}

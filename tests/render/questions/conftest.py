@@ -76,7 +76,7 @@ def lake(spark, tmp_path_factory):
     heads = [snapshot("S1"), snapshot("S2", 2), snapshot("S9", 1, "QUARANTINED")]
     first, late = _batches()
     rows = tables(*heads, *_topology())
-    lake = routed_lake(spark, tmp_path_factory.mktemp("asked") / "lake", rows, first)
+    lake = routed_lake(spark, tmp_path_factory.mktemp("asked") / "lake", rows, first, hops=0)
     route_with_hops(lake, RouteOptions(state_partitions=2), 2, ignore_progress)
     put_rows(lake, "messages", late)
     route_with_hops(lake, RouteOptions(state_partitions=2), 2, ignore_progress)

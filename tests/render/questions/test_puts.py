@@ -30,7 +30,9 @@ def test_a_put_is_delivered_only_once_its_hops_are_routed(spark, tmp_path):
     puts += [message("A", "news", 4, object_type="TOPIC"), message("A", "Q", 5, bind="ODD")]
     file = tmp_path / "puts.csv"
     file.write_text(f"qmgr,put_time,object_name\nA,{(NOON + timedelta(hours=1)).isoformat()},Q\n")
-    with cw.lake(routed_lake(spark, tmp_path / "lake", WORLD, puts).root, spark=spark) as lake:
+    with cw.lake(
+        routed_lake(spark, tmp_path / "lake", WORLD, puts, hops=0).root, spark=spark
+    ) as lake:
         load = lake.load(file)
         assert [*lake.ask("puts")["disposition"]] == [
             "unknown", "unknown", "refused", "unknown", "unknown", "rejected", "not_routed",
