@@ -318,9 +318,9 @@ def stable(document, folder):
     return json.loads(text, object_hook=lambda x: {k: v for k, v in x.items() if k not in VARYING})
 
 
-@pytest.mark.full
-@pytest.mark.parametrize("case", CASES, ids=lambda x: " ".join(x.line.split()[:2]).split("/")[0])
-def test_both_front_ends_give_the_same_result(case, demo, tmp_path, monkeypatch, capsys):
+@pytest.fixture
+def command_output(case, demo, tmp_path, monkeypatch, capsys):
+    """Run a case's command in the folder `cli`. Yield its exit code and its captured output."""
     monkeypatch.setattr(doctor, "check_spark", check_embedded)  # Do not start a JVM.
     for name, text in FILES.items():
         (tmp_path / name).write_text(text)
@@ -338,9 +338,31 @@ def test_both_front_ends_give_the_same_result(case, demo, tmp_path, monkeypatch,
         parts = watch_screen(monkeypatch)
         code = cli.main([*words, *place, "--json"])
         check_fits(parts)
-        printed = capsys.readouterr()
-        monkeypatch.chdir(tmp_path / "api")
-        result = case.call(cw.lake("lake"))
+        yield code, capsys.readouterr()
+
+
+FIRST_CASES = {split(x.line)[0]: x for x in reversed(CASES)}
+IN_THE_MANUAL = {"daily", "demo"}
+"""These are slow, and tests/cli/test_readme.py runs them."""
+FAILING = {"assert", "diagnose", "lint", "validate"}
+
+
+@pytest.mark.core
+@pytest.mark.parametrize(
+    "case", [pytest.param(y, id=x) for x, y in FIRST_CASES.items() if x not in IN_THE_MANUAL]
+)
+def test_every_command_answers_on_the_demo(case, command_output):
+    code, printed = command_output
+    assert code == int(split(case.line)[0] in FAILING), printed.err
+    assert case.part(json.loads(printed.out))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("case", CASES, ids=lambda x: " ".join(x.line.split()[:2]).split("/")[0])
+def test_both_front_ends_give_the_same_result(case, command_output, tmp_path, monkeypatch):
+    code, printed = command_output
+    monkeypatch.chdir(tmp_path / "api")
+    result = case.call(cw.lake("lake"))
     assert code == int(getattr(result, "failed", False) is True), printed.err
     expected = case.part(stable(json.loads(printed.out), tmp_path / "cli"))
     if isinstance(result, pd.DataFrame):

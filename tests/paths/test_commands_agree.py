@@ -91,7 +91,7 @@ def write_traffic(estate, path):
 
 @pytest.fixture(
     scope="module",
-    params=[pytest.param(REMOTE, marks=pytest.mark.core), AT_THE_SENDER, HARMLESS],
+    params=[REMOTE, AT_THE_SENDER, HARMLESS],
     ids=["remote", "sender", "harmless"],
 )
 def case(request, spark, tmp_path_factory):

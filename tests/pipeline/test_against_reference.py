@@ -55,27 +55,13 @@ def test_shared_opens_are_those_of_the_reference(
 
 @pytest.mark.spark
 @pytest.mark.usefixtures("two_partitions")
-def test_engines_take_turns_with_shared_opens(spark: SparkSession, tmp_path: Path) -> None:
-    world = _world(spark, tmp_path, OF_SPARK, "v9", 2).sharing_null_opens()
-    _compare_all(world, ENGINES)
-
-
-@pytest.mark.spark
-@pytest.mark.usefixtures("two_partitions")
-@pytest.mark.parametrize(
-    ("algorithm", "edition", "paths"),
-    [("v9", 2, False), ("v7", 2, True), ("v9", 1, True)],
-)
-def test_engines_take_turns(
-    spark: SparkSession,
-    tmp_path: Path,
-    algorithm: str,
-    edition: int,
-    paths: bool,
-) -> None:
-    drawn = random_cases(SEED, OF_SPARK, edition, paths=paths)
-    world = World.made(spark, tmp_path, drawn, algorithm, edition)
-    _compare_all(world, ["embedded", "spark", "spark", "embedded", "spark"])
+@pytest.mark.parametrize(("algorithm", "edition", "shared"), [("v9", 2, True), ("v7", 1, False)])
+def test_engines_take_turns(spark, tmp_path, algorithm, edition, shared):
+    """Each option runs once on Spark. The embedded tests above cover their combinations."""
+    world = _world(spark, tmp_path, OF_SPARK, algorithm, edition)
+    if shared:
+        world.sharing_null_opens()
+    _compare_all(world, ENGINES if shared else ENGINES[1:])
     assert {x.engine for x in world.lake.read("runs").collect()} == set(ENGINES)
 
 

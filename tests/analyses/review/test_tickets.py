@@ -169,7 +169,7 @@ def test_a_faulty_ticket_fails(context, tmp_path, key):
     assert any(x.startswith(key) for x in keys), (SEED, as_script, keys)
 
 
-@pytest.mark.parametrize("case", [pytest.param(0, marks=pytest.mark.core), *range(1, CASES)])
+@pytest.mark.parametrize("case", range(CASES))
 def test_a_fault_has_one_key_if_new_or_changed_and_in_a_script_or_files(context, tmp_path, case):
     qmgr, healthy, good, bad = FAULTS[(SEED + case) % len(FAULTS)]
     broken = healthy.replace(good, bad.format(f"X{Random(SEED + case).randrange(1000)}"))

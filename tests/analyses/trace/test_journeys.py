@@ -430,12 +430,6 @@ def test_a_number_of_hops_that_cannot_be_followed_is_refused(spark, tmp_path):
         route_with_hops(Lake(spark, str(tmp_path)), OPTIONS, 65)
 
 
-@pytest.mark.spark
-def test_spark_follows_random_worlds_as_the_plain_router_does(spark, tmp_path):
-    rows, _ = followed_as_by_the_plain_router(spark, tmp_path, 8, Edition.SECOND)
-    assert {"QUEUE", None} <= {row["ends"] for row in rows}
-
-
 @pytest.mark.parametrize("edition", Edition)
 def test_random_worlds_are_followed_as_the_plain_router_follows_them(spark, tmp_path, edition):
     rows, shown = followed_as_by_the_plain_router(spark, tmp_path, 30, edition)
