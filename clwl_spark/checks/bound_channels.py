@@ -8,9 +8,10 @@ from collections.abc import Sequence
 
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.resolution import binds_channel
+from clwl_spark.mq.evidence.passages import Evidence
 from clwl_spark.mq.vocabulary import ChannelHandles, DefBind, PlanKind
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.findings import Evidence, Finding, Impact, evidence_in
+from clwl_spark.paths.findings import Finding, Impact, evidence_in
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Hop
 from clwl_spark.paths.network import Network

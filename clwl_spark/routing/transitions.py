@@ -378,7 +378,9 @@ class _TableBuilder:
             if plans.local_route[plan] != NOT_CHOSEN:
                 own.append(local := routes[plans.first_restored[sender] + plans.local_route[plan]])
             for copy, (begin, end) in enumerate(pairwise(bounds)):
-                choices = [(x - first, routes[x]) for x in range(begin, end)]
+                choices: list[tuple[int, Route | None]] = [
+                    (x - first, routes[x]) for x in range(begin, end)
+                ]
                 yield from (
                     _NewLeg(number, plan, copy, *x) for x in choices or [(NOT_CHOSEN, local)]
                 )
