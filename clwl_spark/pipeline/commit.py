@@ -14,13 +14,14 @@ from functools import partial
 from typing import Final, Protocol, TypeAlias
 
 import pyarrow as pa
+import pyarrow.compute as pc
 from pyarrow.dataset import Dataset
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.pipeline.counts.walked import PathCounter
 from clwl_spark.pipeline.counts.writing import COUNT_TABLES, CountUpdate
-from clwl_spark.pipeline.engines.walks import store_later_plans
 from clwl_spark.pipeline.horizon import first_put_time
 from clwl_spark.pipeline.ledger.progress import ends_before, may_have_expired
 from clwl_spark.pipeline.ledger.run_record import Run, RunSummary
@@ -35,6 +36,7 @@ from clwl_spark.routing.state import NO_PUT_SEQ, read_state_position
 from clwl_spark.routing.transitions import WalkPlan
 from clwl_spark.routing.walker import CUT_OFF, ENDINGS
 from clwl_spark.rows import Row
+from clwl_spark.snapshots.table_source import select_rows
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.frames import distinct_rows, frame_from_arrow
 from clwl_spark.spark.materialize import checkpoint
@@ -56,7 +58,7 @@ from clwl_spark.tables import (
     SAVED_STATES,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import ENDING_ID, ORDINAL
+from clwl_spark.tables.hops import ENDING_ID, HOP, ORDINAL
 from clwl_spark.tables.timestamps import FIRST, LAST
 
 DELETED_FROM_BATCH: Final = "messages of an interrupted run were deleted before it was resumed"
@@ -153,7 +155,7 @@ def _prepare_counts(lake: Lake, run: Run, batch: RoutedBatch) -> Callable[[], ob
         return lambda: None
     counter = PathCounter(batch.walk.legs, run.run_id)
     paths, counts = counter.combine(batch.counted(counter))
-    store_later_plans(lake, batch.walk, paths)
+    _store_later_plans(lake, batch.walk, paths)
     period, replaces = run.restates, NEVER
     if run.resumed or (period and (period.stragglers or period.kept)):
         return lambda: None  # Only a recount shows what the tables have afterwards.
@@ -161,6 +163,22 @@ def _prepare_counts(lake: Lake, run: Run, batch: RoutedBatch) -> Callable[[], ob
         replaces = TimeRanges.of([(FIRST if period.since is None else period.since, END)])
     update = CountUpdate.begin(lake)
     return partial(update.store, (OUTCOMES.name, HOPS.name), (paths, counts), replaces)
+
+
+def _store_later_plans(lake: Lake, walk: WalkPlan, paths: pa.Table) -> None:
+    """Store the new plans of the later hops in `paths` that send a message on or fail.
+
+    Those of publications are left out. Their IDs can also be those of first puts, which are planned
+    differently (`RuleSet.is_onward`).
+    """
+    chooses = (pc.field(HOP) > 1) & ((pc.field(c.REASON) != 0) | ~pc.field(c.IS_LOCAL))
+    if not walk.plans or not (ids := paths.filter(chooses)[c.PLAN_ID].unique().to_pylist()):
+        return
+    stored = lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, ids, names=[c.PLAN_ID])[0].to_pylist()
+    plans = select_rows(walk.plans[ROUTE_PLANS.name], c.PLAN_ID, [*{*ids}.difference(stored)])
+    new = plans.filter(pc.field(c.OBJECT_TYPE) != ObjectType.TOPIC.value)[c.PLAN_ID].to_pylist()
+    for table in (ROUTE_CANDIDATES.name, ROUTE_PLANS.name):  # No plan is without candidates.
+        lake.append(table, select_rows(walk.plans[table], c.PLAN_ID, new))
 
 
 def _copy_class_plans(lake: Lake, members: DataFrame | None) -> None:

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, Final
 from urllib.parse import unquote
 
+import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 import pyarrow.parquet as pq
@@ -158,16 +159,26 @@ def read_selected(
 
 
 def _files_with(source: FileSystemDataset, column: str, values: pa.Array) -> Dataset:
-    """Return the files that have one of the values, by reading only that column."""
-    # Without the files' statistics, which Arrow would compare with every value.
-    files = [source.format.make_fragment(x, source.filesystem) for x in source.files]
-    batches = (
-        FileSystemDataset(files, source.schema, source.format)
-        .scanner(columns=[column])
-        .scan_batches()
-    )
-    found = {x.fragment.path for x in batches if pc.is_in(x.record_batch[0], values).true_count}
-    return _without_files(source, {*source.files} - found)
+    """Return the files that have one of the values. That column is read once for each file."""
+    folder = getattr(source.filesystem, "base_path", None)
+    cached = _hashes_by_file(folder, column) if folder else {}
+    hashes = {x: y for x in source.files if (y := cached.get(x)) is not None}
+    new: dict[str, list[pa.Array]] = {x: [] for x in source.files if x not in hashes}
+    for batch in _without_files(source, hashes.keys()).scanner(columns=[column]).scan_batches():
+        new[batch.fragment.path].append(batch.record_batch[0].unique())
+    hashes |= {x: pa.chunked_array(y, values.type) for x, y in new.items()}
+    cached.clear()
+    cached.update(hashes)
+    chunks = [y for x in hashes.values() for y in x.chunks]
+    matches = np.flatnonzero(pc.is_in(pa.chunked_array(chunks, values.type), values).to_numpy())
+    found = np.searchsorted(np.cumsum([*map(len, hashes.values())]), matches, "right")
+    return _without_files(source, {*np.delete(np.array([*hashes], object), found)})
+
+
+@lru_cache(maxsize=4)
+def _hashes_by_file(_folder: str, _column: str) -> dict[str, pa.ChunkedArray]:
+    """Return a table's cache for `_files_with`. Delta never changes a data file."""
+    return {}
 
 
 def searchable(source: Dataset, column: str, values: Sequence[str]) -> Dataset:

@@ -6,7 +6,7 @@ Source: "Delta Transaction Log Protocol": table features, reader and writer vers
 import json
 import re
 import threading
-from collections.abc import Callable, Container, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import wraps
 from pathlib import Path
@@ -22,7 +22,6 @@ from pyarrow.dataset import (
     FileSystemDataset,
     ParquetFileFormat,
     ParquetReadOptions,
-    get_partition_keys,
 )
 from pyarrow.fs import FileSystem, LocalFileSystem, SubTreeFileSystem
 from pyspark.sql.types import StructType
@@ -39,6 +38,18 @@ Fact = TypeVar("Fact")
 
 INT96_AS_MICROS: Final = ParquetReadOptions(coerce_int96_timestamp_unit="us")
 """Spark writes timestamps as INT96, whose range does not fit Arrow's nanoseconds."""
+_SKIPPED_BY: Final = (
+    "snapshot_id",
+    "batch_id",
+    "mark_id",
+    "load_id",
+    "run_id",
+    "qmgr",
+    "put_seq",
+    "put_time",
+)
+"""The columns that differ from commit to commit, so that a filter on them can skip files."""
+
 NO_TRANSACTION: Final = -1
 """Comes before the version of any transaction."""
 _SUPPORTED: Final = frozenset(
@@ -278,61 +289,57 @@ def arrow_dataset(table: DeltaTable) -> FileSystemDataset:
 
 
 def files_dataset(table: DeltaTable, handled: Container[str] = ()) -> FileSystemDataset:
-    """Return a table's data files, for a caller that applies the reader features in `handled`."""
-    uri, files = table.table_uri, None
-    if is_plain_uri(uri):
-        local = (LocalFileSystem(), uri.removeprefix("file://"))
-        store, path = access.arrow_location(uri) if is_store(uri) else local
-        files = SubTreeFileSystem(path, store)
-    try:
-        rows = table.to_pyarrow_dataset(filesystem=files, parquet_read_options=INT96_AS_MICROS)
-    except DeltaProtocolError:
-        # delta-rs builds no dataset for some features that change no row (vacuumProtocolCheck).
-        if any(x not in handled for x in unreadable_features(table)) or (
-            files is None and is_store(uri)
-        ):
-            raise
-        folder = unquote(uri.removeprefix("file://"))
-        return _dataset_from_files(table, files or SubTreeFileSystem(folder, LocalFileSystem()))
-    return _without_false_bounds(table, rows)
+    """Return a table's data files, for a caller that applies the reader features in `handled`.
 
-
-def _dataset_from_files(table: DeltaTable, files: FileSystem) -> FileSystemDataset:
-    """Build an Arrow dataset from a Delta table's list of files, where delta-rs builds none."""
+    delta-rs' own dataset takes milliseconds to convert each file's statistics. It also describes a
+    column without statistics as `>= null`, so that a filter on it finds no row.
+    """
+    if lacks := [x for x in unreadable_features(table) if x not in handled]:
+        raise DeltaProtocolError(f"the table needs a reader that supports {', '.join(lacks)}")
     schema, parquet = pa.schema(table.schema().to_arrow()), ParquetFileFormat(INT96_AS_MICROS)
-    names = table.metadata().partition_columns
-    parts = [schema.field(x) for x in names]
-    listed = add_actions(table).select(["name", *(f"partition.{x}" for x in names)])
+    files, actions = _file_system(table), add_actions(table)
+    parts = [schema.field(x) for x in table.metadata().partition_columns]
+    listed = (
+        actions.select(["name", *(f"partition.{x.name}" for x in parts)]).to_pylist()
+        if len(actions)
+        else []
+    )
+    conditions = [
+        _partition_condition({y.name: x[f"partition.{y.name}"] for y in parts}, parts)
+        for x in listed
+    ]
+    for column in _SKIPPED_BY:
+        for at, bounds in _bounds_of_files(actions, column):
+            conditions[at] &= bounds
     fragments = [
-        parquet.make_fragment(
-            x["name"], files, _partition_condition({y: x[f"partition.{y}"] for y in names}, parts)
-        )
-        for x in listed.to_pylist()
+        parquet.make_fragment(x["name"], files, y) for x, y in zip(listed, conditions, strict=True)
     ]
     return FileSystemDataset(fragments, schema, parquet, files)
 
 
-def _without_false_bounds(table: DeltaTable, rows: FileSystemDataset) -> FileSystemDataset:
-    """Repair a dataset so that filters do not skip files whose statistics lack a column.
+def _file_system(table: DeltaTable) -> FileSystem:
+    uri = table.table_uri
+    if not is_store(uri):
+        return SubTreeFileSystem(unquote(uri.removeprefix("file://")), LocalFileSystem())
+    if not is_plain_uri(uri):
+        return table.to_pyarrow_dataset().filesystem
+    store, path = access.arrow_location(uri)
+    return SubTreeFileSystem(path, store)
 
-    delta-rs describes such a column as `>= null`, so a filter on it finds no row. Only the file's
-    partition values are kept from that description.
-    """
-    unbounded = _files_without_bounds(add_actions(table))
-    if not unbounded:
-        return rows
-    parts = [rows.schema.field(x) for x in table.metadata().partition_columns]
-    fragments = [
-        rows.format.make_fragment(
-            x.path,
-            rows.filesystem,
-            _partition_condition(get_partition_keys(x.partition_expression), parts),
-        )
-        if x.path in unbounded
-        else x
-        for x in rows.get_fragments()
-    ]
-    return FileSystemDataset(fragments, rows.schema, rows.format, rows.filesystem)
+
+def _bounds_of_files(files: pa.Table, column: str) -> Iterator[tuple[int, pc.Expression]]:
+    """Yield the position of each file with statistics and no nulls in a column, and its bounds."""
+    names, cell = [f"{x}.{column}" for x in ("min", "max", "null_count")], pc.field(column)
+    if not {*names} <= {*files.column_names}:
+        return
+    least, greatest, nulls = (files[x] for x in names)
+    if pa.types.is_timestamp(least.type):  # Statistics truncate timestamps.
+        greatest = pc.add(greatest, pa.scalar(SECOND, pa.duration("us")))
+    elif not (pa.types.is_integer(least.type) or pa.types.is_string(least.type)):
+        return
+    for at, (low, high, missing) in enumerate(zip(least, greatest, nulls.to_pylist(), strict=True)):
+        if low.is_valid and high.is_valid and missing == 0:
+            yield at, (cell >= low) & (cell <= high)
 
 
 def _partition_condition(values: Mapping[str, object], parts: Sequence[pa.Field]) -> pc.Expression:
@@ -342,19 +349,6 @@ def _partition_condition(values: Mapping[str, object], parts: Sequence[pa.Field]
         cell, value = pc.field(x.name), values.get(x.name)
         condition &= cell.is_null() if value is None else cell == pa.scalar(value, x.type)
     return condition
-
-
-def _files_without_bounds(files: pa.Table) -> set[str]:
-    """Return the Delta data files that lack min/max statistics for a string or integer column."""
-    unbounded: set[str] = set()
-    for name, cells in zip(files.column_names, files.columns, strict=True):
-        bound, _, column = name.partition(".")
-        is_looked_for = pa.types.is_integer(cells.type) or pa.types.is_string(cells.type)
-        if bound in ("min", "max") and is_looked_for and cells.null_count:
-            all_null = pc.equal(files[f"null_count.{column}"], files["num_records"])
-            lacks = pc.and_not(cells.is_null(), all_null.fill_null(False))
-            unbounded.update(files["name"].filter(lacks).to_pylist())
-    return unbounded
 
 
 @cached_per_version

@@ -104,12 +104,14 @@ class Counts:
         stored: the rows that come from counts.
         detail: the put times whose rows come from the detail, each with the weight 1.
         condition: selects some of the messages.
+        looks_up_plans: only the plans that the messages use are read.
     """
 
     lake: Lake
     stored: DataFrame | None
     detail: TimeRanges
     condition: Column | None = None
+    looks_up_plans: bool = False
 
     @classmethod
     def of_detail(cls, lake: Lake, condition: Column | None = None) -> "Counts":
@@ -168,7 +170,7 @@ class Counts:
 
     @cached_property
     def _plan_ids(self) -> list[int]:
-        if self.stored is None:
+        if not self.looks_up_plans:
             return []
         used = self.outcomes.select(c.PLAN_ID).union(
             self.hops.select(F.coalesce(j.CLASS_ID, c.PLAN_ID))
@@ -217,7 +219,7 @@ def read_counts(lake: Lake, grain: int | None = None, run_ids: Sequence[str] = (
     """
     condition = F.col(c.RUN_ID).isin(*run_ids) if run_ids else None
     if (grain and grain % k.BUCKET) or (stored := stored_counts(lake)) is None:
-        return Counts.of_detail(lake, condition)
+        return replace(Counts.of_detail(lake, condition), looks_up_plans=bool(lake.span))
     # The detail has literal names, so a class would otherwise be listed next to its members.
     recounted = stored.edges if stored.edges and _has_classes(lake, stored.edges) else NEVER
     paths, counts = _with_recounted(lake, stored.counts, recounted)
@@ -232,7 +234,7 @@ def read_counts(lake: Lake, grain: int | None = None, run_ids: Sequence[str] = (
         )
     sums = sum_counts(counts, *keys).withColumn(c.PUT_SEQ, F.xxhash64(*keys))
     rows = paths.distinct().join(sums.withColumnRenamed(k.FIRST_PUT, c.PUT_TIME), k.PATH_ID)
-    return Counts(lake, checkpoint(rows), detail, condition)
+    return Counts(lake, checkpoint(rows), detail, condition, looks_up_plans=True)
 
 
 def _has_classes(lake: Lake, times: TimeRanges) -> bool:
@@ -268,6 +270,9 @@ def counted_puts(lake: Lake) -> CountedPuts | None:
     first = (
         lake.read(PATHS.name).where(F.col(k.STEP) == 1).select(k.PATH_ID, c.PLAN_ID, c.SNAPSHOT_ID)
     )
+    counts = lake.read_times(PATH_COUNTS.name, buckets) if lake.span else stored.counts
+    if lake.span:
+        first = first.join(counts.select(k.PATH_ID).distinct(), k.PATH_ID)
     paths = to_arrow(first.distinct().limit(_MAX_PLANS))
     ids, request = paths[c.PLAN_ID].unique(), [c.PLAN_ID, *REQUEST[1:]]
     if paths.num_rows == _MAX_PLANS:
@@ -276,7 +281,7 @@ def counted_puts(lake: Lake) -> CountedPuts | None:
     if plans.num_rows != len(ids):
         return None
     key = (k.PATH_ID, k.PUT_DATE, c.BIND, c.PERSISTENT, k.LENGTH_CLASS)
-    sums = sum_counts(stored.counts.where(buckets.condition), *key)
+    sums = sum_counts(counts, *key)
     rows = frame_from_arrow(lake.spark, paths.join(plans, c.PLAN_ID)).join(sums, k.PATH_ID)
     parts = {
         REJECTED_MESSAGES.name: buckets if rejects else NEVER,

@@ -1,14 +1,12 @@
-"""Plan the walk of a lake's batch for either engine, and store the plans of its later hops."""
+"""Plan the walk of a lake's batch, for either engine."""
 
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 import pyarrow as pa
-import pyarrow.compute as pc
 
-from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.pipeline.ledger.run_record import Run
 from clwl_spark.planning.facts import FACTS
 from clwl_spark.planning.plans import RuleSet
@@ -18,14 +16,10 @@ from clwl_spark.routing.plan_cache import CachedPlans, InMemoryPlans
 from clwl_spark.routing.transitions import WalkPlan, plan_walk
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.private_source import run_privately
-from clwl_spark.snapshots.table_source import TableSource, select_rows
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import PATHS, ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOT_RESETS, SNAPSHOTS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import HOP
-
-_PLAN_TABLES: Final = (ROUTE_CANDIDATES.name, ROUTE_PLANS.name)
-"""In the order of writing, so that a stored plan always has its candidates."""
 
 
 class PlannedWalk(NamedTuple):
@@ -75,24 +69,11 @@ class WalkPlanner:
         plans.restore(extended)
         lake.append(table, plans.tables.in_memory(table).slice(resets.num_rows))
         ids = walk.plan.legs[c.PLAN_ID].unique().to_pylist()
-        rows = {x: plans.tables.in_memory(x, c.PLAN_ID, ids) for x in _PLAN_TABLES}
+        rows = {
+            x: plans.tables.in_memory(x, c.PLAN_ID, ids)
+            for x in (ROUTE_CANDIDATES.name, ROUTE_PLANS.name)
+        }
         return walk._replace(plan=replace(walk.plan, plans=rows))
-
-
-def store_later_plans(lake: Lake, walk: WalkPlan, paths: pa.Table) -> None:
-    """Store the new plans of the later hops in `paths` that send a message on or fail.
-
-    Those of publications are left out. Their IDs can also be those of first puts, which are planned
-    differently (`RuleSet.is_onward`).
-    """
-    chooses = (pc.field(HOP) > 1) & ((pc.field(c.REASON) != 0) | ~pc.field(c.IS_LOCAL))
-    if not walk.plans or not (ids := paths.filter(chooses)[c.PLAN_ID].unique().to_pylist()):
-        return
-    stored = lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, ids, names=[c.PLAN_ID])[0].to_pylist()
-    plans = select_rows(walk.plans[ROUTE_PLANS.name], c.PLAN_ID, [*{*ids}.difference(stored)])
-    new = plans.filter(pc.field(c.OBJECT_TYPE) != ObjectType.TOPIC.value)[c.PLAN_ID].to_pylist()
-    for table in _PLAN_TABLES:
-        lake.append(table, select_rows(walk.plans[table], c.PLAN_ID, new))
 
 
 def _plan_on_copy(  # noqa: PLR0913, PLR0917

@@ -141,16 +141,16 @@ def sum_choices(lake: Lake) -> OutcomeSums:
         raise MissingLakeError(OUTCOMES.name, f"lake {lake.root}")
     period = covered_period(lake)
     width = chart_width(lake, period, MAX_BUCKETS)
-    counts = read_counts(lake, width)
-    with open_views(counts, [_SUMS]) as views:
-        timed = checkpoint(views.query(_SUMS.replace("WIDTH", str(width))))
-    timed = _without_repeated(timed, counts)
+    counts = read_counts(lake, None if width % BUCKET else width)
+    timed = _sum_by_time(counts, width)
     totals = {COUNT: F.sum, OUT_OF_ORDER: F.sum, FIRST: F.min}
     groups = timed.groupBy(*(x for x in timed.columns if x not in (*totals, _BUCKET)))
     rows = groups.agg(*(y(x).alias(x) for x, y in totals.items()))
     if not (count := rows.count()):
         raise NothingRoutedError(lake)
     keep = inline if count <= _MAX_DRIVER_ROWS else checkpoint
+    if width % BUCKET and counts.stored is not None:
+        timed = _sum_by_time(Counts.of_detail(lake), width)
     series = timed.where(F.col(c.REASON) == 0).groupBy(_BUCKET, c.DEST_QMGR, _IS_FIRST).sum(COUNT)
     over_time = {x[:3]: x[3] for x in series.collect() if None not in tuple(x)}
     return OutcomeSums(
@@ -158,8 +158,10 @@ def sum_choices(lake: Lake) -> OutcomeSums:
     )
 
 
-def _without_repeated(sums: DataFrame, counts: Counts) -> DataFrame:
-    """Leave out the later hops on a gateway whose own trace has the same puts."""
+def _sum_by_time(counts: Counts, width: int) -> DataFrame:
+    """Run `_SUMS`, without the later hops on a gateway whose own trace has the same puts."""
+    with open_views(counts, [_SUMS]) as views:
+        sums = checkpoint(views.query(_SUMS.replace("WIDTH", str(width))))
     traced = counts.hops.where((F.col(HOP) == 1) & (F.col(c.VIA) == Via.CLUSTER.value))
     qmgrs = [x for (x,) in traced.select(c.QMGR).distinct().collect()]
     return sums.where(F.col(_IS_FIRST) | ~F.col(c.QMGR).isin(qmgrs)) if qmgrs else sums

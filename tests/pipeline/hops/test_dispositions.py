@@ -146,8 +146,9 @@ def test_summaries_use_expected_shares_without_hops(lake, tmp_path, capsys):
     assert main(["report", "--lake", tables.root, "--out", str(tmp_path / "page"), "--json"]) == 0
     report = json.loads(capsys.readouterr().out)
     assert {"LINE", "FULL", "LOST"} <= {x["object"] for x in report["causes"]}
-    for answer in (report, opened.traffic_shares().to_json()):
-        assert (answer["verdict"], answer["dispositions_expected"]) == ("harm", True)
+    # `shares --traffic` routes the later hops itself.
+    for answer, is_expected in ((report, True), (opened.traffic_shares().to_json(), False)):
+        assert (answer["verdict"], answer["dispositions_expected"]) == ("harm", is_expected)
         assert {x["disposition"]: x["messages"] for x in answer["dispositions"]} == TOTALS
     figures = {x["name"]: x["samples"] for x in opened.metrics().to_json()["figures"]}
     samples = figures["clwl_final_dispositions"]
