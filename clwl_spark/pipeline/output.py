@@ -71,7 +71,7 @@ def write_blocks(
 
     Grain: one row per block in, one row (name) out; none for a task without blocks.
     """
-    groups = (_with_run_id(x, run_id) for x in _row_groups(reader.rows(batches)))
+    groups = (_with_run_id(x, run_id) for x in _row_groups(reader.rows(batches), GATHERED_ROWS))
     first = next(groups, None)
     if first is None:
         return
@@ -87,7 +87,7 @@ def _with_run_id(rows: pa.Table, run_id: str) -> pa.Table:
     return rows.append_column(c.RUN_ID, same)
 
 
-def _row_groups(tables: Iterable[pa.Table], least: int = GATHERED_ROWS) -> Iterator[pa.Table]:
+def _row_groups(tables: Iterable[pa.Table], least: int) -> Iterator[pa.Table]:
     """Concatenate small Arrow tables, and yield them in the size of Parquet row groups.
 
     Each has one dictionary per column, which Parquet then reuses.
