@@ -214,6 +214,11 @@ class Lake(WritableSource):
         return self.uses_delta_rs or self.memory is not None
 
     @property
+    def max_joined_rows(self) -> int | None:
+        """The most wide rows to join at a time; None on Spark, whose joins spill to disk."""
+        return 1_000_000 if self.is_embedded else None
+
+    @property
     def backend(self) -> SparkBackend:
         """The object that accesses the tables' Delta logs and files, by delta-rs or Spark."""
         return DeltaRsBackend(self) if self.uses_delta_rs else SparkBackend(self)

@@ -1,12 +1,8 @@
-"""Derive paths and their counts from the rows of `outcomes`, `hops` and `messages`.
+"""Derive paths and their counts from the rows of `outcomes`, `hops` and `messages`."""
 
-The rows of a message are brought together by a sort, which can spill to disk on every engine.
-"""
-
-from functools import reduce
 from typing import Final
 
-from pyspark.sql import Column, DataFrame, Window
+from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import Bind, Disposition, ObjectType
@@ -25,6 +21,8 @@ from clwl_spark.tables import hops as j
 from clwl_spark.tables.timestamps import DAY
 
 _MESSAGE: Final = "message_key"
+_PUT: Final = "put_key"
+_LAST_HOP: Final = "last_hop"
 _FIRST_CLASS: Final = "first_class"
 _OPTIONS: Final = (c.BIND, c.PERSISTENT, c.MSG_LENGTH)
 
@@ -70,34 +68,37 @@ def length_class(length: Column) -> Column:
 
 
 def _message_rows(lake: Lake, times: TimeRanges) -> DataFrame:
-    """Return the outcomes and hops, each with the options and the first put of its message."""
-    key = (c.QMGR, c.PUT_SEQ, c.PUT_TIME, c.MESSAGE_ID)
-    parts = (
-        lake.read_times(HOPS.name, times).select(*HOPS.names),
-        lake.read_times(OUTCOMES.name, times).withColumn(j.HOP, F.lit(k.OUTCOME_HOP)),
-        lake.read_times(MESSAGES.name, times).select(*key, *_OPTIONS),
-    )
-    rows = reduce(lambda x, y: x.unionByName(y, allowMissingColumns=True), parts)
-    hop, message = F.col(j.HOP), Window.partitionBy(_MESSAGE)
+    """Return the outcomes and hops, each with the options and the first put of its message.
+
+    These are joins, because the embedded engine is slow on windows with many small partitions.
+    """
     message_id = F.coalesce(c.MESSAGE_ID, F.unhex(F.lit("")))
-    rows = rows.withColumn(
-        _MESSAGE, F.xxhash64(c.QMGR, c.PUT_SEQ, F.unix_micros(c.PUT_TIME), message_id)
+    key = F.xxhash64(c.QMGR, c.PUT_SEQ, F.unix_micros(c.PUT_TIME), message_id)
+    messages, outcomes, hops = (
+        lake.read_times(x.name, times).select(*x.names, key.alias(_PUT))
+        for x in (MESSAGES, OUTCOMES, HOPS)
     )
-    rows = rows.withColumns({x: F.max(x).over(message) for x in _OPTIONS}).where(hop.isNotNull())
-    # Puts without an ID can share a key. Their plans and runs tell most of them apart.
-    first_plan = F.when(hop == k.OUTCOME_HOP, F.col(c.PLAN_ID)).otherwise(F.col(j.FIRST_PLAN_ID))
-    is_recent = F.count(c.VIA).over(message) > 0
-    own_key = F.xxhash64(_MESSAGE, first_plan, c.RUN_ID)
-    rows = rows.withColumn(_MESSAGE, F.when(is_recent, own_key).otherwise(F.col(_MESSAGE)))
-    # Before format 7, only the disposition of an earlier hop shows that a hop does not happen.
+    options = messages.groupBy(_PUT).agg(*(F.max(x).alias(x) for x in _OPTIONS))
+    # Puts without an ID can share a key. Since format 7, plans and runs tell most of them apart.
+    hop, own_key = F.col(j.HOP), F.xxhash64(_PUT, j.FIRST_PLAN_ID, c.RUN_ID)
+    outcomes = outcomes.withColumns(
+        {j.HOP: F.lit(k.OUTCOME_HOP), _MESSAGE: F.xxhash64(_PUT, c.PLAN_ID, c.RUN_ID)}
+    )
+    hops = hops.withColumn(_MESSAGE, own_key)
+    first = {_FIRST_CLASS: j.CLASS_ID, **{f"real_{x}": x for x in NAMES}}
+    classes = hops.where((hop == 1) & F.col(j.CLASS_ID).isNotNull()).groupBy(_MESSAGE)
+    # Before that, only the disposition of an earlier hop shows that a hop does not happen.
     stops = F.col(j.DISPOSITION).isin([x.value for x in HARMFUL if x != Disposition.LOOPING])
     stops &= F.col(c.OBJECT_TYPE) == ObjectType.QUEUE.value
-    is_reached = hop <= F.coalesce(F.min(F.when(stops, hop)).over(message), hop)
-    first = {_FIRST_CLASS: j.CLASS_ID, **{f"real_{x}": x for x in NAMES}}
+    earlier = hops.where(F.col(j.HAPPENS).isNull()).groupBy(_PUT)
+    last_hops = earlier.agg(F.coalesce(F.min(F.when(stops, hop)), F.max(hop)).alias(_LAST_HOP))
+    rows = hops.unionByName(outcomes, allowMissingColumns=True)
+    rows = classes.agg(*(F.max(y).alias(x) for x, y in first.items())).join(rows, _MESSAGE, "right")
+    rows = options.join(last_hops.join(rows, _PUT, "right"), _PUT, "right")
     return rows.withColumns(
         {
-            j.HAPPENS: F.when(hop != k.OUTCOME_HOP, F.coalesce(j.HAPPENS, is_reached)),
-            **{x: F.max(F.when(hop == 1, F.col(y))).over(message) for x, y in first.items()},
+            j.HAPPENS: F.when(hop != k.OUTCOME_HOP, F.coalesce(j.HAPPENS, hop <= F.col(_LAST_HOP))),
+            _MESSAGE: F.when(F.isnull(_LAST_HOP), F.col(_MESSAGE)).otherwise(F.col(_PUT)),
         }
     )
 

@@ -31,8 +31,6 @@ from clwl_spark.tables.timestamps import FIRST
 
 COUNT_TABLES: Final = (PATHS, PATH_COUNTS, COUNT_MARKS)
 _WATCHED: Final = (OUTCOMES, HOPS, PATHS, PATH_COUNTS)
-_RECOUNTED_AT_ONCE: Final = 1_000_000
-"""The hops that the embedded engine sorts at a time, which bounds its memory and disk space."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,11 +123,11 @@ def refresh_counts(lake: Lake) -> None:
 def _parts(lake: Lake, times: TimeRanges) -> list[TimeRanges]:
     """Divide put times into parts that are counted and committed one after another."""
     bounds, rows = [FIRST], 0
-    if lake.is_embedded and lake.count(HOPS.name) > _RECOUNTED_AT_ONCE:
+    if (most := lake.max_joined_rows) and lake.count(HOPS.name) > most:
         hops = lake.read_times(HOPS.name, times).dropna(subset=[c.PUT_TIME])
         buckets = hops.groupBy(bucket_start(F.col(c.PUT_TIME), BUCKET).alias("start")).count()
         for start, count in sorted(buckets.collect()):
-            if rows >= _RECOUNTED_AT_ONCE:
+            if rows >= most:
                 bounds, rows = [*bounds, start], 0
             rows += count
     return [times & TimeRanges.of([x]) for x in zip(bounds, [*bounds[1:], END], strict=True)]

@@ -24,6 +24,7 @@ from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.counts import WEIGHT
 from clwl_spark.tables.hops import AT_QMGR, HOP
 
 PUT: Final = (c.SNAPSHOT_ID, AT_QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
@@ -58,17 +59,21 @@ def replan_hops(lake: Lake, rows: Sequence[Row], rule_set: RuleSet) -> list[PutP
 
 
 def with_later_plans(
-    counts: Counts, get_rule_set: Callable[[], RuleSet]
+    counts: Counts, get_rule_set: Callable[[], RuleSet], busiest: int | None = None
 ) -> tuple[DataFrame, DataFrame]:
-    """Return the plans and candidates of every hop that sends a counted message on or fails."""
+    """Return the plans and candidates of every hop that sends a counted message on or fails.
+
+    With `busiest`, only that many of the missing plans are made.
+    """
+    rank = F.sum(WEIGHT) if busiest else F.unix_micros(F.max(c.PUT_TIME))
     needs_plan = (F.col(HOP) > 1) & ((F.col(c.REASON) != 0) | ~F.col(c.IS_LOCAL))
     missing = (
         counts.hops.where(needs_plan)
         .groupBy(c.PLAN_ID, *PUT)
-        .agg(F.max(c.VIA).alias(c.VIA), F.unix_micros(F.max(c.PUT_TIME)).alias(c.PUT_TIME))
+        .agg(F.max(c.VIA).alias(c.VIA), rank.alias("rank"))
         .join(counts.plans.select(c.PLAN_ID), c.PLAN_ID, "left_anti")
-        .orderBy(F.desc(c.PUT_TIME), c.PLAN_ID)
-        .limit(_MAX_PLANS)
+        .orderBy(F.desc("rank"), c.PLAN_ID)
+        .limit(busiest or _MAX_PLANS)
     )
     if not (puts := [x.asDict() for x in missing.collect()]):
         return counts.plans, counts.candidates

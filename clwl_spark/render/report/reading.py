@@ -169,6 +169,8 @@ _DEFAULTS: Final = RouteOptions()
 LISTED_PUTS: Final = 100
 EXPLAINED_DISAGREEMENTS: Final = 10
 """The number of queue managers whose first disagreement is explained; `clwl conform` does more."""
+_MAX_REPLANNED: Final = 2_000
+"""A lake of an earlier release lacks the later plans of each of its reply queues."""
 _HEAD_FIELDS: Final = ("outcomes", "failed", "waiting", "rejected", "snapshots", "algorithm")
 
 
@@ -183,7 +185,7 @@ def read_report(lake: Lake, options: RouteOptions = _DEFAULTS) -> ReportData:
     """
     aggregate = sum_choices(lake)
     rule_set = RuleSet(lake_semantics(lake), load_exit(options.exit_function))
-    plans, candidates = with_later_plans(aggregate.counts, lambda: rule_set)
+    plans, candidates = with_later_plans(aggregate.counts, lambda: rule_set, _MAX_REPLANNED)
     planned = MemoryTables.over(lake, {ROUTE_PLANS.name: plans, ROUTE_CANDIDATES.name: candidates})
     # Each is a row of small questions about few rows: while one is planned, another one runs.
     parts: list[Callable[[], Row]] = [
