@@ -260,9 +260,8 @@ def _daily(rows: Sequence[Row]) -> list[Row]:
     return [
         {
             "Lake": f"{x['days']} days of {x['messages']:,} messages",
-            "Route one day with hops": f"{x['route']:.1f} s",
-            "Report on it": f"{x['report']:.1f} s",
-            "Compared": f"{x['ratio']:.2f}",
+            "CPU time to route one day with hops and report on it": f"{x['cpu_seconds']:.1f} s",
+            "Compared": f"{x['cpu_seconds'] / rows[0]['cpu_seconds']:.2f}",
         }
         for x in rows
     ]
