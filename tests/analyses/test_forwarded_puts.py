@@ -175,3 +175,13 @@ def test_the_load_behind_a_failed_gateway_moves_to_the_others(spark, tmp_path):
     names = ("messages_moved", "busiest_channel", "busiest_before", "busiest_after")
     assert [cases["GATE"][x] for x in names] == pytest.approx([400 / 3, "INNER.BIG", 300, 300])
     assert [cases["SMALL"][x] for x in names] == pytest.approx([100, "INNER.BIG", 300, 400])
+
+
+def test_a_replay_has_no_puts_after_the_only_sender_ends(lakes):
+    found = lakes[1].what_if("ENDMQM SHOP").to_json()
+    assert found["all_hops"]["outcomes"] == {"before": 800, "after": 0}
+
+
+def test_a_replay_in_several_tasks_counts_the_same(lakes, monkeypatch):
+    monkeypatch.setattr("clwl_spark.routing.router._MESSAGES_PER_TASK", 100)
+    assert shares(lakes[1]) == ANSWERS[shares]

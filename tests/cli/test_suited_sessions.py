@@ -82,7 +82,7 @@ TRAFFIC_READ = {
     "what-if --sweep all --put QM1:Q": (),
     "shares --traffic": ("messages",),
     "what-if --sweep all": ("messages",),
-    "insights": ("messages",),
+    "insights": (),  # It reads the counts, or only aggregates the messages.
     "incident --object Q --since 10:00": ("outcomes",),
     "xmitq --qmgr QM1 --channel C --start-at 2026-01-01T00:00:00Z": ("messages", "outcomes"),
 }
