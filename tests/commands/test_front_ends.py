@@ -344,7 +344,7 @@ def command_output(case, demo, tmp_path, monkeypatch, capsys):
 FIRST_CASES = {split(x.line)[0]: x for x in reversed(CASES)}
 IN_THE_MANUAL = {"daily", "demo"}
 """These are slow, and tests/cli/test_readme.py runs them."""
-FAILING = {"assert", "diagnose", "lint", "validate"}
+FAILING = {"assert", "lint", "validate"}
 
 
 @pytest.mark.core

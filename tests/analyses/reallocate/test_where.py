@@ -43,7 +43,7 @@ PUTS = {1: 1, 2: 2, 3: 3, 4: 5, 5: 7, 6: 9, 7: 9.5}
 @pytest.fixture
 def lake(spark, tmp_path):
     puts = [message("GATE", "SOLE", x, put_time=half(y)) for x, y in PUTS.items()]
-    return routed_lake(spark, tmp_path, world(), puts, SECOND)
+    return routed_lake(spark, tmp_path, world(), puts, SECOND, hops=0)
 
 
 def states(lake, when, numbers=PUTS, edition=Edition.SECOND, **told):
@@ -76,7 +76,7 @@ def test_one_that_was_set_aside_is_told_beside_one_that_was_routed(spark, tmp_pa
         message("GATE", "SOLE", n, put_time=half(x)) | {"message_id": b"same"}
         for n, x in ((8, 3), (7, -9))
     ]
-    lake = routed_lake(spark, tmp_path, world(), puts, SECOND)
+    lake = routed_lake(spark, tmp_path, world(), puts, SECOND, hops=0)
     aside, routed = locate_messages(
         lake, MessageQuery(to_epoch_micros(half(5)), b"same"), Edition.SECOND
     )
@@ -91,7 +91,7 @@ def test_those_of_one_key_are_told_in_the_order_of_their_puts(spark, tmp_path):
         for first in (-9, 3)
         for x, name in enumerate(names)
     ]
-    lake = routed_lake(spark, tmp_path, world(), puts[::-1], SECOND)
+    lake = routed_lake(spark, tmp_path, world(), puts[::-1], SECOND, hops=0)
     routed, *aside = locate_messages(
         lake, MessageQuery(to_epoch_micros(half(5)), b"same"), Edition.SECOND
     )
@@ -169,7 +169,7 @@ def two_ways(spark, tmp_path):
     for number, target in enumerate(("ONE", "TWO", "ONE")):
         rows += at(f"S{number}", *there, *links, alias("GATE", "ANY", target))
     puts = [message("GATE", name, x, put_time=half(1)) for x, name in ((1, "ANY"), (2, "SOLE"))]
-    return routed_lake(spark, tmp_path, tables(*rows), puts, SECOND)
+    return routed_lake(spark, tmp_path, tables(*rows), puts, SECOND, hops=0)
 
 
 def hop_of(lake, when, number=1):
@@ -268,7 +268,7 @@ def test_a_copy_was_chosen_from_the_routes_to_its_own_queue_manager(spark, tmp_p
     news = topic("GATE", "NEWS", "news", proxysub="FORCE")
     puts = [message("GATE", "news", object_type="TOPIC", put_time=half(1))]
     rows = tables(snapshot("S1", 0), *at("S1", *there, news))
-    lake = routed_lake(spark, tmp_path, rows, puts, SECOND)
+    lake = routed_lake(spark, tmp_path, rows, puts, SECOND, hops=0)
     (found,) = locate_messages(
         lake, MessageQuery(to_epoch_micros(half(2)), None, "GATE", 1), Edition.SECOND
     )
