@@ -15,14 +15,14 @@ pytestmark = pytest.mark.full
 
 
 def estate(**change):
-    """The alias binds on open, so only the unbound puts of the traffic get past it."""
+    """With DEFBIND(OPEN) on the alias, the channel from TILL would choose only once."""
     hosted = (("M1", "FLOUR"), ("M2", "FLOUR"), ("M1", "BRAN"), ("M3", "BRAN"))
     return tables(
         *map(qmgr, ("TILL", "GATE", "M1", "M2", "M3")),
         *map(rcvr, ("TILL", "GATE")),
         *(rcvr(x, clwlwght=60, **(change if x == "M2" else {})) for x in ("M1", "M2", "M3")),
         *(queue(*x, "K", defbind="NOTFIXED") for x in hosted),
-        alias("GATE", "ORDER", "FLOUR", cluster="K", defbind="OPEN"),
+        alias("GATE", "ORDER", "FLOUR", cluster="K", defbind="NOTFIXED"),
     )
 
 
