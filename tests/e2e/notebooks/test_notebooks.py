@@ -28,7 +28,7 @@ SHOWN = {
     "before_a_change": (
         "<th>expected_share</th>",
         "<td>FREIGHT.DEPOT1</td>",
-        "What if STOP CHANNEL(FREIGHT.DEPOT1) ON SHOP1: of 4,210 outcomes on snapshot demo",
+        "What if STOP CHANNEL(FREIGHT.DEPOT1) ON SHOP1: of 4,485 outcomes on snapshot demo",
         "<caption>by queue manager</caption>",
         "<th>flows_harmed</th>",
         "<td>queue manager DEPOT1 down</td>",
