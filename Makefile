@@ -47,21 +47,23 @@ test: $(TOOLS) $(SPARK) $(STORES) ## also every command, the README and a day on
 
 # A shard that passes leaves a stamp, so an interrupted or failed run continues with the others.
 # The stamps' folder is named after the sources and the seed: any change starts a new run.
-SHARDS     := jvm-1 jvm-2 jvm-3 jvm-4 $(addprefix embedded-,1 2 3 4 5 6 7 8 9 10 11 12)
+SHARDS     := $(if $(TESTS),jvm-1 embedded-1,jvm-1 jvm-2 jvm-3 jvm-4 $(addprefix embedded-,1 2 3 4 5 6 7 8 9 10 11 12))
+NO_TESTS   := 5
 SOURCES    := Makefile *.md *.toml *.txt *.yml benchmarks clwl_spark conf data docs jobs notebooks slim tests
 ON_jvm      := (spark or java)
 ON_embedded := not $(ON_jvm)
 shard_part   = $(word $(1),$(subst -, ,$(*F)))
 
 test-full: $(TOOLS) $(SPARK) $(STORES) ## everything except `make platforms`, with fresh seeds, in JOBS processes of up to 6 GB
-	@run=build/test-full/$$( (env | grep ^CLWL_; find $(SOURCES) -name __pycache__ -prune -o -type f -exec cksum {} +) | sort | cksum | cut -d' ' -f1) && \
+	@run=build/test-full/$$( (env | grep ^CLWL_; echo $(TESTS); find $(SOURCES) -name __pycache__ -prune -o -type f -exec cksum {} +) | sort | cksum | cut -d' ' -f1) && \
 	  $(MAKE) --no-print-directory --keep-going --jobs $(JOBS) $(patsubst %,$$run/%.passed,$(or $(ONLY),$(SHARDS))) \
-	  $(if $(ONLY),,&& rm -r $$run/*.passed $$run/lakes)
+	  $(if $(ONLY),,&& rm -rf $$run/*.passed $$run/lakes)
 
 build/test-full/%.passed:
 	@mkdir -p $(@D) && echo "$(*F): started, see $(@:.passed=.log)"
-	@CLWL_TEST_LAKES="$(CURDIR)/$(@D)/lakes" $(SERIAL) -m "$(ON_$(call shard_part,1)) and not platforms" --durations 25 \
-	  --splits $(words $(filter $(call shard_part,1)-%,$(SHARDS))) --group $(call shard_part,2) > $(@:.passed=.log) 2>&1 && touch $@; \
+	@CLWL_TEST_LAKES="$(CURDIR)/$(@D)/lakes" $(SERIAL) -m "$(ON_$(call shard_part,1)) and not platforms" --durations 25 $(TESTS) \
+	  --splits $(words $(filter $(call shard_part,1)-%,$(SHARDS))) --group $(call shard_part,2) > $(@:.passed=.log) 2>&1; \
+	  case $$? in 0|$(NO_TESTS)) touch $@;; esac; \
 	  { grep -E '^(FAILED|ERROR) ' $(@:.passed=.log); tail -1 $(@:.passed=.log); } | sed 's/^/$(*F): /'; test -e $@
 
 # None of these tests' Javas lives until its second compiler, or a collector of many threads, pays.
@@ -70,7 +72,7 @@ platforms: export JAVA_TOOL_OPTIONS := -XX:+IgnoreUnrecognizedVMOptions -XX:Tier
   -XX:ReservedCodeCacheSize=240m -XX:MetaspaceSize=256m \
   -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote $(JAVA_TOOL_OPTIONS)
 platforms: $(TOOLS) $(SPARK) $(STORES) ## what needs servers and libraries of data platforms; 20 minutes, longer while it fetches
-	@$(PYTEST) -m platforms
+	@$(PYTEST) -m platforms $(TESTS)
 
 soak: $(TOOLS) $(SPARK) ## KILLS (200) runs killed at random, then shared and restated lakes; SEED=n repeats it
 	@$(RUN) tests/support/soak.py --kills $(KILLS) $(if $(SEED),--seed $(SEED))

@@ -22,7 +22,7 @@ from clwl_spark.cli import app
 pytestmark = pytest.mark.core
 
 PAGES = {str(path.relative_to(ROOT)): path for path in pages()}
-SLOW_PAGES = {f"docs/how-to/{x}.md" for x in ("explain", "extend", "test-a-change")}
+SLOW_PAGES = {f"docs/how-to/{x}.md" for x in ("explain", "extend", "incident", "test-a-change")}
 
 
 @pytest.fixture(scope="module")

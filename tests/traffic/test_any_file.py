@@ -179,6 +179,7 @@ def own_functions(module):
     return found
 
 
+@pytest.mark.full
 def test_every_reader_is_met(tmp_path):
     """A reader that comes along has no sample yet, so that its functions are not entered."""
     entered = set()

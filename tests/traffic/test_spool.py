@@ -143,6 +143,7 @@ def plain(found):
     )  # fmt: skip
 
 
+@pytest.mark.full
 @settings(deadline=None, max_examples=200)
 @given(st.lists(EVENT, min_size=1, max_size=8), SIZES)
 def test_a_trace_tells_the_same_in_slices_of_any_size(events, size):
@@ -154,6 +155,7 @@ def test_a_trace_tells_the_same_in_slices_of_any_size(events, size):
     assert plain(derive_traced_puts(operations, names)) == plain(whole)
 
 
+@pytest.mark.full
 @settings(deadline=None, max_examples=200)
 @given(st.lists(EVENT, min_size=1, max_size=8), SIZES)
 def test_a_put_belongs_to_the_mqopen_before_it_in_its_connection(events, size):
