@@ -7,6 +7,7 @@ from datetime import date
 
 import pytest
 from deltalake import DeltaTable
+from lakes import DAILY_HOPS
 from pipeline_lakes import Pipeline, after_each_write, day, killed_at, puts
 from seed import SEED
 from shared_lakes import play_pipeline
@@ -32,7 +33,7 @@ def routed(spark, folder, first_snapshot=0, days=4, **options):
 
 @pytest.fixture
 def pipeline(spark, tmp_path):
-    return routed(spark, tmp_path)
+    return routed(spark, tmp_path, hops=DAILY_HOPS)
 
 
 def metric(pipeline, name):
@@ -42,7 +43,8 @@ def metric(pipeline, name):
 
 
 @pytest.mark.core
-def test_a_late_snapshot_restates_only_the_days_from_its_own(pipeline):
+def test_a_late_snapshot_restates_only_the_days_from_its_own(spark, tmp_path):
+    pipeline = routed(spark, tmp_path)
     pipeline.ingest(3.3)
     before = pipeline.results()
     assert metric(pipeline, "clwl_restate_needed") == 1
@@ -166,7 +168,8 @@ def test_readers_see_old_or_new_results_and_a_kill_loses_nothing(spark, tmp_path
         assert pipeline.results() == new, write
 
 
-def test_runs_that_recorded_no_put_times_are_checked_by_their_outcomes(pipeline):
+def test_runs_that_recorded_no_put_times_are_checked_by_their_outcomes(spark, tmp_path):
+    pipeline = routed(spark, tmp_path)
     for table, column in (("runs", "newest_put_time"), ("outcomes", "run_id")):
         DeltaTable(pipeline.lake.path(table)).update({column: "NULL"})
     shutil.rmtree(pipeline.lake.path("saved_states"))
@@ -192,7 +195,7 @@ def test_a_restatement_that_was_undone_is_repaired(pipeline):
 def test_restate_and_a_continuous_route_wait_for_each_other(pipeline, monkeypatch):
     monkeypatch.setattr(restate, "PATIENCE", 0.3)
     pipeline.load(4, 1)
-    runs = follow(pipeline.lake, RouteOptions(), 0.05, lambda: False)
+    runs = follow(pipeline.lake, RouteOptions(hops=DAILY_HOPS), 0.05, lambda: False)
     next(runs)
     pipeline.load(5, 1)
     lock = one_runner(pipeline.lake)
@@ -200,7 +203,7 @@ def test_restate_and_a_continuous_route_wait_for_each_other(pipeline, monkeypatc
     with pytest.raises(LakeBusyError):
         pipeline.api.restate()
     threading.Timer(1, lock.__exit__, (None, None, None)).start()
-    assert next(runs).messages == 13
+    assert next(runs).messages == 14
     runs.close()
 
 
