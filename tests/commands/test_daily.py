@@ -117,3 +117,17 @@ def test_only_the_period_counts_against_the_embedded_engine(job):
     assert job("--records=many.csv")[0] == 0
     options = ["--lake=lake", "--since=2026-03-02", "--engine=embedded", "--set=embedded_rows=1000"]
     subprocess.run([sys.executable, "-m", "clwl_spark", "daily", *BOTH, *options], check=True)
+
+
+@pytest.mark.usefixtures("job")
+def test_the_api_runs_the_day_in_a_large_lake_without_java(monkeypatch):
+    write_day(2, "GOOD")
+    monkeypatch.setenv("CLWL_JAVA_HOME", str(Path("no-java").absolute()))
+    program = """
+import clwl_spark as cw
+with cw.lake("lake", engine="auto", settings={"embedded_rows": 1}) as lake:
+    lake.daily("dump.mqsc", "puts.csv").raise_if_failed()
+with cw.lake("lake", engine="embedded", settings={"embedded_rows": 1}) as lake:
+    assert lake.tables.count("outcomes") == 2
+"""
+    subprocess.run([sys.executable, "-c", program], check=True)

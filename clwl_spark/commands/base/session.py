@@ -4,6 +4,8 @@ The command line plans its session for one command. The Python API and the explo
 `open_context` once, and then run each command within `command_scope`.
 """
 
+import os
+import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, replace
@@ -127,8 +129,28 @@ def open_context(
         check_lake_location(settings)
         yield Context(lake_from_settings(session, settings), settings, is_long_lived=True)
         return
-    with plan_session(settings, tables).open("clwl") as context:
+    with _plan_long_session(settings, tables).open("clwl") as context:
         yield replace(context, is_long_lived=True)
+
+
+def _plan_long_session(settings: Settings, tables: TableAccess) -> SessionPlan:
+    """Choose the engine for commands that are not known yet.
+
+    A large lake gets Spark, in case they read every message. Most read only counts or new rows, so
+    the lake's size does not rule out the embedded engine where that is the only one.
+    """
+    if settings.engine != Engine.EMBEDDED:
+        plan = plan_session(settings, tables)
+        if (plan.choice.rows or 0) <= settings.embedded_rows or _has_java():
+            return plan
+    unlimited = settings.model_copy(update={"embedded_rows": sys.maxsize})
+    return replace(plan_session(unlimited, tables), settings=settings)
+
+
+def _has_java() -> bool:
+    from clwl_spark.spark.doctor import check_java
+
+    return check_java(os.environ).ok
 
 
 @contextmanager
