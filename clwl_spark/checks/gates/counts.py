@@ -21,7 +21,7 @@ from pyspark.sql import functions as F
 from pyspark.sql.pandas.functions import pandas_udf
 
 from clwl_spark.checks.gates.views import blank_if_null
-from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType
+from clwl_spark.mq.vocabulary import Bind, DefBind, Disposition, ObjectType
 from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import (
@@ -34,7 +34,7 @@ from clwl_spark.tables import (
     SNAPSHOTS,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import AT_QMGR, HAPPENS, HOP
+from clwl_spark.tables.hops import AT_QMGR, DISPOSITION, HAPPENS, HOP
 from clwl_spark.tables.timestamps import HOUR, SECOND
 
 PUTTER: Final = "putter"
@@ -76,12 +76,15 @@ class RoutedCounts:
         opens: plan_id, first_at, last_at, squares, largest: opens and groups of more than one
             message; `squares` sums their (size - 1) * size.
         resets: qmgr, at: when a history was reset.
+        waiting: the part of `taken` that waits on a transmission queue; None = no message does.
+            Both then have `last_at`, the time of a row's last put.
     """
 
     taken: pd.DataFrame
     ways: pd.DataFrame
     opens: pd.DataFrame
     resets: pd.DataFrame
+    waiting: pd.DataFrame | None = None
 
 
 def attributed_counts(taken: pd.DataFrame) -> pd.DataFrame:
@@ -222,15 +225,33 @@ def _compare_window(
     near = attributed_counts(routed.taken[window.near(routed.taken["at"], EDGE_MICROS)])
     edges = near.groupby(_OBJECT, as_index=False).agg(edge=("outcomes", "sum"))
     table = table.merge(edges, on=_OBJECT, how="left")
+    table = _with_held(table, routed, window)
     numbers = {*table.columns} - {*counts.columns}
     table = table.fillna({**dict.fromkeys(numbers, 0), "largest": 1})
     table["administration"] = _administration_allowance(table, window)
     chance = max_deviation(table.spread, 1, level)
     above = max_deviation(table.spread + table.administration, 1, level)
-    table["lowest"] = np.floor(np.maximum(0, table.expected - table.edge - chance))
+    table["lowest"] = np.floor(np.maximum(0, table.expected - table.held - table.edge - chance))
     table["highest"] = np.ceil(table.expected + table.edge + table.administration + above)
     table["cause"] = _likely_causes(table, _total_deviations(table, plans, level), level)
+    table["expected"] -= table.held
     return table
+
+
+def _with_held(table: pd.DataFrame, routed: RoutedCounts, window: TimeWindow) -> pd.DataFrame:
+    """Add `held`: the messages for a channel or queue that still wait when the window ends.
+
+    A wait has ended if the channel sends a later put. It can also end without any sign in the lake,
+    so these messages lower only the expected count and its lower bound.
+    """
+    if routed.waiting is None:
+        return table.assign(held=0)
+    link = [c.QMGR, c.DEST_QMGR, c.CHANNEL, c.XMITQ]
+    taken, waiting = (x[window.has(x[_AT])] for x in (routed.taken, routed.waiting))
+    last_put, last_wait = (x.groupby(link, as_index=False)[_LAST].max() for x in (taken, waiting))
+    held = waiting.merge(last_put.merge(last_wait)[link]).assign(**{c.XMITQ: ""})
+    sums = attributed_counts(held).groupby(_OBJECT, as_index=False).agg(held=("outcomes", "sum"))
+    return table.merge(sums, on=_OBJECT, how="left")
 
 
 def _expected_by_object(plans: pd.DataFrame) -> pd.DataFrame:
@@ -276,10 +297,10 @@ def _total_deviations(table: pd.DataFrame, plans: pd.DataFrame, level: float) ->
         here=("outcomes", "sum"), tried=("tried", "first")
     )
     whole = (of_plan.here == of_plan.tried).groupby("family").all()
-    sums = table.groupby(family)[["messages", "expected", "edge", "administration"]].sum()
+    sums = table.groupby(family)[["messages", "expected", "held", "edge", "administration"]].sum()
     excess = sums.messages - sums.expected
     more = sums.edge + sums.administration + max_deviation(sums.administration, 1, level)
-    less = sums.edge + max_deviation(sums.administration * 0, 1, level)
+    less = sums.held + sums.edge + max_deviation(sums.administration * 0, 1, level)
     is_whole = family.map(whole).eq(other=True)
     return pd.DataFrame(
         {
@@ -354,14 +375,21 @@ def count_routed(lake: TableSource, timestamps: Sequence[int]) -> RoutedCounts:
         MissingLakeError: there is no table of outcomes, or none of messages where some are bound.
     """
     bounds = _TimeSlots(tuple(timestamps) or (0,))
-    taken = _messages_by_route(lake, bounds).toPandas()
+    taken = _sum_by_route(_routed_puts(lake), bounds).toPandas()
+    waits = lake.read_or_empty(HOPS.name).where(
+        (F.col(DISPOSITION) == Disposition.WAITING.value)
+        & (F.col("final_qmgr") == F.col(AT_QMGR))
+        & ~F.col(c.IS_LOCAL)
+    )
+    waits = waits.withColumn(c.QMGR, F.col(AT_QMGR))
+    waiting = None if waits.isEmpty() else _sum_by_route(waits, bounds).toPandas()
     is_first, bound = taken.pop(HOP) == 1, taken.pop(c.BOUND) > 0
     opens = [_forwarded_opens(taken[bound & ~is_first])]
     if (bound & is_first).any():
         opens.append(_open_sizes(lake, bounds).toPandas())
     all_opens = pd.concat([x for x in opens if len(x)] or opens[:1])
     return RoutedCounts(
-        taken, _plan_routes(lake).toPandas(), all_opens, _history_resets(lake).toPandas()
+        taken, _plan_routes(lake).toPandas(), all_opens, _history_resets(lake).toPandas(), waiting
     )
 
 
@@ -373,8 +401,8 @@ def _forwarded_opens(taken: pd.DataFrame) -> pd.DataFrame:
     return opens.drop(columns=[*_ROUTE]).assign(squares=opens.largest * (opens.largest - 1))
 
 
-def _messages_by_route(lake: TableSource, bounds: _TimeSlots) -> DataFrame:
-    """Count successfully routed messages, later hops included, by time slot and route."""
+def _routed_puts(lake: TableSource) -> DataFrame:
+    """Return the outcomes, and the later hops as puts on their own queue managers."""
     first = lake.read(OUTCOMES.name).withColumn(HOP, F.lit(1))
     later = lake.read_or_empty(HOPS.name).where((F.col(HOP) > 1) & F.coalesce(HAPPENS, F.lit(True)))
     # The previous hop counts a message on the queue that it names, and has the choice's variance.
@@ -385,15 +413,19 @@ def _messages_by_route(lake: TableSource, bounds: _TimeSlots) -> DataFrame:
     )
     later = later.where(~is_counted.eqNullSafe(True)).withColumn(c.QMGR, F.col(AT_QMGR))
     names = (c.QMGR, HOP, c.PLAN_ID, c.PUT_TIME, c.OBJECT_TYPE, c.REASON, c.BOUND, c.XMITQ, *_ROUTE)
+    return first.select(*names).unionByName(later.select(*names))
+
+
+def _sum_by_route(puts: DataFrame, bounds: _TimeSlots) -> DataFrame:
+    """Count the successful puts by time slot and route."""
     at = F.unix_micros(c.PUT_TIME)
     is_topic = F.coalesce(c.OBJECT_TYPE, F.lit("")) == ObjectType.TOPIC.value
     texts = (c.DEST_QMGR, c.CHANNEL, c.XMITQ)
     return (
-        first.select(*names)
-        .unionByName(later.select(*names))
-        .where((F.col(c.REASON) == 0) & bounds.has(at))
+        puts.where((F.col(c.REASON) == 0) & bounds.has(at))
         .select(
             bounds.slot(at).alias(_AT),
+            at.alias(_LAST),
             c.QMGR,
             HOP,
             _plan_key(),
@@ -402,7 +434,11 @@ def _messages_by_route(lake: TableSource, bounds: _TimeSlots) -> DataFrame:
             F.when(~is_topic, blank_if_null(c.DEST_OBJECT)).otherwise("").alias(c.DEST_OBJECT),
         )
         .groupBy(_AT, c.QMGR, HOP, c.PLAN_ID, *_ROUTE, c.XMITQ)
-        .agg(F.count("*").alias("outcomes"), F.count_if(c.BOUND).alias(c.BOUND))
+        .agg(
+            F.count("*").alias("outcomes"),
+            F.count_if(c.BOUND).alias(c.BOUND),
+            F.max(_LAST).alias(_LAST),
+        )
     )
 
 

@@ -135,6 +135,21 @@ def test_a_message_counts_once_on_its_queue_behind_a_gateway(spark, tmp_path, de
     assert {x for x, _ in found.values()} == {cause}
 
 
+@pytest.mark.parametrize(("messages", "cause"), [(0, ""), (400, ""), (2_000, "OTHER_TRAFFIC")])
+def test_waiting_messages_are_expected_only_on_their_transmission_queue(lake, messages, cause):
+    outage, xmitq = {"to_time": NOON + timedelta(seconds=801)}, "SYSTEM.CLUSTER.TRANSMIT.QUEUE"
+    assert compared(
+        lake,
+        count("MOVED", "TO.MOVED1", messages, **outage),
+        count("MOVED1", "MOVED.Q", messages, "QUEUE", **outage),
+        count("MOVED", xmitq, 800, "QUEUE", **outage),
+    ) == {
+        ("MOVED", "TO.MOVED1"): (cause, 0),
+        ("MOVED1", "MOVED.Q"): (cause, 0),
+        ("MOVED", xmitq): ("", 800),
+    }
+
+
 def test_one_channel_alone_tells_of_traffic_only_beyond_all_messages(lake):
     assert compared(lake, sent("FREE", 1_200, 0)[0])["FREE", "TO.FREE1"][0] == "UNKNOWN"
     assert compared(lake, sent("FREE", 2_200, 0)[0])["FREE", "TO.FREE1"][0] == "OTHER_TRAFFIC"
