@@ -120,11 +120,15 @@ def sweep(lake):
     return [(cases[x]["messages_moved"], cases[x]["messages_waiting"]) for x in HOSTS]
 
 
-def report(lake):
+def gateway_surprises(lake):
     with redirect_stdout(io.StringIO()) as printed:
         main(["report", f"--lake={lake.tables.root}", f"--out={lake.tables.root}-report", "--json"])
     found = json.loads(printed.getvalue())["surprises"]
-    return [(x["kind"], x["messages"]) for x in found if "GATE" in x["sentence"]]
+    return [x for x in found if "GATE" in x["sentence"]]
+
+
+def report(lake):
+    return [(x["kind"], x["messages"]) for x in gateway_surprises(lake)]
 
 
 def gates(lake):
@@ -157,6 +161,11 @@ ANSWERS = {
 @pytest.mark.parametrize("question", ANSWERS)
 def test_a_forwarded_put_is_a_put(lakes, question):
     assert [*map(question, lakes)] == [ANSWERS[question]] * 2
+
+
+def test_the_report_explains_a_forwarded_put_as_that_of_a_channel(lakes):
+    commands = [y["ask"] for x in lakes for y in gateway_surprises(x)]
+    assert ["--via CLUSTER" in x for x in commands] == [False, True]
 
 
 def test_first_hop_keys_leave_out_forwarded_puts(lakes):

@@ -232,6 +232,7 @@ class ReportData:
         paths: the path engine of the latest valid snapshot, if there is one.
         choices: as `timeline`, which has first hops, for every hop.
         failed_choices: the same for the rows of `failures`.
+        received: the (qmgr, object_name, reason) whose puts mostly come from cluster channels.
     """
 
     head: ReportHead
@@ -253,3 +254,4 @@ class ReportData:
     paths: Paths | None = None
     choices: FlowSeries = field(default_factory=FlowSeries)
     failed_choices: tuple[FailedPuts, ...] = ()
+    received: frozenset[tuple[str, str, int]] = frozenset()

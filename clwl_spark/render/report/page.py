@@ -6,7 +6,7 @@ The file has the explorer's scripts and styles, and saved copies of the document
 import json
 import re
 from base64 import b64encode
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, replace
 from enum import StrEnum
 from hashlib import sha256
@@ -53,6 +53,7 @@ class SurpriseKind(StrEnum):
     LATE = "LATE"
 
 
+_OnPut = TypeVar("_OnPut", bound=Deviation | TrafficShift | ChannelFinding | FailedPuts)
 _Found = TypeVar("_Found", ChannelFinding, FailedPuts)
 
 
@@ -79,20 +80,30 @@ def route_findings(data: ReportData) -> list[Finding]:
 
 def _all_findings(data: ReportData) -> Iterator[Finding]:
     """Yield report findings for failed, rejected or late puts, odd shares and unused channels."""
-    newest = data.head.newest
-    yield from (
-        _failed_puts_finding(_without_default_snapshot(x, newest))
-        for x in data.failed_choices or data.failures.rows
+
+    def on_puts(
+        describe: Callable[[_OnPut], Finding], items: Iterable[_OnPut]
+    ) -> Iterator[Finding]:
+        for item in items:
+            found, reason = describe(item), item.reason if isinstance(item, FailedPuts) else 0
+            if found.confirm and (item.qmgr, item.object_name, reason) in data.received:
+                found = replace(found, confirm=f"{found.confirm} --via CLUSTER")
+            yield found
+
+    newest, failures = data.head.newest, data.failed_choices or data.failures.rows
+    yield from on_puts(
+        _failed_puts_finding, (_without_default_snapshot(x, newest) for x in failures)
     )
     yield from (_rejected_messages_finding(error, n) for error, n in data.failures.rejected.items())
     yield from (_out_of_order_finding(qmgr, n) for qmgr, n in data.failures.out_of_order.items())
-    yield from map(_deviation_finding, data.deviations)
-    yield from map(_traffic_shift_finding, data.moves)
-    yield from (_channel_down_finding(_without_default_snapshot(x, newest)) for x in data.held)
-    yield from (
-        _avoided_channel_finding(_without_default_snapshot(x, newest)) for x in data.avoided
-    )
-    yield from (_idle_channel_finding(_without_default_snapshot(x, newest)) for x in data.idle)
+    yield from on_puts(_deviation_finding, data.deviations)
+    yield from on_puts(_traffic_shift_finding, data.moves)
+    for describe, channels in (
+        (_channel_down_finding, data.held),
+        (_avoided_channel_finding, data.avoided),
+        (_idle_channel_finding, data.idle),
+    ):
+        yield from on_puts(describe, (_without_default_snapshot(x, newest) for x in channels))
 
 
 def _without_default_snapshot(finding: _Found, newest: str) -> _Found:

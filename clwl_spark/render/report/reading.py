@@ -11,6 +11,7 @@ from pyspark.sql import functions as F
 from clwl_spark.analyses.conform.conform import conform
 from clwl_spark.analyses.conform.match import ALL_RECORDS
 from clwl_spark.analyses.conform.model import Conformity
+from clwl_spark.mq.vocabulary import Via
 from clwl_spark.pipeline.hops.later_plans import with_later_plans
 from clwl_spark.pipeline.ledger.run_record import count_own_opens
 from clwl_spark.planning.plans import RuleSet
@@ -208,7 +209,7 @@ def read_report(lake: Lake, options: RouteOptions = _DEFAULTS) -> ReportData:
         **{name: fields[name] for name in _HEAD_FIELDS},
     )
     content = {name: fields[name] for name in fields if name not in (*_HEAD_FIELDS, "routed")}
-    return ReportData(head, **content)
+    return ReportData(head, **content, received=_received_puts(planned, aggregate, fields))
 
 
 def _path_fields(lake: Lake, aggregate: OutcomeSums, rule_set: RuleSet) -> Row:
@@ -271,6 +272,20 @@ def _plan_fields(lake: TableSource, aggregate: OutcomeSums) -> Row:
         "avoided": avoided_channels(plans),
         "funnel": rule_funnel(plans),
     }
+
+
+def _received_puts(
+    lake: TableSource, aggregate: OutcomeSums, fields: Row
+) -> frozenset[tuple[str, str, int]]:
+    """Return `ReportData.received` for the objects of the report's findings."""
+    kinds = ("failed_choices", "deviations", "moves", "held", "avoided", "idle")
+    if not (names := {y.object_name for x in kinds for y in fields[x]}):
+        return frozenset()
+    vias = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, c.VIA)
+    puts = aggregate.rows.where(F.col(c.OBJECT_NAME).isin(*names)).join(vias, c.PLAN_ID)
+    lead = F.sum(F.when(F.col(c.VIA) == Via.CLUSTER.value, F.col(COUNT)).otherwise(-F.col(COUNT)))
+    sums = puts.groupBy(c.QMGR, c.OBJECT_NAME, c.REASON).agg(lead.alias(COUNT))
+    return frozenset(x[:3] for x in sums.where(F.col(COUNT) > 0).collect())
 
 
 def _share_fields(lake: TableSource, aggregate: OutcomeSums) -> Row:
