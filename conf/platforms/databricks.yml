@@ -76,6 +76,7 @@ resources:
         #       - --catalog=${var.catalog}.${var.schema}
         - task_key: conform         # needs MQ's traffic records; remove it if you have none
           depends_on: [{task_key: daily}]
+          run_if: ALL_DONE          # daily also routes when a gate fails
           job_cluster_key: main
           libraries: *libraries
           python_wheel_task:
@@ -84,6 +85,7 @@ resources:
             parameters: [conform, "--catalog=${var.catalog}.${var.schema}"]
         - task_key: maintain
           depends_on: [{task_key: daily}]
+          run_if: ALL_DONE
           job_cluster_key: main
           libraries: *libraries
           python_wheel_task:
@@ -93,3 +95,11 @@ resources:
               - maintain            # add --expire-before=90d to delete old puts
               - --set=checkpoints=${var.checkpoints}
               - --catalog=${var.catalog}.${var.schema}
+        - task_key: snapshots       # a failed daily fails this last task, and so the run
+          depends_on: [{task_key: daily}]
+          job_cluster_key: main
+          libraries: *libraries
+          python_wheel_task:
+            package_name: clwl-spark-slim
+            entry_point: task
+            parameters: [snapshots, "--catalog=${var.catalog}.${var.schema}"]

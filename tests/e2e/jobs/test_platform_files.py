@@ -40,7 +40,9 @@ def test_the_asset_bundle_runs_commands_one_run_at_a_time():
     for name, task in tasks.items():
         assert parses(task["python_wheel_task"]["parameters"]) == name
         assert {x["task_key"] for x in task.get("depends_on", [])} <= tasks.keys()
-    assert list(tasks) == ["daily", "conform", "maintain"]
+    assert list(tasks) == ["daily", "conform", "maintain", "snapshots"]
+    # Only the last tasks decide a run's result, so one of them must fail with `daily`.
+    assert [x.get("run_if") for x in tasks.values()] == [None, "ALL_DONE", "ALL_DONE", None]
     named = re.findall(r"\$\{var\.(\w+)\}", (FOLDER / "databricks.yml").read_text())
     assert set(named) == bundle["variables"].keys()
 
