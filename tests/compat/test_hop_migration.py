@@ -90,6 +90,22 @@ def test_an_upgrade_counts_the_stored_hops_and_changes_no_answer(name, spark, tm
     assert paths(folder) == stored
 
 
+@pytest.mark.parametrize(
+    ("name", "host", "gate"),
+    [("1704febb-busy", "SHIP", "eliminated"), ("5fe384c6-complete", "DEPOT2", "shares")],
+)
+def test_gates_check_the_choices_that_a_release_stored(name, host, gate, spark, tmp_path):
+    folder = unpacked(name, tmp_path)
+    with cw.lake(folder, spark=spark) as lake:
+        assert not lake.validate(outcomes=True).failed
+        lake.upgrade()
+        DeltaTable(folder / "gate_marks").delete()
+        assert not lake.validate(outcomes=True).failed
+        route = {"dest_qmgr": host, "channel": f"ROAD.{host}"}
+        DeltaTable(folder / "hops").update(new_values=route, predicate="hop = 2 AND NOT is_local")
+        assert f"outcomes.{gate}" in {*lake.validate(outcomes=True).findings["gate"]}
+
+
 @pytest.mark.java
 def test_a_lake_of_the_first_release_continues_after_one_run_on_spark(expected, tmp_path):
     """Its routing state is only in Spark's checkpoints, one for each hop."""

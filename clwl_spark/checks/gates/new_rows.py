@@ -4,6 +4,8 @@
 is read, and fails, until it is corrected.
 """
 
+from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Final
 
 import structlog
@@ -21,32 +23,49 @@ from clwl_spark.spark.frames import distinct_rows, frame_from_rows, is_known_emp
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.store.history import commits_after
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.marks import Mark, current_versions, read_mark, write_mark
+from clwl_spark.store.marks import Mark, Version, current_versions, read_mark, write_mark
 from clwl_spark.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
-from clwl_spark.tables import GATE_MARKS, MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTE_PLANS
+from clwl_spark.tables import GATE_MARKS, HOPS, MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import DAY, FIRST
 
 _MATCHED: Final = (MESSAGES, OUTCOMES, REJECTED_MESSAGES)
 
 
-def reconcile_new_rows(lake: Lake) -> Accounts:
-    """Do what `reconcile_lake` does, without reading the days that are known to be in order."""
-    lake.expect(MESSAGES.name)
-    versions, last = current_versions(lake, _MATCHED), read_mark(lake, GATE_MARKS)
-    times = _times_to_match(lake, last)
-    accounts = reconcile_lake(lake, None if times == ALWAYS else _rows_during(lake, times))
-    pending = NEVER if accounts.is_clean else _days(accounts.offending_days)
-    if not is_known_empty(accounts.bindings) and accounts.bindings.take(1):
-        pending = times  # The messages that chose the routes can be on any of these days.
-    if (versions, pending) != (last.versions, last.pending):
+@dataclass(frozen=True, slots=True)
+class NewRows:
+    """The put times that a validation has to check, and the `accounts` of their messages."""
+
+    lake: Lake
+    times: TimeRanges
+    accounts: Accounts
+    versions: Mapping[str, Version]
+    last: Mark
+
+    def mark_checked(self, *, has_wrong_hops: bool = False) -> None:
+        """Clear the days without an offence, so that the next validation skips them."""
+        lake, accounts, last = self.lake, self.accounts, self.last
+        pending = NEVER if accounts.is_clean else _days(accounts.offending_days)
+        if has_wrong_hops or (not is_known_empty(accounts.bindings) and accounts.bindings.take(1)):
+            pending = self.times  # The messages that chose the routes can be on any of these days.
+        if (self.versions, pending) == (last.versions, last.pending):
+            return
         try:
             lake.create([GATE_MARKS])
-            write_mark(lake, GATE_MARKS, Mark(versions, pending, last.number + 1))
+            write_mark(lake, GATE_MARKS, Mark(self.versions, pending, last.number + 1))
         except (ClwlError, PySparkException, Py4JJavaError) as error:
             why = f"the next validation has to read the same messages again: {error}"
             structlog.get_logger().warning("gate_marks not written", why=why)
-    return accounts
+
+
+def match_new_rows(lake: Lake) -> NewRows:
+    """Do what `reconcile_lake` does, without reading the days that are known to be in order."""
+    lake.expect(MESSAGES.name)
+    watched = (*_MATCHED, HOPS) if lake.exists(HOPS.name) else _MATCHED
+    versions, last = current_versions(lake, watched), read_mark(lake, GATE_MARKS)
+    times = _times_to_match(lake, last) if versions.keys() == last.versions.keys() else ALWAYS
+    accounts = reconcile_lake(lake, None if times == ALWAYS else _rows_during(lake, times))
+    return NewRows(lake, times, accounts, versions, last)
 
 
 def _times_to_match(lake: Lake, last: Mark) -> TimeRanges:

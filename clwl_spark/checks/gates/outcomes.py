@@ -23,6 +23,7 @@ from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.checks.gates.engines import SqlView
+from clwl_spark.checks.gates.replanned import IS_TURN, ReplannedHops, lacks_stored_plan
 from clwl_spark.checks.gates.views import ORDERED_WORDS, blank_if_null, count_ordered_messages
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, RejectError, Via
@@ -440,7 +441,10 @@ def _count_waiting(lake: Lake, puts: int, figures: Mapping[str, int]) -> int:
 
 
 def outcome_tables(
-    lake: TableSource, accounts: Accounts, counts: Counts | None = None
+    lake: TableSource,
+    accounts: Accounts,
+    counts: Counts | None = None,
+    replanned: ReplannedHops | None = None,
 ) -> dict[str, DataFrame]:
     """Build the summary DataFrames that quality gates on routing outcomes query, by name."""
     figures = sorted(accounts.figures.items())
@@ -456,10 +460,15 @@ def outcome_tables(
     # The order of a period's puts matters at its ends, and only the detail has it.
     own = counts if wider is lake else Counts.of_detail(counts.lake)
     first = counts.outcomes if wider is lake else with_unit_weight(_consecutive_outcomes(lake))
+    later, plans, candidates = _later_counts(counts), own.plans, own.candidates
+    if replanned:
+        later = later.union(_outcome_counts(replanned.hops, HOP, IS_TURN))
+        plans = plans.unionByName(replanned.plans, allowMissingColumns=True)
+        candidates = candidates.unionByName(replanned.candidates, allowMissingColumns=True)
     return {
         "stale_causes": frame_from_rows(lake.spark, stale, "since string, reason string"),
         "outcome_counts": _outcome_counts(first),
-        "later_counts": _later_counts(counts),
+        "later_counts": later,
         "forwarded_counts": _forwarded_counts(
             counts if wider is lake else read_counts(Lake.of(wider))
         ),
@@ -469,8 +478,8 @@ def outcome_tables(
             lake, is_counted=counts.stored is not None and accounts.is_clean
         ),
         ORDERED_WORDS: count_ordered_messages(lake),
-        "plans": _plans_table(lake, own.plans),
-        "candidates": _candidates_table(own.candidates),
+        "plans": _plans_table(lake, plans),
+        "candidates": _candidates_table(candidates),
         "message_offences": accounts.offences,
         "binding_offences": accounts.bindings,
         "accounts": frame_from_rows(lake.spark, figures, "figure string, counted bigint"),
@@ -560,13 +569,13 @@ def _later_counts(counts: Counts) -> DataFrame:
     Hop 1 is included for the puts of a channel, which show that a gateway was traced.
     """
     is_wanted = (F.col(HOP) > 1) | (F.col(c.VIA) == Via.CLUSTER.value)
-    hops = counts.hops.where(is_wanted & F.col(HAPPENS) & F.col(c.VIA).isNotNull())
+    hops = counts.hops.where(is_wanted & F.col(HAPPENS) & ~lacks_stored_plan())
     own = {
         c.QMGR: F.col(AT_QMGR),
         c.PLAN_ID: F.coalesce(CLASS_ID, c.PLAN_ID),
         c.OUT_OF_ORDER: F.lit(False),
     }
-    hops = hops.where(F.col(c.OBJECT_TYPE) != ObjectType.TOPIC.value).withColumns(own)
+    hops = hops.withColumns(own)
     if counts.detail and counts.lake.memory is None:
         # These rows have real names, where the plans have those of their class.
         hops = hops.withColumn(c.PUT_TIME, F.timestamp_micros(bucket_start(F.col(c.PUT_TIME), DAY)))
@@ -582,13 +591,14 @@ def _later_counts(counts: Counts) -> DataFrame:
                     for x in targets
                 }
             )
-    return _outcome_counts(hops, HOP)
+    return _outcome_counts(hops.withColumn(IS_TURN, F.lit(True)), HOP, IS_TURN)
 
 
 def _forwarded_counts(counts: Counts) -> DataFrame:
     """Count the forwarded puts that can have taken a turn between a period's own puts."""
-    chose = (F.col(HOP) > 1) & (F.col(c.REASON) == 0) & ~F.col(c.BOUND)
-    chose &= F.coalesce(HAPPENS, F.lit(True))
+    chose = (F.col(HOP) > 1) & (F.col(c.REASON) == 0) & ~F.coalesce(c.BOUND, F.lit(False))
+    # In an earlier release, a hop that does not happen may have taken one too.
+    chose &= F.coalesce(HAPPENS, F.lit(True)) | F.isnull(c.VIA)
     way = F.when(F.col(c.IS_LOCAL), "").otherwise(F.concat_ws(" ", c.DEST_QMGR, c.CHANNEL))
     return (
         counts.hops.where(chose)
@@ -665,13 +675,18 @@ OUTCOME_INDEXES: Final[Mapping[str, tuple[str, ...]]] = {
     "picked": ("qmgr, way",),
     "plan_ways": ("plan_id, choice",),
 }
+_CHOICE: Final = (
+    "plan_id, snapshot_id, qmgr, object_name, reason, dest_qmgr, dest_object, channel, cluster, "
+    "xmitq, is_local, bound, day, outcomes, late"
+)
 OUTCOME_VIEWS: Final = [
     SqlView(
         # A later hop that only delivers to a local queue has no stored plan.
         "choice_counts",
-        "SELECT o.*, 1 AS hop FROM outcome_counts o UNION ALL SELECT l.* FROM later_counts l "
+        f"SELECT {_CHOICE}, 1 AS hop FROM outcome_counts UNION ALL "  # noqa: S608  (our names)
+        f"SELECT {_CHOICE}, hop FROM (SELECT l.* FROM later_counts l "
         "LEFT JOIN plans p ON p.plan_id = l.plan_id "
-        "WHERE l.hop > 1 AND (p.plan_id IS NOT NULL OR l.reason <> 0 OR NOT l.is_local)",
+        "WHERE l.hop > 1 AND (p.plan_id IS NOT NULL OR l.reason <> 0 OR NOT l.is_local)) x",
     ),
     SqlView(
         # Surviving candidates. All local ones share one `way`: a local outcome names no channel.
@@ -712,7 +727,7 @@ OUTCOME_VIEWS: Final = [
         "SELECT plan_id, way, SUM(picks) AS picks FROM (SELECT plan_id, way, picks FROM picks "
         "UNION ALL SELECT l.plan_id, CASE WHEN l.is_local THEN '' "
         "ELSE l.dest_qmgr || ' ' || l.channel END AS way, l.outcomes AS picks FROM later_counts l "
-        "WHERE l.hop > 1 AND l.reason = 0 AND NOT l.bound AND l.snapshot_id NOT IN "
+        "WHERE l.hop > 1 AND l.reason = 0 AND NOT l.bound AND l.is_turn AND l.snapshot_id NOT IN "
         "(SELECT snapshot_id FROM later_counts WHERE hop = 1)) x GROUP BY plan_id, way",
     ),
     SqlView(

@@ -41,7 +41,7 @@ from clwl_spark.checks.gates.expectations import (
     selects_no_rows,
 )
 from clwl_spark.checks.gates.library import gx
-from clwl_spark.checks.gates.new_rows import reconcile_new_rows
+from clwl_spark.checks.gates.new_rows import match_new_rows
 from clwl_spark.checks.gates.outcomes import (
     OUTCOME_INDEXES,
     OUTCOME_VIEWS,
@@ -49,7 +49,14 @@ from clwl_spark.checks.gates.outcomes import (
     reconcile_lake,
     reconcile_messages,
 )
-from clwl_spark.checks.gates.results import Arrivals, GateResult, GateScope, ValidationReport
+from clwl_spark.checks.gates.replanned import replan_for_gates
+from clwl_spark.checks.gates.results import (
+    Arrivals,
+    GateResult,
+    GateScope,
+    GateVerdict,
+    ValidationReport,
+)
 from clwl_spark.checks.gates.suites import (
     PATH_TABLE_COLUMNS,
     VALIDATION_VIEWS,
@@ -74,6 +81,7 @@ from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.spark.materialize import frame_at_hand
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.time_ranges import ALWAYS
 from clwl_spark.tables import (
     GATE_FAILURES,
     GATE_RESULTS,
@@ -86,6 +94,7 @@ from clwl_spark.tables.timestamps import DAY
 from clwl_spark.version import __version__
 
 _ARRIVED: Final = "outcomes.arrived"
+_ON_CHOICES: Final = {"outcomes.eliminated", "outcomes.plan", "outcomes.ends", "outcomes.shares"}
 _ENDS: Final = "disposition_counts"
 _VIEW_KEYS: Final = (c.QMGR, c.PUT_SEQ, c.OBJECT_NAME, c.DEST_QMGR)
 """The columns that identify a failing row of a view, as far as it has them."""
@@ -269,10 +278,17 @@ def validate_outcomes(
     started = time.monotonic()
     is_literal = reads_summaries(gates)
     counts = Counts.of_detail(lake) if is_literal else read_counts(lake, DAY)
-    accounts = reconcile_lake(lake) if is_literal or lake.span else reconcile_new_rows(lake)
-    frames = outcome_tables(lake, accounts, counts)
+    new = None if is_literal or lake.span else match_new_rows(lake)
+    accounts = new.accounts if new else reconcile_lake(lake)
+    replanned, notes = replan_for_gates(counts, new.times if new else ALWAYS, options.rule_set)
+    gates = replace(gates, notes=(*gates.notes, *notes))
+    frames = outcome_tables(lake, accounts, counts, replanned)
     frames[_ENDS], arrivals = disposition_counts(counts, options.rule_set)
-    return record_report(lake, _run_outcome_gates(lake, frames, gates, options, started, arrivals))
+    report = _run_outcome_gates(lake, frames, gates, options, started, arrivals)
+    if new:
+        unmet = {x.gate for x in report.results if x.verdict != GateVerdict.PASSED}
+        new.mark_checked(has_wrong_hops=bool(replanned and unmet & _ON_CHOICES))
+    return record_report(lake, report)
 
 
 def run_gates_on_batch(batch: Batch, options: ValidationSettings) -> ValidationReport:

@@ -5,6 +5,7 @@ Those are final deliveries, publications, single names of a class, and hops of e
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
+from itertools import chain
 from typing import Final
 
 from pyspark.sql import DataFrame
@@ -40,10 +41,13 @@ def hop_request(row: Row, heads: Mapping[str, str]) -> Request:
     if via := row.get(c.VIA):
         return request._replace(via=via)
     # Before format 7 there is no `via`, but the plan ID is a hash of the whole request.
-    names = (request.snapshot_id, heads.get(request.snapshot_id, request.snapshot_id))
-    local = (request._replace(snapshot_id=x, via=Via.LOCAL.value) for x in names)
-    is_local = row[c.PLAN_ID] in map(spark_hash, local)
-    return request._replace(via=(Via.LOCAL if is_local else Via.CLUSTER).value)
+    # The plan can be that of any step of the snapshot's timeline.
+    head = heads.get(request.snapshot_id, request.snapshot_id)
+    for name in chain((request.snapshot_id, head), (x for x, y in heads.items() if y == head)):
+        for via in Via:
+            if spark_hash(request._replace(snapshot_id=name, via=via.value)) == row[c.PLAN_ID]:
+                return request._replace(via=via.value)
+    return request._replace(via=Via.CLUSTER.value)
 
 
 def replan_hops(lake: Lake, rows: Sequence[Row], rule_set: RuleSet) -> list[PutPlan | None]:

@@ -6,9 +6,11 @@ import pyarrow as pa
 import pytest
 from deltalake import DeltaTable, write_deltalake
 from pipeline_lakes import Pipeline, day
+from small_worlds import messages, proxy, rcvr, tables, topic
+from waiting_worlds import routed_lake
 
 import clwl_spark as cw
-from clwl_spark.checks.gates.new_rows import reconcile_new_rows
+from clwl_spark.checks.gates.new_rows import match_new_rows
 from clwl_spark.commands.ask import AskOptions
 from clwl_spark.commands.validate import ValidateOptions
 from clwl_spark.store.sessions import count_logged_rows
@@ -35,6 +37,12 @@ def two_days(spark, tmp_path_factory):
 def lake(spark, two_days, tmp_path):
     with cw.lake(shutil.copytree(two_days, tmp_path / "lake"), spark=spark) as copy:
         yield copy
+
+
+def reconcile_new_rows(lake):
+    new = match_new_rows(lake)
+    new.mark_checked()
+    return new.accounts
 
 
 def failing(lake):
@@ -90,3 +98,18 @@ def test_a_forwarded_put_cannot_be_bound_to_a_host_that_was_never_a_route(lake):
     route = {"dest_qmgr": "'E'", "channel": "'TO.E'", "bound": "true"}
     DeltaTable(lake.tables.path("hops")).update(route, predicate="at_qmgr = 'G' AND put_seq > 9")
     assert "outcomes.binding" in failing(lake)
+
+
+def test_altered_copies_of_a_topic_host_fail_in_every_validation(spark, tmp_path):
+    world = tables(
+        *map(rcvr, ("PUB", "HOST", "A", "B", "C")),
+        topic("HOST", "NEWS", "news", clroute="TOPICHOST"),
+        *(proxy("HOST", "news/#", x) for x in "AB"),
+    )
+    puts = [y for x in ("PUB", "HOST") for y in messages(4, x, "news/1", object_type="TOPIC")]
+    lake = cw.lake(routed_lake(spark, tmp_path, world, puts).root, spark=spark)
+    assert not lake.validate(outcomes=True).failed
+    DeltaTable(lake.tables.path("hops")).update(
+        new_values={"dest_qmgr": "C", "channel": "TO.C"}, predicate="hop = 2 AND dest_qmgr = 'B'"
+    )
+    assert "outcomes.eliminated" in failing(lake) & failing(lake)
