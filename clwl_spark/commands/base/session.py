@@ -139,7 +139,7 @@ def _plan_long_session(settings: Settings, tables: TableAccess) -> SessionPlan:
     A large lake gets Spark, in case they read every message. Most read only counts or new rows, so
     the lake's size does not rule out the embedded engine where that is the only one.
     """
-    if settings.engine != Engine.EMBEDDED:
+    if settings.engine != Engine.EMBEDDED.value:
         plan = plan_session(settings, tables)
         if (plan.choice.rows or 0) <= settings.embedded_rows or _has_java():
             return plan
