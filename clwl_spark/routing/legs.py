@@ -13,7 +13,6 @@ from clwl_spark.mq.vocabulary import (
     Bind,
     DefBind,
     Disposition,
-    Edition,
     End,
     FailedStep,
     ObjectType,
@@ -118,7 +117,7 @@ def evaluate_legs(
     steps = paths.steps_of([_leg_hop(paths.network, x, plans[x.plan_id]) for x in legs])
     transfers = (x for step in steps for x in step.transfers if not x.wait)
     # Where a topic host's own forwarding is not routed, its copies end with the publisher's hop.
-    forwards = not (is_last or expects) and paths.rule_set.semantics.edition > Edition.FIRST
+    forwards = not (is_last or expects) and paths.rule_set.semantics.forwards_own_publications
 
     def is_onward(x: Transfer) -> bool:
         return bool(x.next_hop and not x.wait and (x.crossing or forwards))

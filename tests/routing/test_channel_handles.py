@@ -1,11 +1,14 @@
 """A receiving channel keeps its queue open, and a topic host forwards its own publications."""
 
 import json
+import tarfile
 from collections import Counter
 from datetime import timedelta
+from pathlib import Path
 
 import pytest
 from deltalake import DeltaTable
+from routing.test_classes import counted
 from small_worlds import NOON
 
 import clwl_spark as cw
@@ -153,3 +156,46 @@ def test_a_topic_hosts_own_publications_cross_its_channels(spark, topology):
     fewer = hops.where("hop = 1 OR put_seq <> 2 OR channel <> 'TO.B'")
     assert "has 1 of 2 copies" in str(cw.check(fewer, topology, messages=messages, state=None))
     assert {x.disposition for x in cw.route(messages, topology, hops=1).collect()} == {"delivered"}
+
+
+def test_check_finds_the_hop_limit_at_which_a_hosts_publication_ended(spark, topology):
+    messages = puts(spark, range(3), "HUB", "topic://news/rye")
+    hops, known = cw.route(messages, topology, hops=1), {"messages": messages, "state": None}
+    assert not cw.check(hops, topology, channel_handles="kept", **known).failed
+
+
+def earlier_puts(spark):
+    return puts(spark, range(4)).union(puts(spark, range(3), "HUB", "topic://news/rye"))
+
+
+@pytest.fixture
+def earlier(tmp_path):
+    """What release 1.3.0 stored for `earlier_puts` and four hops: a lake, and `cw.route`'s rows."""
+    with tarfile.open(Path(__file__).parents[1] / "compat/releases/handles/bbc3ea2c.tar.xz") as tar:
+        tar.extractall(tmp_path, filter="data")
+    return tmp_path
+
+
+def test_hops_of_an_earlier_release_still_pass_the_check(spark, earlier):
+    topology = cw.topology(estate(earlier / "in"), spark=spark, name="S")
+    hops = spark.read.parquet(str(earlier / "hops.parquet"))
+    known = {"messages": earlier_puts(spark), "state": None}
+    assert hosts(hops) == "ABAB"
+    assert not cw.check(hops, topology, **known).failed
+    assert cw.check(hops, topology, channel_handles="kept", **known).failed
+    swapped = hops.replace({"A": "B", "B": "A", "TO.A": "TO.B", "TO.B": "TO.A"})
+    assert cw.check(swapped, topology, **known).failed
+    newer = cw.route(puts(spark, [9], "HUB", "topic://news/rye"), topology, hops=4)
+    assert not cw.check(hops.unionByName(newer), topology).failed
+
+
+def test_a_lake_of_an_earlier_release_is_repaired_as_it_was(spark, earlier):
+    def stored(table):
+        return DeltaTable(earlier / "lake" / table)
+
+    lake = cw.lake(earlier / "lake", spark=spark)
+    before = counted(lake.tables.read("balance_history"))
+    stored("router_memory").update({"payload": "X'00'"}, predicate="qmgr = 'HUB'")
+    lake.repair_state()
+    assert counted(lake.tables.read("balance_history")) == before
+    assert not lake.verify_state().failed

@@ -24,7 +24,14 @@ from clwl_spark.checks.gates.batch_counts import (
 from clwl_spark.checks.gates.outcomes import KEPT_OFFENCES, row_hash
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.algorithm.walk import MAX_HOPS
-from clwl_spark.mq.vocabulary import Disposition, Duplicates, End, ObjectType, RejectError
+from clwl_spark.mq.vocabulary import (
+    ChannelHandles,
+    Disposition,
+    Duplicates,
+    End,
+    ObjectType,
+    RejectError,
+)
 from clwl_spark.routing.answers import decode_dictionaries, possible_answers
 from clwl_spark.routing.blocks import NAMES, NOT_PLANNED
 from clwl_spark.routing.intake import UserFrame
@@ -104,6 +111,29 @@ class Batch:
             return True
         is_first = self._is_determined or self._numbering.continues
         return isinstance(self.state, DataFrame) or self.is_partial or not is_first
+
+    def as_routed(self) -> "Batch":
+        """Return the batch with the hop limit and the rules that reproduce its rows, if any do."""
+        if not (self._alternatives and self._other_choices):
+            return self
+        return next((x for x in self._alternatives if not x._other_choices), self)  # noqa: SLF001
+
+    @cached_property
+    def _alternatives(self) -> list["Batch"]:
+        """Other ways in which correct hops can have been routed, which their rows do not record."""
+        router = self.router
+        if not self._has_hops or router.semantics.has_earlier_hops:
+            return []
+        (walk,), found = self._replay[1], []
+        forwards = walk.legs.filter(pc.field(c.IS_LOCAL) & pc.field(j.ENDS).is_null()).num_rows
+        # At the hop limit, a topic host's own publication ends without being marked as cut off.
+        if forwards and not self.hops and 0 < (self._facts["hops"] or 0) < self._hop_limit:
+            found.append(replace(self, hops=self._facts["hops"]))
+        is_required = router.options.wanted.channel_handles == ChannelHandles.KEPT
+        if (forwards or walk.transitions.has_handle.any()) and not is_required:
+            semantics = replace(router.semantics, has_earlier_hops=True)
+            found.append(replace(self, router=replace(router, semantics=semantics)))
+        return found
 
     def tables(self) -> MemoryTables:
         """Return the batch as the tables of a lake, with only the plans that it uses."""
@@ -216,6 +246,11 @@ class Batch:
         """Yield what the gates that did run could not cover."""
         if not self._facts["rows"]:
             yield "There are no outcomes to check."
+        if self.router.semantics.has_earlier_hops:
+            yield (
+                "The hops follow the rules of release 1.3.0 for channels' handles and topic hosts. "
+                "Pass channel_handles='kept' to require the current rules."
+            )
         if self._is_expected:
             yield "The dispositions were not checked, because they are a stream's expected ones."
         may_skip = self._has_hops and not self._equals_replay
@@ -452,7 +487,10 @@ class Batch:
         """Every row that the puts can have under any history, without the messages' columns."""
         router, spark = self.router, self.results.sparkSession
         if self._has_hops:
-            legs = decode_dictionaries(self._replay[1][0].legs)
+            # A slice can have rows of several batches, and so of several releases.
+            ways = [self, *self._alternatives] if self._other_choices else [self]
+            walks = (y for x in ways for y in x._replay[1])  # noqa: SLF001
+            legs = pa.concat_tables(decode_dictionaries(x.legs) for x in walks)
             return frame_from_arrow(spark, legs).withColumn(j.AT_QMGR, F.col(c.QMGR))
         answers = router.privately(partial(_possible_outcomes, self._replanned.requests))
         return frame_from_arrow(spark, answers)

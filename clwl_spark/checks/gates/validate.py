@@ -296,6 +296,7 @@ def run_gates_on_batch(batch: Batch, options: ValidationSettings) -> ValidationR
     gates = load_gates(GateScope.OUTCOMES, options.gates, options.suite_table, has_batch=True)
     started = time.monotonic()
     check_expectation_arguments(gates.expectations)
+    batch = batch.as_routed()
     source, left_out = batch.tables(), batch.left_out()
     accounts = reconcile_messages(
         source,

@@ -218,6 +218,8 @@ class Semantics:
         null_open_id: how to treat messages that are put ON_OPEN without an open_id.
         dynamic_prefixes: those of dynamic queues. A later run can change them.
         channel_handles: how long a receiving channel keeps a queue open. It can change too.
+        has_earlier_hops: hops are those of releases up to 1.3.0, to repeat a stored batch. Channels
+            keep no handles, and a topic host's own publications end with the publisher's hop.
     """
 
     algorithm: Algorithm = Algorithm.V9
@@ -225,6 +227,7 @@ class Semantics:
     null_open_id: NullOpenId = NullOpenId.OWN
     dynamic_prefixes: tuple[str, ...] = DYNAMIC_PREFIXES
     channel_handles: ChannelHandles = ChannelHandles.KEPT
+    has_earlier_hops: bool = False
 
     def can_continue(self, other: "Semantics") -> bool:
         """Return whether a routing state of the other semantics is valid under these."""
@@ -243,7 +246,13 @@ class Semantics:
     @property
     def keeps_channel_handles(self) -> bool:
         """Whether each receiving channel has handles of its own, which stay open (P51)."""
-        return self.channel_handles == ChannelHandles.KEPT and not self.shares_null_opens
+        is_kept = self.channel_handles == ChannelHandles.KEPT
+        return is_kept and not (self.shares_null_opens or self.has_earlier_hops)
+
+    @property
+    def forwards_own_publications(self) -> bool:
+        """Whether a topic host's own publications take a further hop to other subscribers."""
+        return self.edition > Edition.FIRST and not self.has_earlier_hops
 
     @property
     def wanted(self) -> "SemanticsOptions":

@@ -23,7 +23,7 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import LakeBusyError, LakeStateError, UsageError
 from clwl_spark.filesystem.files import first_missing
 from clwl_spark.mq.algorithm.rules import ANY, NEWEST, Semantics, SemanticsOptions
-from clwl_spark.mq.vocabulary import Algorithm, ChannelHandles, Duplicates, Edition, NullOpenId
+from clwl_spark.mq.vocabulary import Algorithm, Duplicates, Edition, NullOpenId
 from clwl_spark.pipeline.ledger.run_record import (
     UNKNOWN,
     IntakeMark,
@@ -333,13 +333,12 @@ def _run_from_row(lake: Lake, row: dict[str, Any]) -> Run:
     omitted = row.get(OMITTED_SNAPSHOTS) if omits_start_of(row, _snapshot_ids(snapshots)) else None
     before, upto = row["messages_from"], _end_mark(row)
     memory_version, expected = row["memory_version"], row.get(MESSAGES_EXPECTED)
-    if row.get(HOP_LIMIT) and not row.get("channel_handles"):  # as its release routed it
-        row = row | {"channel_handles": ChannelHandles.PER_MESSAGE.value}
+    is_earlier = bool(row.get(HOP_LIMIT)) and not row.get("channel_handles")
     return Run(
         row[c.RUN_ID],
         row[_BATCH],
         snapshots,
-        run_semantics(row),
+        replace(run_semantics(row), has_earlier_hops=is_earlier),
         row["router_id"],
         row["started_at"],
         lake.version(ROUTER_MEMORY.name) if memory_version is None else memory_version,
@@ -453,7 +452,7 @@ def _build_row(
         [*run.semantics.dynamic_prefixes],
         run.hop_limit or None,
         run.cut_off if run.hop_limit else None,
-        run.semantics.channel_handles.value,
+        None if run.semantics.has_earlier_hops else run.semantics.channel_handles.value,
     )
     return lake.arrow_rows(RUNS.name, [row])
 
