@@ -86,9 +86,10 @@ from clwl_spark.pipeline.ledger.runs import (
     update_claim,
 )
 from clwl_spark.pipeline.snapshots.listing import UncheckedSnapshotError
+from clwl_spark.pipeline.state import has_large_state
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.message_exit import load_message_exit
-from clwl_spark.routing.options import RouteOptions
+from clwl_spark.routing.options import NO_OPERATOR, RouteOptions
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.rules.marking import Rule
 from clwl_spark.settings import format_duration, parse_duration
@@ -98,6 +99,7 @@ from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.spark.parallel import runs_on_this_machine
+from clwl_spark.spark.streams import batches_run_in_process
 from clwl_spark.store.history import table_states
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import Period
@@ -408,6 +410,7 @@ def _route_stream(call: _Call, run: Run, rule_set: RuleSet, *, regroups: bool) -
         claim(call.lake, run)
         with with_settings(call.lake.spark, ANY_AGE):
             return _plan_and_route(call, run, rule_set)
+    call = _with_operator_for_state(call, run)
     run = _with_expected_end(call.lake, _with_checkpoint(call, run, regroups=regroups))
     claim(call.lake, run)
     summary, operator = None, call.options.operator
@@ -428,6 +431,17 @@ def _route_stream(call: _Call, run: Run, rule_set: RuleSet, *, regroups: bool) -
     if summary.batch_id is None:
         abandon(call.lake, run)
     return summary
+
+
+def _with_operator_for_state(call: _Call, run: Run) -> _Call:
+    """Keep a large routing state out of Spark's checkpoint.
+
+    A checkpoint has a bucket's states in one value, and gets its first ones through the driver.
+    """
+    can_switch = run.taken is not None and batches_run_in_process(call.lake.spark)
+    if can_switch and has_large_state(call.lake):
+        return replace(call, options=replace(call.options, operator=NO_OPERATOR))
+    return call
 
 
 def _with_expected_end(lake: Lake, run: Run) -> Run:
@@ -520,7 +534,8 @@ def _plan_and_route(call: _Call, run: Run, rule_set: RuleSet) -> RunSummary:
         before = previous_run(lake, run)
         if call.exit_function is not None:
             before = replace(before, refs=without_timelines(before.refs))
-        route_batch(lake, before, options, PlanProvider(lake, before, rule_set))
+        rules = replace(rule_set, semantics=before.semantics)
+        route_batch(lake, before, options, PlanProvider(lake, before, rules))
         return route_batch(lake, run, options, provider)
 
 

@@ -17,14 +17,17 @@ from typing import Final, NamedTuple
 
 import pyarrow as pa
 from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.pipeline.ledger.run_record import Run
+from clwl_spark.routing.options import NO_OPERATOR
 from clwl_spark.routing.state import (
     NO_PUT_SEQ,
     SENDER_STATE_VERSION,
     RoutingState,
     Span,
+    as_tuples,
     chosen_channels,
     history_table,
     is_damaged,
@@ -33,6 +36,7 @@ from clwl_spark.routing.state import (
     serialize_state,
     table_from_tuples,
     unpack_bucket_state,
+    without_bindings,
 )
 from clwl_spark.routing.state import VERSION as STATE_VERSION
 from clwl_spark.spark.frames import frame_from_arrow
@@ -46,10 +50,33 @@ from clwl_spark.tables.timestamps import DAY, FIRST, LAST
 VERSION: Final = "version"
 PAYLOAD: Final = "payload"
 _BATCH: Final = "batch_id"
+_DRIVER_BYTES: Final = 2**27
+
+
+def fits_on_driver(size: int) -> bool:
+    """Return whether Spark's driver may hold this many bytes of routing state."""
+    return size <= _DRIVER_BYTES
+
+
+def has_large_state(lake: Lake) -> bool:
+    """Return whether the current routing state must stay in Spark's tasks."""
+    if lake.is_embedded:
+        return False
+    if (files := lake.dataset(ROUTER_MEMORY.name)) is not None:
+        groups = (y for x in files.get_fragments() for y in getattr(x, "row_groups", ()))
+        return not fits_on_driver(sum(x.total_byte_size for x in groups))
+    if (rows := lake.few_in_memory(ROUTER_MEMORY.name)) is not None:
+        return not fits_on_driver(rows[PAYLOAD].nbytes)
+    ((size,),) = lake.read(ROUTER_MEMORY.name).agg(F.sum(F.length(PAYLOAD))).collect()
+    return not fits_on_driver(size or 0)
 
 
 def state_frame_before(lake: Lake, run: Run) -> DataFrame:
     """Return the senders' routing states from before a run's batch, as a DataFrame."""
+    if run.operator == NO_OPERATOR:
+        frame = lake.frame_as_of(ROUTER_MEMORY.name, run.memory_version)
+        _require_current_format(frame.select(VERSION).toArrow())
+        return frame
     rows = lake.rows_as_of(ROUTER_MEMORY.name, run.memory_version)
     return rows if isinstance(rows, DataFrame) else frame_from_arrow(lake.spark, rows)
 
@@ -158,7 +185,21 @@ Chain = Sequence[Position]
 def state_chains(lake: Lake, current: Mapping[str, bytes] | None = None) -> dict[str, Chain]:
     """Return each queue manager's saved round-robin states in order, as put_seq and put times."""
     rows = lake.in_memory(SAVED_STATES.name, names=(c.QMGR, *POSITION_COLUMNS))
-    return build_chains(rows, states_in(current_state_rows(lake)) if current is None else current)
+    return build_chains(rows, _brief_states(lake) if current is None else current)
+
+
+def _brief_states(lake: Lake) -> dict[str, bytes]:
+    """Return the current states. If they are large, tasks remove their bindings first."""
+    if not has_large_state(lake):
+        return states_in(current_state_rows(lake))
+
+    def shorten(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+        for batch in batches:
+            states = [without_bindings(x, y) for x, y, _ in as_tuples(batch)]
+            yield batch.set_column(0, batch.field(0), pa.array(states, batch.field(0).type))
+
+    rows = lake.read(ROUTER_MEMORY.name).select(PAYLOAD, c.QMGR, VERSION)
+    return states_in(rows.mapInArrow(shorten, rows.schema).toArrow())
 
 
 def build_chains(rows: pa.Table, current: Mapping[str, bytes]) -> dict[str, Chain]:

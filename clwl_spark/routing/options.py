@@ -13,6 +13,8 @@ from clwl_spark.snapshots.table_source import TableSource
 AUTO: Final = "auto"
 APPLY: Final = "applyInPandasWithState"
 TRANSFORM: Final = "transformWithState"
+NO_OPERATOR: Final = "none"
+"""A lake's stream keeps no state. Each batch's tasks read it from `router_memory`."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,7 +18,7 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property, lru_cache
 from typing import Any, Final, NamedTuple
 
@@ -474,6 +474,11 @@ def parse_state(payload: bytes | None, qmgr: str = "") -> RoutingState:
     """Parse a sender's stored routing state, or raise `DamagedMemoryError`, which names `qmgr`."""
     with _reporting_damage(qmgr):
         return _parse_unsealed(_strip_seal(payload or b""))
+
+
+def without_bindings(payload: bytes | None, qmgr: str) -> bytes:
+    """Return a serialized state with only the parts that do not grow with the messages."""
+    return serialize_state(replace(parse_state(payload, qmgr), bindings={}))
 
 
 def read_state_position(payload: bytes | None, qmgr: str = "") -> tuple[int, Span]:

@@ -38,6 +38,7 @@ from clwl_spark.pipeline.output import NAME, describe_file, write_blocks
 from clwl_spark.pipeline.state import (
     PAYLOAD,
     VERSION,
+    fits_on_driver,
     has_state_before,
     starting_states,
     state_frame_before,
@@ -59,7 +60,7 @@ from clwl_spark.routing.blocks import PAYLOAD as BLOCK_PAYLOAD
 from clwl_spark.routing.classes import MEMBER_SCHEMA
 from clwl_spark.routing.hop_rows import KIND_WALKED
 from clwl_spark.routing.intake import JSON_OPTIONS, select_block_columns
-from clwl_spark.routing.options import RouteOptions
+from clwl_spark.routing.options import NO_OPERATOR, RouteOptions
 from clwl_spark.routing.output import (
     ANSWERS,
     CHANNELS,
@@ -157,7 +158,7 @@ _BRIEF_BYTES: Final = 2**13
 """State blocks up to this size come to the driver with the counts, which saves a job each."""
 _COLLECTED_COUNTS: Final = 200_000
 """The counts of up to this many messages are combined on the driver, which saves several jobs."""
-_DRIVER_STATE_BYTES: Final = 2**27
+_FACTS_SCHEMA: Final = f"{c.QMGR} string, {FACTS} string"
 _SIZE: Final = "size"
 _PARTITIONS: Final = "spark.sql.shuffle.partitions"
 
@@ -241,15 +242,16 @@ class _Query:
         """Run the Spark query that routes and stores a batch, and mark its run DONE."""
         lake, run, engine = self.lake, self.run, SparkEngine(self.options.state_partitions)
         options, duplicates = self.options, self.duplicates
+        is_stateful = run.restates is None and run.operator != NO_OPERATOR
         how = BucketOptions(
             run.refs,
             binding_rules(options, run.semantics),
             # Only a stream keeps its state by bucket.
-            run.buckets if run.restates is None else options.state_partitions,
+            run.buckets if is_stateful else options.state_partitions,
             options.worker_memory_mib,
             run.rejects_duplicates,
             options.message_exit,
-            run.operator if run.restates is None else None,
+            run.operator if is_stateful else None,
         )
         carried = extra_payload_columns(
             options.message_exit, rejects_duplicates=run.rejects_duplicates
@@ -258,8 +260,7 @@ class _Query:
         if run.hop_limit:
             walk, documents = self.provider.walk(_bound_routes(lake, run))
             how = replace(how, buckets=1, transitions=walk.transitions, passed_qmgrs=documents)
-            schema = f"{c.QMGR} string, {FACTS} string"
-            facts = frame_from_rows(lake.spark, [(x, None) for x in documents], schema)
+            facts = frame_from_rows(lake.spark, [(x, None) for x in documents], _FACTS_SCHEMA)
             messages = messages.withColumns({y: F.col(x) for x, y in FOR_WALK.items()})
             messages = messages.withColumn(COUNTED_LENGTH, F.col(c.MSG_LENGTH))
             carried = (*carried, *FOR_WALK.values(), COUNTED_LENGTH)
@@ -275,18 +276,21 @@ class _Query:
             carried,
             has_classes=bool(class_map),
         )
-        blocks = route_blocks(messages, facts, how, add_keys=walk.starts if walk else class_map)
+        route = partial(
+            route_blocks, facts=facts, options=how, add_keys=walk.starts if walk else class_map
+        )
         notes = (self.provider.missing, duplicates.note)
         batch = _MicroBatch(lake, run, engine, *notes, self.started, bool(class_map), walk)
         if run.restates is not None:
-            finish(lake, *batch.commit(blocks, run))
+            finish(lake, *batch.commit(route(messages), run))
             return
         settings = {
             _PARTITIONS: str(self.options.state_partitions),
             **state_settings(lake.spark, run.operator),
         }
         with with_settings(lake.spark, settings):
-            self._stream(blocks, batch)
+            rows = route(messages) if is_stateful else messages
+            self._stream(rows, batch if is_stateful else replace(batch, route=route))
 
     def _stream(self, blocks: DataFrame, batch: "_MicroBatch") -> None:
         """Run the Spark stream that routes and stores one batch; record its metrics in `runs`.
@@ -316,6 +320,8 @@ def _bound_routes(lake: Lake, run: Run) -> pa.Table:
     """Return the distinct routes of the bindings that a run starts with."""
     if run.restates is not None:
         return bound_routes(starting_states(lake, run).items())
+    if run.operator == NO_OPERATOR:
+        return collect_bound_routes(state_frame_before(lake, run).select(c.QMGR, PAYLOAD))
     rows = lake.rows_as_of(ROUTER_MEMORY.name, run.memory_version)
     if isinstance(rows, DataFrame):
         return collect_bound_routes(rows.select(c.QMGR, PAYLOAD))
@@ -325,8 +331,8 @@ def _bound_routes(lake: Lake, run: Run) -> pa.Table:
 def _with_starting_state(lake: Lake, run: Run, facts: DataFrame) -> DataFrame:
     """Return each sender's possible routes, with its routing state if the checkpoint lacks it.
 
-    That applies to a checkpoint that starts at a later batch, to restatements and to imported
-    state.
+    That applies to a checkpoint that starts at a later batch or keeps no state, to restatements and
+    to imported state.
 
     Grain: one row per queue manager, (qmgr, facts, memory).
     """
@@ -334,7 +340,8 @@ def _with_starting_state(lake: Lake, run: Run, facts: DataFrame) -> DataFrame:
         states = state_rows(lake, run.batch_id, starting_states(lake, run))
         saved = states.select([c.QMGR, PAYLOAD]).rename_columns([c.QMGR, SENDER_STATE])
         return facts.join(frame_from_arrow(lake.spark, saved), c.QMGR, "left")
-    if not run.first_batch and (run.batch_id or not has_state_before(lake, run)):
+    has_all = not run.first_batch and run.operator != NO_OPERATOR
+    if has_all and (run.batch_id or not has_state_before(lake, run)):
         return facts.withColumn(SENDER_STATE, F.lit(None).cast("binary"))
     # A null payload is damaged, and must not look like a queue manager without state.
     payload = F.coalesce(F.col(PAYLOAD), F.lit(b""))
@@ -350,6 +357,7 @@ class _MicroBatch:
         missing: receives the IDs of missing plans.
         suspects: receives the keys of possible duplicates.
         started: in seconds since 1970.
+        route: turns the micro-batch into routed blocks, if the stream has only the messages.
     """
 
     lake: Lake
@@ -360,6 +368,7 @@ class _MicroBatch:
     started: float
     has_classes: bool = False
     walk: WalkPlan | None = None
+    route: Callable[[DataFrame], DataFrame] | None = None
 
     def write_and_finish(self, blocks: DataFrame, batch_id: int) -> None:
         """Write a micro-batch's routing results to the lake, and mark its run DONE."""
@@ -374,7 +383,7 @@ class _MicroBatch:
         self._check_batch_id(batch_id)
         run = replace(self.run, upto=mark_in_checkpoint(self.lake, self.run))
         self._check_end(run)
-        return self.commit(blocks, run)
+        return self.commit(self.route(blocks) if self.route else blocks, run)
 
     def commit(self, blocks: DataFrame, run: Run) -> tuple[Run, RunSummary]:
         """Compute and store a batch's routing results; return the run and its message counts.
@@ -559,7 +568,7 @@ class _SparkResult:
         """Whether the batch's routing state has few enough channels and bindings to collect it."""
         buckets = (parse_figures(x[FIGURES]) for x in self.headers if x[KIND] == KIND_HISTORY)
         size = sum(x[_SIZE] for x in self.headers if x[KIND] in (KIND_SAVED, KIND_STATE))
-        return size <= _DRIVER_STATE_BYTES and sum(int(x[CHANNELS]) for x in buckets) <= DRIVER_ROWS
+        return fits_on_driver(size) and sum(int(x[CHANNELS]) for x in buckets) <= DRIVER_ROWS
 
     def _unpack_state_rows(
         self, kind: str, table: Table, unpack: Callable[..., Any] = unpack_rows, *, is_small: bool

@@ -9,7 +9,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.rules import Semantics
-from clwl_spark.routing.options import APPLY, TRANSFORM
+from clwl_spark.routing.options import APPLY, NO_OPERATOR, TRANSFORM
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.spark.files import escape_glob
 from clwl_spark.spark.frames import frame_from_rows
@@ -22,8 +22,8 @@ from clwl_spark.tables.timestamps import FIRST, LAST
 
 _BY_KEY: Final = "-by-key-"
 _FROM: Final = "-from-"
-_TRANSFORMS: Final = "transform-"
-"""The prefix of a checkpoint whose state `TRANSFORM` keeps. The other operator cannot read it."""
+_PREFIXES: Final = {TRANSFORM: "transform-", NO_OPERATOR: "stateless-"}
+"""The prefixes of checkpoints other than APPLY's. No operator can read another one's checkpoint."""
 NOTHING: Final = -1
 """The version of `messages` before anything was read."""
 UNKNOWN: Final = -2
@@ -149,7 +149,7 @@ class Run:
     @property
     def operator(self) -> str:
         """The stateful operator of Spark's checkpoint, such as `transformWithState`."""
-        return TRANSFORM if self.checkpoint.startswith(_TRANSFORMS) else APPLY
+        return next((x for x, y in _PREFIXES.items() if self.checkpoint.startswith(y)), APPLY)
 
     @property
     def begins_checkpoint(self) -> bool:
@@ -182,8 +182,8 @@ class Run:
     def with_new_checkpoint(self, operator: str = APPLY, keys_as_of: tuple[int, ...] = ()) -> "Run":
         """Return the run with the name of a new Spark checkpoint that begins at its batch."""
         first = first_checkpoint(self.router_id)
-        if operator == TRANSFORM:
-            first = f"{_TRANSFORMS}{self.router_id}"
+        if operator in _PREFIXES:
+            first = f"{_PREFIXES[operator]}{self.router_id}"
         behind = f"{_FROM}{self.batch_id}" if self.batch_id else ""
         by_key = _BY_KEY + "-".join(map(str, keys_as_of)) if keys_as_of else ""
         return replace(self, checkpoint=f"{first}{behind}{by_key}")

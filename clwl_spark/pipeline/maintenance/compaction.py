@@ -159,7 +159,7 @@ def _is_old(folder: Path, keep: timedelta) -> bool:
     return datetime.fromtimestamp(newest, UTC) <= datetime.now(UTC) - keep
 
 
-ROUTER_PREFIXES: Final = ("buckets-", "route-", "transform-", "plan-")
+ROUTER_PREFIXES: Final = ("buckets-", "route-", "transform-", "stateless-", "plan-")
 """The checkpoints of routing's own streams, whose progress `routed_until` reports."""
 HOPS_PREFIX: Final = "hops-"
 """Checkpoints with which earlier releases followed outcomes. Nothing reads them any more."""
