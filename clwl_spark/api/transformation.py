@@ -309,7 +309,7 @@ def route(  # noqa: PLR0913
     elif whole_paths:
         raise UsageError("whole_paths needs a hop limit, such as hops=4")
     messages = messages_frame(_require_topology(topology).spark, messages)
-    given = UserFrame.of(messages, HOP_RESULTS if hops else OUTCOMES, scans=not plan_ahead)
+    given = UserFrame.of(messages, HOP_RESULTS if hops else OUTCOMES)
     _check_same_engine(messages, topology)
     router = topology._router(algorithm=algorithm, exit_function=exit_function, **options)  # noqa: SLF001
     is_live, rejects = messages.isStreaming, router.options.duplicates == "reject"

@@ -63,7 +63,7 @@ RENAMED: Final = {
 }
 """For each name of a first put, the columns of its results that can repeat it."""
 
-_ROWS_AT_ONCE: Final = 50_000
+ROWS_AT_ONCE: Final = 50_000
 _PLACEHOLDER: Final = "placeholder"
 _ROLE: Final = "role"
 _OWN, _MEMBER, _CLASS = "own", "member", "class"
@@ -99,8 +99,8 @@ def collect_puts(counted: DataFrame, source: TableSource, rules: RuleSet) -> Dis
     """Collect a DataFrame of distinct puts with COUNT. Many names never reach the driver."""
     if rules.exit_function:  # An exit sees the name.
         return DistinctPuts(to_arrow(counted))
-    rows = to_arrow(counted.limit(_ROWS_AT_ONCE))
-    if rows.num_rows < _ROWS_AT_ONCE:
+    rows = to_arrow(counted.limit(ROWS_AT_ONCE))
+    if rows.num_rows < ROWS_AT_ONCE:
         return combine_puts(lambda: [rows], source, rules)
     snapshots = [x for (x,) in distinct_rows(counted, c.SNAPSHOT_ID)]
     classes = NameClasses.read(source, snapshots, rules.semantics.dynamic_prefixes)
@@ -130,7 +130,7 @@ def combine_puts(
 def _classify(classes: NameClasses, tables: Iterable[pa.Table]) -> Iterator[pa.Table]:
     """Yield the puts with placeholders, and just over FEW_NAMES of the members behind each."""
     members: dict[str, set[Request]] = {}
-    for part in (pa.table(y) for x in tables for y in x.to_batches(_ROWS_AT_ONCE) if len(y)):
+    for part in (pa.table(y) for x in tables for y in x.to_batches(ROWS_AT_ONCE) if len(y)):
         cells: list[tuple[object, ...]] = []
         numbered = part.select(REQUEST).append_column(ROW, pa.array(np.arange(len(part))))
         distinct = numbered.group_by(REQUEST, use_threads=False).aggregate([(ROW, "list")])
@@ -210,8 +210,8 @@ class ClassMap:
         first[codes] = np.arange(len(codes))
         requested = messages.select([*REQUESTED.values()]).rename_columns([*REQUESTED])
         is_unplanned, found = np.zeros(len(ids), np.bool_), dict[Request, int | None]()
-        for start in range(0, len(lacking), _ROWS_AT_ONCE):
-            part = lacking[start : start + _ROWS_AT_ONCE]
+        for start in range(0, len(lacking), ROWS_AT_ONCE):
+            part = lacking[start : start + ROWS_AT_ONCE]
             rows = requested.take(first[part]).cast(REQUEST_SCHEMA)
             for at, own in zip(part.tolist(), requests_in(rows), strict=True):
                 common = self.classes.of(own) if self.classes else own

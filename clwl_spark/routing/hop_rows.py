@@ -19,6 +19,7 @@ from clwl_spark.tables import hops as j
 
 KIND_WALKED: Final = "WALKED"
 CODE: Final = "code"
+STEPS: Final = "steps"
 PER_HOP: Final = (c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME, j.AT_SEQ)
 """The columns of `hops` that differ between the messages on one leg."""
 HOP_ANSWERS: Final = (*(x for x in HOP_RESULTS.names if x not in PER_HOP), CLASS_ID)
@@ -41,13 +42,19 @@ class CodedRows(NamedTuple):
 
 
 class WalkedBlock:
-    """A block that `Walker` has routed. Each message's steps are adjacent, and in order of hop."""
+    """A block that `Walker` has routed. Each message's steps are adjacent, and in order of hop.
+
+    Its data is two Arrow streams. The first has each message's ROW, number of STEPS and
+    out_of_order, and the second has each step's CODE and at_seq.
+    """
 
     def __init__(self, legs: pa.Table, data: bytes, answers: bytes, payload: bytes) -> None:
         """Take `WalkPlan.legs`, and those fields of the `RoutedBlock`."""
         self._legs = legs
-        self._steps, self._keys, self._payload = map(from_ipc, (data, answers, payload))
-        self._row, self._code = self._steps[ROW].to_numpy(), self._steps[CODE].to_numpy()
+        streams = pa.BufferReader(data)
+        self._messages, self._steps = from_ipc(streams), from_ipc(streams)
+        self._keys, self._payload = from_ipc(answers), from_ipc(payload)
+        self._row, self._code = self._per_step(ROW), self._steps[CODE].to_numpy()
         self._is_first = self._steps[j.AT_SEQ].to_numpy() == 0
 
     def outcomes(self) -> CodedRows:
@@ -58,7 +65,7 @@ class WalkedBlock:
         if c.OBJECT_NAME in self._keys.column_names:
             codes, old, names = split_by_name(codes, self._keys, row)
             answers = with_real_names(of_class := answers.take(old), of_class, names)
-        late = self._steps[c.OUT_OF_ORDER].filter(self._is_first)
+        late = self._per_step(c.OUT_OF_ORDER)[self._is_first]
         messages = pa.table({**self._message_columns(row), c.OUT_OF_ORDER: late})
         return CodedRows(answers.select(ANSWER_SCHEMA.names), codes, messages)
 
@@ -113,10 +120,13 @@ class WalkedBlock:
         codes = [self._code[starts[x] : ends[x]].astype(np.int32).tobytes() for x in examples]
         messages = {
             c.PUT_TIME: self._keys[c.PUT_TIME].take(self._row[starts]),
-            c.OUT_OF_ORDER: self._steps[c.OUT_OF_ORDER].take(starts),
+            c.OUT_OF_ORDER: self._messages[c.OUT_OF_ORDER],
             c.MSG_LENGTH: self._payload[COUNTED_LENGTH].take(self._row[starts]),
         }
         return codes, path, pa.table(messages)
+
+    def _per_step(self, name: str) -> NDArray[Any]:
+        return np.repeat(self._messages[name].to_numpy(), self._messages[STEPS].to_numpy())
 
     def _message_columns(self, row: NDArray[np.int32]) -> dict[str, pa.ChunkedArray]:
         return {

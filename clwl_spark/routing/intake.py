@@ -7,7 +7,7 @@ Source: SEMANTICS S1, P1.
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from functools import reduce
+from functools import cached_property, reduce
 from operator import or_
 from typing import Final, Self
 
@@ -30,7 +30,7 @@ from clwl_spark.snapshots.catalog import SnapshotRef, timeline_starts
 from clwl_spark.tables import MESSAGES, OUTCOMES, Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.normalize import spellings
-from clwl_spark.tables.normalize.by_spark import clean_columns, is_invalid, normalize
+from clwl_spark.tables.normalize.by_spark import is_invalid, normalize
 from clwl_spark.tables.require import cast_to_table, message_columns, unread
 from clwl_spark.tables.timestamps import FIRST, LAST
 
@@ -45,6 +45,7 @@ _STRING_COLUMNS: Final = frozenset(x.name for x in MESSAGES.columns if x.type ==
 _NORMALIZED_COLUMNS: Final = (*MESSAGE_DEFAULTS, c.SCOPE)
 """Columns whose value in a request can differ from that in the input."""
 
+TEXT_COLUMNS: Final = frozenset((*spellings.NAMES, *spellings.OPTIONS))
 HAS_VALID_TEXT: Final = "has_valid_text"
 """A column whose presence means that the names and options need no validation, unless empty."""
 _SUSPECT_PREFIX: Final = "set_aside_"
@@ -233,19 +234,22 @@ class UserFrame:
     """Messages with the contract's columns, followed by the user's columns under safe names.
 
     Attributes:
+        typed: the messages before normalization.
+        unnormalized: the columns of `typed` that are as the user wrote them.
         columns: the contract's columns that the input has. `operation` counts as `bind`.
         names: the user's name for each column that passes through.
+        clean: the TEXT_COLUMNS whose values are known to be normalized and valid already.
     """
 
-    messages: DataFrame
+    typed: DataFrame
+    unnormalized: frozenset[str]
     columns: frozenset[str]
     names: Mapping[str, str]
+    clean: frozenset[str] = frozenset()
 
     @classmethod
-    def of(cls, frame: DataFrame, result: Table | None = None, *, scans: bool = True) -> Self:
+    def of(cls, frame: DataFrame, result: Table | None = None) -> Self:
         """Validate a user's DataFrame of messages; keep extra columns only if `result` is set.
-
-        With `scans`, a batch is read now, to find the columns that need no normalization.
 
         Raises:
             UsageError: it is not a DataFrame, or has no put_seq.
@@ -271,12 +275,14 @@ class UserFrame:
         typed = (_typed_column(frame, x).alias(x.lower()) for x in contract)
         rows = frame.select(*typed, *(_typed_column(frame, y).alias(x) for x, y in names.items()))
         rows = cast_to_table(rows, MESSAGES, [*names])
-        clean = set() if rows.isStreaming or not scans else clean_columns(rows, given)
-        rows = normalize(rows, given - clean)
         columns = {c.BIND if x == spellings.OPERATION else x for x in given}
-        if clean.issuperset((*spellings.NAMES, *spellings.OPTIONS)):
-            rows = rows.withColumn(HAS_VALID_TEXT, F.lit(True))
-        return cls(rows, frozenset(columns), names)
+        return cls(rows, frozenset(given), frozenset(columns), names)
+
+    @cached_property
+    def messages(self) -> DataFrame:
+        """The normalized messages."""
+        rows = normalize(self.typed, self.unnormalized - self.clean)
+        return rows.withColumn(HAS_VALID_TEXT, F.lit(True)) if self.clean == TEXT_COLUMNS else rows
 
     @property
     def passed(self) -> list[str]:

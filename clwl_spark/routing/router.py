@@ -69,7 +69,6 @@ from clwl_spark.routing.intake import (
     routable_requests,
     select_block_columns,
     tie_breakers,
-    valid_messages,
 )
 from clwl_spark.routing.leg_cases import Possibilities
 from clwl_spark.routing.legs import BINDING
@@ -86,9 +85,9 @@ from clwl_spark.routing.output import (
     results_schema,
 )
 from clwl_spark.routing.plan_cache import CachedPlans, InMemoryPlans
-from clwl_spark.routing.starts import count_starts
 from clwl_spark.routing.state import SENDER_STATE
 from clwl_spark.routing.state_frames import StateFrame
+from clwl_spark.routing.survey import survey_batch
 from clwl_spark.routing.transform import (
     FIGURES,
     BucketOptions,
@@ -252,8 +251,11 @@ class Router:
         duplicates. With `ahead`, the messages are not read for planning. `on_walk` receives the
         plan of all possible hops. With `hops` and `only_counts`, the rows are HOP_COUNTS.
         """
+        source, rules = self.snapshots.source, self.plans().rule_set
+        frame, puts = (
+            (frame, ahead) if ahead else survey_batch(frame, self.refs, source, rules, hops)
+        )
         messages, spark = frame.messages, frame.messages.sparkSession
-        puts = ahead or self._distinct_puts(frame, hops)
         tasks, bound = self._task_count(spark, puts), state.bound_routes() if hops else None
         facts, class_map, walk = self.privately(
             partial(Router._plan_batch, puts=puts, hops=hops, bound=bound, has_state=state.is_used)
@@ -290,16 +292,6 @@ class Router:
         if ahead and hops:
             results = _with_unrouted(results)
         return frame.result(results, HOP_RESULTS if hops else OUTCOMES)
-
-    def _distinct_puts(self, frame: UserFrame, hops: int) -> DistinctPuts:
-        """Read a batch, and count its messages by put."""
-        valid = valid_messages(frame.messages, self.refs)
-        counted = (
-            count_starts(valid, self.refs, frame.columns)
-            if hops
-            else valid.groupBy(*REQUEST).count()
-        )
-        return collect_puts(counted, self.snapshots.source, self.plans().rule_set)
 
     def _task_count(self, spark: SparkSession, puts: DistinctPuts | Ahead) -> int:
         """Choose the number of tasks that route a batch."""

@@ -37,11 +37,14 @@ _MAGNITUDE: Final = "magnitude"
 
 
 def count_starts(
-    requests: DataFrame, refs: Sequence[SnapshotRef], columns: Collection[str]
+    requests: DataFrame,
+    refs: Sequence[SnapshotRef],
+    columns: Collection[str],
+    also: Sequence[str] = (),
 ) -> DataFrame:
     """Group valid rows of `with_requests` into starts. `columns` are those that can have values.
 
-    Grain: (*REQUEST, POSITION, OPTIONS, SHORTEST, LONGEST, COUNT).
+    Grain: (*REQUEST, POSITION, OPTIONS, *also, SHORTEST, LONGEST, COUNT).
     """
     flags: dict[str, Column] = {
         c.BIND: F.coalesce(*(F.when(F.col(c.BIND) == x, y) for x, y in BIND_CODES.items())),
@@ -55,17 +58,18 @@ def count_starts(
         (F.unix_micros(c.PUT_TIME) if has_steps else F.lit(None).cast("bigint")).alias(POSITION),
         sum((y for x, y in flags.items() if x in columns), F.lit(0)).alias(OPTIONS),
         F.greatest(F.coalesce(c.MSG_LENGTH, F.lit(0)), F.lit(0)).alias(c.MSG_LENGTH),
+        *also,
     )
     if has_steps:  # A day can have thousands, which is too many for a Spark expression.
         since, at = _valid_from(refs), len(REQUEST)
 
         def locate(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
             for x in batches:
-                yield x.set_column(at, x.field(at), pa.array(_positions(since, x[at])))
+                yield x.set_column(at, x.field(at), pa.array(_positions(since, x[at].fill_null(0))))
 
         rows = rows.mapInArrow(locate, rows.schema)
     magnitude = F.floor(F.log2(F.col(c.MSG_LENGTH) + 1.0)).alias(_MAGNITUDE)
-    groups = rows.select("*", magnitude).groupBy(*REQUEST, POSITION, OPTIONS, _MAGNITUDE)
+    groups = rows.select("*", magnitude).groupBy(*REQUEST, POSITION, OPTIONS, *also, _MAGNITUDE)
     lengths = F.min(c.MSG_LENGTH).alias(SHORTEST), F.max(c.MSG_LENGTH).alias(LONGEST)
     return groups.agg(*lengths, F.count(F.lit(1)).alias(COUNT)).drop(_MAGNITUDE)
 

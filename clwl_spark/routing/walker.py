@@ -51,7 +51,7 @@ from clwl_spark.routing.blocks import (
 )
 from clwl_spark.routing.bucket import BucketBatch, by_sender, saved_blocks
 from clwl_spark.routing.channel_handles import OpenHandles
-from clwl_spark.routing.hop_rows import CODE, KIND_WALKED
+from clwl_spark.routing.hop_rows import CODE, KIND_WALKED, STEPS
 from clwl_spark.routing.hops import UNKNOWN_ROUTE
 from clwl_spark.routing.message_exit import ExitInput, MessageExit, at_later_hops
 from clwl_spark.routing.output import RoutedBlock, count_by_reason
@@ -101,7 +101,7 @@ class Walker(BucketBatch):
         self._reached = np.array([x.own_newest for x in self._states.values()], np.int64)
         self._recorded = np.empty(0, np.int64)
         self._before_day: dict[int, tuple[int, Span, bytes]] = {}
-        self._walked: dict[int, list[Extent]] = defaultdict(list)
+        self._walked: dict[int, list[tuple[Extent, Extent]]] = defaultdict(list)
         self._endings = {0}
 
     def _number_bound_routes(self) -> Legs:
@@ -154,7 +154,10 @@ class Walker(BucketBatch):
                 for start, end in pairwise(sorted({*chunks, *days.tolist(), len(window)})):
                     yield from self._walk_day(window[start:end], payloads, file)
             for at, extents in self._walked.items():
-                yield self._walked_block(at, pa.concat_tables(file.read(*extents)), spool)
+                messages, steps = (
+                    pa.concat_tables(file.read(*x)) for x in zip(*extents, strict=True)
+                )
+                yield self._walked_block(at, messages, steps, spool)
 
     def _find_recorded_puts(self) -> NDArray[np.bool_]:
         """Flag the first nodes that are a channel's put with a choice, as a gateway's trace has."""
@@ -219,19 +222,26 @@ class Walker(BucketBatch):
         by_block = argsort_by_group(window.block, turn)
         sizes = self._table.rows[node[by_block]]
         first = np.empty(len(node), np.int64)
-        first[by_block] = np.cumsum(sizes) - sizes
+        first[by_block] = starts = np.cumsum(sizes) - sizes
         steps, turns = self._take_steps(rows, window, first, payloads)
         late = np.empty(len(node), np.bool_)
         yield from self._note_turns(window, turn, turns, late)
-        used = np.flatnonzero(steps.code != NO_LEG)
-        message = np.repeat(by_block, sizes)[used]
-        cells: list[NDArray[np.generic]]
-        cells = [window.row[message], steps.code[used], steps.at_seq[used], late[message]]
-        names, block = [ROW, CODE, AT_SEQ, c.OUT_OF_ORDER], window.block[message]
+        cells: dict[str, NDArray[Any]] = {CODE: steps.code, AT_SEQ: steps.at_seq}
+        if not (is_used := steps.code != NO_LEG).all():
+            sizes = np.add.reduceat(is_used, starts, dtype=np.int64)
+            cells = {x: y[is_used] for x, y in cells.items()}
+        own = {
+            ROW: window.row[by_block],
+            STEPS: sizes.astype(np.int32),
+            c.OUT_OF_ORDER: late[by_block],
+        }
+        block, step = window.block[by_block], 0
         for start, end in pairwise([0, *(np.flatnonzero(np.diff(block)) + 1).tolist(), len(block)]):
+            taken = slice(step, step := step + int(sizes[start:end].sum()))
             # Arrow would pad a slice with the next block's bytes, which differ in a repeated task.
-            walked = pa.table([x[start:end] for x in cells], names)
-            self._walked[int(block[start])].append(file.write(walked))
+            messages = file.write(pa.table({x: y[start:end] for x, y in own.items()}))
+            hops = file.write(pa.table({x: y[taken] for x, y in cells.items()}))
+            self._walked[int(block[start])].append((messages, hops))
 
     def _take_steps(
         self, rows: pa.Table, window: Window, first: NDArray[np.int64], payloads: Payloads
@@ -408,16 +418,19 @@ class Walker(BucketBatch):
                 sender.note_arrivals(*turns[at].tolist())
         yield from saved_blocks(saved)
 
-    def _walked_block(self, at: int, steps: pa.Table, spool: Spool) -> RoutedBlock:
+    def _walked_block(
+        self, at: int, messages: pa.Table, steps: pa.Table, spool: Spool
+    ) -> RoutedBlock:
         """Return a block's steps, with the keys that its rows need in place of answers."""
         leg, is_first = steps[CODE].to_numpy() // 2, steps[AT_SEQ].to_numpy() == 0
         uses = np.bincount(leg, minlength=len(self._table.ending))
         endings = {*self._table.ending[uses > 0].tolist()} - self._endings
         self._endings |= endings
+        late = np.repeat(messages[c.OUT_OF_ORDER].to_numpy(), messages[STEPS].to_numpy())
         figures = {
             ENDINGS: sorted(endings),
             "outcomes": int(np.count_nonzero(is_first)),
-            "out_of_order": int(np.count_nonzero(steps[c.OUT_OF_ORDER].to_numpy() & is_first)),
+            "out_of_order": int(np.count_nonzero(late & is_first)),
             "own_opens": self._separate_opens[at],
             "by_reason": count_by_reason(self._table.reason, leg[is_first]),
             CUT_OFF: int(uses @ self._table.is_cut_off),
@@ -428,7 +441,7 @@ class Walker(BucketBatch):
         return RoutedBlock(
             KIND_WALKED,
             block.messages - self._duplicates.rows[at],
-            to_ipc(steps.combine_chunks(), compress=compress),
+            b"".join(to_ipc(x.combine_chunks(), compress=compress) for x in (messages, steps)),
             to_ipc(keys.select([c.PUT_SEQ, c.PUT_TIME, *names]), compress=compress),
             spool.payload(at),
             json.dumps(figures),

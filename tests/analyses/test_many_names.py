@@ -47,7 +47,7 @@ def test_a_diagnosis_has_one_flow_for_a_class(lake):
 
 @pytest.mark.parametrize("rows_at_once", [50_000, 120])
 def test_the_report_keeps_the_counts_and_times_of_a_class(lake, monkeypatch, rows_at_once):
-    monkeypatch.setattr(classes, "_ROWS_AT_ONCE", rows_at_once)
+    monkeypatch.setattr(classes, "ROWS_AT_ONCE", rows_at_once)
     flows = read_endings(lake.tables, RuleSet()).flows
     seconds = [(x.names[:2], x.messages, (x.last_put - x.first_put) / 1e6) for x in flows]
     assert sorted(seconds) == [

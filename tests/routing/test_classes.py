@@ -129,7 +129,7 @@ def test_a_batch_routed_by_class_equals_one_routed_by_name(spark, tmp_path, monk
     world = World.made(spark, tmp_path, random_cases(SEED, 4, 2, paths=True), "v9", 2)
     everything = [y for x in world.batches() for y in world.batch(x)]
     messages = frame(spark, "messages", [*with_many_names(everything, random.Random(SEED))])
-    monkeypatch.setattr(classes, "_ROWS_AT_ONCE", 100)
+    monkeypatch.setattr(classes, "ROWS_AT_ONCE", 100)
     results = []
     for few in (10**9, 0):
         monkeypatch.setattr(classes, "FEW_NAMES", few)

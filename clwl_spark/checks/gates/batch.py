@@ -353,7 +353,8 @@ class Batch:
             return frame
         unplanned = self.results.where(F.col(c.ERROR) == NOT_PLANNED)
         key = (*_KEY, c.OBJECT_NAME)
-        return replace(frame, messages=_matching(frame.messages, unplanned, key, "left_anti"))
+        planned = _matching(frame.messages, unplanned, key, "left_anti")
+        return replace(frame, typed=planned, unnormalized=frozenset())
 
     @cached_property
     def _start(self) -> StateFrame:

@@ -47,23 +47,15 @@ def _replace(rows: DataFrame, names: Iterable[str], values: Mapping[str, str]) -
     return rows.selectExpr(*(f"{values[x]} AS {x}" if x in values else x for x in names))
 
 
-def clean_columns(messages: DataFrame, given: Collection[str]) -> set[str]:
-    """Return the names and options that are already normalized and valid in a whole batch.
-
-    Testing the distinct values once costs much less than normalizing and validating every row.
-    """
-    tests = {x: f"{x} = '' OR {x} RLIKE '{s.NAME}' AND {x} = {_trim(x)}" for x in s.NAMES}
-    tests |= {x: _is_standard(x) for x in s.OPTIONS}
-    if c.OBJECT_TYPE in given:
-        name = c.OBJECT_NAME
-        is_plain = f"{name} RLIKE '^[ -~]*$' AND {name} = {_trim(name)} AND NOT ({_IS_BAD_TOPIC})"
-        tests[name] += f" OR coalesce({_IS_TOPIC}, false) AND {is_plain}"
-    names = [x for x in tests if x in given]
-    distinct = messages.groupBy(*names).count()
-    (dirty,) = distinct.selectExpr(
-        *(f"sum(IF(NOT ({tests[x]}), `count`, 0)) AS {x}" for x in names)
-    ).collect()
-    return tests.keys() - {x for x in names if dirty[x]}
+def is_clean(name: str) -> Column:
+    """False where a name or an option is not normalized, or not valid."""
+    if name in s.OPTIONS:
+        return F.expr(_is_standard(name))
+    test = f"{name} = '' OR {name} RLIKE '{s.NAME}'"
+    if name == c.OBJECT_NAME:
+        is_plain = f"{name} RLIKE '^[ -~]*$' AND NOT ({_IS_BAD_TOPIC})"
+        test += f" OR coalesce({_IS_TOPIC}, false) AND {is_plain}"
+    return F.expr(f"({test}) AND {name} = {_trim(name)}")
 
 
 def unpadded(name: str) -> Column:
