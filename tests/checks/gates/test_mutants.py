@@ -18,6 +18,7 @@ from clwl_spark.checks.gates.suites import Gates, load_gates
 from clwl_spark.checks.gates.validate import run_gates_on_rows
 
 GATES = load_gates(GateScope.TOPOLOGY)
+LARGE_CLUSTERS = {"cluster-size", "channels-of-queue-manager"}
 
 
 def test_every_gate_has_a_mutant():
@@ -41,7 +42,9 @@ def test_a_corruption_is_reported_by_its_gate_and_no_other(gate):
 
 
 @pytest.mark.core
-@pytest.mark.parametrize("gate", LINT)
+@pytest.mark.parametrize(
+    "gate", [pytest.param(x, marks=pytest.mark.full) if x in LARGE_CLUSTERS else x for x in LINT]
+)
 def test_failing_rows_say_what_is_wrong(gate):
     found = next(
         x for x in judged(changed(*LINT[gate][0]), GATES.only_lint()) if x.gate == gate
