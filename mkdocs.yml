@@ -87,6 +87,7 @@ nav:
       - Validate a configuration: how-to/validate.md
   - Diagnose a problem:
       - Find out why messages do not arrive: how-to/diagnose.md
+      - Follow an outage to its end: how-to/outages.md
       - Investigate an incident: how-to/incident.md
       - Uniform clusters and consumers: how-to/consumers.md
       - Compare predictions with MQ: how-to/conform.md

@@ -22,7 +22,7 @@ from readings import read_text
 
 from clwl_spark.mq.traffic.read import has_mq_records
 from clwl_spark.mq.traffic.records import Headings
-from clwl_spark.traffic.timeline import Definitions
+from clwl_spark.pipeline.events.changes import Definitions
 
 
 def read(build: Callable[[int], str], size: int) -> None:

@@ -166,6 +166,7 @@ class Settings(BaseModel):
     dynamic_queues: Annotated[_Names, AfterValidator(_dynamic_prefixes)]
     binding_ttl: _Duration
     duplicates: Literal["keep", "reject"]
+    apply_events: bool
     unchecked_snapshots: Literal["warn", "reject"]
     allowed_modules: _Names
     exit: _FunctionName

@@ -5,6 +5,7 @@ They are found from `runs`, so a job that is retried after routing reports the s
 
 from dataclasses import replace
 
+from clwl_spark.pipeline.backlogs.basis import read_basis
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.covered_period import covered_period
@@ -40,8 +41,12 @@ def assess_latest_puts(context: Context, new_messages: int, span: TimeSpan) -> R
         span = TimeSpan(min(times) if all(times) else None)  # Early releases stored no time.
     lake = lake.during(span)
     counts = sum_dispositions(read_counts(lake), context.rule_set())
+    period = covered_period(lake)
     return replace(
-        verdict, period=covered_period(lake), dispositions=counts if counts.totals else None
+        verdict,
+        period=period,
+        basis=read_basis(lake, period),
+        dispositions=counts if counts.totals else None,
     )
 
 

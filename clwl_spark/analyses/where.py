@@ -1,7 +1,7 @@
 """Locate a routed message at a given time, hop by hop.
 
 Routing gives the message's path, including the later hops of `clwl route --hops`. Whether it has
-been sent follows from its channel's backlog, as in reallocation.
+been sent follows from the lake's account of waits, as in reallocation.
 
 Source: SEMANTICS 8 ("Who waits"), P27, P40, P41.
 """
@@ -13,13 +13,15 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from enum import StrEnum
 from functools import reduce
+from itertools import groupby
 from operator import and_, itemgetter
 from typing import Any, Final
 
-from pyspark.sql import Column, DataFrame
+from pyspark.sql import Column
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses.explain.caveats import OBJECT_CHECKS, channels_serving_put, collect_caveats
+from clwl_spark.analyses.reallocate.account import GONE_AT, HELD_UNTIL, describe_wait, routed_legs
 from clwl_spark.analyses.reallocate.events import (
     ALL_WAIT,
     ChannelEvent,
@@ -30,23 +32,29 @@ from clwl_spark.analyses.reallocate.events import (
 )
 from clwl_spark.analyses.reallocate.explain import UnknownMessageError
 from clwl_spark.analyses.reallocate.waiting import (
+    FIRST_PUT_AT,
     MOVED_AT,
     PUT_AT,
     PUT_BY,
     PUT_TO,
     RANK,
+    SENDER,
     XMITQ_ORDER,
     outcomes_after_events,
     outcomes_on_channels,
     rank_newest_first,
 )
 from clwl_spark.errors import UsageError
-from clwl_spark.mq.vocabulary import Edition, ObjectType, PlanKind, Via, reason_text
+from clwl_spark.mq.vocabulary import Edition, ObjectType, PlanKind, Reason, Via, reason_text
 from clwl_spark.paths.failures import put_failures
 from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.put_plans import PlannedPut, topic_string
 from clwl_spark.pipeline.counts.reading import Counts
-from clwl_spark.pipeline.hops.dispositions import DispositionCounts, sum_dispositions
+from clwl_spark.pipeline.hops.dispositions import (
+    DispositionCounts,
+    format_seconds,
+    sum_dispositions,
+)
 from clwl_spark.pipeline.hops.later_plans import replan_hops
 from clwl_spark.pipeline.hops.migration import hop_lake_at, unpack_ticket
 from clwl_spark.planning.plans import RuleSet
@@ -65,6 +73,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import waiting as w
+from clwl_spark.tables.backlogs import REACHED_AT, WAIT_CHANNEL, WAIT_END, WaitEnd
 from clwl_spark.tables.hops import AT_QMGR, AT_SEQ, HOP
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
 from clwl_spark.tables.waiting import WaitingBy
@@ -192,6 +201,7 @@ class MessageHop:
         causes: why its put failed.
         notes: remarks about the objects on its route.
         warnings: reasons why MQ may have treated it differently.
+        wait: what the lake's own account says about its wait here.
     """
 
     number: int
@@ -206,6 +216,7 @@ class MessageHop:
     causes: Sequence[Finding] = ()
     notes: Sequence[str] = ()
     warnings: Sequence[str] = ()
+    wait: str = ""
 
     @property
     def topic_string(self) -> str | None:
@@ -231,7 +242,7 @@ def _continues_at_next_hop(hop: MessageHop, hops: Sequence[MessageHop]) -> bool:
     """Return whether the message was sent from this hop, and the next hop is among `hops`."""
     was_sent = hop.state == MessageState.SENT
     return was_sent and any(
-        x.number == hop.number + 1 and x.row[c.QMGR] == hop.row[c.DEST_QMGR] for x in hops
+        x.number == hop.number + 1 and _is_reached_from({**x.row}, [hop], _DEPARTED) for x in hops
     )
 
 
@@ -239,7 +250,8 @@ def _state_text(hop: MessageHop) -> str:
     """Return a clause that says where the message is at this hop."""
     row = hop.row
     if hop.state == MessageState.WAITS:
-        return f"it is waiting on {row[c.XMITQ]} at {row[c.QMGR]} for channel {row[c.CHANNEL]}"
+        channel = row[c.CHANNEL] or row[WAIT_CHANNEL] or "(none)"
+        return f"it is waiting on {row[c.XMITQ]} at {row[c.QMGR]} for channel {channel}"
     if hop.state == MessageState.ARRIVED:
         return f"it is {_local_target_text(hop)} at {row[c.QMGR]}, unless it has been consumed"
     if hop.state == MessageState.ON_XMITQ:
@@ -315,7 +327,7 @@ def _explain_state(hop: MessageHop) -> str:
         causes = "".join(f": {x.summary}" for x in hop.causes[:1])
         return f"the put failed with {reason_text(hop.row[c.REASON])}{causes}"
     before = "" if hop.moved is None else f"{_describe_move(hop.moved, hop.row)}; "
-    return before + _explain_backlog(hop)
+    return before + (hop.wait or _explain_backlog(hop))
 
 
 _STATE_EXPLANATIONS = {
@@ -330,6 +342,8 @@ _STATE_EXPLANATIONS = {
 def _explain_backlog(hop: MessageHop) -> str:
     """Explain from the channel's backlog why the message is waiting or has been sent."""
     waits, channel = hop.waits, hop.row[c.CHANNEL]
+    if waits.is_stored and not hop.moved:
+        return f"it is not among the messages that wait for {channel}"
     if waits.last is not None:
         left = f"{channel} had {waits.last:,} messages left to send"
         by = (
@@ -359,27 +373,34 @@ def _explain_backlog(hop: MessageHop) -> str:
 
 
 _KEY: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
-_SENDER: Final = "sender"
 
 
-def _later_outcomes(lake: Lake, put: Row) -> dict[int, list[Row]]:
-    """Read a message's predicted routes on later queue managers, keyed by hop number from 2."""
-    same = _matches_put(put, {name: F.col(name) for name in _KEY})
-    rows = lake.read_or_empty(HOPS.name).where(same & (F.col(HOP) > 1))
-    rows = rows.withColumn(_SENDER, F.col(c.QMGR)).withColumns(
-        {c.QMGR: F.col(AT_QMGR), c.PUT_SEQ: F.col(AT_SEQ), PUT_AT: F.unix_micros(c.PUT_TIME)}
-    )
-    by_hop: dict[int, list[Row]] = {}
-    for row in rows.orderBy(HOP, c.QMGR, c.PUT_SEQ, c.DEST_QMGR, c.CHANNEL).collect():
-        by_hop.setdefault(row[HOP], []).append({**row.asDict(), MOVED_AT: None})
-    return by_hop
+def _with_unreached_hops(lake: Lake, legs: Sequence[Row]) -> dict[int, list[Row]]:
+    """Group a message's legs by hop. If it never got further, add where its route leads."""
+    rows, reached = [*legs], {(x[HOP], x[c.QMGR]): x for x in legs}
+    if not any(x[REACHED_AT] for x in legs):
+        same = _matches_put(legs[0], {name: F.col(name) for name in _KEY})
+        stored = lake.read_or_empty(HOPS.name).where(same & (F.col(HOP) > 1))
+        for x in stored.orderBy(HOP, AT_QMGR, AT_SEQ, c.DEST_QMGR, c.CHANNEL).collect():
+            if own := reached.get((x[HOP], x[AT_QMGR])):
+                own[AT_SEQ] = own[AT_SEQ] or x[AT_SEQ]
+            else:
+                rows.append(
+                    dict.fromkeys(legs[0])
+                    | x.asDict()
+                    | {c.QMGR: x[AT_QMGR], PUT_AT: legs[0][FIRST_PUT_AT]}
+                )
+    return {x: [*y] for x, y in groupby(sorted(rows, key=itemgetter(HOP)), itemgetter(HOP))}
 
 
-def _later_hops_on_channel(lake: Lake, row: Mapping[str, Any], at: int) -> DataFrame:
-    """Return the messages from other qmgrs that were forwarded to `row`'s channel by time `at`."""
-    is_same = (F.col(AT_QMGR) == row[c.QMGR]) & (F.col(c.CHANNEL) == row[c.CHANNEL])
-    rows = lake.read(HOPS.name).withColumn(PUT_AT, F.unix_micros(c.PUT_TIME))
-    return rows.where(is_same & (F.col(HOP) > 1) & (F.col(PUT_AT) <= at))
+def _as_of(legs: Sequence[Row], at: int) -> list[Row]:
+    """Keep the routes that a message has at a time, and note those that MQ moved it from."""
+    left = {(x[HOP], x[c.QMGR], x[GONE_AT]): x for x in legs if x[GONE_AT]}
+    current = [x for x in legs if (x[REACHED_AT] or at) <= at < (x[GONE_AT] or at + 1)]
+    for x in current:
+        if not x[MOVED_AT] and (old := left.get((x[HOP], x[c.QMGR], x[REACHED_AT]))):
+            x.update({MOVED_AT: old[GONE_AT], PUT_TO: old[PUT_TO], PUT_BY: old[PUT_BY]})
+    return current
 
 
 def _matches_put(put: Row, key: Mapping[str, Column]) -> Column:
@@ -435,7 +456,7 @@ def locate_messages(
         UnknownMessageError: the lake has no such message.
         UnknownEventError: a channel status is needed, and no snapshot is in force yet.
     """
-    routed = _group_by_message(_read_first_hops(lake, wanted)).values()
+    routed = _group_by_message(_read_legs(lake, wanted)).values()
     rule_set = rule_set or RuleSet(lake_semantics(lake))
     documents = [
         _message_document(_HopLocator(lake, wanted, edition, rule_set), outcomes)
@@ -459,8 +480,8 @@ def with_dispositions(lake: Lake, rule_set: RuleSet, found: Iterable[Row]) -> It
     paths_of = paths_by_snapshot(lake, rule_set)
     for document in found:
         counts = DispositionCounts()
-        # Reallocation replaces the route that the dispositions are based on.
-        if document["hops"] and not any(x[MOVED_AT] for x in document["hops"]):
+        # `clwl reallocate` replaces the route that the dispositions are based on.
+        if document["hops"] and not any(x["is_simulated"] for x in document["hops"]):
             qmgr, put_seq, message_id = (document[name] for name in _KEY)
             is_message = (F.col(c.QMGR) == qmgr) & (F.col(c.PUT_SEQ) == put_seq)
             is_message &= F.hex(c.MESSAGE_ID).eqNullSafe(F.lit(message_id).cast("string"))
@@ -469,7 +490,12 @@ def with_dispositions(lake: Lake, rule_set: RuleSet, found: Iterable[Row]) -> It
         added: Row = {
             "dispositions": [{**x.to_json(), "share": share} for x, share in endings],
             "dispositions_expected": counts.is_expected,
+            "delay_seconds": counts.delays.longest if counts.delays.messages else None,
         }
+        if counts.delays.messages and document["state"] != MessageState.NOT_PUT_YET:
+            verb = "will arrive" if document["state"] == MessageState.WAITS else "arrived"
+            delay = format_seconds(counts.delays.longest)
+            added["summary"] = f"{document['summary']} It {verb} late, by up to {delay}."
         seems_fine = document["state"] in (
             MessageState.ARRIVED,
             MessageState.SENT,
@@ -483,12 +509,13 @@ def with_dispositions(lake: Lake, rule_set: RuleSet, found: Iterable[Row]) -> It
         yield document | added
 
 
-def _read_first_hops(lake: Lake, query: MessageQuery) -> list[Row]:
-    """Read where the matching messages were first routed, after reallocations up to `query.at`."""
-    rows = lake.read_or_empty(OUTCOMES.name).where(query.condition)
-    if rows.isEmpty():
+def _read_legs(lake: Lake, query: MessageQuery) -> list[Row]:
+    """Read the matching messages' routes on all hops, after simulations up to `query.at`."""
+    if lake.read_or_empty(OUTCOMES.name).where(query.condition).isEmpty():
         return []
-    current = outcomes_after_events(lake, rows, query.at).orderBy(c.QMGR, *XMITQ_ORDER)
+    current = outcomes_after_events(lake, routed_legs(lake, query.condition), query.at).orderBy(
+        HOP, c.QMGR, *XMITQ_ORDER[1:]
+    )
     return [row.asDict() for row in current.collect()]
 
 
@@ -496,15 +523,17 @@ def _group_by_message(rows: Iterable[Row]) -> dict[_Key, list[Row]]:
     """Group routed rows by message: (qmgr, put_seq, message_id)."""
     by_message: dict[_Key, list[Row]] = {}
     for row in rows:
-        by_message.setdefault((row[c.QMGR], row[c.PUT_SEQ], row[c.MESSAGE_ID]), []).append(row)
+        by_message.setdefault((row[SENDER], row[c.PUT_SEQ], row[c.MESSAGE_ID]), []).append(row)
     return by_message
 
 
-def _message_document(locator: "_HopLocator", first: Sequence[Row]) -> Row:
+def _message_document(locator: "_HopLocator", legs: Sequence[Row]) -> Row:
     """Follow one routed message over all hops, and build the JSON that says where it is."""
     lake, query = locator.lake, locator.query
+    by_hop = _with_unreached_hops(lake, _as_of(legs, query.at))
+    first = by_hop.pop(1)
     hops = latest = [locator.locate(1, row) for row in first]
-    for hop, rows in _later_outcomes(lake, first[0]).items():
+    for hop, rows in by_hop.items():
         latest = [
             locator.locate(hop, row, latest)
             for row in rows
@@ -546,6 +575,8 @@ def _hop_document(hop: MessageHop) -> Row:
     return {
         HOP: hop.number,
         **{name: hop.row[name] for name in names},
+        **({c.PUT_SEQ: hop.row[AT_SEQ]} if hop.number > 1 and AT_SEQ in hop.row else {}),
+        "is_simulated": bool(moved and moved.at != hop.row[REACHED_AT]),
         "chosen_from": [dict(x) for x in hop.routes],
         MOVED_AT: None if moved is None else format_timestamp(from_epoch_micros(moved.at)),
         "moved_from": None
@@ -610,9 +641,25 @@ class _HopLocator:
             return replace(found, state=MessageState.FAILED)
         if row[c.IS_LOCAL]:
             return found
-        if not row[c.CHANNEL]:
-            return replace(found, state=MessageState.ON_XMITQ)
-        return self._with_channel_state(found)
+        return self._with_queue_state(found)
+
+    def _with_queue_state(self, hop: MessageHop) -> MessageHop:
+        """Determine the state of a message that is put to a transmission queue."""
+        row, at = hop.row, self.query.at
+        if row[WAIT_END] == WaitEnd.REFUSED:
+            return replace(
+                hop, state=MessageState.FAILED, row={**row, c.REASON: Reason.Q_FULL.value}
+            )
+        has_options = row[c.CHANNEL] and (self.query.since, self.query.backlog) != (None, None)
+        is_stored = row[HELD_UNTIL] and row[MOVED_AT] in (None, row[REACHED_AT])
+        if is_stored and not has_options:
+            state = MessageState.WAITS if at <= row[HELD_UNTIL] else MessageState.SENT
+            return replace(hop, state=state, wait=describe_wait({**row}, at))
+        return (
+            self._with_channel_state(hop)
+            if row[c.CHANNEL]
+            else replace(hop, state=MessageState.ON_XMITQ)
+        )
 
     def _stored_plan(self, row: Row) -> tuple[list[Row], list[Row]]:
         """Read the stored route plan and candidate destinations of a message's first hop."""
@@ -659,7 +706,10 @@ class _HopLocator:
             waits = self.waits[qmgr, channel] = waiting_filters(self.lake, [event], self.edition)[0]
         hop = replace(hop, waits=waits)
         is_unsent = waits.is_known
-        if waits.last is not None:
+        is_routed = hop.row[MOVED_AT] in (None, hop.row[REACHED_AT])
+        if (waits.is_stored and is_routed) or hop.row[w.MESSAGE_KEY] is None:
+            is_unsent = False
+        elif waits.last is not None:
             rank, total = self._backlog_rank(hop)
             hop, is_unsent = replace(hop, rank=rank, channel_total=total), rank <= waits.last
         elif waits.put_from is not None:
@@ -667,31 +717,16 @@ class _HopLocator:
         return replace(hop, state=MessageState.WAITS if is_unsent else MessageState.SENT)
 
     def _backlog_rank(self, hop: MessageHop) -> tuple[int, int]:
-        """Return (a message's rank among its channel's messages, newest first; their total).
-
-        A local put is ranked among local puts only, as in reallocation. A message that arrived over
-        a channel is ranked among all messages by time, and then by sender, as in routing.
-        """
+        """Return (a message's rank among its channel's messages, newest first; their total)."""
         row, at = hop.row, self.query.at
         channel = senders_frame(self.lake.spark, [(row[c.QMGR], row[c.CHANNEL])])
-        first = outcomes_on_channels(self.lake, channel, at).where(F.col(PUT_AT) <= at)
-        if hop.number == 1:
-            names = (c.PUT_SEQ, w.MESSAGE_KEY, w.DUPLICATE)
-            is_message = reduce(and_, (F.col(x) == row[x] for x in names))
-            ranked = rank_newest_first(first, at)
-            ((rank, total),) = ranked.agg(
-                F.max(F.when(is_message, F.col(RANK))), F.count("*")
-            ).collect()
-            return int(rank), int(total)
-        first = first.select(F.lit(1).alias(HOP), F.col(c.PUT_SEQ).alias(AT_SEQ), PUT_AT, c.QMGR)
-        both = first.union(_later_hops_on_channel(self.lake, row, at).select(*first.columns))
-        is_behind = (
-            F.when(F.col(HOP) == hop.number, F.col(AT_SEQ) >= row[c.PUT_SEQ])
-            .when(F.col(PUT_AT) != row[PUT_AT], F.col(PUT_AT) > row[PUT_AT])
-            .when(F.col(c.QMGR) != row[_SENDER], F.col(c.QMGR) > row[_SENDER])
-            .otherwise((F.col(HOP) > 1) & (F.col(AT_SEQ) > row[c.PUT_SEQ]))
-        )
-        ((rank, total),) = both.agg(F.count(F.when(is_behind, 1)), F.count("*")).collect()
+        rows = outcomes_on_channels(self.lake, channel, at).where(F.col(PUT_AT) <= at)
+        is_message = reduce(and_, (F.col(x) == row[x] for x in (c.PUT_SEQ, w.MESSAGE_KEY)))
+        is_message &= F.col(w.DUPLICATE) <= row[w.DUPLICATE]
+        ranked = rank_newest_first(rows, at)
+        ((rank, total),) = ranked.agg(
+            F.min(F.when(is_message, F.col(RANK))), F.count("*")
+        ).collect()
         return int(rank), int(total)
 
 

@@ -313,6 +313,8 @@ def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextP
         old = "" if result.route and result.route.messages else " No puts are new in this run."
         first, last = (format_timestamp(x, "seconds") for x in times)
         yield f"Period: the puts from {first} to {last}.{old}"
+    if result.puts.basis:
+        yield result.puts.basis.text
     if result.causes:
         yield from ("", text.causes_table(result.causes.result))
         if result.causes.result.rows[text.SHOWN_CAUSES :]:

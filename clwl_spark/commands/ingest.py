@@ -119,11 +119,14 @@ def run(context: Context, options: IngestOptions) -> IngestSummary:
     """Read MQSC, dumps and DISPLAY output into a snapshot, merging with what it already has."""
     import structlog
 
+    from clwl_spark.pipeline.events.applying import apply_events
     from clwl_spark.pipeline.snapshots import ingest as snapshots
 
     summary = snapshots.ingest(
         context.lake, options.paths, options.snapshot, options.reading(), context.progress
     )
+    if summary.written:
+        apply_events(context)
     structlog.get_logger().info(
         "ingested", snapshot_id=options.snapshot, rejects=len(summary.rejects)
     )

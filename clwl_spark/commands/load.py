@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -96,9 +96,8 @@ class LoadOptions(Options):
     )
     timeline: str | None = flag(
         "--timeline BASE",
-        "Reconstruct how the cluster changed over time. Starting from the existing snapshot named "
-        "BASE, apply the channel and configuration events in the files, and store each new state "
-        "as a snapshot.",
+        "Apply the events after snapshot BASE in steps of --step, and reject those that are out of "
+        "order in their file. By default, each event applies at its own time.",
     )
     step: str = flag(
         "--step DURATION",
@@ -178,6 +177,7 @@ class LoadResult:
 
 def run(context: Context, options: LoadOptions) -> LoadResult:
     """Load files of puts and MQ's traffic records into Delta tables, unless already loaded."""
+    from clwl_spark.pipeline.events.applying import apply_events
     from clwl_spark.traffic.load import load
     from clwl_spark.traffic.options import parse_timeline_options
     from clwl_spark.traffic.tabular.mapping import save_map
@@ -189,6 +189,9 @@ def run(context: Context, options: LoadOptions) -> LoadResult:
     )
     timeline = None if timeline_options is None else begin_timeline(context.lake, timeline_options)
     summary = load(context.lake, options.paths, reading, context.progress, timeline)
+    if context.settings.apply_events and not options.dry_run:
+        explicit = summary.timeline and replace(summary.timeline, left=0)
+        summary = replace(summary, timeline=explicit, event_snapshots=apply_events(context))
     if options.save_map is None:
         return LoadResult(summary)
     unmapped = [column for column, name in reading.fields.items() if not name]
@@ -230,7 +233,7 @@ def main(common: Common, options: LoadOptions) -> int:
     probes go to observed_routes. If you have no record of individual puts, --synthesize generates
     them from the queue counts.
 
-    With --timeline, channel and configuration events become a series of snapshots, so each message
+    Channel and configuration events become a series of snapshots, so each message
     is routed with the configuration in force when it was put.
 
     [bold]Examples[/bold]

@@ -88,17 +88,20 @@ def run(context: Context, options: RestateOptions) -> RestateResult:
     """
     import structlog
 
+    from clwl_spark.pipeline.events.applying import apply_events
     from clwl_spark.pipeline.maintenance import restate as restating
-    from clwl_spark.pipeline.route_lake import lake_route_options, require_checked
+    from clwl_spark.pipeline.route_lake import lake_route_options, prepare_snapshots
     from clwl_spark.traffic.numbering import renumber_late
 
     lake, since = context.lake, options.start()
     if options.dry_run:
         done = restating.preview(lake, since)
     else:
-        require_checked(context)
+        prepare_snapshots(context)
         renumber_late(lake, since)
         done = restating.restate(lake, lake_route_options(context), since, context.progress)
+        if apply_events(context):  # They had to wait for a killed run.
+            done = restating.restate(lake, lake_route_options(context), since, context.progress)
     result = RestateResult(lake.root, options.dry_run, done)
     structlog.get_logger().info(
         "restated", dry_run=options.dry_run, since=result.since, messages=done.messages

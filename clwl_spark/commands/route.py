@@ -165,6 +165,8 @@ def _verdict_parts(verdict: RunVerdict) -> TextParts:
         yield from verdict_lines(verdict.assessment)
     if verdict.period_text:
         yield Text(verdict.period_text, "dim")
+    if verdict.basis:
+        yield Text(verdict.basis.text, "dim")
     if verdict.dispositions:
         yield from disposition_lines(verdict.dispositions)
     yield ""

@@ -153,6 +153,10 @@ def _run_gates(context: Context, options: ValidateOptions) -> ValidationReport:
         report = checks.validate_unchecked(context.lake, gate_options)
     else:
         report = checks.validate_snapshot(context.lake, options.snapshot, gate_options)
+    if not (options.outcomes or options.observed):
+        from clwl_spark.pipeline.events.applying import apply_events
+
+        apply_events(context)  # The events after a quarantined snapshot apply to the one before it.
     context.progress("gates", 1, 1)
     structlog.get_logger().info(
         "validated", subject=report.subject, status=report.status, seconds=report.seconds

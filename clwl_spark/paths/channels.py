@@ -110,10 +110,13 @@ class Crossing(NamedTuple):
 
 
 @cached_per_network
-def cluster_crossing(network: Network, link: Link, status: str, length: int) -> Crossing:
+def cluster_crossing(
+    network: Network, link: Link, status: str, length: int, *, is_queued: bool = False
+) -> Crossing:
     """Return what happens to a message on a cluster channel with this status on the sender.
 
     A blank status is looked up, because a bound route need not be among a plan's candidates.
+    With `is_queued`, the transmission queue has accepted the message already.
     """
     if not status:
         rows = network.rows(CHANNEL_STATUS, link.qmgr, c.CHANNEL, link.channel)
@@ -133,11 +136,15 @@ def cluster_crossing(network: Network, link: Link, status: str, length: int) -> 
         text = f"a full repository shows channel {link.channel}, but {link.dest} does not define it"
         capture = capture_advice("CHANNEL", link.dest)
         problems.append(unknown_ending(link.dest, "STALE_CACHE", link.channel, text, capture))
-    return _crossing(network, link, ends, problems, length)._replace(check=check)
+    return _crossing(network, link, ends, problems, length, is_queued=is_queued)._replace(
+        check=check
+    )
 
 
 @cached_per_network
-def sender_crossing(network: Network, qmgr: str, xmitq: str, dest: str, length: int) -> Crossing:
+def sender_crossing(
+    network: Network, qmgr: str, xmitq: str, dest: str, length: int, *, is_queued: bool = False
+) -> Crossing:
     """Return what happens to a message on a transmission queue's SDR or SVR channel."""
     hosts = [qmgr]
     if network.queue(qmgr, xmitq).get(c.QSGDISP) == SHARED:
@@ -148,14 +155,23 @@ def sender_crossing(network: Network, qmgr: str, xmitq: str, dest: str, length: 
     if not senders and not network.has_all_channels(qmgr):
         senders = network.rows(MESSAGE_CHANNEL_STATUS, qmgr, c.XMITQ, xmitq)
     crossings = [
-        _cross_sender(network, Link(x[c.QMGR], xmitq, x[c.CHANNEL], dest), x, length)
+        _cross_sender(
+            network, Link(x[c.QMGR], xmitq, x[c.CHANNEL], dest), x, length, is_queued=is_queued
+        )
         for x in (_possible_holders(network, xmitq, senders) if senders[1:] else senders)
     ]
     if crossings:
         return min(crossings, key=lambda x: (bool(x.wait), bool(x.failure), bool(x.doubts)))
     link = Link(qmgr, xmitq, "", dest)
     stoppages = _stoppages(network, link, "", (), ChannelCheck(), MESSAGE_CHANNEL_STATUS)
-    return _crossing(network, link, (), [*stoppages, *_unserved_endings(network, link)], length)
+    return _crossing(
+        network,
+        link,
+        (),
+        [*stoppages, *_unserved_endings(network, link)],
+        length,
+        is_queued=is_queued,
+    )
 
 
 def _possible_holders(network: Network, xmitq: str, senders: Sequence[Row]) -> Sequence[Row]:
@@ -167,7 +183,9 @@ def _possible_holders(network: Network, xmitq: str, senders: Sequence[Row]) -> S
     return running or triggered or senders
 
 
-def _cross_sender(network: Network, link: Link, sender: Row, length: int) -> Crossing:
+def _cross_sender(
+    network: Network, link: Link, sender: Row, length: int, *, is_queued: bool
+) -> Crossing:
     """Return what happens to a message on one sender or server channel."""
     sending, receiving = (
         network.rows(MESSAGE_CHANNEL_STATUS, x, c.CHANNEL, link.channel)
@@ -179,7 +197,9 @@ def _cross_sender(network: Network, link: Link, sender: Row, length: int) -> Cro
     receiver = network.row(MESSAGE_CHANNELS, link.dest, c.CHANNEL, link.channel)
     check = can_start(network, Connection(link.qmgr, link.channel, link.dest))
     problems = [*_stoppages(network, link, status, receiving, check, MESSAGE_CHANNEL_STATUS)]
-    return _crossing(network, link, (sender, receiver), problems, length)._replace(check=check)
+    return _crossing(
+        network, link, (sender, receiver), problems, length, is_queued=is_queued
+    )._replace(check=check)
 
 
 def _status_tier(status: str) -> int:
@@ -295,11 +315,17 @@ def _unserved_endings(network: Network, link: Link) -> Iterator[Ending]:
 
 
 def _crossing(
-    network: Network, link: Link, ends: Sequence[Row], problems: Sequence[Ending], length: int
+    network: Network,
+    link: Link,
+    ends: Sequence[Row],
+    problems: Sequence[Ending],
+    length: int,
+    *,
+    is_queued: bool,
 ) -> Crossing:
     """Return what happens to a message on a channel, given its faults, MAXMSGL and MSGEXIT."""
     qmgr, channel = link.qmgr, link.channel
-    if failure := xmitq_rejection(network, qmgr, link.xmitq, length):
+    if failure := None if is_queued else xmitq_rejection(network, qmgr, link.xmitq, length):
         return Crossing(link, failure)
     doubts = [x for x in problems if x.is_unknown]
     if network.captured(qmgr, "CHSTATUS") is False:

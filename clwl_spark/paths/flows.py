@@ -285,7 +285,7 @@ def publication_arrivals(hop: Hop, snapshot_id: str) -> list[Arrival]:
 
 def evaluate_hop(network: Network, hop: Hop, subscribers: Subscribers, *, has_exit: bool) -> Step:
     """Work out what becomes of a hop's messages, from channel status, limits and subscriptions."""
-    lookup = repository_lookup_problem(network, hop)
+    lookup = None if hop.is_queued else repository_lookup_problem(network, hop)
     if lookup and lookup.is_harm:
         return Step(hop, [Transfer(x.share, x, ending=lookup) for x in hop.branches])
     doubts = [*filter(None, [lookup]), *routing_doubts(network, hop, has_exit=has_exit)]
@@ -294,7 +294,7 @@ def evaluate_hop(network: Network, hop: Hop, subscribers: Subscribers, *, has_ex
         doubts += publication_doubts(network, qmgr, is_clustered=bool(hop.routes))
     transfers: list[Transfer] = []
     local = arrivals.get(hop.place.qmgr)
-    if local and (local.is_local or hop.place.object_qmgr != local.qmgr):
+    if local and not hop.is_queued and (local.is_local or hop.place.object_qmgr != local.qmgr):
         transfers += _fan_out(network, hop, Transfer(1.0, None), local, subscribers.get(local, ()))
         transfers += _forward_from_topic_host(network, hop, local)
     statuses = {(x[c.DEST_QMGR], x[c.CHANNEL]): x[c.STATUS] for x in hop.candidates}
@@ -320,12 +320,14 @@ def _branch_crossing(
         return None
     if hop.plan[c.KIND] == PlanKind.XMITQ:
         dest = branch.to.qmgr if branch.to else ""
-        return sender_crossing(network, put.qmgr, hop.plan[c.XMITQ], dest, put.length)
+        return sender_crossing(
+            network, put.qmgr, hop.plan[c.XMITQ], dest, put.length, is_queued=hop.is_queued
+        )
     if route is None or route[c.IS_LOCAL]:
         return None
     link = Link(put.qmgr, route[c.XMITQ], route[c.CHANNEL], route[c.DEST_QMGR])
     status = statuses.get((link.dest, link.channel), "")
-    return cluster_crossing(network, link, status, put.length)
+    return cluster_crossing(network, link, status, put.length, is_queued=hop.is_queued)
 
 
 def _follow_branch(

@@ -116,6 +116,7 @@ class Hop:
         routes: as in `clwl explain --json`.
         branches: the routes that get messages.
         candidates: its rows of `route_candidates`.
+        is_queued: the put has succeeded earlier, and the message is on its transmission queue.
     """
 
     place: Put
@@ -123,6 +124,7 @@ class Hop:
     routes: Sequence[Row] = ()
     branches: Sequence[Branch] = ()
     candidates: Sequence[Row] = ()
+    is_queued: bool = False
 
     @property
     def onward(self) -> list[tuple[Put, float]]:

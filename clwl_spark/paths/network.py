@@ -124,7 +124,8 @@ class Network:
 
         tables = (QUEUE_MANAGERS, CLUSTER_CHANNELS, QUEUES)
         names = (self.snapshot.names(x.name, c.QMGR, is_own) for x in tables)
-        return self.snapshot.memo.get("defined", lambda: frozenset().union(*names))
+        memo = self.snapshot.last_to_edit(*(x.name for x in tables)).memo
+        return memo.get("defined", lambda: frozenset().union(*names))
 
     @cached_property
     def links(self) -> Links:

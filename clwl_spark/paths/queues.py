@@ -5,6 +5,7 @@ MQ ignores readers when it chooses a route, so they do not affect routing.
 Source: SEMANTICS 9 and 11, P19, P39; Hughson's deck, "Cluster Topic Hosts".
 """
 
+import math
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import astuple, dataclass, replace
@@ -351,6 +352,26 @@ def shadowed_instances(network: Network, queue: Row) -> list[Row]:
         x for x in rows if x[c.CLUSTER] in host_clusters and x[c.CLUSTER] in clusters(x[c.QMGR])
     ]
     return [] if any(x[c.QMGR] == queue[c.QMGR] for x in shared) else shared
+
+
+def max_depth(network: Network, qmgr: str, name: str) -> float:
+    """Return a queue's MAXDEPTH, which is infinite if the snapshot does not show it."""
+    queue, default = (
+        queue_or_model(network, qmgr, name),
+        int(column_default(QUEUES.name, c.MAXDEPTH)),
+    )
+    if queue.get(c.MAXDEPTH) is not None:
+        return int(queue[c.MAXDEPTH])
+    return default if exceeded_limit(network, queue, c.MAXDEPTH, default + 1) else math.inf
+
+
+def overflow_ending(network: Network, qmgr: str, xmitq: str) -> Ending:
+    """Return the failure of a put to a transmission queue that a backlog has filled."""
+    limit = int(max_depth(network, qmgr, xmitq))
+    text = f"waiting messages have filled {xmitq} on {qmgr}, which has MAXDEPTH({limit})"
+    larger = commands.alter("QLOCAL", xmitq, MAXDEPTH=min(2 * limit or 5000, 999_999_999))
+    fix = f"restore the channels that they wait for, or {larger} on {qmgr}"
+    return refused_ending(qmgr, Reason.Q_FULL, "QUEUE_FULL", xmitq, (text, fix))
 
 
 def xmitq_rejection(network: Network, qmgr: str, xmitq: str, length: int) -> Ending | None:

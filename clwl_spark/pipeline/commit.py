@@ -138,7 +138,7 @@ def write_batch(
     lake.check_writable([*_STATE, *([REJECTED_MESSAGES.name] if batch.summary.rejected else [])])
     lake.check_writable([x.name for x in (HOPS, HOP_ENDINGS, *COUNT_TABLES) if run.hop_limit])
     _copy_class_plans(lake, batch.members())
-    _write_endings(lake, batch.endings())
+    write_endings(lake, batch.endings())
     store_counts = _prepare_counts(lake, run, batch)
     for table in (*_RESULTS, HOPS.name) if run.hop_limit else _RESULTS:
         once = _unused_transaction(lake, run, table) if may_grow else run.once(table)
@@ -172,13 +172,19 @@ def _store_later_plans(lake: Lake, walk: WalkPlan, paths: pa.Table) -> None:
     differently (`RuleSet.is_onward`).
     """
     chooses = (pc.field(HOP) > 1) & ((pc.field(c.REASON) != 0) | ~pc.field(c.IS_LOCAL))
-    if not walk.plans or not (ids := paths.filter(chooses)[c.PLAN_ID].unique().to_pylist()):
+    if walk.plans:
+        store_plans(lake, walk.plans, paths.filter(chooses)[c.PLAN_ID].unique().to_pylist())
+
+
+def store_plans(lake: Lake, tables: Mapping[str, pa.Table], ids: Sequence[int]) -> None:
+    """Store those of some plans of puts to queues that the lake lacks."""
+    if not ids:
         return
     stored = lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, ids, names=[c.PLAN_ID])[0].to_pylist()
-    plans = select_rows(walk.plans[ROUTE_PLANS.name], c.PLAN_ID, [*{*ids}.difference(stored)])
+    plans = select_rows(tables[ROUTE_PLANS.name], c.PLAN_ID, [*{*ids}.difference(stored)])
     new = plans.filter(pc.field(c.OBJECT_TYPE) != ObjectType.TOPIC.value)[c.PLAN_ID].to_pylist()
     for table in (ROUTE_CANDIDATES.name, ROUTE_PLANS.name):  # No plan is without candidates.
-        lake.append(table, select_rows(walk.plans[table], c.PLAN_ID, new))
+        lake.append(table, select_rows(tables[table], c.PLAN_ID, new))
 
 
 def _copy_class_plans(lake: Lake, members: DataFrame | None) -> None:
@@ -194,7 +200,7 @@ def _copy_class_plans(lake: Lake, members: DataFrame | None) -> None:
             lake.append(table, copy_for_members(frame, frames[ROUTE_PLANS.name], new))
 
 
-def _write_endings(lake: Lake, rows: Sequence[Row]) -> None:
+def write_endings(lake: Lake, rows: Sequence[Row]) -> None:
     if not rows:
         return
     table = HOP_ENDINGS.name

@@ -15,8 +15,10 @@ import structlog
 
 from clwl_spark.errors import ClwlError, LakeBusyError, first_names
 from clwl_spark.pipeline import run
+from clwl_spark.pipeline.backlogs.release import release_backlogs
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.counts.reading import read_counts
+from clwl_spark.pipeline.events.applying import apply_events
 from clwl_spark.pipeline.hops.coverage import count_hops
 from clwl_spark.pipeline.hops.dispositions import sum_dispositions
 from clwl_spark.pipeline.hops.gateways import gateways_with_own_puts
@@ -98,7 +100,7 @@ class RouteTotals:
 
 def route_lake(context: Context, hops: int | None = None) -> RouteResult:
     """Route all new messages for up to `hops` hops, store the results, and return a summary."""
-    require_checked(context)
+    prepare_snapshots(context)
     lake, options, started = context.lake, lake_route_options(context), datetime.now(UTC)
     if hops:
         summary = route_with_hops(lake, options, hops, context.progress)
@@ -106,6 +108,7 @@ def route_lake(context: Context, hops: int | None = None) -> RouteResult:
         summary = run.route(lake, options, context.progress)
         if summary.outcomes:
             _warn_of_gateways(context)
+    apply_events(context)  # Late events wait for a killed run, which has finished now.
     structlog.get_logger().info("routed", **summary.to_json())
     routed = _with_verdict(context, summary, started if hops else None)
     return RouteResult(routed, warn_of_quarantined(context), _warn_if_stale(context))
@@ -160,7 +163,7 @@ def follow_lake(
         hops: follow each message for up to this many hops.
         reported: quarantined snapshots that need no further warning.
     """
-    unchecked = require_checked(context)
+    unchecked = prepare_snapshots(context)
     lake, options, progress = context.lake, lake_route_options(context), context.progress
     if hops:
         options = prepare_hops(lake, options, hops)
@@ -177,6 +180,8 @@ def follow_lake(
     for summary in run.follow(lake, options, poll, stop, progress, prepare):
         with queries_released(lake.spark), releasing():
             structlog.get_logger().info("routed", **summary.to_json())
+            if hops:
+                release_backlogs(lake, options.exit_function)
             routed = _with_verdict(context, summary)
             reported = warn_of_quarantined(context, reported)
             if not hops and checked == -math.inf:
@@ -224,6 +229,12 @@ def lake_route_options(context: Context) -> RouteOptions:
     """Return the settings' routing options, including whether to reject unvalidated snapshots."""
     rejects = context.settings.unchecked_snapshots == "reject"
     return replace(route_options(context.settings), only_checked=rejects)
+
+
+def prepare_snapshots(context: Context) -> list[str]:
+    """Apply the events that no earlier command has, and then call `require_checked`."""
+    apply_events(context)
+    return require_checked(context)
 
 
 def require_checked(context: Context, reported: Sequence[str] = ()) -> list[str]:

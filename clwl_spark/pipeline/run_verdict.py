@@ -8,10 +8,12 @@ from typing import Any, Final
 
 from clwl_spark.paths.model import Ending
 from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.pipeline.backlogs.basis import Basis, read_basis
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.covered_period import CoveredPeriod, period_of
 from clwl_spark.pipeline.hops.dispositions import (
+    Delays,
     DispositionCounts,
     EndingCount,
     sum_dispositions,
@@ -51,6 +53,7 @@ class RunVerdict:
     failed: int = 0
     dispositions: DispositionCounts | None = None
     rejections: Rejections = field(default_factory=Rejections)
+    basis: Basis | None = None
 
     @property
     def assessment(self) -> Assessment:
@@ -70,6 +73,10 @@ class RunVerdict:
         text = " to ".join(format_timestamp(x, "seconds") for x in times)
         return text and f"Period: the puts of this run, from {text}."
 
+    @property
+    def basis_text(self) -> str:
+        return self.basis.text if self.basis else ""
+
     def __add__(self, later: "RunVerdict") -> "RunVerdict":
         """Add a later run. Equal endings are summed, so the result does not grow with the runs."""
         both = (self, later)
@@ -80,6 +87,7 @@ class RunVerdict:
         dispositions = DispositionCounts(
             [EndingCount("", x, None, y) for x, y in sums.items()],
             any(x.is_expected for x in counted),
+            delays=sum((x.delays for x in counted), Delays()),
         )
         errors = Counter(self.rejections.by_error) + Counter(later.rejections.by_error)
         rejected = f"{errors.total():,} of the puts were rejected; see `clwl ask set-aside`."
@@ -89,6 +97,7 @@ class RunVerdict:
             self.failed + later.failed,
             dispositions if 0 < len(counted) == sum(bool(x.outcomes) for x in both) else None,
             Rejections(errors, rejected),
+            later.basis or self.basis,
         )
 
     def to_json(self) -> Row:
@@ -98,6 +107,7 @@ class RunVerdict:
             **self.assessment.to_json(),
             "rejections": dict(self.rejections.by_error),
             "period": self.period.to_json(),
+            "basis": self.basis.to_json() if self.basis else None,
         }
 
 
@@ -131,7 +141,13 @@ class RoutedRun(RunSummary):
             f"Run {self.run_id}: {self.messages:,} messages, {self.outcomes:,} outcomes, "
             f"{self.rejected:,} rejected, {self.out_of_order:,} out of order."
         )
-        lines = (found.sentence, found.assumption, self.run.period_text, counts)
+        lines = (
+            found.sentence,
+            found.assumption,
+            self.run.basis_text,
+            self.run.period_text,
+            counts,
+        )
         return "\n".join(filter(None, lines))
 
 
@@ -164,7 +180,10 @@ def assess_run(
     lake = context.lake.during(TimeSpan.including(period.first_put, period.last_put))
     counts = read_counts(lake, run_ids=[x[c.RUN_ID] for x in routed])
     dispositions = sum_dispositions(counts, context.rule_set())
-    return replace(verdict, period=period_of(counts.outcomes), dispositions=dispositions)
+    period = period_of(counts.outcomes)
+    return replace(
+        verdict, period=period, dispositions=dispositions, basis=read_basis(lake, period)
+    )
 
 
 def _batches(lake: Lake, summary: RunSummary, restated_since: datetime | None) -> list[Row]:

@@ -22,10 +22,15 @@ def causes_table(causes: QueryResult) -> Listing:
     """Return the first rows of the query `causes`, with their fixes."""
     rows = (dict(zip(causes.columns, x, strict=True)) for x in causes.rows[:SHOWN_CAUSES])
     cells = [
-        (f"{x['not_arrived']:,}", x["cause_qmgr"] or "", f"{x['detail']}. Fix: {x['fix']}")
+        (
+            f"{x['waiting']:,}",
+            f"{x['failed']:,}",
+            x["cause_qmgr"] or "",
+            f"{x['detail']}. Fix: {x['fix']}",
+        )
         for x in rows
     ]
-    return Listing(("messages", "on", "cause"), cells, ("messages",))
+    return Listing(("waiting", "failed", "on", "cause"), cells, ("waiting", "failed"))
 
 
 def gates_text(report: ValidationReport) -> str:

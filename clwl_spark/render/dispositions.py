@@ -16,6 +16,8 @@ def disposition_lines(counts: DispositionCounts, limit: int = 5) -> Iterator[Ren
         return
     heading = "expected messages" if counts.is_expected else "messages"
     rows = [(x.value.replace("_", " "), format_amount(y)) for x, y in counts.totals.items()]
+    if counts.delays.messages:
+        rows.append(("(arrived late)", format_amount(counts.delays.messages)))
     yield from (Text(), Listing(("final disposition", heading), rows, {heading}))
     problems = [
         (

@@ -273,9 +273,13 @@ def _traffic_lines(report: ValidationReport) -> Iterator[str]:
     if report.period:
         yield report.period.text
     if (found := report.arrivals) and found.messages > found.unknown:
-        verb = "are not expected to arrive" if found.is_expected else "did not arrive"
+        verb = "are not expected to arrive" if found.is_expected else "are predicted not to arrive"
         text = f"{format_amount(found.not_arrived)} of {format_amount(found.messages)} messages"
         unknown = f" It is unknown where {format_amount(found.unknown)} others end."
+        if found.waiting:
+            verb += f" so far; {format_amount(found.waiting)} of those are still waiting"
+        if found.arrived_late:
+            verb += f". {format_amount(found.arrived_late)} arrive late"
         yield f"{text} {verb}.{unknown if found.unknown else ''}"
 
 

@@ -18,6 +18,8 @@ def load_summary_table(summary: LoadSummary) -> Listing:
         **({"  synthetic": summary.synthetic} if summary.synthetic else {}),
         "rejected records": len(summary.rejects),
     }
+    if summary.event_snapshots:
+        rows["snapshots from events"] = summary.event_snapshots
     if summary.timeline is not None:
         rows["snapshots"] = summary.timeline.snapshots
         rows["  changed rows"] = summary.timeline.changes

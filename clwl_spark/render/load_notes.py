@@ -106,8 +106,8 @@ def _timeline_notes(timeline: TimelineSummary) -> Iterator[str]:
     """Yield warning lines on MQ event messages that a load ignored, and on clock skew."""
     if timeline.elsewhere:
         yield (
-            f"{timeline.elsewhere:,} events were ignored because their channels are not in any "
-            f"cluster of snapshot {timeline.base}"
+            f"{timeline.elsewhere:,} events were ignored because their channels are not in "
+            f"snapshot {timeline.base}"
         )
     if timeline.left:
         yield (

@@ -28,7 +28,7 @@ from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import GATE_RESULTS, MESSAGES, REJECTED_MESSAGES, RUNS
+from clwl_spark.tables import GATE_RESULTS, MESSAGES, REJECTED_MESSAGES, RUNS, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import LAST_PUT
 from clwl_spark.tables.runs import RESTATES
@@ -182,12 +182,18 @@ def _traffic_metrics(lake: Lake, rule_set: RuleSet) -> tuple[CoveredPeriod, list
     bounds = (F.unix_micros(F.min(c.PUT_TIME)), F.unix_micros(F.max(LAST_PUT)))
     if not (spans := counts.outcomes.groupBy(c.SNAPSHOT_ID).agg(*bounds).collect()):
         return CoveredPeriod(lake.span), _arrival_metrics(DispositionCounts()) if lake.span else []
-    latest, start, last = max(spans, key=lambda x: x[2])
+    newest, _, last = max(spans, key=lambda x: x[2])
+    latest = (
+        snapshot_catalog(lake).with_same_definitions(newest)
+        if lake.exists(SNAPSHOTS.name)
+        else [newest]
+    )
+    start = min(x[1] for x in spans if x[0] in latest)
     first = min(x[1] for x in spans) if lake.span else start
 
     def under_latest(since: int) -> DispositionCounts:
         recent = lake.during(TimeSpan(from_epoch_micros(since)))
-        return sum_dispositions(read_counts(recent).under(latest), rule_set)
+        return sum_dispositions(read_counts(recent).under(*latest), rule_set)
 
     ends = sum_dispositions(counts, rule_set) if lake.span else under_latest(start)
     # A repaired application brings no new snapshot, so its failures have to expire.
@@ -217,6 +223,24 @@ def _arrival_metrics(ends: DispositionCounts) -> list[LakeMetric]:
         _gauge("clwl_final_dispositions", "The period's messages, by final disposition.", samples),
         _gauge("clwl_messages_arrived", "The period's messages that arrive.", [arrived]),
         _gauge("clwl_messages_not_arrived", "The period's messages that do not arrive.", [lost]),
+        *(
+            _gauge(
+                f"clwl_messages_{x}",
+                f"The period's messages that {y}.",
+                [Sample(ends.progress[x], basis)],
+            )
+            for x, y in (
+                ("arrived_late", "arrive after a wait"),
+                ("waiting", "still wait"),
+                ("failed", "fail"),
+            )
+        ),
+        _gauge(
+            "clwl_longest_delay_seconds",
+            "The longest delay of a late message.",
+            [Sample(ends.delays.longest, {})],
+            "seconds",
+        ),
     ]
 
 

@@ -31,8 +31,8 @@ from clwl_spark.planning.name_classes import (
     NameClasses,
 )
 from clwl_spark.routing.classes import OTHER_SENDER
-from clwl_spark.routing.hops import timeline_heads
 from clwl_spark.routing.leg_cases import Possibilities
+from clwl_spark.routing.snapshot_paths import timeline_heads
 from clwl_spark.routing.starts import START_SCHEMA, possible_options
 from clwl_spark.routing.state import table_from_tuples
 from clwl_spark.snapshots.catalog import SnapshotRef, timeline_starts

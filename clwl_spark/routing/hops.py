@@ -6,8 +6,9 @@ divided by the expected shares.
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
-from functools import partial, reduce
+from dataclasses import dataclass
+from functools import reduce
+from itertools import chain
 from typing import Any, Final, NamedTuple
 
 import pyarrow as pa
@@ -19,8 +20,7 @@ from clwl_spark.mq.algorithm.walk import MAX_HOPS
 from clwl_spark.mq.vocabulary import Disposition, End
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
-from clwl_spark.paths.network import Network, open_network
-from clwl_spark.paths.put_plans import PutPlan, candidate_order
+from clwl_spark.paths.put_plans import PutPlan, candidate_order, topic_string
 from clwl_spark.paths.queues import length_limits
 from clwl_spark.planning.name_classes import OTHER_QMGR, OTHER_QUEUE
 from clwl_spark.planning.plan_ids import spark_hash
@@ -33,16 +33,13 @@ from clwl_spark.routing.legs import (
     evaluate_legs,
     unevaluated_result,
 )
+from clwl_spark.routing.snapshot_paths import ANY_STATUS, SENDER_STATUS, SnapshotPaths, Subject
 from clwl_spark.routing.state import table_from_tuples
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog
-from clwl_spark.snapshots.comparison import CONTENT
-from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import BROADCAST_ROWS
 from clwl_spark.tables import (
-    CHANNEL_STATUS,
     CLUSTER_CHANNELS,
     HOP_RESULTS,
     HOPS,
@@ -52,7 +49,6 @@ from clwl_spark.tables import (
     QUEUES,
     ROUTE_CANDIDATES,
     ROUTE_PLANS,
-    SNAPSHOTS,
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
@@ -72,7 +68,6 @@ LEG_RESULT: Final = pa.schema(
 _LEG_ID: Final = "leg_id"
 _LIMITS_EXCEEDED: Final = "limits_exceeded"
 _LEG_KEY: Final = (*Leg._fields[:-1], _LIMITS_EXCEEDED)
-_OPEN_SNAPSHOTS: Final = 4
 _LEGS_AT_ONCE: Final = 50_000
 UNKNOWN_ROUTE: Final = (OTHER_QMGR, OTHER_QUEUE, "<channel>", "", False)
 """Stands for a route in a stream's checkpoint that none of its snapshots has."""
@@ -92,42 +87,18 @@ def check_hops(max_hops: int) -> None:
         )
 
 
-def timeline_heads(refs: Iterable[SnapshotRef]) -> dict[str, str]:
-    """Map each snapshot to the latest one, up to itself, that changed more than channel status."""
-    heads, head = {}, ""
-    for ref in refs:
-        head = heads[ref.snapshot_id] = head if ref.continues else ref.snapshot_id
-    return heads
-
-
 def paths_by_snapshot(source: TableSource, rule_set: RuleSet) -> OpenPaths:
     """Return a function from a snapshot's name to a cached object that traces puts through it."""
-    # Not `lru_cache`, because Spark Connect pickles this function with the stream's callback.
-    opened: dict[str, Paths] = {}
-    heads: dict[str, str] = {}
+    return SnapshotPaths(source, rule_set)
 
-    def network(name: str) -> Network:
-        """Build a snapshot's network, sharing the tables of its timeline's head if it has one."""
-        if not heads and source.exists(SNAPSHOTS.name):
-            heads.update(timeline_heads(snapshot_catalog(source).refs))
-        if heads.get(name, name) == name:
-            return open_network(source, name)
-        # A step of a timeline differs only in channel status, so the other tables are read once.
-        base, table = paths_of(heads[name]).network, CHANNEL_STATUS.name
-        step = Snapshot.of(source, name)
-        for x in {*CONTENT} - {table}:
-            if (rows := base.snapshot.held(x)) is not None:
-                at, ids = rows.column_names.index(c.SNAPSHOT_ID), pa.repeat(name, rows.num_rows)
-                step.memo.get(x, partial(rows.set_column, at, c.SNAPSHOT_ID, ids))
-        return replace(base, snapshot=step)
 
-    def paths_of(name: str) -> Paths:
-        opened[name] = opened.pop(name) if name in opened else Paths(network(name), rule_set)
-        if len(opened) > _OPEN_SNAPSHOTS:
-            del opened[next(iter(opened))]
-        return opened[name]
-
-    return paths_of
+def status_subjects(leg: Leg, plan: PutPlan, *, looks_ahead: bool) -> tuple[Subject, ...]:
+    """Return the channel statuses that a leg's result can depend on."""
+    if looks_ahead or topic_string(plan.plan) is not None:
+        return (ANY_STATUS,)
+    if leg.is_local:
+        return ()
+    return (c.QMGR, leg.at_qmgr), (c.CHANNEL, leg.channel) if leg.channel else SENDER_STATUS
 
 
 class FollowedHop(NamedTuple):
@@ -201,34 +172,38 @@ class HopReader:
         table = table.append_column(_LEG_ID, pa.array(ids.values(), pa.int64()))
         return ExpectedLegs(table, limits, endings)
 
-    def _evaluate_legs(self, legs: Iterable[Leg]) -> Iterator[tuple[Leg, LegResult]]:
-        """Yield each distinct put and chosen route with how it ends or continues."""
-        by_snapshot = defaultdict(list)
+    def _evaluate_legs(self, legs: Sequence[Leg]) -> Iterator[tuple[Sequence[Leg], LegResult]]:
+        """Yield groups of legs that end or continue alike, with their result."""
+        plans, expects = (
+            self.load_plans({x.plan_id for x in legs if x.plan_id}),
+            self.expected is not None,
+        )
+        by_snapshot: dict[str, dict[tuple[Any, ...], list[Leg]]] = defaultdict(dict)
         for leg in legs:
+            name = leg.snapshot_id
             if (leg.dest_qmgr, leg.bound) == (UNKNOWN_ROUTE[0], True):
-                yield leg, unevaluated_result(leg, *_UNKNOWN_ROUTE_TEXTS)
-            else:
-                by_snapshot[leg.snapshot_id].append(leg)
-        mode = {"is_last": self.is_last, "expects": self.expected is not None}
-        for snapshot_id, group in by_snapshot.items():
-            if self.expected is not None and snapshot_id not in self.expected:
+                yield [leg], unevaluated_result(leg, *_UNKNOWN_ROUTE_TEXTS)
+            elif self.expected is not None and name not in self.expected:
                 why = "messages of older snapshots were not followed beyond their first hop"
-                yield from (
-                    (x, unevaluated_result(x, why, "run clwl route --hops 10")) for x in group
-                )
-                continue
-            for start in range(0, len(group), _LEGS_AT_ONCE):
-                part = group[start : start + _LEGS_AT_ONCE]
-                plans = self._load_plans({x.plan_id for x in part if x.plan_id})
+                yield [leg], unevaluated_result(leg, why, "run clwl route --hops 10")
+            elif leg.plan_id not in plans:
                 lost = ("the lake has no plan for these messages", "run clwl state verify")
-                yield from (
-                    (x, unevaluated_result(x, *lost)) for x in part if x.plan_id not in plans
-                )
-                if part := [x for x in part if x.plan_id in plans]:
-                    results = evaluate_legs(self.paths_of(snapshot_id), part, plans, **mode)
-                    yield from zip(part, results, strict=True)
+                yield [leg], unevaluated_result(leg, *lost)
+            else:
+                if isinstance(self.paths_of, SnapshotPaths):
+                    subjects = status_subjects(
+                        leg, plans[leg.plan_id], looks_ahead=self.is_last or expects
+                    )
+                    name = self.paths_of.stand_in(name, subjects)
+                by_snapshot[name].setdefault(leg[1:], []).append(leg)
+        for name, groups in by_snapshot.items():
+            examples = [x[0] for x in groups.values()]
+            results = evaluate_legs(
+                self.paths_of(name), examples, plans, is_last=self.is_last, expects=expects
+            )
+            yield from zip(groups.values(), results, strict=True)
 
-    def _load_plans(self, ids: Collection[int]) -> dict[int, PutPlan]:
+    def load_plans(self, ids: Collection[int]) -> dict[int, PutPlan]:
         """Read stored route plans with their candidate routes, by plan_id."""
         source = self.lake
 
@@ -251,16 +226,22 @@ class HopReader:
         """Return how each distinct leg ends or continues, and the rows of `hop_endings`."""
         described: dict[tuple[Any, ...], list[Row]] = {}
         rows, cut_off = {}, End.MORE_HOPS.value if self.is_last else None
-        for leg, (endings, end, to, arrival, rule, reader) in self._evaluate_legs(legs):
+        ordered = sorted(legs, key=lambda x: x.snapshot_id or "")
+        parts = (ordered[x : x + _LEGS_AT_ONCE] for x in range(0, len(ordered), _LEGS_AT_ONCE))
+        for alike, (endings, end, to, arrival, rule, reader) in chain.from_iterable(
+            map(self._evaluate_legs, parts)
+        ):
+            leg = alike[0]
             is_expected = self.expected is not None and to is not None
             # Equal endings can have different explanations in other snapshots or for other lengths.
             key = (leg.snapshot_id, leg.msg_length, endings, is_expected)
-            if (ending_rows := described.get(key)) is None:
-                ending_rows = described[key] = _ending_rows(endings, is_expected=is_expected)
-            worst = ending_rows[0] if ending_rows and ending_rows[0][j.COPIES] else {}
-            final = (*map(worst.get, j.FINAL), ending_rows[0][j.ENDING_ID] if ending_rows else None)
+            if (own := described.get(key)) is None:
+                own = described[key] = ending_rows(endings, is_expected=is_expected)
+            worst = own[0] if own and own[0][j.COPIES] else {}
+            final = (*map(worst.get, j.FINAL), own[0][j.ENDING_ID] if own else None)
             stored = (reader, leg.arrival != SETTLED, leg.bind, not leg.nonpersistent)
-            rows[leg] = LegRow((end.value if end else cut_off, rule, *final, *stored), to, arrival)
+            row = LegRow((end.value if end else cut_off, rule, *final, *stored), to, arrival)
+            rows.update(dict.fromkeys(alike, row))
         unique = {(x[j.ENDING_ID], x[j.ORDINAL]): x for y in described.values() for x in y}
         return rows, [*unique.values()]
 
@@ -301,7 +282,7 @@ def _leg_id() -> Column:
     return F.xxhash64(*_LEG_KEY, *(F.col(x).isNull() for x in texts)).alias(_LEG_ID)
 
 
-def _ending_rows(endings: Sequence[LegEnding], *, is_expected: bool) -> list[Row]:
+def ending_rows(endings: Sequence[LegEnding], *, is_expected: bool) -> list[Row]:
     """Convert a message's delivery results to `hop_endings` rows, worst first, with one hash ID."""
     rows: list[Row] = [
         {

@@ -6,6 +6,7 @@ have only a few distinct legs, so each leg is evaluated once and joined back to 
 
 from collections import ChainMap
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 from clwl_spark.mq.algorithm.rules import deciding_rule
@@ -105,7 +106,13 @@ class LegResult(NamedTuple):
 
 
 def evaluate_legs(
-    paths: Paths, legs: Sequence[Leg], plans: Mapping[int, PutPlan], *, is_last: bool, expects: bool
+    paths: Paths,
+    legs: Sequence[Leg],
+    plans: Mapping[int, PutPlan],
+    *,
+    is_last: bool,
+    expects: bool,
+    is_queued: bool = False,
 ) -> list[LegResult]:
     """Return for each routed put how its message ends, or its put on the next queue manager.
 
@@ -113,8 +120,10 @@ def evaluate_legs(
         plans: the legs' stored plans, by ID.
         is_last: messages that continue have reached the hop limit.
         expects: messages that continue are divided by the expected shares of the later hops.
+        is_queued: see `Hop`.
     """
-    steps = paths.steps_of([_leg_hop(paths.network, x, plans[x.plan_id]) for x in legs])
+    hops = [_leg_hop(paths.network, x, plans[x.plan_id]) for x in legs]
+    steps = paths.steps_of([replace(x, is_queued=True) for x in hops] if is_queued else hops)
     transfers = (x for step in steps for x in step.transfers if not x.wait)
     # Where a topic host's own forwarding is not routed, its copies end with the publisher's hop.
     forwards = not (is_last or expects) and paths.rule_set.semantics.forwards_own_publications

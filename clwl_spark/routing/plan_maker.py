@@ -274,7 +274,7 @@ class PlanTimelines:
         """Read the `channel_status` rows that each snapshot changes. `gone` marks removed ones."""
         rows = self.lake.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, [*self.heads])
         by_snapshot: dict[str, list[dict[str, Any]]] = defaultdict(list)
-        for row in rows.to_pylist():
+        for row in rows.filter(pc.field(c.TABLE) == CHANNEL_STATUS.name).to_pylist():
             values = parse_changed_row(CHANNEL_STATUS, row[ROW_KEY], row[ROW_VALUES])
             by_snapshot[row[c.SNAPSHOT_ID]].append({**values, "gone": row[ROW_VALUES] is None})
         return by_snapshot
@@ -283,6 +283,8 @@ class PlanTimelines:
         self, channels: Collection[tuple[str, str]]
     ) -> dict[str, list[dict[str, Any]]]:
         """Read channels' status rows, by snapshot, from before each series of status changes."""
+        if not channels:
+            return {}
         heads = [*dict.fromkeys(self.heads.values())]
         keys = frame_from_rows(
             self.lake.spark, sorted(channels), f"{c.QMGR} string, {c.CHANNEL} string"

@@ -23,9 +23,9 @@ from clwl_spark.routing.classes import (
     new_members,
     requests_in,
 )
-from clwl_spark.routing.hops import timeline_heads
 from clwl_spark.routing.plan_maker import index_requests
 from clwl_spark.routing.router import Router
+from clwl_spark.routing.snapshot_paths import timeline_heads
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import ROUTE_PLANS
 from clwl_spark.tables import columns as c

@@ -14,7 +14,7 @@ from clwl_spark.errors import InputError, LakeStateError
 from clwl_spark.mq.algorithm.rules import NEWEST, Semantics
 from clwl_spark.mq.vocabulary import Algorithm, ChannelHandles, Edition, NullOpenId, SnapshotStatus
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.tables import CHANNEL_STATUS, RUNS, SNAPSHOT_REPLACEMENTS, SNAPSHOTS
+from clwl_spark.tables import RUNS, SNAPSHOT_REPLACEMENTS, SNAPSHOTS, STATUS_TABLES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import DYNAMIC_PREFIXES
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
@@ -79,7 +79,9 @@ class SnapshotHead(NamedTuple):
 
     def continues(self, earlier: str | None) -> bool:
         """Return whether this snapshot is stored as only channel status changes to `earlier`."""
-        return self.base == earlier and self.changed_tables == CHANNEL_STATUS.name
+        return self.base == earlier and {*(self.changed_tables or "").split(",")} <= {
+            *STATUS_TABLES
+        }
 
     @property
     def order(self) -> tuple[bool, int, int, bytes]:
@@ -134,6 +136,15 @@ class SnapshotCatalog:
     def in_force(self, at: int) -> str | None:
         """Return the valid snapshot in force at a microsecond; None if there is none yet (S1)."""
         return next((x.snapshot_id for x in reversed(self.refs) if x.valid_from <= at), None)
+
+    def with_same_definitions(self, name: str) -> list[str]:
+        """List a snapshot, after the earlier ones of its timeline that differ only in status."""
+        names: list[str] = []
+        for ref in self.refs:
+            names = [*names, ref.snapshot_id] if ref.continues else [ref.snapshot_id]
+            if ref.snapshot_id == name:
+                return names
+        return [name]
 
     def fallback_for(self, head: SnapshotHead) -> str | None:
         """Return the valid snapshot that routing uses instead of an invalid one, or None."""

@@ -40,6 +40,7 @@ from clwl_spark.tables import (
     MESSAGE_CHANNELS,
     QUEUE_MANAGERS,
     QUEUES,
+    STATUS_TABLES,
     TABLES,
     VIEWS,
     Table,
@@ -336,6 +337,7 @@ class Snapshot(TableSource):
         snapshot_id: the snapshot.
         edit: how this snapshot differs from `source`.
         ended: the queue managers that a simulated change has ended. No table records this.
+        head: a snapshot that differs only in channel status, and shares its other rows.
         memo: its tables, and anything else that callers derive from them.
     """
 
@@ -345,6 +347,7 @@ class Snapshot(TableSource):
     snapshot_id: str
     edit: RowEdit | None = None
     ended: frozenset[str] = frozenset()
+    head: "Snapshot | None" = field(default=None, repr=False, compare=False)
     memo: Memo = field(default_factory=Memo, repr=False, compare=False)
 
     @classmethod
@@ -364,7 +367,8 @@ class Snapshot(TableSource):
         found: Snapshot = self
         while found.edit and found.edit.table not in tables and isinstance(found.source, Snapshot):
             found = found.source
-        return found
+        is_shared = found.unedited is found and {*tables}.isdisjoint(STATUS_TABLES)
+        return (is_shared and found.head) or found
 
     def replacing(self, table: str, condition: Condition, rows: pa.Table | Iterable[Row]) -> Self:
         """Return a copy of the snapshot in which `rows` replace a table's matching rows."""
@@ -393,6 +397,11 @@ class Snapshot(TableSource):
     def _load_table(self, table: str) -> pa.Table | None:
         """Read a table into Arrow, and apply any simulated change; None if it is too large."""
         source, edit, ids = self.source, self.edit, [self.snapshot_id]
+        if self.head and source is self.head.source and table not in STATUS_TABLES:
+            if (rows := self.head.held(table)) is None:
+                return None
+            at = rows.column_names.index(c.SNAPSHOT_ID)
+            return rows.set_column(at, c.SNAPSHOT_ID, pa.repeat(self.snapshot_id, rows.num_rows))
         if not isinstance(source, Snapshot):
             limit = MAX_ROWS_IN_MEMORY if source.is_local else _MAX_ROWS_IN_FRAME
             rows = source.few_in_memory(table, c.SNAPSHOT_ID, ids, limit)
@@ -484,6 +493,8 @@ class Snapshot(TableSource):
     @cached_property
     def caveats(self) -> dict[str, list[Caveat]]:
         """Unmodelled attributes and refused DISPLAY commands, by queue manager."""
+        if self.head and self.unedited is self:
+            return self.head.caveats
         caveats = read_caveats(self, self.snapshot_id)
         return {qmgr: [*own] for qmgr, own in groupby(caveats, key=lambda x: x.qmgr)}
 

@@ -798,10 +798,13 @@ class Lake(WritableSource):
             frame = self._as_frame(table, rows)
             replace_frame(self, TABLES[table], frame, period.sql(spark_one_of), once)
 
-    def replace_times(self, table: str, rows: DataFrame | pa.Table, times: TimeRanges) -> None:
-        """Replace a table's rows that have some put times with these, in one commit."""
-        if not self._write_staged(table, rows, partial(replace_rows, condition=times.sql)):
-            replace_frame(self, TABLES[table], self._as_frame(table, rows), times.sql)
+    def replace_times(
+        self, table: str, rows: DataFrame | pa.Table, times: TimeRanges, column: str = c.PUT_TIME
+    ) -> None:
+        """Replace a table's rows that have some times in a column with these, in one commit."""
+        condition = times.sql.replace(c.PUT_TIME, column)
+        if not self._write_staged(table, rows, partial(replace_rows, condition=condition)):
+            replace_frame(self, TABLES[table], self._as_frame(table, rows), condition)
 
     def delete_period(self, table: str, period: Period | None) -> None:
         """Delete a table's rows that were put in a period, or all rows if it is None."""

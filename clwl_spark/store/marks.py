@@ -53,6 +53,8 @@ class Mark:
     versions: Mapping[str, Version] = field(default_factory=dict)
     pending: TimeRanges = ALWAYS
     number: int = 0
+    digests: Mapping[str, str] = field(default_factory=dict)
+    """Hashes of other inputs, which the caller compares."""
 
     def outdated(self, lake: Lake) -> TimeRanges:
         """Return the put times that the result does not cover now."""
@@ -90,15 +92,15 @@ def _parse_mark(rows: Sequence[Row]) -> Mark:
     if not rows:
         return Mark()
     try:
-        versions, pending = json.loads(rows[0][MARK])
+        versions, pending, *digests = json.loads(rows[0][MARK])
         parsed = {x: Version(*y) for x, y in dict(versions).items()}
-        return Mark(parsed, TimeRanges.of(pending), rows[0][MARK_ID])
+        return Mark(parsed, TimeRanges.of(pending), rows[0][MARK_ID], *map(dict, digests))
     except (TypeError, ValueError):
         return Mark(number=rows[0][MARK_ID])
 
 
 def write_mark(lake: Lake, table: Table, mark: Mark) -> None:
-    text = json.dumps([mark.versions, mark.pending.ranges])
+    text = json.dumps([mark.versions, mark.pending.ranges, mark.digests])
     lake.append(table.name, lake.arrow_rows(table.name, [(mark.number, text)]))
     lake.backend.compact_small_files(table.name)
 

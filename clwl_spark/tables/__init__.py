@@ -16,6 +16,7 @@ from clwl_spark.tables.administration import (
     MESSAGE_CHANNELS,
     QUEUE_STATUS,
 )
+from clwl_spark.tables.backlogs import HELD_TABLES
 from clwl_spark.tables.counts import COUNT_MARKS, GATE_MARKS, PATH_COUNTS, PATHS
 from clwl_spark.tables.declare import Column, Table
 from clwl_spark.tables.gates import GATE_FAILURES, GATE_RESULTS
@@ -31,6 +32,7 @@ from clwl_spark.tables.hops import (
 from clwl_spark.tables.loading import (
     CONFIG_EVENTS,
     COUNTER_READINGS,
+    EVENT_MARKS,
     LOAD_REJECTS,
     LOADS,
     OBSERVED_COUNTS,
@@ -94,9 +96,11 @@ __all__ = [
     "COUNT_MARKS",
     "DATA_CHANGES",
     "DEFINITIONS",
+    "EVENT_MARKS",
     "GATE_FAILURES",
     "GATE_MARKS",
     "GATE_RESULTS",
+    "HELD_TABLES",
     "HOPS",
     "HOP_BATCHES",
     "HOP_ENDINGS",
@@ -136,6 +140,7 @@ __all__ = [
     "SNAPSHOT_REPLACEMENTS",
     "SNAPSHOT_RESETS",
     "STATUS_EVENTS",
+    "STATUS_TABLES",
     "SUBSCRIPTIONS",
     "SWITCHED_MESSAGES",
     "SWITCHES",
@@ -176,6 +181,7 @@ ADMINISTRATION: Final = (
 SNAPSHOT_CONTENT: Final = (*TOPOLOGY, CLUSTER_SENDERS, *ADMINISTRATION)
 """The tables whose rows are a snapshot's content."""
 
+STATUS_TABLES: Final = (CHANNEL_STATUS.name, MESSAGE_CHANNEL_STATUS.name)
 TOPOLOGY_TABLES: Final = tuple(table.name for table in TOPOLOGY)
 WITH_MESSAGES: Final = (*TOPOLOGY_TABLES, MESSAGES.name)
 ROUTED: Final = (*WITH_MESSAGES, OUTCOMES.name)
@@ -217,6 +223,7 @@ TABLES: Final[dict[str, Table]] = {
         PATHS,
         PATH_COUNTS,
         COUNT_MARKS,
+        *HELD_TABLES,
         XMITQ_LINKS,
         TOPIC_COSTS,
         TOPIC_CONFLICTS,
@@ -230,6 +237,7 @@ TABLES: Final[dict[str, Table]] = {
         OBSERVED_ROUTES,
         STATUS_EVENTS,
         CONFIG_EVENTS,
+        EVENT_MARKS,
         COUNTER_READINGS,
     )
 }

@@ -135,6 +135,17 @@ CONFIG_EVENTS: Final = Table(
         text(c.SOURCE, "Source of the record"),
     ),
 )
+STEP_SECONDS: Final = "step_seconds"
+EVENTS_DIGEST: Final = "events_digest"
+EVENT_MARKS: Final = Table(
+    "event_marks",
+    "One row per ingested snapshot that events follow, with those that were applied to it",
+    (
+        key(c.SNAPSHOT_ID, "Snapshot that the timeline starts from"),
+        Column(STEP_SECONDS, "bigint", "Value of --step; 0 = the timeline is automatic"),
+        text(EVENTS_DIGEST, "Hash of the snapshot's version and the events; blank = being applied"),
+    ),
+)
 COUNTER_READINGS: Final = Table(
     "counter_readings",
     "One row per reading of a message counter; two readings give a count",

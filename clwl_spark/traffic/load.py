@@ -16,6 +16,7 @@ from clwl_spark.errors import InputError
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT, PassedOver
 from clwl_spark.mq.traffic.read import Bytes, RejectedRecord, complete_records_size, has_mq_records
+from clwl_spark.pipeline.events.timelines import EVENT_TABLES, adopt_earlier_events
 from clwl_spark.snapshots.input_files import Sources, find_sources
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, OBSERVED_COUNTS, OBSERVED_ROUTES, REPEATED_PUTS
@@ -458,6 +459,8 @@ def _write_rows_and_snapshots(
     on_progress("writing", 0, 1)
     if new.messages.late:
         mark_late(lake, new.messages.late_times)
+    if timeline is not None or any(new.tables.get(x) for x in EVENT_TABLES):
+        adopt_earlier_events(lake)
     if new.has_rows:
         write_load(lake, new.files, new.tables, rejects, new.derived, new.from_counters.split)
     if timeline is not None:

@@ -65,6 +65,8 @@ class LoadSummary:
     warnings: tuple[LoadWarning, ...] = ()
     reused: int = 0
     renumbered: Sequence[str] = ()
+    event_snapshots: int = 0
+    """The snapshots that events have created without --timeline."""
     loads: Mapping[str, str] = field(default_factory=dict)
 
     def to_json(self) -> dict[str, Any]:
@@ -100,5 +102,6 @@ class LoadSummary:
             "counters_read_once": self.read_once,
             "counters_restarted": self.restarted,
             "written": self.written,
+            **({"event_snapshots": self.event_snapshots} if self.event_snapshots else {}),
             **({"timeline": self.timeline.to_json()} if self.timeline else {}),
         }

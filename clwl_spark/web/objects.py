@@ -49,6 +49,7 @@ from clwl_spark.tables import (
     TOPICS,
 )
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import HELD_COUNTS
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 
 _MAX_ROWS: Final = 500
@@ -95,7 +96,7 @@ def lake_contents(context: Context) -> LakeContents:
     """List a lake's snapshots, and whether it has messages and outcomes; cheap enough to poll."""
     lake = context.source
     states = table_states(
-        lake, [x.name for x in (SNAPSHOTS, GATE_RESULTS, MESSAGES, OUTCOMES, HOPS)]
+        lake, [x.name for x in (SNAPSHOTS, GATE_RESULTS, MESSAGES, OUTCOMES, HOPS, HELD_COUNTS)]
     )
     ordered = _cached_snapshot_catalog(context).ordered if lake.exists(SNAPSHOTS.name) else []
     SnapshotCatalog(lake.root, ordered).note_skipped()

@@ -324,7 +324,14 @@ _DOCUMENTS: Final[dict[str, _Shape]] = {
                 | _all(str, "id status_text first_put? last_put? snapshot_id?")
                 | {"status": {*GROUPS}, "routed_messages": float, "qmgrs": [str]}
             ],
-            "bars": [_all(str, "from result cause") | {"messages": float}],
+            "bars": [_all(str, "from result cause progress") | {"messages": float}],
+            "progress": _all(float, "arrived arrived_late waiting failed"),
+            "basis": str,
+            "outages": [
+                _all(str, "outage cause started_at ended_at? would_fill_at?")
+                | _all(int, "channels peak_backlog sent moved waiting failed")
+                | {"longest_delay_seconds?": float, "points": [{"at": str, "backlog": int}]}
+            ],
             "marks": [_all(str, "snapshot_id valid_from base?") | {"count": int}],
         },
         "problems": [_ENDING | {"messages": float}],

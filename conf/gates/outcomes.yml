@@ -238,7 +238,7 @@ rules:
         SELECT qmgr, day, CAST(ROUND(SUM(messages)) AS BIGINT) AS puts,
           CAST(ROUND(SUM(CASE WHEN is_harm THEN messages ELSE 0 END)) AS BIGINT) AS failed
         FROM disposition_counts GROUP BY qmgr, day)
-      SELECT qmgr, day, failed, puts, failed || ' of ' || puts || ' did not arrive' AS detail
+      SELECT qmgr, day, failed, puts, failed || ' of ' || puts || ' fail or still wait' AS detail
       FROM days WHERE failed * 20 > puts
   - id: outcomes.rejected
     severity: warn

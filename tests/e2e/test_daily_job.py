@@ -43,13 +43,13 @@ def test_the_week(spark, tmp_path, capsys):
 
 @pytest.mark.spark
 @pytest.mark.timeout(3600)
-def test_the_week_in_a_catalog(spark, tmp_path, capsys):
+def test_the_days_with_outages_in_a_catalog(spark, tmp_path, capsys):
     catalog, checkpoints = "spark_catalog.realistic_week", str(tmp_path / "checkpoints")
     spark.sql(f"CREATE SCHEMA {catalog} LOCATION '{tmp_path}/schema'")
     options = [f"--set=checkpoints={checkpoints}", "--set=state_partitions=2"]
-    week = run_week(tmp_path, capsys, {"--lake": "--catalog", "lake": catalog}, options)
+    week = run_week(tmp_path, capsys, {"--lake": "--catalog", "lake": catalog}, options, DAYS[:2])
     with cw.lake(catalog=catalog, spark=spark, settings={"checkpoints": checkpoints}) as lake:
-        check_each_put(week, lake)
+        check_each_put(week, lake, DAYS[:2])
 
 
 def test_after_a_late_file_and_a_restatement_the_week_equals_a_fresh_lake(spark, tmp_path):
@@ -90,11 +90,11 @@ def test_a_late_file_is_still_put_in_order_after_missing_hops_were_added(spark, 
         assert [x.put_seq for x in lake.table("hops").orderBy("put_time").collect()] == [1, 2]
 
 
-def run_week(folder, capsys, place, options=()):
+def run_week(folder, capsys, place, options=(), days=DAYS):
     """Run the job on each day, and compare what it reports with the planted faults."""
-    week, loaded = Week(), []
+    week, loaded = Week(outages=True), []
     week.write(folder)
-    for day in DAYS:
+    for day in days:
         files = {
             "data/samples/topology": folder / day / "dumps",
             "data/samples/records": folder / day / "exports",
@@ -106,37 +106,56 @@ def run_week(folder, capsys, place, options=()):
         assert bool(done["restate"]["messages"]) == (day in LATE.values()), day
         # After a late file, the verdict includes the days that were restated.
         first_day = min(x.time for x in new).date()
-        covered = [x for x in loaded if x.time.date() >= first_day]
+        known = [x.known_at(week.days[day].date) for x in loaded]
+        covered = [x for x in known if x.time.date() >= first_day]
         counts, right = (
             {x["disposition"]: x["messages"] for x in done["dispositions"]},
             expected(covered),
         )
         assert (done["verdict"], counts) == (right["verdict"], right["dispositions"]), day
+        assert done["progress"]["arrived_late"] == right["arrived_late"], day
         period = [datetime.fromisoformat(done["period"][x]) for x in ("first_put", "last_put")]
         assert period == [pick(x.time for x in covered) for pick in (min, max)], day
         causes = Counter()
         for cause in done["causes"]:
             (fault,) = (x for x, y in week.faults.items() if y.object in cause["detail"])
             causes[fault] += cause["not_arrived"]
-        assert causes == Counter(x.end.fault for x in covered if x.end.is_harm), day
+        # The outage over midnight is on the channel that later has the wrong CONNAME.
+        assert causes == Counter(
+            x.end.fault or "wrong_conname" for x in covered if x.end.is_harm
+        ), day
         lost = done["validate_outcomes"]["arrivals"]["not_arrived"]
-        assert lost == sum(x.end.is_harm for x in loaded), day
+        assert lost == sum(x.end.is_harm for x in known), day
     return week
 
 
-def check_each_put(week, lake):
+def check_each_put(week, lake, days=DAYS):
+    puts = [y.known_at(week.days[days[-1]].date) for x in days for y in week.days[x].puts]
     ends, together, by_habit = defaultdict(list), defaultdict(set), defaultdict(set)
     for row in lake.view("final_dispositions").collect():
         ends[bytes.fromhex(row.message_id)].append(row)
-    assert len(ends) == len(week.puts)
-    for put in week.puts:
+    assert len(ends) == len(puts)
+    for put in puts:
         rows = ends[put.message_id]
         found = [(x.disposition, x.final_reason, x.object_name, x.snapshot_id[:10]) for x in rows]
         right = (put.end.disposition, put.end.reason, put.name, str(put.time.date()))
         assert found == [right] * put.copies, put
+        # Each dump is taken within a few minutes of 06:00.
+        delay = put.released and pytest.approx(
+            (put.released - put.time).total_seconds(), abs=0 if put.habit == "night" else 600
+        )
+        assert rows[0].delay_seconds == delay, put
         hosts = {x.final_qmgr for x in rows}
         assert len(hosts.intersection(put.end.qmgrs)) == put.copies, put
         together[put.together] |= hosts
         by_habit[put.habit] |= hosts
     assert {len(hosts) for key, hosts in together.items() if key} == {1}
     assert by_habit["no group"] == by_habit["group"] == {"Z1S1", "Z1S2"}
+    outages = lake.view("outages").orderBy("started_at", "outage").collect()
+    assert [(x.channels, x.sent, x.moved) for x in outages[:5]] == [
+        (1, 4, 0),
+        (1, 9, 0),
+        (2, 0, 12),
+        (2, 12, 0),
+        (1, 14, 0),
+    ]

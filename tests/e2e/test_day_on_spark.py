@@ -42,7 +42,9 @@ def test_the_transformation_gives_the_embedded_engines_paths(lake, embedded_path
 
 def test_a_lake_has_the_planted_faults_and_the_embedded_engines_paths(lake, embedded_paths):
     routed = lake.route(hops=DAILY_HOPS).to_json()
-    planted = expected([x for puts in Week().arriving(DAY).values() for x in puts])
+    planted = expected(
+        [x.known_at(x.time.date()) for puts in Week().arriving(DAY).values() for x in puts]
+    )
     counts = {x["disposition"]: x["messages"] for x in routed["run"]["dispositions"]}
     assert (routed["engine"], routed["run"]["verdict"]) == ("spark", "harm")
     assert counts == planted["dispositions"]

@@ -100,8 +100,8 @@ def check_answers(failed, rates, causes, load, unread, idle):
     assert unread == [("Z1S2", "Z1.AUDIT", expected(WEEK.puts)["faults"]["no_reader"])]
     # One handle on Z1.LEDGER stays bound to the other host all week.
     assert sorted(idle) == [("Z1S2", "Z1.ARCHIVE"), ("Z1S2", "Z1.LEDGER")]
-    # On Tuesday the branch sends nothing. A gateway forwards what passes between zone and hub.
-    assert "Z1B1" not in {x[0] for x in load}
+    # On Tuesday the branch sends late. A gateway forwards what passes between zone and hub.
+    assert "Z1B1" in {x[0] for x in load}
     assert {x[0] for x in load if x[1] and x[3]} == {"Z1G1", "Z1G2"}
     crossing = [
         x
@@ -128,7 +128,7 @@ def test_each_question_of_the_manual_takes_one_select(week_lake, capsys):
     check_answers(*(connection.execute(x).fetchall() for _, x in MANUAL))
 
 
-def test_a_sender_channel_carries_only_the_messages_that_it_can_send(clwl):
+def test_a_sender_channel_carries_its_late_messages_too(clwl):
     rows = [x for x in clwl("ask", "busiest-channels")["rows"] if x["qmgr"] == "Z1B1"]
     channel = WEEK.faults["wrong_conname"].object
     sent = sum(x.qmgr == "Z1B1" and not x.end.is_harm for x in WEEK.puts)

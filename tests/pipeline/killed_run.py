@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from clwl_spark.errors import WorkerLostError
+from clwl_spark.pipeline.backlogs.release import release_backlogs
 from clwl_spark.pipeline.engines import embedded
 from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.spark.conf import SMALL_WORK
@@ -53,7 +54,7 @@ def _group_of(process: int) -> int:
 
 def do_after(name: str, happens: Callable[[], None]) -> None:
     """Let something happen when a table was written, before anything else does."""
-    for method in ("append", "merge", "add_files"):
+    for method in ("append", "merge", "add_files", "replace_times"):
         original = getattr(Lake, method)
 
         def write(lake: Lake, table: str, *rest: Any, _write: Any = original) -> None:
@@ -82,6 +83,7 @@ def main(
             route(
                 Lake(spark, root), RouteOptions(state_partitions=3, engine=engine, hops=int(hops))
             )
+            release_backlogs(Lake(spark, root))
         except WorkerLostError as error:
             sys.exit(str(error))
         if point != NEVER and victim != "worker":

@@ -16,6 +16,7 @@ from lakes import DAILY_HOPS, share_plans
 from shop_estate import shop_case
 from worlds import World
 
+from clwl_spark.pipeline.backlogs.release import release_backlogs
 from clwl_spark.store.lake import Lake
 
 SCRIPT = Path(__file__).parents[1] / "pipeline" / "killed_run.py"
@@ -31,6 +32,15 @@ STEPS = (
 )
 """Tables in the order in which a batch is written; a kill may come after each."""
 HOP_STEPS = ("hop_endings", "hops")
+RELEASE_STEPS = (
+    "paths",
+    "path_counts",
+    "count_marks",
+    "held_paths",
+    "held_marks",
+    "held_messages",
+    "held_counts",
+)
 COUNTED = ("batch_id", "status", "messages", "outcomes", "rejected", "out_of_order", "by_reason")
 
 
@@ -80,6 +90,13 @@ class Killed:
         found = self.tables(world.lake)
         for name, rows in self.expected.items():
             assert found[name] == rows, (name, said)
+
+    def check_releases(self, world: World) -> None:
+        """The copy also has that lake's counts and held messages."""
+        release_backlogs(self.world.lake)
+        for name in ("path_counts", "held_messages", "held_counts"):
+            found, right = (x.lake.in_memory(name) for x in (world, self.world))
+            assert _rows(found) == _rows(right), name
 
 
 def environment() -> dict[str, str]:

@@ -1,6 +1,6 @@
-"""A pipeline with late snapshots, overlapping loads, unloads, retention and kills, and its model.
+"""A pipeline with late snapshots and events, overlapping loads, unloads, retention and kills.
 
-The model is a fresh lake with the same inputs, routed once. After every `restate`, the results must
+Its model is a fresh lake with the same inputs, routed once. After every `restate`, the results must
 equal that lake's, from the horizon on. `shared_lakes.py --pipeline` draws the steps.
 """
 
@@ -16,17 +16,20 @@ from typing import Any
 from unittest import mock
 
 import pytest
+from outage_estate import event_text
 from pyspark.sql import SparkSession
 
 import clwl_spark as cw
 from clwl_spark.errors import LakeStateError, UsageError
+from clwl_spark.pipeline.views.frames import view_frame
+from clwl_spark.spark.frames import named_frames
 from clwl_spark.store.lake import Lake
 
 START = datetime(2026, 3, 1, tzinfo=UTC)
 DAYS = 6
 WEIGHTS = {
     "load": 6, "ingest": 2, "unload": 2, "route": 5, "restate": 2, "kill": 3,
-    "expire": 1, "maintain": 1,
+    "expire": 1, "maintain": 1, "outage": 3,
 }  # fmt: skip
 # at_seq numbers the arrivals by batch, and restatements leave gaps in it.
 _VARYING = ("run_id", "load_id", "rejected_at", "at_seq")
@@ -84,6 +87,16 @@ def write_cluster(folder: Path, weight: int) -> Path:
     return folder
 
 
+def counted_traffic(lake: Lake, since: datetime, names: tuple[str, ...]) -> Counter[str]:
+    """Sum the view `traffic`, which reads the stored counts and the released messages."""
+    sums: Counter[str] = Counter()
+    with named_frames(lake.spark) as frames:
+        for x in view_frame(lake, frames, "traffic").toArrow().to_pylist():
+            if x["put_time"] >= since:
+                sums[str([x[y] for y in ("put_time", "qmgr", *names)])] += x["messages"]
+    return sums
+
+
 class KilledError(Exception):
     pass
 
@@ -131,6 +144,7 @@ class Pipeline:
         self.files: dict[Path, list[dict[str, Any]]] = {}
         self.horizon = START
         self._names = count()
+        self.events: list[Path] = []
         self.api, self.lake = self._open("lake", catalog)
 
     def _open(self, name: str, catalog: str = "") -> tuple[Any, Lake]:
@@ -170,6 +184,18 @@ class Pipeline:
             writer.writeheader()
             writer.writerows(rows)
         return file
+
+    def outage(self) -> None:
+        """Load the events of one sender's channels, which fail together and recover one by one."""
+        start, qmgr = self._kept_day(), self.chance.choice("AEG")
+        changes = (
+            (x, y, z)
+            for x in "BC"
+            for y, z in ((start, "RETRYING"), (start + self.chance.uniform(0.1, 1.5), "RUNNING"))
+        )
+        self.events.append(file := self.folder / f"events{next(self._names)}.json")
+        file.write_text("".join(event_text(day(y), qmgr, f"TO.{x}", z) for x, y, z in changes))
+        self.api.load(file)
 
     def unload(self, file: Path | None = None) -> None:
         since = self.horizon + timedelta(days=self.horizon > START)
@@ -227,6 +253,8 @@ class Pipeline:
         for name, (files, since) in self.snapshots.items():
             api.ingest(files, name, valid_from=since, observer="{stem}")
         api.load(self._write([x for x in self.puts if any(x in y for y in self.files.values())]))
+        if self.events:
+            api.load(self.events)
         api.route(hops=self.hops)
         return self.results(lake, self.horizon)
 
@@ -236,4 +264,9 @@ class Pipeline:
             rows = (lake or self.lake).in_memory(table)
             rows = rows.select([x for x in rows.column_names if x not in _VARYING]).to_pylist()
             found[table] = Counter(str(x) for x in rows if x.get("put_time", since) >= since)
+        # Expired messages no longer take their turns when a later release is repeated.
+        ending = ("progress",) if self.horizon > START else ("progress", "final_qmgr")
+        found["traffic"] = (
+            counted_traffic(lake or self.lake, since, ending) if self.hops else Counter()
+        )
         return found

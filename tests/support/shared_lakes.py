@@ -37,8 +37,9 @@ from worlds import put_rows
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.pipeline.commit import DELETED_FROM_BATCH
+from clwl_spark.pipeline.ledger.runs import is_running
 from clwl_spark.pipeline.ledger.staleness import stale_causes
-from clwl_spark.pipeline.maintenance.compaction import is_running, maintain
+from clwl_spark.pipeline.maintenance.compaction import maintain
 from clwl_spark.pipeline.maintenance.repair import repair
 from clwl_spark.pipeline.maintenance.restate import restate
 from clwl_spark.pipeline.maintenance.verify import verify

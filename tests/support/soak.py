@@ -21,7 +21,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from killed_lakes import HOP_STEPS, SCRIPT, STEPS, Killed, environment
+from killed_lakes import HOP_STEPS, RELEASE_STEPS, SCRIPT, STEPS, Killed, environment
 from worlds import random_cases
 
 from clwl_spark.spark.embedded import embedded_session
@@ -82,7 +82,7 @@ def stories(seed: int, kills: int, engines: Sequence[str]) -> Iterator[Story]:
     while kills > 0:
         chance = random.Random(f"{seed}-{number}")
         size = min(chance.randint(1, MOST_KILLS), kills)
-        hops, steps = (0, STEPS) if number % 2 else (3, (*STEPS, *HOP_STEPS))
+        hops, steps = (0, STEPS) if number % 2 else (3, (*STEPS, *HOP_STEPS, *RELEASE_STEPS))
         drawn = tuple(_kill(chance, engines, steps) for _ in range(size))
         yield Story(number, drawn, chance.choice(engines), hops)
         kills, number = kills - size, number + 1
@@ -107,6 +107,7 @@ def play(killed: Killed, story: Story, folder: Path) -> str:
         return f"exit {done.returncode}: {done.stderr.strip().splitlines()[-1:]}"
     try:
         killed.check(world.at(folder))
+        killed.check_releases(world.at(folder))
     except AssertionError as error:
         return f"differs: {str(error).splitlines()[0][:200]}"
     return ""

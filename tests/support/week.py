@@ -15,6 +15,10 @@
     thursday    all repaired. The export of Z1G1 is late, and arrives with Saturday's
     friday      healthy, with a new channel weight; so are Saturday and Sunday
 
+The branch's puts wait until Thursday's dump, and then arrive late. `Put.known_at` has the end that
+a lake shows before that. With `outages=True`, which the shell command uses, Monday night also has
+channel events: two short outages, a reallocation behind the gateways, and an outage over midnight.
+
 Dumps are taken from 06:00 UTC, and puts are made from 07:00 to 22:00. The exports have MQ's habits:
 padded names, JMS URIs, all-zero group IDs and times in hundredths of a second. This module does not
 import clwl: each put's end follows from how its application and the faults were set up.
@@ -38,6 +42,7 @@ from random import Random
 from typing import NamedTuple
 
 from estates import CAPTURED, Change, Command, Estate
+from outage_estate import event_text
 
 DAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 LATE = {("thursday", "Z1G1"): "saturday"}
@@ -89,6 +94,13 @@ class Put:
     together: object = None
     time: datetime = CAPTURED
     message_id: bytes = b""
+    wait: End | None = None
+    released: datetime | None = None
+
+    def known_at(self, date):
+        """Return the put as it ends according to the dumps and events up to a date."""
+        is_waiting = self.released and self.released.date() > date
+        return replace(self, end=self.wait, released=None) if is_waiting else self
 
     @property
     def is_publication(self):
@@ -140,6 +152,7 @@ def expected(puts):
         "verdict": "harm" if harmed else "ok",
         "puts": len(puts),
         "not_arrived": harmed,
+        "arrived_late": sum(bool(x.released) for x in puts),
         "dispositions": dict(Counter(x.disposition for x in ends)),
         "faults": dict(Counter(x.fault for x in ends if x.fault)),
     }
@@ -164,7 +177,7 @@ class Day:
 class Week:
     """Seven days on `size` queue managers. Each application puts at least twice a day."""
 
-    def __init__(self, size=8, messages=300, seed=0):
+    def __init__(self, size=8, messages=300, seed=0, *, outages=False):
         self._random, self._numbers = Random(seed), count(1)
         self.estate = _with_applications(Estate(size, seed))
         self.faults = _faults(self.estate)
@@ -180,6 +193,47 @@ class Week:
                 (application,) = self._random.choices(applications, weights)
                 self._run(application, day, self._random.randrange(2))
             day.puts.sort(key=lambda x: x.time)
+        self.events = []
+        if outages:
+            self._add_outages(self.days["monday"])
+
+    def _add_outages(self, day):
+        """Add channel events after 22:00, when only the puts that they hold up are made."""
+
+        def at(minute):
+            return day.estate.captured + timedelta(hours=16, minutes=minute)
+
+        def retry(qmgr, channel, start, end):
+            self.events += [
+                (at(start), qmgr, channel, "RETRYING"),
+                (at(end), qmgr, channel, "RUNNING"),
+            ]
+
+        def hold(put, start, end):
+            for minute in range(start + 1, min(end, 120)):
+                day.puts.append(
+                    replace(
+                        put, time=at(minute), released=at(end), message_id=self._new_id(put.qmgr)
+                    )
+                )
+
+        call = next(x for x in self.estate.calls if x.sender == "Z1B1")
+        for start, end in ((10, 15), (30, 40), (105, 150)):
+            retry("Z1B1", self.faults["wrong_conname"].object, start, end)
+            hold(
+                Put("night", "Z1B1", call.opens, End(call.hosts), wait=End(("Z1B1",), "waiting")),
+                start,
+                end,
+            )
+        for gateway in _GATEWAYS:
+            retry(gateway, "HUB.HUBS1", 60, 100)
+            retry(gateway, "HUB.HUBS2", 60, 85)
+        hold(
+            Put("night", "Z1A1", "Z1.INVOICE", End(("HUBS2",)), wait=End(_GATEWAYS, "waiting")),
+            60,
+            85,
+        )
+        day.puts.sort(key=lambda x: x.time)
 
     @property
     def puts(self):
@@ -200,6 +254,10 @@ class Week:
             day.estate.write(folder / name / "dumps")
             for file, puts in self.arriving(name).items():
                 _write_csv(folder / name / "exports" / file, map(Put.exported, puts))
+            if events := [event_text(*x) for x in self.events if x[0].date() == day.date]:
+                (folder / name / "exports/events.json").write_text(
+                    "".join(events), encoding="utf-8"
+                )
         answers = {
             "days": {name: x.expected() for name, x in self.days.items()},
             "week": expected(self.puts),
@@ -264,7 +322,12 @@ class Week:
 
     def _request(self, call, handle, day):
         end = self._end(day, call.hosts, "wrong_conname" if call.sender == "Z1B1" else "")
-        yield Put("request", call.sender, call.opens, end, handle=handle)
+        put = Put("request", call.sender, call.opens, End(call.hosts), handle=handle)
+        yield (
+            replace(put, wait=end, released=self.days["thursday"].estate.captured)
+            if end.is_harm
+            else put
+        )
         if not end.is_harm:
             # The server is drawn at random: this module does not model MQ's round-robin.
             server = self._random.choice(call.hosts)
@@ -392,4 +455,4 @@ def _write_csv(path, rows):
 
 
 if __name__ == "__main__":
-    Week(*map(int, sys.argv[2:])).write(sys.argv[1])
+    Week(*map(int, sys.argv[2:]), outages=True).write(sys.argv[1])

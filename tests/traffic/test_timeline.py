@@ -12,13 +12,14 @@ from worlds import put_rows
 
 from clwl_spark.cli import main
 from clwl_spark.mq.traffic.read import parse_mq_records
+from clwl_spark.pipeline.events.changes import Definitions
 from clwl_spark.pipeline.snapshots.write import write_topology
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, ROUTE_CANDIDATES, SNAPSHOT_CHANGES, SNAPSHOTS, TOPOLOGY
 from clwl_spark.tables import columns as c
 from clwl_spark.traffic.synthetic.generate import generate_messages, generate_topology
 from clwl_spark.traffic.synthetic.spec import GenerateSpec
-from clwl_spark.traffic.timeline import Definitions, clock_differences, find_out_of_order
+from clwl_spark.traffic.timeline import clock_differences, find_out_of_order
 
 pytestmark = pytest.mark.full
 
@@ -355,20 +356,11 @@ def test_an_event_that_cannot_be_believed_is_a_reject(lake, load, tmp_path, seco
     assert len(lake.in_memory("load_rejects")) == 1
 
 
-def test_an_event_behind_the_end_of_the_line_is_a_reject(lake, load, tmp_path):
+def test_a_late_event_is_inserted_into_the_timeline(lake, load, tmp_path):
     small(lake, load, tmp_path, [event(300, "QM1", "TO.QM2", "RETRYING")])
-    events = [event(x, "QM1", "TO.QM2", y) for x, y in ((200, "STOPPED"), (300, "RETRYING"))]
-    found = small(lake, load, tmp_path, events)
-    (reject,) = found["rejects"]
-    assert "already created snapshots up to" in reject["reason"]
-    assert found["timeline"]["snapshots"] == 0
-    assert reject["reason"].endswith("load the event from a separate file")
-    for words, lines in ((["STARTING", "RETRYING"], []), (["RUNNING"], [1])):
-        same_second = [event(300, "QM1", "TO.QM2", x) for x in words]
-        again = small(lake, load, tmp_path, [*same_second, event(400, "QM1", "NO", "RUNNING")])
-        assert [x["line"] for x in again["rejects"]] == lines
-    assert main(["snapshots", "--lake", lake.root, "--drop", found["timeline"]["last"]]) == 0
-    assert small(lake, load, tmp_path, events[:1])["timeline"]["snapshots"] == 2
+    found = small(lake, load, tmp_path, [event(200, "QM2", "TO.QM2", "STOPPED")])
+    assert (found["rejects"], found["timeline"]["snapshots"]) == ([], 2)
+    assert sorted(statuses(lake, found["timeline"]["last"]).values()) == ["RETRYING", "STOPPED"]
 
 
 def whole_snapshot(lake, name, seconds):
@@ -383,7 +375,9 @@ def test_a_line_ends_where_a_newer_snapshot_comes_into_force(lake, load, tmp_pat
     found = small(lake, load, tmp_path, events)
     assert (found["timeline"]["last"], found["rejects"]) == ("S@2026-03-02T08:01:40Z", [])
     assert len(lake.in_memory("status_events")) == 3
-    assert main(["load", "--timeline", "S", "--lake", lake.root]) == 0
+    assert (
+        main(["load", "--timeline", "S", "--lake", lake.root, "--set", "apply_events=false"]) == 0
+    )
     said = capsys.readouterr().err
     assert "1 events were not applied" in said
     assert "`clwl load --timeline T`" in said

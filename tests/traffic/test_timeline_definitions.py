@@ -4,8 +4,8 @@ import json
 
 import pytest
 
+from clwl_spark.pipeline.events.changes import Definitions
 from clwl_spark.tables import TABLES
-from clwl_spark.traffic.timeline import Definitions
 
 
 def row(table, **cells):

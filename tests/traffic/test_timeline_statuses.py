@@ -2,8 +2,8 @@
 
 import pytest
 
+from clwl_spark.pipeline.events.changes import Statuses
 from clwl_spark.tables import CHANNEL_STATUS
-from clwl_spark.traffic.timeline import Statuses
 
 OWNERS = [("QM1", "TO.QM1"), ("QM2", "TO.QM2"), ("QM2", "TO.ALL"), ("QM3", "TO.ALL")]
 SENDER = ("QM1", "TO.QM2", "CLUSSDR", "QM2")

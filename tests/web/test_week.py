@@ -30,10 +30,12 @@ def assert_planted(page, week, puts):
     """The headline, the bars, the map and the causes all have the counts of these puts."""
     planted = expected(puts)
     lost, total = planted["not_arrived"], sum(planted["dispositions"].values())
-    expect(page.locator("#timeline strong")).to_contain_text(f"{lost or total:,} of {total:,}")
+    expect(page.locator("#timeline strong")).to_contain_text(f"{total - lost:,} of {total:,}")
     bars = page.locator(".plot button").evaluate_all("xs => xs.map(x => x.ariaLabel).join()")
-    assert sum(map(int, re.findall(r"(\d+) did not arrive", bars))) == lost
+    assert sum(map(int, re.findall(r"(\d+) failed", bars))) == lost
     assert sum(map(int, re.findall(r"(\d+) arrived", bars))) == total - lost
+    assert sum(map(int, re.findall(r"(\d+) arrived late", bars))) == planted["arrived_late"]
+    expect(page.locator(".card.outage")).to_have_count(int(planted["arrived_late"] > 0))
     legend = page.locator("#legend li:has(.dot)")
     expect(legend).to_have_count(len(planted["dispositions"]))
     assert {*legend.all_text_contents()} == {
@@ -72,7 +74,9 @@ def test_the_timeline_selects_periods_and_leads_to_changes(week, served, page):
     assert parse_qs(urlsplit(dragged).query)["until"] == ["2026-03-03T22:00:00Z"]
 
     page.go_back()
-    expect(page.locator("#timeline strong")).to_contain_text("58 of")
+    expect(page.locator("#timeline strong")).to_contain_text(
+        f"{expected(week.puts)['not_arrived']} failed"
+    )
     first.focus()
     for key in (*["Shift+ArrowRight"] * 7, "Enter"):
         page.keyboard.press(key)

@@ -49,6 +49,7 @@ from clwl_spark.tables import (
     XMITQ_LINKS,
 )
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import HELD_COUNTS
 from clwl_spark.traffic.load import read_traffic_files
 from clwl_spark.traffic.model import FileOptions, LoadFile
 from clwl_spark.traffic.options import parse_read_options
@@ -76,7 +77,14 @@ def diagnose_snapshot(
 
     key = ("diagnose", snapshot_id, asked, context.settings.exit, context.settings.algorithm)
     records = [OBSERVED_ROUTES.name] if symptom else []
-    tables = (*TRAFFIC_TABLES, OUTCOMES.name, HOPS.name, HOP_ENDINGS.name, *records)
+    tables = (
+        *TRAFFIC_TABLES,
+        OUTCOMES.name,
+        HOPS.name,
+        HOP_ENDINGS.name,
+        HELD_COUNTS.name,
+        *records,
+    )
     return context.cached(key, tables, compute)
 
 

@@ -150,7 +150,19 @@ def is_under(source: TableSource, snapshot_id: str) -> Column:
     if (start := starts.get(snapshot_id)) is None:
         return F.lit(False)
     end = min((x for x in starts.values() if x > start), default=-_EVER)
-    return F.unix_micros(c.PUT_TIME).between(start, end - 1)
+    return F.unix_micros(c.PUT_TIME).between(
+        starts[_with_earlier_steps(source, snapshot_id)[0]], end - 1
+    )
+
+
+def _with_earlier_steps(source: TableSource, snapshot_id: str) -> list[str]:
+    """A channel event repairs no definition, so the traffic before it is still evidence."""
+    has_catalog = source.exists(SNAPSHOTS.name)
+    return (
+        snapshot_catalog(source).with_same_definitions(snapshot_id)
+        if has_catalog
+        else [snapshot_id]
+    )
 
 
 def puts_and_history(lake: Lake, paths: Paths, *, is_edited: bool) -> tuple[Counter[Put], History]:
@@ -162,13 +174,13 @@ def puts_and_history(lake: Lake, paths: Paths, *, is_edited: bool) -> tuple[Coun
         puts = count_puts(lake, paths)
         return puts, History(other_times=puts)
     snapshot_id, counted = paths.network.snapshot_id, _from_counts(lake, paths)
-    is_own = is_under(lake, snapshot_id)
+    is_own, names = is_under(lake, snapshot_id), _with_earlier_steps(lake, snapshot_id)
     # Stale outcomes can be counted together across the start of a snapshot that came later.
     if counted and stale_causes(replace(lake, span=ALL_TIME)):
         counted = None
     messages, is_routed = (
         counted or _from_messages(lake),
-        is_own & (F.col(c.SNAPSHOT_ID) == snapshot_id),
+        is_own & F.col(c.SNAPSHOT_ID).isin(names),
     )
     part = F.when(~is_own, "other times")
     if counted:
@@ -183,10 +195,10 @@ def puts_and_history(lake: Lake, paths: Paths, *, is_edited: bool) -> tuple[Coun
     parts = _count_parts(messages.withColumn(_PART, part.otherwise("not routed")), collect)
     endings: dict[Ending, list[tuple[Put, float]]] = defaultdict(list)
     if parts["routed"]:
-        routed = (
-            read_counts(lake).under(snapshot_id) if counted else Counts.of_detail(lake, is_routed)
-        )
-        for x in sum_dispositions(routed, paths.rule_set, lambda _: paths, collect).counts:
+        routed = read_counts(lake).under(*names) if counted else Counts.of_detail(lake, is_routed)
+        for x in sum_dispositions(
+            routed, paths.rule_set, None if names[1:] else lambda _: paths, collect
+        ).counts:
             if x.messages and (x.ending.is_harm or x.ending.disposition == Disposition.NO_READER):
                 endings[x.ending].append((x.put or Put(x.ending.qmgr, ""), x.messages))
     return sum(parts.values(), Counter()), History(parts["other times"], parts["routed"], endings)

@@ -9,7 +9,14 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses.incident.model import IncidentPut, WaitingMessages
-from clwl_spark.analyses.reallocate.events import UP, ChannelEvent, senders_frame, waiting_filters
+from clwl_spark.analyses.reallocate.account import follows_waits, waiting_at
+from clwl_spark.analyses.reallocate.events import (
+    UP,
+    ChannelEvent,
+    WaitingFilter,
+    senders_frame,
+    waiting_filters,
+)
 from clwl_spark.analyses.reallocate.waiting import PUT_AT, outcomes_on_channels, unsent_outcomes
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.resolution import Request
@@ -26,6 +33,7 @@ from clwl_spark.mq.vocabulary import (
 from clwl_spark.paths.compare import FlowComparison
 from clwl_spark.paths.model import Hop, Put
 from clwl_spark.paths.put_plans import PutPlan, topic_string
+from clwl_spark.pipeline.counts.held import has_held
 from clwl_spark.planning.topic_strings import PATTERN, join_subscriptions
 from clwl_spark.snapshots.diff import KEY, TABLE
 from clwl_spark.snapshots.views import TopologyFrames
@@ -33,7 +41,8 @@ from clwl_spark.spark.frames import distinct_rows, frame_from_rows
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import CHANNEL_STATUS, MESSAGES, OUTCOMES, QUEUES, ROUTE_PLANS, SUBSCRIPTIONS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import FIRST_PLAN_ID
+from clwl_spark.tables.backlogs import CHANNEL_STATE, FIRST_NAMES, WAIT_CHANNEL
+from clwl_spark.tables.hops import AT_QMGR, FIRST_PLAN_ID
 
 RequestKey = tuple[str, str, str, str, str]
 """Queue manager, object type, object name, object queue manager and via of a put."""
@@ -239,6 +248,50 @@ def waiting_by_channel(
     events = [ChannelEvent(*sender, status, until) for sender, (status, _) in down.items()]
     who_waits = zip(down, waiting_filters(lake, events, edition), strict=True)
     waits = {sender: x for sender, x in who_waits if x.is_known}
+    stored = _stored_backlogs(lake, down, puts, until) if has_held(lake) else []
+    if not follows_waits(lake) or edition == Edition.FIRST:
+        stored = [x for x in stored if (x.qmgr, x.channel) not in waits]
+    inferred = _inferred_backlogs(
+        lake, down, {x: y for x, y in waits.items() if not y.is_stored}, puts, until
+    )
+    return sorted(
+        [*stored, *inferred], key=lambda x: (-x.messages, x.qmgr, x.channel, x.xmitq or "")
+    )
+
+
+def _stored_backlogs(
+    lake: Lake, down: Mapping[tuple[str, str], tuple[str, int]], puts: PutFilter, until: int
+) -> list[WaitingMessages]:
+    """Count the lake's waits, for the channels in `down` and those that hold the object's puts."""
+    rows = waiting_at(lake, until).withColumns({x: F.col(f"real_{x}") for x in FIRST_NAMES})
+    groups = rows.groupBy(AT_QMGR, WAIT_CHANNEL, c.XMITQ).agg(
+        F.max_by(CHANNEL_STATE, c.PUT_TIME),
+        F.count(F.lit(1)),
+        F.count_if(_is_put_to_object(puts)),
+        F.count(c.CHANNEL),
+    )
+    return [
+        WaitingMessages(
+            qmgr,
+            channel,
+            xmitq,
+            down.get((qmgr, channel), (status or DEFAULT_STATUS,))[0],
+            messages,
+            own,
+            bool(clustered),
+        )
+        for qmgr, channel, xmitq, status, messages, own, clustered in groups.collect()
+        if own or (qmgr, channel) in down
+    ]
+
+
+def _inferred_backlogs(
+    lake: Lake,
+    down: Mapping[tuple[str, str], tuple[str, int]],
+    waits: Mapping[tuple[str, str], WaitingFilter],
+    puts: PutFilter,
+    until: int,
+) -> list[WaitingMessages]:
     if not waits:
         return []
     channels = senders_frame(lake.spark, waits)
@@ -248,11 +301,10 @@ def waiting_by_channel(
         .groupBy(c.QMGR, c.CHANNEL, c.XMITQ)
         .agg(F.count(F.lit(1)).alias("all"), F.count_if(_is_put_to_object(puts)).alias("own"))
     )
-    backlogs = [
+    return [
         WaitingMessages(qmgr, channel, xmitq, down[qmgr, channel][0], messages, of_object)
         for qmgr, channel, xmitq, messages, of_object in rows.collect()
     ]
-    return sorted(backlogs, key=lambda x: (-x.messages, x.qmgr, x.channel, x.xmitq or ""))
 
 
 Change = Mapping[str, Any]

@@ -270,7 +270,7 @@ def recovery_steps(
             "PUT(DISABLED)"
         )
     at = format_timestamp(from_epoch_micros(until))
-    for x in [y for y in waiting if y.is_down][:_MAX_LISTED]:
+    for x in [y for y in waiting if y.is_down and y.is_cluster][:_MAX_LISTED]:
         arguments = (option, root, "--qmgr", x.qmgr, "--channel", x.channel, "--status", x.status)
         command = shlex.join(["clwl", "reallocate", *arguments, "--at", at])
         steps.append(f"see where the {x.messages:,} messages for {x.channel} can go: {command}")

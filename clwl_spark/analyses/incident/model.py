@@ -85,6 +85,7 @@ class WaitingMessages:
     status: str
     messages: int
     of_object: int
+    is_cluster: bool = True
 
     @property
     def is_down(self) -> bool:

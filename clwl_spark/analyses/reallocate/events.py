@@ -16,9 +16,17 @@ from typing import Final
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
+from clwl_spark.analyses.reallocate.account import HELD_UNTIL, follows_waits, wait_periods
 from clwl_spark.errors import InputError, UsageError
 from clwl_spark.filesystem.locations import has_credentials
-from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS, ChannelType, Edition
+from clwl_spark.mq.vocabulary import (
+    DEFAULT_STATUS,
+    STATUS_TIERS,
+    TIER_OF_WAITING,
+    ChannelType,
+    Edition,
+)
+from clwl_spark.pipeline.backlogs.channels import DEFAULT_BATCHSZ
 from clwl_spark.snapshots.catalog import SnapshotCatalog, SnapshotRef, snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import (
@@ -42,13 +50,15 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import waiting as w
+from clwl_spark.tables.backlogs import REACHED_AT, WAIT_END, WaitEnd
+from clwl_spark.tables.counts import WEIGHT
+from clwl_spark.tables.hops import AT_QMGR
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 from clwl_spark.tables.waiting import WaitingBy
 
 UP: Final = 1
 """The status tier of a channel that is sending its messages."""
 
-_DEFAULT_BATCHSZ: Final = 50
 
 Sender = tuple[str, str]
 """A queue manager and the name of its cluster-sender channels."""
@@ -62,11 +72,19 @@ class WaitingFilter:
         by: the option or status that the filter comes from.
         put_from: earliest put time, in microseconds; None = any.
         last: only the last N, by (put_seq, message_id); None = all.
+        is_stored: the lake's own waits decide instead. The other fields then describe the status.
+        moved: the messages that the lake has reallocated since that status.
     """
 
     by: WaitingBy
     put_from: int | None = None
     last: int | None = None
+    is_stored: bool = False
+    moved: int = 0
+
+    def missing(self, waiting: int) -> int:
+        """Return how many messages of the backlog the lake lacks, if so many are waiting."""
+        return max((self.last or 0) - self.moved - waiting, 0)
 
     @property
     def is_known(self) -> bool:
@@ -137,7 +155,7 @@ def read_sender_statuses(
         return {}
     keys = senders_frame(lake.spark, senders)
     status = F.coalesce(c.STATUS, F.lit(DEFAULT_STATUS))
-    batch = F.when(status == "RUNNING", 0).otherwise(F.coalesce(c.CURMSGS, F.lit(_DEFAULT_BATCHSZ)))
+    batch = F.when(status == "RUNNING", 0).otherwise(F.coalesce(c.CURMSGS, F.lit(DEFAULT_BATCHSZ)))
     in_doubt = F.sum((F.col(c.INDOUBT) == "YES").cast("int") * batch).alias(c.INDOUBT)
     rows = (
         lake.read_or_empty(CHANNEL_STATUS.name, c.SNAPSHOT_ID, snapshot_ids)
@@ -419,11 +437,27 @@ def _unchecked_filters(
     end = bisect_right(begins, max((event.at for event in by_snapshot), default=0))
     snapshot_ids = [ref.snapshot_id for ref in refs[:end]]
     statuses = read_sender_statuses(lake, [event.sender for event in by_snapshot], snapshot_ids)
-    return [
-        waiting
-        or filter_from_status(event.sender, refs[: bisect_right(begins, event.at)], statuses)
-        for event, waiting in zip(events, from_options, strict=True)
-    ]
+    is_followed = by_snapshot and follows_waits(lake)
+    periods = wait_periods(lake, {x.qmgr for x in by_snapshot}) if is_followed else []
+
+    def from_lake(event: ChannelEvent) -> WaitingFilter:
+        earlier = refs[: bisect_right(begins, event.at)]
+        found = filter_from_status(event.sender, earlier, statuses)
+        own = [x for x in periods if (x[AT_QMGR], x[c.CHANNEL]) == event.sender]
+        starts = [x[REACHED_AT] for x in own if x[REACHED_AT] <= event.at <= x[HELD_UNTIL]]
+        tier = statuses.get((earlier[-1].snapshot_id, event.sender), SenderStatus()).tier
+        if not (starts or (is_followed and tier >= TIER_OF_WAITING)):
+            return found
+        since = found.put_from or earlier[-1].valid_from
+        moved = (
+            x[WEIGHT]
+            for x in own
+            if x[WAIT_END] == WaitEnd.MOVED and since <= x[HELD_UNTIL] < event.at
+        )
+        found = found if found.is_known else WaitingFilter(WaitingBy.TIER, min(starts))
+        return replace(found, is_stored=True, moved=sum(moved))
+
+    return [x or from_lake(event) for event, x in zip(events, from_options, strict=True)]
 
 
 def done_events(lake: Lake) -> DataFrame:

@@ -12,6 +12,13 @@ from pyspark.sql import Row
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses.explain.wording import elimination_reasons
+from clwl_spark.analyses.reallocate.account import (
+    GONE_AT,
+    HELD_UNTIL,
+    ORIGIN,
+    describe_wait,
+    routed_legs,
+)
 from clwl_spark.analyses.reallocate.events import (
     ChannelEvent,
     Sender,
@@ -46,6 +53,8 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import OUTCOMES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import waiting as w
+from clwl_spark.tables.backlogs import LEFT_AT, REACHED_AT, STAY_REASON, WAIT_CHANNEL
+from clwl_spark.tables.hops import HOP
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
 from clwl_spark.tables.waiting import IneligibleReason, Reallocation
 
@@ -244,10 +253,20 @@ def explain_message(
     Returns a JSON document per message or publication copy, with its location, a `summary`, and an
     explanation per channel stop in `events`. Raises UnknownMessageError if nothing matches.
     """
-    outcomes = lake.read(OUTCOMES.name).where(F.col(c.MESSAGE_ID) == F.lit(message_id))
+    lake.expect(OUTCOMES.name)
+    outcomes = routed_legs(lake, F.col(c.MESSAGE_ID) == F.lit(message_id))
     if qmgr is not None:
-        outcomes = outcomes.where(F.col(c.QMGR) == qmgr)
-    order = (c.QMGR, c.PUT_SEQ, c.PUT_TIME, c.DEST_QMGR, w.MESSAGE_KEY, w.DUPLICATE)
+        outcomes = outcomes.where((F.col(c.QMGR) == qmgr) | (F.col(ORIGIN) == qmgr))
+    order = (
+        HOP,
+        c.QMGR,
+        c.PUT_SEQ,
+        c.PUT_TIME,
+        REACHED_AT,
+        c.DEST_QMGR,
+        w.MESSAGE_KEY,
+        w.DUPLICATE,
+    )
     matches = with_message_keys(lake, outcomes).orderBy(*order).collect()
     if not matches:
         where = f" on {qmgr}" if qmgr else ""
@@ -256,7 +275,39 @@ def explain_message(
             "the message ID, or run `clwl route` first"
         )
     rows = _read_reallocations(lake, message_id)
-    return [_explain_outcome(lake, row, rows, rule_set) for row in matches]
+    # Other routes than the first are listed only if the message waited on them.
+    shown = (
+        x
+        for x in matches
+        if (x[HOP] == 1 and not x[REACHED_AT])
+        or x[HELD_UNTIL]
+        or any(_belongs_to_outcome(y, x) for y in rows)
+    )
+    return [_with_stored_wait(_explain_outcome(lake, x, rows, rule_set), x, matches) for x in shown]
+
+
+def _with_stored_wait(document: Document, leg: Row, legs: Sequence[Row]) -> Document:
+    """Describe a wait from the lake's own account, unless a simulation has moved the message."""
+    if not leg[HELD_UNTIL] or document[c.CHANNEL] != leg[c.CHANNEL]:
+        return document
+    place = (leg[c.QMGR], leg[c.PUT_SEQ], leg[HOP], leg[GONE_AT])
+    targets = [
+        x
+        for x in legs
+        if leg[GONE_AT] and (x[c.QMGR], x[c.PUT_SEQ], x[HOP], x[REACHED_AT]) == place
+    ]
+    text = f"On {leg[c.QMGR]}, {describe_wait(leg.asDict())}" + "".join(
+        f" to {x[c.DEST_QMGR]}" for x in targets[:1]
+    )
+    if leg[LEFT_AT] is None:
+        channel = leg[WAIT_CHANNEL] or "a channel"
+        text = f"The message is waiting for {channel} on {leg[c.XMITQ]}. {text}"
+    moved = {y: x[y] for x in targets[:1] for y in (c.CHANNEL, c.XMITQ)}
+    return (
+        document
+        | moved
+        | {"summary": f"{text}.", STAY_REASON: None if leg[LEFT_AT] else leg[STAY_REASON]}
+    )
 
 
 def parse_message_id(text: str) -> bytes:

@@ -18,6 +18,7 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
+from clwl_spark.analyses.reallocate.account import HELD_UNTIL
 from clwl_spark.analyses.reallocate.events import (
     ChannelEvent,
     LakeEvent,
@@ -42,6 +43,7 @@ from clwl_spark.analyses.reallocate.waiting import (
     XMITQ_ORDER,
     is_publication,
     messages_to_reallocate,
+    outcomes_on_channels,
     sort_nulls_first,
 )
 from clwl_spark.planning.facts import FACTS
@@ -61,6 +63,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import waiting as w
+from clwl_spark.tables.hops import CLASS_ID
 from clwl_spark.tables.timestamps import from_epoch_micros
 
 EVENTS: Final = "events"
@@ -87,7 +90,7 @@ def reallocation_blocks(lake: Lake, events: Sequence[LakeEvent], rules: RuleSet)
         spark, [(x.what.qmgr, x.snapshot_id, x.what.channel, x.what.status) for x in events]
     )
     materialize = materializer_for(plans.join(F.broadcast(stops), c.QMGR).count())
-    published = plans.where(is_publication())
+    published = plans.where(is_publication() & F.col(c.KIND).isNotNull())
     ids = {event.snapshot_id for event in events}
     ids |= {row[0] for row in published.select(c.SNAPSHOT_ID).distinct().collect()}
     topology = read_checked_topology(lake, sorted(ids), checkpoint)
@@ -125,15 +128,14 @@ def reallocation_rows(blocks: DataFrame) -> DataFrame:
 
 def _original_plans(lake: Lake, channels: DataFrame) -> DataFrame:
     """Read the `route_plans` rows of all messages routed or reallocated to these channels."""
-    pairs = F.broadcast(channels)
-    routed = lake.read(OUTCOMES.name).join(pairs, [c.QMGR, c.CHANNEL], "left_semi")
-    moved = (
-        lake.read(REALLOCATIONS.name)
-        .withColumn(c.CHANNEL, F.col(w.TO_CHANNEL))
-        .join(pairs, [c.QMGR, c.CHANNEL], "left_semi")
+    rows = outcomes_on_channels(lake, channels).withColumn(
+        c.PLAN_ID, F.coalesce(CLASS_ID, c.PLAN_ID)
     )
-    ids = routed.select(c.PLAN_ID).union(moved.select(c.PLAN_ID)).distinct()
-    return checkpoint(lake.read(ROUTE_PLANS.name).join(ids, c.PLAN_ID, "left_semi"))
+    # The plan of a later hop can be that of a class of names.
+    requests = rows.select(c.PLAN_ID, *REQUEST_COLUMNS).distinct()
+    return checkpoint(
+        requests.join(lake.read(ROUTE_PLANS.name).drop(*REQUEST_COLUMNS), c.PLAN_ID, "left")
+    )
 
 
 def _worker_inputs(
@@ -152,6 +154,7 @@ def _worker_inputs(
                 c.SNAPSHOT_ID: x.snapshot_id,
                 w.PUT_FROM: x.waits.put_from,
                 c.BACKLOG: x.waits.last,
+                HELD_UNTIL: x.waits.is_stored,
                 c.INDOUBT: x.in_doubt,
             }
             for x in events
@@ -213,12 +216,17 @@ class EventSummary:
             return no_backlog_note(self.event.what, self.event.snapshot_id)
         if self.missing:
             return missing_backlog_note(self.event.what, self.missing, self.counts[w.WAITING])
+        if moved := self.event.waits.moved:
+            return (
+                f"{moved:,} more messages were reallocated from {self.event.what.channel} earlier "
+                "in this outage; see `clwl ask outages`"
+            )
         return None
 
     @property
     def missing(self) -> int:
         """The number of messages in the backlog that are not in the lake."""
-        return max((self.event.waits.last or 0) - self.counts[w.WAITING], 0)
+        return self.event.waits.missing(self.counts[w.WAITING])
 
     def to_json(self) -> dict[str, Any]:
         """Return an element of `events` in `clwl reallocate --json`."""

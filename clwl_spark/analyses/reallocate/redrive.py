@@ -17,6 +17,7 @@ import pandas as pd
 import pyarrow as pa
 from numpy.typing import NDArray
 
+from clwl_spark.analyses.reallocate.account import GONE_AT, HELD_UNTIL
 from clwl_spark.analyses.reallocate.waiting import (
     INELIGIBLE,
     INELIGIBLE_REASONS,
@@ -25,12 +26,8 @@ from clwl_spark.analyses.reallocate.waiting import (
 )
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.choose import (
-    NO_KEY,
     NOT_CHOSEN,
-    Choices,
-    History,
-    Puts,
-    choose_in_order,
+    choose_routes,
 )
 from clwl_spark.mq.vocabulary import LARGEST_STEP
 from clwl_spark.planning.facts import FACTS, PLANS, parse_facts
@@ -39,50 +36,7 @@ from clwl_spark.routing.blocks import to_ipc
 from clwl_spark.routing.bucket_plans import read_facts
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import waiting as w
-
-
-def choose_routes(
-    plan: NDArray[np.int32],
-    choices: Choices,
-    counter: NDArray[np.int64],
-    balance: NDArray[np.int64],
-) -> NDArray[np.int64]:
-    """Choose a route for each message to reallocate, updating the balancing counters in place.
-
-    Args:
-        plan: (messages,) index of each message's plan.
-        counter: (1,) the number of choices ever made.
-        balance: (channels, 2) sequence number and factor.
-
-    Returns:
-        (messages,) index of the chosen route, or NOT_CHOSEN.
-    """
-    count = len(plan)
-    chosen = np.full(count, NOT_CHOSEN, dtype=np.int64)
-    zeros = np.zeros(count, dtype=np.int64)
-    choose_in_order(
-        Puts(
-            plan,
-            np.zeros(count, np.int32),
-            np.full(count, NO_KEY, np.int32),
-            zeros,
-            np.arange(count, dtype=np.int64),
-        ),
-        choices,
-        History(
-            counter,
-            balance,
-            np.zeros(1, np.int64),
-            np.zeros(1, np.bool_),
-            np.full(1, NOT_CHOSEN, np.int64),
-            np.zeros(1, np.int64),
-        ),
-        0,
-        chosen,
-        np.zeros(count, np.bool_),
-    )
-    return chosen
-
+from clwl_spark.tables.timestamps import LAST
 
 NOWHERE: Final = -1
 RESULT_SCHEMA: Final = pa.schema(
@@ -257,6 +211,7 @@ class Reallocator:
         self._channel = self._channels.codes(messages[c.CHANNEL])
         self._xmitq = self._queues.codes(messages[c.XMITQ])
         self._put_time = messages[c.PUT_TIME].to_numpy().copy()
+        self._held_until = messages[HELD_UNTIL].to_numpy().copy()
         self._ineligible = messages[INELIGIBLE].to_numpy()
         self._keys, self._request = np.unique(messages[REQUEST_KEY].to_numpy(), return_inverse=True)
 
@@ -305,6 +260,7 @@ class Reallocator:
         moved = results.moved[results.answer]
         self._channel[waits] = np.where(moved, results.channel[results.answer], channel)
         self._xmitq[waits] = np.where(moved, results.xmitq[results.answer], from_xmitq)
+        self._held_until[waits[moved]] = LAST
         self._put_time[waits[results.put_again[results.answer]]] = event[w.AT]
         counts = json.dumps(
             {w.EVENT_ID: event[w.EVENT_ID]}
@@ -325,6 +281,9 @@ class Reallocator:
     def _waiting_indexes(self, event: dict[str, Any], channel: int) -> NDArray[np.int64]:
         """Return the indexes of the messages that wait for a channel when it stops, in order."""
         is_waiting = (self._channel == channel) & (self._put_time <= event[w.AT])
+        is_waiting &= self._messages[GONE_AT].to_numpy() >= event[w.AT]
+        if event.get(HELD_UNTIL):
+            return np.flatnonzero(is_waiting & (self._held_until >= event[w.AT]))
         if event.get(w.PUT_FROM) is not None:
             is_waiting &= self._put_time >= event[w.PUT_FROM]
         indexes: NDArray[np.int64] = np.nonzero(is_waiting)[0]

@@ -15,14 +15,18 @@ import pyarrow.compute as pc
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
+from clwl_spark.analyses.reallocate.account import GONE_AT, HELD_UNTIL, HOP_VIA, ORIGIN, routed_legs
 from clwl_spark.analyses.reallocate.events import Sender, WaitingFilter, done_events
 from clwl_spark.mq.algorithm.resolution import BIND_OF
 from clwl_spark.mq.vocabulary import Bind, ObjectType, PlanKind, Via
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import MESSAGES, OUTCOMES, REALLOCATIONS, ROUTE_PLANS
+from clwl_spark.tables import MESSAGES, REALLOCATIONS, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import waiting as w
+from clwl_spark.tables.backlogs import REACHED_AT, WAIT_END, WaitEnd
+from clwl_spark.tables.hops import CLASS_ID, HOP
+from clwl_spark.tables.timestamps import FIRST, LAST
 
 IDENTITY: Final = "identity"
 REQUEST_KEY: Final = "request_key"
@@ -33,8 +37,19 @@ PUT_TO: Final = "put_to"
 PUT_BY: Final = "put_by"
 FIRST_PUT_AT: Final = "first_put_at"
 RANK: Final = "rank"
-XMITQ_ORDER: Final = (c.PUT_SEQ, c.MESSAGE_ID, FIRST_PUT_AT, PUT_TO, w.MESSAGE_KEY, w.DUPLICATE)
-"""The order of a channel's messages. P27 specifies only the first two columns. The others keep
+TURN: Final = "turn"
+SENDER: Final = "sender"
+XMITQ_ORDER: Final = (
+    TURN,
+    SENDER,
+    c.PUT_SEQ,
+    c.MESSAGE_ID,
+    FIRST_PUT_AT,
+    PUT_TO,
+    w.MESSAGE_KEY,
+    w.DUPLICATE,
+)
+"""The order of a channel's messages. The columns after message_id (P27) keep
 
 ties in routing order, and sort the copies of a publication by destination.
 """
@@ -44,6 +59,8 @@ _DESTINATION_COLUMNS: Final = (w.TO_CHANNEL, w.TO_XMITQ, w.TO_QMGR, w.TO_OBJECT,
 SYSTEM_PREFIX: Final = "SYSTEM."
 _NAMES_QMGR: Final = "is_named"
 _PUT_FROM: Final = "put_from"
+_PUT_KEY: Final = "put_key"
+_WAS_LOGICAL: Final = "was_logical"
 _LAST: Final = "last"
 _MESSAGE_COLUMNS: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME)
 _OBJECT_COLUMNS: Final = (c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
@@ -56,23 +73,37 @@ def request_key() -> Column:
     return F.xxhash64(c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA)
 
 
+def queued_legs(lake: Lake) -> DataFrame:
+    """Return the `routed_legs` that put a message on a cluster transmission queue."""
+    is_refused = F.col(WAIT_END).eqNullSafe(WaitEnd.REFUSED.value)
+    return routed_legs(lake).where(F.col(c.CHANNEL).isNotNull() & ~is_refused)
+
+
 def outcomes_on_channels(lake: Lake, channels: DataFrame, at: int | None = None) -> DataFrame:
     """Return the messages that are routed or reallocated to these channels at `at`, sent or not.
 
-    Grain: one row per outcome, with its current channel and xmitq. Adds the columns of
+    Grain: one row per leg, with its current channel and xmitq. Adds the columns of
     `with_message_keys`; `moved_at` (its last move, or null) and `put_at` (its put time by P27), in
     microseconds; and the original put's `first_put_at`, `put_to` (destination) and `put_by`
     (channel).
     """
     pairs = F.broadcast(channels)
-    outcomes = lake.read(OUTCOMES.name).where(F.col(c.CHANNEL).isNotNull())
+    outcomes = queued_legs(lake)
+    if at is not None:
+        outcomes = outcomes.where(F.isnull(GONE_AT) | (F.col(GONE_AT) >= at))
     qmgrs = channels.select(c.QMGR).distinct()
     moves = _read_moves(lake, qmgrs, at)
     if moves is None:
         outcomes = outcomes.join(pairs, [c.QMGR, c.CHANNEL], "left_semi")
-        return _apply_moves(with_message_keys(lake, outcomes), None)
+        return _with_turns(_apply_moves(with_message_keys(lake, outcomes), None))
     keyed = with_message_keys(lake, outcomes.join(F.broadcast(qmgrs), c.QMGR, "left_semi"))
-    return _apply_moves(keyed, moves).join(pairs, [c.QMGR, c.CHANNEL], "left_semi")
+    return _with_turns(_apply_moves(keyed, moves).join(pairs, [c.QMGR, c.CHANNEL], "left_semi"))
+
+
+def _with_turns(rows: DataFrame) -> DataFrame:
+    """Order several senders' messages by time, and each one's by put_seq (SEMANTICS 11, Turns)."""
+    in_order = Window.partitionBy(c.QMGR, SENDER).orderBy(c.PUT_SEQ)
+    return rows.withColumn(TURN, F.max(FIRST_PUT_AT).over(in_order))
 
 
 def outcomes_after_events(lake: Lake, outcomes: DataFrame, at: int | None = None) -> DataFrame:
@@ -86,8 +117,13 @@ def outcomes_after_events(lake: Lake, outcomes: DataFrame, at: int | None = None
 
 def _apply_moves(outcomes: DataFrame, moves: DataFrame | None) -> DataFrame:
     """Replace each routed message's destination and put time with those after its reallocation."""
-    put_at = F.unix_micros(c.PUT_TIME)
-    first = {FIRST_PUT_AT: put_at, PUT_TO: F.col(c.DEST_QMGR), PUT_BY: F.col(c.CHANNEL)}
+    put_at = F.coalesce(REACHED_AT, F.unix_micros(c.PUT_TIME))
+    first = {
+        SENDER: F.coalesce(ORIGIN, c.QMGR),
+        FIRST_PUT_AT: F.unix_micros(c.PUT_TIME),
+        PUT_TO: F.col(c.DEST_QMGR),
+        PUT_BY: F.col(c.CHANNEL),
+    }
     if moves is None:
         return outcomes.withColumns({**first, MOVED_AT: F.lit(None).cast("bigint"), PUT_AT: put_at})
     joined = outcomes.withColumns(first).join(moves, [c.QMGR, w.MESSAGE_KEY, w.DUPLICATE], "left")
@@ -113,9 +149,12 @@ def unsent_outcomes(
 ) -> DataFrame:
     """Keep the routed messages that wait for their channel at time `at`, or are put later."""
     bounds = [
-        (*sender, x.put_from if x.is_known else at + 1, x.last) for sender, x in waits.items()
+        (*sender, x.put_from if x.is_known else at + 1, x.last, x.is_stored)
+        for sender, x in waits.items()
     ]
-    schema = f"{c.QMGR} string, {c.CHANNEL} string, {_PUT_FROM} bigint, {_LAST} bigint"
+    schema = (
+        f"{c.QMGR} string, {c.CHANNEL} string, {_PUT_FROM} bigint, {_LAST} bigint, stored boolean"
+    )
     limits = F.broadcast(frame_from_rows(outcomes.sparkSession, bounds, schema))
     rows = outcomes.join(limits, [c.QMGR, c.CHANNEL])
     is_unsent = F.col(_PUT_FROM).isNull() | (F.col(PUT_AT) >= F.col(_PUT_FROM))
@@ -123,6 +162,8 @@ def unsent_outcomes(
         rows = rank_newest_first(rows, at)
         is_among_last = (F.col(PUT_AT) > at) | (F.col(RANK) <= F.col(_LAST))
         is_unsent = F.when(F.col(_LAST).isNull(), is_unsent).otherwise(is_among_last)
+    is_held = (F.col(PUT_AT) > at) | (F.col(HELD_UNTIL) >= min(at, LAST))
+    is_unsent = F.when(F.col("stored") & F.isnull(MOVED_AT), is_held).otherwise(is_unsent)
     return rows.where(is_unsent).select(*outcomes.columns)
 
 
@@ -148,7 +189,10 @@ def messages_to_reallocate(lake: Lake, channels: DataFrame, bound_plans: DataFra
     flagged = bound_plans.select(c.PLAN_ID, F.lit(True).alias(_NAMES_QMGR))
     rows = (
         outcomes_on_channels(lake, channels)
+        .withColumn(_PUT_KEY, _put_key(ORIGIN))
         .join(_bind_options(lake, channels), [c.PUT_SEQ, IDENTITY], "left")
+        .join(_logical_puts(lake), _PUT_KEY, "left")
+        .withColumn(c.PLAN_ID, F.coalesce(CLASS_ID, c.PLAN_ID))
         .join(plans, c.PLAN_ID, "left")
         .join(F.broadcast(flagged), c.PLAN_ID, "left")
         .fillna({_NAMES_QMGR: False, c.LOGICAL_ORDER: False})
@@ -162,7 +206,21 @@ def messages_to_reallocate(lake: Lake, channels: DataFrame, bound_plans: DataFra
         _ineligible_code().cast("tinyint").alias(INELIGIBLE),
         c.CHANNEL,
         c.XMITQ,
+        F.when(F.isnull(MOVED_AT), F.coalesce(HELD_UNTIL, F.lit(FIRST)))
+        .otherwise(LAST)
+        .alias(HELD_UNTIL),
+        F.coalesce(GONE_AT, F.lit(LAST)).alias(GONE_AT),
     )
+
+
+def _put_key(qmgr: str) -> Column:
+    return F.xxhash64(qmgr, *_MESSAGE_COLUMNS[1:]).alias(_PUT_KEY)
+
+
+def _logical_puts(lake: Lake) -> DataFrame:
+    """Flag the first puts in logical order, for their later hops."""
+    puts = lake.read(MESSAGES.name).where(F.col(c.LOGICAL_ORDER)).select(_put_key(c.QMGR))
+    return puts.distinct().withColumn(_WAS_LOGICAL, F.lit(True))
 
 
 def sort_nulls_first(rows: pa.Table, *columns: pa.ChunkedArray) -> pa.Table:
@@ -216,10 +274,11 @@ def with_message_keys(lake: Lake, outcomes: DataFrame) -> DataFrame:
     via = lake.read(ROUTE_PLANS.name).select(c.PLAN_ID, c.VIA)
     keyed = (
         outcomes.join(via, c.PLAN_ID, "left")
-        .withColumn(IDENTITY, _message_hash())
+        .withColumn(c.VIA, F.coalesce(c.VIA, HOP_VIA, F.lit(Via.CLUSTER.value)))
+        .withColumn(IDENTITY, _message_hash(ORIGIN))
         .withColumn(w.MESSAGE_KEY, F.xxhash64(IDENTITY, c.PLAN_ID, c.DEST_QMGR, c.CHANNEL))
     )
-    equal = Window.partitionBy(c.PUT_SEQ, IDENTITY, w.MESSAGE_KEY).orderBy(w.MESSAGE_KEY)
+    equal = Window.partitionBy(c.PUT_SEQ, IDENTITY, w.MESSAGE_KEY).orderBy(HOP, REACHED_AT)
     return keyed.withColumn(w.DUPLICATE, F.row_number().over(equal) - 1)
 
 
@@ -238,9 +297,9 @@ def _bind_options(lake: Lake, channels: DataFrame) -> DataFrame:
     )
 
 
-def _message_hash() -> Column:
+def _message_hash(*others: str) -> Column:
     """Hash the columns that identify a message; neither put_seq nor message_id is unique."""
-    return F.xxhash64(*_MESSAGE_COLUMNS, *_OBJECT_COLUMNS, c.VIA)
+    return F.xxhash64(*_MESSAGE_COLUMNS, *_OBJECT_COLUMNS, c.VIA, *others)
 
 
 def _ineligible_code() -> Column:
@@ -257,10 +316,15 @@ def _ineligible_code() -> Column:
     binds = (F.col(c.OBJECT_TYPE) != ObjectType.TOPIC.value) & ~F.col(c.KIND).eqNullSafe(
         PlanKind.TOPIC.value
     )
+    # A forwarded message for another queue manager meets no DEFBIND (P51). Without a stored plan,
+    # it is a topic host's copy.
+    is_passing = (F.col(HOP) > 1) & ~F.col(c.OBJECT_QMGR).isin(F.lit(""), F.col(c.QMGR))
+    is_unplanned = (F.col(HOP) > 1) & F.isnull(c.KIND)
+    binds &= ~(is_passing & F.col(c.KIND).eqNullSafe(PlanKind.QMGR.value))
     reasons = (
-        binds & (bind == Bind.ON_OPEN.value),
-        binds & (bind == Bind.ON_GROUP.value) & F.col(c.LOGICAL_ORDER),
-        F.col(_NAMES_QMGR),
+        binds & ((bind == Bind.ON_OPEN.value) | (is_unplanned & F.col(c.BOUND))),
+        binds & (bind == Bind.ON_GROUP.value) & (F.col(c.LOGICAL_ORDER) | F.col(_WAS_LOGICAL)),
+        F.col(_NAMES_QMGR) | (is_unplanned & (F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value)),
         F.startswith(F.col(c.OBJECT_NAME), F.lit(SYSTEM_PREFIX)),
     )
     codes = (F.when(holds, F.lit(code)) for code, holds in enumerate(reasons, 1))

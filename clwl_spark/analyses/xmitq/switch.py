@@ -73,6 +73,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import waiting as w
+from clwl_spark.tables.backlogs import REACHED_AT
 from clwl_spark.tables.timestamps import SECOND, format_timestamp, from_epoch_micros
 
 _IS_REALLOCATED: Final = "goes"
@@ -280,7 +281,7 @@ class SwitchSummary:
     @property
     def is_short(self) -> bool:
         """True if the channel's backlog is larger than its waiting messages in the lake."""
-        return bool((self.waits.last or 0) > self.figures[w.WAITING])
+        return bool(self.waits.missing(self.figures[w.WAITING]))
 
     def to_json(self) -> dict[str, Any]:
         """Return the output of `clwl xmitq --start-at ... --json`."""
@@ -346,7 +347,7 @@ def _backlog_note(lake: Lake, stop: ChannelEvent, waits: WaitingFilter, waiting:
         return no_backlog_note(
             stop, snapshot_id, "the switch moves only messages that are put later"
         )
-    missing = max((waits.last or 0) - waiting, 0)
+    missing = waits.missing(waiting)
     return missing_backlog_note(stop, missing, waiting) if missing else None
 
 
@@ -362,7 +363,7 @@ def _messages_to_switch(
     """
     sender, at = (request.qmgr, request.association.channel), request.looked_at
     channels = senders_frame(lake.spark, [sender])
-    arrived = F.coalesce(MOVED_AT, F.unix_micros(c.PUT_TIME))
+    arrived = F.coalesce(MOVED_AT, REACHED_AT, F.unix_micros(c.PUT_TIME))
     messages = (
         unsent_outcomes(outcomes_on_channels(lake, channels, at), {sender: waits}, at)
         .withColumn(w.ARRIVED_AT, arrived)

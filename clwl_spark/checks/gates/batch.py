@@ -47,6 +47,7 @@ from clwl_spark.spark.conf import must_stay_unchanged
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import (
+    HELD_TABLES,
     HOP_ENDINGS,
     HOP_RESULTS,
     HOPS,
@@ -174,6 +175,9 @@ class Batch:
 
     def with_endings(self, tables: MemoryTables) -> MemoryTables:
         """Add what the views need to the batch's tables, and hide the hops of a topology's lake."""
+        tables = MemoryTables.over(
+            tables, {x.name: tables.arrow_schema(x.name).empty_table() for x in HELD_TABLES}
+        )
         if not self._has_hops or self._is_expected:
             empty = {x.name: tables.arrow_schema(x.name).empty_table() for x in (HOPS, HOP_ENDINGS)}
             return MemoryTables.over(tables, empty)

@@ -10,8 +10,9 @@ Source: SEMANTICS 5 (a history is shared by all objects; C1, reset) and 6 (bindi
 
 import math
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
+from functools import reduce
 from typing import Final
 
 import numpy as np
@@ -22,8 +23,11 @@ from pyspark.sql.pandas.functions import pandas_udf
 
 from clwl_spark.checks.gates.views import blank_if_null
 from clwl_spark.mq.vocabulary import Bind, DefBind, Disposition, ObjectType
+from clwl_spark.paths.model import HARMFUL
+from clwl_spark.pipeline.counts.held import current_hops, has_held, held_steps, only_held
 from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
     HOPS,
     MESSAGES,
@@ -33,9 +37,11 @@ from clwl_spark.tables import (
     SNAPSHOT_RESETS,
     SNAPSHOTS,
 )
+from clwl_spark.tables import backlogs as b
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import AT_QMGR, DISPOSITION, HAPPENS, HOP
-from clwl_spark.tables.timestamps import HOUR, SECOND
+from clwl_spark.tables.timestamps import FIRST, HOUR, SECOND
+from clwl_spark.time_options import ALL_TIME
 
 PUTTER: Final = "putter"
 _OBJECT: Final = [c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.REMOTE_QMGR]
@@ -76,15 +82,15 @@ class RoutedCounts:
         opens: plan_id, first_at, last_at, squares, largest: opens and groups of more than one
             message; `squares` sums their (size - 1) * size.
         resets: qmgr, at: when a history was reset.
-        waiting: the part of `taken` that waits on a transmission queue; None = no message does.
-            Both then have `last_at`, the time of a row's last put.
+        corrections: signed rows like those of `taken`, for messages that wait or fail after their
+            put; None = there are none. Each applies at some time between `at` and `until`.
     """
 
     taken: pd.DataFrame
     ways: pd.DataFrame
     opens: pd.DataFrame
     resets: pd.DataFrame
-    waiting: pd.DataFrame | None = None
+    corrections: pd.DataFrame | None = None
 
 
 def attributed_counts(taken: pd.DataFrame) -> pd.DataFrame:
@@ -225,33 +231,41 @@ def _compare_window(
     near = attributed_counts(routed.taken[window.near(routed.taken["at"], EDGE_MICROS)])
     edges = near.groupby(_OBJECT, as_index=False).agg(edge=("outcomes", "sum"))
     table = table.merge(edges, on=_OBJECT, how="left")
-    table = _with_held(table, routed, window)
+    table = _with_corrections(table, routed, window)
     numbers = {*table.columns} - {*counts.columns}
     table = table.fillna({**dict.fromkeys(numbers, 0), "largest": 1})
+    table["spread"] += table.released / 4  # A release chooses with an unknown history.
     table["administration"] = _administration_allowance(table, window)
     chance = max_deviation(table.spread, 1, level)
     above = max_deviation(table.spread + table.administration, 1, level)
     table["lowest"] = np.floor(np.maximum(0, table.expected - table.held - table.edge - chance))
-    table["highest"] = np.ceil(table.expected + table.edge + table.administration + above)
+    table["highest"] = np.ceil(
+        table.expected + table.released + table.edge + table.administration + above
+    )
     table["cause"] = _likely_causes(table, _total_deviations(table, plans, level), level)
-    table["expected"] -= table.held
+    table["expected"] += table.correction
     return table
 
 
-def _with_held(table: pd.DataFrame, routed: RoutedCounts, window: TimeWindow) -> pd.DataFrame:
-    """Add `held`: the messages for a channel or queue that still wait when the window ends.
+def _with_corrections(
+    table: pd.DataFrame, routed: RoutedCounts, window: TimeWindow
+) -> pd.DataFrame:
+    """Add the predicted `correction` of each count, and how far it can fall or rise.
 
-    A wait has ended if the channel sends a later put. It can also end without any sign in the lake,
-    so these messages lower only the expected count and its lower bound.
+    The time of a release is an upper bound, and a wait can end unnoticed. So `held`
+    lowers only the lower bound, and `released` raises only the upper one.
     """
-    if routed.waiting is None:
-        return table.assign(held=0)
-    link = [c.QMGR, c.DEST_QMGR, c.CHANNEL, c.XMITQ]
-    taken, waiting = (x[window.has(x[_AT])] for x in (routed.taken, routed.waiting))
-    last_put, last_wait = (x.groupby(link, as_index=False)[_LAST].max() for x in (taken, waiting))
-    held = waiting.merge(last_put.merge(last_wait)[link]).assign(**{c.XMITQ: ""})
-    sums = attributed_counts(held).groupby(_OBJECT, as_index=False).agg(held=("outcomes", "sum"))
-    return table.merge(sums, on=_OBJECT, how="left")
+    if (rows := routed.corrections) is None:
+        return table.assign(correction=0, held=0, released=0)
+    parts = {
+        "correction": window.has(rows[_UNTIL]),
+        "held": window.has(rows[_AT]) & window.has(rows[_UNTIL]),
+        "released": (rows[_AT] < window.end) & (rows[_UNTIL] >= window.start),
+    }
+    for name, applies in parts.items():
+        sums = attributed_counts(rows[applies]).groupby(_OBJECT).outcomes.sum().rename(name)
+        table = table.merge(sums.reset_index(), on=_OBJECT, how="left")
+    return table.assign(held=(-table.held).clip(lower=0), released=table.released.clip(lower=0))
 
 
 def _expected_by_object(plans: pd.DataFrame) -> pd.DataFrame:
@@ -297,9 +311,16 @@ def _total_deviations(table: pd.DataFrame, plans: pd.DataFrame, level: float) ->
         here=("outcomes", "sum"), tried=("tried", "first")
     )
     whole = (of_plan.here == of_plan.tried).groupby("family").all()
-    sums = table.groupby(family)[["messages", "expected", "held", "edge", "administration"]].sum()
+    sums = table.groupby(family)[
+        ["messages", "expected", "held", "released", "edge", "administration"]
+    ].sum()
     excess = sums.messages - sums.expected
-    more = sums.edge + sums.administration + max_deviation(sums.administration, 1, level)
+    more = (
+        sums.released
+        + sums.edge
+        + sums.administration
+        + max_deviation(sums.administration, 1, level)
+    )
     less = sums.held + sums.edge + max_deviation(sums.administration * 0, 1, level)
     is_whole = family.map(whole).eq(other=True)
     return pd.DataFrame(
@@ -342,6 +363,7 @@ def _likely_causes(table: pd.DataFrame, totals: pd.DataFrame, level: float) -> p
 _AT: Final = "at"
 _FIRST: Final = "first_at"
 _LAST: Final = "last_at"
+_UNTIL: Final = "until"
 _SIZE: Final = "size"
 
 
@@ -376,20 +398,17 @@ def count_routed(lake: TableSource, timestamps: Sequence[int]) -> RoutedCounts:
     """
     bounds = _TimeSlots(tuple(timestamps) or (0,))
     taken = _sum_by_route(_routed_puts(lake), bounds).toPandas()
-    waits = lake.read_or_empty(HOPS.name).where(
-        (F.col(DISPOSITION) == Disposition.WAITING.value)
-        & (F.col("final_qmgr") == F.col(AT_QMGR))
-        & ~F.col(c.IS_LOCAL)
-    )
-    waits = waits.withColumn(c.QMGR, F.col(AT_QMGR))
-    waiting = None if waits.isEmpty() else _sum_by_route(waits, bounds).toPandas()
     is_first, bound = taken.pop(HOP) == 1, taken.pop(c.BOUND) > 0
     opens = [_forwarded_opens(taken[bound & ~is_first])]
     if (bound & is_first).any():
         opens.append(_open_sizes(lake, bounds).toPandas())
     all_opens = pd.concat([x for x in opens if len(x)] or opens[:1])
     return RoutedCounts(
-        taken, _plan_routes(lake).toPandas(), all_opens, _history_resets(lake).toPandas(), waiting
+        taken,
+        _plan_routes(lake).toPandas(),
+        all_opens,
+        _history_resets(lake).toPandas(),
+        _corrections(Lake.of(lake), bounds),
     )
 
 
@@ -401,17 +420,76 @@ def _forwarded_opens(taken: pd.DataFrame) -> pd.DataFrame:
     return opens.drop(columns=[*_ROUTE]).assign(squares=opens.largest * (opens.largest - 1))
 
 
-def _routed_puts(lake: TableSource) -> DataFrame:
-    """Return the outcomes, and the later hops as puts on their own queue managers."""
-    first = lake.read(OUTCOMES.name).withColumn(HOP, F.lit(1))
-    later = lake.read_or_empty(HOPS.name).where((F.col(HOP) > 1) & F.coalesce(HAPPENS, F.lit(True)))
+def _is_counted_earlier() -> Column:
     # The previous hop counts a message on the queue that it names, and has the choice's variance.
     is_counted = (
         F.col(c.IS_LOCAL)
         & (F.col(c.DEST_OBJECT) == F.col(c.OBJECT_NAME))
         & F.coalesce(c.OBJECT_QMGR, F.lit("")).isin(F.lit(""), F.col(AT_QMGR))
     )
-    later = later.where(~is_counted.eqNullSafe(True)).withColumn(c.QMGR, F.col(AT_QMGR))
+    return (F.col(HOP) > 1) & is_counted.eqNullSafe(True)
+
+
+def _corrections(lake: Lake, bounds: _TimeSlots) -> pd.DataFrame | None:
+    """Return `RoutedCounts.corrections`."""
+    if not lake.exists(HOPS.name):
+        return None
+    at, blank = F.unix_micros(c.PUT_TIME), F.lit("")
+    stops = F.col(DISPOSITION).isin([x.value for x in HARMFUL - {Disposition.LOOPING}])
+    stops = stops & (F.col("final_qmgr") == F.col(AT_QMGR))
+    is_routed, is_queue = (
+        (F.col(c.REASON) == 0) & ~_is_counted_earlier(),
+        F.col(c.OBJECT_TYPE) != ObjectType.TOPIC.value,
+    )
+    route = {x: blank_if_null(x) for x in (c.DEST_QMGR, c.CHANNEL, c.XMITQ)}
+    route[c.DEST_OBJECT] = F.when(is_queue, blank_if_null(c.DEST_OBJECT)).otherwise("")
+    nowhere = dict.fromkeys(route, blank)
+
+    def signed(
+        rows: DataFrame, sign: int, cells: dict[str, Column], until: str = c.PUT_TIME
+    ) -> DataFrame:
+        times = {_AT: at, _UNTIL: F.coalesce(F.unix_micros(until), at)}
+        cells = cells | times | {c.QMGR: F.col(AT_QMGR), "outcomes": F.lit(sign)}
+        return rows.select(*(y.alias(x) for x, y in cells.items()))
+
+    lake = replace(lake, span=ALL_TIME)  # An earlier backlog can be sent in the period.
+    hops = current_hops(lake).where(F.coalesce(HAPPENS, F.lit(True)))
+    stopped = hops.where(stops)
+    named = nowhere | {c.DEST_QMGR: F.col(AT_QMGR), c.DEST_OBJECT: F.col(c.OBJECT_NAME)}
+    parts = [
+        signed(stopped.where(is_routed), -1, route | {c.XMITQ: blank}, b.DELAYED_UNTIL),
+        signed(stopped.where((F.col(HOP) > 1) & is_queue & ~is_routed), -1, named, b.DELAYED_UNTIL),
+    ]
+    if has_held(lake):
+        held = held_steps(lake).where(is_routed & F.col(HAPPENS))
+        as_put = only_held(lake, lake.read(HOPS.name)).where(
+            is_routed & F.coalesce(HAPPENS, F.lit(True))
+        )
+        is_hop, end = F.col(b.PART) == b.Part.HOP.value, F.col(b.WAIT_END)
+        queued = nowhere | {c.XMITQ: route[c.XMITQ]}
+        parts += [
+            signed(as_put, -1, route),
+            signed(held.where(is_hop), 1, route | {c.XMITQ: blank}, b.DELAYED_UNTIL),
+            signed(held.where(is_hop | (end == b.WaitEnd.MOVED.value)), 1, queued, b.REACHED_AT),
+            signed(held.where(end == b.WaitEnd.REFUSED.value), -1, queued, b.REACHED_AT),
+        ]
+    first, rows = bounds.starts[0], reduce(DataFrame.unionByName, parts)
+    rows = rows.where((F.col(_UNTIL) >= first) & (F.col(_AT) <= bounds.starts[-1]))
+    slots = _TimeSlots((FIRST, *bounds.starts))
+    rows = rows.withColumns({x: slots.slot(F.col(x)) for x in (_AT, _UNTIL)})
+    sums = (
+        rows.groupBy(_AT, _UNTIL, c.QMGR, *route)
+        .agg(F.sum("outcomes").alias("outcomes"))
+        .toPandas()
+    )
+    return sums.assign(**{c.PLAN_ID: 0}) if len(sums) else None
+
+
+def _routed_puts(lake: TableSource) -> DataFrame:
+    """Return the outcomes, and the later hops as puts on their own queue managers."""
+    first = lake.read(OUTCOMES.name).withColumn(HOP, F.lit(1))
+    later = lake.read_or_empty(HOPS.name).where((F.col(HOP) > 1) & F.coalesce(HAPPENS, F.lit(True)))
+    later = later.where(~_is_counted_earlier()).withColumn(c.QMGR, F.col(AT_QMGR))
     names = (c.QMGR, HOP, c.PLAN_ID, c.PUT_TIME, c.OBJECT_TYPE, c.REASON, c.BOUND, c.XMITQ, *_ROUTE)
     return first.select(*names).unionByName(later.select(*names))
 
@@ -425,7 +503,6 @@ def _sum_by_route(puts: DataFrame, bounds: _TimeSlots) -> DataFrame:
         puts.where((F.col(c.REASON) == 0) & bounds.has(at))
         .select(
             bounds.slot(at).alias(_AT),
-            at.alias(_LAST),
             c.QMGR,
             HOP,
             _plan_key(),
@@ -437,7 +514,6 @@ def _sum_by_route(puts: DataFrame, bounds: _TimeSlots) -> DataFrame:
         .agg(
             F.count("*").alias("outcomes"),
             F.count_if(c.BOUND).alias(c.BOUND),
-            F.max(_LAST).alias(_LAST),
         )
     )
 

@@ -111,6 +111,8 @@ class Arrivals:
     not_arrived: float
     unknown: float
     is_expected: bool
+    waiting: float = 0.0
+    arrived_late: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)

@@ -25,7 +25,7 @@ from clwl_spark.tables import TABLES
 ReadTable = Callable[[str], DataFrame]
 _ENDINGS: Final = "SELECT * FROM dispositions_per_hour WHERE disposition <> 'rejected'"
 _KEY: Final = (
-    *("qmgr", "disposition", "is_harm", "has_arrived", "is_expected"),
+    *("qmgr", "disposition", "is_harm", "has_arrived", "is_expected", "progress"),
     *("cause", "cause_qmgr", "cause_object"),
 )
 
@@ -87,5 +87,9 @@ def disposition_counts(
         not_arrived=round(sum(x["messages"] for x in rows if x["is_harm"]), 6),
         unknown=round(sum(x["messages"] for x in rows if x["disposition"] == "unknown"), 6),
         is_expected=any(x["is_expected"] for x in rows),
+        **{
+            y: round(sum(x["messages"] for x in rows if x["progress"] == y), 6)
+            for y in ("waiting", "arrived_late")
+        },
     )
-    return frame_from_arrow(counts.lake.spark, table), arrivals
+    return frame_from_arrow(counts.lake.spark, table.drop_columns("progress")), arrivals

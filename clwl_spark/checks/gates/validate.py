@@ -74,7 +74,11 @@ from clwl_spark.checks.gates.views import (
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.pipeline.counts.reading import Counts, read_counts
 from clwl_spark.pipeline.covered_period import covered_period
-from clwl_spark.pipeline.snapshots.listing import checked_snapshots, unchecked_among
+from clwl_spark.pipeline.snapshots.listing import (
+    automatic_steps,
+    checked_snapshots,
+    unchecked_among,
+)
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots.catalog import SnapshotHead, lake_semantics, snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource
@@ -191,6 +195,8 @@ def validate_unchecked(
         all. The remaining reports are its `others`.
     """
     newest, checked = snapshot_catalog(lake).whole(None).snapshot_id, checked_snapshots(lake)
+    derived = automatic_steps(lake)
+    newest, checked = derived.get(newest, newest), checked | derived.keys()
     reports: dict[str, ValidationReport] = {}
     # A quarantine can bring a replaced snapshot back, so the list is computed again each time.
     while waiting := [

@@ -386,3 +386,46 @@ def _lowest_recent_route(
     weighted = (choices.weight[routes] != DEFAULT_WEIGHT).any()
     mask = -1 if weighted or choices.by_factor else low
     return int(routes[_lowest_route(0, routes.shape[0], choices.channel[routes], standing, mask)])
+
+
+def choose_routes(
+    plan: NDArray[np.int32],
+    choices: Choices,
+    counter: NDArray[np.int64],
+    balance: NDArray[np.int64],
+) -> NDArray[np.int64]:
+    """Choose a route for each unbound message, updating the balancing counters in place.
+
+    Args:
+        plan: (messages,) index of each message's plan.
+        counter: (1,) the number of choices ever made.
+        balance: (channels, 2) sequence number and factor.
+
+    Returns:
+        (messages,) index of the chosen route, or NOT_CHOSEN.
+    """
+    count = len(plan)
+    chosen = np.full(count, NOT_CHOSEN, dtype=np.int64)
+    zeros = np.zeros(count, dtype=np.int64)
+    choose_in_order(
+        Puts(
+            plan,
+            np.zeros(count, np.int32),
+            np.full(count, NO_KEY, np.int32),
+            zeros,
+            np.arange(count, dtype=np.int64),
+        ),
+        choices,
+        History(
+            counter,
+            balance,
+            np.zeros(1, np.int64),
+            np.zeros(1, np.bool_),
+            np.full(1, NOT_CHOSEN, np.int64),
+            np.zeros(1, np.int64),
+        ),
+        0,
+        chosen,
+        np.zeros(count, np.bool_),
+    )
+    return chosen

@@ -10,6 +10,13 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.resolution import REQUEST
+from clwl_spark.pipeline.counts.held import (
+    CURRENT,
+    current_counts,
+    current_hops,
+    has_held,
+    without_delay,
+)
 from clwl_spark.pipeline.counts.recount import bucket_start, recount, sum_counts
 from clwl_spark.pipeline.intake.pending import count_backlog
 from clwl_spark.spark.frames import frame_from_arrow, is_known_empty, to_arrow
@@ -105,6 +112,7 @@ class Counts:
         detail: the put times whose rows come from the detail, each with the weight 1.
         condition: selects some of the messages.
         looks_up_plans: only the plans that the messages use are read.
+        grain: as for `read_counts`.
     """
 
     lake: Lake
@@ -112,6 +120,7 @@ class Counts:
     detail: TimeRanges
     condition: Column | None = None
     looks_up_plans: bool = False
+    grain: int | None = None
 
     @classmethod
     def of_detail(cls, lake: Lake, condition: Column | None = None) -> "Counts":
@@ -121,9 +130,9 @@ class Counts:
         """
         return cls(lake, None, TimeRanges.during(lake.span), condition)
 
-    def under(self, snapshot_id: str) -> "Counts":
-        """Select the messages that were routed under one snapshot."""
-        condition = F.col(c.SNAPSHOT_ID) == snapshot_id
+    def under(self, *snapshot_ids: str) -> "Counts":
+        """Select the messages that were routed under some snapshots."""
+        condition = F.col(c.SNAPSHOT_ID).isin(*snapshot_ids)
         return replace(
             self, condition=condition if self.condition is None else condition & self.condition
         )
@@ -135,6 +144,25 @@ class Counts:
     @cached_property
     def hops(self) -> DataFrame:
         return self._rows(HOPS, F.col(j.HOP) != k.OUTCOME_HOP)
+
+    @cached_property
+    def has_held(self) -> bool:
+        """Whether `current` can differ from `hops`, which are as of the put."""
+        return has_held(self.lake)
+
+    @cached_property
+    def current(self) -> DataFrame:
+        """The weighted hops after waits have ended, with the columns of `held.CURRENT`."""
+        if not self.has_held:
+            return without_delay(self.hops)
+        if self.stored is None:
+            rows = with_unit_weight(current_hops(self.lake))
+        else:
+            tables = current_counts(self.lake, *current_tables(self.lake))
+            rows = _weighted_paths(*tables, [k.PATH_ID, c.RUN_ID], self.grain)
+            rows = rows.where(F.col(j.HOP) != k.OUTCOME_HOP)
+        rows = weighted_columns(rows, HOPS, *CURRENT[len(HOPS.names) :])
+        return rows if self.condition is None else rows.where(self.condition)
 
     @property
     def lengths(self) -> DataFrame:
@@ -201,13 +229,13 @@ def with_unit_weight(rows: DataFrame) -> DataFrame:
     return rows.withColumns({k.WEIGHT: F.lit(1).cast("bigint"), k.LAST_PUT: F.col(c.PUT_TIME)})
 
 
-def weighted_columns(rows: DataFrame, table: Table) -> DataFrame:
+def weighted_columns(rows: DataFrame, table: Table, *others: str) -> DataFrame:
     """Select a table's columns, which are null if they are missing, and the weight."""
     names = {*rows.columns}
     cells = (
         x.name if x.name in names else f"CAST(NULL AS {x.type}) AS {x.name}" for x in table.columns
     )
-    return rows.selectExpr(*cells, k.WEIGHT, k.LAST_PUT)
+    return rows.selectExpr(*cells, k.WEIGHT, k.LAST_PUT, *others)
 
 
 def read_counts(lake: Lake, grain: int | None = None, run_ids: Sequence[str] = ()) -> Counts:
@@ -227,6 +255,19 @@ def read_counts(lake: Lake, grain: int | None = None, run_ids: Sequence[str] = (
     keys = [k.PATH_ID, c.OUT_OF_ORDER]
     if condition is not None:
         counts, keys = counts.where(condition), [*keys, c.RUN_ID]
+    return Counts(
+        lake,
+        _weighted_paths(paths, counts, keys, grain),
+        detail,
+        condition,
+        looks_up_plans=True,
+        grain=grain,
+    )
+
+
+def _weighted_paths(
+    paths: DataFrame, counts: DataFrame, keys: Sequence[str], grain: int | None
+) -> DataFrame:
     if grain:
         counts, keys = (
             counts.withColumn("start", bucket_start(F.col(c.PUT_TIME), grain)),
@@ -234,7 +275,7 @@ def read_counts(lake: Lake, grain: int | None = None, run_ids: Sequence[str] = (
         )
     sums = sum_counts(counts, *keys).withColumn(c.PUT_SEQ, F.xxhash64(*keys))
     rows = paths.distinct().join(sums.withColumnRenamed(k.FIRST_PUT, c.PUT_TIME), k.PATH_ID)
-    return Counts(lake, checkpoint(rows), detail, condition, looks_up_plans=True)
+    return checkpoint(rows)
 
 
 def _has_classes(lake: Lake, times: TimeRanges) -> bool:

@@ -1,5 +1,6 @@
 """Derive paths and their counts from the rows of `outcomes`, `hops` and `messages`."""
 
+from collections.abc import Sequence
 from typing import Final
 
 from pyspark.sql import Column, DataFrame
@@ -18,21 +19,34 @@ from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, PATH_COUNTS, PATHS, ROUT
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import counts as k
 from clwl_spark.tables import hops as j
+from clwl_spark.tables.backlogs import OPTIONS
 from clwl_spark.tables.timestamps import DAY
 
 _MESSAGE: Final = "message_key"
 _PUT: Final = "put_key"
 _LAST_HOP: Final = "last_hop"
 _FIRST_CLASS: Final = "first_class"
-_OPTIONS: Final = (c.BIND, c.PERSISTENT, c.MSG_LENGTH)
 
 
 def recount(lake: Lake, times: TimeRanges) -> tuple[DataFrame, DataFrame]:
     """Return the rows of `paths` and `path_counts` for some put times."""
     rows = with_path_ids(_by_class(lake, times, _message_rows(lake, times)), _MESSAGE)
     rows = checkpoint(
-        rows.select(*PATHS.names, c.PUT_TIME, c.RUN_ID, c.OUT_OF_ORDER, *_OPTIONS), on_disk=True
+        rows.select(*PATHS.names, c.PUT_TIME, c.RUN_ID, c.OUT_OF_ORDER, *OPTIONS), on_disk=True
     )
+    puts = single_counts(rows.where(F.col(k.STEP) == 1), PATH_COUNTS.names)
+    return rows.select(*PATHS.names).distinct(), sum_counts(puts, *k.COUNT_KEY)
+
+
+def put_key() -> Column:
+    """Hash the columns that a message has in common with its outcomes and hops."""
+    return F.xxhash64(
+        c.QMGR, c.PUT_SEQ, F.unix_micros(c.PUT_TIME), F.coalesce(c.MESSAGE_ID, F.unhex(F.lit("")))
+    )
+
+
+def single_counts(puts: DataFrame, names: Sequence[str]) -> DataFrame:
+    """Turn each message into a row of counts with some columns."""
     time, length = F.col(c.PUT_TIME), F.col(c.MSG_LENGTH)
     cells = {
         k.FIRST_PUT: time,
@@ -47,9 +61,7 @@ def recount(lake: Lake, times: TimeRanges) -> tuple[DataFrame, DataFrame]:
         k.BYTES: length.cast("bigint"),
         k.LONGEST: length,
     }
-    puts = rows.where(F.col(k.STEP) == 1)
-    puts = puts.select(*(cells.get(x, F.col(x)).alias(x) for x in PATH_COUNTS.names))
-    return rows.select(*PATHS.names).distinct(), sum_counts(puts, *k.COUNT_KEY)
+    return puts.select(*(cells.get(x, F.col(x)).alias(x) for x in names))
 
 
 def sum_counts(counts: DataFrame, *keys: Column | str) -> DataFrame:
@@ -72,13 +84,11 @@ def _message_rows(lake: Lake, times: TimeRanges) -> DataFrame:
 
     These are joins, because the embedded engine is slow on windows with many small partitions.
     """
-    message_id = F.coalesce(c.MESSAGE_ID, F.unhex(F.lit("")))
-    key = F.xxhash64(c.QMGR, c.PUT_SEQ, F.unix_micros(c.PUT_TIME), message_id)
     messages, outcomes, hops = (
-        lake.read_times(x.name, times).select(*x.names, key.alias(_PUT))
+        lake.read_times(x.name, times).select(*x.names, put_key().alias(_PUT))
         for x in (MESSAGES, OUTCOMES, HOPS)
     )
-    options = messages.groupBy(_PUT).agg(*(F.max(x).alias(x) for x in _OPTIONS))
+    options = messages.groupBy(_PUT).agg(*(F.max(x).alias(x) for x in OPTIONS))
     # Puts without an ID can share a key. Since format 7, plans and runs tell most of them apart.
     hop, own_key = F.col(j.HOP), F.xxhash64(_PUT, j.FIRST_PLAN_ID, c.RUN_ID)
     outcomes = outcomes.withColumns(

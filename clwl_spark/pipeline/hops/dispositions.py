@@ -4,6 +4,7 @@ The sums are exact for each snapshot whose messages `route --hops` has followed 
 others, the first hop is the routed one and the later hops have their expected shares.
 """
 
+import math
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -24,6 +25,7 @@ from clwl_spark.paths.verdicts import (
     describe_missing_status,
     verdict_on_endings,
 )
+from clwl_spark.pipeline.counts.held import without_delay
 from clwl_spark.pipeline.counts.reading import Counts, weighted_columns, with_unit_weight
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.class_counts import Collect
@@ -45,7 +47,9 @@ from clwl_spark.store.local_reads import AtLeast
 from clwl_spark.tables import HOP_ENDINGS, HOPS, MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
+from clwl_spark.tables.backlogs import DELAYED_UNTIL
 from clwl_spark.tables.counts import LAST_PUT, WEIGHT
+from clwl_spark.tables.timestamps import SECOND
 from clwl_spark.text.lists import join_names
 
 _BOUNDS: Final = (c.PUT_SEQ, c.PUT_TIME)
@@ -109,6 +113,32 @@ class EndingCount(NamedTuple):
     messages: float
 
 
+@dataclass(frozen=True, slots=True)
+class Delays:
+    """The messages that arrive after a wait, and the longest delay among them in seconds."""
+
+    messages: float = 0.0
+    longest: float = 0.0
+
+    def __add__(self, other: "Delays") -> "Delays":
+        return Delays(round(self.messages + other.messages, 6), max(self.longest, other.longest))
+
+    @property
+    def clause(self) -> str:
+        """Text to follow a count of arrived messages; blank if none is late."""
+        if not self.messages:
+            return ""
+        count, delay = format_amount(self.messages), format_seconds(self.longest)
+        return f" ({count} of them late, by up to {delay})"
+
+
+def format_seconds(seconds: float) -> str:
+    """Format a delay or an age, rounded up to a unit that suits it."""
+    units = ((86_400, "days"), (3_600, "hours"), (60, "minutes"))
+    size, name = next((x for x in units if seconds >= 2 * x[0]), (1, "seconds"))
+    return f"{math.ceil(seconds / size):,} {name}" if math.ceil(seconds) != 1 else "1 second"
+
+
 @dataclass(frozen=True)
 class DispositionCounts:
     """How messages end. `is_expected` means that some counts rest on expected shares."""
@@ -119,6 +149,18 @@ class DispositionCounts:
     """The messages that were seen undelivered, by the object at fault. They only rank causes."""
     by_hop: Mapping[tuple[int, str | None], int] = field(default_factory=dict)
     """The number of stored hops for each hop number and value of `ends`."""
+    delays: Delays = Delays()
+
+    @property
+    def progress(self) -> dict[str, float]:
+        """The messages that arrive, those of them that are late, and those that wait or fail."""
+        waiting = self.totals.get(Disposition.WAITING, 0.0)
+        return {
+            "arrived": round(sum(y for x, y in self.endings if x.has_arrived and not x.is_harm), 6),
+            "arrived_late": self.delays.messages,
+            "waiting": waiting,
+            "failed": round(sum(y for x, y in self.endings if x.is_harm) - waiting, 6),
+        }
 
     @cached_property
     def endings(self) -> list[tuple[Ending, float]]:
@@ -150,7 +192,7 @@ class DispositionCounts:
         if verdict == Verdict.OK:
             arrived = format_amount(sum(y for x, y in self.endings if x.has_arrived))
             verb = "are expected to arrive" if self.is_expected else "arrive"
-            text = f"{arrived} of {total} messages {verb}"
+            text = f"{arrived} of {total} messages {verb}{self.delays.clause}"
             if Disposition.NO_SUBSCRIBER in totals:
                 text += ", and the rest are publications without a subscriber"
             unread = (x for x, _ in self.endings if x.disposition == Disposition.NO_READER)
@@ -168,8 +210,16 @@ class DispositionCounts:
             return Assessment(
                 verdict, f"cannot confirm that {which} messages arrive: {worst.detail}."
             )
+        return Assessment(verdict, self._harm_text(total))
+
+    def _harm_text(self, total: str) -> str:
         lost = format_amount(sum(y for x, y in self.problems if x.is_harm))
         verb = "are not expected to arrive" if self.is_expected else "do not arrive"
+        if waiting := (progress := self.progress)["waiting"]:
+            verb = "are expected to wait" if self.is_expected else "are still waiting"
+            if progress["failed"]:
+                verb += f", and {format_amount(progress['failed'])} fail"
+            lost = format_amount(waiting)
         (worst, count), *alike = self.by_cause[0]
         why = ": ".join(filter(None, (worst.phrase, worst.detail)))
         are = "is" if format_amount(count) == "1" else "are"
@@ -178,7 +228,9 @@ class DispositionCounts:
             text += (
                 f". {format_amount(sum(y for _, y in alike))} more have the same cause elsewhere"
             )
-        return Assessment(verdict, f"{text}.")
+        if self.delays.messages:
+            text += f". {format_amount(progress['arrived'])} arrive{self.delays.clause}"
+        return f"{text}."
 
     @property
     def by_cause(self) -> list[list[tuple[Ending, float]]]:
@@ -214,6 +266,7 @@ class DispositionCounts:
             "dispositions": [
                 {j.DISPOSITION: x.value, "messages": y} for x, y in self.totals.items()
             ],
+            "progress": {**self.progress, "longest_delay_seconds": self.delays.longest},
             "dispositions_expected": self.is_expected,
             "problems": [{**x.to_json(), "messages": y} for x, y in self.problems],
         }
@@ -273,12 +326,15 @@ def complete_hops(counts: Counts, paths_of: OpenPaths) -> CompletedHops:
     """Return the counted hops, with estimates for the snapshots whose later hops are missing."""
     stored, lake = _group_hops(counts.hops), counts.lake
     if not (missing := _unfollowed_snapshots(counts.outcomes, stored)):
-        return CompletedHops(counts.hops, counts, (), stored)
+        return CompletedHops(counts.current, counts, (), stored)
     detail = Counts.of_detail(lake, counts.condition)
     rows, new = _estimate(lake, paths_of, detail.outcomes, missing)
     estimated = weighted_columns(with_unit_weight(rows), HOPS)
     return CompletedHops(
-        detail.hops.where(~_is_under(missing)).union(estimated), detail, new, stored
+        detail.current.where(~_is_under(missing)).union(without_delay(estimated)),
+        detail,
+        new,
+        stored,
     )
 
 
@@ -366,9 +422,26 @@ def sum_completed(completed: CompletedHops, by_put: Collect | None = None) -> Di
     hops, source, estimated, groups = completed
     if by_put:
         groups = _group_hops_by_put(source.plans, by_put, hops)
-    elif estimated:
+    elif estimated or source.has_held:
         groups = _group_hops(hops)
-    return replace(_with_endings(source.lake, groups, estimated), by_hop=_by_hop(completed.stored))
+    delays = _sum_delays(completed) if source.has_held else Delays()
+    return replace(
+        _with_endings(source.lake, groups, estimated),
+        by_hop=_by_hop(completed.stored),
+        delays=delays,
+    )
+
+
+def _sum_delays(completed: CompletedHops) -> Delays:
+    delay = (F.unix_micros(DELAYED_UNTIL) - F.unix_micros(c.PUT_TIME)) / SECOND
+    groups = completed.hops.dropna(subset=[DELAYED_UNTIL, j.ENDING_ID]).groupBy(j.ENDING_ID)
+    late = {x[0]: x[1:] for x in groups.agg(F.sum(WEIGHT), F.max(delay)).collect()}
+    total = Delays()
+    for row in completed.source.lake.in_memory(HOP_ENDINGS.name, j.ENDING_ID, [*late]).to_pylist():
+        if (ending := stored_ending(row)).has_arrived and not ending.is_harm:
+            messages, longest = late[row[j.ENDING_ID]]
+            total += Delays(messages * row[j.COPIES], longest)
+    return total
 
 
 def _by_hop(groups: Sequence[_HopGroup]) -> Counter[tuple[int, str | None]]:

@@ -622,3 +622,9 @@ def _with_settings_of(runs: Sequence[Row], options: RouteOptions) -> RouteOption
                 f"for example with --set {setting}={next(filter(None, used))}"
             )
     return options
+
+
+def is_running(lake: Lake) -> bool:
+    """Return whether a routing run is in progress, or was killed and will be resumed."""
+    last = newest_run(lake) if lake.exists(RUNS.name) else None
+    return last is not None and last["status"] == RUNNING

@@ -16,7 +16,12 @@ from clwl_spark.filesystem.locations import base_name, is_uri
 from clwl_spark.logs import OnProgress
 from clwl_spark.pipeline.hops.migration import later_hop_lakes
 from clwl_spark.pipeline.ledger.progress import mark_before
-from clwl_spark.pipeline.ledger.runs import RUNNING, newest_run, run_after, verified_mark
+from clwl_spark.pipeline.ledger.runs import (
+    is_running,
+    newest_run,
+    run_after,
+    verified_mark,
+)
 from clwl_spark.pipeline.run import WRITTEN
 from clwl_spark.settings import parse_duration
 from clwl_spark.store.delta_log import Offsets
@@ -25,7 +30,6 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.store.maintenance import Permission, TableUpkeep
 from clwl_spark.store.table_maintenance import maintain_table
 from clwl_spark.tables import MESSAGES, RUNS, TABLES
-from clwl_spark.tables import columns as c
 
 BEFORE_ALL: Final = -1
 
@@ -166,11 +170,6 @@ HOPS_PREFIX: Final = "hops-"
 _WRITTEN: Final = frozenset(x.name for x in WRITTEN)
 _RUNS: Final = "a routing run is in progress or was killed (RUNNING in table runs)"
 _AFTERWARDS: Final = "run clwl route, then retry"
-
-
-def is_running(lake: Lake) -> bool:
-    """Return whether a routing run is in progress, or was killed and will be resumed."""
-    return any(row[c.STATUS] == RUNNING for row in _newest_runs(lake))
 
 
 def table_permission(

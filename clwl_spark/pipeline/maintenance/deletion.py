@@ -9,12 +9,15 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeStateError, UsageError
+from clwl_spark.pipeline.backlogs.release import replacing_hops
 from clwl_spark.pipeline.counts.writing import CountUpdate
+from clwl_spark.pipeline.events.timelines import remove_steps
 from clwl_spark.pipeline.hops.coverage import hop_limit, hops_missing_from
 from clwl_spark.pipeline.hops.migration import later_hop_lakes
 from clwl_spark.pipeline.intake.pending import count_backlog
 from clwl_spark.pipeline.intake.stream import with_new_keys
 from clwl_spark.pipeline.ledger.lock import PATIENCE, exclusively
+from clwl_spark.pipeline.ledger.runs import is_running
 from clwl_spark.pipeline.ledger.staleness import (
     delete_changes,
     dropped_reason,
@@ -22,8 +25,7 @@ from clwl_spark.pipeline.ledger.staleness import (
     recorded_changes,
     stale_causes,
 )
-from clwl_spark.pipeline.maintenance.compaction import is_running
-from clwl_spark.pipeline.snapshots.listing import derived_snapshots, run_snapshots
+from clwl_spark.pipeline.snapshots.listing import automatic_steps, derived_snapshots, run_snapshots
 from clwl_spark.pipeline.snapshots.write import (
     DROPPED,
     first_used,
@@ -37,6 +39,7 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.store.time_ranges import TimeRanges
 from clwl_spark.tables import (
     DATA_CHANGES,
+    EVENT_MARKS,
     MESSAGES,
     OUTCOMES,
     PATH_COUNTS,
@@ -50,7 +53,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import NEXT_PUT_TIME, ChangeKind
 from clwl_spark.tables.timestamps import DAY, FIRST, from_epoch_micros, to_epoch_micros
 
-DROPPED_FROM: Final = (TOPIC_COSTS.name, TOPIC_CONFLICTS.name, *SNAPSHOT_TABLES)
+DROPPED_FROM: Final = (TOPIC_COSTS.name, TOPIC_CONFLICTS.name, EVENT_MARKS.name, *SNAPSHOT_TABLES)
 
 
 def drop_snapshot(lake: Lake, snapshot_id: str) -> list[str]:
@@ -64,9 +67,11 @@ def drop_snapshot(lake: Lake, snapshot_id: str) -> list[str]:
         LakeStateError: a timeline follows it, or an unfinished run is using it.
     """
     require_snapshots(lake, snapshot_id)
-    require_no_later_steps(lake, snapshot_id)
+    if not (steps := [x for x, y in automatic_steps(lake).items() if y == snapshot_id]):
+        require_no_later_steps(lake, snapshot_id)
     with exclusively(lake, PATIENCE):
         _reject_if_in_use(lake, snapshot_id)
+        remove_steps(lake, steps)
         if (since := _stale_since(lake, snapshot_id)) is not None:
             record_change(lake, ChangeKind.STALE, since, dropped_reason(snapshot_id))
         existing = [TABLES[x] for x in DROPPED_FROM if lake.exists(x)]
@@ -159,10 +164,11 @@ def expire(lake: Lake, before: datetime, *, dry_run: bool = False) -> dict[str, 
                 lake, [x for x in recorded_changes(lake, ChangeKind.EARLY) if x.put_time < before]
             )
             update = CountUpdate.begin(lake)
-            for owner, table in counts:
-                owner.delete_before(table, _EXPIRED_BY[table], to_epoch_micros(before))
+            expired = TimeRanges.of([(FIRST + 1, to_epoch_micros(before))])
+            with replacing_hops(lake, expired, expires=True):
+                for owner, table in counts:
+                    owner.delete_before(table, _EXPIRED_BY[table], to_epoch_micros(before))
             if update.last.versions and lake.exists(PATH_COUNTS.name):
-                expired = TimeRanges.of([(FIRST + 1, to_epoch_micros(before))])
                 update.store([y for x, y in counts if x is lake], replaces=expired)
     return {owner.name_of(table): count for (owner, table), count in counts.items()}
 

@@ -18,7 +18,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import EngineError, LakeStateError
 from clwl_spark.logs import OnProgress, ignore_progress
-from clwl_spark.pipeline.counts.writing import refresh_counts
+from clwl_spark.pipeline.backlogs.release import release_backlogs, replacing_hops
 from clwl_spark.pipeline.hops.coverage import (
     HOP_TABLES,
     hop_limit,
@@ -56,6 +56,7 @@ from clwl_spark.routing.options import RouteOptions
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import PERIOD_COLUMNS, Period
+from clwl_spark.store.time_ranges import END, TimeRanges
 from clwl_spark.tables import (
     DATA_CHANGES,
     HOPS,
@@ -65,6 +66,7 @@ from clwl_spark.tables import (
     RUNS,
 )
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.counts import BUCKET
 from clwl_spark.tables.runs import ChangeKind
 from clwl_spark.tables.timestamps import (
     DAY,
@@ -132,15 +134,16 @@ def restate(
         waiting = route(lake, latest, progress).messages
         causes, period = _what_to_restate(lake, since, options.hops)
         if period is None:
-            refresh_counts(lake)
+            release_backlogs(lake, latest.exit_function)
             return Restatement(new_messages=waiting)
         options = with_period_settings(lake, options, period)
         check_restatement(lake)
-        summary = route_again(lake, options, period, upto, progress)
+        with replacing_hops(lake, TimeRanges.of([(period.start or FIRST, END)]).rounded(BUCKET)):
+            summary = route_again(lake, options, period, upto, progress)
         for earlier in (x for x in later_hop_lakes(lake) if x.exists(REJECTED_MESSAGES.name)):
             earlier.delete_period(REJECTED_MESSAGES.name, Period(period.start))
         delete_changes(lake, recorded_changes(lake, *clears))
-        refresh_counts(lake)
+        release_backlogs(lake, options.exit_function)
     return Restatement(causes, period, summary.messages, summary, waiting)
 
 
@@ -170,7 +173,7 @@ def add_missing_hops(lake: Lake, options: RouteOptions, progress: OnProgress) ->
         # Only `clwl restate` renumbers late puts, and it finds them by their STALE marks.
         restate(lake, options, cause.since, progress, clears=[ChangeKind.RESTATING])
     elif options.hops:
-        refresh_counts(lake)
+        release_backlogs(lake, options.exit_function)
 
 
 def check_restatement(lake: Lake) -> None:

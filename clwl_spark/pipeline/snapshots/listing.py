@@ -24,9 +24,10 @@ from clwl_spark.snapshots.catalog import SnapshotCatalog, SnapshotRef, snapshot_
 from clwl_spark.snapshots.comparison import CONTENT, WRITABLE
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import GATE_RESULTS, RUNS, SNAPSHOT_CHANGES, SNAPSHOTS
+from clwl_spark.tables import EVENT_MARKS, GATE_RESULTS, RUNS, SNAPSHOT_CHANGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.gates import JUDGED_AT, SNAPSHOT_LOADED_AT
+from clwl_spark.tables.loading import STEP_SECONDS
 from clwl_spark.tables.runs import OMITTED_HASH, OMITTED_SNAPSHOTS
 from clwl_spark.tables.timestamps import format_timestamp
 from clwl_spark.tables.topology import ADDED, CHANGE, REMOVED
@@ -177,7 +178,16 @@ def checked_snapshots(lake: TableSource) -> set[str]:
         # Earlier releases recorded only the time of the validation.
         if then == now or (then is None and row[JUDGED_AT] >= now):
             checked.add(name)
-    return checked
+    # Events record what MQ did, so there is nothing to quarantine.
+    return checked | {x for x, y in automatic_steps(lake).items() if y in checked}
+
+
+def automatic_steps(lake: TableSource) -> dict[str, str]:
+    """Map the snapshots that events created without --timeline to the one that they start from."""
+    steps = lake.steps() if isinstance(lake, Lake) else {}
+    marks = lake.in_memory(EVENT_MARKS.name).to_pylist() if steps else ()
+    roots = {x[c.SNAPSHOT_ID] for x in marks if not x[STEP_SECONDS]}
+    return {x: y.root for x, y in steps.items() if y.root in roots}
 
 
 def unchecked_among(catalog: SnapshotCatalog, checked: Collection[str]) -> list[str]:

@@ -17,6 +17,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError, LakeStateError, TopologyError, UsageError
 from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.pipeline.snapshots.listing import automatic_steps
 from clwl_spark.snapshots.catalog import SnapshotHead, SnapshotRef, snapshot_catalog
 from clwl_spark.snapshots.comparison import (
     IS_DELETED,
@@ -186,7 +187,10 @@ def require_no_timeline(lake: Lake, snapshot_ids: Iterable[str]) -> None:
     """Raise if a snapshot is in, or is the base of, a series built by `clwl load --timeline`."""
     names = sorted(snapshot_ids)
     steps = lake.steps() if names else {}
-    roots = {x.root for x in steps.values()}
+    # An automatic timeline is derived again afterwards.
+    roots = {x.root for x in steps.values()}.difference(
+        automatic_steps(lake).values() if steps else ()
+    )
     for name in names:
         if name in steps or name in roots:
             raise LakeStateError(
@@ -304,7 +308,7 @@ def _write_changes(lake: Lake, inspection: Inspection, snapshots: DataFrame) -> 
     moved = {x for x in changed if x in new or stored[x][c.VALID_FROM] != heads[x][c.VALID_FROM]}
     _require_unused(lake, frozenset((inspection.changed_content | changed) - new))
     lake.create([SNAPSHOTS, *(TABLES[name] for name in inspection.frames)])
-    _forget_plans(lake, new)
+    forget_plans(lake, new)
     changed |= withdraw(lake, inspection.changed_content.intersection(stored))
     lake.side_by_side(lambda name: _write_table(lake, name, inspection), inspection.frames)
     _record_replacements(lake, {x: heads[x][c.VALID_FROM] for x in moved}, stored)
@@ -316,7 +320,7 @@ def _write_changes(lake: Lake, inspection: Inspection, snapshots: DataFrame) -> 
     return dict(inspection.rows)
 
 
-def _forget_plans(lake: Lake, snapshot_ids: Collection[str]) -> None:
+def forget_plans(lake: Lake, snapshot_ids: Collection[str]) -> None:
     """Delete the stored routes and round-robin resets of dropped snapshots whose names recur.
 
     The ID of a put's routes depends only on the snapshot's name, so routing would reuse the old

@@ -7,6 +7,7 @@ order.
 
 import re
 from collections.abc import Iterable, Mapping
+from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 from functools import cache
 from graphlib import TopologicalSorter
@@ -19,7 +20,9 @@ from clwl_spark.paths.model import ARRIVED, HARMFUL, UNREADABLE_CAUSES
 from clwl_spark.store.spark_tables import name_in_catalog
 from clwl_spark.tables import TABLES
 
-COUNTED: Final = frozenset({"counted_outcomes", "counted_hops", "counted_lengths"})
+COUNTED: Final = frozenset(
+    {"counted_outcomes", "counted_hops", "counted_lengths", "counted_current", "counted_held"}
+)
 """The views that stored counts can replace."""
 
 _KEYED: Final = re.compile(r"-- (title|row|question|answers|column \w+): (\S.*)")
@@ -113,15 +116,18 @@ def all_views() -> Mapping[str, View]:
     return {name: views[name] for name in order.static_order()}
 
 
-def required_views(sql: str) -> list[View]:
-    """Return the views that a query needs, directly or indirectly, in an order to create them."""
+def required_views(sql: str, supplied: AbstractSet[str] = frozenset()) -> list[View]:
+    """Return the views that a query needs, directly or indirectly, in an order to create them.
+
+    The `supplied` ones need no others.
+    """
     views = all_views()
     needed: set[str] = set()
     frontier = _referenced_names(sql, views)
     while frontier:
         needed |= frontier
         frontier = {
-            x for name in frontier for x in _referenced_names(views[name].sql, views)
+            x for name in frontier - supplied for x in _referenced_names(views[name].sql, views)
         } - needed
     return [view for name, view in views.items() if name in needed]
 
@@ -140,7 +146,7 @@ def sources_of(sql: str) -> set[str]:
 
 def can_use_counts(sql: str) -> bool:
     """Return whether a query only sums messages, so that stored counts can answer it."""
-    views = {x.name: x.sql for x in required_views(sql)}
+    views = {x.name: x.sql for x in required_views(sql, COUNTED)}
     read = {
         y for name, x in {**views, "": sql}.items() if name not in COUNTED for y in sources_of(x)
     }
@@ -158,6 +164,7 @@ def portable_spark_sql(sql: str, schema: str = "") -> str:
     for unit, seconds in (("HOUR", 3600), ("DAY", 86400)):
         start = rf"timestamp_seconds(unix_seconds(\1) - pmod(unix_seconds(\1), {seconds}))"
         sql = re.sub(rf"date_trunc\('{unit}', ([\w.]+)\)", start, sql)
+    sql = sql.replace("epoch_us(", "unix_micros(")
     names = (*TABLES, *all_views()) if schema else ()
     return with_sources(sql, {x: name_in_catalog(schema, x) for x in names})
 
@@ -191,7 +198,8 @@ def read_sql_files(folder: Path) -> list[tuple[str, str]]:
     and `{has_arrived}` are conditions on a row `e` of `hop_endings`. `{messages CONDITION}` sums
     rows of `dispositions_per_hour` to a whole number, and never rounds an estimate down to 0.
     `{count}` and `{count CONDITION}` sum the weights of the other `counted_` views. `{is_final}`
-    selects the rows `e` that end the messages of a hop `h`.
+    selects the rows `e` that end the messages of a hop `h`. `{is_late}`, `{progress}` and the
+    three columns of a cause also use the delay of `h`.
     """
 
     def one_of(column: str, values: Iterable[str]) -> str:
@@ -207,6 +215,18 @@ def read_sql_files(folder: Path) -> list[tuple[str, str]]:
         "OR e.cause NOT IN ('HOP_LIMIT', 'LOOP'))",
         "has_arrived": f"({one_of('disposition', ARRIVED)} AND NOT {unreadable})",
     }
+    late = f"h.delayed_until IS NOT NULL AND {values['has_arrived']}"
+    values |= {
+        "is_late": f"({late})",
+        "progress": f"CASE WHEN {late} THEN 'arrived_late'\n"
+        f"    WHEN {values['has_arrived']} THEN 'arrived'\n"
+        f"    WHEN {one_of('disposition', ['waiting'])} THEN 'waiting'\n"
+        f"    WHEN {values['is_harm']} THEN 'failed'\n"
+        "    ELSE coalesce(e.disposition, 'unknown') END",
+    }
+    for own, waited in (("cause", "cause"), ("cause_object", "object"), ("cause_qmgr", "qmgr")):
+        is_delayed = f"h.wait_cause IS NOT NULL AND {one_of('disposition', ['delivered'])}"
+        values[own] = f"CASE WHEN {is_delayed} THEN h.wait_{waited} ELSE e.{own} END AS {own}"
 
     def filled(match: re.Match[str]) -> str:
         if match[1]:

@@ -6,8 +6,10 @@ from typing import Final
 
 from pyspark.errors import UnsupportedOperationException
 from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
 
 from clwl_spark.errors import UsageError, did_you_mean
+from clwl_spark.pipeline.counts.held import current_hops, held_counts
 from clwl_spark.pipeline.counts.reading import Counts, current_tables
 from clwl_spark.pipeline.hops.dispositions import CompletedHops, complete_hops
 from clwl_spark.pipeline.hops.later_plans import with_later_plans
@@ -35,8 +37,10 @@ from clwl_spark.tables import (
     ROUTE_PLANS,
     TABLES,
 )
+from clwl_spark.tables.backlogs import PART, Part
 
 _ESTIMATED: Final = ("counted_endings", "dispositions_per_hour")
+_SUPPLIED: Final = COUNTED | {"current_hops"}
 _VIEWS_OF_PLANS: Final = frozenset({"plan_traffic", "plan_routes"})
 
 
@@ -94,8 +98,13 @@ def _register_views(
     get_rule_set: Callable[[], RuleSet] | None,
     completed: CompletedHops | None = None,
 ) -> None:
-    lake, needed = counts.lake, {view.name for sql in queries for view in required_views(sql)}
-    views = {x: portable_spark_sql(y.sql) for x, y in all_views().items() if x in needed - COUNTED}
+    lake, needed = (
+        counts.lake,
+        {view.name for sql in queries for view in required_views(sql, _SUPPLIED)},
+    )
+    views = {
+        x: portable_spark_sql(y.sql) for x, y in all_views().items() if x in needed - _SUPPLIED
+    }
     read = {y for x in (*queries, *views.values()) for y in sources_of(x)} - views.keys()
     frames = _counted_frames(counts, read)
     if get_rule_set and needed & _VIEWS_OF_PLANS:
@@ -105,7 +114,8 @@ def _register_views(
     if completed and completed.estimated_endings:
         own = {
             "counted_outcomes": completed.source.outcomes,
-            "counted_hops": completed.hops,
+            "counted_hops": completed.hops.where(~F.col(PART).eqNullSafe(Part.COPIES.value)),
+            "counted_current": completed.hops,
             HOP_ENDINGS.name: completed.endings(),
             ROUTE_PLANS.name: completed.source.plans,
         }
@@ -127,6 +137,13 @@ def _counted_frames(counts: Counts, names: set[str]) -> dict[str, DataFrame]:
             *all_views()["counted_outcomes"].columns
         ),
         "counted_hops": lambda: counts.hops.select(*all_views()["counted_hops"].columns),
+        "counted_current": lambda: counts.current.select(*all_views()["counted_current"].columns),
+        "current_hops": lambda: current_hops(counts.lake).select(
+            *all_views()["current_hops"].columns
+        ),
+        "counted_held": lambda: held_counts(counts.lake).select(
+            *all_views()["counted_held"].columns
+        ),
         "counted_lengths": lambda: counts.lengths,
         ROUTE_PLANS.name: lambda: counts.plans,
         ROUTE_CANDIDATES.name: lambda: counts.candidates,

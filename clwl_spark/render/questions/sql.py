@@ -30,6 +30,7 @@ from clwl_spark.pipeline.views.definitions import (
 )
 from clwl_spark.store.periods import TIMED_TABLES
 from clwl_spark.tables import HOPS, PATH_COUNTS, SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, TABLES, Table
+from clwl_spark.tables.backlogs import HELD_COUNTS
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
 _FOLDER: Final = Path(__file__).parent
@@ -178,7 +179,9 @@ def _script(head: list[str], body: list[str], lake: str, span: TimeSpan) -> str:
     """Join comment lines and statements, which then read only a period of the lake's tables."""
     tables = required_tables(*body)
     limited = {
-        x: f"{x}_in_period" for x in tables if span and x in {*TIMED_TABLES, PATH_COUNTS.name}
+        x: f"{x}_in_period"
+        for x in tables
+        if span and x in {*TIMED_TABLES, PATH_COUNTS.name, HELD_COUNTS.name}
     }
     condition = _time_condition(span, "put_time")
     periods = [

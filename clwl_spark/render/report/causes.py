@@ -149,7 +149,8 @@ def _standings(
         Status.BROKEN, f"Messages met it under the latest snapshot, {latest.snapshot_id}."
     )
     last_met = {x.cause: x.last_put for x in sorted(every, key=lambda x: x.last_put)}
-    standings = {x: recurs for x, last in last_met.items() if last >= latest.valid_from}
+    since = catalog.refs[-len(catalog.with_same_definitions(latest.snapshot_id))].valid_from
+    standings = {x: recurs for x, last in last_met.items() if last >= since}
     for cause in (x for x in by_cause if x.state == "unknown"):
         standings[cause] = Standing(
             Status.UNPROVEN, "It is not known whether these messages arrived."

@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 from pyspark.sql import DataFrame
 
 from clwl_spark.paths.model import Put
+from clwl_spark.pipeline.backlogs.basis import Basis, read_basis
 from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.covered_period import CoveredPeriod, covered_period
 from clwl_spark.pipeline.hops.dispositions import (
@@ -18,10 +19,12 @@ from clwl_spark.pipeline.hops.dispositions import (
 from clwl_spark.pipeline.views.frames import open_views
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.render.report.aggregate import chart_width
+from clwl_spark.render.report.outages import read_outages
 from clwl_spark.routing.class_counts import by_class
 from clwl_spark.routing.classes import COUNT, GREATEST, LEAST
 from clwl_spark.routing.hops import OpenPaths, paths_by_snapshot
 from clwl_spark.routing.state import as_tuples
+from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.spark.frames import to_arrow
@@ -43,7 +46,7 @@ _BY_FLOW: Final = f"""
     FROM {{source}}
     GROUP BY 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14"""  # noqa: S608
 _BY_TIME: Final = f"""
-    SELECT {_STATE}, cause, cause_qmgr, cause_object, has_arrived,
+    SELECT {_STATE}, cause, cause_qmgr, cause_object, progress,
            unix_micros(put_time) - (unix_micros(put_time) % WIDTH + WIDTH) % WIDTH AS bucket,
            sum(messages) AS messages
     FROM counted_endings WHERE put_time IS NOT NULL
@@ -101,7 +104,7 @@ class Bar(NamedTuple):
     """The messages with one cause, or none, in the time bucket that begins at `start`."""
 
     cause: RootCause
-    has_arrived: bool
+    progress: str
     start: int
     messages: float
 
@@ -119,6 +122,8 @@ class RoutedEndings:
     flows: Sequence[RoutedFlow] = ()
     bars: Sequence[Bar] = ()
     width: int = SECOND
+    outages: Sequence[Row] = ()
+    basis: Basis | None = None
 
 
 def read_endings(lake: Lake, rule_set: RuleSet, paths_of: OpenPaths | None = None) -> RoutedEndings:
@@ -146,6 +151,8 @@ def read_endings(lake: Lake, rule_set: RuleSet, paths_of: OpenPaths | None = Non
         sorted(RoutedFlow(RootCause(*x[:4]), x[4:8], *x[8:]) for x in flows),
         sorted(Bar(RootCause(*x[:4]), *x[4:]) for x in bars),
         width,
+        read_outages(completed.source),
+        read_basis(lake, period),
     )
 
 

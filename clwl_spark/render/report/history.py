@@ -22,12 +22,19 @@ from clwl_spark.render.report.timeline import timeline_json
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import HOP_ENDINGS, HOPS, OUTCOMES
+from clwl_spark.tables.backlogs import HELD_COUNTS
 from clwl_spark.tables.timestamps import DAY, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
 MAX_ROUTED_NODES: Final = 10
 """The timeline leaves less room for this map than other pages have."""
-ENDING_TABLES: Final = (*TRAFFIC_TABLES, OUTCOMES.name, HOPS.name, HOP_ENDINGS.name)
+ENDING_TABLES: Final = (
+    *TRAFFIC_TABLES,
+    OUTCOMES.name,
+    HOPS.name,
+    HOP_ENDINGS.name,
+    HELD_COUNTS.name,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +75,7 @@ class History:
         text = f"in the latest snapshot, {name}, {', and '.join(parts)}."
         if self.not_arrived:
             lost, total = map(format_amount, (self.not_arrived, self.messages))
-            text += f" In the period, {lost} of {total} messages did not arrive."
+            text += f" In the period, {lost} of {total} messages fail or still wait."
         if harms - {Status.REPAIRED}:
             return Assessment(Verdict.HARM if Status.BROKEN in harms else Verdict.UNKNOWN, text)
         if diagnosed.verdict != Verdict.OK:
@@ -113,6 +120,9 @@ class History:
         return {
             "messages": self.messages,
             "not_arrived": self.not_arrived,
+            "progress": self.routed.counts.progress,
+            "basis": self.routed.basis.text if self.routed.basis else "",
+            "outages": [*self.routed.outages],
             "causes": [x.to_json() for x in self.causes],
             **timeline_json(self.routed, self.causes, present.catalog.refs if present else ()),
         }

@@ -16,16 +16,22 @@ def timeline_json(
 ) -> Row:
     """Return the time buckets that have messages, and the marks of the snapshots."""
     ids = {flow.cause: x.id for x in causes for flow in x.flows}
-    sums: dict[tuple[int, str, str], float] = defaultdict(float)
+    sums: dict[tuple[int, str, str, str], float] = defaultdict(float)
     for x in routed.bars:
-        unused = "unread" if x.has_arrived else "no_subscriber"
+        unused = "unread" if x.progress.startswith("arrived") else "no_subscriber"
         results = {"ok": "arrived", "harm": "not_arrived", "unknown": "unknown", "warn": unused}
-        sums[x.start, results[x.cause.state], ids.get(x.cause, "")] += x.messages
+        sums[x.start, results[x.cause.state], ids.get(x.cause, ""), x.progress] += x.messages
     return {
         "bucket_seconds": routed.width / SECOND,
         "bars": [
-            {"from": _time(start), "result": result, "cause": cause, "messages": round(count, 6)}
-            for (start, result, cause), count in sorted(sums.items())
+            {
+                "from": _time(start),
+                "result": result,
+                "cause": cause,
+                "progress": progress,
+                "messages": round(count, 6),
+            }
+            for (start, result, cause, progress), count in sorted(sums.items())
         ],
         "marks": _marks(routed, snapshots) if sums else [],
     }

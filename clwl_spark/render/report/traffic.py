@@ -27,6 +27,7 @@ from clwl_spark.rows import Row
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import HOPS, OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import HELD_COUNTS
 from clwl_spark.tables.timestamps import SECOND, format_timestamp, from_epoch_micros
 from clwl_spark.text.lists import join_names
 
@@ -85,7 +86,7 @@ def _series_json(series: FlowSeries) -> Row:
 
 def first_hop_traffic(context: Context) -> Traffic:
     """Return cached counts of the routed messages by time, put and failure."""
-    tables = (OUTCOMES.name, HOPS.name, REJECTED_MESSAGES.name)
+    tables = (OUTCOMES.name, HOPS.name, HELD_COUNTS.name, REJECTED_MESSAGES.name)
     return context.cached("traffic", tables, lambda: _aggregate_outcomes(context.lake))
 
 

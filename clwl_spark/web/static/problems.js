@@ -2,6 +2,7 @@
 
 import { lake, use } from "./api.js";
 import { h } from "./dom.js";
+import { outageList } from "./outages.js";
 import { NO_SELECTION, show, state } from "./state.js";
 import { capitalised, count, counted, percent, time } from "./text.js";
 import { column, disclosure, firstRows, labelled, link, loaded, notice, numberColumn, putColumns, qmgrLink, section, table, tag, verdict } from "./widgets.js";
@@ -24,7 +25,7 @@ const COLUMNS = [
 ];
 
 const STATUSES = { broken: "Broken now, worst first", unproven: "Not proven repaired", repaired: "Repaired", minor: "Other findings in the latest snapshot" };
-const PAST = { harm: "did not arrive", unread: "not read", unclear: "end unknown" };
+const PAST = { harm: "not delivered", unread: "not read", unclear: "end unknown" };
 
 export const causeName = (cause) => [cause.object, cause.qmgr].filter(Boolean).join(" on ") || cause.kind;
 
@@ -90,6 +91,7 @@ export function periodCauses(traffic, most) {
   return [
     diagnosis?.verdict === "unknown" && traffic.now.verdict === "ok" && notice("unknown", capitalised(diagnosis.verdict_text)),
     causesByStatus(traffic, { isRanked: true, most }),
+    outageList(traffic),
     diagnosis && [foldedFindings(diagnosis), h("p.source", {}, `Latest snapshot: ${diagnosis.snapshot_id}. ${diagnosis.examined.text}`)],
   ];
 }

@@ -1,6 +1,7 @@
 // Arrivals and failures over time, by cause, with the snapshots marked. In the explorer it selects the period.
 
 import { byId, fill, h, onSubmit, roving } from "./dom.js";
+import { backlogLane } from "./outages.js";
 import { causeName } from "./problems.js";
 import { NO_SELECTION, SAVED, show } from "./state.js";
 import { count, counted, percent, periodText, time } from "./text.js";
@@ -10,7 +11,8 @@ const [SECOND, MINUTE, HOUR, DAY] = [1e3, 6e4, 36e5, 864e5];
 const STEPS = [SECOND, 5 * SECOND, 15 * SECOND, MINUTE, 5 * MINUTE, 10 * MINUTE, 30 * MINUTE, HOUR, 2 * HOUR, 3 * HOUR, 6 * HOUR, ...[1, 2, 7, 14, 28, 56, 112, 448, 1792, 7168].map((x) => x * DAY)];
 const COLOURS = 5;
 const LEAST_BARS = 12;
-const RESULTS = { arrived: "arrived", unread: "arrived, not read", no_subscriber: "no subscriber", unknown: "unknown", not_arrived: "did not arrive" };
+const RESULTS = { arrived: "arrived", unread: "arrived, not read", no_subscriber: "no subscriber", unknown: "unknown", not_arrived: "failed", waiting: "still waiting", arrived_late: "arrived late" };
+const resultOf = (x) => (["waiting", "arrived_late"].includes(x.progress) ? x.progress : x.result);
 
 const sum = (rows) => rows.reduce((total, x) => total + x.messages, 0);
 const iso = (ms) => new Date(ms).toISOString().replace(".000", "");
@@ -38,11 +40,12 @@ function scaleOf({ bars, bucket_seconds: seconds }, labels) {
 /** The series in stacking order. The largest causes have their own colour and pattern. */
 function seriesOf({ bars, causes }) {
   const named = causes.filter((x) => x.impact === "harm" && x.routed_messages > 0).sort((a, b) => b.routed_messages - a.routed_messages).slice(0, COLOURS);
-  const rows = Map.groupBy(bars, (x) => (named.some((y) => y.id === x.cause) ? x.cause : x.result));
+  const rows = Map.groupBy(bars, (x) => (named.some((y) => y.id === x.cause) ? x.cause : resultOf(x)));
   return [
     ...named.map((x, at) => ({ key: x.id, cause: x.id, label: causeName(x), fill: `cause${at}`, fails: true })),
     { key: "not_arrived", label: "other causes", fill: "other", fails: true },
-    ...["arrived", "unread", "no_subscriber", "unknown"].map((key) => ({ key, label: RESULTS[key], fill: key, fails: false })),
+    { key: "waiting", label: "other waits", fill: "waiting", fails: true },
+    ...["arrived", "arrived_late", "unread", "no_subscriber", "unknown"].map((key) => ({ key, label: RESULTS[key], fill: key, fails: false })),
   ].filter((x) => rows.has(x.key)).map((x) => ({ ...x, rows: rows.get(x.key) }));
 }
 
@@ -74,13 +77,13 @@ function makeSelectable(plot, starts, width) {
 
 /** Failures have their own lane and scale, so that a few stay visible next to millions of arrivals. */
 function lanes(series, scale, cause) {
-  const parts = series.flatMap((x) => [...Map.groupBy(x.rows, (row) => row.from)].map(([from, rows]) => ({ ...x, start: Date.parse(from), messages: sum(rows) })));
+  const parts = series.flatMap((x) => [...Map.groupBy(x.rows, (row) => row.from)].map(([from, rows]) => ({ ...x, start: Date.parse(from), messages: sum(rows), results: [...new Set(rows.map((row) => RESULTS[resultOf(row)]))].join(" or ") })));
   const buckets = [...Map.groupBy(parts, (x) => x.start)].sort(([a], [b]) => a - b);
   const peaks = new Map([true, false].map((fails) => [fails, Math.max(...buckets.map(([, own]) => sum(own.filter((x) => x.fails === fails))))]));
   const isDimmed = (x) => x.fails && x.cause !== cause && series.some((y) => y.cause === cause);
   const readout = h("p.readout", { "aria-hidden": "true" });
   const plot = roving(h("div.plot", { role: "group", "aria-label": "Bars" }, buckets.map(([start, own]) => {
-    const text = `${time(iso(start))}: ${own.map((x) => `${count(x.messages)} ${x.fails ? `did not arrive (${x.label})` : x.label}`).join(", ")}`;
+    const text = `${time(iso(start))}: ${own.map((x) => `${count(x.messages)} ${x.fails ? `${x.results} (${x.label})` : x.label}`).join(", ")}`;
     const [tell, clear] = [() => fill(readout, text), () => fill(readout)];
     return h("button", { "aria-label": text, style: scale.place(start, scale.width), onpointerenter: tell, onfocus: tell, onpointerleave: clear, onblur: clear },
       [...peaks].map(([fails, peak]) => h("span", {}, own.filter((x) => x.fails === fails).map((x) =>
@@ -88,7 +91,7 @@ function lanes(series, scale, cause) {
   })));
   if (!SAVED) makeSelectable(plot, buckets.map(([start]) => start), scale.width);
   const others = series.some((x) => ["unknown", "no_subscriber"].includes(x.key)) ? "Other messages" : "Arrived";
-  const titles = [...peaks].map(([fails, peak]) => h("p", {}, h("b", {}, fails ? "Did not arrive" : others), peak ? `tallest bar: ${count(peak)}` : "none"));
+  const titles = [...peaks].map(([fails, peak]) => h("p", {}, h("b", {}, fails ? "Failed or waiting" : others), peak ? `tallest bar: ${count(peak)}` : "none"));
   return [h("div.lanes", {}, titles), plot, readout];
 }
 
@@ -127,11 +130,13 @@ function periodForm(now, period = {}) {
   return form;
 }
 
-function headline({ history: { messages, not_arrived: lost, bars }, dispositions_expected: isExpected }) {
+function headline({ history: { messages, progress: x }, dispositions_expected: isExpected }) {
   if (!messages) return "No routed messages in this period";
-  const arrived = sum(bars.filter((x) => ["arrived", "unread"].includes(x.result)));
-  const text = lost ? `${count(lost)} of ${counted(messages, "message")} did not arrive (${percent(lost / messages)})` : `${count(arrived)} of ${counted(messages, "message")} arrived`;
-  return isExpected ? `An estimated ${text}` : text;
+  const parts = [
+    `${count(x.arrived)} of ${counted(messages, "message")} arrived${x.arrived_late ? ` (${count(x.arrived_late)} late)` : ""}`,
+    x.waiting && `${count(x.waiting)} still waiting`, x.failed && `${count(x.failed)} failed (${percent(x.failed / messages)})`,
+  ];
+  return `${isExpected ? "Estimated" : "Predicted"}: ${parts.filter(Boolean).join(", ")}`;
 }
 
 function chart({ history }, now, pixels) {
@@ -143,9 +148,10 @@ function chart({ history }, now, pixels) {
     const isOn = now.cause === x.cause;
     return h("li", {}, x.cause ? h("button", { "aria-pressed": String(isOn), onclick: () => show({ cause: isOn ? "" : x.cause }) }, body) : body);
   };
-  const columns = [column("From", "from"), column("Result", (x) => RESULTS[x.result]), column("Cause", (x) => names.get(x.cause)), column("Messages", "messages")];
+  const columns = [column("From", "from"), column("Result", (x) => RESULTS[resultOf(x)]), column("Cause", (x) => names.get(x.cause)), column("Messages", "messages")];
   return section("Arrivals and failures", columns, history.bars,
-    h("div.frame", {}, h("p", {}, "Snapshots"), snapshotMarks(history.marks, scale, pixels), lanes(series, scale, now.cause), h("p", {}, `A bar per ${length(scale.width)}`), axis(scale)),
+    h(`div.frame${history.outages.length ? ".held" : ""}`, {}, h("p", {}, "Snapshots"), snapshotMarks(history.marks, scale, pixels), lanes(series, scale, now.cause),
+      history.outages.length > 0 && backlogLane(history.outages, scale), h("p", {}, `A bar per ${length(scale.width)}`), axis(scale)),
     roving(h("ul.key", { "aria-label": "Series" }, series.map(entry), !SAVED && h("li.how", {}, "To select a period, drag or click the axis"))));
 }
 
@@ -161,5 +167,6 @@ export function drawTimeline(entry, now) {
   const traffic = entry.data;
   fill(element,
     h("div.heading", {}, h("p", {}, traffic && [h("strong", {}, headline(traffic)), " ", h("span.muted", {}, periodText(traffic.period))]), !SAVED && periodForm(now, traffic?.period)),
+    traffic?.history.basis && h("p.basis", {}, traffic.history.basis),
     loaded(entry, (x) => chart(x, now, element.clientWidth - 130), "Counting the messages…"));
 }

@@ -219,7 +219,7 @@ def test_senders_are_left_out_only_if_a_gate_cannot_see_them(tmp_path, rest, nam
     assert required_values(gate).get("qmgr", ()) == (*required,)
 
 
-@pytest.mark.parametrize(("first", "end", "lost"), [(3, 4, 16), (5, 9, 0), (2, 9, 58)])
+@pytest.mark.parametrize(("first", "end", "lost"), [(3, 4, 10), (5, 9, 0), (2, 9, 34)])
 def test_the_week_has_warnings_only_for_its_faults(spark, week_lake, tmp_path, first, end, lost):
     with cw.lake(shutil.copytree(week_lake, tmp_path / "lake"), spark=spark) as lake:
         result = lake.validate(outcomes=True, since=f"2026-03-0{first}", until=f"2026-03-0{end}")

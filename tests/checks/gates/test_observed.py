@@ -16,6 +16,7 @@ from worlds import put_rows
 
 from clwl_spark.analyses.conform.gates import count_comparisons
 from clwl_spark.cli import main
+from clwl_spark.pipeline.backlogs.release import release_backlogs
 from clwl_spark.tables import OBSERVED_COUNTS
 
 pytestmark = pytest.mark.full
@@ -46,7 +47,8 @@ def _lake(spark, folder):
         for seq in range(1, PUTS + 1):
             name = "ONE.Q" if app == "MIXED" and seq % 4 == 0 else f"{app}.Q"
             puts.append(message(app, name, seq, open_id=seq // 50, **bind))
-    return routed_lake(spark, folder, world, puts)
+    release_backlogs(lake := routed_lake(spark, folder, world, puts))
+    return lake
 
 
 @pytest.fixture(scope="module")
@@ -148,6 +150,11 @@ def test_waiting_messages_are_expected_only_on_their_transmission_queue(lake, me
         ("MOVED1", "MOVED.Q"): (cause, 0),
         ("MOVED", xmitq): ("", 800),
     }
+
+
+def test_a_backlog_is_expected_in_the_period_of_its_release(lake):
+    later = count("MOVED", "TO.MOVED1", 1_000, from_time=NOON + timedelta(seconds=801))
+    assert compared(lake, later) == {("MOVED", "TO.MOVED1"): ("", 1_000)}
 
 
 def test_one_channel_alone_tells_of_traffic_only_beyond_all_messages(lake):

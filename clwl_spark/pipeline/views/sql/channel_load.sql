@@ -1,5 +1,5 @@
 -- title: Messages that each cluster or sender channel carries at any hop, hour by hour. Messages
---   that wait for a channel are not counted
+--   that still wait are not counted, and late ones count in the hour of their put
 -- row: a sending queue manager, channel, destination queue manager and hour
 -- column qmgr: Sending queue manager
 -- column channel: Channel, or the transmission queue if the snapshot lacks its sender channel
@@ -43,7 +43,14 @@ counted AS (
     {count hop > 1} AS forwarded,
     coalesce(sum(sized), 0) AS sized,
     sum(bytes) AS bytes
-  FROM measured
+  FROM (
+    SELECT * FROM measured
+    UNION ALL
+    SELECT
+      snapshot_id, qmgr, channel, CASE WHEN channel IS NULL THEN xmitq END, dest_qmgr, put_time,
+      hop, is_sent, messages, sized, bytes
+    FROM held_sends
+  ) AS corrected
   WHERE hop > 0
   GROUP BY 1, 2, 3, 4, 5, 6, 7
 ),
@@ -96,5 +103,5 @@ SELECT
   date_trunc('DAY', n.hour) AS day
 FROM named AS n
 LEFT JOIN hours AS h ON h.hour = n.hour
-WHERE n.is_sent AND n.channel IS NOT NULL
+WHERE n.is_sent AND n.messages > 0 AND n.channel IS NOT NULL
 GROUP BY n.qmgr, n.channel, n.dest_qmgr, n.hour, h.whole_paths

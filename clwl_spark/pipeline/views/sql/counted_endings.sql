@@ -20,15 +20,23 @@
 -- column fix: As in final_dispositions
 -- column messages: Messages that the row stands for
 -- column last_put: Latest put_time of those messages
+-- column progress: As in final_dispositions
+-- column longest_delay_seconds: Greatest delay_seconds among them (final_dispositions)
 SELECT
   h.qmgr, h.put_time, p.object_type, p.object_name, p.object_qmgr, h.snapshot_id,
   coalesce(e.disposition, 'unknown') AS disposition,
-  e.final_qmgr, e.final_queue, e.final_reason, e.cause, e.cause_object, e.cause_qmgr, e.detail,
+  e.final_qmgr, e.final_queue, e.final_reason,
+  {cause},
+  {cause_object},
+  {cause_qmgr},
+  e.detail,
   e.is_expected,
   {is_harm} AS is_harm,
   {has_arrived} AS has_arrived,
-  e.fix, e.copies * h.messages AS messages, h.last_put
+  e.fix, e.copies * h.messages AS messages, h.last_put,
+  {progress} AS progress,
+  CASE WHEN {is_late} THEN (epoch_us(h.delayed_until) - epoch_us(h.put_time)) / 1e6 END AS longest_delay_seconds
 FROM hop_endings AS e
-JOIN counted_hops AS h ON h.ending_id = e.ending_id
+JOIN counted_current AS h ON h.ending_id = e.ending_id
 LEFT JOIN route_plans AS p ON p.plan_id = h.first_plan_id
 WHERE {is_final}

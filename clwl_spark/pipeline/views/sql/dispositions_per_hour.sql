@@ -24,6 +24,8 @@
 -- column messages: Number of messages; each subscriber's copy of a publication counts
 -- column first_put: Earliest put_time
 -- column last_put: Latest put_time
+-- column progress: As in final_dispositions, or rejected
+-- column longest_delay_seconds: Greatest delay_seconds among them (final_dispositions)
 WITH first_hops AS (
   -- Subtracting counts is much cheaper than joining outcomes to hops.
   SELECT put_time, snapshot_id, qmgr, object_type, object_name, object_qmgr, reason, last_put,
@@ -57,16 +59,18 @@ counted AS (
     date_trunc('HOUR', put_time) AS hour, snapshot_id, qmgr, object_type, object_name, object_qmgr,
     disposition, is_harm, has_arrived, final_qmgr, final_queue, final_reason,
     cause, cause_qmgr, cause_object, detail, fix, is_expected,
-    sum(messages) AS messages, min(put_time) AS first_put, max(last_put) AS last_put
+    sum(messages) AS messages, min(put_time) AS first_put, max(last_put) AS last_put,
+    progress, max(longest_delay_seconds) AS longest_delay_seconds
   FROM counted_endings
-  GROUP BY 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18
+  GROUP BY 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 22
   UNION ALL
   SELECT
     hour, snapshot_id, qmgr, object_type, object_name, object_qmgr,
     CASE WHEN reason = 0 THEN 'unknown' ELSE 'refused' END, reason <> 0, false,
     CASE WHEN reason = 0 THEN '' ELSE qmgr END, '', reason,
     'NOT_FOLLOWED', '', '', 'only the first hop is known', 'run clwl route --hops 10', false,
-    messages, first_put, last_put
+    messages, first_put, last_put,
+    CASE WHEN reason = 0 THEN 'unknown' ELSE 'failed' END, CAST(NULL AS DOUBLE)
   FROM not_followed
   WHERE messages > 0
   UNION ALL
@@ -74,7 +78,7 @@ counted AS (
     hour, CAST(NULL AS STRING), qmgr, object_type, object_name, object_qmgr,
     'rejected', false, false, '', '', 0,
     error, '', '', 'the put could not be routed', 'see clwl ask set-aside', false,
-    messages, first_put, last_put
+    messages, first_put, last_put, 'rejected', CAST(NULL AS DOUBLE)
   FROM rejected
 )
 SELECT date_trunc('DAY', hour) AS day, counted.* FROM counted

@@ -18,7 +18,8 @@
 -- column final_qmgr: Queue manager where the message ends
 -- column final_queue: Queue that holds it; blank = none, or not known
 -- column final_reason: MQ reason code (MQRC) of the put that failed; 0 = none
--- column cause: Kind of root cause, such as QUEUE_FULL; blank = none
+-- column cause: Kind of root cause, such as QUEUE_FULL; blank = none. A message that is delivered
+--   late keeps the cause of its first wait
 -- column cause_object: Object to fix; blank = none
 -- column cause_qmgr: Queue manager on which to fix that object; blank = none
 -- column detail: What is wrong; blank = nothing
@@ -27,6 +28,9 @@
 -- column has_arrived: True if it arrives without harm. Both are false for the dispositions unknown
 --   and no_subscriber
 -- column fix: How to fix the cause; blank = none
+-- column progress: arrived, arrived_late, waiting or failed; otherwise unknown or no_subscriber
+-- column delay_seconds: Time from the put to the end of the last wait, if it arrives late. This is
+--   an upper bound, unless an event gives that time
 SELECT
   h.qmgr,
   h.put_seq,
@@ -45,15 +49,17 @@ SELECT
   e.final_qmgr,
   e.final_queue,
   e.final_reason,
-  e.cause,
-  e.cause_object,
-  e.cause_qmgr,
+  {cause},
+  {cause_object},
+  {cause_qmgr},
   e.detail,
   e.is_expected,
   {is_harm} AS is_harm,
   {has_arrived} AS has_arrived,
-  e.fix
+  e.fix,
+  {progress} AS progress,
+  CASE WHEN {is_late} THEN (epoch_us(h.delayed_until) - epoch_us(h.put_time)) / 1e6 END AS delay_seconds
 FROM hop_endings AS e
-JOIN hops AS h ON h.ending_id = e.ending_id
+JOIN current_hops AS h ON h.ending_id = e.ending_id
 LEFT JOIN route_plans AS p ON p.plan_id = h.first_plan_id
 WHERE {is_final}

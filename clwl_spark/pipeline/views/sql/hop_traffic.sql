@@ -5,7 +5,7 @@
 -- column put_time: Start of the ten minutes in which the messages were put
 -- column snapshot_id: Snapshot in effect at put_time
 -- column run_id: Run that routed them (runs); null = an earlier release
--- column path_id: Their path (paths)
+-- column path_id: Their path (paths or held_paths)
 -- column qmgr: As in hops
 -- column hop: As in hops
 -- column at_qmgr: As in hops
@@ -34,5 +34,5 @@ SELECT
   p.reason, p.dest_qmgr, p.dest_object, p.channel, p.xmitq, p.is_local, p.bound, p.deciding_rule,
   p.disposition, p.reader_state,
   n.messages, n.bytes, n.first_put, n.last_put
-FROM (SELECT DISTINCT * FROM paths WHERE happens) AS p
-JOIN path_counts AS n ON n.path_id = p.path_id
+FROM (SELECT * FROM current_paths WHERE happens) AS p
+JOIN current_counts AS n ON n.path_id = p.path_id

@@ -7,7 +7,8 @@
 -- column object_type: QUEUE or TOPIC
 -- column object_name: Queue name or topic string that the application used
 -- column object_qmgr: Object queue manager named by the put; blank = none
--- column dest_qmgr: Destination of the first hop; null = none, or a publication with several
+-- column dest_qmgr: Destination of the first hop, after any reallocation; null = none, or a
+--   publication with several
 -- column disposition: As in final_dispositions. It is unknown until `clwl route --hops` has followed
 --   the message, not_routed before any run, and rejected for a row of rejected_messages
 -- column final_qmgr: Queue manager where the message ends; null = not known
@@ -28,6 +29,8 @@
 -- column cause: Kind of root cause, such as QUEUE_FULL; null = none, or not followed
 -- column cause_qmgr: Queue manager on which to fix it
 -- column cause_object: Object to fix
+-- column progress: As in final_dispositions
+-- column delay_seconds: As in final_dispositions
 WITH deciding AS (
   SELECT c.plan_id, max_by(l.rule_name, l.place) AS rule_name
   FROM route_candidates AS c
@@ -40,7 +43,7 @@ known AS (
   SELECT
     qmgr, put_seq, put_time, object_name, message_id, CAST(NULL AS STRING) AS dest_qmgr,
     disposition, final_qmgr, final_queue, subscription, copies, final_reason AS reason, detail,
-    is_harm, has_arrived, cause, cause_qmgr, cause_object, true AS is_final
+    is_harm, has_arrived, cause, cause_qmgr, cause_object, progress, delay_seconds, true AS is_final
   FROM final_dispositions
   UNION ALL
   SELECT
@@ -51,7 +54,8 @@ known AS (
     CAST(1 AS DOUBLE) AS copies, o.reason,
     CASE WHEN o.reason = 0 THEN 'only the first hop is known: run clwl route --hops' END AS detail,
     o.reason <> 0 AS is_harm, false AS has_arrived, '' AS cause, '' AS cause_qmgr,
-    '' AS cause_object, false AS is_final
+    '' AS cause_object, CASE WHEN o.reason <> 0 THEN 'failed' END AS progress,
+    CAST(NULL AS DOUBLE) AS delay_seconds, false AS is_final
   FROM outcomes AS o
 ),
 endings AS (
@@ -83,6 +87,13 @@ supplied AS (
   FROM messages
   GROUP BY qmgr, put_seq, put_time, object_name
 ),
+moved AS (
+  SELECT m.qmgr, m.put_seq, m.put_time, m.object_name, min(p.dest_qmgr) AS dest_qmgr
+  FROM held_paths AS p
+  JOIN held_messages AS m ON m.held_path_id = p.held_path_id
+  WHERE p.part = 'HOP' AND p.hop = 1 AND p.reached_at IS NOT NULL
+  GROUP BY m.qmgr, m.put_seq, m.put_time, m.object_name
+),
 rejects AS (
   SELECT qmgr, put_seq, put_time, min(error) AS error
   FROM rejected_messages
@@ -96,7 +107,7 @@ SELECT
   m.object_type,
   m.object_name,
   m.object_qmgr,
-  coalesce(e.dest_qmgr, h.dest_qmgr) AS dest_qmgr,
+  coalesce(v.dest_qmgr, e.dest_qmgr, h.dest_qmgr) AS dest_qmgr,
   CASE
     WHEN e.disposition IS NOT NULL THEN e.disposition
     WHEN h.qmgr IS NOT NULL THEN 'unknown'
@@ -118,7 +129,9 @@ SELECT
   coalesce(e.has_arrived, false) AS has_arrived,
   nullif(e.cause, '') AS cause,
   nullif(e.cause_qmgr, '') AS cause_qmgr,
-  nullif(e.cause_object, '') AS cause_object
+  nullif(e.cause_object, '') AS cause_object,
+  coalesce(e.progress, 'unknown') AS progress,
+  e.delay_seconds
 FROM supplied AS m
 LEFT JOIN first_hops AS h
   ON h.qmgr = m.qmgr AND h.put_seq = m.put_seq AND h.put_time = m.put_time
@@ -126,4 +139,7 @@ LEFT JOIN first_hops AS h
 LEFT JOIN endings AS e
   ON e.qmgr = m.qmgr AND e.put_seq = m.put_seq AND e.put_time = m.put_time
   AND e.object_name = m.object_name
+LEFT JOIN moved AS v
+  ON v.qmgr = m.qmgr AND v.put_seq = m.put_seq AND v.put_time = m.put_time
+  AND v.object_name = m.object_name
 LEFT JOIN rejects AS r ON r.qmgr = m.qmgr AND r.put_seq = m.put_seq AND r.put_time = m.put_time

@@ -33,7 +33,8 @@ both_tables AS (
     qmgr, put_seq, message_id, put_time, hop, at_qmgr, object_type, object_name, object_qmgr,
     snapshot_id, plan_id, reason, dest_qmgr, dest_object, channel, bound, deciding_rule, ends,
     disposition, true AS is_followed
-  FROM hops
+  FROM current_hops
+  WHERE coalesce(part, 'HOP') = 'HOP'
   UNION ALL
   SELECT
     qmgr, put_seq, message_id, put_time, 1 AS hop, qmgr AS at_qmgr, object_type, object_name,

@@ -5,7 +5,7 @@
 -- column put_time: Start of the ten minutes in which the messages were put
 -- column snapshot_id: Snapshot in effect at put_time
 -- column run_id: Run that routed them (runs); null = an earlier release
--- column path_id: Their path (paths)
+-- column path_id: Their path (paths or held_paths)
 -- column qmgr: Queue manager where the messages were put
 -- column object_type: QUEUE or TOPIC
 -- column object_name: Queue name or topic string that the application used, or its class of names,
@@ -29,15 +29,19 @@
 -- column bytes: Sum of their known lengths; null = none is known
 -- column first_put: Earliest put_time
 -- column last_put: Latest put_time
-WITH steps AS (
-  SELECT DISTINCT
-    path_id, step, snapshot_id, qmgr, object_type, object_name, object_qmgr, ends, ending_id
-  FROM paths
-),
-endings AS (
-  SELECT h.path_id, e.*
+-- column progress: As in final_dispositions
+-- column longest_delay_seconds: Greatest delay_seconds among them (final_dispositions)
+WITH endings AS (
+  SELECT
+    h.path_id, e.disposition, e.final_qmgr, e.final_queue, e.final_reason, e.subscription, e.detail,
+    e.fix, e.copies,
+    {cause},
+    {cause_qmgr},
+    {cause_object},
+    {progress} AS progress,
+    CASE WHEN {is_late} THEN h.delayed_until END AS delayed_until
   FROM hop_endings AS e
-  JOIN steps AS h ON h.ending_id = e.ending_id
+  JOIN current_paths AS h ON h.ending_id = e.ending_id
   WHERE {is_final}
 )
 SELECT
@@ -50,8 +54,10 @@ SELECT
   e.cause, e.cause_qmgr, e.cause_object, e.detail, e.fix,
   n.messages * coalesce(e.copies, 1e0) AS messages,
   n.bytes * coalesce(e.copies, 1e0) AS bytes,
-  n.first_put, n.last_put
-FROM steps AS p
+  n.first_put, n.last_put,
+  coalesce(e.progress, 'unknown') AS progress,
+  (epoch_us(e.delayed_until) - epoch_us(n.first_put)) / 1e6 AS longest_delay_seconds
+FROM current_paths AS p
 LEFT JOIN endings AS e ON e.path_id = p.path_id
-JOIN path_counts AS n ON n.path_id = p.path_id
+JOIN current_counts AS n ON n.path_id = p.path_id
 WHERE p.step = 1

@@ -5,8 +5,13 @@
 --   unused-queues` lists the queues that nothing was put to.
 WITH received AS (
   SELECT object_type, object_name, object_qmgr, dest_qmgr, {count} AS messages
-  FROM counted_choices
-  WHERE final_reason = 0 AND (is_sent OR dest_qmgr = qmgr)
+  FROM (
+    SELECT object_type, object_name, object_qmgr, dest_qmgr, messages
+    FROM counted_choices
+    WHERE final_reason = 0 AND (is_sent OR dest_qmgr = qmgr)
+    UNION ALL
+    SELECT object_type, object_name, object_qmgr, dest_qmgr, messages FROM held_sends WHERE is_sent
+  ) AS sent
   GROUP BY object_type, object_name, object_qmgr, dest_qmgr
 )
 SELECT
@@ -24,7 +29,7 @@ JOIN route_plans AS p ON p.plan_id = h.plan_id AND p.kind = 'QUEUE'
 LEFT JOIN received AS r ON r.object_type = h.object_type AND r.object_name = h.object_name
   AND r.object_qmgr = h.object_qmgr AND r.dest_qmgr = h.dest_qmgr
 CROSS JOIN (SELECT coalesce(bool_and(whole_paths), true) AS whole_paths FROM plan_traffic) AS w
-WHERE h.plan_messages > 0 AND r.messages IS NULL
+WHERE h.plan_messages > 0 AND coalesce(r.messages, 0) = 0
 GROUP BY h.object_type, h.object_name, h.object_qmgr, h.dest_qmgr, h.rule, h.rule_name,
   w.whole_paths
 ORDER BY messages_put DESC, h.object_name, h.object_qmgr, h.object_type, h.dest_qmgr,

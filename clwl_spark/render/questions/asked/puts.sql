@@ -3,7 +3,7 @@
 --   `clwl route --hops` has followed the message. The view puts has more columns.
 SELECT
   put_time, qmgr, put_seq, object_name, disposition, final_qmgr, final_queue, deciding_rule,
-  snapshot_id, load_id, run_id
+  snapshot_id, load_id, run_id, delay_seconds
 FROM puts
 WHERE TRUE /* object: object_name */
 ORDER BY put_time NULLS LAST, qmgr, put_seq, final_qmgr NULLS LAST, final_queue, disposition

@@ -1,24 +1,49 @@
--- question: Which messages were routed to a channel that is down?
--- answers: Channels that messages were routed to while their status on the sending queue manager
---   was RETRYING or worse. The messages wait on xmitq. MQ applies rank before channel status; `clwl
---   explain` shows whether rank eliminated the other routes. This covers cluster channels;
---   `clwl ask failures` covers every kind of channel.
+-- question: Which messages are still waiting for a channel?
+-- answers: One row per snapshot of the puts and channel, on any hop. stay_reason shows why MQ does not
+--   reallocate most of them. MQ applies rank before channel status; `clwl explain` shows whether rank
+--   eliminated the other routes. `clwl ask outages` also has the waits that have ended. Without
+--   `clwl route --hops`, this lists the puts to cluster channels that were down at the time.
+WITH unfollowed AS (
+  SELECT snapshot_id, qmgr, channel, dest_qmgr, xmitq, bound, put_time, last_put, messages
+  FROM counted_outcomes
+  UNION ALL
+  SELECT snapshot_id, qmgr, channel, dest_qmgr, xmitq, bound, put_time, last_put, -messages
+  FROM counted_hops
+  WHERE hop = 1
+),
+by_reason AS (
+  SELECT
+    snapshot_id, at_qmgr AS qmgr, channel, status, dest_qmgr, xmitq, stay_reason,
+    {count} AS messages, {count bound} AS bound,
+    min(first_put) AS first_put, max(last_put) AS last_put
+  FROM waits
+  WHERE result = 'waiting'
+  GROUP BY 1, 2, 3, 4, 5, 6, 7
+  UNION ALL
+  SELECT
+    o.snapshot_id, o.qmgr, o.channel, s.status, o.dest_qmgr, o.xmitq, '' AS stay_reason,
+    {count} AS messages, {count o.bound} AS bound,
+    min(o.put_time) AS first_put, max(o.last_put) AS last_put
+  FROM unfollowed AS o
+  JOIN channel_status AS s ON s.snapshot_id = o.snapshot_id AND s.qmgr = o.qmgr
+    AND s.channel = o.channel AND s.remote_qmgr = o.dest_qmgr AND s.chltype = 'CLUSSDR'
+  WHERE s.status IN ('RETRYING', 'REQUESTING', 'PAUSED', 'STOPPED', 'SWITCHING')
+  GROUP BY 1, 2, 3, 4, 5, 6
+),
+ranked AS (
+  SELECT *, row_number() OVER (ORDER BY messages DESC, stay_reason) AS place
+  FROM by_reason
+  WHERE messages > 0
+)
 SELECT
-  o.snapshot_id,
-  o.qmgr,
-  o.channel,
-  s.status,
-  o.dest_qmgr,
-  o.xmitq,
+  snapshot_id, qmgr, channel, status, dest_qmgr, xmitq,
   {count} AS messages,
-  {count o.bound} AS bound,
-  min(o.put_time) AS first_put,
-  max(o.last_put) AS last_put,
-  w.whole_paths
-FROM counted_choices AS o
-JOIN channel_status AS s ON s.snapshot_id = o.snapshot_id AND s.qmgr = o.qmgr
-  AND s.channel = o.channel AND s.remote_qmgr = o.dest_qmgr AND s.chltype = 'CLUSSDR'
+  CAST(sum(bound) AS BIGINT) AS bound,
+  min(first_put) AS first_put,
+  max(last_put) AS last_put,
+  w.whole_paths,
+  min_by(stay_reason, place) AS stay_reason
+FROM ranked
 CROSS JOIN (SELECT coalesce(bool_and(whole_paths), true) AS whole_paths FROM hop_coverage) AS w
-WHERE o.reason = 0 AND s.status IN ('RETRYING', 'REQUESTING', 'PAUSED', 'STOPPED', 'SWITCHING')
-GROUP BY o.snapshot_id, o.qmgr, o.channel, s.status, o.dest_qmgr, o.xmitq, w.whole_paths
-ORDER BY messages DESC, o.snapshot_id, o.qmgr, o.channel, o.dest_qmgr, o.xmitq NULLS LAST
+GROUP BY snapshot_id, qmgr, channel, status, dest_qmgr, xmitq, w.whole_paths
+ORDER BY messages DESC, snapshot_id, qmgr, channel, dest_qmgr, xmitq NULLS LAST

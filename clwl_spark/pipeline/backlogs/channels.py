@@ -1,0 +1,277 @@
+"""When each channel can send, according to the snapshots and events."""
+
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from functools import cached_property
+from itertools import pairwise
+from typing import Final, NamedTuple
+
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from clwl_spark.mq.vocabulary import STATUS_TIERS, TIER_OF_WAITING
+from clwl_spark.paths.channels import Link, cluster_crossing, sender_crossing
+from clwl_spark.paths.model import Ending
+from clwl_spark.paths.network import Network
+from clwl_spark.paths.queues import max_depth
+from clwl_spark.paths.root_causes import at_root
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.snapshot_paths import SENDER_STATUS, SnapshotPaths, Subject
+from clwl_spark.routing.state import as_tuples
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.tables import (
+    CHANNEL_STATUS,
+    CLUSTER_CHANNELS,
+    MESSAGE_CHANNEL_STATUS,
+    QUEUE_STATUS,
+    STATUS_EVENTS,
+    STATUS_TABLES,
+)
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.loading import AT
+from clwl_spark.tables.timestamps import FIRST, LAST
+
+DOWN: Final = tuple(x for x, y in STATUS_TIERS.items() if y >= TIER_OF_WAITING)
+DEFAULT_BATCHSZ: Final = 50
+_SENDING: Final = ("CLUSSDR", "SDR", "SVR")
+_RUNNING: Final = "RUNNING"
+_OPEN_SNAPSHOTS: Final = 16
+
+
+class ChannelState(NamedTuple):
+    """A link in one snapshot. The link of a sender channel has a blank channel, as in `hops`.
+
+    Attributes:
+        channel: the one that serves it.
+        status: of the sending end; blank = the snapshot has none.
+        wait: why messages cannot cross.
+        is_gone: the cluster no longer has the channel.
+        is_unsure: it is between two states, or idle with messages, so it may still be failing.
+        in_doubt: the size of its unconfirmed batch.
+        rows: its status rows, to compare captures by.
+    """
+
+    channel: str
+    status: str
+    wait: Ending | None
+    is_gone: bool
+    is_unsure: bool
+    backlog: int
+    in_doubt: int
+    rows: Sequence[Row]
+
+    @property
+    def is_down(self) -> bool:
+        return self.status in DOWN
+
+    @property
+    def effective_status(self) -> str:
+        """The status, which is STOPPED if only the receiving end shows that."""
+        is_stopped = self.wait and self.wait.cause == "CHANNEL_DOWN" and not self.is_down
+        return "STOPPED" if is_stopped and self.wait.owner != self.wait.qmgr else self.status  # type: ignore[union-attr]
+
+
+class Outage(NamedTuple):
+    """The rest of an outage.
+
+    Attributes:
+        end: the position of the first snapshot under which the link sends; None = there is none.
+        lasted_until: the latest time up to which a capture or an event shows that it lasted.
+    """
+
+    end: int | None
+    lasted_until: int
+
+
+class Capacity(NamedTuple):
+    """A transmission queue's MAXDEPTH, and its CURDEPTH in the capture at position `capture`."""
+
+    limit: float
+    depth: int
+    capture: int
+
+
+def captured_backlogs(source: TableSource, catalog: SnapshotCatalog, after: int) -> list[Row]:
+    """Return the status rows of later captures that show a channel down with unsent messages."""
+    names = [
+        x.snapshot_id
+        for x in catalog.valid[1:]
+        if x.changed_tables is None and (x.valid_from or 0) > after
+    ]
+    columns = (c.SNAPSHOT_ID, c.QMGR, c.CHANNEL, c.STATUS, c.BACKLOG)
+    is_stuck = pc.field(c.STATUS).isin(DOWN) & (pc.field(c.BACKLOG) > 0)
+    tables = (
+        source.in_memory(x, c.SNAPSHOT_ID, names, names=columns) for x in STATUS_TABLES if names
+    )
+    return [y for x in tables for y in x.filter(is_stuck).to_pylist()]
+
+
+class ChannelHistory:
+    """Answers questions about links over time. A snapshot is given by its position."""
+
+    def __init__(self, source: TableSource, rule_set: RuleSet) -> None:
+        self.source, self.catalog = source, snapshot_catalog(source)
+        self.paths_of = SnapshotPaths(source, rule_set, _OPEN_SNAPSHOTS)
+        self.names = [x.snapshot_id for x in self.catalog.refs]
+        self.times = [x.valid_from for x in self.catalog.refs]
+        self.positions = {x: at for at, x in enumerate(self.names)}
+        self._heads = [at for at, x in enumerate(self.catalog.refs) if not x.continues]
+        self._captures = [
+            at for at, x in enumerate(self.catalog.valid) if not at or x.changed_tables is None
+        ]
+        self._superseded = {at for at, (x, y) in enumerate(pairwise(self.times)) if x == y}
+        self._states: dict[tuple[Link, str], ChannelState] = {}
+        self._outages: dict[tuple[Link, int, bool], Outage] = {}
+        self._steps: dict[int, dict[Subject, list[int]]] = {}
+
+    def in_force(self, time: int) -> int:
+        return max(bisect_right(self.times, time) - 1, 0)
+
+    def capture_of(self, position: int) -> int:
+        """Return the last ingested snapshot up to a position."""
+        return self._captures[bisect_right(self._captures, position) - 1]
+
+    def network(self, position: int, *subjects: Subject) -> Network:
+        """Return a snapshot's definitions, with at least the channel statuses of `subjects`."""
+        return self.paths_of(self.paths_of.stand_in(self.names[position], subjects)).network
+
+    def state(self, link: Link, position: int) -> ChannelState:
+        name = self.paths_of.stand_in(self.names[position], (_subject(link),))
+        if (link, name) not in self._states:
+            self._states[link, name] = _read_state(self.paths_of(name).network, link)
+        return self._states[link, name]
+
+    def later(self, link: Link, position: int, *also: Subject) -> Iterator[int]:
+        """Yield the later snapshots that can change a link, or its queue manager's choices."""
+        subjects = (_subject(link), (c.QMGR, link.qmgr), *also)
+        for head in self._heads[bisect_right(self._heads, position) - 1 :]:
+            steps = self._steps_after(head)
+            own = {head}.union(*(steps.get(x, ()) for x in subjects))
+            yield from sorted(x for x in own if x > position and x not in self._superseded)
+
+    def _steps_after(self, head: int) -> Mapping[Subject, Sequence[int]]:
+        if head not in self._steps:
+            steps = self._steps[head] = defaultdict(list)
+            for name, changes in self.paths_of.changes(self.names[head]).items():
+                for subject in {y for x in changes for y in x.subjects}:
+                    steps[subject].append(self.positions[name])
+        return self._steps[head]
+
+    def can_send(self, link: Link, position: int, *, was_down: bool) -> bool:
+        """Return whether a backlog is sent. Only a status shows that a channel has recovered."""
+        state = self.state(link, position)
+        if state.wait or state.is_gone or state.is_unsure:
+            return False
+        return (
+            not was_down
+            or bool(state.status)
+            or self.network(self.capture_of(position)).has_status(link.qmgr)
+        )
+
+    def is_reported(self, link: Link, position: int) -> bool:
+        """Return whether a snapshot has its own evidence on a link, and not only its base's."""
+        head, now = self.catalog.valid[position], self.state(link, position)
+        if head.changed_tables is not None:
+            return now.effective_status != self.state(link, position - 1).effective_status
+        base = self.positions.get(head.base or "")
+        return base is None or now.rows != self.state(link, base).rows
+
+    def shows_running(self, link: Link, position: int) -> bool:
+        return self.state(link, position).status == _RUNNING and self.is_reported(link, position)
+
+    def outage(self, link: Link, position: int, *, was_down: bool) -> Outage:
+        """Follow a link that does not send in one snapshot through the later ones."""
+        if (link, position, was_down) not in self._outages:
+            lasted, end = FIRST, None
+            for at in self.later(link, position):
+                sends = self.can_send(link, at, was_down=was_down)
+                is_evidence = self.capture_of(at) != at if sends else self.state(link, at).wait
+                if is_evidence and self.is_reported(link, at):
+                    lasted = self.times[at]
+                if sends:
+                    end = at
+                    break
+            # A failed retry changes no status, and so creates no snapshot.
+            failures = self._failures.get((link.qmgr, self.state(link, position).channel), [])
+            count = (
+                bisect_left(failures, LAST if end is None else self.times[end]) if was_down else 0
+            )
+            self._outages[link, position, was_down] = Outage(
+                end, max([lasted, *failures[:count][-1:]])
+            )
+        return self._outages[link, position, was_down]
+
+    @cached_property
+    def _failures(self) -> Mapping[tuple[str, str], list[int]]:
+        rows = self.source.in_memory(STATUS_EVENTS.name, c.STATUS, DOWN).sort_by(AT)
+        times = defaultdict(list)
+        for key, time in zip(
+            as_tuples(rows.select([c.QMGR, c.CHANNEL])), rows[AT].cast(pa.int64()), strict=True
+        ):
+            times[key].append(time.as_py())
+        return times
+
+    def first_down(self, link: Link, position: int, earliest: int = 0) -> int:
+        """Return the first of the consecutive snapshots, up to a position, with a link down."""
+        while position > earliest and self.state(link, position - 1).wait:
+            position -= 1
+        return position
+
+    def next_backlog(self, link: Link, position: int) -> int | None:
+        """Return the next capture, if it is the first to show a link down, and has a backlog."""
+        for at in self.later(link, position):
+            state = self.state(link, at)
+            if self.capture_of(at) == at:
+                return at if state.wait and state.is_down and state.backlog else None
+            if state.wait:
+                break
+        return None
+
+    def capacity(self, qmgr: str, xmitq: str, position: int) -> Capacity:
+        network = self.network(position)
+        depth = network.row(QUEUE_STATUS, qmgr, c.QUEUE, xmitq).get(c.CURDEPTH)
+        return Capacity(max_depth(network, qmgr, xmitq), depth or 0, self.capture_of(position))
+
+
+def _subject(link: Link) -> Subject:
+    return (c.CHANNEL, link.channel) if link.channel else SENDER_STATUS
+
+
+def _read_state(network: Network, link: Link) -> ChannelState:
+    if link.channel:
+        table, crossing = CHANNEL_STATUS, cluster_crossing(network, link, "", 0, is_queued=True)
+    else:
+        table = MESSAGE_CHANNEL_STATUS
+        crossing = sender_crossing(network, link.qmgr, link.xmitq, link.dest, 0, is_queued=True)
+    rows = [
+        x | {c.SNAPSHOT_ID: None}
+        for x in network.rows(table, crossing.link.qmgr, c.CHANNEL, crossing.link.channel)
+        if x[c.CHLTYPE] in _SENDING and (not link.channel or x[c.REMOTE_QMGR] in ("", link.dest))
+    ]
+    status = min(
+        (x[c.STATUS] or "" for x in rows), key=lambda x: STATUS_TIERS.get(x, 1), default=""
+    )
+    backlog = sum(x[c.BACKLOG] or 0 for x in rows)
+    batches = (x[c.CURMSGS] for x in rows if x.get(c.INDOUBT) == "YES")
+    is_gone = (
+        bool(link.channel)
+        and status != _RUNNING
+        and not any(
+            network.snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [link.channel], observer=x)
+            for x in (None, link.qmgr)
+        )
+    )
+    is_unsure = STATUS_TIERS.get(status, 1) > 1 or (backlog > 0 and status != _RUNNING)
+    return ChannelState(
+        crossing.link.channel,
+        status,
+        crossing.wait and at_root(network, crossing.wait),
+        is_gone,
+        is_unsure or link.qmgr not in network.defined,
+        backlog,
+        sum(DEFAULT_BATCHSZ if x is None else x for x in batches),
+        rows,
+    )

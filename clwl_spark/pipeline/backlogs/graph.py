@@ -1,0 +1,524 @@
+"""Plan every step that a period's held messages can take, from their paths and counts.
+
+The size of the result depends on the estate and its outages, and not on the number of messages.
+"""
+
+from collections import Counter
+from collections.abc import Hashable, Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from clwl_spark.mq.algorithm.resolution import Request, binds_channel
+from clwl_spark.mq.vocabulary import Bind, DefBind, Disposition, PlanKind, Reason, Via
+from clwl_spark.paths.channels import Link
+from clwl_spark.paths.model import Ending
+from clwl_spark.paths.put_plans import PutPlan
+from clwl_spark.paths.queues import as_nonpersistent, channel_fallback, overflow_ending
+from clwl_spark.pipeline.backlogs.channels import DOWN, ChannelHistory
+from clwl_spark.pipeline.backlogs.model import (
+    Backlog,
+    Choice,
+    ReleasePlan,
+    Rotation,
+    Step,
+    Traits,
+    Wait,
+)
+from clwl_spark.pipeline.backlogs.period import PeriodPaths, request_of
+from clwl_spark.pipeline.backlogs.routes import RouteCatalog, ineligible_reason, moves_away
+from clwl_spark.pipeline.backlogs.rows import has_failure, wait_cause, with_endings
+from clwl_spark.routing.hops import ending_rows, status_subjects
+from clwl_spark.routing.legs import SETTLED, Leg, LegEnding, LegResult, arrivals_over, evaluate_legs
+from clwl_spark.rows import Row
+from clwl_spark.tables import CLUSTER_CHANNELS
+from clwl_spark.tables import backlogs as b
+from clwl_spark.tables import columns as c
+from clwl_spark.tables import hops as j
+
+_ROUTE: Final = Leg._fields[3:11]
+_DESCRIBED: Final = (j.SUBSCRIPTION, "final_qmgr", "final_queue", j.DISPOSITION)
+
+
+class _Put(NamedTuple):
+    """A step's put: its row of `hops`, the snapshot of its choice, and `Leg.arrival`."""
+
+    row: Row
+    position: int
+    arrival: str
+    traits: Traits
+
+    @property
+    def bind(self) -> str:
+        return Bind.AS_Q_DEF.value if self.arrival else self.traits.bind
+
+
+class StepPlanner:
+    """Builds the steps again and again, until it finds no new plan, block or full queue."""
+
+    def __init__(
+        self,
+        history: ChannelHistory,
+        routes: RouteCatalog,
+        period: PeriodPaths,
+        earlier: Sequence[Backlog],
+    ) -> None:
+        self._history, self._routes, self._period, self._earlier = history, routes, period, earlier
+        self._semantics = routes.plans.rule_set.semantics
+        self._results: dict[Hashable, tuple[LegResult, list[Row]]] = {}
+        self._blockable: set[tuple[Link, int]] = set()
+        self._fillable: set[tuple[str, str, int]] = set()
+        for x in (x for x in earlier if x.ending[j.DISPOSITION] == Disposition.BLOCKING):
+            self._blockable.update((x.link, y) for y in range(period.first, len(history.names)))
+        self._clear()
+
+    def _clear(self) -> None:
+        self._steps: list[Step] = []
+        self._choices: dict[Hashable, list[Choice]] = {}
+        self._rotations: dict[Rotation, int] = {}
+        self._unplanned_waits: list[tuple[Step, Link, _Put]] = []
+        self._unsent: dict[tuple[Link, int], tuple[int, set[int]]] = {}
+
+    def plan(self) -> ReleasePlan:
+        history, period = self._history, self._period
+        while True:
+            known = len(self._blockable), len(self._fillable)
+            self._clear()
+            queues = {
+                (x.qmgr, x.channel or x.xmitq, y) for x, y in self._blockable
+            } | self._fillable
+            starts = {
+                path: {x: self._stored_steps(path, [*rows], None, x) for x in period.traits(path)}
+                for path, rows in period.touching(queues).items()
+            }
+            while self._unplanned_waits:
+                self._plan_wait(*self._unplanned_waits.pop())
+            self._find_fillable(starts)
+            if not self._routes.plan_missing(period.plan_ids) and known == (
+                len(self._blockable),
+                len(self._fillable),
+            ):
+                break
+        links = {x.link for x in self._steps if x.link and x.wait} | {x.link for x in self._earlier}
+        lasted_until = {
+            (x, at): history.outage(x, at, was_down=state.effective_status in DOWN).lasted_until
+            for qmgr, xmitq, at in sorted(self._fillable)
+            for x in links
+            if x[:2] == (qmgr, xmitq) and (state := history.state(x, at)).wait
+        }
+        captures = [*map(history.capture_of, range(len(history.times)))]
+        return ReleasePlan(
+            self._steps,
+            [*self._rotations],
+            history.times,
+            captures,
+            starts,
+            period.limits,
+            self._unsent,
+            self._earlier,
+            lasted_until,
+        )
+
+    def _stored_steps(
+        self, path: int, rows: list[Row], before: Step | None, traits: Traits
+    ) -> list[int]:
+        """Add the steps of a stored path that follow one, and remove them from `rows`."""
+        hop, arrival, numbers = before.row[j.HOP] + 1 if before else 1, "", []
+        own = [x for x in rows if x[j.HOP] == hop and x[j.HAPPENS]]
+        if before:
+            own = [
+                x
+                for x in own
+                if not before.row[c.CHANNEL] or x[j.AT_QMGR] == before.row[c.DEST_QMGR]
+            ]
+            channel = self._channel_name(before.link, before.position) if before.link else ""
+            arrival = arrivals_over([channel])[bool(before.local)]
+        for stored in own:
+            rows.remove(stored)
+            via = (
+                Via.CLUSTER if before and before.row[c.CHANNEL] else Via.LOCAL
+            )  # Format 6 has none.
+            row = stored | {
+                c.VIA: stored[c.VIA] or via.value,
+                b.ROUTED_UNDER: stored[c.SNAPSHOT_ID],
+            }
+            put = _Put(row, self._history.positions[row[c.SNAPSHOT_ID]], arrival, traits)
+            numbers.append(len(self._steps))
+            step = self._add_step(put, self._period.endings.get(row[j.ENDING_ID], ()))
+            if not (step.down or row[j.ENDS]):
+                step.following = [Choice([x]) for x in self._stored_steps(path, rows, step, traits)]
+            if (
+                step.link
+                and not step.down
+                and (step.link.qmgr, self._history.capture_of(put.position))
+                in self._period.before_backlog
+            ):
+                self._note_unsent(step, step.link, path)
+            self._finish_step(step, put)
+        return numbers
+
+    def _channel_name(self, link: Link, position: int) -> str:
+        return link.channel or self._history.state(link, position).channel
+
+    def _note_unsent(self, step: Step, link: Link, path: int) -> None:
+        capture = self._history.next_backlog(link, step.position)
+        if capture is not None and (state := self._history.state(link, capture)).wait:
+            step.unsent = capture, _ending_row(state.wait)
+            self._unsent.setdefault((link, capture), (state.backlog, set()))[1].add(path)
+
+    def _choose(self, request: Request, origin: _Put, sender: str = "") -> list[Choice]:
+        """Add the steps of a new choice. Without a `sender`, it is a reallocation."""
+        hop, (_, position, arrival, traits) = origin.row[j.HOP], origin
+        if (key := (request, hop, *origin[1:], sender, origin.row.get(c.XMITQ))) in self._choices:
+            return self._choices[key]
+        choices = self._choices[key] = []
+        if (found := self._routes.find(request, position)) is None:
+            return choices
+        kind, default = (found.plan.plan[x] for x in (c.KIND, c.BIND_DEFAULT))
+        by_group = traits.in_group and default == DefBind.GROUP and kind != PlanKind.TOPIC
+        by_channel = self._semantics.keeps_channel_handles and binds_channel(request, kind, default)
+        handle = (
+            (request, by_channel and (sender, arrival[1:]))
+            if sender and (by_group or by_channel)
+            else None
+        )
+        cells = {j.HOP: hop, j.AT_QMGR: request.qmgr, j.HAPPENS: True, j.CAME_BACK: False}
+        cells[b.ROUTED_UNDER] = self._history.names[position]
+        for rotation, outcomes in found.copies:
+            puts = (origin._replace(row=x | cells) for x in outcomes)
+            steps = [
+                self._routed_step(x, found.plan, moved_from=None if sender else origin.row[c.XMITQ])
+                for x in puts
+            ]
+            choices.append(
+                Choice(
+                    steps,
+                    self._rotations.setdefault(rotation, len(self._rotations)),
+                    handle,
+                    by_group,
+                )
+            )
+        return choices
+
+    def _routed_step(self, put: _Put, plan: PutPlan, moved_from: str | None) -> int:
+        is_queued = bool(moved_from) and moved_from == put.row[c.XMITQ]
+        result, endings = self._evaluate(put, plan, put.position, is_queued=is_queued)
+        put, number = put._replace(row=put.row | self._result_cells(put, result)), len(self._steps)
+        step = self._add_step(put, endings)
+        if moved_from:  # Local subscribers have their copies already.
+            step.local = ()
+        step.following = self._onward(put, put.position, result)
+        self._finish_step(step, put)
+        return number
+
+    def _result_cells(self, put: _Put, result: LegResult) -> Row:
+        cut_off = "MORE_HOPS" if put.row[j.HOP] >= self._period.hop_limit else None
+        return {
+            j.ENDS: result.end.value if result.end else cut_off,
+            j.DECIDING_RULE: result.deciding_rule,
+            j.READER_STATE: result.reader_state,
+        }
+
+    def _onward(self, put: _Put, position: int, result: LegResult) -> Sequence[Choice]:
+        hop = put.row[j.HOP]
+        if result.to is None or result.arrival == SETTLED or hop >= self._period.hop_limit:
+            return ()
+        origin = _Put({j.HOP: hop + 1}, position, result.arrival, put.traits)
+        return self._choose(result.to.request(""), origin, put.row[j.AT_QMGR])
+
+    def _evaluate(
+        self, put: _Put, plan: PutPlan, position: int, *, is_queued: bool = False
+    ) -> tuple[LegResult, list[Row]]:
+        """Return how a put's route ends or continues under any snapshot, with its endings."""
+        row, traits, paths_of = put.row, put.traits, self._history.paths_of
+        options = (put.bind, traits.in_group, traits.nonpersistent, put.arrival, traits.length)
+        leg = Leg._make(
+            ("", plan.plan[c.PLAN_ID], row[j.AT_QMGR], *(row[x] for x in _ROUTE), *options)
+        )
+        is_last, is_later = row[j.HOP] >= self._period.hop_limit, position != put.position
+        name = paths_of.stand_in(
+            self._history.names[position], status_subjects(leg, plan, looks_ahead=is_last)
+        )
+        if (key := (name, leg, is_last, is_queued, is_later)) not in self._results:
+            if is_later:  # A blank status is looked up in the snapshot.
+                plan = PutPlan(plan.plan, [x | {c.STATUS: ""} for x in plan.candidates], ())
+            (result,) = evaluate_legs(
+                paths_of(name),
+                [leg],
+                {leg.plan_id: plan},
+                is_last=is_last,
+                expects=False,
+                is_queued=is_queued,
+            )
+            self._results[key] = result, ending_rows(result.endings, is_expected=False)
+        return self._results[key]
+
+    def _add_step(self, put: _Put, endings: Sequence[Row]) -> Step:
+        """Add a step with its link and endings, but without what follows it."""
+        row, qmgr = put.row, put.row[j.AT_QMGR]
+        self._steps.append(step := Step(row, put.position, endings))
+        own = [x for x in endings if x[j.COPIES] and x["final_qmgr"] == qmgr]
+        step.is_refused = any(
+            x["final_reason"] not in (0, Reason.MSG_TOO_BIG_FOR_CHANNEL) and not x[j.SUBSCRIPTION]
+            for x in own
+        )
+        if put.arrival[1:]:
+            step.blocks_inbound = _blocking(own, put.arrival[1:])
+        if row[c.XMITQ] and not step.is_refused:
+            dest = row[c.DEST_QMGR]
+            if not row[c.CHANNEL]:
+                dest = self._history.network(put.position).other_end(qmgr, row[c.XMITQ], dest) or ""
+            step.link = Link(qmgr, row[c.XMITQ], row[c.CHANNEL] or "", dest)
+        if any(x[j.SUBSCRIPTION] for x in endings) and (
+            found := self._routes.find(request_of(row), put.position)
+        ):
+            self._divide_copies(step, put, found.plan)
+        elif step.link:
+            step.down = next(filter(_is_waiting, endings), None)
+        if step.link and not step.down:
+            step.blocks = _blocking(step.endings, self._channel_name(step.link, put.position))
+        return step
+
+    def _divide_copies(self, step: Step, put: _Put, plan: PutPlan) -> None:
+        """Separate a publication's copies that cross the step's channel from the others."""
+        local, step.endings = step.endings, []
+        if step.link:
+            step.endings = self._evaluate(put, plan, put.position, is_queued=True)[1]
+            remote = {tuple(x[y] for y in _DESCRIBED) for x in step.endings}
+            local = [
+                x for x in local if x[j.COPIES] and tuple(x[y] for y in _DESCRIBED) not in remote
+            ]
+            if self._history.state(step.link, put.position).wait:
+                step.down = next(filter(_is_waiting, step.endings), None)
+            else:
+                step.endings, step.copies = self._follow_copies(
+                    put, plan, put.position, step.endings
+                )
+        settled, later = self._follow_copies(put, plan, put.position, local)
+        if step.link:
+            step.local = [*([_copies_row(put, settled)] if settled else []), *later]
+        else:
+            step.endings, step.copies = settled, later
+
+    def _follow_copies(
+        self, put: _Put, plan: PutPlan, position: int, endings: Sequence[Row]
+    ) -> tuple[list[Row], list[Row]]:
+        """Return the endings that are final, and rows for the subscribers' copies that wait.
+
+        The puts of subscriptions are not routed. So a copy takes their expected shares, in the
+        first snapshot under which its channel sends.
+        """
+        history, rows = self._history, list[Row]()
+        for ending in filter(_is_waiting, endings):
+            qmgr, xmitq, channel = ending["final_qmgr"], ending["final_queue"], ending[c.CHANNEL]
+            network = history.network(position)
+            hosts = network.snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [channel])
+            link = (
+                Link(qmgr, xmitq, channel, hosts[0][c.QMGR])
+                if hosts
+                else Link(qmgr, xmitq, "", network.other_end(qmgr, xmitq, "") or "")
+            )
+            cells, end = self._outage_cells(link, position)
+            cells |= {
+                j.AT_QMGR: qmgr,
+                c.XMITQ: xmitq,
+                c.CHANNEL: link.channel or None,
+                b.PART: b.Part.WAIT.value,
+            }
+            cells |= {b.STAY_REASON: b.StayReason.SUBSCRIBER_COPY.value, **wait_cause(ending)}
+            waiting, then = _copies_row(put, [ending]), list[Row]()
+            if end is not None:
+                then = [
+                    x
+                    for x in self._evaluate(put, plan, end)[1]
+                    if x[j.SUBSCRIPTION] == ending[j.SUBSCRIPTION] and x[j.COPIES]
+                ]
+            if end is None or not then:
+                rows += [waiting, waiting | cells]
+                continue
+            share = ending[j.COPIES] / sum(x[j.COPIES] for x in then)
+            settled, later = self._follow_copies(
+                put, plan, end, [x | {j.COPIES: x[j.COPIES] * share} for x in then]
+            )
+            cells |= {
+                b.LEFT_AT: history.times[end],
+                b.WAIT_END: b.WaitEnd.SENT.value,
+                b.FAILS_NEXT: has_failure(settled),
+            }
+            delay = {
+                **dict.fromkeys((b.DELAYED_UNTIL, b.REACHED_AT), history.times[end]),
+                **wait_cause(ending),
+            }
+            rows += [waiting | cells, *(delay | x for x in (_copies_row(put, settled), *later))]
+        return [x for x in endings if not _is_waiting(x)], rows
+
+    def _finish_step(self, step: Step, put: _Put) -> None:
+        """Note whether a step's transmission queue can refuse or hold its message."""
+        if (link := step.link) is None:
+            return
+        if (*link[:2], step.position) in self._fillable:
+            network = self._history.network(step.position)
+            ending = overflow_ending(network, link.qmgr, link.xmitq)
+            if put.arrival[1:] or put.row[c.VIA] == Via.CLUSTER:
+                ending = channel_fallback(
+                    network, link.qmgr, put.arrival[1:], put.traits.length or 0
+                ).applied_to(ending)
+                ending = as_nonpersistent(network, ending) if put.traits.nonpersistent else ending
+            step.overflow = self._history.capacity(*link[:2], step.position), _ending_row(ending)
+        self._note_block(step, link)
+        if step.down or step.unsent or (link, step.position) in self._blockable:
+            self._unplanned_waits.append((step, link, put))
+
+    def _note_block(self, step: Step, link: Link) -> None:
+        """If a step can block its link, mark that until the link's next attempt to send."""
+        following = [self._steps[y] for x in step.following for y in x.steps]
+        refusals = (x.overflow[1][j.DISPOSITION] for x in following if x.overflow)
+        if (
+            step.blocks
+            or any(x.blocks_inbound for x in following)
+            or Disposition.BLOCKING in refusals
+        ):
+            later = self._history.later(link, step.position, (c.QMGR, link.dest))
+            end = next(
+                (x for x in later if self._history.can_send(link, x, was_down=True)),
+                len(self._history.names),
+            )
+            self._blockable.update((link, x) for x in range(step.position, end))
+
+    def _outage_cells(self, link: Link, position: int) -> tuple[Row, int | None]:
+        """Describe a link's outage in a snapshot, and also return the position of its end."""
+        history, state = self._history, self._history.state(link, position)
+        cells: Row = {
+            b.WAIT_CHANNEL: state.channel,
+            b.NEXT_QMGR: link.dest,
+            b.CHANNEL_STATE: state.effective_status,
+        }
+        if not state.wait:
+            return cells, None
+        end = history.outage(link, position, was_down=state.effective_status in DOWN).end
+        # An earlier backlog knows the start, so a long outage's snapshots are not read each day.
+        starts = [y for x in self._earlier if x.link == link and (y := x.ending[b.DOWN_SINCE])]
+        first = history.first_down(link, position, self._period.first if starts else 0)
+        since = max(starts) if starts and first <= self._period.first else history.times[first]
+        return cells | {
+            b.DOWN_SINCE: since,
+            b.DOWN_UNTIL: None if end is None else history.times[end],
+        }, end
+
+    def _plan_wait(self, step: Step, link: Link, put: _Put) -> None:
+        history, request = self._history, request_of(put.row)
+        start = step.unsent[0] if step.unsent else step.position
+        cells, end = self._outage_cells(link, start)
+        was_down = cells[b.CHANNEL_STATE] in DOWN
+        wait = step.wait = Wait(cells)
+        step.down_to_the_end = bool(step.down) and end is None
+        found, reason = (
+            self._routes.find(request, put.position),
+            b.StayReason.NOT_CLUSTER_CHANNEL.value,
+        )
+        if link.channel:
+            bind = Bind.ON_OPEN.value if put.row[c.BOUND] and not put.traits.in_group else put.bind
+            reason = str(
+                (
+                    found
+                    and ineligible_reason(
+                        found.plan,
+                        bind,
+                        self._semantics,
+                        logical_order=put.traits.logical_order,
+                        is_forwarded=bool(put.arrival),
+                    )
+                )
+                or ""
+            )
+        cells[b.STAY_REASON] = reason or str(
+            b.StayReason.STILL_FAVOURED
+            if history.state(link, start).is_down
+            else b.StayReason.CHANNEL_NOT_STOPPED
+        )
+        for at in history.later(link, step.position, (c.QMGR, link.dest)):
+            if at < start:
+                continue
+            if history.can_send(link, at, was_down=was_down):
+                if found:
+                    wait.sends[at] = self._resumed_step(put, found.plan, link, at)
+                else:  # Its later hops are then planned in the same pass.
+                    self._routes.find(request, at)
+                if (
+                    not found
+                    or self._steps[wait.sends[at]].is_forced
+                    or (link, at) not in self._blockable
+                ):
+                    break
+            elif not reason and moves_away(history, self._routes, link, request, at):
+                wait.moves[at] = (
+                    self._choose(request, put._replace(position=at))[0],
+                    history.state(link, at).in_doubt,
+                )
+
+    def _resumed_step(self, put: _Put, plan: PutPlan, link: Link, position: int) -> int:
+        """Add the step with which a waiting message crosses its channel."""
+        result, endings = self._evaluate(put, plan, position, is_queued=True)
+        settled, copies = self._follow_copies(put, plan, position, endings)
+        row, number = put.row | {j.ENDS: self._result_cells(put, result)[j.ENDS]}, len(self._steps)
+        self._steps.append(step := Step(row, position, settled, copies=copies))
+        step.following = self._onward(put, position, result)
+        step.blocks = _blocking(settled, self._channel_name(link, position))
+        step.is_forced = self._history.shows_running(link, position)
+        if not step.is_forced:
+            self._note_block(step, link)
+        return number
+
+    def _find_fillable(self, starts: Mapping[int, Mapping[Traits, Sequence[int]]]) -> None:
+        """Mark the queues and snapshots in which the messages that can wait reach MAXDEPTH."""
+        count = len(self._history.names)
+        depths: Counter[tuple[str, str, int]] = Counter()
+        for x in self._earlier:
+            depths.update({(*x.link[:2], y): x.messages for y in range(self._period.first, count)})
+        for path, steps in starts.items():
+            places = {
+                (x.link, y)
+                for x in self._reachable([y for x in steps.values() for y in x])
+                if x.link and x.wait
+                for last in [max(x.wait.sends, default=count)]
+                for y in range(x.position, count if (x.link, last) in self._blockable else last)
+            }
+            for link, position in places:
+                depths[*link[:2], position] += self._period.messages[path]
+        for key, depth in sorted(depths.items(), key=lambda x: x[0][2]):
+            capacity = self._history.capacity(*key)
+            if depth + capacity.depth >= capacity.limit:
+                self._fillable.add(key)
+
+    def _reachable(self, numbers: list[int]) -> Iterator[Step]:
+        seen = {*numbers}
+        while numbers:
+            yield (step := self._steps[numbers.pop()])
+            new = {y for x in step.following for y in x.steps}
+            if step.wait:
+                new.update(
+                    step.wait.sends.values(), *(x.steps for x, _ in step.wait.moves.values())
+                )
+            numbers += new - seen
+            seen |= new
+
+
+def _is_waiting(ending: Row) -> bool:
+    return bool(ending[j.COPIES] and ending[j.DISPOSITION] == Disposition.WAITING)
+
+
+def _blocking(endings: Sequence[Row], channel: str) -> Row | None:
+    return next(
+        (
+            x
+            for x in endings
+            if x[j.COPIES] and (x[j.DISPOSITION], x[c.CHANNEL]) == (Disposition.BLOCKING, channel)
+        ),
+        None,
+    )
+
+
+def _ending_row(ending: Ending) -> Row:
+    return ending_rows([LegEnding(ending)], is_expected=False)[0]
+
+
+def _copies_row(put: _Put, endings: Sequence[Row]) -> Row:
+    return with_endings(put.row, endings) | {b.PART: b.Part.COPIES.value, j.HAPPENS: False}

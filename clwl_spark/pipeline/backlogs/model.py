@@ -1,0 +1,134 @@
+"""The steps that held messages can take. They refer to each other by their index."""
+
+from collections.abc import Hashable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from clwl_spark.paths.channels import Link
+from clwl_spark.pipeline.backlogs.channels import Capacity
+from clwl_spark.rows import Row
+
+
+class Traits(NamedTuple):
+    """A message's properties that its path depends on. `length` is as in `Leg`."""
+
+    bind: str
+    in_group: bool
+    logical_order: bool
+    nonpersistent: bool
+    length: int | None
+
+
+class Rotation(NamedTuple):
+    """What decides a round robin. A route is ((queue manager, channel), CLWLWGHT, is_local)."""
+
+    qmgr: str
+    routes: tuple[tuple[tuple[str, str], int, bool], ...]
+    mruc: int
+    by_factor: bool
+
+
+class Choice(NamedTuple):
+    """The steps of which a message, or one copy, takes one.
+
+    Attributes:
+        rotation: the index of its round robin.
+        handle: messages with the same one take the same step; None = each one chooses.
+        by_group: only those of one group do.
+    """
+
+    steps: Sequence[int]
+    rotation: int = 0
+    handle: Hashable = None
+    by_group: bool = False
+
+
+@dataclass(slots=True)
+class Wait:
+    """What can become of a message that stays on its transmission queue.
+
+    Attributes:
+        cells: of its row in `held_paths`.
+        sends: by position, the step with which it crosses the channel.
+        moves: by position, its new choice, and how many messages are in doubt.
+    """
+
+    cells: Row
+    sends: dict[int, int] = field(default_factory=dict)
+    moves: dict[int, tuple[Choice, int]] = field(default_factory=dict)
+
+
+@dataclass(slots=True)
+class Step:
+    """A put with its route, under the snapshot at `position`.
+
+    Attributes:
+        row: its columns of `hops`.
+        endings: its rows of `hop_endings`, without those of `local` and `copies`.
+        local: the rows of `held_paths` for subscribers that get a copy before the channel.
+        copies: those for subscribers' copies that wait for other channels.
+        down: the ending, if the channel is down.
+        unsent: the next capture's position, and the ending if the message is in its backlog.
+        blocks: the ending, if the message blocks its own channel.
+        blocks_inbound: the ending, if it blocks the channel that makes this put.
+        overflow: the queue's capacity and the ending if it is full; None = it cannot fill.
+        is_forced: a status shows that the channel runs, so no message stays to block it.
+        is_refused: the put itself fails.
+        down_to_the_end: no later snapshot lets the channel send.
+        wait: None if nothing can hold the message here.
+    """
+
+    row: Row
+    position: int
+    endings: Sequence[Row]
+    local: Sequence[Row] = ()
+    copies: Sequence[Row] = ()
+    link: Link | None = None
+    following: Sequence[Choice] = ()
+    down: Row | None = None
+    unsent: tuple[int, Row] | None = None
+    blocks: Row | None = None
+    blocks_inbound: Row | None = None
+    overflow: tuple[Capacity, Row] | None = None
+    is_forced: bool = False
+    is_refused: bool = False
+    down_to_the_end: bool = False
+    wait: Wait | None = None
+
+
+class Backlog(NamedTuple):
+    """Earlier messages that stay where they are, and so are only counted.
+
+    Attributes:
+        capture: the last one before they joined the queue.
+        ending: why they wait or block, with the cells of their outage.
+    """
+
+    link: Link
+    messages: int
+    capture: int
+    ending: Row
+
+
+@dataclass(frozen=True, slots=True)
+class ReleasePlan:
+    """Everything that the simulation needs apart from the messages.
+
+    Attributes:
+        times: the start of each valid snapshot.
+        captures: for each, the position of the last ingested one.
+        starts: by path and traits, the steps of the first hop.
+        limits: the `length_limits`.
+        unsent: by link and capture, its XQMSGSA and the paths that cross the link before it.
+        lasted_until: that of an `Outage`, by link and position, where its queue can fill.
+    """
+
+    steps: Sequence[Step]
+    rotations: Sequence[Rotation]
+    times: Sequence[int]
+    captures: Sequence[int]
+    starts: Mapping[int, Mapping[Traits, Sequence[int]]]
+    limits: Sequence[int]
+    unsent: Mapping[tuple[Link, int], tuple[int, set[int]]]
+    earlier: Sequence[Backlog]
+    lasted_until: Mapping[tuple[Link, int], int]

@@ -1,0 +1,316 @@
+"""Move messages through the steps of a `ReleasePlan`, in order of time (SEMANTICS 14)."""
+
+from collections import Counter, defaultdict, deque
+from collections.abc import Hashable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final, NamedTuple
+
+import numpy as np
+
+from clwl_spark.mq.algorithm.choose import Choices, choose_routes
+from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.paths.channels import Link
+from clwl_spark.pipeline.backlogs.model import Choice, ReleasePlan, Rotation, Step
+from clwl_spark.pipeline.backlogs.rows import AT_PUT, Action, Event
+from clwl_spark.rows import Row
+from clwl_spark.tables import columns as c
+from clwl_spark.tables import hops as j
+from clwl_spark.tables.timestamps import FIRST, LAST
+
+_MAX_CHOICES_AT_ONCE: Final = 1 << 16
+_PASSES, _JOINS, _OVERFLOWS, _STAYS, _BLOCKS, _IS_SENT, _IS_MOVED = map(int, Action)
+_Entry = tuple[int, int, int, int, bool]
+"""A waiting message, its step, `Event.after` as a node of the trie, its cause, is_over_limit."""
+
+
+class _Block(NamedTuple):
+    """A message that blocks its channel: the cause, and the (action, step) of its failed put."""
+
+    cause: int
+    failure: Sequence[tuple[int, int]] = ()
+    entry: _Entry | None = None
+
+
+@dataclass(slots=True)
+class _Backlog:
+    """The messages that wait for one link.
+
+    Attributes:
+        earlier: how many more are ahead of `entries`, and stay.
+        joined: how many of both have joined since each capture.
+        reason: the cause, and the step, of the latest one to join.
+    """
+
+    entries: deque[_Entry] = field(default_factory=deque)
+    earlier: int = 0
+    joined: Counter[int] = field(default_factory=Counter)
+    block: _Block | None = None
+    in_doubt: int = 0
+    reason: tuple[int, int | None] = (0, None)
+
+
+def _turns(rotation: Rotation) -> Iterator[int]:
+    """Yield the routes that a round robin chooses for ever, starting from an empty history."""
+    channels, weights, is_local = zip(*rotation.routes, strict=True)
+    choices = Choices(
+        np.array([0, 1], np.int32),
+        np.array([0, len(channels)], np.int32),
+        np.array([*map(channels.index, channels)], np.int32),
+        np.array(weights, np.int64),
+        np.array(is_local, np.bool_),
+        np.array([rotation.mruc], np.int64),
+        rotation.by_factor,
+    )
+    counter, balance, size = np.zeros(1, np.int64), np.zeros((len(channels), 2), np.int64), 8
+    while True:
+        yield from choose_routes(np.zeros(size, np.int32), choices, counter, balance).tolist()
+        size = min(4 * size, _MAX_CHOICES_AT_ONCE)
+
+
+class Simulation:
+    """The transmission queues of an estate. Messages are numbered in the order of their puts.
+
+    Millions of messages have a few distinct histories, so each one only has a node of a trie.
+
+    Attributes:
+        nodes: by message, its last event.
+        causes: the endings that `Event.cause` refers to.
+    """
+
+    def __init__(
+        self, plan: ReleasePlan, groups: Sequence[int], first_unsent: Mapping[tuple[Link, int], int]
+    ) -> None:
+        """Take a hash of each message's group, and the first message in each captured backlog."""
+        self.nodes, self.causes = [0] * len(groups), list[Row]()
+        self._plan, self._steps, self._groups, self._first_unsent = (
+            plan,
+            plan.steps,
+            groups,
+            first_unsent,
+        )
+        self._trie: dict[tuple[Any, ...], int] = {(): 0}
+        self._keys: list[tuple[Any, ...]] = []
+        self._cause_numbers: dict[Hashable, int] = {}
+        self._backlogs: dict[Link, _Backlog] = defaultdict(_Backlog)
+        self._sharing: dict[tuple[str, str], list[Link]] = defaultdict(list)
+        self._due: dict[int, set[Link]] = defaultdict(set)
+        self._undrained: set[Link] = set()
+        self._turns: dict[int, Iterator[int]] = {}
+        self._bound: dict[Hashable, int] = {}
+        self._now, self._position = FIRST, AT_PUT
+        for x in plan.earlier:
+            backlog = self._backlogs[x.link]
+            backlog.earlier += x.messages
+            backlog.joined[x.capture] += x.messages
+            backlog.reason = self._cause(x.ending), None
+            if x.ending[j.DISPOSITION] == Disposition.BLOCKING:
+                backlog.block = _Block(backlog.reason[0])
+        for link, wait in ((x.link, x.wait) for x in plan.steps if x.link and x.wait):
+            self._backlogs.setdefault(link, _Backlog())
+            for position in (*wait.sends, *wait.moves):
+                self._due[position].add(link)
+        for link in sorted(self._backlogs):
+            self._sharing[link[:2]].append(link)
+
+    def run(self, times: Sequence[int], starts: Sequence[Sequence[int]]) -> None:
+        """Put each message at its time with its first steps, and release backlogs in between."""
+        due = [(LAST + 1, 0), *((self._plan.times[x], x) for x in sorted(self._due, reverse=True))]
+        for message, (time, steps) in enumerate(zip(times, starts, strict=True)):
+            while due[-1][0] <= time:
+                self._release(due.pop()[1])
+            self._now = time
+            for step in steps:
+                self._put(message, step, 0)
+        for _, position in reversed(due[1:]):
+            self._release(position)
+        for _, backlog in sorted(self._backlogs.items()):
+            self._note_remaining(backlog)
+        self._keys = [*self._trie]
+
+    def events(self, node: int) -> list[Event]:
+        """Return the history that ends with a node."""
+        events = []
+        while node:
+            events.append(self._event(node))
+            node = self._keys[node][0]
+        return events[::-1]
+
+    def _event(self, node: int) -> Event:
+        _, action, step, after, *details = self._keys[node]
+        return Event(Action(action), step, self._event(after) if after else None, *details)
+
+    def _note(self, message: int, *event: int) -> int:
+        trie = self._trie
+        node = self.nodes[message] = trie.setdefault((self.nodes[message], *event), len(trie))
+        return node
+
+    def _cause(self, ending: Row) -> int:
+        if (number := self._cause_numbers.setdefault(id(ending), len(self.causes))) == len(
+            self.causes
+        ):
+            self.causes.append(ending)
+        return number
+
+    def _put(self, message: int, number: int, after: int, *, has_room: bool = False) -> None:
+        step = self._steps[number]
+        if step.overflow and not has_room and (cause := self._overflow_cause(step)) is not None:
+            self._note(message, _OVERFLOWS, number, after, cause)
+            return
+        if step.local:
+            self._note(message, _JOINS, number, after)
+        if step.wait is None or step.link is None:
+            self._note(message, _PASSES, number, after)
+            for choice in step.following:
+                self._put(message, self._choose(message, choice), after)
+            return
+        self._drain(step.link)
+        backlog, block = self._backlogs[step.link], None
+        if step.down:
+            cause = self._cause(step.down)
+        elif backlog.block:
+            cause = backlog.block.cause
+        elif step.unsent and not after and message >= self._first_unsent[step.link, step.unsent[0]]:
+            cause = self._cause(step.unsent[1])
+        elif block := self._cross(message, number, after):
+            cause = block.cause
+        else:
+            return
+        entry = (message, number, after, cause, self._is_full(step, FIRST - 1))
+        backlog.entries.append(entry)
+        backlog.joined[self._plan.captures[step.position]] += 1
+        backlog.reason = cause, number
+        if block:
+            backlog.block = block._replace(entry=entry)
+
+    def _choose(self, message: int, choice: Choice) -> int:
+        steps, rotation, handle, by_group = choice
+        if len(steps) == 1:
+            return steps[0]
+        key = handle and (handle, by_group and self._groups[message])
+        if (route := self._bound.get(key)) is None:
+            if rotation not in self._turns:
+                self._turns[rotation] = _turns(self._plan.rotations[rotation])
+            route = next(self._turns[rotation])
+            if key:
+                self._bound[key] = route
+        return steps[route]
+
+    def _cross(
+        self, message: int, number: int, after: int, entry: _Entry | None = None
+    ) -> _Block | None:
+        """Send a message over its channel and on, unless it blocks the channel."""
+        step = self._steps[number]
+        following = [self._choose(message, x) for x in step.following]
+        if not step.is_forced and (block := self._find_block(number, following)):
+            return block
+        if entry:
+            after = self._leave(entry, _IS_SENT)
+        self._note(message, _PASSES, number, after)
+        for x in following:
+            self._put(message, x, after)
+        return None
+
+    def _find_block(self, number: int, following: Sequence[int]) -> _Block | None:
+        if ending := self._steps[number].blocks:
+            return _Block(self._cause(ending), [(_PASSES, number)])
+        for x in following:
+            step = self._steps[x]
+            if step.blocks_inbound:
+                return _Block(
+                    self._cause(step.blocks_inbound), [(_PASSES, number), (_JOINS, x), (_PASSES, x)]
+                )
+            can_block = step.overflow and step.overflow[1][j.DISPOSITION] == Disposition.BLOCKING
+            if step.overflow and can_block and self._overflow_cause(step) is not None:
+                return _Block(self._cause(step.overflow[1]), [(_PASSES, number), (_OVERFLOWS, x)])
+        return None
+
+    def _leave(self, entry: _Entry, action: int) -> int:
+        message, number, after, cause, is_over_limit = entry
+        step = self._steps[number]
+        backlog = self._backlogs[step.link]  # type: ignore[index]
+        backlog.joined[self._plan.captures[step.position]] -= 1
+        if backlog.block and backlog.block.entry is entry:
+            backlog.block = None
+        return self._note(message, action, number, after, cause, self._position, is_over_limit)
+
+    def _is_full(self, step: Step, time: int) -> bool:
+        """Return whether the outages that are known to outlast a time fill a step's queue."""
+        if not (step.overflow and step.link):
+            return False
+        limit, captured, capture = step.overflow[0]
+        depth = 0
+        for link in self._sharing[step.link[:2]]:
+            self._drain(link)
+            if self._plan.lasted_until.get((link, step.position), FIRST) > time:
+                backlog = self._backlogs[link]
+                depth += backlog.earlier + len(backlog.entries)
+                captured += backlog.joined[capture]
+        return depth > 0 and max(depth, captured) >= limit
+
+    def _overflow_cause(self, step: Step) -> int | None:
+        """Return the cause of the largest backlog on a full queue, with its outage's cells."""
+        if not (step.link and self._is_full(step, self._now)):
+            return None
+        backlogs = (self._backlogs[x] for x in self._sharing[step.link[:2]])
+        cause, number = reason = max(backlogs, key=lambda x: x.earlier + len(x.entries)).reason
+        if reason not in self._cause_numbers:
+            wait = None if number is None else self._steps[number].wait
+            self._cause_numbers[reason] = self._cause(
+                self.causes[cause] | (wait.cells if wait else {})
+            )
+        return self._cause_numbers[reason]
+
+    def _release(self, position: int) -> None:
+        self._now, self._position = self._plan.times[position], position
+        self._turns, self._bound, self._undrained = {}, {}, {*self._due[position]}
+        for link in (links := sorted(self._undrained)):
+            self._drain(link)
+        for link in links:
+            self._reallocate(self._backlogs[link])
+
+    def _drain(self, link: Link) -> None:
+        """Send a link's backlog if that is due, before any other message uses its queue."""
+        if link not in self._undrained:
+            return
+        self._undrained.remove(link)
+        backlog, kept = self._backlogs[link], []
+        for _ in range(len(backlog.entries)):
+            entry = backlog.entries.popleft()
+            number = self._steps[entry[1]].wait.sends.get(self._position)  # type: ignore[union-attr]
+            if number is None or (backlog.block and backlog.block.entry is not entry):
+                kept.append(entry)
+            elif block := self._cross(entry[0], number, entry[2], entry):
+                backlog.block = block._replace(entry=entry)
+                kept.append(entry)
+        backlog.entries.extendleft(reversed(kept))
+        backlog.in_doubt = min(backlog.in_doubt, backlog.earlier + len(kept))
+
+    def _reallocate(self, backlog: _Backlog) -> None:
+        for place in range(backlog.earlier, backlog.earlier + len(backlog.entries)):
+            entry, number = backlog.entries.popleft(), None
+            if move := self._steps[entry[1]].wait.moves.get(self._position):  # type: ignore[union-attr]
+                choice, backlog.in_doubt = move
+                number = None if place < backlog.in_doubt else self._choose(entry[0], choice)
+            if number is not None and self._accepts(self._steps[number], self._steps[entry[1]]):
+                self._put(entry[0], number, self._leave(entry, _IS_MOVED), has_room=True)
+            else:
+                backlog.entries.append(entry)
+
+    def _accepts(self, new: Step, old: Step) -> bool:
+        """Return whether a reallocation succeeds. Within one queue, it needs no room."""
+        is_same_queue = new.row[c.XMITQ] == old.row[c.XMITQ]
+        return not new.is_refused and (is_same_queue or not self._is_full(new, self._now))
+
+    def _note_remaining(self, backlog: _Backlog) -> None:
+        for place, entry in enumerate(backlog.entries, backlog.earlier):
+            message, number, after, cause, is_over_limit = entry
+            if (block := backlog.block) and block.entry is entry:
+                self._note(message, _BLOCKS, number, after, block.cause)
+                for action, step in block.failure:
+                    self._note(message, action, step, after, block.cause)
+            else:
+                is_in_doubt = place < backlog.in_doubt and bool(self._steps[number].wait.moves)  # type: ignore[union-attr]
+                cause = block.cause if block and not self._steps[number].down_to_the_end else cause
+                self._note(
+                    message, _STAYS, number, after, cause, AT_PUT, is_over_limit, is_in_doubt
+                )

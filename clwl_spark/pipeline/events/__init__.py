@@ -1,0 +1,1 @@
+"""Turn channel and configuration events into timelines: series of snapshots stored as changes."""

@@ -1,0 +1,25 @@
+"""Apply events whenever a command changes or uses a lake's snapshots."""
+
+import structlog
+
+from clwl_spark.errors import first_names
+from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.events.timelines import update_timelines
+from clwl_spark.tables import columns as c
+
+
+def apply_events(context: Context) -> int:
+    """Update the timelines unless the settings forbid it; return the number of new snapshots."""
+    if not context.settings.apply_events or context.lake.memory is not None:
+        return 0
+    updates = update_timelines(context.lake)
+    ignored = (y for x in updates for y, is_known in x.events if not is_known)
+    if names := sorted(
+        {f"{x[c.CHANNEL]} on {x[c.QMGR]}" for x in ignored if x[c.STATUS] == "RETRYING"}
+    ):
+        why = (
+            f"events show {first_names(names)} as RETRYING, but the snapshot does not have these "
+            "channels, so no message waits for them. Ingest their definitions"
+        )
+        structlog.get_logger().warning("unknown channels", why=why)
+    return sum(len(x.added) for x in updates)

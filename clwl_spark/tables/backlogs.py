@@ -1,0 +1,135 @@
+"""The messages that an outage holds up, and what becomes of them. Source: SEMANTICS 14."""
+
+from dataclasses import replace
+from enum import StrEnum
+from typing import Final
+
+from clwl_spark.tables import columns as c
+from clwl_spark.tables import counts as k
+from clwl_spark.tables import hops as j
+from clwl_spark.tables.declare import Column, Table, boolean, text
+from clwl_spark.tables.routing import MESSAGES
+
+HELD_PATH_ID: Final = "held_path_id"
+PART: Final = "part"
+ROUTED_UNDER: Final = "routed_under"
+REACHED_AT: Final = "reached_at"
+LEFT_AT: Final = "left_at"
+DELAYED_UNTIL: Final = "delayed_until"
+WAIT_CAUSE: Final = "wait_cause"
+WAIT_QMGR: Final = "wait_qmgr"
+WAIT_OBJECT: Final = "wait_object"
+WAIT_CHANNEL: Final = "wait_channel"
+WAIT_END: Final = "wait_end"
+NEXT_QMGR: Final = "next_qmgr"
+CHANNEL_STATE: Final = "channel_state"
+STAY_REASON: Final = "stay_reason"
+DOWN_SINCE: Final = "down_since"
+DOWN_UNTIL: Final = "down_until"
+IS_OVER_LIMIT: Final = "is_over_limit"
+FAILS_NEXT: Final = "fails_next"
+FIRST_NAMES: Final = {c.OBJECT_NAME: "first_object_name", c.OBJECT_QMGR: "first_object_qmgr"}
+DELAY: Final = (DELAYED_UNTIL, WAIT_CAUSE, WAIT_QMGR, WAIT_OBJECT)
+"""The columns that say until when, and why, an ending was delayed."""
+
+
+class Part(StrEnum):
+    """What a row of `held_paths` describes."""
+
+    HOP = "HOP"
+    COPIES = "COPIES"
+    WAIT = "WAIT"
+
+
+class WaitEnd(StrEnum):
+    """How a message leaves a backlog, or that it never joins it."""
+
+    SENT = "SENT"
+    MOVED = "MOVED"
+    REFUSED = "REFUSED"
+
+
+class StayReason(StrEnum):
+    """Why a message is not reallocated, apart from the values of `IneligibleReason`."""
+
+    STILL_FAVOURED = "STILL_FAVOURED"
+    NOT_CLUSTER_CHANNEL = "NOT_CLUSTER_CHANNEL"
+    CHANNEL_NOT_STOPPED = "CHANNEL_NOT_STOPPED"
+    SUBSCRIBER_COPY = "SUBSCRIBER_COPY"
+
+
+_ID: Final = Column(HELD_PATH_ID, "bigint", "The path that they really take (held_paths)")
+
+HELD_PATHS: Final = Table(
+    "held_paths",
+    "One row per distinct path of held messages, and hop or wait on it. The views current_hops "
+    "and waits join it to the messages",
+    (
+        replace(_ID, comment="Hash of the path's rows"),
+        *k.PATHS.columns[1:],
+        *(text(y, f"{x} of the first put, or its class of names") for x, y in FIRST_NAMES.items()),
+        text(
+            PART,
+            "HOP; COPIES for subscribers' copies that end at another time than their hop; or WAIT",
+        ),
+        text(ROUTED_UNDER, "Snapshot under which at_qmgr chose this route"),
+        Column(REACHED_AT, "timestamp", "When at_qmgr chose this route; null = at put_time"),
+        Column(DELAYED_UNTIL, "timestamp", "When the hop was completed; null = at put_time"),
+        text(WAIT_CAUSE, "Cause of this wait or, on a hop, of the first one before it"),
+        text(WAIT_QMGR, "Queue manager on which to fix that cause"),
+        text(WAIT_OBJECT, "Object to fix"),
+        text(WAIT_CHANNEL, "Channel of any type that the message waits for; blank = none exists"),
+        text(NEXT_QMGR, "Queue manager at its other end; blank = not known"),
+        text(CHANNEL_STATE, "Its status when the wait began; blank = not captured"),
+        Column(LEFT_AT, "timestamp", "When the wait ended; null = it has not"),
+        text(
+            WAIT_END, "SENT, MOVED, or REFUSED by a full transmission queue; null = still waiting"
+        ),
+        text(STAY_REASON, "Why the message is not reallocated"),
+        Column(DOWN_SINCE, "timestamp", "First snapshot that shows the outage; null = a block"),
+        Column(DOWN_UNTIL, "timestamp", "First snapshot that shows its end; null = none"),
+        boolean(
+            IS_OVER_LIMIT, "True if the transmission queue was full, provided the outage lasted"
+        ),
+        boolean(
+            FAILS_NEXT, "True if the message fails at or after this wait, and before any other"
+        ),
+    ),
+    skipped_by=(c.SNAPSHOT_ID,),
+)
+
+MESSAGE_KEY: Final = (c.QMGR, c.PUT_SEQ, c.PUT_TIME, c.MESSAGE_ID, j.FIRST_PLAN_ID, c.RUN_ID)
+OPTIONS: Final = (c.BIND, c.PERSISTENT, c.MSG_LENGTH)
+"""The columns of `messages` that the counts need."""
+
+HELD_MESSAGES: Final = Table(
+    "held_messages",
+    "One row per message that waits, waited, blocks a channel, or is refused because of a backlog. "
+    "Its rows in held_paths supersede those in hops",
+    (
+        *(
+            Column(x.name, x.type, "As in hops, on hop 1")
+            for x in j.HOPS.columns
+            if x.name in (*MESSAGE_KEY, *FIRST_NAMES)
+        ),
+        *(Column(x.name, x.type, "As in messages") for x in MESSAGES.columns if x.name in OPTIONS),
+        Column(k.PATH_ID, "bigint", "Its path as of the put (paths)"),
+        replace(_ID, comment="The path that it really takes (held_paths)"),
+    ),
+    skipped_by=(c.PUT_TIME, HELD_PATH_ID),
+)
+
+HELD_COUNTS: Final = Table(
+    "held_counts",
+    "One row per held path and row of path_counts: the messages that take that path instead",
+    (_ID, *(x for x in k.PATH_COUNTS.columns if x.name != c.OUT_OF_ORDER)),
+    skipped_by=(c.PUT_TIME, k.FIRST_PUT),
+)
+COUNT_KEY: Final = tuple(x for x in k.COUNT_KEY if x != c.OUT_OF_ORDER)
+
+HELD_MARKS: Final = replace(
+    k.COUNT_MARKS,
+    name="held_marks",
+    comment="One row per update of held_messages, with the hops and snapshots that it covers",
+)
+HELD_TABLES: Final = (HELD_PATHS, HELD_MESSAGES, HELD_COUNTS, HELD_MARKS)

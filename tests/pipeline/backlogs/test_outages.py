@@ -1,0 +1,253 @@
+"""Outages from their start to their end, as each command reports them."""
+
+import shutil
+from collections import Counter
+from functools import partial
+
+import pytest
+from deltalake import write_deltalake
+from outage_estate import HOSTS, Capture, at, load, put
+from pipeline_lakes import killed_at
+
+import clwl_spark as cw
+from clwl_spark.pipeline.backlogs import release
+
+pytestmark = pytest.mark.full
+
+ALL_DOWN = {f"BANK.{x}": "RETRYING" for x in HOSTS}
+EAST_DOWN = {"BANK.EAST": "RETRYING"}
+DELAY_GATE = """
+suite: ours
+table: traffic
+expectations:
+  - id: ours.delay
+    title: No message is more than 30 seconds late
+    expect: expect_column_values_to_be_between
+    with: {column: longest_delay_seconds, max_value: 30}
+"""
+
+
+@pytest.fixture
+def lake(spark, tmp_path):
+    with cw.lake(tmp_path / "lake", spark=spark) as opened:
+        yield opened
+
+
+def run_day(lake, folder, *captures, puts=(), events=()):
+    for x in captures:
+        x.ingest(lake, folder)
+    load(lake, folder, puts, events)
+    return lake.route(hops=8).to_json()["run"]
+
+
+@pytest.fixture
+def day(lake, tmp_path):
+    return partial(run_day, lake, tmp_path)
+
+
+def ends(lake):
+    return Counter((x.progress, x.final_qmgr) for x in lake.view("puts").collect())
+
+
+def to_east(minutes, name="LOANS"):
+    return [put(x, "GATE", name, "EAST") for x in minutes]
+
+
+def asked(lake, question):
+    return lake.ask(question).to_dict("records")
+
+
+@pytest.mark.core
+def test_a_short_outage_delays_messages(lake, day):
+    events = [(20, "SHOP.GATE", "RUNNING"), (10, "SHOP.GATE", "RETRYING")]
+    run = day(Capture(0), puts=[put(x, "SHOP", "ORDERS") for x in range(1, 31)], events=events)
+    assert run["verdict"] == "ok"
+    assert run["progress"] == {
+        "arrived": 30,
+        "arrived_late": 10,
+        "waiting": 0,
+        "failed": 0,
+        "longest_delay_seconds": 600,
+    }
+    (outage,) = lake.view("outages").toArrow().to_pylist()
+    assert (outage["started_at"], outage["ended_at"], outage["peak_backlog"]) == (
+        at(10),
+        at(20),
+        10,
+    )
+    late = lake.view("puts").where("delay_seconds > 0").collect()
+    assert {(x.has_arrived, x.cause, x.cause_object) for x in late} == {
+        (True, "CHANNEL_DOWN", "SHOP.GATE")
+    }
+
+
+def test_every_command_finds_the_same_messages_on_a_gateway(lake, day):
+    puts = [*(put(x, "DESK", "ORDERS") for x in range(1, 11)), *to_east(range(11, 15))]
+    day(Capture(0, ALL_DOWN), puts=puts)
+    day(Capture(1440, EAST_DOWN | {"BANK.NORTH": "STOPPED"}))
+    assert ends(lake) == {("arrived_late", "WEST"): 10, ("waiting", "GATE"): 4}
+    (row,) = asked(lake, "waiting-channels")
+    assert (row["channel"], row["messages"], row["stay_reason"]) == ("BANK.EAST", 4, "BIND_ON_OPEN")
+    outages = {
+        x["outage"]: (x["sent"], x["moved"], x["waiting"], x["peak_backlog"])
+        for x in asked(lake, "outages")
+    }
+    assert outages == {"EAST": (0, 4, 4, 8), "NORTH": (0, 2, 0, 2), "WEST": (4, 0, 0, 4)}
+    loads = {x.channel: x.messages for x in lake.view("channel_load").collect()}
+    assert loads == {"FRONT.GATE": 10, "BANK.WEST": 10}
+    for minute, state, host, count in ((100, "WAITS", "EAST", 8), (1500, "SENT", "WEST", 4)):
+        found = lake.where("DESK:600", at=at(minute))
+        assert (found["state"][1], found["qmgr"][2]) == (state, host)
+        waiting = lake.incident("LOANS", at(1), until=at(minute)).to_json()["waiting"]
+        assert [x["messages"] for x in waiting if x["channel"] == "BANK.EAST"] == [count]
+    explained = lake.explain_reallocation(puts[0]["message_id"]).to_json()
+    assert "BANK.WEST" in str(explained)
+    assert lake.reallocate("GATE", "BANK.EAST", "RETRYING", at(1500)).to_json()["waiting"] == 4
+
+
+def test_a_release_that_is_killed_after_any_write_is_completed(spark, lake, day, tmp_path):
+    day(Capture(0, EAST_DOWN), puts=to_east([1, 2]))
+    Capture(2880).ingest(lake, tmp_path)
+    for write in range(1, 6):
+        with cw.lake(
+            shutil.copytree(tmp_path / "lake", tmp_path / f"copy{write}"), spark=spark
+        ) as copy:
+            with killed_at(write):
+                copy.route(hops=8)
+            copy.route(hops=8)
+            assert [x.progress for x in copy.view("final_dispositions").collect()] == [
+                "arrived_late"
+            ] * 2
+            assert [(x.progress, x.messages) for x in copy.view("traffic").collect()] == [
+                ("arrived_late", 2)
+            ]
+
+
+def test_a_queue_overflows_only_with_evidence_and_then_for_all_its_channels(lake, day):
+    down = Capture(0, EAST_DOWN, max_depth=5)
+    day(
+        down,
+        puts=[*to_east(range(1, 9)), put(9, "GATE", "LOANS", "WEST"), put(10, "DESK", "ORDERS")],
+    )
+    (outage,) = lake.view("outages").toArrow().to_pylist()
+    assert (outage["waiting"], outage["failed"], outage["would_fill_at"]) == (8, 0, at(6))
+    day(down._replace(minute=1440))
+    found = Counter((x.disposition, x.reason) for x in lake.view("puts").collect())
+    assert found == {("waiting", 0): 5, ("refused", 2053): 4, ("dead_lettered", 2053): 1}
+
+
+def test_a_block_holds_later_runs_until_it_is_repaired(lake, day):
+    day(Capture(0), puts=[*to_east([1, 3]), *to_east([2], "NEW")])
+    assert day(puts=to_east([60, 61]))["verdict"] == "harm"
+    assert ends(lake) == {("arrived", "EAST"): 1, ("failed", "EAST"): 1, ("waiting", "GATE"): 3}
+    day(Capture(100, more={"EAST": "DEFINE QLOCAL(NEW)"}))
+    assert ends(lake) == {("arrived", "EAST"): 1, ("arrived_late", "EAST"): 4}
+
+
+def test_a_lasting_outage_is_not_read_again_and_ends_only_with_a_status(lake, day, monkeypatch):
+    day(Capture(0, EAST_DOWN), puts=to_east([1, 2]))
+    with monkeypatch.context() as patch:
+        patch.delattr(release, "follow_messages")
+        day(Capture(1440, has_status=False), Capture(2880, {"BANK.EAST": "BINDING"}))
+    assert ends(lake) == {("waiting", "GATE"): 2}
+    day(Capture(4320))
+    assert ends(lake) == {("arrived_late", "EAST"): 2}
+    lake.drop_snapshot("s4320")
+    lake.restate()
+    assert ends(lake) == {("waiting", "GATE"): 2}
+    lake.maintain(expire_before=at(1440).date())
+    assert lake.view("waits").count() == lake.table("held_messages").count() == 0
+
+
+def test_a_captured_backlog_was_not_sent_and_its_in_doubt_batch_stays(lake, day):
+    prefer = {"EAST": "ALTER QLOCAL(LOANS) CLWLPRTY(5)", "WEST": "ALTER QLOCAL(LOANS) CLWLPRTY(3)"}
+    day(Capture(0, more=prefer), puts=[put(x, "DESK", "ORDERS") for x in range(1, 11)])
+    day(Capture(1440, EAST_DOWN, prefer, {"BANK.EAST": "XQMSGSA(6) INDOUBT(YES) CURMSGS(2)"}))
+    assert ends(lake) == {
+        ("arrived", "EAST"): 4,
+        ("waiting", "GATE"): 2,
+        ("arrived_late", "WEST"): 4,
+    }
+    assert [x["stay_reason"] for x in asked(lake, "waiting-channels")] == ["IN_DOUBT"]
+
+
+def test_each_copy_of_a_publication_waits_by_itself(lake, day):
+    sub = "DEFINE QLOCAL(IN)\nDEFINE SUB(S) TOPICSTR('news') DEST(IN)\n"
+    remote = "DEFINE SUB(R) TOPICSTR('news') DEST(LOANS) DESTQMGR(NORTH)\n"
+    more = {
+        "GATE": f"{sub}{remote}DEFINE TOPIC(NEWS) TOPICSTR('news') CLUSTER(BANK)",
+        "EAST": sub,
+        "WEST": sub,
+    }
+    puts = [put(x, "GATE", "news", object_type="TOPIC") for x in (1, 2)]
+    day(Capture(0, EAST_DOWN | {"BANK.NORTH": "STOPPED"}, more), puts=puts)
+    on_time = {("arrived", "GATE"): 2, ("arrived", "WEST"): 2}
+    assert ends(lake) == on_time | {("waiting", "GATE"): 4}
+    day(Capture(1440, more=more))
+    assert ends(lake) == on_time | {("arrived_late", "EAST"): 2, ("arrived_late", "NORTH"): 2}
+
+
+def test_replies_keep_their_names_and_long_messages_fail_after_the_wait(lake, day):
+    replies = [put(x, "GATE", f"AMQ.{x:016X}", "WEST") for x in range(1, 121)]
+    sized = [put(x, "GATE", "LOANS", "WEST", msg_length=x) for x in (130, 140, 150)]
+    later = Capture(200, more={"WEST": "ALTER QLOCAL(LOANS) MAXMSGL(140)"})
+    day(Capture(0, {"BANK.WEST": "STOPPED"}), later, puts=replies + sized)
+    assert ends(lake) == {("arrived_late", "WEST"): 122, ("failed", "WEST"): 1}
+    names = {x.dest_object for x in lake.view("routed_hops").where("hop = 2").collect()}
+    assert names == {x["object_name"] for x in replies + sized}
+
+
+def test_identical_puts_are_each_released_once(lake, day, tmp_path):
+    Capture(0, ALL_DOWN).ingest(lake, tmp_path)
+    load(lake, tmp_path, [put(1, "GATE", "LOANS")])
+    write_deltalake(tmp_path / "lake/messages", lake.table("messages").toArrow(), mode="append")
+    day(Capture(5, EAST_DOWN))
+    assert [x.progress for x in lake.view("final_dispositions").collect()] == ["arrived_late"] * 2
+
+
+def test_a_start_event_also_reopens_the_transmission_queue(spark, tmp_path):
+    with cw.lake(
+        tmp_path / "lake", spark=spark, settings={"unchecked_snapshots": "reject"}
+    ) as lake:
+        Capture(0, {"SHOP.GATE": "STOPPED"}, {"SHOP": "ALTER QLOCAL(GATE) GET(DISABLED)"}).ingest(
+            lake, tmp_path
+        )
+        lake.validate()
+        puts = [put(x, "SHOP", "ORDERS") for x in (1, 3)]
+        run = run_day(lake, tmp_path, puts=puts, events=[(2, "SHOP.GATE", "RUNNING")])
+        assert (run["progress"]["arrived"], run["progress"]["arrived_late"]) == (2, 1)
+        gates = tmp_path / "gates.yml"
+        gates.write_text(DELAY_GATE)
+        assert not lake.validate(outcomes=True).failed
+        assert lake.validate(outcomes=True, gates=[gates]).failed
+
+
+def test_events_follow_the_snapshots_around_them(spark, lake, tmp_path):
+    def names():
+        return sorted(x.snapshot_id[:4] for x in lake.table("snapshots").collect())
+
+    with cw.lake(tmp_path / "lake", spark=spark, settings={"apply_events": False}) as unapplied:
+        Capture(0).ingest(unapplied, tmp_path)
+        load(
+            unapplied,
+            tmp_path,
+            events=[(5, "BANK.WEST", "INACTIVE"), (30, "BANK.EAST", "RETRYING")],
+        )
+    assert names() == ["s0"]
+    Capture(20).ingest(lake, tmp_path)
+    assert names() == ["s0", "s20", "s20@"]
+    lake.drop_snapshot("s20")
+    assert names() == ["s0", "s0@2"]
+    (tmp_path / "change.mqsc").write_text("DEFINE QLOCAL(MORE)")
+    lake.ingest(tmp_path / "change.mqsc", "more", observer="WEST", base="s0", valid_from=at(40))
+    assert run_day(lake, tmp_path, puts=to_east([35, 45]))["progress"]["waiting"] == 2
+
+
+def test_events_that_an_earlier_release_ignored_change_no_stored_choice(spark, lake, tmp_path):
+    with cw.lake(tmp_path / "lake", spark=spark, settings={"apply_events": False}) as earlier:
+        run_day(
+            earlier, tmp_path, Capture(0), puts=to_east([9]), events=[(5, "BANK.EAST", "STOPPED")]
+        )
+    shutil.rmtree(tmp_path / "lake/event_marks")
+    assert lake.restate().to_json()["messages"] == 0
+    assert ends(lake) == {("arrived", "EAST"): 1}
