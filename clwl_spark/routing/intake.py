@@ -32,6 +32,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.normalize import spellings
 from clwl_spark.tables.normalize.by_spark import is_invalid, normalize
 from clwl_spark.tables.require import cast_to_table, message_columns, unread
+from clwl_spark.tables.routing import ANNOTATIONS
 from clwl_spark.tables.timestamps import FIRST, LAST
 
 JSON_OPTIONS: Final = {
@@ -292,7 +293,8 @@ class UserFrame:
     @property
     def own(self) -> list[str]:
         """Those of `passed` that are not columns of the contract, and so can have any size."""
-        return [x for x, y in self.names.items() if y.lower() not in MESSAGES.names]
+        bounded = {*MESSAGES.names} - {*ANNOTATIONS}
+        return [x for x, y in self.names.items() if y.lower() not in bounded]
 
     def result(self, rows: DataFrame, table: Table) -> DataFrame:
         """Select the columns of routed messages to return to the user, with their own extra ones.

@@ -38,6 +38,7 @@ from clwl_spark.tables.loading import (
     OBSERVED_COUNTS,
     OBSERVED_ROUTES,
     REPEATED_PUTS,
+    SIGHTINGS,
     STATUS_EVENTS,
 )
 from clwl_spark.tables.routing import (
@@ -134,6 +135,7 @@ __all__ = [
     "ROUTE_PLANS",
     "RUNS",
     "SAVED_STATES",
+    "SIGHTINGS",
     "SNAPSHOTS",
     "SNAPSHOT_CHANGES",
     "SNAPSHOT_CONTENT",
@@ -234,6 +236,7 @@ TABLES: Final[dict[str, Table]] = {
         LOADS,
         LOAD_REJECTS,
         REPEATED_PUTS,
+        SIGHTINGS,
         OBSERVED_ROUTES,
         STATUS_EVENTS,
         CONFIG_EVENTS,

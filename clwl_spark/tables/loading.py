@@ -9,7 +9,7 @@ from typing import Final
 from clwl_spark.mq import vocabulary as v
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import Column, Table, boolean, key, key_word, text, word
-from clwl_spark.tables.routing import LOAD, MESSAGES
+from clwl_spark.tables.routing import INBOUND_CHANNEL, LOAD, MESSAGES
 
 CONTENT: Final = "content"
 BYTES: Final = "bytes"
@@ -32,6 +32,12 @@ COUNTER: Final = "counter"
 VALUE: Final = "value"
 BEGAN: Final = "began"
 SINCE_LAST: Final = "since_last"
+POSITION: Final = "position"
+ORIGIN_QMGR: Final = "origin_qmgr"
+ORIGIN_TIME: Final = "origin_time"
+PREVIOUS_QMGR: Final = "previous_qmgr"
+PREVIOUS_TIME: Final = "previous_time"
+AMBIGUOUS: Final = "ambiguous"
 
 LOADS: Final = Table(
     "loads",
@@ -75,6 +81,24 @@ REPEATED_PUTS: Final = Table(
         Column(COPIES, "bigint", "Number of rows of this load that are the same put"),
     ),
 )
+SIGHTINGS: Final = Table(
+    "sightings",
+    "One row per recorded put of a receiving channel, with the message that it belongs to",
+    (
+        *(replace(x, key=False) for x in MESSAGES.columns if x.name != c.PUT_SEQ),
+        Column(POSITION, "bigint", "Position among the channels' puts of its load"),
+        text(
+            ORIGIN_QMGR,
+            "qmgr of the row in messages, which has the same message_id; null = no earlier put is "
+            "loaded, so this put is in messages itself, unless it is MQ's internal traffic",
+        ),
+        Column(ORIGIN_TIME, "timestamp", "put_time of that row in messages"),
+        text(PREVIOUS_QMGR, "Queue manager of the message's previous recorded put"),
+        Column(PREVIOUS_TIME, "timestamp", "Time of that put"),
+        boolean(AMBIGUOUS, "True if the records also allow another link"),
+    ),
+    skipped_by=(c.QMGR, c.PUT_TIME, ORIGIN_TIME, LOAD_ID),
+)
 LOAD_REJECTS: Final = Table(
     "load_rejects",
     "One row per record that could not be loaded",
@@ -103,6 +127,7 @@ OBSERVED_ROUTES: Final = Table(
         text(c.XMITQ, "Transmission queue that it was put on"),
         text(c.SOURCE, "Source of the record"),
         LOAD,
+        INBOUND_CHANNEL,
     ),
 )
 STATUS_EVENTS: Final = Table(

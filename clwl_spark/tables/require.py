@@ -16,6 +16,7 @@ from clwl_spark.tables import MESSAGES, Table
 from clwl_spark.tables import Column as TableColumn
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.normalize import by_spark, spellings
+from clwl_spark.tables.routing import ANNOTATIONS
 from clwl_spark.tables.timestamps import ISO_8601, PARTS, SPELLED
 
 _COMPATIBLE_TYPES: Final = (
@@ -122,7 +123,7 @@ def _cast_to_declared(column: TableColumn, dtype: str | None, table: Table) -> C
     cells = F.col(column.name)
     if dtype == column.type:
         return cells
-    if dtype is None:
+    if dtype is None or (column.name in ANNOTATIONS and dtype != "binary"):
         return F.lit(None).cast(column.type)
     if column.type == "timestamp":
         return _to_timestamps(cells, dtype)
@@ -165,6 +166,8 @@ def _is_readable_as(dtype: str | None, column: TableColumn, *, by_anyone: bool) 
     if dtype is None:
         return False
     declared = column.type
+    if by_anyone and column.name in ANNOTATIONS:
+        return True
     if by_anyone:
         constants = "|tinyint|smallint|int|bigint" if column.name in spellings.OPTIONS else ""
         return re.fullmatch(_ACCEPTED_TYPES[declared] + constants, dtype) is not None

@@ -8,6 +8,22 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import FOR_ANALYSTS, Column, Table, boolean, key, text, word
 
 LOAD: Final = text("load_id", "Load that supplied the row (loads); null = unknown", optional=True)
+APPLICATION: Final = text(
+    c.APPLICATION, "Name of the application that put the message; null = unknown", optional=True
+)
+INBOUND_CHANNEL: Final = text(
+    c.INBOUND_CHANNEL,
+    "Receiving channel that made the put; blank = its name was not recorded; null = none",
+    optional=True,
+)
+_RECORDED: Final = {
+    c.RECORDED_QMGR: "Queue manager that MQ resolved the put to; null = not recorded",
+    c.RECORDED_OBJECT: "Queue that MQ resolved the put to; null = not recorded",
+    c.RECORDED_XMITQ: "Transmission queue that MQ used; null = none, or not recorded",
+    c.RECORDED_CONTEXT: "What all records of the message share: its MQMD put time or its trace ID",
+}
+ANNOTATIONS: Final = (c.APPLICATION, *_RECORDED, c.INBOUND_CHANNEL)
+"""The columns of `messages` that MQ's records add. A user's column of such a name has any type."""
 _MESSAGE = (
     Column(c.MESSAGE_ID, "binary", "MQMD.MsgId; need not be unique"),
     Column(c.PUT_TIME, "timestamp", "When the message was put"),
@@ -31,6 +47,9 @@ _MESSAGE = (
         optional=True,
     ),
     LOAD,
+    APPLICATION,
+    *(text(x, y, optional=True) for x, y in _RECORDED.items()),
+    INBOUND_CHANNEL,
 )
 _REQUIRED: Final = (c.PUT_TIME, c.OBJECT_NAME)
 """Besides the key, a writer of plain messages needs no other column."""

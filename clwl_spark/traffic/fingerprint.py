@@ -11,6 +11,7 @@ from pyspark.sql import functions as F
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import LOADS, MESSAGES
 from clwl_spark.tables import loading as t
+from clwl_spark.tables.routing import ANNOTATIONS
 
 SOURCE: Final = "DataFrame"
 """Stands for the file name in `snapshots.source` and `loads.file`."""
@@ -19,7 +20,8 @@ HASHES: Final = tuple(f"hash_{x}" for x in range(4))
 _BITS: Final = 26
 _DIGITS: Final = 32
 """A fingerprint from before release 1.3 has 64."""
-_HASHED: Final = [x for x in MESSAGES.columns if x.name != t.LOAD_ID]
+_HASHED: Final = [x for x in MESSAGES.columns if x.name not in (t.LOAD_ID, *ANNOTATIONS)]
+"""Lakes store the fingerprints, so these columns must not change."""
 
 
 def with_hashes(messages: DataFrame) -> DataFrame:

@@ -436,6 +436,7 @@ def _combine_puts_and_opens(puts: pa.Table, opens: pa.Table, open_ids: pa.Array)
     dest = pc.coalesce(route["resolvedqmgr"], route["remoteqmgr"])
     local_queue = route["resolvedlocalqname"]
     is_away = pc.and_(pc.not_equal(dest, qmgr), pc.not_equal(local_queue, route["resolvedqname"]))
+    xmitq = pc.if_else(is_away, local_queue, None)
     columns = {
         c.QMGR: qmgr,
         c.PUT_SEQ: pa.nulls(len(puts), pa.int64()),
@@ -462,7 +463,11 @@ def _combine_puts_and_opens(puts: pa.Table, opens: pa.Table, open_ids: pa.Array)
         RESOLVED: route["resolvedqname"],
         c.DEST_QMGR: dest,
         c.CHANNEL: pa.nulls(len(puts), pa.string()),
-        c.XMITQ: pc.if_else(is_away, local_queue, None),
+        c.XMITQ: xmitq,
+        c.RECORDED_QMGR: dest,
+        c.RECORDED_OBJECT: route["resolvedqname"],
+        c.RECORDED_XMITQ: xmitq,
+        c.INBOUND_CHANNEL: pa.nulls(len(puts), pa.string()),
         FILE: puts[FILE],
         o.LINE: puts[o.LINE],
     }
