@@ -17,6 +17,7 @@ INBOUND_CHANNEL: Final = text(
     optional=True,
 )
 _RECORDED: Final = {
+    c.RECORDED_ROUTE: "Hops that MQ recorded, in any order, such as 'QA>GATE GATE>QB'; null = none",
     c.RECORDED_QMGR: "Queue manager that MQ resolved the put to; null = not recorded",
     c.RECORDED_OBJECT: "Queue that MQ resolved the put to; null = not recorded",
     c.RECORDED_XMITQ: "Transmission queue that MQ used; null = none, or not recorded",

@@ -12,6 +12,7 @@ from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.cells import Unread, convert_cells, is_text
 from clwl_spark.tables.normalize import spellings as s
+from clwl_spark.tables.routing import ANNOTATIONS
 
 
 def read_column(
@@ -19,6 +20,8 @@ def read_column(
 ) -> tuple[pa.Array, Unread]:
     """Convert a column of messages to its type, like `convert_cells`, but in any spelling."""
     kind = cells.type.value_type if pa.types.is_dictionary(cells.type) else cells.type
+    if name in ANNOTATIONS and not is_text(kind):
+        cells = pa.nulls(len(cells), target)
     if pa.types.is_integer(kind) and name in s.OPTIONS:
         cells = cells.cast(pa.string())
     if pa.types.is_integer(kind) and name in s.UNDECIDED:

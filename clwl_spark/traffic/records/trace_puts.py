@@ -464,6 +464,7 @@ def _combine_puts_and_opens(puts: pa.Table, opens: pa.Table, open_ids: pa.Array)
         c.DEST_QMGR: dest,
         c.CHANNEL: pa.nulls(len(puts), pa.string()),
         c.XMITQ: xmitq,
+        c.RECORDED_ROUTE: pc.binary_join_element_wise(qmgr, dest, ">"),
         c.RECORDED_QMGR: dest,
         c.RECORDED_OBJECT: route["resolvedqname"],
         c.RECORDED_XMITQ: xmitq,
