@@ -146,11 +146,11 @@ class LoadOptions(Options):
         """Return the tables that `clwl load` writes, and whether its input may be large."""
         from clwl_spark.snapshots.comparison import SNAPSHOT_TABLES
         from clwl_spark.snapshots.input_files import may_be_large
-        from clwl_spark.tables import LOAD_REJECTS, LOADS, MESSAGES
+        from clwl_spark.tables import LOAD_REJECTS, LOADS, MESSAGES, OPEN_HANDLES
         from clwl_spark.traffic.writing import LOADED_TABLES
 
         # `messages` is left out: it often belongs to a producer, and most loads do not write it.
-        ours = [x for x in LOADED_TABLES if x != MESSAGES.name]
+        ours = [x for x in (*LOADED_TABLES, OPEN_HANDLES.name) if x != MESSAGES.name]
         tables = (*ours, LOADS.name, LOAD_REJECTS.name, *(SNAPSHOT_TABLES if self.timeline else ()))
         return TableAccess(
             writes=() if self.dry_run else tables,

@@ -26,7 +26,9 @@ def causes_table(causes: QueryResult) -> Listing:
             f"{x['waiting']:,}",
             f"{x['failed']:,}",
             x["cause_qmgr"] or "",
-            f"{x['detail']}. Fix: {x['fix']}",
+            f"{x['detail']}. "
+            + (f"Applications: {x['applications']}. " if x["applications"] else "")
+            + f"Fix: {x['fix']}",
         )
         for x in rows
     ]

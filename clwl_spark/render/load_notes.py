@@ -5,6 +5,7 @@ from typing import Final
 
 from clwl_spark.errors import first_names
 from clwl_spark.render.load import MAX_LISTED_FILES
+from clwl_spark.traffic.linking.link import LinkCounts
 from clwl_spark.traffic.load import WHEN_WHOLE
 from clwl_spark.traffic.record_files import TraceNotes
 from clwl_spark.traffic.summary import LoadSummary
@@ -49,6 +50,9 @@ def load_notes(summary: LoadSummary) -> Iterator[str]:
             "will be routed after them, until `clwl restate` puts them in order"
         )
     yield from _trace_notes(summary.trace)
+    yield from _link_notes(summary.links)
+    if summary.not_synthesized:
+        yield f"--synthesize generated no messages: {summary.not_synthesized}"
     if summary.timeline is not None:
         yield from _timeline_notes(summary.timeline)
 
@@ -127,12 +131,41 @@ def _trace_notes(notes: TraceNotes) -> Iterator[str]:
     if notes.unopened:
         yield (
             f"{notes.unopened:,} puts have no MQOPEN options in these files; their bind "
-            "option is assumed to be AS_Q_DEF"
+            "option is unknown, so routing uses the queue's DEFBIND"
+        )
+    if notes.failed:
+        yield (
+            f"MQ refused {notes.failed:,} puts for reasons that the snapshots do not show. They "
+            "are not routed or counted; find them in the observed_routes table"
         )
     for qmgr, count in notes.set_back.most_common(MAX_LISTED_FILES):
         yield (
             f"{count:,} puts on {qmgr} are earlier than the previous put on their "
             "connection, so the clock was set back; put_seq follows the timestamps"
+        )
+
+
+def _link_notes(links: LinkCounts) -> Iterator[str]:
+    """Yield notes on the puts of receiving channels."""
+    if links.unlinked:
+        yield (
+            f"{links.unlinked:,} puts of receiving channels count as messages, because their "
+            "senders' puts are not loaded"
+        )
+    if links.without_id:
+        yield (
+            f"{links.without_id:,} of them have no message ID, so they can never be linked, and "
+            "may count twice. Use TraceLevel=MEDIUM, and amqsevt or amqsact -v"
+        )
+    if links.ambiguous:
+        yield (
+            f"{links.ambiguous:,} puts of receiving channels have an ambiguous link to their "
+            "message, so they were paired in time order; see sightings.ambiguous"
+        )
+    if links.merged:
+        yield (
+            f"{links.merged:,} stored messages are later hops of these puts, and now count once. "
+            "If they were routed, run `clwl restate`"
         )
 
 

@@ -143,8 +143,8 @@ NAMES: Final = (c.OBJECT_NAME, c.OBJECT_QMGR)
 """If a batch has classes of names, these and CLASS_ID are among its keys."""
 FOR_WALK: Final = {x: f"walked_{x}" for x in (c.MSG_LENGTH, c.PERSISTENT)}
 """The columns in which these options reach a `StartMap`, if messages have them."""
-COUNTED_LENGTH: Final = "counted_length"
-"""The copy of msg_length that a lake's walk carries for `path_counts`. It breaks no ties."""
+FOR_COUNTS: Final = {x: f"counted_{x}" for x in (c.MSG_LENGTH, c.APPLICATION)}
+"""The copies that a lake's walk carries for `path_counts`. They break no ties."""
 
 START: Final = "start"
 """The key with each message's first node, in a batch that is walked."""

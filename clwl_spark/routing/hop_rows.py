@@ -11,7 +11,7 @@ from numpy.typing import NDArray
 
 from clwl_spark.mq.vocabulary import End
 from clwl_spark.routing.answers import ANSWER_SCHEMA
-from clwl_spark.routing.blocks import CLASS_ID, COUNTED_LENGTH, ROW, from_ipc
+from clwl_spark.routing.blocks import CLASS_ID, FOR_COUNTS, ROW, from_ipc
 from clwl_spark.routing.classes import placeholders_of, split_by_name, with_real_names
 from clwl_spark.tables import HOP_RESULTS, HOPS
 from clwl_spark.tables import columns as c
@@ -109,7 +109,7 @@ class WalkedBlock:
     def paths(self) -> tuple[list[bytes], NDArray[np.intp], pa.Table]:
         """Return the distinct sequences of codes, each message's index into them, and the messages.
 
-        The messages have put_time in microseconds, out_of_order and msg_length.
+        The messages have put_time in microseconds, out_of_order, msg_length and application.
         """
         starts = np.flatnonzero(np.diff(self._row, prepend=-1))
         ends = np.append(starts[1:], len(self._row))
@@ -121,7 +121,7 @@ class WalkedBlock:
         messages = {
             c.PUT_TIME: self._keys[c.PUT_TIME].take(self._row[starts]),
             c.OUT_OF_ORDER: self._messages[c.OUT_OF_ORDER],
-            c.MSG_LENGTH: self._payload[COUNTED_LENGTH].take(self._row[starts]),
+            **{x: self._payload[y].take(self._row[starts]) for x, y in FOR_COUNTS.items()},
         }
         return codes, path, pa.table(messages)
 

@@ -20,8 +20,8 @@ import pyarrow.compute as pc
 from numpy.typing import NDArray
 
 from clwl_spark.routing.blocks import (
-    COUNTED_LENGTH,
     DOCUMENT,
+    FOR_COUNTS,
     SPLIT_ROW,
     WAS_ROUTED,
     BlockForm,
@@ -231,7 +231,7 @@ class Payloads:
     def carried_names(self, block: int) -> list[str]:
         """List the columns that travel with a block's messages, other than IDs and bookkeeping."""
         names = pa.ipc.open_stream(self.spool.payload(block)).schema.names
-        own = (c.MESSAGE_ID, SPLIT_ROW, DOCUMENT, WAS_ROUTED, COUNTED_LENGTH)
+        own = (c.MESSAGE_ID, SPLIT_ROW, DOCUMENT, WAS_ROUTED, *FOR_COUNTS.values())
         return [x for x in names if x not in own]
 
     def lookup_message_ids(self, window: Window) -> pa.Array:

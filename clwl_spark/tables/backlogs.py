@@ -99,7 +99,7 @@ HELD_PATHS: Final = Table(
 )
 
 MESSAGE_KEY: Final = (c.QMGR, c.PUT_SEQ, c.PUT_TIME, c.MESSAGE_ID, j.FIRST_PLAN_ID, c.RUN_ID)
-OPTIONS: Final = (c.BIND, c.PERSISTENT, c.MSG_LENGTH)
+OPTIONS: Final = (c.BIND, c.PERSISTENT, c.MSG_LENGTH, c.APPLICATION)
 """The columns of `messages` that the counts need."""
 
 HELD_MESSAGES: Final = Table(

@@ -32,6 +32,8 @@ COUNTER: Final = "counter"
 VALUE: Final = "value"
 BEGAN: Final = "began"
 SINCE_LAST: Final = "since_last"
+HANDLE_ID: Final = "handle_id"
+OPENED_AT: Final = "opened_at"
 POSITION: Final = "position"
 ORIGIN_QMGR: Final = "origin_qmgr"
 ORIGIN_TIME: Final = "origin_time"
@@ -99,6 +101,19 @@ SIGHTINGS: Final = Table(
     ),
     skipped_by=(c.QMGR, c.PUT_TIME, ORIGIN_TIME, LOAD_ID),
 )
+OPEN_HANDLES: Final = Table(
+    "open_handles",
+    "One row per traced MQOPEN that was still open at the end of a load, for other loads' puts",
+    (
+        Column(HANDLE_ID, "bigint", "Hash of the queue manager, connection and object handle"),
+        Column(OPENED_AT, "timestamp", "Time of the MQOPEN"),
+        *(
+            x
+            for x in MESSAGES.columns
+            if x.name in (c.OBJECT_NAME, c.OBJECT_QMGR, c.BIND, c.OPEN_ID)
+        ),
+    ),
+)
 LOAD_REJECTS: Final = Table(
     "load_rejects",
     "One row per record that could not be loaded",
@@ -128,6 +143,7 @@ OBSERVED_ROUTES: Final = Table(
         text(c.SOURCE, "Source of the record"),
         LOAD,
         INBOUND_CHANNEL,
+        *(x for x in MESSAGES.columns if x.name in (c.BIND, c.OPEN_ID, c.APPLICATION)),
     ),
 )
 STATUS_EVENTS: Final = Table(

@@ -123,7 +123,7 @@ def _cast_to_declared(column: TableColumn, dtype: str | None, table: Table) -> C
     cells = F.col(column.name)
     if dtype == column.type:
         return cells
-    if dtype is None or column.name in ANNOTATIONS:
+    if dtype is None or (table.by_anyone and column.name in ANNOTATIONS):
         return F.lit(None).cast(column.type)
     if column.type == "timestamp":
         return _to_timestamps(cells, dtype)

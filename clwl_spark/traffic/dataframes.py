@@ -55,6 +55,7 @@ from clwl_spark.traffic.ledger import (
     load_transaction,
     read_loaded_contents,
 )
+from clwl_spark.traffic.linking.link import link_loads
 from clwl_spark.traffic.overlap import IDENTITY
 from clwl_spark.traffic.pandas_frames import from_pandas
 from clwl_spark.traffic.writing import write_rows
@@ -227,6 +228,7 @@ def _append_load(lake: Lake, new: NewPuts, content: str) -> FrameLoadResult:
         lake.create([REPEATED_PUTS])
     for name, rows in new.tables.items():
         write_rows(lake, name, rows, load_transaction(transaction_id))
+    link_loads(lake, [load_id])
     load = {
         t.CONTENT: content, t.BYTES: 0, t.FILE: SOURCE, t.LOAD_ID: load_id,
         t.TRANSACTION_ID: transaction_id, c.LOADED_AT: datetime.now(UTC),

@@ -31,6 +31,9 @@ from clwl_spark.traffic.catalog_tables import read_catalog_table
 from clwl_spark.traffic.delta_tables import read_delta_folder, separate_delta_tables
 from clwl_spark.traffic.frames import prepare_new_puts, shared_numbers, survey_senders
 from clwl_spark.traffic.ledger import LoadedContents, NewPart, read_loaded_contents
+from clwl_spark.traffic.linking.handles import store_opens
+from clwl_spark.traffic.linking.link import LinkCounts, link_files, link_loads
+from clwl_spark.traffic.linking.stored import Corrections
 from clwl_spark.traffic.model import QUOTED_VALUE, FileOptions, LoadFile, LoadWarning
 from clwl_spark.traffic.numbering import (
     NumberedPuts,
@@ -53,6 +56,7 @@ from clwl_spark.traffic.record_files import (
     read_record_files,
     skip_repeated_spans,
 )
+from clwl_spark.traffic.records.completion import Completion
 from clwl_spark.traffic.records.counters import (
     ReadingCounts,
     resolve_duplicate_counts,
@@ -286,7 +290,7 @@ def load(
         everything, skipped = inputs.files, [x.name for x in inputs.known]
         files, large = ([x for x in everything if bool(x.frames) == y] for y in (False, True))
         warnings = [x for file in everything for x in file.warnings]
-        notes = _read_and_deduplicate(lake, files, inputs.known, options, on_progress)
+        records = _read_and_deduplicate(lake, files, inputs.known, options, on_progress)
     if timeline is not None:
         timeline.reject_unusable_events(files)
     rejects = [_redact_reject(x, options) for file in everything for x in file.rejects]
@@ -296,6 +300,7 @@ def load(
     new = _prepare_rows(lake, files, loaded, options, timeline)
     is_written = new.has_changes and not options.dry_run
     if is_written:
+        records.correct_lake(lake, new.messages.rows)
         _write_rows_and_snapshots(lake, new, rejects, timeline, on_progress)
     times = pa.compute.min_max(new.messages.rows[c.PUT_TIME]).as_py()
     summary = LoadSummary(
@@ -310,7 +315,9 @@ def load(
         last=times["max"],
         guessed=new.messages.guessed,
         late=new.messages.late,
-        trace=notes,
+        trace=records.notes,
+        links=records.links,
+        not_synthesized=new.derived.why_none,
         synthetic=new.derived.puts.num_rows,
         outside=sum(x.outside for x in everything),
         read_once=new.from_counters.read_once,
@@ -353,6 +360,7 @@ def _load_large(
         if new.late:
             mark_late(lake, new.late_times)
         write_load(lake, [file], file.frames, rejects)
+        link_loads(lake, [file.load_id])
     times = [from_epoch_micros(y) for x in new.senders for y in (x.first, x.last) if y is not None]
     times += filter(None, (summary.first, summary.last))
     duplicates = (duplicate_warning(file.name, 0, *x) for x in shared if x[0] not in new.renumbered)
@@ -468,33 +476,54 @@ def _write_rows_and_snapshots(
     on_progress("writing", 1, 1)
 
 
+@dataclass(frozen=True, slots=True)
+class _Records:
+    """The counts that a load reports about MQ's records, and what these change in the lake."""
+
+    notes: TraceNotes
+    links: LinkCounts
+    corrections: Corrections | None
+    opens: pa.Table | None
+
+    def correct_lake(self, lake: Lake, pending: pa.Table) -> None:
+        """Write the changes before the `pending` messages, so that a retry makes them too."""
+        if self.corrections is not None:
+            self.corrections.write(lake, pending)
+        if self.opens is not None:
+            store_opens(lake, self.opens)
+
+
 def _read_and_deduplicate(
     lake: Lake,
     files: Sequence[LoadFile],
     already_loaded: Sequence[PlainFile],
     options: FileOptions,
     on_progress: OnProgress,
-) -> TraceNotes:
+) -> _Records:
     """Parse MQ's traces, events and statistics into each file's rows, and drop unwanted rows.
 
     Those are duplicates, and rows outside --since and --until. Each file also gets its load ID.
-    Return counts for the summary, such as that of the duplicates.
+    Return counts for the summary, and the changes that linking makes to stored rows.
     """
     earlier = [x.path for x in already_loaded if x.path.is_file()]
     operations = add_earlier_opens(read_record_files(files, on_progress), earlier, options.reading)
     spans = skip_repeated_spans(lake, files, options.bounds)
-    notes = add_traced_puts(lake, files, operations)
+    completion = Completion(lake)
+    for file in files:
+        completion.address_replies(file)
+    notes, opens = add_traced_puts(lake, files, operations)
     for file in files:
         if OBSERVED_COUNTS.name in file.rows:
             file.rows[OBSERVED_COUNTS.name] = sum_accounting_counts(file.rows[OBSERVED_COUNTS.name])
         file.apply_bounds(options.bounds)
+    failed = sum(map(completion.add_refused_puts, files))
     repeats = 0 if options.keep_repeated else skip_repeats(lake, files)
+    links, corrections = link_files(lake, files)
     for file in files:
         file.drop_written_tables()
     assign_load_ids(files)
-    return replace(
-        notes, repeated=notes.repeated + spans + repeats + sum(x.loaded_before for x in files)
-    )
+    repeated = notes.repeated + spans + repeats + sum(x.loaded_before for x in files)
+    return _Records(replace(notes, repeated=repeated, failed=failed), links, corrections, opens)
 
 
 def _skipped_files(sources: Sources, files: Sequence[LoadFile]) -> Iterator[PassedOver]:

@@ -16,12 +16,19 @@ from pyspark.sql import DataFrame
 
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT
 from clwl_spark.mq.traffic.read import RejectedRecord
-from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, REPEATED_PUTS
+from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, REPEATED_PUTS, SIGHTINGS
 from clwl_spark.tables.columns import PUT_SEQ
 from clwl_spark.tables.loading import COPIES
-from clwl_spark.traffic.ledger import NewPart, TimeBounds
+from clwl_spark.traffic.ledger import NewPart, TimeBounds, derive_load_id
 from clwl_spark.traffic.records.parts import FilePart
-from clwl_spark.traffic.spool import rows_where, spool_tables, table_slices
+from clwl_spark.traffic.spool import (
+    Mask,
+    index_slices,
+    rows_where,
+    scratch_array,
+    spool_tables,
+    table_slices,
+)
 from clwl_spark.traffic.tabular.cells import ReadOptions
 from clwl_spark.traffic.tabular.file_table import LoadReject, replace_surrogates
 from clwl_spark.traffic.tabular.mapping import FieldMapping
@@ -29,7 +36,7 @@ from clwl_spark.traffic.tabular.mapping import FieldMapping
 QUOTED_VALUE: Final = re.compile(r"'[^']*'|\"[^\"]*\"")
 """Matches a value that a reject's reason or a warning quotes from a file."""
 _ROW: Final = "\0row"
-_APPENDED: Final = ({MESSAGES.name, REPEATED_PUTS.name}, {OBSERVED_ROUTES.name})
+_APPENDED: Final = ({MESSAGES.name, REPEATED_PUTS.name, SIGHTINGS.name}, {OBSERVED_ROUTES.name})
 """Append-only tables, in which a row loaded twice is stored twice, grouped by kind of row."""
 
 
@@ -134,6 +141,11 @@ class LoadFile:
         return {x: y.num_rows for rows in (self.rows, self.frames) for x, y in rows.items()}
 
     @property
+    def has_spans(self) -> bool:
+        """Whether the file has spans. Ask before activity trace adds its messages and routes."""
+        return self.rows.keys() >= {MESSAGES.name, OBSERVED_ROUTES.name}
+
+    @property
     def is_numbered(self) -> bool:
         """Whether the input file supplies no put_seq, so that clwl numbers all of its puts."""
         if self.keys is None:
@@ -179,10 +191,18 @@ class LoadFile:
             messages = self.rows[MESSAGES.name]
             self.note_repeats(messages, copies)
             self.rows[MESSAGES.name] = rows_where(messages, copies == 0)
-            if self.keys is not None:
-                self.keys = rows_where(self.keys, copies == 0)
+            self.keep_messages(copies == 0)
             self.repeated += count
         return count
+
+    def keep_messages(self, is_kept: Mask) -> None:
+        """Update the references to the file's messages, after they were filtered with a mask."""
+        if self.keys is not None:
+            self.keys = rows_where(self.keys, is_kept)
+        position = np.cumsum(is_kept, out=scratch_array(len(is_kept)))
+        for at in index_slices(len(self.message_of)):
+            old = self.message_of[at]
+            self.message_of[at] = np.where((old >= 0) & is_kept[old], position[old] - 1, -1)
 
     def note_repeats(self, messages: pa.Table, copies: NDArray[np.int64]) -> None:
         """Add the messages that duplicate stored ones (`copies` > 0) to a file's pending rows.
@@ -249,6 +269,15 @@ class LoadFile:
         written = self.part.written
         self.rows = {x: y for x, y in self.rows.items() if y.num_rows and x not in written}
         self.frames = {x: y for x, y in self.frames.items() if y.num_rows and x not in written}
+
+
+def interrupted_loads(files: Iterable[LoadFile]) -> list[str]:
+    """Return the IDs under which a killed run wrote some tables of these files, but no messages.
+
+    Those rows are not earlier copies of the files' puts.
+    """
+    parts = (x.part for x in files if x.part.written and MESSAGES.name not in x.part.written)
+    return [derive_load_id(y) for x in parts for y in (x.content, x.within) if y]
 
 
 def _with_row_numbers(first: int, rows: pa.Table) -> pa.Table:

@@ -60,7 +60,7 @@ def skip_repeats(lake: Lake, files: Sequence[LoadFile]) -> int:
     stored = spool_tables(
         MESSAGES.arrow((*IDENTITY, LOAD_ID)),
         read_rows_in_period(
-            lake, MESSAGES.name, (*IDENTITY, LOAD_ID), period["min"], period["max"]
+            lake, MESSAGES.name, (*IDENTITY, LOAD_ID), (period["min"], period["max"])
         ),
     )
     if not stored.num_rows and len(sources) == 1:
@@ -121,14 +121,23 @@ def mark_repeats(
 
 
 def read_rows_in_period(
-    lake: Lake, table: str, names: Sequence[str], first: datetime, last: datetime
+    lake: Lake,
+    table: str,
+    names: Sequence[str],
+    period: tuple[datetime, datetime],
+    without: Sequence[str] = (),
 ) -> Iterator[pa.Table]:
-    """Yield some columns of a lake table's rows with a put_time in a period, in batches."""
+    """Yield some columns of a lake table's rows with a put_time in a period, in batches.
+
+    The loads in `without` are left out.
+    """
     schema = pa.schema([(x, lake.arrow_schema(table).field(x).type) for x in names])
     if not lake.exists(table):
         return
-    start, end = (F.timestamp_micros(F.lit(to_epoch_micros(x))) for x in (first, last))
-    rows = lake.read_from(table, {c.PUT_TIME: to_epoch_micros(first)})
+    start, end = (F.timestamp_micros(F.lit(to_epoch_micros(x))) for x in period)
+    rows = lake.read_from(table, {c.PUT_TIME: to_epoch_micros(period[0])})
+    if without:
+        rows = rows.where(~F.coalesce(LOAD_ID, F.lit("")).isin(*without))
     rows = rows.where(F.col(c.PUT_TIME).between(start, end)).select(*names)
     yield from collect_in_parts(rows, schema)
 
@@ -146,9 +155,7 @@ def _copies_of_repeats(sources: Sequence[pa.Table]) -> list[Longs]:
     """
     keys = pa.concat_tables(sources)
     ends = np.cumsum([x.num_rows for x in sources])
-    hashes, copies = scratch_array(keys.num_rows), scratch_array(keys.num_rows)
-    for start, part in table_slices(keys):
-        hashes[start : start + part.num_rows] = _hash_puts(part)
+    hashes, copies = _hash_all(keys), scratch_array(keys.num_rows)
     suspects, gatherer = indices_of_duplicates(hashes), Gatherer(keys)
     buckets = hashes[suspects] % max(count_slices(len(suspects)), 1)
     for bucket in np.unique(buckets):
@@ -161,6 +168,18 @@ def _copies_of_repeats(sources: Sequence[pa.Table]) -> list[Longs]:
         has_no_id = pc.match_substring_regex(part[c.MESSAGE_ID].fill_null(b""), _NO_ID).to_numpy()
         copies[rows] = np.where(is_repeat & ~has_no_id, same.transform("size"), 0)
     return np.split(copies, ends[:-1])
+
+
+def suspected_repeats(keys: pa.Table) -> Longs:
+    """Return the indices of the puts that may have the same IDENTITY as another."""
+    return indices_of_duplicates(_hash_all(keys))
+
+
+def _hash_all(keys: pa.Table) -> Longs:
+    hashes: Longs = scratch_array(keys.num_rows)
+    for start, part in table_slices(keys):
+        hashes[start : start + part.num_rows] = _hash_puts(part)
+    return hashes
 
 
 def _hash_puts(keys: pa.Table) -> Longs:

@@ -6,7 +6,7 @@ are combined after all files are read.
 
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
 
@@ -18,11 +18,12 @@ from clwl_spark.logs import OnProgress
 from clwl_spark.mq.traffic.activity import OperationKind
 from clwl_spark.mq.traffic.read import RejectedRecord
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES
+from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, SIGHTINGS
 from clwl_spark.tables import columns as c
 from clwl_spark.traffic.ledger import TimeBounds
-from clwl_spark.traffic.model import LoadFile
-from clwl_spark.traffic.overlap import IDENTITY, read_rows_in_period
+from clwl_spark.traffic.linking.handles import stored_opens, with_opens
+from clwl_spark.traffic.model import LoadFile, interrupted_loads
+from clwl_spark.traffic.overlap import IDENTITY, read_rows_in_period, suspected_repeats
 from clwl_spark.traffic.records import operations as o
 from clwl_spark.traffic.records.parts import FilePart, RecordedRows, loaded_trace_parts, read_parts
 from clwl_spark.traffic.records.trace_puts import (
@@ -33,12 +34,14 @@ from clwl_spark.traffic.records.trace_puts import (
     match_puts_to_opens,
 )
 from clwl_spark.traffic.spool import (
+    Gatherer,
     Longs,
     Mask,
     TableSpool,
     index_slices,
     rows_where,
     scratch_array,
+    table_slices,
 )
 from clwl_spark.traffic.tabular.cells import ReadOptions
 from clwl_spark.traffic.tabular.file_table import replace_surrogates
@@ -60,23 +63,33 @@ def skip_repeated_spans(lake: Lake, files: Sequence[LoadFile], bounds: TimeBound
     and routes.
     """
     names = (MESSAGES.name, OBSERVED_ROUTES.name)
-    span_files = [
-        x for x in files if all(name in x.rows for name in names) and _has_microsecond_times(x)
-    ]
-    if not span_files:
+    span_files = [x for x in files if x.has_spans]
+    for file in span_files:
+        file.message_of = _messages_of_spans(file)
+    if not (span_files := [*filter(_has_microsecond_times, span_files)]):
         return 0
     for name in names:
         tables = [x.rows[name] for x in span_files]
-        is_repeat = _find_repeats(
-            lake, name, pa.concat_tables(x.select(IDENTITY) for x in tables), bounds
-        )
+        keys = pa.concat_tables(x.select(IDENTITY) for x in tables)
+        is_repeat = _find_repeats(lake, name, keys, bounds, interrupted_loads(files))
         ends = np.cumsum([x.num_rows for x in tables])
         for file, in_file in zip(span_files, np.split(is_repeat, ends[:-1]), strict=True):
             if name == MESSAGES.name:
                 file.skip_puts(in_file.astype(np.int64))
             else:
-                file.rows[name] = file.rows[name].filter(pa.array(~in_file))
+                file.rows[name] = rows_where(file.rows[name], ~in_file)
+                file.message_of = file.message_of[~in_file]
     return sum(x.repeated for x in span_files)
+
+
+def _messages_of_spans(file: LoadFile) -> Longs:
+    """Return the message of each route in a file of spans; -1 = none.
+
+    Each successful put gives one of both. If probes or rejects upset that, no route gets one.
+    """
+    is_put = pc.equal(file.rows[OBSERVED_ROUTES.name][c.REASON], 0).fill_null(False).to_numpy()
+    is_paired = is_put.sum() == file.rows[MESSAGES.name].num_rows
+    return np.where(is_put & is_paired, np.cumsum(is_put) - 1, _NONE)
 
 
 def _has_microsecond_times(file: LoadFile) -> bool:
@@ -85,22 +98,30 @@ def _has_microsecond_times(file: LoadFile) -> bool:
     return bool(np.any(micros % _MILLISECOND))
 
 
-def _find_repeats(lake: Lake, name: str, keys: pa.Table, bounds: TimeBounds) -> Mask:
+def _find_repeats(
+    lake: Lake, name: str, keys: pa.Table, bounds: TimeBounds, without: Sequence[str]
+) -> Mask:
     """Return a mask of the puts in `keys` that are already stored, or occur earlier in `keys`."""
-    numbered = keys.append_column(_ROW, pa.array(np.arange(keys.num_rows)))
-    comparable = bounds.within(name, numbered).drop_null()
-    first = comparable.group_by([*IDENTITY]).aggregate([(_ROW, "min")])[f"{_ROW}_min"].to_numpy()
-    is_repeat = np.zeros(keys.num_rows, dtype=np.bool_)
-    is_repeat[comparable[_ROW].to_numpy()] = True
-    is_repeat[first] = is_in_lake(lake, name, keys, np.sort(first))[first]
+    is_comparable = np.zeros(keys.num_rows, dtype=np.bool_)
+    for start, part in table_slices(keys):
+        numbered = part.append_column(_ROW, pa.array(start + np.arange(part.num_rows)))
+        is_comparable[bounds.within(name, numbered).drop_null()[_ROW].to_numpy()] = True
+    rows = suspected_repeats(keys)
+    rows = rows[is_comparable[rows]]
+    is_repeat = is_in_lake(lake, name, keys, np.flatnonzero(is_comparable), without)
+    is_repeat[rows] |= Gatherer(keys).take(rows).to_pandas().duplicated().to_numpy()
     return is_repeat
 
 
-def is_in_lake(lake: Lake, name: str, keys: pa.Table, to_check: Longs) -> Mask:
+def is_in_lake(
+    lake: Lake, name: str, keys: pa.Table, to_check: Longs, without: Sequence[str] = ()
+) -> Mask:
     """Return a mask of the rows of `keys` already stored in the Delta table `name`.
 
-    Only the row indices in `to_check` are looked up.
+    Only the row indices in `to_check` are looked up, and the loads in `without` are ignored. A
+    channel's put counts as stored in `messages` if it is in `sightings`.
     """
+    tables = (name, SIGHTINGS.name) if name == MESSAGES.name else (name,)
     found = np.zeros(keys.num_rows, dtype=np.bool_)
     if not len(to_check) or not lake.exists(name):
         return found
@@ -108,7 +129,13 @@ def is_in_lake(lake: Lake, name: str, keys: pa.Table, to_check: Longs) -> Mask:
         rows = to_check[start : start + _LOOKUP_ROWS]
         part = keys.take(pa.array(rows))
         times = pc.min_max(part[c.PUT_TIME]).as_py()
-        stored = [*read_rows_in_period(lake, name, keys.column_names, times["min"], times["max"])]
+        stored = [
+            y
+            for x in tables
+            for y in read_rows_in_period(
+                lake, x, keys.column_names, (times["min"], times["max"]), without
+            )
+        ]
         if not stored:
             continue
         existing = pa.concat_tables(stored).cast(keys.schema)
@@ -130,13 +157,15 @@ class TraceNotes:
 
     Attributes:
         repeated: puts that the files or the lake already had; each is loaded once.
-        unopened: MQPUTs whose MQOPEN options are unknown; AS_Q_DEF is assumed for them.
+        unopened: MQPUTs whose MQOPEN options are unknown.
         set_back: by queue manager, puts that are earlier than the one before in their connection.
+        failed: applications' failed puts that no snapshot explains, and that are not messages.
     """
 
     repeated: int = 0
     unopened: int = 0
     set_back: Counter[str] = field(default_factory=Counter)
+    failed: int = 0
 
 
 def read_record_files(files: Sequence[LoadFile], on_progress: OnProgress) -> pa.Table:
@@ -145,10 +174,14 @@ def read_record_files(files: Sequence[LoadFile], on_progress: OnProgress) -> pa.
     Return the MQI calls in all the activity traces, as one Arrow table.
     """
     spool = TableSpool(SCHEMA)
+    spools: dict[str, TableSpool] = {}
     parts = [part for file in files for part in file.parts]
     for done, (part, rows) in enumerate(read_parts(parts)):
         on_progress("reading records", done, len(parts))
-        _spool_operations(spool, part, _add_part_rows(files[part.file], part, rows))
+        _spool_operations(spool, part, _add_part_rows(files[part.file], part, rows, spools))
+        if part is files[part.file].parts[-1]:
+            files[part.file].rows |= {x: y.table() for x, y in spools.items()}
+            spools.clear()
     if parts:
         on_progress("reading records", len(parts), len(parts))
     return spool.table()
@@ -189,7 +222,9 @@ def _opens_and_closes(operations: pa.Table) -> pa.Table:
     return operations.filter(pc.and_(is_mark, is_good))
 
 
-def _add_part_rows(file: LoadFile, part: FilePart, result: RecordedRows) -> pa.Table:
+def _add_part_rows(
+    file: LoadFile, part: FilePart, result: RecordedRows, spools: dict[str, TableSpool]
+) -> pa.Table:
     """Add the rows and rejects parsed from a byte range to their file; return its traced calls.
 
     From a range that was loaded before, only the successful MQOPENs and MQCLOSEs are used.
@@ -200,21 +235,26 @@ def _add_part_rows(file: LoadFile, part: FilePart, result: RecordedRows) -> pa.T
     file.needless += Counter({replace_surrogates(x): count for x, count in result.needless.items()})
     file.add_rejects(result.refused)
     for name, rows in result.rows.items():
-        file.rows[name] = pa.concat_tables([file.rows[name], rows]) if name in file.rows else rows
+        if name not in spools:
+            spools[name] = TableSpool(rows.schema)
+        spools[name].write(rows)
     return operations
 
 
-def add_traced_puts(lake: Lake, files: Sequence[LoadFile], operations: pa.Table) -> TraceNotes:
+def add_traced_puts(
+    lake: Lake, files: Sequence[LoadFile], operations: pa.Table
+) -> tuple[TraceNotes, pa.Table | None]:
     """Derive messages and their destinations from activity trace, and attach them to their files.
 
-    Those already stored are skipped. Return counts for the summary, such as that of duplicates.
+    Those already stored are skipped. Return counts for the summary, and rows for `open_handles`.
     """
     if not operations.num_rows:
-        return TraceNotes()
-    trace = derive_traced_puts(operations, [x.name for x in files])
-    puts = _puts_in_lake(lake, trace)
+        return TraceNotes(), None
+    trace = _with_stored_opens(lake, derive_traced_puts(operations, [x.name for x in files]))
+    without = interrupted_loads(files)
+    puts = _puts_in_lake(lake, trace, without)
     stored_routes = _routes_in_lake(lake, trace, puts)
-    in_lake = _LakeRows(puts, _failures_in_lake(lake, trace), stored_routes)
+    in_lake = _LakeRows(puts, _failures_in_lake(lake, trace, without), stored_routes)
     ends = [np.cumsum([0, *x]) for x in (trace.messages_of, trace.routes_of)]
     for number, file in enumerate(files):
         messages, routes = (slice(x[number], x[number + 1]) for x in ends)
@@ -227,7 +267,16 @@ def add_traced_puts(lake: Lake, files: Sequence[LoadFile], operations: pa.Table)
     repeated = int(trace.repeated.sum()) + sum(
         int(np.count_nonzero(x)) for x in (in_lake.messages, in_lake.failures)
     )
-    return TraceNotes(repeated, trace.unopened, trace.set_back)
+    return TraceNotes(repeated, trace.unopened, trace.set_back), trace.opens
+
+
+def _with_stored_opens(lake: Lake, trace: ActivityRows) -> ActivityRows:
+    """Complete the puts whose MQOPEN came with an earlier load."""
+    opens = stored_opens(lake, trace.unopened_handles)
+    messages, routes = (with_opens(x, opens) for x in (trace.messages, trace.routes))
+    is_unknown = pc.and_(messages[c.BIND].is_null(), messages[c.INBOUND_CHANNEL].is_null())
+    unopened = pc.sum(is_unknown, min_count=0).as_py() if opens.num_rows else trace.unopened
+    return replace(trace, messages=messages, routes=routes, unopened=unopened)
 
 
 @dataclass(frozen=True, slots=True)
@@ -257,7 +306,7 @@ def _add_new_traced_rows(
     np.cumsum(~is_stored, out=position)
     is_old = np.zeros(routes.stop - routes.start, dtype=np.bool_)
     links = scratch_array(offset + len(is_old))
-    links[:offset] = _NONE
+    links[:offset] = file.message_of if len(file.message_of) else _NONE
     for at in index_slices(len(is_old)):
         message_of = trace.message_of[routes][at]
         has_message, index = message_of >= 0, np.maximum(message_of - messages.start, 0)
@@ -278,21 +327,21 @@ def _add_new_traced_rows(
     file.message_of = links[:count]
     if is_stored.any():
         file.note_repeats(trace.messages[messages], is_stored.astype(np.int64))
-    _append_rows(file, MESSAGES.name, rows_where(trace.messages[messages], ~is_stored))
-    _append_rows(file, OBSERVED_ROUTES.name, rows_where(trace.routes[routes], ~is_old))
+    append_rows(file, MESSAGES.name, rows_where(trace.messages[messages], ~is_stored))
+    append_rows(file, OBSERVED_ROUTES.name, rows_where(trace.routes[routes], ~is_old))
 
 
-def _append_rows(file: LoadFile, name: str, rows: pa.Table) -> None:
+def append_rows(file: LoadFile, name: str, rows: pa.Table) -> None:
     """Append Arrow rows to those that an input file will write to the Delta table `name`."""
     if rows.num_rows:
         file.rows[name] = pa.concat_tables([file.rows[name], rows]) if name in file.rows else rows
 
 
-def _puts_in_lake(lake: Lake, trace: ActivityRows) -> Mask:
+def _puts_in_lake(lake: Lake, trace: ActivityRows, without: Sequence[str]) -> Mask:
     """Return a mask of activity trace's puts that are already stored, by time and message ID."""
     keys = trace.messages.select(IDENTITY)
     is_sure = trace.is_exact & keys[c.MESSAGE_ID].is_valid().to_numpy()
-    return is_in_lake(lake, MESSAGES.name, keys, np.flatnonzero(is_sure))
+    return is_in_lake(lake, MESSAGES.name, keys, np.flatnonzero(is_sure), without)
 
 
 def _routes_in_lake(lake: Lake, trace: ActivityRows, puts: Mask) -> Mask:
@@ -309,12 +358,12 @@ def _routes_in_lake(lake: Lake, trace: ActivityRows, puts: Mask) -> Mask:
     return is_stored
 
 
-def _failures_in_lake(lake: Lake, trace: ActivityRows) -> Mask:
+def _failures_in_lake(lake: Lake, trace: ActivityRows, without: Sequence[str]) -> Mask:
     """Return a mask of activity trace's results that are failed puts or MQOPENs already stored."""
     keys = trace.routes.select(_FAILURE_KEY)
     has_failed = pc.not_equal(keys[c.REASON], 0).to_numpy()
     return is_in_lake(
-        lake, OBSERVED_ROUTES.name, keys, np.flatnonzero(trace.is_exact_route & has_failed)
+        lake, OBSERVED_ROUTES.name, keys, np.flatnonzero(trace.is_exact_route & has_failed), without
     )
 
 

@@ -10,7 +10,7 @@ import re
 import tempfile
 import threading
 import weakref
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import IO, Any, Final, TypeVar
 
@@ -123,6 +123,11 @@ def rows_where(rows: pa.Table, mask: Mask) -> pa.Table:
         return rows
     parts = (x.filter(pa.array(mask[at : at + x.num_rows])) for at, x in table_slices(rows))
     return spool_tables(rows.schema, parts)
+
+
+def with_columns(rows: pa.Table, columns: pa.Table | Mapping[str, Any]) -> pa.Table:
+    """Add or replace some columns of an Arrow table."""
+    return pa.table({y: x[y] for x in (rows, pa.table(columns)) for y in x.column_names})
 
 
 def scratch_array(size: int, kind: DTypeLike = np.int64) -> NDArray[Any]:

@@ -1,12 +1,13 @@
 """The result of a load, for the command and the Python API."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field
 from datetime import datetime
 from typing import Any
 
 from clwl_spark.mq.read.records import PassedOver
 from clwl_spark.tables.timestamps import format_timestamp
+from clwl_spark.traffic.linking.link import LinkCounts
 from clwl_spark.traffic.model import LoadWarning
 from clwl_spark.traffic.record_files import TraceNotes
 from clwl_spark.traffic.tabular.file_table import LoadReject
@@ -41,6 +42,8 @@ class LoadSummary:
         reused: messages with a given put_seq that is not above the lake's last one.
         renumbered: queue managers whose put_seq restarts, and was prefixed with the put's minute.
         loads: the load ID of each file.
+        links: what became of the puts of receiving channels.
+        not_synthesized: why no messages were generated from counts, if that was requested.
     """
 
     files: int
@@ -68,6 +71,8 @@ class LoadSummary:
     event_snapshots: int = 0
     """The snapshots that events have created without --timeline."""
     loads: Mapping[str, str] = field(default_factory=dict)
+    links: LinkCounts = field(default_factory=LinkCounts)
+    not_synthesized: str = ""
 
     def to_json(self) -> dict[str, Any]:
         """Return the load's summary as the JSON object that `clwl load --json` prints."""
@@ -97,7 +102,10 @@ class LoadSummary:
             "repeated": self.trace.repeated,
             "unopened": self.trace.unopened,
             "set_back": dict(self.trace.set_back),
+            "links": asdict(self.links),
+            "failed_puts": self.trace.failed,
             "synthetic": self.synthetic,
+            "not_synthesized": self.not_synthesized or None,
             "outside": self.outside,
             "counters_read_once": self.read_once,
             "counters_restarted": self.restarted,

@@ -16,18 +16,27 @@ from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeStateError, UsageError, first_names
-from clwl_spark.pipeline.ledger.staleness import changing_messages
+from clwl_spark.pipeline.ledger.staleness import changing_messages, stale_causes
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.input_files import find_sources
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import LOAD_REJECTS, LOADS, MESSAGES, OBSERVED_ROUTES, REPEATED_PUTS, RUNS
+from clwl_spark.tables import (
+    LOAD_REJECTS,
+    LOADS,
+    MESSAGES,
+    OBSERVED_ROUTES,
+    REPEATED_PUTS,
+    RUNS,
+    SIGHTINGS,
+)
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 from clwl_spark.traffic.delta_tables import separate_delta_tables, version_hashes
 from clwl_spark.traffic.ledger import current_loads, prefix_hashes
+from clwl_spark.traffic.linking.link import link_loads
 from clwl_spark.traffic.load import identifying_bytes
 from clwl_spark.traffic.numbering import PREFIXED
 from clwl_spark.traffic.overlap import IDENTITY
@@ -101,6 +110,8 @@ def unload(lake: Lake, targets: Sequence[str], *, dry_run: bool = False) -> Unlo
         ):
             _remove_rows(lake, ids, staying if replaced else None, heirs)
         _mark_unloaded(lake, rows, others)
+        if any(x[c.TABLE] == SIGHTINGS.name for x in rows):
+            needs_restate |= bool(stale_causes(lake))
     unchanged = sorted({x[c.TABLE] for x in rows if x[t.ROWS]} - {*WITH_LOAD_ID})
     return UnloadSummary(loads, count - kept, kept, unchanged, needs_restate, not dry_run)
 
@@ -247,7 +258,10 @@ def _supplied_by_others(lake: Lake, leaving: DataFrame, ids: Sequence[str]) -> D
     old_put_seq = F.col(_OLD[c.PUT_SEQ])
     put_seq = F.coalesce(F.when(old_put_seq < PREFIXED, F.col(c.PUT_SEQ)), old_put_seq)
     replacements = missing.join(slots, [*same, "copy"]).withColumn(c.PUT_SEQ, put_seq)
-    return checkpoint(replacements.select(*MESSAGES.names, *_OLD.values()))
+    # The recorded route includes other loads' sightings, so it stays.
+    return checkpoint(
+        replacements.select(*(x for x in MESSAGES.names if x != c.RECORDED_ROUTE), *_OLD.values())
+    )
 
 
 def _remove_rows(
@@ -257,7 +271,9 @@ def _remove_rows(
 
     Those that another loaded file also supplied are first reassigned to it.
     """
-    tables = [x for x in (OBSERVED_ROUTES, MESSAGES, REPEATED_PUTS) if lake.exists(x.name)]
+    tables = [
+        x for x in (OBSERVED_ROUTES, MESSAGES, SIGHTINGS, REPEATED_PUTS) if lake.exists(x.name)
+    ]
     lake.create([*tables, LOADS])
     if staying is not None:
         same = {x: x for x in IDENTITY}
@@ -270,7 +286,22 @@ def _remove_rows(
     for table in tables:
         if heirs:
             lake.update(table.name, inherited, {t.LOAD_ID: old})
+    if SIGHTINGS in tables and REPEATED_PUTS in tables:
+        _pass_on_sightings(lake, ids)
+    link_loads(lake, ids, are_leaving=True)
+    for table in tables:
         lake.delete(table.name, t.LOAD_ID, *ids)
+
+
+def _pass_on_sightings(lake: Lake, ids: Sequence[str]) -> None:
+    """Reassign the channels' puts of some loads to another load that also recorded them."""
+    old, same = _OLD[t.LOAD_ID], [*IDENTITY]
+    repeats = lake.read(REPEATED_PUTS.name).dropna(subset=[c.INBOUND_CHANNEL])
+    others = repeats.where(~F.col(t.LOAD_ID).isin(*ids)).groupBy(*same)
+    leaving = lake.read(SIGHTINGS.name, t.LOAD_ID, ids).select(*same, F.col(t.LOAD_ID).alias(old))
+    staying = checkpoint(leaving.join(others.agg(F.min(t.LOAD_ID).alias(t.LOAD_ID)), same))
+    for table in filter(lake.exists, (OBSERVED_ROUTES.name, SIGHTINGS.name)):
+        lake.update(table, staying, {x: x for x in same} | {t.LOAD_ID: old})
 
 
 def _mark_unloaded(lake: Lake, rows: Sequence[Row], others: Sequence[Row]) -> None:

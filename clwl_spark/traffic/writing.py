@@ -11,7 +11,7 @@ from typing import Any, Final
 import pyarrow as pa
 from pyspark.sql import functions as F
 
-from clwl_spark.errors import UsageError
+from clwl_spark.errors import UsageError, first_names
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.spark.machine import machine_memory_mib
@@ -27,6 +27,7 @@ from clwl_spark.tables import (
     OBSERVED_COUNTS,
     OBSERVED_ROUTES,
     REPEATED_PUTS,
+    SIGHTINGS,
     STATUS_EVENTS,
     TABLES,
 )
@@ -56,10 +57,12 @@ class SyntheticPuts:
 
     Attributes:
         counts: the hash of each count, and how many messages it gave.
+        why_none: why there are no messages, although they were requested.
     """
 
     puts: pa.Table
     counts: Mapping[str, int]
+    why_none: str = ""
 
     @property
     def load_id(self) -> str:
@@ -112,7 +115,28 @@ def synthesize_new_puts(
     fresh = {x: y for x, y in usable.items() if x not in left_out and not loaded.has(x, 0)}
     counts = {name: x["messages"] for name, x in fresh.items()}
     _check_puts_fit_in_memory(sum(counts.values()))
-    return SyntheticPuts(synthesize_puts(fresh.values(), options.seed), done | counts)
+    why_none = "" if fresh else _why_no_puts(rows, existing.num_rows)
+    return SyntheticPuts(synthesize_puts(fresh.values(), options.seed), done | counts, why_none)
+
+
+def _why_no_puts(counts: Sequence[Row], stored: int) -> str:
+    """Explain why the counts of a period give no synthetic puts. The lake has `stored` in all."""
+    queues = [x for x in counts if x[c.OBJECT_TYPE] == "QUEUE"]
+    if any(map(counts_application_puts, counts)):
+        return "the messages of all counts were generated before"
+    if names := sorted({x[c.OBJECT_NAME] for x in queues if x["messages"] and x[FROM] < x[TO]}):
+        return (
+            f"only SYSTEM queues have puts ({first_names(names)}). MQ counts a put to a remote "
+            "queue under its transmission queue, so the target is unknown. Load an activity "
+            "trace, spans or a table of puts instead"
+        )
+    if queues:
+        return "every queue's count is zero, or its interval is empty"
+    if counts:
+        return "the counts are of channels, which do not show the queues. Load queue statistics"
+    if stored:
+        return "no count lies entirely within --since and --until"
+    return "there are no counts. Load queue statistics or accounting, or two readings of a counter"
 
 
 def _counts_within(wholes: Iterable[Row], rows: Iterable[Row]) -> Iterator[Row]:
@@ -148,10 +172,10 @@ def keep_last_per_key(rows: pa.Table, name: str) -> pa.Table:
 
 LOADED_TABLES: Final = (
     OBSERVED_ROUTES.name, OBSERVED_COUNTS.name, COUNTER_READINGS.name, STATUS_EVENTS.name,
-    CONFIG_EVENTS.name, REPEATED_PUTS.name, MESSAGES.name,
+    CONFIG_EVENTS.name, REPEATED_PUTS.name, SIGHTINGS.name, MESSAGES.name,
 )  # fmt: skip
 """The tables that a load writes, in order: counts before the readings that they come from."""
-WITH_LOAD_ID: Final = (OBSERVED_ROUTES.name, REPEATED_PUTS.name, MESSAGES.name)
+WITH_LOAD_ID: Final = (OBSERVED_ROUTES.name, REPEATED_PUTS.name, SIGHTINGS.name, MESSAGES.name)
 _NOT_DERIVED: Final = SyntheticPuts(pa.table({}), {})
 _GONE: Final = "_gone"
 _KEYED: Final = frozenset(

@@ -160,7 +160,8 @@ NAMES = {
     "objectString": "Object_string", "resolvedQueueName": "Resolved_Q_Name",
     "resolvedQueueMgr": "Resolved_Q_mgr", "resolvedLocalQueueName": "Resolved_local_Q_name",
     "resolvedLocalQueueMgr": "Resolved_local_Q_mgr", "priority": "Priority",
-    "persistence": "Persistence", "msgLength": "Msg length",
+    "persistence": "Persistence", "msgLength": "Msg length", "msgType": "Msg_type",
+    "putDate": "Put_date", "putTime": "Put_time",
 }  # fmt: skip
 LINE = "=" * 77
 
@@ -172,7 +173,7 @@ def as_amqsact(events: Iterable[Row]) -> str:
 
 def _verbose(data: Row) -> Iterator[str]:
     yield "MonitoringType: MQI Activity Trace"
-    yield from _bytes("", "Correl_id", data["connectionId"])
+    yield from _bytes("", "Correl_id", data.get("correlId") or data["connectionId"])
     yield from _head(data)
     for at, operation in enumerate(data["activityTrace"]):
         yield f"MQI Operation: {at}"
@@ -189,8 +190,10 @@ def _head(data: Row) -> Iterator[str]:
     yield f"SeqNumber: {data['sequenceNumber']}"
     yield f"ApplicationName: '{data['applName']}'"
     yield f"UserId: '{data['userIdentifier']}'"
-    yield from _bytes("", "ConnectionId", data["connectionId"])
+    if "connectionId" in data:
+        yield from _bytes("", "ConnectionId", data["connectionId"])
     if "channelType" in data:
+        yield f"Channel Name: '{data['channelName']}'"
         yield f"Channel Type: MQCHT_{data['channelType'].upper()}"
 
 

@@ -10,7 +10,7 @@ Source: IBM MQ, "Application activity trace message reference" and "amqsact samp
 
 import re
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from enum import IntEnum
 from functools import lru_cache
@@ -20,7 +20,13 @@ from typing import Any, Final, NamedTuple
 
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT, UnreadableText
 from clwl_spark.mq.read.rest import JsonItem
-from clwl_spark.mq.traffic.records import Document, RecordError, is_writable, text_field
+from clwl_spark.mq.traffic.records import (
+    CHANNEL_PROGRAM,
+    Document,
+    RecordError,
+    is_writable,
+    text_field,
+)
 
 
 class OperationKind(IntEnum):
@@ -36,7 +42,7 @@ FIELDS: Final = (
     "operationid", "hobj", "reasoncode", "openoptions", "putoptions", "objecttype", "objectname",
     "objectqmgr", "objectstring", "resolvedobjectstring", "resolvedqname", "resolvedqmgr",
     "resolvedlocalqname", "remoteqmgr", "highrestime", "operationdate", "operationtime", "putdate",
-    "puttime", "msgid", "groupid", "persistence", "msglength", "compcode",
+    "puttime", "msgid", "groupid", "persistence", "msglength", "compcode", "msgtype",
 )  # fmt: skip
 """The fields of an operation, as `normalize_field_name` spells them."""
 
@@ -52,6 +58,9 @@ _OTHER_NAMES: Final[Mapping[str, str]] = {
     "seqnumber": "sequencenumber",
     "intervalstartdate": "startdate",
     "intervalstarttime": "starttime",
+    "applicationname": "applname",
+    "connname": "connectionname",
+    "correlationid": "correlid",
     "applicationpid": "processid",
     "applicationtid": "threadid",
 }
@@ -70,7 +79,12 @@ _OTHERS: Final = re.compile(
     r"TERM|DATA_CONV_ON_GET|XA ?\w+|AX ?\w+|[1-5]|[1-4]\d)",
     re.IGNORECASE,
 )
-_RECEIVERS: Final = frozenset({"CLUSRCVR", "MQCHT_CLUSRCVR", "8"})
+_CLUSTER_RECEIVERS: Final = ("CLUSRCVR", "CLUSTERRECEIVER", "8")
+_RECEIVERS: Final = (*_CLUSTER_RECEIVERS, "RECEIVER", "RCVR", "3", "REQUESTER", "RQSTR", "4")
+_SENDERS: Final = ("CLUSSDR", "CLUSTERSENDER", "9", "SENDER", "SDR", "1", "SERVER", "SVR", "2")
+_NO_CONNECTION: Final = re.compile(r"0*$|414D5120")
+"""A CorrelId that is blank or starts with "AMQ ", as that of a subscription to the trace does."""
+_PROCESS: Final = ("processid", "applname", "channelname", "connectionname", "threadid")
 
 
 class ActivityEvent(NamedTuple):
@@ -80,6 +94,8 @@ class ActivityEvent(NamedTuple):
         connection: the connection ID if `is_connection`, else other fields that identify it.
         sequence: the event's position among those of its connection, from 0.
         by_cluster: a cluster-receiver channel performs the operations.
+        by_sender: a sending channel does. It only moves messages that were put before.
+        inbound_channel: the receiving channel that does; blank if it has no name, None for none.
     """
 
     line: int
@@ -88,6 +104,9 @@ class ActivityEvent(NamedTuple):
     is_connection: bool
     sequence: int
     by_cluster: bool
+    by_sender: bool = False
+    inbound_channel: str | None = None
+    application: str | None = None
 
 
 @dataclass(slots=True)
@@ -154,6 +173,7 @@ def add_operations(document: Document, line: int, operations: Operations) -> Non
             _count_other_operation(name, line, operations)
 
 
+@lru_cache(_MAX_SHAPES)
 def normalize_field_name(name: str) -> str:
     """Normalize an activity trace field's name, so that amqsevt's and amqsact's spellings match."""
     bare = re.sub(r"^MQ[A-Z0-9]+_", "", name)
@@ -198,11 +218,14 @@ def _parse_event(document: Document, data: Document, line: int) -> ActivityEvent
             "the activity trace record does not name its queue manager: the queueMgrName field "
             "is missing"
         )
-    connection = text_field(fields, "connectionid").upper()
-    parts: Iterable[str] = ("startdate", "starttime", "processid", "threadid", "sequencenumber")
-    channel = str(_constant_name(fields.get("channeltype")) or "")
-    identity = connection or " ".join(str(fields.get(x, "")) for x in parts)
-    if not (is_writable(qmgr) and is_writable(identity)):
+    connection = _connection_id(document, fields)
+    identity = connection or _thread_of(fields, data.get("activityTrace", []))
+    kind = re.sub(r"^MQCHT|[\W_]", "", str(_constant_name(fields.get("channeltype")) or "").upper())
+    program, channel = (
+        text_field(fields, x).encode(errors="replace").decode() for x in ("applname", "channelname")
+    )
+    is_inbound = kind in _RECEIVERS if kind else bool(CHANNEL_PROGRAM.search(program))
+    if not is_writable(qmgr + identity):
         raise RecordError(
             "the queue manager name or connection ID in this activity trace record is not valid "
             "Unicode text. Check the file's encoding"
@@ -213,8 +236,26 @@ def _parse_event(document: Document, data: Document, line: int) -> ActivityEvent
         identity,
         bool(connection),
         _parse_sequence_number(fields.get("sequencenumber")),
-        channel.strip().upper() in _RECEIVERS,
+        kind in _CLUSTER_RECEIVERS,
+        kind in _SENDERS,
+        channel if is_inbound else None,
+        None if is_inbound else program or None,
     )
+
+
+def _connection_id(document: Document, fields: Document) -> str:
+    """Return a record's connection ID, from its head or its CorrelId; blank if it has none."""
+    correl = text_field(fields, "correlid") or text_field(document, "correlationID", "correlId")
+    correl = "" if _NO_CONNECTION.match(correl.upper()) else correl
+    return (text_field(fields, "connectionid") or correl).upper()
+
+
+def _thread_of(fields: Document, operations: list[Any]) -> str:
+    """Identify a connection by its process and thread, because amqsevt omits the CorrelId."""
+    first = next((x for x in operations if isinstance(x, dict)), {})
+    thread = next((y for x, y in first.items() if normalize_field_name(x) == "threadid"), "")
+    known = {"threadid": thread, **fields}
+    return " ".join(str(known.get(x, "")).strip() for x in _PROCESS)
 
 
 def _parse_sequence_number(value: object) -> int:

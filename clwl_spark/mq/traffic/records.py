@@ -1,5 +1,6 @@
 """The records that the traffic parsers return, and their timestamps."""
 
+import hashlib
 import re
 from bisect import bisect_left
 from collections.abc import Iterator
@@ -13,6 +14,10 @@ Document = dict[str, Any]
 MAX_COUNT: Final = 2**63 - 1
 ACCOUNTING: Final = "accounting"
 """The kind of a record that counts only one connection or task."""
+CHANNEL_PROGRAM: Final = re.compile(r"(?i)\b(?:amqrmppa|amqcrsta|runmqchl)(?:\.exe)?$")
+"""The programs that run message channels on distributed platforms."""
+REPLY_TYPES: Final = ("MQMT_REPLY", "MQMT_REPORT", "Reply", "Report", "2", "4")
+"""The types of messages that are addressed to a request's ReplyToQMgr, in each tool's spelling."""
 
 
 class RecordError(InputError):
@@ -66,6 +71,12 @@ def text_field(document: Document, *names: str) -> str:
         if isinstance(value, str) and value.strip():
             return value.rstrip()
     return ""
+
+
+def hash_to_open_id(*values: object) -> int:
+    """Hash values to a repeatable number below 2**63."""
+    text = "|".join(map(str, values)).encode(errors="replace")
+    return int.from_bytes(hashlib.blake2b(text, digest_size=8).digest()) >> 1
 
 
 def json_objects(elements: object) -> list[Document]:

@@ -3,11 +3,20 @@
 Bodies, users and connection names are ignored.
 """
 
+import re
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
-from clwl_spark.mq.traffic.records import Document, Record, RecordError, json_objects
+from clwl_spark.mq.traffic.records import (
+    CHANNEL_PROGRAM,
+    REPLY_TYPES,
+    Document,
+    Record,
+    RecordError,
+    hash_to_open_id,
+    json_objects,
+)
 from clwl_spark.mq.vocabulary import REASON_TEXTS, Bind
 
 EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -16,6 +25,7 @@ _MQ: Final = "messaging.ibmmq."
 _NO_PUT_TIME: Final = (
     "the OpenTelemetry span of a put has no valid startTimeUnixNano, so the put time is unknown"
 )
+_DYNAMIC: Final = re.compile(r"(?:AMQ|CSQ)\..*[0-9A-F]{16}")
 _CODES: Final = {name: code for code, name in REASON_TEXTS.items()}
 
 
@@ -50,33 +60,73 @@ def _put_records(span: Document, qmgr: object) -> Iterator[Record]:
     xmitq = _text_or_none(fields.get(f"{_MQ}destination.transmission_queue"))
     # On a transmission queue the message is wrapped in one that has an identifier of its own.
     wrapped = fields.get(f"{_MQ}message.original_message_id") if xmitq else None
+    resolved = _text_or_none(fields.get(f"{_MQ}destination.resolved_name"))
+    dest = _text_or_none(fields.get(f"{_MQ}destination.resolved_qmgr_name"))
+    channel, client = _inbound_channel(fields), fields.get("messaging.client.id")
+    is_addressed = _is_reply(fields, name) or (channel is not None and dest == qmgr)
+    named = (dest or "") if is_addressed and resolved in (name, None) else ""
+    program = "application.name" if channel is None else "message.put_appl_name"
     put = {
         "qmgr": qmgr,
         "object_type": "TOPIC" if fields.get("messaging.destination.type") == "topic" else "QUEUE",
         "object_name": name,
-        "object_qmgr": "",
+        "object_qmgr": named,
+        "bind": Bind.NOT_FIXED.value if call == "MQPUT1" else None,
+        # A span has no handle, so each object of a connection counts as one.
+        "open_id": hash_to_open_id(qmgr, client, name) if client and call == "MQPUT" else None,
+        "inbound_channel": channel,
+        # The queue manager signs a message on a transmission queue with its own name.
+        "application": None
+        if xmitq and channel is not None
+        else _text_or_none(fields.get(_MQ + program)),
         "put_time": otlp_time(span, "startTimeUnixNano", _NO_PUT_TIME),
         "message_id": _parse_message_id(wrapped or fields.get("messaging.message.id")),
     }
     reason = _parse_reason(fields.get(f"{_MQ}application.reason_code"))
     if reason == 0:
         length = fields.get("messaging.message.body.size")
+        trace = _text_or_none(span.get("traceId"))
         more = {
             "persistent": fields.get(f"{_MQ}message.persistent"),
             "msg_length": length if isinstance(length, int) else None,
+            "recorded_qmgr": dest,
+            "recorded_object": resolved,
+            "recorded_xmitq": xmitq,
+            # A reply continues its request's trace.
+            "recorded_context": trace and f"{trace}/{fields.get(f'{_MQ}message.type', '')}",
         }
-        if call == "MQPUT1":
-            more["bind"] = Bind.NOT_FIXED.value
         yield Record("messages", {**put, **more})
     yield Record(
         "observed_routes",
         {
             **put,
             "reason": reason,
-            "resolved_object": _text_or_none(fields.get(f"{_MQ}destination.resolved_name")),
-            "dest_qmgr": _text_or_none(fields.get(f"{_MQ}destination.resolved_qmgr_name")),
+            "resolved_object": resolved,
+            "dest_qmgr": dest,
             "xmitq": xmitq,
         },
+    )
+
+
+def _inbound_channel(fields: Document) -> str | None:
+    """Return the receiving channel that made a put: blank if it has no name, None if none did.
+
+    The channel initiator also puts for clients, but under their own names.
+    """
+    kind, program, description, channel = (
+        _text_or_none(fields.get(f"{_MQ}application.{x}")) or ""
+        for x in ("type", "name", "description", "channel_name")
+    )
+    is_own = not program or program.endswith("CHIN") or description.endswith("Channel Initiator")
+    return channel if (kind == "CHINIT" and is_own) or CHANNEL_PROGRAM.search(program) else None
+
+
+def _is_reply(fields: Document, name: str) -> bool:
+    """Return whether a put must have named its queue manager, which a span does not show."""
+    return (
+        str(fields.get(f"{_MQ}message.type")) in REPLY_TYPES
+        or fields.get("messaging.destination.temporary") is True
+        or bool(_DYNAMIC.fullmatch(name))
     )
 
 
@@ -116,7 +166,7 @@ def otlp_time(owner: Document, field: str, problem: str) -> datetime:
 def _parse_message_id(value: object) -> bytes | None:
     """Decode an OpenTelemetry span's hexadecimal MsgId; None if absent. Raise if it is invalid."""
     try:
-        return bytes.fromhex(value) if isinstance(value, str) else None
+        return bytes.fromhex(value) if isinstance(value, str) and value.strip("0") else None
     except ValueError as error:
         raise RecordError(
             f"{value!r} is not a valid message ID: an OpenTelemetry span must give it in "

@@ -100,6 +100,7 @@ def _sum_by_path(messages: pa.Table) -> pa.Table:
         c.PUT_TIME: time // k.BUCKET * k.BUCKET,
         k.LENGTH_CLASS: np.searchsorted(k.LENGTH_BOUNDS, length.fill_null(0).to_numpy(), "right"),
         c.OUT_OF_ORDER: messages[c.OUT_OF_ORDER],
+        c.APPLICATION: messages[c.APPLICATION],
     }
     totals = {
         k.WEIGHT: ("time", "count"),

@@ -48,7 +48,7 @@ from clwl_spark.pipeline.state import (
 )
 from clwl_spark.planning.facts import FACTS
 from clwl_spark.routing.blocks import (
-    COUNTED_LENGTH,
+    FOR_COUNTS,
     FOR_WALK,
     KIND,
     KIND_REJECTS,
@@ -262,8 +262,11 @@ class _Query:
             how = replace(how, buckets=1, transitions=walk.transitions, passed_qmgrs=documents)
             facts = frame_from_rows(lake.spark, [(x, None) for x in documents], _FACTS_SCHEMA)
             messages = messages.withColumns({y: F.col(x) for x, y in FOR_WALK.items()})
-            messages = messages.withColumn(COUNTED_LENGTH, F.col(c.MSG_LENGTH))
-            carried = (*carried, *FOR_WALK.values(), COUNTED_LENGTH)
+            messages = messages.withColumns({y: F.col(x) for x, y in FOR_COUNTS.items()})
+            messages = messages.withColumn(
+                FOR_COUNTS[c.APPLICATION], F.make_valid_utf8(c.APPLICATION)
+            )
+            carried = (*carried, *FOR_WALK.values(), *FOR_COUNTS.values())
         else:
             facts = self.provider.facts()
         facts = _with_starting_state(lake, run, facts)

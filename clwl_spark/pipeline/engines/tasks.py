@@ -32,7 +32,7 @@ from clwl_spark.routing.answers import dictionary_encode
 from clwl_spark.routing.bindings import BindingRules
 from clwl_spark.routing.blocks import (
     BUCKET,
-    COUNTED_LENGTH,
+    FOR_COUNTS,
     FOR_WALK,
     KEYS,
     KIND,
@@ -231,7 +231,7 @@ def pack(task: PackTask) -> PackResult:
     packed = PackResult()
     cache = _requests_seen(task.packing, task.refs)
     seen_qmgrs: set[str] = set()
-    payload = [SPLIT_ROW, *task.carried, *([COUNTED_LENGTH] if task.is_walked else [])]
+    payload = [SPLIT_ROW, *task.carried, *(FOR_COUNTS.values() if task.is_walked else [])]
 
     def read(split: Split, file: BufferedWriter) -> Iterator[pa.Table]:
         for table in _read_keys(split, cache.requests, task):
@@ -276,9 +276,10 @@ def _store_block(block: Mapping[str, Any], file: BufferedWriter, name: str) -> W
 def _read_keys(split: Split, requests: Requests, task: PackTask) -> Iterator[pa.Table]:
     """Yield the columns needed to route a Parquet file's messages."""
     options = FOR_WALK if task.is_walked else {}
-    for keys in routing_keys(split, requests, (*task.carried, *options)):
+    counted = FOR_COUNTS if task.is_walked else {}
+    for keys in routing_keys(split, requests, (*task.carried, *options, *counted)):
         copies = {y: keys[x] for x, y in options.items()}
-        copies |= {COUNTED_LENGTH: keys[c.MSG_LENGTH]} if task.is_walked else {}
+        copies |= {y: keys[x] for x, y in counted.items()}
         yield pa.table([*keys.columns, *copies.values()], [*keys.column_names, *copies])
 
 

@@ -114,6 +114,8 @@ _EXPIRED_BY: Final = {
     # Messages go first: a message without an outcome could be routed a second time.
     "messages": c.PUT_TIME,
     "repeated_puts": c.PUT_TIME,
+    "sightings": c.PUT_TIME,
+    "open_handles": "opened_at",
     "observed_routes": c.PUT_TIME,
     "observed_counts": "from_time",
     "outcomes": c.PUT_TIME,

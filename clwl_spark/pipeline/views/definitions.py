@@ -21,13 +21,21 @@ from clwl_spark.store.spark_tables import name_in_catalog
 from clwl_spark.tables import TABLES
 
 COUNTED: Final = frozenset(
-    {"counted_outcomes", "counted_hops", "counted_lengths", "counted_current", "counted_held"}
+    {
+        "counted_outcomes",
+        "counted_hops",
+        "counted_lengths",
+        "counted_current",
+        "counted_held",
+        "counted_applications",
+    }
 )
 """The views that stored counts can replace."""
 
 _KEYED: Final = re.compile(r"-- (title|row|question|answers|column \w+): (\S.*)")
 _MORE: Final = re.compile(r"-- {3,}(\S.*)")
 _PLACEHOLDER: Final = r"\{(\w+)\}|\{messages ([^}]+)\}|\{count ([^}]+)\}"
+_NAMED: Final = 5
 _COLUMN: Final = "column "
 _COMMENT_OR_TEXT: Final = re.compile(r"--[^\n]*|'(?:[^']|'')*'")
 _SOURCE: Final = re.compile(r"\b(?:FROM|JOIN)\s+(\w+)", re.IGNORECASE)
@@ -199,7 +207,8 @@ def read_sql_files(folder: Path) -> list[tuple[str, str]]:
     rows of `dispositions_per_hour` to a whole number, and never rounds an estimate down to 0.
     `{count}` and `{count CONDITION}` sum the weights of the other `counted_` views. `{is_final}`
     selects the rows `e` that end the messages of a hop `h`. `{is_late}`, `{progress}` and the
-    three columns of a cause also use the delay of `h`.
+    three columns of a cause also use the delay of `h`. `{applications}` lists the first few
+    values of `application` in a group, in the order of `place`.
     """
 
     def one_of(column: str, values: Iterable[str]) -> str:
@@ -215,6 +224,9 @@ def read_sql_files(folder: Path) -> list[tuple[str, str]]:
         "OR e.cause NOT IN ('HOP_LIMIT', 'LOOP'))",
         "has_arrived": f"({one_of('disposition', ARRIVED)} AND NOT {unreadable})",
     }
+    names = (f"max(CASE WHEN place = {x + 1} THEN application END)" for x in range(_NAMED))
+    more = f"CASE WHEN count(*) > {_NAMED} THEN CAST(count(*) - {_NAMED} AS STRING) || ' more' END"
+    values["applications"] = ",\n      ".join(["concat_ws(', '", *names, f"{more})"])
     late = f"h.delayed_until IS NOT NULL AND {values['has_arrived']}"
     values |= {
         "is_late": f"({late})",

@@ -10,7 +10,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import UsageError, did_you_mean
 from clwl_spark.pipeline.counts.held import current_hops, held_counts
-from clwl_spark.pipeline.counts.reading import Counts, current_tables
+from clwl_spark.pipeline.counts.reading import Counts, application_counts, current_tables
 from clwl_spark.pipeline.hops.dispositions import CompletedHops, complete_hops
 from clwl_spark.pipeline.hops.later_plans import with_later_plans
 from clwl_spark.pipeline.views.definitions import (
@@ -149,6 +149,8 @@ def _counted_frames(counts: Counts, names: set[str]) -> dict[str, DataFrame]:
         ROUTE_CANDIDATES.name: lambda: counts.candidates,
     }
     frames = {x: y() for x, y in suppliers.items() if x in names}
+    if "counted_applications" in names:
+        frames[PATHS.name], frames["counted_applications"] = application_counts(counts)
     if PATH_COUNTS.name in names:
         frames[PATHS.name], frames[PATH_COUNTS.name] = current_tables(counts.lake)
     return frames

@@ -38,7 +38,7 @@ _WITHOUT_STATUS: Final = """SELECT sum(d.messages) FROM (
 LEFT ANTI JOIN queue_status AS s
   ON s.snapshot_id = d.snapshot_id AND s.qmgr = d.final_qmgr AND s.ipprocs IS NOT NULL
   AND (s.queue = d.final_queue OR d.final_queue = '' OR d.final_queue LIKE '%*')"""
-_USUAL: Final = {"whole_paths": True, "is_expected": False}
+_USUAL: Final = {"whole_paths": True, "is_expected": False, "applications": None}
 """Columns that only mark exceptions, with their usual value."""
 _IN_UTC: Final = {"spark.sql.session.timeZone": "UTC"}
 

@@ -32,6 +32,8 @@ from clwl_spark.traffic.spool import (
 KIND, LINE, EVENT, PLACE = "kind", "line", "event", "place"
 QMGR, CONNECTION, IS_CONNECTION, SEQUENCE = "qmgr", "connection", "is_connection", "sequence"
 BY_CLUSTER, TIME, IS_EXACT, OPENED_AT = "by_cluster", "time", "is_exact", "opened_at"
+BY_SENDER, INBOUND, APPLICATION = "by_sender", "inbound_channel", "application"
+STARTED, CONTEXT = "started", "context"
 
 _NAME: Final = pa.dictionary(pa.int32(), pa.string())
 _TIMESTAMP: Final = pa.timestamp("us", tz="UTC")
@@ -46,6 +48,11 @@ SCHEMA: Final = pa.schema(
         IS_CONNECTION: pa.bool_(),
         SEQUENCE: pa.int32(),
         BY_CLUSTER: pa.bool_(),
+        BY_SENDER: pa.bool_(),
+        INBOUND: _NAME,
+        APPLICATION: _NAME,
+        STARTED: pa.int64(),
+        CONTEXT: pa.string(),
         TIME: _TIMESTAMP,
         IS_EXACT: pa.bool_(),
         OPENED_AT: _NAME,
@@ -55,14 +62,15 @@ SCHEMA: Final = pa.schema(
         ),
         **dict.fromkeys(
             ("objecttype", "objectname", "objectqmgr", "objectstring", "resolvedobjectstring",
-             "resolvedqname", "resolvedqmgr", "resolvedlocalqname", "remoteqmgr"), _NAME
+             "resolvedqname", "resolvedqmgr", "resolvedlocalqname", "remoteqmgr", "msgtype"), _NAME
         ),
         **dict.fromkeys(("msgid", "groupid"), pa.binary()),
     }
 )  # fmt: skip
-"""`is_exact`: the time has microsecond precision. `opened_at`: an MQOPEN's time as written."""
+"""`is_exact`: the time has microsecond precision. `opened_at`: an MQOPEN's time as written.
+`started`: the event's first time, if it has no connection ID. `context`: the MQMD's put time."""
 
-_EVENT_COLUMNS: Final = (LINE, QMGR, CONNECTION, IS_CONNECTION, SEQUENCE, BY_CLUSTER)
+_EVENT_COLUMNS: Final = ActivityEvent._fields
 _OPEN_TIME_FIELDS: Final = ("highrestime", "operationdate", "operationtime")
 _INT32_LIMIT: Final = 1 << 31
 _MAX_MICROS: Final = 253_402_300_800_000_000
@@ -95,6 +103,7 @@ def operations_table(
     columns[OPENED_AT] = _opened_at(raw)
     columns["reasoncode"] = _clear_warning_reasons(columns["reasoncode"], raw["compcode"])
     columns |= _event_columns(operations.events, columns[EVENT])
+    columns[STARTED], columns[CONTEXT] = _event_starts(columns), _put_context(raw)
     table = pa.table([columns[name] for name in SCHEMA.names], schema=SCHEMA)
     if not errors:
         return table, []
@@ -126,6 +135,29 @@ def _event_columns(events: Sequence[ActivityEvent], indices: pa.Array) -> dict[s
         name: _to_arrow(values, SCHEMA.field(name).type).take(indices)
         for name, values in zip(_EVENT_COLUMNS, cells, strict=True)
     }
+
+
+def _event_starts(columns: Mapping[str, pa.Array]) -> Longs:
+    """Return the time that orders each call's event, or 0 if its sequence number is enough.
+
+    The numbers restart when a thread connects again, which only a connection ID would show.
+    """
+    event, time = columns[EVENT].to_numpy(), columns[TIME].cast(pa.int64()).fill_null(_MAX_MICROS)
+    first = np.full(event[-1] + 1, _MAX_MICROS)
+    np.minimum.at(first, event, time.to_numpy())
+    return np.where(columns[IS_CONNECTION], 0, first[event] % _MAX_MICROS)
+
+
+def _put_context(raw: Mapping[str, Sequence[Any]]) -> pa.Array:
+    """Return the digits of each put's PutDate and PutTime, which channels pass on unchanged."""
+    try:
+        parts = [pa.array(raw[x], pa.string()) for x in ("putdate", "puttime")]
+    except (pa.ArrowException, UnicodeError):
+        return pa.nulls(len(raw[KIND]), pa.string())
+    digits = pc.binary_join_element_wise(*parts, "")
+    if pc.utf8_is_digit(digits).false_count:
+        digits = pc.replace_substring_regex(digits, r"\D", "")
+    return pc.if_else(pc.equal(digits, ""), None, digits)
 
 
 def _opened_at(raw: Mapping[str, Sequence[Any]]) -> pa.Array:
@@ -356,7 +388,7 @@ _NONE: Final = -1
 _STRIDE: Final = np.int64(1_000_003)
 _COLUMNS: Final = (
     KIND, QMGR, CONNECTION, IS_CONNECTION, SEQUENCE, PLACE, TIME, IS_EXACT, "hobj",
-    "msgid",
+    "msgid", STARTED,
 )  # fmt: skip
 
 
@@ -373,13 +405,18 @@ def find_duplicate_operations(operations: pa.Table, connections: Connections) ->
     is_ordered = True
     for start, part in table_slices(operations):
         codes = connections.codes(part)
-        sequence = int_column(part, SEQUENCE)
+        sequence = event_order(part)
         is_ordered = is_ordered and _are_in_order(codes, sequence, last)
         keys = [codes, *_duplicate_keys(part).values()]
         with np.errstate(over="ignore"):
             parts = [x.astype(np.int64) * _STRIDE**at for at, x in enumerate(keys)]
             sums[start : start + len(codes)] = np.sum(parts, axis=0)
     return _mark_duplicates(operations, sums, connections), is_ordered
+
+
+def event_order(operations: pa.Table) -> Longs:
+    """Return numbers that sort the events of a connection."""
+    return int_column(operations, STARTED) + int_column(operations, SEQUENCE)
 
 
 def _are_in_order(codes: Longs, sequence: Longs, last: dict[int, int]) -> bool:
@@ -411,7 +448,7 @@ def _duplicate_keys(operations: pa.Table) -> dict[str, NDArray[Any]]:
         "hobj": int_column(operations, "hobj", _NONE),
         KIND: int_column(operations, KIND),
         "is_exact": is_exact,
-        "at": np.where(is_exact, time, position),
+        "at": np.where(is_exact, time, position + int_column(operations, STARTED)),
     }
 
 
@@ -432,7 +469,7 @@ def _mark_duplicates(operations: pa.Table, sums: Longs, connections: Connections
         key_rows = pa.table({name: pa.array(key) for name, key in keys.items()})
         msgid = pc.if_else(pa.array(keys["is_exact"]), part["msgid"], b"")
         key_rows = key_rows.append_column("msgid", msgid).append_column("row", pa.array(rows))
-        key_rows = key_rows.filter(part[IS_CONNECTION])
+        key_rows = key_rows.filter(pc.or_(part[IS_CONNECTION], part[IS_EXACT]))
         first = key_rows.group_by([*keys, "msgid"], use_threads=False).aggregate([("row", "min")])
         repeated[key_rows["row"].to_numpy()] = True
         repeated[first["row_min"].to_numpy()] = False

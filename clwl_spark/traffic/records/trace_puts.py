@@ -6,7 +6,6 @@ has both itself. The operations are scanned once, and only the open handles are 
 Source: IBM MQ documentation, "Application activity trace message reference"; MQOO_*, MQPMO_*.
 """
 
-import hashlib
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -18,10 +17,11 @@ import pyarrow.compute as pc
 from numpy.typing import NDArray
 
 from clwl_spark.mq.traffic.activity import OperationKind
+from clwl_spark.mq.traffic.records import REPLY_TYPES, hash_to_open_id
 from clwl_spark.mq.vocabulary import Bind, ObjectType, Reach, Via
-from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES
+from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, OPEN_HANDLES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.loading import LOAD_ID, RESOLVED
+from clwl_spark.tables.loading import HANDLE_ID, LOAD_ID, OPENED_AT, RESOLVED
 from clwl_spark.tables.normalize.spellings import OF_PUT1
 from clwl_spark.traffic.records import operations as o
 from clwl_spark.traffic.records.operations import (
@@ -39,6 +39,7 @@ from clwl_spark.traffic.spool import (
     index_slices,
     scratch_array,
     table_slices,
+    with_columns,
 )
 
 _NONE: Final = -1
@@ -58,12 +59,14 @@ class Handles:
         opened: for a put, the row of its handle's MQOPEN; -1 = the trace has none.
         ids: for an MQOPEN that has puts, its open_id.
         set_back: by queue manager, puts that are earlier than the one before in their connection.
+        left_open: the rows of the MQOPENs that no MQCLOSE follows.
     """
 
     is_duplicate: Mask
     opened: Longs
     ids: Longs
     set_back: Counter[str]
+    left_open: Longs
 
 
 def match_puts_to_opens(operations: pa.Table) -> Handles:
@@ -80,12 +83,18 @@ def match_puts_to_opens(operations: pa.Table) -> Handles:
             walk.advance(source.take(order[at]), order[at])
     qmgrs = dict.fromkeys(x or "" for x, _ in connections.names)
     set_back = Counter({x: walk.set_back[x] for x in qmgrs if x in walk.set_back})
-    return Handles(is_duplicate, walk.opened, _assign_open_ids(operations, walk.opened), set_back)
+    return Handles(
+        is_duplicate,
+        walk.opened,
+        _assign_open_ids(operations, walk.opened),
+        set_back,
+        walk.left_open(),
+    )
 
 
 def _order_by_sequence(operations: pa.Table) -> Longs:
     """Return the indices of traced MQI calls, sorted by their event's sequence number."""
-    sequence = pc.fill_null(operations[o.SEQUENCE], 0).to_numpy()
+    sequence = o.event_order(operations)
     order: Longs = scratch_array(len(sequence))
     order[:] = np.argsort(sequence, kind="stable")
     return order
@@ -122,6 +131,10 @@ class _HandleWalk:
         time = pc.fill_null(part[o.TIME].cast(pa.int64()), 0).to_numpy()
         if is_attempt.any():
             self._count_clock_setbacks(code[is_attempt], time[is_attempt])
+
+    def left_open(self) -> Longs:
+        """Return the rows of the MQOPENs whose handles are open now."""
+        return np.array(sorted(self._open_at.values()), np.int64)
 
     def _find_open_rows(self, handle: Longs, mark: Longs, rows: Longs) -> Longs:
         """Return the row of the MQOPEN that opened each traced call's handle; -1 if unknown."""
@@ -224,12 +237,6 @@ def ids_without_open(operations: pa.Table, rows: Longs) -> list[int]:
     return [numbers[x] for x in keys]
 
 
-def hash_to_open_id(*values: object) -> int:
-    """Hash values to a repeatable number below 2**63."""
-    digest = hashlib.blake2b("|".join(map(str, values)).encode(), digest_size=8).digest()
-    return int.from_bytes(digest) >> 1
-
-
 FILE: Final = "file"
 """The column that is added to the operations, with the index of their file."""
 SCHEMA: Final = o.SCHEMA.append(pa.field(FILE, pa.int32()))
@@ -254,6 +261,8 @@ class ActivityRows:
         is_exact_route: the same for each route.
         refused: (file, line, text, reason) of the rejected puts.
         repeated: for each file, its number of duplicate puts.
+        opens: rows of `open_handles`.
+        unopened_handles: the open_ids of the puts whose MQOPEN is not in the trace.
         unopened: MQPUTs whose MQOPEN options, and so whose bind option, are unknown.
         set_back: by queue manager, puts that are earlier than the one before in their connection.
     """
@@ -267,6 +276,8 @@ class ActivityRows:
     is_exact_route: Mask
     refused: list[tuple[int, int, str, str]]
     repeated: Longs
+    opens: pa.Table
+    unopened_handles: list[int]
     unopened: int
     set_back: Counter[str]
 
@@ -302,6 +313,8 @@ class _TraceCollector:
         )
         self._refused: list[tuple[int, int, str, str]] = []
         self._unopened = 0
+        self._unopened_handles: set[int] = set()
+        self._left_open = Gatherer(operations).take(handles.left_open)
 
     def add(self, start: int, part: pa.Table) -> None:
         """Collect the puts and destinations in a slice of activity trace, except duplicates."""
@@ -321,12 +334,14 @@ class _TraceCollector:
             opens = self._fetch_opens(opened)
         rows = _combine_puts_and_opens(puts, opens, self._open_ids(puts, opened))
         is_put = int_column(puts, o.KIND) == OperationKind.PUT
-        unopened = ~_is_not_null(opens["openoptions"]) & is_put
+        unopened = ~_is_not_null(opens["openoptions"]) & is_put & ~_is_not_null(puts[o.INBOUND])
         has_name, is_good = _is_not_null(rows[c.OBJECT_NAME]), int_column(puts, "reasoncode") == 0
         is_message, is_route = has_name & is_good, has_name & (~is_good | _has_destination(rows))
+        by_sender = puts[o.BY_SENDER].to_numpy() & has_name
+        is_message, is_route = is_message & ~by_sender, is_route | by_sender
         number = np.where(is_message, np.cumsum(is_message) - 1 + self._messages.rows, _NONE)
         done, routes_done = self._messages.rows, self._routes.rows
-        self._messages.write(_as_messages(slice_or_filter(rows, is_message)))
+        self._messages.write(as_messages(slice_or_filter(rows, is_message)))
         self._routes.write(self._as_observed_routes(slice_or_filter(rows, is_route)))
         is_exact = puts[o.IS_EXACT].to_numpy()
         self._is_exact[done : self._messages.rows] = is_exact[is_message]
@@ -358,6 +373,7 @@ class _TraceCollector:
         lone = np.flatnonzero(is_put & (opened < 0))
         if len(lone):
             ids[lone] = ids_without_open(puts, lone)
+            self._unopened_handles.update(ids[lone].tolist())
         return pa.array(ids, mask=~is_put)
 
     def _as_observed_routes(self, rows: pa.Table) -> pa.Table:
@@ -382,9 +398,22 @@ class _TraceCollector:
             is_exact_route=self._is_exact_route[: routes.num_rows],
             refused=self._refused,
             repeated=self._repeated,
+            opens=_as_open_handles(self._left_open),
+            unopened_handles=sorted(self._unopened_handles),
             unopened=self._unopened,
             set_back=self._handles.set_back,
         )
+
+
+def _as_open_handles(opens: pa.Table) -> pa.Table:
+    """Convert the MQOPENs for output to rows of `open_handles`."""
+    opens = opens.filter(_has_option(opens["openoptions"], _MQOO_OUTPUT))
+    keys = row_tuples(opens.select((*_HANDLE_KEY, o.OPENED_AT)), np.arange(len(opens)))
+    puts = with_columns(opens, {o.KIND: np.full(len(opens), OperationKind.PUT.value)})
+    rows = _combine_puts_and_opens(puts, opens, pa.array([hash_to_open_id(*x, 0) for x in keys]))
+    own = {HANDLE_ID: [hash_to_open_id(*x[:-1]) for x in keys], OPENED_AT: opens[o.TIME]}
+    names = OPEN_HANDLES.names
+    return with_columns(rows, own).select(names).cast(OPEN_HANDLES.arrow(names)).drop_null()
 
 
 def slice_or_filter(table: pa.Table, mask: Mask) -> pa.Table:
@@ -436,6 +465,10 @@ def _combine_puts_and_opens(puts: pa.Table, opens: pa.Table, open_ids: pa.Array)
     dest = pc.coalesce(route["resolvedqmgr"], route["remoteqmgr"])
     local_queue = route["resolvedlocalqname"]
     is_away = pc.and_(pc.not_equal(dest, qmgr), pc.not_equal(local_queue, route["resolvedqname"]))
+    # Only the MQOPEN is sure to show the queue manager that a reply names.
+    is_unopened = pc.and_(pc.equal(puts[o.KIND], OperationKind.PUT.value), options.is_null())
+    is_reply = pc.is_in(_string_column(puts, "msgtype"), pa.array(REPLY_TYPES))
+    is_addressed = pc.and_(pc.and_(is_unopened, is_reply), pc.equal(queue, route["resolvedqname"]))
     xmitq = pc.if_else(is_away, local_queue, None)
     columns = {
         c.QMGR: qmgr,
@@ -445,7 +478,10 @@ def _combine_puts_and_opens(puts: pa.Table, opens: pa.Table, open_ids: pa.Array)
         c.OBJECT_TYPE: pc.if_else(is_topic, ObjectType.TOPIC.value, ObjectType.QUEUE.value),
         c.OBJECT_NAME: pc.if_else(is_topic, topic, queue),
         c.OBJECT_QMGR: pc.coalesce(
-            _string_column(opens, "objectqmgr"), _string_column(puts, "objectqmgr"), ""
+            _string_column(opens, "objectqmgr"),
+            _string_column(puts, "objectqmgr"),
+            pc.if_else(is_addressed, dest, None),
+            "",
         ),
         c.BIND: _bind_option(puts, options),
         c.OPEN_ID: open_ids,
@@ -464,11 +500,12 @@ def _combine_puts_and_opens(puts: pa.Table, opens: pa.Table, open_ids: pa.Array)
         c.DEST_QMGR: dest,
         c.CHANNEL: pa.nulls(len(puts), pa.string()),
         c.XMITQ: xmitq,
-        c.RECORDED_ROUTE: pc.binary_join_element_wise(qmgr, dest, ">"),
         c.RECORDED_QMGR: dest,
         c.RECORDED_OBJECT: route["resolvedqname"],
         c.RECORDED_XMITQ: xmitq,
-        c.INBOUND_CHANNEL: pa.nulls(len(puts), pa.string()),
+        c.RECORDED_CONTEXT: puts[o.CONTEXT],
+        c.INBOUND_CHANNEL: pc.if_else(puts[o.BY_SENDER], "", _string_column(puts, o.INBOUND)),
+        c.APPLICATION: _string_column(puts, o.APPLICATION),
         FILE: puts[FILE],
         o.LINE: puts[o.LINE],
     }
@@ -514,7 +551,7 @@ def _has_destination(rows: pa.Table) -> Mask:
     return _is_not_null(rows[RESOLVED]) | _is_not_null(rows[c.DEST_QMGR])
 
 
-def _as_messages(rows: pa.Table) -> pa.Table:
+def as_messages(rows: pa.Table) -> pa.Table:
     """Shape Arrow rows to the schema of the table `messages`; missing columns are null."""
     schema = MESSAGES.arrow(MESSAGES.names)
     cells = [

@@ -27,6 +27,7 @@ from clwl_spark.tables.normalize.spellings import (
     OPTIONS,
     TOPIC_LENGTH,
 )
+from clwl_spark.tables.routing import ANNOTATIONS
 from clwl_spark.traffic.spool import Mask
 from clwl_spark.traffic.tabular import values
 from clwl_spark.traffic.tabular.mapping import (
@@ -198,6 +199,8 @@ def convert_column(name: str, given: pa.Array) -> tuple[pa.Array, pa.Array]:
     all_valid = pa.repeat(False, len(given))
     if name in IDENTIFIERS and values.is_bytes(given.type):
         return given.cast(kind), all_valid
+    if name in ANNOTATIONS:
+        return clean_cells(cells_as_text(given)), all_valid
     if name in (*IDENTIFIERS, *OPTIONS, *FLAGS):
         return values.parse_spelled(name, cells_as_text(given))
     try:

@@ -30,7 +30,7 @@ PER_OPEN: Final = "per_open"
 PER_GROUP: Final = "per_group"
 SERIES: Final = (COUNT, INTERVAL, PER_OPEN, PER_GROUP)
 COLUMNS: Final = (
-    *(x for x in MESSAGES.names if x != LOAD_ID),
+    *(x for x in MESSAGES.names if x not in (LOAD_ID, c.INBOUND_CHANNEL)),
     PUT_DATE,
     TOPIC_STRING,
     OPERATION,
@@ -54,6 +54,7 @@ _ALIASES: Final[Mapping[str, tuple[str, ...]]] = {
     c.OBJECT_QMGR: ("object queue manager", "object qmgr name", "remote qmgr"),
     c.BIND: ("bind option", "bind type"),
     c.OPEN_ID: ("hobj", "object handle"),
+    c.APPLICATION: ("application name", "appl name", "app name", "put appl name", "appl tag"),
     c.PERSISTENT: ("persistence",),
     c.MSG_LENGTH: ("message length", "msg size", "message size"),
     PUT_DATE: ("date", "day", "operation date"),

@@ -7,6 +7,7 @@
 -- column run_id: As in held_counts
 -- column bind: As in held_counts
 -- column persistent: As in held_counts
+-- column application: As in held_counts
 -- column length_class: As in held_counts
 -- column messages: As in held_counts
 -- column sized: As in held_counts
@@ -14,6 +15,6 @@
 -- column first_put: As in held_counts
 -- column last_put: As in held_counts
 SELECT
-  held_path_id, path_id, put_time, put_date, run_id, bind, persistent, length_class, messages,
+  held_path_id, path_id, put_time, put_date, run_id, bind, persistent, application, length_class, messages,
   sized, bytes, first_put, last_put
 FROM held_counts

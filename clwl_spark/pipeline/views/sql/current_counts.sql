@@ -6,26 +6,27 @@
 -- column run_id: As in path_counts
 -- column bind: As in path_counts
 -- column persistent: As in path_counts
+-- column application: As in path_counts
 -- column messages: As in path_counts
 -- column bytes: As in path_counts
 -- column first_put: As in path_counts
 -- column last_put: As in path_counts
 WITH signed AS (
-  SELECT path_id, put_time, put_date, run_id, bind, persistent, length_class, messages, bytes, first_put, last_put
+  SELECT path_id, put_time, put_date, run_id, bind, persistent, application, length_class, messages, bytes, first_put, last_put
   FROM path_counts
   UNION ALL
-  SELECT path_id, put_time, put_date, run_id, bind, persistent, length_class, -messages, -bytes, first_put, last_put
+  SELECT path_id, put_time, put_date, run_id, bind, persistent, application, length_class, -messages, -bytes, first_put, last_put
   FROM counted_held
   UNION ALL
-  SELECT held_path_id, put_time, put_date, run_id, bind, persistent, length_class, messages, bytes, first_put, last_put
+  SELECT held_path_id, put_time, put_date, run_id, bind, persistent, application, length_class, messages, bytes, first_put, last_put
   FROM counted_held
 ),
 summed AS (
   SELECT
-    path_id, put_time, put_date, run_id, bind, persistent,
+    path_id, put_time, put_date, run_id, bind, persistent, application,
     {count} AS messages, CAST(sum(bytes) AS BIGINT) AS bytes,
     min(first_put) AS first_put, max(last_put) AS last_put
   FROM signed
-  GROUP BY path_id, put_time, put_date, run_id, bind, persistent, length_class
+  GROUP BY path_id, put_time, put_date, run_id, bind, persistent, application, length_class
 )
 SELECT * FROM summed WHERE messages > 0

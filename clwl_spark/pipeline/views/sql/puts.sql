@@ -31,6 +31,7 @@
 -- column cause_object: Object to fix
 -- column progress: As in final_dispositions
 -- column delay_seconds: As in final_dispositions
+-- column application: Application that put the message; null = unknown
 WITH deciding AS (
   SELECT c.plan_id, max_by(l.rule_name, l.place) AS rule_name
   FROM route_candidates AS c
@@ -83,7 +84,8 @@ supplied AS (
     min(hex(message_id)) AS message_id,
     min(coalesce(object_type, 'QUEUE')) AS object_type,
     min(coalesce(object_qmgr, '')) AS object_qmgr,
-    min(load_id) AS load_id
+    min(load_id) AS load_id,
+    min(application) AS application
   FROM messages
   GROUP BY qmgr, put_seq, put_time, object_name
 ),
@@ -131,7 +133,8 @@ SELECT
   nullif(e.cause_qmgr, '') AS cause_qmgr,
   nullif(e.cause_object, '') AS cause_object,
   coalesce(e.progress, 'unknown') AS progress,
-  e.delay_seconds
+  e.delay_seconds,
+  m.application
 FROM supplied AS m
 LEFT JOIN first_hops AS h
   ON h.qmgr = m.qmgr AND h.put_seq = m.put_seq AND h.put_time = m.put_time

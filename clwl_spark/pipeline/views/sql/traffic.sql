@@ -31,6 +31,7 @@
 -- column last_put: Latest put_time
 -- column progress: As in final_dispositions
 -- column longest_delay_seconds: Greatest delay_seconds among them (final_dispositions)
+-- column application: Application that put the messages; null = unknown
 WITH endings AS (
   SELECT
     h.path_id, e.disposition, e.final_qmgr, e.final_queue, e.final_reason, e.subscription, e.detail,
@@ -56,7 +57,8 @@ SELECT
   n.bytes * coalesce(e.copies, 1e0) AS bytes,
   n.first_put, n.last_put,
   coalesce(e.progress, 'unknown') AS progress,
-  (epoch_us(e.delayed_until) - epoch_us(n.first_put)) / 1e6 AS longest_delay_seconds
+  (epoch_us(e.delayed_until) - epoch_us(n.first_put)) / 1e6 AS longest_delay_seconds,
+  n.application
 FROM current_paths AS p
 LEFT JOIN endings AS e ON e.path_id = p.path_id
 JOIN current_counts AS n ON n.path_id = p.path_id

@@ -2,7 +2,8 @@
 -- answers: One row per root cause and queue manager on which to fix it. The same fault on several
 --   queue managers is ranked by its total. The times are those of the first and last message that
 --   it stopped in the period. `clwl diagnose` shows whether it is still there, and
---   `clwl ask outages` has the causes that only delayed messages.
+--   `clwl ask outages` has the causes that only delayed messages. `applications` names those
+--   whose messages it stopped, most affected first.
 WITH counted AS (
   SELECT
     cause,
@@ -18,10 +19,33 @@ WITH counted AS (
   FROM dispositions_per_hour
   WHERE is_harm AND TRUE /* object: object_name */
   GROUP BY cause, cause_object, cause_qmgr
+),
+first_puts AS (SELECT path_id FROM current_paths WHERE step = 1 AND TRUE /* object: object_name */),
+affected AS (
+  SELECT e.cause, e.cause_object, e.cause_qmgr, a.application, sum(a.messages) AS messages
+  FROM counted_applications AS a
+  JOIN first_puts AS p ON p.path_id = a.path_id
+  JOIN current_paths AS h ON h.path_id = a.path_id
+  JOIN hop_endings AS e ON e.ending_id = h.ending_id
+  WHERE {is_harm} AND {is_final}
+  GROUP BY 1, 2, 3, 4
+),
+ranked AS (
+  SELECT *, row_number() OVER (
+    PARTITION BY cause, cause_object, cause_qmgr ORDER BY messages DESC, application
+  ) AS place
+  FROM affected
+),
+named AS (
+  SELECT cause AS of_cause, cause_object AS of_object, cause_qmgr AS of_qmgr,
+    {applications} AS applications
+  FROM ranked
+  GROUP BY 1, 2, 3
 )
 SELECT
   cause, cause_object, cause_qmgr, not_arrived, first_put, last_put, detail, fix, is_expected,
   CAST(sum(not_arrived) OVER (PARTITION BY cause, cause_object) AS BIGINT) AS on_all_qmgrs,
-  waiting, not_arrived - waiting AS failed
+  waiting, not_arrived - waiting AS failed, applications
 FROM counted
+LEFT JOIN named ON of_cause = cause AND of_object = cause_object AND of_qmgr = cause_qmgr
 ORDER BY on_all_qmgrs DESC, cause, cause_object, not_arrived DESC, cause_qmgr

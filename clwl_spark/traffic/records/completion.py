@@ -1,0 +1,135 @@
+"""Complete MQ's records with what the snapshot at their time shows."""
+
+from collections import defaultdict
+from collections.abc import Callable, Sequence
+from functools import cached_property
+from typing import Final
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, PlanKind, Reason
+from clwl_spark.paths.model import Put
+from clwl_spark.paths.put_plans import PutPlan
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.hops import OpenPaths, paths_by_snapshot
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.catalog import (
+    SnapshotRef,
+    lake_semantics,
+    snapshot_catalog,
+    timeline_starts,
+)
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, SNAPSHOTS
+from clwl_spark.tables import columns as c
+from clwl_spark.traffic.model import LoadFile
+from clwl_spark.traffic.overlap import IDENTITY
+from clwl_spark.traffic.record_files import append_rows, is_in_lake
+from clwl_spark.traffic.records.trace_puts import as_messages
+from clwl_spark.traffic.spool import Mask, spool_tables, table_slices, with_columns
+
+_PUT: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.OBJECT_TYPE)
+_SNAPSHOT: Final = "snapshot"
+
+
+class Completion:
+    """Plans the few distinct puts whose records leave something open."""
+
+    def __init__(self, lake: Lake) -> None:
+        self._lake = lake
+
+    def address_replies(self, file: LoadFile) -> None:
+        """Name the resolved queue manager in the spans that could not reach it otherwise.
+
+        Many servers send their replies as datagrams, so the message type does not show them all.
+        """
+
+        def addressed(puts: pa.Table) -> pa.Table:
+            is_unnamed = (pc.field(c.OBJECT_QMGR) == "") & (
+                pc.field(c.OBJECT_TYPE) == ObjectType.QUEUE.value
+            )
+            is_sent = pc.field(c.RECORDED_QMGR) != pc.field(c.QMGR)
+            keeps_name = pc.field(c.RECORDED_OBJECT) == pc.field(c.OBJECT_NAME)
+            is_named = self._test(puts, is_unnamed & is_sent & keeps_name, _cannot_leave)
+            named = pc.if_else(is_named, puts[c.RECORDED_QMGR], puts[c.OBJECT_QMGR])
+            return with_columns(puts, {c.OBJECT_QMGR: named})
+
+        if file.has_spans and self._refs:
+            rows = file.rows[MESSAGES.name]
+            parts = (addressed(x) for _, x in table_slices(rows))
+            file.rows[MESSAGES.name] = spool_tables(rows.schema, parts)
+
+    def add_refused_puts(self, file: LoadFile) -> int:
+        """Add the failed puts that the snapshot explains to `messages`, and count the others.
+
+        Routing would report those others as delivered.
+        """
+        if (routes := file.rows.get(OBSERVED_ROUTES.name)) is None:
+            return 0
+        # A failed MQOPEN and an event have neither a handle nor a bind option.
+        is_put = pc.or_(routes[c.OPEN_ID].is_valid(), routes[c.BIND].is_valid())
+        is_own = pc.and_(is_put, routes[c.INBOUND_CHANNEL].is_null())
+        has_failed = pc.and_(is_own, pc.not_equal(routes[c.REASON], 0)).fill_null(False)
+        failed, rows = routes.filter(has_failed), np.flatnonzero(has_failed)
+        if not len(rows):
+            return 0
+        is_explained = self._test(failed, pc.scalar(True), _is_refused, (c.REASON, c.BIND))
+        keys, explained = failed.select(IDENTITY), np.flatnonzero(is_explained)
+        is_new = is_explained & ~is_in_lake(self._lake, MESSAGES.name, keys, explained)
+        if not len(file.message_of):
+            file.message_of = np.full(routes.num_rows, -1)
+        file.message_of[rows[is_new]] = file.counts.get(MESSAGES.name, 0) + np.arange(is_new.sum())
+        append_rows(file, MESSAGES.name, as_messages(failed.filter(is_new)))
+        return len(rows) - len(explained)
+
+    @cached_property
+    def _refs(self) -> Sequence[SnapshotRef]:
+        has_any = self._lake.exists(SNAPSHOTS.name)
+        return timeline_starts(snapshot_catalog(self._lake).refs) if has_any else ()
+
+    @cached_property
+    def _paths_of(self) -> OpenPaths:
+        return paths_by_snapshot(self._lake, RuleSet(lake_semantics(self._lake)))
+
+    def _test(
+        self,
+        puts: pa.Table,
+        which: pc.Expression,
+        test: Callable[[Row, PutPlan], bool],
+        also: Sequence[str] = (),
+    ) -> Mask:
+        """Return a mask of the selected puts whose plan passes a test, which can use `also`."""
+        starts, passes = [x.valid_from for x in self._refs], np.zeros(len(puts), np.bool_)
+        at = np.searchsorted(starts, puts[c.PUT_TIME].cast(pa.int64()), "right") - 1
+        rows = with_columns(puts, {_SNAPSHOT: at, "row": np.arange(len(puts))})
+        groups = rows.filter(which & (pc.field(_SNAPSHOT) >= 0)).group_by([_SNAPSHOT, *_PUT, *also])
+        by_snapshot = defaultdict(list)
+        for row in groups.aggregate([("row", "list")]).to_pylist():
+            put = Put(**{x: row[x] for x in _PUT})
+            by_snapshot[self._refs[row[_SNAPSHOT]].snapshot_id].append((put, row))
+        for name, distinct in by_snapshot.items():
+            paths = self._paths_of(name)
+            known = [x for x in distinct if paths.network.is_ingested(x[0].qmgr)]
+            paths.flows((x for x, _ in known), most_hops=1)
+            for put, row in known:
+                passes[row["row_list"]] = test(row, paths.plans[put.request(name)])
+        return passes
+
+
+def _cannot_leave(_put: Row, found: PutPlan) -> bool:
+    plan = found.plan
+    return bool(plan[c.REASON] == Reason.UNKNOWN_OBJECT_NAME or plan[c.KIND] == PlanKind.LOCAL)
+
+
+def _is_refused(put: Row, found: PutPlan) -> bool:
+    """Return whether a put fails on every route, or on the local instance that it is bound to."""
+    if found.plan[c.REASON] or {x.get(c.PUT_REASON) for x in found.routes} == {put[c.REASON]}:
+        return True
+    is_default = put[c.BIND] in (None, Bind.AS_Q_DEF)
+    is_bound = (
+        found.plan[c.BIND_DEFAULT] == DefBind.OPEN if is_default else put[c.BIND] == Bind.ON_OPEN
+    )
+    is_disabled = any(x[c.IS_LOCAL] and not x[c.PUT_ENABLED] for x in found.candidates)
+    return bool(put[c.REASON] == Reason.PUT_INHIBITED and is_bound and is_disabled)

@@ -1,0 +1,80 @@
+"""The daily job finds the week's planted counts in MQ's own records."""
+
+from collections import Counter
+
+import pytest
+from e2e.test_daily_job import run_job
+from lakes import run_embedded, template
+from recorded_week import Recording, topology_tables
+from week import DAYS, LATE, Week, expected
+
+import clwl_spark as cw
+
+pytestmark = pytest.mark.full
+
+RECORDED = {
+    "all": lambda _: True,
+    "senders": lambda x: "inbound" not in x,
+    "no_gateways": lambda x: "inbound" not in x or "G" not in x["qmgr"],
+}
+CASES = [
+    *((x, y) for x in ("amqsevt", "spans") for y in ("all", "senders")),
+    ("amqsact", "no_gateways"),
+]
+
+
+def _record(spark, folder):
+    week = Week()
+    recording = Recording(week, topology_tables(week, folder, spark))
+    for layout, recorded in CASES:
+        recording.write(folder / layout / recorded, layout, RECORDED[recorded])
+
+
+def run_days(capsys, case, place, options=(), days=DAYS):
+    folder = template(("recorded week",), lambda x: run_embedded(None, _record, x)).joinpath(*case)
+    week, loaded = Week(), []
+    for day in days:
+        files = {
+            "data/samples/topology": folder / day / "dumps",
+            "data/samples/records": folder / day / "exports",
+        }
+        done = run_job(capsys, files | place, options)
+        new = [x for puts in week.arriving(day).values() for x in puts]
+        loaded += new
+        first_day = min(x.time for x in new).date()
+        covered = [x.known_at(week.days[day].date) for x in loaded if x.time.date() >= first_day]
+        if case[1] != "senders" and day == "thursday":
+            covered = week.days[day].puts  # The hosts' records stand in for the late file.
+        counts, right = (
+            {x["disposition"]: x["messages"] for x in done["dispositions"]},
+            expected(covered),
+        )
+        assert (done["verdict"], counts) == (right["verdict"], right["dispositions"]), day
+        assert bool(done["restate"]["messages"]) == (day in LATE.values()), day
+        assert {x["applications"] for x in done["causes"]} == {
+            x.habit for x in covered if x.end.is_harm
+        }
+    return loaded
+
+
+@pytest.mark.parametrize("case", CASES, ids="-".join)
+def test_the_week(spark, tmp_path, capsys, case):
+    puts = run_days(capsys, case, {"lake": tmp_path / "lake"})
+    with cw.lake(tmp_path / "lake", spark=spark) as lake:
+        found = Counter()
+        for x in lake.view("traffic").collect():
+            found[x.qmgr, x.application, x.disposition] += x.messages
+        assert found == Counter(
+            (x.qmgr, x.habit, x.end.disposition) for x in puts for _ in range(x.copies)
+        )
+        if case[1] != "senders":
+            assert lake.table("sightings").where("ambiguous").isEmpty()
+
+
+@pytest.mark.spark
+@pytest.mark.timeout(3600)
+def test_two_days_in_a_catalog(spark, tmp_path, capsys):
+    catalog = "spark_catalog.recorded_week"
+    spark.sql(f"CREATE SCHEMA {catalog} LOCATION '{tmp_path}/schema'")
+    options = [f"--set=checkpoints={tmp_path}/checkpoints", "--set=state_partitions=2"]
+    assert run_days(capsys, CASES[0], {"--lake": "--catalog", "lake": catalog}, options, DAYS[:2])

@@ -1,0 +1,251 @@
+"""Each recorded message counts once, however many queue managers record it, in any order."""
+
+import json
+from collections import Counter
+from datetime import UTC, datetime, timedelta
+from random import Random
+
+import pyarrow as pa
+import pytest
+from recorded_week import Tracer
+
+import clwl_spark as cw
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import SIGHTINGS
+from clwl_spark.traffic import spool, writing
+from clwl_spark.traffic.linking.matching import link_puts
+
+START = datetime(2026, 9, 14, 23, 59, 50, tzinfo=UTC)
+DAY = 86_400
+
+
+def linked(*puts):
+    """Link puts such as "0 A Q>B:R ctx". `*B` is a channel's put. Return the origins' indices."""
+    rows = []
+    for put in puts:
+        second, qmgr, route, *context = put.split()
+        name, dest, resolved = [*route.replace(">", ":").split(":"), None, None][:3]
+        rows.append({
+            "put_time": START + timedelta(seconds=int(second)), "qmgr": qmgr.lstrip("*"),
+            "inbound_channel": "" if "*" in qmgr else None, "object_name": name, "message_id": b"1",
+            "recorded_qmgr": dest, "recorded_object": resolved or name,
+            "recorded_context": next(iter(context), None),
+        })  # fmt: skip
+    index = {(x["qmgr"], x["put_time"]): at for at, x in enumerate(rows)}
+    found = link_puts(pa.Table.from_pylist(rows, SIGHTINGS.arrow(SIGHTINGS.names)), 0).to_pylist()
+    origins = (
+        f"{index.get((x['origin_qmgr'], x['origin_time']), '-')}{'?' * x['ambiguous']}"
+        for x in found
+    )
+    return " ".join(origins)
+
+
+CASES = {
+    "clocks run backwards over midnight": (["12 A Q>G", "11 *G Q>H:R", "9 *H R>H"], "- 0 0"),
+    "a gateway passes it through": (["2 A Q>H", "11 *G Q>H", "1 *H Q>H"], "- 0 0"),
+    "the sender is not recorded": (["1 *G Q>H", "2 *H Q>H"], "- 0"),
+    "the gateway is not recorded": (["1 A Q>G 7", "2 *H R>H 7"], "- 0"),
+    "only the ID connects them": (["1 A Q>G", "2 *H R>H"], "- 0?"),
+    "a server passes the ID on": (["1 A Q>G 7", "2 *H R>H 8"], "- -"),
+    "the sender has a table of puts": (["1 A Q", "2 *H R>H 8"], "- 0"),
+    "a trace and a span": (["1 A Q>G 7", "2 *H R>H a/"], "- 0?"),
+    "the reply has the request's ID": (["1 A Q>H", "2 *H Q>H", "3 H R>A", "0 *A R>A"], "- 0 - 2"),
+    "and its server is not recorded": (["1 A Q>H", "2 *A R>A"], "- -"),
+    "and its requester is not recorded": (["1 *G Q>H", "2 *H Q>H", "3 H R>A"], "-? 0 -"),
+    "a dead letter": (["1 A Q>H", "2 *H DLQ>H"], "- 0"),
+    "a reallocation after days": (["1 A Q>H", f"{3 * DAY} *I Q>I"], "- 0"),
+    "too late": (["1 A Q>H", f"{15 * DAY} *H Q>H"], "- -"),
+    "too early": (["400 A Q>H", "1 *H Q>H"], "- -"),
+    "a local put never leaves": (["1 A Q>A", "2 *H Q>H"], "- -"),
+    "one ID twice": (["1 A Q>H", "2 A Q>H", "3 *H Q>H", "4 *H Q>H"], "- - 0? 1?"),
+    "contexts settle it": (["1 A Q>H 7", "2 B Q>H 8", "3 *H Q>H 8", "4 *H Q>H 7"], "- - 1 0"),
+    "the host's trace starts later": (["1 A Q>H", "900 A Q>H", "901 *H Q>H"], "- - 1"),
+    "more arrive than were put": (["1 A Q>H", "2 *H Q>H", "3 *H Q>H"], "- 0 -?"),
+    "a loop": (["1 A Q>G", "2 *G Q>A", "3 *A Q>G", "4 *G Q>A"], "- 0? 0? 0?"),
+}
+
+
+@pytest.mark.parametrize(("puts", "origins"), CASES.values(), ids=CASES)
+def test_links(puts, origins):
+    assert linked(*puts) == origins
+
+
+def call(number, qmgr, dest, **more):
+    time = START + timedelta(seconds=number)
+    return {
+        "number": number, "qmgr": qmgr, "put_time": time, "first_time": time, "reason": 0,
+        "object_type": "QUEUE", "object_name": "Q", "object_qmgr": "", "dest_qmgr": dest,
+        "dest_object": "Q", "xmitq": None if dest == qmgr else "XMIT", "application": "till",
+        "open_id": 1, "bind": "NOT_FIXED", "message_id": (1 + number % 3).to_bytes(24), "type": 8,
+        "group_id": None, "persistent": True, **more,
+    }  # fmt: skip
+
+
+def write_files(folder, layout):
+    """Record 20 messages from A over G to H, in two files for each queue manager."""
+    tracer, files = Tracer(), {}
+    for qmgr, dest, sender in ("AG-", "GHA", "HHG"):
+        more = {} if qmgr == "A" else {"inbound": f"TO.{qmgr}", "sender": sender, "via": "CLUSTER"}
+        for half in (0, 1):
+            calls = [call(10 * half + x, qmgr, dest, **more) for x in range(10)]
+            files[f"{qmgr}{half}"] = folder / f"{qmgr}{half}.txt"
+            files[f"{qmgr}{half}"].write_text(tracer.text(calls, layout))
+    return files
+
+
+def contents(lake):
+    tables = (lake.in_memory(x) for x in ("messages", "sightings", "observed_routes"))
+    return Counter(
+        str(y | {"put_seq": y.get("put_seq") is None}) for x in tables for y in x.to_pylist()
+    )
+
+
+def routes(lake):
+    return Counter(lake.in_memory("messages")["recorded_route"].to_pylist())
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("layout", ["amqsevt", "amqsact", "spans"])
+def test_any_order_of_files_gives_the_same_lake(spark, lake, load, tmp_path, layout, monkeypatch):
+    monkeypatch.setattr(spool, "SLICE", 16)
+    files = [*write_files(tmp_path, layout).values()]
+    assert load(*files)["links"] == {
+        "linked": 40,
+        "unlinked": 0,
+        "without_id": 0,
+        "ambiguous": 0,
+        "merged": 0,
+    }
+    assert routes(lake) == {"A>G G>H": 20}
+    assert len(lake.in_memory("messages")["open_id"].unique()) == 1
+    for name, order in {"reversed": files[::-1], "random": Random(layout).sample(files, 6)}.items():
+        with cw.lake(tmp_path / name, spark=spark, create=True) as other:
+            for file in order:
+                other.load(file)
+        assert contents(Lake(spark, str(tmp_path / name))) == contents(lake), name
+
+
+def write_estate(folder, more=""):
+    (folder / "in").mkdir()
+    for qmgr in "AGH":
+        channel = f"DEFINE CHANNEL(TO.{qmgr}) CHLTYPE(CLUSRCVR) CONNAME('{qmgr}') CLUSTER(C)\n"
+        queue = "DEFINE QLOCAL(Q) CLUSTER(C)\nDEFINE QLOCAL(R)\n" * (qmgr != "A")
+        (folder / f"in/{qmgr}.mqsc").write_text(channel + queue + more)
+    return folder / "in"
+
+
+@pytest.mark.core
+def test_a_late_origin_and_an_unload_are_restated(spark, tmp_path):
+    def senders():
+        return Counter(x.qmgr for x in lake.table("outcomes").collect())
+
+    files = write_files(tmp_path, "amqsevt")
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
+        lake.ingest(write_estate(tmp_path), "s", valid_from="2026-09-14T06:00:00Z")
+        lake.load([files["H0"], files["H1"]])
+        lake.route(hops=3)
+        assert lake.load(files["A0"]).to_json()["links"]["merged"] == 10
+        lake.restate()
+        assert senders() == {"A": 10, "H": 10}
+        lake.unload(files["A0"])
+        lake.restate()
+        assert senders() == {"H": 20}
+
+
+@pytest.mark.full
+def test_a_repeated_sighting_is_stored_once_and_survives_an_unload(spark, lake, load, tmp_path):
+    files, both = write_files(tmp_path, "amqsevt"), tmp_path / "both.txt"
+    both.write_text(files["G1"].read_text() + files["G0"].read_text())
+    load(files["A0"], files["G0"])
+    assert load(both)["repeated"] == 10
+    with cw.lake(lake.root, spark=spark) as opened:
+        opened.unload(files["G0"])
+        assert (routes(lake), lake.count("sightings")) == ({"A>G G>H": 10, "G>H": 10}, 20)
+        opened.unload(both)
+        assert (routes(lake), lake.count("sightings")) == ({"A>G": 10}, 0)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("table", ["observed_routes", "sightings", "messages"])
+def test_an_interrupted_load_is_completed(spark, lake, load, tmp_path, monkeypatch, table):
+    def write_rows(target, name, *rest, write=writing.write_rows):
+        if name == table:
+            raise KeyboardInterrupt
+        write(target, name, *rest)
+
+    files = write_files(tmp_path, "spans")
+    load(files["H0"], files["H1"])
+    later = [files[x] for x in ("A0", "G0", "G1")]
+    with monkeypatch.context() as patch, cw.lake(lake.root, spark=spark) as opened:
+        patch.setattr(writing, "write_rows", write_rows)
+        with pytest.raises(KeyboardInterrupt):
+            opened.load(later)
+    load(*later)
+    assert (routes(lake), lake.count("sightings")) == ({"A>G G>H": 10, "G>H": 10}, 40)
+
+
+@pytest.mark.full
+def test_a_dataframe_supplies_origins(spark, lake, load, tmp_path):
+    load(write_files(tmp_path, "spans")["G0"])
+    rows = [("A", x, START, "Q", call(x, "A", "G")["message_id"]) for x in range(10)]
+    schema = "qmgr string, put_seq long, put_time timestamp, object_name string, message_id binary"
+    with cw.lake(lake.root, spark=spark) as opened:
+        opened.load_frame(spark.createDataFrame(rows, schema))
+    assert routes(lake) == {"G>H A>G": 10}
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("hops", [3, None])
+def test_spans_supply_replies_refusals_and_applications(spark, tmp_path, hops):
+    calls = [
+        *(call(x, "A", "H") for x in range(3)),
+        *(
+            call(x, "A", "H", object_name="R", dest_object="R", type=x, application="server")
+            for x in (2, 8)
+        ),
+        call(10, "A", None, object_name="OFF", reason=2051, application="batch"),
+        call(11, "A", None, reason=2051),
+    ]
+    (file := tmp_path / "spans.json").write_text(Tracer().text(calls, "spans"))
+    estate = write_estate(tmp_path, "DEFINE QLOCAL(OFF) PUT(DISABLED)")
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
+        lake.ingest(estate, "s", valid_from="2026-09-14T06:00:00Z")
+        assert lake.load(file).to_json()["failed_puts"] == 1
+        lake.route(hops=hops)
+        puts = Counter(
+            (x.application, x.object_qmgr, x.reason) for x in lake.view("puts").collect()
+        )
+        assert puts == {("till", "", 0): 3, ("server", "H", 0): 2, ("batch", "", 2051): 1}
+        assert [*lake.ask("pinned")["applications"]] == ["till"]
+        if hops:
+            assert [*lake.ask("causes")["applications"]] == ["batch"]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("value", ["' till '", "7", "named_struct('name', 'till')"])
+def test_a_users_own_application_column_passes_through(spark, tmp_path, value):
+    topology = cw.topology(write_estate(tmp_path), spark=spark)
+    puts = spark.range(1).selectExpr(
+        "'A' qmgr",
+        "id put_seq",
+        "current_timestamp() put_time",
+        "'Q' object_name",
+        f"{value} Application",
+    )
+    routed = cw.route(puts, topology, hops=3)
+    assert {x.Application for x in routed.collect()} == {puts.first().Application}
+
+
+@pytest.mark.full
+def test_synthesize_says_why_it_generates_nothing(load, tmp_path):
+    def reason(queue):
+        data = {"queueMgrName": "A", "startDate": "2026-09-14", "startTime": "08.00.00"}
+        data |= {"endDate": "2026-09-14", "endTime": "09.00.00"}
+        data["queueStatisticsData"] = [{"queueName": queue, "puts": [3, 0]}]
+        event = {"eventType": {"name": "Statistics Queue", "value": 165}, "eventData": data}
+        (tmp_path / queue).write_text(json.dumps(event))
+        return load(tmp_path / queue, "--synthesize", "--time-zone=UTC")["not_synthesized"]
+
+    assert "SYSTEM.CLUSTER.TRANSMIT.QUEUE" in reason("SYSTEM.CLUSTER.TRANSMIT.QUEUE")
+    assert reason("Q") is None
+    assert reason("Q")
