@@ -32,7 +32,7 @@ from clwl_spark.filesystem.locations import (
 )
 from clwl_spark.mq.algorithm.resolution import DYNAMIC_PREFIXES
 from clwl_spark.mq.algorithm.rules import SemanticsOptions
-from clwl_spark.mq.vocabulary import Algorithm, ChannelHandles, Edition, NullOpenId
+from clwl_spark.mq.vocabulary import Algorithm, ChannelHandles, Edition, NullOpenId, RouteSource
 from clwl_spark.text.small_files import read_toml
 
 _UNITS: Final = {
@@ -163,6 +163,7 @@ class Settings(BaseModel):
     edition: Literal["", "1", "2"]
     null_open_id: Literal["", "own", "shared"]
     channel_handles: Literal["", "kept", "per_message"]
+    binding_source: Literal["", "recorded", "simulated"]
     dynamic_queues: Annotated[_Names, AfterValidator(_dynamic_prefixes)]
     binding_ttl: _Duration
     duplicates: Literal["keep", "reject"]
@@ -190,8 +191,8 @@ class Settings(BaseModel):
     def wanted(self) -> SemanticsOptions:
         """The settings that select the routing rules, as enums; None for any left blank.
 
-        They are MQ's `algorithm`, the `edition` of clwl's rules, `null_open_id`, `dynamic_queues`
-        and `channel_handles`.
+        They are MQ's `algorithm`, the `edition` of clwl's rules, `null_open_id`, `dynamic_queues`,
+        `channel_handles` and `binding_source`.
         """
         return SemanticsOptions(
             Algorithm(self.algorithm) if self.algorithm else None,
@@ -201,6 +202,7 @@ class Settings(BaseModel):
             if self.dynamic_queues
             else None,
             ChannelHandles(self.channel_handles) if self.channel_handles else None,
+            RouteSource(self.binding_source) if self.binding_source else None,
         )
 
 

@@ -98,7 +98,7 @@ def replay_traffic(lake: Lake, paths: Paths, options: RouteOptions, sender: str 
     if not rejected_duplicates(lake).isEmpty():
         options = replace(options, duplicates=Duplicates.REJECT)
     snapshots = Snapshots(snapshot, (SnapshotRef(snapshot.snapshot_id, 0),), is_complete=True)
-    router = _PathsRouter(snapshots, options, paths.rule_set.semantics, paths)
+    router = _PathsRouter(snapshots, options, paths.rule_set.semantics.simulated, paths)
     state, hops = StateFrame(lake.spark, None, is_returned=False), max(_HOPS, hop_limit(lake))
     with releasing():
         counts = router.route_batch(UserFrame.of(messages), hops, state, only_counts=True)

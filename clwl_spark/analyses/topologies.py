@@ -35,7 +35,6 @@ from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.tables import (
     HOP_RESULTS,
     MESSAGES,
-    OUTCOMES,
     ROUTE_CANDIDATES,
     ROUTE_PLANS,
     SNAPSHOTS,
@@ -44,6 +43,7 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import AT_QMGR
 from clwl_spark.tables.require import check_column_types
+from clwl_spark.tables.routing import OUTCOME_RESULTS
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
 from clwl_spark.traffic.dataframes import Frame, checked_frames
 
@@ -262,11 +262,13 @@ def _typed_results(rows: object) -> DataFrame:
             "read its sink table"
         )
     dtypes = dict(rows.dtypes)
-    table = HOP_RESULTS if AT_QMGR in dtypes else OUTCOMES
+    table = HOP_RESULTS if AT_QMGR in dtypes else OUTCOME_RESULTS
     check_column_types(dtypes, table)
     if table is HOP_RESULTS and (missing := [x for x in HOP_RESULTS.names if x not in dtypes]):
         raise UsageError(f"the hops have no column {missing[0]!r}; pass what route() returned")
-    types = {x.name: x.type for x in table.columns} | {c.ERROR: "string"}
+    types = {x.name: x.type for x in table.columns} | dict.fromkeys(
+        (c.ERROR, c.ROUTE_SOURCE), "string"
+    )
     return rows.withColumns(
         {x: (F.col(x) if x in dtypes else F.lit(None)).cast(y) for x, y in types.items()}
     )

@@ -45,7 +45,15 @@ from clwl_spark.analyses.reallocate.waiting import (
     rank_newest_first,
 )
 from clwl_spark.errors import UsageError
-from clwl_spark.mq.vocabulary import Edition, ObjectType, PlanKind, Reason, Via, reason_text
+from clwl_spark.mq.vocabulary import (
+    Edition,
+    ObjectType,
+    PlanKind,
+    Reason,
+    RouteSource,
+    Via,
+    reason_text,
+)
 from clwl_spark.paths.failures import put_failures
 from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.put_plans import PlannedPut, topic_string
@@ -59,10 +67,12 @@ from clwl_spark.pipeline.hops.later_plans import replan_hops
 from clwl_spark.pipeline.hops.migration import hop_lake_at, unpack_ticket
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.hops import paths_by_snapshot
+from clwl_spark.routing.recorded import parse_record
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.time_ranges import TimeRanges
 from clwl_spark.tables import (
     HOPS,
     MESSAGES,
@@ -201,6 +211,7 @@ class MessageHop:
         causes: why its put failed.
         notes: remarks about the objects on its route.
         warnings: reasons why MQ may have treated it differently.
+        hosts: the queue managers of all its candidates.
         wait: what the lake's own account says about its wait here.
     """
 
@@ -216,6 +227,7 @@ class MessageHop:
     causes: Sequence[Finding] = ()
     notes: Sequence[str] = ()
     warnings: Sequence[str] = ()
+    hosts: Collection[str] = ()
     wait: str = ""
 
     @property
@@ -302,6 +314,8 @@ def _describe_route(hop: MessageHop) -> str:
 
 def _route_count_text(hop: MessageHop) -> str:
     """Return a suffix such as ", one of 3 routes". Publications choose per copy, and get none."""
+    if hop.row.get(c.ROUTE_SOURCE) == RouteSource.RECORDED:
+        return ", bound where MQ recorded it"
     if hop.row[c.BOUND]:
         return ", bound by an earlier message"
     count = 0 if hop.topic_string is not None else len(hop.routes)
@@ -542,13 +556,32 @@ def _message_document(locator: "_HopLocator", legs: Sequence[Row]) -> Row:
         hops = [*hops, *latest]
     hops = [*hops, *_rejected_next_hops(lake, first[0], latest)]
     put = first[0]
+    recorded = _recorded_route(lake, put)
     return {
         **_put_fields(put),
         "at": format_timestamp(from_epoch_micros(query.at)),
         "state": _overall_state(hops).value,
         "summary": summarize_hops(hops),
+        c.RECORDED_ROUTE: recorded,
+        "differs_from_record": _differs_from_record(hops, recorded),
         "hops": [_hop_document(x) for x in hops],
     }
+
+
+def _recorded_route(lake: Lake, put: Row) -> list[Row]:
+    """Return each queue manager where MQ recorded a put of the message, and its destination."""
+    time = to_epoch_micros(put[c.PUT_TIME].astimezone(UTC))
+    rows = lake.read_times(MESSAGES.name, TimeRanges.of([(time, time + 1)]))
+    same = _matches_put(put, {x: F.col(x) for x in _KEY})
+    ((record,),) = rows.where(same).agg(F.max(c.RECORDED_ROUTE)).collect()
+    return [x._asdict() for x in parse_record(record or "")]
+
+
+def _differs_from_record(hops: Sequence[MessageHop], recorded: Sequence[Row]) -> bool:
+    """Return whether MQ chose another candidate than routing did, on any hop."""
+    taken = {(x.row[c.QMGR], x.moved.qmgr if x.moved else x.row[c.DEST_QMGR]) for x in hops}
+    others = {(x.row[c.QMGR], y) for x in hops for y in x.hosts} - taken
+    return any((x[c.QMGR], x[c.DEST_QMGR]) in others for x in recorded)
 
 
 def _put_fields(row: Mapping[str, Any]) -> Row:
@@ -577,6 +610,7 @@ def _hop_document(hop: MessageHop) -> Row:
         **{name: hop.row[name] for name in names},
         **({c.PUT_SEQ: hop.row[AT_SEQ]} if hop.number > 1 and AT_SEQ in hop.row else {}),
         "is_simulated": bool(moved and moved.at != hop.row[REACHED_AT]),
+        c.ROUTE_SOURCE: hop.row.get(c.ROUTE_SOURCE) or RouteSource.SIMULATED.value,
         "chosen_from": [dict(x) for x in hop.routes],
         MOVED_AT: None if moved is None else format_timestamp(from_epoch_micros(moved.at)),
         "moved_from": None
@@ -677,7 +711,7 @@ class _HopLocator:
     def _with_diagnosis(self, hop: MessageHop, plan: Row, candidates: list[Row]) -> MessageHop:
         """Add to a message's hop why its put failed, and warnings about the objects it uses."""
         row = hop.row
-        hop = replace(hop, topic=topic_string(plan))
+        hop = replace(hop, topic=topic_string(plan), hosts={x[c.DEST_QMGR] for x in candidates})
         snapshot = self.snapshots.setdefault(
             plan[c.SNAPSHOT_ID], Snapshot.of(self.lake, plan[c.SNAPSHOT_ID])
         )

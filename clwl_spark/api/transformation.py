@@ -26,7 +26,8 @@ from clwl_spark.spark.conf import session_unchanged
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.store.sessions import Engine, session_engine
-from clwl_spark.tables import HOP_ENDINGS, HOP_RESULTS, OUTCOMES
+from clwl_spark.tables import HOP_ENDINGS, HOP_RESULTS
+from clwl_spark.tables.routing import OUTCOME_RESULTS
 from clwl_spark.time_options import TimeOption, parse_time_option
 from clwl_spark.traffic.dataframes import Frame
 from clwl_spark.traffic.pandas_frames import messages_frame
@@ -297,7 +298,7 @@ def route(  # noqa: PLR0913
 
     Returns:
         The columns of `outcomes` or `hops`, then `error`, then your own. `error` says why a message
-        was not routed, and is otherwise null.
+        was not routed, and is otherwise null. With `recorded_route`, `route_source` comes last.
 
     Raises:
         UsageError: The messages have no `put_seq`, or an option does not apply to them.
@@ -309,7 +310,7 @@ def route(  # noqa: PLR0913
     elif whole_paths:
         raise UsageError("whole_paths needs a hop limit, such as hops=4")
     messages = messages_frame(_require_topology(topology).spark, messages)
-    given = UserFrame.of(messages, HOP_RESULTS if hops else OUTCOMES)
+    given = UserFrame.of(messages, HOP_RESULTS if hops else OUTCOME_RESULTS)
     _check_same_engine(messages, topology)
     router = topology._router(algorithm=algorithm, exit_function=exit_function, **options)  # noqa: SLF001
     is_live, rejects = messages.isStreaming, router.options.duplicates == "reject"

@@ -44,6 +44,15 @@ class RouteRunOptions(Options):
         case_sensitive=False,
         is_setting=True,
     )
+    binding_source: str | None = flag(
+        "--binding-source recorded|simulated",
+        "Where a handle or message group is bound. recorded: to the route in MQ's activity trace "
+        "or spans, if it is valid. simulated: to the workload algorithm's choice. Default: as in "
+        "the last run, or recorded.",
+        kind=v.RouteSource,
+        case_sensitive=False,
+        is_setting=True,
+    )
     binding_ttl: str | None = flag(
         "--binding-ttl 24h",
         "Assume that an open handle or message group has ended after this long without a put, so "

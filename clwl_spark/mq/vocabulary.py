@@ -167,6 +167,13 @@ class ChannelHandles(StrEnum):
     PER_MESSAGE = "per_message"
 
 
+class RouteSource(StrEnum):
+    """Whether a route is taken from MQ's record of the message, or from the simulation."""
+
+    RECORDED = "recorded"
+    SIMULATED = "simulated"
+
+
 class Via(StrEnum):
     """Put by a local application, or received over a cluster channel."""
 

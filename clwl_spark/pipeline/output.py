@@ -84,7 +84,8 @@ def write_blocks(
 
 def _with_run_id(rows: pa.Table, run_id: str) -> pa.Table:
     same = pa.DictionaryArray.from_arrays(np.zeros(rows.num_rows, np.int8), [run_id])
-    return rows.append_column(c.RUN_ID, same)
+    table = HOPS if HOP in rows.column_names else OUTCOMES
+    return rows.add_column(table.names.index(c.RUN_ID), c.RUN_ID, same)
 
 
 def _row_groups(tables: Iterable[pa.Table], least: int) -> Iterator[pa.Table]:

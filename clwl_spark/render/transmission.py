@@ -35,6 +35,16 @@ def render_message_hops(message: Mapping[str, Any]) -> RenderableType:
     """Render where one message is, with the state and the reason at each of its hops."""
     put = "{qmgr}:{put_seq}, put {put_time} to {object_name}".format_map(message)
     parts: list[RenderableType] = [Text(f"{put}: {message['summary']}", style="bold")]
+    if recorded := message.get(c.RECORDED_ROUTE):
+        route = ", ".join(
+            f"put locally on {x[c.QMGR]}"
+            if x[c.QMGR] == x[c.DEST_QMGR]
+            else f"{x[c.QMGR]} to {x[c.DEST_QMGR]}"
+            for x in recorded
+        )
+        note = " The rest of this answer is for a different, simulated route."
+        note *= message["differs_from_record"]
+        parts.append(Text(f"  MQ recorded: {route}.{note}", style="yellow" if note else ""))
     word = "from" if message["object_type"] == ObjectType.TOPIC else "on"
     for hop in message["hops"]:
         on = f" {word} {hop['object_qmgr']}" if hop["object_qmgr"] else ""

@@ -21,7 +21,7 @@ from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.choose import NOT_CHOSEN
 from clwl_spark.mq.algorithm.transmit import current_xmitq
-from clwl_spark.mq.vocabulary import PlanKind, Reason
+from clwl_spark.mq.vocabulary import PlanKind, Reason, RouteSource
 from clwl_spark.planning.facts import FACTS, parse_facts
 from clwl_spark.routing.blocks import CLASS_ID, Numbering, to_ipc
 from clwl_spark.routing.bucket_plans import BucketPlans, read_facts
@@ -46,6 +46,7 @@ ANSWER_SCHEMA: Final = pa.schema(
         (c.XMITQ, _DICTIONARY),
         (c.IS_LOCAL, pa.bool_()),
         (c.BOUND, pa.bool_()),
+        (c.ROUTE_SOURCE, _DICTIONARY),
         (CLASS_ID, pa.int64()),
     ]
 )
@@ -80,6 +81,7 @@ class AnswerCodes:
         sizes = 2 * plans.copies * self._ends
         self._code = np.cumsum(sizes) - sizes
         self._first = self._code - 2 * NOT_CHOSEN
+        self._count = max(int(sizes.sum()), 1)
 
     def codes(
         self,
@@ -102,8 +104,15 @@ class AnswerCodes:
             codes += part
         return codes
 
+    def with_recorded(
+        self, codes: NDArray[np.int64], recorded: NDArray[np.bool_]
+    ) -> NDArray[np.int64]:
+        """Mark the codes whose route is the one that MQ recorded."""
+        return codes + self._count * recorded
+
     def answers(self, codes: NDArray[np.int64]) -> pa.Table:
         """Decode integer routing results into rows with the put, destination and reason."""
+        recorded, codes = np.divmod(codes, self._count)
         plan = np.searchsorted(self._code, codes, side="right") - 1
         rest, bound = np.divmod(codes - self._code[plan], 2)
         copy, route = np.divmod(rest, self._ends[plan])
@@ -129,6 +138,7 @@ class AnswerCodes:
             ends[c.XMITQ].combine_chunks(), plan, remote_at
         )
         columns[c.BOUND] = pa.array(bound.astype(np.bool_))
+        columns[c.ROUTE_SOURCE] = route_sources(recorded != 0)
         columns[CLASS_ID] = pa.nulls(len(codes), pa.int64())
         if bound.any():  # The route may be that of a class, from another snapshot's plan.
             named = without_placeholders(columns[c.DEST_OBJECT], columns[c.OBJECT_NAME])
@@ -274,7 +284,7 @@ class Answers:
     def __init__(self, plans: BucketPlans) -> None:
         self._plans = plans
         self._coder = AnswerCodes(plans)
-        self.codes = self._coder.codes
+        self.codes, self.with_recorded = self._coder.codes, self._coder.with_recorded
         self._rows = Numbering()
         self._table = ANSWER_SCHEMA.empty_table()
         self._all: CodedAnswers | None = None
@@ -310,6 +320,12 @@ class Answers:
             self._table = tables.unify_dictionaries().combine_chunks()
             self._all = None
         return rows
+
+
+def route_sources(is_recorded: NDArray[np.bool_]) -> pa.DictionaryArray:
+    """Build the column `route_source`."""
+    names = [RouteSource.SIMULATED.value, RouteSource.RECORDED.value]
+    return pa.DictionaryArray.from_arrays(is_recorded.astype(np.int32), names)
 
 
 def possible_answers(facts: pa.Table, snapshots: Sequence[str]) -> pa.Table:

@@ -60,10 +60,21 @@ class BindingRules:
         ttl: `binding_ttl`, in microseconds.
         shares_null_opens: messages put ON_OPEN without an open_id share one open. Otherwise each is
             a separate open.
+        follows_records: they are bound where MQ recorded them.
     """
 
     ttl: int
     shares_null_opens: bool = False
+    follows_records: bool = True
+
+
+def requested_binding(
+    plans: BucketPlans, bind: NDArray[np.int8], plan: NDArray[np.int32]
+) -> NDArray[np.int8]:
+    """Return NO_BINDING, BY_OPEN or BY_GROUP for each put, whether or not it has the ID."""
+    kind = np.where(bind == 0, plans.bind_default.take(plan), EFFECTIVE_BINDING.take(bind))
+    kind[plans.is_publication.take(plan)] = NO_BINDING
+    return kind
 
 
 class _LogPart(NamedTuple):
@@ -196,11 +207,7 @@ class Bindings:
 
         Also count the BIND_ON_OPEN messages with several routes that have no open_id.
         """
-        bind = keys[c.BIND].to_numpy()
-        kind = np.where(
-            bind == 0, self._plans.bind_default.take(plan), EFFECTIVE_BINDING.take(bind)
-        )
-        kind[self._plans.is_publication.take(plan)] = NO_BINDING
+        kind = requested_binding(self._plans, keys[c.BIND].to_numpy(), plan)
         separate_opens = 0
         for by, name in ((BY_OPEN, c.OPEN_ID), (BY_GROUP, c.GROUP_ID)):
             if not keys[name].null_count or (by == BY_OPEN and self._shares_null_opens):

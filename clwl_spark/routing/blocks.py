@@ -192,10 +192,10 @@ OPTIONAL_KEYS: Final = {
 }
 """Columns that `pack_blocks` fills in, because the JVM takes as long to send a null as a number."""
 _NOT_CARRIED: Final = frozenset(
-    {c.QMGR, REJECT, *_KEY_COLUMNS, *REQUESTED.values(), *FOR_WALK.values()}
+    {c.QMGR, REJECT, c.RECORDED_ROUTE, *_KEY_COLUMNS, *REQUESTED.values(), *FOR_WALK.values()}
 )
 _ADDED_KEYS: Final = (CLASS_ID, *NAMES, START, TRAITS)
-_DICTIONARIES: Final = (c.PLAN_ID, c.OPEN_ID, c.GROUP_ID, CLASS_ID, *NAMES)
+_DICTIONARIES: Final = (c.PLAN_ID, c.OPEN_ID, c.GROUP_ID, CLASS_ID, *NAMES, c.RECORDED_ROUTE)
 _UNCOMPRESSED: Final = pa.ipc.IpcWriteOptions()
 """Passed explicitly, because pyarrow otherwise reads environment variables on every call."""
 _COMPRESSED: Final = pa.ipc.IpcWriteOptions(compression=pa.Codec("zstd", 1), use_threads=False)
@@ -442,6 +442,11 @@ def message_blocks(  # noqa: PLR0913
     codes = qmgr_codes.astype(np.int32)[qmgrs.indices.to_numpy()]
     order = _block_order(codes, table)
     keys = [*_KEY_COLUMNS, *(x for x in _ADDED_KEYS if x in table.column_names)]
+    if (
+        c.RECORDED_ROUTE in table.column_names
+        and table[c.RECORDED_ROUTE].null_count < table.num_rows
+    ):
+        keys.append(c.RECORDED_ROUTE)
     table = table.select([*keys, *payload])
     if order is not None:
         table, codes = table.take(pa.array(order)), codes[order]

@@ -18,6 +18,7 @@ import pyarrow as pa
 from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.choose import NOT_CHOSEN, Puts
+from clwl_spark.mq.algorithm.records import NO_RECORDS
 from clwl_spark.mq.algorithm.walk import NO_NODE
 from clwl_spark.planning.facts import AVAILABLE, PLANS, parse_facts
 from clwl_spark.routing.answers import Answers
@@ -35,6 +36,7 @@ from clwl_spark.routing.output import (
     OutcomeCollector,
     RoutedBlock,
 )
+from clwl_spark.routing.recorded import RecordReader
 from clwl_spark.routing.sender import Sender
 from clwl_spark.routing.state import (
     Availability,
@@ -174,7 +176,8 @@ class BucketBatch:
         self._exit = message_exit
         self._form = form
         self._states = states
-        self._ttl = binding.ttl
+        self._ttl, self._follows_records = binding.ttl, binding.follows_records
+        self._records: RecordReader | None = None
         self.chosen: dict[str, pa.Table] = {}
         self._bindings = Bindings(
             plans, [*stored.values()], restored, shares_null_opens=binding.shares_null_opens
@@ -195,6 +198,8 @@ class BucketBatch:
 
     def route(self, spool: Spool) -> Iterator[RoutedBlock]:
         """Route a batch's messages; yield the serialized results, then the balancing history."""
+        if self._follows_records and spool.with_records:
+            self._records = RecordReader(self._plans, spool)
         with closing(self._bindings):
             self._bindings.match_stored(spool)
             yield from self._route_messages(spool)
@@ -329,6 +334,8 @@ class BucketBatch:
         if self._schedule is not None:
             snapshot = self._schedule.indexes_at(window.put_time)
         late = np.empty(len(plan), dtype=np.bool_)
+        records = own = self._records.by_outcome(window) if self._records else NO_RECORDS
+        recorded = np.zeros(len(records.record), np.bool_)
         for at, rows in by_sender(window):
             sender = self._senders[at]
             sender.note_times(window.put_seq[rows], window.put_time[rows])
@@ -338,11 +345,15 @@ class BucketBatch:
             chooser = None
             if self._exit is not None and exit_input is not None:
                 chooser = self._exit.of(self._plans, at, exit_input.of(window.taken(rows)))
-            sender.choose(Puts(local_plan, *cells), bound_to, self._ttl, chosen, bound, chooser)
-        if total == len(plan):
-            return late, self._answers.codes(plan, None, chosen, bound)
-        copy = np.arange(total) - np.repeat(first, copies)
-        return late, self._answers.codes(np.repeat(plan, copies), copy, chosen, bound)
+            if self._records and len(recorded):
+                own = self._records.of_sender(records, at)
+            arguments = (Puts(local_plan, *cells), bound_to, self._ttl, chosen, bound, chooser)
+            sender.choose(*arguments, records=own, recorded=recorded)
+        copy = None
+        if total != len(plan):
+            plan, copy = np.repeat(plan, copies), np.arange(total) - np.repeat(first, copies)
+        codes = self._answers.codes(plan, copy, chosen, bound)
+        return late, self._answers.with_recorded(codes, recorded) if len(recorded) else codes
 
     def _update_states(self) -> None:
         """Copy balancing history and bound routes into each active queue manager's state."""

@@ -93,18 +93,18 @@ class HandleTable:
     crossings: Crossings
     channels: Mapping[Instance, int]
     handles: Mapping[tuple[Instance, Place], int]
-    routes: Sequence[Route]
+    routes: Sequence[tuple[str, Route]]
 
     @classmethod
     def of(
         cls,
         uses: Sequence[ChannelUse | None],
-        routes: Sequence[Route | None],
+        routes: Sequence[tuple[str, Route] | None],
         stops: Mapping[ChannelUse, int],
         handles: Collection[tuple[Instance, Place]],
         places: Mapping[Place, int],
     ) -> "HandleTable":
-        """Build it from each leg's channel, and the route that a handle keeps with that leg."""
+        """Build it from each leg's channel, and the queue manager and route of its handle."""
         channels = {x: at for at, x in enumerate(sorted({x.instance for x in stops}))}
         numbers = {x: at for at, x in enumerate(sorted({*filter(None, routes)}))}
         codes = sorted((channels[x] * PAIR + places[y], (x, y)) for x, y in handles)
@@ -132,7 +132,7 @@ class OpenHandles:
                     channels.setdefault(instance, len(channels)),
                     x.last_turn,
                     handles.setdefault(key, len(handles)),
-                    routes.setdefault(x.route, len(routes)),
+                    routes.setdefault((qmgr, x.route), len(routes)),
                 )
             )
         self.arrays = Handles(*_filled(len(channels), FIRST), *_filled(len(handles), NOT_CHOSEN))
@@ -146,7 +146,7 @@ class OpenHandles:
         """Return the handles on a queue manager that can still be open."""
         last_turn, starts, route, opened_in = self.arrays
         return tuple(
-            ChannelHandle._make((*names, int(last_turn[channel]), self._routes[route[at]]))
+            ChannelHandle._make((*names, int(last_turn[channel]), self._routes[route[at]][1]))
             for *names, channel, at in sorted(self._by_qmgr[qmgr])
             if route[at] != NOT_CHOSEN and opened_in[at] == starts[channel]
             if now - last_turn[channel] <= _LONGEST_DISCINT * SECOND

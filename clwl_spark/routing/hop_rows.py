@@ -9,8 +9,9 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from numpy.typing import NDArray
 
+from clwl_spark.mq.algorithm.walk import CAME_BACK, CODES_PER_LEG, WAS_RECORDED
 from clwl_spark.mq.vocabulary import End
-from clwl_spark.routing.answers import ANSWER_SCHEMA
+from clwl_spark.routing.answers import ANSWER_SCHEMA, route_sources
 from clwl_spark.routing.blocks import CLASS_ID, FOR_COUNTS, ROW, from_ipc
 from clwl_spark.routing.classes import placeholders_of, split_by_name, with_real_names
 from clwl_spark.tables import HOP_RESULTS, HOPS
@@ -22,7 +23,7 @@ CODE: Final = "code"
 STEPS: Final = "steps"
 PER_HOP: Final = (c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME, j.AT_SEQ)
 """The columns of `hops` that differ between the messages on one leg."""
-HOP_ANSWERS: Final = (*(x for x in HOP_RESULTS.names if x not in PER_HOP), CLASS_ID)
+HOP_ANSWERS: Final = (*(x for x in HOP_RESULTS.names if x not in PER_HOP), CLASS_ID, c.ROUTE_SOURCE)
 STORED_ANSWERS: Final = tuple(x for x in HOPS.names if x not in (*PER_HOP, c.RUN_ID))
 
 
@@ -60,8 +61,8 @@ class WalkedBlock:
     def outcomes(self) -> CodedRows:
         """Return the first hops, with the answers of ANSWER_SCHEMA."""
         row = self._row[self._is_first]
-        codes, legs = pd.factorize(self._code[self._is_first] // 2)
-        answers = self._legs.take(legs)
+        codes, steps = pd.factorize(self._code[self._is_first])
+        answers = legs_of(self._legs, steps)
         if c.OBJECT_NAME in self._keys.column_names:
             codes, old, names = split_by_name(codes, self._keys, row)
             answers = with_real_names(of_class := answers.take(old), of_class, names)
@@ -79,19 +80,19 @@ class WalkedBlock:
         tables = (self._payload, from_ipc(cargo)) if cargo else (self._payload,)
         carried = {y: x[y] for x in tables for y in x.column_names}
         first_leg = np.empty(self._keys.num_rows, np.int64)
-        first_leg[self._row[self._is_first]] = self._code[self._is_first] // 2
-        size = 2 * self._legs.num_rows
+        first_leg[self._row[self._is_first]] = self._code[self._is_first] // CODES_PER_LEG
+        size = CODES_PER_LEG * self._legs.num_rows
         codes, pairs = pd.factorize(first_leg[self._row] * size + self._code)
         names = None
         if c.OBJECT_NAME in self._keys.column_names:
             codes, old, names = split_by_name(codes, self._keys, self._row)
             pairs = pairs[old]
-        first, legs = self._legs.take(pairs // size), self._legs.take(pairs % size // 2)
+        first, legs = self._legs.take(pairs // size), legs_of(self._legs, pairs % size)
         if names is not None:
             legs = with_real_names(legs, placeholders_of(legs, first), names)
             _, at, back = np.unique(_one_row_each(codes, self._row), True, True)
             first = with_real_names(first.take(at), first.take(at), names.take(at)).take(back)
-        came_back, ends = pa.array(pairs % 2 == 1), legs[j.ENDS].cast(pa.string())
+        came_back, ends = pa.array(pairs & CAME_BACK != 0), legs[j.ENDS].cast(pa.string())
         is_loop = pc.and_(came_back, pc.equal(ends, End.MORE_HOPS.value))
         columns = {
             c.QMGR: first[c.QMGR],
@@ -114,7 +115,7 @@ class WalkedBlock:
         starts = np.flatnonzero(np.diff(self._row, prepend=-1))
         ends = np.append(starts[1:], len(self._row))
         # A code implies its hop, so a hash of the codes need not depend on their order.
-        hashes = pd.util.hash_array(np.arange(1, 2 * self._legs.num_rows + 1))
+        hashes = pd.util.hash_array(np.arange(1, CODES_PER_LEG * self._legs.num_rows + 1))
         path, _ = pd.factorize(np.add.reduceat(hashes[self._code], starts))
         examples = _one_row_each(path, np.arange(len(path), dtype=np.int32))
         codes = [self._code[starts[x] : ends[x]].astype(np.int32).tobytes() for x in examples]
@@ -134,6 +135,12 @@ class WalkedBlock:
             c.MESSAGE_ID: self._payload[c.MESSAGE_ID].take(row),
             c.PUT_TIME: self._keys[c.PUT_TIME].take(row).cast(pa.timestamp("us", "UTC")),
         }
+
+
+def legs_of(legs: pa.Table, codes: NDArray[Any]) -> pa.Table:
+    """Return the rows of `WalkPlan.legs` for the codes of some steps, with their route_source."""
+    at, sources = legs.column_names.index(c.ROUTE_SOURCE), route_sources(codes & WAS_RECORDED != 0)
+    return legs.take(codes // CODES_PER_LEG).set_column(at, c.ROUTE_SOURCE, sources)
 
 
 def _one_row_each(codes: NDArray[Any], row: NDArray[np.int32]) -> NDArray[np.int32]:

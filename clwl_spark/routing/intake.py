@@ -115,6 +115,7 @@ def select_block_columns(
         bind.cast("tinyint").alias(c.BIND),
         c.OPEN_ID,
         c.GROUP_ID,
+        c.RECORDED_ROUTE,
         F.when(F.col(c.ERROR).isNotNull(), reject).alias(REJECT),
         *documents,
         *(
@@ -286,6 +287,10 @@ class UserFrame:
         return rows.withColumn(HAS_VALID_TEXT, F.lit(True)) if self.clean == TEXT_COLUMNS else rows
 
     @property
+    def has_records(self) -> bool:
+        return c.RECORDED_ROUTE in self.columns
+
+    @property
     def passed(self) -> list[str]:
         """The internal aliases of the user's extra columns, which routing carries along."""
         return [*self.names]
@@ -299,14 +304,18 @@ class UserFrame:
     def result(self, rows: DataFrame, table: Table) -> DataFrame:
         """Select the columns of routed messages to return to the user, with their own extra ones.
 
-        They are those of `table` (null if absent), then `error`, then the user's.
+        They are those of `table` (null if absent), then `error`, then the user's. Only messages
+        with a recorded route get `route_source`, so that others keep the schema of their sinks.
         """
         present = {*rows.columns}
         columns = (
             F.col(x.name) if x.name in present else F.lit(None).cast(x.type).alias(x.name)
             for x in table.columns
         )
-        return rows.select(*columns, c.ERROR, *(F.col(x).alias(y) for x, y in self.names.items()))
+        own = [F.col(x).alias(y) for x, y in self.names.items()]
+        if self.has_records and c.ROUTE_SOURCE not in map(str.lower, self.names.values()):
+            own.append(F.col(c.ROUTE_SOURCE))
+        return rows.select(*columns, c.ERROR, *own)
 
 
 def _typed_column(frame: DataFrame, name: str) -> Column:

@@ -110,6 +110,7 @@ from clwl_spark.spark.parallel import session_cores
 from clwl_spark.tables import HOP_RESULTS, MESSAGES, OUTCOMES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
+from clwl_spark.tables.routing import OUTCOME_RESULTS
 
 _Result = TypeVar("_Result")
 _PARTITIONS: Final = "spark.sql.shuffle.partitions"
@@ -291,7 +292,7 @@ class Router:
         results = _explode_outcomes(results)
         if ahead and hops:
             results = _with_unrouted(results)
-        return frame.result(results, HOP_RESULTS if hops else OUTCOMES)
+        return frame.result(results, HOP_RESULTS if hops else OUTCOME_RESULTS)
 
     def _task_count(self, spark: SparkSession, puts: DistinctPuts | Ahead) -> int:
         """Choose the number of tasks that route a batch."""
@@ -371,7 +372,8 @@ class Router:
         rows = select_block_columns(
             messages, self.refs, None, carried, amend, has_classes=has_classes
         )
-        return rows.drop(*(OPTIONAL_KEYS.keys() - frame.columns))
+        unused = [] if frame.has_records and self.semantics.follows_records else [c.RECORDED_ROUTE]
+        return rows.drop(*(OPTIONAL_KEYS.keys() - frame.columns), *unused)
 
     def _plan_walk(
         self, puts: DistinctPuts, hops: int, bound: pa.Table, ahead: Possibilities | None
@@ -450,7 +452,7 @@ class Router:
             route_blocks(rows, inputs, settings, _result_unpacker(messages, passed), class_map)
         )
         if legs is None:
-            return frame.result(outcomes, OUTCOMES)
+            return frame.result(outcomes, OUTCOME_RESULTS)
         return frame.result(self._expected_hops(outcomes, frame, class_map, legs), HOP_RESULTS)
 
     def _plan_stream(
@@ -522,6 +524,7 @@ class Router:
         live = _resolve_bind(live.withColumn(c.PLAN_ID, F.coalesce(CLASS_ID, c.PLAN_ID)), defaults)
         live = live.withColumns({x: _renamed(x, {y: _PLANNED[y]}) for x, y in _DESTINATION.items()})
         kept = [*frame.passed, c.ERROR, _WAS_BOUND, *_REAL.values(), *_PLANNED.values()]
+        kept.append(c.ROUTE_SOURCE)
         to_real = {y: x for x, y in _PLANNED.items()}
         self._store_endings(legs.endings)
         is_routed, is_known = F.col(c.ERROR).isNull(), F.col(j.ENDING_ID).isNotNull()

@@ -14,7 +14,7 @@ Source: SEMANTICS 5, 6, C1, P15, P21.
 
 import time
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from itertools import pairwise
 from typing import Final, NamedTuple, Protocol
 
@@ -31,9 +31,9 @@ from clwl_spark.mq.algorithm.choose import (
     Puts,
     Routed,
     apply_resets,
-    choose_in_order,
     choose_with_overrides,
 )
+from clwl_spark.mq.algorithm.records import NO_RECORDS, Records
 from clwl_spark.mq.vocabulary import LARGEST_STEP
 from clwl_spark.routing.bucket_plans import BucketPlans
 from clwl_spark.routing.state import Forwarded, RoutingState, Span, balance_array
@@ -77,11 +77,13 @@ class Chooser(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Balancing:
-    """A sender's arguments of `choose_in_order`. The history is changed in place."""
+    """A sender's arguments of the kernel. The history and `recorded` are changed in place."""
 
     choices: Choices
     history: History
     ttl: int
+    records: Records = NO_RECORDS
+    recorded: NDArray[np.bool_] = field(default_factory=lambda: np.empty(0, np.bool_))
 
 
 def choose_with_exit(
@@ -106,9 +108,10 @@ def choose_with_exit(
             puts.first[part] - first,
         )
         results = chosen[first:end], bound[first:end]
-        _route_until_stable(
-            _MessageChunk(chunk, part.start, copies[part], balancing), chooser, *results
-        )
+        records = balancing.records
+        records = records._replace(record=records.record[first:], is_open=records.is_open[first:])
+        own = replace(balancing, records=records, recorded=balancing.recorded[first:end])
+        _route_until_stable(_MessageChunk(chunk, part.start, copies[part], own), chooser, *results)
 
 
 def _chunk_slices(puts: Puts) -> Iterator[slice]:
@@ -149,7 +152,7 @@ def _route_until_stable(
         bound[:] = False
         chosen[:] = NOT_CHOSEN
         balancing = part.balancing
-        routed = Routed(chosen, bound, overrides, default)
+        routed = Routed(chosen, bound, overrides, default, balancing.records, balancing.recorded)
         choose_with_overrides(part.puts, balancing.choices, history, balancing.ttl, routed)
         offered = np.flatnonzero(default != NOT_CHOSEN)
         if not len(offered):
@@ -158,6 +161,8 @@ def _route_until_stable(
         taken = chooser(rows)
         answers = np.full(len(chosen), NOT_CHOSEN, dtype=np.int64)
         answers[offered[choice[taken]]] = rows.route[taken]
+        recorded = np.flatnonzero(balancing.recorded)  # MQ's own exit has already decided these.
+        answers[recorded] = chosen[recorded]
         if np.array_equal(answers[offered], chosen[offered]):
             return
         # A choice that the exit accepted goes to the algorithm again in the next round.
@@ -365,7 +370,7 @@ class Sender:
         self._state.highest_put_seq = max(highest, int(put_seq[-1]))
         return late
 
-    def choose(
+    def choose(  # noqa: PLR0913
         self,
         puts: Puts,
         bound_to: tuple[Longs, Longs],
@@ -373,6 +378,9 @@ class Sender:
         chosen: Longs,
         bound: NDArray[np.bool_],
         chooser: Chooser | None = None,
+        *,
+        records: Records = NO_RECORDS,
+        recorded: NDArray[np.bool_] = NO_RECORDS.is_open,
     ) -> None:
         """Balance one queue manager's messages in order; write the routes to `chosen` and `bound`.
 
@@ -380,13 +388,15 @@ class Sender:
             bound_to: the route and time of each binding key, changed in place.
             ttl: `binding_ttl`, in microseconds.
             chooser: may override the algorithm's choices.
+            records: as in `Routed`, and so is `recorded`.
         """
         self.newest = max(self.newest, int(puts.put_time.max()))
         history = History(self._counter, self._balance, self._brought, self._pending, *bound_to)
         if chooser is None:
-            choose_in_order(puts, self._choices, history, ttl, chosen, bound)
+            routed = Routed(chosen, bound, chosen[:0], chosen[:0], records, recorded)
+            choose_with_overrides(puts, self._choices, history, ttl, routed)
         else:
-            balancing = Balancing(self._choices, history, ttl)
+            balancing = Balancing(self._choices, history, ttl, records, recorded)
             choose_with_exit(puts, balancing, chooser, chosen, bound)
 
     def write_back_history(self) -> None:

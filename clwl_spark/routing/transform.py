@@ -139,7 +139,7 @@ class BucketOptions:
 def binding_rules(options: RouteOptions, semantics: Semantics) -> BindingRules:
     """Return how long an MQOPEN stays bound to a route, and whether null open_ids are one open."""
     ttl = options.binding_ttl // timedelta(microseconds=1)
-    return BindingRules(ttl, semantics.shares_null_opens)
+    return BindingRules(ttl, semantics.shares_null_opens, semantics.follows_records)
 
 
 def route_blocks(

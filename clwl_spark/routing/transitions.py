@@ -561,7 +561,10 @@ class _TableBuilder:
         kept = {x: [y for y in self._targets(x) if y in self._kept] for x in self._named}
         handles = {(x.use.instance, self.nodes[y].place) for x in legs if x.use for y in kept[x.to]}
         uses = [x.use for x in legs]
-        routes = [x.leg.route if x.leg.node in self._kept else None for x in legs]
+        routes = [
+            (self.nodes[x.node].request.qmgr, x.route) if x.route and x.node in self._kept else None
+            for x, *_ in legs
+        ]
         stops = last_stops(self._plans.tables, self._refs, {*filter(None, uses)})
         return HandleTable.of(uses, routes, stops, handles, places)
 

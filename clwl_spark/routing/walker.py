@@ -23,9 +23,11 @@ from numpy.typing import NDArray
 
 from clwl_spark.errors import ExitFunctionError, LakeStateError
 from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices
+from clwl_spark.mq.algorithm.records import NO_RECORDS
 from clwl_spark.mq.algorithm.walk import (
     ANY_CHANNEL,
     ANY_OBJECT,
+    CODES_PER_LEG,
     FIRST_ARRIVAL,
     FIRST_CHOICE,
     NEWEST_PUT,
@@ -55,6 +57,7 @@ from clwl_spark.routing.hop_rows import CODE, KIND_WALKED, STEPS
 from clwl_spark.routing.hops import UNKNOWN_ROUTE
 from clwl_spark.routing.message_exit import ExitInput, MessageExit, at_later_hops
 from clwl_spark.routing.output import RoutedBlock, count_by_reason
+from clwl_spark.routing.recorded import RecordedPut
 from clwl_spark.routing.scratch import Extent, TableFile
 from clwl_spark.routing.sender import EXIT_CHUNK_MESSAGES, NOT_DETERMINISTIC, ChoiceRows
 from clwl_spark.routing.state import Route, RoutingState, Span, as_tuples, serialize_state
@@ -255,8 +258,12 @@ class Walker(BucketBatch):
             for x in (_ID_HASH, TRAITS)
         )
         times = (window.put_time.copy(), rows[TURN].to_numpy().copy())
+        records = NO_RECORDS
+        if self._records:
+            kept = reversed(self._table.handles.routes)
+            records = self._records.of(window, [RecordedPut(x, y[0], y[2]) for x, y in kept])
         messages = Walkers(
-            node, *times, first, hashes, self._recorded, first_key, key_node, key, traits
+            node, *times, first, hashes, self._recorded, first_key, key_node, key, traits, records
         )
         qmgr = self._nodes.qmgr[key_node]
         with self._bindings.lend_to_kernel(key[np.argsort(qmgr, kind="stable")]) as (route, time):
@@ -422,7 +429,7 @@ class Walker(BucketBatch):
         self, at: int, messages: pa.Table, steps: pa.Table, spool: Spool
     ) -> RoutedBlock:
         """Return a block's steps, with the keys that its rows need in place of answers."""
-        leg, is_first = steps[CODE].to_numpy() // 2, steps[AT_SEQ].to_numpy() == 0
+        leg, is_first = steps[CODE].to_numpy() // CODES_PER_LEG, steps[AT_SEQ].to_numpy() == 0
         uses = np.bincount(leg, minlength=len(self._table.ending))
         endings = {*self._table.ending[uses > 0].tolist()} - self._endings
         self._endings |= endings

@@ -83,12 +83,16 @@ class Spool:
         self._on_disk = 0
         self._mapped: pa.Buffer | None = None
         self.blocks: list[Block] = []
+        self.with_records: set[int] = set()
+        """The blocks that have `recorded_route`. Only `read_keys` returns that column."""
 
     def add(self, keys: bytes, payload: bytes, split: str = "") -> pa.Table:
         """Buffer a serialized chunk of messages, spilling to disk; return its routing columns."""
         table = from_ipc(keys)
         put_seq = table[c.PUT_SEQ].to_numpy()
         self._next[len(self.blocks)] = int(put_seq[0])
+        if c.RECORDED_ROUTE in table.column_names:
+            self.with_records.add(len(self.blocks))
         self.blocks.append(Block(len(put_seq), split, keys, payload))
         self._samples.append(np.append(put_seq[SAMPLE_EVERY - 1 :: SAMPLE_EVERY], put_seq[-1]))
         self._bytes_in_memory += len(keys) + len(payload)
@@ -117,6 +121,10 @@ class Spool:
 
     def keys(self, block: int) -> pa.Table:
         """Return the routing columns of a chunk of messages, memory-mapped if on disk."""
+        keys = self._mapped_keys(block)
+        return keys.drop_columns(c.RECORDED_ROUTE) if block in self.with_records else keys
+
+    def _mapped_keys(self, block: int) -> pa.Table:
         keys = self.blocks[block].keys
         if not isinstance(keys, tuple):
             return from_ipc(keys)

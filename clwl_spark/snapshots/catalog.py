@@ -12,7 +12,14 @@ import pyarrow as pa
 
 from clwl_spark.errors import InputError, LakeStateError
 from clwl_spark.mq.algorithm.rules import NEWEST, Semantics
-from clwl_spark.mq.vocabulary import Algorithm, ChannelHandles, Edition, NullOpenId, SnapshotStatus
+from clwl_spark.mq.vocabulary import (
+    Algorithm,
+    ChannelHandles,
+    Edition,
+    NullOpenId,
+    RouteSource,
+    SnapshotStatus,
+)
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import RUNS, SNAPSHOT_REPLACEMENTS, SNAPSHOTS, STATUS_TABLES
 from clwl_spark.tables import columns as c
@@ -350,6 +357,7 @@ def run_semantics(row: Mapping[str, Any]) -> Semantics:
             NullOpenId(row.get("null_open_id") or NullOpenId.OWN),
             tuple(row.get(DYNAMIC_PREFIXES) or NEWEST.dynamic_prefixes),
             ChannelHandles(row.get("channel_handles") or NEWEST.channel_handles),
+            RouteSource(row.get("binding_source") or NEWEST.binding_source),
         )
     except ValueError as error:
         raise LakeStateError(

@@ -178,6 +178,7 @@ ELIMINATED_BY: Final = "eliminated_by"
 
 # Outcomes, history, runs
 BOUND: Final = "bound"
+ROUTE_SOURCE: Final = "route_source"
 OUT_OF_ORDER: Final = "out_of_order"
 DEST_SEQ_NUMBER: Final = "dest_seq_number"
 DEST_SEQ_FACTOR: Final = "dest_seq_factor"

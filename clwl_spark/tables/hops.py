@@ -10,6 +10,7 @@ from typing import Final
 from clwl_spark.mq.vocabulary import Disposition, End
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import FOR_ANALYSTS, Column, Table, boolean, key, text, word
+from clwl_spark.tables.routing import ROUTE_SOURCE
 from clwl_spark.tables.runs import OLDEST_PUT_TIME, SAVED_STATES, STALE_FROM
 
 HOP: Final = "hop"
@@ -160,6 +161,7 @@ HOPS: Final = replace(
             "Plan of the class of names that routed the put (route_plans); null = plan_id did",
             optional=True,
         ),
+        ROUTE_SOURCE,
         text(c.RUN_ID, f"Run that wrote it (runs); {_FORMAT_6}", optional=True),
     ),
 )

@@ -70,7 +70,7 @@ MESSAGES: Final = Table(
     ),
     by_anyone=True,
 )
-OUTCOMES: Final = Table(
+OUTCOME_RESULTS: Final = Table(
     "outcomes",
     f"{FOR_ANALYSTS} One row per routed message, with its first hop; one per copy of a "
     "publication with CLROUTE(DIRECT)",
@@ -103,6 +103,14 @@ OUTCOMES: Final = Table(
     # over; all columns' statistics would be a third of the time of writing.
     skipped_by=(c.QMGR, c.PUT_SEQ, c.PUT_TIME, c.SNAPSHOT_ID, c.REASON),
 )
+"""The columns of `outcomes` that `cw.route` always returns."""
+ROUTE_SOURCE: Final = text(
+    c.ROUTE_SOURCE,
+    "recorded = its handle or group is bound where MQ recorded this message; otherwise simulated. "
+    "null = simulated by an earlier release",
+    optional=True,
+)
+OUTCOMES: Final = replace(OUTCOME_RESULTS, columns=(*OUTCOME_RESULTS.columns, ROUTE_SOURCE))
 REJECTED_MESSAGES: Final = Table(
     "rejected_messages",
     f"{FOR_ANALYSTS} One row per message that was rejected instead of routed",

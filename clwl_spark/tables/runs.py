@@ -192,6 +192,11 @@ RUNS: Final = Table(
             "The run's channel_handles setting; null = an earlier release",
             optional=True,
         ),
+        text(
+            "binding_source",
+            "The run's binding_source setting; null = an earlier release",
+            optional=True,
+        ),
     ),
 )
 ROUTER_MEMORY: Final = Table(

@@ -8,7 +8,8 @@ import pytest
 from pyspark.sql import functions as F
 
 import clwl_spark as cw
-from clwl_spark.tables import HOP_RESULTS, OUTCOMES
+from clwl_spark.tables import HOP_RESULTS
+from clwl_spark.tables.routing import OUTCOME_RESULTS
 
 pytestmark = pytest.mark.full
 
@@ -63,7 +64,7 @@ def test_own_columns_pass_through_and_invalid_rows_come_back(spark, topology):
     }
     messages = puts(spark, 3).select("*", *(x.alias(name) for name, x in own.items()))
     outcomes = messages.transform(cw.route, topology)
-    assert outcomes.columns == [*OUTCOMES.names, "error", *own]
+    assert outcomes.columns == [*OUTCOME_RESULTS.names, "error", *own]
     rows = outcomes.orderBy("put_seq").collect()
     assert [(x.dest_qmgr, x.error, x["order.no"], x.bind) for x in rows] == [
         ("ONE", None, 10, None),

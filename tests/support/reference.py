@@ -18,12 +18,14 @@ from dataclasses import astuple, replace
 from datetime import datetime, timedelta
 from typing import Final
 
-from reference_candidates import as_row
+from reference_candidates import Rows, as_row
 from reference_memory import BoundRoute, Memory, cut_by_rule_15
 from reference_outcomes import (
     binding_key,
+    effective_bind,
     identity,
     is_local_only,
+    is_shown,
     message_error,
     message_with_defaults,
     outcome,
@@ -256,10 +258,15 @@ class Reference:
     def _bound_or_new(self, message: Row, plan: Plan, view: View, memory: Memory) -> list[Row]:
         """Use the route the open or the group is bound to, else decide (section 6)."""
         key = binding_key(message, plan, self.null_open_id)
+        opens = effective_bind(message, plan) == "ON_OPEN" and "handles" not in message
+        routes = [y for x in plan.choices if not (x.reason or is_local_only(x)) for y in x.routes]
+        shown = [x for x in routes if (key or opens) and not x.put_reason and is_shown(message, x)]
         if key is None:
-            return self._decide(plan, view, memory)
+            return self._decide(plan, view, memory, shown)
         now: datetime = message["put_time"]
         route = memory.bound.get(key)
+        if route is not None and shown and not is_shown(message, route):
+            route = None
         if route is not None and now - route.last <= self.binding_ttl:
             route.last = max(route.last, now)
             if plan.reason == 2051 and plan.kind in ("QUEUE", "QMGR") and not plan.choices:
@@ -267,7 +274,7 @@ class Reference:
             return [unless_it_fails(sent(view, route, bound=True), route, plan, view)]
         memory.bound.pop(key, None)
         before = memory.counter
-        (end,) = self._decide(plan, view, memory)
+        (end,) = self._decide(plan, view, memory, shown)
         if memory.counter > before:
             row = next(
                 row for row in plan.choices[0].routes
@@ -282,10 +289,10 @@ class Reference:
         )
         return [end]
 
-    def _decide(self, plan: Plan, view: View, memory: Memory) -> list[Row]:
+    def _decide(self, plan: Plan, view: View, memory: Memory, shown: Rows = ()) -> list[Row]:
         """What the plan says, with L's history where there is a choice."""
         if plan.choices:
-            return [self._make(choice, view, memory) for choice in plan.choices]
+            return [self._make(choice, view, memory, shown) for choice in plan.choices]
         if plan.reason != 0:
             return [outcome(reason=plan.reason)]
         names = {"dest_qmgr": plan.resolved_qmgr, "dest_object": plan.resolved_object}
@@ -293,7 +300,7 @@ class Reference:
             return [outcome(**names, xmitq=plan.xmitq)]
         return [outcome(**names | {"dest_qmgr": view.qmgr}, is_local=True)]
 
-    def _make(self, choice: Choice, view: View, memory: Memory) -> Row:
+    def _make(self, choice: Choice, view: View, memory: Memory, shown: Rows) -> Row:
         """Make one cluster choice."""
         if choice.reason != 0:
             return outcome(reason=choice.reason)
@@ -303,7 +310,7 @@ class Reference:
         most = view.settings["clwlmruc"]
         self.choices_cut += sum(not route.is_local for route in choice.routes) > most
         by_factor = self.algorithm == "v7" and self.edition > 1
-        route = memory.choose(choice.routes, most, by_factor=by_factor)
+        route = memory.choose(choice.routes, most, by_factor=by_factor, shown=shown)
         if route.put_reason:
             return outcome(reason=route.put_reason)
         return sent(view, route, bound=False)

@@ -56,13 +56,16 @@ class Memory:
     bound: dict[tuple[Any, ...], BoundRoute] = field(default_factory=dict)
     factor_decided: int = 0
 
-    def choose(self, routes: Rows, most: int, *, by_factor: bool = False) -> Candidate:
+    def choose(
+        self, routes: Rows, most: int, *, by_factor: bool = False, shown: Rows = ()
+    ) -> Candidate:
         """Rule 15 and the balancing (section 5).
 
         Args:
             routes: of one choice, in route order.
             most: L's CLWLMRUC.
             by_factor: look at the factor whatever the weights are (R3 of edition 2).
+            shown: the routes that the record allows, if it decides (P52).
         """
         cut = cut_by_rule_15(routes, self.numbers, most)
         kept = [route for route in routes if not any(route is c for c in cut)]
@@ -71,6 +74,9 @@ class Memory:
         if weighted or by_factor:
             chosen = min(kept, key=lambda route: (self._factor(route), self._number(route)))
         self.factor_decided += not weighted and chosen is not least_used
+        if shown and not any(chosen is x for x in shown):
+            weighted = by_factor or any(x.clwlwght != 50 for x in routes)
+            chosen = min(shown, key=lambda x: (self._factor(x) * weighted, self._number(x)))
         self.counter += 1
         key = (chosen.dest_qmgr, chosen.channel)
         self.factors[key] = self._factor(chosen) + 1000 // chosen.clwlwght

@@ -72,6 +72,14 @@ def binding_key(message: Row, plan: Plan, null_open_id: str = "own") -> tuple[An
     return (bind, value, message["object_name"], message["object_qmgr"])
 
 
+def is_shown(message: Row, route: Candidate | BoundRoute) -> bool:
+    """Whether the message's record shows this route from its queue manager (P52)."""
+    puts, here = (message.get("recorded_route") or "").split(), f"{message['qmgr']}>"
+    if not any(x.startswith(here) for x in puts):
+        return f"{route.dest_qmgr}>{route.dest_qmgr}" in puts
+    return here + route.dest_qmgr in puts or f"{here}{route.dest_qmgr}:{route.channel}" in puts
+
+
 def is_local_only(choice: Choice) -> bool:
     """R2: no channel is chosen and no history changes."""
     return all(route.is_local for route in choice.routes)

@@ -21,7 +21,9 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import OUTCOMES, TABLES
 
 Row = dict[str, Any]
-COMPARED: Final = [name for name in OUTCOMES.names if name not in ("plan_id", "run_id")]
+COMPARED: Final = [
+    name for name in OUTCOMES.names if name not in ("plan_id", "run_id", "route_source")
+]
 CANDIDATE: Final = (
     "dest_qmgr",
     "dest_object",

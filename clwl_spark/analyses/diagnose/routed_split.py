@@ -143,7 +143,7 @@ def _route(paths: Paths, messages: pa.Table, options: RouteOptions) -> list[Row]
     """Route messages to their ends on one snapshot, from an empty history, and count the hops."""
     snapshot = paths.network.snapshot
     snapshots = Snapshots(snapshot, (SnapshotRef(snapshot.snapshot_id, 0),))
-    hops = Router(snapshots, options, paths.rule_set.semantics).route_batch(
+    hops = Router(snapshots, options, paths.rule_set.semantics.simulated).route_batch(
         UserFrame.of(frame_from_arrow(snapshot.spark, messages), j.HOP_RESULTS),
         _HOPS,
         StateFrame(snapshot.spark, None, is_returned=False),

@@ -61,6 +61,7 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
 from clwl_spark.tables.require import conform_to_table, message_columns
+from clwl_spark.tables.routing import OUTCOME_RESULTS
 
 _PUTS, _ROUTES, _PATHS, _CHOICES = "batch.puts", "batch.routes", "batch.paths", "batch.choices"
 _SHARES, _BINDING, _LOST = "outcomes.shares", "outcomes.binding", "outcomes.lost"
@@ -149,6 +150,8 @@ class Batch:
             tables[HOPS.name] = _routed(self.results).drop(c.ERROR)
             absent = {c.OUT_OF_ORDER: F.lit(False), c.RUN_ID: F.lit(None).cast("string")}
             first = first.withColumns(absent)
+        else:  # The hops of a topology's lake are not the batch's.
+            tables[HOPS.name] = source.arrow_schema(HOPS.name).empty_table()
         rejected = conform_to_table(first.where(F.col(c.ERROR).isNotNull()), MESSAGES, [c.ERROR])
         messages = self._messages.withColumn(_OWN_COLUMNS, row_hash(self._messages, MESSAGES.names))
         tables |= {
@@ -270,7 +273,7 @@ class Batch:
 
     @property
     def _table(self) -> Table:
-        return HOP_RESULTS if self._has_hops else OUTCOMES
+        return HOP_RESULTS if self._has_hops else OUTCOME_RESULTS
 
     def _first(self, rows: DataFrame) -> DataFrame:
         return rows.where(F.col(j.HOP) == 1) if self._has_hops else rows
@@ -554,7 +557,7 @@ class Batch:
         rows, hop = _routed(self.results), F.col(j.HOP)
         # Without a channel, `dest_qmgr` is only the name in the transmission header.
         to = F.when(F.col(c.CHANNEL).isNotNull(), F.col(c.DEST_QMGR)).otherwise("?")
-        own = row_hash(rows, (*HOP_RESULTS.names, c.ERROR)).alias(_OWN_COLUMNS)
+        own = row_hash(rows, (*HOPS.names, c.ERROR)).alias(_OWN_COLUMNS)
         key = (*_KEY, c.PUT_TIME, j.FIRST_PLAN_ID)
         is_copy = F.col(c.OBJECT_TYPE).eqNullSafe(ObjectType.TOPIC.value)
         # The copies of a publication are one arrival.

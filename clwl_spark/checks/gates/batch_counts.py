@@ -39,7 +39,7 @@ class Summaries(NamedTuple):
 
 def count_results(routed: DataFrame, table: Table) -> pa.Table | None:
     """Combine each day's rows that differ only in their message; None if too many are left."""
-    key = [x for x in table.names if x not in _PER_MESSAGE]
+    key = [x for x in table.names if x not in _PER_MESSAGE] + [c.ROUTE_SOURCE]
     counted = routed.groupBy(*key, utc_day(F.col(c.PUT_TIME)).alias("day")).agg(
         F.count(F.lit(1)).alias(WEIGHT),
         F.min(c.PUT_TIME).alias(c.PUT_TIME),

@@ -26,7 +26,7 @@ from clwl_spark.checks.gates.engines import SqlView
 from clwl_spark.checks.gates.replanned import IS_TURN, ReplannedHops, lacks_stored_plan
 from clwl_spark.checks.gates.views import ORDERED_WORDS, blank_if_null, count_ordered_messages
 from clwl_spark.mq.algorithm.rules import Semantics
-from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, RejectError, Via
+from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, RejectError, RouteSource, Via
 from clwl_spark.pipeline.counts.reading import Counts, counted_puts, read_counts, with_unit_weight
 from clwl_spark.pipeline.counts.recount import bucket_start
 from clwl_spark.pipeline.horizon import horizon
@@ -546,6 +546,7 @@ def _message_words(lake: TableSource, *, is_counted: bool) -> DataFrame:
 
 def _outcome_counts(outcomes: DataFrame, *keys: str) -> DataFrame:
     """Count routed messages, and those out of order, by put, route, reason code and day."""
+    is_recorded = F.col(c.ROUTE_SOURCE) == RouteSource.RECORDED.value
     return outcomes.groupBy(
         c.PLAN_ID,
         c.SNAPSHOT_ID,
@@ -560,6 +561,7 @@ def _outcome_counts(outcomes: DataFrame, *keys: str) -> DataFrame:
     ).agg(
         F.sum(WEIGHT).alias("outcomes"),
         F.sum(F.col(c.OUT_OF_ORDER).cast("int") * F.col(WEIGHT)).alias("late"),
+        F.sum(F.when(is_recorded, F.col(WEIGHT)).otherwise(0)).alias("recorded"),
     )
 
 
@@ -714,7 +716,7 @@ OUTCOME_VIEWS: Final = [
         "picks",
         "SELECT o.plan_id, o.qmgr, "
         "CASE WHEN o.is_local THEN '' ELSE o.dest_qmgr || ' ' || o.channel END AS way, "
-        "SUM(o.outcomes) AS picks "
+        "SUM(o.outcomes) AS picks, SUM(o.recorded) AS recorded "
         "FROM outcome_counts o JOIN (SELECT DISTINCT plan_id FROM routes WHERE way <> '') r "
         "ON r.plan_id = o.plan_id WHERE o.reason = 0 AND NOT o.bound "
         "GROUP BY o.plan_id, o.qmgr, CASE WHEN o.is_local THEN '' "
@@ -723,10 +725,13 @@ OUTCOME_VIEWS: Final = [
     SqlView(
         # The same with later hops. Those that a gateway's trace repeats take no turn, nor do the
         # hops after them, so the later hops of such a snapshot are left out.
+        # So are recorded routes, which advance the counters although balancing did not choose them.
         "turns",
-        "SELECT plan_id, way, SUM(picks) AS picks FROM (SELECT plan_id, way, picks FROM picks "
+        "SELECT plan_id, way, SUM(picks) AS picks FROM "
+        "(SELECT plan_id, way, picks - recorded AS picks FROM picks "
         "UNION ALL SELECT l.plan_id, CASE WHEN l.is_local THEN '' "
-        "ELSE l.dest_qmgr || ' ' || l.channel END AS way, l.outcomes AS picks FROM later_counts l "
+        "ELSE l.dest_qmgr || ' ' || l.channel END AS way, l.outcomes - l.recorded AS picks "
+        "FROM later_counts l "
         "WHERE l.hop > 1 AND l.reason = 0 AND NOT l.bound AND l.is_turn AND l.snapshot_id NOT IN "
         "(SELECT snapshot_id FROM later_counts WHERE hop = 1)) x GROUP BY plan_id, way",
     ),

@@ -22,6 +22,14 @@ from clwl_spark.mq.algorithm.compiled import (
     inlined,
     internal,
 )
+from clwl_spark.mq.algorithm.records import (
+    NO_RECORD,
+    NO_RECORDS,
+    Records,
+    has_reopened,
+    shown_routes,
+    shows_route,
+)
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP
 
 Longs = NDArray[np.int64]
@@ -109,25 +117,28 @@ class Routed(NamedTuple):
         wanted: an input: the route that overrides the algorithm's, or NOT_CHOSEN. It is empty if
             there are no overrides.
         default: the algorithm's route, where it chose. It is empty if `wanted` is.
+        records: an input, in which each message has the index of its first outcome.
+        recorded: True where the route is the recorded one. It is empty if there are no records.
     """
 
     chosen: Longs
     bound: Flags
     wanted: Longs
     default: Longs
+    records: Records
+    recorded: Flags
 
 
 def load() -> None:
     """Compile the routing loop, or load it from numba's cache, before any message arrives."""
     ints, longs, flags = np.zeros(0, np.int32), np.zeros(0, np.int64), np.zeros(0, np.bool_)
     one = np.zeros(1, np.int64)
-    compile_now(choose_in_order)(
+    compile_now(choose_with_overrides)(
         Puts(ints, ints, ints, longs, longs),
         Choices(one.astype(np.int32), one.astype(np.int32), ints, longs, flags, longs, False),
         History(one, longs.reshape(0, 2), one, flags, longs, longs),
         0,
-        longs,
-        flags,
+        Routed(longs, flags, longs, longs, NO_RECORDS, flags),
     )
 
 
@@ -143,7 +154,6 @@ def _estimate_steps(
     return int(per_message[puts.plan].sum()) + per_call
 
 
-@compiled_unless_small(_estimate_steps)
 def choose_in_order(
     puts: Puts, choices: Choices, history: History, binding_ttl: int, chosen: Longs, bound: Flags
 ) -> None:
@@ -155,7 +165,7 @@ def choose_in_order(
     Source: SEMANTICS 5 (rule 15, balancing), R3, C1 and P21 (resets), 6 and P15 (binding).
     """
     nothing = np.empty(0, dtype=np.int64)
-    routed = Routed(chosen, bound, nothing, nothing)
+    routed = Routed(chosen, bound, nothing, nothing, NO_RECORDS, np.empty(0, np.bool_))
     choose_with_overrides(puts, choices, history, binding_ttl, routed)
 
 
@@ -188,7 +198,7 @@ def choose_with_overrides(
 
 
 @internal
-def _route_without_resets(  # noqa: PLR0915 - one loop; calls that are not inlined are dear
+def _route_without_resets(  # noqa: C901, PLR0912, PLR0915 - one loop; calls that are not inlined are dear
     puts: Puts,
     choices: Choices,
     history: History,
@@ -197,7 +207,8 @@ def _route_without_resets(  # noqa: PLR0915 - one loop; calls that are not inlin
     masks: Longs,
 ) -> None:
     """Choose the routes of consecutive messages during which no balancing factor is reset."""
-    chosen, bound, overrides, default = routed
+    chosen, bound, overrides, default, records, recorded = routed
+    record_of, is_open = records.record, records.is_open
     plans, _, keys, times, firsts = puts
     choice_start, route_start, channel, weight, _, mruc, _, local_route = choices
     _, balance, _, _, key_route, key_time = history
@@ -209,9 +220,18 @@ def _route_without_resets(  # noqa: PLR0915 - one loop; calls that are not inlin
     full = number + room
     for message in range(plans.shape[0]):
         first, key, plan = firsts[message], keys[message], plans[message]
+        record = NO_RECORD
+        if recorded.shape[0] and (key != NO_KEY or is_open[first]):
+            record, choice = record_of[first], choice_start[plan]
+            begin, end = route_start[choice], route_start[choice + 1]
+            has_both = key != NO_KEY and record != NO_RECORD
+            if has_both and has_reopened(records, record, key_route[key], begin, end):
+                key_route[key] = NOT_CHOSEN
         if key != NO_KEY and renew_binding(key, times[message], binding_ttl, key_route, key_time):
             chosen[first] = key_route[key]
             bound[first] = True
+            if record != NO_RECORD:
+                recorded[first] = shows_route(records, record, key_route[key])
             continue
         for choice in range(choice_start[plan], choice_start[plan + 1]):
             begin, end = route_start[choice], route_start[choice + 1]
@@ -220,8 +240,17 @@ def _route_without_resets(  # noqa: PLR0915 - one loop; calls that are not inlin
             else:
                 route = _lowest_route(begin, end, channel, standing, masks[choice])
             at = first + choice - choice_start[plan]
+            if record != NO_RECORD:
+                shown = shown_routes(records, record, begin, end)
+                recorded[at] = len(shown) > 0 or shows_route(records, record, local_route[plan])
+                if len(shown) and route not in shown:
+                    mask = masks[choice]
+                    route = shown[_lowest_route(0, len(shown), channel[shown], standing, mask)]
             if overrides.shape[0]:
-                route = _apply_override(route, at, overrides, default)
+                default[at] = route
+                is_free = route != NOT_CHOSEN and (record == NO_RECORD or not recorded[at])
+                if is_free and overrides[at] != NOT_CHOSEN:
+                    route = overrides[at]
             chosen[at] = route
             if route == NOT_CHOSEN:
                 if key != NO_KEY and local_route.shape[0]:
@@ -236,16 +265,6 @@ def _route_without_resets(  # noqa: PLR0915 - one loop; calls that are not inlin
                 _unpack_standings(standing, start, number, shift, history)
                 number = _pack_standings(balance, shift, room, standing, start)
     _unpack_standings(standing, start, number, shift, history)
-
-
-@internal
-def _apply_override(route: int, at: int, overrides: Longs, default: Longs) -> int:
-    """Return the route that the caller forces on a message, or else workload balancing's choice.
-
-    Balancing's choice is saved in `default` either way.
-    """
-    default[at] = route
-    return overrides[at] if route != NOT_CHOSEN and overrides[at] != NOT_CHOSEN else route
 
 
 @inlined

@@ -7,12 +7,19 @@ Source: SEMANTICS 4 (the rules and their order), 5 (rule 15), 6, R1, R3, R4 and 
 """
 
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import groupby
 from typing import Any, Final
 
 from clwl_spark.mq.algorithm.resolution import DYNAMIC_PREFIXES
-from clwl_spark.mq.vocabulary import NEWEST_EDITION, Algorithm, ChannelHandles, Edition, NullOpenId
+from clwl_spark.mq.vocabulary import (
+    NEWEST_EDITION,
+    Algorithm,
+    ChannelHandles,
+    Edition,
+    NullOpenId,
+    RouteSource,
+)
 
 EXIT: Final = 100
 SAME_ROUTE: Final = 0
@@ -218,6 +225,7 @@ class Semantics:
         null_open_id: how to treat messages that are put ON_OPEN without an open_id.
         dynamic_prefixes: those of dynamic queues. A later run can change them.
         channel_handles: how long a receiving channel keeps a queue open. It can change too.
+        binding_source: whether handles are bound where MQ recorded them (P52). It can change too.
         has_earlier_hops: hops are those of releases up to 1.3.0, to repeat a stored batch. Channels
             keep no handles, and a topic host's own publications end with the publisher's hop.
     """
@@ -227,6 +235,7 @@ class Semantics:
     null_open_id: NullOpenId = NullOpenId.OWN
     dynamic_prefixes: tuple[str, ...] = DYNAMIC_PREFIXES
     channel_handles: ChannelHandles = ChannelHandles.KEPT
+    binding_source: RouteSource = RouteSource.RECORDED
     has_earlier_hops: bool = False
 
     def can_continue(self, other: "Semantics") -> bool:
@@ -250,6 +259,15 @@ class Semantics:
         return is_kept and not (self.shares_null_opens or self.has_earlier_hops)
 
     @property
+    def follows_records(self) -> bool:
+        return self.binding_source == RouteSource.RECORDED
+
+    @property
+    def simulated(self) -> "Semantics":
+        """The same semantics, without regard to the routes that MQ recorded."""
+        return replace(self, binding_source=RouteSource.SIMULATED)
+
+    @property
     def forwards_own_publications(self) -> bool:
         """Whether a topic host's own publications take a further hop to other subscribers."""
         return self.edition > Edition.FIRST and not self.has_earlier_hops
@@ -263,6 +281,7 @@ class Semantics:
             self.null_open_id,
             self.dynamic_prefixes,
             self.channel_handles,
+            self.binding_source,
         )
 
     def to_json(self) -> dict[str, Any]:
@@ -287,6 +306,7 @@ class SemanticsOptions:
     null_open_id: NullOpenId | None = None
     dynamic_prefixes: tuple[str, ...] | None = None
     channel_handles: ChannelHandles | None = None
+    binding_source: RouteSource | None = None
 
     def or_those(self, others: Semantics) -> Semantics:
         """Return the user's workload algorithm settings, with unset ones taken from `others`."""
@@ -296,6 +316,7 @@ class SemanticsOptions:
             self.null_open_id or others.null_open_id,
             self.dynamic_prefixes or others.dynamic_prefixes,
             self.channel_handles or others.channel_handles,
+            self.binding_source or others.binding_source,
         )
 
     def __str__(self) -> str:

@@ -26,6 +26,13 @@ from clwl_spark.mq.algorithm.choose import (
     renew_binding,
 )
 from clwl_spark.mq.algorithm.compiled import compiled_unless_small, internal
+from clwl_spark.mq.algorithm.records import (
+    NO_RECORD,
+    Records,
+    has_reopened,
+    shown_routes,
+    shows_route,
+)
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP
 
 NO_NODE = -1
@@ -37,6 +44,8 @@ OPTION_CODES = 32
 PAIR = 2**32
 """Two numbers are looked up as `first * PAIR + second`."""
 MAX_HOPS = 64
+CAME_BACK, WAS_RECORDED, CODES_PER_LEG = 1, 2, 4
+"""The code of a step is its leg times CODES_PER_LEG, plus these flags."""
 FIRST_ARRIVAL, LAST_ARRIVAL, FIRST_CHOICE, LAST_CHOICE, NEWEST_PUT = range(5)
 """The columns of `Histories.turns`."""
 
@@ -147,6 +156,7 @@ class Walkers(NamedTuple):
         key_node: a node where the message can be bound.
         key: its binding key there, or NO_KEY.
         traits: for `Cases`, or empty: pairs of its name and `exceeded * OPTION_CODES + options`.
+        records: their routes end with those of `Crossings.route`, in reverse order.
     """
 
     node: Ints
@@ -159,6 +169,7 @@ class Walkers(NamedTuple):
     key_node: Ints
     key: Ints
     traits: Longs
+    records: Records
 
 
 class Histories(NamedTuple):
@@ -188,7 +199,7 @@ class Steps(NamedTuple):
     """The hops that messages take, written in place.
 
     Attributes:
-        code: twice the leg, plus 1 if the message came back. Unused rows are left as they are.
+        code: the leg and the flags of each hop. Unused rows are left as they are.
         at_seq: the number of the arrival; 0 on the first hop.
         wanted: an input: the route that overrides the algorithm's. It is empty without an exit.
         offers: with an exit, (message, row, route, number, factor, is default) per possible route.
@@ -221,13 +232,14 @@ def walk(  # noqa: C901, PLR0912, PLR0913, PLR0915, PLR0917
     that the transition table lacks.
     """
     code, at_seq, wanted, offers = steps
-    starts, put_time, turn, first_row, id_hash, recorded, first_key, key_node, keys = messages[:-1]
+    starts, put_time, turn, first_row, id_hash, recorded, first_key, key_node, keys = messages[:-2]
     qmgrs, plans, snapshots, places, takes_turn, first_leg, first_bound, has_handle = nodes
     choice_start, route_start, channel, weight, _, mruc, by_factor, local_route = choices
     counter, balance, brought, pending, key_route, key_time = histories[:6]
     first_channel, arrivals, turns, (last_turn, restarts, kept_route, opened_in) = histories[6:]
     to, of_leg, of_route, cases, (crossed, idle, stopped, leg_route, handles) = legs
-    traits = messages.traits
+    traits, records = messages.traits, messages.records
+    record_of, is_open, last_route = records.record, records.is_open, len(records.routes) - 1
     increment, trail = LARGEST_STEP // weight, np.empty(MAX_HOPS, np.int32)
     other_weights = np.concatenate((np.zeros(1, np.int64), np.cumsum(weight != DEFAULT_WEIGHT)))
     offered = 0
@@ -238,10 +250,10 @@ def walk(  # noqa: C901, PLR0912, PLR0913, PLR0915, PLR0917
             if hop and traits.shape[0]:
                 node = _node_for_name(node, traits[message] // PAIR, cases)
             qmgr, plan = qmgrs[node], plans[node]
-            came_back, number = 0, 0
+            flags, number = 0, 0
             for earlier in range(hop):
                 if trail[earlier] == places[node]:
-                    came_back = 1
+                    flags = CAME_BACK
             trail[hop] = places[node]
             if hop:
                 arrivals[qmgr] += 1
@@ -281,32 +293,51 @@ def walk(  # noqa: C901, PLR0912, PLR0913, PLR0915, PLR0917
             for at in range(first_key[message], first_key[message + 1]):
                 if counts and key_node[at] == node:
                     key = keys[at]
-            time = put_time[message]
+            time, record, bound_route = put_time[message], NO_RECORD, NOT_CHOSEN
+            if record_of.shape[0] and (
+                max(key, handle) > NO_KEY or (hop == 1 and is_open[message])
+            ):
+                record = record_of[message]
+            if bound_leg != NO_LEG:
+                bound_route = last_route - leg_route[bound_leg]
             if key != NO_KEY and renew_binding(key, time, binding_ttl, key_route, key_time):
-                bound_to = of_route[key_route[key], 0], of_route[key_route[key], 1]
+                bound_route = key_route[key]
+                bound_to = of_route[bound_route, 0], of_route[bound_route, 1]
                 bound_leg = _bound_leg(first_bound[node], first_leg[node + 1], bound_to, of_leg)
                 if bound_leg == NO_LEG:
                     return NO_LEG
+            if bound_leg != NO_LEG and record != NO_RECORD:
+                begin, end = route_start[choice_start[plan]], route_start[choice_start[plan] + 1]
+                if shows_route(records, record, bound_route):
+                    flags |= WAS_RECORDED
+                elif has_reopened(records, record, bound_route, begin, end):
+                    bound_leg = NO_LEG
             if bound_leg != NO_LEG:
                 leg = _leg_for(bound_leg, traits[message], cases) if traits.shape[0] else bound_leg
-                code[row], at_seq[row] = 2 * leg + came_back, number
+                code[row], at_seq[row] = CODES_PER_LEG * leg + flags, number
                 row, node = row + 1, to[leg]
                 continue
             leg = choice_leg = first_leg[node]
             for choice in range(choice_start[plan], choice_start[plan + 1]):
                 begin, end = route_start[choice], route_start[choice + 1]
                 route = begin
+                is_weighted = by_factor or other_weights[end] > other_weights[begin]
                 if end - begin > mruc[plan]:
                     route = _best_recent_route(begin, end, choices, mruc[plan], balance)
                 else:
-                    is_weighted = by_factor or other_weights[end] > other_weights[begin]
                     for other in range(begin + 1, end):
                         lead = balance[channel[route], 1] - balance[channel[other], 1]
                         if not (is_weighted and lead):
                             lead = balance[channel[route], 0] - balance[channel[other], 0]
                         if lead > 0:
                             route = other
-                if wanted.shape[0] and counts:
+                if record != NO_RECORD:
+                    shown = shown_routes(records, record, begin, end)
+                    if len(shown) or shows_route(records, record, local_route[plan]):
+                        flags |= WAS_RECORDED
+                    if len(shown) and route not in shown:
+                        route = _best_route(shown, channel, balance, is_weighted)
+                if wanted.shape[0] and counts and not flags & WAS_RECORDED:
                     for other in range(begin, end):
                         offers[offered, 0], offers[offered, 1] = message, row
                         offers[offered, 2], offers[offered, 5] = other, other == route
@@ -328,7 +359,7 @@ def walk(  # noqa: C901, PLR0912, PLR0913, PLR0915, PLR0917
                 if traits.shape[0]:
                     leg = _leg_for(leg, traits[message], cases)
                 choice_leg += max(end - begin, 1)
-                code[row], at_seq[row] = 2 * leg + came_back, number
+                code[row], at_seq[row] = CODES_PER_LEG * leg + flags, number
                 row += 1
             node = to[leg]
     return offered
@@ -377,9 +408,14 @@ def _best_recent_route(begin: int, end: int, choices: Choices, mruc: int, balanc
     """Choose among the routes that rule 15 keeps. Only their weights decide if factors count."""
     routes = begin + np.nonzero(recent_routes(begin, end, choices, mruc, balance[:, 0], -1))[0]
     is_weighted = choices.by_factor or (choices.weight[routes] != DEFAULT_WEIGHT).any()
+    return _best_route(routes, choices.channel, balance, bool(is_weighted))
+
+
+@internal
+def _best_route(routes: Longs, channel: Ints, balance: Longs, is_weighted: bool) -> int:  # noqa: FBT001
     best, lowest = NOT_CHOSEN, (0, 0)
     for route in routes:
-        at = choices.channel[route]
+        at = channel[route]
         standing = (balance[at, 1] if is_weighted else 0, balance[at, 0])
         if best == NOT_CHOSEN or standing < lowest:
             best, lowest = int(route), standing

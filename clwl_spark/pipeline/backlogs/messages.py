@@ -49,7 +49,7 @@ def _hop_hash(plan_id: Column) -> Column:
     """Hash the columns that a hop has in common with its row of `paths`."""
     host = F.when(F.col(c.CHANNEL).isNotNull(), F.col(c.DEST_QMGR))
     names = (c.QMGR, j.HOP, c.SNAPSHOT_ID, c.CHANNEL, c.REASON, c.BOUND, j.ENDING_ID)
-    return F.xxhash64(plan_id, host, *names).alias(_HASH)
+    return F.xxhash64(plan_id, host, *names, c.ROUTE_SOURCE).alias(_HASH)
 
 
 def follow_messages(

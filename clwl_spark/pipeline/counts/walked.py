@@ -9,11 +9,12 @@ import pyarrow as pa
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.mq.algorithm.walk import CAME_BACK
 from clwl_spark.mq.vocabulary import End
 from clwl_spark.pipeline.counts.path_ids import numbered_path
 from clwl_spark.routing.answers import decode_dictionaries
 from clwl_spark.routing.blocks import PAYLOAD
-from clwl_spark.routing.hop_rows import WalkedBlock
+from clwl_spark.routing.hop_rows import WalkedBlock, legs_of
 from clwl_spark.routing.output import ANSWERS, DATA
 from clwl_spark.rows import Row
 from clwl_spark.spark.materialize import checkpoint
@@ -73,17 +74,21 @@ class PathCounter:
 
     def _paths(self, sequences: list[bytes]) -> Iterator[list[Row]]:
         """Yield the rows of each sequence of codes. Its hops also have the first put's options."""
-        used = np.unique(np.frombuffer(b"".join(sequences), np.int32) // 2)
+        used = np.unique(np.frombuffer(b"".join(sequences), np.int32))
         legs = dict(
-            zip(used.tolist(), decode_dictionaries(self.legs.take(used)).to_pylist(), strict=True)
+            zip(
+                used.tolist(),
+                decode_dictionaries(legs_of(self.legs, used)).to_pylist(),
+                strict=True,
+            )
         )
         for sequence in sequences:
             codes, rows = np.frombuffer(sequence, np.int32).tolist(), []
-            first = legs[codes[0] // 2]
+            first = legs[codes[0]]
             shared = {x: first[x] for x in (c.QMGR, c.BIND, c.PERSISTENT)}
             shared |= {j.FIRST_PLAN_ID: first[c.PLAN_ID], _CODES: sequence}
             for code in codes:
-                leg, came_back = legs[code // 2], bool(code % 2)
+                leg, came_back = legs[code], bool(code & CAME_BACK)
                 ends = End.LOOP.value if came_back and leg[j.ENDS] == End.MORE_HOPS else leg[j.ENDS]
                 rows.append(
                     leg | shared | {j.AT_QMGR: leg[c.QMGR], j.CAME_BACK: came_back, j.ENDS: ends}

@@ -277,7 +277,8 @@ def _read_keys(split: Split, requests: Requests, task: PackTask) -> Iterator[pa.
     """Yield the columns needed to route a Parquet file's messages."""
     options = FOR_WALK if task.is_walked else {}
     counted = FOR_COUNTS if task.is_walked else {}
-    for keys in routing_keys(split, requests, (*task.carried, *options, *counted)):
+    carried = (c.RECORDED_ROUTE, *task.carried, *options, *counted)
+    for keys in routing_keys(split, requests, carried):
         copies = {y: keys[x] for x, y in options.items()}
         copies |= {y: keys[x] for x, y in counted.items()}
         yield pa.table([*keys.columns, *copies.values()], [*keys.column_names, *copies])

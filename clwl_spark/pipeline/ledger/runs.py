@@ -453,6 +453,7 @@ def _build_row(
         run.hop_limit or None,
         run.cut_off if run.hop_limit else None,
         None if run.semantics.has_earlier_hops else run.semantics.channel_handles.value,
+        run.semantics.binding_source.value,
     )
     return lake.arrow_rows(RUNS.name, [row])
 

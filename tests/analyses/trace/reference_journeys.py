@@ -88,6 +88,7 @@ class ReferenceJourneys:
             topic = plan["topicstr"] or outcome["object_name"]
             put = message_with_defaults({
                 **{x: first.get(x) for x in ("message_id", "put_time", "group_id")},
+                "recorded_route": first.get("recorded_route"),
                 "qmgr": to, "put_seq": self._arrivals[to],
                 "object_type": "TOPIC" if is_topic else "QUEUE",
                 "object_name": topic if is_topic else outcome["dest_object"],

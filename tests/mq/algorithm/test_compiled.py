@@ -23,7 +23,7 @@ from clwl_spark.render.report import write
 assert "numba" not in sys.modules
 from clwl_spark.mq.algorithm import choose
 choose.load()
-assert len(choose.choose_in_order.nopython_signatures) == 1
+assert len(choose.choose_with_overrides.nopython_signatures) == 1
 """
 
 
@@ -33,7 +33,7 @@ def test_no_command_waits_for_numba_before_it_calls_a_loop():
 
 
 def test_a_loop_goes_to_another_process_by_its_name():
-    assert pickle.loads(pickle.dumps(choose.choose_in_order)) is choose.choose_in_order  # noqa: S301
+    assert pickle.loads(pickle.dumps(choose.apply_resets)) is choose.apply_resets  # noqa: S301
 
 
 def random_work(seed, messages):
@@ -75,7 +75,8 @@ def test_plain_python_and_compiled_code_give_the_same_choices_and_history():
     for seed in range(SEED, SEED + 100):
         plain, fast = random_work(seed, 200), random_work(seed, 200)
         run_interpreted(choose.choose_in_order, *plain)
-        compile_now(choose.choose_in_order)(*fast)
+        compile_now(choose.choose_with_overrides)
+        choose.choose_in_order(*fast)
         np.testing.assert_equal(plain, fast, f"seed {seed}")
 
 
@@ -85,7 +86,7 @@ from mq.algorithm.test_compiled import choose, random_work
 choose.choose_in_order(*random_work(1, 5_000))
 assert "numba" not in sys.modules
 choose.choose_in_order(*random_work(1, 200_000))
-assert len(choose.choose_in_order.nopython_signatures) == 1
+assert len(choose.choose_with_overrides.nopython_signatures) == 1
 """
 
 

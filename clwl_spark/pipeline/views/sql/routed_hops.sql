@@ -21,6 +21,7 @@
 -- column ends: As in hops; null = the path continues. NOT_FOLLOWED = `clwl route --hops` has not
 --   followed the message, so its later hops are missing
 -- column disposition: As in hops: what becomes of the message, on the hop that decides it
+-- column route_source: recorded or simulated, as in hops
 WITH deciding AS (
   SELECT c.plan_id, max_by(l.rule_name, l.place) AS rule_name
   FROM route_candidates AS c
@@ -32,7 +33,7 @@ both_tables AS (
   SELECT
     qmgr, put_seq, message_id, put_time, hop, at_qmgr, object_type, object_name, object_qmgr,
     snapshot_id, plan_id, reason, dest_qmgr, dest_object, channel, bound, deciding_rule, ends,
-    disposition, true AS is_followed
+    disposition, route_source, true AS is_followed
   FROM current_hops
   WHERE coalesce(part, 'HOP') = 'HOP'
   UNION ALL
@@ -42,7 +43,7 @@ both_tables AS (
     CAST(NULL AS STRING) AS deciding_rule,
     CASE WHEN reason = 0 THEN 'NOT_FOLLOWED' ELSE 'DEAD_END' END AS ends,
     CASE WHEN reason = 0 THEN 'unknown' ELSE 'refused' END AS disposition,
-    false AS is_followed
+    route_source, false AS is_followed
   FROM outcomes
 ),
 paired AS (
@@ -72,7 +73,8 @@ SELECT
     h.deciding_rule, CASE WHEN coalesce(h.bound, h.was_bound) THEN 'binding' ELSE d.rule_name END
   ) AS deciding_rule,
   h.ends,
-  h.disposition
+  h.disposition,
+  coalesce(h.route_source, 'simulated') AS route_source
 FROM paired AS h
 LEFT JOIN deciding AS d ON d.plan_id = h.plan_id
 WHERE h.is_followed OR NOT h.has_followed
