@@ -37,6 +37,12 @@ def parse_record(record: str) -> list[RecordedPut]:
     return [*map(RecordedPut._make, _PUT.findall(record))]
 
 
+def recorded_hosts(record: Sequence[RecordedPut], qmgr: str) -> set[str]:
+    """Return where a queue manager sent a message; if that is not recorded, where it arrived."""
+    own = {x.dest_qmgr for x in record if x.qmgr == qmgr}
+    return own or {x.qmgr for x in record if x.qmgr == x.dest_qmgr}
+
+
 class RecordReader:
     """Builds the kernels' `Records` from the blocks of a bucket."""
 

@@ -195,7 +195,10 @@ def said(answers: Answers, *outcomes: tuple[int, int, int, bool]) -> list[tuple]
     coded = answers.table_for_codes(answers.codes(plans.astype(np.int32), copy, chosen, bound))
     rows = [
         tuple(x.values())
-        for x in from_ipc(coded.answers).drop_columns("class_id").take(coded.row).to_pylist()
+        for x in from_ipc(coded.answers)
+        .drop_columns(["class_id", "route_source"])
+        .take(coded.row)
+        .to_pylist()
     ]
     assert coded.reason[coded.row].tolist() == [x[6] for x in rows]
     return [(x[0], *x[6:]) for x in rows]

@@ -8,7 +8,7 @@ from collections.abc import Hashable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from clwl_spark.mq.algorithm.resolution import Request, binds_channel
-from clwl_spark.mq.vocabulary import Bind, DefBind, Disposition, PlanKind, Reason, Via
+from clwl_spark.mq.vocabulary import Bind, DefBind, Disposition, PlanKind, Reason, RouteSource, Via
 from clwl_spark.paths.channels import Link
 from clwl_spark.paths.model import Ending
 from clwl_spark.paths.put_plans import PutPlan
@@ -188,12 +188,18 @@ class StepPlanner:
                 self._routed_step(x, found.plan, moved_from=None if sender else origin.row[c.XMITQ])
                 for x in puts
             ]
+            marked = cells | {c.ROUTE_SOURCE: RouteSource.RECORDED.value}
+            recorded = [
+                self._routed_step(origin._replace(row=x | marked), found.plan, None)
+                for x in (outcomes if handle and self._semantics.follows_records else ())
+            ]
             choices.append(
                 Choice(
                     steps,
                     self._rotations.setdefault(rotation, len(self._rotations)),
                     handle,
                     by_group,
+                    recorded,
                 )
             )
         return choices

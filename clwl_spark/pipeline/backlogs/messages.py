@@ -85,7 +85,7 @@ def follow_messages(
     options = (
         lake.read_times(MESSAGES.name, times)
         .where(senders)
-        .select(put_key().alias(_PUT), group, c.LOGICAL_ORDER, *b.OPTIONS)
+        .select(put_key().alias(_PUT), group, c.LOGICAL_ORDER, c.RECORDED_ROUTE, *b.OPTIONS)
     )
     rows = hops.unionByName(puts.join(options, _PUT), allowMissingColumns=True)
     schema = with_plain_strings(spark, from_arrow_schema(_RESULT))
@@ -104,7 +104,10 @@ def _simulate(
         for key, (count, paths) in plan.unsent.items()
     }
     simulation = Simulation(
-        plan, messages[c.GROUP_ID].fill_null(0).to_numpy().tolist(), first_unsent
+        plan,
+        messages[c.GROUP_ID].fill_null(0).to_numpy().tolist(),
+        first_unsent,
+        messages[c.RECORDED_ROUTE],
     )
     starts = _first_steps(plan, messages)
     simulation.run(messages[c.PUT_TIME].cast(pa.int64()).to_numpy().tolist(), starts)
@@ -135,7 +138,7 @@ def _read_messages(
         hops.append(batch.select([_KEY, _HASH]).drop_null())
         firsts.append(batch.select([_KEY, _PUT, *_OWN]).filter(batch[c.QMGR].is_valid()))
         options.append(
-            batch.select([_PUT, c.GROUP_ID, c.LOGICAL_ORDER, *b.OPTIONS]).filter(
+            batch.select([_PUT, c.GROUP_ID, c.LOGICAL_ORDER, c.RECORDED_ROUTE, *b.OPTIONS]).filter(
                 batch[_KEY].is_null()
             )
         )

@@ -35,12 +35,14 @@ class Choice(NamedTuple):
         rotation: the index of its round robin.
         handle: messages with the same one take the same step; None = each one chooses.
         by_group: only those of one group do.
+        recorded: the same steps for a message whose record binds the handle.
     """
 
     steps: Sequence[int]
     rotation: int = 0
     handle: Hashable = None
     by_group: bool = False
+    recorded: Sequence[int] = ()
 
 
 @dataclass(slots=True)

@@ -6,12 +6,14 @@ from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
 import numpy as np
+import pyarrow as pa
 
 from clwl_spark.mq.algorithm.choose import Choices, choose_routes
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.channels import Link
 from clwl_spark.pipeline.backlogs.model import Choice, ReleasePlan, Rotation, Step
 from clwl_spark.pipeline.backlogs.rows import AT_PUT, Action, Event
+from clwl_spark.routing.recorded import parse_record, recorded_hosts
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
@@ -78,9 +80,14 @@ class Simulation:
     """
 
     def __init__(
-        self, plan: ReleasePlan, groups: Sequence[int], first_unsent: Mapping[tuple[Link, int], int]
+        self,
+        plan: ReleasePlan,
+        groups: Sequence[int],
+        first_unsent: Mapping[tuple[Link, int], int],
+        records: pa.ChunkedArray,
     ) -> None:
-        """Take a hash of each message's group, and the first message in each captured backlog."""
+        """Take each message's hashed group and recorded_route, and captured backlogs' starts."""
+        self._records = records if records.null_count < len(records) else None
         self.nodes, self.causes = [0] * len(groups), list[Row]()
         self._plan, self._steps, self._groups, self._first_unsent = (
             plan,
@@ -183,10 +190,17 @@ class Simulation:
             backlog.block = block._replace(entry=entry)
 
     def _choose(self, message: int, choice: Choice) -> int:
-        steps, rotation, handle, by_group = choice
+        steps, rotation, handle, by_group, recorded = choice
         if len(steps) == 1:
             return steps[0]
         key = handle and (handle, by_group and self._groups[message])
+        if recorded and self._records is not None:
+            rows = [self._steps[x].row for x in recorded]
+            record = parse_record(self._records[message].as_py() or "")
+            hosts = recorded_hosts(record, rows[0][j.AT_QMGR])
+            if shown := [at for at, x in enumerate(rows) if x[c.DEST_QMGR] in hosts]:
+                self._bound[key] = shown[0]
+                return recorded[shown[0]]
         if (route := self._bound.get(key)) is None:
             if rotation not in self._turns:
                 self._turns[rotation] = _turns(self._plan.rotations[rotation])

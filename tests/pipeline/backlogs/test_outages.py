@@ -57,6 +57,12 @@ def asked(lake, question):
     return lake.ask(question).to_dict("records")
 
 
+def test_released_messages_follow_the_gateways_recorded_handle(lake, day):
+    puts = [put(x, "SHOP", "PINNED", recorded_route="GATE>WEST") for x in (1, 2, 3)]
+    day(Capture(0, {"SHOP.GATE": "RETRYING"}), Capture(10), puts=puts)
+    assert [x.final_qmgr for x in lake.view("puts").collect()] == ["WEST"] * 3
+
+
 @pytest.mark.core
 def test_a_short_outage_delays_messages(lake, day):
     events = [(20, "SHOP.GATE", "RUNNING"), (10, "SHOP.GATE", "RETRYING")]
