@@ -10,6 +10,9 @@ from clwl_spark.paths.findings import AffectedFlow, Impact, put_names, summed_fl
 from clwl_spark.paths.flows import Flow, Step
 from clwl_spark.paths.model import Ending, Put
 from clwl_spark.paths.network import Network
+from clwl_spark.pipeline.counts.applications import (
+    Applications,
+)
 
 Shares = list[tuple[Put, float]]
 """Puts, each with a share of its messages."""
@@ -23,11 +26,13 @@ class History:
         other_times: the messages that were not put under the examined snapshot.
         routed: those that were routed under it.
         endings: the first puts and numbers of the routed messages that are lost or not read.
+        applications: who put those.
     """
 
     other_times: Mapping[Put, float] = field(default_factory=dict)
     routed: Mapping[Put, float] = field(default_factory=dict)
     endings: Mapping[Ending, Sequence[tuple[Put, float]]] = field(default_factory=dict)
+    applications: Applications = field(default_factory=Applications)
 
 
 @dataclass(frozen=True)

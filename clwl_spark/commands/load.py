@@ -229,6 +229,9 @@ def main(common: Common, options: LoadOptions) -> int:
     grown, only its new lines are loaded. Invalid records go to the load_rejects table with their
     file, line and reason, and the rest is loaded.
 
+    A message that several queue managers recorded is loaded once. The puts of their receiving
+    channels go to the sightings table.
+
     Counts from statistics, accounting, DISPLAY output and metrics go to observed_counts. Route
     probes go to observed_routes. If you have no record of individual puts, --synthesize generates
     them from the queue counts.

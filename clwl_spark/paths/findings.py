@@ -189,6 +189,7 @@ class Finding:
         ending: how the messages end, if it is the root cause of an ending.
         root_causes: the causes under which `hop_endings` stores its messages.
         counted: the flows whose messages count, if others are only diverted or in doubt.
+        applications: those that put the routed messages which met it, most affected first.
     """
 
     kind: str
@@ -219,6 +220,7 @@ class Finding:
     ending: Ending | None = field(default=None, repr=False, compare=False)
     root_causes: frozenset[StoredCause] = field(default=frozenset(), repr=False)
     counted: tuple[AffectedFlow, ...] = field(default=(), repr=False)
+    applications: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, ending: Ending) -> "Finding":
@@ -324,6 +326,7 @@ class Finding:
             "retry": self.retry,
             "messages": self.messages,
             "root_causes": [x._asdict() for x in sorted(self.root_causes)],
+            "applications": [*self.applications[:MAX_LISTED]],
             "flow_count": len(self.flows),
             "counts": self.counts,
             "flows": [x._asdict() for x in self.flows[:MAX_LISTED]],

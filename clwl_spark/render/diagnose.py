@@ -9,6 +9,7 @@ from clwl_spark.analyses.diagnose.result import Diagnosis
 from clwl_spark.analyses.diagnose.sources import PutDiagnosis, PutSplit
 from clwl_spark.paths.findings import Finding, Impact
 from clwl_spark.paths.verdicts import percent
+from clwl_spark.text.lists import join_names
 
 _MAX_EXAMPLES: Final = 3
 _STYLES: Final = {"harm": "bold red", "unknown": "bold yellow", "ok": "bold green"}
@@ -99,6 +100,8 @@ def cause_lines(
         title = (f"{number}. {x.name}: {label}", "bold")
         yield Text.assemble("\n", title, f" ({', '.join(notes)})")
         yield Text(f"   {x.summary}")
+        if x.applications:
+            yield Text(f"   Applications: {join_names(x.applications)}")
         parts: list[tuple[str, object]] = [("Fix", x.fix), ("Check", x.confirm)]
         evidence: dict[object, object] = {}
         for y in x.evidence if has_evidence else ():

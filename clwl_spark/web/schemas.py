@@ -125,6 +125,7 @@ _CAUSE: _Shape = {
     **_all(bool, "may_be_deliberate in_upload?"),
     **_all(int, "messages flow_count"),
     "counts": _COUNTS,
+    "applications": [str],
     "root_causes": [_all(str, "cause cause_qmgr cause_object")],
     "flows": [_PUT | _all(float, "share messages estimated")],
     "evidence": [_LINE | {"text": str}],

@@ -4,34 +4,16 @@ from collections import Counter
 
 import pytest
 from e2e.test_daily_job import run_job
-from lakes import run_embedded, template
-from recorded_week import Recording, topology_tables
+from recorded_week import CASES, recorded_days
 from week import DAYS, LATE, Week, expected
 
 import clwl_spark as cw
 
 pytestmark = pytest.mark.full
 
-RECORDED = {
-    "all": lambda _: True,
-    "senders": lambda x: "inbound" not in x,
-    "no_gateways": lambda x: "inbound" not in x or "G" not in x["qmgr"],
-}
-CASES = [
-    *((x, y) for x in ("amqsevt", "spans") for y in ("all", "senders")),
-    ("amqsact", "no_gateways"),
-]
-
-
-def _record(spark, folder):
-    week = Week()
-    recording = Recording(week, topology_tables(week, folder, spark))
-    for layout, recorded in CASES:
-        recording.write(folder / layout / recorded, layout, RECORDED[recorded])
-
 
 def run_days(capsys, case, place, options=(), days=DAYS):
-    folder = template(("recorded week",), lambda x: run_embedded(None, _record, x)).joinpath(*case)
+    folder = recorded_days(*case)
     week, loaded = Week(), []
     for day in days:
         files = {

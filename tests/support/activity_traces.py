@@ -45,6 +45,14 @@ def events_of(puts: Iterable[Row], per_event: int = PER_EVENT) -> list[Row]:
     return events
 
 
+def without_connection_ids(events: list[Row]) -> list[Row]:
+    """Give each connection a process instead, because amqsevt does not print the CorrelId."""
+    for data in (x["eventData"] for x in events):
+        data["processId"] = 4000 + int(data.pop("connectionId")[-4:], 16)
+        data["activityTrace"] = data.pop("activityTrace")
+    return events
+
+
 def _event(qmgr: str, last: Row, data: Row) -> Row:
     when = datetime.fromtimestamp(last["highresTime"] // 1_000_000, UTC)
     return {

@@ -25,6 +25,7 @@ from datetime import timedelta
 from pathlib import Path
 
 from activity_traces import OPTIONS, as_amqsact, as_compact
+from lakes import run_embedded, template
 from reference import Reference
 from reference_outcomes import binding_key, message_with_defaults
 from reference_plans import request_of
@@ -41,6 +42,29 @@ _REASONS = {
     2085: "UNKNOWN_OBJECT_NAME",
 }
 _PER_RECORD = 5
+
+
+_RECORDED = {
+    "all": lambda _: True,
+    "senders": lambda x: "inbound" not in x,
+    "no_gateways": lambda x: "inbound" not in x or "G" not in x["qmgr"],
+}
+CASES = [
+    *((x, y) for x in ("amqsevt", "spans") for y in ("all", "senders")),
+    ("amqsact", "no_gateways"),
+]
+
+
+def recorded_days(layout, recorded):
+    """Return a shared, read-only folder with the days of one of CASES."""
+    return template("recorded week", lambda x: run_embedded(None, _record, x)) / layout / recorded
+
+
+def _record(spark, folder):
+    week = Week()
+    recording = Recording(week, topology_tables(week, folder, spark))
+    for layout, recorded in CASES:
+        recording.write(folder / layout / recorded, layout, _RECORDED[recorded])
 
 
 def topology_tables(week, folder, spark=None, days=DAYS):

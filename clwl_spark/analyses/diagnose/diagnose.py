@@ -114,7 +114,10 @@ def diagnose_evidence(
         failed_calls=files.calls.count + len(symptom.calls()),
         message_ids=dict(sorted(files.logs.ids.items())),
     )
-    merged = merge_and_rank(findings)
+    merged = [
+        replace(x, applications=estate.applications.meeting(x.root_causes))
+        for x in merge_and_rank(findings)
+    ]
     rest = (examined, files.damage, snapshot_id, found.assumption, files.skipped, found.period)
     if split := estate.split:
         merged.sort(key=lambda x: not x.concerns(split.put))

@@ -155,6 +155,7 @@ def examine_estate(
         status_of=_current_status(context, network, files),
         guesses=guesses,
         split=split,
+        applications=history.applications,
     )
 
 

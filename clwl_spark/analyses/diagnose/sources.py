@@ -10,6 +10,9 @@ from clwl_spark.analyses.diagnose.result import Diagnosis, Examined, Guesses
 from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.verdicts import percent
+from clwl_spark.pipeline.counts.applications import (
+    Applications,
+)
 
 if TYPE_CHECKING:
     from clwl_spark.paths.engine import Paths
@@ -124,3 +127,4 @@ class Estate:
     has_traffic: bool = False
     guesses: Guesses = field(default_factory=Guesses)
     split: PutSplit | None = None
+    applications: Applications = field(default_factory=Applications)

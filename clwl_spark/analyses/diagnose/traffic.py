@@ -21,6 +21,10 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.model import Ending, Put
 from clwl_spark.pipeline.context import TRAFFIC_TABLES, Context
+from clwl_spark.pipeline.counts.applications import (
+    Applications,
+    applications_by_cause,
+)
 from clwl_spark.pipeline.counts.reading import Counts, counted_puts, read_counts, with_unit_weight
 from clwl_spark.pipeline.counts.recount import length_class
 from clwl_spark.pipeline.hops.dispositions import sum_dispositions
@@ -201,7 +205,9 @@ def puts_and_history(lake: Lake, paths: Paths, *, is_edited: bool) -> tuple[Coun
         ).counts:
             if x.messages and (x.ending.is_harm or x.ending.disposition == Disposition.NO_READER):
                 endings[x.ending].append((x.put or Put(x.ending.qmgr, ""), x.messages))
-    return sum(parts.values(), Counter()), History(parts["other times"], parts["routed"], endings)
+    applications = applications_by_cause(routed, *names) if endings else Applications()
+    history = History(parts["other times"], parts["routed"], endings, applications)
+    return sum(parts.values(), Counter()), history
 
 
 def count_puts_in_files(spark: SparkSession, files: Sequence["LoadFile"]) -> Counter[Put]:

@@ -224,22 +224,6 @@ class Counts:
         )
 
 
-def application_counts(counts: Counts) -> tuple[DataFrame, DataFrame]:
-    """Return `paths` and the view `counted_applications`. Without any names, nothing is counted."""
-    lake, key = counts.lake, (k.PATH_ID, c.APPLICATION)
-    sources = {
-        PATH_COUNTS.name: TimeRanges.during(lake.span).rounded(k.BUCKET),
-        MESSAGES.name: counts.detail,
-    }
-    names = (lake.read_times(x, y).select(c.APPLICATION).dropna() for x, y in sources.items() if y)
-    if any(x.take(1) for x in names):
-        paths, rows = current_tables(lake)
-        rows = current_counts(lake, paths, rows)[1] if counts.has_held else rows
-    else:
-        paths, rows = lake.read_or_empty(PATHS.name), lake.read_times(PATH_COUNTS.name, NEVER)
-    return paths, rows.dropna(subset=[*key]).groupBy(*key).agg(F.sum(k.WEIGHT).alias(k.WEIGHT))
-
-
 def with_unit_weight(rows: DataFrame) -> DataFrame:
     """Make each row stand for one message."""
     return rows.withColumns({k.WEIGHT: F.lit(1).cast("bigint"), k.LAST_PUT: F.col(c.PUT_TIME)})

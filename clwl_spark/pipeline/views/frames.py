@@ -9,8 +9,11 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import UsageError, did_you_mean
+from clwl_spark.pipeline.counts.applications import (
+    application_counts,
+)
 from clwl_spark.pipeline.counts.held import current_hops, held_counts
-from clwl_spark.pipeline.counts.reading import Counts, application_counts, current_tables
+from clwl_spark.pipeline.counts.reading import Counts, current_tables
 from clwl_spark.pipeline.hops.dispositions import CompletedHops, complete_hops
 from clwl_spark.pipeline.hops.later_plans import with_later_plans
 from clwl_spark.pipeline.views.definitions import (

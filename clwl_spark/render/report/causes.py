@@ -122,7 +122,13 @@ def list_causes(routed: RoutedEndings, present: Present | None) -> list[ListedCa
             continue
         finding = found or _describe(flows or [y for x in causes for y in later[x]])
         if flows:
-            finding = replace(finding, flows=_affected(flows, totals), counted=(), recorded=0)
+            finding = replace(
+                finding,
+                flows=_affected(flows, totals),
+                counted=(),
+                recorded=0,
+                applications=routed.applications.meeting(x[1:] for x in causes),
+            )
         last = max((x.last_put for x in flows), default=None)
         snapshot_id = present.catalog.in_force(last) if present and last is not None else None
         listed.append(ListedCause(finding, standing, flows, snapshot_id))

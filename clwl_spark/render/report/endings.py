@@ -8,6 +8,10 @@ from pyspark.sql import DataFrame
 
 from clwl_spark.paths.model import Put
 from clwl_spark.pipeline.backlogs.basis import Basis, read_basis
+from clwl_spark.pipeline.counts.applications import (
+    Applications,
+    applications_by_cause,
+)
 from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.covered_period import CoveredPeriod, covered_period
 from clwl_spark.pipeline.hops.dispositions import (
@@ -124,6 +128,7 @@ class RoutedEndings:
     width: int = SECOND
     outages: Sequence[Row] = ()
     basis: Basis | None = None
+    applications: Applications = field(default_factory=Applications)
 
 
 def read_endings(lake: Lake, rule_set: RuleSet, paths_of: OpenPaths | None = None) -> RoutedEndings:
@@ -153,6 +158,7 @@ def read_endings(lake: Lake, rule_set: RuleSet, paths_of: OpenPaths | None = Non
         width,
         read_outages(completed.source),
         read_basis(lake, period),
+        applications_by_cause(completed.source),
     )
 
 

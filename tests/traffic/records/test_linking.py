@@ -218,6 +218,7 @@ def test_spans_supply_replies_refusals_and_applications(spark, tmp_path, hops):
         assert puts == {("till", "", 0): 3, ("server", "H", 0): 2, ("batch", "", 2051): 1}
         assert [*lake.ask("pinned")["applications"]] == ["till"]
         if hops:
+            assert lake.diagnose().to_json()["causes"][0]["applications"] == ["batch"]
             assert [*lake.ask("causes")["applications"]] == ["batch"]
 
 

@@ -136,7 +136,7 @@ def sample_of(puts, name):
     """A sample of records: what the demo's router says of a queue manager's first puts."""
     qmgr, form = SAMPLES[name]
     own = [x for x in puts if x["qmgr"] == qmgr and x["put_time"] < SAMPLE_UNTIL]
-    return form(written.events_of(own))
+    return form(written.without_connection_ids(written.events_of(own)))
 
 
 @pytest.mark.parametrize("name", SAMPLES)

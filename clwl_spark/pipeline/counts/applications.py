@@ -1,0 +1,69 @@
+"""Count routed messages by the application that put them."""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.pipeline.counts.held import current_counts
+from clwl_spark.pipeline.counts.reading import Counts, current_tables
+from clwl_spark.store.time_ranges import NEVER, TimeRanges
+from clwl_spark.tables import HOP_ENDINGS, MESSAGES, PATH_COUNTS, PATHS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables import counts as k
+from clwl_spark.tables import hops as j
+
+
+@dataclass(frozen=True, slots=True)
+class Applications:
+    """The messages of each application, by (cause, queue manager, object) of `hop_endings`."""
+
+    by_cause: Mapping[tuple[str, ...], Counter[str]] = field(default_factory=dict)
+
+    def meeting(self, causes: Iterable[tuple[str, ...]]) -> tuple[str, ...]:
+        """Return the applications whose messages met any of the causes, most affected first."""
+        counts = sum((self.by_cause[x] for x in self.by_cause.keys() & causes), Counter[str]())
+        return tuple(sorted(counts, key=lambda x: (-counts[x], x)))
+
+
+def applications_by_cause(counts: Counts, *snapshot_ids: str) -> Applications:
+    """Find who put the messages of a period, or those of some snapshots, that met each cause."""
+    if not _has_names(counts):
+        return Applications()
+    paths, rows = current_tables(counts.lake)
+    if counts.has_held:
+        paths, rows = current_counts(counts.lake, paths, rows)
+    if snapshot_ids:
+        paths = paths.where(F.col(c.SNAPSHOT_ID).isin(*snapshot_ids))
+    endings = counts.lake.read_or_empty(HOP_ENDINGS.name).where(F.col(j.CAUSE) != "")
+    cause = (j.CAUSE, "cause_qmgr", "cause_object")
+    met = endings.join(paths.select(k.PATH_ID, j.ENDING_ID), j.ENDING_ID).select(k.PATH_ID, *cause)
+    groups = met.distinct().join(_sums(rows), k.PATH_ID).groupBy(*cause, c.APPLICATION)
+    found: dict[tuple[str, ...], Counter[str]] = defaultdict(Counter)
+    for *key, name, messages in groups.agg(F.sum(k.WEIGHT)).collect():
+        found[tuple(key)][name] = messages
+    return Applications({**found})
+
+
+def application_counts(counts: Counts) -> tuple[DataFrame, DataFrame]:
+    """Return `paths` and the view `counted_applications`."""
+    lake = counts.lake
+    if not _has_names(counts):
+        return lake.read_or_empty(PATHS.name), _sums(lake.read_times(PATH_COUNTS.name, NEVER))
+    paths, rows = current_tables(lake)
+    return paths, _sums(current_counts(lake, paths, rows)[1] if counts.has_held else rows)
+
+
+def _has_names(counts: Counts) -> bool:
+    """Return whether any application is known. If not, missing counts need not be derived."""
+    period = NEVER if counts.stored is None else TimeRanges.during(counts.lake.span)
+    sources = {PATH_COUNTS.name: period.rounded(k.BUCKET), MESSAGES.name: counts.detail}
+    tables = (counts.lake.read_times(x, y) for x, y in sources.items() if y)
+    return any(x.select(c.APPLICATION).dropna().take(1) for x in tables)
+
+
+def _sums(counts: DataFrame) -> DataFrame:
+    groups = counts.dropna(subset=[c.APPLICATION]).groupBy(k.PATH_ID, c.APPLICATION)
+    return groups.agg(F.sum(k.WEIGHT).alias(k.WEIGHT))
