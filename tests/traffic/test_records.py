@@ -214,7 +214,11 @@ SAMPLES = Path(__file__).parents[3] / "shared" / "traffic"
 
 
 OTHERS = {
-    "01-otel-zos-spans/file.in.first-lines.json": {"messages": 18, "observed_routes": 18},
+    "01-otel-zos-spans/file.in.first-lines.json": {
+        "messages": 12,
+        "sightings": 12,
+        "observed_routes": 18,
+    },
     "02-smf116-channel-accounting-csv/SMF-QCST.csv": "SMF 116 QCST for a channel that is not",
     "03-smf116-queue-accounting-csv/SMF-WQ.TEST116.csv": {"observed_counts": 2},
     "03-smf116-queue-accounting-csv/SMF-WQ.TESTCHL.csv": {"observed_counts": 11},

@@ -178,7 +178,7 @@ class _Matcher:
         # Different contexts then rule a link out, unless one is a trace's and one is a span's.
         (kind,) = _codes(pc.utf8_is_digit(contexts))
         for x in np.unique(kind):
-            is_possible = (kind != x) | (x == _NONE)
+            is_possible = ((kind != x) | (x == _NONE)) & ~self._is_topic
             equal = [_Equal(np.where(kind == x, 0, _NONE), np.where(is_possible, 0, _NONE))]
             yield _Rule(equal, is_weak=True)
 
@@ -197,7 +197,7 @@ class _Matcher:
         rows, bounds, count = rows[count > 0], bounds[:, count > 0], count[count > 0]
         self._claim(rows, ordered, bounds, may_return=rule.may_return)
         found = self.previous[rows]
-        is_unexplained = rule.is_weak & (self._dest[found] != _NONE) & ~self._is_topic[found]
+        is_unexplained = rule.is_weak & (self._dest[found] != _NONE)
         self.is_ambiguous[rows] |= (count > 1) | (found == _NONE) | is_unexplained
 
     def _candidates(self, keys: Sequence[Longs], rows: Longs, free: Longs) -> tuple[Longs, Longs]:

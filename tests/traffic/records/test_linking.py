@@ -153,6 +153,20 @@ def test_a_late_origin_and_an_unload_are_restated(spark, tmp_path):
 
 
 @pytest.mark.full
+@pytest.mark.spark
+def test_links_are_corrected_in_a_catalog(spark, tmp_path):
+    spark.sql(f"CREATE SCHEMA spark_catalog.linking LOCATION '{tmp_path}/schema'")
+    files = write_files(tmp_path, "amqsevt")
+    with cw.lake(catalog="spark_catalog.linking", spark=spark, create=True) as lake:
+        lake.load([files["G0"], files["A1"]])
+        lake.load([files["A0"], files["G1"]])
+        assert routes(lake.tables) == {"A>G G>H": 20}
+        assert lake.table("messages").select("open_id", "bind").distinct().count() == 1
+        lake.unload(files["A0"])
+        assert routes(lake.tables) == {"A>G G>H": 10, "G>H": 10}
+
+
+@pytest.mark.full
 def test_a_repeated_sighting_is_stored_once_and_survives_an_unload(spark, lake, load, tmp_path):
     files, both = write_files(tmp_path, "amqsevt"), tmp_path / "both.txt"
     both.write_text(files["G1"].read_text() + files["G0"].read_text())

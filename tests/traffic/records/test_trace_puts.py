@@ -91,8 +91,9 @@ def test_without_microsecond_or_identifier_the_event_and_the_place_in_it_tell(la
     assert again(put, put | {"place": 1}, put | {"sequence": 1}, put | {"time": 9}) == [3]
 
 
-def test_nothing_is_certainly_there_twice_where_a_connection_has_no_identifier():
-    assert again(*[EXACT | {"is_connection": False}] * 2) == []
+def test_without_a_connection_id_only_an_exact_time_shows_a_duplicate():
+    assert again(*[EXACT | {"is_connection": False}] * 2) == [1]
+    assert again(*[EXACT | {"is_connection": False, "is_exact": False}] * 2) == []
 
 
 @pytest.mark.parametrize(
