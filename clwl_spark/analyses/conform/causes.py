@@ -14,7 +14,7 @@ from clwl_spark.analyses.conform.match import FIRST_SEQ, HAS_MOVED, RECORD_COUNT
 from clwl_spark.analyses.conform.model import Conformity, Difference, Disagreement
 from clwl_spark.analyses.conform.share_causes import fitting_weights
 from clwl_spark.analyses.explain.wording import elimination_reasons, verdict_text
-from clwl_spark.analyses.shares.comparison import RECORDED_END, ShareVerdict, Split, as_shares
+from clwl_spark.analyses.shares.comparison import ShareVerdict, Split, as_shares
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.rules import EXIT, RESUMED, rule_numbers_in_order
 from clwl_spark.mq.vocabulary import LARGEST_STEP, Algorithm, DefBind, reason_text
@@ -92,17 +92,17 @@ def _describe_record(
     return "unknown route", f"they went {seen}, which is not a candidate", ("PARTIAL_VIEW",)
 
 
-def stray_end_differences(strays: Sequence[tuple[Put, Row]]) -> Iterator[Difference]:
-    """Group the counted messages that a gateway sent off every valid path, by put and host."""
-    causes = ("WEIGHT", "STATUS_KNOWN_LATE", "PARTIAL_VIEW")
-    groups: dict[tuple[str, str, str], list[Row]] = {}
-    for put, x in strays:
-        groups.setdefault((put.qmgr, put.object_name, x[RECORDED_END]), []).append(x)
-    for (qmgr, name, end), rows in groups.items():
-        text = f"a gateway sent them to {end}, where no valid path leads"
-        count, first = sum(x[RECORD_COUNT] for x in rows), min(x[FIRST_SEQ] for x in rows)
-        advice = _advice("each gateway", "*", causes)
-        yield Difference("unknown route", qmgr, name, count, text, causes, advice, first)
+def gateway_difference(
+    put: Put, gateway: str, host: str | None, count: int, first: int
+) -> Difference:
+    """Describe messages that a gateway sent to an invalid host, or else spread although bound."""
+    causes = ("WEIGHT", "STATUS_KNOWN_LATE", "PARTIAL_VIEW") if host else ("BINDING",)
+    kind, advice = "unknown route", _advice(gateway, "*", causes)
+    text = f"{gateway} sent them to {host}, where no valid path leads"
+    if host is None:
+        kind, text = "moved handle", f"{gateway} spread them, although DEFBIND binds them there"
+        advice += ". If DEFBIND is OPEN, route with --channel-handles per_message"
+    return Difference(kind, put.qmgr, put.object_name, count, text, causes, advice, first)
 
 
 def share_difference(split: Split, ruled_out: Collection[str] = ()) -> Difference:
@@ -175,7 +175,7 @@ def difference_lines(x: Difference) -> list[str]:
 
 def verdict_summary(conformity: Conformity) -> str:
     """Return the verdict, and what the records show about routes, handles and shares."""
-    if not conformity.compared:
+    if not (conformity.compared or conformity.differences):
         return "CANNOT TELL: no records of individual messages could be compared."
     moved, invalid = (
         sum(x.messages for x in conformity.differences if x.kind in kinds)

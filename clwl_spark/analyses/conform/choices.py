@@ -12,8 +12,18 @@ from typing import Final
 from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.analyses.conform.match import AGREES, HAS_MOVED, IS_CHOICE, RECORD_COUNT, SEEN
+from clwl_spark.analyses.conform.match import (
+    AGREES,
+    HAS_MOVED,
+    IS_CHOICE,
+    MAY_BE_BOUND,
+    RECORD_COUNT,
+    SEEN,
+    STORED_REASON,
+    SWITCHES,
+)
 from clwl_spark.analyses.conform.names import OTHER_NAMES
+from clwl_spark.analyses.conform.prediction import RUN, Prediction
 from clwl_spark.analyses.shares.comparison import (
     Split,
 )
@@ -26,21 +36,41 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.views import read_topology
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import MESSAGES, OUTCOMES, ROUTE_CANDIDATES, ROUTE_PLANS
+from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 
 _KEY: Final = [c.QMGR, c.PUT_SEQ]
 _HANDLE, _OPENED_AT, _OPENED_PLAN = "handle", "opened_at", "opened_plan"
 
 
-def with_choices(lake: Lake, pairs: DataFrame) -> DataFrame:
+def with_choices(lake: Lake, predicted: Prediction, pairs: DataFrame) -> DataFrame:
+    """Add IS_CHOICE and HAS_MOVED to matched records, and mark two kinds of choices.
+
+    SWITCHES have another route than the previous choice for the same put. One that MAY_BE_BOUND is
+    counted as a choice only by assumption, because its bind option was not recorded.
+    """
+    is_unknown = F.isnull(c.BIND) & F.isnotnull(c.RECORDED_ROUTE)
+    unknown = predicted.messages.where(is_unknown).groupBy(*_KEY)
+    unknown = unknown.agg(F.max(RUN).alias(RUN), F.count("*").alias("unknown"))
+    rows = _with_handles(lake, predicted, pairs).join(unknown, _KEY, "left")
+    route = F.concat_ws(" ", *(SEEN[x] for x in (c.DEST_QMGR, c.CHANNEL, c.XMITQ)))
+    same_put = Window.partitionBy(c.QMGR, c.PLAN_ID, IS_CHOICE).orderBy(c.PUT_SEQ)
+    return rows.withColumns(
+        {
+            SWITCHES: route != F.lag(route).over(same_put),
+            MAY_BE_BOUND: F.isnotnull(RUN),
+            HAS_MOVED: F.col(HAS_MOVED) & F.isnull("unknown"),
+        }
+    )
+
+
+def _with_handles(lake: Lake, predicted: Prediction, pairs: DataFrame) -> DataFrame:
     """Mark the records that show a choice, and those that left their handle's route.
 
     A bound handle or group is one choice, which its first successful record shows. Its records get
     the plan under which it was opened.
     """
-    outcomes = lake.read(OUTCOMES.name)
-    if outcomes.where(c.BOUND).isEmpty():
+    if predicted.outcomes.where(c.BOUND).isEmpty():
         return pairs.withColumns({IS_CHOICE: F.lit(True), HAS_MOVED: F.lit(False)})
     is_sent = F.coalesce(SEEN[c.REASON], F.lit(0)) == 0
     has_handle = F.col(_OPENED_AT).isNotNull()
@@ -52,7 +82,7 @@ def with_choices(lake: Lake, pairs: DataFrame) -> DataFrame:
         for x in (c.DEST_QMGR, c.CHANNEL)
     )
     is_first = F.row_number().over(handle) == 1
-    return pairs.join(_handles(lake, outcomes), _KEY, "left").withColumns(
+    return pairs.join(_handles(lake, predicted), _KEY, "left").withColumns(
         {
             c.PLAN_ID: F.coalesce(_OPENED_PLAN, c.PLAN_ID),
             IS_CHOICE: F.when(has_handle, is_first).otherwise(~F.col(c.BOUND)),
@@ -61,9 +91,10 @@ def with_choices(lake: Lake, pairs: DataFrame) -> DataFrame:
     )
 
 
-def _handles(lake: Lake, outcomes: DataFrame) -> DataFrame:
+def _handles(lake: Lake, predicted: Prediction) -> DataFrame:
     """Return, for each bound message, the put_seq and plan of the message that chose its route."""
-    options = lake.read_or_empty(MESSAGES.name).select(*_KEY, c.BIND, c.OPEN_ID, c.GROUP_ID)
+    messages, outcomes, _ = predicted
+    options = messages.select(*_KEY, c.BIND, c.OPEN_ID, c.GROUP_ID)
     defaults = lake.read(ROUTE_PLANS.name).select(c.PLAN_ID, c.BIND_DEFAULT)
     bind = F.coalesce(F.nullif(F.upper(F.trim(c.BIND)), F.lit(Bind.AS_Q_DEF.value)), c.BIND_DEFAULT)
     by_open = F.concat_ws(" ", F.lit("open"), F.col(c.OPEN_ID).cast("string"))
@@ -119,7 +150,7 @@ class Plan:
             return not record[HAS_MOVED]
         if reason := record[SEEN[c.REASON]]:
             left = (x for x in self.candidates if x[c.ELIMINATED_BY] is None)
-            return any(x[c.PUT_REASON] == reason for x in left)
+            return reason in (record[STORED_REASON], *(x[c.PUT_REASON] for x in left))
         return bool(self.fitting(record, self.routes))
 
 
@@ -166,6 +197,8 @@ def first_hop_splits(tally: Sequence[Row], plans: Mapping[int, Plan]) -> list[Sp
             split.mismatched += x[RECORD_COUNT]
         if not (split and x[IS_CHOICE]) or x[SEEN[c.REASON]]:
             continue
+        split.switches += x[SWITCHES]
+        split.may_be_bound += x[MAY_BE_BOUND]
         if x[c.DEST_QMGR]:
             split.routed[x[c.DEST_QMGR]] += x[RECORD_COUNT]
         hosts = {y[c.DEST_QMGR] for y in plan.fitting(x, plan.routes)}

@@ -18,7 +18,7 @@ from clwl_spark.analyses.conform.choices import (
     read_plans,
     with_choices,
 )
-from clwl_spark.analyses.conform.ends import compare_ends
+from clwl_spark.analyses.conform.ends import Gateways
 from clwl_spark.analyses.conform.match import (
     AGREES,
     FIRST_SEQ,
@@ -35,6 +35,7 @@ from clwl_spark.analyses.conform.match import (
 )
 from clwl_spark.analyses.conform.model import Conformity, Difference, Disagreement
 from clwl_spark.analyses.conform.names import collect_tally
+from clwl_spark.analyses.conform.prediction import predict
 from clwl_spark.analyses.conform.share_causes import ruled_out_causes
 from clwl_spark.analyses.conform.start import first_choices, with_start
 from clwl_spark.analyses.shares.comparison import ShareVerdict, Split, compare_splits
@@ -42,6 +43,7 @@ from clwl_spark.errors import InputError
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import lake_semantics
+from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import OBSERVED_COUNTS, OBSERVED_ROUTES, OUTCOMES
 from clwl_spark.tables import columns as c
@@ -81,27 +83,40 @@ def conform(
     counts = compare_channel_counts(lake, selection)
     if not has_routes:
         return Conformity(0, 0, 0, [], [], [], [], [], counts)
-    rule_set = rule_set or RuleSet(lake_semantics(lake))
-    # The other objects are needed too, because they take turns on the same channels.
-    pairs = with_choices(lake, match_records(lake, replace(selection, object_name=None)))
+    with releasing():
+        found = _compare_routes(lake, selection, most, rule_set or RuleSet(lake_semantics(lake)))
+    return replace(found, counts=counts)
+
+
+def _compare_routes(
+    lake: Lake, selection: RecordFilter, most: int, rule_set: RuleSet
+) -> Conformity:
+    # The other objects and senders are needed too, because they take turns on the same channels.
+    period = replace(selection, object_name=None, qmgr=None)
+    predicted = predict(lake, period, rule_set)
+    pairs = with_choices(lake, predicted, match_records(lake, predicted.outcomes, period))
+    pairs = checkpoint(pairs, on_disk=True)
     everything = collect_tally(lake, pairs, selection.object_name)
     matched = [x for x in everything if x[WHY_NOT] is None]
-    plans = read_plans(lake, matched)
-    ends, strays = compare_ends(lake, pairs, plans, rule_set)
-    splits = first_hop_splits(matched, plans) + ends
-    compare_splits(splits)
-
-    name = selection.object_name
-    splits = [x for x in splits if len(x.weights) > 1 and name in (None, x.put.object_name)]
+    plans, gateways = read_plans(lake, matched), Gateways(lake, rule_set)
+    gateways.count(predicted, period, plans)
+    first_hops = first_hop_splits(matched, plans)
+    compare_splits(first_hops + gateways.splits)
+    splits = [
+        x
+        for x in (*first_hops, *gateways.ends(first_hops))
+        if len(x.weights) > 1 or (x.is_end and x.verdict == ShareVerdict.DIFFERS)
+        if selection.selects(x.put.qmgr, x.put.object_name)
+    ]
     splits.sort(
         key=lambda x: (x.verdict != ShareVerdict.DIFFERS, -x.routed.total(), x.put, x.is_end)
     )
-    tally = [x for x in everything if name is None or x[c.OBJECT_NAME] in (name, None)]
+    tally = [x for x in everything if selection.selects(x[c.QMGR], x[c.OBJECT_NAME])]
     compared = [x for x in tally if x[WHY_NOT] is None]
     invalid = [x for x in compared if not plans[x[c.PLAN_ID]].allows(x)]
     differences = [
         *route_differences(invalid, plans, rule_set.algorithm),
-        *(x for x in strays if name in (None, x.object_name)),
+        *(x for x in gateways.differences() if selection.selects(x.qmgr, x.object_name)),
         *(
             share_difference(x, ruled_out_causes(lake, pairs, x) if at < most else ())
             for at, x in enumerate(splits)
@@ -130,14 +145,14 @@ def conform(
         by_queue_manager=_agreement_by(compared, [c.QMGR]),
         by_channel=_agreement_by_channel(compared),
         not_compared=_count_skip_reasons(
-            tally, lambda: count_without_message(lake, match_records(lake, selection))
+            tally, lambda: count_without_message(lake, pairs.where(selection.condition()))
         ),
         first_disagreements=with_status_events(lake, with_history(lake, first)),
-        counts=counts,
         differences=differences,
         shares=[x.to_json() for x in splits],
         suspect=suspect,
         undecided=sum(x.mismatched for x in splits if x.verdict in _UNDECIDED and not x.is_suspect),
+        may_hide_fault=any(x.may_hide_fault for x in splits),
     )
 
 
@@ -194,7 +209,7 @@ def _count_skip_reasons(
     missing = SkipReason.NO_OUTCOME.value
     if missing in sums:
         unknown = count_missing()
-        sums |= unknown
+        sums |= {x: sums.get(x, 0) + y for x, y in unknown.items()}
         sums[missing] -= sum(unknown.values())
     return [
         {c.REASON: reason, "n": int(sums[reason])}

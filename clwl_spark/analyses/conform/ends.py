@@ -1,125 +1,254 @@
-"""Compare where messages ended with where routing takes them, for puts that pass a gateway."""
+"""Check the choices of gateways, and compare where messages ended with where routing takes them.
 
-from collections import defaultdict
-from collections.abc import Mapping, Sequence
-from dataclasses import replace
-from typing import Final
+A gateway balances the puts that it forwards together with its own. So its choices are tested like
+those of a sender, and the split at the end of a path takes its verdict from the hops on the way.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Hashable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from typing import Final, NamedTuple
 
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.analyses.conform.causes import stray_end_differences
+from clwl_spark.analyses.conform.causes import gateway_difference
 from clwl_spark.analyses.conform.choices import Plan
-from clwl_spark.analyses.conform.match import FIRST_SEQ, IS_CHOICE, RECORD_COUNT, SEEN
+from clwl_spark.analyses.conform.gateway_counts import KIND, count_opens, forwarded_messages
+from clwl_spark.analyses.conform.match import FIRST_SEQ, RECORD_COUNT, RecordFilter
 from clwl_spark.analyses.conform.model import Difference
 from clwl_spark.analyses.conform.names import OTHER_NAMES
+from clwl_spark.analyses.conform.prediction import Prediction
+from clwl_spark.analyses.conform.recorded_paths import Visit, follow_record, valid_hosts
 from clwl_spark.analyses.shares.comparison import (
     FINAL_QMGR,
-    REACHED,
-    RECORDED_END,
+    ShareVerdict,
     Split,
     arrival_shares,
     as_shares,
-    with_recorded_end,
 )
-from clwl_spark.mq.vocabulary import Bind
-from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.flows import Flow
-from clwl_spark.paths.model import ARRIVED, Put
+from clwl_spark.analyses.shares.expected import as_routes
+from clwl_spark.mq.algorithm.resolution import REQUEST, Request
+from clwl_spark.mq.vocabulary import Bind, DefBind
+from clwl_spark.paths.model import Put
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.hops import paths_by_snapshot
+from clwl_spark.routing.recorded import parse_record
+from clwl_spark.routing.state import as_tuples
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.frames import to_arrow
+from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import HOPS, OBSERVED_ROUTES
+from clwl_spark.tables import HOPS, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
+from clwl_spark.text.lists import join_names
 
-_KEY: Final = [c.QMGR, c.PUT_SEQ]
-_BINDS: Final = (Bind.AS_Q_DEF, Bind.NOT_FIXED, Bind.ON_OPEN)
-
-
-def compare_ends(
-    lake: Lake, pairs: DataFrame, plans: Mapping[int, Plan], rule_set: RuleSet
-) -> tuple[list[Split], list[Difference]]:
-    """Return the splits at the end of the path, and the messages that ended off every path."""
-    hops = lake.read_or_empty(HOPS.name)
-    named = [
-        x for x, y in plans.items() if not y.row[c.TOPICSTR] and y.put.object_name != OTHER_NAMES
-    ]
-    onward = hops.where(
-        (F.col(j.HOP) > 1) & ~F.col(c.IS_LOCAL) & F.col(j.FIRST_PLAN_ID).isin(named)
-    )
-    found = onward.groupBy(j.FIRST_PLAN_ID).agg(F.max(c.BOUND)).collect() if named else []
-    binds_later = {x[0]: x[1] for x in found}
-    if not binds_later:
-        return [], []
-    by_snapshot = defaultdict(list)
-    for x in _count_ends(lake, hops.where(F.col(j.FIRST_PLAN_ID).isin([*binds_later])), pairs):
-        by_snapshot[x[c.SNAPSHOT_ID]].append((plans[x[j.FIRST_PLAN_ID]].put, x))
-    paths_of, stored = paths_by_snapshot(lake, rule_set), snapshot_catalog(lake).ordered
-    splits: dict[object, Split] = {}
-    strays = []
-    for snapshot in (x.snapshot_id for x in stored if x.snapshot_id in by_snapshot):
-        paths = paths_of(snapshot)
-        paths.flows(sorted({put for put, _ in by_snapshot[snapshot]}))  # Planned in one pass.
-        for put, x in by_snapshot[snapshot]:
-            flow = _flow_to(paths, put, x[FINAL_QMGR])
-            if flow is None or flow.is_publication:
-                continue
-            weights = as_shares(arrival_shares(flow))
-            key = (put, *sorted(weights.items()))
-            split = splits.setdefault(key, Split(put, weights, is_end=True))
-            _add_count(split, x)
-            if binds_later[x[j.FIRST_PLAN_ID]]:
-                split.doubt = "a gateway binds these messages, and its opens are not known"
-            elif any(not y[EXPECTED_SHARE] for hop in flow.hops for y in hop.routes):
-                split.doubt = "with CLWLMRUC, earlier puts decide which hosts are used"
-            elif x[RECORDED_END] in paths.network.defined and _is_stray(x, flow):
-                strays.append((put, x))
-    return [*splits.values()], [*stray_end_differences(strays)]
+_UNSEEN_RESTARTS: Final = 4
+_UNSEEN_RESTARTS_PER_MESSAGE: Final = 0.1
+"""A channel can restart without an event. Only more moves than both limits allow prove a spread."""
+_EARLIER_SNAPSHOTS: Final = 10
+"""How many snapshots before its first record a handle may have been opened."""
+_PLACE: Final = (c.SNAPSHOT_ID, j.AT_QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
+_WORST_FIRST: Final = (
+    ShareVerdict.DIFFERS,
+    ShareVerdict.UNKNOWN,
+    ShareVerdict.TOO_FEW,
+    ShareVerdict.AGREES,
+)
 
 
-def _add_count(split: Split, row: Row) -> None:
-    """Add counted messages to the routed and the recorded side of a split."""
-    routed, recorded, count = row[FINAL_QMGR], row[RECORDED_END], row[RECORD_COUNT]
-    split.routed[routed] += count
-    if recorded in split.weights:
-        split.recorded[recorded] += count
-        split.mismatched += count * (routed != recorded)
-    else:
-        split.unplaced += count
+@dataclass
+class _Gateway:
+    """The choices for one put of a gateway, and the values of _PLACE that routing has for it."""
+
+    split: Split
+    is_bound: bool
+    places: set[tuple[str, ...]] = field(default_factory=set)
+    is_inferred: bool = False
 
 
-def _flow_to(paths: Paths, put: Put, end: str) -> Flow | None:
-    """Return a put's flow with a bind option that leads to `end`. Plans do not store the option."""
-    flows = (paths.flow(replace(put, bind=x.value)) for x in _BINDS)
-    return next((x for x in flows if end in arrival_shares(x)), None)
+class _Passage(NamedTuple):
+    """A visit by the messages of one first put and KIND."""
+
+    put: Put
+    kind: Row
+    visit: Visit
+    gateway: _Gateway
+
+    @property
+    def place(self) -> tuple[str, ...]:
+        put = self.visit.hop.place
+        return self.kind[c.SNAPSHOT_ID], put.qmgr, put.object_name, put.object_qmgr
+
+    @property
+    def lane(self) -> str:
+        return " ".join((*self.place[1:], *self.visit.handle))
+
+    def as_row(self, number: int) -> Row:
+        hop, host, _, _, idle = self.visit
+        by_group = hop.plan[c.BIND_DEFAULT] == DefBind.GROUP
+        cells = {"visit": number, "lane": self.lane, "host": host, "idle": idle}
+        return self.kind | cells | {j.AT_QMGR: hop.place.qmgr, "by_group": by_group}
 
 
-def _is_stray(row: Row, flow: Flow) -> bool:
-    """Return whether messages left every valid path after the first hop.
+class Gateways:
+    """The recorded later hops of a period. Pass `splits` to `compare_splits`, then call `ends`."""
 
-    An application may pass on a message with its ID, so one that reached a valid end is not stray.
-    """
-    ends = {x.qmgr for x in flow.endings}
-    valid = ends | {x.place.qmgr for x in flow.hops}
-    has_left = row[RECORDED_END] not in (*valid, row[SEEN[c.DEST_QMGR]])
-    return has_left and ends.isdisjoint(row[REACHED])
+    def __init__(self, lake: Lake, rule_set: RuleSet) -> None:
+        self._lake, self._paths_of = lake, paths_by_snapshot(lake, rule_set)
+        self._snapshots = [x.snapshot_id for x in snapshot_catalog(lake).refs]
+        self._gateways: dict[Hashable, _Gateway] = {}
+        self._ends: dict[Hashable, tuple[Split, dict[int, _Gateway]]] = {}
+        self._passages: list[_Passage] = []
+        self._opens: list[Row] = []
 
+    @property
+    def splits(self) -> list[Split]:
+        return [x.split for x in self._gateways.values()]
 
-def _count_ends(lake: Lake, hops: DataFrame, pairs: DataFrame) -> Sequence[Row]:
-    """Count compared choices by snapshot, first plan, routed end and recorded path."""
-    arrived = hops.where(F.col(j.DISPOSITION).isin([x.value for x in ARRIVED]))
-    first = SEEN[c.DEST_QMGR]
-    chosen = arrived.join(
-        pairs.where(IS_CHOICE).groupBy(*_KEY).agg(F.max(first).alias(first)), _KEY
-    )
-    records = with_recorded_end(lake.read(OBSERVED_ROUTES.name))
-    ends = records.select(c.MESSAGE_ID, RECORDED_END, REACHED).distinct()
-    both = chosen.join(ends.where(F.length(F.hex(c.MESSAGE_ID)) > 0), c.MESSAGE_ID, "left")
-    groups = both.groupBy(c.SNAPSHOT_ID, j.FIRST_PLAN_ID, FINAL_QMGR, first, RECORDED_END, REACHED)
-    counts = groups.agg(F.count(F.lit(1)).alias(RECORD_COUNT), F.min(c.PUT_SEQ).alias(FIRST_SEQ))
-    return [*to_arrow(counts).to_pylist()]
+    def count(self, predicted: Prediction, period: RecordFilter, plans: Mapping[int, Plan]) -> None:
+        """Count the recorded and the routed choices. `plans` are those of the compared records."""
+        later = predicted.hops.where((F.col(j.HOP) > 1) & period.condition())
+        if later.where(~F.col(c.IS_LOCAL) | F.col(c.BOUND)).isEmpty():
+            return
+        named = [x for x, y in plans.items() if y.put.object_name != OTHER_NAMES]
+        messages = checkpoint(
+            forwarded_messages(self._lake, predicted, period, named), on_disk=True
+        )
+        self._follow(messages)
+        if self._passages:
+            visits = [x.as_row(at) for at, x in enumerate(self._passages)]
+            self._opens = count_opens(messages, later, visits)
+        for x in self._opens:
+            _, _, visit, gateway = self._passages[x["visit"]]
+            gateway.split.switches += x["switches"]
+            if visit.host and visit.is_valid:
+                gateway.split.recorded[visit.host] += x["opens"]
+        self._add_routed(later)
+
+    def _follow(self, messages: DataFrame) -> None:
+        kinds: dict[str, dict[tuple[int, str, str], Counter[str]]] = defaultdict(dict)
+        counted = to_arrow(messages.groupBy(*KIND, FINAL_QMGR).count())
+        for snapshot, plan_id, bind, record, end, count in as_tuples(counted):
+            kinds[snapshot].setdefault((plan_id, bind, record), Counter())[end] = count
+        ids = counted[c.PLAN_ID].unique().to_pylist()
+        plans = self._lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, ids).select([c.PLAN_ID, *REQUEST])
+        requests = {x[0]: Request(*x[1:]) for x in as_tuples(plans)}
+        for snapshot in (x for x in self._snapshots if x in kinds):
+            known = sorted(x for x in kinds[snapshot] if x[0] in requests)
+            puts = {x: Put.of(requests[x[0]], x[1] or Bind.AS_Q_DEF.value) for x in known}
+            flows = self._paths_of(snapshot).flows(puts.values())
+            for key, put in puts.items():
+                if not flows[put].is_publication:
+                    kind = dict(zip(KIND, (snapshot, *key), strict=True))
+                    self._add(
+                        put, kind, as_shares(arrival_shares(flows[put])), kinds[snapshot][key]
+                    )
+
+    def _add(self, put: Put, kind: Row, weights: dict[str, float], routed: Counter[str]) -> None:
+        """Add the messages of one KIND, which `routed` counts by their simulated end."""
+        paths, record = self._paths_of(kind[c.SNAPSHOT_ID]), parse_record(kind[c.RECORDED_ROUTE])
+        visits, last = follow_record(paths, put, record)
+        put = replace(put, bind=Bind.AS_Q_DEF.value)
+        new = Split(put, weights, is_end=True)
+        end, passed = self._ends.setdefault((put, *sorted(weights.items())), (new, {}))
+        end.plan_ids.append(kind[c.PLAN_ID])
+        end.routed.update({x: y for x, y in routed.items() if x})
+        if last:
+            end.recorded[last] += routed.total()
+            end.mismatched += (routed.total() - routed[last]) * (last in weights)
+        for visit in visits:
+            gateway = self._gateway(visit)
+            passed[id(gateway)], passage = gateway, _Passage(put, kind, visit, gateway)
+            gateway.places.add(passage.place)
+            if visit.host:
+                gateway.is_inferred |= not visit.is_traced
+                self._passages.append(passage)
+            else:
+                gateway.split.unplaced += routed.total()
+
+    def _gateway(self, visit: Visit) -> _Gateway:
+        hop, weights = visit.hop, defaultdict[str, float](float)
+        routes = [x for x in hop.candidates if x[c.ELIMINATED_BY] is None and not x[c.PUT_REASON]]
+        for x in (x for x in hop.routes if not x.get(c.PUT_REASON)):
+            weights[x[c.DEST_QMGR]] += x[EXPECTED_SHARE]
+        split = Split(hop.place, as_shares(weights), channels=frozenset(as_routes(routes)))
+        if not all(weights.values()):
+            split.doubt = "with CLWLMRUC, earlier puts decide which hosts are used"
+        key = (hop.place, split.channels, split.doubt, bool(visit.handle))
+        return self._gateways.setdefault(key, _Gateway(split, bool(visit.handle)))
+
+    def _add_routed(self, later: DataFrame) -> None:
+        """Divide as many choices as were recorded in the way that routing does."""
+        names = ["", *{x.put.object_name for x in self.splits}]
+        chosen = later.where(~F.col(c.BOUND) & F.col(c.OBJECT_NAME).isin(names))
+        routed: dict[tuple[str, ...], Counter[str]] = defaultdict(Counter)
+        for *place, host, count in chosen.groupBy(*_PLACE, c.DEST_QMGR).count().dropna().collect():
+            routed[tuple(place)][host] = count
+        for gateway in self._gateways.values():
+            split, counts = gateway.split, sum((routed[x] for x in gateway.places), Counter[str]())
+            total = split.recorded.total()
+            shares = as_shares(counts) if counts.total() >= total else split.weights
+            split.routed.update({x: round(y * total) for x, y in shares.items()})
+            if total and not gateway.is_inferred:  # A gap in the gateway's trace favours no host.
+                split.unplaced = 0
+
+    def ends(self, first_hops: Sequence[Split]) -> Iterator[Split]:
+        """Yield the splits at the end of the path, each with the worst verdict on the way."""
+        for gateway in (x for x in self._gateways.values() if x.is_bound):
+            split = gateway.split
+            if split.verdict == ShareVerdict.TOO_FEW:
+                split.verdict, split.is_suspect = ShareVerdict.UNKNOWN, False
+                split.doubt = f"a channel's handle on {split.put.qmgr} binds these messages"
+                if unused := [x for x in split.hosts if not split.recorded[x]]:
+                    split.doubt += f", so nothing shows that it can use {join_names(unused)}"
+                    split.may_hide_fault = True
+        by_plan = {y: x for x in first_hops for y in x.plan_ids}
+        for end, passed in self._ends.values():
+            hops = [x.split for x in passed.values() if len(x.split.weights) > 1]
+            first = [by_plan[x] for x in end.plan_ids if x in by_plan]
+            if hops := hops or [x for x in first if x.verdict != ShareVerdict.DIFFERS]:
+                worst = min(hops, key=lambda x: (_WORST_FIRST.index(x.verdict), not x.is_suspect))
+                yield replace(
+                    end,
+                    verdict=worst.verdict,
+                    doubt=worst.doubt,
+                    totals=worst.totals,
+                    is_suspect=worst.is_suspect,
+                    may_hide_fault=any(x.may_hide_fault for x in hops),
+                )
+
+    def differences(self) -> Iterator[Difference]:
+        """Yield the routes that no valid binding explains, and the handles that were not kept."""
+        lanes: dict[str, Counter[str]] = defaultdict(Counter)
+        for x in self._opens:
+            lanes[self._passages[x["visit"]].lane].update(moves=x["moves"], all=x[RECORD_COUNT])
+        found: dict[tuple[Put, str, str | None], list[tuple[int, int]]] = defaultdict(list)
+        for x in self._opens:
+            passage, opener = (self._passages[x[y]] for y in ("visit", "opener"))
+            visit, lane, gateway = passage.visit, lanes[passage.lane], passage.place[1]
+            is_valid = visit.is_valid or opener.visit.is_valid
+            if not (is_valid or (x["is_first"] and self._was_valid(opener))):
+                found[passage.put, gateway, visit.host].append((x[RECORD_COUNT], x[FIRST_SEQ]))
+            elif lane["moves"] > max(_UNSEEN_RESTARTS, _UNSEEN_RESTARTS_PER_MESSAGE * lane["all"]):
+                found[passage.put, gateway, None].append((x["moves"], x[FIRST_SEQ]))
+        for key, counts in found.items():
+            if count := sum(x for x, _ in counts):
+                yield gateway_difference(*key, count, min(x for _, x in counts))
+
+    def _was_valid(self, passage: _Passage) -> bool:
+        """Return whether a handle can have been bound to its host before the compared records."""
+        put, host = passage.visit.hop.place, passage.visit.host
+        earlier = self._snapshots[: self._snapshots.index(passage.place[0])][-_EARLIER_SNAPSHOTS:]
+        steps = (self._paths_of(x).steps_at([put])[put] for x in reversed(earlier))
+        is_stored = (*passage.place, host) in self._stored_bindings
+        return is_stored or any(host in valid_hosts(x.hop) for x in steps)
+
+    @cached_property
+    def _stored_bindings(self) -> set[tuple[str, ...]]:
+        bound = self._lake.read(HOPS.name).where((F.col(j.HOP) > 1) & F.col(c.BOUND))
+        return {*map(tuple, bound.select(*_PLACE, c.DEST_QMGR).distinct().collect())}

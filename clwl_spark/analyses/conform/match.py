@@ -34,6 +34,10 @@ from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 AGREES: Final = "agrees"
 IS_CHOICE: Final = "is_choice"
 HAS_MOVED: Final = "has_moved"
+SWITCHES: Final = "switches"
+MAY_BE_BOUND: Final = "may_be_bound"
+STORED_REASON: Final = "stored_reason"
+"""The reason code in `outcomes`, which is that of the recorded route if a handle is bound to it."""
 WHY_NOT: Final = "why_not"
 RECORD_COUNT: Final = "records"
 FIRST_SEQ: Final = "first_seq"
@@ -41,9 +45,10 @@ FIRST_TIME: Final = "first_time"
 ROUTE_FIELDS: Final = (c.REASON, c.DEST_QMGR, c.CHANNEL, c.XMITQ)
 """The fields of a message's route that a record can contain."""
 SEEN: Final = {name: f"seen_{name}" for name in ROUTE_FIELDS}
-_OUTCOME: Final = (*ROUTE_FIELDS, c.PLAN_ID, c.BOUND)
+_OUTCOME: Final = (*ROUTE_FIELDS, c.PLAN_ID, c.BOUND, STORED_REASON)
 _RECORDED_PUT: Final = {name: f"told_{name}" for name in (c.OBJECT_NAME, c.PUT_TIME)}
 _ROUTED_SEQ: Final = "routed_seq"
+_IS_LATER_HOP: Final = "is_later_hop"
 _LAST_SEQ: Final = "last_seq"
 TALLY_KEY: Final = (
     c.QMGR,
@@ -55,6 +60,7 @@ TALLY_KEY: Final = (
     c.PLAN_ID,
     IS_CHOICE,
     HAS_MOVED,
+    STORED_REASON,
 )
 
 
@@ -82,6 +88,9 @@ class RecordFilter:
         if self.since is not None and self.until is not None and self.since > self.until:
             raise UsageError("--since is after --until: swap them")
 
+    def selects(self, qmgr: str | None, name: str | None) -> bool:
+        return self.qmgr in (None, qmgr) and (name is None or self.object_name in (None, name))
+
     def condition(self) -> Column:
         """Return a Spark filter on qmgr, object name and put time. A null name or time passes."""
         passes = F.lit(True)
@@ -106,6 +115,7 @@ ALL_RECORDS: Final = RecordFilter()
 
 def match_records(
     lake: TableSource,
+    outcomes: DataFrame,
     selection: RecordFilter = ALL_RECORDS,
 ) -> DataFrame:
     """Join the routes that MQ recorded to the predicted ones, and mark whether they agree.
@@ -116,7 +126,7 @@ def match_records(
     `agrees` is null where `why_not` is set, and message_id is null after a match by put_seq.
     """
     records = _read_records(lake, selection)
-    outcomes = lake.read(OUTCOMES.name).select(
+    outcomes = outcomes.select(
         c.QMGR,
         F.col(c.PUT_SEQ).alias(_ROUTED_SEQ),
         c.MESSAGE_ID,
@@ -146,6 +156,7 @@ def tally_matches(pairs: DataFrame) -> DataFrame:
         F.count(F.lit(1)).alias(RECORD_COUNT),
         F.min(c.PUT_SEQ).alias(FIRST_SEQ),
         F.unix_micros(F.min(c.PUT_TIME)).alias(FIRST_TIME),
+        *(F.count(F.when(F.col(x), 1)).alias(x) for x in (SWITCHES, MAY_BE_BOUND)),
     )
 
 
@@ -175,6 +186,7 @@ def _read_records(lake: TableSource, selection: RecordFilter) -> DataFrame:
         c.MESSAGE_ID,
         *(F.col(name).alias(alias) for name, alias in _RECORDED_PUT.items()),
         *(cell.alias(name) for name, cell in seen_columns.items()),
+        (F.isnotnull(c.INBOUND_CHANNEL) & F.isnull(c.PUT_SEQ)).alias(_IS_LATER_HOP),
     )
 
 
@@ -197,7 +209,7 @@ def _match_keys_in_use(records: DataFrame) -> Sequence[bool]:
 
 def _comparable_records(records: DataFrame) -> DataFrame:
     """Keep the observed routes that have a queue manager, and a destination or a reason code."""
-    return records.where(_has_result() & F.col(c.QMGR).isNotNull())
+    return records.where(_has_result() & F.col(c.QMGR).isNotNull() & ~F.col(_IS_LATER_HOP))
 
 
 def _match_by_put_seq(
@@ -321,7 +333,9 @@ def _unmatchable_records(records: DataFrame) -> DataFrame:
         F.col(c.PUT_SEQ).isNotNull() | F.col(c.MESSAGE_ID).isNotNull()
     )
     why = F.when(~_has_result(), SkipReason.UNTOLD.value).when(~is_named, SkipReason.NAMELESS.value)
+    why = why.when(F.col(_IS_LATER_HOP), SkipReason.FORWARDED.value)
     nothing = {x.name: F.lit(None).cast(x.type) for x in OUTCOMES.columns if x.name in _OUTCOME}
+    nothing[STORED_REASON] = nothing[c.REASON]
     put_columns = {x: F.col(recorded) for x, recorded in _RECORDED_PUT.items()}
     apart = records.withColumn(WHY_NOT, why).where(F.col(WHY_NOT).isNotNull())
     return apart.withColumns(

@@ -100,6 +100,7 @@ class Conformity:
         suspect: by queue manager, the messages that differ from the simulation in a sample that is
             too small for a verdict, and does not fit a rotation.
         undecided: the other messages that differ from the simulation in shares without a verdict.
+        may_hide_fault: the records of some put fit a fault as well as they fit the prediction.
     """
 
     seen: int
@@ -115,6 +116,7 @@ class Conformity:
     shares: Sequence[Row] = ()
     suspect: Mapping[str, int] = field(default_factory=dict)
     undecided: int = 0
+    may_hide_fault: bool = False
 
     @property
     def nonconforming(self) -> Counter[str]:
@@ -148,6 +150,8 @@ class Conformity:
         """Whether MQ did what was predicted. Without a difference, most choices decide."""
         if self.differences:
             return ShareVerdict.DIFFERS.value
+        if self.may_hide_fault:
+            return ShareVerdict.UNKNOWN.value
         choices: Counter[str] = Counter()
         for x in self.shares:
             choices[x["verdict"]] += x["choices"]

@@ -6,7 +6,7 @@ the messages, so the work here grows with the number of routes and not with the 
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Hashable, Iterable, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from math import log, sqrt
@@ -17,6 +17,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.shares import Route
+from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.verdicts import percent
@@ -35,6 +36,10 @@ _FALSE_ALARM_RATE: Final = 0.002
 _SUSPECT_RATE: Final = 0.05
 """An upper bound for all small samples together."""
 _NOTABLE: Final = 0.05
+_FAR: Final = 0.15
+_SPARE_TURNS: Final = 10
+"""The counters before a trace can give this many turns to a host that routing gives none."""
+_BY_ORDER: Final = "the order of other puts on the same channels decides the split"
 _Ranges = dict[str, tuple[float, float]]
 
 
@@ -63,6 +68,10 @@ class Split:
         doubt: why the shares cannot be tested, if they cannot.
         verdict: set by `compare_splits`.
         is_suspect: the choices are too few for a verdict, but their counts fit no rotation.
+        switches: the recorded choices whose host differs from that of the previous one.
+        may_be_bound: those that can be the puts of a bound handle instead.
+        totals: describes the totals of its channels, if those prove the difference.
+        may_hide_fault: there is no verdict, and the records are those that a fault would give.
     """
 
     put: Put
@@ -77,6 +86,18 @@ class Split:
     doubt: str = ""
     verdict: ShareVerdict = ShareVerdict.TOO_FEW
     is_suspect: bool = False
+    switches: int = 0
+    may_be_bound: int = 0
+    totals: str = ""
+    may_hide_fault: bool = False
+
+    @property
+    def is_regular(self) -> bool:
+        """Whether the records change hosts more often than a random sample does: a runs test."""
+        shares, total = as_shares(self.recorded).values(), self.recorded.total()
+        squares, cubes = (sum(x**y for x in shares) for y in (2, 3))
+        variance = total * max(squares + squares**2 - 2 * cubes, 0)
+        return self.switches - total * (1 - squares) > 2 * sqrt(variance)
 
     @property
     def hosts(self) -> list[str]:
@@ -103,7 +124,7 @@ class Split:
         where = "at the end of the path, " if self.is_end else ""
         return (
             f"{where}MQ recorded {recorded} in {self.recorded.total():,} choices, "
-            f"and routing gives {routed}"
+            f"and routing gives {routed}{self.totals}"
         )
 
     def to_json(self) -> Row:
@@ -181,30 +202,124 @@ def with_recorded_end(records: DataFrame) -> DataFrame:
 
 def compare_splits(splits: Iterable[Split]) -> None:
     """Set each split's verdict. Pass all puts of a sender, because they affect each other."""
-    senders: dict[str, dict[Hashable, list[Split]]] = defaultdict(lambda: defaultdict(list))
-    turns: dict[str, Counter[str]] = defaultdict(Counter)
+    senders: dict[str, list[Split]] = defaultdict(list)
     for x in splits:
-        # All senders take turns in a gateway's rotation.
-        sender = "" if x.is_end else x.put.qmgr
-        turns[sender].update(x.recorded)
+        senders[x.put.qmgr].append(x)
         if x.unplaced > _NOTABLE * x.recorded.total():
             x.doubt = x.doubt or f"{x.unplaced:,} records do not show which host got the message"
-        if x.doubt:
-            x.verdict = ShareVerdict.UNKNOWN
-        else:
-            senders[sender][x.channels, frozenset(x.weights.items())].append(x)
     small = []
-    for sender, rotations in senders.items():
-        roles: dict[str, list[tuple[int, float]]] = defaultdict(list)
-        for number, members in enumerate(rotations.values()):
-            for host, share in members[0].weights.items():
-                roles[host].append((number, share))
-        threshold = _threshold(sum(x < 1 for role in roles.values() for _, x in role))
-        for members in rotations.values():
-            whole = _compare_rotation(members, roles, threshold)
-            if whole.verdict == ShareVerdict.TOO_FEW and whole.recorded and len(whole.weights) > 1:
-                small.append((members, _rotation_score(whole, roles, turns[sender])))
+    for own in senders.values():
+        found = _compare_sender(own)
+        differing = [x for x in own if x.verdict == ShareVerdict.DIFFERS]
+        if unsure := [x for x in differing if x.may_be_bound > _NOTABLE * x.recorded.total()]:
+            for x in unsure:
+                x.doubt = "the records fit bound handles, and do not have the bind option"
+                x.may_hide_fault = True
+            found = _compare_sender(own)
+        small += found
     _mark_suspects(small)
+
+
+def _compare_sender(splits: Sequence[Split]) -> list[tuple[list[Split], float]]:
+    """Set one sender's verdicts. Return its small, complete rotations with their scores."""
+    rotations: dict[Hashable, list[Split]] = defaultdict(list)
+    for x in splits:
+        x.verdict, x.totals = ShareVerdict.UNKNOWN, ""
+        if not x.doubt:
+            rotations[x.channels, frozenset((y, round(z, 9)) for y, z in x.weights.items())].append(
+                x
+            )
+    roles: dict[str, list[tuple[int, float]]] = defaultdict(list)
+    for number, members in enumerate(rotations.values()):
+        for host, share in members[0].weights.items():
+            roles[host].append((number, share))
+    threshold = _threshold(sum(x < 1 for role in roles.values() for _, x in role))
+    sharing, small = [*_testable_groups(splits)], []
+    turns = sum((x.recorded for x in splits), Counter[str]())
+    for members in rotations.values():
+        whole = _compare_rotation(members, roles, threshold)
+        if whole.verdict == ShareVerdict.TOO_FEW and whole.is_regular and len(whole.weights) > 1:
+            small.append((members, _rotation_score(whole, roles, turns)))
+    for members in sharing:
+        _compare_totals(members, roles, threshold)
+    return [x for x in small if all(y.verdict != ShareVerdict.DIFFERS for y in x[0])]
+
+
+def _testable_groups(splits: Sequence[Split]) -> Iterator[list[Split]]:
+    """Group the puts that share channels but not all routes, if most of their choices are known."""
+    groups: list[tuple[set[tuple[str, str]], list[Split]]] = []
+    for split in (x for x in splits if not all(y.is_local for y in x.channels)):
+        channels = {x.key for x in split.channels}
+        joined = [x for x in groups if x[0] & channels]
+        groups = [x for x in groups if not x[0] & channels]
+        members = [split, *(y for x in joined for y in x[1])]
+        groups.append((channels.union(*(x[0] for x in joined)), members))
+    for _, members in groups:
+        known = [x for x in members if x.recorded.total() and not x.doubt]
+        unknown = sum(x.recorded.total() + x.unplaced for x in members if x.doubt)
+        is_known = unknown <= _NOTABLE * sum(x.recorded.total() for x in known)
+        if is_known and len({x.channels for x in known}) > 1:
+            yield known
+
+
+def _compare_totals(
+    members: Sequence[Split], roles: Mapping[str, object], threshold: float
+) -> None:
+    """Test each host's total over all puts that share channels, and mark the puts that differ.
+
+    MQ balances these totals, so they depend much less on the order of puts than a queue's split.
+    """
+    counts = sum((x.recorded for x in members), Counter[str]())
+    routed, weighted = defaultdict[str, float](float), defaultdict[str, float](float)
+    for x in members:
+        for totals, shares in ((routed, as_shares(x.routed) or x.weights), (weighted, x.weights)):
+            for host, share in shares.items():
+                totals[host] += share * x.recorded.total() / counts.total()
+    # With default weights, MQ takes the least recently used channel, and a sample loses that order.
+    by_order = any(
+        {y.clwlwght for y in x.channels} == {DEFAULT_WEIGHT} for x in members if len(x.weights) > 1
+    )
+    skews = (0, 1, 2) if by_order and not any(x.is_regular for x in members) else (1,)
+    remote, recorded, off = {*weighted} - {members[0].put.qmgr}, as_shares(counts), []
+    for host in [*weighted]:
+        alike = [x for x in weighted if roles.get(x) == roles.get(host)]
+        centres = [weighted[x] + y * (routed[x] - weighted[x]) for x in alike for y in skews]
+        lowest, highest = _range_around(centres, (host in remote) / len(remote))
+        share, highest = recorded.get(host, 0.0), highest + _SPARE_TURNS / counts.total()
+        if counts.total() * _divergence(share, min(max(share, lowest), highest)) > threshold:
+            off.append(host)
+    if not off:
+        _allow_for_order(members, threshold)
+    for x in members:
+        ours, theirs = as_shares(x.routed), as_shares(x.recorded)
+        gap = max((abs(ours.get(y, 0) - theirs.get(y, 0)) for y in off), default=0)
+        if gap > _NOTABLE and len(x.weights) > 1:
+            x.verdict, x.doubt = ShareVerdict.DIFFERS, ""
+            x.totals = (
+                f". Over all queues on these channels of {x.put.qmgr}, MQ recorded "
+                f"{shares_text(recorded)}, and routing gives {shares_text(routed)}"
+            )
+
+
+def _allow_for_order(members: Sequence[Split], threshold: float) -> None:
+    """Withdraw the verdicts of puts that are far from routing although their channels' totals fit.
+
+    Puts in a fixed order can divide the same totals in several ways. A difference remains only if
+    a single instance got no message, as when it is put-disabled.
+    """
+    unused = [
+        x for x in members for y in x.weights if not x.recorded[y] and x.routed[y] > _SPARE_TURNS
+    ]
+    for x in members:
+        ours, theirs, total = as_shares(x.routed), as_shares(x.recorded), x.recorded.total()
+        pairs = ((theirs.get(y, 0), ours.get(y, 0)) for y in x.hosts)
+        is_far = any(
+            (abs(a - b) > _FAR or not a) and total * _divergence(a, b) > threshold for a, b in pairs
+        )
+        if (x.verdict == ShareVerdict.AGREES and is_far) or (
+            x.verdict == ShareVerdict.DIFFERS and len(unused) != 1
+        ):
+            x.verdict, x.doubt, x.may_hide_fault = ShareVerdict.UNKNOWN, _BY_ORDER, True
 
 
 def _mark_suspects(small: Sequence[tuple[Sequence[Split], float]]) -> None:
@@ -243,6 +358,7 @@ def _compare_rotation(
     for x in members:
         whole.routed.update(x.routed)
         whole.recorded.update(x.recorded)
+        whole.switches += x.switches
     verdict = whole.verdict = _verdict(whole, roles, threshold)
     is_off = [_verdict(x, roles, threshold) == ShareVerdict.DIFFERS for x in members]
     for x, off in zip(members, is_off, strict=True):
@@ -250,8 +366,9 @@ def _compare_rotation(
         if any(is_off) and off != (verdict == ShareVerdict.DIFFERS):
             others = join_names({y.put.target for y in members if y is not x})
             x.verdict, x.doubt = ShareVerdict.UNKNOWN, f"it takes turns with other puts to {others}"
+            x.may_hide_fault = off
         elif verdict == ShareVerdict.UNKNOWN:
-            x.doubt = "the order of other puts on the same channels decides the split"
+            x.doubt = _BY_ORDER
     return whole
 
 
@@ -285,19 +402,23 @@ def _plausible_ranges(split: Split, roles: Mapping[str, object]) -> _Ranges:
         # Hosts with the same queues and weights can swap places. Gaps in the trace weaken the
         # skew that routing finds, so the real one may be up to twice as large.
         alike = (x for x in split.hosts if routed and roles.get(x) == roles.get(host))
-        centres = [weighted, *(min(max(2 * routed.get(x, 0) - weighted, 0), 1) for x in alike)]
-        taken = 1 / len(remote) if host in remote else 0
-        shares = [
-            share
-            for x in centres
-            for share in (
-                _scaled(x, 1 - UNSEEN_SHARE),
-                _scaled(x, 1 / (1 - UNSEEN_SHARE)),
-                x + _UNSEEN_PER_CHOICE * (x - taken),
-            )
-        ]
-        ranges[host] = (min(shares), max(shares))
+        centres = [weighted, *(2 * routed.get(x, 0) - weighted for x in alike)]
+        ranges[host] = _range_around(centres, 1 / len(remote) if host in remote else 0)
     return ranges
+
+
+def _range_around(centres: Iterable[float], taken: float) -> tuple[float, float]:
+    """Widen a host's possible shares. It gets the part `taken` of MQ's own messages."""
+    shares = [
+        share
+        for x in (min(max(y, 0), 1) for y in centres)
+        for share in (
+            _scaled(x, 1 - UNSEEN_SHARE),
+            _scaled(x, 1 / (1 - UNSEEN_SHARE)),
+            x + _UNSEEN_PER_CHOICE * (x - taken),
+        )
+    ]
+    return min(shares), max(shares)
 
 
 def _scaled(share: float, factor: float) -> float:

@@ -30,9 +30,11 @@ from clwl_spark.analyses.conform import match, names
 from clwl_spark.analyses.conform.causes import conformity_summary
 from clwl_spark.analyses.conform.conform import conform
 from clwl_spark.analyses.conform.match import RecordFilter, SkipReason
+from clwl_spark.analyses.conform.prediction import predict
 from clwl_spark.cli import main
 from clwl_spark.errors import InputError
 from clwl_spark.mq.vocabulary import NullOpenId
+from clwl_spark.planning.plans import RuleSet
 from clwl_spark.tables.timestamps import to_epoch_micros
 
 pytestmark = pytest.mark.full
@@ -92,7 +94,10 @@ def test_the_best_copy_is_looked_for_only_where_there_are_several(lake_of, monke
         return best_copy(pairs, *key)
 
     monkeypatch.setattr(match, "_best_copy", telling)
-    pairs = match.match_records(lake_of(world(), puts, [*records, records[0]])).collect()
+    lake = lake_of(world(), puts, [*records, records[0]])
+    pairs = match.match_records(
+        lake, predict(lake, match.ALL_RECORDS, RuleSet()).outcomes
+    ).collect()
     assert sorted((x["put_seq"], x["agrees"]) for x in pairs) == [(x, True) for x in (1, 2, 3, 3)]
     assert asked == {3}
 

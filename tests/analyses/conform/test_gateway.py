@@ -14,34 +14,58 @@ from clwl_spark.analyses.shares.comparison import with_recorded_end
 pytestmark = pytest.mark.full
 
 
-def estate(**change):
-    """With DEFBIND(OPEN) on the alias, the channel from TILL would choose only once."""
+def estate(defbind, **change):
     hosted = (("M1", "FLOUR"), ("M2", "FLOUR"), ("M1", "BRAN"), ("M3", "BRAN"))
     return tables(
         *map(qmgr, ("TILL", "GATE", "M1", "M2", "M3")),
         *map(rcvr, ("TILL", "GATE")),
         *(rcvr(x, clwlwght=60, **(change if x == "M2" else {})) for x in ("M1", "M2", "M3")),
         *(queue(*x, "K", defbind="NOTFIXED") for x in hosted),
-        alias("GATE", "ORDER", "FLOUR", cluster="K", defbind="NOTFIXED"),
+        alias("GATE", "ORDER", "FLOUR", cluster="K", defbind=defbind),
     )
 
 
-@pytest.mark.parametrize(("fault", "verdict"), [({}, "agrees"), ({"suspended": True}, "differs")])
-def test_the_skew_is_explained_and_does_not_hide_a_fault(spark, tmp_path, fault, verdict):
+def traced_lake(spark, tmp_path, known, actual):
     names = [("GATE", "BRAN")] * 7 + [("TILL", "ORDER"), ("GATE", "BRAN")] * 600
     puts = [
         message(*x, at, put_time=NOON + timedelta(seconds=at), bind="NOT_FIXED")
         for at, x in enumerate(names, 1)
     ]
-    real = ReferenceJourneys(estate(**fault), 4, 2)
+    real = ReferenceJourneys(actual, 4, 2)
     real.route(puts)
     traced = [x for x in real.rows if x["put_seq"] > 7 and not x["is_local"]]
-    stored = routed_lake(spark, tmp_path, estate(), [], SECOND)
+    stored = routed_lake(spark, tmp_path, known, [], SECOND)
     put_rows(stored, "messages", puts[7:])
     put_rows(
         stored, "observed_routes", [x | {"qmgr": x["at_qmgr"], "put_seq": None} for x in traced]
     )
-    with cw.lake(stored.root, spark=spark) as lake:
+    return cw.lake(stored.root, spark=spark)
+
+
+@pytest.mark.parametrize(
+    ("defbind", "fault", "verdict", "differences"),
+    [
+        # One choice cannot show whether M2 was available.
+        ("OPEN", {}, "cannot tell", set()),
+        ("OPEN", {"suspended": True}, "cannot tell", set()),
+        # The gateway really balances each message.
+        ("NOTFIXED", {}, "differs", {("ORDER", "moved handle")}),
+        ("NOTFIXED", {"suspended": True}, "differs", {("BRAN", "share")}),
+    ],
+)
+def test_a_gateway_that_binds_on_open_gives_no_false_all_clear(
+    spark, tmp_path, defbind, fault, verdict, differences
+):
+    with traced_lake(spark, tmp_path, estate("OPEN"), estate(defbind, **fault)) as lake:
+        lake.route(hops=4)
+        found = lake.conform().to_json()
+    assert found["verdict"] == verdict
+    assert differences <= {(x["object_name"], x["kind"]) for x in found["differences"]}
+
+
+@pytest.mark.parametrize(("fault", "verdict"), [({}, "agrees"), ({"suspended": True}, "differs")])
+def test_the_skew_is_explained_and_does_not_hide_a_fault(spark, tmp_path, fault, verdict):
+    with traced_lake(spark, tmp_path, estate("NOTFIXED"), estate("NOTFIXED", **fault)) as lake:
         lake.route(hops=4)
         found = lake.conform()
         result = lake.diagnose(qmgr="TILL", object_name="ORDER")

@@ -1,6 +1,8 @@
 """The experiment behind the rates in docs/how-to/conform.md. Run it with -s to print them."""
 
+import random
 from collections import Counter
+from itertools import pairwise
 
 import pytest
 from hidden_worlds import FAULTS, HEALTHY, hidden_worlds
@@ -42,7 +44,22 @@ def test_small_samples_of_healthy_clusters_are_rarely_suspect(size):
         }
         counts = (Counter(x["dest_qmgr"] for x in y) for y in (ways(tables, messages), records))
         split = Split(Put("C0.0", "C0"), as_shares(weights), *counts)
+        split.switches = sum(x["dest_qmgr"] != y["dest_qmgr"] for x, y in pairwise(records))
         compare_splits([split])
         failed[kind] += split.is_suspect or split.verdict == "differs"
     print(size, failed)  # noqa: T201
     assert failed[HEALTHY] <= 2
+
+
+@pytest.mark.parametrize("size", [10, 20, 40, 100])
+def test_small_random_samples_of_a_healthy_rotation_pass(size):
+    rng, alarms = random.Random(size), 0
+    for rotation in ["AB", "AAB", "ABC", "ABACD"] * 250:
+        hosts = rng.choices(rotation, k=size)
+        routed = Counter((rotation * size)[:size])
+        split = Split(Put("APP", "Q"), as_shares(Counter(rotation)), routed, Counter(hosts))
+        split.switches = sum(x != y for x, y in pairwise(hosts))
+        compare_splits([split])
+        alarms += split.is_suspect or split.verdict == "differs"
+    print(size, alarms)  # noqa: T201
+    assert alarms <= 5

@@ -1,0 +1,144 @@
+"""Provide the results that MQ's records are compared with, none of which is copied from a record.
+
+A lake binds handles where MQ recorded them, so such a lake's messages are simulated again.
+"""
+
+from dataclasses import dataclass, replace
+from typing import Final, NamedTuple
+
+from pyspark.sql import DataFrame, Window
+from pyspark.sql import functions as F
+
+from clwl_spark.analyses.conform.match import ROUTE_FIELDS, STORED_REASON, RecordFilter
+from clwl_spark.analyses.shares.expected import rejected_duplicates
+from clwl_spark.mq.vocabulary import Bind, Duplicates, RouteSource
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.intake import UserFrame
+from clwl_spark.routing.options import RouteOptions
+from clwl_spark.routing.plan_cache import InMemoryPlans
+from clwl_spark.routing.router import Router, Snapshots
+from clwl_spark.routing.state import SENDER_STATE_VERSION
+from clwl_spark.routing.state_frames import StateFrame
+from clwl_spark.rows import Row
+from clwl_spark.settings import parse_duration
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, RUNS, SAVED_STATES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables import hops as j
+from clwl_spark.tables.runs import NEXT_PUT_TIME
+from clwl_spark.tables.timestamps import DAY
+
+RUN: Final = "run"
+"""If a handle with an unknown bind option keeps to its hosts, how often it has changed them."""
+_ROTATES: Final = "rotates"
+_KEY: Final = [c.QMGR, c.PUT_SEQ, c.PUT_TIME, c.OBJECT_NAME]
+
+
+class Prediction(NamedTuple):
+    """A lake's messages with RUN, its outcomes with STORED_REASON, and its hops."""
+
+    messages: DataFrame
+    outcomes: DataFrame
+    hops: DataFrame
+
+
+def predict(lake: Lake, period: RecordFilter, rule_set: RuleSet) -> Prediction:
+    """Return the stored results, or simulate a period again if records have decided any."""
+    messages, hops = (lake.read_or_empty(x.name) for x in (MESSAGES, HOPS))
+    outcomes = lake.read(OUTCOMES.name).withColumn(STORED_REASON, F.col(c.REASON))
+    is_unknown = F.isnull(c.BIND) & F.isnotnull(c.RECORDED_ROUTE)
+    is_recorded = F.col(c.ROUTE_SOURCE).eqNullSafe(RouteSource.RECORDED.value)
+    has_unknown = not messages.where(is_unknown & period.condition()).isEmpty()
+    if has_unknown:
+        messages = _with_inferred_binds(messages)
+    else:
+        messages = messages.withColumns({RUN: F.lit(None).cast("bigint"), _ROTATES: F.lit(False)})
+    copied = (x.where(is_recorded & period.condition()) for x in (outcomes, hops))
+    if not has_unknown and all(x.isEmpty() for x in copied):
+        return Prediction(messages, outcomes, hops)
+    run = lake.greatest(RUNS.name, j.BATCH_ID)[0]
+    first = simulated = _simulate(lake, messages, period, rule_set, run)
+    if j.HOP in simulated.columns:
+        hops, first = simulated, simulated.where(F.col(j.HOP) == 1)
+    # A publication with several copies is never bound, and keeps its stored outcomes.
+    own = F.max(F.struct(*ROUTE_FIELDS, c.BOUND, _ROTATES)).alias("own")
+    single = first.groupBy(*_KEY).agg(own, F.count("*").alias("copies")).where("copies = 1")
+    # The simulation cannot call a message exit, so the choices of one are kept too.
+    is_replaced = is_recorded if run.get("message_exit") else is_recorded | F.isnotnull("own")
+    cells = {x: F.when(is_replaced, F.col(f"own.{x}")).otherwise(F.col(x)) for x in ROUTE_FIELDS}
+    was_bound = F.col(c.BOUND) & ~F.col(f"own.{_ROTATES}")
+    cells[c.BOUND] = F.coalesce(F.col(f"own.{c.BOUND}") | was_bound, c.BOUND)
+    rows = outcomes.join(single, _KEY, "left").withColumns(cells)
+    return Prediction(messages, rows.select(*outcomes.columns), hops)
+
+
+def _with_inferred_binds(messages: DataFrame) -> DataFrame:
+    """Infer from its recorded hosts whether a handle with an unknown bind option is bound.
+
+    It is not if it changes hosts at least half as often as random choices would. Otherwise each
+    change counts as a new open.
+    """
+    is_unknown = F.isnull(c.BIND) & F.isnotnull(c.RECORDED_QMGR) & F.isnull(c.GROUP_ID)
+    names, host = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.OPEN_ID), F.col(c.RECORDED_QMGR)
+    handle = Window.partitionBy(*names)
+    order, size = handle.orderBy(c.PUT_SEQ), F.count("*").over(handle)
+    rows = messages.where(is_unknown).withColumns(
+        {
+            "changes": F.when(host != F.lag(host).over(order), 1).otherwise(0),
+            "share": F.count("*").over(Window.partitionBy(*names, host)) / size,
+        }
+    )
+    rotates = 2 * F.avg("changes").over(handle) > 1 - F.avg("share").over(handle)
+    run = F.when(~rotates & (size > 1), F.sum("changes").over(order))
+    reopened = F.when((F.col(RUN) > 0) & F.isnotnull(c.OPEN_ID), F.xxhash64(c.OPEN_ID, RUN))
+    rows = rows.withColumns({_ROTATES: rotates, RUN: run}).withColumns(
+        {
+            c.BIND: F.when(F.col(_ROTATES), Bind.NOT_FIXED.value),
+            c.OPEN_ID: F.coalesce(reopened, c.OPEN_ID),
+        }
+    )
+    others = messages.where(~is_unknown).withColumn(_ROTATES, F.lit(False))
+    rows = rows.drop("changes", "share").unionByName(others, allowMissingColumns=True)
+    return checkpoint(rows, on_disk=True)
+
+
+@dataclass(frozen=True)
+class _RuleSetRouter(Router):
+    """A router whose workload exit is already loaded."""
+
+    rule_set: RuleSet
+
+    def plans(self, hop: int = 1) -> InMemoryPlans:
+        rules, source = replace(self.rule_set, is_onward=hop > 1), self.snapshots.source
+        return self.snapshots.plans.get(hop > 1, lambda: InMemoryPlans(source, rules))
+
+
+def _simulate(
+    lake: Lake, messages: DataFrame, period: RecordFilter, rule_set: RuleSet, run: Row
+) -> DataFrame:
+    """Route a period's days as the lake's last run did, from the state that they began with."""
+    state, options = None, RouteOptions(exit_function=str(rule_set.exit_function or ""))
+    if period.since is not None:
+        start = period.since // DAY * DAY
+        period, state = replace(period, since=start), _states_at(lake, start)
+    if ttl := run.get("binding_ttl"):
+        options = replace(options, binding_ttl=parse_duration(ttl))
+    if not rejected_duplicates(lake).isEmpty():
+        options = replace(options, duplicates=Duplicates.REJECT)
+    snapshots = Snapshots(lake, snapshot_catalog(lake).refs, is_complete=True)
+    router = _RuleSetRouter(snapshots, options, rule_set.semantics.simulated, rule_set)
+    frame = UserFrame.of(messages.where(period.condition()), j.HOP_RESULTS)
+    frame = replace(frame, names={x: y for x, y in frame.names.items() if y == _ROTATES})
+    before = StateFrame(lake.spark, state, is_returned=False)
+    rows = router.route_batch(frame, run.get(j.HOP_LIMIT) or 0, before)
+    return checkpoint(rows.where(F.isnull(c.ERROR)), on_disk=True)
+
+
+def _states_at(lake: Lake, midnight: int) -> DataFrame:
+    saved = lake.read_or_empty(SAVED_STATES.name).where(
+        (F.unix_micros(c.PUT_TIME) < midnight) & (F.unix_micros(NEXT_PUT_TIME) >= midnight)
+    )
+    constants = {j.BATCH_ID: F.lit(0), "version": F.lit(SENDER_STATE_VERSION)}
+    return saved.dropDuplicates([c.QMGR]).withColumns(constants)

@@ -1,0 +1,101 @@
+"""Follow a message's record along the valid paths, to find the choices that gateways made.
+
+Source: SEMANTICS P51, P52.
+"""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from clwl_spark.mq.algorithm.resolution import binds_channel
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.flows import Step, Transfer
+from clwl_spark.paths.model import MAX_HOPS, Hop, Put
+from clwl_spark.paths.put_plans import topic_string
+from clwl_spark.routing.channel_handles import idle_limit
+from clwl_spark.routing.recorded import RecordedPut, recorded_hosts
+from clwl_spark.tables import columns as c
+
+
+class Visit(NamedTuple):
+    """A later hop of a recorded message, on which it can be sent to another queue manager.
+
+    Attributes:
+        host: where it was sent; None = not known.
+        is_traced: the gateway's own record shows that, and not only an arrival.
+        handle: the sender and the channel whose handle binds it; empty if none does.
+        idle: that channel's `idle_limit`.
+    """
+
+    hop: Hop
+    host: str | None
+    is_traced: bool
+    handle: tuple[str, ...]
+    idle: int
+
+    @property
+    def is_valid(self) -> bool:
+        """Whether a new choice can lead to the host."""
+        return self.host in valid_hosts(self.hop)
+
+
+def valid_hosts(hop: Hop) -> set[str]:
+    return {x[c.DEST_QMGR] for x in hop.routes if not x.get(c.PUT_REASON)}
+
+
+def follow_record(
+    paths: Paths, put: Put, record: Sequence[RecordedPut]
+) -> tuple[list[Visit], str | None]:
+    """Return a message's visits, and its last queue manager if the record shows that."""
+    visits: list[Visit] = []
+    before: Transfer | None = None
+    for _ in range(MAX_HOPS):
+        step = paths.steps_at([put])[put]
+        hop, host = step.hop, _recorded_host(paths, step.hop, record)
+        if topic_string(hop.plan) is not None or hop.plan[c.REASON]:
+            break
+        if before and valid_hosts(hop) - {put.qmgr}:
+            # Loading adds the host's put only where it derived the gateway's from that.
+            is_traced = host == put.qmgr or all(x.qmgr != host for x in record)
+            visits.append(Visit(hop, host, is_traced, *_channel_handle(paths, hop, before)))
+        before = _transfer_to(step, host)
+        if before is None:
+            return visits, host if visits else None
+        if before.wait:  # Its later hops are those of another time.
+            break
+        if before.next_hop is None:
+            return visits, host or put.qmgr
+        put = before.next_hop
+    return visits, None
+
+
+def _recorded_host(paths: Paths, hop: Hop, record: Sequence[RecordedPut]) -> str | None:
+    """Return the one host that a record shows for a hop. A reply can add others with its ID."""
+    qmgr, valid = hop.place.qmgr, valid_hosts(hop)
+    if not valid - {qmgr}:
+        return None
+    hosts = recorded_hosts(record, qmgr)
+    possible = {x[c.DEST_QMGR] for x in hop.candidates}
+    if any(x.qmgr == qmgr for x in record):
+        possible |= {x for x in hosts if x in paths.network.defined}
+    # MQ can record the name that the message is addressed to, instead of the next queue manager.
+    hosts = hosts & valid or hosts & possible - {hop.plan[c.RESOLVED_QMGR]}
+    hosts = hosts or valid & {x.qmgr for x in record} - {qmgr}
+    return hosts.pop() if len(hosts) == 1 else None
+
+
+def _transfer_to(step: Step, host: str | None) -> Transfer | None:
+    if host is None:
+        return next(iter(step.transfers), None) if len(valid_hosts(step.hop)) <= 1 else None
+    routes = ((x, x.branch.route) for x in step.transfers if x.branch and x.branch.route)
+    return next((x for x, route in routes if route[c.DEST_QMGR] == host), None)
+
+
+def _channel_handle(paths: Paths, hop: Hop, before: Transfer) -> tuple[tuple[str, ...], int]:
+    semantics, plan = paths.rule_set.semantics, hop.plan
+    is_kept = semantics.keeps_channel_handles or semantics.shares_null_opens
+    binds = binds_channel(hop.place.request(""), plan[c.KIND], plan[c.BIND_DEFAULT])
+    if not (is_kept and binds and before.crossing):
+        return (), 0
+    link = before.crossing.link
+    owner = link.dest if before.branch and before.branch.route else link.qmgr
+    return (link.qmgr, link.channel), idle_limit(paths.network, owner, link.channel)
