@@ -71,6 +71,11 @@ class LegResults:
     def endings(self, leg: Leg) -> Sequence[Row]:
         return self._endings.get(self.rows[leg].cells[_ENDING_ID], ())
 
+    def endings_of(self, legs: Iterable[Leg]) -> Iterator[Row]:
+        """Yield the distinct endings of many legs."""
+        ids = dict.fromkeys(self.rows[x].cells[_ENDING_ID] for x in legs)
+        return (y for x in ids for y in self._endings.get(x, ()))
+
     def effect(self, leg: Leg) -> Hashable:
         """Return what becomes of a leg's messages, without the texts that quote their length."""
         cells = (y for row in self.endings(leg) for x, y in row.items() if x not in _WORDING)

@@ -211,8 +211,9 @@ def plan_walk(  # noqa: PLR0913
             forms.add(own._replace(object_name=puts.classes.unknown_as(name)))
         for x in forms:
             table.routes[qmgr, x.object_name, x.object_qmgr].add(tuple(route))
+    hashed = cache(spark_hash)
     starts = [
-        (spark_hash(x.request), x.position, x.options, bisect_left(limits, x.length), table.add(x))
+        (hashed(x.request), x.position, x.options, bisect_left(limits, x.length), table.add(x))
         for x in _first_nodes(puts.rows, refs, limits)
     ]
     table.complete()
@@ -363,9 +364,9 @@ class _TableBuilder:
     def _free_legs(self, plans: BucketPlans, new: range) -> Iterator[_NewLeg]:
         """Yield the legs of new nodes' choices, and note the routes that these can bind."""
         nodes = self.nodes[new.start : new.stop]
-        heads = np.array([plans.index[spark_hash(x.request)] for x in nodes], np.int32)
+        index = {x: plans.index[spark_hash(x)] for x in {x.request for x in nodes}}
         times = np.array([self._refs[x.position].valid_from for x in nodes], np.int64)
-        in_force = plans.steps.at(heads, times)
+        in_force = plans.steps.at(np.array([index[x.request] for x in nodes], np.int32), times)
         self._plan_ids += plans.plans[c.PLAN_ID].take(in_force).to_pylist()
         routes = [*as_tuples(plans.routes)]
         resolved = [*as_tuples(plans.plans.select([c.KIND, c.BIND_DEFAULT]))]
@@ -436,7 +437,10 @@ class _TableBuilder:
                 to, use = (NO_NODE, None) if is_last else self._next(nodes[at], case.leg, result)
                 is_base = len(self._legs) == base
                 self._legs.append(_DoneLeg(new[at], to, use, base, None if is_base else case))
-                self.endings |= {(x[ENDING_ID], x[ORDINAL]): x for x in results.endings(case.leg)}
+        self.endings |= {
+            (x[ENDING_ID], x[ORDINAL]): x
+            for x in results.endings_of(y.leg for x in cases for y in x)
+        }
         ends = [results.rows[y.leg].cells for x in order for y in cases[x]]
         rows, cells = (
             rows.take([x for x in order for _ in cases[x]]),

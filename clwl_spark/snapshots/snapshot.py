@@ -484,6 +484,8 @@ class Snapshot(TableSource):
         """Group a table's rows about one queue manager's own objects by a column; cached."""
         key = (table.name, qmgr, column)
         if (groups := self._group_cache.get(key)) is None:
+            if self.head and self.last_to_edit(table.name) is self.head:
+                return self._group_cache.setdefault(key, self.head.grouped(table, qmgr, column))
             groups = {}
             for row in self.lookup(table, c.QMGR, [qmgr]):
                 groups.setdefault(row[column], []).append(row)

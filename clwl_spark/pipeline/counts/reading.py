@@ -39,11 +39,14 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import counts as k
 from clwl_spark.tables import hops as j
+from clwl_spark.tables.backlogs import HELD_COUNTS
 from clwl_spark.tables.timestamps import FIRST
 from clwl_spark.time_options import ALL_TIME
 
 _MAX_PLANS: Final = 200_000
 """Up to this many plans are read into memory."""
+_MAX_LISTED_PATHS: Final = 500
+_MANY_PATH_ROWS: Final = 20_000
 _LENGTHS: Final = (c.QMGR, c.PUT_SEQ, c.PUT_TIME, k.SIZED, k.BYTES)
 
 
@@ -155,13 +158,22 @@ class Counts:
         """The weighted hops after waits have ended, with the columns of `held.CURRENT`."""
         if not self.has_held:
             return without_delay(self.hops)
+        added = CURRENT[len(HOPS.names) :]
         if self.stored is None:
-            rows = with_unit_weight(current_hops(self.lake))
+            rows = weighted_columns(with_unit_weight(current_hops(self.lake)), HOPS, *added)
         else:
-            tables = current_counts(self.lake, *current_tables(self.lake))
-            rows = _weighted_paths(*tables, [k.PATH_ID, c.RUN_ID], self.grain)
-            rows = rows.where(F.col(j.HOP) != k.OUTCOME_HOP)
-        rows = weighted_columns(rows, HOPS, *CURRENT[len(HOPS.names) :])
+            paths, counts = current_tables(self.lake)
+            ids = [] if self.detail else _held_path_ids(self.lake)
+            if ids:  # The other paths are weighted already.
+                paths, counts = (x.where(F.col(k.PATH_ID).isin(ids)) for x in (paths, counts))
+            tables = current_counts(self.lake, paths.distinct(), counts)
+            parts = [_weighted_paths(*tables, [k.PATH_ID, c.RUN_ID], self.grain)]
+            parts += [without_delay(self.stored.where(~F.col(k.PATH_ID).isin(ids)))] if ids else []
+            hops = (
+                weighted_columns(x.where(F.col(j.HOP) != k.OUTCOME_HOP), HOPS, *added)
+                for x in parts
+            )
+            rows = reduce(DataFrame.union, hops)
         return rows if self.condition is None else rows.where(self.condition)
 
     @property
@@ -224,6 +236,26 @@ class Counts:
         )
 
 
+def _held_path_ids(lake: Lake) -> list[int]:
+    """Return the paths that held messages had at their put; none if they are too many to list."""
+    rows = lake.read_times(HELD_COUNTS.name, TimeRanges.during(lake.span).rounded(k.BUCKET))
+    ids = [x for (x,) in rows.select(k.PATH_ID).distinct().take(_MAX_LISTED_PATHS)]
+    return ids if len(ids) < _MAX_LISTED_PATHS else []
+
+
+def _distinct_paths(lake: Lake, paths: DataFrame) -> DataFrame:
+    """Remove repeated rows. Among many, it is faster to check first that there are any."""
+    if lake.uses_delta_rs and lake.count(PATHS.name) > _MANY_PATH_ROWS:
+        ((rows, ids),) = (
+            paths.where(F.col(k.STEP) == 1)
+            .agg(F.count(k.PATH_ID), F.countDistinct(k.PATH_ID))
+            .collect()
+        )
+        if rows == ids:
+            return paths
+    return paths.distinct()
+
+
 def with_unit_weight(rows: DataFrame) -> DataFrame:
     """Make each row stand for one message."""
     return rows.withColumns({k.WEIGHT: F.lit(1).cast("bigint"), k.LAST_PUT: F.col(c.PUT_TIME)})
@@ -257,7 +289,7 @@ def read_counts(lake: Lake, grain: int | None = None, run_ids: Sequence[str] = (
         counts, keys = counts.where(condition), [*keys, c.RUN_ID]
     return Counts(
         lake,
-        _weighted_paths(paths, counts, keys, grain),
+        _weighted_paths(_distinct_paths(lake, paths), counts, keys, grain),
         detail,
         condition,
         looks_up_plans=True,
@@ -274,7 +306,7 @@ def _weighted_paths(
             [*keys, "start"],
         )
     sums = sum_counts(counts, *keys).withColumn(c.PUT_SEQ, F.xxhash64(*keys))
-    rows = paths.distinct().join(sums.withColumnRenamed(k.FIRST_PUT, c.PUT_TIME), k.PATH_ID)
+    rows = sums.withColumnRenamed(k.FIRST_PUT, c.PUT_TIME).join(paths, k.PATH_ID)
     return checkpoint(rows)
 
 

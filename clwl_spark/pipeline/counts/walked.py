@@ -2,20 +2,25 @@
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from functools import cached_property
+from itertools import pairwise
 from typing import Final
 
 import numpy as np
 import pyarrow as pa
+from numpy.typing import NDArray
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.walk import CAME_BACK
 from clwl_spark.mq.vocabulary import End
 from clwl_spark.pipeline.counts.path_ids import numbered_path
+from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.routing.answers import decode_dictionaries
 from clwl_spark.routing.blocks import PAYLOAD
 from clwl_spark.routing.hop_rows import WalkedBlock, legs_of
 from clwl_spark.routing.output import ANSWERS, DATA
+from clwl_spark.routing.state import factorize_rows
 from clwl_spark.rows import Row
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import OUTCOMES, PATH_COUNTS, PATHS
@@ -29,7 +34,7 @@ COUNTED_SCHEMA: Final = PATH_COUNTS.arrow(PATH_COUNTS.names).append(pa.field(_CO
 _OF_OUTCOME: Final = [x for x in k.STEP_NAMES if x in OUTCOMES.names]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class PathCounter:
     """Counts the blocks of one run. `legs` are those of its `WalkPlan`."""
 
@@ -44,12 +49,19 @@ class PathCounter:
                 codes, path, messages = WalkedBlock(
                     self.legs, *(x.as_buffer() for x in cells)
                 ).paths()
-                new = [x for x in codes if x not in known]
+                shapes, first_legs = self._shapes(codes)
+                new = [x for x in dict.fromkeys(shapes) if x not in known]
                 known.update((x, y[-1]) for x, y in zip(new, self._paths(new), strict=True))
                 sums = _sum_by_path(messages.append_column(_CODES, pa.array(path)))
                 columns = {x: sums[x] for x in sums.column_names}
-                for name in (k.PATH_ID, c.BIND, c.PERSISTENT, _CODES):
-                    columns[name] = pa.array([known[x][name] for x in codes]).take(sums[_CODES])
+                of_path = {
+                    y: [known[x][y] for x in shapes] for y in (k.PATH_ID, c.BIND, c.PERSISTENT)
+                }
+                of_path |= {
+                    k.PATH_ID: self._snapshot_hashes[first_legs] ^ of_path[k.PATH_ID],
+                    _CODES: codes,
+                }
+                columns |= {x: pa.array(y).take(sums[_CODES]) for x, y in of_path.items()}
                 columns[k.PUT_DATE] = (sums[c.PUT_TIME].to_numpy() // DAY).astype(np.int32)
                 columns[c.RUN_ID] = pa.repeat(self.run_id, sums.num_rows)
                 yield from (
@@ -67,10 +79,44 @@ class PathCounter:
             groups = counted.group_by(k.COUNT_KEY, use_threads=False)
             counted = groups.aggregate([*totals.items()]).rename_columns(COUNTED_SCHEMA.names)
             codes = counted.group_by(k.PATH_ID).aggregate([(_CODES, "min")])[1]
-        rows = [y for x in self._paths(sorted(codes.to_pylist())) for y in x]
-        return pa.Table.from_pylist(rows, PATHS.arrow(PATHS.names)), counted.select(
-            PATH_COUNTS.names
+        return self._path_rows(sorted(codes.to_pylist())), counted.select(PATH_COUNTS.names)
+
+    @cached_property
+    def _snapshot_hashes(self) -> NDArray[np.int64]:
+        codes, names = factorize_rows(self.legs.select([c.SNAPSHOT_ID]))
+        return np.array([spark_hash([x]) for x in names[0].to_pylist()], np.int64)[codes]
+
+    @cached_property
+    def _first_alike(self) -> NDArray[np.intp]:
+        """For each leg, the first one that differs at most in its snapshot."""
+        codes, _ = factorize_rows(self.legs.drop_columns(c.SNAPSHOT_ID))
+        return np.unique(codes, return_index=True)[1][codes]
+
+    def _shapes(self, sequences: list[bytes]) -> tuple[list[bytes], NDArray[np.int32]]:
+        """Return sequences of codes that are equal in all snapshots, and each one's first leg."""
+        codes, bounds = (
+            np.frombuffer(b"".join(sequences), np.int32),
+            np.cumsum([0, *map(len, sequences)]),
         )
+        alike = (self._first_alike[codes // 2] * 2 + codes % 2).astype(np.int32).tobytes()
+        return [alike[x:y] for x, y in pairwise(bounds.tolist())], codes[
+            bounds[:-1] // codes.itemsize
+        ] // 2
+
+    def _path_rows(self, sequences: list[bytes]) -> pa.Table:
+        shapes, first_legs = self._shapes(sequences)
+        numbers, schema = (
+            {x: at for at, x in enumerate(dict.fromkeys(shapes))},
+            PATHS.arrow(PATHS.names),
+        )
+        paths = pa.array(self._paths([*numbers]), pa.list_(pa.struct(schema))).take(
+            [numbers[x] for x in shapes]
+        )
+        rows, legs = paths.flatten(), first_legs[paths.value_parent_indices().to_numpy()]
+        columns = {x: rows.field(x) for x in schema.names}
+        columns[c.SNAPSHOT_ID] = self.legs[c.SNAPSHOT_ID].take(legs)
+        columns[k.PATH_ID] = columns[k.PATH_ID].to_numpy() ^ self._snapshot_hashes[legs]
+        return pa.table(columns).cast(schema)
 
     def _paths(self, sequences: list[bytes]) -> Iterator[list[Row]]:
         """Yield the rows of each sequence of codes. Its hops also have the first put's options."""
@@ -86,7 +132,7 @@ class PathCounter:
             codes, rows = np.frombuffer(sequence, np.int32).tolist(), []
             first = legs[codes[0]]
             shared = {x: first[x] for x in (c.QMGR, c.BIND, c.PERSISTENT)}
-            shared |= {j.FIRST_PLAN_ID: first[c.PLAN_ID], _CODES: sequence}
+            shared |= {j.FIRST_PLAN_ID: first[c.PLAN_ID]}
             for code in codes:
                 leg, came_back = legs[code], bool(code & CAME_BACK)
                 ends = End.LOOP.value if came_back and leg[j.ENDS] == End.MORE_HOPS else leg[j.ENDS]

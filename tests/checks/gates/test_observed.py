@@ -40,6 +40,7 @@ def _lake(spark, folder):
         *at("S1", *_topology(), snapshot("S1")),
         *at("S2", *_topology(), snapshot("S2", hours=0.25)),
         *at("S1", sender("MOVED", "MOVED1", "RETRYING"), sender("MOVED", "MOVED2", "RETRYING")),
+        *at("S2", sender("MOVED", "MOVED1", "RUNNING"), sender("MOVED", "MOVED2", "RUNNING")),
     )
     puts = []
     for app in APPLICATIONS:
