@@ -110,7 +110,8 @@ _FLOWS_AT_ONCE: Final = 2_500
 class Paths:
     """The paths through one network. Each put is planned once, however many flows share it.
 
-    `shortcut` is asked for plans first. `plans`, `steps` and `subscribers` are caches.
+    `shortcut` is asked for plans first. `plans`, `steps` and `subscribers` are caches. `head` has
+    a snapshot with the same subscriptions, and matches them instead.
     """
 
     network: Network
@@ -119,6 +120,7 @@ class Paths:
     plans: dict[Request, PutPlan] = field(default_factory=dict, repr=False)
     steps: dict[Put, Step] = field(default_factory=dict, repr=False)
     subscribers: dict[Arrival, list[Subscription]] = field(default_factory=dict, repr=False)
+    head: "Paths | None" = field(default=None, repr=False)
 
     def flow(self, put: Put, most_hops: int = MAX_HOPS) -> Flow:
         """Trace where one put's messages end. For several puts, `flows` is much faster."""
@@ -226,7 +228,7 @@ class Paths:
         network, has_exit = self.network, self.rule_set.exit_function is not None
         hosts = {x[c.DEST_QMGR] for hop in hops for x in hop.routes}
         network.prefetch(hosts | {x.place.qmgr for x in hops})
-        self._match_subscriptions(
+        self.match_subscriptions(
             {x for hop in hops for x in publication_arrivals(hop, network.snapshot_id)}
         )
         steps = (evaluate_hop(network, x, self.subscribers, has_exit=has_exit) for x in hops)
@@ -263,8 +265,13 @@ class Paths:
             )
         return {x: self.plans[x] for x in requests}
 
-    def _match_subscriptions(self, arrivals: Collection[Arrival]) -> None:
+    def match_subscriptions(self, arrivals: Collection[Arrival]) -> None:
         """Find and cache the subscriptions that get each publication."""
+        if head := self.head:
+            same = {x: replace(x, snapshot_id=head.network.snapshot_id) for x in arrivals}
+            head.match_subscriptions(same.values())
+            self.subscribers.update({x: head.subscribers[y] for x, y in same.items()})
+            return
         for x in arrivals:  # The query is slow, and most publishers have no local subscriber.
             if {*self.network.snapshot.grouped(SUBSCRIPTIONS, x.qmgr, c.SUBTYPE)} <= {
                 SubType.PROXY

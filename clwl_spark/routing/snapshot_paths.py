@@ -1,16 +1,18 @@
 """Open snapshots for the path engine, sharing whatever a timeline's events leave unchanged."""
 
 from collections import defaultdict
-from collections.abc import Hashable, Iterable, Mapping, Sequence
+from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
 from dataclasses import replace
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, Final, NamedTuple
 
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.network import Network, open_network
+from clwl_spark.paths.put_plans import PutPlan
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog
@@ -69,9 +71,15 @@ class SnapshotPaths:
 
     def __call__(self, name: str) -> Paths:
         opened = self._opened
-        opened[name] = opened.pop(name, None) or Paths(self._network(name), self._rule_set)
-        if len(opened) > self._max_open:
-            del opened[next(iter(opened))]
+        if name in opened:
+            opened[name] = opened.pop(name)
+            return opened[name]
+        opened[name] = self._open(name)
+        # A step holds little more than its statuses, so many more of them stay open.
+        is_head = self.heads.get(name, name) == name
+        alike = [x for x in opened if (self.heads.get(x, x) == x) == is_head]
+        if len(alike) > self._max_open ** (1 if is_head else 2):
+            del opened[alike[0]]
         return opened[name]
 
     @cached_property
@@ -125,6 +133,24 @@ class SnapshotPaths:
                 x: frozenset(differing[x].items()) for x in {z for y in changes for z in y.subjects}
             }
             self._differences[name] = {x: y for x, y in current.items() if y}
+
+    def _open(self, name: str) -> Paths:
+        paths, head = Paths(self._network(name), self._rule_set), self.heads.get(name, name)
+        if head == name or self._rule_set.exit_function:
+            return paths
+        return replace(paths, shortcut=partial(self._plans_of_head, name), head=self(head))
+
+    def _plans_of_head(self, name: str, requests: Collection[Request]) -> dict[Request, PutPlan]:
+        """Return the plans that a step's channel statuses leave as they are in its head."""
+        head = self.heads[name]
+        plans = self(head).plans_of([x._replace(snapshot_id=head) for x in requests])
+        return {
+            x._replace(snapshot_id=name): plan
+            for x, plan in plans.items()
+            if self.stand_in(name, ((c.QMGR, x.qmgr),)) == head
+            or self.stand_in(name, tuple((c.CHANNEL, y[c.CHANNEL]) for y in plan.candidates))
+            == head
+        }
 
     def _network(self, name: str) -> Network:
         if (head := self.heads.get(name, name)) == name:

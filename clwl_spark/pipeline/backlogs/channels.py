@@ -4,7 +4,7 @@ from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
-from itertools import pairwise
+from itertools import islice, pairwise
 from typing import Final, NamedTuple
 
 import pyarrow as pa
@@ -123,12 +123,17 @@ class ChannelHistory:
             at for at, x in enumerate(self.catalog.valid) if not at or x.changed_tables is None
         ]
         self._superseded = {at for at, (x, y) in enumerate(pairwise(self.times)) if x == y}
+        self._relevant: dict[tuple[int, tuple[Subject, ...]], list[int]] = {}
         self._states: dict[tuple[Link, str], ChannelState] = {}
         self._outages: dict[tuple[Link, int, bool], Outage] = {}
         self._steps: dict[int, dict[Subject, list[int]]] = {}
 
     def in_force(self, time: int) -> int:
         return max(bisect_right(self.times, time) - 1, 0)
+
+    def head_of(self, position: int) -> int:
+        """Return the last snapshot up to a position that changes more than channel status."""
+        return self._heads[bisect_right(self._heads, position) - 1]
 
     def capture_of(self, position: int) -> int:
         """Return the last ingested snapshot up to a position."""
@@ -148,9 +153,11 @@ class ChannelHistory:
         """Yield the later snapshots that can change a link, or its queue manager's choices."""
         subjects = (_subject(link), (c.QMGR, link.qmgr), *also)
         for head in self._heads[bisect_right(self._heads, position) - 1 :]:
-            steps = self._steps_after(head)
-            own = {head}.union(*(steps.get(x, ()) for x in subjects))
-            yield from sorted(x for x in own if x > position and x not in self._superseded)
+            if (head, subjects) not in self._relevant:
+                own = {head}.union(*(self._steps_after(head).get(x, ()) for x in subjects))
+                self._relevant[head, subjects] = sorted(own - self._superseded)
+            positions = self._relevant[head, subjects]
+            yield from islice(positions, bisect_right(positions, position), None)
 
     def _steps_after(self, head: int) -> Mapping[Subject, Sequence[int]]:
         if head not in self._steps:

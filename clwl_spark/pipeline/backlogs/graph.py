@@ -3,7 +3,8 @@
 The size of the result depends on the estate and its outages, and not on the number of messages.
 """
 
-from collections import Counter
+import math
+from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
@@ -28,6 +29,7 @@ from clwl_spark.pipeline.backlogs.routes import RouteCatalog, ineligible_reason,
 from clwl_spark.pipeline.backlogs.rows import has_failure, wait_cause, with_endings
 from clwl_spark.routing.hops import ending_rows, status_subjects
 from clwl_spark.routing.legs import SETTLED, Leg, LegEnding, LegResult, arrivals_over, evaluate_legs
+from clwl_spark.routing.snapshot_paths import ANY_STATUS
 from clwl_spark.rows import Row
 from clwl_spark.tables import CLUSTER_CHANNELS
 from clwl_spark.tables import backlogs as b
@@ -36,6 +38,8 @@ from clwl_spark.tables import hops as j
 
 _ROUTE: Final = Leg._fields[3:11]
 _DESCRIBED: Final = (j.SUBSCRIPTION, "final_qmgr", "final_queue", j.DISPOSITION)
+_LegGroup = tuple[str, bool, bool, bool]
+"""A snapshot, and whether legs are on the last hop, are queued, and were chosen earlier."""
 
 
 class _Put(NamedTuple):
@@ -64,6 +68,7 @@ class StepPlanner:
         self._history, self._routes, self._period, self._earlier = history, routes, period, earlier
         self._semantics = routes.plans.rule_set.semantics
         self._results: dict[Hashable, tuple[LegResult, list[Row]]] = {}
+        self._outages: dict[tuple[Link, int], tuple[Row, int | None]] = {}
         self._blockable: set[tuple[Link, int]] = set()
         self._fillable: set[tuple[str, str, int]] = set()
         for x in (x for x in earlier if x.ending[j.DISPOSITION] == Disposition.BLOCKING):
@@ -73,6 +78,7 @@ class StepPlanner:
     def _clear(self) -> None:
         self._steps: list[Step] = []
         self._choices: dict[Hashable, list[Choice]] = {}
+        self._deferred: dict[_LegGroup, dict[Leg, PutPlan]] = defaultdict(dict)
         self._rotations: dict[Rotation, int] = {}
         self._unplanned_waits: list[tuple[Step, Link, _Put]] = []
         self._unsent: dict[tuple[Link, int], tuple[int, set[int]]] = {}
@@ -91,8 +97,12 @@ class StepPlanner:
             }
             while self._unplanned_waits:
                 self._plan_wait(*self._unplanned_waits.pop())
+            for group in sorted(self._deferred):
+                self._evaluate_together(group, self._deferred[group])
+            if self._routes.plan_missing(period.plan_ids) or self._deferred:
+                continue
             self._find_fillable(starts)
-            if not self._routes.plan_missing(period.plan_ids) and known == (
+            if known == (
                 len(self._blockable),
                 len(self._fillable),
             ):
@@ -240,22 +250,35 @@ class StepPlanner:
             ("", plan.plan[c.PLAN_ID], row[j.AT_QMGR], *(row[x] for x in _ROUTE), *options)
         )
         is_last, is_later = row[j.HOP] >= self._period.hop_limit, position != put.position
-        name = paths_of.stand_in(
-            self._history.names[position], status_subjects(leg, plan, looks_ahead=is_last)
+        subjects = status_subjects(leg, plan, looks_ahead=is_last)
+        group = (
+            paths_of.stand_in(self._history.names[position], subjects),
+            is_last,
+            is_queued,
+            is_later,
         )
-        if (key := (name, leg, is_last, is_queued, is_later)) not in self._results:
+        if (group, leg) not in self._results:
             if is_later:  # A blank status is looked up in the snapshot.
                 plan = PutPlan(plan.plan, [x | {c.STATUS: ""} for x in plan.candidates], ())
-            (result,) = evaluate_legs(
-                paths_of(name),
-                [leg],
-                {leg.plan_id: plan},
-                is_last=is_last,
-                expects=False,
-                is_queued=is_queued,
-            )
-            self._results[key] = result, ending_rows(result.endings, is_expected=False)
-        return self._results[key]
+            if ANY_STATUS in subjects:  # These need queries, so they wait for the end of the pass.
+                self._deferred[group][leg] = plan
+                return LegResult(()), []
+            self._evaluate_together(group, {leg: plan})
+        return self._results[group, leg]
+
+    def _evaluate_together(self, group: _LegGroup, legs: Mapping[Leg, PutPlan]) -> None:
+        name, is_last, is_queued, _ = group
+        plans = {x.plan_id: y for x, y in legs.items()}
+        results = evaluate_legs(
+            self._history.paths_of(name),
+            [*legs],
+            plans,
+            is_last=is_last,
+            expects=False,
+            is_queued=is_queued,
+        )
+        for leg, result in zip(legs, results, strict=True):
+            self._results[group, leg] = result, ending_rows(result.endings, is_expected=False)
 
     def _add_step(self, put: _Put, endings: Sequence[Row]) -> Step:
         """Add a step with its link and endings, but without what follows it."""
@@ -391,6 +414,12 @@ class StepPlanner:
 
     def _outage_cells(self, link: Link, position: int) -> tuple[Row, int | None]:
         """Describe a link's outage in a snapshot, and also return the position of its end."""
+        if (link, position) not in self._outages:
+            self._outages[link, position] = self._describe_outage(link, position)
+        cells, end = self._outages[link, position]
+        return {**cells}, end
+
+    def _describe_outage(self, link: Link, position: int) -> tuple[Row, int | None]:
         history, state = self._history, self._history.state(link, position)
         cells: Row = {
             b.WAIT_CHANNEL: state.channel,
@@ -440,25 +469,25 @@ class StepPlanner:
             if history.state(link, start).is_down
             else b.StayReason.CHANNEL_NOT_STOPPED
         )
-        for at in history.later(link, step.position, (c.QMGR, link.dest)):
-            if at < start:
-                continue
+        for at in history.later(link, max(step.position, start - 1), (c.QMGR, link.dest)):
+            has_left = False
             if history.can_send(link, at, was_down=was_down):
-                if found:
-                    wait.sends[at] = self._resumed_step(put, found.plan, link, at)
-                else:  # Its later hops are then planned in the same pass.
+                if not found:  # Its later hops are then planned in the same pass.
                     self._routes.find(request, at)
-                if (
-                    not found
-                    or self._steps[wait.sends[at]].is_forced
-                    or (link, at) not in self._blockable
-                ):
-                    break
+                    return
+                number = wait.sends[at] = self._resumed_step(put, found.plan, link, at)
+                has_left = self._steps[number].is_forced or (link, at) not in self._blockable
             elif not reason and moves_away(history, self._routes, link, request, at):
-                wait.moves[at] = (
+                choice, in_doubt = wait.moves[at] = (
                     self._choose(request, put._replace(position=at))[0],
                     history.state(link, at).in_doubt,
                 )
+                has_left = not in_doubt and all(
+                    _accepts_move(self._steps[x], link) for x in choice.steps
+                )
+            if has_left:
+                wait.latest_end = at
+                return
 
     def _resumed_step(self, put: _Put, plan: PutPlan, link: Link, position: int) -> int:
         """Add the step with which a waiting message crosses its channel."""
@@ -477,6 +506,14 @@ class StepPlanner:
         """Mark the queues and snapshots in which the messages that can wait reach MAXDEPTH."""
         count = len(self._history.names)
         depths: Counter[tuple[str, str, int]] = Counter()
+        queues = {x.link[:2] for x in self._steps if x.link and x.wait} | {
+            x.link[:2] for x in self._earlier
+        }
+        heads = {self._history.head_of(x) for x in range(self._period.first, count)}
+        if all(
+            self._history.capacity(*y, x).limit == math.inf for x in sorted(heads) for y in queues
+        ):
+            return
         for x in self._earlier:
             depths.update({(*x.link[:2], y): x.messages for y in range(self._period.first, count)})
         for path, steps in starts.items():
@@ -484,8 +521,7 @@ class StepPlanner:
                 (x.link, y)
                 for x in self._reachable([y for x in steps.values() for y in x])
                 if x.link and x.wait
-                for last in [max(x.wait.sends, default=count)]
-                for y in range(x.position, count if (x.link, last) in self._blockable else last)
+                for y in range(x.position, x.wait.latest_end or count)
             }
             for link, position in places:
                 depths[*link[:2], position] += self._period.messages[path]
@@ -505,6 +541,10 @@ class StepPlanner:
                 )
             numbers += new - seen
             seen |= new
+
+
+def _accepts_move(step: Step, old: Link) -> bool:
+    return not step.is_refused and (not step.overflow or step.row[c.XMITQ] == old.xmitq)
 
 
 def _is_waiting(ending: Row) -> bool:

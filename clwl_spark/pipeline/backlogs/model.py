@@ -53,11 +53,13 @@ class Wait:
         cells: of its row in `held_paths`.
         sends: by position, the step with which it crosses the channel.
         moves: by position, its new choice, and how many messages are in doubt.
+        latest_end: the position by which it has certainly left; None = it may stay.
     """
 
     cells: Row
     sends: dict[int, int] = field(default_factory=dict)
     moves: dict[int, tuple[Choice, int]] = field(default_factory=dict)
+    latest_end: int | None = None
 
 
 @dataclass(slots=True)

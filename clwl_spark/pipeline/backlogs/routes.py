@@ -60,10 +60,16 @@ class RouteCatalog:
         self._missing: dict[Request, None] = {}
         self._planned: dict[Request, tuple[BucketPlans, int]] = {}
         self._put_plans: dict[int, PutPlan] = {}
+        self._found: dict[tuple[Request, int], PlannedRoutes | None] = {}
         self._routes: dict[int, PlannedRoutes] = {}
 
     def find(self, request: Request, position: int) -> PlannedRoutes | None:
         """Return the routes of a put in a snapshot; None if it is not planned yet."""
+        if (found := self._found.get(key := (request, position))) is None:
+            found = self._found[key] = self._look_up(request, position)
+        return found
+
+    def _look_up(self, request: Request, position: int) -> PlannedRoutes | None:
         request = request._replace(snapshot_id=self._heads[self._refs[position].snapshot_id])
         if request not in self._planned:
             self._missing[request] = None

@@ -12,7 +12,7 @@ from numpy.typing import NDArray
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.mq.algorithm.walk import CAME_BACK
+from clwl_spark.mq.algorithm.walk import CAME_BACK, CODES_PER_LEG
 from clwl_spark.mq.vocabulary import End
 from clwl_spark.pipeline.counts.path_ids import numbered_path
 from clwl_spark.planning.plan_ids import spark_hash
@@ -98,10 +98,11 @@ class PathCounter:
             np.frombuffer(b"".join(sequences), np.int32),
             np.cumsum([0, *map(len, sequences)]),
         )
-        alike = (self._first_alike[codes // 2] * 2 + codes % 2).astype(np.int32).tobytes()
-        return [alike[x:y] for x, y in pairwise(bounds.tolist())], codes[
+        legs, flags = np.divmod(codes, CODES_PER_LEG)
+        alike = (self._first_alike[legs] * CODES_PER_LEG + flags).astype(np.int32).tobytes()
+        return [alike[x:y] for x, y in pairwise(bounds.tolist())], legs[
             bounds[:-1] // codes.itemsize
-        ] // 2
+        ]
 
     def _path_rows(self, sequences: list[bytes]) -> pa.Table:
         shapes, first_legs = self._shapes(sequences)

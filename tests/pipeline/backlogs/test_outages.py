@@ -189,7 +189,7 @@ def test_each_copy_of_a_publication_waits_by_itself(lake, day):
     day(Capture(0, EAST_DOWN | {"BANK.NORTH": "STOPPED"}, more), puts=puts)
     on_time = {("arrived", "GATE"): 2, ("arrived", "WEST"): 2}
     assert ends(lake) == on_time | {("waiting", "GATE"): 4}
-    day(Capture(1440, more=more))
+    day(events=[(1440, "BANK.EAST", "RUNNING"), (1450, "BANK.NORTH", "RUNNING")])
     assert ends(lake) == on_time | {("arrived_late", "EAST"): 2, ("arrived_late", "NORTH"): 2}
 
 
