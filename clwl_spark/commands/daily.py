@@ -356,7 +356,8 @@ def _notes(_options: DailyOptions, result: DailyResult) -> Iterator[str]:
     if result.ingest:
         yield from (*ingest.problem_notes(result.ingest.to_json()), *result.ingest.notes)
     if result.load:  # Late puts are restated by now, and known files are normal here.
-        yield from load_notes(replace(result.load.summary, late=0, known=0))
+        links = replace(result.load.summary.links, merged=0)
+        yield from load_notes(replace(result.load.summary, late=0, known=0, links=links))
     if result.route:
         yield from own_opens_notes(result.route.own_opens)
 

@@ -46,9 +46,10 @@ def gates_text(report: ValidationReport) -> str:
 def load_text(load: LoadSummary) -> str:
     """Summarize a load in one line. Rejects of files that were loaded before count too."""
     known = f"; {counted(load.known, 'file')} loaded before" if load.known else ""
+    failed = f"; {counted(load.trace.failed, 'failed put')} not routed" if load.trace.failed else ""
     return (
         f"{counted(load.rows.get('messages', 0), 'put')} from {counted(load.files, 'new file')}"
-        f"{known}; {counted(len(load.rejects) + load.set_aside, 'record')} rejected"
+        f"{known}; {counted(len(load.rejects) + load.set_aside, 'record')} rejected{failed}"
     )
 
 

@@ -49,7 +49,8 @@ def span_records(document: Document) -> Iterator[Record | RecordError]:
 def _put_records(span: Document, qmgr: object) -> Iterator[Record]:
     """Yield an MQPUT span's `observed_routes` row, after a `messages` row if the put succeeded."""
     fields = otlp_attributes(span)
-    if (call := _text_or_none(fields.get("messaging.operation.name"))) not in _PUTS:
+    operation = _text_or_none(fields.get("messaging.operation.name")) or ""
+    if (call := operation.strip().upper()) not in _PUTS:
         return
     name = _text_or_none(fields.get("messaging.destination.name"))
     if not isinstance(qmgr, str) or not qmgr or not name:

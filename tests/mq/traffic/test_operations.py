@@ -74,6 +74,13 @@ def test_of_two_fields_that_mean_the_same_the_first_counts_and_bodies_are_left()
     assert fields(row) == {"operationid": 9, "hobj": 2}
 
 
+@pytest.mark.parametrize(
+    ("correl_id", "is_used"), [("414D514301", True), ("414D512001", False), ("00", False)]
+)
+def test_the_correl_id_is_the_connection_unless_it_is_a_subscriptions(correl_id, is_used):
+    assert taken(Correl_id=correl_id).events[0].is_connection == is_used
+
+
 def test_a_connection_without_an_identifier_is_told_by_its_process_and_thread():
     (named,) = taken(connectionId="0a0b", processId=1).events
     assert (named.connection, named.is_connection) == ("0A0B", True)

@@ -32,13 +32,14 @@
 -- column wait_cause: As in held_paths
 -- column wait_qmgr: As in held_paths
 -- column wait_object: As in held_paths
+-- column route_source: As in hops
 SELECT
   h.qmgr, h.put_seq, h.message_id, h.put_time, h.run_id, h.first_plan_id, h.hop, h.at_qmgr,
   h.object_type, h.object_name, h.object_qmgr, h.snapshot_id, h.plan_id, h.reason, h.dest_qmgr,
   h.dest_object, h.channel, h.xmitq, h.is_local, h.bound, h.deciding_rule, h.ends, h.disposition,
   h.final_qmgr, h.final_reason, h.ending_id, h.happens, CAST(NULL AS STRING) AS part,
   CAST(NULL AS TIMESTAMP) AS delayed_until, CAST(NULL AS STRING) AS wait_cause,
-  CAST(NULL AS STRING) AS wait_qmgr, CAST(NULL AS STRING) AS wait_object
+  CAST(NULL AS STRING) AS wait_qmgr, CAST(NULL AS STRING) AS wait_object, h.route_source
 FROM held_messages AS m
 RIGHT JOIN hops AS h
   ON h.qmgr = m.qmgr AND h.put_seq = m.put_seq AND h.put_time = m.put_time
@@ -57,7 +58,7 @@ SELECT
   p.channel, p.xmitq, p.is_local, p.bound, p.deciding_rule, p.ends, p.disposition,
   CASE WHEN p.final_qmgr = p.first_object_qmgr THEN m.object_qmgr ELSE p.final_qmgr END,
   p.final_reason, p.ending_id, p.happens, p.part, p.delayed_until, p.wait_cause, p.wait_qmgr,
-  p.wait_object
+  p.wait_object, p.route_source
 FROM held_paths AS p
 JOIN held_messages AS m ON m.held_path_id = p.held_path_id
 WHERE p.part <> 'WAIT'
