@@ -50,6 +50,12 @@ def test_the_days_with_outages_in_a_catalog(spark, tmp_path, capsys):
     week = run_week(tmp_path, capsys, {"--lake": "--catalog", "lake": catalog}, options, DAYS[:2])
     with cw.lake(catalog=catalog, spark=spark, settings={"checkpoints": checkpoints}) as lake:
         check_each_put(week, lake, DAYS[:2])
+    # Users also run the views' SQL as it is.
+    views = {x["name"]: x for x in cw.views().to_json()["views"]}
+    inputs = [f"{x} AS (TABLE {catalog}.{x})" for x in views["outages"]["tables"]]
+    inputs += [f"{x} AS ({views[x]['sql']})" for x in views["outages"]["views"]]
+    outages = spark.sql(f"WITH {', '.join(inputs)} ({views['outages']['sql']})")
+    assert outages.orderBy("started_at").first().longest_delay_seconds == 240
 
 
 def test_after_a_late_file_and_a_restatement_the_week_equals_a_fresh_lake(spark, tmp_path):

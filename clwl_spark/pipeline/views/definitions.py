@@ -34,7 +34,12 @@ COUNTED: Final = frozenset(
 
 _KEYED: Final = re.compile(r"-- (title|row|question|answers|column \w+): (\S.*)")
 _MORE: Final = re.compile(r"-- {3,}(\S.*)")
-_PLACEHOLDER: Final = r"\{(\w+)\}|\{messages ([^}]+)\}|\{count ([^}]+)\}"
+_PLACEHOLDER: Final = r"\{(\w+)\}|\{messages ([^}]+)\}|\{count ([^}]+)\}|\{seconds ([^}]+)\}"
+_SECONDS: Final = (
+    "(extract(DAY FROM SPAN) * 86400e0 + extract(HOUR FROM SPAN) * 3600\n"
+    "    + extract(MINUTE FROM SPAN) * 60 + floor(extract(SECOND FROM SPAN)))"
+)
+"""The whole seconds of `END - START`. Spark and DuckDB have no function for this in common."""
 _NAMED: Final = 5
 _COLUMN: Final = "column "
 _COMMENT_OR_TEXT: Final = re.compile(r"--[^\n]*|'(?:[^']|'')*'")
@@ -172,7 +177,8 @@ def portable_spark_sql(sql: str, schema: str = "") -> str:
     for unit, seconds in (("HOUR", 3600), ("DAY", 86400)):
         start = rf"timestamp_seconds(unix_seconds(\1) - pmod(unix_seconds(\1), {seconds}))"
         sql = re.sub(rf"date_trunc\('{unit}', ([\w.]+)\)", start, sql)
-    sql = sql.replace("epoch_us(", "unix_micros(")
+    difference = re.escape(_SECONDS).replace("SPAN", r"([\w.]+) - ([\w.]+)")
+    sql = re.sub(difference, r"(floor((unix_micros(\1) - unix_micros(\2)) / 1e6) * 1e0)", sql)
     names = (*TABLES, *all_views()) if schema else ()
     return with_sources(sql, {x: name_in_catalog(schema, x) for x in names})
 
@@ -243,6 +249,8 @@ def read_sql_files(folder: Path) -> list[tuple[str, str]]:
     def filled(match: re.Match[str]) -> str:
         if match[1]:
             return values[match[1]]
+        if match[4]:
+            return _SECONDS.replace("SPAN", match[4])
         if match[3]:
             weight = f"CASE WHEN {match[3]} THEN messages ELSE 0 END"
             return f"CAST(sum({weight}) AS BIGINT)"

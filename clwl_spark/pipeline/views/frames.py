@@ -141,8 +141,10 @@ def _counted_frames(counts: Counts, names: set[str]) -> dict[str, DataFrame]:
         ),
         "counted_hops": lambda: counts.hops.select(*all_views()["counted_hops"].columns),
         "counted_current": lambda: counts.current.select(*all_views()["counted_current"].columns),
-        "current_hops": lambda: current_hops(counts.lake).select(
-            *all_views()["current_hops"].columns
+        "current_hops": lambda: (
+            current_hops(counts.lake)
+            .withColumn("message_id", F.hex("message_id"))
+            .select(*all_views()["current_hops"].columns)
         ),
         "counted_held": lambda: held_counts(counts.lake).select(
             *all_views()["counted_held"].columns

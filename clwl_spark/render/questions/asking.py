@@ -9,6 +9,7 @@ from typing import Any
 from pyspark.sql import DataFrame
 
 from clwl_spark.errors import UsageError
+from clwl_spark.pipeline.backlogs.release import is_up_to_date
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.covered_period import covered_period
 from clwl_spark.pipeline.intake.pending import count_backlog
@@ -102,6 +103,12 @@ def _answers(context: Context, questions: Sequence[Question], limit: int) -> Ite
                 notes.append(running.unconfirmed_note(frames))
             if question.name == running.UNREAD_QUEUES:
                 notes.append(running.readers_note(frames))
+            if (
+                question.name in ("outages", "waiting-channels")
+                and not note
+                and not is_up_to_date(context.lake)
+            ):
+                notes.append("The waits are not up to date. Run `clwl route --hops 10`.")
             result = running.run_question(frames, question, limit)
             yield replace(result, note=" ".join(filter(None, notes)))
 

@@ -85,6 +85,8 @@ def messages(rows):
             "message_id": pa.array([b"%24d" % x for x in range(count)], pa.binary()),
             "put_time": pa.array(range(count), pa.int64()),
             "message_key": pa.array(range(count), pa.int64()),
+            "held_until": pa.array([0] * count, pa.int64()),
+            "gone_at": pa.array([2**62] * count, pa.int64()),
             "duplicate": pa.array([0] * count, pa.int32()),
             "plan_id": pa.array([1] * count, pa.int64()),
             "request_key": pa.array(request, pa.int64()),

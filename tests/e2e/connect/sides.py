@@ -35,6 +35,8 @@ OF_ONE_RUN: Final = frozenset(
         "finished_at",
         "judged_at",
         "load_id",
+        "mark",  # It has the IDs of Delta tables.
+        "events_digest",
         "loaded_at",
         "transaction_id",
         "query_id",

@@ -43,7 +43,16 @@ def test_counts_give_the_answers_of_the_detail_in_a_period_that_cuts_buckets(spa
 
 @pytest.mark.parametrize("zone", ["Pacific/Auckland", "America/Los_Angeles"])
 def test_traffic_has_utc_dates_in_any_time_zone(week_lake, zone):
-    names = ("paths", "path_counts", "hop_endings", "hops", "route_plans")
+    names = (
+        "paths",
+        "path_counts",
+        "hop_endings",
+        "hops",
+        "route_plans",
+        "held_paths",
+        "held_counts",
+        "held_messages",
+    )
     connection = with_views(
         duck({x: DeltaTable(week_lake / x).to_pyarrow_dataset() for x in names})
     )

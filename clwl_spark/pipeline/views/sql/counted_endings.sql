@@ -35,7 +35,7 @@ SELECT
   {has_arrived} AS has_arrived,
   e.fix, e.copies * h.messages AS messages, h.last_put,
   {progress} AS progress,
-  CASE WHEN {is_late} THEN (epoch_us(h.delayed_until) - epoch_us(h.put_time)) / 1e6 END AS longest_delay_seconds
+  CASE WHEN {is_late} THEN {seconds h.delayed_until - h.put_time} END AS longest_delay_seconds
 FROM hop_endings AS e
 JOIN counted_current AS h ON h.ending_id = e.ending_id
 LEFT JOIN route_plans AS p ON p.plan_id = h.first_plan_id

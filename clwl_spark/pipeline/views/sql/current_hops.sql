@@ -2,7 +2,7 @@
 -- row: a row of hops or, for a held message, of held_paths
 -- column qmgr: As in hops
 -- column put_seq: As in hops
--- column message_id: As in hops
+-- column message_id: MQMD.MsgId in hexadecimal, as MQ tools show it
 -- column put_time: As in hops
 -- column run_id: As in hops
 -- column first_plan_id: As in hops
@@ -34,7 +34,8 @@
 -- column wait_object: As in held_paths
 -- column route_source: As in hops
 SELECT
-  h.qmgr, h.put_seq, h.message_id, h.put_time, h.run_id, h.first_plan_id, h.hop, h.at_qmgr,
+  h.qmgr, h.put_seq, hex(h.message_id) AS message_id,
+  h.put_time, h.run_id, h.first_plan_id, h.hop, h.at_qmgr,
   h.object_type, h.object_name, h.object_qmgr, h.snapshot_id, h.plan_id, h.reason, h.dest_qmgr,
   h.dest_object, h.channel, h.xmitq, h.is_local, h.bound, h.deciding_rule, h.ends, h.disposition,
   h.final_qmgr, h.final_reason, h.ending_id, h.happens, CAST(NULL AS STRING) AS part,
@@ -48,7 +49,7 @@ RIGHT JOIN hops AS h
 WHERE m.held_path_id IS NULL
 UNION ALL
 SELECT
-  m.qmgr, m.put_seq, m.message_id, m.put_time, m.run_id, m.first_plan_id, p.hop, p.at_qmgr,
+  m.qmgr, m.put_seq, hex(m.message_id), m.put_time, m.run_id, m.first_plan_id, p.hop, p.at_qmgr,
   p.object_type,
   CASE WHEN p.object_name = p.first_object_name THEN m.object_name ELSE p.object_name END,
   CASE WHEN p.object_qmgr = p.first_object_qmgr THEN m.object_qmgr ELSE p.object_qmgr END,

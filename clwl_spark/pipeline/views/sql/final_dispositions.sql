@@ -29,12 +29,12 @@
 --   and no_subscriber
 -- column fix: How to fix the cause; blank = none
 -- column progress: arrived, arrived_late, waiting or failed; otherwise unknown or no_subscriber
--- column delay_seconds: Time from the put to the end of the last wait, if it arrives late. This is
+-- column delay_seconds: Whole seconds from the put to the end of the last wait, if it arrives late. This is
 --   an upper bound, unless an event gives that time
 SELECT
   h.qmgr,
   h.put_seq,
-  hex(h.message_id) AS message_id,
+  h.message_id,
   h.put_time,
   p.object_type,
   p.object_name,
@@ -58,7 +58,7 @@ SELECT
   {has_arrived} AS has_arrived,
   e.fix,
   {progress} AS progress,
-  CASE WHEN {is_late} THEN (epoch_us(h.delayed_until) - epoch_us(h.put_time)) / 1e6 END AS delay_seconds
+  CASE WHEN {is_late} THEN {seconds h.delayed_until - h.put_time} END AS delay_seconds
 FROM hop_endings AS e
 JOIN current_hops AS h ON h.ending_id = e.ending_id
 LEFT JOIN route_plans AS p ON p.plan_id = h.first_plan_id

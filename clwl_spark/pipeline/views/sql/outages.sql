@@ -18,7 +18,7 @@ WITH totals AS (
     outage, outage_start, min(cause) AS cause,
     CASE WHEN count(recovered_at) = count(*) THEN max(recovered_at) END AS ended_at,
     count(DISTINCT concat(at_qmgr, ' ', channel)) AS channels,
-    max(epoch_us(left_at) - epoch_us(first_at)) / 1e6 AS longest_delay_seconds,
+    max({seconds left_at - first_at}) AS longest_delay_seconds,
     {count result = 'sent'} AS sent,
     {count result = 'moved'} AS moved,
     {count result = 'waiting'} AS waiting,

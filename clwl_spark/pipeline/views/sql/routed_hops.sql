@@ -38,7 +38,7 @@ both_tables AS (
   WHERE coalesce(part, 'HOP') = 'HOP'
   UNION ALL
   SELECT
-    qmgr, put_seq, message_id, put_time, 1 AS hop, qmgr AS at_qmgr, object_type, object_name,
+    qmgr, put_seq, hex(message_id), put_time, 1 AS hop, qmgr AS at_qmgr, object_type, object_name,
     object_qmgr, snapshot_id, plan_id, reason, dest_qmgr, dest_object, channel, bound,
     CAST(NULL AS STRING) AS deciding_rule,
     CASE WHEN reason = 0 THEN 'NOT_FOLLOWED' ELSE 'DEAD_END' END AS ends,
@@ -57,7 +57,7 @@ paired AS (
 SELECT
   h.qmgr,
   h.put_seq,
-  hex(h.message_id) AS message_id,
+  h.message_id,
   h.put_time,
   h.hop,
   h.at_qmgr,

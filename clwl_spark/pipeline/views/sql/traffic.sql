@@ -57,7 +57,7 @@ SELECT
   n.bytes * coalesce(e.copies, 1e0) AS bytes,
   n.first_put, n.last_put,
   coalesce(e.progress, 'unknown') AS progress,
-  (epoch_us(e.delayed_until) - epoch_us(n.first_put)) / 1e6 AS longest_delay_seconds,
+  {seconds e.delayed_until - n.first_put} AS longest_delay_seconds,
   n.application
 FROM current_paths AS p
 LEFT JOIN endings AS e ON e.path_id = p.path_id

@@ -57,15 +57,15 @@ WITH own AS (
 compared AS (
   SELECT
     *,
-    max(coalesce(epoch_us(recovered_at), 9000000000000000000)) OVER (
+    max(coalesce(recovered_at, TIMESTAMP '2200-01-01 00:00:00')) OVER (
       PARTITION BY outage ORDER BY began_at ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING
     ) AS earlier_end
   FROM own
 )
 SELECT
   outage,
-  max(CASE WHEN coalesce(earlier_end < epoch_us(began_at), true) THEN began_at END) OVER (
-    PARTITION BY outage ORDER BY epoch_us(began_at) RANGE BETWEEN UNBOUNDED PRECEDING AND CURRENT ROW
+  max(CASE WHEN coalesce(earlier_end < began_at, true) THEN began_at END) OVER (
+    PARTITION BY outage ORDER BY began_at RANGE BETWEEN UNBOUNDED PRECEDING AND CURRENT ROW
   ) AS outage_start,
   snapshot_id, qmgr, object_name, at_qmgr, xmitq, channel, dest_qmgr, status, bound, cause,
   cause_qmgr, cause_object, result, stay_reason, fails, is_over_limit, messages, first_put, last_put,

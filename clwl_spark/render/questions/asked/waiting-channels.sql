@@ -10,6 +10,14 @@ WITH unfollowed AS (
   SELECT snapshot_id, qmgr, channel, dest_qmgr, xmitq, bound, put_time, last_put, -messages
   FROM counted_hops
   WHERE hop = 1
+  UNION ALL
+  -- A killed run or an earlier release leaves waits that nothing has followed yet.
+  SELECT
+    h.snapshot_id, h.at_qmgr, h.channel, h.dest_qmgr, h.xmitq, h.bound, h.put_time, h.last_put,
+    h.messages
+  FROM (SELECT DISTINCT snapshot_id FROM waits) AS w
+  RIGHT JOIN counted_hops AS h ON h.snapshot_id = w.snapshot_id
+  WHERE h.disposition = 'waiting' AND w.snapshot_id IS NULL
 ),
 by_reason AS (
   SELECT

@@ -21,6 +21,12 @@ sources:
       - name: hops
         config:
           delta_table_path: "{{ env_var('CLWL_LAKE') }}/hops"
+      - name: held_messages
+        config:
+          delta_table_path: "{{ env_var('CLWL_LAKE') }}/held_messages"
+      - name: held_paths
+        config:
+          delta_table_path: "{{ env_var('CLWL_LAKE') }}/held_paths"
       - name: hop_endings
         config:
           delta_table_path: "{{ env_var('CLWL_LAKE') }}/hop_endings"
