@@ -3,14 +3,16 @@
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from functools import cached_property
+from itertools import chain
 from typing import Final
 
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, PlanKind, Reason
+from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, PlanKind, QueueType, Reason
 from clwl_spark.paths.model import Put
+from clwl_spark.paths.network import Network, cached_per_network
 from clwl_spark.paths.put_plans import PutPlan
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.hops import OpenPaths, paths_by_snapshot
@@ -22,7 +24,7 @@ from clwl_spark.snapshots.catalog import (
     timeline_starts,
 )
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, SNAPSHOTS
+from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, QUEUES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.traffic.model import LoadFile
 from clwl_spark.traffic.overlap import IDENTITY
@@ -31,6 +33,10 @@ from clwl_spark.traffic.records.trace_puts import as_messages
 from clwl_spark.traffic.spool import Mask, spool_tables, table_slices, with_columns
 
 _PUT: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.OBJECT_TYPE)
+_ROWS: Final = "row_list"
+_ISSUER: Final = "issuer"
+_QMGR_IN_ID: Final = (4, 16)
+"""The bytes of a generated message ID that name its queue manager."""
 _SNAPSHOT: Final = "snapshot"
 
 
@@ -54,12 +60,24 @@ class Completion:
             keeps_name = pc.field(c.RECORDED_OBJECT) == pc.field(c.OBJECT_NAME)
             is_named = self._test(puts, is_unnamed & is_sent & keeps_name, _cannot_leave)
             named = pc.if_else(is_named, puts[c.RECORDED_QMGR], puts[c.OBJECT_QMGR])
-            return with_columns(puts, {c.OBJECT_QMGR: named})
+            return self._through_aliases(with_columns(puts, {c.OBJECT_QMGR: named}))
 
         if file.has_spans and self._refs:
             rows = file.rows[MESSAGES.name]
             parts = (addressed(x) for _, x in table_slices(rows))
             file.rows[MESSAGES.name] = spool_tables(rows.schema, parts)
+
+    def _through_aliases(self, puts: pa.Table) -> pa.Table:
+        """Readdress the replies that resolved to a gateway through its queue manager alias."""
+        named = puts[c.OBJECT_QMGR].to_numpy()
+        issuer = pc.binary_slice(puts[c.MESSAGE_ID].fill_null(b""), *_QMGR_IN_ID)
+        is_named = (pc.field(c.OBJECT_QMGR) != "") & (pc.field(c.OBJECT_QMGR) != pc.field(c.QMGR))
+        groups = self._distinct(with_columns(puts, {_ISSUER: issuer}), is_named, [_ISSUER])
+        for name, rows in groups.items():
+            network = self._paths_of(name).network
+            for row in rows:
+                named[row[_ROWS]] = _addressee(network, row)
+        return with_columns(puts, {c.OBJECT_QMGR: pa.array(named, pa.string())})
 
     def add_refused_puts(self, file: LoadFile) -> int:
         """Add the failed puts that the snapshot explains to `messages`, and count the others.
@@ -101,21 +119,57 @@ class Completion:
         also: Sequence[str] = (),
     ) -> Mask:
         """Return a mask of the selected puts whose plan passes a test, which can use `also`."""
-        starts, passes = [x.valid_from for x in self._refs], np.zeros(len(puts), np.bool_)
+        passes = np.zeros(len(puts), np.bool_)
+        for name, rows in self._distinct(puts, which, also).items():
+            paths = self._paths_of(name)
+            known = [x for x in rows if paths.network.is_ingested(x[c.QMGR])]
+            planned = [Put(**{x: row[x] for x in _PUT}) for row in known]
+            paths.flows(planned, most_hops=1)
+            for put, row in zip(planned, known, strict=True):
+                passes[row[_ROWS]] = test(row, paths.plans[put.request(name)])
+        return passes
+
+    def _distinct(
+        self, puts: pa.Table, which: pc.Expression, also: Sequence[str]
+    ) -> dict[str, list[Row]]:
+        """Return the distinct selected puts of each snapshot, with their indices as _ROWS."""
+        starts = [x.valid_from for x in self._refs]
         at = np.searchsorted(starts, puts[c.PUT_TIME].cast(pa.int64()), "right") - 1
         rows = with_columns(puts, {_SNAPSHOT: at, "row": np.arange(len(puts))})
         groups = rows.filter(which & (pc.field(_SNAPSHOT) >= 0)).group_by([_SNAPSHOT, *_PUT, *also])
         by_snapshot = defaultdict(list)
         for row in groups.aggregate([("row", "list")]).to_pylist():
-            put = Put(**{x: row[x] for x in _PUT})
-            by_snapshot[self._refs[row[_SNAPSHOT]].snapshot_id].append((put, row))
-        for name, distinct in by_snapshot.items():
-            paths = self._paths_of(name)
-            known = [x for x in distinct if paths.network.is_ingested(x[0].qmgr)]
-            paths.flows((x for x, _ in known), most_hops=1)
-            for put, row in known:
-                passes[row["row_list"]] = test(row, paths.plans[put.request(name)])
-        return passes
+            by_snapshot[self._refs[row[_SNAPSHOT]].snapshot_id].append(row)
+        return by_snapshot
+
+
+def _addressee(network: Network, reply: Row) -> str:
+    """Return the name that a reply was addressed to: its resolved one, or an alias there.
+
+    A reply that copies its request's ID names the requester. Otherwise the queue must show it.
+    """
+    resolved, queue = str(reply[c.OBJECT_QMGR]), reply[c.OBJECT_NAME]
+    if not (aliases := _cluster_aliases(network, resolved)) or network.queue(resolved, queue):
+        return resolved
+    issuers = {reply[_ISSUER].decode(x).rstrip() for x in ("latin-1", "cp500")}
+    requesters = (
+        x for x, y in ((resolved, resolved), *aliases) if y[: len(reply[_ISSUER])] in issuers - {""}
+    )
+    hosts = (x for x, y in aliases if network.queue(y, queue))
+    return next(chain(requesters, hosts), resolved)
+
+
+@cached_per_network
+def _cluster_aliases(network: Network, qmgr: str) -> list[tuple[str, str]]:
+    """Return the names and targets of the queue manager aliases that a gateway advertises."""
+    remotes = network.rows(QUEUES, qmgr, c.QTYPE, QueueType.QREMOTE)
+    return sorted(
+        {
+            (x[c.QUEUE], x[c.RQMNAME])
+            for x in remotes
+            if x[c.CLUSTER] and x[c.RQMNAME] and not x[c.RNAME]
+        }
+    )
 
 
 def _cannot_leave(_put: Row, found: PutPlan) -> bool:
