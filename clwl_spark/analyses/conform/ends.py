@@ -199,12 +199,13 @@ class Gateways:
 
     def ends(self, first_hops: Sequence[Split]) -> Iterator[Split]:
         """Yield the splits at the end of the path, each with the worst verdict on the way."""
+        used = {(x.put.qmgr, y) for x in (*first_hops, *self.splits) for y in +x.recorded}
         for gateway in (x for x in self._gateways.values() if x.is_bound):
             split = gateway.split
             if split.verdict == ShareVerdict.TOO_FEW:
                 split.verdict, split.is_suspect = ShareVerdict.UNKNOWN, False
                 split.doubt = f"a channel's handle on {split.put.qmgr} binds these messages"
-                if unused := [x for x in split.hosts if not split.recorded[x]]:
+                if unused := [x for x in split.hosts if (split.put.qmgr, x) not in used]:
                     split.doubt += f", so nothing shows that it can use {join_names(unused)}"
                     split.may_hide_fault = True
         by_plan = {y: x for x in first_hops for y in x.plan_ids}

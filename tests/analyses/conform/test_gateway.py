@@ -45,8 +45,8 @@ def traced_lake(spark, tmp_path, known, actual):
 @pytest.mark.parametrize(
     ("defbind", "fault", "verdict", "differences"),
     [
-        # One choice cannot show whether M2 was available.
-        ("OPEN", {}, "cannot tell", set()),
+        ("OPEN", {}, "agrees", set()),
+        # One choice of M1 cannot show whether M2 was available.
         ("OPEN", {"suspended": True}, "cannot tell", set()),
         # The gateway really balances each message.
         ("NOTFIXED", {}, "differs", {("ORDER", "moved handle")}),
