@@ -50,8 +50,8 @@ def with_choices(lake: Lake, predicted: Prediction, pairs: DataFrame) -> DataFra
     counted as a choice only by assumption, because its bind option was not recorded.
     """
     is_unknown = F.isnull(c.BIND) & F.isnotnull(c.RECORDED_ROUTE)
-    unknown = predicted.messages.where(is_unknown).groupBy(*_KEY)
-    unknown = unknown.agg(F.max(RUN).alias(RUN), F.count("*").alias("unknown"))
+    by_put = predicted.messages.where(is_unknown).groupBy(*_KEY)
+    unknown = by_put.agg(F.max(RUN).alias(RUN), F.count("*").alias("unknown"))
     rows = _with_handles(lake, predicted, pairs).join(unknown, _KEY, "left")
     route = F.concat_ws(" ", *(SEEN[x] for x in (c.DEST_QMGR, c.CHANNEL, c.XMITQ)))
     same_put = Window.partitionBy(c.QMGR, c.PLAN_ID, IS_CHOICE).orderBy(c.PUT_SEQ)
