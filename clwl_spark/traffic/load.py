@@ -28,6 +28,7 @@ from clwl_spark.text import limits
 from clwl_spark.text.encoding import decode, encoding_from_content, is_binary
 from clwl_spark.text.limits import LimitError, check_line_length
 from clwl_spark.traffic.catalog_tables import read_catalog_table
+from clwl_spark.traffic.completion import Completion
 from clwl_spark.traffic.delta_tables import read_delta_folder, separate_delta_tables
 from clwl_spark.traffic.frames import prepare_new_puts, shared_numbers, survey_senders
 from clwl_spark.traffic.ledger import LoadedContents, NewPart, read_loaded_contents
@@ -56,7 +57,6 @@ from clwl_spark.traffic.record_files import (
     read_record_files,
     skip_repeated_spans,
 )
-from clwl_spark.traffic.records.completion import Completion
 from clwl_spark.traffic.records.counters import (
     ReadingCounts,
     resolve_duplicate_counts,

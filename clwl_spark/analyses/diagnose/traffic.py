@@ -198,6 +198,7 @@ def puts_and_history(lake: Lake, paths: Paths, *, is_edited: bool) -> tuple[Coun
     collect = by_class(paths.network.snapshot, paths.rule_set)
     parts = _count_parts(messages.withColumn(_PART, part.otherwise("not routed")), collect)
     endings: dict[Ending, list[tuple[Put, float]]] = defaultdict(list)
+    applications = Applications()
     if parts["routed"]:
         routed = read_counts(lake).under(*names) if counted else Counts.of_detail(lake, is_routed)
         for x in sum_dispositions(
@@ -205,7 +206,8 @@ def puts_and_history(lake: Lake, paths: Paths, *, is_edited: bool) -> tuple[Coun
         ).counts:
             if x.messages and (x.ending.is_harm or x.ending.disposition == Disposition.NO_READER):
                 endings[x.ending].append((x.put or Put(x.ending.qmgr, ""), x.messages))
-    applications = applications_by_cause(routed, *names) if endings else Applications()
+        if endings:
+            applications = applications_by_cause(routed, *names)
     history = History(parts["other times"], parts["routed"], endings, applications)
     return sum(parts.values(), Counter()), history
 
