@@ -155,7 +155,8 @@ class SnapshotPaths:
     def _network(self, name: str) -> Network:
         if (head := self.heads.get(name, name)) == name:
             return open_network(self._source, name)
-        base, latest = self(head).network, {}
+        base = self(head).network
+        latest: dict[Hashable, StatusChange] = {}
         for step, changes in self.changes(head).items():
             latest |= {x.key: x for x in changes}
             if step == name:

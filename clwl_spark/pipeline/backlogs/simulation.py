@@ -193,7 +193,7 @@ class Simulation:
         steps, rotation, handle, by_group, recorded = choice
         if len(steps) == 1:
             return steps[0]
-        key = handle and (handle, by_group and self._groups[message])
+        key = None if handle is None else (handle, by_group and self._groups[message])
         if recorded and self._records is not None:
             rows = [self._steps[x].row for x in recorded]
             record = parse_record(self._records[message].as_py() or "")
@@ -205,7 +205,7 @@ class Simulation:
             if rotation not in self._turns:
                 self._turns[rotation] = _turns(self._plan.rotations[rotation])
             route = next(self._turns[rotation])
-            if key:
+            if key is not None:
                 self._bound[key] = route
         return steps[route]
 
