@@ -20,7 +20,6 @@
 -- column is_local: True if the message stays on qmgr
 -- column bound: True if it was bound to the route of an earlier message
 -- column out_of_order: True if a message with a higher put_seq was routed before it
--- column route_source: recorded or simulated, as in outcomes
 SELECT
   o.qmgr,
   o.put_seq,
@@ -39,7 +38,6 @@ SELECT
   o.xmitq,
   o.is_local,
   o.bound,
-  o.out_of_order,
-  coalesce(o.route_source, 'simulated') AS route_source
+  o.out_of_order
 FROM outcomes AS o
 LEFT JOIN reason_names AS n ON n.reason = o.reason
