@@ -87,10 +87,10 @@ def told(puts):
     return [x for x in puts if x["reason"] or x["object_type"] != "TOPIC"]
 
 
-def check(lake, puts):
+def check(lake, puts, *, routes_failed=False):
     """All that succeeded was compared, and agrees; those that failed are told with their reason."""
     found = conform(lake, ALL_RECORDS)
-    good = [x for x in puts if not x["reason"]]
+    good = [x for x in puts if routes_failed or not x["reason"]]
     assert (found.compared, found.agree, found.first_disagreements) == (len(good), len(good), [])
     assert found.differences == []
     assert found.seen == len(told(puts))
@@ -105,7 +105,7 @@ def test_an_activity_trace_conforms_to_the_last_message(truth, tmp_path, form):
     lake, puts = truth
     assert {x["bind"] for x in puts} > {"ON_OPEN", "ON_GROUP"}
     text = FORMS[form](activity_traces.events_of(puts))
-    check(loaded(lake, tmp_path, text), puts)
+    check(loaded(lake, tmp_path, text), puts, routes_failed=True)
 
 
 def test_spans_conform_to_the_last_message(plain_truth, tmp_path):
