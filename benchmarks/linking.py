@@ -5,12 +5,14 @@ installation loads them too. Times are the CPU seconds of the whole command, wor
 """
 
 import argparse
+import ctypes
 import json
 import os
 import resource
 import subprocess
 import sys
 import tempfile
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -21,6 +23,7 @@ from recorded_week import Tracer
 
 START = datetime(2026, 9, 14, 7, tzinfo=UTC)
 CHUNK = 1_000
+PR_SET_CHILD_SUBREAPER = 36
 
 
 def write_traces(file: Path, messages: int, layout: str) -> None:
@@ -53,6 +56,9 @@ def measure(python: str, file: Path) -> dict[str, float]:
         command = [python, "-m", "clwl_spark", "load", os.fspath(file), "--lake=lake", "--json"]
         command.append("--engine=embedded")
         done = subprocess.run(command, cwd=folder, capture_output=True, check=True)  # noqa: S603
+    with suppress(ChildProcessError):
+        while True:
+            os.wait()
     return {
         "seconds": round(sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before, 2),
         "mib": round(max((y for x, y in memory.items() if x != TREE), default=0)),
@@ -67,6 +73,8 @@ def main() -> None:
     parser.add_argument("--layout", choices=["amqsevt", "amqsact", "spans"], default="amqsevt")
     parser.add_argument("--baseline", metavar="PYTHON", help="absolute path")
     options, runs = parser.parse_args(), []
+    # The workers' fork server outlives the command. Adopting it counts their time too (Linux).
+    ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     with tempfile.TemporaryDirectory() as folder:
         for messages in (options.messages, 10 * options.messages):
             write_traces(file := Path(folder, "trace.txt"), messages, options.layout)
