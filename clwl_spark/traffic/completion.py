@@ -86,9 +86,10 @@ class Completion:
         """
         if (routes := file.rows.get(OBSERVED_ROUTES.name)) is None:
             return 0
-        # A failed MQOPEN and an event have neither a handle nor a bind option.
+        # Failed MQOPENs, events and probes meet neither of these two conditions.
         is_put = pc.or_(routes[c.OPEN_ID].is_valid(), routes[c.BIND].is_valid())
-        is_own = pc.and_(is_put, routes[c.INBOUND_CHANNEL].is_null())
+        is_named = pc.and_(routes[c.MESSAGE_ID].is_valid(), routes[c.APPLICATION].is_valid())
+        is_own = pc.and_(pc.or_(is_put, is_named), routes[c.INBOUND_CHANNEL].is_null())
         has_failed = pc.and_(is_own, pc.not_equal(routes[c.REASON], 0)).fill_null(False)
         failed, rows = routes.filter(has_failed), np.flatnonzero(has_failed)
         if not len(rows):

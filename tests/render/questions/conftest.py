@@ -51,7 +51,7 @@ def _batches():
     """What A puts: first all but one message, then the one that comes late."""
     kinds = [
         ("ORDERS", {"msg_length": 100}), ("ORDERS", {}), ("WEIGHTED", {"msg_length": 7}),
-        ("PRIOR", {}), ("LONELY", {}), (MISSPELLED, {}),
+        ("PRIOR", {}), ("LONELY", {}), (MISSPELLED, {"application": "billing"}),
     ]  # fmt: skip
     puts = []
     for seq in range(1, 301):
@@ -60,7 +60,15 @@ def _batches():
         puts.append(message("A", to, seq, put_time=when, **more))
     opens = [1] * 40 + [2] * 10 + [3] * 40
     puts += [
-        message("A", "ONCE", 300 + n, put_time=NOON + timedelta(hours=6), bind="ON_OPEN", open_id=x)
+        message(
+            "A",
+            "ONCE",
+            300 + n,
+            put_time=NOON + timedelta(hours=6),
+            bind="ON_OPEN",
+            open_id=x,
+            application=f"till{x}",
+        )
         for n, x in enumerate(opens, 1)
     ]
     puts.append(message("A", EVIL, 400, put_time=NOON, bind="SOMETIMES"))
