@@ -43,7 +43,7 @@ def measure(folder: Path, messages: int, status: str) -> dict[str, float]:
     parquet.write_table(
         pa.table({"put_seq": numbers, "put_time": times, **names}), folder / "puts.parquet"
     )
-    with cw.lake(folder / status, engine="embedded") as lake:
+    with cw.lake(folder / status, create=True, engine="embedded") as lake:
         for capture in (Capture(0, {"FRONT.GATE": status}), Capture(1440)):
             capture.ingest(lake, folder)
         lake.load(folder / "puts.parquet")
