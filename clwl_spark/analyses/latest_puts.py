@@ -12,6 +12,7 @@ from clwl_spark.pipeline.covered_period import covered_period
 from clwl_spark.pipeline.hops.dispositions import sum_dispositions
 from clwl_spark.pipeline.ledger.progress import BATCH
 from clwl_spark.pipeline.ledger.runs import DONE
+from clwl_spark.pipeline.recorded_failures import count_recorded_failures
 from clwl_spark.pipeline.rejections import find_rejections
 from clwl_spark.pipeline.run_verdict import RunVerdict
 from clwl_spark.rows import Row
@@ -29,7 +30,7 @@ def assess_latest_puts(context: Context, new_messages: int, span: TimeSpan) -> R
         new_messages: how many the caller has just routed, which may have taken several runs.
         span: the period to count instead, if it has a limit.
     """
-    lake = context.lake
+    lake, is_latest = context.lake, not span
     if span:
         verdict = RunVerdict(rejections=find_rejections(lake.during(span)))
     else:
@@ -47,6 +48,7 @@ def assess_latest_puts(context: Context, new_messages: int, span: TimeSpan) -> R
         period=period,
         basis=read_basis(lake, period),
         dispositions=counts if counts.totals else None,
+        recorded_failures=count_recorded_failures(context.lake, span, since_previous_run=is_latest),
     )
 
 

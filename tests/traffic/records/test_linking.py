@@ -264,3 +264,22 @@ def test_synthesize_says_why_it_generates_nothing(load, tmp_path):
     assert "SYSTEM.CLUSTER.TRANSMIT.QUEUE" in reason("SYSTEM.CLUSTER.TRANSMIT.QUEUE")
     assert reason("Q") is None
     assert reason("Q")
+
+
+@pytest.mark.full
+def test_a_recorded_failure_prevents_an_all_clear_on_its_own_day(spark, tmp_path):
+    estate = write_estate(tmp_path, "DEFINE QLOCAL(DLQ)\nALTER QMGR DEADQ(DLQ)")
+    dead = {"object_name": "DLQ", "dest_object": "DLQ", "inbound": "TO.H", "sender": "G"}
+    days = [
+        ([call(-61, "A", None, reason=2051)], "unknown"),
+        ([call(DAY - 61, "H", "H", via="CLUSTER", **dead)], "unknown"),
+        ([], "ok"),
+    ]
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
+        lake.ingest(estate, "s", valid_from="2026-09-14T06:00:00Z")
+        for day, (failures, verdict) in enumerate(days):
+            calls = [*failures, call(day * DAY, "A", "H")]
+            (file := tmp_path / f"{day}.txt").write_text(Tracer().text(calls, "amqsevt"))
+            lake.load(file)
+            assert lake.route(hops=8).verdict == verdict
+            assert lake.daily().to_json()["verdict"] == verdict
