@@ -39,6 +39,7 @@ from clwl_spark.routing.state import (
     without_bindings,
 )
 from clwl_spark.routing.state import VERSION as STATE_VERSION
+from clwl_spark.spark.conf import capabilities
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import Period
@@ -60,7 +61,7 @@ def fits_on_driver(size: int) -> bool:
 
 def has_large_state(lake: Lake) -> bool:
     """Return whether the current routing state must stay in Spark's tasks."""
-    if lake.is_embedded:
+    if not capabilities(lake.spark).runs_jobs:
         return False
     if (files := lake.dataset(ROUTER_MEMORY.name)) is not None:
         groups = (y for x in files.get_fragments() for y in getattr(x, "row_groups", ()))

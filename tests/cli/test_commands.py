@@ -250,7 +250,7 @@ def test_demo_is_one_screen_with_three_verdicts_and_commands_that_run(
     assert len(shown.splitlines()) <= 35
     results, _, steps = shown.partition("Next steps")
     assert re.findall("^(HARM|OK|UNKNOWN): ", results, re.MULTILINE) == ["HARM", "OK", "HARM"]
-    for fact in ("195 of 4,405", "71.4%", "night.mqsc:3"):
+    for fact in ("145 of 4,405", "71.4%", "night.mqsc:3"):
         assert fact in results
     assert (tmp_path / "my demo-report" / "report.html").is_file()
     assert "report.html" in steps

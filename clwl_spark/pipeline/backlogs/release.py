@@ -39,6 +39,7 @@ from clwl_spark.rules.exit import load_exit
 from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
 from clwl_spark.snapshots.private_source import run_privately
 from clwl_spark.snapshots.table_source import TableSource, select_rows
+from clwl_spark.spark.conf import capabilities
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import checkpoint, releasing
@@ -143,7 +144,8 @@ def _release_from(
     lake: Lake, rule_set: RuleSet, mark: Mark, since: int, *, has_new_evidence: bool
 ) -> None:
     def privately(work: Callable[[TableSource], _Result]) -> _Result:
-        is_direct = lake.is_embedded or rule_set.exit_function  # An exit may need the session.
+        # An exit may need the session.
+        is_direct = rule_set.exit_function or not capabilities(lake.spark).runs_jobs
         return work(lake) if is_direct else run_privately(work, lake, may_embed=True)
 
     catalog, holding = snapshot_catalog(lake), holding_endings(lake)

@@ -245,7 +245,7 @@ def _held_path_ids(lake: Lake) -> list[int]:
 
 def _distinct_paths(lake: Lake, paths: DataFrame) -> DataFrame:
     """Remove repeated rows. Among many, it is faster to check first that there are any."""
-    if lake.uses_delta_rs and lake.count(PATHS.name) > _MANY_PATH_ROWS:
+    if not lake.backend.needs_jobs and lake.count(PATHS.name) > _MANY_PATH_ROWS:
         ((rows, ids),) = (
             paths.where(F.col(k.STEP) == 1)
             .agg(F.count(k.PATH_ID), F.countDistinct(k.PATH_ID))

@@ -289,7 +289,10 @@ def test_a_publication_at_its_topic_host_is_from_a_queue_manager_and_not_on_it()
 @pytest.mark.quick
 def test_every_copy_that_was_sent_is_told():
     row = {"object_type": "TOPIC", "object_name": "news", "qmgr": "PUB"}
-    copies = [MessageHop(1, {**row, "dest_qmgr": x}, MessageState.SENT) for x in ("QM1", "QM2")]
+    copies = [
+        MessageHop(1, {**row, "dest_qmgr": x, "channel": f"TO.{x}"}, MessageState.SENT)
+        for x in ("QM1", "QM2")
+    ]
     home = MessageHop(1, {**row, "dest_qmgr": "PUB"}, MessageState.ARRIVED)
     sent = "it was sent to QM1, for its subscribers to news; it was sent to QM2, for its"
     assert summarize_hops(copies) == f"Its 2 copies: {sent} subscribers to news."

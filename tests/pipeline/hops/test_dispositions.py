@@ -62,7 +62,7 @@ AMQ8450I: Display queue status details.
 """
 PUTS = {
     Put("APP", "IN", length=1000): ["delivered"],
-    Put("APP", "IN", length=1001): ["blocking"],
+    Put("APP", "hosted/none", object_type="TOPIC"): ["no_subscriber"],
     Put("APP", "IN", bind="ON_OPEN"): ["dead_lettered"],
     Put("APP", "LOST"): ["dead_lettered"],
     Put("APP", "OUT"): ["waiting"],
@@ -74,7 +74,8 @@ PUTS = {
     Put("APP", "hosted/far", object_type="TOPIC"): ["delivered"],
     Put("GATE", "hosted/far", object_type="TOPIC"): ["delivered"],
     Put("APP", "hosted/own", object_type="TOPIC"): ["delivered"],
-    Put("APP", "hosted/none", object_type="TOPIC"): ["no_subscriber"],
+    # Last, because later messages on its channel would wait behind it.
+    Put("APP", "IN", length=1001): ["blocking"],
 }
 TOTALS = Counter(x for ends in PUTS.values() for x in ends)
 
