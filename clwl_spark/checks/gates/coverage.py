@@ -50,7 +50,8 @@ from clwl_spark.tables.timestamps import HOUR
 
 _Gate = Expectation | SqlRule
 _TRAFFIC: Final = {MESSAGES.name, OUTCOMES.name, HOPS.name, *LAKE_VIEWS, "flows"}
-_EMPTY_IF_HEALTHY: Final = {INGEST_REJECTS.name, REJECTED_MESSAGES.name, "findings"}
+_OF_OUTAGES: Final = {"outages", "waits", "backlogs", "counted_held", "held_sends"}
+_EMPTY_IF_HEALTHY: Final = {INGEST_REJECTS.name, REJECTED_MESSAGES.name, "findings", *_OF_OUTAGES}
 _OF_FIRST_HOP: Final = {OUTCOMES.name, "puts", "routed_messages"}
 _QMGRS: Final = "queue_managers.qmgr cluster_channels.qmgr queues.qmgr queues.rqmname"
 _DEFINITIONS: Final = {
@@ -210,10 +211,14 @@ class Coverage:
 def _needs_later_hops(gate: _Gate) -> bool:
     """Return whether hops that were not routed could change a gate's verdict."""
     names = {*tables_read_by_gate(gate)} - {"hop_coverage"}
+    if names & _OF_OUTAGES:
+        return True
     if "puts" in names:  # It lists every put, and its first hop.
         text = str(gate.words.arguments) if isinstance(gate, Expectation) else condition_text(gate)
         text = re.sub(r"disposition\s*=\s*'(rejected|not_routed|refused)'", "", text)
-        if not re.search(r"(?i)\b(final_|cause|disposition|is_harm|has_arrived)", text):
+        if not re.search(
+            r"(?i)\b(final_|cause|disposition|is_harm|has_arrived|progress|delay_)", text
+        ):
             names.remove("puts")
     return not {HOPS.name, PATHS.name}.isdisjoint(required_tables(*(f"FROM {x}" for x in names)))
 

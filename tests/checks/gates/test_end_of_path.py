@@ -160,6 +160,9 @@ def test_a_gate_that_can_match_nothing_does_not_pass(spark, tmp_path, monkeypatc
         "none-there": ("SELECT qmgr FROM hops WHERE final_qmgr = 'APP1'", "PASSED"),
         "no-rejects": ("SELECT qmgr FROM rejected_messages", "PASSED"),
         **{x: (f"SELECT * FROM {x} LIMIT 0", "PASSED") for x in LAKE_VIEWS},  # noqa: S608
+        # These puts have neither applications nor lengths.
+        "counted_applications": ("SELECT * FROM counted_applications", "SKIPPED"),
+        "counted_lengths": ("SELECT * FROM counted_lengths", "SKIPPED"),
     }
     folder = write_gates(tmp_path / "gates", {x: y for x, (y, _) in cases.items()})
     result = lake.validate(outcomes=True, gates=folder)
@@ -226,3 +229,17 @@ def test_the_week_has_warnings_only_for_its_faults(spark, week_lake, tmp_path, f
     rows = dict(zip(result.findings["gate"], result.findings["rows"], strict=True))
     assert sum(x["messages"] for x in rows.get("outcomes.arrived", ())) == lost
     assert (result.failed, bool(rows), result.value.notes) == (False, bool(lost), ())
+
+
+def test_gates_on_delays_need_later_hops(spark, tmp_path):
+    lake = estate(spark, tmp_path)
+    lake.route()
+    gates = {
+        "outages": "SELECT * FROM outages",
+        "late": "SELECT qmgr FROM puts WHERE progress = 'arrived_late'",
+        "delay": "SELECT qmgr FROM puts WHERE delay_seconds > 60",
+    }
+    folder = write_gates(tmp_path / "gates", gates)
+    assert {*verdicts(lake.validate(outcomes=True, gates=folder), gates).values()} == {"ERROR"}
+    lake.route(hops=4)
+    assert {*verdicts(lake.validate(outcomes=True, gates=folder), gates).values()} == {"PASSED"}
