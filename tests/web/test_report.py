@@ -59,11 +59,11 @@ def test_every_screen_has_the_same_counts_and_the_same_worst_cause(spark, routed
     counts = {x["disposition"]: x["messages"] for x in written["dispositions"]}
     assert counts == {x["disposition"]: x["amount"] for x in saved["traffic/flows"]["totals"]}
     assert counts == {"waiting": 90, "dead_lettered": 50, "delivered": 110}
-    assert re.search(r"140 of 250 .* 90 are waiting .*Z1B1", written["verdict_text"])
+    assert re.search(r"90 of 250 .* 50 fail.* 90 are waiting .*Z1B1", written["verdict_text"])
 
 
 def test_the_report_is_short_and_its_map_follows_the_cause(report):
-    expect(report.locator(".verdict")).to_contain_text("140 of 250")
+    expect(report.locator(".verdict")).to_contain_text("90 of 250")
     expect(flow_nodes(report, "Senders")).to_have_count(6)
     assert report.evaluate("document.documentElement.scrollHeight") < 3_000
     report.locator("summary", has_text="NEWS.IN on Z1S1").click()
@@ -85,4 +85,4 @@ def test_without_scripts_the_report_has_its_verdict_and_causes(browser, routed):
     with browser.new_context(java_script_enabled=False) as context:
         page = context.new_page()
         page.goto(routed.with_name("report.html").as_uri())
-        assert re.search(r"HARM: 140 of 250(?s:.*)START CHANNEL", page.inner_text("main"))
+        assert re.search(r"HARM: 90 of 250(?s:.*)START CHANNEL", page.inner_text("main"))
