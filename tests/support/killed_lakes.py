@@ -7,6 +7,7 @@ import os
 import shutil
 import subprocess
 import sys
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
@@ -59,6 +60,13 @@ class Killed:
         self.expected = self.tables(self.world.lake)
         assert not hops or max(self.world.lake.in_memory("hops")["hop"].to_pylist()) > 1
 
+    @cached_property
+    def released(self) -> Lake:
+        """The undisturbed lake after the release of its backlogs, which `clwl route` adds."""
+        folder = shutil.copytree(self.world.lake.root, self.waiting.with_name("released"))
+        release_backlogs(lake := Lake(self.spark, str(folder)))
+        return lake
+
     def tables(self, lake: Lake) -> dict[str, list[tuple[Any, ...]]]:
         """Every routed table, ordered, and what `runs` counts."""
         names = (*ROUTED, *HOP_STEPS) if self.hops else ROUTED
@@ -86,16 +94,16 @@ class Killed:
         assert done.returncode == -9
 
     def check(self, world: World, said: object = "") -> None:
-        """The copy has the tables of the lake that was not killed."""
+        """The copy has the tables of the lake that was not killed, released or not."""
         found = self.tables(world.lake)
-        for name, rows in self.expected.items():
+        expected = self.tables(self.released) if world.lake.count("held_marks") else self.expected
+        for name, rows in expected.items():
             assert found[name] == rows, (name, said)
 
     def check_releases(self, world: World) -> None:
         """The copy also has that lake's counts and held messages."""
-        release_backlogs(self.world.lake)
         for name in ("path_counts", "held_messages", "held_counts"):
-            found, right = (x.lake.in_memory(name) for x in (world, self.world))
+            found, right = (x.in_memory(name) for x in (world.lake, self.released))
             assert _rows(found) == _rows(right), name
 
 
