@@ -171,3 +171,5 @@ def test_a_lake_keeps_a_prefix_that_is_added_later(spark, estate, tmp_path):
     result = sum_dispositions(read_counts(lake.tables), RuleSet()).to_json()
     assert result["verdict"] == "ok"
     assert result["assumption"].count("APP.*") == 1
+    assert not (checked := lake.validate(outcomes=True)).failed, str(checked)
+    assert "2085" not in str(lake.where("MILL:0").attrs["summary"])
