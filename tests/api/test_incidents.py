@@ -30,7 +30,15 @@ def test_an_incident_has_the_ways_of_its_puts(lake):
     ways = found.ways.set_index(["qmgr", "channel"])["expected_after"].to_dict()
     assert ways["GATE", "TO.QM1"] == ways["GATE", "TO.QM2"] == 0.5
     assert found.bound.empty
-    assert list(found.waiting) == ["qmgr", "channel", "xmitq", "status", "messages", "of_object"]
+    assert list(found.waiting) == [
+        "qmgr",
+        "channel",
+        "xmitq",
+        "status",
+        "messages",
+        "of_object",
+        "is_cluster",
+    ]
     assert found.changes.empty
     assert list(found.advice) == list(found.incident.advice)
 
