@@ -12,7 +12,7 @@ from clwl_spark.pipeline.covered_period import covered_period
 from clwl_spark.pipeline.hops.dispositions import sum_dispositions
 from clwl_spark.pipeline.ledger.progress import BATCH
 from clwl_spark.pipeline.ledger.runs import DONE
-from clwl_spark.pipeline.recorded_failures import count_recorded_failures
+from clwl_spark.pipeline.recorded_failures import with_records
 from clwl_spark.pipeline.rejections import find_rejections
 from clwl_spark.pipeline.run_verdict import RunVerdict
 from clwl_spark.rows import Row
@@ -41,14 +41,14 @@ def assess_latest_puts(context: Context, new_messages: int, span: TimeSpan) -> R
             return verdict
         span = TimeSpan(min(times) if all(times) else None)  # Early releases stored no time.
     lake = lake.during(span)
-    counts = sum_dispositions(read_counts(lake), context.rule_set())
+    rows, rules = read_counts(lake), context.rule_set()
+    counts = with_records(sum_dispositions(rows, rules), rows, rules, is_run=is_latest)
     period = covered_period(lake)
     return replace(
         verdict,
         period=period,
         basis=read_basis(lake, period),
         dispositions=counts if counts.totals else None,
-        recorded_failures=count_recorded_failures(context.lake, span, since_previous_run=is_latest),
     )
 
 

@@ -26,6 +26,7 @@ from clwl_spark.pipeline.intake.pending import count_backlog
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.ledger.staleness import StaleCause, stale_causes
 from clwl_spark.pipeline.maintenance.restate import add_missing_hops, prepare_hops, route_with_hops
+from clwl_spark.pipeline.recorded_failures import with_records
 from clwl_spark.pipeline.rejections import find_rejections
 from clwl_spark.pipeline.run_verdict import FIRST_HOP_ONLY, RoutedRun, RunVerdict, assess_run
 from clwl_spark.pipeline.snapshots.listing import UncheckedSnapshotError, unchecked_snapshots
@@ -119,7 +120,8 @@ def summarize_lake(context: Context, *, with_hops: bool) -> dict[str, Any]:
     document: dict[str, Any] = {}
     routed, rejections = None, find_rejections(context.lake)
     if with_hops:
-        counts = sum_dispositions(read_counts(context.lake), context.rule_set())
+        rows, rules = read_counts(context.lake), context.rule_set()
+        counts = with_records(sum_dispositions(rows, rules), rows, rules)
         document["hops"] = count_hops(context.lake, counts)
         if counts.totals:
             document, routed = document | counts.to_json(), counts.assessment

@@ -21,7 +21,7 @@ from clwl_spark.pipeline.hops.dispositions import (
 from clwl_spark.pipeline.ledger.progress import BATCH
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.ledger.runs import DONE, newest_run
-from clwl_spark.pipeline.recorded_failures import count_recorded_failures
+from clwl_spark.pipeline.recorded_failures import with_records
 from clwl_spark.pipeline.rejections import Rejections, find_rejections
 from clwl_spark.rows import Row
 from clwl_spark.store.lake import Lake
@@ -47,7 +47,6 @@ class RunVerdict:
     Attributes:
         outcomes: their first hops, of which `failed` have a reason code.
         dispositions: None if only the first hops are known.
-        recorded_failures: the failed puts and dead letters that MQ recorded in the period.
     """
 
     period: CoveredPeriod = field(default_factory=CoveredPeriod)
@@ -56,7 +55,6 @@ class RunVerdict:
     dispositions: DispositionCounts | None = None
     rejections: Rejections = field(default_factory=Rejections)
     basis: Basis | None = None
-    recorded_failures: int = 0
 
     @property
     def assessment(self) -> Assessment:
@@ -67,13 +65,6 @@ class RunVerdict:
         elif self.failed:
             text = f"{self.failed:,} of {self.outcomes:,} puts fail, and {FIRST_HOP_ONLY.summary}"
             routed = Assessment(Verdict.HARM, text)
-        if routed and routed.verdict == Verdict.OK and self.recorded_failures:
-            text = (
-                f"MQ recorded failed puts or dead letters ({self.recorded_failures:,}) that were "
-                "not predicted. They are in the table observed_routes; pass the records to "
-                f"`clwl diagnose`. The prediction: {routed.summary}"
-            )
-            routed = replace(routed, verdict=Verdict.UNKNOWN, summary=text)
         return self.rejections.qualify(routed) or NOTHING_ROUTED
 
     @property
@@ -98,6 +89,8 @@ class RunVerdict:
             [EndingCount("", x, None, y) for x, y in sums.items()],
             any(x.is_expected for x in counted),
             delays=sum((x.delays for x in counted), Delays()),
+            unpredicted=[*{(y.qmgr, y.detail): y for x in counted for y in x.unpredicted}.values()],
+            assumes_binding=all(x.assessment.verdict != Verdict.HARM for x in counted),
         )
         errors = Counter(self.rejections.by_error) + Counter(later.rejections.by_error)
         rejected = f"{errors.total():,} of the puts were rejected; see `clwl ask set-aside`."
@@ -108,7 +101,6 @@ class RunVerdict:
             dispositions if 0 < len(counted) == sum(bool(x.outcomes) for x in both) else None,
             Rejections(errors, rejected),
             later.basis or self.basis,
-            self.recorded_failures + later.recorded_failures,
         )
 
     def to_json(self) -> Row:
@@ -195,9 +187,8 @@ def assess_run(
     return replace(
         verdict,
         period=period,
-        dispositions=dispositions,
+        dispositions=with_records(dispositions, counts, context.rule_set(), is_run=True),
         basis=read_basis(lake, period),
-        recorded_failures=count_recorded_failures(context.lake, lake.span, since_previous_run=True),
     )
 
 

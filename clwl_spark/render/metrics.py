@@ -18,12 +18,13 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import Disposition
-from clwl_spark.pipeline.counts.reading import read_counts
+from clwl_spark.pipeline.counts.reading import Counts, read_counts
 from clwl_spark.pipeline.covered_period import CoveredPeriod
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, sum_dispositions
 from clwl_spark.pipeline.intake.pending import count_backlog
 from clwl_spark.pipeline.ledger.runs import DONE, newest_run
 from clwl_spark.pipeline.ledger.staleness import stale_causes
+from clwl_spark.pipeline.recorded_failures import with_records
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
 from clwl_spark.spark.parallel import run_parallel
@@ -191,11 +192,11 @@ def _traffic_metrics(lake: Lake, rule_set: RuleSet) -> tuple[CoveredPeriod, list
     start = min(x[1] for x in spans if x[0] in latest)
     first = min(x[1] for x in spans) if lake.span else start
 
-    def under_latest(since: int) -> DispositionCounts:
-        recent = lake.during(TimeSpan(from_epoch_micros(since)))
-        return sum_dispositions(read_counts(recent).under(*latest), rule_set)
+    def under_latest(since: int) -> Counts:
+        return read_counts(lake.during(TimeSpan(from_epoch_micros(since)))).under(*latest)
 
-    ends = sum_dispositions(counts, rule_set) if lake.span else under_latest(start)
+    rows = counts if lake.span else under_latest(start)
+    recent = ends = sum_dispositions(rows, rule_set)
     # A repaired application brings no new snapshot, so its failures have to expire.
     current = max(start, last - DAY)
     times = (
@@ -207,7 +208,11 @@ def _traffic_metrics(lake: Lake, rule_set: RuleSet) -> tuple[CoveredPeriod, list
         )
         for x, y in (("first", first), ("last", last))
     )
-    failures = _failure_metric(ends if current == first else under_latest(current))
+    if current != first:
+        recent = sum_dispositions(rows := under_latest(current), rule_set)
+    failures = _failure_metric(
+        with_records(recent, rows, rule_set, is_run=not lake.span and current == start)
+    )
     period = CoveredPeriod(lake.span, from_epoch_micros(first), from_epoch_micros(last))
     return period, [*_arrival_metrics(ends), failures, *times]
 
@@ -250,6 +255,8 @@ def _failure_metric(ends: DispositionCounts) -> LakeMetric:
     for ending, messages in ends.endings:
         if ending.is_harm:
             sums[ending.stored_cause] += messages
+    for failure in ends.unpredicted:
+        sums["NOT_PREDICTED", failure.qmgr, failure.queue] += failure.messages
     ranked = sorted(sums.items(), key=lambda x: -x[1])
     others = ("OTHER", "", ""), sum(y for _, y in ranked[_MAX_CAUSES:])
     samples = (

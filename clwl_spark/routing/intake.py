@@ -59,7 +59,7 @@ def with_requests(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataFrame
     first is used.
     """
     defaults = {name: F.coalesce(name, F.lit(value)) for name, value in MESSAGE_DEFAULTS.items()}
-    snapshot = _snapshot_at(F.unix_micros(c.PUT_TIME), timeline_starts(refs))
+    snapshot = snapshot_at(F.unix_micros(c.PUT_TIME), timeline_starts(refs))
     defaulted = messages.withColumns(defaults).withColumn(c.SNAPSHOT_ID, snapshot)
     checked = defaulted.withColumn(c.ERROR, _first_error(messages))
     is_topic = F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value
@@ -197,7 +197,7 @@ def _is_valid_time() -> Column:
     return F.unix_micros(c.PUT_TIME).between(FIRST, LAST)
 
 
-def _snapshot_at(at: Column, refs: Sequence[SnapshotRef]) -> Column:
+def snapshot_at(at: Column, refs: Sequence[SnapshotRef]) -> Column:
     """Return the snapshot in force at a microsecond, by a tree of comparisons and no join."""
     if not refs:
         return F.lit(None).cast("string")
@@ -205,7 +205,7 @@ def _snapshot_at(at: Column, refs: Sequence[SnapshotRef]) -> Column:
         return F.when(at >= refs[0].valid_from, F.lit(refs[0].snapshot_id))
     middle = len(refs) // 2
     later = at >= refs[middle].valid_from
-    return F.when(later, _snapshot_at(at, refs[middle:])).otherwise(_snapshot_at(at, refs[:middle]))
+    return F.when(later, snapshot_at(at, refs[middle:])).otherwise(snapshot_at(at, refs[:middle]))
 
 
 PASSED: Final = "passed_"

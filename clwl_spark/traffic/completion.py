@@ -24,7 +24,7 @@ from clwl_spark.snapshots.catalog import (
     timeline_starts,
 )
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, QUEUES, SNAPSHOTS
+from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, QUEUES, REPEATED_PUTS, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.traffic.model import LoadFile
 from clwl_spark.traffic.overlap import IDENTITY
@@ -37,6 +37,9 @@ _ROWS: Final = "row_list"
 _ISSUER: Final = "issuer"
 _QMGR_IN_ID: Final = (4, 16)
 """The bytes of a generated message ID that name its queue manager."""
+_CORRELATED: Final = "correlated"
+_QMGR_IN_CONTEXT: Final = "/(?:414d5120|c3e2d840)(?P<qmgr>[0-9a-f]{24})"
+"""The same in a span's correlation ID, after `AMQ ` in ASCII or `CSQ ` in EBCDIC."""
 _SNAPSHOT: Final = "snapshot"
 
 
@@ -63,16 +66,18 @@ class Completion:
             return self._through_aliases(with_columns(puts, {c.OBJECT_QMGR: named}))
 
         if file.has_spans and self._refs:
-            rows = file.rows[MESSAGES.name]
-            parts = (addressed(x) for _, x in table_slices(rows))
-            file.rows[MESSAGES.name] = spool_tables(rows.schema, parts)
+            for name in file.rows.keys() & {MESSAGES.name, REPEATED_PUTS.name}:
+                parts = (addressed(x) for _, x in table_slices(file.rows[name]))
+                file.rows[name] = spool_tables(file.rows[name].schema, parts)
 
     def _through_aliases(self, puts: pa.Table) -> pa.Table:
         """Readdress the replies that resolved to a gateway through its queue manager alias."""
         named = puts[c.OBJECT_QMGR].to_numpy()
         issuer = pc.binary_slice(puts[c.MESSAGE_ID].fill_null(b""), *_QMGR_IN_ID)
         is_named = (pc.field(c.OBJECT_QMGR) != "") & (pc.field(c.OBJECT_QMGR) != pc.field(c.QMGR))
-        groups = self._distinct(with_columns(puts, {_ISSUER: issuer}), is_named, [_ISSUER])
+        correlated = pc.extract_regex(puts[c.RECORDED_CONTEXT], _QMGR_IN_CONTEXT).flatten()[0]
+        ids = {_ISSUER: issuer, _CORRELATED: correlated}
+        groups = self._distinct(with_columns(puts, ids), is_named, [*ids])
         for name, rows in groups.items():
             network = self._paths_of(name).network
             for row in rows:
@@ -147,14 +152,18 @@ class Completion:
 def _addressee(network: Network, reply: Row) -> str:
     """Return the name that a reply was addressed to: its resolved one, or an alias there.
 
-    A reply that copies its request's ID names the requester. Otherwise the queue must show it.
+    A reply that has its request's ID as its correlation ID or its own ID names the requester.
+    Otherwise the queue must show it.
     """
     resolved, queue = str(reply[c.OBJECT_QMGR]), reply[c.OBJECT_NAME]
     if not (aliases := _cluster_aliases(network, resolved)) or network.queue(resolved, queue):
         return resolved
-    issuers = {reply[_ISSUER].decode(x).rstrip() for x in ("latin-1", "cp500")}
+    ids = (bytes.fromhex(reply[_CORRELATED] or ""), reply[_ISSUER])
     requesters = (
-        x for x, y in ((resolved, resolved), *aliases) if y[: len(reply[_ISSUER])] in issuers - {""}
+        alias
+        for issuer in filter(None, ids)
+        for alias, target in ((resolved, resolved), *aliases)
+        if target[: len(issuer)] in (issuer.decode(x).rstrip() for x in ("latin-1", "cp500"))
     )
     hosts = (x for x, y in aliases if network.queue(y, queue))
     return next(chain(requesters, hosts), resolved)

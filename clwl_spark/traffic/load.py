@@ -34,6 +34,7 @@ from clwl_spark.traffic.frames import prepare_new_puts, shared_numbers, survey_s
 from clwl_spark.traffic.ledger import LoadedContents, NewPart, read_loaded_contents
 from clwl_spark.traffic.linking.handles import store_opens
 from clwl_spark.traffic.linking.link import LinkCounts, link_files, link_loads
+from clwl_spark.traffic.linking.precedence import prefer_records
 from clwl_spark.traffic.linking.stored import Corrections
 from clwl_spark.traffic.model import QUOTED_VALUE, FileOptions, LoadFile, LoadWarning
 from clwl_spark.traffic.numbering import (
@@ -302,6 +303,7 @@ def load(
     if is_written:
         records.correct_lake(lake, new.messages.rows)
         _write_rows_and_snapshots(lake, new, rejects, timeline, on_progress)
+        prefer_records(lake, files)
     times = pa.compute.min_max(new.messages.rows[c.PUT_TIME]).as_py()
     summary = LoadSummary(
         files=len(everything),

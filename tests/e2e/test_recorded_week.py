@@ -55,8 +55,11 @@ def test_the_week(spark, tmp_path, capsys, case):
 
 @pytest.mark.spark
 @pytest.mark.timeout(3600)
-def test_two_days_in_a_catalog(spark, tmp_path, capsys):
-    catalog = "spark_catalog.recorded_week"
+@pytest.mark.parametrize(("layout", "days"), [("amqsevt", 2), ("spans", 1)])
+def test_the_first_days_in_a_catalog(spark, tmp_path, capsys, layout, days):
+    catalog = f"spark_catalog.recorded_{layout}"
     spark.sql(f"CREATE SCHEMA {catalog} LOCATION '{tmp_path}/schema'")
     options = [f"--set=checkpoints={tmp_path}/checkpoints", "--set=state_partitions=2"]
-    assert run_days(capsys, CASES[0], {"--lake": "--catalog", "lake": catalog}, options, DAYS[:2])
+    assert run_days(
+        capsys, (layout, "all"), {"--lake": "--catalog", "lake": catalog}, options, DAYS[:days]
+    )

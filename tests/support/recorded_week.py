@@ -263,6 +263,8 @@ def _span(call):
         "destination.type": call["object_type"].lower(),
         "message.id": f"{call['number'] + 1:048X}" if xmitq else message_id,
         "ibmmq.message.original_message_id": xmitq and message_id,
+        "message.conversation.id": message_id if xmitq else call.get("correlation_id"),
+        "ibmmq.message.original_conversation_id": xmitq and call.get("correlation_id"),
         "ibmmq.message.type": {1: "MQMT_REQUEST", 2: "MQMT_REPLY", 8: "MQMT_DATAGRAM"}[
             call["type"]
         ],

@@ -22,6 +22,8 @@ from clwl_spark.mq.vocabulary import REASON_TEXTS, Bind
 EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _PUTS: Final = frozenset({"MQPUT", "MQPUT1"})
 _MQ: Final = "messaging.ibmmq."
+_CALL: Final = re.compile(r"MQ[A-Z]+1?")
+_CORRELATION_ID: Final = "messaging.message.conversation.id"
 _NO_PUT_TIME: Final = (
     "the OpenTelemetry span of a put has no valid startTimeUnixNano, so the put time is unknown"
 )
@@ -49,8 +51,7 @@ def span_records(document: Document) -> Iterator[Record | RecordError]:
 def _put_records(span: Document, qmgr: object) -> Iterator[Record]:
     """Yield an MQPUT span's `observed_routes` row, after a `messages` row if the put succeeded."""
     fields = otlp_attributes(span)
-    operation = _text_or_none(fields.get("messaging.operation.name")) or ""
-    if (call := operation.strip().upper()) not in _PUTS:
+    if (call := _call(span, fields)) not in _PUTS:
         return
     name = _text_or_none(fields.get("messaging.destination.name"))
     if not isinstance(qmgr, str) or not qmgr or not name:
@@ -93,8 +94,7 @@ def _put_records(span: Document, qmgr: object) -> Iterator[Record]:
             "recorded_qmgr": dest,
             "recorded_object": resolved,
             "recorded_xmitq": xmitq,
-            # A reply continues its request's trace.
-            "recorded_context": trace and f"{trace}/{fields.get(f'{_MQ}message.type', '')}",
+            "recorded_context": trace and _context(trace, fields, is_wrapped=bool(xmitq)),
         }
         yield Record("messages", {**put, **more})
     yield Record(
@@ -107,6 +107,30 @@ def _put_records(span: Document, qmgr: object) -> Iterator[Record]:
             "xmitq": xmitq,
         },
     )
+
+
+def _call(span: Document, fields: Document) -> str:
+    """Return a span's MQI call, or blank. Raise if it can be a put of MQ but names no call."""
+    names = (fields.get("messaging.operation.name"), fields.get("messaging.operation"))
+    words = [(_text_or_none(x) or "").upper().split() for x in (*names, span.get("name"))]
+    if call := next((x[0] for x in words if x and _CALL.fullmatch(x[0])), ""):
+        return call
+    kinds = {str(x).lower() for x in (*names, fields.get("messaging.operation.type")) if x}
+    is_mq = fields.get("messaging.system") == "ibmmq" or any(x.startswith(_MQ) for x in fields)
+    if is_mq and not words[0] and kinds <= {"send", "publish"}:
+        raise RecordError(
+            "the OpenTelemetry span has no messaging.operation.name, and its name does not start "
+            "with an MQI call, so it is not known whether it is a put"
+        )
+    return ""
+
+
+def _context(trace: str, fields: Document, *, is_wrapped: bool) -> str:
+    """Return what tells a message from others in its trace, such as its reply."""
+    key = f"{_MQ}message.original_conversation_id" if is_wrapped else _CORRELATION_ID
+    correlation = (_text_or_none(fields.get(key)) or "").lower()
+    context = f"{trace}/{fields.get(f'{_MQ}message.type', '')}"
+    return f"{context}/{correlation}" if correlation.strip("0") else context
 
 
 def _inbound_channel(fields: Document) -> str | None:

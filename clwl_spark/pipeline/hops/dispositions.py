@@ -139,6 +139,45 @@ def format_seconds(seconds: float) -> str:
     return f"{math.ceil(seconds / size):,} {name}" if math.ceil(seconds) != 1 else "1 second"
 
 
+class UnpredictedFailure(NamedTuple):
+    """Messages that fail according to MQ's records, but not in the prediction.
+
+    Attributes:
+        queue: that of the last one, which was put at the microsecond `last_put`.
+        detail: why they fail, if only their destination was recorded; otherwise blank.
+    """
+
+    qmgr: str
+    queue: str
+    messages: int
+    last_put: int
+    detail: str = ""
+
+    @property
+    def text(self) -> str:
+        if self.detail:
+            return (
+                f"MQ sent messages ({self.messages:,}) to {self.queue} on {self.qmgr}, but "
+                f"{self.detail}. Their handle may have been opened before the records begin."
+            )
+        return (
+            f"MQ recorded failed puts or dead letters ({self.messages:,}) on {self.qmgr} that were "
+            f"not predicted, last on {self.queue}. They are in the table observed_routes; pass the "
+            "records to `clwl diagnose`."
+        )
+
+
+def unless_failed(predicted: Assessment, failures: Sequence[UnpredictedFailure]) -> Assessment:
+    """Turn an OK into UNKNOWN if there are unpredicted failures, and describe the largest."""
+    if not failures or predicted.verdict != Verdict.OK:
+        return predicted
+    worst = max(failures, key=lambda x: (x.messages, x))
+    rest = sum(x.messages for x in failures) - worst.messages
+    more = f" The records show {rest:,} more elsewhere." if rest else ""
+    text = f"{worst.text}{more} The prediction: {predicted.summary}"
+    return replace(predicted, verdict=Verdict.UNKNOWN, summary=text)
+
+
 @dataclass(frozen=True)
 class DispositionCounts:
     """How messages end. `is_expected` means that some counts rest on expected shares."""
@@ -150,6 +189,9 @@ class DispositionCounts:
     by_hop: Mapping[tuple[int, str | None], int] = field(default_factory=dict)
     """The number of stored hops for each hop number and value of `ends`."""
     delays: Delays = Delays()
+    unpredicted: Sequence[UnpredictedFailure] = ()
+    assumes_binding: bool = False
+    """All harm depends on bind options that MQ did not record."""
 
     @property
     def progress(self) -> dict[str, float]:
@@ -185,6 +227,14 @@ class DispositionCounts:
     @property
     def assessment(self) -> Assessment:
         """The verdict on whether the messages arrive, with a sentence that explains it."""
+        predicted = self._prediction
+        if self.assumes_binding and predicted.verdict == Verdict.HARM:
+            text = f"the bind option was not recorded. If DEFBIND applies, {predicted.summary}"
+            return Assessment(Verdict.UNKNOWN, text)
+        return unless_failed(predicted, self.unpredicted)
+
+    @property
+    def _prediction(self) -> Assessment:
         verdict, totals = verdict_on_endings([x for x, _ in self.problems]), self.totals
         if not totals:
             return Assessment(Verdict.UNKNOWN, "there are no messages to follow.")

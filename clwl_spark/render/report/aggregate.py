@@ -31,7 +31,7 @@ from clwl_spark.snapshots.snapshot import read_checked_topology
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.materialize import Materialize, checkpoint, inline
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import MESSAGES, OUTCOMES, ROUTE_CANDIDATES, ROUTE_PLANS
+from clwl_spark.tables import MESSAGES, OUTCOMES, ROUTE_CANDIDATES, ROUTE_PLANS, SIGHTINGS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import BUCKET, WEIGHT
 from clwl_spark.tables.hops import HOP
@@ -163,6 +163,9 @@ def _sum_by_time(counts: Counts, width: int) -> DataFrame:
     with open_views(counts, [_SUMS]) as views:
         sums = checkpoint(views.query(_SUMS.replace("WIDTH", str(width))))
     traced = counts.hops.where((F.col(HOP) == 1) & (F.col(c.VIA) == Via.CLUSTER.value))
+    if counts.lake.exists(SIGHTINGS.name):  # Linked records repeat no put.
+        linked = counts.lake.read(SIGHTINGS.name).select(c.QMGR).distinct()
+        traced = traced if traced.isEmpty() else traced.join(linked, c.QMGR, "left_anti")
     qmgrs = [x for (x,) in traced.select(c.QMGR).distinct().collect()]
     return sums.where(F.col(_IS_FIRST) | ~F.col(c.QMGR).isin(qmgrs)) if qmgrs else sums
 

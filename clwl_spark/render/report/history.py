@@ -12,7 +12,7 @@ from clwl_spark.paths.findings import Impact
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.pipeline.context import TRAFFIC_TABLES, Context
 from clwl_spark.pipeline.covered_period import covered_period
-from clwl_spark.pipeline.hops.dispositions import format_amount
+from clwl_spark.pipeline.hops.dispositions import format_amount, unless_failed
 from clwl_spark.render.diagrams import Stream, map_streams
 from clwl_spark.render.flow_map import FlowMap, all_flows, flows_of_cause
 from clwl_spark.render.report.causes import ListedCause, Present, list_causes
@@ -21,7 +21,7 @@ from clwl_spark.render.report.repairs import Status
 from clwl_spark.render.report.timeline import timeline_json
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.tables import HOP_ENDINGS, HOPS, OUTCOMES
+from clwl_spark.tables import HOP_ENDINGS, HOPS, OBSERVED_ROUTES, OUTCOMES
 from clwl_spark.tables.backlogs import HELD_COUNTS
 from clwl_spark.tables.timestamps import DAY, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import ALL_TIME, TimeSpan
@@ -34,6 +34,7 @@ ENDING_TABLES: Final = (
     HOPS.name,
     HOP_ENDINGS.name,
     HELD_COUNTS.name,
+    OBSERVED_ROUTES.name,
 )
 
 
@@ -82,7 +83,10 @@ class History:
             return Assessment(diagnosed.verdict, f"{text} Now {diagnosed.summary}")
         if has_rejects or any(x.finding.verdict == Verdict.UNKNOWN for x in self.causes):
             return Assessment(Verdict.UNKNOWN, f"{text} Not all puts could be followed.")
-        return Assessment(Verdict.OK, text, diagnosed.assumption)
+        last = self.routed.period.last_put
+        since = to_epoch_micros(last) - DAY if last else 0
+        recent = [x for x in self.routed.counts.unpredicted if x.last_put >= since]
+        return unless_failed(Assessment(Verdict.OK, text, diagnosed.assumption), recent)
 
     def flow_map(
         self, cause: str = "", *, estimate: bool = False, max_nodes: int = MAX_ROUTED_NODES

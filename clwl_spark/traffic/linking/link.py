@@ -15,6 +15,7 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.pipeline.recorded_failures import dead_letter_queues
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, SIGHTINGS
@@ -93,11 +94,12 @@ def link_files(lake: Lake, files: Sequence[LoadFile]) -> tuple[LinkCounts, Corre
             _add_own_hops(file)
         return counts, None
     results = _link([stored.sightings, stored.origins, *tables], since)
-    corrections = Corrections.of(stored, next(results), next(results))
+    corrections = Corrections.of(lake, stored, next(results), next(results))
     counts.merged = corrections.removed.num_rows
     counts.ambiguous = pc.sum(corrections.sightings[t.AMBIGUOUS]).as_py() or 0
+    dead_letters = dead_letter_queues(lake)
     for file, links in zip(files, results, strict=True):
-        _separate_sightings(file, links, counts)
+        _separate_sightings(file, links, counts, dead_letters)
     return counts, corrections
 
 
@@ -115,7 +117,7 @@ def link_loads(lake: Lake, load_ids: Sequence[str], *, are_leaving: bool = False
         return
     ids = seen.join(puts, c.MESSAGE_ID, "left_semi")
     stored = read_stored(lake, ids, since, load_ids if are_leaving else ())
-    Corrections.of(stored, *_link([stored.sightings, stored.origins], since)).write(lake)
+    Corrections.of(lake, stored, *_link([stored.sightings, stored.origins], since)).write(lake)
 
 
 def _first_affected_day(put_time: int) -> int:
@@ -177,7 +179,9 @@ def _add_own_hops(file: LoadFile) -> None:
     file.rows[MESSAGES.name] = with_columns(puts, spool_tables(schema, parts))
 
 
-def _separate_sightings(file: LoadFile, links: pa.Table, counts: LinkCounts) -> None:
+def _separate_sightings(
+    file: LoadFile, links: pa.Table, counts: LinkCounts, dead_letters: Sequence[str]
+) -> None:
     """Divide a file's puts into messages and sightings, and add them to `counts`."""
     puts = file.rows[MESSAGES.name]
     messages, sightings = TableSpool(puts.schema), TableSpool(SIGHTINGS.arrow(SIGHTINGS.names))
@@ -185,7 +189,7 @@ def _separate_sightings(file: LoadFile, links: pa.Table, counts: LinkCounts) -> 
     for start, part in table_slices(puts):
         found, keeps = links.slice(start, len(part)), is_message[start : start + len(part)]
         seen = with_columns(part, found.select(LINK)).filter(~keeps)
-        keeps[~keeps] = is_first = stands_for_message(seen)
+        keeps[~keeps] = is_first = stands_for_message(seen, dead_letters)
         counts.linked += len(seen) - seen[t.ORIGIN_QMGR].null_count
         counts.unlinked += int(is_first.sum())
         counts.without_id += seen[c.MESSAGE_ID].filter(is_first).null_count

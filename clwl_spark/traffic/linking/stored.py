@@ -10,6 +10,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.pipeline.ledger.staleness import changing_messages
+from clwl_spark.pipeline.recorded_failures import dead_letter_queues
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.spark.materialize import collect_in_parts
 from clwl_spark.store.lake import Lake
@@ -30,10 +31,16 @@ _SUPERSEDED: Final = "superseded"
 _COPY: Final = "copy"
 
 
-def stands_for_message(sightings: pa.Table) -> Mask:
-    """Return a mask of the sightings that are their message's first record."""
-    is_internal = pc.match_substring_regex(sightings[c.OBJECT_NAME], _INTERNAL)
-    mask: Mask = pc.and_not(sightings[t.ORIGIN_QMGR].is_null(), is_internal).to_numpy()
+def stands_for_message(sightings: pa.Table, dead_letters: Sequence[str]) -> Mask:
+    """Return a mask of the sightings that are their message's first record.
+
+    A dead letter does not show its message's target, and routing would count it as delivered.
+    """
+    names = sightings[c.OBJECT_NAME]
+    places = pc.binary_join_element_wise(sightings[c.QMGR], names, " ")
+    is_dead = pc.is_in(places, pa.array(dead_letters, pa.string()))
+    is_other = pc.or_(is_dead, pc.match_substring_regex(names, _INTERNAL))
+    mask: Mask = pc.and_not(sightings[t.ORIGIN_QMGR].is_null(), is_other).to_numpy()
     return mask
 
 
@@ -101,11 +108,14 @@ class Corrections:
     added: pa.Table
 
     @classmethod
-    def of(cls, stored: StoredPuts, of_sightings: pa.Table, of_origins: pa.Table) -> "Corrections":
+    def of(
+        cls, lake: Lake, stored: StoredPuts, of_sightings: pa.Table, of_origins: pa.Table
+    ) -> "Corrections":
         """Compare stored puts with their results from `link_puts`."""
         route, same = [c.RECORDED_ROUTE], [*IDENTITY, _COPY]
         sightings = with_columns(stored.sightings, of_sightings)
-        wanted = _with_copy_numbers(sightings.filter(stands_for_message(sightings)))
+        is_first = stands_for_message(sightings, dead_letter_queues(lake))
+        wanted = _with_copy_numbers(sightings.filter(is_first))
         existing = _with_copy_numbers(stored.stand_ins)
         kept = existing.join(wanted.select(same + route), same, join_type="inner", right_suffix="_")
         rerouted = [

@@ -24,5 +24,5 @@ def test_recorded_days_have_no_difference(spark, tmp_path, recording, layout):
             lake.load(tmp_path / "in" / day / "exports")
         lake.route(hops=8)
         found = lake.conform().to_json()
-    assert found["differences"] == []
+    assert (found["verdict"], found["differences"]) == ("agrees", [])
     assert found["conforming"] == found["compared"] > 0

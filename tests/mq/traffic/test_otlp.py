@@ -70,6 +70,7 @@ def test_only_a_put_without_a_reason_is_a_message(code, reason):
     ("bad", "why"),
     [
         (span({"destination.name": " "}), "missing service.name or messaging.destination.name"),
+        (span({"operation.name": "", "system": "ibmmq"}), "no messaging.operation.name"),
         (span({}, None), "no valid startTimeUnixNano"),
         (span({}, 10**30), "no valid startTimeUnixNano"),
         (span({"message.id": "ABC"}), "'ABC' is not a valid message ID"),
@@ -81,6 +82,12 @@ def test_a_span_that_cannot_be_used_gives_no_row_and_costs_no_other(bad, why):
     assert isinstance(error, RecordError)
     assert why in str(error)
     assert [x.table for x in rest] == ["messages", "observed_routes"]
+
+
+def test_a_span_without_an_operation_is_identified_by_its_name():
+    nameless = span({"operation.name": "", "system": "ibmmq"})
+    assert of_spans(nameless | {"name": "MQPUT1 ORDERS"}) == of_spans(span({}))
+    assert of_spans(nameless | {"name": "MQGET ORDERS"}, {"name": "GET /orders"}) == []
 
 
 def test_spans_are_of_the_queue_manager_of_their_own_resource():

@@ -1,6 +1,7 @@
 """Each recorded message counts once, however many queue managers record it, in any order."""
 
 import json
+import re
 from collections import Counter
 from datetime import UTC, datetime, timedelta
 from random import Random
@@ -283,3 +284,54 @@ def test_a_recorded_failure_prevents_an_all_clear_on_its_own_day(spark, tmp_path
             lake.load(file)
             assert lake.route(hops=8).verdict == verdict
             assert lake.daily().to_json()["verdict"] == verdict
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("layout", ["amqsevt", "spans"])
+def test_a_record_replaces_a_tables_put_in_either_order(spark, lake, load, tmp_path, layout):
+    files, table = write_files(tmp_path, layout), tmp_path / "puts.csv"
+    load(files["A0"], files["G0"])
+    rows = lake.in_memory("messages").to_pylist()
+    lines = (f"A,{x['put_time'].isoformat()},Q,{x['message_id'].hex()}\n" for x in rows)
+    table.write_text("qmgr,put_time,object_name,message_id\n" + "".join(lines))
+    load(table)
+    with cw.lake(tmp_path / "other", spark=spark, create=True) as other:
+        other.load([table, files["G0"]])
+        other.load(files["A0"])
+        assert contents(other.tables) == contents(lake)
+        other.unload(files["A0"])
+        assert [(x.qmgr, x.open_id) for x in other.table("messages").collect()] == [
+            ("A", None)
+        ] * 10
+
+
+@pytest.mark.full
+def test_the_messages_of_one_trace_stay_apart(lake, load, tmp_path):
+    calls, channel = [], {"inbound": "TO.G", "sender": "A"}
+    for number, host in enumerate("HIJKLM"):  # They share three IDs, and overtake each other.
+        own = {"correlation_id": f"{number // 3:048x}", "application": host}
+        late = {"put_time": START + timedelta(seconds=30 - number)}
+        calls += [call(number, "A", "G", **own), call(number, "G", host, **own, **channel, **late)]
+    text = re.sub(r'(?<="traceId": ")\w+', "a" * 32, Tracer().text(calls, "spans"))
+    (file := tmp_path / "spans.json").write_text(text)
+    assert load(file)["links"]["ambiguous"] == 0
+    found = [
+        (x["application"], x["recorded_route"]) for x in lake.in_memory("messages").to_pylist()
+    ]
+    assert sorted(found) == [(x, f"A>G G>{x}") for x in "HIJKLM"]
+
+
+@pytest.mark.full
+def test_a_correlation_id_names_the_requester_behind_a_gateway(spark, tmp_path):
+    aliases = "".join(f"DEFINE QREMOTE({x}) RQMNAME({x}) XMITQ(OUT) CLUSTER(C)\n" for x in "XY")
+    ids = [f"CSQ {'Y':20}".encode("cp500"), f"AMQ {'X':20}".encode()]
+    reply = {"object_name": "BACK", "dest_object": "BACK", "type": 2}
+    calls = [call(at, "H", "G", correlation_id=x.hex(), **reply) for at, x in enumerate(ids)]
+    (file := tmp_path / "spans.json").write_text(Tracer().text(calls, "spans"))
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
+        lake.ingest(write_estate(tmp_path, aliases), "s", valid_from="2026-09-14T06:00:00Z")
+        lake.load(file)
+        assert [x.object_qmgr for x in lake.table("messages").sort("put_seq").collect()] == [
+            "Y",
+            "X",
+        ]

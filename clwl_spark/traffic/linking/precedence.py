@@ -1,0 +1,56 @@
+"""Let MQ's record of a put replace the row that a table of puts supplied earlier.
+
+The lake is then the same as if the record had been loaded first, except that put_seq stays.
+"""
+
+from collections.abc import Sequence
+from typing import Final
+
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyspark.sql import Window
+from pyspark.sql import functions as F
+
+from clwl_spark.pipeline.ledger.staleness import changing_messages
+from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.spark.materialize import checkpoint, releasing
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, REPEATED_PUTS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.loading import COPIES, LOAD_ID
+from clwl_spark.tables.timestamps import to_epoch_micros
+from clwl_spark.traffic.linking.link import link_loads
+from clwl_spark.traffic.linking.matching import own_hops
+from clwl_spark.traffic.linking.stored import rows_since
+from clwl_spark.traffic.model import LoadFile
+from clwl_spark.traffic.overlap import IDENTITY
+from clwl_spark.traffic.spool import with_columns
+
+_SAME: Final = [*IDENTITY]
+
+
+@releasing()
+def prefer_records(lake: Lake, files: Sequence[LoadFile]) -> None:
+    """Swap the records that these written files repeat with the stored puts that have no route.
+
+    Rows that another program wrote have no load_id, and are left as they are.
+    """
+    if not (files := [x for x in files if REPEATED_PUTS.name in x.rows and not x.fields]):
+        return
+    repeats = pa.concat_tables(x.rows[REPEATED_PUTS.name] for x in files)
+    first = pc.min(repeats[c.PUT_TIME]).as_py()
+    repeats = with_columns(repeats, {c.RECORDED_ROUTE: own_hops(repeats)})
+    records = frame_from_arrow(lake.spark, repeats.drop_columns([c.PUT_SEQ, COPIES]))
+    records = records.where(F.isnotnull(c.RECORDED_QMGR) & F.isnull(c.INBOUND_CHANNEL))
+    stored = rows_since(lake, MESSAGES, to_epoch_micros(first))
+    stored = stored.where(F.isnull(c.RECORDED_QMGR) & F.isnotnull(LOAD_ID))
+    if (stored := stored.join(records.select(*_SAME), _SAME, "left_semi")).isEmpty():
+        return
+    copies = F.count(F.lit(1)).over(Window.partitionBy(*_SAME))
+    stored = checkpoint(stored.withColumn(COPIES, copies), on_disk=True)
+    same = {x: x for x in _SAME}
+    lake.append(REPEATED_PUTS.name, stored.select(*REPEATED_PUTS.names))
+    with changing_messages(lake, first, "MQ's records of loaded puts were added"):
+        lake.update(OBSERVED_ROUTES.name, stored.select(*_SAME, c.PUT_SEQ), same)
+        lake.update(MESSAGES.name, records.join(stored.select(*_SAME), _SAME, "left_semi"), same)
+    link_loads(lake, [x.load_id for x in files])
