@@ -152,6 +152,8 @@ def _stranded(
                 continue  # MQ chose the host, so the snapshot is out of date.
             # The record proves that the put itself succeeded.
             endings = (x for x in flows[put].endings if x.disposition != Disposition.REFUSED)
+            if row[c.BIND] is None:  # An unbound message would pass a gateway's alias.
+                endings = (x for x in endings if x.reason != Reason.UNKNOWN_ALIAS_BASE_Q)
             if harm := next((x for x in endings if x.is_harm), None):
                 yield UnpredictedFailure(*place, row["puts"], row["last"], harm.detail)
 

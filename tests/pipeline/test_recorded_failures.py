@@ -19,10 +19,13 @@ ESTATE = {
         DEFINE QLOCAL(OFF) CLUSTER(C)
         DEFINE QLOCAL(LOW) CLUSTER(C) CLWLPRTY(1)
         DEFINE QLOCAL(H.DEAD)
+        DEFINE QLOCAL(NEAR) CLUSTER(C)
+        DEFINE QALIAS(ANY) TARGET(NEAR) CLUSTER(C) DEFBIND(NOTFIXED) CLWLPRTY(1)
         DEFINE QALIAS(IN) TARGET(FAR) CLUSTER(C) DEFBIND(OPEN)""",
     "H": """DEFINE QLOCAL(Q) CLUSTER(C)
         DEFINE QLOCAL(OFF) CLUSTER(C) PUT(DISABLED)
         DEFINE QLOCAL(LOW) CLUSTER(C)
+        DEFINE QALIAS(ANY) TARGET(NEAR) CLUSTER(C) DEFBIND(NOTFIXED)
         DEFINE QLOCAL(FAR) CLUSTER(C)""",
 }
 CHANNEL = {"inbound": "TO", "sender": "Z", "via": "CLUSTER"}
@@ -34,6 +37,7 @@ CASES = {
     "a put-disabled host": ("unknown", [("A", "H", "OFF", BOUND)]),
     "which got it anyway": ("ok", [("A", "H", "OFF", BOUND), ("H", "H", "OFF", CHANNEL)]),
     "a standby host": ("ok", [("A", "H", "LOW", BOUND)]),
+    "another gateway": ("ok", [("A", "H", "ANY", {})]),
     "a channel gives up": ("unknown", [("H", None, "Q", CHANNEL | {"reason": 2051})]),
     "a channel retries": (
         "ok",

@@ -117,6 +117,9 @@ class Recording(Reference):
                 self._put_locally(copy, "SYSTEM.INTER.QMGR.PUBS")
             return
         (outcome,) = outcomes
+        if call["application"] == "dynamic reply" and call["qmgr"] == call["object_qmgr"]:
+            self._put_locally(call, call["object_name"])  # The queue exists, but in no dump.
+            return
         self.calls.append(call | outcome)
         if outcome["reason"] and "inbound" in call:
             self._put_locally(call, "DLQ")

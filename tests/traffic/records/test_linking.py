@@ -94,6 +94,14 @@ def write_files(folder, layout):
     return files
 
 
+def write_table(folder, lake):
+    """Write a lake's messages as a CSV file, without what MQ recorded about them."""
+    rows, table = lake.in_memory("messages").to_pylist(), folder / "puts.csv"
+    lines = (f"A,{x['put_time'].isoformat()},Q,{x['message_id'].hex()}\n" for x in rows)
+    table.write_text("qmgr,put_time,object_name,message_id\n" + "".join(lines))
+    return table
+
+
 def contents(lake):
     tables = (lake.in_memory(x) for x in ("messages", "sightings", "observed_routes"))
     return Counter(
@@ -163,8 +171,12 @@ def test_links_are_corrected_in_a_catalog(spark, tmp_path):
         lake.load([files["A0"], files["G1"]])
         assert routes(lake.tables) == {"A>G G>H": 20}
         assert lake.table("messages").select("open_id", "bind").distinct().count() == 1
+        table = write_table(tmp_path, lake.tables)
         lake.unload(files["A0"])
         assert routes(lake.tables) == {"A>G G>H": 10, "G>H": 10}
+        lake.load(table)
+        lake.load(files["A0"])
+        assert lake.table("messages").select("open_id", "bind").distinct().count() == 1
 
 
 @pytest.mark.full
@@ -289,12 +301,9 @@ def test_a_recorded_failure_prevents_an_all_clear_on_its_own_day(spark, tmp_path
 @pytest.mark.full
 @pytest.mark.parametrize("layout", ["amqsevt", "spans"])
 def test_a_record_replaces_a_tables_put_in_either_order(spark, lake, load, tmp_path, layout):
-    files, table = write_files(tmp_path, layout), tmp_path / "puts.csv"
+    files = write_files(tmp_path, layout)
     load(files["A0"], files["G0"])
-    rows = lake.in_memory("messages").to_pylist()
-    lines = (f"A,{x['put_time'].isoformat()},Q,{x['message_id'].hex()}\n" for x in rows)
-    table.write_text("qmgr,put_time,object_name,message_id\n" + "".join(lines))
-    load(table)
+    load(table := write_table(tmp_path, lake))
     with cw.lake(tmp_path / "other", spark=spark, create=True) as other:
         other.load([table, files["G0"]])
         other.load(files["A0"])
