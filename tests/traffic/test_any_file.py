@@ -322,6 +322,7 @@ def test_a_table_of_spans_is_what_the_collector_s_lines_are(lake, load, tmp_path
         rows = lake.rows(name)
         less = {x: y for x, y in rows[0].items() if x not in ("put_seq", "source", "load_id")}
         found[name] = {x: y for x, y in less.items() if y is not None}
+    assert found["messages"].pop("recorded_route") == "QM1>QM2"  # Linking adds it.
     lines = rows_from_records(json.dumps(spans()), "file", OPTIONS.reading).rows
     for name, row in found.items():
         expected = lines[name].to_pylist()[0]

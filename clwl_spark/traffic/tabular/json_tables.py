@@ -71,7 +71,10 @@ def _otlp_document(row: Row) -> Row:
         return {"resourceSpans": _drop_nulls(_parse_if_json(row[_DOCUMENT]))}
     resource = dict(_attribute_pairs(_first_non_null(row, _RESOURCE)))
     resource.setdefault("service.name", row.get(_SERVICE))
+    trace = row.get("traceid")
     span = {
+        "name": _first_non_null(row, ("spanname", "name")),
+        "traceId": trace.hex() if isinstance(trace, bytes) else trace,
         "startTimeUnixNano": _to_nanos(_first_non_null(row, _START)),
         "attributes": [
             _otlp_attribute(*x) for x in _attribute_pairs(_first_non_null(row, _ATTRIBUTES))

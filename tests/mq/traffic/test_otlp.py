@@ -1,12 +1,15 @@
 """Batches of the OpenTelemetry Collector: each span and data point stands for itself."""
 
+import json
 from datetime import UTC, datetime
 
+import pyarrow as pa
 import pytest
 
 from clwl_spark.mq.traffic.counters import metric_records
 from clwl_spark.mq.traffic.records import RecordError
 from clwl_spark.mq.traffic.spans import otlp_attributes, span_records
+from clwl_spark.traffic.tabular.json_tables import spans_to_otlp
 
 TYPES = {str: "stringValue", int: "intValue", bool: "boolValue"}
 REASON = "ibmmq.application.reason_code"
@@ -88,6 +91,13 @@ def test_a_span_without_an_operation_is_identified_by_its_name():
     nameless = span({"operation.name": "", "system": "ibmmq"})
     assert of_spans(nameless | {"name": "MQPUT1 ORDERS"}) == of_spans(span({}))
     assert of_spans(nameless | {"name": "MQGET ORDERS"}, {"name": "GET /orders"}) == []
+
+
+def test_a_table_of_spans_supplies_the_name_and_the_trace_id():
+    row = {"ServiceName": "QM1", "SpanName": "MQPUT1 Q", "TraceId": b"\xab"}
+    row |= {"start_time_unix_nano": 10**18, "attributes": '{"messaging.destination.name": "Q"}'}
+    message, _ = span_records(json.loads(spans_to_otlp(pa.Table.from_pylist([row]))))
+    assert (message.values["bind"], message.values["recorded_context"]) == ("NOT_FIXED", "ab/")
 
 
 def test_spans_are_of_the_queue_manager_of_their_own_resource():
