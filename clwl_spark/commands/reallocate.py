@@ -121,9 +121,10 @@ def main(common: Common, options: ReallocateOptions) -> int:
     Run it for each channel stop and each failed retry; each run builds on the earlier ones. Results
     go to the reallocations table. Routing outcomes do not change.
 
-    Use --since or --backlog to specify which messages are still waiting. Otherwise this is inferred
-    from the channel's status in the snapshot: its XQMSGSA, or the time it went down. If the channel
-    was running until then, no messages are waiting.
+    Use --since or --backlog to specify which messages are still waiting. Otherwise they are those
+    that `clwl route --hops` found waiting, on any hop. In a lake without hops, they are inferred
+    from the channel's XQMSGSA, or the time it went down. If the channel was running until then, no
+    messages are waiting.
 
     [bold]Examples[/bold]
 

@@ -260,8 +260,7 @@ def main(common: Common, options: XmitqOptions) -> int:
 
     With --start-at, simulate the switch to the new transmission queue, for both waiting and later
     messages. Results go to the switches and switched_messages tables. Use --since or --backlog to
-    specify which messages are waiting; otherwise this is inferred from the channel's status, as in
-    `clwl reallocate`.
+    specify which messages are waiting; otherwise they are the same as in `clwl reallocate`.
 
     [bold]Examples[/bold]
 

@@ -512,16 +512,6 @@ def _sender_keys(requests: DataFrame) -> DataFrame:
     return frame_from_arrow(requests.sparkSession, distinct.rename_columns(VIEW_KEY))
 
 
-def prepare_exit(rule_set: RuleSet, plans: DataFrame, topology: TopologyFrames) -> Rule | None:
-    """Wrap the cluster workload exit so that it gets object attributes; None if there is none."""
-    if rule_set.exit_function is None:
-        return None
-    senders = plans.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
-    return with_exit_columns(
-        rule_set.exit_function, plans, describe_viewers(senders, topology), topology
-    )
-
-
 def _with_first_open(plans: DataFrame, opened: DataFrame, edition: Edition) -> DataFrame:
     """Add the column `first_open` to puts: whether MQOPEN must ask a full repository.
 

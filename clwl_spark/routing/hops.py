@@ -175,7 +175,7 @@ class HopReader:
     def _evaluate_legs(self, legs: Sequence[Leg]) -> Iterator[tuple[Sequence[Leg], LegResult]]:
         """Yield groups of legs that end or continue alike, with their result."""
         plans, expects = (
-            self.load_plans({x.plan_id for x in legs if x.plan_id}),
+            load_plans(self.lake, {x.plan_id for x in legs if x.plan_id}),
             self.expected is not None,
         )
         by_snapshot: dict[str, dict[tuple[Any, ...], list[Leg]]] = defaultdict(dict)
@@ -202,25 +202,6 @@ class HopReader:
                 self.paths_of(name), examples, plans, is_last=self.is_last, expects=expects
             )
             yield from zip(groups.values(), results, strict=True)
-
-    def load_plans(self, ids: Collection[int]) -> dict[int, PutPlan]:
-        """Read stored route plans with their candidate routes, by plan_id."""
-        source = self.lake
-
-        def rows(table: str) -> list[Row]:
-            found = source.few_in_memory(table, c.PLAN_ID, [*ids])
-            if found is None:
-                keys = frame_from_rows(source.spark, zip(ids), f"{c.PLAN_ID} bigint")
-                found = to_arrow(source.read_or_empty(table).join(keys, c.PLAN_ID, "left_semi"))
-            return [*found.to_pylist()]
-
-        candidates = defaultdict(list)
-        for row in rows(ROUTE_CANDIDATES.name):
-            candidates[row[c.PLAN_ID]].append(row)
-        return {
-            x[c.PLAN_ID]: PutPlan(x, sorted(candidates[x[c.PLAN_ID]], key=candidate_order), ())
-            for x in rows(ROUTE_PLANS.name)
-        }
 
     def results(self, legs: Iterable[Leg]) -> tuple[dict[Leg, LegRow], list[Row]]:
         """Return how each distinct leg ends or continues, and the rows of `hop_endings`."""
@@ -253,6 +234,25 @@ class HopReader:
         frames = (source.read_or_empty(x, c.SNAPSHOT_ID, ids).select(c.MAXMSGL) for x in tables)
         limits = reduce(DataFrame.union, frames).distinct().collect()
         return length_limits(x for (x,) in limits)
+
+
+def load_plans(source: TableSource, ids: Collection[int]) -> dict[int, PutPlan]:
+    """Read stored route plans with their candidate routes, by plan_id."""
+
+    def rows(table: str) -> list[Row]:
+        found = source.few_in_memory(table, c.PLAN_ID, [*ids])
+        if found is None:
+            keys = frame_from_rows(source.spark, zip(ids), f"{c.PLAN_ID} bigint")
+            found = to_arrow(source.read_or_empty(table).join(keys, c.PLAN_ID, "left_semi"))
+        return [*found.to_pylist()]
+
+    candidates = defaultdict(list)
+    for row in rows(ROUTE_CANDIDATES.name):
+        candidates[row[c.PLAN_ID]].append(row)
+    return {
+        x[c.PLAN_ID]: PutPlan(x, sorted(candidates[x[c.PLAN_ID]], key=candidate_order), ())
+        for x in rows(ROUTE_PLANS.name)
+    }
 
 
 def _with_leg_key(outcomes: DataFrame, limits: Sequence[int]) -> DataFrame:

@@ -6,6 +6,7 @@ Source: SEMANTICS 8, P27 to P32; Dick's article (why messages stay; CLWLRANK and
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC
+from functools import partial
 from typing import Any, Final
 
 from pyspark.sql import Row
@@ -29,26 +30,23 @@ from clwl_spark.analyses.reallocate.events import (
     waiting_filters,
 )
 from clwl_spark.analyses.reallocate.plans import (
-    REQUEST_COLUMNS,
-    STOPPED_CHANNEL,
-    STOPPED_STATUS,
-    plan_situations,
-    situations_frame,
+    Situation,
+    plan_stops,
 )
 from clwl_spark.analyses.reallocate.waiting import (
+    REQUEST_COLUMNS,
     done_reallocations,
     outcomes_on_channels,
     unsent_outcomes,
     with_message_keys,
 )
 from clwl_spark.errors import InputError, UsageError
+from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import REASON_TEXTS, STATUS_TIERS, Edition
+from clwl_spark.pipeline.backlogs.routes import plan_privately
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rules.marking import ROUTE_ORDER
 from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.snapshots.snapshot import read_checked_topology
-from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.spark.materialize import inline
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import OUTCOMES
 from clwl_spark.tables import columns as c
@@ -238,7 +236,6 @@ _PROBE_STATUS: Final = "STOPPED"
 _END_OF_TIME: Final = 2**63 - 1
 _CANDIDATE_KEYS: Final = ("dest_qmgr", "channel", "status", "eliminated_by", "why")
 Document = dict[str, Any]
-Situation = tuple[str, str, str]
 
 
 class UnknownMessageError(InputError):
@@ -434,7 +431,7 @@ def _describe_location(
 
 def _situation_key(row: Row) -> Situation:
     """Return the (snapshot, stopped channel, its status) under which a message was reallocated."""
-    return row[c.SNAPSHOT_ID], row[w.FROM_CHANNEL], row[c.STATUS]
+    return Situation(row[c.SNAPSHOT_ID], row[w.FROM_CHANNEL], row[c.STATUS])
 
 
 def _candidates_by_situation(
@@ -446,22 +443,10 @@ def _candidates_by_situation(
     """
     if not reallocations:
         return {}
-    stops = {(outcome[c.QMGR], *_situation_key(row)) for row in reallocations}
-    schema = ", ".join(f"{name} string" for name in REQUEST_COLUMNS)
-    requests = frame_from_rows(lake.spark, [[outcome[name] for name in REQUEST_COLUMNS]], schema)
-    topology = read_checked_topology(lake, sorted({x[1] for x in stops}), inline)
-    planned = plan_situations(
-        lake, requests, situations_frame(lake.spark, stops), topology, rules, inline
-    )
-    plan_ids = {
-        row[c.PLAN_ID]: (row[c.SNAPSHOT_ID], row[STOPPED_CHANNEL], row[STOPPED_STATUS])
-        for row in planned.plans.collect()
-    }
-    by_situation: dict[Situation, list[Document]] = {
-        situation: [] for situation in plan_ids.values()
-    }
-    for candidate in planned.candidates.collect():
-        by_situation[plan_ids[candidate[c.PLAN_ID]]].append(candidate.asDict())
+    request = Request("", *(outcome[x] for x in REQUEST_COLUMNS))
+    puts = {(request, _situation_key(x)) for x in reallocations}
+    planned = plan_privately(partial(plan_stops, puts, rules), lake, rules)
+    by_situation = {x: [*y.plan.candidates] for (_, x), y in planned.items()}
     for rows in by_situation.values():
         rows.sort(key=lambda row: tuple(row[x] for x in (*ROUTE_ORDER, c.CHANNEL_CLUSTER)))
         whys = elimination_reasons(rows, outcome[c.QMGR], outcome[c.VIA], rules.algorithm)

@@ -9,15 +9,15 @@ Source: SEMANTICS P29; C1, P20 and P21 for the resets.
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Any
 
-from pyspark.sql import DataFrame, Row
+from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses.reallocate.events import LakeEvent, done_events
 from clwl_spark.pipeline.snapshots.listing import known_snapshots
 from clwl_spark.pipeline.state import states_in
 from clwl_spark.routing.state import parse_state
+from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.history_resets import (
     SnapshotDifferences,
@@ -57,14 +57,6 @@ class PriorHistory:
     balance: dict[_RemoteChannel, list[int]] = field(default_factory=dict)
     applied_snapshots: set[str] = field(default_factory=set)
     resetting: list[str] = field(default_factory=list)
-
-    def to_json(self) -> dict[str, Any]:
-        """Serialize the workload balancing counters for the Spark task that reallocates."""
-        return {
-            "counter": self.counter,
-            "balance": [[*channel, *values] for channel, values in self.balance.items()],
-            "resetting": self.resetting,
-        }
 
     def add_choices(self, chosen: Sequence[Row], total: int) -> None:
         """Advance the balancing counters by the routes that an earlier reallocation chose."""
@@ -186,7 +178,7 @@ def _choices_by_event(lake: Lake, event_ids: Sequence[str]) -> dict[str, list[Ro
     if event_ids:
         rows = lake.read(REALLOCATION_CHOICES.name)
         for row in rows.where(F.col(w.EVENT_ID).isin(list(event_ids))).collect():
-            by_event[row[w.EVENT_ID]].append(row)
+            by_event[row[w.EVENT_ID]].append(row.asDict())
     return by_event
 
 

@@ -1,262 +1,147 @@
-"""The plans by which waiting messages are routed again.
+"""The eligibility and the routes of waiting messages, for a channel stop that no snapshot shows.
 
-A situation is a (queue manager, snapshot, channel, status). Its plans are those of the snapshot,
-evaluated again by the same rules with that one channel status replaced.
-
-Source: SEMANTICS 8, P22, P23, P30, P31, P42; Dick's article.
+Source: SEMANTICS 8, P22, P23, P28, P30, P31, P42; Dick's article.
 """
 
-from collections.abc import Iterable
-from dataclasses import dataclass
-from typing import Final
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
+from typing import Final, NamedTuple
 
-from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F
 
-from clwl_spark.analyses.reallocate.waiting import REQUEST_KEY, is_publication, request_key
-from clwl_spark.mq.algorithm.resolution import REQUEST
-from clwl_spark.mq.algorithm.rules import (
-    EXIT,
-    ORDER,
-    Semantics,
-    rule_numbers_in_order,
-    rules_after_put_enabled,
-)
-from clwl_spark.mq.vocabulary import Algorithm, Edition, ObjectType, PlanKind
-from clwl_spark.planning.facts import FACTS, build_facts_from_frames
+from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.mq.algorithm.rules import rule_numbers_in_order
+from clwl_spark.mq.vocabulary import Algorithm, ObjectType
+from clwl_spark.paths.put_plans import PutPlan, topic_string
+from clwl_spark.pipeline.backlogs.routes import PlannedRoutes, RouteTable, ineligible_reason
+from clwl_spark.pipeline.hops.later_plans import replan_hops
+from clwl_spark.planning.facts import build_facts_from_frames
+from clwl_spark.planning.plan_ids import REQUESTS, spark_hash
 from clwl_spark.planning.plans import (
     BASE_ID,
     NEW_STATUS,
+    VARIANTS,
     Planner,
     RuleSet,
+    copy_for_variants,
     patch_candidates,
-    plan_id,
-    prepare_exit,
 )
 from clwl_spark.planning.topics import direct_publications
-from clwl_spark.rules import apply_rules
-from clwl_spark.rules.marking import CHOICE_KEY, choice_reason
-from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.snapshots.views import VIEWER, TopologyFrames
-from clwl_spark.spark.frames import distinct_rows, frame_from_rows
-from clwl_spark.spark.materialize import Materialize
-from clwl_spark.tables import (
-    ROUTE_CANDIDATES,
-    ROUTE_PLANS,
-)
+from clwl_spark.routing.hops import load_plans
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.snapshot import read_checked_topology
+from clwl_spark.snapshots.table_source import MemoryTables, TableSource
+from clwl_spark.snapshots.views import VIEWER
+from clwl_spark.spark.frames import frame_from_rows, to_arrow
+from clwl_spark.spark.materialize import checkpoint, materializer_for
+from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables import waiting as w
+from clwl_spark.tables.hops import HOP
+from clwl_spark.tables.waiting import IneligibleReason
 
-SITUATIONS: Final = "situations"
-STOPPED_CHANNEL: Final = "stopped_channel"
-STOPPED_STATUS: Final = "stopped_status"
-IS_DIRECT: Final = "is_direct"
-REQUEST_COLUMNS: Final = (c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA)
-"""The columns of a put request that do not depend on the snapshot."""
 _DECIDED_BY_BALANCING: Final = 15
 _NO_OTHER_ROUTE: Final = 0
-_SITUATION_TYPES: Final = (
-    "qmgr string, snapshot_id string, stopped_channel string, stopped_status string"
-)
 
 
-@dataclass(frozen=True, slots=True)
-class SituationPlans:
-    """The plans and candidates of put requests while a channel is stopped.
+class Situation(NamedTuple):
+    """A snapshot in which one cluster-sender channel has another status."""
 
-    Attributes:
-        plans: one row per (situation, request): the columns of `route_plans` with a new plan_id,
-            the situation, `request_key`, `is_direct` and `deciding_rule`.
-        candidates: rows of `tables.ROUTE_CANDIDATES`.
-    """
-
-    plans: DataFrame
-    candidates: DataFrame
+    snapshot_id: str
+    channel: str
+    status: str
 
 
-def situations_frame(spark: SparkSession, rows: Iterable[tuple[str, str, str, str]]) -> DataFrame:
-    """Return distinct (qmgr, snapshot_id, stopped channel, its status) rows as a DataFrame."""
-    return frame_from_rows(spark, sorted(set(rows)), _SITUATION_TYPES)
-
-
-def plan_situations(
-    lake: TableSource,
-    waiting: DataFrame,
-    stops: DataFrame,
-    topology: TopologyFrames,
-    rules: RuleSet,
-    materialize: Materialize,
-) -> SituationPlans:
-    """Recompute the routes that waiting messages could be reallocated to at each channel stop.
-
-    `waiting` has the distinct puts, `stops` has (qmgr, snapshot_id, stopped channel, its status),
-    and `topology` has the MQ definitions of those snapshots.
-    """
-    of_snapshot = stops.select(c.QMGR, c.SNAPSHOT_ID).distinct()
-    requests = materialize(
-        waiting.join(F.broadcast(of_snapshot), c.QMGR)
-        # A waiting message was not kept local, so it has no scope of its own.
-        .withColumn(c.SCOPE, F.lit(None).cast("string"))
-        .select(plan_id().alias(c.PLAN_ID), *REQUEST)
-    )
-    plans, candidates = _read_or_make_plans(lake, requests, topology, rules, materialize)
-    direct = direct_topic_plans(plans, topology, rules, materialize).withColumn(
-        IS_DIRECT, F.lit(True)
-    )
-    situated = (
-        plans.join(direct, c.PLAN_ID, "left")
-        .fillna({IS_DIRECT: False})
-        .join(F.broadcast(stops), [c.QMGR, c.SNAPSHOT_ID])
-        .withColumn(BASE_ID, F.col(c.PLAN_ID))
-        .withColumn(c.PLAN_ID, F.xxhash64(BASE_ID, STOPPED_CHANNEL, STOPPED_STATUS))
-        .withColumn(REQUEST_KEY, request_key())
-    )
-    situated = materialize(situated)
-    choosing = situated.where(~F.col(IS_DIRECT))
-    # The stopped channel has the event's status (P22, P30).
-    statuses = choosing.select(
-        c.PLAN_ID,
-        F.col(STOPPED_CHANNEL).alias(c.CHANNEL),
-        F.lit(False).alias(c.IS_LOCAL),
-        F.col(STOPPED_STATUS).alias(NEW_STATUS),
-    )
-    rows = patch_candidates(
-        candidates, *map(F.broadcast, (choosing.select(BASE_ID, c.PLAN_ID), statuses))
-    )
-    evaluated = materialize(
-        apply_rules(materialize(rows), rules.algorithm, prepare_exit(rules, choosing, topology))
-    )
-    verdicts = _choice_verdicts(evaluated, choosing, rules.algorithm)
-    with_verdicts = situated.join(verdicts, c.PLAN_ID, "left").withColumn(
-        c.REASON, F.coalesce("choice_reason", c.REASON)
-    )
-    return SituationPlans(materialize(with_verdicts), evaluated.select(*ROUTE_CANDIDATES.names))
-
-
-def direct_topic_plans(
-    plans: DataFrame, topology: TopologyFrames, rules: RuleSet, materialize: Materialize
-) -> DataFrame:
-    """Return the plan_id of puts that publish to a CLROUTE(DIRECT) topic, also through an alias.
-
-    Publications that their scope keeps local are excluded: P31 moves them to the local queue.
-    """
-    object_type = F.when(is_publication(), ObjectType.TOPIC.value).otherwise(F.col(c.OBJECT_TYPE))
-    requests = plans.withColumns(
-        {c.OBJECT_TYPE: object_type, c.OBJECT_NAME: F.coalesce(c.TOPICSTR, c.OBJECT_NAME)}
-    )
-    publications = requests.select(c.PLAN_ID, *REQUEST).withColumnRenamed(c.QMGR, VIEWER)
-    return direct_publications(publications, topology, rules.semantics.edition, materialize)
-
-
-def situation_facts(planned: SituationPlans, topology: TopologyFrames, rules: RuleSet) -> DataFrame:
-    """Serialize the puts' routes under each channel stop, for the Spark tasks that reallocate.
-
-    `facts` has the possible routes, and `situations` says which put and stop they belong to.
-
-    Grain: one row per queue manager: (qmgr, facts, situations), the last two as JSON.
-    """
-    plans = planned.plans
-    choosing = plans.where(~F.col(IS_DIRECT))
-    documents = build_facts_from_frames(
-        choosing, planned.candidates, topology, by_factor=rules.semantics.by_factor
-    )
-    plan_fields = F.struct(
-        c.PLAN_ID,
-        c.SNAPSHOT_ID,
-        STOPPED_CHANNEL,
-        STOPPED_STATUS,
-        REQUEST_KEY,
-        IS_DIRECT,
-        w.DECIDING_RULE,
-    )
-    by_qmgr = plans.groupBy(c.QMGR).agg(F.to_json(F.collect_list(plan_fields)).alias(SITUATIONS))
-    return by_qmgr.join(documents, c.QMGR, "left").select(c.QMGR, FACTS, SITUATIONS)
-
-
-def _read_or_make_plans(
-    lake: TableSource,
-    requests: DataFrame,
-    topology: TopologyFrames,
-    rules: RuleSet,
-    materialize: Materialize,
-) -> tuple[DataFrame, DataFrame]:
-    """Return the puts' name resolutions and candidate destinations, computing those not stored."""
-    ids = requests.select(c.PLAN_ID)
-    columns = [x for x in ROUTE_PLANS.names if x != c.RESET_EPOCH]
-    existing = materialize(
-        lake.read(ROUTE_PLANS.name).join(F.broadcast(ids), c.PLAN_ID, "left_semi")
-    )
-    candidates = lake.read(ROUTE_CANDIDATES.name).join(F.broadcast(ids), c.PLAN_ID, "left_semi")
-    new = materialize(requests.join(existing.select(c.PLAN_ID), c.PLAN_ID, "left_anti"))
-    types = {x for (x,) in distinct_rows(new, c.OBJECT_TYPE)}
-    if not types:
-        return existing.select(*columns), candidates
-    planned = Planner(topology, rules, materialize).plan(new, types)
-    return existing.select(*columns).unionByName(planned.plans), candidates.unionByName(
-        planned.candidates
-    )
-
-
-def _choice_verdicts(candidates: DataFrame, plans: DataFrame, algorithm: Algorithm) -> DataFrame:
-    """Return, per put, the reason code of rerouting it after a channel stop, and the deciding rule.
-
-    That is the workload rule that eliminated the last alternative to the stopped channel.
-    """
-    with_channel = candidates.join(F.broadcast(plans.select(c.PLAN_ID, STOPPED_CHANNEL)), c.PLAN_ID)
-    return (
-        with_channel.groupBy(*CHOICE_KEY)
-        .agg(
-            choice_reason(rules_after_put_enabled(algorithm)).alias("choice_reason"),
-            _deciding_rule(algorithm).alias(w.DECIDING_RULE),
+def ineligible_reasons(
+    puts: Sequence[Row], rules: RuleSet, source: TableSource
+) -> list[IneligibleReason | None]:
+    """Return why some hops, which have bind and logical_order, cannot be reallocated."""
+    plans = load_plans(source, {x[c.PLAN_ID] for x in puts})
+    missing = [x for x in puts if x[c.PLAN_ID] not in plans]
+    replanned = zip(missing, replan_hops(source, missing, rules), strict=True)
+    plans |= {x[c.PLAN_ID]: y for x, y in replanned if y}
+    direct = _direct_plans(plans, rules, source)
+    return [
+        ineligible_reason(
+            plans[x[c.PLAN_ID]],
+            x[c.BIND],
+            rules.semantics,
+            logical_order=x[c.LOGICAL_ORDER],
+            is_forwarded=x[HOP] > 1,
+            is_copy=x[c.PLAN_ID] in direct or (x[HOP] > 1 and x[c.OBJECT_TYPE] == ObjectType.TOPIC),
         )
-        .drop(c.CHOICE)
+        if x[c.PLAN_ID] in plans
+        else None
+        for x in puts
+    ]
+
+
+def plan_stops(
+    puts: Collection[tuple[Request, Situation]], rules: RuleSet, source: TableSource
+) -> dict[tuple[Request, Situation], PlannedRoutes]:
+    """Plan puts in situations, in one pass. Publications that are DIRECT there are left out."""
+    if not puts:
+        return {}
+    spark, keep = source.spark, materializer_for(len(puts))
+    requests = {x: x[0]._replace(snapshot_id=x[1].snapshot_id) for x in puts}
+    ids = {x: spark_hash((*x[0], *x[1])) for x in puts}
+    names = sorted({x.snapshot_id for _, x in puts})
+    planner = Planner(read_checked_topology(source, names, checkpoint), rules, keep)
+    bases = frame_from_rows(spark, {(spark_hash(x), *x) for x in requests.values()}, REQUESTS)
+    draft = planner.draft(bases, {x.object_type for x, _ in puts})
+    stops = frame_from_rows(
+        spark,
+        ((spark_hash(y), ids[x], x[1].channel, False, x[1].status) for x, y in requests.items()),
+        f"{VARIANTS}, {c.CHANNEL} string, {c.IS_LOCAL} boolean, {NEW_STATUS} string",
     )
-
-
-def _deciding_rule(algorithm: Algorithm) -> Column:
-    """Return a Spark aggregate for the workload rule that keeps a put on its stopped channel.
-
-    It is the number of the rule that eliminated the last alternative: 0 if none was left from rule
-    2 on, and 15 if one survived all rules (SEMANTICS 8, `deciding_rule`). A local candidate is
-    always an alternative, whatever its channel name.
-    """
-    steps = [(number, at) for at, numbers in enumerate(ORDER[algorithm]) for number in numbers]
-    position = F.create_map(*(F.lit(x) for step in steps for x in step))
-    other = (F.col(c.CHANNEL) != F.col(STOPPED_CHANNEL)) | F.col(c.IS_LOCAL)
-    survives = F.bool_or(other & F.col(c.ELIMINATED_BY).isNull())
-    at = F.max(F.when(other, position[F.col(c.ELIMINATED_BY)]))
-    last = F.max_by(c.ELIMINATED_BY, F.when(other, position[F.col(c.ELIMINATED_BY)]))
-    rule_2 = dict(steps)[2]
-    return (
-        F.when(survives, F.lit(_DECIDED_BY_BALANCING))
-        .when(at.isNull() | (at <= rule_2), F.lit(_NO_OTHER_ROUTE))
-        .otherwise(last)
+    variants = F.broadcast(stops.select(BASE_ID, c.PLAN_ID))
+    candidates = keep(patch_candidates(draft.candidates, variants, stops.drop(BASE_ID)))
+    planned = planner.finish(
+        replace(draft, plans=copy_for_variants(draft.plans, variants), candidates=candidates)
     )
-
-
-_REACHED: Final = "reached"
-
-
-def named_qmgr_plans(lake: TableSource, plans: DataFrame, semantics: Semantics) -> DataFrame:
-    """Return the plan_id of puts that name one queue manager and so cannot be reallocated.
-
-    Under `Edition.FIRST` of the routing rules, that is every put with a queue manager name.
-    """
-    naming = plans.where(F.col(c.OBJECT_QMGR) != "")
-    if semantics.edition == Edition.FIRST:
-        return naming.select(c.PLAN_ID)
-    ids = naming.where(F.col(c.KIND) == PlanKind.QMGR.value).select(c.PLAN_ID)
-    early_rules = list(_rules_through_exit(semantics.algorithm))
-    remaining = (
-        lake.read(ROUTE_CANDIDATES.name)
-        .join(F.broadcast(ids), c.PLAN_ID, "left_semi")
-        .where(F.col(c.ELIMINATED_BY).isNull() | ~F.col(c.ELIMINATED_BY).isin(early_rules))
+    frames = {ROUTE_PLANS.name: keep(planned.plans), ROUTE_CANDIDATES.name: planned.candidates}
+    plans = load_plans(
+        MemoryTables(spark, {x: to_arrow(y) for x, y in frames.items()}), ids.values()
     )
-    reached = remaining.groupBy(c.PLAN_ID).agg(F.countDistinct(c.DEST_QMGR).alias(_REACHED))
-    return reached.where(F.col(_REACHED) == 1).select(c.PLAN_ID)
+    facts = build_facts_from_frames(
+        frames[ROUTE_PLANS.name],
+        planned.candidates,
+        planner.topology,
+        by_factor=rules.semantics.by_factor,
+    )
+    table, direct = RouteTable(to_arrow(facts), names), _direct_plans(plans, rules, source)
+    return {x: table.routes(plans[y]) for x, y in ids.items() if y not in direct}
 
 
-def _rules_through_exit(algorithm: Algorithm) -> list[int]:
-    """Return the numbers of the workload rules up to and including the workload exit (P42)."""
-    numbers = rule_numbers_in_order(algorithm)
-    return numbers[: numbers.index(EXIT) + 1]
+def _direct_plans(plans: Mapping[int, PutPlan], rules: RuleSet, source: TableSource) -> set[int]:
+    """Return the plans that publish to a CLROUTE(DIRECT) topic, even without subscribers (P31)."""
+    rows = [
+        (
+            x,
+            y.plan[c.SNAPSHOT_ID],
+            y.plan[c.QMGR],
+            ObjectType.TOPIC.value,
+            topic,
+            "",
+            y.plan[c.VIA],
+            y.plan[c.SCOPE],
+        )
+        for x, y in plans.items()
+        if (topic := topic_string(y.plan)) is not None
+    ]
+    if not rows:
+        return set()
+    requests = frame_from_rows(source.spark, rows, REQUESTS).withColumnRenamed(c.QMGR, VIEWER)
+    topology = read_checked_topology(source, sorted({x[1] for x in rows}), checkpoint)
+    edition, keep = rules.semantics.edition, materializer_for(len(rows))
+    return {x for (x,) in direct_publications(requests, topology, edition, keep).collect()}
+
+
+def favouring_rule(plan: PutPlan, channel: str, algorithm: Algorithm) -> int:
+    """Return the rule that eliminates the last alternative to a channel: `deciding_rule`."""
+    rules = {
+        x[c.ELIMINATED_BY] for x in plan.candidates if x[c.IS_LOCAL] or x[c.CHANNEL] != channel
+    }
+    if None in rules:
+        return _DECIDED_BY_BALANCING
+    order = rule_numbers_in_order(algorithm)
+    return next((x for x in order[: order.index(2) : -1] if x in rules), _NO_OTHER_ROUTE)

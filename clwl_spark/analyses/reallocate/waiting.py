@@ -8,6 +8,7 @@ Source: SEMANTICS 8, P22, P23, P27, P28.
 """
 
 from collections.abc import Mapping
+from functools import partial
 from typing import Final
 
 import pyarrow as pa
@@ -17,15 +18,18 @@ from pyspark.sql import functions as F
 
 from clwl_spark.analyses.reallocate.account import GONE_AT, HELD_UNTIL, HOP_VIA, ORIGIN, routed_legs
 from clwl_spark.analyses.reallocate.events import Sender, WaitingFilter, done_events
-from clwl_spark.mq.algorithm.resolution import BIND_OF
-from clwl_spark.mq.vocabulary import Bind, ObjectType, PlanKind, Via
+from clwl_spark.analyses.reallocate.plans import ineligible_reasons
+from clwl_spark.mq.vocabulary import ObjectType, Via
+from clwl_spark.pipeline.backlogs.routes import plan_privately
+from clwl_spark.planning.plans import RuleSet
 from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, REALLOCATIONS, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import waiting as w
 from clwl_spark.tables.backlogs import REACHED_AT, WAIT_END, WaitEnd
-from clwl_spark.tables.hops import CLASS_ID, HOP
+from clwl_spark.tables.hops import AT_QMGR, CLASS_ID, HOP
 from clwl_spark.tables.timestamps import FIRST, LAST
 
 IDENTITY: Final = "identity"
@@ -56,21 +60,18 @@ ties in routing order, and sort the copies of a publication by destination.
 REROUTED: Final = (w.Reallocation.MOVED.value, w.Reallocation.STILL_FAVOURED.value)
 """The results for which a message is put again, with the time of the event."""
 _DESTINATION_COLUMNS: Final = (w.TO_CHANNEL, w.TO_XMITQ, w.TO_QMGR, w.TO_OBJECT, w.TO_CLUSTER)
-SYSTEM_PREFIX: Final = "SYSTEM."
-_NAMES_QMGR: Final = "is_named"
+_KIND: Final = "put_kind"
 _PUT_FROM: Final = "put_from"
 _PUT_KEY: Final = "put_key"
 _WAS_LOGICAL: Final = "was_logical"
 _LAST: Final = "last"
 _MESSAGE_COLUMNS: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME)
 _OBJECT_COLUMNS: Final = (c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
+REQUEST_COLUMNS: Final = (c.QMGR, *_OBJECT_COLUMNS, c.VIA)
+"""The columns of a request, without its snapshot. A waiting message has no scope of its own."""
+_EXAMPLE: Final = (c.PLAN_ID, c.SNAPSHOT_ID, *REQUEST_COLUMNS, c.BIND, c.LOGICAL_ORDER, HOP)
 INELIGIBLE_REASONS: Final = ("", *(reason.value for reason in w.IneligibleReason))
 """The reason for each code in column `ineligible`; 0 = eligible."""
-
-
-def request_key() -> Column:
-    """Return a Spark column that hashes a put's sender, target and `via`, but not its snapshot."""
-    return F.xxhash64(c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA)
 
 
 def queued_legs(lake: Lake) -> DataFrame:
@@ -177,40 +178,56 @@ def rank_newest_first(outcomes: DataFrame, at: int) -> DataFrame:
     return outcomes.withColumn(RANK, F.row_number().over(newest))
 
 
-def messages_to_reallocate(lake: Lake, channels: DataFrame, bound_plans: DataFrame) -> DataFrame:
+def messages_to_reallocate(lake: Lake, channels: DataFrame, rules: RuleSet) -> DataFrame:
     """Return the channels' messages with their xmitq order and eligibility for reallocation.
 
-    `bound_plans` has the plan_id of puts that are bound to one queue manager (P23). A message
-    that is no longer in `messages` counts as put with AS_Q_DEF, without logical order.
+    A message that is no longer in `messages` counts as put with AS_Q_DEF, without logical order.
 
     Grain: one row per row of `outcomes_on_channels`; `ineligible` indexes `INELIGIBLE_REASONS`.
     """
-    plans = lake.read(ROUTE_PLANS.name).select(c.PLAN_ID, c.BIND_DEFAULT, c.KIND)
-    flagged = bound_plans.select(c.PLAN_ID, F.lit(True).alias(_NAMES_QMGR))
+    in_order = F.coalesce(F.col(c.LOGICAL_ORDER) | F.col(_WAS_LOGICAL), F.lit(False))
+    held_until = F.when(F.isnull(MOVED_AT), F.coalesce(HELD_UNTIL, F.lit(FIRST))).otherwise(LAST)
     rows = (
         outcomes_on_channels(lake, channels)
         .withColumn(_PUT_KEY, _put_key(ORIGIN))
         .join(_bind_options(lake, channels), [c.PUT_SEQ, IDENTITY], "left")
         .join(_logical_puts(lake), _PUT_KEY, "left")
-        .withColumn(c.PLAN_ID, F.coalesce(CLASS_ID, c.PLAN_ID))
-        .join(plans, c.PLAN_ID, "left")
-        .join(F.broadcast(flagged), c.PLAN_ID, "left")
-        .fillna({_NAMES_QMGR: False, c.LOGICAL_ORDER: False})
+        .withColumns({c.PLAN_ID: F.coalesce(CLASS_ID, c.PLAN_ID), c.LOGICAL_ORDER: in_order})
+        .join(_plan_kinds(lake), c.PLAN_ID, "left")
+        .select(
+            *XMITQ_ORDER,
+            *_EXAMPLE,
+            c.CHANNEL,
+            c.XMITQ,
+            F.col(PUT_AT).alias(c.PUT_TIME),
+            F.xxhash64(*REQUEST_COLUMNS).alias(REQUEST_KEY),
+            F.xxhash64(F.coalesce(_KIND, c.PLAN_ID), c.BIND, c.LOGICAL_ORDER, HOP).alias(_KIND),
+            held_until.alias(HELD_UNTIL),
+            F.coalesce(GONE_AT, F.lit(LAST)).alias(GONE_AT),
+        )
     )
-    return rows.select(
-        c.QMGR,
-        *XMITQ_ORDER,
-        F.col(PUT_AT).alias(c.PUT_TIME),
-        c.PLAN_ID,
-        request_key().alias(REQUEST_KEY),
-        _ineligible_code().cast("tinyint").alias(INELIGIBLE),
-        c.CHANNEL,
-        c.XMITQ,
-        F.when(F.isnull(MOVED_AT), F.coalesce(HELD_UNTIL, F.lit(FIRST)))
-        .otherwise(LAST)
-        .alias(HELD_UNTIL),
-        F.coalesce(GONE_AT, F.lit(LAST)).alias(GONE_AT),
+    rows = checkpoint(rows, on_disk=True)
+    kinds = rows.groupBy(_KIND).agg(*(F.min_by(x, c.PLAN_ID).alias(x) for x in _EXAMPLE))
+    examples = [x.asDict() | {AT_QMGR: x[c.QMGR]} for x in kinds.collect()]
+    reasons = plan_privately(partial(ineligible_reasons, examples, rules), lake, rules)
+    cells = (
+        (x[_KIND], INELIGIBLE_REASONS.index(y or ""))
+        for x, y in zip(examples, reasons, strict=True)
     )
+    codes = frame_from_rows(lake.spark, cells, f"{_KIND} bigint, {INELIGIBLE} int")
+    return (
+        F.broadcast(codes)
+        .join(rows, _KIND)
+        .drop(_KIND, c.SNAPSHOT_ID, c.BIND, c.LOGICAL_ORDER, HOP)
+    )
+
+
+def _plan_kinds(lake: Lake) -> DataFrame:
+    """Hash plans without their queue name or topic string, which can differ for every message."""
+    topic = F.when(F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value, F.col(c.RESOLVED_OBJECT))
+    put = (c.SNAPSHOT_ID, c.QMGR, c.OBJECT_QMGR, c.VIA, F.col(c.OBJECT_NAME).startswith("SYSTEM."))
+    kind = F.xxhash64(*put, c.KIND, c.BIND_DEFAULT, c.RESOLVED_QMGR, c.TOPICSTR, topic)
+    return lake.read(ROUTE_PLANS.name).select(c.PLAN_ID, kind.alias(_KIND))
 
 
 def _put_key(qmgr: str) -> Column:
@@ -300,37 +317,3 @@ def _bind_options(lake: Lake, channels: DataFrame) -> DataFrame:
 def _message_hash(*others: str) -> Column:
     """Hash the columns that identify a message; neither put_seq nor message_id is unique."""
     return F.xxhash64(*_MESSAGE_COLUMNS, *_OBJECT_COLUMNS, c.VIA, *others)
-
-
-def _ineligible_code() -> Column:
-    """Return a code for the first reason a message cannot be reallocated, or 0 (SEMANTICS 8, P28).
-
-    ON_GROUP with logical order is a reason with or without a group ID.
-    """
-    default = F.create_map(*(F.lit(x) for pair in BIND_OF.items() for x in pair))
-    requested = F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value))
-    bind = F.when(requested == Bind.AS_Q_DEF.value, default[F.col(c.BIND_DEFAULT)]).otherwise(
-        requested
-    )
-    # As in routing (P15): a binding still holds after its alias points to a topic that stays local.
-    binds = (F.col(c.OBJECT_TYPE) != ObjectType.TOPIC.value) & ~F.col(c.KIND).eqNullSafe(
-        PlanKind.TOPIC.value
-    )
-    # A forwarded message for another queue manager meets no DEFBIND (P51). Without a stored plan,
-    # it is a topic host's copy.
-    is_passing = (F.col(HOP) > 1) & ~F.col(c.OBJECT_QMGR).isin(F.lit(""), F.col(c.QMGR))
-    is_unplanned = (F.col(HOP) > 1) & F.isnull(c.KIND)
-    binds &= ~(is_passing & F.col(c.KIND).eqNullSafe(PlanKind.QMGR.value))
-    reasons = (
-        binds & ((bind == Bind.ON_OPEN.value) | (is_unplanned & F.col(c.BOUND))),
-        binds & (bind == Bind.ON_GROUP.value) & (F.col(c.LOGICAL_ORDER) | F.col(_WAS_LOGICAL)),
-        F.col(_NAMES_QMGR) | (is_unplanned & (F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value)),
-        F.startswith(F.col(c.OBJECT_NAME), F.lit(SYSTEM_PREFIX)),
-    )
-    codes = (F.when(holds, F.lit(code)) for code, holds in enumerate(reasons, 1))
-    return F.coalesce(*codes, F.lit(0))
-
-
-def is_publication() -> Column:
-    """True where a put publishes to a topic, directly or through an alias."""
-    return (F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value) | F.col(c.TOPICSTR).isNotNull()

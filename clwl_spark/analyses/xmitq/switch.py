@@ -7,9 +7,8 @@ Source: SEMANTICS 7, P27; IBM's page on transmission queues (steps 1 and 2, real
 switch, AMQ7341).
 """
 
-import json
 import uuid
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -19,6 +18,7 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.analyses.reallocate.blocks import BLOCK_SCHEMA, block_rows, block_totals, to_blocks
 from clwl_spark.analyses.reallocate.events import (
     ALL_WAIT,
     ChannelEvent,
@@ -30,12 +30,8 @@ from clwl_spark.analyses.reallocate.events import (
     waiting_filters,
 )
 from clwl_spark.analyses.reallocate.reallocate import (
-    DATA,
-    FIGURES,
     reallocation_blocks,
-    reallocation_rows,
 )
-from clwl_spark.analyses.reallocate.redrive import ROWS_AT_A_TIME
 from clwl_spark.analyses.reallocate.waiting import (
     MOVED_AT,
     XMITQ_ORDER,
@@ -59,10 +55,9 @@ from clwl_spark.analyses.xmitq.steps import (
     switch_in_steps,
 )
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.blocks import from_ipc, to_ipc
+from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.materialize import persisted
-from clwl_spark.spark.parallel import session_cores
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
     REALLOCATION_CHOICES,
@@ -78,9 +73,6 @@ from clwl_spark.tables.timestamps import SECOND, format_timestamp, from_epoch_mi
 
 _IS_REALLOCATED: Final = "goes"
 IS_LATER: Final = "is_later"
-BLOCK_SCHEMA: Final = "data binary, figures string"
-_BLOCK_ARROW: Final = pa.schema([(DATA, pa.binary()), (FIGURES, pa.string())])
-_TIMESTAMP: Final = pa.timestamp("us", tz="UTC")
 _PLACEMENT_NAMES: Final = {
     LEFT: w.Placement.LEFT.value,
     SWITCHED: w.Placement.SWITCHED.value,
@@ -123,12 +115,13 @@ class SwitchRequest:
         return self.pace.start if self.stopped_at is None else self.stopped_at
 
 
-def _make_switch_worker(request: SwitchRequest) -> Callable[[pa.Table], pa.Table]:
+def _make_switch_worker(request: SwitchRequest, switch_id: str) -> Callable[[pa.Table], pa.Table]:
     """Return the `applyInArrow` function that simulates an xmitq switch on a channel's messages."""
 
     def play(messages: pa.Table) -> pa.Table:
-        blocks = _switch_blocks(_sort_for_switch(messages), request) if messages.num_rows else ()
-        return pa.Table.from_batches(list(blocks), _BLOCK_ARROW)
+        return to_blocks(
+            [_switch(_sort_for_switch(messages), request, switch_id)] if messages.num_rows else []
+        )
 
     return play
 
@@ -151,11 +144,8 @@ class _Placements:
     rolled_back: int
 
 
-def _switch_blocks(messages: pa.Table, request: SwitchRequest) -> Iterator[pa.RecordBatch]:
-    """Simulate a channel's switch of xmitq; yield where each message ends up, as serialized Arrow.
-
-    The last batch also has the totals, as JSON.
-    """
+def _switch(messages: pa.Table, request: SwitchRequest, switch_id: str) -> tuple[pa.Table, Row]:
+    """Simulate a switch, and return its rows of `switched_messages` and its totals."""
     arrived = messages[w.ARRIVED_AT].to_numpy()
     taken_at = np.full(len(arrived), NEVER, dtype=np.int64)
     if request.stopped_at is not None:
@@ -166,16 +156,11 @@ def _switch_blocks(messages: pa.Table, request: SwitchRequest) -> Iterator[pa.Re
     stopped = Interruptions(table[:, 0].copy(), table[:, 1].copy())
     placed = _Placements(arrived, *switch_in_steps(arrived, taken_at, request.pace, stopped))
     rows = _placement_rows(messages, placed, request.association)
-    for at in range(0, rows.num_rows, ROWS_AT_A_TIME):
-        is_last = at + ROWS_AT_A_TIME >= rows.num_rows
-        row = [
-            [to_ipc(rows.slice(at, ROWS_AT_A_TIME).combine_chunks())],
-            [json.dumps(_switch_metrics(placed, request.pace.start)) if is_last else ""],
-        ]
-        yield pa.RecordBatch.from_arrays(
-            [pa.array(x, f.type) for x, f in zip(row, _BLOCK_ARROW, strict=True)],
-            schema=_BLOCK_ARROW,
-        )
+    same = {w.SWITCH_ID: switch_id, c.QMGR: request.qmgr, c.CHANNEL: request.association.channel}
+    for name, value in same.items():
+        rows = rows.append_column(name, pa.repeat(value, rows.num_rows))
+    schema = SWITCHED_MESSAGES.arrow(SWITCHED_MESSAGES.names)
+    return rows.select(schema.names).cast(schema), _switch_metrics(placed, request.pace.start)
 
 
 def _switch_metrics(placement: _Placements, start: int) -> dict[str, Any]:
@@ -229,28 +214,6 @@ def _metrics_without_messages(request: SwitchRequest) -> dict[str, Any]:
     counts = dict.fromkeys((w.WAITING, *COUNTS, "rolled_back", "arrived_in_step_1"), 0)
     depths = {"depth_at_start": 0, "deepest": 0, "deepest_at": end, "last_arrival_in_step_1": end}
     return {**counts, **depths, "step_2_at": None if end == NEVER else end}
-
-
-def _switched_message_rows(blocks: DataFrame, switch_id: str, request: SwitchRequest) -> DataFrame:
-    """Unpack an xmitq switch's serialized results into `switched_messages` rows, on all cores."""
-    constants = {
-        w.SWITCH_ID: switch_id,
-        c.QMGR: request.qmgr,
-        c.CHANNEL: request.association.channel,
-    }
-
-    def unpack(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-        for batch in batches:
-            for data in batch.column(DATA):
-                rows = from_ipc(data.as_buffer())
-                columns = {name: rows[name] for name in rows.column_names}
-                columns |= {name: pa.repeat(x, rows.num_rows) for name, x in constants.items()}
-                for name in (w.ARRIVED_AT, w.PLACED_AT):
-                    columns[name] = columns[name].cast(_TIMESTAMP)
-                yield from pa.table({x: columns[x] for x in SWITCHED_MESSAGES.names}).to_batches()
-
-    spread = blocks.select(DATA).repartition(session_cores(blocks.sparkSession))
-    return spread.mapInArrow(unpack, SWITCHED_MESSAGES.schema)
 
 
 SWITCH_TABLES: Final = (SWITCHES, SWITCHED_MESSAGES)
@@ -316,14 +279,13 @@ def simulate_switch(lake: Lake, request: SwitchRequest, rule_set: RuleSet) -> Sw
     stop = _stop_event(request)
     (waits,) = waiting_filters(lake, [stop], rule_set.semantics.edition)
     one_group = _messages_to_switch(lake, request, waits, rule_set).groupBy()
-    with persisted(one_group.applyInArrow(_make_switch_worker(request), BLOCK_SCHEMA)) as blocks:
-        figure_rows = blocks.where(F.col(FIGURES) != "").select(FIGURES).collect()
-        figures = (
-            json.loads(figure_rows[0][0]) if figure_rows else _metrics_without_messages(request)
-        )
+    with persisted(
+        one_group.applyInArrow(_make_switch_worker(request, switch_id), BLOCK_SCHEMA)
+    ) as blocks:
+        (figures,) = block_totals(blocks) or [_metrics_without_messages(request)]
         note = _backlog_note(lake, stop, waits, figures[w.WAITING])
         summary = SwitchSummary(switch_id, request, figures, waits, note)
-        lake.append(SWITCHED_MESSAGES.name, _switched_message_rows(blocks, switch_id, request))
+        lake.append(SWITCHED_MESSAGES.name, block_rows(blocks, SWITCHED_MESSAGES))
         lake.append(SWITCHES.name, lake.arrow_rows(SWITCHES.name, [_switches_row(summary)]))
     return summary
 
@@ -375,7 +337,7 @@ def _messages_to_switch(
             {_IS_REALLOCATED: F.lit(False), w.TO_XMITQ: F.lit(None).cast("string")}
         )
     events = resolve_events(lake, [_stop_event(request)], rules.semantics.edition)
-    chosen = reallocation_rows(reallocation_blocks(lake, events, rules))
+    chosen = block_rows(reallocation_blocks(lake, events, rules), REALLOCATIONS)
     moved = chosen.where(F.col(w.OUTCOME) == w.Reallocation.MOVED.value).select(
         w.MESSAGE_KEY, w.DUPLICATE, w.TO_XMITQ, F.lit(True).alias(_IS_REALLOCATED)
     )

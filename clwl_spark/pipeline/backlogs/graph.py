@@ -459,7 +459,8 @@ class StepPlanner:
                         bind,
                         self._semantics,
                         logical_order=put.traits.logical_order,
-                        is_forwarded=bool(put.arrival),
+                        is_forwarded=put.row[j.HOP] > 1,
+                        is_copy=found.is_copy,
                     )
                 )
                 or ""

@@ -6,11 +6,11 @@ killed run is simply repeated.
 
 import json
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -24,7 +24,7 @@ from clwl_spark.pipeline.backlogs.graph import StepPlanner
 from clwl_spark.pipeline.backlogs.messages import PATH_ROWS, follow_messages
 from clwl_spark.pipeline.backlogs.model import ReleasePlan
 from clwl_spark.pipeline.backlogs.period import EarlierWaits, PeriodPaths, Traffic, holding_endings
-from clwl_spark.pipeline.backlogs.routes import RouteCatalog
+from clwl_spark.pipeline.backlogs.routes import RouteCatalog, plan_privately
 from clwl_spark.pipeline.backlogs.rows import ENDINGS
 from clwl_spark.pipeline.commit import store_plans, write_endings
 from clwl_spark.pipeline.counts.held import count_held
@@ -37,9 +37,7 @@ from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.state import as_tuples
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
-from clwl_spark.snapshots.private_source import run_privately
 from clwl_spark.snapshots.table_source import TableSource, select_rows
-from clwl_spark.spark.conf import capabilities
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import checkpoint, releasing
@@ -64,7 +62,6 @@ from clwl_spark.tables import hops as j
 from clwl_spark.tables.loading import AT
 from clwl_spark.tables.timestamps import DAY, FIRST
 
-_Result = TypeVar("_Result")
 _WATCHED: Final = (HOPS, b.HELD_PATHS, b.HELD_MESSAGES, b.HELD_COUNTS)
 
 
@@ -143,16 +140,14 @@ def _evidence_digests(lake: Lake) -> dict[str, str]:
 def _release_from(
     lake: Lake, rule_set: RuleSet, mark: Mark, since: int, *, has_new_evidence: bool
 ) -> None:
-    def privately(work: Callable[[TableSource], _Result]) -> _Result:
-        # An exit may need the session.
-        is_direct = rule_set.exit_function or not capabilities(lake.spark).runs_jobs
-        return work(lake) if is_direct else run_privately(work, lake, may_embed=True)
 
     catalog, holding = snapshot_catalog(lake), holding_endings(lake)
     if not (holding or captured_backlogs(lake, catalog, since)):
         return
     waits = _stored_waits(lake, END)
-    since = privately(partial(_restart, rule_set, waits, since, has_new_evidence=has_new_evidence))
+    since = plan_privately(
+        partial(_restart, rule_set, waits, since, has_new_evidence=has_new_evidence), lake, rule_set
+    )
     times, held = TimeRanges.of([(since, END)]), None
     has_stored = (pc.max(waits[k.LAST_PUT]).as_py() or FIRST - 1) >= since or bool(mark.pending)
     names = [x.snapshot_id for x in catalog.refs if x.valid_from > since] + [
@@ -165,8 +160,10 @@ def _release_from(
         or captured_backlogs(lake, catalog, since)
     ):
         traffic = _read_traffic(lake, paths, since)
-        planned = privately(
-            partial(_plan, rule_set, _stored_waits(lake, since) if has_stored else waits, traffic)
+        planned = plan_privately(
+            partial(_plan, rule_set, _stored_waits(lake, since) if has_stored else waits, traffic),
+            lake,
+            rule_set,
         )
         if ids := [*planned.plan.starts]:
             own = select_rows(traffic.counts, k.PATH_ID, ids)

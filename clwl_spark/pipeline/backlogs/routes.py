@@ -1,11 +1,12 @@
 """The routes of the puts that released messages make, planned in as few passes as possible."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from itertools import pairwise
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 import numpy as np
+import pyarrow as pa
 
 from clwl_spark.mq.algorithm.choose import NOT_CHOSEN
 from clwl_spark.mq.algorithm.resolution import BIND_OF, Request
@@ -19,16 +20,21 @@ from clwl_spark.pipeline.backlogs.model import Rotation
 from clwl_spark.planning.facts import FACTS, parse_facts
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.answers import AnswerCodes, decode_dictionaries
-from clwl_spark.routing.bucket_plans import BucketPlans, read_facts
-from clwl_spark.routing.hops import HopReader
+from clwl_spark.routing.bucket_plans import read_facts
+from clwl_spark.routing.hops import load_plans
 from clwl_spark.routing.plan_cache import InMemoryPlans
 from clwl_spark.routing.plan_maker import index_requests
 from clwl_spark.routing.snapshot_paths import timeline_heads
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import without_timelines
+from clwl_spark.snapshots.private_source import run_privately
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.spark.conf import capabilities
 from clwl_spark.tables import SNAPSHOT_RESETS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.waiting import IneligibleReason
+
+_Result = TypeVar("_Result")
 
 
 class PlannedRoutes(NamedTuple):
@@ -38,9 +44,57 @@ class PlannedRoutes(NamedTuple):
     copies: Sequence[tuple[Rotation, Sequence[Row]]]
 
     @property
+    def is_copy(self) -> bool:
+        """Whether a publication is copied to each subscribing queue manager."""
+        plan = self.plan.plan
+        return bool(plan[c.KIND] == PlanKind.TOPIC and plan[c.CLROUTE] != ClusterRoute.TOPICHOST)
+
+    @property
     def channels(self) -> set[str | None]:
         """The channels of the routes on which the put succeeds; None stands for other routes."""
         return {x[c.CHANNEL] for _, outcomes in self.copies for x in outcomes if not x[c.REASON]}
+
+
+def plan_privately(
+    work: Callable[[TableSource], _Result], source: TableSource, rule_set: RuleSet
+) -> _Result:
+    """Plan outside a session that would need many Spark jobs for it, unless an exit needs that."""
+    if rule_set.exit_function or not capabilities(source.spark).runs_jobs:
+        return work(source)
+    return run_privately(work, source, may_embed=True)
+
+
+class RouteTable:
+    """Decodes the (qmgr, facts) rows of a planning pass."""
+
+    def __init__(self, facts: pa.Table, snapshots: Sequence[str]) -> None:
+        self.plans = read_facts(
+            {x[c.QMGR]: parse_facts(x[FACTS]) for x in facts.to_pylist()}, snapshots
+        )
+        self._coder = AnswerCodes(self.plans)
+
+    def routes(self, put: PutPlan) -> PlannedRoutes:
+        """Return the routes of one of the plans."""
+        plans, plan = self.plans, self.plans.index[put.plan[c.PLAN_ID]]
+        sender, copies = plans.sender[plan], []
+        bounds = plans.first_route[plans.first_choice[plan] : plans.first_choice[plan + 1] + 1]
+        for copy, (begin, end) in enumerate(pairwise(bounds.tolist())):
+            numbers = np.arange(begin, end) - plans.first_planned_route[sender]
+            numbers = numbers if begin < end else np.array([NOT_CHOSEN])
+            size = len(numbers)
+            codes = self._coder.codes(
+                np.full(size, plan), np.full(size, copy), numbers, np.zeros(size, np.bool_)
+            )
+            outcomes = plans.with_requests(decode_dictionaries(self._coder.answers(codes)))
+            routes = tuple(
+                (plans.channels[plans.channel[x]], int(plans.weight[x]), bool(plans.is_local[x]))
+                for x in range(begin, end)
+            )
+            rotation = Rotation(
+                plans.qmgrs[sender], routes, int(plans.mruc[plan]), plans.by_factor[sender]
+            )
+            copies.append((rotation, outcomes.to_pylist()))
+        return PlannedRoutes(put, copies)
 
 
 class RouteCatalog:
@@ -58,7 +112,7 @@ class RouteCatalog:
         )
         self._heads = timeline_heads(self._refs)
         self._missing: dict[Request, None] = {}
-        self._planned: dict[Request, tuple[BucketPlans, int]] = {}
+        self._planned: dict[Request, tuple[RouteTable, int]] = {}
         self._put_plans: dict[int, PutPlan] = {}
         self._found: dict[tuple[Request, int], PlannedRoutes | None] = {}
         self._routes: dict[int, PlannedRoutes] = {}
@@ -74,11 +128,11 @@ class RouteCatalog:
         if request not in self._planned:
             self._missing[request] = None
             return None
-        plans, head = self._planned[request]
+        table, head = self._planned[request]
         time = np.array([self._refs[position].valid_from])
-        plan = int(plans.steps.at(np.array([head], np.int32), time)[0])
-        if (plan_id := plans.plans[c.PLAN_ID][plan].as_py()) not in self._routes:
-            self._routes[plan_id] = PlannedRoutes(self._put_plans[plan_id], _copies(plans, plan))
+        plan = int(table.plans.steps.at(np.array([head], np.int32), time)[0])
+        if (plan_id := table.plans.plans[c.PLAN_ID][plan].as_py()) not in self._routes:
+            self._routes[plan_id] = table.routes(self._put_plans[plan_id])
         return self._routes[plan_id]
 
     def plan_missing(self, stored: Collection[int] = ()) -> bool:
@@ -95,36 +149,10 @@ class RouteCatalog:
         indexed = index_requests(x for x in requests if x not in self._planned)
         self.plans.adopt(history.source, [*stored, *indexed])
         facts = self.plans.facts(indexed, self._refs, has_state=True, is_complete=True)
-        plans = read_facts(
-            {x[c.QMGR]: parse_facts(x[FACTS]) for x in facts.to_pylist()}, history.names
-        )
-        self._planned |= {y: (plans, plans.index[x]) for x, y in indexed.items()}
-        self._put_plans |= HopReader(self.plans.tables, history.paths_of).load_plans(plans.index)
+        table = RouteTable(facts, history.names)
+        self._planned |= {y: (table, table.plans.index[x]) for x, y in indexed.items()}
+        self._put_plans |= load_plans(self.plans.tables, table.plans.index)
         return True
-
-
-def _copies(plans: BucketPlans, plan: int) -> list[tuple[Rotation, Sequence[Row]]]:
-    sender, coder = plans.sender[plan], AnswerCodes(plans)
-    bounds = plans.first_route[plans.first_choice[plan] : plans.first_choice[plan + 1] + 1]
-    copies: list[tuple[Rotation, Sequence[Row]]] = []
-    for copy, (begin, end) in enumerate(pairwise(bounds.tolist())):
-        numbers = (
-            np.arange(begin, end) - plans.first_planned_route[sender]
-            if begin < end
-            else np.array([NOT_CHOSEN])
-        )
-        same = (np.full(len(numbers), x) for x in (plan, copy))
-        codes = coder.codes(next(same), next(same), numbers, np.zeros(len(numbers), np.bool_))
-        outcomes = plans.with_requests(decode_dictionaries(coder.answers(codes)))
-        routes = tuple(
-            (plans.channels[plans.channel[x]], int(plans.weight[x]), bool(plans.is_local[x]))
-            for x in range(begin, end)
-        )
-        rotation = Rotation(
-            plans.qmgrs[sender], routes, int(plans.mruc[plan]), plans.by_factor[sender]
-        )
-        copies.append((rotation, outcomes.to_pylist()))
-    return copies
 
 
 def ineligible_reason(
@@ -134,13 +162,14 @@ def ineligible_reason(
     *,
     logical_order: bool,
     is_forwarded: bool,
+    is_copy: bool,
 ) -> IneligibleReason | None:
     """Return why a waiting message cannot be reallocated (SEMANTICS 8, P23, P51)."""
     plan = planned.plan
     names_qmgr = plan[c.KIND] == PlanKind.QMGR and plan[c.OBJECT_QMGR]
     if bind in (None, Bind.AS_Q_DEF):
         is_passing = is_forwarded and names_qmgr and plan[c.OBJECT_QMGR] != plan[c.QMGR]
-        bind = Bind.NOT_FIXED if is_passing else BIND_OF[plan[c.BIND_DEFAULT]]
+        bind = Bind.NOT_FIXED if is_passing else BIND_OF.get(plan[c.BIND_DEFAULT])
     rules = rule_numbers_in_order(semantics.algorithm)
     early = rules[: rules.index(EXIT) + 1]
     hosts = {x[c.DEST_QMGR] for x in planned.candidates if x[c.ELIMINATED_BY] not in early}
@@ -153,15 +182,10 @@ def ineligible_reason(
     reasons = {
         IneligibleReason.BIND_ON_OPEN: binds and bind == Bind.ON_OPEN,
         IneligibleReason.LOGICAL_GROUP: binds and bind == Bind.ON_GROUP and logical_order,
-        IneligibleReason.NAMED_QMGR: is_named or is_copy(plan),
+        IneligibleReason.NAMED_QMGR: is_named or is_copy,
         IneligibleReason.SYSTEM_MESSAGE: plan[c.OBJECT_NAME].startswith("SYSTEM."),
     }
     return next((x for x, applies in reasons.items() if applies), None)
-
-
-def is_copy(plan: Row) -> bool:
-    """Return whether a publication is copied to each subscribing queue manager."""
-    return bool(plan[c.KIND] == PlanKind.TOPIC and plan[c.CLROUTE] != ClusterRoute.TOPICHOST)
 
 
 def moves_away(
@@ -171,6 +195,4 @@ def moves_away(
     state = history.state(link, position)
     if not (state.is_down or state.is_gone) or not (found := routes.find(request, position)):
         return False
-    return (
-        bool(found.channels) and link.channel not in found.channels and not is_copy(found.plan.plan)
-    )
+    return bool(found.channels) and link.channel not in found.channels and not found.is_copy

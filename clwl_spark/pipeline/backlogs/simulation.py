@@ -3,15 +3,14 @@
 from collections import Counter, defaultdict, deque
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
-import numpy as np
 import pyarrow as pa
 
-from clwl_spark.mq.algorithm.choose import Choices, choose_routes
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.channels import Link
-from clwl_spark.pipeline.backlogs.model import Choice, ReleasePlan, Rotation, Step
+from clwl_spark.pipeline.backlogs.balancing import turns
+from clwl_spark.pipeline.backlogs.model import Choice, ReleasePlan, Step
 from clwl_spark.pipeline.backlogs.rows import AT_PUT, Action, Event
 from clwl_spark.routing.recorded import parse_record, recorded_hosts
 from clwl_spark.rows import Row
@@ -19,7 +18,6 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
 from clwl_spark.tables.timestamps import FIRST, LAST
 
-_MAX_CHOICES_AT_ONCE: Final = 1 << 16
 _PASSES, _JOINS, _OVERFLOWS, _STAYS, _BLOCKS, _IS_SENT, _IS_MOVED = map(int, Action)
 _Entry = tuple[int, int, int, int, bool]
 """A waiting message, its step, `Event.after` as a node of the trie, its cause, is_over_limit."""
@@ -49,24 +47,6 @@ class _Backlog:
     block: _Block | None = None
     in_doubt: int = 0
     reason: tuple[int, int | None] = (0, None)
-
-
-def _turns(rotation: Rotation) -> Iterator[int]:
-    """Yield the routes that a round robin chooses for ever, starting from an empty history."""
-    channels, weights, is_local = zip(*rotation.routes, strict=True)
-    choices = Choices(
-        np.array([0, 1], np.int32),
-        np.array([0, len(channels)], np.int32),
-        np.array([*map(channels.index, channels)], np.int32),
-        np.array(weights, np.int64),
-        np.array(is_local, np.bool_),
-        np.array([rotation.mruc], np.int64),
-        rotation.by_factor,
-    )
-    counter, balance, size = np.zeros(1, np.int64), np.zeros((len(channels), 2), np.int64), 8
-    while True:
-        yield from choose_routes(np.zeros(size, np.int32), choices, counter, balance).tolist()
-        size = min(4 * size, _MAX_CHOICES_AT_ONCE)
 
 
 class Simulation:
@@ -203,7 +183,7 @@ class Simulation:
                 return recorded[shown[0]]
         if (route := self._bound.get(key)) is None:
             if rotation not in self._turns:
-                self._turns[rotation] = _turns(self._plan.rotations[rotation])
+                self._turns[rotation] = turns(self._plan.rotations[rotation])
             route = next(self._turns[rotation])
             if key is not None:
                 self._bound[key] = route

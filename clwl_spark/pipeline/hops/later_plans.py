@@ -20,9 +20,9 @@ from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.snapshot_paths import timeline_heads
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import read_topology
 from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.store.lake import Lake
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import WEIGHT
@@ -50,7 +50,7 @@ def hop_request(row: Row, heads: Mapping[str, str]) -> Request:
     return request._replace(via=Via.CLUSTER.value)
 
 
-def replan_hops(lake: Lake, rows: Sequence[Row], rule_set: RuleSet) -> list[PutPlan | None]:
+def replan_hops(lake: TableSource, rows: Sequence[Row], rule_set: RuleSet) -> list[PutPlan | None]:
     """Return the possible routes at each recorded hop, recomputed; None if its snapshot is gone."""
     catalog = snapshot_catalog(lake)
     heads, stored = timeline_heads(catalog.refs), {x.snapshot_id for x in catalog.ordered}

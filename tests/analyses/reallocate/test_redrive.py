@@ -2,77 +2,48 @@
 
 import json
 from collections import Counter
+from dataclasses import replace
+from unittest import mock
 
-import numpy as np
 import pyarrow as pa
-import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from clwl_spark.analyses.reallocate import redrive
-from clwl_spark.analyses.reallocate.redrive import Reallocator
+from clwl_spark.analyses.reallocate import blocks
+from clwl_spark.analyses.reallocate.events import ChannelEvent, LakeEvent, WaitingFilter
+from clwl_spark.analyses.reallocate.history import PriorHistory
+from clwl_spark.analyses.reallocate.redrive import Reallocator, Rerouting, rerouted_result
 from clwl_spark.analyses.reallocate.waiting import INELIGIBLE_REASONS
-from clwl_spark.errors import LakeStateError
+from clwl_spark.pipeline.backlogs.model import Rotation
 from clwl_spark.routing.blocks import from_ipc
+from clwl_spark.tables.waiting import WaitingBy
 
 CHANNELS = ("TO.A", "TO.B", "TO.C")
-STOPPED_EACH = [(channel, "STOPPED") for channel in CHANNELS]
 REQUESTS = (7, 8, 9)  # Q leads to all three, R to the first two, S to the local queue
 
 
-def documents(events, past=None):
-    """Plans of each request while each channel is stopped: the others are routes."""
-    plans, routes, situations = [], [], []
-    for number, (stopped, status) in enumerate(STOPPED_EACH):
-        for request in REQUESTS:
-            plan_id = 100 * (number + 1) + request
-            is_local = request == 9
-            plans.append(
-                {
-                    "plan_id": plan_id, "snapshot_id": "S1", "object_type": "QUEUE",
-                    "object_name": f"Q{request}", "object_qmgr": "", "reason": 0,
-                    "kind": "LOCAL" if is_local else "QUEUE", "resolved_object": f"Q{request}",
-                    "via": "LOCAL",
-                    "resolved_qmgr": "", "bind_default": "NOTFIXED", "xmitq": None, "choices": 1,
-                }
-            )  # fmt: skip
-            ends = {7: CHANNELS, 8: CHANNELS[:2], 9: ()}[request]
-            left = [x for x in ends if x != stopped] or list(ends)
-            routes += [
-                {
-                    "plan_id": plan_id, "choice": 0, "dest_qmgr": x[-1], "dest_object": "Q",
-                    "channel": x, "is_alias": False, "channel_cluster": "K", "is_local": False,
-                    "clwlwght": 50, "put_reason": None,
-                }
-                for x in left
-            ]  # fmt: skip
-            situations.append(
-                {
-                    "plan_id": plan_id, "snapshot_id": "S1", "stopped_channel": stopped,
-                    "stopped_status": status, "request_key": request, "is_direct": False,
-                    "deciding_rule": 0,
-                }
-            )  # fmt: skip
-    sender = {"snapshot_id": "S1", "clwlmruc": 999, "defclxq": "CHANNEL"}
-    return {
-        "facts": json.dumps(
-            {"plans": by_column(plans), "routes": by_column(routes), "senders": [sender]}
-        ),
-        "situations": json.dumps(situations),
-        "events": json.dumps(events),
-        "past": json.dumps(past or {"counter": 0, "balance": [], "resetting": []}),
-    }
-
-
-def by_column(rows):
-    return pa.Table.from_pylist(rows).to_pydict()
+def reroutings(stopped):
+    """Request 10 fails, and 11 has only the stopped channel."""
+    others, puts = [x for x in CHANNELS if x != stopped], {}
+    channels = {7: others, 8: [x for x in others if x != "TO.C"], 9: [], 10: [], 11: [stopped]}
+    for request, own in channels.items():
+        same = {"reason": 2085 * (request == 10), "dest_object": "Q", "cluster": "K"}
+        outcomes = (
+            same
+            | {
+                "dest_qmgr": (x or "L")[-1],
+                "channel": x,
+                "xmitq": x and f"SYSTEM.CLUSTER.TRANSMIT.{x}",
+            }
+            for x in own or [None]
+        )
+        rotation = Rotation("L", tuple(((x[-1], x), 50, False) for x in own), 999, by_factor=False)
+        puts[request] = Rerouting(rotation, [rerouted_result(x, stopped, 3) for x in outcomes])
+    return puts
 
 
 def event(number, channel, at):
-    return {
-        "event_id": f"E{number}", "number": number, "channel": channel, "status": "STOPPED",
-        "at": at, "snapshot_id": "S1",
-    }  # fmt: skip
+    return LakeEvent(f"E{number}", number, ChannelEvent("L", channel, "STOPPED", at), "S1")
 
 
 def messages(rows):
@@ -91,7 +62,7 @@ def messages(rows):
             "plan_id": pa.array([1] * count, pa.int64()),
             "request_key": pa.array(request, pa.int64()),
             "ineligible": pa.array(ineligible, pa.int8()),
-            "is_publication": pa.array([False] * count, pa.bool_()),
+            "qmgr": pa.repeat("L", count),
             "channel": pa.array(channel, pa.string()),
             "xmitq": pa.array([f"SYSTEM.CLUSTER.TRANSMIT.{x}" for x in channel], pa.string()),
         }
@@ -100,9 +71,11 @@ def messages(rows):
 
 def run(rows, events, past=None):
     """(rows of all events, figures by event)."""
-    blocks = list(Reallocator("L", messages(rows), documents(events, past)).run())
-    said = [json.loads(block.figures) for block in blocks if block.figures]
-    return [row for block in blocks for row in from_ipc(block.data).to_pylist()], said
+    reallocator = Reallocator(messages(rows), past or PriorHistory())
+    found = blocks.to_blocks(reallocator.apply(x, reroutings(x.what.channel)) for x in events)
+    data, totals = (x.drop_null().to_pylist() for x in found.columns)
+    figures = [x | x["counts"] for x in map(json.loads, totals)]
+    return [row for x in data for row in from_ipc(x).to_pylist()], figures
 
 
 def test_a_stop_moves_messages_in_turn_to_what_is_left():
@@ -110,12 +83,14 @@ def test_a_stop_moves_messages_in_turn_to_what_is_left():
     assert [row["to_channel"] for row in rows] == ["TO.B", "TO.C", "TO.B", "TO.C"]
     assert {row["outcome"] for row in rows} == {"MOVED"}
     assert rows[0]["to_xmitq"] == "SYSTEM.CLUSTER.TRANSMIT.TO.B"
-    assert figures["choices"] == [["B", "TO.B", 2, 3, 40], ["C", "TO.C", 2, 4, 40]]
-    assert figures["choices_made"] == 4
+    assert figures["choices"] == [
+        {"dest_qmgr": x, "channel": f"TO.{x}", "chosen": 2, "last": y, "factor": 40}
+        for x, y in (("B", 3), ("C", 4))
+    ]
 
 
 def test_the_history_of_earlier_events_goes_on():
-    past = {"counter": 9, "balance": [["B", "TO.B", 9, 60]], "resetting": []}
+    past = PriorHistory(9, {("B", "TO.B"): [9, 60]})
     rows, _ = run([(7, 0, "TO.A")] * 2, [event(1, "TO.A", 10)], past)
     assert [row["to_channel"] for row in rows] == ["TO.C", "TO.B"]
 
@@ -138,12 +113,26 @@ def test_ineligible_and_local_and_still_favoured_messages():
 def test_no_message_at_all_still_gives_figures():
     rows, (figures,) = run([], [event(1, "TO.A", 10)])
     assert rows == []
-    assert (figures["waiting"], figures["choices_made"]) == (0, 0)
+    assert (figures["waiting"], figures["choices"]) == (0, [])
 
 
-def test_a_plan_that_is_missing_is_said_and_nothing_is_guessed():
-    with pytest.raises(LakeStateError, match="run the command again"):
-        run([(77, 0, "TO.A")], [event(1, "TO.A", 10)])
+def test_a_failed_or_unchanged_choice_moves_nothing_and_only_the_latter_is_put_again():
+    later = replace(event(2, "TO.A", 20), waits=WaitingFilter(WaitingBy.SINCE, put_from=5))
+    rows, (first, _) = run(
+        [(10, 0, "TO.A"), (11, 0, "TO.A"), (11, 0, "TO.A")], [event(1, "TO.A", 10), later]
+    )
+    assert [(x["outcome"], x["reason"], x["deciding_rule"]) for x in rows] == [
+        ("FAILED", 2085, None),
+        *[("STILL_FAVOURED", None, 3)] * 4,
+    ]
+    assert {x["to_channel"] for x in rows} == {"TO.A"}
+    assert first["rules"] == {"3": 2}
+
+
+def test_puts_share_the_history_and_one_without_routes_leaves_it():
+    rows, (figures,) = run([(8, 0, "TO.A"), (9, 0, "TO.A"), (7, 0, "TO.A")], [event(1, "TO.A", 9)])
+    assert [x["to_channel"] for x in rows] == ["TO.B", None, "TO.C"]
+    assert [(x["channel"], x["last"]) for x in figures["choices"]] == [("TO.C", 2), ("TO.B", 1)]
 
 
 @settings(deadline=None, max_examples=60)
@@ -162,17 +151,13 @@ def test_no_message_is_lost_or_doubled_over_any_chain_of_events(rows, chain, blo
     for number, (channel, pause) in enumerate(chain, 1):
         at += pause
         events.append(event(number, channel, at))
-    before = redrive.ROWS_AT_A_TIME
-    redrive.ROWS_AT_A_TIME = block
-    try:
-        found, figures = run(rows, events)
-    finally:
-        redrive.ROWS_AT_A_TIME = before
+    with mock.patch.object(blocks, "_ROWS_PER_BLOCK", block):
+        found, figures = run(rows, events, history := PriorHistory())
     place = dict(enumerate(channel for _, _, channel in rows))
     for happened, said in zip(events, figures, strict=True):
-        of_event = [row for row in found if row["event_id"] == happened["event_id"]]
-        waits = [x for x, channel in place.items() if channel == happened["channel"]]
-        waits = [x for x in waits if x <= happened["at"]]
+        of_event = [row for row in found if row["event_id"] == happened.event_id]
+        waits = [x for x, channel in place.items() if channel == happened.what.channel]
+        waits = [x for x in waits if x <= happened.what.at]
         assert [row["put_seq"] for row in of_event] == waits
         counts = Counter(row["outcome"].lower() for row in of_event)
         assert all(said[name] == count for name, count in counts.items())
@@ -184,14 +169,4 @@ def test_no_message_is_lost_or_doubled_over_any_chain_of_events(rows, chain, blo
             place[row["put_seq"]] = row["to_channel"]
     assert len(place) == len(rows)
     assert all(channel in CHANNELS for channel in place.values())
-    assert sum(x["choices_made"] for x in figures) == sum(
-        chosen for x in figures for _, _, chosen, _, _ in x["choices"]
-    )
-
-
-def test_many_messages_are_one_block_of_columns():
-    count = 100_000
-    rows = messages([(7, 0, "TO.A")] * 10)
-    table = rows.take(pa.array(np.zeros(count, dtype=np.int64)))
-    (block,) = Reallocator("L", table, documents([event(1, "TO.A", 10)])).run()
-    assert from_ipc(block.data).num_rows == count
+    assert history.counter == sum(y["chosen"] for x in figures for y in x["choices"])

@@ -9,6 +9,7 @@ from deltalake import DeltaTable
 from waiting_worlds import FIRST
 from worlds import put_rows
 
+from clwl_spark.analyses.reallocate import blocks
 from clwl_spark.analyses.xmitq import switch
 from clwl_spark.analyses.xmitq.associations import read_associations
 from clwl_spark.analyses.xmitq.steps import Pace
@@ -100,7 +101,7 @@ def test_an_interruption_for_good_leaves_the_rest_where_it_is(lake, stop):
 
 
 def test_a_quick_restart_shares_the_messages_between_balancing_and_the_switch(lake, monkeypatch):
-    monkeypatch.setattr(switch, "ROWS_AT_A_TIME", 4)
+    monkeypatch.setattr(blocks, "_ROWS_PER_BLOCK", 4)
     asked = request(lake, 33, moves=2, batch=1, stopped_at=at(31), rebalanced_per_second=2)
     summary = simulate_switch(lake, asked, RuleSet(FIRST))
     rows = rows_of(lake, summary)
