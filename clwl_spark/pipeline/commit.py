@@ -19,8 +19,7 @@ from pyarrow.dataset import Dataset
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.mq.algorithm.resolution import DYNAMIC_PREFIXES
-from clwl_spark.mq.vocabulary import ObjectType, Reason
+from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.pipeline.counts.walked import PathCounter
 from clwl_spark.pipeline.counts.writing import COUNT_TABLES, CountUpdate
 from clwl_spark.pipeline.horizon import first_put_time
@@ -157,7 +156,6 @@ def _prepare_counts(lake: Lake, run: Run, batch: RoutedBatch) -> Callable[[], ob
     counter = PathCounter(batch.walk.legs, run.run_id)
     paths, counts = counter.combine(batch.counted(counter))
     _store_later_plans(lake, batch.walk, paths)
-    _delete_outdated_plans(lake, run, paths)
     period, replaces = run.restates, NEVER
     if run.resumed or (period and (period.stragglers or period.kept)):
         return lambda: None  # Only a recount shows what the tables have afterwards.
@@ -176,19 +174,6 @@ def _store_later_plans(lake: Lake, walk: WalkPlan, paths: pa.Table) -> None:
     chooses = (pc.field(HOP) > 1) & ((pc.field(c.REASON) != 0) | ~pc.field(c.IS_LOCAL))
     if walk.plans:
         store_plans(lake, walk.plans, paths.filter(chooses)[c.PLAN_ID].unique().to_pylist())
-
-
-def _delete_outdated_plans(lake: Lake, run: Run, paths: pa.Table) -> None:
-    """Delete the failing plans of later hops that a new prefix in `dynamic_queues` delivers."""
-    if run.semantics.dynamic_prefixes == DYNAMIC_PREFIXES:
-        return
-    arrives = (pc.field(HOP) > 1) & (pc.field(c.REASON) == 0) & pc.field(c.IS_LOCAL)
-    ids = paths.filter(arrives & ~pc.field(c.BOUND))[c.PLAN_ID].unique().to_pylist()
-    stored = lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, ids, names=[c.PLAN_ID, c.REASON])
-    is_unknown = pc.field(c.REASON) == Reason.UNKNOWN_OBJECT_NAME.value
-    if outdated := stored.filter(is_unknown)[c.PLAN_ID].to_pylist():
-        for table in (ROUTE_PLANS, ROUTE_CANDIDATES):
-            lake.delete(table.name, c.PLAN_ID, *outdated)
 
 
 def store_plans(lake: Lake, tables: Mapping[str, pa.Table], ids: Sequence[int]) -> None:

@@ -85,6 +85,7 @@ from clwl_spark.pipeline.ledger.runs import (
     previous_run,
     update_claim,
 )
+from clwl_spark.pipeline.outdated_plans import correct_plans
 from clwl_spark.pipeline.snapshots.listing import UncheckedSnapshotError
 from clwl_spark.pipeline.state import has_large_state
 from clwl_spark.planning.plans import RuleSet
@@ -391,6 +392,7 @@ def _route_with_engine(call: _Call, run: Run) -> RunSummary:
     )
     if run.hop_limit and not call.options.hops:  # An earlier release may have begun the batch.
         call.lake.create([HOPS, *COUNT_TABLES])
+    correct_plans(call.lake, run.semantics)
     rule_set = RuleSet(run.semantics, call.exit_function)
     if call.exit_function is not None:
         run = replace(run, refs=without_timelines(run.refs))

@@ -6,7 +6,6 @@ from functools import partial
 from typing import NamedTuple
 
 import pyarrow as pa
-import pyarrow.compute as pc
 
 from clwl_spark.pipeline.ledger.run_record import Run
 from clwl_spark.planning.facts import FACTS
@@ -57,10 +56,7 @@ class WalkPlanner:
         plans, table = self._kept[1], SNAPSHOT_RESETS.name
         plans.tables.tables[table] = resets = lake.in_memory(table).cast(lake.arrow_schema(table))
         snapshots = puts.rows[c.SNAPSHOT_ID].unique().to_pylist()
-        names = [c.PLAN_ID, c.REASON, c.IS_LOCAL]
-        paths = lake.in_memory(PATHS.name, c.SNAPSHOT_ID, snapshots, names=names)
-        # A new prefix in `dynamic_queues` turns a failed put into a local one, with the same ID.
-        used = paths.filter((pc.field(c.REASON) == 0) & ~pc.field(c.IS_LOCAL))[c.PLAN_ID]
+        used = lake.in_memory(PATHS.name, c.SNAPSHOT_ID, snapshots, names=[c.PLAN_ID])[0]
         plans.adopt(lake, [*puts.requests, *used.unique().drop_null().to_pylist()])
         work = partial(
             _plan_on_copy, plans.export(), rule_set, run.refs, run.hop_limit, puts, bound

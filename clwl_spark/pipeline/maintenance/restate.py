@@ -43,6 +43,7 @@ from clwl_spark.pipeline.ledger.staleness import (
     recorded_changes,
     stale_causes,
 )
+from clwl_spark.pipeline.outdated_plans import correct_plans
 from clwl_spark.pipeline.run import WRITTEN, check_restatable, route, route_again
 from clwl_spark.pipeline.state import (
     Chain,
@@ -53,6 +54,7 @@ from clwl_spark.pipeline.state import (
 )
 from clwl_spark.routing.hops import check_hops
 from clwl_spark.routing.options import RouteOptions
+from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import PERIOD_COLUMNS, Period
@@ -132,6 +134,7 @@ def restate(
             prepare_hops(lake, latest, latest.hops)
         upto = newest_mark(lake)
         waiting = route(lake, latest, progress).messages
+        correct_plans(lake, options.wanted.or_those(lake_semantics(lake)))
         causes, period = _what_to_restate(lake, since, options.hops)
         if period is None:
             release_backlogs(lake, latest.exit_function)
