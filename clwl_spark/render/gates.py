@@ -15,7 +15,7 @@ from clwl_spark.checks.gates.results import (
     sort_by_urgency,
 )
 from clwl_spark.checks.gates.suites import SqlRule
-from clwl_spark.pipeline.hops.dispositions import format_amount
+from clwl_spark.pipeline.hops.dispositions import describe_undelivered, format_amount
 from clwl_spark.render.output_files import html_page
 from clwl_spark.render.terminal import Listing
 from clwl_spark.render.wording import counted
@@ -277,7 +277,8 @@ def _traffic_lines(report: ValidationReport) -> Iterator[str]:
         text = f"{format_amount(found.not_arrived)} of {format_amount(found.messages)} messages"
         unknown = f" It is unknown where {format_amount(found.unknown)} others end."
         if found.waiting:
-            verb += f" so far; {format_amount(found.waiting)} of those are still waiting"
+            parts = describe_undelivered(found.waiting, found.not_arrived - found.waiting)
+            verb += f" so far: {parts}"
         if found.arrived_late:
             verb += f". {format_amount(found.arrived_late)} arrive late"
         yield f"{text} {verb}.{unknown if found.unknown else ''}"

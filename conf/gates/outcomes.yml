@@ -236,9 +236,11 @@ rules:
     sql: |
       WITH days AS (
         SELECT qmgr, day, CAST(ROUND(SUM(messages)) AS BIGINT) AS puts,
-          CAST(ROUND(SUM(CASE WHEN is_harm THEN messages ELSE 0 END)) AS BIGINT) AS failed
+          CAST(ROUND(SUM(CASE WHEN is_harm THEN messages ELSE 0 END)) AS BIGINT) AS failed,
+          CAST(ROUND(SUM(CASE WHEN disposition = 'waiting' THEN messages ELSE 0 END)) AS BIGINT) AS waiting
         FROM disposition_counts GROUP BY qmgr, day)
-      SELECT qmgr, day, failed, puts, failed || ' of ' || puts || ' fail or still wait' AS detail
+      SELECT qmgr, day, failed, puts,
+        (failed - waiting) || ' of ' || puts || ' fail, and ' || waiting || ' still wait' AS detail
       FROM days WHERE failed * 20 > puts
   - id: outcomes.rejected
     severity: warn

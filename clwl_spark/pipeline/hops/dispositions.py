@@ -327,6 +327,12 @@ def format_amount(messages: float) -> str:
     return f"{messages:.2g}" if messages < 1 else f"{messages:,.0f}"
 
 
+def describe_undelivered(waiting: float, failed: float) -> str:
+    """Separate the messages that MQ can still deliver from the others."""
+    parts = ((waiting, "still waiting"), (failed, "failed"))
+    return ", ".join(f"{format_amount(x)} {y}" for x, y in parts if round(x, 6) > 0)
+
+
 def stored_ending(row: Row) -> Ending:
     """Return the ending that a row of `hop_endings` describes."""
     values = {name: row[column] for name, column in j.ENDING_COLUMNS.items()}

@@ -8,7 +8,9 @@ from typing import Any, Final
 from rich.console import RenderableType
 from rich.text import Text
 
+from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.pipeline.hops.dispositions import describe_undelivered
 from clwl_spark.pipeline.views.definitions import View, required_tables, required_views
 from clwl_spark.render.output_files import html_page
 from clwl_spark.render.questions.running import QueryResult
@@ -244,8 +246,10 @@ def _failures_report(rows: list[dict[str, Any]], *, has_more: bool) -> Iterator[
     verbs = ("does not arrive", "do not arrive")
     if any(x.get("is_expected") for x in rows):
         verbs = ("is not expected to arrive", "are not expected to arrive")
-    text = f"{'more than ' if has_more else ''}{counted(total, 'message')} {verbs[total != 1]}."
-    yield from verdict_lines(Assessment(Verdict.HARM, text))
+    text = f"{'more than ' if has_more else ''}{counted(total, 'message')} {verbs[total != 1]}"
+    if waiting := sum(x["failed"] for x in rows if x["disposition"] == Disposition.WAITING):
+        text += f" so far: {describe_undelivered(waiting, total - waiting)}"
+    yield from verdict_lines(Assessment(Verdict.HARM, f"{text}."))
     yield ""
     for row in rows:
         yield from _failure_lines(row)
@@ -273,6 +277,8 @@ def _cause_lines(row: Mapping[str, Any]) -> Iterator[Text]:
     x = {name: format_cell(name, value) for name, value in row.items()}
     name = " on ".join(filter(None, (x["cause_object"], x["cause_qmgr"]))) or x["cause"]
     count = counted(row["not_arrived"], "expected message" if row.get("is_expected") else "message")
+    if row.get("waiting"):
+        count += f" ({describe_undelivered(row['waiting'], row['failed'])})"
     yield Text.assemble("- ", (name, "bold"), f": {count}, {x['first_put']} to {x['last_put']}")
     yield from (Text(f"  {y}") for y in (x["detail"], x["fix"] and f"Fix: {x['fix']}") if y)
 

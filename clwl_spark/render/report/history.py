@@ -12,7 +12,7 @@ from clwl_spark.paths.findings import Impact
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.pipeline.context import TRAFFIC_TABLES, Context
 from clwl_spark.pipeline.covered_period import covered_period
-from clwl_spark.pipeline.hops.dispositions import format_amount, unless_failed
+from clwl_spark.pipeline.hops.dispositions import describe_undelivered, format_amount, unless_failed
 from clwl_spark.render.diagrams import Stream, map_streams
 from clwl_spark.render.flow_map import FlowMap, all_flows, flows_of_cause
 from clwl_spark.render.report.causes import ListedCause, Present, list_causes
@@ -74,9 +74,12 @@ class History:
             if own
         ]
         text = f"in the latest snapshot, {name}, {', and '.join(parts)}."
-        if self.not_arrived:
-            lost, total = map(format_amount, (self.not_arrived, self.messages))
-            text += f" In the period, {lost} of {total} messages fail or still wait."
+        counts = self.routed.counts
+        if self.not_arrived or counts.delays.messages:
+            arrived, total = map(format_amount, (counts.progress["arrived"], self.messages))
+            others = describe_undelivered(counts.progress["waiting"], counts.progress["failed"])
+            text += f" Predicted for the period: {arrived} of {total} messages arrived"
+            text += f"{counts.delays.clause}{others and ', '}{others}."
         if harms - {Status.REPAIRED}:
             return Assessment(Verdict.HARM if Status.BROKEN in harms else Verdict.UNKNOWN, text)
         if diagnosed.verdict != Verdict.OK:

@@ -13,6 +13,7 @@
 -- column first_put: put_time of the first message under it
 -- column last_put: put_time of the last message under it
 -- column whole_paths: False if later hops are missing for messages of that snapshot (hop_coverage)
+-- column waiting: Those among failed that still wait, and so can arrive later
 WITH ordered AS (
   SELECT
     snapshot_id,
@@ -39,6 +40,7 @@ counted AS (
     snapshot_id,
     {messages true} AS messages,
     {messages is_harm} AS failed,
+    {messages disposition = 'waiting'} AS waiting,
     min(first_put) AS first_put,
     max(last_put) AS last_put
   FROM dispositions_per_hour
@@ -59,7 +61,8 @@ SELECT
   coalesce(r.resets, 0) AS resets,
   t.first_put,
   t.last_put,
-  coalesce(f.whole_paths, true) AS whole_paths
+  coalesce(f.whole_paths, true) AS whole_paths,
+  coalesce(t.waiting, 0) AS waiting
 FROM snapshots AS s
 LEFT JOIN ordered AS v ON v.snapshot_id = s.snapshot_id
 LEFT JOIN resets AS r ON r.snapshot_id = s.snapshot_id
