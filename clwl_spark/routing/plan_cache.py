@@ -190,6 +190,7 @@ class InMemoryPlans:
         self.tables = MemoryTables.over(source, empty)
         self._available: dict[str, list[tuple[int, str]]] = {}
         self._lock = Lock()
+        self._lines = PlanTimelines(self.tables, ())
 
     def export(self) -> CachedPlans:
         """Return the contents of the cache, in a form that belongs to no session."""
@@ -203,6 +204,8 @@ class InMemoryPlans:
     def make(self, requests: Mapping[int, Request], refs: Sequence[SnapshotRef]) -> PlanMaker:
         """Work out and cache the possible routes of the puts that are not cached yet."""
         spark, maker = self.tables.spark, PlanMaker(self.tables, refs, self.rule_set)
+        known = self._lines
+        maker.lines = self._lines = known if known.refs == refs else maker.lines
         with (
             self._lock,
             queries_released(spark),

@@ -8,7 +8,7 @@ Source: SEMANTICS 6 and 11.
 
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache
 from itertools import groupby, pairwise
@@ -23,6 +23,7 @@ from clwl_spark.mq.algorithm.choose import NOT_CHOSEN
 from clwl_spark.mq.algorithm.resolution import Request, binds_channel
 from clwl_spark.mq.algorithm.walk import NO_NODE, PAIR, Cases
 from clwl_spark.mq.vocabulary import End, ObjectType, PlanKind
+from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import with_later_hops
 from clwl_spark.planning.facts import FACTS, parse_facts
 from clwl_spark.planning.name_classes import OTHER_QUEUE, NameClasses
@@ -240,9 +241,10 @@ def _first_nodes(rows: pa.Table, refs: Sequence[SnapshotRef], limits: Sequence[i
         for exceeded, length in zip((low, high), lengths, strict=True):
             key = request.object_name, exceeded
             longest[key] = max(longest[key], length)
+    rank = {x: at for at, x in enumerate(sorted({x[0] for x in starts}, key=lambda x: x.in_order))}
     return [
         Node(1, at, x, options, exceeded and (longest[x.object_name, exceeded] or limits[exceeded]))
-        for x, at, options, exceeded in sorted(starts, key=lambda x: (x[0].in_order, x[1:]))
+        for x, at, options, exceeded in sorted(starts, key=lambda x: (rank[x[0]], *x[1:]))
     ]
 
 
@@ -298,6 +300,7 @@ class _TableBuilder:
         """For each node where a channel's handle binds them, the routes that it can keep."""
         self._named: dict[int, dict[int, int]] = {}
         """For each node that a leg leads to, the nodes that replace it, by number of name."""
+        self._crossings: dict[Hashable, tuple[Request, Instance | None, int]] = {}
         self._legs: list[_DoneLeg] = []
         self._rows: list[pa.Table] = []
 
@@ -472,7 +475,10 @@ class _TableBuilder:
             return NO_NODE, None
         # The channel opens the queue, so its DEFBIND applies and there is no open_id.
         options = node.options & (IN_GROUP | NONPERSISTENT)
-        request = put.request(node.request.snapshot_id)
+        key = (node.request.snapshot_id, leg.at_qmgr, leg.channel, put, arrival)
+        if (crossing := self._crossings.get(key)) is None:
+            crossing = self._crossings[key] = self._crossing(*key)
+        request, instance, idle = crossing
         following = Node(node.hop + 1, node.position, request, options, node.length, arrival)
         if (to := self.add(following)) not in self._named:
             self._named[to] = {
@@ -481,12 +487,18 @@ class _TableBuilder:
                 )
                 for x in (self._ahead.names_at(request) if self._ahead else ())
             }
+        return to, instance and ChannelUse(instance, node.position, idle)
+
+    def _crossing(
+        self, head: str, qmgr: str, cluster_channel: str | None, put: Put, arrival: str
+    ) -> tuple[Request, Instance | None, int]:
+        """Return the next request, its channel and that one's idle limit, for a whole timeline."""
         if arrival == SETTLED or not self._semantics.keeps_channel_handles:
-            return to, None
+            return put.request(head), None, 0
         # A cluster-sender channel has the attributes of the CLUSRCVR.
-        channel, owner = arrival[1:], put.qmgr if leg.channel else leg.at_qmgr
-        idle = idle_limit(self._reader.paths_of(request.snapshot_id).network, owner, channel)
-        return to, ChannelUse(Instance(leg.at_qmgr, channel, put.qmgr), node.position, idle)
+        channel, owner = arrival[1:], put.qmgr if cluster_channel else qmgr
+        idle = idle_limit(self._reader.paths_of(head).network, owner, channel)
+        return put.request(head), Instance(qmgr, channel, put.qmgr), idle
 
     def result(self, classes: NameClasses | None) -> tuple[Transitions, pa.Table]:
         """Return the finished table, and the legs' rows in its order, which has the cases last."""
