@@ -202,24 +202,20 @@ class ChannelHistory:
                     end = at
                     break
             # A failed retry changes no status, and so creates no snapshot.
-            failures = self._failures.get((link.qmgr, self.state(link, position).channel), [])
-            count = (
-                bisect_left(failures, LAST if end is None else self.times[end]) if was_down else 0
-            )
-            self._outages[link, position, was_down] = Outage(
-                end, max([lasted, *failures[:count][-1:]])
-            )
+            if was_down:
+                own = self._failures.get((link.qmgr, self.state(link, position).channel), ())
+                count = bisect_left(own, LAST if end is None else self.times[end])
+                lasted = max(lasted, int(own[count - 1])) if count else lasted
+            self._outages[link, position, was_down] = Outage(end, lasted)
         return self._outages[link, position, was_down]
 
     @cached_property
-    def _failures(self) -> Mapping[tuple[str, str], list[int]]:
-        rows = self.source.in_memory(STATUS_EVENTS.name, c.STATUS, DOWN).sort_by(AT)
-        times = defaultdict(list)
-        for key, time in zip(
-            as_tuples(rows.select([c.QMGR, c.CHANNEL])), rows[AT].cast(pa.int64()), strict=True
-        ):
-            times[key].append(time.as_py())
-        return times
+    def _failures(self) -> Mapping[tuple[str, str], Sequence[int]]:
+        key = [c.QMGR, c.CHANNEL]
+        rows = self.source.in_memory(STATUS_EVENTS.name, c.STATUS, DOWN, names=[*key, AT])
+        groups = rows.sort_by(AT).group_by(key, use_threads=False).aggregate([(AT, "list")])
+        times = (x.values.cast(pa.int64()).to_numpy() for x in groups[f"{AT}_list"])
+        return dict(zip(as_tuples(groups.select(key)), times, strict=True))
 
     def first_down(self, link: Link, position: int, earliest: int = 0) -> int:
         """Return the first of the consecutive snapshots, up to a position, with a link down."""

@@ -38,6 +38,8 @@ _ELIGIBLE: Final = (
     IneligibleReason.IN_DOUBT,
 )
 _OF_OUTAGE: Final = (b.WAIT_CHANNEL, b.NEXT_QMGR, b.CHANNEL_STATE, b.DOWN_SINCE, b.DOWN_UNTIL)
+SETTLED_AT: Final = "settled_at"
+"""When a wait and its outage have both ended."""
 
 
 def request_of(row: Row) -> Request:
@@ -65,7 +67,8 @@ def _read_endings(source: TableSource, ids: Collection[int]) -> dict[int, list[R
 class EarlierWaits:
     """Checks stored waits against the snapshots after a time.
 
-    `waits` are rows of `held_paths` with their messages' first_put. Times are in microseconds.
+    `waits` are rows of `held_paths` with their messages' first_put and SETTLED_AT. Times are in
+    microseconds.
     """
 
     def __init__(self, history: ChannelHistory, routes: RouteCatalog, waits: pa.Table) -> None:
@@ -98,11 +101,7 @@ class EarlierWaits:
 
     def _unfinished(self, since: int, put_before: int | None = None) -> list[Row]:
         """Return the waits of earlier puts that, or whose outages, last beyond a time."""
-        is_open = pc.field(b.WAIT_END).is_null() | (
-            pc.field(b.DOWN_SINCE).is_valid() & pc.field(b.DOWN_UNTIL).is_null()
-        )
-        for name in (b.LEFT_AT, b.DOWN_UNTIL, b.REACHED_AT):
-            is_open |= pc.field(name) > since
+        is_open = pc.field(SETTLED_AT) > since
         return [
             *self._waits.filter(
                 is_open & (pc.field(k.FIRST_PUT) < (put_before or since))
@@ -137,11 +136,7 @@ class EarlierWaits:
     def backlogs(self, since: int) -> list[Backlog]:
         """Return the messages that wait throughout. `waits` must count only those before then."""
         history, backlogs = self._history, []
-        waits = [
-            x
-            for x in self._unfinished(since)
-            if not x[b.WAIT_END] and x[b.STAY_REASON] != b.StayReason.SUBSCRIBER_COPY
-        ]
+        waits = [x for x in self._unfinished(since) if not x[b.WAIT_END]]
         endings = _read_endings(history.source, {x[j.ENDING_ID] for x in waits})
         for x in sorted(waits, key=lambda x: x[b.REACHED_AT] or x[k.FIRST_PUT]):
             link, joined = _link_of(x), history.in_force(x[b.REACHED_AT] or x[k.FIRST_PUT])

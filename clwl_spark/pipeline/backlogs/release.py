@@ -23,7 +23,13 @@ from clwl_spark.pipeline.backlogs.channels import DOWN, ChannelHistory, captured
 from clwl_spark.pipeline.backlogs.graph import StepPlanner
 from clwl_spark.pipeline.backlogs.messages import PATH_ROWS, follow_messages
 from clwl_spark.pipeline.backlogs.model import ReleasePlan
-from clwl_spark.pipeline.backlogs.period import EarlierWaits, PeriodPaths, Traffic, holding_endings
+from clwl_spark.pipeline.backlogs.period import (
+    SETTLED_AT,
+    EarlierWaits,
+    PeriodPaths,
+    Traffic,
+    holding_endings,
+)
 from clwl_spark.pipeline.backlogs.routes import RouteCatalog, plan_privately
 from clwl_spark.pipeline.backlogs.rows import ENDINGS
 from clwl_spark.pipeline.commit import store_plans, write_endings
@@ -36,7 +42,7 @@ from clwl_spark.pipeline.ledger.runs import is_running, newest_run
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.state import as_tuples
 from clwl_spark.rules.exit import load_exit
-from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
+from clwl_spark.snapshots.catalog import SnapshotCatalog, lake_semantics, snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource, select_rows
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.frames import to_arrow
@@ -144,12 +150,15 @@ def _release_from(
     catalog, holding = snapshot_catalog(lake), holding_endings(lake)
     if not (holding or captured_backlogs(lake, catalog, since)):
         return
-    waits = _stored_waits(lake, END)
-    since = plan_privately(
-        partial(_restart, rule_set, waits, since, has_new_evidence=has_new_evidence), lake, rule_set
-    )
+    # Going back can reach waits that had ended by the first guess.
+    read_from = END
+    while (start := _capture_before(catalog, since)) < read_from:
+        waits, read_from = _unsettled_waits(lake, start, END), start
+        work = partial(_restart, rule_set, waits, since, has_new_evidence=has_new_evidence)
+        since, has_new_evidence = plan_privately(work, lake, rule_set), False
     times, held = TimeRanges.of([(since, END)]), None
-    has_stored = (pc.max(waits[k.LAST_PUT]).as_py() or FIRST - 1) >= since or bool(mark.pending)
+    stored = lake.read_times(b.HELD_COUNTS.name, times.rounded(k.BUCKET))
+    has_stored = bool(mark.pending or stored.where(F.unix_micros(k.LAST_PUT) >= since).take(1))
     names = [x.snapshot_id for x in catalog.refs if x.valid_from > since] + [
         catalog.in_force(since) or ""
     ]
@@ -161,7 +170,12 @@ def _release_from(
     ):
         traffic = _read_traffic(lake, paths, since)
         planned = plan_privately(
-            partial(_plan, rule_set, _stored_waits(lake, since) if has_stored else waits, traffic),
+            partial(
+                _plan,
+                rule_set,
+                _unsettled_waits(lake, since, since) if has_stored else waits,
+                traffic,
+            ),
             lake,
             rule_set,
         )
@@ -186,17 +200,24 @@ def _release_from(
         _replace_held(lake, held, times)
 
 
-def _stored_waits(lake: Lake, before: int) -> pa.Table:
-    """Return the waits in `held_paths`, with the counts of their messages before a put time."""
-    counts = lake.read_or_empty(b.HELD_COUNTS.name)
-    counts = counts if before == END else counts.where(F.unix_micros(k.FIRST_PUT) < before)
-    waits = lake.in_memory(b.HELD_PATHS.name, b.PART, [b.Part.WAIT.value])
-    sums = b.HELD_COUNTS.arrow([b.HELD_PATH_ID, *k.TOTALS]).empty_table()
-    rows = waits.join(
-        to_arrow(sum_counts(counts, b.HELD_PATH_ID)) if len(waits) else sums,
-        b.HELD_PATH_ID,
-        join_type="inner",
+def _capture_before(catalog: SnapshotCatalog, time: int) -> int:
+    """Return the start of the last ingested snapshot up to a time."""
+    starts = (x.valid_from or 0 for x in reversed(catalog.valid) if x.changed_tables is None)
+    return next((x for x in starts if x <= time), FIRST)
+
+
+def _unsettled_waits(lake: Lake, time: int, put_before: int) -> pa.Table:
+    """Return the waits that, or whose outages, last beyond a time, with their messages' counts."""
+    is_open = F.isnull(b.WAIT_END) | (F.isnotnull(b.DOWN_SINCE) & F.isnull(b.DOWN_UNTIL))
+    end = F.greatest(*map(F.unix_micros, (b.LEFT_AT, b.DOWN_UNTIL, b.REACHED_AT)))
+    waits = (
+        lake.read_or_empty(b.HELD_PATHS.name)
+        .withColumn(SETTLED_AT, F.when(is_open, END).otherwise(end))
+        .where((F.col(b.PART) == b.Part.WAIT.value) & (F.col(SETTLED_AT) > time))
     )
+    counts = lake.read_or_empty(b.HELD_COUNTS.name).where(F.unix_micros(k.FIRST_PUT) < put_before)
+    counts = waits.select(b.HELD_PATH_ID).distinct().join(counts, b.HELD_PATH_ID)
+    rows = to_arrow(waits.join(sum_counts(counts, b.HELD_PATH_ID), b.HELD_PATH_ID))
     return rows.cast(
         pa.schema(
             x.with_type(pa.int64()) if pa.types.is_timestamp(x.type) else x for x in rows.schema
