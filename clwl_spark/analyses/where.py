@@ -527,9 +527,9 @@ def _read_legs(lake: Lake, query: MessageQuery) -> list[Row]:
     """Read the matching messages' routes on all hops, after simulations up to `query.at`."""
     if lake.read_or_empty(OUTCOMES.name).where(query.condition).isEmpty():
         return []
-    current = outcomes_after_events(lake, routed_legs(lake, query.condition), query.at).orderBy(
-        HOP, c.QMGR, *XMITQ_ORDER[1:]
-    )
+    current = outcomes_after_events(
+        lake, routed_legs(lake, query.condition, with_copies=False), query.at
+    ).orderBy(HOP, c.QMGR, *XMITQ_ORDER[1:])
     return [row.asDict() for row in current.collect()]
 
 

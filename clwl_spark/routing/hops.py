@@ -209,7 +209,7 @@ class HopReader:
         rows, cut_off = {}, End.MORE_HOPS.value if self.is_last else None
         ordered = sorted(legs, key=lambda x: x.snapshot_id or "")
         parts = (ordered[x : x + _LEGS_AT_ONCE] for x in range(0, len(ordered), _LEGS_AT_ONCE))
-        for alike, (endings, end, to, arrival, rule, reader) in chain.from_iterable(
+        for alike, (endings, end, to, arrival, rule, reader, _) in chain.from_iterable(
             map(self._evaluate_legs, parts)
         ):
             leg = alike[0]

@@ -95,7 +95,10 @@ class LegEnding(NamedTuple):
 
 
 class LegResult(NamedTuple):
-    """A leg's endings, and either the end of its route or the next put with its `Leg.arrival`."""
+    """A leg's endings, and either the end of its route or the next put with its `Leg.arrival`.
+
+    `unrouted` are the further puts, such as those of subscriptions, that the endings include.
+    """
 
     endings: tuple[LegEnding, ...]
     end: End | None = None
@@ -103,6 +106,7 @@ class LegResult(NamedTuple):
     arrival: str = ""
     deciding_rule: str | None = None
     reader_state: str | None = None
+    unrouted: Sequence[Transfer] = ()
 
 
 def evaluate_legs(
@@ -155,7 +159,10 @@ def evaluate_legs(
         end = branch.end.end if branch.end else None
         rules = {x[c.ELIMINATED_BY] for x in plans[leg.plan_id].candidates}
         rule = BINDING if leg.bound else deciding_rule(rules, paths.rule_set.semantics.algorithm)
-        results.append(LegResult(tuple(dict.fromkeys(endings)), end, branch.to, arrival, rule))
+        unrouted = [x for x in step.transfers if x.to and not x.wait and x is not onward]
+        results.append(
+            LegResult(tuple(dict.fromkeys(endings)), end, branch.to, arrival, rule, None, unrouted)
+        )
     return _with_reader_states(paths.network, legs, results)
 
 

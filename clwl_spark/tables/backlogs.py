@@ -55,7 +55,6 @@ class StayReason(StrEnum):
     STILL_FAVOURED = "STILL_FAVOURED"
     NOT_CLUSTER_CHANNEL = "NOT_CLUSTER_CHANNEL"
     CHANNEL_NOT_STOPPED = "CHANNEL_NOT_STOPPED"
-    SUBSCRIBER_COPY = "SUBSCRIBER_COPY"
 
 
 _ID: Final = Column(HELD_PATH_ID, "bigint", "The path that they really take (held_paths)")
@@ -70,7 +69,7 @@ HELD_PATHS: Final = Table(
         *(text(y, f"{x} of the first put, or its class of names") for x, y in FIRST_NAMES.items()),
         text(
             PART,
-            "HOP; COPIES for subscribers' copies that end at another time than their hop; or WAIT",
+            "HOP; COPIES for subscribers' copies that are followed apart from their hop; or WAIT",
         ),
         text(ROUTED_UNDER, "Snapshot under which at_qmgr chose this route"),
         Column(REACHED_AT, "timestamp", "When at_qmgr chose this route; null = at put_time"),

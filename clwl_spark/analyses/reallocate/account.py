@@ -9,7 +9,7 @@ from typing import Final
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.mq.vocabulary import Disposition, ObjectType
 from clwl_spark.pipeline.backlogs.release import is_up_to_date
 from clwl_spark.pipeline.counts.held import has_held, held_steps, without_held
 from clwl_spark.pipeline.hops.coverage import hop_limit, hops_missing_from
@@ -90,11 +90,13 @@ def wait_periods(lake: Lake, qmgrs: Collection[str]) -> list[Row]:
     return [x.asDict() for x in groups.agg(first, F.sum(k.WEIGHT).alias(k.WEIGHT)).collect()]
 
 
-def routed_legs(lake: Lake, condition: Column | None = None) -> DataFrame:
+def routed_legs(
+    lake: Lake, condition: Column | None = None, *, with_copies: bool = True
+) -> DataFrame:
     """Return a row like an outcome for each route that a message takes, or is moved from.
 
     `condition` selects messages by qmgr, put_seq and message_id. In the result, `qmgr` is the queue
-    manager of the hop.
+    manager of the hop. `with_copies` includes the held copies that subscriptions put.
     """
     first, later = (lake.read_or_empty(x.name) for x in (OUTCOMES, HOPS))
     parts = [
@@ -108,7 +110,7 @@ def routed_legs(lake: Lake, condition: Column | None = None) -> DataFrame:
     if has_held(lake):
         parts = [
             *(without_held(lake, x, [j.FIRST_PLAN_ID]) for x in parts),
-            _held_legs(lake, condition),
+            _held_legs(lake, condition, with_copies=with_copies),
         ]
     rows, *others = map(_as_leg, parts)
     for other in others:
@@ -116,12 +118,17 @@ def routed_legs(lake: Lake, condition: Column | None = None) -> DataFrame:
     return rows
 
 
-def _held_legs(lake: Lake, condition: Column | None) -> DataFrame:
+def _held_legs(lake: Lake, condition: Column | None, *, with_copies: bool) -> DataFrame:
     is_wait = F.col(b.PART) == b.Part.WAIT.value
     route = Window.partitionBy(
-        b.HELD_PATH_ID, j.HOP, j.AT_QMGR, c.DEST_QMGR, c.CHANNEL, b.REACHED_AT
+        b.HELD_PATH_ID, j.HOP, j.AT_QMGR, c.DEST_QMGR, c.CHANNEL, c.PLAN_ID, b.REACHED_AT
     )
-    paths = lake.read(b.HELD_PATHS.name).where(F.col(j.HAPPENS))
+    is_copy = (
+        F.lit(with_copies)
+        & (F.col(j.HOP) > 1)
+        & (is_wait | (F.col(c.OBJECT_TYPE) == ObjectType.QUEUE.value))
+    )
+    paths = lake.read(b.HELD_PATHS.name).where(F.col(j.HAPPENS) | is_copy)
     paths = paths.withColumn("has_wait", F.max(is_wait.cast("int")).over(route)).where(
         is_wait | (F.col("has_wait") == 0)
     )

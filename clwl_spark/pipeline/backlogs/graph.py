@@ -11,9 +11,10 @@ from typing import Final, NamedTuple
 from clwl_spark.mq.algorithm.resolution import Request, binds_channel
 from clwl_spark.mq.vocabulary import Bind, DefBind, Disposition, PlanKind, Reason, RouteSource, Via
 from clwl_spark.paths.channels import Link
-from clwl_spark.paths.model import Ending
+from clwl_spark.paths.flows import Transfer
+from clwl_spark.paths.model import MAX_HOPS, Ending
 from clwl_spark.paths.put_plans import PutPlan
-from clwl_spark.paths.queues import as_nonpersistent, channel_fallback, overflow_ending
+from clwl_spark.paths.queues import Fallback, as_nonpersistent, channel_fallback, overflow_ending
 from clwl_spark.pipeline.backlogs.channels import DOWN, ChannelHistory
 from clwl_spark.pipeline.backlogs.model import (
     Backlog,
@@ -26,12 +27,11 @@ from clwl_spark.pipeline.backlogs.model import (
 )
 from clwl_spark.pipeline.backlogs.period import PeriodPaths, request_of
 from clwl_spark.pipeline.backlogs.routes import RouteCatalog, ineligible_reason, moves_away
-from clwl_spark.pipeline.backlogs.rows import has_failure, wait_cause, with_endings
+from clwl_spark.pipeline.backlogs.rows import with_endings
 from clwl_spark.routing.hops import ending_rows, status_subjects
 from clwl_spark.routing.legs import SETTLED, Leg, LegEnding, LegResult, arrivals_over, evaluate_legs
 from clwl_spark.routing.snapshot_paths import ANY_STATUS
 from clwl_spark.rows import Row
-from clwl_spark.tables import CLUSTER_CHANNELS
 from clwl_spark.tables import backlogs as b
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
@@ -42,6 +42,14 @@ _LegGroup = tuple[str, bool, bool, bool]
 """A snapshot, and whether legs are on the last hop, are queued, and were chosen earlier."""
 
 
+class _Copy(NamedTuple):
+    """A subscriber's copy, and what becomes of it if its first put fails."""
+
+    subscription: str | None
+    share: float
+    fallback: Fallback
+
+
 class _Put(NamedTuple):
     """A step's put: its row of `hops`, the snapshot of its choice, and `Leg.arrival`."""
 
@@ -49,6 +57,7 @@ class _Put(NamedTuple):
     position: int
     arrival: str
     traits: Traits
+    copy: _Copy | None = None
 
     @property
     def bind(self) -> str:
@@ -154,7 +163,8 @@ class StepPlanner:
             numbers.append(len(self._steps))
             step = self._add_step(put, self._period.endings.get(row[j.ENDING_ID], ()))
             if not (step.down or row[j.ENDS]):
-                step.following = [Choice([x]) for x in self._stored_steps(path, rows, step, traits)]
+                later = self._stored_steps(path, rows, step, traits)
+                step.following = [*step.following, *(Choice([x]) for x in later)]
             if (
                 step.link
                 and not step.down
@@ -176,7 +186,7 @@ class StepPlanner:
 
     def _choose(self, request: Request, origin: _Put, sender: str = "") -> list[Choice]:
         """Add the steps of a new choice. Without a `sender`, it is a reallocation."""
-        hop, (_, position, arrival, traits) = origin.row[j.HOP], origin
+        hop, (_, position, arrival, traits, copy) = origin.row[j.HOP], origin
         if (key := (request, hop, *origin[1:], sender, origin.row.get(c.XMITQ))) in self._choices:
             return self._choices[key]
         choices = self._choices[key] = []
@@ -187,11 +197,17 @@ class StepPlanner:
         by_channel = self._semantics.keeps_channel_handles and binds_channel(request, kind, default)
         handle = (
             (request, by_channel and (sender, arrival[1:]))
-            if sender and (by_group or by_channel)
+            if sender and arrival and (by_group or by_channel)
             else None
         )
         cells = {j.HOP: hop, j.AT_QMGR: request.qmgr, j.HAPPENS: True, j.CAME_BACK: False}
         cells[b.ROUTED_UNDER] = self._history.names[position]
+        if copy:
+            cells |= {
+                b.PART: b.Part.COPIES.value,
+                j.HAPPENS: False,
+                j.SUBSCRIPTION: copy.subscription,
+            }
         for rotation, outcomes in found.copies:
             puts = (origin._replace(row=x | cells) for x in outcomes)
             steps = [
@@ -220,13 +236,17 @@ class StepPlanner:
         put, number = put._replace(row=put.row | self._result_cells(put, result)), len(self._steps)
         step = self._add_step(put, endings)
         if moved_from:  # Local subscribers have their copies already.
-            step.local = ()
-        step.following = self._onward(put, put.position, result)
+            step.local = step.local_puts = ()
+        step.following = [*step.following, *self._onward(put, put.position, result)]
         self._finish_step(step, put)
         return number
 
+    def _is_last(self, put: _Put) -> bool:
+        """Return whether the hop limit ends a path. As in `hops`, copies have their own."""
+        return bool(put.row[j.HOP] >= self._period.hop_limit + (MAX_HOPS if put.copy else 0))
+
     def _result_cells(self, put: _Put, result: LegResult) -> Row:
-        cut_off = "MORE_HOPS" if put.row[j.HOP] >= self._period.hop_limit else None
+        cut_off = "MORE_HOPS" if self._is_last(put) else None
         return {
             j.ENDS: result.end.value if result.end else cut_off,
             j.DECIDING_RULE: result.deciding_rule,
@@ -235,9 +255,9 @@ class StepPlanner:
 
     def _onward(self, put: _Put, position: int, result: LegResult) -> Sequence[Choice]:
         hop = put.row[j.HOP]
-        if result.to is None or result.arrival == SETTLED or hop >= self._period.hop_limit:
+        if result.to is None or result.arrival == SETTLED or self._is_last(put):
             return ()
-        origin = _Put({j.HOP: hop + 1}, position, result.arrival, put.traits)
+        origin = _Put({j.HOP: hop + 1}, position, result.arrival, put.traits, put.copy)
         return self._choose(result.to.request(""), origin, put.row[j.AT_QMGR])
 
     def _evaluate(
@@ -249,7 +269,7 @@ class StepPlanner:
         leg = Leg._make(
             ("", plan.plan[c.PLAN_ID], row[j.AT_QMGR], *(row[x] for x in _ROUTE), *options)
         )
-        is_last, is_later = row[j.HOP] >= self._period.hop_limit, position != put.position
+        is_last, is_later = self._is_last(put), position != put.position
         subjects = status_subjects(leg, plan, looks_ahead=is_last)
         group = (
             paths_of.stand_in(self._history.names[position], subjects),
@@ -264,7 +284,19 @@ class StepPlanner:
                 self._deferred[group][leg] = plan
                 return LegResult(()), []
             self._evaluate_together(group, {leg: plan})
-        return self._results[group, leg]
+        result, endings = self._results[group, leg]
+        if copy := put.copy:
+            endings = [
+                x
+                | {
+                    j.SUBSCRIPTION: x[j.SUBSCRIPTION] or copy.subscription,
+                    j.COPIES: x[j.COPIES] * copy.share,
+                }
+                if x[j.COPIES]
+                else x
+                for x in endings
+            ]
+        return result, endings
 
     def _evaluate_together(self, group: _LegGroup, legs: Mapping[Leg, PutPlan]) -> None:
         name, is_last, is_queued, _ = group
@@ -285,8 +317,10 @@ class StepPlanner:
         row, qmgr = put.row, put.row[j.AT_QMGR]
         self._steps.append(step := Step(row, put.position, endings))
         own = [x for x in endings if x[j.COPIES] and x["final_qmgr"] == qmgr]
+        name = row.get(j.SUBSCRIPTION)
         step.is_refused = any(
-            x["final_reason"] not in (0, Reason.MSG_TOO_BIG_FOR_CHANNEL) and not x[j.SUBSCRIPTION]
+            x["final_reason"] not in (0, Reason.MSG_TOO_BIG_FOR_CHANNEL)
+            and x[j.SUBSCRIPTION] == name
             for x in own
         )
         if put.arrival[1:]:
@@ -296,7 +330,7 @@ class StepPlanner:
             if not row[c.CHANNEL]:
                 dest = self._history.network(put.position).other_end(qmgr, row[c.XMITQ], dest) or ""
             step.link = Link(qmgr, row[c.XMITQ], row[c.CHANNEL] or "", dest)
-        if any(x[j.SUBSCRIPTION] for x in endings) and (
+        if any(x[j.SUBSCRIPTION] not in (None, name) for x in endings) and (
             found := self._routes.find(request_of(row), put.position)
         ):
             self._divide_copies(step, put, found.plan)
@@ -310,7 +344,7 @@ class StepPlanner:
         """Separate a publication's copies that cross the step's channel from the others."""
         local, step.endings = step.endings, []
         if step.link:
-            step.endings = self._evaluate(put, plan, put.position, is_queued=True)[1]
+            result, step.endings = self._evaluate(put, plan, put.position, is_queued=True)
             remote = {tuple(x[y] for y in _DESCRIBED) for x in step.endings}
             local = [
                 x for x in local if x[j.COPIES] and tuple(x[y] for y in _DESCRIBED) not in remote
@@ -318,66 +352,43 @@ class StepPlanner:
             if self._history.state(step.link, put.position).wait:
                 step.down = next(filter(_is_waiting, step.endings), None)
             else:
-                step.endings, step.copies = self._follow_copies(
-                    put, plan, put.position, step.endings
+                step.endings, step.copies, step.following = self._route_copies(
+                    put, result.unrouted, step.endings
                 )
-        settled, later = self._follow_copies(put, plan, put.position, local)
-        if step.link:
-            step.local = [*([_copies_row(put, settled)] if settled else []), *later]
-        else:
-            step.endings, step.copies = settled, later
+        puts = (
+            self._evaluate(put, plan, put.position)[0].unrouted
+            if any(map(_is_waiting, local))
+            else ()
+        )
+        settled, copies, choices = self._route_copies(
+            put, [x for x in puts if not x.crossing], local
+        )
+        if not step.link:
+            step.endings, step.copies, step.following = settled, copies, choices
+        elif local:
+            cells = {b.PART: b.Part.COPIES.value, j.HAPPENS: False}
+            step.local, step.local_puts = [with_endings(put.row, settled) | cells], choices
 
-    def _follow_copies(
-        self, put: _Put, plan: PutPlan, position: int, endings: Sequence[Row]
-    ) -> tuple[list[Row], list[Row]]:
-        """Return the endings that are final, and rows for the subscribers' copies that wait.
+    def _route_copies(
+        self, put: _Put, transfers: Sequence[Transfer], endings: Sequence[Row]
+    ) -> tuple[list[Row], list[Row], list[Choice]]:
+        """Give steps of their own to the subscribers' copies that can wait (P66).
 
-        The puts of subscriptions are not routed. So a copy takes their expected shares, in the
-        first snapshot under which its channel sends.
+        Return the other endings, the expected ones of those copies, and the copies' puts.
         """
-        history, rows = self._history, list[Row]()
-        for ending in filter(_is_waiting, endings):
-            qmgr, xmitq, channel = ending["final_qmgr"], ending["final_queue"], ending[c.CHANNEL]
-            network = history.network(position)
-            hosts = network.snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [channel])
-            link = (
-                Link(qmgr, xmitq, channel, hosts[0][c.QMGR])
-                if hosts
-                else Link(qmgr, xmitq, "", network.other_end(qmgr, xmitq, "") or "")
-            )
-            cells, end = self._outage_cells(link, position)
-            cells |= {
-                j.AT_QMGR: qmgr,
-                c.XMITQ: xmitq,
-                c.CHANNEL: link.channel or None,
-                b.PART: b.Part.WAIT.value,
-            }
-            cells |= {b.STAY_REASON: b.StayReason.SUBSCRIBER_COPY.value, **wait_cause(ending)}
-            waiting, then = _copies_row(put, [ending]), list[Row]()
-            if end is not None:
-                then = [
-                    x
-                    for x in self._evaluate(put, plan, end)[1]
-                    if x[j.SUBSCRIPTION] == ending[j.SUBSCRIPTION] and x[j.COPIES]
-                ]
-            if end is None or not then:
-                rows += [waiting, waiting | cells]
-                continue
-            share = ending[j.COPIES] / sum(x[j.COPIES] for x in then)
-            settled, later = self._follow_copies(
-                put, plan, end, [x | {j.COPIES: x[j.COPIES] * share} for x in then]
-            )
-            cells |= {
-                b.LEFT_AT: history.times[end],
-                b.WAIT_END: b.WaitEnd.SENT.value,
-                b.FAILS_NEXT: has_failure(settled),
-            }
-            delay = {
-                **dict.fromkeys((b.DELAYED_UNTIL, b.REACHED_AT), history.times[end]),
-                **wait_cause(ending),
-            }
-            rows += [waiting | cells, *(delay | x for x in (_copies_row(put, settled), *later))]
-        return [x for x in endings if not _is_waiting(x)], rows
+        routed, choices = list[Row](), list[Choice]()
+        traits = put.traits._replace(bind=Bind.AS_Q_DEF.value, in_group=False, logical_order=False)
+        for transfer in transfers:
+            name = transfer.subscription.sub_name if transfer.subscription else None
+            own = [x for x in endings if x[j.COPIES] and x[j.SUBSCRIPTION] == name]
+            if transfer.to and any(map(_is_waiting, own)):
+                copy = _Copy(
+                    name, min(round(sum(x[j.COPIES] for x in own), 9), 1.0), transfer.fallback
+                )
+                origin = _Put({j.HOP: put.row[j.HOP] + 1}, put.position, "", traits, copy)
+                choices += self._choose(transfer.to.request(""), origin, transfer.to.qmgr)
+                routed += own
+        return [x for x in endings if x not in routed], routed, choices
 
     def _finish_step(self, step: Step, put: _Put) -> None:
         """Note whether a step's transmission queue can refuse or hold its message."""
@@ -390,7 +401,9 @@ class StepPlanner:
                 ending = channel_fallback(
                     network, link.qmgr, put.arrival[1:], put.traits.length or 0
                 ).applied_to(ending)
-                ending = as_nonpersistent(network, ending) if put.traits.nonpersistent else ending
+            elif put.copy:
+                ending = put.copy.fallback.applied_to(ending)
+            ending = as_nonpersistent(network, ending) if put.traits.nonpersistent else ending
             step.overflow = self._history.capacity(*link[:2], step.position), _ending_row(ending)
         self._note_block(step, link)
         if step.down or step.unsent or (link, step.position) in self._blockable:
@@ -493,10 +506,12 @@ class StepPlanner:
     def _resumed_step(self, put: _Put, plan: PutPlan, link: Link, position: int) -> int:
         """Add the step with which a waiting message crosses its channel."""
         result, endings = self._evaluate(put, plan, position, is_queued=True)
-        settled, copies = self._follow_copies(put, plan, position, endings)
+        settled, copies, choices = self._route_copies(
+            put._replace(position=position), result.unrouted, endings
+        )
         row, number = put.row | {j.ENDS: self._result_cells(put, result)[j.ENDS]}, len(self._steps)
         self._steps.append(step := Step(row, position, settled, copies=copies))
-        step.following = self._onward(put, position, result)
+        step.following = [*choices, *self._onward(put, position, result)]
         step.blocks = _blocking(settled, self._channel_name(link, position))
         step.is_forced = self._history.shows_running(link, position)
         if not step.is_forced:
@@ -519,12 +534,12 @@ class StepPlanner:
             depths.update({(*x.link[:2], y): x.messages for y in range(self._period.first, count)})
         for path, steps in starts.items():
             places = {
-                (x.link, y)
+                (x.link, y, x.row.get(j.SUBSCRIPTION))
                 for x in self._reachable([y for x in steps.values() for y in x])
                 if x.link and x.wait
                 for y in range(x.position, x.wait.latest_end or count)
             }
-            for link, position in places:
+            for link, position, _ in places:
                 depths[*link[:2], position] += self._period.messages[path]
         for key, depth in sorted(depths.items(), key=lambda x: x[0][2]):
             capacity = self._history.capacity(*key)
@@ -535,7 +550,7 @@ class StepPlanner:
         seen = {*numbers}
         while numbers:
             yield (step := self._steps[numbers.pop()])
-            new = {y for x in step.following for y in x.steps}
+            new = {y for x in (*step.following, *step.local_puts) for y in x.steps}
             if step.wait:
                 new.update(
                     step.wait.sends.values(), *(x.steps for x, _ in step.wait.moves.values())
@@ -565,7 +580,3 @@ def _blocking(endings: Sequence[Row], channel: str) -> Row | None:
 
 def _ending_row(ending: Ending) -> Row:
     return ending_rows([LegEnding(ending)], is_expected=False)[0]
-
-
-def _copies_row(put: _Put, endings: Sequence[Row]) -> Row:
-    return with_endings(put.row, endings) | {b.PART: b.Part.COPIES.value, j.HAPPENS: False}

@@ -105,6 +105,7 @@ def _simulate(
     }
     simulation = Simulation(
         plan,
+        messages[_PUT].to_numpy(),
         messages[c.GROUP_ID].fill_null(0).to_numpy().tolist(),
         first_unsent,
         messages[c.RECORDED_ROUTE],
@@ -116,7 +117,10 @@ def _simulate(
         path_rows(plan, simulation.events(x), simulation.causes, plan.steps[starts[y][0]].row)
         for x, y in zip(nodes.tolist(), example.tolist(), strict=True)
     ]
-    is_held = np.array([any(y[b.PART] == b.Part.WAIT for y in x) for x in described])[history]
+    # A copy that was routed replaces its expected endings, even if it avoids the outage.
+    is_held = np.array(
+        [any(y[b.PART] == b.Part.WAIT or j.SUBSCRIPTION in y for y in x) for x in described]
+    )[history]
     # Readers cannot tell identical puts apart, so these are all stored if one of them is.
     key = messages[_KEY].to_numpy()
     is_stored = is_held | pd.Series(key).isin(key[is_held]).to_numpy()

@@ -70,7 +70,8 @@ class Step:
         row: its columns of `hops`.
         endings: its rows of `hop_endings`, without those of `local` and `copies`.
         local: the rows of `held_paths` for subscribers that get a copy before the channel.
-        copies: those for subscribers' copies that wait for other channels.
+        local_puts: the puts of those of their copies that can wait.
+        copies: the expected endings of the later copies that can wait, which are in `following`.
         down: the ending, if the channel is down.
         unsent: the next capture's position, and the ending if the message is in its backlog.
         blocks: the ending, if the message blocks its own channel.
@@ -86,6 +87,7 @@ class Step:
     position: int
     endings: Sequence[Row]
     local: Sequence[Row] = ()
+    local_puts: Sequence[Choice] = ()
     copies: Sequence[Row] = ()
     link: Link | None = None
     following: Sequence[Choice] = ()

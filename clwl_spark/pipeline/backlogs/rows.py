@@ -112,12 +112,11 @@ def _event_rows(plan: ReleasePlan, event: Event, causes: Sequence[Row]) -> Itera
         while after.after is not None:
             after = after.after
         delay |= wait_cause(causes[after.cause])
-    row = step.row | delay | {b.PART: b.Part.HOP.value}
+    row = {b.PART: b.Part.HOP.value} | step.row | delay
     if action == Action.JOINS:
         yield from (delay | x for x in step.local)
     elif action == Action.PASSES:
         yield with_endings(row, step.endings)
-        yield from (delay | x for x in step.copies)
     elif action == Action.OVERFLOWS and step.overflow:
         refused = _ending_alike(row, step, step.overflow[1])
         yield refused
@@ -155,10 +154,9 @@ def _wait_cells(end: b.WaitEnd | None, *, fails: bool) -> Row:
 
 def _ending_alike(row: Row, step: Step, ending: Row) -> Row:
     """Give one ending to a step's message, or to each of its subscribers' copies."""
-    own = [
-        *step.endings,
-        *(y for x in step.copies if x[b.PART] == b.Part.COPIES for y in x[ENDINGS]),
+    own = [*step.endings, *step.copies]
+    copies = [(x[j.SUBSCRIPTION], x[j.COPIES]) for x in own if x[j.COPIES]] or [
+        (row.get(j.SUBSCRIPTION), 1.0)
     ]
-    copies = [(x[j.SUBSCRIPTION], x[j.COPIES]) for x in own if x[j.COPIES]] or [(None, 1.0)]
     endings = [ending | {j.SUBSCRIPTION: x, j.COPIES: y} for x, y in copies]
     return with_endings(row, [*endings, *(x for x in own if not x[j.COPIES])])

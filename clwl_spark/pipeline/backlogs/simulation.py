@@ -3,9 +3,12 @@
 from collections import Counter, defaultdict, deque
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from itertools import islice
+from typing import Any, Final, NamedTuple
 
+import numpy as np
 import pyarrow as pa
+from numpy.typing import NDArray
 
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.channels import Link
@@ -18,6 +21,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
 from clwl_spark.tables.timestamps import FIRST, LAST
 
+_SAMPLED_TURNS: Final = 1000
 _PASSES, _JOINS, _OVERFLOWS, _STAYS, _BLOCKS, _IS_SENT, _IS_MOVED = map(int, Action)
 _Entry = tuple[int, int, int, int, bool]
 """A waiting message, its step, `Event.after` as a node of the trie, its cause, is_over_limit."""
@@ -62,11 +66,12 @@ class Simulation:
     def __init__(
         self,
         plan: ReleasePlan,
+        hashes: NDArray[np.int64],
         groups: Sequence[int],
         first_unsent: Mapping[tuple[Link, int], int],
         records: pa.ChunkedArray,
     ) -> None:
-        """Take each message's hashed group and recorded_route, and captured backlogs' starts."""
+        """Take each message's hash, group and recorded_route, and captured backlogs' starts."""
         self._records = records if records.null_count < len(records) else None
         self.nodes, self.causes = [0] * len(groups), list[Row]()
         self._plan, self._steps, self._groups, self._first_unsent = (
@@ -83,6 +88,7 @@ class Simulation:
         self._due: dict[int, set[Link]] = defaultdict(set)
         self._undrained: set[Link] = set()
         self._turns: dict[int, Iterator[int]] = {}
+        self._hashes, self._samples = hashes, dict[int, list[int]]()
         self._bound: dict[Hashable, int] = {}
         self._now, self._position = FIRST, AT_PUT
         for x in plan.earlier:
@@ -145,10 +151,10 @@ class Simulation:
             return
         if step.local:
             self._note(message, _JOINS, number, after)
+            self._put_each(message, step.local_puts, after)
         if step.wait is None or step.link is None:
             self._note(message, _PASSES, number, after)
-            for choice in step.following:
-                self._put(message, self._choose(message, choice), after)
+            self._put_each(message, step.following, after)
             return
         self._drain(step.link)
         backlog, block = self._backlogs[step.link], None
@@ -169,10 +175,21 @@ class Simulation:
         if block:
             backlog.block = block._replace(entry=entry)
 
+    def _put_each(self, message: int, choices: Sequence[Choice], after: int) -> None:
+        for choice in choices:
+            self._put(message, self._choose(message, choice), after)
+
     def _choose(self, message: int, choice: Choice) -> int:
         steps, rotation, handle, by_group, recorded = choice
         if len(steps) == 1:
             return steps[0]
+        if self._position == AT_PUT:
+            # Only copies choose here. A round robin would depend on where the period starts.
+            if rotation not in self._samples:
+                self._samples[rotation] = [
+                    *islice(turns(self._plan.rotations[rotation]), _SAMPLED_TURNS)
+                ]
+            return steps[self._samples[rotation][self._hashes[message] % _SAMPLED_TURNS]]
         key = None if handle is None else (handle, by_group and self._groups[message])
         if recorded and self._records is not None:
             rows = [self._steps[x].row for x in recorded]
@@ -261,6 +278,7 @@ class Simulation:
             self._drain(link)
         for link in links:
             self._reallocate(self._backlogs[link])
+        self._position = AT_PUT
 
     def _drain(self, link: Link) -> None:
         """Send a link's backlog if that is due, before any other message uses its queue."""

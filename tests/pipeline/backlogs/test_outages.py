@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 from deltalake import write_deltalake
-from outage_estate import HOSTS, Capture, at, load, put
+from outage_estate import HOSTS, SCTQ, Capture, at, load, put
 from pipeline_lakes import killed_at
 
 import clwl_spark as cw
@@ -257,3 +257,55 @@ def test_events_that_an_earlier_release_ignored_change_no_stored_choice(spark, l
     shutil.rmtree(tmp_path / "lake/event_marks")
     assert lake.restate().to_json()["messages"] == 0
     assert ends(lake) == {("arrived", "EAST"): 1}
+
+
+def test_subscribers_copies_are_reallocated_unless_they_are_bound(lake, day):
+    more = {
+        "GATE": "".join(f"DEFINE SUB({x}) TOPICSTR('news') DEST({x})\n" for x in ("LOANS", "FIXED"))
+    }
+    puts = [put(x, "GATE", "news", object_type="TOPIC") for x in range(1, 21)]
+
+    def waits():
+        rows = lake.view("waits").where("result = 'waiting'").collect()
+        return Counter((x.stay_reason, x.dest_qmgr) for x in rows for _ in range(x.messages))
+
+    day(Capture(0, ALL_DOWN, more), puts=puts)
+    before = waits()
+    assert before.total() == 40
+    bound = {x: before["BIND_ON_OPEN", x] for x in HOSTS}
+    assert sum(bound.values()) == 20
+    assert all(bound.values())
+    day(events=[(1440, "BANK.WEST", "RUNNING")])
+    assert waits() == {("BIND_ON_OPEN", x): bound[x] for x in ("EAST", "NORTH")}
+    (stop,) = lake.reallocate("GATE", "BANK.EAST", "RETRYING", at(1450)).to_json()["events"]
+    assert stop["not_eligible_by_reason"] == {"BIND_ON_OPEN": bound["EAST"]}
+    day(Capture(2880))  # The copies outlive their subscriptions.
+    assert ends(lake) == {("arrived_late", x): bound[x] + 20 * (x == "WEST") for x in HOSTS}
+    assert not lake.validate(outcomes=True).failed
+
+
+def test_a_switch_on_a_gateway_moves_the_forwarded_messages(lake, day):
+    own = {"GATE": "DEFINE QLOCAL(TO.EAST) USAGE(XMITQ) CLCHNAME(BANK.EAST)"}
+    puts = [*(put(x, "DESK", "ORDERS") for x in range(1, 11)), *to_east([11, 12])]
+    day(Capture(0, ALL_DOWN, own, {"BANK.EAST": f"XMITQ({SCTQ})"}), puts=puts)
+    (row,) = (x for x in asked(lake, "waiting-channels") if x["channel"] == "BANK.EAST")
+    switch = partial(lake.xmitq, "GATE", channel="BANK.EAST", start_at=at(60))
+    assert switch().to_json()["switched"] == row["messages"] == 6
+    order = [x.put_seq for x in lake.table("switched_messages").orderBy("position").collect()]
+    assert order == sorted(order)
+    stopped = switch(stop_at=at(30)).to_json()
+    assert (stopped["rebalanced"], stopped["switched"]) == (4, 2)
+
+
+def test_other_dynamic_prefixes_reach_first_hops_and_releases(spark, lake, day, tmp_path):
+    def with_prefix(prefix):
+        return cw.lake(tmp_path / "lake", spark=spark, settings={"dynamic_queues": prefix})
+
+    puts = [put(1, "GATE", "APP.1", "WEST"), put(2, "WEST", "APP.2")]
+    day(Capture(0, {"BANK.WEST": "STOPPED"}), Capture(10), puts=puts)
+    assert ends(lake) == {("failed", "WEST"): 2}
+    run_day(with_prefix("APP."), tmp_path, puts=[put(3, "WEST", "APP.2")])
+    lake.restate()
+    assert ends(lake) == {("arrived_late", "WEST"): 1, ("arrived", "WEST"): 2}
+    with_prefix("OTHER.").restate()
+    assert ends(lake) == {("failed", "WEST"): 3}
