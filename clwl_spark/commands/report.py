@@ -61,6 +61,8 @@ def show(_context: Context, _options: ReportOptions, result: ReportResult) -> Te
     yield from verdict_lines(result.traffic.now)
     yield history.routed.period.text
     yield totals_text(result.data)
+    if basis := history.routed.basis:
+        yield basis.text
     yield from cause_lines(history, _SHOWN_CAUSES)
     if not history.causes:
         yield from (

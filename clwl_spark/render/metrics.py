@@ -7,7 +7,7 @@ Source: Prometheus, "Exposition formats"; OpenTelemetry, "OTLP/JSON", ExportMetr
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from typing import Any, Final
 
@@ -18,6 +18,8 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.pipeline.backlogs.basis import read_basis
+from clwl_spark.pipeline.counts.held import has_held
 from clwl_spark.pipeline.counts.reading import Counts, read_counts
 from clwl_spark.pipeline.covered_period import CoveredPeriod
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, sum_dispositions
@@ -34,7 +36,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import LAST_PUT
 from clwl_spark.tables.runs import RESTATES
 from clwl_spark.tables.timestamps import DAY, SECOND, from_epoch_micros, to_epoch_micros
-from clwl_spark.time_options import TimeSpan
+from clwl_spark.time_options import ALL_TIME, TimeSpan
 from clwl_spark.version import __version__
 
 _MIB: Final = 2**20
@@ -214,7 +216,13 @@ def _traffic_metrics(lake: Lake, rule_set: RuleSet) -> tuple[CoveredPeriod, list
         with_records(recent, rows, rule_set, is_run=not lake.span and current == start)
     )
     period = CoveredPeriod(lake.span, from_epoch_micros(first), from_epoch_micros(last))
-    return period, [*_arrival_metrics(ends), failures, *times]
+    basis = read_basis(lake, period) if has_held(replace(lake, span=ALL_TIME)) else None
+    earlier = _gauge(
+        "clwl_earlier_messages_waiting",
+        "Messages from before the period that still wait.",
+        [Sample(basis.earlier_waiting if basis else 0, {})],
+    )
+    return period, [*_arrival_metrics(ends), earlier, failures, *times]
 
 
 def _arrival_metrics(ends: DispositionCounts) -> list[LakeMetric]:

@@ -24,7 +24,7 @@ CHANNELS = {
     "FRONT.GATE": ("DESK", "GATE"),
     **{f"BANK.{x}": ("GATE", x) for x in HOSTS},
 }
-HELD = 5000
+HELD = 15_000
 _NUMBERS = count()
 
 
@@ -145,8 +145,8 @@ def load(lake, folder, puts=(), events=()):
 def route_without_release(spark, folder):
     """Route HELD messages that wait on the gateway for a day, until one channel recovers."""
     with cw.lake(folder / "lake", spark=spark) as lake:
-        Capture(0, {f"BANK.{x}": "RETRYING" for x in HOSTS}).ingest(lake, folder)
-        puts = [put(1 + x / 100, "DESK", "ORDERS") for x in range(HELD)]
+        Capture(0, {f"BANK.{x}": "RETRYING" for x in HOSTS}, max_depth=HELD).ingest(lake, folder)
+        puts = [put(1 + x / 300, "DESK", "ORDERS") for x in range(HELD)]
         load(lake, folder, puts, [(1440, "BANK.WEST", "RUNNING")])
         route(lake.tables, RouteOptions(hops=8))
         refresh_counts(lake.tables)

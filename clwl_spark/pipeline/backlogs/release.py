@@ -150,12 +150,12 @@ def _release_from(
     catalog, holding = snapshot_catalog(lake), holding_endings(lake)
     if not (holding or captured_backlogs(lake, catalog, since)):
         return
-    # Going back can reach waits that had ended by the first guess.
-    read_from = END
-    while (start := _capture_before(catalog, since)) < read_from:
-        waits, read_from = _unsettled_waits(lake, start, END), start
+    while True:  # Going back can reach waits that had ended by the first guess.
+        waits = _unsettled_waits(lake, start := _capture_before(catalog, since), END)
         work = partial(_restart, rule_set, waits, since, has_new_evidence=has_new_evidence)
         since, has_new_evidence = plan_privately(work, lake, rule_set), False
+        if _capture_before(catalog, since) == start:
+            break
     times, held = TimeRanges.of([(since, END)]), None
     stored = lake.read_times(b.HELD_COUNTS.name, times.rounded(k.BUCKET))
     has_stored = bool(mark.pending or stored.where(F.unix_micros(k.LAST_PUT) >= since).take(1))

@@ -189,7 +189,7 @@ class Simulation:
                 self._samples[rotation] = [
                     *islice(turns(self._plan.rotations[rotation]), _SAMPLED_TURNS)
                 ]
-            return steps[self._samples[rotation][self._hashes[message] % _SAMPLED_TURNS]]
+            return steps[self._samples[rotation][int(self._hashes[message]) % _SAMPLED_TURNS]]
         key = None if handle is None else (handle, by_group and self._groups[message])
         if recorded and self._records is not None:
             rows = [self._steps[x].row for x in recorded]

@@ -10,12 +10,13 @@ from clwl_spark.analyses.reallocate.reallocate import reallocate
 from clwl_spark.pipeline.backlogs.release import release_backlogs
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.protocol import SMALL_ROWS
 from clwl_spark.tables.timestamps import to_epoch_micros
 
 pytestmark = [pytest.mark.full, pytest.mark.spark]
 
 
-def test_no_held_message_reaches_the_driver(spark, tmp_path, monkeypatch):
+def test_the_driver_does_not_collect_a_backlog(spark, tmp_path, monkeypatch):
     def measured(method, size):
         def call(*arguments, **options):
             sizes.append(size(result := method(*arguments, **options)))
@@ -32,4 +33,5 @@ def test_no_held_message_reaches_the_driver(spark, tmp_path, monkeypatch):
     stop = ChannelEvent("GATE", "BANK.EAST", "STOPPED", to_epoch_micros(at(100)))
     assert reallocate(lake, [stop], RuleSet()).to_json()["moved"] == HELD * 2 // 5
     assert lake.count("held_messages") == HELD
-    assert 0 < max(sizes) < HELD // 10
+    # The lake reads this many rows of any small file, to see whether it can cache the table.
+    assert 0 < max(sizes) <= SMALL_ROWS + 1 < HELD * 2 // 5

@@ -10,6 +10,7 @@ from outage_estate import HOSTS, SCTQ, Capture, at, load, put
 from pipeline_lakes import killed_at
 
 import clwl_spark as cw
+from clwl_spark.cli import main
 from clwl_spark.pipeline.backlogs import release
 
 pytestmark = pytest.mark.full
@@ -309,3 +310,13 @@ def test_other_dynamic_prefixes_reach_first_hops_and_releases(spark, lake, day, 
     assert ends(lake) == {("arrived_late", "WEST"): 1, ("arrived", "WEST"): 2}
     with_prefix("OTHER.").restate()
     assert ends(lake) == {("failed", "WEST"): 3}
+
+
+def test_yesterdays_backlog_stays_in_the_metrics(day, tmp_path, capsys):
+    day(
+        Capture(0, EAST_DOWN),
+        Capture(1440, EAST_DOWN),
+        puts=[*to_east([1, 2]), put(1500, "GATE", "LOANS")],
+    )
+    assert main(["metrics", "--lake", str(tmp_path / "lake")]) == 0
+    assert "clwl_earlier_messages_waiting 2.0" in capsys.readouterr().out
