@@ -180,7 +180,7 @@ def ending_finding(network: Network, flow: Flow | None, ending: Ending) -> Findi
         "QSTATUS" if is_of_status else "TOPIC" if ending.cause == FailedStep.TOPIC else "QUEUE"
     )
     # The finding about a stray queue's definition has its depth, and absorbs this one.
-    is_held = ending.has_arrived and ending.cause != "STRAY_QUEUE"
+    is_held = ending.has_arrived and ending.cause != "STRAY_QUEUE" and owner == ending.qmgr
     found = Finding(
         ending.fault.kind or "refused",
         owner,

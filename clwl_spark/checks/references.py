@@ -8,7 +8,7 @@ import pyarrow.compute as pc
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import REFERENCES
 from clwl_spark.mq.syntax import unquote_value
-from clwl_spark.mq.vocabulary import SHARED, Usage
+from clwl_spark.mq.vocabulary import Usage
 from clwl_spark.paths.changes.scope import is_implicit_queue
 from clwl_spark.paths.findings import Depth, Finding, Impact, evidence_in
 from clwl_spark.paths.model import Fault
@@ -89,7 +89,13 @@ def _unusable(
         for x in network.snapshot.lookup(QUEUES, c.QUEUE, [value])
     ):
         return "", True
+    if keyword == "TRIGDATA" and any(x[c.CHANNEL] == value for x in network.senders(qmgr, name)):
+        return "", True
     found = exists(network, qmgr, kind, value)
+    if found is False and network.snapshot.hosts(qmgr, name)[1:]:
+        # It is enough that one member triggers the reader of a shared queue.
+        answers = {exists(network, x, kind, value) for x in network.snapshot.hosts(qmgr, name)}
+        found = True in answers or (None if None in answers else False)
     if not found:
         return "which is not " + ("in the files" if found is None else "defined"), found is False
     target = network.queue(qmgr, value) if kind == "queue" else {}
@@ -112,10 +118,12 @@ def stranded_findings(network: Network, qmgrs: Collection[str]) -> Iterator[Find
     ).to_pylist():
         qmgr, name, depth = row[c.QMGR], row[c.QUEUE], row[c.CURDEPTH]
         queue = network.queue(qmgr, name)
-        if queue.get(c.USAGE) != Usage.XMITQ or not network.has_all_channels(qmgr):
+        hosts = network.snapshot.hosts(qmgr, name)
+        if queue.get(c.USAGE) != Usage.XMITQ or not all(map(network.has_all_channels, hosts)):
             continue
-        is_shared = queue[c.QSGDISP] == SHARED or is_implicit_queue(network, qmgr, name)
-        if not (is_shared or network.rows(MESSAGE_CHANNELS, qmgr, c.XMITQ, name)):
+        if qmgr == hosts[0] and not (
+            is_implicit_queue(network, qmgr, name) or network.senders(qmgr, name)
+        ):
             yield Finding(
                 "no-channel",
                 qmgr,

@@ -13,9 +13,10 @@ from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, PlanKind, QueueType, Via
 from clwl_spark.paths.findings import Depth, Finding, Impact, evidence_in
 from clwl_spark.paths.model import Hop
 from clwl_spark.paths.network import Network
-from clwl_spark.paths.put_plans import describe_queue
+from clwl_spark.paths.put_plans import alter_queue, describe_queue
 from clwl_spark.paths.queues import shadowed_instances
 from clwl_spark.rows import Row
+from clwl_spark.snapshots.sharing_groups import disposition
 from clwl_spark.tables import CLUSTER_CHANNELS, CLUSTER_SENDERS, QUEUE_STATUS, QUEUES
 from clwl_spark.tables import columns as c
 from clwl_spark.text.lists import join_names
@@ -192,7 +193,7 @@ def _starved_instance_finding(network: Network, setting: _Setting, lost: str) ->
         else:
             fact += f"has {commands.parameter(keyword, row[column])}"
         chltype = "CLUSRCVR" if is_channel else None
-        fix = commands.alter(kind, name, CHLTYPE=chltype, **{keyword: usual})
+        fix = commands.alter(kind, name, CHLTYPE=chltype, **disposition(row), **{keyword: usual})
         confirm = commands.display(kind, name, keyword)
     fixes = [f"{fix} on {qmgr}"]
     for host, other, of_channel in others:
@@ -260,7 +261,7 @@ def _unshared_instance_finding(row: Row, others: Sequence[Row]) -> Finding:
         f"{describe_queue(row)} on {qmgr} has {commands.parameter('CLUSTER', row[c.CLUSTER])}, but "
         f"is shared in {cluster} on {join_names(x[c.QMGR] for x in others)}. It gets no messages "
         f"from the cluster, and takes those that are put on {qmgr}. This may be deliberate.",
-        f"If it is not, run {commands.alter(row[c.QTYPE], name, CLUSTER=cluster)} on {qmgr}.",
+        f"If it is not, run {alter_queue(row, CLUSTER=cluster)} on {qmgr}.",
         established=False,
         confirm=f"{commands.display('QUEUE', name, 'CLUSINFO')} on {qmgr}",
         evidence=tuple(y for x in (row, others[0]) for y in evidence_in(x, definition_text(x))),

@@ -584,7 +584,12 @@ def _can_stop(keywords: str, danger: str, **details: Any) -> dict[str, Declarati
 
 
 _LONGEST: Final = str(LONGEST_MESSAGE)
-_COMMON_CHANGES: Final = _harmless("DESCR OTELPCTL OTELTRAC")
+_COMMON_CHANGES: Final = _harmless("DESCR OTELPCTL OTELTRAC") | _can_stop(
+    "QSGDISP",
+    "other members of the queue-sharing group gain or lose the object",
+    # A snapshot has one row for a group definition and a member's copy of it.
+    is_safe=lambda x: {x.old, x.new} <= {"GROUP", "COPY"},
+)
 _PERSISTENCE: Final = _can_stop(
     "DEFPSIST",
     "a restart or a channel failure loses non-persistent messages, and a temporary queue rejects "
@@ -801,7 +806,7 @@ POINTERS: Final = frozenset(
 """The attributes with which a definition sends messages on to another name."""
 READ_BY_PATHS: Final = frozenset(
     {"CHLAUTH", "DISCINT", "MCAUSER", "MRRTY", "MRTMR", "NPMSPEED", "PUTAUT", "SEQWRAP", "SSLCIPH"}
-    | {"INITQ", "PROCESS", "TRIGDATA", "TRIGDPTH", "TRIGMPRI", "TRIGTYPE"}
+    | {"INITQ", "PROCESS", "TRIGDATA", "TRIGDPTH", "TRIGMPRI", "TRIGTYPE", "USERDATA", "DEFTYPE"}
 )
 """The attributes without a column that the path engine reads, with `Network.attribute`."""
 KEEP_ROUTES: Final = frozenset({"CHLTYPE", "CLWLWGHT"})

@@ -345,6 +345,8 @@ CHANNEL_NAME_LENGTH: Final = 20
 SYSTEM_CLUSTER_TRANSMIT: Final = "SYSTEM.CLUSTER.TRANSMIT"
 SCTQ: Final = f"{SYSTEM_CLUSTER_TRANSMIT}.QUEUE"
 """The transmission queue of all channels for which no definition names another."""
+DEFAULT_OBSERVER: Final = "*"
+"""The observer of definitions, and of what the full repositories know: the default view."""
 SHARED: Final = "SHARED"
 """QSGDISP of a queue that all members of a queue-sharing group host."""
 QSG_TRANSMIT_QUEUE: Final = "SYSTEM.QSG.TRANSMIT.QUEUE"

@@ -26,7 +26,7 @@ from clwl_spark.mq.vocabulary import (
 )
 from clwl_spark.paths.model import DetailAndFix
 from clwl_spark.paths.network import Network
-from clwl_spark.paths.put_plans import PlannedPut, describe_queue
+from clwl_spark.paths.put_plans import PlannedPut, alter_queue, describe_queue
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.tables import CAPTURES, CLUSTER_CHANNELS, QUEUES, TOPICS, Table
@@ -65,8 +65,7 @@ def excluded_instances(put: PlannedPut, name: str) -> list[Exclusion]:
     used = {x[c.DEST_QMGR] for x in put.candidates} if is_chosen else set()
     # The target of an alias may be a second alias, which name resolution skips.
     if not (is_chosen and put.candidates):
-        # A shared queue may be defined by another member of the queue-sharing group.
-        used |= {put.qmgr, (put.own(name) or {}).get(c.QMGR)}
+        used.update(put.index.hosts(put.qmgr, name))
     clusters = put.index.clusters(put.qmgr)
     by_host: dict[str, Row] = {}
     rows = (x for x in queues_named(put, name) if x[c.QUEUE] == name and x[c.QMGR] not in used)
@@ -111,7 +110,7 @@ def _exclusion_reasons(
     if common := clusters & put.index.clusters(queue[c.QMGR]):
         has_list = Network(put.index).attribute(queue[c.QMGR], "queue", name, "CLUSNL")
         shared = {"CLUSTER": min(common), "CLUSNL": "" if has_list else None}
-        share = f"{commands.alter(queue[c.QTYPE], name, **shared)} on the host"
+        share = f"{alter_queue(queue, **shared)} on the host"
     if not cluster:
         yield "it is not shared in a cluster", share
     if cluster not in clusters:
@@ -229,8 +228,7 @@ def _describe_local_queue(put: PlannedPut, name: str) -> str:
 
 def _alter_local_queue(put: PlannedPut, name: str, **attributes: object) -> str:
     """Format an MQSC ALTER command for a queue on the putting queue manager."""
-    queue = put.own(name)
-    return commands.alter(queue[c.QTYPE] if queue else "QLOCAL", name, **attributes)
+    return alter_queue(put.own(name) or {c.QTYPE: "QLOCAL", c.QUEUE: name}, **attributes)
 
 
 def _explain_put_disabled(put: PlannedPut, name: str, role: str = "") -> DetailAndFix:
@@ -363,8 +361,8 @@ def _explain_qmgr_name(put: PlannedPut, name: str) -> DetailAndFix:
             ),
             "make it a queue manager alias with a blank RNAME and an XMITQ, or rename it",
         )
-    group = put.index.qmgr(put.qmgr).get(c.QSGNAME)
-    if group and group == put.index.qmgr(name).get(c.QSGNAME):
+    group = put.index.groups.get(put.qmgr)
+    if group and group == put.index.groups.get(name):
         return (
             f"{subject} is in queue-sharing group {group}, but {put.qmgr} has no route to it",
             (
@@ -513,7 +511,7 @@ def _explain_all_put_disabled(put: PlannedPut) -> DetailAndFix:
     fix = f"set {word}(ENABLED) on one of these instances"
     host = min(disabled, default="")
     if not put.is_publication and (queue := put.index.queue(host, name)):
-        fix = f"{commands.alter(queue[c.QTYPE], name, PUT=True)} on {host}"
+        fix = f"{alter_queue(queue, PUT=True)} on {host}"
         fix += " (or on another of these hosts)" if len(disabled) > 1 else ""
     if not enabled:
         return f"{text}, and there is no other candidate", fix

@@ -11,7 +11,6 @@ from clwl_spark.mq import commands
 from clwl_spark.mq.vocabulary import (
     DEFAULT_STATUS,
     QSG_TRANSMIT_QUEUE,
-    SHARED,
     STATUS_TIERS,
     TIER_OF_WAITING,
     ChannelType,
@@ -36,6 +35,7 @@ from clwl_spark.paths.model import (
     unknown_ending,
 )
 from clwl_spark.paths.network import Network, cached_per_network, capture_advice
+from clwl_spark.paths.put_plans import alter_queue
 from clwl_spark.paths.queues import XQH_LENGTH, channel_fallback, exceeded_limit, xmitq_rejection
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.default_view import is_from_repository
@@ -44,7 +44,6 @@ from clwl_spark.tables import (
     CLUSTER_CHANNELS,
     MESSAGE_CHANNEL_STATUS,
     MESSAGE_CHANNELS,
-    QUEUE_MANAGERS,
     Table,
 )
 from clwl_spark.tables import columns as c
@@ -146,14 +145,12 @@ def sender_crossing(
     network: Network, qmgr: str, xmitq: str, dest: str, length: int, *, is_queued: bool = False
 ) -> Crossing:
     """Return what happens to a message on a transmission queue's SDR or SVR channel."""
-    hosts = [qmgr]
-    if network.queue(qmgr, xmitq).get(c.QSGDISP) == SHARED:
-        group = network.snapshot.qmgr(qmgr).get(c.QSGNAME)
-        members = network.snapshot.lookup(QUEUE_MANAGERS, c.QSGNAME, [group] if group else [])
-        hosts += [x[c.QMGR] for x in members]
-    senders = [x for host in hosts for x in network.rows(MESSAGE_CHANNELS, host, c.XMITQ, xmitq)]
-    if not senders and not network.has_all_channels(qmgr):
-        senders = network.rows(MESSAGE_CHANNEL_STATUS, qmgr, c.XMITQ, xmitq)
+    senders = network.senders(qmgr, xmitq) or [
+        x
+        for host in network.snapshot.hosts(qmgr, xmitq)
+        if not network.has_all_channels(host)
+        for x in network.rows(MESSAGE_CHANNEL_STATUS, host, c.XMITQ, xmitq)
+    ]
     crossings = [
         _cross_sender(
             network, Link(x[c.QMGR], xmitq, x[c.CHANNEL], dest), x, length, is_queued=is_queued
@@ -187,11 +184,15 @@ def _cross_sender(
     network: Network, link: Link, sender: Row, length: int, *, is_queued: bool
 ) -> Crossing:
     """Return what happens to a message on one sender or server channel."""
-    sending, receiving = (
-        network.rows(MESSAGE_CHANNEL_STATUS, x, c.CHANNEL, link.channel)
-        for x in (link.qmgr, link.dest)
-    )
-    receiving = [x for x in receiving if x[c.REMOTE_QMGR] in ("", link.qmgr)]
+    sending, groups = network.channel_statuses(link.qmgr, link.channel), network.snapshot.groups
+    ends = network.other_ends(link.qmgr, link.xmitq, link.dest) if link.dest in groups else ()
+    names = ("", groups.get(link.qmgr), *network.snapshot.hosts(link.qmgr, link.xmitq))
+    receiving = [
+        x
+        for end in ends or [link.dest]
+        for x in network.channel_statuses(end, link.channel)
+        if x[c.REMOTE_QMGR] in names
+    ]
     status = min((x[c.STATUS] or "" for x in sending), key=_status_tier, default="INACTIVE")
     status = "STOPPED" if (link.qmgr, link.channel) in network.stopped else status
     receiver = network.row(MESSAGE_CHANNELS, link.dest, c.CHANNEL, link.channel)
@@ -230,11 +231,12 @@ def _stoppages(
     # MQ itself sets GET(DISABLED) when a sender stops, but not on a cluster's transmission queue.
     is_side_effect = table is MESSAGE_CHANNEL_STATUS and _status_tier(status) >= TIER_OF_WAITING
     if network.queue(qmgr, xmitq).get(c.QGET) and not is_side_effect:
-        fix = f"{commands.alter('QLOCAL', xmitq, GET=True)} on {qmgr}"
+        fix = f"{alter_queue(network.queue(qmgr, xmitq), GET=True)} on {qmgr}"
         if channel and table is MESSAGE_CHANNEL_STATUS and status != "RUNNING":
             fix += f". If the channel was stopped, run {commands.start_channel(channel)} on {qmgr}"
         yield link.waiting("XMITQ_GET", xmitq, qmgr, (f"{xmitq} on {qmgr} has GET(DISABLED)", fix))
     at_receiver = {x[c.STATUS] for x in receiving}
+    dest = receiving[0][c.QMGR] if receiving else dest  # Any member of a group can show it.
     if at_receiver == {"STOPPED"}:
         text = f"the receiving end of channel {channel} on {dest} is STOPPED"
         fix = f"{commands.start_channel(channel)} on {dest}"
@@ -305,7 +307,7 @@ def _unserved_endings(network: Network, link: Link) -> Iterator[Ending]:
     qmgr, xmitq = link.qmgr, link.xmitq
     if xmitq == QSG_TRANSMIT_QUEUE or (qmgr, xmitq) in network.stated:
         return
-    if network.has_all_channels(qmgr):
+    if all(map(network.has_all_channels, network.snapshot.hosts(qmgr, xmitq))):
         text = f"no channel on {qmgr} serves transmission queue {xmitq}"
         fix = f"define a sender channel with {commands.parameter('XMITQ', xmitq)} on {qmgr}"
         yield link.waiting("NO_CHANNEL", xmitq, qmgr, (text, fix))

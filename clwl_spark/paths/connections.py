@@ -27,8 +27,10 @@ from clwl_spark.paths.access import (
 )
 from clwl_spark.paths.model import ANY_QUEUE, ChannelAnswer, ChannelCheck, Obstacle, Put
 from clwl_spark.paths.network import Network, cached_per_network
+from clwl_spark.paths.queues import input_handles
 from clwl_spark.paths.references import exists
 from clwl_spark.rows import Row
+from clwl_spark.snapshots.sharing_groups import disposition
 from clwl_spark.tables import (
     CHANNEL_STATUS,
     CLUSTER_CHANNELS,
@@ -63,6 +65,7 @@ def trigger_fault(network: Network, qmgr: str, xmitq: str, channel: str) -> Trig
     def fault(text: str, *, is_certain: bool, is_misnamed: bool = False) -> TriggerFault:
         lowest = 0 if value("TRIGMPRI", "0") not in (None, "0") else None
         settings = {"TRIGTYPE": "FIRST", "INITQ": _CHANNEL_INITQ, "TRIGDATA": channel}
+        settings |= disposition(network.queue(qmgr, xmitq))
         settings |= {"PROCESS": ""} if "PROCESS(" in text else {}
         command = commands.command("ALTER", "QLOCAL", xmitq, "TRIGGER", **settings, TRIGMPRI=lowest)
         initiation = network.queue(qmgr, _CHANNEL_INITQ)
@@ -83,10 +86,14 @@ def trigger_fault(network: Network, qmgr: str, xmitq: str, channel: str) -> Trig
         for x, of in (("INITQ", "queue"), ("PROCESS", "process"))
         if (name := value(x)) and exists(network, qmgr, of, name) is False
     }
-    # With a blank TRIGDATA, the channel initiator looks for a channel that serves the queue.
+    setting = commands.parameter("TRIGDATA", data or "")
+    if data == "" and (process := value("PROCESS")):
+        data = network.attribute(qmgr, "process", process, "USERDATA")
+        setting = f"PROCESS({process}) with {commands.parameter('USERDATA', data or '')}"
+    # If neither names a channel, the channel initiator looks for one that serves the queue.
     if data and data != channel:
         is_standby = network.channel(qmgr, data).get(c.XMITQ) == xmitq
-        misnamed[f"has {commands.parameter('TRIGDATA', data)}"] = not is_standby
+        misnamed[f"has {setting}"] = not is_standby
     reasons = {
         "has TRIGTYPE(NONE)": kind == "NONE",
         "has no INITQ": initq == "",
@@ -171,6 +178,12 @@ class _Ends:
         return (self.sender.get(c.CHLTYPE), self.receiver.get(c.CHLTYPE)) == ("SVR", "RQSTR")
 
     @property
+    def calls_group(self) -> bool:
+        """Whether the channel calls a queue-sharing group, which has an address of its own."""
+        xmitq = self.sender.get(c.XMITQ) or ""
+        return len(self.network.other_ends(self.connection.qmgr, xmitq, "")) > 1
+
+    @property
     def caller(self) -> Row:
         """The definition of the channel end that opens the connection, whose CONNAME is used."""
         return self.receiver if self.is_requested else self.sender
@@ -239,9 +252,8 @@ def connection_statuses(network: Network, connection: Connection) -> set[str]:
     qmgr, channel, dest, _ = connection
     tables = (CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS)
     if qmgr:
-        return {
-            x[c.STATUS] or "" for y in tables for x in network.rows(y, qmgr, c.CHANNEL, channel)
-        }
+        own = network.rows(CHANNEL_STATUS, qmgr, c.CHANNEL, channel)
+        return {x[c.STATUS] or "" for x in (*own, *network.channel_statuses(qmgr, channel))}
     rows = (x for y in tables for x in network.snapshot.lookup(y, c.CHANNEL, [channel]))
     return {x[c.STATUS] or "" for x in rows if dest == x[c.QMGR] or x[c.REMOTE_QMGR] in ("", dest)}
 
@@ -347,7 +359,12 @@ def list_connections(network: Network, ends: Collection[str] = ()) -> Iterator[C
         partners = _clussdr_partners(network, network.channel(qmgr, channel), receivers[channel])
         yield from (Connection(qmgr, channel, x) for x in partners)
     for row in snapshot.lookup(MESSAGE_CHANNELS, c.CHLTYPE, ["SDR", "SVR"]):
-        if row[c.XMITQ] or row[c.CONNAME]:
+        is_twin = (
+            row[c.QMGR] in snapshot.groups
+            and row[c.XMITQ]
+            and row not in network.senders(row[c.QMGR], row[c.XMITQ])
+        )
+        if (row[c.XMITQ] or row[c.CONNAME]) and not is_twin:
             found = Connection(row[c.QMGR], row[c.CHANNEL], _identify_partner(network, row))
             yield from [found] if not ends or wanted & {found.qmgr, found.dest} else ()
 
@@ -505,7 +522,7 @@ def _check_address(ends: _Ends) -> Iterator[Obstacle]:
     if ends.earlier and _is_unproven_address(ends, ends.earlier):
         text = f"{ends.calling}, and nothing shows that {called or 'its partner'} answers there"
         yield ends.unconfirmed("ADDRESS", text, ends.caller)
-    if ends.connection.is_automatic or "RETRYING" not in ends.statuses:
+    if ends.connection.is_automatic or "RETRYING" not in ends.statuses or ends.calls_group:
         return
     rows = ends.network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [called])
     real = {
@@ -544,7 +561,8 @@ def _known_addresses(network: Network, qmgr: str) -> set[Address]:
     """Return the addresses that a queue manager advertises, or that senders use for it."""
     rows = network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr])
     rows += network.snapshot.lookup(CLUSTER_SENDERS, c.CHANNEL, [x[c.CHANNEL] for x in rows])
-    for sender in (x for x, other in network.links.items() if other == qmgr):
+    names = (qmgr, network.snapshot.groups.get(qmgr))
+    for sender in (x for x, other in network.links.items() if other in names):
         rows += network.rows(MESSAGE_CHANNELS, sender[0], c.XMITQ, sender[1])
     return {x for row in rows for x in _parse_addresses(row)}
 
@@ -707,9 +725,10 @@ def _check_channel_is_started(ends: _Ends) -> Iterator[Obstacle]:
     )
     fault = None if is_waiting else trigger_fault(network, qmgr, xmitq, channel)
     queue = network.row(QUEUE_STATUS, qmgr, c.QUEUE, xmitq)
-    depth, readers = queue.get(c.CURDEPTH), queue.get(c.IPPROCS)
+    depth, readers = queue.get(c.CURDEPTH), input_handles(network.snapshot, qmgr, xmitq)
+    is_captured = all(network.captured(x, "CHSTATUS") for x in network.snapshot.hosts(qmgr, xmitq))
     is_idle = "RUNNING" not in ends.statuses and not readers
-    is_idle = is_idle and bool(ends.statuses or readers == 0 or network.captured(qmgr, "CHSTATUS"))
+    is_idle = is_idle and bool(ends.statuses or readers == 0 or is_captured)
     confirm = f"{commands.display('CHSTATUS', channel)} on {qmgr}"
     rows = (
         (network.queue(qmgr, xmitq), f"transmission queue {xmitq}"),

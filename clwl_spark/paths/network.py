@@ -15,6 +15,8 @@ from clwl_spark.mq.attributes import READ_BY_PATHS
 from clwl_spark.mq.syntax import unquote_value
 from clwl_spark.mq.vocabulary import (
     CHLAUTH,
+    DEFAULT_STATUS,
+    STATUS_TIERS,
     ClusterRoute,
     ObjectType,
     QueueType,
@@ -131,17 +133,55 @@ class Network:
     def links(self) -> Links:
         """The queue manager that each transmission queue leads to, where that is known."""
         tables = (MESSAGE_CHANNELS, MESSAGE_CHANNEL_STATUS, CLUSTER_CHANNELS)
-        snapshot = self.snapshot.last_to_edit(*(x.name for x in tables))
+        shared = [QUEUES.name] if self.snapshot.groups else []
+        snapshot = self.snapshot.last_to_edit(*(x.name for x in tables), *shared)
         found = snapshot.memo.get("links", lambda: channel_links(snapshot, snapshot.snapshot_id))
         return {**found, **self.stated}
 
     def other_end(self, qmgr: str, xmitq: str, meant_for: str) -> str | None:
         """Return the queue manager that a transmission queue leads to, if the snapshot has it."""
+        return next(iter(self.other_ends(qmgr, xmitq, meant_for)), None)
+
+    def other_ends(self, qmgr: str, xmitq: str, meant_for: str) -> Sequence[str]:
+        """Return that queue manager, or the members of a group that can accept the channel."""
         linked = self.links.get((qmgr, xmitq))
-        if linked is not None:
-            return linked if linked in self.defined else None
-        guesses = (name for name in (xmitq, meant_for) if name in self.defined and name != qmgr)
-        return next(guesses, None)
+        for name in [x for x in (xmitq, meant_for) if x != qmgr] if linked is None else [linked]:
+            if name in self.defined:
+                return [name]
+            if members := [x for x in self.snapshot.groups.named(name) if x != qmgr]:
+                channels = [x[c.CHANNEL] for x in self.senders(qmgr, xmitq)]
+                able = [x for x in members if any(self.channel(x, y) for y in channels)] or members
+                running = [x for x in able if x not in self.down] or able
+                return sorted(running, key=lambda x: (x != meant_for, not self.has_all_queues(x)))
+        return []
+
+    def senders(self, qmgr: str, xmitq: str) -> list[Row]:
+        """Return the channels that serve a transmission queue; a shared one where it runs."""
+        hosts = self.snapshot.hosts(qmgr, xmitq)
+        rows = [x for host in hosts for x in self.rows(MESSAGE_CHANNELS, host, c.XMITQ, xmitq)]
+        if not hosts[1:]:
+            return rows
+        rows.sort(key=lambda x: (x[c.QMGR] in self.down, self._claim(x[c.QMGR], x[c.CHANNEL])))
+        return [*{x[c.CHANNEL]: x for x in reversed(rows)}.values()]
+
+    def channel_statuses(self, qmgr: str, channel: str) -> list[Row]:
+        """Return the status rows of a channel outside clusters, on whichever member it runs."""
+        if qmgr in self.snapshot.groups:
+            hosts = self.snapshot.hosts(qmgr, self.channel(qmgr, channel).get(c.XMITQ) or "")
+            qmgr = min(hosts, key=lambda x: self._claim(x, channel))
+        return self.rows(MESSAGE_CHANNEL_STATUS, qmgr, c.CHANNEL, channel)
+
+    def _claim(self, member: str, channel: str) -> tuple[bool, bool, int]:
+        """Order members by whose status of a shared channel counts: a simulated or the worst."""
+        now, captured = (
+            {
+                y[c.STATUS]
+                for y in x.grouped(MESSAGE_CHANNEL_STATUS, member, c.CHANNEL).get(channel, ())
+            }
+            for x in (self.snapshot, self.snapshot.unedited)
+        )
+        worst = max((STATUS_TIERS[x] for x in now - {None, DEFAULT_STATUS}), default=0)
+        return (member, channel) not in self.stopped, now == captured, -worst
 
     def prefetch(self, qmgrs: Iterable[str]) -> None:
         """Cache the snapshot rows of several queue managers at once, to speed up later lookups."""
@@ -163,10 +203,7 @@ class Network:
 
     def queue(self, qmgr: str, name: str) -> Row:
         """Return a queue's definition; empty if the snapshot has none."""
-        local = self.row(QUEUES, qmgr, c.QUEUE, name)
-        if local or not self.snapshot.qmgr(qmgr).get(c.QSGNAME):
-            return local
-        return self.snapshot.queue(qmgr, name) or {}
+        return self.row(QUEUES, qmgr, c.QUEUE, name)
 
     def channel(self, qmgr: str, name: str) -> Row:
         """Return the definition of a channel of any type; empty if the snapshot has none."""
@@ -371,11 +408,12 @@ def _queue_names(network: Network, queues: Condition) -> Iterator[_Name]:
     """Yield the queues, queue manager aliases and cluster members that a put can name."""
     kind, snapshot = ObjectType.QUEUE.value, network.snapshot
     columns = (c.OBSERVER, c.QMGR, c.CLUSTER, c.QUEUE, c.QTYPE, c.RNAME, c.USAGE)
+    addresses = network.defined.union(snapshot.groups.values())
     for observer, host, *row in snapshot.distinct(QUEUES.name, columns, queues):
         cluster, name, qtype, rname, usage = row
         known_to = (host, cluster) if observer in (DEFAULT_OBSERVER, host) else (observer, "")
         is_xmitq = usage == Usage.XMITQ
-        if (qtype == QueueType.QREMOTE and not rname) or (is_xmitq and name in network.defined):
+        if (qtype == QueueType.QREMOTE and not rname) or (is_xmitq and name in addresses):
             yield *known_to, kind, ANY_QUEUE, name
         elif not is_xmitq and qtype != QueueType.QMODEL:
             yield *known_to, kind, name, ""
@@ -471,6 +509,7 @@ def _guess_queue_hops(network: Network, request: Request) -> Iterator[Request]:
     object_qmgr = queue[c.RQMNAME] if queue.get(c.QTYPE) == QueueType.QREMOTE else object_qmgr
     onward = request._replace(object_name=name, object_qmgr=object_qmgr, via=Via.CLUSTER.value)
     if other := network.links.get((qmgr, queue.get(c.XMITQ) or object_qmgr)):
+        other = min(network.snapshot.groups.named(other), default=other)
         yield onward._replace(qmgr=other, via=Via.LOCAL.value)
     elif object_qmgr in network.defined:
         yield onward._replace(qmgr=object_qmgr)

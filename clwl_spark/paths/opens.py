@@ -12,6 +12,7 @@ from functools import partial
 from typing import NamedTuple
 
 from clwl_spark.mq import commands
+from clwl_spark.mq.attributes import KEYWORDS
 from clwl_spark.mq.read.rows import TEMPORARY_NAMES
 from clwl_spark.mq.vocabulary import (
     STATUS_TIERS,
@@ -43,8 +44,10 @@ from clwl_spark.paths.model import (
 )
 from clwl_spark.paths.network import Network, cached_per_network, capture_advice
 from clwl_spark.paths.put_plans import UNKNOWN_NAME_REASONS, PlannedPut, topic_string
+from clwl_spark.paths.queues import delivery_ending
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.default_view import OUTSIDE_FILTER, SHOWS_IT, filter_mark
+from clwl_spark.snapshots.sharing_groups import disputed_columns
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.tables import (
     CHANNEL_STATUS,
@@ -329,6 +332,56 @@ def routing_doubts(network: Network, hop: Hop, *, has_exit: bool) -> Iterator[En
             yield unknown_ending(host, "REPOSITORIES", host, text, capture_advice("CLUSQMGR", qmgr))
     yield from _stale_cache_doubts(network, hop)
     yield from _local_qremote_doubts(network, hop)
+    if network.snapshot.groups:
+        yield from _disputed_queue_doubts(network, hop)
+        yield from _receiving_member_doubts(network, hop)
+
+
+def _disputed_queue_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
+    """Yield a warning if the members' files disagree about a shared queue that a put uses."""
+    name = hop.plan[c.XMITQ] or hop.plan[c.RESOLVED_OBJECT] or ""
+    hosts = network.snapshot.hosts(hop.place.qmgr, name)
+    if columns := disputed_columns([row for x in hosts if (row := network.queue(x, name))]):
+        keywords = join_names(KEYWORDS[QUEUES.name].get(x, x.upper()) for x in columns)
+        text = (
+            f"the files of {join_names(hosts)} disagree about {keywords} of the shared queue "
+            f"{name}, and no ALTDATE shows which is newer"
+        )
+        yield unknown_ending(hosts[0], "SHARED_QUEUE", name, text, "capture these members again")
+
+
+def _receiving_member_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
+    """Yield a warning if a message for a group depends on which member accepts the channel."""
+    plan = hop.plan
+    if plan[c.KIND] != PlanKind.XMITQ or plan[c.REASON]:
+        return
+    members = network.other_ends(hop.place.qmgr, plan[c.XMITQ], plan[c.RESOLVED_QMGR])
+    group = network.snapshot.groups.get(members[0]) if members else None
+    name = plan[c.RESOLVED_OBJECT if plan[c.RESOLVED_QMGR] == group else c.RESOLVED_QMGR]
+    if name in members:
+        return
+
+    def resolution(member: str) -> list[object]:
+        first = network.queue(member, name)
+        second = network.queue(member, first.get(c.TARGET) or plan[c.RESOLVED_OBJECT])
+        return [
+            x
+            and (
+                x[c.PUT_ENABLED],
+                x[c.RNAME],
+                x[c.RQMNAME] in ("", member) or x[c.RQMNAME],
+                delivery_ending(network, member, x[c.QUEUE], hop.place.length).is_harm,
+            )
+            for x in (first, second)
+        ]
+
+    for member in (x for x in members[1:] if resolution(x) != resolution(members[0])):
+        text = (
+            f"any member of {group} can receive these messages, but {member} does not handle "
+            f"{name} as {members[0]} does"
+        )
+        fix = f"check {name} on {member}, or define it with QSGDISP(SHARED) or QSGDISP(GROUP)"
+        yield unknown_ending(member, "GROUP_MEMBER", name, text, fix)
 
 
 def _local_qremote_doubts(network: Network, hop: Hop) -> Iterator[Ending]:

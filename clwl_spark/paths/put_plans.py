@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from pyspark.sql import DataFrame
 
+from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.algorithm.shares import Route, long_run_shares
 from clwl_spark.mq.algorithm.transmit import TransmissionQueues, current_xmitq
@@ -30,6 +31,7 @@ from clwl_spark.planning.plans import (
 )
 from clwl_spark.rows import Row
 from clwl_spark.rules.marking import ROUTE_ORDER
+from clwl_spark.snapshots.sharing_groups import disposition
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.views import VIEWER, TopologyFrames, describe_viewers
 from clwl_spark.spark.frames import frame_from_rows, rows_at_hand, typed_rows
@@ -129,6 +131,11 @@ def topic_string(plan: Row) -> str | None:
     """Return the topic string that a put publishes to, even through an alias; None for queues."""
     is_topic = plan[c.OBJECT_TYPE] == ObjectType.TOPIC
     return str(plan[c.OBJECT_NAME]) if is_topic else plan.get(c.TOPICSTR)
+
+
+def alter_queue(queue: Row, **attributes: object) -> str:
+    """Return the ALTER command for a queue, with the QSGDISP that z/OS needs to find it."""
+    return commands.alter(queue[c.QTYPE], queue[c.QUEUE], **disposition(queue), **attributes)
 
 
 def describe_queue(queue: Row) -> str:

@@ -18,7 +18,6 @@ from clwl_spark.mq.attributes import column_default
 from clwl_spark.mq.syntax import LONGEST_MESSAGE
 from clwl_spark.mq.vocabulary import (
     SCTQ,
-    SHARED,
     SYSTEM_CLUSTER_TRANSMIT,
     Disposition,
     FailedStep,
@@ -31,11 +30,12 @@ from clwl_spark.mq.vocabulary import (
 )
 from clwl_spark.paths.model import Ending, refused_ending, unknown_ending
 from clwl_spark.paths.network import Network, cached_per_network
-from clwl_spark.paths.put_plans import EXPECTED_SHARE, PlannedPut
+from clwl_spark.paths.put_plans import EXPECTED_SHARE, PlannedPut, alter_queue
 from clwl_spark.paths.references import exists
 from clwl_spark.planning.topic_tree import receiving_subscriptions
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.applications import ApplicationFinding, find_unbalanced_applications
+from clwl_spark.snapshots.sharing_groups import disposition
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.views import TopologyFrames
 from clwl_spark.spark.frames import frame_from_rows
@@ -138,21 +138,21 @@ def _instance_readers(
     queue: Row = snapshot.queue(qmgr, name) or {}
     if name.startswith("SYSTEM.") or queue.get(c.USAGE) == Usage.XMITQ:
         return None
-    hosts = {qmgr}
-    if queue.get(c.QSGDISP) == SHARED and (group := snapshot.qmgr(qmgr).get(c.QSGNAME)):
-        # Each member of a queue-sharing group counts only its own handles.
-        hosts |= {x[c.QMGR] for x in snapshot.lookup(QUEUE_MANAGERS, c.QSGNAME, [group])}
-    handles = [statuses.get(x, {}).get(c.IPPROCS) for x in hosts]
-    depths = (statuses.get(x, {}).get(c.CURDEPTH) for x in hosts)
-    depth = max((x for x in depths if x is not None), default=None)
-    if any(handles):
-        ipprocs = sum(filter(None, handles))
+    depth, ipprocs = statuses.get(qmgr, {}).get(c.CURDEPTH), input_handles(snapshot, qmgr, name)
+    if ipprocs:
         return InstanceReaders(qmgr, name, share, ReaderState.READ, ipprocs, depth)
-    if None in handles:
+    if ipprocs is None:
         return InstanceReaders(qmgr, name, share, ReaderState.UNKNOWN, None, depth)
     is_idle = queue.get(c.TRIGGERED) and not depth
     state = ReaderState.TRIGGERED if is_idle else ReaderState.NO_READER
     return InstanceReaders(qmgr, name, share, state, 0, depth)
+
+
+def input_handles(snapshot: Snapshot, qmgr: str, name: str) -> int | None:
+    """Return a queue's IPPROCS; None if it is unknown. Each member of a group counts its own."""
+    shown = {x[c.QMGR]: x[c.IPPROCS] for x in snapshot.lookup(QUEUE_STATUS, c.QUEUE, [name])}
+    handles = [shown.get(x) for x in snapshot.hosts(qmgr, name)]
+    return sum(filter(None, handles)) or (None if None in handles else 0)
 
 
 def share_with(state: ReaderState, readers: Iterable[InstanceReaders]) -> float:
@@ -272,7 +272,7 @@ def exceeded_limit(network: Network, row: Row, column: str, amount: int) -> str:
         return ""
     qmgr, kind = row[c.QMGR], next((x for x in (c.QUEUE, c.CHANNEL) if x in row), None)
     is_whole = network.is_whole(qmgr, kind, row[kind]) if kind else network.is_scripted(qmgr)
-    is_zos = network.snapshot.qmgr(qmgr).get(c.QSGNAME)  # It has other defaults.
+    is_zos = qmgr in network.snapshot.groups  # It has other defaults.
     return f"the default {column.upper()}({default})" if is_whole and not is_zos else ""
 
 
@@ -296,7 +296,7 @@ def queue_rejection(network: Network, qmgr: str, name: str, length: int) -> Endi
         if limit := exceeded_limit(network, row, c.MAXMSGL, length):
             owner = f"{subject} on {qmgr}" if subject else qmgr
             text = f"{owner} has {limit}, and the message needs {length:,} bytes"
-            fix = f"{commands.alter(kind, subject, MAXMSGL=length)} on {qmgr}"
+            fix = f"{commands.alter(kind, subject, **disposition(row), MAXMSGL=length)} on {qmgr}"
             if length > LONGEST_MESSAGE:
                 fix = f"split the message: MQ allows at most {LONGEST_MESSAGE:,} bytes"
             return refused_ending(qmgr, reason, "MAXMSGL", subject or qmgr, (text, fix))
@@ -304,7 +304,9 @@ def queue_rejection(network: Network, qmgr: str, name: str, length: int) -> Endi
     if not (limit := exceeded_limit(network, queue, c.MAXDEPTH, depth + 1)):
         return None
     text = f"{name} on {qmgr} is full, with CURDEPTH({depth}) and {limit}"
-    larger = commands.alter("QLOCAL", name, MAXDEPTH=min(2 * depth or 5000, 999_999_999))
+    larger = commands.alter(
+        "QLOCAL", name, **disposition(queue), MAXDEPTH=min(2 * depth or 5000, 999_999_999)
+    )
     fix = f"find out why it is not being emptied, or {larger} on {qmgr}"
     return refused_ending(qmgr, Reason.Q_FULL, "QUEUE_FULL", name, (text, fix))
 
@@ -327,7 +329,10 @@ def delivery_ending(network: Network, qmgr: str, name: str, length: int) -> Endi
     cause = "NO_READER"
     if queue.get(c.QGET):
         cause = "GET_DISABLED"
-        why, fix = "GET(DISABLED)", f"{commands.alter('QLOCAL', name, GET=True)} on {qmgr}"
+        why, fix = (
+            "GET(DISABLED)",
+            f"{commands.alter('QLOCAL', name, **disposition(queue), GET=True)} on {qmgr}",
+        )
     elif handles == 0 and unread_share(readers_at(network.snapshot, [(qmgr, name, 1.0)])):
         why, fix = "IPPROCS(0)", "start the application that reads it"
         if not queue.get(c.TRIGGERED) and (hidden := shadowed_instances(network, queue)):
@@ -369,7 +374,12 @@ def overflow_ending(network: Network, qmgr: str, xmitq: str) -> Ending:
     """Return the failure of a put to a transmission queue that a backlog has filled."""
     limit = int(max_depth(network, qmgr, xmitq))
     text = f"waiting messages have filled {xmitq} on {qmgr}, which has MAXDEPTH({limit})"
-    larger = commands.alter("QLOCAL", xmitq, MAXDEPTH=min(2 * limit or 5000, 999_999_999))
+    larger = commands.alter(
+        "QLOCAL",
+        xmitq,
+        **disposition(network.queue(qmgr, xmitq)),
+        MAXDEPTH=min(2 * limit or 5000, 999_999_999),
+    )
     fix = f"restore the channels that they wait for, or {larger} on {qmgr}"
     return refused_ending(qmgr, Reason.Q_FULL, "QUEUE_FULL", xmitq, (text, fix))
 
@@ -384,7 +394,7 @@ def xmitq_rejection(network: Network, qmgr: str, xmitq: str, length: int) -> End
     if network.queue(qmgr, xmitq).get(c.USAGE) != Usage.NORMAL:
         return queue_rejection(network, qmgr, xmitq, length and length + XQH_LENGTH)
     text = f"transmission queue {xmitq} on {qmgr} has USAGE(NORMAL)"
-    fix = f"{commands.alter('QLOCAL', xmitq, USAGE='XMITQ')} on {qmgr}"
+    fix = f"{alter_queue(model, USAGE='XMITQ')} on {qmgr}"
     return refused_ending(qmgr, Reason.XMIT_Q_USAGE_ERROR, step, xmitq, (text, fix))
 
 

@@ -27,8 +27,10 @@ def at_root(network: Network, ending: Ending) -> Ending:
     if ending.cause == "REPOSITORIES":  # Every name that is not cached fails alike.
         return replace(ending, object=ending.owner)
     if ending.plan and ending.object:
-        return _failed_put_at_root(network, PlannedPut(network.snapshot, ending.plan), ending)
-    return ending
+        ending = _failed_put_at_root(network, PlannedPut(network.snapshot, ending.plan), ending)
+    # A shared queue is one cause, whichever member puts to it.
+    first = network.snapshot.hosts(ending.owner, ending.object)[0]
+    return ending if first == ending.owner else replace(ending, owner=first)
 
 
 def _failed_put_at_root(network: Network, put: PlannedPut, ending: Ending) -> Ending:

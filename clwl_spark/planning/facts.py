@@ -23,7 +23,6 @@ from pyspark.sql import functions as F
 from clwl_spark.mq.algorithm.transmit import TransmissionQueues
 from clwl_spark.mq.vocabulary import (
     SCTQ,
-    SHARED,
     ChannelType,
     DefaultTransmissionQueue,
     QueueType,
@@ -358,10 +357,7 @@ def _rows_by_queue(rows: Rows) -> dict[tuple[str, str, str], Rows]:
 def disabled_queues(
     senders: pa.Table, topology: Mapping[str, ds.Dataset | DataFrame]
 ) -> dict[tuple[str, str], list[str]]:
-    """List the put-disabled QLOCALs of each (snapshot_id, qmgr) in `senders`.
-
-    These include the shared queues that another member of its queue-sharing group defines (S4).
-    """
+    """List the put-disabled QLOCALs of each (snapshot_id, qmgr) in `senders`."""
     snapshots, qmgrs = (pc.unique(senders[x]).to_pylist() for x in _SENDER)
 
     def read(name: str, columns: Sequence[str], matches: Callable[[Any], Any]) -> Rows:
@@ -372,22 +368,16 @@ def disabled_queues(
         return _read_rows(topology[name], [*_SENDER, c.OBSERVER, *columns], is_wanted)
 
     def is_hosted(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-        return col(c.QMGR).isin(qmgrs) | (col(c.QSGDISP) == SHARED)
+        return col(c.QMGR).isin(qmgrs)
 
     closed = qmgrs and read("queues", [c.QUEUE], lambda col: ~col(c.PUT_ENABLED) & is_hosted(col))
     if not closed:
         return {}
     names = sorted({x[c.QUEUE] for x in closed})
-    columns = [c.QUEUE, c.CLUSTER, c.QTYPE, c.QSGDISP, c.PUT_ENABLED]
+    columns = [c.QUEUE, c.CLUSTER, c.QTYPE, c.PUT_ENABLED]
     queues = _rows_by_queue(
         read("queues", columns, lambda col: col(c.QUEUE).isin(names) & is_hosted(col))
     )
-    if shared := sorted(key for key, x in queues.items() if x[0][c.QSGDISP] == SHARED):
-        members = read("queue_managers", [c.QSGNAME], lambda col: col(c.QSGNAME) != "")
-        groups = {(x[c.SNAPSHOT_ID], x[c.QMGR]): (x[c.SNAPSHOT_ID], x[c.QSGNAME]) for x in members}
-        for key in shared:
-            for member in (x for x, group in groups.items() if group == groups.get(key[:2])):
-                queues.setdefault((*member, key[2]), queues[key])
     disabled: dict[tuple[str, str], list[str]] = defaultdict(list)
     for (snapshot_id, qmgr, queue), rows in sorted(queues.items()):
         if all(x[c.PUT_ENABLED] is False and x[c.QTYPE] in (None, QueueType.QLOCAL) for x in rows):

@@ -38,7 +38,7 @@ from clwl_spark.routing.state import table_from_tuples
 from clwl_spark.snapshots.catalog import SnapshotRef, timeline_starts
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import check_qmgr
-from clwl_spark.tables import AUTHORITIES, CLUSTER_CHANNELS, QUEUE_MANAGERS, QUEUES
+from clwl_spark.tables import AUTHORITIES, CLUSTER_CHANNELS, QUEUES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.normalize.spellings import DESTINATION
 
@@ -216,7 +216,7 @@ class _KnownNames:
         self._aliases: dict[str, set[tuple[str, str]]] = defaultdict(set)
         self._addresses = {xmitq for _, xmitq in network.links}
         distinct = network.snapshot.distinct
-        self._groups = [x for x in distinct(QUEUE_MANAGERS.name, (c.QMGR, c.QSGNAME)) if x[1]]
+        self._groups = network.snapshot.groups
         for qmgr, cluster in distinct(CLUSTER_CHANNELS.name, (c.QMGR, c.CLUSTER)):
             self._clusters[qmgr].update(filter(None, [cluster]))
             self._cluster_qmgrs[cluster].add(qmgr)
@@ -230,23 +230,21 @@ class _KnownNames:
                 self._aliases[qmgr].add((name, to or ""))
                 self._cluster_qmgrs[cluster].add(name)
                 self._addresses.add(name)
-        self._addresses.update(group for _, group in self._groups)
+        self._addresses.update(self._groups.values())
         self._secured = {x for (x,) in distinct(AUTHORITIES.name, (c.QMGR,))}
 
     def opened_by(
         self, qmgr: str, classes: NameClasses | None, *, follows_replies: bool
     ) -> Iterator[tuple[str, str]]:
         """Yield the (object name, object queue manager) to plan for a sender."""
-        groups = {y for x, y in self._groups if x == qmgr}
-        members = {x for x, y in self._groups if y in groups}
-        shared = {y for x in members for y in self._shared[x]}
-        own, clusters = self._own[qmgr] | shared, self._clusters[qmgr]
+        group = self._groups.get(qmgr, "")
+        members, own, clusters = {*self._groups.named(group)}, self._own[qmgr], self._clusters[qmgr]
         ordinary = {x for x in own if not x.startswith(SYSTEM)}
         blank = self._with_aliases(qmgr, {""})
-        local = self._with_aliases(qmgr, {"", qmgr, *groups})
+        local = self._with_aliases(qmgr, {"", qmgr, group})
         yield from product(own if classes else ordinary, local)
         yield from product({y for x in clusters for y in self._cluster_queues[x]}, blank)
-        yield from product(shared, self._with_aliases(qmgr, members))
+        yield from product(self._shared[qmgr], self._with_aliases(qmgr, members))
         if classes is not None:
             remote = {OTHER_QMGR, *members, *(y for x in clusters for y in self._cluster_qmgrs[x])}
             yield from product([*classes.queue_names, f"{SYSTEM}*"], local)
@@ -262,8 +260,7 @@ class _KnownNames:
         `anywhere` adds those that it does not know, and the queues that have authority records.
         """
         everyone = {OTHER_QMGR, *classes.qmgrs, *self._addresses}
-        groups = {y for x, y in self._groups if x == qmgr}
-        near = {OTHER_QMGR, *self._own[qmgr], *(x for x, y in self._groups if y in groups)}
+        near = {OTHER_QMGR, *self._own[qmgr], *self._groups.named(self._groups.get(qmgr))}
         near.update(*(self._cluster_qmgrs[x] for x in self._clusters[qmgr]))
         yield from product([OTHER_QUEUE], everyone if anywhere else everyone & near)
         for host in self._secured & near if anywhere else ():

@@ -30,8 +30,9 @@ from clwl_spark.routing.plan_maker import PlanMaker, PlanStep, PlanTimelines, ca
 from clwl_spark.routing.state import encode_availability, table_from_tuples
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.history_resets import available_channels, consecutive_pairs, read_resets
+from clwl_spark.snapshots.sharing_groups import SharingGroups
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
-from clwl_spark.snapshots.views import VIEWER
+from clwl_spark.snapshots.views import VIEWER, read_topology
 from clwl_spark.spark.conf import INTERPRETED_REQUESTS, interpreting
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
@@ -97,6 +98,8 @@ def gather_facts(source: TableSource, scope: PlanScope) -> PlanFacts:
     plans = _select_plans(plans, scope, steps, lacking)
     snapshots = pc.unique(plans[c.SNAPSHOT_ID]).to_pylist()
     topology = {x: source.scan(x, c.SNAPSHOT_ID, snapshots) for x in SENDER_TABLES}
+    if snapshots and SharingGroups.of(source, snapshots):
+        topology["queues"] = read_topology(source, snapshots).queues
     resets = read_resets(source, consecutive_pairs(scope.snapshots))
     cells = [(x.request.qmgr, x.plan_id, x.since, x.to) for x in steps]
     step_rows = table_from_tuples(cells, _STEP_ROWS) if steps else None

@@ -15,7 +15,7 @@ from typing import Final
 
 from clwl_spark.mq.attributes import ATTRIBUTES
 from clwl_spark.mq.read.records import BY_NAME, FILTERED
-from clwl_spark.mq.vocabulary import QmType
+from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER, QmType
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.qmgr_rows import (
     Inventories,
@@ -25,7 +25,6 @@ from clwl_spark.snapshots.qmgr_rows import (
     is_displayed,
     is_self_display,
 )
-from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES, TOPICS
 from clwl_spark.tables import columns as c
 

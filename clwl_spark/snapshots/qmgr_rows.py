@@ -23,11 +23,10 @@ from clwl_spark.mq.attributes import ATTRIBUTES, Role, columns_with_role
 from clwl_spark.mq.read.captures import DUMP, QUEUE_TYPES, SCRIPT
 from clwl_spark.mq.read.merge import KEYS
 from clwl_spark.mq.read.records import PARTIAL, FileState
-from clwl_spark.mq.vocabulary import QueueType
+from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER, QueueType
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.tables import (
     CAPTURES,
     CLUSTER_CHANNELS,

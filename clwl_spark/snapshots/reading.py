@@ -28,6 +28,7 @@ from clwl_spark.snapshots.default_view import (
     RepositoryConflict,
     ViewMerge,
 )
+from clwl_spark.snapshots.group_changes import for_all_members
 from clwl_spark.snapshots.input_files import Sources, find_sources, list_skipped, read_with_notes
 from clwl_spark.snapshots.qmgr_rows import TABLES_WITH_VIEWS, Inventories, Key, row_key, row_owners
 from clwl_spark.snapshots.qmgr_update import UNCOUNTED, Neighbours, apply_qmgr_files
@@ -107,9 +108,10 @@ def read_snapshot(
     merging = merging or base is None
     earlier = {x: _in_snapshot(x, (base or {}).get(x), snapshot_id) for x in CONTENT}
     states: dict[str, list[FileState]] = defaultdict(list)
-    for state in (y for x in readings for y in x.states):
+    parsed = [y for x in readings for y in x.states]
+    for state in parsed if merging else for_all_members(parsed, earlier):
         states[state.qmgr].append(state)
-    neighbours = Neighbours.of(earlier, (y for x in readings for y in x.states))
+    neighbours = Neighbours.of(earlier, parsed)
     names = [*states]
     batches = (names[at : at + _BATCH] for at in range(0, len(names), _BATCH))
     owners = {name: row_owners(rows) for name, rows in earlier.items()}

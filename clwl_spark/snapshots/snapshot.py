@@ -6,7 +6,7 @@ This module also derives a snapshot's caveats and the far ends of its sender cha
 from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cached_property, reduce
+from functools import cached_property, partial, reduce
 from itertools import groupby
 from operator import or_
 from threading import Lock
@@ -24,6 +24,7 @@ from clwl_spark.mq.syntax import addresses_without_default_port
 from clwl_spark.mq.vocabulary import SHARED, ChannelType, ObjectType, QmType, TargetType
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.comparison import CONTENT
+from clwl_spark.snapshots.sharing_groups import GROUP_TABLES, Membership, SharingGroups
 from clwl_spark.snapshots.table_source import TableSource, Values, select_rows
 from clwl_spark.snapshots.views import (
     DEFAULT_OBSERVER,
@@ -207,13 +208,14 @@ _RECEIVING: Final = ("RCVR", "RQSTR")
 
 
 def channel_links(source: TableSource, snapshot_id: str) -> dict[tuple[str, str], str]:
-    """Map (queue manager, transmission queue) to the queue manager at the other end.
+    """Map (queue manager, transmission queue) to the queue manager or group at the other end.
 
     The RQMNAME in the sender's status decides. Without it, if several queue managers have a
     receiver of the sender's name, the one whose CLUSRCVR has the sender's CONNAME is taken. A
     transmission queue that remains ambiguous is left out.
     """
-    rows = source.in_memory(MESSAGE_CHANNELS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
+    snapshot = Snapshot.of(source, snapshot_id)
+    rows = snapshot.select(MESSAGE_CHANNELS.name).to_pylist()
     receivers: dict[str, set[str]] = defaultdict(set)
     for row in rows:
         if row[c.CHLTYPE] in _RECEIVING:
@@ -225,14 +227,20 @@ def channel_links(source: TableSource, snapshot_id: str) -> dict[tuple[str, str]
     for sender, names in senders:
         conname = addresses_without_default_port(sender[c.CONNAME])
         matching = {x for x in names if addresses[x] & conname}
-        partners[sender[c.QMGR], sender[c.XMITQ]] |= matching or names
+        for host in snapshot.hosts(sender[c.QMGR], sender[c.XMITQ]):
+            partners[host, sender[c.XMITQ]] |= matching or names
+    for (qmgr, xmitq), names in partners.items():
+        if len(names) > 1 and xmitq not in names:
+            partners[qmgr, xmitq] = {snapshot.groups.get(x, x) for x in names}
     xmitqs = {(x[c.QMGR], x[c.CHANNEL]): x[c.XMITQ] for x, _ in senders}
     for row in source.in_memory(
         MESSAGE_CHANNEL_STATUS.name, c.SNAPSHOT_ID, [snapshot_id]
     ).to_pylist():
         xmitq = xmitqs.get((row[c.QMGR], row[c.CHANNEL]), row[c.XMITQ])
         if xmitq and row[c.REMOTE_QMGR]:
-            partners[row[c.QMGR], xmitq] = {row[c.REMOTE_QMGR]}
+            partners |= {
+                (x, xmitq): {row[c.REMOTE_QMGR]} for x in snapshot.hosts(row[c.QMGR], xmitq)
+            }
     return {xmitq: min(names) for xmitq, names in partners.items() if len(names) == 1}
 
 
@@ -408,12 +416,38 @@ class Snapshot(TableSource):
             if rows is None and not source.reads_directly(table, c.SNAPSHOT_ID, ids):
                 frame = source.read_or_empty(table, c.SNAPSHOT_ID, ids)
                 rows = to_arrow(frame.select(*TABLES[table].names).limit(limit + 1))
-            return None if rows is None or rows.num_rows > limit else rows.combine_chunks()
+            if rows is None or rows.num_rows > limit:
+                return None
+            rows = rows.combine_chunks()
+            return self._stored_groups.applied(table, rows) if table in GROUP_TABLES else rows
         rows = source.held(table)
         if rows is None or edit is None or edit.table != table:
             return rows
         kept = rows.filter(~edit.condition(pc.field))
         return pa.concat_tables([kept, edit.rows], promote_options="permissive").combine_chunks()
+
+    @cached_property
+    def _stored_groups(self) -> SharingGroups:
+        read = partial(self.source.in_memory, column=c.SNAPSHOT_ID, values=[self.snapshot_id])
+        return SharingGroups(self.select(QUEUE_MANAGERS.name), read)
+
+    @property
+    def has_group_objects(self) -> bool:
+        """True, because they are added when a table is read."""
+        return True
+
+    @cached_property
+    def groups(self) -> Membership:
+        """The queue-sharing group of each queue manager that is in one."""
+        earlier = self.last_to_edit(QUEUE_MANAGERS.name)
+        return (
+            Membership.of(self.select(QUEUE_MANAGERS.name)) if earlier is self else earlier.groups
+        )
+
+    def hosts(self, qmgr: str, queue: str) -> tuple[str, ...]:
+        """Return the queue managers on which a name is this same queue: several if it is shared."""
+        is_shared = qmgr in self.groups and (self.queue(qmgr, queue) or {}).get(c.QSGDISP) == SHARED
+        return self.groups.members(qmgr) if is_shared else (qmgr,)
 
     def select(self, table: str, condition: Condition = every_row) -> pa.Table:
         """Return the rows of a table that meet a condition."""
@@ -424,7 +458,12 @@ class Snapshot(TableSource):
 
     def distinct(self, table: str, columns: Sequence[str], condition: Condition = every_row) -> Any:  # noqa: ANN401
         """Return the distinct values of some columns, as a list of tuples."""
-        rows = self.select(table, condition).group_by([*columns]).aggregate([])
+        if self.held(table) is None:
+            rows = to_arrow(
+                self.read_or_empty(table).where(condition(F.col)).select(*columns).distinct()
+            )
+        else:
+            rows = self.select(table, condition).group_by([*columns]).aggregate([])
         return [*zip(*(rows[x].to_pylist() for x in columns), strict=True)]
 
     def names(self, table: str, column: str, condition: Condition = every_row) -> set[str]:
@@ -509,17 +548,11 @@ class Snapshot(TableSource):
         return {x[c.CLUSTER] for x in self.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr])} - {""}
 
     def queue(self, qmgr: str, name: str) -> Row | None:
-        """Return a queue manager's definition of a queue, or its queue-sharing group's (S4)."""
+        """Return a queue manager's definition of a queue, if it has one."""
         if cached := self._group_cache.get((QUEUES.name, qmgr, c.QUEUE), {}).get(name):
             return cached[0]
-        rows = [
-            x for x in self.lookup(QUEUES, c.QUEUE, [name], any_case=True) if x[c.QUEUE] == name
-        ]
-        local = next((x for x in rows if x[c.QMGR] == qmgr), None)
-        if local is not None or not (group := self.qmgr(qmgr).get(c.QSGNAME)):
-            return local
-        shared = (x for x in rows if x[c.QSGDISP] == SHARED)
-        return next((x for x in shared if self.qmgr(x[c.QMGR]).get(c.QSGNAME) == group), None)
+        rows = self.lookup(QUEUES, c.QUEUE, [name], any_case=True)
+        return next((x for x in rows if (x[c.QMGR], x[c.QUEUE]) == (qmgr, name)), None)
 
     def _fetch(self, lookup: _Lookup, values: list[str]) -> pa.Table:
         """Read the rows whose column has one of `values`, from memory or else with a query."""
@@ -576,7 +609,9 @@ class Snapshot(TableSource):
         def viewed(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
             return is_in(col(c.OBSERVER), senders)
 
-        defined = any_of([lambda col: own(col) & seen(col), lambda col: col(c.QSGDISP) == SHARED])
+        def defined(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
+            return own(col) & seen(col)
+
         names = {name for x in requests for name in (x.object_name, x.object_qmgr)}
         names |= self.names("queue_managers", c.DEFXMITQ, own)
         definitions = self.distinct("queues", (c.TARGTYPE, *LEADS_TO), defined)
@@ -638,6 +673,8 @@ class Snapshot(TableSource):
             return frame_from_arrow(self.spark, rows)
         frame = self.source.read_or_empty(table, c.SNAPSHOT_ID, [self.snapshot_id])
         frame = frame.select(*TABLES[table].names)
+        if table in GROUP_TABLES and not self.source.has_group_objects:
+            frame = self._stored_groups.applied_to_frame(table, frame)
         if self.edit is not None and self.edit.table == table:
             kept = frame.where(~self.edit.condition(F.col))
             frame = kept.unionByName(frame_from_arrow(self.spark, self.edit.rows))

@@ -66,6 +66,11 @@ class TableSource(ABC):
         return is_embedded(self.spark)
 
     @property
+    def has_group_objects(self) -> bool:
+        """Whether each member of a queue-sharing group already has the group's objects."""
+        return False
+
+    @property
     def is_local(self) -> bool:
         """Whether this process can read the tables without Spark."""
         return True

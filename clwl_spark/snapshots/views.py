@@ -10,7 +10,7 @@ Source: SEMANTICS 1 (S2 to S4, S2a), 3, P1, P2, P8, P35 to P37.
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import reduce
 from typing import Any, Final, cast
 
@@ -25,6 +25,7 @@ from clwl_spark.errors import InputError, near_names
 from clwl_spark.mq import vocabulary as v
 from clwl_spark.mq.attributes import Role, column_default, columns_with_role
 from clwl_spark.mq.vocabulary import Edition, QmType
+from clwl_spark.snapshots.sharing_groups import GROUP_TABLES, SharingGroups
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.conf import (
     INTERPRETED_REQUESTS,
@@ -48,8 +49,7 @@ from clwl_spark.tables import columns as c
 
 VIEWER: Final = "viewer"
 CLUSTERS: Final = "clusters"
-DEFAULT_OBSERVER: Final = "*"
-"""The observer of definitions, and of what the full repositories know: the default view."""
+DEFAULT_OBSERVER: Final = v.DEFAULT_OBSERVER
 QUEUES_SEEN_BY: Final = "queues_seen_by"
 CHANNELS_SEEN_BY: Final = "channels_seen_by"
 TOPICS_SEEN_BY: Final = "topics_seen_by"
@@ -145,18 +145,23 @@ def read_topology(
     """
     limit = max_driver_rows(source.spark)
 
-    def read(name: str) -> DataFrame:
-        in_memory = source.few_in_memory(name, c.SNAPSHOT_ID, snapshot_ids, limit)
-        if in_memory is not None:
-            return _in_memory_frame(source, name, in_memory)
-        rows = source.read_or_empty(name, c.SNAPSHOT_ID, snapshot_ids).drop(*_UNUSED)
+    def read(name: str, groups: SharingGroups | None = None) -> DataFrame:
+        held = source.few_in_memory(name, c.SNAPSHOT_ID, snapshot_ids, limit)
+        if held is not None:
+            return _in_memory_frame(source, name, groups.applied(name, held) if groups else held)
+        rows = source.read_or_empty(name, c.SNAPSHOT_ID, snapshot_ids)
+        rows = (groups.applied_to_frame(name, rows) if groups else rows).drop(*_UNUSED)
         rows = rows.fillna(FILLED_DEFAULTS[name])
         return rows if name == "channel_status" else materialize(rows)
 
     frames = dict(
         zip(TOPOLOGY_DEFAULTS, run_parallel(source.spark, read, TOPOLOGY_DEFAULTS), strict=True)
     )
-    return _with_shared_queues(TopologyFrames(**frames), materialize)
+    qmgrs = frames["queue_managers"]
+    if not source.has_group_objects and has_row(qmgrs, lambda col: col(c.QSGNAME) != ""):
+        groups = SharingGroups.of(source, snapshot_ids)
+        frames |= {x: read(x, groups) for x in GROUP_TABLES if x in frames}
+    return TopologyFrames(**frames)
 
 
 def has_row(table: DataFrame, condition: Callable[[Callable[[str], Any]], Any]) -> bool:
@@ -175,35 +180,6 @@ def group_members(queue_managers: DataFrame) -> DataFrame:
     """Return the members of queue-sharing groups: (snapshot_id, qsgname, qmgr) (SEMANTICS S4)."""
     members = effective_qmgr_rows(queue_managers).where(F.col(c.QSGNAME) != "")
     return members.select(c.SNAPSHOT_ID, c.QSGNAME, c.QMGR)
-
-
-def _with_shared_queues(topology: TopologyFrames, materialize: Materialize) -> TopologyFrames:
-    """Copy each QSGDISP(SHARED) queue to the members of its group that do not define it (S4)."""
-    queues, qmgrs = topology.queues, topology.queue_managers
-    if not has_row(qmgrs, lambda col: col(c.QSGNAME) != "") or not has_row(
-        queues, lambda col: col(c.QSGDISP) == v.SHARED
-    ):
-        return topology
-    members = inline(group_members(qmgrs))
-    is_default = F.col(c.OBSERVER) == DEFAULT_OBSERVER
-    defined = queues.where(is_default | (F.col(c.OBSERVER) == F.col(c.QMGR)))
-    is_shared = (F.col(c.QSGDISP) == v.SHARED) & (F.col(c.QTYPE) == v.QueueType.QLOCAL.value)
-    definer = F.min(c.QMGR).over(Window.partitionBy(c.SNAPSHOT_ID, c.QSGNAME, c.QUEUE))
-    key = [c.SNAPSHOT_ID, c.QMGR, c.QUEUE]
-    copies = (
-        defined.where(is_shared)
-        .join(members, [c.SNAPSHOT_ID, c.QMGR])
-        .withColumn("definer", definer)
-        .where(F.col(c.QMGR) == F.col("definer"))
-        .drop(c.QMGR)
-        .join(members, [c.SNAPSHOT_ID, c.QSGNAME])
-        .join(defined.select(*key), key, "left_anti")
-        .withColumn(c.OBSERVER, F.when(is_default, DEFAULT_OBSERVER).otherwise(F.col(c.QMGR)))
-    )
-    every = queues.unionByName(copies.select(*queues.columns))
-    return replace(
-        topology, queues=materialize(every) if rows_at_hand(queues) is None else inline(every)
-    )
 
 
 def _in_memory_frame(source: TableSource, name: str, rows: pa.Table) -> DataFrame:

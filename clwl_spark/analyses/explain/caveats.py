@@ -402,9 +402,7 @@ def _check_intra_group_queuing(put: PlannedPut) -> Iterator[Finding]:
     targets = {x[c.DEST_QMGR] for x in _remote_routes(put)}
     if put.plan[c.KIND] == PlanKind.XMITQ and put.plan[c.XMITQ] != QSG_TRANSMIT_QUEUE:
         targets.add(put.named_qmgr)
-    members = put.index.lookup(QUEUE_MANAGERS, c.QMGR, targets)
-    peers = [x[c.QMGR] for x in members if x[c.QSGNAME] == own[c.QSGNAME]]
-    if peers:
+    if peers := targets.intersection(put.index.groups.members(put.qmgr)):
         yield _caveat(
             put,
             f"{put.qmgr} has IGQ(ENABLED): messages for {join_names(peers)} in queue-sharing group "

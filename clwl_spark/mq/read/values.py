@@ -193,6 +193,7 @@ _NEVER_KEPT: Final = (
 _MORE_THAN_ITS_COLUMN: Final = {"MCAST": "DISABLED"}
 """Values that are kept because their column does not distinguish them from the default."""
 _PLAIN: Final = re.compile(r"-?[A-Z0-9._/%]+")
+_USUAL_CHANNEL_NAME: Final = re.compile(r"[A-Z0-9_]+(\.[A-Z0-9_]+)+")
 _ONLY_WITH_ALL: Final = frozenset({"ALTDATE", "ALTTIME"})
 """With DESCR or USERDATA, these show that a DISPLAY asked for ALL, even if it is not echoed."""
 _FEWEST_OF_ALL: Final = {"QLOCAL": 20, "QMODEL": 20, "channel": 12, "qmgr": 20, "namelist": 2}
@@ -218,11 +219,18 @@ def uninterpreted_from_command(
     They are stored as JSON, so that the definition can be exported whole.
     """
     skipped = _keywords_not_kept(kind, subtype)
-    if kind == "process" and parameters.get("USERDATA", "").strip("(' )"):
+    if kind == "process" and _may_be_secret(parameters):
         parameters = {**parameters, "USERDATA": f"({_OMITTED})"}  # It is passed to the program.
     return dict(
         [_stored_attribute(x, text[1:-1]) for x, text in parameters.items() if x not in skipped]
     )
+
+
+def _may_be_secret(process: Mapping[str, str]) -> bool:
+    """Return whether a process has USERDATA other than the name of the channel that it triggers."""
+    data, program = (process.get(x, "").strip("(' )") for x in ("USERDATA", "APPLICID"))
+    is_channel = len(data) <= CHANNEL_NAME_LENGTH and _USUAL_CHANNEL_NAME.fullmatch(data)
+    return bool(data) and not (is_channel and program.upper() in ("", "CSQX START"))
 
 
 def uninterpreted_from_display(kind: str, subtype: str, attributes: Attributes) -> Attributes:

@@ -7,12 +7,19 @@ from operator import itemgetter
 from typing import Any, Final
 
 from clwl_spark.mq.traffic.events import CHANNEL, DELETED, QMGR, QUEUE
-from clwl_spark.mq.vocabulary import STATUS_TIERS, TIER_OF_WAITING, ChannelType, QmType
+from clwl_spark.mq.vocabulary import (
+    DEFAULT_STATUS,
+    STATUS_TIERS,
+    TIER_OF_WAITING,
+    ChannelType,
+    QmType,
+)
 from clwl_spark.pipeline.snapshots.write import (
     RowChange,
 )
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.comparison import stored_values
+from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import select_rows
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.store.lake import Lake
@@ -215,6 +222,11 @@ class Statuses:
                         self._set_status(x, event)
         return bool(keys)
 
+    def end_instances(self, event: Row) -> None:
+        """Set the existing statuses of an event's channel to INACTIVE."""
+        for key in self._by_channel[event[c.QMGR], event[c.CHANNEL]]:
+            self._set_status(key, event | {c.STATUS: DEFAULT_STATUS})
+
     def _set_status(self, key: _StatusKey, event: Row) -> None:
         before = self.rows.get(key) or dict.fromkeys(_table_of(key[2]).names[1:]) | dict(
             zip(_KEY, key, strict=True)
@@ -325,15 +337,18 @@ class Estate:
     """A snapshot's statuses, and the definitions of some queue managers."""
 
     def __init__(self, lake: Lake, snapshot_id: str, qmgrs: Collection[str]) -> None:
+        self._snapshot = Snapshot.of(lake, snapshot_id)
+        qmgrs = {y for x in qmgrs for y in self._snapshot.groups.members(x)}
+        channels = self._snapshot.lookup(MESSAGE_CHANNELS, c.QMGR, qmgrs)
+        self._xmitqs = {(x[c.QMGR], x[c.CHANNEL]): x[c.XMITQ] for x in channels}
+
         def read(table: str, *, of_all: bool = False) -> list[Row]:
             rows = lake.in_memory(table, c.SNAPSHOT_ID, [snapshot_id])
             return [*(rows if of_all else select_rows(rows, c.QMGR, [*qmgrs])).to_pylist()]
 
         receivers = read(CLUSTER_CHANNELS.name, of_all=True)
         statuses = (y for x in STATUS_TABLES for y in read(x, of_all=True))
-        self.statuses = Statuses(
-            statuses, map(itemgetter(c.QMGR, c.CHANNEL), receivers), read(MESSAGE_CHANNELS.name)
-        )
+        self.statuses = Statuses(statuses, map(itemgetter(c.QMGR, c.CHANNEL), receivers), channels)
         self._definitions = Definitions({x: read(x) for x in _NAME_COLUMN}, receivers)
         self._depths = {
             (x[c.QMGR], x[c.QUEUE]): x for x in read(QUEUE_STATUS.name) if x[c.CURDEPTH]
@@ -343,7 +358,10 @@ class Estate:
     def apply(self, event: Row) -> bool:
         """Apply an event of either kind; False if it is about an unknown channel."""
         if c.STATUS not in event:
-            self._definitions.apply(event)
+            is_queue = event[c.OBJECT_TYPE] == QUEUE
+            listing = self._listing(event[c.QMGR], event[c.OBJECT_NAME]) if is_queue else []
+            for qmgr in listing or [event[c.QMGR]]:
+                self._definitions.apply(event | {c.QMGR: qmgr})
             if event[c.OBJECT_TYPE] == CHANNEL:
                 channel = (event[c.QMGR], event[c.OBJECT_NAME])
                 self.statuses.track_receiver(
@@ -351,17 +369,28 @@ class Estate:
                 )
             return True
         is_known = self.statuses.apply(event)
+        qmgr, name = event[c.QMGR], event[c.CHANNEL]
+        for member in self._snapshot.hosts(qmgr, self._xmitqs.get((qmgr, name)) or ""):
+            if member != qmgr:  # A shared channel runs on one member at a time.
+                self.statuses.end_instances(event | {c.QMGR: member})
         if event[c.STATUS] == _RUNNING and self.statuses.is_significant:
             self._reopen_queues(event)
         return is_known
 
+    def _listing(self, qmgr: str, queue: str) -> list[str]:
+        """Return the queue managers under which the snapshot stores a possibly shared queue."""
+        hosts = self._snapshot.hosts(qmgr, queue)
+        return [x for x in hosts if self._definitions.rows[QUEUES.name, x, queue]]
+
     def _reopen_queues(self, event: Row) -> None:
         """Undo what a capture shows of a stopped channel's transmission queue."""
-        qmgr = event[c.QMGR]
-        for xmitq, is_cluster in self.statuses.drained_queues(qmgr, event[c.CHANNEL]):
+        drained = self.statuses.drained_queues(event[c.QMGR], event[c.CHANNEL])
+        hosted = ((y, *x) for x in drained for y in self._snapshot.hosts(event[c.QMGR], x[0]))
+        for qmgr, xmitq, is_cluster in hosted:
             rows = self._definitions.rows[QUEUES.name, qmgr, xmitq].values()
             if not is_cluster and any(x[c.QGET] for x in rows):
                 change = {
+                    c.QMGR: qmgr,
                     c.OBJECT_TYPE: QUEUE,
                     c.OBJECT_NAME: xmitq,
                     CHANGE: CHANGED,

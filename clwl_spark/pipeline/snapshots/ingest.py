@@ -49,6 +49,7 @@ from clwl_spark.snapshots.reading import (
     remaining_rejects,
     reported_counts,
 )
+from clwl_spark.snapshots.sharing_groups import SharingGroups
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
     ACTIONS,
@@ -449,7 +450,9 @@ class _IngestContext:
         Return the resulting content, and how it differs from the stored snapshot.
         """
         merging = earlier_id == self.snapshot_id
-        base = None if earlier_id is None else snapshot_tables(self.lake, earlier_id)
+        base = (
+            None if earlier_id is None else snapshot_tables(self.lake, earlier_id, merging=merging)
+        )
         read = partial(
             read_snapshot,
             snapshot_id=self.snapshot_id,
@@ -477,9 +480,14 @@ class _IngestContext:
         )
 
 
-def snapshot_tables(lake: Lake, snapshot_id: str) -> dict[str, pa.Table]:
-    """Read all tables of a snapshot into memory, for example as the base of `read_snapshot`."""
-    return {x: lake.in_memory(x, c.SNAPSHOT_ID, [snapshot_id]) for x in CONTENT}
+def snapshot_tables(lake: Lake, snapshot_id: str, *, merging: bool = False) -> dict[str, pa.Table]:
+    """Read all tables of a snapshot into memory, as the base of `read_snapshot`.
+
+    A change can name a queue-sharing group's object on any member, so each member gets them all.
+    """
+    tables = {x: lake.in_memory(x, c.SNAPSHOT_ID, [snapshot_id]) for x in CONTENT}
+    groups = SharingGroups(tables["queue_managers"], tables.__getitem__)
+    return tables if merging else {x: groups.applied(x, y) for x, y in tables.items()}
 
 
 def _with_empty_captures(outcome: SnapshotContent, sources: Sources) -> SnapshotContent:
