@@ -34,6 +34,7 @@ from clwl_spark.paths.queues import (
     reader_warnings,
     readers_at,
 )
+from clwl_spark.paths.scopes import ExcludedSubscription, excluded_subscriptions
 from clwl_spark.paths.verdicts import Assessment, assess
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rows import Row
@@ -143,6 +144,7 @@ class Trace:
         copies: the messages that final queues send to their STREAMQ.
         replies: the reply from each final queue manager, with its share of the requests.
         fix_check: the simulated result of the suggested MQSC, if there is any.
+        excluded: the matching subscriptions that a scope keeps a publication from.
     """
 
     request: TraceRequest
@@ -157,6 +159,7 @@ class Trace:
     copies: Sequence["StreamCopy"] = ()
     replies: Sequence[tuple["Trace", float]] = ()
     fix_check: FixCheck | None = None
+    excluded: Sequence[ExcludedSubscription] = ()
 
     @property
     def assessment(self) -> Assessment:
@@ -190,6 +193,7 @@ class Trace:
                 for loop in self.chances.loops
             ],
             "subscriptions": [asdict(x) for x in self.subscriptions],
+            "excluded_subscriptions": [x.to_json() for x in self.excluded],
             "copies": [x.to_json() for x in self.copies],
             "replies": [
                 {**_put_json(x.request.place), "share": share, **x.to_json()}
@@ -287,6 +291,7 @@ def _build_trace(paths: Paths, request: TraceRequest, flow: Flow) -> Trace:
     in_order = [*(x[0] for x in arrivals if x), *last]
     subscriptions = [*dict.fromkeys(x for at in in_order for x in paths.subscribers[at])]
     findings = examine_hops(paths.network.snapshot, hops, subscriptions, ends)
+    excluded = excluded_subscriptions(paths, flow)
     flow_request = replace(request, place=flow.put)
     return Trace(
         flow_request,
@@ -297,7 +302,8 @@ def _build_trace(paths: Paths, request: TraceRequest, flow: Flow) -> Trace:
         ends,
         flow,
         subscriptions,
-        findings,
+        replace(findings, notes=[*findings.notes, *(x.text for x in excluded)]),
+        excluded=excluded,
     )
 
 

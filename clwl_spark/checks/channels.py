@@ -10,6 +10,7 @@ from clwl_spark.checks.usage import FlowUsage, Shares, impact_if_used
 from clwl_spark.mq import commands
 from clwl_spark.mq.evidence.catalog import UNKNOWN, fill_template, message_meaning
 from clwl_spark.mq.evidence.passages import Evidence
+from clwl_spark.paths.caches import STALE_CACHE
 from clwl_spark.paths.channels import is_stalled
 from clwl_spark.paths.connections import (
     Connection,
@@ -92,7 +93,7 @@ def _obstacle_findings(usage: FlowUsage) -> Iterator[Finding]:
             if x in met or x.cause != "CHANNEL_DOWN" or depth:
                 met[x].add(connection)
     for x, own_connections in met.items():
-        if not x.is_gap:
+        if not x.is_gap and x.cause != STALE_CACHE:
             yield _obstacle_finding(usage, x, sorted(own_connections), shares[x])
 
 

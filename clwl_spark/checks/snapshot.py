@@ -5,6 +5,7 @@ from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping
 from dataclasses import replace
 
 from clwl_spark.checks.channels import DOWN_STATUSES, channel_findings, listener_findings
+from clwl_spark.checks.cluster_updates import command_queue_findings, stale_cache_findings
 from clwl_spark.checks.dead_ends import dead_end_findings
 from clwl_spark.checks.limits import long_message_findings, stages
 from clwl_spark.checks.references import reference_findings, stranded_findings
@@ -12,6 +13,7 @@ from clwl_spark.checks.starvation import starvation_findings
 from clwl_spark.checks.usage import FlowUsage, History, Shares, impact_if_used
 from clwl_spark.mq.vocabulary import SYSTEM_CLUSTER_TRANSMIT, ObjectType, QueueType
 from clwl_spark.paths.access import Entrance, chlauth_key, has_qmgrmap_rules
+from clwl_spark.paths.caches import stale_records
 from clwl_spark.paths.channels import is_stalled
 from clwl_spark.paths.connections import Connection, connection_statuses
 from clwl_spark.paths.engine import Paths
@@ -53,6 +55,8 @@ def snapshot_findings(usage: FlowUsage) -> list[Finding]:
     return [
         *dead_end_findings(usage),
         *channel_findings(usage),
+        *stale_cache_findings(usage),
+        *command_queue_findings(usage.network, usage.network.defined),
         *starvation_findings(usage),
         *long_message_findings(usage.paths, flows),
         *(_with_users(usage, x, users[x.qmgr, x.object]) for x in faults),
@@ -72,6 +76,7 @@ def object_findings(network: Network, qmgrs: Collection[str]) -> list[Finding]:
         *reference_findings(network, qmgrs),
         *stranded_findings(network, qmgrs),
         *listener_findings(network, qmgrs),
+        *command_queue_findings(network, qmgrs),
     ]
 
 
@@ -172,7 +177,8 @@ def _group_similar_senders(network: Network, senders: Iterable[str]) -> dict[str
             or any(_broken_xmitqs(network, qmgr))
             or any(repository_problem(snapshot, qmgr, x) for x in clusters)
         )
-        groups[clusters, is_special and qmgr].append(qmgr)
+        stale = ((x.host, x.name, x.values(x.cached)) for x in stale_records(network).get(qmgr, ()))
+        groups[clusters, is_special and qmgr, *stale].append(qmgr)
     kinds = defaultdict(list)
     for members in groups.values():
         # A full repository is the least likely to have applications.

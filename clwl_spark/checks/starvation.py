@@ -10,6 +10,7 @@ from clwl_spark.checks.usage import FlowUsage, Shares, impact_if_used
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.rules import PUT_ENABLED, RESUMED
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, PlanKind, QueueType, Via
+from clwl_spark.paths.caches import stale_columns
 from clwl_spark.paths.findings import Depth, Finding, Impact, evidence_in
 from clwl_spark.paths.model import Hop
 from clwl_spark.paths.network import Network
@@ -66,7 +67,10 @@ def starvation_findings(usage: FlowUsage) -> Iterator[Finding]:
         by_name[name].append((hop, puts))
         hosts = len({x[c.DEST_QMGR] for x in hop.candidates})
         is_asked = any(put == usage.asked for put, _ in puts)
+        stale = stale_columns(usage.network, hop)
         for setting, host in dict.fromkeys(_starving_settings(hop, name, is_asked=is_asked)):
+            if stale & {(x, setting.column) for x in (host, setting.qmgr)}:
+                continue  # The stale record is reported instead.
             shares[setting] += [(put, share / hosts) for put, share in puts]
             starved[setting].add(f"{name} on {host}")
     for setting, puts in shares.items():

@@ -263,6 +263,24 @@ class RejectError(StrEnum):
     DUPLICATE = "DUPLICATE"
 
 
+class Persistence(IntEnum):
+    """What the traffic shows about a message's persistence."""
+
+    UNKNOWN = 0
+    NO = 1
+    YES = 2
+
+    @classmethod
+    def of(cls, persistent: bool | None) -> "Persistence":  # noqa: FBT001  (a column's value)
+        """Convert a value of the column `persistent`."""
+        return cls.UNKNOWN if persistent is None else cls.YES if persistent else cls.NO
+
+    @property
+    def flag(self) -> bool | None:
+        """The value of the column `persistent`."""
+        return (None, False, True)[self]
+
+
 class Reason(IntEnum):
     """The MQ reason codes that clwl can predict."""
 
@@ -270,6 +288,7 @@ class Reason(IntEnum):
     ALIAS_BASE_Q_TYPE_ERROR = 2001
     MSG_TOO_BIG_FOR_Q = 2030
     MSG_TOO_BIG_FOR_Q_MGR = 2031
+    PERSISTENT_NOT_ALLOWED = 2048
     PUT_INHIBITED = 2051
     Q_FULL = 2053
     UNKNOWN_ALIAS_BASE_Q = 2082

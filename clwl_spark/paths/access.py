@@ -378,6 +378,16 @@ def check_authority(
     return ChannelCheck([_authority_obstacle(entrance, suspects[0], grants[suspects[0]], queues)])
 
 
+def cluster_command_obstacles(network: Network, entrance: Entrance) -> Sequence[Obstacle]:
+    """Check that a CLUSRCVR's user may put the cluster's updates and inquiries."""
+    if _uses_context(network, entrance):
+        return ()  # These messages then carry the user of the sending queue manager.
+    # A user that may not even connect is one fault, which flows report under the same key.
+    connecting = check_authority(network, entrance).obstacles
+    putting = check_authority(network, entrance, ("SYSTEM.CLUSTER.COMMAND.QUEUE",)).obstacles
+    return putting and (connecting or putting)
+
+
 def _authority_obstacle(
     entrance: Entrance, user: str, grant: _Grant, queues: Sequence[str]
 ) -> Obstacle:

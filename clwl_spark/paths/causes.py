@@ -7,7 +7,7 @@ Source: SEMANTICS 1 (S2, S3), 2, 3, P4, P5.
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -24,12 +24,12 @@ from clwl_spark.mq.vocabulary import (
     Reason,
     Usage,
 )
+from clwl_spark.paths.caches import deleted_objects, stale_inhibition
 from clwl_spark.paths.model import DetailAndFix
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import PlannedPut, alter_queue, describe_queue
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.views import DEFAULT_OBSERVER
-from clwl_spark.tables import CAPTURES, CLUSTER_CHANNELS, QUEUES, TOPICS, Table
+from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES, TOPICS
 from clwl_spark.tables import columns as c
 from clwl_spark.text.lists import join_names
 
@@ -151,59 +151,6 @@ def _resolution_obstacles(put: PlannedPut, name: str) -> Iterator[tuple[str, str
         )
 
 
-class StaleEntry(NamedTuple):
-    """An instance of a queue or topic that exists only in the cache of `observer`."""
-
-    observer: str
-    host: str
-    cluster: str
-    name: str
-
-
-def stale_queues(network: Network, name: str) -> Sequence[StaleEntry]:
-    """Return the cluster cache entries for a queue name that their hosts no longer define."""
-    found = network.snapshot.memo.get(
-        "stale queues", lambda: _find_stale_entries(network, QUEUES, c.QUEUE, by=c.QUEUE)
-    )
-    return found.get(name, ())
-
-
-def stale_topics(network: Network, string: str) -> Sequence[StaleEntry]:
-    """Return the cache entries for a topic string or its ancestors that no host defines now."""
-    found = network.snapshot.memo.get(
-        "stale topics", lambda: _find_stale_entries(network, TOPICS, c.TOPIC, by=c.TOPICSTR)
-    )
-    ancestors = (x for x in sorted(found) if not x or f"{string}/".startswith(f"{x}/"))
-    return [entry for x in ancestors for entry in found[x]]
-
-
-def _find_stale_entries(
-    network: Network, table: Table, column: str, by: str
-) -> dict[str, list[StaleEntry]]:
-    """Find queues or topics in cluster caches that their hosts no longer define, keyed by `by`."""
-    snapshot, key = network.snapshot, [c.QMGR, column]
-    found: dict[str, list[StaleEntry]] = {}
-    cached = snapshot.select(table.name, lambda col: col(c.OBSERVER) != DEFAULT_OBSERVER)
-    if not cached.num_rows:
-        return found
-    defined = snapshot.select(table.name, lambda col: col(c.OBSERVER) == DEFAULT_OBSERVER).select(
-        key
-    )
-    complete = snapshot.names(
-        CAPTURES.name, c.QMGR, lambda col: (col(c.SUBJECT) == column.upper()) & col(c.WHOLE)
-    )
-    entries = cached.select([*{*key, by, c.OBSERVER, c.CLUSTER}])
-    for row in entries.join(defined, key, join_type="left anti").to_pylist():
-        host, name = row[c.QMGR], row[column]
-        definition = (
-            network.queue(host, name) if table is QUEUES else network.row(table, host, column, name)
-        )
-        if host in complete and not definition:
-            entry = StaleEntry(row[c.OBSERVER], host, row[c.CLUSTER], name)
-            found.setdefault(row[by] or "", []).append(entry)
-    return {name: sorted(entries) for name, entries in found.items()}
-
-
 _RANK_RULES: Final = (3, 4)
 _RQMNAME_FIX: Final = (
     "set its RQMNAME to the queue's host, or replace it with a QALIAS to let the cluster choose"
@@ -218,7 +165,8 @@ def fault_owner(put: PlannedPut, step: str) -> str:
 
 def explain_failed_step(put: PlannedPut, step: str, name: str) -> DetailAndFix:
     """Return (problem, fix) for the object at which a put's name resolution or routing failed."""
-    return _BY_STEP[step](put, name)
+    stale = stale_inhibition(put, step, name)
+    return (stale.text, stale.fix) if stale else _BY_STEP[step](put, name)
 
 
 def _describe_local_queue(put: PlannedPut, name: str) -> str:
@@ -254,7 +202,8 @@ def _explain_missing_queue(put: PlannedPut, name: str) -> DetailAndFix:
             f"the snapshot shows no queue {name} on {put.qmgr}, though MQ may have created it",
             f"ingest the output of dmpmqcfg -a for {put.qmgr}, which includes SYSTEM queues",
         )
-    if caches := {x.observer for x in stale_queues(Network(put.index), name) if x.host == put.qmgr}:
+    deleted = deleted_objects(Network(put.index), "queue")
+    if caches := {x.holder for x in deleted if (x.host, x.name) == (put.qmgr, name)}:
         return (
             f"{missing}, but DISPLAY QCLUSTER on {join_names(caches)} still lists it there",
             (

@@ -17,6 +17,7 @@ from clwl_spark.mq.vocabulary import (
     Disposition,
     Reason,
 )
+from clwl_spark.paths.caches import STALE_CACHE, stale_records
 from clwl_spark.paths.connections import (
     Connection,
     can_put,
@@ -25,6 +26,7 @@ from clwl_spark.paths.connections import (
     trigger_fault,
 )
 from clwl_spark.paths.model import (
+    ADDRESS_CAUSES,
     ChannelAnswer,
     ChannelCheck,
     DetailAndFix,
@@ -129,12 +131,18 @@ def cluster_crossing(
     ]
     ends = [network.row(CLUSTER_CHANNELS, link.dest, c.CHANNEL, link.channel)]
     check = can_start(network, Connection(link.qmgr, link.channel, link.dest, is_automatic=True))
+    for x in stale_records(network).get(link.qmgr, ()) if status != "RUNNING" else ():
+        is_called = x.affects_connecting and (x.host, x.name) == (link.dest, link.channel)
+        if is_called and (status == "RETRYING" or not x.is_newer):
+            # The sender connects as its cache says, so the defined address does not matter.
+            others = [y for y in check.obstacles if y.cause not in ADDRESS_CAUSES]
+            check = check._replace(obstacles=[*others, x.obstacle])
     problems = [*_stoppages(network, link, status, receiving, check, CHANNEL_STATUS)]
     is_stale = is_from_repository(ends[0].get(c.SOURCE)) and network.captured(link.dest, "CHANNEL")
     if is_stale and status != "RUNNING":
         text = f"a full repository shows channel {link.channel}, but {link.dest} does not define it"
         capture = capture_advice("CHANNEL", link.dest)
-        problems.append(unknown_ending(link.dest, "STALE_CACHE", link.channel, text, capture))
+        problems.append(unknown_ending(link.dest, STALE_CACHE, link.channel, text, capture))
     return _crossing(network, link, ends, problems, length, is_queued=is_queued)._replace(
         check=check
     )

@@ -19,11 +19,13 @@ from clwl_spark.mq.vocabulary import (
     Disposition,
     End,
     ObjectType,
+    Persistence,
     PlanKind,
     QueueType,
     SubType,
     Via,
 )
+from clwl_spark.paths.dynamic_queues import persistence_problem
 from clwl_spark.paths.flows import Flow, Step, build_flow, evaluate_hop, publication_arrivals
 from clwl_spark.paths.model import MAX_HOPS, Branch, Ending, Hop, Put, RouteEnd
 from clwl_spark.paths.network import Network, with_later_hops
@@ -60,7 +62,7 @@ def _point_to_point_branch(put: Put, plan: Row, network: Network) -> Branch:
     if other is None:
         return Branch(1.0, end=RouteEnd(End.LEAVES, put.qmgr, name, for_qmgr, xmitq=xmitq))
     # Its `via` is LOCAL, because only cluster channels prefer the local instance (rule 6).
-    return Branch(1.0, to=Put(other, name, for_qmgr, length=put.length))
+    return Branch(1.0, to=put.forwarded(other, name, for_qmgr))
 
 
 def _cluster_branch(put: Put, plan: Row, route: Row, network: Network) -> Branch:
@@ -86,7 +88,7 @@ def _next_put(put: Put, plan: Row, dest: str) -> Put:
     object_qmgr = header_qmgr(
         plan[c.KIND], plan[c.RESOLVED_QMGR], dest, put.bind, plan[c.BIND_DEFAULT]
     )
-    return Put(dest, plan[c.RESOLVED_OBJECT], object_qmgr, via, length=put.length)
+    return put.forwarded(dest, plan[c.RESOLVED_OBJECT], object_qmgr, via)
 
 
 def _dead_end(put: Put, reason: int) -> RouteEnd:
@@ -156,9 +158,10 @@ class Paths:
     def merged_by_persistence(
         self, traffic: Mapping[Put, float], *changed: Network
     ) -> dict[Put, float]:
-        """Return message counts by put, with nonpersistent puts counted as persistent if possible.
+        """Return message counts by put, without their persistence where it makes no difference.
 
-        Persistence matters only if a channel cannot dead-letter a message, here or in `changed`.
+        It matters for a dynamic queue, and if a channel cannot dead-letter a message, here or in
+        `changed`.
         """
 
         def can_block(flow: Flow) -> bool:
@@ -169,11 +172,16 @@ class Paths:
                 for x in links
             ) or any(x.disposition == Disposition.BLOCKING for x in flow.eventual)
 
-        twins = {x: replace(x, is_persistent=True) for x in traffic if not x.is_persistent}
+        def matters(put: Put, flow: Flow) -> bool:
+            if put.persistence == Persistence.NO:
+                return can_block(flow)
+            return any(x.is_on_dynamic_queue for x in flow.eventual)
+
+        twins = {x: replace(x, persistence=Persistence.UNKNOWN) for x in traffic if x.persistence}
         flows = self.flows(twins.values())
         merged: dict[Put, float] = {}
         for put, count in traffic.items():
-            key = twins[put] if put in twins and not can_block(flows[twins[put]]) else put
+            key = twins[put] if put in twins and not matters(put, flows[twins[put]]) else put
             merged[key] = merged.get(key, 0) + count
         return merged
 
@@ -244,10 +252,13 @@ class Paths:
         is_delivered = ending is not None and ending.disposition == Disposition.DELIVERED
         if not (pattern and is_delivered) or self.network.queue(qmgr, name):
             return step
-        ending = Ending(Disposition.DELIVERED, qmgr, pattern)
+        ending, doubts = Ending(Disposition.DELIVERED, qmgr, pattern), step.doubts
+        is_persistent = step.hop.place.persistence == Persistence.YES
         if not self.network.is_ingested(qmgr):
             ending = not_ingested_ending(qmgr, qmgr)
-        return Step(step.hop, [step.transfers[0]._replace(ending=ending)], step.doubts)
+        elif is_persistent and (problem := persistence_problem(self.network, qmgr)):
+            ending, doubts = (problem, doubts) if problem.is_harm else (ending, [*doubts, problem])
+        return Step(step.hop, [step.transfers[0]._replace(ending=ending)], doubts)
 
     def plans_of(self, requests: Collection[Request]) -> dict[Request, PutPlan]:
         """Return each put's possible routes, running the workload rules for uncached ones."""

@@ -22,6 +22,7 @@ from clwl_spark.mq.vocabulary import (
     Disposition,
     End,
     ObjectType,
+    Persistence,
     PlanKind,
     QueueType,
     Reach,
@@ -416,13 +417,13 @@ def _model_rejection(
     is_managed = network.attribute(qmgr, "sub", subscription.sub_name, "DESTCLAS") == "MANAGED"
     if not (dest.startswith("SYSTEM.MANAGED.DURABLE.") if dest else is_managed):
         return None
-    topics = _topics_above(network, replace(arrival, topic=subscription.topicstr))
+    topics = topics_above(network, replace(arrival, topic=subscription.topicstr))
     models = (network.attribute(x[c.QMGR], "topic", x[c.TOPIC], "MDURMDL") for x in topics)
     model = next(filter(None, models), "SYSTEM.DURABLE.MODEL.QUEUE")
     return queue_rejection(network, qmgr, model, length)
 
 
-def _topics_above(network: Network, arrival: Arrival) -> list[Row]:
+def topics_above(network: Network, arrival: Arrival) -> list[Row]:
     """Return the topic objects that a publication inherits from, the nearest first."""
     strings = ["", *accumulate(arrival.topic.split("/"), "{}/{}".format)]
     clusters = network.snapshot.clusters(arrival.qmgr)
@@ -450,7 +451,7 @@ def _forward_from_topic_host(network: Network, hop: Hop, arrival: Arrival) -> It
 
     The application's own put is local, so the copies are routed as if the host had received it.
     """
-    topics, qmgr = _topics_above(network, arrival), arrival.qmgr
+    topics, qmgr = topics_above(network, arrival), arrival.qmgr
     shared = [x for x in topics if x[c.CLUSTER] in network.snapshot.clusters(qmgr)]
     nearest = (x for x in shared if x[c.TOPIC] == hop.plan[c.RESOLVED_OBJECT])
     hosts = {x[c.QMGR] for x in nearest if x[c.CLROUTE] == ClusterRoute.TOPICHOST}
@@ -468,7 +469,7 @@ def _publication_fallback(
 ) -> Fallback:
     """Return what becomes of a persistent publication that a subscriber's queue does not take."""
     qmgr = arrival.qmgr
-    topics = _topics_above(network, arrival)
+    topics = topics_above(network, arrival)
     fallback = channel_fallback(network, qmgr, "", length)
     why = (
         "the topic has USEDLQ(NO)"
@@ -647,7 +648,8 @@ def build_flow(
                 totals[ending] += visits * transfer.share * share
     for loop in (x for x in expected.loops if x.is_closed):
         totals[_loop_ending([[*levels][x] for x in loop.places])] += loop.share
-    totals = totals if put.is_persistent else _nonpersistent_endings(network, totals)
+    if put.persistence == Persistence.NO:
+        totals = _nonpersistent_endings(network, totals)
     endings = {x: round(share, SHARE_DECIMALS) for x, share in totals.items() if share > 0}
     endings = endings or {Ending(Disposition.NO_SUBSCRIBER, put.qmgr): 1.0}
     eventual: Endings = endings

@@ -15,6 +15,7 @@ from clwl_spark.mq.vocabulary import (
     Disposition,
     End,
     ObjectType,
+    Persistence,
     Via,
     reason_text,
 )
@@ -28,6 +29,8 @@ ANY_QUEUE: Final = "*"
 
 ARRIVED: Final = frozenset({Disposition.DELIVERED, Disposition.NO_READER})
 HARMFUL: Final = frozenset(Disposition) - ARRIVED - {Disposition.NO_SUBSCRIBER, Disposition.UNKNOWN}
+ADDRESS_CAUSES: Final = ("PORT", "LISTENER", "LOCALHOST", "STALE_CACHE")
+"""The possible faults of a channel that the status RETRYING confirms."""
 UNREADABLE_CAUSES: Final = ("GET_DISABLED", "STRAY_QUEUE")
 """The causes that make a queue without a reader harmful, because it will never get one."""
 
@@ -43,7 +46,7 @@ class Put:
         bind: the application's bind option. Channels use DEFBIND.
         length: of the message in bytes; 0 = unknown.
         scope: QMGR for a publication that stays on its queue manager, otherwise blank.
-        is_persistent: False only if the message is known not to be.
+        persistence: if it is unknown, a message blocks a channel as a persistent one does.
     """
 
     qmgr: str
@@ -54,7 +57,7 @@ class Put:
     bind: str = Bind.AS_Q_DEF.value
     length: int = 0
     scope: str = ""
-    is_persistent: bool = True
+    persistence: int = Persistence.UNKNOWN
 
     @classmethod
     def of(cls, request: Request, bind: str = Bind.AS_Q_DEF.value, length: int = 0) -> "Put":
@@ -66,6 +69,14 @@ class Put:
         """Return the put as a routing request: only the fields that decide its possible routes."""
         names = (self.object_type, self.object_name, self.object_qmgr)
         return Request(snapshot_id, self.qmgr, *names, self.via, self.scope or None)
+
+    def forwarded(
+        self, qmgr: str, name: str, object_qmgr: str, via: str = Via.LOCAL.value
+    ) -> "Put":
+        """Return the put of the same message to a queue at the other end of a channel."""
+        # A flow's endings are converted for nonpersistent messages, so these share later hops.
+        kept = Persistence.UNKNOWN if self.persistence == Persistence.NO else self.persistence
+        return Put(qmgr, name, object_qmgr, via, length=self.length, persistence=kept)
 
     @property
     def target(self) -> str:
@@ -243,7 +254,7 @@ class Obstacle:
 
     def is_established(self, *, is_retrying: bool) -> bool:
         """Return whether it is certain, or confirmed by a channel that cannot connect."""
-        is_of_address = self.cause in ("PORT", "LISTENER", "LOCALHOST")
+        is_of_address = self.cause in ADDRESS_CAUSES
         return self.answer == ChannelAnswer.NO or (is_retrying and is_of_address)
 
     @property
@@ -296,7 +307,7 @@ class Ending:
         channel: the channel that the messages wait for or block.
         consequence: why a failed message did not reach a dead-letter queue.
         diagnosis: the source of `detail` and `fix`; a function where the lookups are expensive.
-        root: the fault of a channel of which this is a symptom. `root_causes.at_root` applies it.
+        root: the fault of which this is a symptom. `root_causes.at_root` applies it.
         plan: the plan of the put that failed, which shows the definitions that led to `object`.
     """
 
@@ -324,6 +335,11 @@ class Ending:
     def has_arrived(self) -> bool:
         """Whether the messages reach their destination queue."""
         return self.disposition in ARRIVED
+
+    @property
+    def is_on_dynamic_queue(self) -> bool:
+        """Whether the messages are delivered to a pattern such as `AMQ.*`."""
+        return self.has_arrived and self.queue.endswith("*") and self.queue != ANY_QUEUE
 
     @property
     def is_harm(self) -> bool:

@@ -25,12 +25,10 @@ from clwl_spark.mq.vocabulary import (
     QueueType,
     Reason,
 )
+from clwl_spark.paths.caches import STALE_CACHE, StaleRecord, deleted_objects, stale_inhibition
 from clwl_spark.paths.causes import (
-    StaleEntry,
     explain_failed_step,
     fault_owner,
-    stale_queues,
-    stale_topics,
 )
 from clwl_spark.paths.model import (
     ANY_QUEUE,
@@ -189,12 +187,14 @@ def failed_put_ending(network: Network, hop: Hop, route: Row | None) -> Ending:
     elif gap := _missing_definitions(network, put, name or ""):
         return gap
     fault = (reason, str(step or ""), name or "", fault_owner(put, step))
+    stale = stale_inhibition(put, *fault[1:3])
     return Ending(
         Disposition.REFUSED,
         put.qmgr,
         "",
         *fault,
         diagnosis=partial(_explain_failed_put, put),
+        root=stale.obstacle if stale else None,
         plan=hop.plan,
     )
 
@@ -405,18 +405,20 @@ def _cached_rows(
     return [x for x in rows if not (x[c.SOURCE] or "").endswith(OUTSIDE_FILTER)]
 
 
-def _stale_entries_to_learn(network: Network, hop: Hop) -> tuple[str, Sequence[StaleEntry]]:
+def _stale_entries_to_learn(network: Network, hop: Hop) -> tuple[str, Sequence[StaleRecord]]:
     """Return the deleted cluster queues or topics that a repository may still offer to a put.
 
     They follow the keyword that displays them: QCLUSTER or TCLUSTER.
     """
     qmgr, plan = hop.place.qmgr, hop.plan
     if (string := topic_string(plan)) is not None:
-        keyword, column, entries = "TCLUSTER", c.TOPIC, stale_topics(network, string)
+        keyword, column = "TCLUSTER", c.TOPIC
+        entries = [x for x in deleted_objects(network, "topic") if x.covers(string)]
         lookup = (TOPICS, c.CLUSTER, network.snapshot.clusters(qmgr) if entries else set())
     else:
         name = plan[c.RESOLVED_OBJECT if plan[c.KIND] == PlanKind.QUEUE else c.RESOLVED_QMGR]
-        entries = stale_queues(network, name) if any(not x[c.IS_LOCAL] for x in hop.routes) else ()
+        is_remote = any(not x[c.IS_LOCAL] for x in hop.routes)
+        entries = [x for x in deleted_objects(network, "queue") if is_remote and x.name == name]
         keyword, column, lookup = "QCLUSTER", c.QUEUE, (QUEUES, c.QUEUE, {name})
     cached = _cached_rows(network, qmgr, *lookup) if entries else []
     # The sender's own instances do not record whether their DISPLAY had a filter.
@@ -433,14 +435,15 @@ def _stale_cache_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
     if not entries:
         return
     full = {(x[c.QMGR], x[c.CLUSTER]) for x in repository_receivers(snapshot)}
-    for observer, host, cluster, name in entries:
+    for x in entries:
+        observer, host, cluster, name = x.holder, x.host, x.cached[c.CLUSTER], x.name
         if host != qmgr and (observer, cluster) in full and cluster in snapshot.clusters(qmgr):
             text = (
                 f"full repository {observer} still lists {name} on {host}, which does not define it"
             )
             display = commands.display(keyword, "*", "ALL")
             capture = f"ingest a new {display} from {observer}, and a new dump of {host}"
-            yield unknown_ending(host, "STALE_CACHE", name, text, capture)
+            yield unknown_ending(host, STALE_CACHE, name, text, capture)
             return
 
 

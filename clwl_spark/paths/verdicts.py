@@ -9,7 +9,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING
 
 from clwl_spark.mq.vocabulary import Disposition
-from clwl_spark.paths.model import ANY_QUEUE, ARRIVED, Ending, rank_endings
+from clwl_spark.paths.model import ARRIVED, Ending, rank_endings
 from clwl_spark.rows import Row
 from clwl_spark.text.lists import join_names
 
@@ -79,8 +79,7 @@ def describe_assumptions(flows: Iterable[Flow]) -> str:
 
 def describe_dynamic_queues(endings: Iterable[Ending]) -> str:
     """Return the sentence that these endings' dynamic queues are assumed to exist, or ''."""
-    patterns = {x.queue for x in endings if x.has_arrived and x.queue.endswith("*")}
-    names = join_names(patterns - {ANY_QUEUE})
+    names = join_names({x.queue for x in endings if x.is_on_dynamic_queue})
     return names and (
         f"The dynamic queues {names} are assumed to exist when their messages arrive, because a "
         "snapshot cannot list them."
@@ -138,7 +137,7 @@ def _describe_arrival(flow: Flow) -> str:
     """Return the clause that says where the messages of a successful put arrive."""
     arrived = [x for x in flow.endings if x.has_arrived]
     if not arrived:
-        return "the publication is accepted, but no subscription in the snapshot matches it"
+        return "the publication is accepted, but no subscription in the snapshot receives it"
     where = f"on {join_names(x.qmgr for x in arrived)}"
     text = f"all messages are delivered to {join_names(x.queue for x in arrived)} {where}"
     if flow.is_publication:

@@ -21,7 +21,7 @@ _LABELS: Final = {
     Impact.RISK: "a risk",
     Impact.UNCLEAR: "Findings that may not matter",
     Impact.RECOVERED: "Failures that are over",
-    Impact.NOISE: "Dropped client connections and probes",
+    Impact.NOISE: "Harmless findings, such as dropped client connections",
     Impact.UNUSED: "Broken objects that no known put uses",
 }
 

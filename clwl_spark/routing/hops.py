@@ -17,7 +17,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.walk import MAX_HOPS
-from clwl_spark.mq.vocabulary import Disposition, End
+from clwl_spark.mq.vocabulary import Disposition, End, Persistence
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.put_plans import PutPlan, candidate_order, topic_string
@@ -34,6 +34,7 @@ from clwl_spark.routing.legs import (
     unevaluated_result,
 )
 from clwl_spark.routing.snapshot_paths import ANY_STATUS, SENDER_STATUS, SnapshotPaths, Subject
+from clwl_spark.routing.starts import persistence_column
 from clwl_spark.routing.state import table_from_tuples
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import TableSource
@@ -220,7 +221,7 @@ class HopReader:
                 own = described[key] = ending_rows(endings, is_expected=is_expected)
             worst = own[0] if own and own[0][j.COPIES] else {}
             final = (*map(worst.get, j.FINAL), own[0][j.ENDING_ID] if own else None)
-            stored = (reader, leg.arrival != SETTLED, leg.bind, not leg.nonpersistent)
+            stored = (reader, leg.arrival != SETTLED, leg.bind, Persistence(leg.persistence).flag)
             row = LegRow((end.value if end else cut_off, rule, *final, *stored), to, arrival)
             rows.update(dict.fromkeys(alike, row))
         unique = {(x[j.ENDING_ID], x[j.ORDINAL]): x for y in described.values() for x in y}
@@ -266,7 +267,7 @@ def _with_leg_key(outcomes: DataFrame, limits: Sequence[int]) -> DataFrame:
             j.AT_QMGR: F.col(c.QMGR),
             j.AT_SEQ: F.col(c.PUT_SEQ),
             "in_group": F.col(c.GROUP_ID).isNotNull(),
-            "nonpersistent": ~F.coalesce(c.PERSISTENT, F.lit(True)),
+            "persistence": persistence_column(),
             _LIMITS_EXCEEDED: exceeded.otherwise(len(limits)),
         }
     )

@@ -2,7 +2,7 @@
 
 A batch has a node for each combination of options and length that occurs. All possible combinations
 would be hundreds for each put. So a walk that is planned ahead has one node for a put, whose legs
-are those of a short, persistent message with the default bind option. A leg gets a *case* for other
+are those of a short message with the default options and persistence. A leg gets a *case* for other
 messages only if they end differently there.
 
 Source: SEMANTICS 6 and 11.
@@ -15,12 +15,12 @@ from itertools import groupby
 from typing import Final, NamedTuple
 
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.mq.vocabulary import Bind, Disposition
+from clwl_spark.mq.vocabulary import Bind, Disposition, Persistence
 from clwl_spark.routing.bindings import EFFECTIVE_BINDING
 from clwl_spark.routing.bucket_plans import BY_GROUP, BY_OPEN
 from clwl_spark.routing.hops import LEG_RESULT, HopReader, LegRow
 from clwl_spark.routing.legs import SETTLED, Leg
-from clwl_spark.routing.starts import HAS_OPEN, IN_GROUP, NONPERSISTENT
+from clwl_spark.routing.starts import HAS_OPEN, IN_GROUP, NONPERSISTENT, PERSISTENT
 from clwl_spark.rows import Row
 from clwl_spark.tables import hops as j
 
@@ -91,11 +91,11 @@ def binding_kind(options: int, bind_default: int) -> int:
 @cache
 def options_by_header(
     options: tuple[int, ...], bind_default: int | None, *, is_first: bool
-) -> Mapping[str, tuple[int, int]]:
+) -> Mapping[str, tuple[int, ...]]:
     """Divide options by whether they fix the destination in the transmission header.
 
-    Return the bits of all those, and of the nonpersistent ones, by an equivalent bind option. Pass
-    no `bind_default` for a leg on which that makes no difference.
+    Return the bits of all those, of the nonpersistent and of the persistent ones, by an equivalent
+    bind option. Pass no `bind_default` for a leg on which that makes no difference.
     """
     groups: dict[str, list[int]] = {}
     for x in options:
@@ -103,14 +103,16 @@ def options_by_header(
         is_fixed = kind == BY_OPEN or (kind == BY_GROUP and x & IN_GROUP)
         groups.setdefault((Bind.ON_OPEN if is_fixed else Bind.NOT_FIXED).value, []).append(x)
     return {
-        bind: (sum(1 << x for x in codes), sum(1 << x for x in codes if x & NONPERSISTENT))
+        bind: tuple(
+            sum(1 << x for x in codes if x & y == y) for y in (0, NONPERSISTENT, PERSISTENT)
+        )
         for bind, codes in groups.items()
     }
 
 
 def find_cases(
     legs: Sequence[Leg],
-    headers: Sequence[Mapping[str, tuple[int, int]]],
+    headers: Sequence[Mapping[str, tuple[int, ...]]],
     lengths: Sequence[int | None],
     results: LegResults,
 ) -> list[list[Case]]:
@@ -119,13 +121,16 @@ def find_cases(
     variants = [{leg._replace(bind=x): y for x, y in own.items()} for leg, own in pairs]
     steps = _length_steps([*dict.fromkeys(y for x in variants for y in x)], lengths, results)
 
-    def cases(leg: Leg, options: int, nonpersistent: int) -> Iterator[Case]:
+    def cases(leg: Leg, options: int, nonpersistent: int, persistent: int) -> Iterator[Case]:
         for exceeded in sorted(steps[leg]):
             own = leg._replace(msg_length=lengths[exceeded])
             yield Case(options, exceeded, own)
             dispositions = (x[j.DISPOSITION] for x in results.endings(own))
             if nonpersistent and Disposition.BLOCKING in dispositions:
-                yield Case(nonpersistent, exceeded, own._replace(nonpersistent=True))
+                yield Case(nonpersistent, exceeded, own._replace(persistence=Persistence.NO))
+            queues = (x["final_queue"] or "" for x in results.endings(own))
+            if persistent and any(x.endswith("*") for x in queues):  # a dynamic queue
+                yield Case(persistent, exceeded, own._replace(persistence=Persistence.YES))
 
     return [[y for leg, bits in x.items() for y in cases(leg, *bits)] for x in variants]
 

@@ -17,6 +17,7 @@ from clwl_spark.mq.vocabulary import (
     End,
     FailedStep,
     ObjectType,
+    Persistence,
     PlanKind,
     QueueType,
     Reason,
@@ -63,7 +64,7 @@ class Leg(NamedTuple):
     Attributes:
         bind: the message's bind option; None = AS_Q_DEF.
         in_group: it belongs to a group.
-        nonpersistent: the message is known not to be persistent.
+        persistence: a `Persistence`.
         arrival: blank for a first put. Otherwise one of the letters above, then the channel.
         msg_length: None if it is unknown, or below every MAXMSGL.
     """
@@ -81,7 +82,7 @@ class Leg(NamedTuple):
     bound: bool
     bind: str | None
     in_group: bool
-    nonpersistent: bool
+    persistence: int
     arrival: str
     msg_length: int | None
 
@@ -151,7 +152,7 @@ def evaluate_legs(
                 arrival = (_COPIED if has_copies else _SENT) + channel
             if onward and is_last:
                 endings.append(LegEnding(_hop_limit_ending(paths, step, onward)))
-        if leg.nonpersistent:
+        if leg.persistence == Persistence.NO:
             endings = [
                 x._replace(ending=as_nonpersistent(paths.network, x.ending)) for x in endings
             ]
@@ -208,7 +209,9 @@ def _leg_hop(network: Network, leg: Leg, stored: PutPlan) -> Hop:
     elif (by_default or bind == Bind.ON_GROUP) and not leg.in_group:
         bind = Bind.NOT_FIXED.value
     names = (plan[c.QMGR], plan[c.OBJECT_NAME], plan[c.OBJECT_QMGR], plan[c.VIA])
-    put = Put(*names, plan[c.OBJECT_TYPE], bind, leg.msg_length or 0, plan[c.SCOPE] or "")
+    put = Put(
+        *names, plan[c.OBJECT_TYPE], bind, leg.msg_length or 0, plan[c.SCOPE] or "", leg.persistence
+    )
     survivors = [x for x in stored.candidates if x[c.ELIMINATED_BY] is None]
     routes: list[Row] = []
     if not leg.reason:

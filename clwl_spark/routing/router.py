@@ -503,8 +503,8 @@ class Router:
             binds = F.array(F.lit(Bind.ON_OPEN.value), F.lit(Bind.NOT_FIXED.value))
             possible = possible.withColumn(c.BIND, F.explode(binds))
         if c.PERSISTENT in columns:
-            both = F.array(F.lit(True), F.lit(False))
-            possible = possible.withColumn(c.PERSISTENT, F.explode(both))
+            flags = F.array(*(F.lit(x).cast("boolean") for x in (True, False, None)))
+            possible = possible.withColumn(c.PERSISTENT, F.explode(flags))
         defaults = self._bind_defaults(spark, class_map)
         return reader.expected_legs(_resolve_bind(possible, defaults), limits)
 

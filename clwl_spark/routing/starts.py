@@ -19,6 +19,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.resolution import REQUEST
 from clwl_spark.mq.algorithm.walk import NO_NODE, OPTION_CODES, PAIR
+from clwl_spark.mq.vocabulary import Persistence
 from clwl_spark.routing.blocks import BIND_CODES, CLASS_ID, FOR_WALK, START, TRAITS
 from clwl_spark.routing.classes import COUNT, REQUEST_SCHEMA, ClassMap
 from clwl_spark.snapshots.catalog import SnapshotRef
@@ -28,12 +29,19 @@ POSITION: Final = "position"
 """Of the snapshot in force among all valid ones. Null stands for that of the request."""
 OPTIONS: Final = "options"
 """The bind code, plus these flags."""
-HAS_OPEN, IN_GROUP, NONPERSISTENT = 4, 8, 16
+HAS_OPEN, IN_GROUP, NONPERSISTENT, PERSISTENT = 4, 8, 16, 32
+"""The last two exclude each other, so `options // NONPERSISTENT` is a `Persistence`."""
 SHORTEST, LONGEST = "shortest", "longest"
 START_SCHEMA: Final = pa.schema(
     [*REQUEST_SCHEMA, *((x, pa.int64()) for x in (POSITION, OPTIONS, SHORTEST, LONGEST, COUNT))]
 )
 _MAGNITUDE: Final = "magnitude"
+
+
+def persistence_column() -> Column:
+    """Return each message's `Persistence`."""
+    flag = F.col(c.PERSISTENT)
+    return F.when(flag, Persistence.YES.value).when(~flag, Persistence.NO.value).otherwise(0)
 
 
 def count_starts(
@@ -50,7 +58,7 @@ def count_starts(
         c.BIND: F.coalesce(*(F.when(F.col(c.BIND) == x, y) for x, y in BIND_CODES.items())),
         c.OPEN_ID: F.when(F.col(c.OPEN_ID).isNotNull(), HAS_OPEN).otherwise(0),
         c.GROUP_ID: F.when(F.col(c.GROUP_ID).isNotNull(), IN_GROUP).otherwise(0),
-        c.PERSISTENT: F.when(~F.col(c.PERSISTENT), NONPERSISTENT).otherwise(0),
+        c.PERSISTENT: persistence_column() * NONPERSISTENT,
     }
     has_steps = any(x.continues for x in refs)
     rows = requests.select(
@@ -76,9 +84,13 @@ def count_starts(
 
 def possible_options(columns: Collection[str]) -> list[int]:
     """List the OPTIONS that messages with these columns can have."""
-    flags = {c.OPEN_ID: HAS_OPEN, c.GROUP_ID: IN_GROUP, c.PERSISTENT: NONPERSISTENT}
+    flags = {
+        c.OPEN_ID: [HAS_OPEN],
+        c.GROUP_ID: [IN_GROUP],
+        c.PERSISTENT: [NONPERSISTENT, PERSISTENT],
+    }
     binds = sorted({*BIND_CODES.values()}) if c.BIND in columns else [0]
-    return [*map(sum, product(binds, *((0, y) for x, y in flags.items() if x in columns)))]
+    return [*map(sum, product(binds, *((0, *y) for x, y in flags.items() if x in columns)))]
 
 
 def count_packed_starts(messages: pa.Table, refs: Sequence[SnapshotRef]) -> pa.Table:
@@ -173,6 +185,7 @@ def _option_codes(messages: pa.Table) -> NDArray[np.int32]:
     flags = {HAS_OPEN: messages[c.OPEN_ID].is_valid(), IN_GROUP: messages[c.GROUP_ID].is_valid()}
     if FOR_WALK[c.PERSISTENT] in messages.column_names:
         flags[NONPERSISTENT] = pc.invert(messages[FOR_WALK[c.PERSISTENT]]).fill_null(False)
+        flags[PERSISTENT] = messages[FOR_WALK[c.PERSISTENT]].fill_null(False)
     codes = np.array(messages[c.BIND], np.int32)
     for flag, is_set in flags.items():
         codes[np.asarray(is_set)] += flag

@@ -20,7 +20,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.mq.vocabulary import Bind, Disposition, Reach, Via
+from clwl_spark.mq.vocabulary import Bind, Disposition, Persistence, Reach, Via
 from clwl_spark.paths.network import Network
 from clwl_spark.planning.name_classes import NameClasses
 from clwl_spark.planning.plan_ids import spark_hash
@@ -114,10 +114,11 @@ def _possible_legs(
         arrivals = arrivals_over([*sorted({x[c.CHANNEL] for x in own if not x.get(c.XMITQ)}), ""])
     lengths = dict.fromkeys([hop[c.MSG_LENGTH], None, *(x + 1 for x in limits if x >= 0)])
     is_lost = hop[j.DISPOSITION] == Disposition.DISCARDED
+    persistence = Persistence.NO if is_lost else Persistence.UNKNOWN
     binds = [Bind.NOT_FIXED.value, *[Bind.ON_OPEN.value] * (hop[j.ENDS] in j.CUT_OFF)]
     for length, arrival, put, bind in product(lengths, arrivals, requests, binds):
         route = {x: hop[x] for x in _ROUTE}
         if route[c.DEST_OBJECT] == hop[c.OBJECT_NAME]:
             route[c.DEST_OBJECT] = put.object_name
-        options = (bind, False, is_lost, arrival, length)
+        options = (bind, False, persistence, arrival, length)
         yield Leg._make((hop[c.SNAPSHOT_ID], spark_hash(put), *route.values(), *options))

@@ -58,6 +58,7 @@ from clwl_spark.routing.starts import (
     LONGEST,
     NONPERSISTENT,
     OPTIONS,
+    PERSISTENT,
     POSITION,
     SHORTEST,
     StartMap,
@@ -474,7 +475,7 @@ class _TableBuilder:
         if put is None:
             return NO_NODE, None
         # The channel opens the queue, so its DEFBIND applies and there is no open_id.
-        options = node.options & (IN_GROUP | NONPERSISTENT)
+        options = node.options & (IN_GROUP | NONPERSISTENT | PERSISTENT)
         key = (node.request.snapshot_id, leg.at_qmgr, leg.channel, put, arrival)
         if (crossing := self._crossings.get(key)) is None:
             crossing = self._crossings[key] = self._crossing(*key)
@@ -598,8 +599,8 @@ def _without_own_name(route: Route, node: Node) -> Route:
     return (route[0], "", *route[2:]) if is_own else route
 
 
-def _leg_options(node: Node) -> tuple[str, bool, bool, str, int | None]:
+def _leg_options(node: Node) -> tuple[str, bool, int, str, int | None]:
     """Return the fields of `Leg` that follow those of the outcome."""
-    in_group, nonpersistent = bool(node.options & IN_GROUP), bool(node.options & NONPERSISTENT)
+    in_group, persistence = bool(node.options & IN_GROUP), node.options // NONPERSISTENT
     bind = _BINDS[node.options % HAS_OPEN]
-    return bind, in_group, nonpersistent, node.arrival, node.length or None
+    return bind, in_group, persistence, node.arrival, node.length or None

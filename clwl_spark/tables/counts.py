@@ -62,7 +62,7 @@ PATH_COUNTS: Final = Table(
         Column(PUT_DATE, "date", "Its date in UTC"),
         text(c.RUN_ID, "Run that routed them (runs); null = an earlier release"),
         text(c.BIND, "Their bind option"),
-        boolean(c.PERSISTENT, "False if they are known not to be persistent"),
+        boolean(c.PERSISTENT, "True if they are persistent; null = unknown"),
         text(c.APPLICATION, "Application that put them; null = unknown"),
         Column(LENGTH_CLASS, "int", "floor(log16(msg_length + 1)); 0 if the length is unknown"),
         boolean(c.OUT_OF_ORDER, "As in outcomes"),

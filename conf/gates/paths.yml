@@ -66,3 +66,13 @@ rules:
       SELECT qmgr, object, detail FROM findings
       WHERE kind IN ('stray-queue', 'unshared-instance')
         OR (kind LIKE 'starved-by-%' AND kind <> 'starved-by-put')
+  - id: stale-cache
+    kind: lint
+    severity: warn
+    title: Cluster caches list only current objects, with their owners' addresses and topics.
+    why: A queue manager routes by its cache, so it can use an old address or a withdrawn queue.
+    remedy: Run clwl diagnose for the record that differs, and for how to bring it up to date.
+    runs_on: any
+    # stale-queue and stale-channel report the workload attributes.
+    sql: |
+      SELECT qmgr, object, detail FROM findings WHERE kind = 'stale-cache' AND impact <> 'noise'

@@ -203,7 +203,6 @@ rules:
     remedy: >-
       Check the channels between that queue manager and the full repositories. Then run on it
       REFRESH CLUSTER('<cluster>') (warning: puts can fail until the cluster cache is rebuilt).
-    confirm: DISPLAY QCLUSTER(*) ALL on the queue manager with the outdated view
     runs_on: any
     sql: |
       SELECT v.observer, v.qmgr, v.queue, v.cluster, 'seen with CLWLRANK '

@@ -129,7 +129,7 @@ def examine_estate(
         found = replace(found, period=covered_period(context.lake, MESSAGES.name))
     split = None
     if put := put_to_explain:
-        split = predict_split(network, paths.flow(put), rule_set.algorithm)
+        split = predict_split(paths, paths.flow(put), rule_set.algorithm)
         # The files may repeat the lake's messages, so only one of the two is routed.
         is_in_files = put_names(put) in map(put_names, in_files)
         if own := [(x, 1.0) for x in traffic if put_names(x) == put_names(put)]:

@@ -67,7 +67,8 @@ class PutSplit:
         if not arriving:
             return f"{subject} are not known to arrive anywhere."
         if self.is_publication:
-            return f"{subject} are copied to each subscriber."
+            who = "each subscriber" if all(shares) else "only some subscribers"
+            return f"{subject} are copied to {who}."
         if round(arriving, 6) < 1:
             return f"{subject} are known to arrive in only {percent(arriving)} of cases."
         if shares[0] == 1:

@@ -26,13 +26,15 @@ from clwl_spark.mq.vocabulary import (
     DefBind,
     Via,
 )
+from clwl_spark.paths.caches import stale_columns
 from clwl_spark.paths.causes import excluded_instances
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import Depth, Finding, Impact, as_sentence, evidence_in, put_names
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Hop, Put
 from clwl_spark.paths.network import Network
-from clwl_spark.paths.put_plans import EXPECTED_SHARE, PlannedPut
+from clwl_spark.paths.put_plans import EXPECTED_SHARE, PlannedPut, alter_queue
+from clwl_spark.paths.scopes import excluded_subscriptions
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 from clwl_spark.text.lists import join_names
@@ -40,18 +42,23 @@ from clwl_spark.text.lists import join_names
 _USE_LOCAL: Final = 6
 _BY_STATUS: Final = (8, 9, 10, 11)
 _BY_NETPRTY: Final = 12
+_RESTS_ON: Final = {c.CLWLWGHT: "uneven-weights", c.DEFBIND: "bind-on-open"}
+"""The kind of finding that a stale cached value of an attribute replaces."""
 _MAX_SIMULATED: Final = 5
 """With more fixes than this, they are only simulated together."""
 
 
-def predict_split(network: Network, flow: Flow, algorithm: Algorithm) -> PutSplit:
+def predict_split(paths: Paths, flow: Flow, algorithm: Algorithm) -> PutSplit:
     """Return each queue's share of a put's messages, and why other instances get none."""
     shares: dict[tuple[str, str], float] = defaultdict(float)
     for ending, share in flow.endings.items():
         if ending.has_arrived:
             shares[ending.qmgr, ending.queue] += share
-    left_out: dict[tuple[str, str], str] = {}
-    for hop, _ in _deciding_hops(network, flow):
+    left_out = {
+        (x.subscription.qmgr, x.subscription.dest or x.subscription.sub_name): x.why
+        for x in excluded_subscriptions(paths, flow)
+    }
+    for hop, _ in _deciding_hops(paths.network, flow):
         used = {x[c.DEST_QMGR] for x in _routes_in_use(hop)}
         whys = elimination_reasons(hop.candidates, hop.place.qmgr, hop.place.via, algorithm)
         # A host's reason is the rule that removed its last route, so that one is written last.
@@ -98,7 +105,22 @@ def split_findings(usage: FlowUsage, put: Put, known: Sequence[Finding]) -> Iter
                 else _bind_on_open_findings(network, hop, planned)
             ),
         )
-        yield from (replace(x, flows=flows) for x in found)
+        stale = {_RESTS_ON.get(column) for _, column in stale_columns(network, hop)}
+        yield from (replace(x, flows=flows) for x in found if x.kind not in stale)
+    yield from (replace(x, flows=flows) for x in _scope_findings(usage.paths, flow))
+
+
+def _scope_findings(paths: Paths, flow: Flow) -> Iterator[Finding]:
+    """Yield a finding for each PUBSCOPE or SUBSCOPE that keeps a publication from subscribers."""
+    by_reason = defaultdict(list)
+    for x in excluded_subscriptions(paths, flow):
+        by_reason[x.why].append(x)
+    for why, excluded in by_reason.items():
+        row, fix = excluded[0].row, excluded[0].fix
+        effect = f"no copy goes from {flow.put.qmgr} to {join_names(x.name for x in excluded)}"
+        yield _diverted_finding(
+            "out-of-scope", row, row.get(c.TOPIC) or row[c.SUB_NAME], why, effect, fix
+        )
 
 
 def with_simulated_fixes(paths: Paths, put: Put, findings: Sequence[Finding]) -> list[Finding]:
@@ -188,7 +210,7 @@ def _local_preference_findings(
         if row.get(c.CLWLUSEQ) != "LOCAL":
             fact += ", which it inherits from its queue manager"
         effect = f"all messages stay on {qmgr}, and none go to {join_names(others)}"
-        fix = f"run {commands.alter('QLOCAL', name, CLWLUSEQ='ANY')} on {qmgr}"
+        fix = f"run {alter_queue(row, CLWLUSEQ='ANY')} on {qmgr}"
         yield _diverted_finding("local-queue-preferred", row, name, fact, effect, fix)
 
 

@@ -16,7 +16,7 @@ from clwl_spark.checks.channels import DOWN_STATUSES, status_finding
 from clwl_spark.checks.usage import History
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.evidence.passages import Evidence
-from clwl_spark.mq.vocabulary import Bind, Disposition, ObjectType, RejectError
+from clwl_spark.mq.vocabulary import Bind, Disposition, ObjectType, Persistence, RejectError
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.model import Ending, Put
@@ -137,7 +137,7 @@ def _count_parts(
     )
     for part, *request, bind, persistent, _, longest, count in as_tuples(rows):
         put = Put.of(Request(*request), bind or Bind.AS_Q_DEF.value, longest)
-        put = replace(put, is_persistent=persistent is not False or not by_persistence)
+        put = replace(put, persistence=Persistence.of(persistent if by_persistence else None))
         counts.append((put, part, count))
     parts: dict[str, Counter[Put]] = defaultdict(Counter)
     # Engines return groups in any order, and a finding shows its first put as the example.

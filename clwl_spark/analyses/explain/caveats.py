@@ -30,8 +30,10 @@ from clwl_spark.mq.vocabulary import (
     Via,
     WildcardOperation,
 )
+from clwl_spark.paths.caches import stale_records
 from clwl_spark.paths.causes import excluded_instances, queues_named
 from clwl_spark.paths.findings import Finding, Impact
+from clwl_spark.paths.network import Network
 from clwl_spark.paths.opens import repository_problem
 from clwl_spark.paths.put_plans import (
     UNKNOWN_NAME_REASONS,
@@ -181,7 +183,9 @@ def _no_route_note(put: Request, topics: Sequence[SparkRow]) -> str:
         return f"{put.qmgr}'s clusters have no topic object at or above {put.object_name}"
     topic = topics[0][c.TOPIC]
     if not topics[0]["is_host_routed"]:
-        return f"topic {topic} is CLROUTE(DIRECT), and no other queue manager subscribes to it"
+        return (
+            f"topic {topic} is CLROUTE(DIRECT), and no other queue manager subscribes cluster-wide"
+        )
     if put.via == Via.CLUSTER:
         return (
             f"the publication arrived over a cluster channel and stays on {put.qmgr}, a topic host "
@@ -285,6 +289,13 @@ def _check_channel_status(put: PlannedPut) -> Iterator[Finding]:
         yield _caveat(
             put, f"messages wait on a transmission queue of {put.qmgr}: {statuses}", is_warning=True
         )
+
+
+def _check_stale_records(put: PlannedPut) -> Iterator[Finding]:
+    """Warn if the sender routes by a cached record that differs from its owner's definition."""
+    for x in stale_records(Network(put.index)).get(put.qmgr, ()):
+        if x.concerns(put):
+            yield _caveat(put, x.text, is_warning=not x.is_newer)
 
 
 def _check_suspended(put: PlannedPut) -> Iterator[Finding]:
@@ -504,6 +515,7 @@ _CHECKS: Final[tuple[Check, ...]] = (
     _check_sender_repositories,
     _check_host_repositories,
     _check_channel_status,
+    _check_stale_records,
     _check_suspended,
     _check_excluded_instances,
     _check_letter_case,

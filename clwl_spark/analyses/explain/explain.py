@@ -48,6 +48,7 @@ from clwl_spark.paths.queues import (
     readers_for_put,
     unread_share,
 )
+from clwl_spark.paths.scopes import ExcludedSubscription, excluded_subscriptions
 from clwl_spark.paths.verdicts import Assessment, assess
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rows import Row
@@ -128,6 +129,7 @@ class Explanation:
         readers: the queue instances that the routes lead to, and whether anything reads them.
         fix_check: the simulated result of the suggested MQSC, if there is any.
         findings: the faults on the whole path, with the keys that `diagnose` gives them.
+        excluded: the matching subscriptions that a scope keeps a publication from.
     """
 
     request: ExplainRequest
@@ -143,6 +145,7 @@ class Explanation:
     readers: Sequence[InstanceReaders] = ()
     fix_check: FixCheck | None = None
     findings: Sequence[Finding] = ()
+    excluded: Sequence[ExcludedSubscription] = ()
 
     @property
     def assessment(self) -> Assessment:
@@ -162,6 +165,7 @@ class Explanation:
             "plan": self.plan,
             "candidates": list(self.candidates),
             "routes": list(self.routes),
+            "excluded_subscriptions": [x.to_json() for x in self.excluded],
             "view": dict(self.view),
             "notes": list(self.notes),
             "warnings": list(self.warnings),
@@ -323,7 +327,10 @@ def build_explanation(
     readers = readers_for_put(put)
     warnings += reader_warnings(readers)
     notes += reader_notes(snapshot, readers)
+    excluded = excluded_subscriptions(paths, flow)
+    notes += (x.text for x in excluded)
     return Explanation(
+        excluded=excluded,
         request=request,
         plan={name: plan[name] for name in ROUTE_PLANS.names},
         candidates=[

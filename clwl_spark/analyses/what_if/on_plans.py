@@ -17,7 +17,7 @@ from clwl_spark.analyses.shares.expected import routable_messages
 from clwl_spark.analyses.what_if.comparison import AFTER, BEFORE, Moves, on_sides, summarize_moves
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
-from clwl_spark.mq.vocabulary import Bind
+from clwl_spark.mq.vocabulary import Bind, Persistence
 from clwl_spark.paths import queues
 from clwl_spark.paths.changes.apply import COMPARED_TABLES
 from clwl_spark.paths.changes.effect import Effect
@@ -107,7 +107,7 @@ def count_lake_puts(lake: TableSource, snapshot_id: str, limits: Sequence[int]) 
     for row in rows:
         request = Request(*(row[x] for x in REQUEST))
         put = Put.of(request, row[c.BIND], longest[row["range"]])
-        puts[replace(put, is_persistent=row[c.PERSISTENT] is not False)] += row["count"]
+        puts[replace(put, persistence=Persistence.of(row[c.PERSISTENT]))] += row["count"]
     return dict(sorted(puts.items()))
 
 

@@ -289,8 +289,8 @@ def traffic_workload(
     found = (
         read() if versions is None else latest.get((versions, lake.span, limits, id(paths)), read)
     )
-    if found is None or all(x.is_persistent for x in found.messages):
+    if found is None or not any(x.persistence for x in found.messages):
         return found
     merged = paths.merged_by_persistence(found.messages, Network(changed))
-    apart = frozenset(x for x in merged if not x.is_persistent)
+    apart = frozenset(x for x in merged if x.persistence)
     return found.memo.get(("merged", apart), lambda: Workload(found.basis, merged, paths))

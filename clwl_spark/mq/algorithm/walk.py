@@ -40,7 +40,7 @@ NO_LEG = -1
 NO_CHANNEL = -1
 ANY_OBJECT = -1
 ANY_CHANNEL = -1
-OPTION_CODES = 32
+OPTION_CODES = 64
 PAIR = 2**32
 """Two numbers are looked up as `first * PAIR + second`."""
 MAX_HOPS = 64

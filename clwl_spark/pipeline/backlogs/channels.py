@@ -31,6 +31,7 @@ from clwl_spark.tables import (
     STATUS_TABLES,
 )
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.hops import AT_QMGR
 from clwl_spark.tables.loading import AT
 from clwl_spark.tables.timestamps import FIRST, LAST
 
@@ -143,6 +144,22 @@ class ChannelHistory:
         """Return a snapshot's definitions, with at least the channel statuses of `subjects`."""
         return self.paths_of(self.paths_of.stand_in(self.names[position], subjects)).network
 
+    def hosts(self, qmgr: str, xmitq: str, position: int) -> Sequence[str]:
+        """Return the queue managers that put to a transmission queue: several if it is shared."""
+        return (
+            self.network(position).snapshot.hosts(qmgr, xmitq) if qmgr in self._sharing else [qmgr]
+        )
+
+    @cached_property
+    def _sharing(self) -> set[str]:
+        """The members of queue-sharing groups in the latest snapshot."""
+        return {*self.network(len(self.names) - 1).snapshot.groups}
+
+    def link(self, hop: Row, dest: str, position: int) -> Link:
+        """Return a hop's link. A shared queue has one backlog, under its first member."""
+        qmgr = self.hosts(hop[AT_QMGR], hop[c.XMITQ], position)[0]
+        return Link(qmgr, hop[c.XMITQ], hop[c.CHANNEL] or "", dest)
+
     def state(self, link: Link, position: int) -> ChannelState:
         name = self.paths_of.stand_in(self.names[position], (_subject(link),))
         if (link, name) not in self._states:
@@ -203,7 +220,8 @@ class ChannelHistory:
                     break
             # A failed retry changes no status, and so creates no snapshot.
             if was_down:
-                own = self._failures.get((link.qmgr, self.state(link, position).channel), ())
+                channel, hosts = self.state(link, position).channel, self.hosts(*link[:2], position)
+                own = sorted(y for x in hosts for y in self._failures.get((x, channel), ()))
                 count = bisect_left(own, LAST if end is None else self.times[end])
                 lasted = max(lasted, int(own[count - 1])) if count else lasted
             self._outages[link, position, was_down] = Outage(end, lasted)

@@ -9,12 +9,22 @@ from collections.abc import Hashable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from clwl_spark.mq.algorithm.resolution import Request, binds_channel
-from clwl_spark.mq.vocabulary import Bind, DefBind, Disposition, PlanKind, Reason, RouteSource, Via
+from clwl_spark.mq.vocabulary import (
+    Bind,
+    DefBind,
+    Disposition,
+    Persistence,
+    PlanKind,
+    Reason,
+    RouteSource,
+    Via,
+)
 from clwl_spark.paths.channels import Link
 from clwl_spark.paths.flows import Transfer
 from clwl_spark.paths.model import MAX_HOPS, Ending
 from clwl_spark.paths.put_plans import PutPlan
 from clwl_spark.paths.queues import Fallback, as_nonpersistent, channel_fallback, overflow_ending
+from clwl_spark.paths.root_causes import at_root
 from clwl_spark.pipeline.backlogs.channels import DOWN, ChannelHistory
 from clwl_spark.pipeline.backlogs.model import (
     Backlog,
@@ -265,7 +275,7 @@ class StepPlanner:
     ) -> tuple[LegResult, list[Row]]:
         """Return how a put's route ends or continues under any snapshot, with its endings."""
         row, traits, paths_of = put.row, put.traits, self._history.paths_of
-        options = (put.bind, traits.in_group, traits.nonpersistent, put.arrival, traits.length)
+        options = (put.bind, traits.in_group, traits.persistence, put.arrival, traits.length)
         leg = Leg._make(
             ("", plan.plan[c.PLAN_ID], row[j.AT_QMGR], *(row[x] for x in _ROUTE), *options)
         )
@@ -329,7 +339,7 @@ class StepPlanner:
             dest = row[c.DEST_QMGR]
             if not row[c.CHANNEL]:
                 dest = self._history.network(put.position).other_end(qmgr, row[c.XMITQ], dest) or ""
-            step.link = Link(qmgr, row[c.XMITQ], row[c.CHANNEL] or "", dest)
+            step.link = self._history.link(row, dest, put.position)
         if any(x[j.SUBSCRIPTION] not in (None, name) for x in endings) and (
             found := self._routes.find(request_of(row), put.position)
         ):
@@ -396,14 +406,15 @@ class StepPlanner:
             return
         if (*link[:2], step.position) in self._fillable:
             network = self._history.network(step.position)
-            ending = overflow_ending(network, link.qmgr, link.xmitq)
+            ending = at_root(network, overflow_ending(network, put.row[j.AT_QMGR], link.xmitq))
             if put.arrival[1:] or put.row[c.VIA] == Via.CLUSTER:
                 ending = channel_fallback(
-                    network, link.qmgr, put.arrival[1:], put.traits.length or 0
+                    network, put.row[j.AT_QMGR], put.arrival[1:], put.traits.length or 0
                 ).applied_to(ending)
             elif put.copy:
                 ending = put.copy.fallback.applied_to(ending)
-            ending = as_nonpersistent(network, ending) if put.traits.nonpersistent else ending
+            if put.traits.persistence == Persistence.NO:
+                ending = as_nonpersistent(network, ending)
             step.overflow = self._history.capacity(*link[:2], step.position), _ending_row(ending)
         self._note_block(step, link)
         if step.down or step.unsent or (link, step.position) in self._blockable:

@@ -15,7 +15,7 @@ from numpy.typing import NDArray
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.mq.vocabulary import Bind
+from clwl_spark.mq.vocabulary import Bind, Persistence
 from clwl_spark.pipeline.backlogs.model import ReleasePlan
 from clwl_spark.pipeline.backlogs.rows import path_rows
 from clwl_spark.pipeline.backlogs.simulation import Simulation
@@ -194,7 +194,9 @@ def _first_steps(plan: ReleasePlan, messages: pa.Table) -> list[Sequence[int]]:
         c.BIND: messages[c.BIND].fill_null(Bind.AS_Q_DEF.value),
         c.GROUP_ID: messages[c.GROUP_ID].is_valid(),
         c.LOGICAL_ORDER: messages[c.LOGICAL_ORDER].fill_null(False),
-        c.PERSISTENT: pc.invert(messages[c.PERSISTENT].fill_null(True)),
+        c.PERSISTENT: pc.if_else(
+            messages[c.PERSISTENT], Persistence.YES.value, Persistence.NO.value
+        ).fill_null(Persistence.UNKNOWN.value),
         c.MSG_LENGTH: np.searchsorted(plan.limits, messages[c.MSG_LENGTH].fill_null(0).to_numpy()),
     }
     codes, kinds = factorize_rows(pa.table(traits))

@@ -15,7 +15,7 @@ class Traits(NamedTuple):
     bind: str
     in_group: bool
     logical_order: bool
-    nonpersistent: bool
+    persistence: int
     length: int | None
 
 

@@ -15,7 +15,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.mq.vocabulary import Disposition, Persistence
 from clwl_spark.paths.channels import Link
 from clwl_spark.pipeline.backlogs.channels import DOWN, ChannelHistory, captured_backlogs
 from clwl_spark.pipeline.backlogs.model import Backlog, Traits
@@ -116,7 +116,7 @@ class EarlierWaits:
             return True
         if wait[b.WAIT_END] == b.WaitEnd.REFUSED:  # The messages that fill the queue decide.
             return False
-        history, link = self._history, _link_of(wait)
+        history, link = self._history, self._link(wait)
         can_move = not wait[b.WAIT_END] and wait[b.STAY_REASON] in _ELIGIBLE
         later = [*history.later(link, history.in_force(since), (c.QMGR, link.dest))]
         if any(history.can_send(link, x, was_down=wait[b.CHANNEL_STATE] in DOWN) for x in later):
@@ -129,7 +129,7 @@ class EarlierWaits:
         depths: Counter[tuple[str, str]] = Counter()
         start = self._history.times[self._history.capture_of(self._history.in_force(since))]
         for x in (y for y in self._unfinished(start, since) if y[b.WAIT_END] != b.WaitEnd.REFUSED):
-            depths[_link_of(x)[:2]] += x[k.WEIGHT]
+            depths[self._link(x)[:2]] += x[k.WEIGHT]
         capacities = {x: self._history.capacity(*x, self._history.in_force(since)) for x in depths}
         return any(depths[x] + y.depth >= y.limit for x, y in capacities.items())
 
@@ -139,14 +139,14 @@ class EarlierWaits:
         waits = [x for x in self._unfinished(since) if not x[b.WAIT_END]]
         endings = _read_endings(history.source, {x[j.ENDING_ID] for x in waits})
         for x in sorted(waits, key=lambda x: x[b.REACHED_AT] or x[k.FIRST_PUT]):
-            link, joined = _link_of(x), history.in_force(x[b.REACHED_AT] or x[k.FIRST_PUT])
+            link, joined = self._link(x), history.in_force(x[b.REACHED_AT] or x[k.FIRST_PUT])
             ending = endings[x[j.ENDING_ID]][0] | {y: x[y] for y in _OF_OUTAGE}
             backlogs.append(Backlog(link, x[k.WEIGHT], history.capture_of(joined), ending))
         return backlogs
 
-
-def _link_of(wait: Row) -> Link:
-    return Link(wait[j.AT_QMGR], wait[c.XMITQ], wait[c.CHANNEL] or "", wait[b.NEXT_QMGR] or "")
+    def _link(self, wait: Row) -> Link:
+        position = self._history.in_force(wait[b.REACHED_AT] or wait[k.FIRST_PUT])
+        return self._history.link(wait, wait[b.NEXT_QMGR] or "", position)
 
 
 class Traffic(NamedTuple):
@@ -188,7 +188,7 @@ class PeriodPaths:
                 for y in (MESSAGE_CHANNELS, MESSAGE_CHANNEL_STATUS)
             )
             name = next(filter(None, (y.get(c.XMITQ) for y in senders)), x[c.CHANNEL])
-            self.before_backlog.add((qmgr, start))
+            self.before_backlog.update((y, start) for y in network.snapshot.hosts(qmgr, name))
             self._unsent.update((qmgr, name, y) for y in range(start, end))
 
     @cached_property
@@ -214,7 +214,12 @@ class PeriodPaths:
         ]
         is_touched = pc.is_in(paths[j.ENDING_ID], pa.array(holding, pa.int64()))
         places = pa.array(
-            (f"{x}\0{y}\0{names[z]}" for x, y, z in (*queues, *self._unsent)), pa.string()
+            (
+                f"{host}\0{y}\0{names[z]}"
+                for x, y, z in (*queues, *self._unsent)
+                for host in self._history.hosts(x, y, z)
+            ),
+            pa.string(),
         )
         for name in (c.CHANNEL, c.XMITQ):
             own = pc.binary_join_element_wise(
@@ -258,7 +263,8 @@ class PeriodPaths:
             ]
             traits |= dict.fromkeys(
                 map(
-                    Traits._make, product([x[c.BIND]], flags, flags, [not x[c.PERSISTENT]], lengths)
+                    Traits._make,
+                    product([x[c.BIND]], flags, flags, [Persistence.of(x[c.PERSISTENT])], lengths),
                 )
             )
         return sorted(traits, key=lambda x: (*x[:-1], x.length or 0))

@@ -54,7 +54,6 @@ def single_counts(puts: DataFrame, names: Sequence[str]) -> DataFrame:
         k.PUT_DATE: F.date_from_unix_date((bucket_start(time, DAY) / DAY).cast("int")),
         c.PUT_TIME: F.timestamp_micros(bucket_start(time, k.BUCKET)),
         c.BIND: F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value)),
-        c.PERSISTENT: F.coalesce(c.PERSISTENT, F.lit(True)),
         k.LENGTH_CLASS: length_class(length),
         k.WEIGHT: F.lit(1),
         k.SIZED: length.isNotNull().cast("int"),

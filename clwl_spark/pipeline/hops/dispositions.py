@@ -41,6 +41,7 @@ from clwl_spark.routing.hops import (
 from clwl_spark.routing.legs import CUT_OFF_CAUSES, NO_STATUS
 from clwl_spark.routing.state import as_tuples
 from clwl_spark.rows import Row
+from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.spark.frames import distinct_rows, frame_from_rows, to_arrow
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_reads import AtLeast
@@ -70,6 +71,8 @@ def follow_stored(lake: Lake, reader: HopReader, outcomes: DataFrame) -> Followe
     messages = lake.read_from(MESSAGES.name, since).where(F.col(c.PUT_SEQ) >= since[c.PUT_SEQ])
     has_options = F.col(c.GROUP_ID).isNotNull() | (F.col(c.BIND) != Bind.AS_Q_DEF.value)
     has_options |= ~F.col(c.PERSISTENT)
+    for prefix in lake_semantics(lake).dynamic_prefixes:
+        has_options |= F.col(c.PERSISTENT) & F.col(c.OBJECT_NAME).contains(prefix)
     ((has_any, longest),) = messages.agg(F.max(has_options), F.max(c.MSG_LENGTH)).collect()
     limits = (
         [x for x in reader.length_limits(_snapshots_of(outcomes)) if x < longest] if longest else []

@@ -1,5 +1,6 @@
 """Normalize messages in Arrow arrays. Text is handled once per distinct value."""
 
+import re
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
@@ -45,7 +46,18 @@ def parse_texts(name: str, texts: pa.Array) -> tuple[pa.Array, pa.Array]:
         is_match = pc.match_substring_regex(words, pattern)
         values = pc.if_else(is_match, pa.scalar(value, values.type), values)
         is_invalid = pc.and_not(is_invalid, is_match)
+    if name == c.BIND and is_invalid.true_count:
+        binds = pa.array(map(_bind_in_options, _trim(words).to_pylist()), pa.string())
+        values, is_invalid = pc.coalesce(values, binds), pc.and_(is_invalid, binds.is_null())
     return values.take(encoded.indices), is_invalid.take(encoded.indices).fill_null(False)
+
+
+def _bind_in_options(text: str | None) -> str | None:
+    """Return the bind option in the options of an MQOPEN, if the text is a valid sum of them."""
+    for base, pattern in s.OPEN_OPTIONS.items():
+        if digits := re.match(pattern, text or ""):
+            return s.BIND_BITS.get(int(digits[1], base) & s.BIND_MASK)
+    return None
 
 
 def normalize(given: Mapping[str, pa.Array]) -> dict[str, pa.Array]:

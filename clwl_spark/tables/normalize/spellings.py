@@ -52,6 +52,17 @@ OPTIONS: Final[Mapping[str, Mapping[str, str]]] = {
     c.SCOPE: {x: _spelled(f"(?:SCOPE_)?{x}") for x in Reach},
 }
 """Column -> value -> the pattern of its spellings. A blank option is null."""
+OPEN_OPTIONS: Final = {10: "^([0-9]{1,9})(?:[.,]0*)?$", 16: "^0[xX]0*([0-9A-Fa-f]{1,7})$"}
+"""Base -> the pattern of a `bind` that has all options of an MQOPEN, and captures their digits."""
+_OUTPUT: Final = 0x10
+BIND_MASK: Final = 0x40C000 | _OUTPUT
+BIND_BITS: Final = {
+    _OUTPUT: Bind.AS_Q_DEF.value,
+    _OUTPUT | 0x4000: Bind.ON_OPEN.value,
+    _OUTPUT | 0x8000: Bind.NOT_FIXED.value,
+    _OUTPUT | 0x400000: Bind.ON_GROUP.value,
+}
+"""The valid results of that mask. Every put needs MQOO_OUTPUT, so other codes are not misread."""
 FLAGS: Final[Mapping[str, Mapping[bool | None, str]]] = {
     c.PERSISTENT: {
         True: _spelled(f"{_YES}|PERSISTENT"),

@@ -303,8 +303,16 @@ def test_a_first_open_and_a_scope_are_told(spark, tmp_path):
     plan_cache = PlanCache()
     for string, edition, why in (
         ("a/home/x", 2, f"topic HOME on APP2 (not shared) has PUBSCOPE(QMGR): {alone}"),
-        ("a/home/x", 1, "topic T is CLROUTE(DIRECT), and no other queue manager subscribes to it"),
-        ("a/b", 2, "topic T is CLROUTE(DIRECT), and no other queue manager subscribes to it"),
+        (
+            "a/home/x",
+            1,
+            "topic T is CLROUTE(DIRECT), and no other queue manager subscribes cluster-wide",
+        ),
+        (
+            "a/b",
+            2,
+            "topic T is CLROUTE(DIRECT), and no other queue manager subscribes cluster-wide",
+        ),
         ("h/x", 2, "APP2 is itself a topic host of HOST, so it does not choose one"),
         ("news", 2, "APP2's clusters have no topic object at or above news"),
     ):

@@ -538,6 +538,10 @@ ON_PATHS: dict[str, Mutant] = {
         ],
         {"long-message"},
     ),
+    "stale-cache": (
+        [setting("cluster_channels", {"observer": "QM1"}, conname="elsewhere(1414)")],
+        {"stale-cache"},
+    ),
     "starved-instance": ([adding(queue("FR2", "APP.Q"))], {"starved-instance"}),
 }  # fmt: skip
 """The lint rules that read the path engine's tables, and so need a session."""
