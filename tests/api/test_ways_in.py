@@ -33,7 +33,7 @@ SPELLINGS = {
     "TOPIC": ["TOPIC", "MQOT_TOPIC", "8", "Topic"],
     "AS_Q_DEF": ["MQOO_BIND_AS_Q_DEF", "0", "", None],
     "ON_OPEN": ["ON_OPEN", "MQOO_BIND_ON_OPEN", "open", "16384", "0x00004000"],
-    "NOT_FIXED": ["NOTFIXED", "MQBND_BIND_NOT_FIXED", " not fixed", "32768"],
+    "NOT_FIXED": ["NOTFIXED", "MQBND_BIND_NOT_FIXED", " not fixed", "32768", "32784", "0x0000A010"],
     "ON_GROUP": ["GROUP", "MQOO_BIND_ON_GROUP", "4194304"],
     "QMGR": ["QMGR", "MQSCOPE_QMGR", "MQPMO_SCOPE_QMGR"],
 }

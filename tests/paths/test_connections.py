@@ -330,3 +330,15 @@ def test_a_transmission_queue_that_mq_creates_has_the_limits_of_its_model(networ
     assert xmitq_rejection(found, "GATE", "SYSTEM.CLUSTER.TRANSMIT.K.A", 573).reason == 2030
     assert not xmitq_rejection(found, "GATE", "SYSTEM.CLUSTER.TRANSMIT.K.A", 572)
     assert not xmitq_rejection(found, "GATE", "SYSTEM.CLUSTER.TRANSMIT.QUEUE", 573)
+
+
+@pytest.mark.parametrize(
+    ("trigdata", "userdata", "expected"),
+    [("", "SHOP.GATE", "yes"), ("", "SHOP.OLD", "no CHANNEL_DOWN"), ("SHOP.GATE", "A.B", "yes")],
+)
+def test_a_process_can_name_the_channel_to_trigger(network, trigdata, userdata, expected):
+    lines = [
+        f"SHOP DEFINE PROCESS(RUN) USERDATA({userdata})",
+        f"SHOP ALTER QLOCAL(GATE) PROCESS(RUN) TRIGDATA('{trigdata}')",
+    ]
+    assert answer(network(lines, IDLE)) == expected

@@ -41,6 +41,7 @@ from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.references import is_built_in
 from clwl_spark.paths.verdicts import Verdict
+from clwl_spark.snapshots.group_changes import without_superseded_listings
 from clwl_spark.snapshots.input_files import FEW_BYTES, FEW_FILES, Sources, parse_each_file
 from clwl_spark.snapshots.project import (
     Entry,
@@ -496,7 +497,8 @@ class Version:
             for x in self.readings
         ]
         content = read_snapshot(rest, self.snapshot_id, base, merging=True)
-        self.tables, self.rejects = content.tables, [*content.rejects, *self.part.tree.unreadable]
+        self.tables = without_superseded_listings(earlier.tables if earlier else {}, content.tables)
+        self.rejects = [*content.rejects, *self.part.tree.unreadable]
 
     def _unchanged_qmgrs(self, earlier: "Version") -> set[str]:
         """Return the queue managers whose snapshot rows can be reused from the earlier revision."""

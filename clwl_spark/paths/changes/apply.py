@@ -520,7 +520,7 @@ def _ingest_readings(
     snapshot: Snapshot, readings: Sequence[FileReading], on_rejects: _OnRejects
 ) -> Snapshot:
     """Apply parsed MQSC files to a snapshot in memory, as `clwl ingest --base` would."""
-    qmgrs = {name for x in readings for name in x.qmgrs}
+    qmgrs = {y for x in readings for name in x.qmgrs for y in snapshot.groups.members(name)}
     # What a full repository displays can change the definitions of other queue managers.
     scope = {x: every_row if x in TABLES_WITH_VIEWS else _owned_by(x, qmgrs) for x in CONTENT}
     base = {table: snapshot.select(table, rows) for table, rows in scope.items()}

@@ -71,7 +71,8 @@ def apply_status_changes(snapshot: Snapshot, operations: Sequence[StatusChange])
     if not operations or not (ends := channel_ends(snapshot)):
         return snapshot
     network, table = Network(snapshot), MESSAGE_CHANNEL_STATUS.name
-    senders = {x: network.other_end(x[0], y[1], "") for x, y in ends.items() if y[0] in SENDING}
+    senders = {x: network.other_ends(x[0], y[1], "") for x, y in ends.items() if y[0] in SENDING}
+    down = {*snapshot.ended}
     statuses: dict[tuple[str, str], list[Row]] = {x: [] for x in ends}
     for row in snapshot.select(table).to_pylist():
         statuses[row[c.QMGR], row[c.CHANNEL]].append(row)
@@ -88,7 +89,14 @@ def apply_status_changes(snapshot: Snapshot, operations: Sequence[StatusChange])
     for qmgr, channel, status, other in operations:
         if (qmgr, channel) in ends:
             set_status((qmgr, channel), status, other)
-        for key in (x for x, to in senders.items() if to == qmgr and channel in ("", x[1])):
+        down = down if channel else down - {qmgr} if status == "RUNNING" else down | {qmgr}
+        # A channel to a queue-sharing group runs until the last member ends.
+        hit = (
+            x
+            for x, to in senders.items()
+            if qmgr in to and (channel or status == "RUNNING" or down >= {*to})
+        )
+        for key in (x for x in hit if channel in ("", x[1])):
             tier = max((STATUS_TIERS.get(x[c.STATUS], 1) for x in statuses[key]), default=1)
             if other in ("", key[0]) and (new := _SENDER_STATUS.get((status, tier))):
                 set_status(key, new)

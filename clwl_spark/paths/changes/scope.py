@@ -14,14 +14,14 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.attributes import effective_value
-from clwl_spark.mq.vocabulary import SHARED, ChannelType, ObjectType, QmType, TargetType
+from clwl_spark.mq.vocabulary import ChannelType, ObjectType, QmType, TargetType
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, cached_per_network
 from clwl_spark.paths.opens import repository_access_key
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.comparison import NEW, OLD, RowComparison, effective_values
 from clwl_spark.snapshots.qmgr_rows import row_owner
-from clwl_spark.snapshots.snapshot import LEADS_TO, Condition, Snapshot, any_of, every_row, is_in
+from clwl_spark.snapshots.snapshot import LEADS_TO, Condition, Snapshot, any_of, every_row
 from clwl_spark.snapshots.views import TOPOLOGY_DEFAULTS
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import QUEUE_STATUS, TABLES
@@ -238,18 +238,10 @@ def is_implicit_queue(network: Network, qmgr: str, queue: str) -> bool:
 def _implicit_queues(network: Network) -> set[tuple[str, str]]:
     """Return (queue manager, queue) of the dead-letter queues and cluster transmission queues."""
     distinct = network.snapshot.distinct
-    dead = distinct("queue_managers", (c.QMGR, c.DEADQ))
     return {
-        *dead,
+        *distinct("queue_managers", (c.QMGR, c.DEADQ)),
         *distinct("channel_status", (c.QMGR, c.XMITQ)),
         *distinct("queues", (c.QMGR, c.QUEUE), lambda col: col(c.CLCHNAME) != ""),
-        *distinct(
-            "queues",
-            (c.QMGR, c.QUEUE),
-            lambda col: (
-                (col(c.QSGDISP) == SHARED) & is_in(col(c.QUEUE), {x or "" for _, x in dead})
-            ),
-        ),
     }
 
 

@@ -1,0 +1,88 @@
+"""A cached cluster record is compared with its owner's definition."""
+
+import pytest
+from small_estates import member, network_of, shown, write
+
+import clwl_spark as cw
+from clwl_spark.paths.caches import stale_records
+
+pytestmark = pytest.mark.full
+
+WORK = "DEFINE QLOCAL(WORK) CLUSTER(K) DEFBIND(NOTFIXED)"
+TOPIC = "DEFINE TOPIC(T) TOPICSTR('t') CLUSTER(K)"
+OTHERS = (member("QA"), member("QB", "ALTER QMGR REPOS(K)"))
+OWNER = member("QC", WORK, TOPIC)
+WITHDRAWN = member("QC", "DEFINE QLOCAL(WORK)")
+
+
+def queue(values="", holder="QA"):
+    return shown(holder, "QCLUSTER", f"QUEUE(WORK) TYPE(QCLUSTER) CLUSTER(K) CLUSQMGR(QC) {values}")
+
+
+def channel(values):
+    names = "CLUSQMGR(QC) CHANNEL(K.QC) CLUSTER(K) DEFTYPE(CLUSSDRA)"
+    return shown("QA", "CLUSQMGR", f"{names} {values}")
+
+
+def topic(values):
+    return shown("QA", "TCLUSTER", f"TOPIC(T) TYPE(CLUSTER) CLUSTER(K) CLUSQMGR(QC) {values}")
+
+
+def partly(values):
+    return shown("QC", "QUEUE", f"QUEUE(WORK) TYPE(QLOCAL) {values}")
+
+
+CASES = {
+    "address": (OWNER, channel("CONNAME(dr(1414))"), "CONNAME"),
+    "address spelled differently": (OWNER, channel("CONNAME(QC(1414))"), None),
+    "weight": (OWNER, channel("CLWLWGHT(1)"), "CLWLWGHT(1)"),
+    "suspension, which no script shows": (OWNER, channel("SUSPEND(YES)"), None),
+    "withdrawn (IT21351)": (WITHDRAWN, queue(), "CLUSTER(K)"),
+    "deleted": (member("QC"), queue(), "does not define"),
+    "enabled again (IT32681)": (OWNER, queue("PUT(DISABLED)"), "PUT(DISABLED)"),
+    "own cache (PI08793)": (member("QC", f"{WORK} CLWLPRTY(1)"), queue("CLWLPRTY(5)", "QC"), "(5)"),
+    "repository": (member("QC", f"{WORK} PUT(ENABLED)"), queue("PUT(DISABLED)", "QB"), "of QB"),
+    "not displayed by the cache": (member("QC", f"{WORK} CLWLRANK(3)"), queue(), None),
+    "not displayed by the owner": (partly("CLUSTER(K)"), queue("CLWLRANK(3)"), None),
+    "cluster not displayed": (partly("MAXDEPTH(5)"), queue(), None),
+    "displayed by both": (partly("CLUSTER(K) CLWLRANK(0)"), queue("CLWLRANK(3)"), "CLWLRANK(3)"),
+    "owner partly ingested": (shown("QC", "QMGR", "QMNAME(QC)"), queue("PUT(DISABLED)"), None),
+    "topic string": (OWNER, topic("TOPICSTR(old)"), "TOPICSTR"),
+    "topic": (OWNER, topic("TOPICSTR(t) PUB(ASPARENT) CLROUTE(DIRECT) SUBSCOPE(ASPARENT)"), None),
+}
+
+
+@pytest.mark.core
+@pytest.mark.parametrize(("owner", "cache", "expected"), CASES.values(), ids=CASES)
+def test_only_what_both_sides_show_is_compared(spark, owner, cache, expected):
+    records = stale_records(network_of(spark, *OTHERS, owner, cache))
+    texts = [x.text for own in records.values() for x in own]
+    assert len(texts) == bool(expected)
+    assert all(expected in x for x in texts)
+
+
+@pytest.mark.parametrize(("day", "is_newer"), [("01", False), ("03", True)])
+def test_a_record_can_be_newer_than_the_owners_files(spark, day, is_newer):
+    owner = partly("CLUSTER(K) PUT(ENABLED) ALTDATE(2026-01-02) ALTTIME(10.00.00)")
+    cache = queue(f"PUT(DISABLED) ALTDATE(2026-01-{day}) ALTTIME(10.00.00)")
+    (record,) = stale_records(network_of(spark, *OTHERS, owner, cache))["QA"]
+    assert record.is_newer == is_newer
+
+
+@pytest.mark.parametrize(
+    ("owner", "cache", "value"),
+    [
+        (OWNER, channel("CONNAME(qc-dr(1414)) STATUS(RETRYING)"), "qc-dr"),
+        (WITHDRAWN, queue(), "WORK on QC"),
+        (OWNER, queue("PUT(DISABLED)"), "PUT(DISABLED)"),
+    ],
+    ids=["address", "withdrawn", "disabled"],
+)
+def test_the_holder_of_the_record_is_the_only_cause(tmp_path, owner, cache, value):
+    found = cw.diagnose(
+        write(tmp_path / "in", *OTHERS, owner, cache), qmgr="QA", object_name="WORK"
+    )
+    print(found)
+    (cause,) = found.causes
+    assert "cluster cache of QA" in cause["summary"]
+    assert value in cause["summary"]

@@ -1,0 +1,95 @@
+"""Scopes, the cluster's own messages, and temporary dynamic queues."""
+
+import pytest
+from outage_estate import at, load, put
+from small_estates import member, network_of, script, write
+
+import clwl_spark as cw
+from clwl_spark.paths.dynamic_queues import persistence_problem
+
+pytestmark = pytest.mark.full
+
+REPOSITORY = member(
+    "QB",
+    "ALTER QMGR REPOS(K)",
+    "DEFINE TOPIC(PAY) TOPICSTR('pay') CLUSTER(K)",
+    "DEFINE QLOCAL(WORK) CLUSTER(K)",
+)
+TEMPORARY, PERMANENT = "DEFINE QMODEL(T) DEFTYPE(TEMPDYN)", "DEFINE QMODEL(P) DEFTYPE(PERMDYN)"
+
+
+@pytest.fixture(scope="module")
+def lake(spark, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("limits")
+    publisher = member("QA", "DEFINE TOPIC(US) TOPICSTR('pay/us') PUBSCOPE(QMGR)")
+    subscriber = member(
+        "QC",
+        TEMPORARY,
+        "DEFINE QLOCAL(IN)",
+        "DEFINE TOPIC(EU) TOPICSTR('pay/eu') SUBSCOPE(QMGR)",
+        *(f"DEFINE SUB({x}) TOPICSTR('pay/{x}') DEST(IN)" for x in ("eu", "us", "all")),
+        "DEFINE SUB(OWN) TOPICSTR('pay/own') DEST(IN) SUBSCOPE(QMGR)",
+    )
+    with cw.lake(folder / "lake", spark=spark) as opened:
+        opened.ingest(write(folder / "in", publisher, REPOSITORY, subscriber), valid_from=at(0))
+        yield opened
+
+
+@pytest.mark.parametrize(
+    ("qmgr", "topic", "reasons"),
+    [
+        pytest.param(
+            "QA", "pay/eu", ["TOPIC(EU) on QC has SUBSCOPE(QMGR)"], marks=pytest.mark.core
+        ),
+        ("QA", "pay/us", ["TOPIC(US) on QA has PUBSCOPE(QMGR)"]),
+        ("QA", "pay/own", ["SUB(OWN) on QC has SUBSCOPE(QMGR)"]),
+        ("QA", "pay/all", []),
+        ("QC", "pay/eu", []),
+    ],
+)
+def test_an_excluded_subscription_is_shown_with_its_reason(lake, qmgr, topic, reasons):
+    for ask in (lake.explain, lake.trace):
+        found = ask(qmgr, topic, object_type="TOPIC").to_json()
+        assert [x["why"] for x in found["excluded_subscriptions"]] == reasons
+
+
+def test_a_diagnosis_names_the_scope(lake):
+    found = lake.diagnose(qmgr="QA", object_name="pay/eu", object_type="TOPIC")
+    print(found, lake.explain("QA", "pay/eu", object_type="TOPIC"))
+    assert "TOPIC(EU) on QC has SUBSCOPE(QMGR)" in found.causes[0]["summary"]
+
+
+@pytest.mark.parametrize(("profile", "is_ok"), [("DLQ", False), ("SYSTEM.CLUSTER.**", True)])
+def test_a_cluster_receivers_user_needs_the_command_queue(lake, tmp_path, profile, is_ok):
+    change = script(
+        "QB",
+        "SET AUTHREC PRINCIPAL('mca') OBJTYPE(QMGR) AUTHADD(CONNECT,INQ,SETALL)",
+        *(
+            f"SET AUTHREC PROFILE('{x}') PRINCIPAL('mca') OBJTYPE(QUEUE) AUTHADD(PUT,SETALL)"
+            for x in ("WORK", "DLQ", profile)
+        ),
+        "ALTER CHANNEL(K.QB) CHLTYPE(CLUSRCVR) MCAUSER('mca')",
+    )
+    found = lake.review(script=write(tmp_path / "change", change))
+    print(found)
+    assert (found.verdict == "ok") == is_ok
+    assert ("SYSTEM.CLUSTER.COMMAND.QUEUE" not in str(found)) == is_ok
+
+
+@pytest.mark.parametrize(
+    ("models", "is_harm"),
+    [([TEMPORARY], True), ([TEMPORARY, PERMANENT], False), ([PERMANENT], None), ([], None)],
+)
+def test_the_models_decide_whether_a_dynamic_queue_is_temporary(spark, models, is_harm):
+    problem = persistence_problem(network_of(spark, member("QC", *models)), "QC")
+    assert (problem and problem.is_harm) == is_harm
+
+
+def test_a_temporary_queue_rejects_only_persistent_messages(lake, tmp_path):
+    puts = [(x, y) for x in ("QA", "QC") for y in (True, False, None)]
+    name = "AMQ.5F3A2B1C20001A02"
+    load(lake, tmp_path, [put(n, x, name, "QC", persistent=y) for n, (x, y) in enumerate(puts, 1)])
+    lake.route(hops=3)
+    rows = lake.view("puts").orderBy("put_seq").collect()
+    assert [x.progress for x in rows] == ["failed", "arrived", "arrived"] * 2
+    assert {x.cause for x in rows[::3]} == {"TEMPORARY_QUEUE"}

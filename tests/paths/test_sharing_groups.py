@@ -1,0 +1,145 @@
+"""A queue-sharing group's object is the same on all members, for every command.
+
+SHOP --sender--> QSG1 (MQ1, MQ2) --shared sender--> FAR
+TILL --cluster K--^
+"""
+
+from collections import Counter
+
+import pytest
+from outage_estate import at, event_text, load, put
+from small_estates import member, network_of, script, shown, write
+
+import clwl_spark as cw
+from clwl_spark.paths.channels import sender_crossing
+from clwl_spark.paths.queues import delivery_ending
+
+pytestmark = pytest.mark.full
+
+SHARED = "QSGDISP(SHARED) CFSTRUCT(APP)"
+PAY = f"DEFINE QLOCAL(PAY) {SHARED} CLUSTER(K) DEFBIND(NOTFIXED) MAXDEPTH(100)"
+DISABLE = "ALTER QLOCAL(PAY) QSGDISP(SHARED) PUT(DISABLED)"
+OBJECTS = (
+    f"DEFINE QLOCAL(FAR) {SHARED} USAGE(XMITQ)",
+    "DEFINE CHANNEL(TO.FAR) CHLTYPE(SDR) QSGDISP(GROUP) XMITQ(FAR) CONNAME('far')",
+    "DEFINE CHANNEL(TO.QSG1) CHLTYPE(RCVR) QSGDISP(GROUP)",
+    "DEFINE QALIAS(BILL) QSGDISP(GROUP) TARGET(PAY)",
+    "DEFINE QREMOTE(OUT) QSGDISP(GROUP) RNAME(IN) RQMNAME(FAR)",
+)
+SENDER = "CHANNEL(TO.FAR) CHLTYPE(SDR) XMITQ(FAR) RQMNAME(FAR) STATUS({})"
+RETRYING = shown("MQ1", "CHSTATUS", SENDER.format("RETRYING"))
+
+
+def estate(first=PAY, second=PAY, group="QSG1"):
+    return [
+        member("TILL", "ALTER QMGR REPOS(K)"),
+        member("MQ1", *OBJECTS, first),
+        member("MQ2", second),
+        shown("MQ1", "QMGR", "QMNAME(MQ1) QSGNAME(QSG1)"),
+        shown("MQ2", "QMGR", f"QMNAME(MQ2) QSGNAME({group})"),
+        script("FAR", "DEFINE CHANNEL(TO.FAR) CHLTYPE(RCVR)", "DEFINE QLOCAL(IN)"),
+        script(
+            "SHOP",
+            "DEFINE QLOCAL(QSG1) USAGE(XMITQ)",
+            "DEFINE CHANNEL(TO.QSG1) CHLTYPE(SDR) XMITQ(QSG1) CONNAME('group')",
+            "DEFINE QREMOTE(ORDERS) RNAME(PAY) RQMNAME(QSG1)",
+        ),
+    ]
+
+
+@pytest.fixture(scope="module")
+def lake(spark, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("group")
+    with cw.lake(folder / "lake", spark=spark) as opened:
+        opened.ingest(write(folder / "in", *estate()), "S", valid_from=at(0))
+        yield opened
+
+
+@pytest.mark.core
+@pytest.mark.parametrize(("group", "is_shared"), [("QSG1", True), ("QSG2", False)])
+def test_only_members_of_one_group_share_objects_and_depths(spark, group, is_shared):
+    full = shown("MQ1", "QSTATUS", "QUEUE(PAY) TYPE(QUEUE) CURDEPTH(100) IPPROCS(0)")
+    network = network_of(spark, *estate(group=group), full)
+    assert bool(network.queue("MQ2", "BILL")) == is_shared
+    assert (delivery_ending(network, "MQ2", "PAY", 0).reason == 2053) == is_shared
+
+
+@pytest.mark.parametrize("second", ["", "\n".join(OBJECTS)], ids=["unlisted", "listed"])
+def test_a_retrying_shared_channel_has_no_healthy_twin(spark, second):
+    network = network_of(spark, *estate(second=second), RETRYING)
+    assert sender_crossing(network, "MQ2", "FAR", "FAR", 0).check.answer == "no"
+
+
+@pytest.mark.parametrize(
+    ("qmgr", "change", "verdict"),
+    [
+        ("MQ1", DISABLE, "harm"),
+        ("MQ2", "DELETE QLOCAL(PAY) QSGDISP(SHARED)", "harm"),
+        ("MQ2", "ALTER QALIAS(BILL) QSGDISP(GROUP) TARGET(NONE)", "harm"),
+        ("MQ2", "STOP CHANNEL(TO.FAR) CHLDISP(SHARED)", "harm"),
+        ("MQ2", "ALTER QLOCAL(PAY) QSGDISP(SHARED) MAXDEPTH(200)", "ok"),
+    ],
+)
+def test_a_script_for_one_member_changes_all(lake, tmp_path, qmgr, change, verdict):
+    found = lake.review(script=write(tmp_path / "change", script(qmgr, change)))
+    print(found)
+    assert found.verdict == verdict
+    assert all(x in str(found) for x in ("MQ1", "MQ2")) or verdict == "ok"
+
+
+def test_an_edit_of_one_members_file_changes_all(lake, tmp_path):
+    after = write(tmp_path / "after", *estate(second=f"{PAY} PUT(DISABLED)"))
+    found = lake.review(write(tmp_path / "before", *estate()), after)
+    print(found)
+    assert found.verdict == "harm"
+    assert "TILL" in str(found)
+
+
+@pytest.mark.parametrize(
+    ("changes", "sender", "verdict"),
+    [
+        ([f"{DISABLE} ON MQ2"], ("TILL", "PAY"), "harm"),
+        ([DISABLE], ("TILL", "PAY"), "harm"),
+        (["endmqm MQ1"], ("SHOP", "ORDERS"), "ok"),
+        (["endmqm MQ1"], ("MQ2", "OUT"), "ok"),
+        (["endmqm MQ1", "endmqm MQ2"], ("SHOP", "ORDERS"), "harm"),
+    ],
+)
+def test_a_what_if_treats_the_group_as_one(lake, changes, sender, verdict):
+    found = lake.what_if(*changes, puts={sender: 10})
+    print(found)
+    assert found.to_json()["verdict"] == verdict
+
+
+@pytest.mark.parametrize(("qmgr", "name"), [("SHOP", "ORDERS"), ("MQ2", "BILL"), ("MQ2", "OUT")])
+def test_a_trace_goes_through_the_group(lake, qmgr, name):
+    found = lake.trace(qmgr, name)
+    print(found)
+    assert found.to_json()["verdict"] == "ok"
+
+
+def test_a_full_shared_queue_is_one_cause(lake, tmp_path):
+    full = shown("MQ2", "QSTATUS", "QUEUE(PAY) TYPE(QUEUE) CURDEPTH(100) IPPROCS(0)")
+    found = lake.diagnose(write(tmp_path / "now", full), qmgr="TILL", object_name="PAY")
+    print(found)
+    assert [x["object"] for x in found.causes] == ["PAY"]
+
+
+def test_the_lake_has_one_backlog_and_one_definition(spark, tmp_path):
+    with cw.lake(tmp_path / "lake", spark=spark) as lake:
+        lake.ingest(write(tmp_path / "in", *estate(), RETRYING), "S", valid_from=at(0))
+        change = write(tmp_path / "change", script("MQ1", DISABLE))
+        lake.ingest(change, "T", base="S", valid_from=at(20))
+        (tmp_path / "events.json").write_text(event_text(at(10), "MQ2", "TO.FAR", "RUNNING"))
+        lake.load(tmp_path / "events.json")
+        puts = [(1, "MQ1", "OUT"), (2, "MQ2", "OUT"), (3, "MQ2", "BILL"), (4, "SHOP", "ORDERS")]
+        load(lake, tmp_path, [put(*x) for x in (*puts, (11, "MQ1", "OUT"), (21, "MQ2", "BILL"))])
+        lake.route(hops=4)
+        assert Counter((x.object_name, x.progress) for x in lake.view("puts").collect()) == {
+            ("OUT", "arrived_late"): 2,
+            ("OUT", "arrived"): 1,
+            ("BILL", "arrived"): 1,
+            ("ORDERS", "arrived"): 1,
+            ("BILL", "failed"): 1,
+        }
+        assert [x.peak_backlog for x in lake.view("outages").collect() if x.peak_backlog] == [2]
