@@ -107,9 +107,9 @@ def display(object_type: str, name: str | None = None, *keywords: str, **filters
     return text.replace(quote_value(name), name, 1) if name and _GENERIC.fullmatch(name) else text
 
 
-def start_channel(channel: str) -> str:
+def start_channel(channel: str, *, is_shared: bool = False) -> str:
     """Return the text of an MQSC START CHANNEL command."""
-    return command("START", "CHANNEL", channel)
+    return command("START", "CHANNEL", channel, CHLDISP="SHARED" if is_shared else None)
 
 
 def stop_channel(channel: str, *, to: str = "", status: str = "STOPPED") -> str:

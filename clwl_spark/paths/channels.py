@@ -233,6 +233,7 @@ def _stoppages(
 ) -> Iterator[Ending]:
     """Yield each reason why a channel does not, or may not, send messages, the most basic first."""
     qmgr, xmitq, channel, dest = link
+    start = commands.start_channel(channel, is_shared=len(network.snapshot.hosts(qmgr, xmitq)) > 1)
     # The channel of a shared transmission queue can run on another member than the put.
     for end in (x for x in (dest, qmgr) if x in network.down):
         yield link.waiting("QMGR_DOWN", end, end, (f"{end} is down", f"start {end}"))
@@ -241,7 +242,7 @@ def _stoppages(
     if network.queue(qmgr, xmitq).get(c.QGET) and not is_side_effect:
         fix = f"{alter_queue(network.queue(qmgr, xmitq), GET=True)} on {qmgr}"
         if channel and table is MESSAGE_CHANNEL_STATUS and status != "RUNNING":
-            fix += f". If the channel was stopped, run {commands.start_channel(channel)} on {qmgr}"
+            fix += f". If the channel was stopped, run {start} on {qmgr}"
         yield link.waiting("XMITQ_GET", xmitq, qmgr, (f"{xmitq} on {qmgr} has GET(DISABLED)", fix))
     at_receiver = {x[c.STATUS] for x in receiving}
     dest = receiving[0][c.QMGR] if receiving else dest  # Any member of a group can show it.
@@ -255,8 +256,7 @@ def _stoppages(
         yield link.doubt("CHANNEL_DOWN", channel, dest, (text, fix))
     text = f"channel {channel} on {qmgr} is {status}"
     if status == "STOPPED":
-        fix = f"{commands.start_channel(channel)} on {qmgr}"
-        yield link.waiting("CHANNEL_DOWN", channel, qmgr, (text, fix))
+        yield link.waiting("CHANNEL_DOWN", channel, qmgr, (text, f"{start} on {qmgr}"))
     endings = link.endings(check)
     if _status_tier(status) >= TIER_OF_WAITING:
         fix = f"look for the channel's errors in the error log of {qmgr}"

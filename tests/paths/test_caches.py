@@ -82,7 +82,6 @@ def test_the_holder_of_the_record_is_the_only_cause(tmp_path, owner, cache, valu
     found = cw.diagnose(
         write(tmp_path / "in", *OTHERS, owner, cache), qmgr="QA", object_name="WORK"
     )
-    print(found)
     (cause,) = found.causes
     assert "cluster cache of QA" in cause["summary"]
     assert value in cause["summary"]

@@ -31,7 +31,9 @@ def lake(spark, tmp_path_factory):
         "DEFINE SUB(OWN) TOPICSTR('pay/own') DEST(IN) SUBSCOPE(QMGR)",
     )
     with cw.lake(folder / "lake", spark=spark) as opened:
-        opened.ingest(write(folder / "in", publisher, REPOSITORY, subscriber), valid_from=at(0))
+        opened.ingest(
+            write(folder / "in", publisher, REPOSITORY, subscriber), "S", valid_from=at(0)
+        )
         yield opened
 
 
@@ -55,7 +57,6 @@ def test_an_excluded_subscription_is_shown_with_its_reason(lake, qmgr, topic, re
 
 def test_a_diagnosis_names_the_scope(lake):
     found = lake.diagnose(qmgr="QA", object_name="pay/eu", object_type="TOPIC")
-    print(found, lake.explain("QA", "pay/eu", object_type="TOPIC"))
     assert "TOPIC(EU) on QC has SUBSCOPE(QMGR)" in found.causes[0]["summary"]
 
 
@@ -71,7 +72,6 @@ def test_a_cluster_receivers_user_needs_the_command_queue(lake, tmp_path, profil
         "ALTER CHANNEL(K.QB) CHLTYPE(CLUSRCVR) MCAUSER('mca')",
     )
     found = lake.review(script=write(tmp_path / "change", change))
-    print(found)
     assert (found.verdict == "ok") == is_ok
     assert ("SYSTEM.CLUSTER.COMMAND.QUEUE" not in str(found)) == is_ok
 

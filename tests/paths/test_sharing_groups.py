@@ -67,7 +67,7 @@ def test_only_members_of_one_group_share_objects_and_depths(spark, group, is_sha
 @pytest.mark.parametrize("second", ["", "\n".join(OBJECTS)], ids=["unlisted", "listed"])
 def test_a_retrying_shared_channel_has_no_healthy_twin(spark, second):
     network = network_of(spark, *estate(second=second), RETRYING)
-    assert sender_crossing(network, "MQ2", "FAR", "FAR", 0).check.answer == "no"
+    assert sender_crossing(network, "MQ2", "FAR", "FAR", 0).wait.cause == "CHANNEL_DOWN"
 
 
 @pytest.mark.parametrize(
@@ -81,16 +81,18 @@ def test_a_retrying_shared_channel_has_no_healthy_twin(spark, second):
     ],
 )
 def test_a_script_for_one_member_changes_all(lake, tmp_path, qmgr, change, verdict):
-    found = lake.review(script=write(tmp_path / "change", script(qmgr, change)))
-    print(found)
+    found = lake.review(
+        script=write(tmp_path / "change", script(qmgr, change)), back_out=tmp_path / "undo"
+    )
     assert found.verdict == verdict
     assert all(x in str(found) for x in ("MQ1", "MQ2")) or verdict == "ok"
+    (undo,) = (tmp_path / "undo").glob("*.mqsc")
+    assert "DISP(" in undo.read_text()
 
 
 def test_an_edit_of_one_members_file_changes_all(lake, tmp_path):
     after = write(tmp_path / "after", *estate(second=f"{PAY} PUT(DISABLED)"))
     found = lake.review(write(tmp_path / "before", *estate()), after)
-    print(found)
     assert found.verdict == "harm"
     assert "TILL" in str(found)
 
@@ -107,21 +109,18 @@ def test_an_edit_of_one_members_file_changes_all(lake, tmp_path):
 )
 def test_a_what_if_treats_the_group_as_one(lake, changes, sender, verdict):
     found = lake.what_if(*changes, puts={sender: 10})
-    print(found)
     assert found.to_json()["verdict"] == verdict
 
 
 @pytest.mark.parametrize(("qmgr", "name"), [("SHOP", "ORDERS"), ("MQ2", "BILL"), ("MQ2", "OUT")])
 def test_a_trace_goes_through_the_group(lake, qmgr, name):
     found = lake.trace(qmgr, name)
-    print(found)
     assert found.to_json()["verdict"] == "ok"
 
 
 def test_a_full_shared_queue_is_one_cause(lake, tmp_path):
     full = shown("MQ2", "QSTATUS", "QUEUE(PAY) TYPE(QUEUE) CURDEPTH(100) IPPROCS(0)")
     found = lake.diagnose(write(tmp_path / "now", full), qmgr="TILL", object_name="PAY")
-    print(found)
     assert [x["object"] for x in found.causes] == ["PAY"]
 
 

@@ -133,6 +133,7 @@ def _restore_channels(
         was, now = (x is not None and x.get("STATUS") == "STOPPED" for x in (edit.old, edit.new))
         script = scripts.setdefault(last.qmgr, ChangeScript()).commands
         undo = (commands.stop_channel if was else commands.start_channel)(edit.name)
+        undo += f" CHLDISP({last.parameters['CHLDISP']})" if "CHLDISP" in last.parameters else ""
         script += [undo] if was != now and undo not in script and last.key not in new else []
         yield last.key
 
@@ -165,7 +166,13 @@ def _restoring_scripts(current: Snapshot, target: Snapshot) -> dict[str, ChangeS
         }
         for side in (current, target)
     )
-    return change_scripts(*rows)
+    scripts, issued = change_scripts(*rows), set[tuple[str, str]]()
+    # One member issues a command for its whole queue-sharing group.
+    for qmgr in sorted(scripts.keys() & current.groups.keys()):
+        own, group = scripts[qmgr].commands, current.groups[qmgr]
+        own[:] = [x for x in own if (group, x) not in issued]
+        issued |= {(group, x) for x in own if "QSGDISP(SHARED)" in x or "QSGDISP(GROUP)" in x}
+    return scripts
 
 
 def _back_out_limits(

@@ -192,7 +192,10 @@ class FlowReview:
             {**change.after.streamed, **change.after.eventual}.items() if lost else ()
         ):
             old, new = shifts.get((ending.qmgr, ending.queue), (0.0, 0.0))
-            if not ending.has_arrived or new <= old:
+            # A shared queue is the same destination through any member of its group.
+            hosts = self.effect.changed.snapshot.hosts(ending.qmgr, ending.queue)
+            gain = sum(y - x for x, y in (shifts.get((z, ending.queue), (0, 0)) for z in hosts))
+            if not ending.has_arrived or new <= old or gain < SHARE_TOLERANCE:
                 continue
             # An existing destination gains whenever shares shift, which is not a diversion.
             if old and (
