@@ -233,7 +233,9 @@ def _stoppages(
 ) -> Iterator[Ending]:
     """Yield each reason why a channel does not, or may not, send messages, the most basic first."""
     qmgr, xmitq, channel, dest = link
-    start = commands.start_channel(channel, is_shared=len(network.snapshot.hosts(qmgr, xmitq)) > 1)
+    start = channel and commands.start_channel(
+        channel, is_shared=len(network.snapshot.hosts(qmgr, xmitq)) > 1
+    )
     # The channel of a shared transmission queue can run on another member than the put.
     for end in (x for x in (dest, qmgr) if x in network.down):
         yield link.waiting("QMGR_DOWN", end, end, (f"{end} is down", f"start {end}"))
