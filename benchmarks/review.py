@@ -2,7 +2,8 @@
 
 It compares long scripts with a script of one command, and reviews with `explain` and `ingest`.
 It prints one JSON document. The ratios are of CPU time. `--scripts` measures only the scripts, and
-`--quick` only checks that this works.
+`--cluster` only a new cluster as a script against two folders. `--quick` only checks
+that this works.
 """
 
 import json
@@ -10,10 +11,13 @@ import os
 import runpy
 import sys
 import tempfile
+import time
 from pathlib import Path
 from random import Random
 
 from processes import TREE, Run, timed_process
+
+import clwl_spark as cw
 
 ROOT = Path(__file__).parents[1]
 IS_QUICK = "--quick" in sys.argv
@@ -69,6 +73,39 @@ def large(folder: Path) -> dict:
     return {f"{x}, against ingest": compared(y, ingest, 1.5) for x, y in reviews.items()}
 
 
+def new_cluster(folder: Path) -> dict:
+    """Compare 16 commands that add a cluster, with their back-out, with the same as two folders.
+
+    Both run in this process after a warm-up, so that start-up time does not flatter the ratio.
+    """
+    estate = ESTATES["Estate"](8)
+    change, before = estate.new_cluster(), estate.write(folder / "one cluster less")
+    after = estate.changed(change).write(folder / "with the cluster")
+    script = ESTATES["write_scripts"](folder / "cluster", change)
+
+    def seconds(**given: Path) -> float:
+        start = time.process_time()
+        review = cw.review(before, **given)
+        if review.failed or (review.back_out and not review.back_out["verified"]):
+            sys.exit(f"the review of a new cluster failed: {review}")
+        return round(time.process_time() - start, 2)
+
+    seconds(after=after)
+    rounds = [
+        (seconds(script=script, back_out=folder / "undo"), seconds(after=after))
+        for _ in range(REPEATS)
+    ]
+    scripted, folders = map(min, zip(*rounds, strict=True))
+    figures = {"cpu_seconds": scripted, "baseline_cpu_seconds": folders}
+    return {
+        "a new cluster, against folders": {
+            **figures,
+            "ratio": round(scripted / folders, 2),
+            "goal": 3,
+        }
+    }
+
+
 def scripts(folder: Path) -> list[dict]:
     """Compare releases of different lengths. The longer ones end with an unsafe step."""
     estate = ESTATES["Estate"](QMGRS, padding=50)
@@ -100,7 +137,9 @@ def scripts(folder: Path) -> list[dict]:
 
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as scratch:
-        figures = {"qmgrs": QMGRS, "review": scripts(Path(scratch))}
-        if "--scripts" not in sys.argv:
+        figures = {} if "--scripts" in sys.argv else new_cluster(Path(scratch))
+        if "--cluster" not in sys.argv:
+            figures |= {"qmgrs": QMGRS, "review": scripts(Path(scratch))}
+        if {"--scripts", "--cluster"}.isdisjoint(sys.argv):
             figures |= sample(Path(scratch)) | large(Path(scratch))
         print(json.dumps(figures, indent=2))

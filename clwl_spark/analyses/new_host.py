@@ -7,14 +7,12 @@ names one specific host, because the full repositories advertise everything that
 Source: Hughson's deck, "Routing Into and Out of clusters", scenarios 1 to 5.
 """
 
-import tempfile
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
 from itertools import chain, count
 from operator import itemgetter
-from pathlib import Path
 from typing import Any, Final
 
 from pyspark.sql import DataFrame
@@ -22,11 +20,11 @@ from pyspark.sql import functions as F
 
 from clwl_spark.analyses.explain.wording import elimination_reasons
 from clwl_spark.analyses.trace import Trace, TraceRequest, trace
+from clwl_spark.analyses.what_if.changes import apply_changes
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.rules import RECENTLY_USED
 from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH, NAME_LENGTH, End, QmType, QueueType
-from clwl_spark.paths.changes.apply import apply_changes
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Put
@@ -418,11 +416,8 @@ def simulate_new_host(
     snapshot_id = str(request.snapshot_id)
     changed = lake
     if commands:
-        with tempfile.TemporaryDirectory() as folder:
-            script = Path(folder) / "new_host.mqsc"
-            lines = [f"Starting MQSC for queue manager {new}.", *commands]
-            script.write_text("".join(f"{x}\n" for x in lines), encoding="utf-8")
-            changed = apply_changes(lake, snapshot_id, (), [script]).changed
+        script = "\n".join([f"Starting MQSC for queue manager {new}.", *commands, ""])
+        changed = apply_changes(lake, snapshot_id, (), {"new_host.mqsc": script}).changed
     paths = Paths(open_network(changed, snapshot_id, request.links), request.ladder)
     flow = paths.flow(request.place, request.most_hops)
     share = sum(x for end, x in flow.eventual.items() if end.has_arrived and end.qmgr == new)

@@ -262,12 +262,7 @@ class Paths:
 
     def plans_of(self, requests: Collection[Request]) -> dict[Request, PutPlan]:
         """Return each put's possible routes, running the workload rules for uncached ones."""
-        new = [x for x in dict.fromkeys(requests) if x not in self.plans]
-        if new and self.shortcut:
-            self.plans.update(self.shortcut(new))
-            new = [x for x in new if x not in self.plans]
-        if not self.rule_set.exit_function:  # An exit sees only the puts that are really made.
-            new = [x for x in with_later_hops(self.network, new) if x not in self.plans]
+        new = self.unplanned(requests)
         rules = replace(self.rule_set, is_onward=True)
         for start in range(0, len(new), _MAX_REQUESTS_PER_PASS):
             batch = new[start : start + _MAX_REQUESTS_PER_PASS]
@@ -275,6 +270,16 @@ class Paths:
                 plan_requests(batch, self.network.snapshot.topology_for(batch), rules)
             )
         return {x: self.plans[x] for x in requests}
+
+    def unplanned(self, requests: Collection[Request]) -> list[Request]:
+        """Return the requests that need a planning pass, with their probable later hops."""
+        new = [x for x in dict.fromkeys(requests) if x not in self.plans]
+        if new and self.shortcut:
+            self.plans.update(self.shortcut(new))
+            new = [x for x in new if x not in self.plans]
+        if not self.rule_set.exit_function:  # An exit sees only the puts that are really made.
+            new = [x for x in with_later_hops(self.network, new) if x not in self.plans]
+        return new
 
     def match_subscriptions(self, arrivals: Collection[Arrival]) -> None:
         """Find and cache the subscriptions that get each publication."""

@@ -588,11 +588,11 @@ class Snapshot(TableSource):
         features that no row uses.
         """
         tables = Memo()
-        for name, condition in self._planning_filters(requests).items():
+        for name, condition in self.planning_filters(requests).items():
             tables.get(name, lambda: self.select(name, condition))  # noqa: B023  (called at once)
         return read_topology(replace(self, source=self, edit=None, memo=tables), [self.snapshot_id])
 
-    def _planning_filters(self, requests: Collection[Request]) -> Mapping[str, Condition]:
+    def planning_filters(self, requests: Collection[Request]) -> Mapping[str, Condition]:
         """Return a row filter per configuration table that keeps what can affect these puts.
 
         Source: SEMANTICS 1-3, 9.

@@ -18,6 +18,9 @@ from clwl_spark.cli import app
 pytestmark = pytest.mark.full
 
 MANUALS = Path(__file__).with_name("releases") / "manuals"
+CORRECTED = {"review data/samples/topology --script DEPOT1.mqsc": 1}
+"""Exit codes that were wrong, as docs/upgrade.md says. This REPLACE takes a queue out of its
+cluster by accident, and was ok."""
 
 
 def released_pages():
@@ -52,6 +55,6 @@ def test_a_pages_examples_keep_their_exit_codes(archive, steps, run_page, tmp_pa
     changed = [
         f"{step.what}\nexit code {code}\n{out}{errors}"
         for step, (code, out, errors) in zip(steps, results, strict=True)
-        if code != exit_code_of(step)
+        if code != next((y for x, y in CORRECTED.items() if x in step.what), exit_code_of(step))
     ]
     assert not changed, "\n\n".join(changed)

@@ -5,11 +5,12 @@ from datetime import UTC, datetime
 import pytest
 from mq.read.mqsc_texts import HEADER
 
+from clwl_spark.analyses.review.inputs import read_script_files
+from clwl_spark.analyses.what_if.changes import apply_changes
 from clwl_spark.checks.gates.lint import lint_snapshot
 from clwl_spark.checks.gates.results import GateScope
 from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.cli import main
-from clwl_spark.paths.changes.apply import apply_changes
 from clwl_spark.pipeline.snapshots.ingest import IngestSettings, ingest
 from clwl_spark.snapshots.diff import compare_snapshots
 from clwl_spark.store.lake import Lake
@@ -95,7 +96,7 @@ def test_a_display_of_some_attributes_leaves_the_others(lake, tmp_path):
 
 def test_what_if_alters_them(lake, tmp_path):
     (folder,) = written(tmp_path, "script", QM1="ALTER CHANNEL(OUT) CHLTYPE(SDR) XMITQ(OTHER)\n")
-    sides = apply_changes(lake, "S1", (), [folder / "QM1.mqsc"])
+    sides = apply_changes(lake, "S1", (), read_script_files([folder / "QM1.mqsc"]))
     before, after = (
         {x["channel"]: x["xmitq"] for x in side[TABLE].collect()}
         for side in (sides.before, sides.after)

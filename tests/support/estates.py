@@ -339,6 +339,21 @@ class Estate:
         commands = tuple(Command(x, *action.split(), name, attributes) for x in qmgrs)
         return Change(kind, qmgrs[0], name, commands)
 
+    def new_cluster(self, name="NEW"):
+        """Return the change that joins all cluster members in one more cluster."""
+        members = sorted({y for x in self.members.values() for y in x})
+        full = [x for x in members if "REPOS" not in self.objects[x]["QMGR", ""]][:2]
+        commands = [Command(x, "ALTER", "QMGR", "", {"REPOS": name}) for x in full]
+        for qmgr in members:
+            for kind, to in (("CLUSRCVR", qmgr), ("CLUSSDR", full[qmgr == full[0]])):
+                values = {
+                    "CHLTYPE": kind,
+                    "CLUSTER": name,
+                    "CONNAME": f"{to.lower()}.example(1414)",
+                }
+                commands.append(Command(qmgr, "DEFINE", "CHANNEL", f"{name}.{to}", values))
+        return Change("new_cluster", full[0], name, tuple(commands))
+
     def release(self, count, random):
         """Draw `count` commands of a large release. The estate needs `padding`.
 

@@ -10,6 +10,7 @@ from clwl_spark.analyses.review.acceptance import Concern, named
 from clwl_spark.analyses.review.blame import Blame
 from clwl_spark.analyses.review.edits import Edit
 from clwl_spark.analyses.review.result import Kind, change_finding
+from clwl_spark.analyses.review.statements import ScriptStatement
 from clwl_spark.checks.bound_channels import bound_channel_finding, bound_hops
 from clwl_spark.checks.dead_ends import dead_letter_queue_findings
 from clwl_spark.checks.gates.evaluate import quarantine_findings, rule_failures
@@ -35,6 +36,7 @@ from clwl_spark.mq.attributes import (
 from clwl_spark.mq.read.records import Reject
 from clwl_spark.mq.vocabulary import SYSTEM_CLUSTER_TRANSMIT, QmType
 from clwl_spark.paths.changes.effect import Effect, new_obstacles
+from clwl_spark.paths.changes.restart import obstacles_at_restart
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import Cause, Finding, put_names
@@ -132,6 +134,17 @@ class NewFaults:
             finding = _as_change(Kind.CHANNEL, Verdict.UNKNOWN, fault, (y.cause for y in edits))
             queues = (Put(y.qmgr, y.name) for y in edits if y.kind == "queue" and y.is_altered)
             yield named(finding, Put(x.owner, x.object), *queues, is_removed=is_removed)
+
+    def of_restarts(self, statements: Sequence[ScriptStatement]) -> Iterator[Concern]:
+        """Yield the earlier faults that take effect because a script stops a running channel."""
+        stops = {x.key[::2]: x for x in statements if x.words == ("STOP", "CHANNEL")}
+        for x in obstacles_at_restart(self.effect.after.network, stops) if stops else ():
+            text = f"{x.object} may run only because it started under earlier definitions: {x.text}"
+            fault = Finding(*x.fault[:3], text, x.fix, confirm=x.confirm, fault=x.fault)
+            causes = (y.cause for y in stops.values() if y.key[2] == x.object)
+            yield named(
+                _as_change(Kind.CHANNEL, Verdict.UNKNOWN, fault, causes), Put(x.owner, x.object)
+            )
 
     def of_design(self) -> Iterator[Concern]:
         """Yield the new failures of the lint rules about cluster membership and shared queues."""
@@ -277,7 +290,7 @@ class NewFaults:
     def _reroutes(self) -> bool:
         """Whether the change can lead messages to objects that they could not reach before."""
         return any(
-            not x.is_status and (not x.is_altered or _REROUTING & {*x.keywords}) for x in self.edits
+            _REROUTING & {*x.keywords} if x.is_altered else not x.is_status for x in self.edits
         )
 
 

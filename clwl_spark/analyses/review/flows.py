@@ -126,7 +126,7 @@ class FlowReview:
             for x, y in part.items()
         ]
         found += self._diversions(change)
-        moved = sum(abs(new - old) for old, new in _share_shifts(change).values())
+        moved = sum(abs(new - old) for old, new in share_shifts(change).values())
         if moved and not change.is_new and all(x.kind == Kind.NO_READER for x in found):
             found.append(_Difference(Kind.SHIFTED, Verdict.OK, change, min(moved / 2, 1.0)))
         return found
@@ -179,7 +179,7 @@ class FlowReview:
 
         A new instance of the same queue still counts if the messages used to pass through its host.
         """
-        put, shifts = change.put, _share_shifts(change)
+        put, shifts = change.put, share_shifts(change)
         lost = {queue for (_, queue), (old, new) in shifts.items() if new < old}
         # Messages that used to leave the snapshot and now stay in it are diverted too.
         left = (
@@ -313,7 +313,7 @@ def _arrival_shares(flow: Flow) -> dict[tuple[str, str], float]:
     return shares
 
 
-def _share_shifts(change: FlowChange) -> dict[tuple[str, str], tuple[float, float]]:
+def share_shifts(change: FlowChange) -> dict[tuple[str, str], tuple[float, float]]:
     """Return a put's (old, new) share on each (queue manager, queue) whose share a change moves."""
     old, new = _arrival_shares(change.before), _arrival_shares(change.after)
     return {
@@ -410,7 +410,7 @@ def _describe_difference(difference: _Difference) -> str:
     if difference.kind == Kind.SINGLE_POINT:
         return f"{messages} now depend on {difference.points}"
     if ending is None:
-        shifts = sorted(_share_shifts(change).items(), key=lambda x: -abs(x[1][1] - x[1][0]))
+        shifts = sorted(share_shifts(change).items(), key=lambda x: -abs(x[1][1] - x[1][0]))
         parts = [
             f"{x} from {percent(a)} to {percent(b)}"
             for (x, _), (a, b) in shifts[:_MAX_SHARES_LISTED]

@@ -35,7 +35,7 @@ from clwl_spark.mq.attributes import (
     effective_value,
 )
 from clwl_spark.mq.vocabulary import CHLAUTH, Disposition, ObjectType, QmType, TargetType
-from clwl_spark.paths.changes.effect import Effect
+from clwl_spark.paths.changes.effect import Effect, plan_together
 from clwl_spark.paths.changes.scope import (
     AT,
     NAME,
@@ -58,6 +58,9 @@ from clwl_spark.tables import columns as c
 
 _MAX_ORDERS: Final = 20
 """Other orders to try before reporting that no safe one was found."""
+_STATES_AT_ONCE: Final = 16
+_PUTS_AT_ONCE: Final = 5_000
+"""States are planned together, and so are in memory together, up to these limits."""
 
 
 Bits = int
@@ -156,8 +159,15 @@ class ScriptCommands:
     def _risky_commands(self, key: QmgrObjectKey) -> Iterator[int]:
         """Yield the indexes of a script's commands on one MQ object that could make a put fail.
 
-        Commands that only grant authority or raise a queue's limits are skipped.
+        Commands that only grant authority or raise a queue's limits are skipped. So are those on a
+        manual CLUSSDR, which a member needs only for its first contact with a full repository.
         """
+        if key[1] == "channel":
+            types = {x.channel(key[0], key[2]).get(c.CHLTYPE) for x in self._sides} - {None}
+            statements = [self._statements[x] for x in self._by_key[key]]
+            if types | _stated_values(statements, "CHLTYPE") == {"CLUSSDR"}:
+                yield from (x for x in self._by_key[key] if self._statements[x].operates_channel)
+                return
         limits: Mapping[str, int] = {}
         if key[1] == "queue" and (row := self._sides[0].queue(key[0], key[2])):
             limits = {
@@ -505,23 +515,35 @@ class StepCheck:
                 self._failures[state] = {}
                 if state.done and not any(x.add(state) for x in batches):
                     batches.append(_Batch(state.met, state.done, [state]))
-        for batch in batches:
+        most = max(
+            (sum(len(self._puts_at_risk[y.met]) for y in x.states) for x in batches), default=1
+        )
+        size = min(max(_PUTS_AT_ONCE // most, 1), _STATES_AT_ONCE)
+        for at in range(0, len(batches), size):
             with queries_released(self.effect.changed.snapshot.spark):
-                self._follow_puts(batch.done, batch.states)
+                self._follow_puts([*map(self._simulate, batches[at : at + size])])
 
-    def _follow_puts(self, done: Bits, states: Collection[_State]) -> None:
-        """Simulate a script's MQSC commands in the bitmask `done`, and cache the puts that fail."""
+    def _simulate(self, batch: "_Batch") -> tuple[Effect, dict[Put, _State]]:
+        """Run a batch's commands; return their effect, and the state of each affected put."""
         start = self.effect.before
         snapshot, _ = apply_statements(
-            start.network.snapshot, (self.statements[x] for x in bit_indexes(done))
+            start.network.snapshot, (self.statements[x] for x in bit_indexes(batch.done))
         )
         effect = Effect(start, Network(snapshot, start.network.stated))
-        puts = {y: x for x in states for y in self._puts_at_risk[x.met] if effect.affects(y)}
-        for change in effect.comparison(dict.fromkeys(puts, 0.0)).changes:
-            if ending := temporary_failure(change):
-                path = describe_path(change.after, ending)
-                failure = _Failure(ending.phrase, path, len(change.before.steps))
-                self._failures[puts[change.put]][change.put] = failure
+        puts = {y: x for x in batch.states for y in self._puts_at_risk[x.met] if effect.affects(y)}
+        return effect, puts
+
+    def _follow_puts(self, simulated: Sequence[tuple[Effect, dict[Put, _State]]]) -> None:
+        """Follow the puts of several states, and cache those that fail."""
+        self.effect.before.explore({x for _, puts in simulated for x in puts})
+        if simulated[1:]:
+            plan_together(simulated)
+        for effect, puts in simulated:
+            for change in effect.comparison(dict.fromkeys(puts, 0.0)).changes:
+                if ending := temporary_failure(change):
+                    path = describe_path(change.after, ending)
+                    failure = _Failure(ending.phrase, path, len(change.before.steps))
+                    self._failures[puts[change.put]][change.put] = failure
 
     def _remedy(self) -> tuple[Verdict, str, Sequence[int]]:
         """Return a verdict, advice and a safe order for a script that makes puts fail midway."""

@@ -1,7 +1,7 @@
 """Review the difference between two networks."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from clwl_spark.analyses.assertions.answering import SnapshotAnswers
@@ -15,17 +15,17 @@ from clwl_spark.analyses.review.edits import Edit, edits_between
 from clwl_spark.analyses.review.faults import NewFaults
 from clwl_spark.analyses.review.flows import FlowReview
 from clwl_spark.analyses.review.order import StepCheck
+from clwl_spark.analyses.review.resets import reset_concerns
 from clwl_spark.analyses.review.result import Kind, Review, change_finding
-from clwl_spark.analyses.review.scripts import reset_attribute_findings
 from clwl_spark.analyses.review.statements import QmgrObjectKey, ScriptStatement
 from clwl_spark.analyses.review.unproven import UnprovenChanges
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import Risk, attribute_declaration
 from clwl_spark.mq.read.records import Reject
 from clwl_spark.mq.vocabulary import Bind, DefBind, QmType, QueueType, Via
-from clwl_spark.paths.changes.effect import Effect
+from clwl_spark.paths.changes.effect import Effect, unchanged_paths
+from clwl_spark.paths.changes.restart import after_restart
 from clwl_spark.paths.compare import FlowComparison
-from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import Cause, Finding, finding_sort_key
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, entry_points
@@ -109,7 +109,7 @@ def review_change(
     edits = edits_between(
         before.snapshot, after.snapshot, change.statements, is_scripted=change.is_scripted
     )
-    effect = effect or Effect(Paths(before, criteria.rule_set), after)
+    effect = effect or Effect(unchanged_paths(before, criteria.rule_set)[0], after)
     traffic = merged_by_class(criteria.traffic, effect.before, after.snapshot)
     is_small = not criteria.only_verdict and (
         len(before.defined) * before.snapshot.select(QUEUES.name).num_rows <= _SMALL_ESTATE
@@ -141,17 +141,19 @@ def review_change(
         unused,
     )
     concerns += unproven.concerns()
-    concerns += reset_attribute_findings(edits) if change.is_scripted else ()
     if change.is_scripted and criteria.checks_order and only is None:
         steps = StepCheck(effect, change.statements, edits, comparison.changes, traffic)
-        concerns += steps.concerns()
+        concerns += (*steps.concerns(), *faults.of_restarts(change.statements))
+    findings = _with_later_effects(
+        [*criteria.acceptance.by_name(concerns)], faults, flows, criteria
+    )
     assumption = describe_assumptions(x.after for x in comparison.changes if x.is_changed)
     as_new = unused and (
         f"Treated as new, with no applications yet: {join_names(unused)}. If such a queue manager "
         "already runs, commit its current definitions first."
     )
     return Review(
-        _without_repeats([*criteria.acceptance.by_name(concerns)], edits),
+        _without_repeats(findings, edits),
         [*dict.fromkeys(x.cause for x in edits if not x.is_status or x.statements)],
         comparison.changes,
         len({(x.ending.owner, x.ending.object) for x in comparison.old_problems}),
@@ -166,6 +168,50 @@ def review_change(
         else None,
         criteria.allow_unknown,
     )
+
+
+def _after_restart(now: NewFaults) -> NewFaults | None:
+    """Compare the affected flows again, with all channels restarted; None if that changes nothing.
+
+    Both sides are restarted, so a switch that was pending anyway is not blamed on the change.
+    """
+    start, sides = now.effect.before, (now.effect.before.network, now.effect.changed)
+    if not now.flows:
+        return None
+    old, new = (Network(after_restart(x, sides[0]), x.stated) for x in sides)
+    if new.snapshot is sides[1].snapshot:
+        return None
+    scope = Effect(now.effect.after, new)
+    if not (puts := {x.put: x.messages for x in now.flows if scope.affects(x.put)}):
+        return None
+    effect = Effect(start if old.snapshot is sides[0].snapshot else Effect(start, old).after, new)
+    return NewFaults(
+        effect, effect.comparison(puts).changes, now.edits, Blame(now.edits, (old, new))
+    )
+
+
+def _with_later_effects(
+    known: Sequence[Finding], now: NewFaults, review: FlowReview, criteria: Criteria
+) -> list[Finding]:
+    """Add the problems that appear only after channels restart, and the reset attributes."""
+    findings, compared, build = [*known], [(now.blame, now.flows)], criteria.acceptance.by_name
+    if later := _after_restart(now):
+        compared.append((later.blame, later.flows))
+        flows = replace(review, effect=later.effect, blame=later.blame, adds_information=False)
+        limits = (*later.of_longer_messages(), *later.of_lower_limits())
+        keys = {(x.key, x.verdict) for x in known}
+        findings += (
+            replace(x, summary=f"after channels restart, {x.summary}")
+            for x in build([*flows.concerns(later.flows), *limits])
+            if x.accept and (x.key, x.verdict) not in keys
+        )
+    reported = {
+        y
+        for x in findings
+        if x.accept and x.kind in (Kind.STOPPED, Kind.DIVERTED)
+        for y in x.causes
+    }
+    return [*findings, *build(reset_concerns(now.edits, compared, reported))]
 
 
 def _without_repeats(findings: Sequence[Finding], edits: Sequence[Edit]) -> list[Finding]:

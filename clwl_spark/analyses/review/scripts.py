@@ -1,4 +1,4 @@
-"""Run change scripts on a snapshot as runmqsc would.
+"""Run MQSC on a snapshot as runmqsc would, for reviews, what-ifs and suggested fixes.
 
 `Interpreter` decides which commands MQ would reject, given the objects that exist by then. As in
 runmqsc, such a command is skipped and the script continues.
@@ -11,7 +11,7 @@ from itertools import groupby
 from pathlib import PurePath
 from typing import Final
 
-from clwl_spark.analyses.review.edits import Edit, edits_between, object_state
+from clwl_spark.analyses.review.edits import edits_between, object_state
 from clwl_spark.analyses.review.result import Kind, change_finding
 from clwl_spark.analyses.review.statements import (
     UNNAMED,
@@ -35,7 +35,10 @@ from clwl_spark.mq.read.state import apply_sections
 from clwl_spark.mq.read.strict import ParsedCommand, attribute_conflicts
 from clwl_spark.mq.read.texts import FileReading, expand_observer
 from clwl_spark.mq.vocabulary import CHLAUTH
-from clwl_spark.paths.changes.apply import apply_readings
+from clwl_spark.paths.changes.apply import apply_operations, apply_readings
+from clwl_spark.paths.changes.mqsc import Operation
+from clwl_spark.paths.changes.parser import ChannelCommand, parse_change
+from clwl_spark.paths.changes.restart import after_restart
 from clwl_spark.paths.findings import Cause, Finding
 from clwl_spark.paths.model import Fault
 from clwl_spark.paths.network import Network
@@ -462,14 +465,28 @@ def run_scripts(network: Network, texts: Mapping[str, str], observer: str | None
         InputError: the queue manager of a script is unknown.
     """
     statements, rejects = read_scripts(network, texts, observer)
-    for file in texts.keys() - {x.file for x in statements}:
-        if any(isinstance(x, DisplayObject) for x in scan_events(texts[file])):
-            raise InputError(f"{file} is DISPLAY output, not a script; add it to the definitions")
+    for file in display_files(texts, statements):
+        raise InputError(f"{file} is DISPLAY output, not a script; add it to the definitions")
     _check_qmgrs(statements, network.defined)
     run = run_statements(network, statements, rejects)
+    return replace(
+        run, concerns=[*run.concerns, *empty_script_findings(texts, statements, rejects)]
+    )
+
+
+def display_files(texts: Mapping[str, str], statements: Sequence[ScriptStatement]) -> list[str]:
+    """Return the files that have DISPLAY output and none of the commands."""
+    others = sorted(texts.keys() - {x.file for x in statements})
+    return [x for x in others if any(isinstance(y, DisplayObject) for y in scan_events(texts[x]))]
+
+
+def empty_script_findings(
+    texts: Mapping[str, str], statements: Sequence[ScriptStatement], rejects: Sequence[Reject]
+) -> list[Finding]:
+    """Return a finding for each script in which nothing was read."""
     used = {x.file for x in statements} | {x.file for x in rejects}
-    empty = [x for x in texts if x not in used and lacks_commands(texts[x], or_comments=not used)]
-    return replace(run, concerns=[*run.concerns, *map(no_commands_finding, empty)])
+    empty = (x for x in texts if x not in used and lacks_commands(texts[x], or_comments=not used))
+    return [*map(no_commands_finding, empty)]
 
 
 def lacks_commands(text: str, *, or_comments: bool = False) -> bool:
@@ -496,18 +513,16 @@ def run_statements(
     network: Network,
     statements: Sequence[ScriptStatement],
     rejects: Sequence[Reject] = (),
-    result: Snapshot | None = None,
+    outages: Sequence[Operation] = (),
 ) -> ScriptRun:
     """Simulate MQSC commands as runmqsc would; return the snapshot, those that ran, and findings.
 
-    `result` is the snapshot after all of them, if the caller has it.
+    `outages` end and start queue managers after the commands.
     """
     objects = Interpreter(network)
     failures = {x: why for x in statements if (why := objects.run(x))}
     tried = [x for x in statements if x.qmgr and x.action and x not in failures]
-    snapshot, refused = (
-        (result, []) if result and not failures else apply_statements(network.snapshot, tried)
-    )
+    snapshot, refused = apply_statements(network.snapshot, tried, outages)
     reasons = {(x.file, x.line): x for x in (*rejects, *refused)}
     ran = [x for x in tried if (x.file, x.line) not in reasons]
     concerns = [*_rejection_findings(snapshot, failures, ran), *objects.warnings]
@@ -520,17 +535,47 @@ def run_statements(
 
 
 def apply_statements(
-    snapshot: Snapshot, statements: Iterable[ScriptStatement]
+    snapshot: Snapshot, statements: Iterable[ScriptStatement], outages: Sequence[Operation] = ()
 ) -> tuple[Snapshot, list[Reject]]:
     """Return a copy of a snapshot after some MQSC commands, and rejects for those not applied."""
-    readings = []
-    for (file, qmgr), group in groupby(statements, key=lambda x: (x.file, x.qmgr)):
+    statements, readings = [*statements], []
+    defining = (x for x in statements if not x.operates_channel)
+    for (file, qmgr), group in groupby(defining, key=lambda x: (x.file, x.qmgr)):
         events = tuple(
             ScriptCommand(x.line, x.text, x.action.partition(" ")[0], cut=x.is_cut) for x in group
         )
         states, rejects = apply_sections([Section(qmgr, "", events)], file)
         readings.append(FileReading(file, tuple(states), tuple(rejects)))
-    return apply_readings(snapshot, readings) if readings else (snapshot, [])
+    changed, rejects = apply_readings(snapshot, readings) if readings else (snapshot, [])
+    if operations := [*_channel_commands(statements), *outages]:
+        changed, restarted = apply_operations(changed, operations)
+        if restarted := restarted - _started_early(statements):
+            changed = after_restart(Network(changed), Network(snapshot), restarted)
+    return changed, rejects
+
+
+def _channel_commands(statements: Iterable[ScriptStatement]) -> Iterator[ChannelCommand]:
+    """Parse the STOP and START CHANNEL commands. Only those for MQTT channels state a CHLTYPE."""
+    for x in statements:
+        if x.operates_channel and "CHLTYPE" not in x.text.upper():
+            change = parse_change(x.text.replace("+QMNAME+", x.qmgr))
+            if isinstance(change, ChannelCommand):
+                yield replace(change, on=change.on or x.qmgr)
+
+
+def _started_early(statements: Sequence[ScriptStatement]) -> set[tuple[str, str]]:
+    """Return the channels that last start before a command that can select their XMITQ."""
+    selected = {
+        x.qmgr: at for at, x in enumerate(statements) if x.keywords & {"CLCHNAME", "DEFCLXQ"}
+    }
+    started = {x.key[2]: at for at, x in enumerate(statements) if x.words == ("START", "CHANNEL")}
+    own = {x.key[::2]: at for at, x in enumerate(statements) if x.words == ("START", "CHANNEL")}
+    return {
+        (qmgr, channel)
+        for qmgr, last in selected.items()
+        for channel in started
+        if own.get((qmgr, channel), started[channel]) < last
+    }
 
 
 def _assign_qmgr(
@@ -599,29 +644,5 @@ def _rejection_findings(
 def _with_replace(statement: ScriptStatement, why: str) -> ScriptStatement | None:
     """Add REPLACE to a command that failed because its object exists; None for other failures."""
     option = {EXISTS: "REPLACE", SAME_RULE: "ACTION(REPLACE)"}.get(why)
-    return replace(statement, text=f"{statement.text.rstrip('; ')} {option}") if option else None
-
-
-def reset_attribute_findings(edits: Iterable[Edit]) -> Iterator[Finding]:
-    """Yield findings for attributes that change only because a new DEFINE omits them."""
-    for edit in edits:
-        statements = [x for x in edit.statements if x.key[1] == edit.kind]
-        defines = [
-            at for at, x in enumerate(statements) if x.command and x.command.verb == "DEFINE"
-        ]
-        if not (defines and edit.old and edit.is_altered):
-            continue
-        stated = {y.removeprefix("NO") for x in statements[defines[-1] :] for y in x.keywords}
-        stated |= {"CLUSTER", "CLUSNL"} if stated & {"CLUSTER", "CLUSNL"} else set()
-        if lost := " ".join(edit.old.text(x) for x in edit.keywords if x not in stated):
-            text = f"{edit.name} on {edit.qmgr} loses {lost}, which the new definition omits"
-            fix = "use ALTER, or repeat these attributes"
-            yield change_finding(
-                Kind.RESET,
-                Verdict.OK,
-                text,
-                [statements[defines[-1]].cause],
-                fix=fix,
-                about=(edit.qmgr, edit.name),
-                value=lost,
-            )
+    text = re.sub(r"(?i)\bNOREPLACE\b", "", statement.text).rstrip("; ")
+    return replace(statement, text=f"{text} {option}") if option else None

@@ -5,16 +5,15 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
 
 from clwl_spark.analyses.explain.explain import LakeVersion, PlanCache
 from clwl_spark.analyses.options import WhatIfMethod
 from clwl_spark.analyses.review.inputs import read_script_files, simulated_change
 from clwl_spark.analyses.review.result import Kind, Review
 from clwl_spark.analyses.review.review import Criteria, review_change
-from clwl_spark.analyses.review.scripts import read_scripts, run_statements
-from clwl_spark.analyses.review.statements import ScriptStatement
+from clwl_spark.analyses.review.scripts import ScriptRun
 from clwl_spark.analyses.shares.expected import PutVolume
+from clwl_spark.analyses.what_if.changes import has_effect, run_changes
 from clwl_spark.analyses.what_if.comparison import compare_by_replay
 from clwl_spark.analyses.what_if.on_plans import (
     SMALL_NETWORK_QMGRS,
@@ -27,16 +26,16 @@ from clwl_spark.analyses.what_if.on_plans import (
 )
 from clwl_spark.analyses.what_if.result import WhatIf, advise_added_hosts
 from clwl_spark.mq.passwords import without_passwords
-from clwl_spark.paths.changes.apply import Sides, apply_changes, sides_from_snapshots
-from clwl_spark.paths.changes.effect import Effect
-from clwl_spark.paths.changes.parser import DefinitionChange, parse_change
+from clwl_spark.paths.changes.apply import NO_EFFECT, Sides, sides_from_snapshots
+from clwl_spark.paths.changes.effect import Effect, unchanged_paths
+from clwl_spark.paths.changes.mqsc import NothingHitError
+from clwl_spark.paths.changes.parser import parse_change
 from clwl_spark.paths.compare import FlowComparison
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, open_network
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.pipeline.context import Context
-from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.options import route_options
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.snapshot import Memo, Snapshot
@@ -46,10 +45,6 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, REJECTED_MESSAGES
 from clwl_spark.text.lists import join_names
 from clwl_spark.time_options import TimeOption
-
-_MAX_PLANS: Final = 100_000
-_MAX_CHANGES: Final = 8
-"""Changed snapshots that a long-lived context keeps for each snapshot."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,7 +82,7 @@ def simulate_change(
         MissingLakeError: a replay is requested, and the lake has no messages table.
     """
     started, lake = time.monotonic(), context.lake
-    sides, effect = apply_proposal(context, proposal)
+    sides, effect, run = _run_proposal(context, proposal)
     snapshot_id = sides.original.snapshot_id
     described = (*map(str, proposal.scripts), *map(without_passwords, proposal.commands))
     if proposal.to is not None:
@@ -111,9 +106,13 @@ def simulate_change(
         # The review follows the possible puts. Planning has mostly fixed costs, so do it once.
         effect.before.explore([*messages, *effect.possible_puts()])
     traffic = workload.messages if workload.basis.is_traffic else {}
-    review = _review_proposal(context, proposal, sides, effect, traffic, only)
+    review = _review_proposal(context, proposal, run, effect, traffic, only)
     flows = only or compare()  # The review has planned these puts among all the others.
-    findings = [x for x in review.concerns if x.verdict != Verdict.OK or x.kind == Kind.STOPPED]
+    findings = [
+        x
+        for x in review.concerns
+        if x.verdict != Verdict.OK or x.kind in (Kind.STOPPED, Kind.REJECTED)
+    ]
     unchecked = [x.summary for x in findings if x.kind == Kind.NOT_CHECKED]
     if sides.down and not workload.basis.is_traffic:
         unchecked.append(
@@ -148,23 +147,12 @@ def simulate_change(
 def _review_proposal(
     context: Context,
     proposal: Proposal,
-    sides: Sides,
+    run: ScriptRun | None,
     effect: Effect,
     traffic: Mapping[Put, float],
     only: FlowComparison | None,
 ) -> Review:
     """Judge a what-if's change as `clwl review` does, reusing the routes already computed."""
-    network, run = effect.before.network, None
-    if proposal.to is None:
-        scripts = read_script_files([*map(Path, proposal.scripts)])
-        statements, rejects = read_scripts(network, scripts, None)
-        statements += (
-            ScriptStatement(qmgr, text, f"--change for {qmgr}", number)
-            for qmgr, commands in sides.commands.items()
-            for number, text in enumerate(commands if proposal.commands else (), 1)
-            if not text.startswith("*")
-        )
-        run = run_statements(network, statements, rejects, sides.changed)
     criteria = Criteria(
         effect.before.rule_set,
         traffic,
@@ -194,7 +182,12 @@ def lake_version(context: Context) -> LakeVersion:
 
 
 def apply_proposal(context: Context, proposal: Proposal) -> tuple[Sides, Effect]:
-    """Apply a what-if's MQSC to a snapshot in memory; return both versions and their comparison.
+    """Apply a what-if's MQSC to a snapshot in memory; return both versions and their comparison."""
+    return _run_proposal(context, proposal)[:2]
+
+
+def _run_proposal(context: Context, proposal: Proposal) -> tuple[Sides, Effect, ScriptRun | None]:
+    """Apply a proposal, and also return its commands unless it is another snapshot.
 
     A long-lived context keeps the results of recent changes.
     """
@@ -202,65 +195,26 @@ def apply_proposal(context: Context, proposal: Proposal) -> tuple[Sides, Effect]
     is_timed = proposal.at or context.lake.span.until
     name = context.snapshot(proposal.snapshot, proposal.at) if is_timed else proposal.snapshot
     snapshot = version.snapshot(context.source, name)
-    paths, cache = _unchanged_paths(snapshot, context.rule_set())
+    paths, cache = unchanged_paths(open_network(snapshot, snapshot.snapshot_id), context.rule_set())
 
-    def with_effect(sides: Sides) -> tuple[Sides, Effect]:
-        return sides, Effect(paths, Network(sides.changed, paths.network.stated))
-
-    def passes_review(sides: Sides) -> bool:
-        review = _review_proposal(context, proposal, *with_effect(sides), {}, None)
-        return review.assessment.verdict == Verdict.OK
-
-    def apply() -> tuple[Sides, Effect]:
+    def apply() -> tuple[Sides, Effect, ScriptRun | None]:
         if proposal.to is not None:
-            sides = sides_from_snapshots(
-                snapshot, snapshot.snapshot_id, version.catalog.chosen(proposal.to)
-            )
+            other = version.catalog.chosen(proposal.to)
+            sides, run = sides_from_snapshots(snapshot, snapshot.snapshot_id, other), None
             sides.changed.check()
-            return with_effect(sides)
-        changes, scripts = [*map(parse_change, proposal.commands)], [*map(Path, proposal.scripts)]
-        statements, _ = read_scripts(paths.network, read_script_files(scripts), None)
-        qmgrs = {x.file: x.qmgr for x in statements if x.qmgr in paths.network.defined}
-        statements += (
-            ScriptStatement(x.on, x.text, "--change", 0)
-            for x in changes
-            if isinstance(x, DefinitionChange)
-        )
-        is_hidden = any(map(_is_hidden_from_snapshots, statements))
-        sides = apply_changes(
-            snapshot,
-            snapshot.snapshot_id,
-            changes,
-            scripts,
-            qmgrs=qmgrs,
-            has_unseen_effect=lambda x: is_hidden or not passes_review(x),
-        )
-        return with_effect(sides)
+        else:
+            scripts = read_script_files([*map(Path, proposal.scripts)])
+            sides, run = run_changes(snapshot, [*map(parse_change, proposal.commands)], scripts)
+        effect = Effect(paths, Network(sides.changed, paths.network.stated))
+        is_idle = run and not (run.concerns or has_effect(sides, run))
+        if is_idle and not _review_proposal(context, proposal, run, effect, {}, None).failed:
+            raise NothingHitError(NO_EFFECT)
+        return sides, effect, run
 
     # A script may have been edited.
     return (
         apply() if proposal.scripts else cache.get((tuple(proposal.commands), proposal.to), apply)
     )
-
-
-def _is_hidden_from_snapshots(statement: ScriptStatement) -> bool:
-    """Return whether a command changes what no snapshot has, such as a password or a CLNTCONN."""
-    if statement.is_stored:
-        return without_passwords(statement.text) != statement.text
-    return statement.words != ("START", "CHANNEL")
-
-
-def _unchanged_paths(snapshot: Snapshot, rule_set: RuleSet) -> tuple[Paths, Memo]:
-    """Return an unchanged snapshot's cached route predictor, and a cache for its what-ifs."""
-    network = open_network(snapshot, snapshot.snapshot_id)
-    fresh = Paths(network, rule_set), Memo(_MAX_CHANGES)
-    # An exit may answer differently each time.
-    if rule_set.exit_function is not None:
-        return fresh
-    latest = snapshot.memo.get("what-if", lambda: Memo(1))
-    paths, cache = latest.get((rule_set, *network.stated.items()), lambda: fresh)
-    # Another key evicts paths that have grown too large.
-    return (paths, cache) if len(paths.plans) < _MAX_PLANS else latest.get(object(), lambda: fresh)
 
 
 def _has_messages(lake: Lake) -> bool:

@@ -300,7 +300,6 @@ class FileState:
         unread: the kinds of displayed objects of which at least one was rejected.
         rules: changes to CHLAUTH rules, in order.
         actions: REFRESH and RESET commands, in order.
-        operated: STOP and START CHANNEL, in order; they give no row.
         listed: the queue types that a DISPLAY asked for without a filter.
         refused: table -> line of a DISPLAY of it that MQ refused.
         unknown: attribute that is not in `keywords` -> its first line.
@@ -320,7 +319,6 @@ class FileState:
     authorities: list[AuthorityChange] = field(default_factory=list)
     rules: list[RuleChange] = field(default_factory=list)
     actions: list[ScriptCommand] = field(default_factory=list)
-    operated: list[ScriptCommand] = field(default_factory=list)
     listed: set[str] = field(default_factory=set)
     refused: dict[str, int] = field(default_factory=dict)
     unknown: dict[str, int] = field(default_factory=dict)

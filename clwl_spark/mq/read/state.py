@@ -585,11 +585,9 @@ def _apply_or_record(state: FileState, script: ScriptCommand, *, dump: bool) -> 
     """Apply an MQSC command to a file's objects, or only note a REFRESH, STOP or the like."""
     if action_name(script.text):
         state.actions.append(script)
-    elif " ".join(verb_and_object_type(script.text)) in OPERATING:
-        state.operated.append(script)
     elif script.verb in ("DIS", "DISPLAY"):
         state.listed.update(listed_queue_types(script.text))
-    else:
+    elif " ".join(verb_and_object_type(script.text)) not in OPERATING:
         apply_command(state, script, dump=dump)
 
 

@@ -11,7 +11,6 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import reduce
 from operator import or_
-from pathlib import Path
 from typing import Any, Final
 
 import pyarrow as pa
@@ -20,29 +19,21 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError
-from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.attributes import column_default
 from clwl_spark.mq.read.records import FileState, Reject
 from clwl_spark.mq.read.texts import FileReading, parse_file
-from clwl_spark.mq.vocabulary import ChannelType, QmType, QueueType
+from clwl_spark.mq.vocabulary import ChannelType, QmType
 from clwl_spark.paths.changes.mqsc import (
-    ChangeTexts,
-    Instance,
     NothingHitError,
+    Operation,
     SnapshotOutline,
     apply_status_changes,
     build_change_texts,
-    channel_command,
-    channel_commands_in,
     channel_ends,
-    is_channel_in_snapshot,
 )
 from clwl_spark.paths.changes.parser import (
     Change,
     ChannelCommand,
-    ConsumerChange,
-    DefinitionChange,
-    OtherCommand,
     QmgrDown,
     QmgrUp,
 )
@@ -51,7 +42,6 @@ from clwl_spark.paths.network import Network
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.comparison import CONFIGURATION_TABLES, CONTENT, effective_values
 from clwl_spark.snapshots.default_view import SHOWS_IT
-from clwl_spark.snapshots.input_files import Sources, find_definition_sources, read_sources
 from clwl_spark.snapshots.qmgr_rows import (
     TABLES_WITH_VIEWS,
     as_displayed,
@@ -350,7 +340,6 @@ def _object_key(table: str, row: Row) -> _Key:
     return tuple(row[x] for x in TABLES[table].keys if x not in (c.SNAPSHOT_ID, c.OBSERVER))
 
 
-_MAX_REJECTS_LISTED: Final = 3
 _KIND_AND_NAME_COLUMN: Final = {
     "cluster_channels": ("channel", c.CHANNEL),
     "queues": ("queue", c.QUEUE),
@@ -361,12 +350,10 @@ _STATUS: Final = CHANNEL_STATUS.name
 COMPARED_TABLES: Final = (*CONFIGURATION_TABLES, QUEUE_STATUS.name)
 """The tables in which a change must make a difference."""
 
-_NO_EFFECT: Final = (
+NO_EFFECT: Final = (
     "the change has no effect: the snapshot already has these values. Check the values in "
     "the change, or choose another --snapshot"
 )
-
-_OnRejects = Callable[[Sequence[Reject]], None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -396,83 +383,44 @@ class Sides:
         return configuration_tables(self.changed, self.changed.snapshot_id)
 
 
-def apply_changes(
-    lake: TableSource,
-    snapshot_id: str,
-    changes: Sequence[Change],
-    scripts: Sequence[Path] = (),
-    *,
-    qmgrs: Mapping[str, str] | None = None,
-    has_unseen_effect: Callable[[Sides], bool] = lambda _: False,
-) -> Sides:
-    """Apply MQSC scripts and what-if changes to a snapshot in memory; return before and after.
-
-    Args:
-        qmgrs: by file name, the queue manager of a script that does not name one.
-        has_unseen_effect: called if no row changes. True means that the change matters anyway.
-
-    Raises:
-        NothingHitError: a change names an unknown object, or nothing would change.
-        InputError: MQ would reject a command.
-        IngestError: a script names no queue manager.
-    """
-    original = Snapshot.of(lake, snapshot_id)
-
-    def parse(text: str, file: str, observer: str | None) -> FileReading:
-        return parse_file(text, file, (qmgrs or {}).get(file, observer))
-
-    readings = (
-        read_sources(replace(find_definition_sources(scripts), parse=parse), ignore_progress)
-        if scripts
-        else []
-    )
-    changes = [_as_svrconn_command(original, x) or x for x in changes]
-    sides = _apply_scripts_and_changes(original, readings, changes, _fail_on_rejects)
-    may_change_no_row = any(isinstance(x, OtherCommand) for x in changes)
-    if may_change_no_row or _sides_differ(sides) or has_unseen_effect(sides):
-        return sides
-    raise NothingHitError(_NO_EFFECT)
-
-
-def _as_svrconn_command(snapshot: Snapshot, change: Change) -> OtherCommand | None:
-    """Wrap a STOP or START CHANNEL for a SVRCONN as MQSC with no simulated effect; else None."""
-    if isinstance(change, ChannelCommand):
-        rows = snapshot.lookup(DEFINITIONS, c.OBJECT, [change.channel])
-        if any((x[c.QMGR], x[c.SUBTYPE]) == (change.on, "SVRCONN") for x in rows):
-            return OtherCommand(change.words, channel_command(change), change.on)
-    return None
-
-
 def apply_readings(
     snapshot: Snapshot, readings: Sequence[FileReading]
 ) -> tuple[Snapshot, list[Reject]]:
-    """Apply parsed MQSC scripts to a snapshot in memory; also return the commands MQ rejects."""
-    rejects: list[Reject] = []
-    return _apply_scripts_and_changes(snapshot, readings, (), rejects.extend).changed, rejects
+    """Apply parsed MQSC to a snapshot in memory; also return the commands that cannot be read."""
+    start, qmgrs = _snapshot_with_defaults(snapshot), {y for x in readings for y in x.qmgrs}
+    changed, rejects = _merge_readings(start, readings, {x: _owned_by(x, qmgrs) for x in CONTENT})
+    return propagate_to_views(start, changed), rejects
 
 
-def _apply_scripts_and_changes(
-    original: Snapshot,
-    scripts: Sequence[FileReading],
-    changes: Sequence[Change],
-    on_rejects: _OnRejects,
-) -> Sides:
-    """Apply MQSC scripts, then what-if changes, and return the snapshot before and after."""
-    start, states = _snapshot_with_defaults(original), [*channel_commands_in(scripts)]
-    # Commands come after the scripts. Ingested together with them, they would contradict them.
-    base = _ingest_readings(start, scripts, on_rejects) if scripts else start
-    if not states and not changes:
-        return Sides(original, propagate_to_views(start, base))
-    outline = _outline_with_new_channels(base, [*states, *changes])
-    texts = build_change_texts(
-        [*(x for x in states if is_channel_in_snapshot(x, outline)), *changes], outline
-    )
-    changed = apply_status_changes(
-        propagate_to_views(start, _apply_change_texts(base, texts)), texts.operations
-    )
-    return Sides(
-        original, _with_consumers(changed, texts.consumers).ending(texts.down), texts.commands
-    )
+def apply_displays(snapshot: Snapshot, readings: Sequence[FileReading]) -> Snapshot:
+    """Return a snapshot after parsed DISPLAY output is added to it."""
+    start = _snapshot_with_defaults(snapshot)
+    changed, rejects = _ingest_readings(start, readings)
+    for x in rejects:
+        raise InputError(f"{x.file}:{x.line} cannot be read: {x.reason}")
+    return propagate_to_views(start, changed)
+
+
+def apply_operations(
+    snapshot: Snapshot, operations: Sequence[Operation]
+) -> tuple[Snapshot, set[tuple[str, str]]]:
+    """Stop and start channels and queue managers in a copy of a snapshot.
+
+    Also return (queue manager, channel) of the channels whose earlier connection has ended.
+    """
+    texts = build_change_texts(operations, outline_of(snapshot, operations), skips_unknown=True)
+    if texts.of_qmgr:
+        # Stopping a channel has a text for every sender; these need only that channel's status.
+        scope = {x: _owned_by(x, texts.defining) for x in CONTENT if texts.defining}
+        scope[_STATUS] = lambda col: (
+            is_in(col(c.QMGR), texts.defining)
+            | is_in(col(c.QMGR), texts.of_qmgr) & is_in(col(c.CHANNEL), texts.channels)
+        )
+        reading = parse_file("".join(texts.of_qmgr.values()), "what-if")
+        snapshot, _ = _merge_readings(snapshot, [reading], scope)
+    stopped = {(x.qmgr, x.channel) for x in texts.operations if x.status != "RUNNING"}
+    changed = apply_status_changes(snapshot, texts.operations).ending(texts.down)
+    return changed, stopped | texts.started
 
 
 def sides_from_snapshots(lake: TableSource, snapshot_id: str, other_id: str) -> Sides:
@@ -489,8 +437,8 @@ def sides_from_snapshots(lake: TableSource, snapshot_id: str, other_id: str) -> 
     original = Snapshot.of(lake, snapshot_id)
     other = Snapshot.of(original.source, other_id)
     sides = Sides(original, with_current_views(original, other))
-    if not _sides_differ(sides):
-        raise NothingHitError(_NO_EFFECT)
+    if not sides_differ(sides):
+        raise NothingHitError(NO_EFFECT)
     return sides
 
 
@@ -517,36 +465,30 @@ def _snapshot_with_defaults(snapshot: Snapshot) -> Snapshot:
 
 
 def _ingest_readings(
-    snapshot: Snapshot, readings: Sequence[FileReading], on_rejects: _OnRejects
-) -> Snapshot:
+    snapshot: Snapshot, readings: Sequence[FileReading]
+) -> tuple[Snapshot, list[Reject]]:
     """Apply parsed MQSC files to a snapshot in memory, as `clwl ingest --base` would."""
     qmgrs = {y for x in readings for name in x.qmgrs for y in snapshot.groups.members(name)}
     # What a full repository displays can change the definitions of other queue managers.
     scope = {x: every_row if x in TABLES_WITH_VIEWS else _owned_by(x, qmgrs) for x in CONTENT}
     base = {table: snapshot.select(table, rows) for table, rows in scope.items()}
     content = read_snapshot(readings, snapshot.snapshot_id, base)
-    on_rejects(content.rejects)
     for table, rows in scope.items():
-        if base[table].num_rows or content.tables[table].num_rows:
+        if not base[table].equals(content.tables[table]):
             snapshot = snapshot.replacing(table, rows, content.tables[table])
-    return snapshot
+    return snapshot, content.rejects
 
 
-def _apply_change_texts(snapshot: Snapshot, texts: ChangeTexts) -> Snapshot:
-    """Return a copy of a snapshot with a what-if's MQSC and DISPLAY CHSTATUS text ingested.
+def _merge_readings(
+    snapshot: Snapshot, readings: Sequence[FileReading], scope: Mapping[str, Condition]
+) -> tuple[Snapshot, list[Reject]]:
+    """Apply parsed commands or channel status to the rows in `scope`.
 
-    It usually needs only ingest's merge step, which takes milliseconds and no query.
+    That usually needs only ingest's step for one queue manager, which takes milliseconds.
     """
-    if not texts.of_qmgr:
-        return snapshot
-    sources = Sources((), "what-if", text="".join(texts.of_qmgr.values()).encode())
-    states = _read_states_by_qmgr(sources)
-    # Stopping a channel has a text for every sender; these need only that channel's status.
-    scope = {x: _owned_by(x, texts.defining) for x in CONTENT if texts.defining}
-    scope[_STATUS] = lambda col: (
-        is_in(col(c.QMGR), texts.defining)
-        | is_in(col(c.QMGR), states) & is_in(col(c.CHANNEL), texts.channels)
-    )
+    states: dict[str, list[FileState]] = defaultdict(list)
+    for state in (y for x in readings for y in x.states):
+        states[state.qmgr].append(state)
     earlier: dict[str, dict[str, list[Row]]] = defaultdict(lambda: defaultdict(list))
     before: dict[str, dict[Any, Row]] = defaultdict(dict)
     for table, condition in scope.items():
@@ -556,33 +498,23 @@ def _apply_change_texts(snapshot: Snapshot, texts: ChangeTexts) -> Snapshot:
                 as_displayed(table, row) if is_self_display(row) else row
             )
     after: dict[str, dict[Any, Row]] = defaultdict(dict)
-    rejects = []
+    rejects = [y for x in readings for y in x.rejects]
     neighbours = Neighbours.of(
-        {"topics": snapshot.select("topics", every_row)} if texts.defining else {}, ()
+        {x: snapshot.select(x) for x in ("topics", _CHANNELS) if x in scope},
+        (y for x in readings for y in x.states),
     )
     for qmgr, qmgr_states in states.items():
         settled = apply_qmgr_files(qmgr, qmgr_states, earlier[qmgr], neighbours, merging=False)
         rejects += settled.rejects
         for key, row in settled.rows.items():
             after[key[0]][key] = row
-    _fail_on_rejects(rejects)
-    if _needs_repositories(snapshot, before["cluster_channels"], after["cluster_channels"]):
-        return _ingest_readings(snapshot, read_sources(sources, ignore_progress), _fail_on_rejects)
+    if _needs_repositories(snapshot, before[_CHANNELS], after[_CHANNELS]):
+        return _ingest_readings(snapshot, readings)
     for table, condition in scope.items():
         if after[table] != before[table]:
             rows = _with_displays_filled(table, after[table])
             snapshot = snapshot.replacing(table, condition, rows)
-    return snapshot
-
-
-def _read_states_by_qmgr(sources: Sources) -> dict[str, list[FileState]]:
-    """Parse MQSC text, fail on any rejected record, and group the result by queue manager."""
-    states: dict[str, list[FileState]] = defaultdict(list)
-    for reading in read_sources(sources, ignore_progress):
-        _fail_on_rejects(reading.rejects)
-        for state in reading.states:
-            states[state.qmgr].append(state)
-    return states
+    return snapshot, rejects
 
 
 def _needs_repositories(
@@ -607,23 +539,6 @@ def _with_displays_filled(table: str, rows: Mapping[Any, Row]) -> list[Row]:
     ]
 
 
-def _with_consumers(snapshot: Snapshot, consumers: Mapping[tuple[str, str], int]) -> Snapshot:
-    """Return a snapshot with new IPPROCS values for some (queue manager, queue) pairs."""
-    if not consumers:
-        return snapshot
-    queues = {queue for _, queue in consumers}
-
-    def condition(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-        return is_in(col(c.QUEUE), queues)
-
-    existing = snapshot.select(QUEUE_STATUS.name, condition).to_pylist()
-    rows = {(x[c.QMGR], x[c.QUEUE]): x for x in existing}
-    for (qmgr, queue), count in consumers.items():
-        row = rows.get((qmgr, queue), {c.QMGR: qmgr, c.QUEUE: queue})
-        rows[qmgr, queue] = {**row, c.IPPROCS: count}
-    return snapshot.replacing(QUEUE_STATUS.name, condition, rows.values())
-
-
 def _owned_by(table: str, qmgrs: Collection[str]) -> Condition:
     """Return a filter for a snapshot table's rows that were ingested from these queue managers."""
     columns = [x for x in (c.OBSERVER, c.QMGR) if x in TABLES[table].names]
@@ -635,31 +550,8 @@ def _owned_by(table: str, qmgrs: Collection[str]) -> Condition:
     )
 
 
-def _fail_on_rejects(rejects: Sequence[Reject]) -> None:
-    """Raise InputError with the first few reasons, if any of a change's MQSC was rejected."""
-    if rejects:
-        reasons = "; ".join(
-            f"{x.text.strip() or x.file}: {x.reason}" for x in rejects[:_MAX_REJECTS_LISTED]
-        )
-        raise InputError(
-            f"part of the change cannot be applied: {reasons}. Correct the MQSC and run it again"
-        )
-
-
-def _outline_with_new_channels(snapshot: Snapshot, changes: Sequence[Change]) -> SnapshotOutline:
-    """Collect the MQ names and statuses needed to simulate changes, with channels they define."""
-    outline = _outline(snapshot, changes)
-    defining = [x for x in changes if isinstance(x, DefinitionChange)]
-    if len(changes) == len(defining) or not any(
-        x.command.kind in ("channel", "namelist") for x in defining
-    ):
-        return outline
-    later = _apply_change_texts(snapshot, build_change_texts(defining, outline))
-    return outline.with_channels_of(_outline(later, changes))
-
-
-def _outline(snapshot: Snapshot, changes: Sequence[Change]) -> SnapshotOutline:
-    """Collect a snapshot's object names, and the status of the channels and queues in `changes`."""
+def outline_of(snapshot: Snapshot, changes: Sequence[Change]) -> SnapshotOutline:
+    """Collect a snapshot's object names, and the status of the channels in `changes`."""
     outline = snapshot.memo.get("outline", lambda: _outline_objects(snapshot))
     channels = {x.channel for x in changes if isinstance(x, ChannelCommand)}
     if down := {x.qmgr for x in changes if isinstance(x, QmgrDown | QmgrUp)}:
@@ -675,12 +567,10 @@ def _outline(snapshot: Snapshot, changes: Sequence[Change]) -> SnapshotOutline:
             senders[qmgr, channel, other] = (status or "", xmitq or "")
         else:
             receiving[qmgr, channel].add(other or "")
-    queues = {x.queue for x in changes if isinstance(x, ConsumerChange)}
     return replace(
         outline,
         senders=senders,
         receiving={key: frozenset(names) for key, names in receiving.items()},
-        instances=_local_instances(snapshot, queues) if queues else {},
     )
 
 
@@ -707,26 +597,7 @@ def _outline_objects(snapshot: Snapshot) -> SnapshotOutline:
     )
 
 
-def _local_instances(snapshot: Snapshot, queues: set[str]) -> dict[tuple[str, str], Instance]:
-    """Return the clustering, CLWLPRTY and IPPROCS of the named QLOCALs, by (qmgr, queue)."""
-
-    def named(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-        return is_in(col(c.QUEUE), queues)
-
-    statuses = snapshot.distinct(QUEUE_STATUS.name, (c.QMGR, c.QUEUE, c.IPPROCS), named)
-    readers = {(qmgr, queue): count for qmgr, queue, count in statuses}
-    rows = snapshot.select("queues", named).to_pylist()
-    rows.sort(key=lambda x: (is_self_display(x), x[c.OBSERVER] == DEFAULT_OBSERVER, x[c.CLUSTER]))
-    return {
-        (x[c.QMGR], x[c.QUEUE]): Instance(
-            bool(x[c.CLUSTER]), x[c.CLWLPRTY] or 0, readers.get((x[c.QMGR], x[c.QUEUE]))
-        )
-        for x in rows
-        if x[c.QTYPE] in (None, QueueType.QLOCAL)
-    }
-
-
-def _sides_differ(sides: Sides) -> bool:
+def sides_differ(sides: Sides) -> bool:
     """Return whether a change ends a queue manager or alters a row of the snapshot."""
     rows = changed_rows(sides.original, sides.changed, (*COMPARED_TABLES, DEFINITIONS.name))
     return bool(sides.down) or not all(_is_fluctuation(x, sides.changed) for x in rows)

@@ -7,10 +7,13 @@
 Source: SEMANTICS 11.
 """
 
-from collections.abc import Collection, Iterable, Mapping
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Final
+
+import pyarrow as pa
 
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.resolution import Request
@@ -40,10 +43,14 @@ from clwl_spark.paths.network import (
     definition_affects_paths,
     entry_points,
 )
-from clwl_spark.paths.put_plans import PutPlan
+from clwl_spark.paths.put_plans import PutPlan, plan_requests
 from clwl_spark.planning.plan_ids import spark_hash
+from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.comparison import CONFIGURATION_TABLES
+from clwl_spark.snapshots.snapshot import Memo, every_row
+from clwl_spark.snapshots.table_source import MemoryTables
+from clwl_spark.snapshots.views import TOPOLOGY_DEFAULTS, read_topology
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGE_CHANNELS, QUEUE_MANAGERS, TOPOLOGY_TABLES
 from clwl_spark.tables import columns as c
 
@@ -58,6 +65,21 @@ READ_BY_PATHS: Final = (
     "authorities",
 )
 _UNUSED_COLUMNS: Final = frozenset({c.BACKLOG, c.OPPROCS})
+_MAX_PLANS: Final = 100_000
+_MAX_CHANGES: Final = 8
+"""Changed snapshots that a long-lived context keeps for each snapshot."""
+
+
+def unchanged_paths(network: Network, rule_set: RuleSet) -> tuple[Paths, Memo]:
+    """Return the paths that all changes of a snapshot share, and a cache for those changes."""
+    fresh = Paths(network, rule_set), Memo(_MAX_CHANGES)
+    # An exit may answer differently each time.
+    if rule_set.exit_function is not None:
+        return fresh
+    latest = network.snapshot.memo.get("unchanged paths", lambda: Memo(1))
+    paths, cache = latest.get((rule_set, *network.stated.items()), lambda: fresh)
+    # Another key evicts paths that have grown too large.
+    return (paths, cache) if len(paths.plans) < _MAX_PLANS else latest.get(object(), lambda: fresh)
 
 
 @dataclass(frozen=True)
@@ -102,8 +124,11 @@ class Effect:
     def after(self) -> Paths:
         """The object that traces where puts go after the simulated MQ change."""
         shortcut = None if self._has_exit else self._reusable_plans
+        with_topics = self.changed.snapshot.names("topics", c.CLUSTER)
         is_other = any(
-            x.table in ("topics", "subscriptions", "cluster_channels") for x in self.rows
+            x.table in ("topics", "subscriptions")
+            or (x.table == "cluster_channels" and x.versions[0][c.CLUSTER] in with_topics)
+            for x in self.rows
         )
         matched = {} if is_other else self.before.subscribers.copy()
         network = replace(self.changed, baseline=self.before.network)
@@ -145,10 +170,7 @@ class Effect:
         counts = dict.fromkeys(self.possible_puts(), 1.0) if messages is None else messages
         old, down = known or self.before.flows(counts), self.changed.down
         affected = [x for x in counts if self.affects(x) and x.qmgr not in down]
-        if not self._has_exit:
-            # Most hops remain, so one planning pass usually covers the whole paths.
-            hop_puts = {x.hop.place for put in affected for x in old[put].steps}
-            self.after.plans_of([x.request(self.changed.snapshot_id) for x in hop_puts])
+        self.after.plans_of(self.likely_requests(old[x] for x in affected))
         new = self.after.flows(affected)
         new |= {x: flow_of_stopped_sender(x) for x in counts if x.qmgr in down}
         changes = [
@@ -156,6 +178,11 @@ class Effect:
             for put in counts
         ]
         return FlowComparison(changes, all_matter)
+
+    def likely_requests(self, earlier: Iterable[Flow]) -> list[Request]:
+        """Return the hops of flows before the change. Most remain, so one pass can plan them."""
+        puts = () if self._has_exit else {y.hop.place for x in earlier for y in x.steps}
+        return [x.request(self.changed.snapshot_id) for x in puts]
 
     @property
     def _has_exit(self) -> bool:
@@ -208,6 +235,33 @@ class Effect:
                 if x.table in TOPOLOGY_TABLES
             )
         )
+
+
+def plan_together(effects: Sequence[tuple[Effect, Collection[Put]]]) -> None:
+    """Plan puts after several alternative changes in one pass, because a pass has high fixed costs.
+
+    The changes must share their rules. For the pass, each changed snapshot gets a name of its own.
+    """
+    parts: dict[str, list[pa.Table]] = defaultdict(list)
+    owners: dict[Request, tuple[Paths, Request]] = {}
+    for at, (effect, puts) in enumerate(effects):
+        paths, snapshot, name = effect.after, effect.changed.snapshot, str(at)
+        if requests := paths.unplanned(effect.likely_requests(effect.before.flows(puts).values())):
+            owners |= {x._replace(snapshot_id=name): (paths, x) for x in requests}
+            filters = snapshot.planning_filters(requests)
+            for table in TOPOLOGY_DEFAULTS:
+                rows = snapshot.select(table, filters.get(table, every_row))
+                ids, column = pa.repeat(name, len(rows)), rows.column_names.index(c.SNAPSHOT_ID)
+                parts[table].append(rows.set_column(column, c.SNAPSHOT_ID, ids))
+    if not owners:
+        return
+    start = effects[0][0].before
+    tables = {x: pa.concat_tables(y, promote_options="permissive") for x, y in parts.items()}
+    source = MemoryTables(start.network.snapshot.spark, tables)
+    topology = read_topology(source, sorted({x.snapshot_id for x in owners}))
+    for x, plan in plan_requests(owners, topology, replace(start.rule_set, is_onward=True)).items():
+        paths, request = owners[x]
+        paths.plans[request] = _relabel_plan(plan, request)
 
 
 def _differs_except(row: ChangedRow, ignored: Collection[str]) -> bool:

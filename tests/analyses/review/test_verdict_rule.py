@@ -12,7 +12,6 @@ from clwl_spark.analyses.review.inputs import review_text
 from clwl_spark.commands import review, what_if
 from clwl_spark.commands.review import ReviewOptions
 from clwl_spark.commands.what_if import WhatIfOptions
-from clwl_spark.errors import InputError
 from clwl_spark.mq.attributes import Risk, attribute_declaration, command_declaration
 from clwl_spark.mq.read.keywords import DEFINED, OTHER_OBJECTS, OTHER_VERBS
 from clwl_spark.pipeline.context import Context
@@ -424,13 +423,33 @@ def test_what_if_and_review_give_the_same_verdict(context, with_messages, tmp_pa
     typed = [f"{x} ON {qmgr}" for qmgr, text in scripts.items() for x in text.splitlines()]
     given = random.choice(({"change": typed}, {"script": [write(tmp_path / "change", scripts)]}))
     expected = reviewed(lake, *lines)
-    try:
-        answer = what_if.run(lake, WhatIfOptions(**given, method="plans"))
-    except InputError:
-        # Two random lines can define the same object, which what-if refuses to simulate.
-        assert any(x.kind == "rejected" for x in expected.concerns), (SEED, lines)
-    else:
-        assert answer.assessment.verdict == expected.assessment.verdict, (SEED, lines)
+    answer = what_if.run(lake, WhatIfOptions(**given, method="plans"))
+    assert answer.assessment.verdict == expected.assessment.verdict, (SEED, lines)
+
+
+@pytest.mark.parametrize(
+    ("command", "verdict"),
+    [
+        ("DEFINE QALIAS(LETTERS.IN) TARGET(LETTERS) NOREPLACE", "ok"),
+        ("DEFINE QALIAS(LETTERS.IN) TARGET(GONE) NOREPLACE", "harm"),
+        ("DEFINE QLOCAL(STAMPS) PUT(DISABLED)", "harm"),
+        ("ALTER QLOCAL(STAMP) PUT(DISABLED)", "harm"),
+        ("DELETE QLOCAL(LETTERS.IN)", "harm"),
+        ("ALTER SUB(RATES) TOPICSTR('other')", "harm"),
+    ],
+)
+def test_what_if_does_not_apply_a_command_that_mq_rejects(context, tmp_path, command, verdict):
+    expected = reviewed(context, f"DESK {command}")
+    assert [(x.kind, x.verdict) for x in expected.concerns] == [("rejected", verdict)]
+    script = write(tmp_path / "change", {"DESK": command})
+    for given in ({"change": [f"{command} ON DESK"]}, {"script": [script]}):
+        answer = what_if.run(context, WhatIfOptions(**given)).to_json()
+        assert (answer["verdict"], answer["new_harm"], answer["changed_objects"]) == (
+            verdict,
+            [],
+            [],
+        )
+        assert [x["key"] for x in answer["findings"]] == [expected.concerns[0].key]
 
 
 @pytest.mark.parametrize(

@@ -11,11 +11,13 @@ from small_worlds import queue, rcvr, sender
 from topology_frames import frames, write_snapshot
 from worlds import frame
 
+from clwl_spark.analyses.review.inputs import read_script_files
+from clwl_spark.analyses.what_if.changes import apply_changes
 from clwl_spark.analyses.what_if.comparison import compare_by_replay
 from clwl_spark.analyses.what_if.result import advise_added_hosts
 from clwl_spark.errors import InputError
 from clwl_spark.logs import ignore_progress
-from clwl_spark.paths.changes.apply import apply_changes, sides_from_snapshots
+from clwl_spark.paths.changes.apply import sides_from_snapshots
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.changes.mqsc import NothingHitError
 from clwl_spark.paths.changes.parser import parse_change
@@ -259,13 +261,35 @@ def test_changes_act_in_their_order(lake):
     assert row["target"] == "TARIFF"
 
 
+def test_a_new_receiver_is_altered_where_it_was_defined(lake):
+    define = "DEFINE CHANNEL(NEW) CHLTYPE(CLUSRCVR) CONNAME(H) CLUSTER(FREIGHT) ON HUB1"
+    alter = "ALTER CHANNEL(NEW) CLWLWGHT(9)"
+    _, completed = changed(lake, define, alter).commands["HUB1"]
+    assert completed == "ALTER CHANNEL(NEW) CHLTYPE(CLUSRCVR) CLWLWGHT(9)"
+    with pytest.raises(NothingHitError, match="no queue manager defines channel NEW"):
+        changed(lake, define.replace("CLUSRCVR", "CLUSSDR"), alter)
+
+
+def test_a_change_finds_what_those_before_it_define_and_delete(lake):
+    define, delete, alter = "DEFINE QLOCAL(N)", "DELETE QLOCAL(N)", "ALTER QLOCAL(N) CLWLPRTY(2)"
+    both = (f"{define} ON HUB1", f"{define} ON HUB2")
+    sides = changed(lake, *both, f"{delete} ON HUB1", alter)
+    assert sides.commands == {"HUB1": [define, delete], "HUB2": [define, alter]}
+    with pytest.raises(NothingHitError, match="defined on HUB1, HUB2"):
+        changed(lake, *both, alter)
+    with pytest.raises(NothingHitError, match="no queue manager defines queue N"):
+        changed(lake, both[0], delete, alter)
+
+
 def test_scripts_come_before_words(lake, tmp_path):
     script = tmp_path / "change.mqsc"
     script.write_text(
         "Starting MQSC for queue manager SHOP1.\nALTER QALIAS(PARCEL.IN) TARGET(TARIFF)\n"
     )
     words = [parse_change("ALTER QALIAS(PARCEL.IN) DEFBIND(OPEN) ON SHOP1")]
-    _, (row,) = rows_changed(apply_changes(lake, "demo", words, [script]))["queues"]
+    _, (row,) = rows_changed(apply_changes(lake, "demo", words, read_script_files([script])))[
+        "queues"
+    ]
     assert (row["target"], row["defbind"]) == ("TARIFF", "OPEN")
 
 
@@ -283,7 +307,7 @@ def test_words_that_say_otherwise_than_a_script_count(lake, tmp_path, head):
     )
     said = ("DEFINE QALIAS(NEW) TARGET(PARCEL.BOOK) REPLACE", "ALTER QMGR CLWLUSEQ(LOCAL)")
     words = [parse_change(f"{x} ON SHOP1") for x in said]
-    found = rows_changed(apply_changes(lake, "demo", words, [script]))
+    found = rows_changed(apply_changes(lake, "demo", words, read_script_files([script])))
     _, (row,) = found["queues"]
     assert (row["queue"], row["target"]) == ("NEW", "PARCEL.BOOK")
     _, new = found["queue_managers"]
@@ -307,7 +331,7 @@ def test_a_channel_fails_that_an_earlier_change_defines(
     script.write_text(f"Starting MQSC for queue manager DEPOT1.\n{ANOTHER}\n")
     words = [parse_change(change)] if is_in_script else [parse_change(f"{ANOTHER} ON DEPOT1")]
     words += [] if is_in_script else [parse_change(change)]
-    sides = apply_changes(lake, "demo", words, [script] if is_in_script else [])
+    sides = apply_changes(lake, "demo", words, read_script_files([script]) if is_in_script else {})
     _, new = rows_changed(sides)["channel_status"]
     found = {x["qmgr"]: x["status"] for x in new if x["channel"] == "FREIGHT.DEPOT1.B"}
     assert found["SHOP1"] == status
@@ -322,19 +346,25 @@ def test_channels_are_stopped_and_started_by_a_script_as_by_words(lake, tmp_path
     )
     script = tmp_path / "change.mqsc"
     script.write_text(f"Starting MQSC for queue manager SHOP1.\n{commands}")
-    rows = apply_changes(lake, "demo", [], [script]).after["channel_status"].collect()
+    rows = (
+        apply_changes(lake, "demo", [], read_script_files([script]))
+        .after["channel_status"]
+        .collect()
+    )
     status = {x["channel"]: x["status"] for x in rows if x["qmgr"] == "SHOP1"}
     assert (status["FREIGHT.DEPOT1"], status["FREIGHT.DEPOT2"]) == ("STOPPED", "RUNNING")
     script.write_text(commands)
     with pytest.raises(InputError, match="Starting MQSC for queue manager"):
-        apply_changes(lake, "demo", [], [script])
+        apply_changes(lake, "demo", [], read_script_files([script]))
 
 
 def test_words_find_what_a_script_defines(lake, tmp_path):
     script = tmp_path / "change.mqsc"
     script.write_text("Starting MQSC for queue manager SHOP1.\nDEFINE QLOCAL(NEW.Q)\n")
     words = [parse_change("ALTER QLOCAL(NEW.Q) PUT(DISABLED)")]
-    _, (row,) = rows_changed(apply_changes(lake, "demo", words, [script]))["queues"]
+    _, (row,) = rows_changed(apply_changes(lake, "demo", words, read_script_files([script])))[
+        "queues"
+    ]
     assert (row["qmgr"], row["put_enabled"]) == ("SHOP1", False)
 
 
@@ -412,6 +442,6 @@ def test_a_new_host_may_be_the_only_one_that_puts_to_its_queue(lake, tmp_path):
     script.write_text(
         "Starting MQSC for queue manager DEPOT3.\nDEFINE QLOCAL(PARCEL.BOOK) CLUSTER(FREIGHT)\n"
     )
-    sides = apply_changes(lake, "demo", [], [script])
+    sides = apply_changes(lake, "demo", [], read_script_files([script]))
     puts = [{"qmgr": "DEPOT3", "object_name": "PARCEL.BOOK", "object_qmgr": "", "before": 0}]
     assert advise_added_hosts(lake, "demo", sides, puts, RuleSet()) == []

@@ -6,10 +6,10 @@ import pytest
 from estates import HARMFUL, HARMLESS
 from seed import SEED
 
+from clwl_spark.analyses.what_if.changes import apply_changes
 from clwl_spark.commands import what_if
 from clwl_spark.commands.what_if import WhatIfOptions
 from clwl_spark.mq.vocabulary import Disposition
-from clwl_spark.paths.changes.apply import apply_changes
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.changes.parser import parse_change
 from clwl_spark.paths.compare import compare_flows

@@ -2,6 +2,7 @@
 
 import pytest
 
+from clwl_spark.analyses.what_if.changes import target_qmgrs
 from clwl_spark.errors import InputError
 from clwl_spark.paths.changes.mqsc import NothingHitError, SnapshotOutline, build_change_texts
 from clwl_spark.paths.changes.parser import parse_change
@@ -49,15 +50,6 @@ def shown(qmgr, *statuses):
     return "\n".join(lines) + "\n"
 
 
-def test_a_definition_goes_to_its_one_owner():
-    found = texts("ALTER CHANNEL(TO.QM1) CLWLWGHT(80)", "ALTER QLOCAL(OWN) PUT(DISABLED)")
-    assert found.of_qmgr == {
-        "QM1": "Starting MQSC for queue manager QM1.\nALTER CHANNEL(TO.QM1) CLWLWGHT(80)\n",
-        "QM2": "Starting MQSC for queue manager QM2.\nALTER QLOCAL(OWN) PUT(DISABLED)\n",
-    }
-    assert found.down == frozenset()
-
-
 @pytest.mark.parametrize(
     ("words", "qmgrs"),
     [
@@ -65,6 +57,7 @@ def test_a_definition_goes_to_its_one_owner():
         ("DELETE QLOCAL(Q) ON *", ["QM1", "QM3"]),
         ("DELETE QLOCAL('mixed')", ["QM1"]),
         ("DELETE TOPIC(T)", ["QM3"]),
+        ("ALTER CHANNEL(TO.QM1) CLWLWGHT(80)", ["QM1"]),
         ("DEFINE QLOCAL(NEW) ON QM2", ["QM2"]),
         ("DEFINE QLOCAL(OWN) REPLACE ON QM1", ["QM1"]),
         ("SUSPEND QMGR(QM2) CLUSTER(K)", ["QM2"]),
@@ -72,35 +65,7 @@ def test_a_definition_goes_to_its_one_owner():
     ],
 )
 def test_a_definition_goes_where_it_is_said(words, qmgrs):
-    assert sorted(texts(words).of_qmgr) == qmgrs
-
-
-def test_changes_of_one_queue_manager_keep_their_order():
-    found = texts("DELETE QLOCAL(OWN)", "DEFINE QLOCAL(OWN) ON QM2", "STOP CHANNEL(TO.QM2)")
-    lines = found.of_qmgr["QM2"].splitlines()
-    assert lines[1:] == ["DELETE QLOCAL(OWN)", "DEFINE QLOCAL(OWN)"]
-    assert sorted(found.of_qmgr) == ["QM1", "QM2", "QM3"]
-
-
-def test_a_new_receiver_is_altered_where_it_was_defined():
-    words = ("DEFINE CHANNEL(NEW) CHLTYPE(CLUSRCVR) ON QM3", "ALTER CHANNEL(NEW) CLWLWGHT(9)")
-    assert texts(*words).of_qmgr["QM3"].endswith("ALTER CHANNEL(NEW) CLWLWGHT(9)\n")
-    with pytest.raises(NothingHitError, match="no queue manager defines channel NEW"):
-        texts(words[0].replace("CLUSRCVR", "CLUSSDR"), words[1])
-
-
-def test_a_change_finds_what_those_before_it_define_and_delete():
-    found = texts("DEFINE QLOCAL(NEW) ON QM3", "ALTER QLOCAL(NEW) CLWLPRTY(2)")
-    assert found.of_qmgr["QM3"].splitlines()[1:] == [
-        "DEFINE QLOCAL(NEW)", "ALTER QLOCAL(NEW) CLWLPRTY(2)",
-    ]  # fmt: skip
-    found = texts("DELETE QLOCAL(Q) ON QM1", "ALTER QLOCAL(Q) PUT(DISABLED)")
-    assert found.of_qmgr["QM3"].splitlines()[1:] == ["ALTER QLOCAL(Q) PUT(DISABLED)"]
-    with pytest.raises(NothingHitError, match=r"defined on QM1, QM2. Add ON"):
-        texts("DEFINE QLOCAL(OWN) ON QM1", "ALTER QLOCAL(OWN) CLWLPRTY(2)")
-    with pytest.raises(NothingHitError, match=r"no queue manager defines queue OWN") as refused:
-        texts("DELETE QLOCAL(OWN)", "ALTER QLOCAL(OWN) CLWLPRTY(2)")
-    assert "OWN," not in str(refused.value)
+    assert target_qmgrs(parse_change(words), KNOWN) == qmgrs
 
 
 @pytest.mark.parametrize(
@@ -231,5 +196,7 @@ def test_a_channel_that_is_stopped_stays_so_when_a_queue_manager_ends_or_a_recei
 )
 def test_a_change_of_what_is_not_there_is_bad_input(words, said):
     with pytest.raises(NothingHitError, match=said) as raised:
-        texts(words)
+        texts(words) if words.startswith(("STOP", "END")) else target_qmgrs(
+            parse_change(words), KNOWN
+        )
     assert isinstance(raised.value, InputError)

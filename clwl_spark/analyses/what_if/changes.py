@@ -1,0 +1,289 @@
+"""Turn a what-if's changes into MQSC for each queue manager, and run it as a review does."""
+
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from clwl_spark.analyses.review.scripts import (
+    ScriptRun,
+    apply_statements,
+    display_files,
+    empty_script_findings,
+    read_scripts,
+    run_statements,
+)
+from clwl_spark.analyses.review.statements import UNNAMED, ScriptStatement, statements_in
+from clwl_spark.errors import IngestError, InputError
+from clwl_spark.mq import commands
+from clwl_spark.mq.passwords import without_passwords
+from clwl_spark.mq.read.texts import parse_file
+from clwl_spark.mq.vocabulary import QueueType
+from clwl_spark.paths.changes.apply import (
+    NO_EFFECT,
+    Sides,
+    apply_displays,
+    outline_of,
+    sides_differ,
+)
+from clwl_spark.paths.changes.mqsc import (
+    NothingHitError,
+    Operation,
+    SnapshotOutline,
+    build_change_texts,
+    channel_command,
+    require_qmgr,
+    suggest_names,
+)
+from clwl_spark.paths.changes.parser import (
+    EVERYWHERE,
+    Change,
+    ChannelCommand,
+    ConsumerChange,
+    DefinitionChange,
+    OtherCommand,
+)
+from clwl_spark.paths.network import Network
+from clwl_spark.paths.references import exists
+from clwl_spark.paths.verdicts import Verdict
+from clwl_spark.snapshots.snapshot import Snapshot, is_in
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.tables import QUEUE_STATUS, QUEUES
+from clwl_spark.tables import columns as c
+
+_NAMED_KINDS: Final = ("queue", "channel", "topic", "sub")
+
+
+def run_changes(
+    original: Snapshot, changes: Sequence[Change], scripts: Mapping[str, str]
+) -> tuple[Sides, ScriptRun]:
+    """Run scripts, given as text by file name, and then changes on a copy of a snapshot.
+
+    A command that MQ would reject is skipped, and becomes one of the run's concerns.
+
+    Raises:
+        InputError: a change has an invalid value, or its queue manager cannot be determined.
+    """
+    network = Network(original)
+    statements, rejects = read_scripts(network, scripts, None)
+    for file in sorted({x.file for x in statements if x.qmgr and x.qmgr not in original.qmgrs()}):
+        if any(x.qmgr == UNNAMED for x in statements_in(scripts[file], file)[0]):
+            raise IngestError(
+                f"cannot tell where {file} runs. Name the file QMGR.mqsc, or add this as its "
+                "first line: 'Starting MQSC for queue manager NAME.'"
+            )
+    if displays := [parse_file(scripts[x], x) for x in display_files(scripts, statements)]:
+        network = Network(apply_displays(original, displays))
+    script = _Script(network, statements)
+    for change in changes:
+        script.add(change)
+    run = run_statements(network, script.statements, rejects, script.outages)
+    changed = _with_consumers(run.snapshot, script.consumers)
+    concerns = [*run.concerns, *empty_script_findings(scripts, script.statements, rejects)]
+    return Sides(original, changed, {**script.shown}), ScriptRun(changed, run.statements, concerns)
+
+
+def apply_changes(
+    lake: TableSource,
+    snapshot_id: str,
+    changes: Sequence[Change],
+    scripts: Mapping[str, str] | None = None,
+) -> Sides:
+    """Run changes that must all succeed, such as a suggested fix; return before and after.
+
+    Raises:
+        NothingHitError: a change names an unknown object, or nothing would change.
+        InputError: MQ would reject a command.
+    """
+    sides, run = run_changes(Snapshot.of(lake, snapshot_id), changes, scripts or {})
+    ran = {x.cause for x in run.statements}
+    for x in run.concerns:
+        if x.verdict != Verdict.OK and ran.isdisjoint(x.causes):
+            raise InputError(f"part of the change cannot be applied: {x.summary}")
+    if not has_effect(sides, run):
+        raise NothingHitError(NO_EFFECT)
+    return sides
+
+
+def has_effect(sides: Sides, run: ScriptRun) -> bool:
+    """Return whether commands change a snapshot, or something that it omits, like a password."""
+    network = Network(sides.original)
+
+    def is_hidden(x: ScriptStatement) -> bool:
+        if x.words == ("START", "CHANNEL"):
+            return network.channel(x.qmgr, x.key[2]).get(c.CHLTYPE) == "SVRCONN"
+        return not x.is_stored or without_passwords(x.text) != x.text
+
+    return any(map(is_hidden, run.statements)) or sides_differ(sides)
+
+
+@dataclass
+class _Script:
+    """Collects the commands that an administrator would run to make some changes.
+
+    Attributes:
+        network: the definitions after the first `applied` statements.
+        shown: the changes' commands by queue manager, without passwords.
+        outages: the ends and starts of queue managers.
+        consumers: (queue manager, queue) -> its new IPPROCS.
+    """
+
+    network: Network
+    statements: list[ScriptStatement]
+    applied: int = 0
+    shown: dict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
+    outages: list[Operation] = field(default_factory=list)
+    consumers: dict[tuple[str, str], int] = field(default_factory=dict)
+
+    def add(self, change: Change) -> None:
+        """Add a change's commands, for the objects that exist after the earlier ones."""
+        if earlier := [x for x in self.statements[self.applied :] if x.is_stored]:
+            self.network = Network(run_statements(self.network, earlier).snapshot)
+        self.applied = len(self.statements)
+        for qmgr, text in self._commands(change, outline_of(self.network.snapshot, [change])):
+            self.shown[qmgr].append(without_passwords(text))
+            statement = ScriptStatement(qmgr, text, f"--change for {qmgr}", len(self.shown[qmgr]))
+            if statement.rejection:  # A mistyped value is bad input, like a mistyped attribute.
+                for x in apply_statements(self.network.snapshot, [statement])[1]:
+                    raise InputError(f"'{change.words}' cannot be applied: {x.reason}")
+            self.statements += [] if text.startswith("*") else [statement]
+
+    def _commands(self, change: Change, outline: SnapshotOutline) -> Iterator[tuple[str, str]]:
+        """Yield each command of a change after its queue manager."""
+        if isinstance(change, DefinitionChange):
+            yield from ((x, self._with_type(change, x)) for x in target_qmgrs(change, outline))
+        elif isinstance(change, ConsumerChange):
+            yield from self._set_consumers(change, outline)
+        elif isinstance(change, OtherCommand):
+            if change.on in ("", EVERYWHERE):
+                raise _missing_qmgr_error(change.words)
+            require_qmgr(change.words, change.on, outline)
+            yield change.on, change.text
+        elif isinstance(change, ChannelCommand):
+            yield from ((x, channel_command(change)) for x in self._channel_hosts(change, outline))
+        else:
+            self.outages.append(change)
+            yield change.qmgr, build_change_texts([change], outline).commands[change.qmgr][0]
+
+    def _channel_hosts(self, change: ChannelCommand, outline: SnapshotOutline) -> list[str]:
+        """Return the queue managers that run a STOP or START CHANNEL."""
+        if self.network.channel(change.on, change.channel).get(c.CHLTYPE) == "SVRCONN":
+            return [change.on]
+        hosts = sorted(build_change_texts([change], outline).commands)
+        self.network.prefetch(hosts)
+        # The receiver's neighbours in its other clusters do not have the channel.
+        having = [
+            x for x in hosts if exists(self.network, x, "channel", change.channel) is not False
+        ]
+        return having or hosts
+
+    def _with_type(self, change: DefinitionChange, qmgr: str) -> str:
+        """Return a change's MQSC, adding CHLTYPE if ALTER CHANNEL lacks it."""
+        command = change.command
+        if (command.verb, command.kind) != ("ALTER", "channel") or "CHLTYPE" in command.attributes:
+            return change.text
+        # Only a CLUSRCVR can be known from nothing but another member's cluster cache.
+        kind = self.network.channel(qmgr, command.name).get(c.CHLTYPE) or "CLUSRCVR"
+        return change.text.replace(")", f") CHLTYPE({kind})", 1)
+
+    def _set_consumers(
+        self, change: ConsumerChange, outline: SnapshotOutline
+    ) -> Iterator[tuple[str, str]]:
+        """Stop or start a queue's readers, and yield AMQSCLM's CLWLPRTY updates if asked.
+
+        AMQSCLM sets 0 where IPPROCS is 0, and 1 elsewhere. An instance with unknown IPPROCS is
+        assumed to have a consumer, and one that has a consumer keeps a priority above 1.
+        Source: IBM, "AMQSCLM: Design and Planning for using the sample".
+        """
+        network, name = self.network, change.queue
+        rows = network.snapshot.select(QUEUES.name, lambda col: col(c.QUEUE) == name).to_pylist()
+        instances = {
+            x[c.QMGR]: network.queue(x[c.QMGR], name) or x
+            for x in rows
+            if x[c.QTYPE] in (None, QueueType.QLOCAL)
+        }
+
+        def readers(qmgr: str) -> int | None:
+            captured = network.row(QUEUE_STATUS, qmgr, c.QUEUE, name).get(c.IPPROCS)
+            return self.consumers.get((qmgr, name), captured)
+
+        for qmgr in _consumer_hosts(change, sorted(instances), outline):
+            self.consumers[qmgr, name] = (readers(qmgr) or 1) if change.is_read else 0
+        for qmgr, row in sorted(instances.items()) if change.is_monitored else ():
+            is_active = readers(qmgr) != 0
+            if row[c.CLUSTER] and is_active != bool(row[c.CLWLPRTY]):
+                yield qmgr, commands.alter("QLOCAL", name, CLWLPRTY=int(is_active))
+
+
+def _consumer_hosts(
+    change: ConsumerChange, hosts: list[str], outline: SnapshotOutline
+) -> list[str]:
+    """Return the queue managers on which a what-if stops or starts a queue's readers."""
+    if change.on not in ("", EVERYWHERE):
+        require_qmgr(change.words, change.on, outline)
+    if not hosts:
+        raise NothingHitError(
+            f"'{change.words}': no queue manager has a local queue {change.queue}. Name the QLOCAL "
+            "that the applications read, not an alias. Names are case-sensitive"
+        )
+    if change.on in hosts:
+        return [change.on]
+    if change.on == EVERYWHERE or (not change.on and len(hosts) == 1):
+        return hosts
+    raise NothingHitError(
+        f"'{change.words}': {change.queue} is a local queue on {', '.join(hosts)}. "
+        "Specify ON and one of these names, or ON * for all of them"
+    )
+
+
+def _with_consumers(snapshot: Snapshot, consumers: Mapping[tuple[str, str], int]) -> Snapshot:
+    """Return a snapshot with new IPPROCS values for some (queue manager, queue) pairs."""
+    if not consumers:
+        return snapshot
+    queues = {queue for _, queue in consumers}
+
+    def condition(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
+        return is_in(col(c.QUEUE), queues)
+
+    existing = snapshot.select(QUEUE_STATUS.name, condition).to_pylist()
+    rows = {(x[c.QMGR], x[c.QUEUE]): x for x in existing}
+    for (qmgr, queue), count in consumers.items():
+        row = rows.get((qmgr, queue), {c.QMGR: qmgr, c.QUEUE: queue})
+        rows[qmgr, queue] = {**row, c.IPPROCS: count}
+    return snapshot.replacing(QUEUE_STATUS.name, condition, rows.values())
+
+
+def target_qmgrs(change: DefinitionChange, outline: SnapshotOutline) -> list[str]:
+    """Return the queue managers for a what-if command: its ON clause, or its object's owners."""
+    command = change.command
+    kind = command.kind if command.kind in _NAMED_KINDS else ""
+    owners = outline.owners.get((kind, command.name), frozenset())
+    if kind == "channel":
+        types = {qmgr: x[0] for (qmgr, name), x in outline.ends.items() if name == command.name}
+        chltype = command.attributes.get("CHLTYPE", "").upper()
+        owners |= {qmgr for qmgr, x in types.items() if chltype in ("", x)}
+    if change.on and change.on != EVERYWHERE:
+        require_qmgr(change.words, change.on, outline)
+        return [change.on]
+    what = f"{command.kind} {command.name}".strip()
+    if not kind or command.verb == "DEFINE":
+        raise _missing_qmgr_error(change.words)
+    if not owners:
+        names = sorted(
+            x for (its_kind, x), qmgrs in outline.owners.items() if its_kind == kind and qmgrs
+        )
+        hint = suggest_names(names, command.name)
+        raise NothingHitError(f"'{change.words}': no queue manager defines {what}. {hint}")
+    if len(owners) > 1 and change.on != EVERYWHERE:
+        raise NothingHitError(
+            f"'{change.words}': {what} is defined on {', '.join(sorted(owners))}. "
+            "Add ON and one of these names, or ON * for all of them"
+        )
+    return sorted(owners)
+
+
+def _missing_qmgr_error(change: str) -> NothingHitError:
+    """Build the error for a what-if command that needs ON and a queue manager's name."""
+    return NothingHitError(
+        f"'{change}' does not name a queue manager: add ON and its name, as in ON QM1"
+    )
