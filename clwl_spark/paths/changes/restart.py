@@ -10,6 +10,8 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator
 from typing import Any, Final
 
+import pyarrow as pa
+
 from clwl_spark.mq.algorithm.transmit import TransmissionQueues, xmitq_after_next_start
 from clwl_spark.mq.syntax import addresses_without_default_port
 from clwl_spark.mq.vocabulary import SCTQ, ChannelType, DefaultTransmissionQueue, Usage
@@ -23,9 +25,11 @@ from clwl_spark.paths.connections import (
 from clwl_spark.paths.model import ChannelAnswer, Obstacle
 from clwl_spark.paths.network import Network, cached_per_network
 from clwl_spark.rows import Row
+from clwl_spark.snapshots.comparison import effective_values
 from clwl_spark.snapshots.snapshot import Snapshot, every_row, is_in
 from clwl_spark.tables import (
     CHANNEL_STATUS,
+    LISTENERS,
     MESSAGE_CHANNEL_STATUS,
     MESSAGE_CHANNELS,
     QUEUE_MANAGERS,
@@ -127,6 +131,17 @@ def _sender_after_restart(status: Row, network: Network, before: Network) -> Row
             return {}  # The trigger now starts another channel of this transmission queue.
     old, new = (addresses_without_default_port(x[c.CONNAME]) for x in (was, now))
     return status if old <= new else status | {c.REMOTE_QMGR: ""}
+
+
+def with_restarted_listeners(snapshot: Snapshot, old: pa.Table, new: pa.Table) -> Snapshot:
+    """Apply the changes between two tables of listener definitions, which LSSTATUS overrides."""
+    comparison = effective_values(LISTENERS.name)
+    changed = {(x[c.QMGR], x[c.LISTENER]): (x, y) for x, y in comparison.pairs(old, new) if x}
+    rows = []
+    for row in snapshot.select(LISTENERS.name).to_pylist() if changed else ():
+        was, now = changed.get((row[c.QMGR], row[c.LISTENER]), (row, row))
+        rows += [row | {x: now[x] for x in comparison.differing(was, now)}] if now else []
+    return snapshot.replacing(LISTENERS.name, every_row, rows) if changed else snapshot
 
 
 def obstacles_at_restart(network: Network, channels: Channels) -> Iterator[Obstacle]:
