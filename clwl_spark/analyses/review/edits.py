@@ -225,7 +225,8 @@ def edits_between(
         if x.operates_channel:
             about["", "chstatus", x.key[2]] += [x] if is_scripted else []
         elif x.command:
-            about[x.key].append(x)
+            for key in x.reached(after):
+                about[key].append(x)
         elif x.rule:
             for key in old.keys() | new.keys():
                 about[key] += (

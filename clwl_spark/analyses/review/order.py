@@ -53,7 +53,14 @@ from clwl_spark.paths.network import Network, entry_points
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.snapshots.snapshot import Condition, every_row
 from clwl_spark.spark.embedded import queries_released
-from clwl_spark.tables import AUTHORITIES, MESSAGE_CHANNELS, QUEUES, SUBSCRIPTIONS, TOPICS
+from clwl_spark.tables import (
+    AUTHORITIES,
+    CLUSTER_CHANNELS,
+    MESSAGE_CHANNELS,
+    QUEUES,
+    SUBSCRIPTIONS,
+    TOPICS,
+)
 from clwl_spark.tables import columns as c
 
 _MAX_ORDERS: Final = 20
@@ -159,8 +166,8 @@ class ScriptCommands:
     def _risky_commands(self, key: QmgrObjectKey) -> Iterator[int]:
         """Yield the indexes of a script's commands on one MQ object that could make a put fail.
 
-        Commands that only grant authority or raise a queue's limits are skipped. So are those on a
-        manual CLUSSDR, which a member needs only for its first contact with a full repository.
+        Commands that only grant authority, add a full repository or raise a queue's limits are
+        skipped. So are those on a manual CLUSSDR, which a member needs only to join its cluster.
         """
         if key[1] == "channel":
             types = {x.channel(key[0], key[2]).get(c.CHLTYPE) for x in self._sides} - {None}
@@ -180,10 +187,19 @@ class ScriptCommands:
             new = {y: int(z) for y, z in stated.items() if y in limits and z.isdecimal()}
             is_raised = all(value >= limits[y] for y, value in new.items())
             if not (
-                (new and is_raised and _path_keywords(x) <= new.keys()) or self._only_grants(x)
+                (new and is_raised and _path_keywords(x) <= new.keys())
+                or self._only_grants(x)
+                or self._only_promotes(x)
             ):
                 yield at
             limits = {**limits, **new} if stated else {}
+
+    def _only_promotes(self, statement: ScriptStatement) -> bool:
+        """Return whether a queue manager's only ALTER QMGR just makes it a full repository."""
+        keywords = _path_keywords(statement)
+        if not keywords or keywords - {"REPOS", "REPOSNL"} or self._by_key[statement.key][1:]:
+            return False
+        return not self._sides[0].rows(CLUSTER_CHANNELS, statement.qmgr, c.QMTYPE, QmType.REPOS)
 
     def _only_grants(self, statement: ScriptStatement) -> bool:
         """Return whether a SET AUTHREC only adds authority, and overrides no generic profile."""

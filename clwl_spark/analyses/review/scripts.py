@@ -59,6 +59,13 @@ _TYPE_FIRST: Final = re.compile(r"[^)]*\)[\s,]*CHLTYPE\b", re.IGNORECASE)
 _ZOS_KEYWORDS: Final = frozenset({"CMDSCOPE", "DEFCDISP", "IGQ", "QSGDISP", "QSGNAME", "SQQMNAME"})
 _SOME_CLUSTER: Final = "CLUSTER or CLUSNL"
 """The key of a cluster if the files do not show which of the two attributes names it."""
+_REACHED_BY: Final = {
+    "SHARED": ("SHARED",),
+    "COPY": ("COPY", "GROUP", "PRIVATE"),
+    "GROUP": ("COPY", "GROUP", "PRIVATE"),
+    "QMGR": ("QMGR", "GROUP", "PRIVATE"),
+}
+"""An object's QSGDISP -> those of the commands that can succeed on its name."""
 _INITIAL: Final = {"USAGE": "NORMAL", "CLROUTE": "DIRECT", "SUBSCOPE": "ALL", "WSCHEMA": "TOPIC"}
 
 
@@ -98,7 +105,9 @@ class Interpreter:
                 self._clear_queue(key) if statement.action.startswith(("CLEAR Q", "MOVE Q")) else ""
             )
         old = self._look_up(key)
-        if why := self._existence_conflict(statement, command, old):
+        if why := self._disposition_conflict(statement, old) or self._existence_conflict(
+            statement, command, old
+        ):
             return why
         new = None if command.verb == "DELETE" else self._object_after(key, command, old)
         if new and (why := next(self._broken_rules(key, command, old, new), "")):
@@ -106,7 +115,7 @@ class Interpreter:
         self._warn_of_platform(statement, command, old)
         self._warn_if_in_use(statement, command, old)
         if old or command.verb != "ALTER" or command.kind == "qmgr":
-            self._changed[key] = new
+            self._changed |= dict.fromkeys(statement.reached(self.network.snapshot), new)
         return ""
 
     def rejection_in_result(self, statement: ScriptStatement, earlier: Network) -> str:
@@ -125,7 +134,8 @@ class Interpreter:
             return statement.rejection
         # A changed DEFINE can be meant for a queue manager that is built from scratch.
         old = _stored_object(earlier, key) if command.verb == "ALTER" else None
-        return next(self._broken_rules(key, command, old, new), "")
+        conflict = self._disposition_conflict(statement, old)
+        return conflict or next(self._broken_rules(key, command, old, new), "")
 
     def missing_object(self, statement: ScriptStatement) -> str:
         """Return why a command such as START fails for lack of the object that it names, or ""."""
@@ -191,6 +201,15 @@ class Interpreter:
     def _look_up(self, key: QmgrObjectKey) -> _Object | None:
         """Return an MQ object as the script's commands so far have left it; None if absent."""
         return self._changed[key] if key in self._changed else _stored_object(self.network, key)
+
+    def _disposition_conflict(self, statement: ScriptStatement, old: _Object | None) -> str:
+        """Return why a command on z/OS does not apply to an object with another QSGDISP, or ""."""
+        assumed = "QMGR" if self.network.is_scripted(statement.qmgr) else ""
+        actual = old.values.get("QSGDISP", assumed) if old else ""
+        stated = statement.stated("QSGDISP") or "QMGR"
+        if actual not in _REACHED_BY or stated in _REACHED_BY[actual]:
+            return ""
+        return f"it has QSGDISP({actual}), but the command is for QSGDISP({stated})"
 
     def _existence_conflict(
         self, statement: ScriptStatement, command: ParsedCommand, old: _Object | None
@@ -352,6 +371,16 @@ def with_rejections(
     found = [
         rejected_finding(x, why) for x in added if (why := later.rejection_in_result(x, before))
     ]
+    written = {(x.qmgr, x.text, x.is_removed) for x in changed}
+    found += (
+        unreadable_finding(x, "CMDSCOPE(*) also changes other members. Review it with --script")
+        for x in changed
+        if x.is_stored and x.stated("CMDSCOPE") == "*" and not x.is_removed
+        if any(
+            (y.qmgr, y.text, False) not in written and object_state(before, y.key)
+            for y in _in_command_scope(x, after.snapshot)
+        )
+    )
     causes = {x.causes[0] for x in found}
     return [*found, *(x for x in unread if causes.isdisjoint(x.causes))]
 
@@ -520,6 +549,7 @@ def run_statements(
     `outages` end and start queue managers after the commands.
     """
     objects = Interpreter(network)
+    statements = [y for x in statements for y in _in_command_scope(x, network.snapshot)]
     failures = {x: why for x in statements if (why := objects.run(x))}
     tried = [x for x in statements if x.qmgr and x.action and x not in failures]
     snapshot, refused = apply_statements(network.snapshot, tried, outages)
@@ -532,6 +562,13 @@ def run_statements(
             concerns.append(unreadable_finding(x, why))
     concerns += (unreadable_finding(rejected_line(x), x.reason) for x in reasons.values())
     return ScriptRun(snapshot, ran, concerns)
+
+
+def _in_command_scope(statement: ScriptStatement, snapshot: Snapshot) -> list[ScriptStatement]:
+    """Return a command once for each member of its queue-sharing group that CMDSCOPE selects."""
+    scope = statement.stated("CMDSCOPE") if statement.qmgr in snapshot.groups else ""
+    members = (x for x in snapshot.groups.members(statement.qmgr) if scope in ("*", x))
+    return [replace(statement, qmgr=x) for x in members] or [statement]
 
 
 def apply_statements(

@@ -38,9 +38,12 @@ from clwl_spark.mq.read.security import (
 )
 from clwl_spark.mq.read.state import OPERATING
 from clwl_spark.mq.read.strict import ParsedCommand, rejection_reason, split_command
+from clwl_spark.mq.vocabulary import SHARED
 from clwl_spark.paths.findings import Cause, Finding
 from clwl_spark.paths.model import Fault
 from clwl_spark.paths.verdicts import Verdict
+from clwl_spark.snapshots.sharing_groups import GROUP
+from clwl_spark.snapshots.snapshot import Snapshot
 
 UNNAMED: Final = "%"
 """The queue manager of commands whose file does not name one."""
@@ -144,6 +147,16 @@ class ScriptStatement:
     def is_stored(self) -> bool:
         """Whether snapshots hold the object this command changes. They omit client channels."""
         return self.command is not None and not self.command.is_client_channel
+
+    def stated(self, keyword: str) -> str:
+        """Return the value that the command gives a parameter, without quotes; blank if none."""
+        return command.values.get(keyword, "") if (command := self.parsed) else ""
+
+    def reached(self, snapshot: Snapshot) -> list[QmgrObjectKey]:
+        """Return the command's object on each member of a queue-sharing group that it changes."""
+        if self.qmgr not in snapshot.groups or self.stated("QSGDISP") not in (SHARED, GROUP):
+            return [self.key]
+        return [(x, *self.key[1:]) for x in snapshot.groups.members(self.qmgr)]
 
     @property
     def operates_channel(self) -> bool:

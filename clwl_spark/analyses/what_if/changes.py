@@ -2,9 +2,10 @@
 
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
+from clwl_spark.analyses.review.edits import object_state
 from clwl_spark.analyses.review.scripts import (
     ScriptRun,
     apply_statements,
@@ -151,7 +152,7 @@ class _Script:
     def _commands(self, change: Change, outline: SnapshotOutline) -> Iterator[tuple[str, str]]:
         """Yield each command of a change after its queue manager."""
         if isinstance(change, DefinitionChange):
-            yield from ((x, self._with_type(change, x)) for x in target_qmgrs(change, outline))
+            yield from self._definition_commands(change, outline)
         elif isinstance(change, ConsumerChange):
             yield from self._set_consumers(change, outline)
         elif isinstance(change, OtherCommand):
@@ -177,14 +178,35 @@ class _Script:
         ]
         return having or hosts
 
-    def _with_type(self, change: DefinitionChange, qmgr: str) -> str:
-        """Return a change's MQSC, adding CHLTYPE if ALTER CHANNEL lacks it."""
-        command = change.command
-        if (command.verb, command.kind) != ("ALTER", "channel") or "CHLTYPE" in command.attributes:
-            return change.text
-        # Only a CLUSRCVR can be known from nothing but another member's cluster cache.
-        kind = self.network.channel(qmgr, command.name).get(c.CHLTYPE) or "CLUSRCVR"
-        return change.text.replace(")", f") CHLTYPE({kind})", 1)
+    def _definition_commands(
+        self, change: DefinitionChange, outline: SnapshotOutline
+    ) -> Iterator[tuple[str, str]]:
+        """Yield a command for each of its targets. One member runs it for a group's object."""
+        key, snapshot = (change.command.kind, change.command.name), self.network.snapshot
+        owners = frozenset(
+            ScriptStatement(x, self._completed(change, x), "", 0).reached(snapshot)[0][0]
+            if x in snapshot.groups
+            else x
+            for x in outline.owners.get(key, ())
+        )
+        for qmgr in target_qmgrs(change, replace(outline, owners={**outline.owners, key: owners})):
+            yield qmgr, self._completed(change, qmgr)
+
+    def _completed(self, change: DefinitionChange, qmgr: str) -> str:
+        """Return a change's MQSC, with the CHLTYPE and QSGDISP that identify an existing object."""
+        command, text = change.command, change.text
+        state = object_state(self.network, (qmgr, command.kind, command.name))
+        implied = {}
+        if (command.verb, command.kind) == ("ALTER", "channel"):
+            # Only a CLUSRCVR can be known from nothing but another member's cluster cache.
+            implied["CHLTYPE"] = state.subtype if state else "CLUSRCVR"
+        if state and command.verb != "DEFINE" and state.get("QSGDISP") not in ("", "QMGR"):
+            implied["QSGDISP"] = state.get("QSGDISP")
+        for keyword in sorted(implied.keys() - {*command.attributes, *command.others}):
+            added = f" {keyword}({implied[keyword]})"
+            is_first = keyword == "CHLTYPE"
+            text = text.replace(")", f"){added}", 1) if is_first else text.rstrip("; ") + added
+        return text
 
     def _set_consumers(
         self, change: ConsumerChange, outline: SnapshotOutline

@@ -486,6 +486,8 @@ def _merge_readings(
 
     That usually needs only ingest's step for one queue manager, which takes milliseconds.
     """
+    if "queues" in scope and any(y in snapshot.groups for x in readings for y in x.qmgrs):
+        return _ingest_readings(snapshot, readings)  # It reaches the group's other members.
     states: dict[str, list[FileState]] = defaultdict(list)
     for state in (y for x in readings for y in x.states):
         states[state.qmgr].append(state)

@@ -12,7 +12,7 @@ from topology_frames import frames, write_snapshot
 from worlds import frame
 
 from clwl_spark.analyses.review.inputs import read_script_files
-from clwl_spark.analyses.what_if.changes import apply_changes
+from clwl_spark.analyses.what_if.changes import apply_changes, run_changes
 from clwl_spark.analyses.what_if.comparison import compare_by_replay
 from clwl_spark.analyses.what_if.result import advise_added_hosts
 from clwl_spark.errors import InputError
@@ -29,6 +29,7 @@ from clwl_spark.pipeline.snapshots.write import SnapshotRow
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.snapshots.comparison import CONFIGURATION_TABLES
+from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import TABLES
 
@@ -346,11 +347,9 @@ def test_channels_are_stopped_and_started_by_a_script_as_by_words(lake, tmp_path
     )
     script = tmp_path / "change.mqsc"
     script.write_text(f"Starting MQSC for queue manager SHOP1.\n{commands}")
-    rows = (
-        apply_changes(lake, "demo", [], read_script_files([script]))
-        .after["channel_status"]
-        .collect()
-    )
+    sides, run = run_changes(Snapshot.of(lake, "demo"), [], read_script_files([script]))
+    assert [(x.kind, x.causes[0].line) for x in run.concerns] == [("rejected", 5)]
+    rows = sides.after["channel_status"].collect()
     status = {x["channel"]: x["status"] for x in rows if x["qmgr"] == "SHOP1"}
     assert (status["FREIGHT.DEPOT1"], status["FREIGHT.DEPOT2"]) == ("STOPPED", "RUNNING")
     script.write_text(commands)

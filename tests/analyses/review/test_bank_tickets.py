@@ -1,0 +1,193 @@
+"""Change tickets for a bank's estate, with channel and queue status. They are model-labelled.
+
+ATM reaches the gateway GW1 over a sender channel. GW1 and GW2 join the clusters FRONT, with WEB,
+and CORE, with the queue-sharing group QSG1 of MQZ1 and MQZ2.
+"""
+
+import pytest
+
+import clwl_spark as cw
+from clwl_spark.analyses.review.inputs import review_text
+from clwl_spark.pipeline.context import Context
+
+pytestmark = pytest.mark.full
+
+SCTQ = "SYSTEM.CLUSTER.TRANSMIT.QUEUE"
+CLUSTERS = {"FRONT": ["GW1", "GW2", "WEB"], "CORE": ["GW1", "GW2", "MQZ1", "MQZ2"]}
+COMMON = f"""\
+ALTER QMGR DEADQ(DLQ)
+DEFINE QLOCAL(DLQ)
+DEFINE QLOCAL({SCTQ}) USAGE(XMITQ) MAXDEPTH(999999999) REPLACE
+"""
+LISTENER = "DEFINE LISTENER(TCP) TRPTYPE(TCP) PORT(1414) CONTROL(QMGR)\n"
+GATEWAY = f"""{LISTENER}\
+DEFINE NAMELIST(BOTH) NAMES(FRONT,CORE)
+ALTER QMGR REPOSNL(BOTH)
+DEFINE QALIAS(PAY.IN) TARGET(PAY) CLUSTER(FRONT) DEFBIND(NOTFIXED)
+DEFINE QREMOTE(WEB) RQMNAME(WEB) CLUSTER(CORE)
+DEFINE TOPIC(RATES) TOPICSTR('rates') CLUSTER(FRONT)
+"""
+MAINFRAME = """\
+DEFINE QLOCAL(PAY) QSGDISP(SHARED) CFSTRUCT(APP1) CLUSTER(CORE) DEFBIND(NOTFIXED) MAXDEPTH(50000)
+DEFINE QLOCAL(BALANCE) CLUSTER(CORE) DEFBIND(NOTFIXED)
+DEFINE QALIAS(BATCH.PAY) QSGDISP(COPY) TARGET(PAY)
+"""
+GRANT = "OBJTYPE(QUEUE) PRINCIPAL('front') AUTHADD(PUT,SETALL)"
+ESTATE = {
+    "ATM": """\
+DEFINE QLOCAL(GW1) USAGE(XMITQ) TRIGGER INITQ(SYSTEM.CHANNEL.INITQ) TRIGDATA(ATM.GW1)
+DEFINE CHANNEL(ATM.GW1) CHLTYPE(SDR) CONNAME('gw1.bank(1414)') XMITQ(GW1)
+DEFINE QREMOTE(ASK) RNAME(BALANCE) RQMNAME(ANY.CORE) XMITQ(GW1)
+""",
+    "GW1": GATEWAY + "DEFINE CHANNEL(ATM.GW1) CHLTYPE(RCVR)\nDEFINE QREMOTE(ANY.CORE)\n",
+    "GW2": GATEWAY + "ALTER CHANNEL(FRONT.GW2) CHLTYPE(CLUSRCVR) CLWLWGHT(10)\n",
+    "WEB": f"""{LISTENER}\
+ALTER CHANNEL(FRONT.WEB) CHLTYPE(CLUSRCVR) MCAUSER('front')
+DEFINE QLOCAL(WEB.REPLY)
+DEFINE QLOCAL(WEB.RATES)
+DEFINE QLOCAL(WEB.ALERTS) CLUSTER(FRONT)
+DEFINE SUB(RATES) TOPICSTR('rates/fx/#') DEST(WEB.RATES)
+SET AUTHREC OBJTYPE(QMGR) PRINCIPAL('front') AUTHADD(CONNECT,INQ,SETALL)
+SET AUTHREC PROFILE('WEB.**') {GRANT}
+SET AUTHREC PROFILE('SYSTEM.**') {GRANT}
+SET AUTHREC PROFILE(DLQ) {GRANT}
+""",
+    "MQZ1": MAINFRAME,
+    "MQZ2": MAINFRAME + "DEFINE QLOCAL(AUDIT)\n",
+}
+
+TICKETS = {
+    "hold a shared queue for one member's maintenance": (
+        "harm",
+        {"MQZ1": "ALTER QLOCAL(PAY) QSGDISP(SHARED) PUT(DISABLED)"},
+    ),
+    "deepen a shared queue": ("ok", {"MQZ2": "ALTER QLOCAL(PAY) QSGDISP(SHARED) MAXDEPTH(90000)"}),
+    "deepen it without its disposition": ("harm", {"MQZ2": "ALTER QLOCAL(PAY) MAXDEPTH(90000)"}),
+    "drain one member": (
+        "ok",
+        {"MQZ1": "SUSPEND QMGR CLUSTER(CORE)\nALTER QLOCAL(BALANCE) CLWLUSEQ(ANY) PUT(DISABLED)"},
+    ),
+    "drain with the scope of the group": (
+        "harm",
+        {"MQZ1": "ALTER QLOCAL(BALANCE) PUT(DISABLED) CMDSCOPE(*)"},
+    ),
+    "a new shared service with a group alias": (
+        "ok",
+        {
+            "MQZ1": "DEFINE QLOCAL(LOANS) QSGDISP(SHARED) CFSTRUCT(APP1) CLUSTER(CORE)\n"
+            "DEFINE QALIAS(BATCH.LOANS) QSGDISP(GROUP) TARGET(LOANS)"
+        },
+    ),
+    "a group alias for one member's private queue": (
+        "harm",
+        {"MQZ2": "DEFINE QALIAS(BATCH.AUDIT) QSGDISP(GROUP) TARGET(AUDIT)"},
+    ),
+    "a shared queue with the name of another member's private one": (
+        "harm",
+        {"MQZ1": "DEFINE QLOCAL(AUDIT) QSGDISP(SHARED) CFSTRUCT(APP1)"},
+    ),
+    "isolate a gateway's traffic to the mainframe": (
+        "ok",
+        {
+            "GW1": f"DEFINE QLOCAL(XMIT.CORE) LIKE({SCTQ}) CLCHNAME('CORE.MQZ*')\n"
+            + "".join(f"{x} CHANNEL(CORE.MQZ{y})\n" for y in "12" for x in ("STOP", "START"))
+        },
+    ),
+    "prepare a transmission queue, disabled until the weekend": (
+        "harm",
+        {"GW2": f"DEFINE QLOCAL(XMIT.WEB) LIKE({SCTQ}) CLCHNAME(FRONT.WEB) GET(DISABLED)"},
+    ),
+    "set a heartbeat with REPLACE, which loses the weight": (
+        "harm",
+        {
+            "GW2": "DEFINE CHANNEL(FRONT.GW2) CHLTYPE(CLUSRCVR) CLUSTER(FRONT) "
+            "CONNAME('gw2.bank(1414)') HBINT(30) REPLACE"
+        },
+    ),
+    "offer a service through the gateways": (
+        "ok",
+        dict.fromkeys(
+            ("GW1", "GW2"), "DEFINE QALIAS(BAL.IN) TARGET(BALANCE) CLUSTER(FRONT) DEFBIND(NOTFIXED)"
+        ),
+    ),
+    "offer it with the default binding": (
+        "harm",
+        dict.fromkeys(("GW1", "GW2"), "DEFINE QALIAS(BAL.IN) TARGET(BALANCE) CLUSTER(FRONT)"),
+    ),
+    "move a branch to the other gateway": (
+        "ok",
+        {
+            "GW2": "DEFINE QREMOTE(ANY.CORE)\nDEFINE CHANNEL(ATM.GW2) CHLTYPE(RCVR)",
+            "ATM": "STOP CHANNEL(ATM.GW1)\nDELETE CHANNEL(ATM.GW1)\n"
+            "DEFINE CHANNEL(ATM.GW2) CHLTYPE(SDR) CONNAME('gw2.bank(1414)') XMITQ(GW1)\n"
+            "ALTER QLOCAL(GW1) TRIGGER TRIGDATA(ATM.GW2)\nSTART CHANNEL(ATM.GW2)",
+        },
+    ),
+    "a private branch of the topic tree above a remote subscriber": (
+        "harm",
+        {"WEB": "DEFINE TOPIC(FX) TOPICSTR('rates/fx') SUBSCOPE(QMGR)"},
+    ),
+    "an archive subscribes on a gateway": (
+        "ok",
+        {"GW2": "DEFINE QLOCAL(ARCHIVE)\nDEFINE SUB(ARCHIVE) TOPICSTR('rates/#') DEST(ARCHIVE)"},
+    ),
+    "one of two topic hosts retires its definition": ("ok", {"GW2": "DELETE TOPIC(RATES)"}),
+    "a new channel user without the cluster's command queue": (
+        "unknown",
+        {
+            "GW2": "SET AUTHREC OBJTYPE(QMGR) PRINCIPAL('front') AUTHADD(CONNECT,INQ,SETALL)\n"
+            + "".join(f"SET AUTHREC PROFILE({x}) {GRANT}\n" for x in ("PAY.IN", "DLQ", SCTQ))
+            + "ALTER CHANNEL(FRONT.GW2) CHLTYPE(CLUSRCVR) MCAUSER('front')"
+        },
+    ),
+    "a new cluster queue outside the channel user's profile": (
+        "unknown",
+        {"WEB": "DEFINE QLOCAL(OFFERS) CLUSTER(FRONT)"},
+    ),
+    "a back-stop rule after rules for both gateways": (
+        "ok",
+        {
+            "WEB": "SET CHLAUTH(FRONT.WEB) TYPE(QMGRMAP) QMNAME('GW*') MCAUSER('front')\n"
+            "SET CHLAUTH('*') TYPE(ADDRESSMAP) ADDRESS('*') USERSRC(NOACCESS)"
+        },
+    ),
+}
+
+
+def files(qmgr):
+    """Return a queue manager's definitions and its DISPLAY output."""
+    script = f"* Queue manager name: {qmgr}\n{COMMON}"
+    shown = f"Starting MQSC for queue manager {qmgr}.\n"
+    senders = [("ATM.GW1", "SDR", "GW1", "GW1")] if qmgr == "ATM" else []
+    for cluster, members in (x for x in CLUSTERS.items() if qmgr in x[1]):
+        for kind, to in (("CLUSRCVR", qmgr), ("CLUSSDR", members[qmgr == "GW1"])):
+            script += f"DEFINE CHANNEL({cluster}.{to}) CHLTYPE({kind}) CLUSTER({cluster}) "
+            script += f"CONNAME('{to.lower()}.bank(1414)')\n"
+        senders += [(f"{cluster}.{x}", "CLUSSDR", x, SCTQ) for x in members if x != qmgr]
+    for name, kind, to, xmitq in senders:
+        shown += f"AMQ8417I: Display Channel Status details.\n   CHANNEL({name}) CHLTYPE({kind})\n"
+        shown += f"   RQMNAME({to}) STATUS(RUNNING)\n   XMITQ({xmitq})\n"
+    if qmgr.startswith("MQZ"):
+        shown += f"AMQ8408I: Display Queue Manager details.\n   QMNAME({qmgr}) QSGNAME(QSG1)\n"
+        shown += "AMQ8450I: Display queue status details.\n   QUEUE(PAY) TYPE(QUEUE)\n"
+        shown += "   CURDEPTH(12) IPPROCS(4)\n"
+    return {f"{qmgr}.mqsc": script + ESTATE[qmgr], f"{qmgr}.txt": shown}
+
+
+@pytest.fixture(scope="module")
+def context(spark, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("bank")
+    for name, text in (y for x in ESTATE for y in files(x).items()):
+        (folder / name).write_text(text)
+    lake = cw.lake(tmp_path_factory.mktemp("lake"), spark=spark)
+    lake.ingest(folder, "now")
+    return Context(lake.tables, lake.settings, is_long_lived=True)
+
+
+@pytest.mark.parametrize("name", TICKETS)
+def test_a_ticket(context, name):
+    verdict, scripts = TICKETS[name]
+    result = review_text(context, {f"{x}.mqsc": y for x, y in scripts.items()})
+    assert result.assessment.verdict == verdict, [x.summary for x in result.concerns]
+    assert all(y.file in {f"{z}.mqsc" for z in scripts} for x in result.concerns for y in x.causes)
+    assert (result.old_problems, result.back_out.verified) == (0, True), result.back_out
