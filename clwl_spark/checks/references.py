@@ -8,7 +8,7 @@ import pyarrow.compute as pc
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import REFERENCES
 from clwl_spark.mq.syntax import unquote_value
-from clwl_spark.mq.vocabulary import Usage
+from clwl_spark.mq.vocabulary import SHARED, Usage
 from clwl_spark.paths.changes.scope import is_implicit_queue
 from clwl_spark.paths.findings import Depth, Finding, Impact, evidence_in
 from clwl_spark.paths.model import Fault
@@ -109,6 +109,33 @@ def _unusable(
         and target.get(c.USAGE) == Usage.NORMAL,
     }
     return next((x for x, holds in reasons.items() if holds), ""), True
+
+
+def name_conflict_findings(network: Network, qmgrs: Collection[str]) -> Iterator[Finding]:
+    """Yield a finding for each private queue that has the name of its group's shared queue.
+
+    Source: IBM, "DEFINE queues", usage notes.
+    """
+    groups = network.snapshot.groups
+    for group in sorted({groups[x] for x in qmgrs if x in groups}):
+        rows = network.snapshot.lookup(QUEUES, c.QMGR, groups.named(group))
+        shared = {x[c.QUEUE]: x[c.QMGR] for x in rows if x[c.QSGDISP] == SHARED}
+        for qmgr, name in sorted({(x[c.QMGR], x[c.QUEUE]) for x in rows if x[c.QUEUE] in shared}):
+            row = network.queue(qmgr, name)
+            if row[c.QSGDISP] != SHARED and network.is_whole(qmgr, "queue", name):
+                yield Finding(
+                    "not-unique",
+                    qmgr,
+                    name,
+                    f"{name} on {qmgr} is private, but {shared[name]} defines a shared queue of "
+                    f"that name: opening it on {qmgr} fails with 2343 MQRC_OBJECT_NOT_UNIQUE.",
+                    "Move the messages from one of the two queues, and delete it.",
+                    Impact.RISK,
+                    confirm=f"{commands.display('QUEUE', name, QSGDISP='ALL')} on {qmgr}",
+                    evidence=evidence_in(row, f"QSGDISP({row[c.QSGDISP]})"),
+                    depth=Depth.DEFINITION,
+                    subjects=(("queue", qmgr, name),),
+                )
 
 
 def stranded_findings(network: Network, qmgrs: Collection[str]) -> Iterator[Finding]:

@@ -8,7 +8,11 @@ from clwl_spark.checks.channels import DOWN_STATUSES, channel_findings, listener
 from clwl_spark.checks.cluster_updates import command_queue_findings, stale_cache_findings
 from clwl_spark.checks.dead_ends import dead_end_findings
 from clwl_spark.checks.limits import long_message_findings, stages
-from clwl_spark.checks.references import reference_findings, stranded_findings
+from clwl_spark.checks.references import (
+    name_conflict_findings,
+    reference_findings,
+    stranded_findings,
+)
 from clwl_spark.checks.starvation import starvation_findings
 from clwl_spark.checks.usage import FlowUsage, History, Shares, impact_if_used
 from clwl_spark.mq.vocabulary import SYSTEM_CLUSTER_TRANSMIT, ObjectType, QueueType
@@ -74,6 +78,7 @@ def object_findings(network: Network, qmgrs: Collection[str]) -> list[Finding]:
     """Run the checks that need no flows on the objects of some queue managers."""
     return [
         *reference_findings(network, qmgrs),
+        *name_conflict_findings(network, qmgrs),
         *stranded_findings(network, qmgrs),
         *listener_findings(network, qmgrs),
         *command_queue_findings(network, qmgrs),

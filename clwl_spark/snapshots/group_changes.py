@@ -21,7 +21,7 @@ from clwl_spark.mq.read.records import (
 from clwl_spark.mq.read.values import PREFIX
 from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER, SHARED, ChannelType
 from clwl_spark.snapshots.comparison import effective_values
-from clwl_spark.snapshots.sharing_groups import GROUP, Membership
+from clwl_spark.snapshots.sharing_groups import COPY, GROUP, Membership
 from clwl_spark.tables import DEFINITIONS, QUEUE_MANAGERS, QUEUES
 from clwl_spark.tables import columns as c
 
@@ -35,13 +35,28 @@ def for_all_members(states: Sequence[FileState], base: Tables) -> Iterator[FileS
     """
     groups = Membership.of(base[QUEUE_MANAGERS.name])
     shared = _shared_queues(base) if groups else set()
+    private = _private_queues(base) if groups else set()
+    last: list[FileState] = []
     for state in states:
         yield state
         for member in (x for x in groups.members(state.qmgr) if x != state.qmgr):
             queues = {("queue", name) for qmgr, name in shared if qmgr == state.qmgr}
-            echo = _echo(state, member, [x for x in states if x.qmgr == member], queues)
+            own = [x for x in states if x.qmgr == member]
+            echo = _echo(state, member, own, queues)
+            # A member keeps its private queue of the same name, until its own files delete that.
+            kept = {("queue", name) for qmgr, name in private if qmgr == member}
+            echo.open[:] = [
+                x for x, y in _deferred_commands(echo.open) if (y.kind, y.name) not in kept
+            ]
+            echo.pending.difference_update(kept)
+            for key in sorted(echo.objects.keys() & kept):
+                definition = echo.objects.pop(key)
+                commands = (y for x in own for _, y in _deferred_commands(x.open))
+                if any((x.verb, x.kind, x.name) == ("DELETE", *key) for x in commands):
+                    last.append(FileState(member, state.source, objects={key: definition}))
             if echo.objects or echo.open or echo.views:
                 yield echo
+    yield from last
 
 
 def _echo(
@@ -88,6 +103,18 @@ def _depths(state: FileState) -> Iterator[tuple[str, DisplayObject]]:
 def _shared_queues(tables: Tables) -> set[tuple[str, str]]:
     rows = tables[QUEUES.name].filter(pc.field(c.QSGDISP) == SHARED).select([c.QMGR, c.QUEUE])
     return {(x[c.QMGR], x[c.QUEUE]) for x in rows.to_pylist()}
+
+
+def _private_queues(tables: Tables) -> set[tuple[str, str]]:
+    """Return (queue manager, name) of the fully defined queues that do not belong to a group."""
+    is_private = ~pc.field(c.QSGDISP).isin([SHARED, GROUP, COPY])
+    queues = tables[QUEUES.name].filter(is_private & (pc.field(c.OBSERVER) == DEFAULT_OBSERVER))
+    whole = tables[DEFINITIONS.name].filter(pc.field(c.WHOLE) & (pc.field(c.KIND) == "queue"))
+    found, known = (
+        {*zip(x[c.QMGR].to_pylist(), x[name].to_pylist(), strict=True)}
+        for x, name in ((queues, c.QUEUE), (whole, c.OBJECT))
+    )
+    return found & known
 
 
 def without_superseded_listings(before: Tables, after: Tables) -> Tables:

@@ -35,9 +35,11 @@ from clwl_spark.mq.attributes import (
 )
 from clwl_spark.mq.read.records import Reject
 from clwl_spark.mq.vocabulary import SYSTEM_CLUSTER_TRANSMIT, QmType
+from clwl_spark.paths.access import Entrance, check_authority
 from clwl_spark.paths.changes.effect import Effect, new_obstacles
 from clwl_spark.paths.changes.restart import obstacles_at_restart
 from clwl_spark.paths.compare import FlowChange
+from clwl_spark.paths.connections import RECEIVERS
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import Cause, Finding, put_names
 from clwl_spark.paths.model import Put
@@ -116,7 +118,8 @@ class NewFaults:
 
         for x in self._subtracted(check):
             verdict = Verdict.HARM if x.established else Verdict.UNKNOWN
-            edits = _edits_named(x, (y for y in self.edits if y.qmgr == x.qmgr))
+            members = self.effect.changed.snapshot.groups.members(x.qmgr)
+            edits = _edits_named(x, (y for y in self.edits if y.qmgr in members))
             yield _concern(Kind.REFERENCE, verdict, x, edits)
 
     def of_channels(self) -> Iterator[Concern]:
@@ -134,6 +137,23 @@ class NewFaults:
             finding = _as_change(Kind.CHANNEL, Verdict.UNKNOWN, fault, (y.cause for y in edits))
             queues = (Put(y.qmgr, y.name) for y in edits if y.kind == "queue" and y.is_altered)
             yield named(finding, Put(x.owner, x.object), *queues, is_removed=is_removed)
+
+    def of_dead_letter_authority(self) -> Iterator[Concern]:
+        """Yield each receiving channel whose user may use the old DEADQ, but not the new one."""
+        sides = (self.effect.before.network, self.effect.after.network)
+        for edit in (x for x in self.edits if x.is_altered and "DEADQ" in x.keywords):
+            qmgr, queues = edit.qmgr, [x.get("DEADQ") for x in edit.sides]
+            channels = sides[1].definitions(qmgr, "channel") if all(queues) else {}
+            for name in sorted(
+                x for x in channels if channels[x][c.SUBTYPE] in (*RECEIVERS, "CLUSRCVR")
+            ):
+                old, new = (
+                    check_authority(x, Entrance(qmgr, name), (y,)).obstacles
+                    for x, y in zip(sides, queues, strict=True)
+                )
+                for x in () if old else new:
+                    fault = Finding(*x.fault[:3], x.text, x.fix, confirm=x.confirm, fault=x.fault)
+                    yield _concern(Kind.CHANNEL, Verdict.UNKNOWN, fault, [edit])
 
     def of_restarts(self, statements: Sequence[ScriptStatement]) -> Iterator[Concern]:
         """Yield the earlier faults that take effect because a script stops a running channel."""

@@ -126,7 +126,12 @@ def review_change(
     concerns += (*faults.of_longer_messages(), *faults.of_lower_limits())
     drained = [x for x in edits if _drains_instance(x)]
     if only is None:
-        concerns += (*faults.of_channels(), *faults.of_objects(), *faults.of_design())
+        concerns += (
+            *faults.of_channels(),
+            *faults.of_objects(),
+            *faults.of_design(),
+            *faults.of_dead_letter_authority(),
+        )
         concerns += [*faults.of_gates(change.rejects)] or _quarantine(change)
         concerns += (*_bound_handles(drained, traffic), *faults.of_bound_channels())
         concerns += (*_lost_repositories(after, edits), *_failing_assertions(change, criteria))

@@ -115,7 +115,13 @@ class Interpreter:
         self._warn_of_platform(statement, command, old)
         self._warn_if_in_use(statement, command, old)
         if old or command.verb != "ALTER" or command.kind == "qmgr":
-            self._changed |= dict.fromkeys(statement.reached(self.network.snapshot), new)
+            # Another member keeps a private object of the same name.
+            reached = (
+                x
+                for x in statement.reached(self.network.snapshot)
+                if x == key or not self._is_private(x)
+            )
+            self._changed |= dict.fromkeys(reached, new)
         return ""
 
     def rejection_in_result(self, statement: ScriptStatement, earlier: Network) -> str:
@@ -202,6 +208,11 @@ class Interpreter:
         """Return an MQ object as the script's commands so far have left it; None if absent."""
         return self._changed[key] if key in self._changed else _stored_object(self.network, key)
 
+    def _is_private(self, key: QmgrObjectKey) -> bool:
+        """Return whether an object exists, and does not belong to a queue-sharing group."""
+        found = self._look_up(key)
+        return found is not None and found.values.get("QSGDISP", "QMGR") == "QMGR"
+
     def _disposition_conflict(self, statement: ScriptStatement, old: _Object | None) -> str:
         """Return why a command on z/OS does not apply to an object with another QSGDISP, or ""."""
         assumed = "QMGR" if self.network.is_scripted(statement.qmgr) else ""
@@ -280,6 +291,9 @@ class Interpreter:
                 yield f"{keyword} cannot be changed; DELETE the object and DEFINE it again"
             if keyword == "CLROUTE" and all(x and x.values.get("CLUSTER") for x in (old, new)):
                 yield "CLROUTE cannot be changed while the topic is in a cluster"
+        yield from (
+            _zos_xmitq_conflicts(command, new) if key[0] in self.network.snapshot.groups else ()
+        )
         stream = command.values.get("STREAMQ")
         if stream and not (old and old.values.get("STREAMQ") == stream):
             target = new if stream == key[2] else self._look_up((*key[:2], stream))
@@ -346,6 +360,17 @@ class Interpreter:
                     Kind.REJECTED, Verdict.OK, text, [x.cause], fault=x.fault(Kind.REJECTED)
                 )
             )
+
+
+def _zos_xmitq_conflicts(command: ParsedCommand, new: _Object) -> Iterator[str]:
+    """Yield why z/OS rejects a CLCHNAME. Source: IBM, reason code 3363."""
+    is_plain = command.verb == "DEFINE" and "LIKE" not in command.values
+    # An existing definition may have been captured without its index.
+    index = new.values.get("INDXTYPE", "NONE" if is_plain else "CORRELID")
+    if command.values.get("CLCHNAME") and (
+        index != "CORRELID" or new.values.get("QSGDISP") == "SHARED"
+    ):
+        yield "on z/OS, a queue with CLCHNAME needs INDXTYPE(CORRELID) and cannot be shared"
 
 
 def named_object(statement: ScriptStatement) -> tuple[str, str]:
@@ -566,7 +591,8 @@ def run_statements(
 
 def _in_command_scope(statement: ScriptStatement, snapshot: Snapshot) -> list[ScriptStatement]:
     """Return a command once for each member of its queue-sharing group that CMDSCOPE selects."""
-    scope = statement.stated("CMDSCOPE") if statement.qmgr in snapshot.groups else ""
+    is_passed_on = statement.qmgr in snapshot.groups and not statement.rejection
+    scope = statement.stated("CMDSCOPE") if is_passed_on else ""
     members = (x for x in snapshot.groups.members(statement.qmgr) if scope in ("*", x))
     return [replace(statement, qmgr=x) for x in members] or [statement]
 

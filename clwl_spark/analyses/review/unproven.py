@@ -141,6 +141,7 @@ class UnprovenChanges:
             return
         if new and not old and edit.qmgr not in self.unused and self._is_omitted(edit):
             old = ObjectState(new.subtype)
+        yield from _exclusive_xmitq_doubts(edit)
         if not old:
             yield from self._new_object_doubts(edit, edit.sides[0])
             yield from self._joining_doubts(edit, edit.sides[0]) if edit.qmgr in self.unused else ()
@@ -572,6 +573,19 @@ def _attribute_doubts(
         yield _Doubt(
             (edit.qmgr, edit.kind, edit.name), what, dangers, confirm, [edit.cause], values
         )
+
+
+def _exclusive_xmitq_doubts(edit: Edit) -> Iterator[_Doubt]:
+    """Yield a risk if a generic CLCHNAME now sends channels to a queue that only one can open."""
+    new = edit.new
+    if (
+        new
+        and "CLCHNAME" in edit.keywords
+        and "*" in new.get("CLCHNAME")
+        and new.values.get("SHARE") is False
+    ):
+        risky = {"SHARE": attribute_declaration("queue", "SHARE")}
+        yield from _attribute_doubts(edit, risky, _WHO_USES["QLOCAL"])
 
 
 def _dropped_keywords(statement: ScriptStatement) -> set[str]:

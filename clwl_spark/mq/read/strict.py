@@ -180,6 +180,8 @@ def _contradictions(command: ParsedCommand) -> Iterator[str]:
     values = command.values
     if values.get("STATUS") == "STOPPED" and (values.get("QMNAME") or values.get("CONNAME")):
         yield "with QMNAME or CONNAME, STATUS must be INACTIVE: MQ cannot stop only one partner"
+    if values.get("CMDSCOPE") == "*" and values.get("QSGDISP") in ("GROUP", "SHARED"):
+        yield f"CMDSCOPE(*) cannot be used with QSGDISP({values['QSGDISP']})"
     if command.subtype == "BLOCKADDR" and command.name != "*":
         yield "the profile of a BLOCKADDR rule must be '*'"
     if command.subtype.endswith("MAP") and not values.get("ACTION", "").startswith("REMOVE"):

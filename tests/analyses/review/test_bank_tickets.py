@@ -151,6 +151,69 @@ TICKETS = {
             "SET CHLAUTH('*') TYPE(ADDRESSMAP) ADDRESS('*') USERSRC(NOACCESS)"
         },
     ),
+    "a typo in a group alias": (
+        "harm",
+        {"MQZ1": "ALTER QALIAS(BATCH.PAY) QSGDISP(GROUP) TARGET(PAYS)"},
+    ),
+    "describe a group alias": (
+        "ok",
+        {"MQZ1": "ALTER QALIAS(BATCH.PAY) QSGDISP(GROUP) DESCR('Batch')"},
+    ),
+    "deepen another member's queue": (
+        "ok",
+        {"MQZ1": "ALTER QLOCAL(AUDIT) MAXDEPTH(999999999) CMDSCOPE(MQZ2)"},
+    ),
+    "both members define one shared queue": (
+        "ok",
+        dict.fromkeys(
+            ("MQZ1", "MQZ2"), "DEFINE QLOCAL(CARDS) QSGDISP(SHARED) CFSTRUCT(APP1) REPLACE"
+        ),
+    ),
+    "a group's queue with the scope of the group": (
+        "harm",
+        {"MQZ1": "ALTER QLOCAL(PAY) QSGDISP(SHARED) MAXDEPTH(90000) CMDSCOPE(*)"},
+    ),
+    "several channels on a queue that only one can open": (
+        "unknown",
+        {"GW1": "DEFINE QLOCAL(XMIT.CORE) USAGE(XMITQ) CLCHNAME('CORE.*') NOSHARE DEFSOPT(EXCL)"},
+    ),
+    "retire one gateway's route for replies": ("ok", {"GW2": "DELETE QREMOTE(WEB)"}),
+    "a gateway's instance captures the branch's requests": (
+        "harm",
+        {"GW1": "DEFINE QLOCAL(BALANCE) CLUSTER(CORE) DEFBIND(NOTFIXED)"},
+    ),
+    "block wildcards above a subscription's topics": (
+        "harm",
+        {"WEB": "DEFINE TOPIC(EUR) TOPICSTR('rates/fx/eur') WILDCARD(BLOCK)"},
+    ),
+    "keep a branch of the topic tree on its publisher": (
+        "harm",
+        {"GW1": "DEFINE TOPIC(USD) TOPICSTR('rates/fx/usd') PUBSCOPE(QMGR)"},
+    ),
+    "a dead-letter queue outside the channel user's profiles": (
+        "unknown",
+        {"WEB": "DEFINE QLOCAL(DEAD)\nALTER QMGR DEADQ(DEAD)"},
+    ),
+    "a narrower grant hides the channel user's wider one": (
+        "unknown",
+        {"WEB": "SET AUTHREC PROFILE('WEB.REPLY') OBJTYPE(QUEUE) PRINCIPAL('front') AUTHADD(INQ)"},
+    ),
+    "a dead-letter queue within them": (
+        "ok",
+        {"WEB": "DEFINE QLOCAL(WEB.DEAD)\nALTER QMGR DEADQ(WEB.DEAD)"},
+    ),
+    "a gateway leaves one cluster's namelist": (
+        "unknown",
+        dict.fromkeys(("GW1", "GW2"), "ALTER NAMELIST(BOTH) NAMES(FRONT)"),
+    ),
+    "a transmission queue on z/OS without its index": (
+        "harm",
+        {"MQZ1": "DEFINE QLOCAL(XMIT) USAGE(XMITQ) CLCHNAME(CORE.GW1)"},
+    ),
+    "the same with its index": (
+        "ok",
+        {"MQZ1": "DEFINE QLOCAL(XMIT) USAGE(XMITQ) CLCHNAME(CORE.GW1) INDXTYPE(CORRELID)"},
+    ),
 }
 
 
@@ -191,3 +254,11 @@ def test_a_ticket(context, name):
     assert result.assessment.verdict == verdict, [x.summary for x in result.concerns]
     assert all(y.file in {f"{z}.mqsc" for z in scripts} for x in result.concerns for y in x.causes)
     assert (result.old_problems, result.back_out.verified) == (0, True), result.back_out
+
+
+def test_a_private_queue_becomes_shared(context):
+    scripts = {
+        "MQZ1.mqsc": "DEFINE QLOCAL(AUDIT) QSGDISP(SHARED) CFSTRUCT(APP1)",
+        "MQZ2.mqsc": "DELETE QLOCAL(AUDIT)",
+    }
+    assert [x.kind for x in review_text(context, scripts).concerns] == ["not_checked"]
