@@ -72,7 +72,7 @@ def extract_commands(network: Network, fix: str) -> list[str]:
 def paths_after_commands(paths: Paths, commands: Iterable[str]) -> Paths:
     """Apply MQSC to a copy of the configuration, and return a route predictor (`Paths`) for it."""
     # Most answers suggest no fix, and importing the MQSC parser would slow them down.
-    from clwl_spark.analyses.what_if.changes import apply_changes  # noqa: PLC0415
+    from clwl_spark.analyses.mqsc.changes import apply_changes  # noqa: PLC0415
     from clwl_spark.paths.changes.parser import parse_change  # noqa: PLC0415
 
     network, changes = paths.network, [*map(parse_change, commands)]

@@ -19,8 +19,8 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses.explain.wording import elimination_reasons
+from clwl_spark.analyses.mqsc.changes import apply_changes
 from clwl_spark.analyses.trace import Trace, TraceRequest, trace
-from clwl_spark.analyses.what_if.changes import apply_changes
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.rules import RECENTLY_USED

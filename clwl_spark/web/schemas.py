@@ -6,7 +6,7 @@ that ends with "?" can be null or absent, and the key "*" stands for any name.
 
 from typing import Any, Final
 
-from clwl_spark.analyses.review.result import Kind
+from clwl_spark.analyses.mqsc.findings import Kind
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.findings import Impact
 from clwl_spark.paths.verdicts import Verdict

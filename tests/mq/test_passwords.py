@@ -4,7 +4,7 @@ import pytest
 from readings import read_text
 from secret_scripts import SCRIPTS, SENDER
 
-from clwl_spark.analyses.review.statements import statements_in
+from clwl_spark.analyses.mqsc.statements import statements_in
 from clwl_spark.mq.passwords import without_passwords
 
 

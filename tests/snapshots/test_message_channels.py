@@ -5,8 +5,8 @@ from datetime import UTC, datetime
 import pytest
 from mq.read.mqsc_texts import HEADER
 
+from clwl_spark.analyses.mqsc.changes import apply_changes
 from clwl_spark.analyses.review.inputs import read_script_files
-from clwl_spark.analyses.what_if.changes import apply_changes
 from clwl_spark.checks.gates.lint import lint_snapshot
 from clwl_spark.checks.gates.results import GateScope
 from clwl_spark.checks.gates.suites import load_gates

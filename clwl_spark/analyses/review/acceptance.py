@@ -8,7 +8,8 @@ from operator import itemgetter
 from pathlib import Path
 from typing import Any, Final, Generic, TypeVar
 
-from clwl_spark.analyses.review.result import Kind, Review, opened_name
+from clwl_spark.analyses.mqsc.findings import Kind
+from clwl_spark.analyses.review.result import Review, opened_name
 from clwl_spark.errors import InputError
 from clwl_spark.paths.access import matches_pattern
 from clwl_spark.paths.findings import Finding, finding_sort_key

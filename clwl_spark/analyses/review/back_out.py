@@ -3,16 +3,16 @@
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from clwl_spark.analyses.review.acceptance import Acceptance
-from clwl_spark.analyses.review.edits import Edit, edits_between, object_state
-from clwl_spark.analyses.review.order import StepCheck
-from clwl_spark.analyses.review.result import BackOut
-from clwl_spark.analyses.review.scripts import ScriptRun, run_statements
-from clwl_spark.analyses.review.statements import (
+from clwl_spark.analyses.mqsc.edits import Edit, edits_between, object_state
+from clwl_spark.analyses.mqsc.scripts import ScriptRun, run_statements
+from clwl_spark.analyses.mqsc.statements import (
     QmgrObjectKey,
     ScriptStatement,
     statements_in,
 )
+from clwl_spark.analyses.review.acceptance import Acceptance
+from clwl_spark.analyses.review.order import StepCheck
+from clwl_spark.analyses.review.result import BackOut
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import Risk, command_declaration
 from clwl_spark.mq.passwords import MASK

@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from fnmatch import fnmatchcase
 
-from clwl_spark.analyses.review.edits import AUTHREC, Edit
+from clwl_spark.analyses.mqsc.edits import AUTHREC, Edit
 from clwl_spark.mq.attributes import POINTERS, steering_keywords
 from clwl_spark.mq.vocabulary import CHLAUTH, Disposition
 from clwl_spark.paths.compare import FlowChange

@@ -6,11 +6,11 @@ from dataclasses import dataclass, replace
 from itertools import islice
 from typing import Final
 
+from clwl_spark.analyses.mqsc.edits import Edit
+from clwl_spark.analyses.mqsc.findings import Kind, change_finding
+from clwl_spark.analyses.mqsc.statements import ScriptStatement
 from clwl_spark.analyses.review.acceptance import Concern, named
 from clwl_spark.analyses.review.blame import Blame
-from clwl_spark.analyses.review.edits import Edit
-from clwl_spark.analyses.review.result import Kind, change_finding
-from clwl_spark.analyses.review.statements import ScriptStatement
 from clwl_spark.checks.bound_channels import bound_channel_finding, bound_hops
 from clwl_spark.checks.dead_ends import dead_letter_queue_findings
 from clwl_spark.checks.gates.evaluate import quarantine_findings, rule_failures

@@ -6,9 +6,10 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final, NamedTuple
 
+from clwl_spark.analyses.mqsc.findings import Kind, change_finding
 from clwl_spark.analyses.review.acceptance import Acceptance, Concern, Group
 from clwl_spark.analyses.review.blame import Blame, route_alternatives
-from clwl_spark.analyses.review.result import Kind, change_finding, opened_name
+from clwl_spark.analyses.review.result import opened_name
 from clwl_spark.mq.vocabulary import Disposition, FailedStep, QmType, Reason
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.changes.outages import single_points_of_failure

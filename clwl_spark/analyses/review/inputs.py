@@ -9,6 +9,13 @@ from typing import NamedTuple
 
 from clwl_spark.analyses.diagnose.traffic import count_puts_in_files, recorded_puts
 from clwl_spark.analyses.explain.explain import PlanCache
+from clwl_spark.analyses.mqsc.scripts import (
+    ScriptRun,
+    Scripts,
+    UnknownTargetError,
+    run_scripts,
+    with_rejections,
+)
 from clwl_spark.analyses.review.acceptance import (
     ACCEPT_FILE,
     Acceptance,
@@ -32,13 +39,6 @@ from clwl_spark.analyses.review.result import (
     combine_reviews,
 )
 from clwl_spark.analyses.review.review import Criteria, ReviewedChange, review_change
-from clwl_spark.analyses.review.scripts import (
-    ScriptRun,
-    Scripts,
-    UnknownTargetError,
-    run_scripts,
-    with_rejections,
-)
 from clwl_spark.analyses.review.unread import hidden_changes, unread_changes
 from clwl_spark.errors import InputError, UsageError, first_names
 from clwl_spark.filesystem.git import at_revision

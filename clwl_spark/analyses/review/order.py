@@ -19,12 +19,12 @@ from itertools import accumulate, groupby
 from operator import or_
 from typing import Final, NamedTuple
 
+from clwl_spark.analyses.mqsc.edits import AUTHREC, Edit, edits_between
+from clwl_spark.analyses.mqsc.findings import Kind, change_finding
+from clwl_spark.analyses.mqsc.scripts import apply_statements
+from clwl_spark.analyses.mqsc.statements import QmgrObjectKey, ScriptStatement
 from clwl_spark.analyses.review.acceptance import Concern, named
-from clwl_spark.analyses.review.edits import AUTHREC, Edit, edits_between
 from clwl_spark.analyses.review.flows import describe_path, sender_rank
-from clwl_spark.analyses.review.result import Kind, change_finding
-from clwl_spark.analyses.review.scripts import apply_statements
-from clwl_spark.analyses.review.statements import QmgrObjectKey, ScriptStatement
 from clwl_spark.errors import first_names
 from clwl_spark.mq.attributes import (
     KEEP_ROUTES,

@@ -17,10 +17,9 @@ from typing import Final, NamedTuple
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from clwl_spark.analyses.review.acceptance import Concern, named
-from clwl_spark.analyses.review.result import Kind, change_finding
-from clwl_spark.analyses.review.scripts import named_object
-from clwl_spark.analyses.review.statements import (
+from clwl_spark.analyses.mqsc.findings import Kind, change_finding
+from clwl_spark.analyses.mqsc.scripts import named_object
+from clwl_spark.analyses.mqsc.statements import (
     UNNAMED,
     QmgrObjectKey,
     ScriptStatement,
@@ -29,6 +28,7 @@ from clwl_spark.analyses.review.statements import (
     statements_in,
     unreadable_finding,
 )
+from clwl_spark.analyses.review.acceptance import Concern, named
 from clwl_spark.logs import ignore_progress
 from clwl_spark.mq import commands
 from clwl_spark.mq.read.deployments import is_documentation

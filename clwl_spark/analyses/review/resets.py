@@ -2,11 +2,11 @@
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
+from clwl_spark.analyses.mqsc.edits import Edit
+from clwl_spark.analyses.mqsc.findings import Kind, change_finding
 from clwl_spark.analyses.review.acceptance import Concern, named
 from clwl_spark.analyses.review.blame import Blame
-from clwl_spark.analyses.review.edits import Edit
 from clwl_spark.analyses.review.flows import share_shifts
-from clwl_spark.analyses.review.result import Kind, change_finding
 from clwl_spark.mq.attributes import Risk, attribute_declaration
 from clwl_spark.mq.vocabulary import Bind
 from clwl_spark.paths.compare import FlowChange

@@ -1,46 +1,21 @@
 """The result of a review: its findings and the verdict."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from enum import StrEnum
 from typing import Final
 
+from clwl_spark.analyses.mqsc.findings import Kind
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.findings import (
-    AffectedFlow,
     Cause,
     Finding,
-    Impact,
     finding_sort_key,
     worst_verdict,
 )
-from clwl_spark.paths.model import ANY_QUEUE, Fault, Put
+from clwl_spark.paths.model import ANY_QUEUE, Put
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.rows import Row
 from clwl_spark.text.lists import join_names
-
-
-class Kind(StrEnum):
-    """What a finding of a review is about."""
-
-    STOPPED = "stopped"
-    DIVERTED = "diverted"
-    CHANNEL = "channel"
-    UNCONFIRMED = "unconfirmed"
-    UNREADABLE = "unreadable"
-    NO_READER = "no_reader"
-    SHIFTED = "shifted"
-    SINGLE_POINT = "single_point"
-    ASSERTION = "assertion"
-    REPAIRED = "repaired"
-    REJECTED = "rejected"
-    RESET = "reset"
-    ORDER = "order"
-    NOT_CHECKED = "not_checked"
-    GATE = "gate"
-    REFERENCE = "reference"
-    LIMIT = "limit"
-
 
 _RESERVATIONS: Final = {
     Kind.STOPPED: "messages that name a queue manager, of which none are recorded, would wait",
@@ -55,51 +30,6 @@ _RESERVATIONS: Final = {
     Kind.GATE: "other definitions already fail a gate",
 }
 """What the sentence of an `ok` must mention."""
-
-
-_IMPACTS: Final = {Verdict.HARM: Impact.HARM, Verdict.UNKNOWN: Impact.SUSPECTED}
-_INFORMATION: Final = {
-    Kind.NO_READER: Impact.UNREAD,
-    Kind.DIVERTED: Impact.DIVERTED,
-    Kind.SHIFTED: Impact.DIVERTED,
-    Kind.REPAIRED: Impact.RECOVERED,
-}
-
-
-def change_finding(  # noqa: PLR0913  (the fields of a finding)
-    kind: Kind,
-    verdict: Verdict,
-    text: str,
-    causes: Iterable[Cause] = (),
-    flows: Iterable[AffectedFlow] = (),
-    *,
-    about: tuple[str, str] = ("", ""),
-    path: Iterable[str] = (),
-    fix: str = "",
-    confirm: str = "",
-    safe_order: Iterable[Cause] = (),
-    value: str = "",
-    fault: Fault | None = None,
-) -> Finding:
-    """Build one finding of `clwl review`, with an impact that follows from its verdict and kind.
-
-    `text` is a clause, and `about` is (qmgr, object). The key is made of the kind, `about` and
-    `value`, unless the finding comes from the `fault` of a configuration.
-    """
-    return Finding(
-        kind,
-        *about,
-        text,
-        fix,
-        _IMPACTS.get(verdict) or _INFORMATION.get(kind, Impact.RISK),
-        established=verdict != Verdict.UNKNOWN,
-        confirm=confirm,
-        flows=tuple(flows),
-        causes=tuple(causes),
-        path=tuple(path),
-        safe_order=tuple(safe_order),
-        fault=(fault or Fault(kind.replace("_", "-"), *about)).with_values(value),
-    )
 
 
 @dataclass(frozen=True, slots=True)

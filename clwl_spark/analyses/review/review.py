@@ -8,16 +8,17 @@ from clwl_spark.analyses.assertions.answering import SnapshotAnswers
 from clwl_spark.analyses.assertions.evaluate import evaluate_assertions
 from clwl_spark.analyses.assertions.model import Assertion
 from clwl_spark.analyses.assertions.results import AssertionVerdict
+from clwl_spark.analyses.mqsc.edits import Edit, edits_between
+from clwl_spark.analyses.mqsc.findings import Kind, change_finding
+from clwl_spark.analyses.mqsc.statements import QmgrObjectKey, ScriptStatement
 from clwl_spark.analyses.review.acceptance import Acceptance, Concern, named
 from clwl_spark.analyses.review.back_out import build_back_out
 from clwl_spark.analyses.review.blame import Blame
-from clwl_spark.analyses.review.edits import Edit, edits_between
 from clwl_spark.analyses.review.faults import NewFaults
 from clwl_spark.analyses.review.flows import FlowReview
 from clwl_spark.analyses.review.order import StepCheck
 from clwl_spark.analyses.review.resets import reset_concerns
-from clwl_spark.analyses.review.result import Kind, Review, change_finding
-from clwl_spark.analyses.review.statements import QmgrObjectKey, ScriptStatement
+from clwl_spark.analyses.review.result import Review
 from clwl_spark.analyses.review.unproven import UnprovenChanges
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import Risk, attribute_declaration

@@ -11,11 +11,11 @@ from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import Final, NamedTuple
 
+from clwl_spark.analyses.mqsc.edits import AUTHREC, AuthorityEdit, Edit, ObjectState
+from clwl_spark.analyses.mqsc.findings import Kind, change_finding
+from clwl_spark.analyses.mqsc.scripts import named_object
+from clwl_spark.analyses.mqsc.statements import UNNAMED, QmgrObjectKey, ScriptStatement
 from clwl_spark.analyses.review.acceptance import Acceptance, Concern, Group
-from clwl_spark.analyses.review.edits import AUTHREC, AuthorityEdit, Edit, ObjectState
-from clwl_spark.analyses.review.result import Kind, change_finding
-from clwl_spark.analyses.review.scripts import named_object
-from clwl_spark.analyses.review.statements import UNNAMED, QmgrObjectKey, ScriptStatement
 from clwl_spark.mq.algorithm.authority import most_specific_profile, profile_matches
 from clwl_spark.mq.attributes import (
     UNSTATED,

@@ -8,10 +8,10 @@ from functools import cached_property
 from pathlib import PurePath
 from typing import Final, NamedTuple
 
+from clwl_spark.analyses.mqsc.findings import Kind, change_finding
+from clwl_spark.analyses.mqsc.scripts import lacks_commands, no_commands_finding
+from clwl_spark.analyses.mqsc.statements import is_mqsc_file, statements_in
 from clwl_spark.analyses.review.repository import EnvironmentFiles, FileTree, is_program_or_media
-from clwl_spark.analyses.review.result import Kind, change_finding
-from clwl_spark.analyses.review.scripts import lacks_commands, no_commands_finding
-from clwl_spark.analyses.review.statements import is_mqsc_file, statements_in
 from clwl_spark.errors import first_names
 from clwl_spark.mq.passwords import is_secret, without_passwords
 from clwl_spark.mq.read.deployments import is_documentation

@@ -7,13 +7,14 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from clwl_spark.analyses.explain.explain import LakeVersion, PlanCache
+from clwl_spark.analyses.mqsc.changes import has_effect, run_changes
+from clwl_spark.analyses.mqsc.findings import Kind
+from clwl_spark.analyses.mqsc.scripts import ScriptRun
 from clwl_spark.analyses.options import WhatIfMethod
 from clwl_spark.analyses.review.inputs import read_script_files, simulated_change
-from clwl_spark.analyses.review.result import Kind, Review
+from clwl_spark.analyses.review.result import Review
 from clwl_spark.analyses.review.review import Criteria, review_change
-from clwl_spark.analyses.review.scripts import ScriptRun
 from clwl_spark.analyses.shares.expected import PutVolume
-from clwl_spark.analyses.what_if.changes import has_effect, run_changes
 from clwl_spark.analyses.what_if.comparison import compare_by_replay
 from clwl_spark.analyses.what_if.on_plans import (
     SMALL_NETWORK_QMGRS,

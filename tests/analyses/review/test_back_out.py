@@ -6,9 +6,9 @@ from random import Random
 import pytest
 from seed import SEED
 
+from clwl_spark.analyses.mqsc.edits import edits_between
+from clwl_spark.analyses.mqsc.scripts import run_scripts
 from clwl_spark.analyses.review.back_out import build_back_out
-from clwl_spark.analyses.review.edits import edits_between
-from clwl_spark.analyses.review.scripts import run_scripts
 from clwl_spark.mq import syntax
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.engine import Paths

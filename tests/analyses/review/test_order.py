@@ -7,10 +7,10 @@ import pytest
 from estates import Command, Estate
 from seed import SEED
 
+from clwl_spark.analyses.mqsc.scripts import apply_statements, run_statements
+from clwl_spark.analyses.mqsc.statements import ScriptStatement
 from clwl_spark.analyses.review import order
 from clwl_spark.analyses.review.review import Criteria, ReviewedChange, review_change
-from clwl_spark.analyses.review.scripts import apply_statements, run_statements
-from clwl_spark.analyses.review.statements import ScriptStatement
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put

@@ -11,8 +11,8 @@ from small_worlds import queue, rcvr, sender
 from topology_frames import frames, write_snapshot
 from worlds import frame
 
+from clwl_spark.analyses.mqsc.changes import apply_changes, run_changes
 from clwl_spark.analyses.review.inputs import read_script_files
-from clwl_spark.analyses.what_if.changes import apply_changes, run_changes
 from clwl_spark.analyses.what_if.comparison import compare_by_replay
 from clwl_spark.analyses.what_if.result import advise_added_hosts
 from clwl_spark.errors import InputError

@@ -8,7 +8,7 @@ from lakes import lake_with
 from small_worlds import NOON, queue, rcvr
 from topology_frames import frames, write_snapshot
 
-from clwl_spark.analyses.what_if.changes import apply_changes
+from clwl_spark.analyses.mqsc.changes import apply_changes
 from clwl_spark.analyses.what_if.result import advise_added_hosts
 from clwl_spark.cli import main
 from clwl_spark.paths.changes.parser import parse_change

@@ -6,7 +6,7 @@ import pytest
 from estates import HARMFUL, HARMLESS
 from seed import SEED
 
-from clwl_spark.analyses.what_if.changes import apply_changes
+from clwl_spark.analyses.mqsc.changes import apply_changes
 from clwl_spark.commands import what_if
 from clwl_spark.commands.what_if import WhatIfOptions
 from clwl_spark.mq.vocabulary import Disposition

@@ -9,7 +9,7 @@ from typing import Final
 
 import pyarrow.compute as pc
 
-from clwl_spark.analyses.review.statements import QmgrObjectKey, ScriptStatement
+from clwl_spark.analyses.mqsc.statements import QmgrObjectKey, ScriptStatement
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES
 from clwl_spark.mq.read.base import is_initial

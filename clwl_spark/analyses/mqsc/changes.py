@@ -5,8 +5,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from clwl_spark.analyses.review.edits import object_state
-from clwl_spark.analyses.review.scripts import (
+from clwl_spark.analyses.mqsc.edits import object_state
+from clwl_spark.analyses.mqsc.scripts import (
     ScriptRun,
     apply_statements,
     display_files,
@@ -14,7 +14,7 @@ from clwl_spark.analyses.review.scripts import (
     read_scripts,
     run_statements,
 )
-from clwl_spark.analyses.review.statements import UNNAMED, ScriptStatement, statements_in
+from clwl_spark.analyses.mqsc.statements import UNNAMED, ScriptStatement, statements_in
 from clwl_spark.errors import IngestError, InputError
 from clwl_spark.mq import commands
 from clwl_spark.mq.passwords import without_passwords

@@ -7,7 +7,7 @@ from functools import cached_property
 from pathlib import PurePath
 from typing import Final
 
-from clwl_spark.analyses.review.result import Kind, change_finding
+from clwl_spark.analyses.mqsc.findings import Kind, change_finding
 from clwl_spark.mq import syntax
 from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.mq.read.keywords import ABBREVIATIONS, ENDS, EVERY_OBJECT, OBJECTS

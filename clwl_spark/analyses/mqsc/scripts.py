@@ -11,9 +11,9 @@ from itertools import groupby
 from pathlib import PurePath
 from typing import Final
 
-from clwl_spark.analyses.review.edits import edits_between, object_state
-from clwl_spark.analyses.review.result import Kind, change_finding
-from clwl_spark.analyses.review.statements import (
+from clwl_spark.analyses.mqsc.edits import edits_between, object_state
+from clwl_spark.analyses.mqsc.findings import Kind, change_finding
+from clwl_spark.analyses.mqsc.statements import (
     UNNAMED,
     QmgrObjectKey,
     ScriptStatement,

@@ -1,0 +1,1 @@
+"""The MQSC interpreter that reviews, what-ifs and suggested fixes share."""
