@@ -206,7 +206,9 @@ def write_endings(lake: Lake, rows: Sequence[Row]) -> None:
     table = HOP_ENDINGS.name
     stored = {*lake.in_memory(table, names=[ENDING_ID])[ENDING_ID].to_pylist()}
     if new := {(x[ENDING_ID], x[ORDINAL]): x for x in rows if x[ENDING_ID] not in stored}:
-        lake.merge(table, pa.Table.from_pylist([*new.values()], lake.arrow_schema(table)))
+        # A MERGE of delta-rs would store string views, which Arrow's readers cannot filter.
+        added = pa.Table.from_pylist([*new.values()], lake.arrow_schema(table))
+        lake.replace(table, added, ENDING_ID, {x for x, _ in new})
 
 
 def used_endings(walk: WalkPlan | None, figures_of_blocks: Iterable[str]) -> list[Row]:

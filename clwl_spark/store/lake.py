@@ -837,10 +837,10 @@ class Lake(WritableSource):
         table: str,
         rows: DataFrame | pa.Table,
         column: str,
-        values: Iterable[str],
+        values: Iterable[str | int],
         most: int | None = None,
     ) -> None:
-        """Replace a table's rows that have one of `values` in a string column with `rows`.
+        """Replace a table's rows that have one of `values` in a column with `rows`.
 
         `most` is an upper bound of the number of new rows; None = unknown.
         """

@@ -339,9 +339,11 @@ def after_append(old: pa.Table, _new: pa.Table) -> pa.Table:
     return old
 
 
-def after_replace(column: str, values: Sequence[str], old: pa.Table, _new: pa.Table) -> pa.Table:
+def after_replace(
+    column: str, values: Sequence[str | int], old: pa.Table, _new: pa.Table
+) -> pa.Table:
     """Return a table's cached rows that survive a replace: those without `values` in `column`."""
-    return old.filter(pc.invert(pc.is_in(old[column], pa.array(values, pa.string()))))
+    return old.filter(pc.invert(pc.is_in(old[column], pa.array(values, old[column].type))))
 
 
 def after_merge(keys: Sequence[str], old: pa.Table, new: pa.Table) -> pa.Table | None:

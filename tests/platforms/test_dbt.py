@@ -49,6 +49,7 @@ def test_its_models_are_the_views_of_those_names(week_lake, tmp_path):
 def test_a_gate_that_said_no_fails_its_test(tmp_path):
     lake = tmp_path / "lake"
     assert main(["demo", "--lake", str(lake), "--quiet"]) == 0
+    assert main(["validate", "--outcomes", "--lake", str(lake), "--quiet"]) == 0
     done = build(lake, tmp_path / "dbt")
     assert done.returncode == 1
     assert "Failure in test no_gate_said_no" in done.stdout

@@ -174,6 +174,8 @@ def portable_spark_sql(sql: str, schema: str = "") -> str:
     Hours and days are truncated in UTC. Table names are qualified only if a `catalog.schema` is
     given.
     """
+    date = r"date_from_unix_date(CAST(floor(unix_seconds(\1) / 86400) AS INT))"
+    sql = re.sub(r"CAST\(date_trunc\('DAY', ([\w.]+)\) AS DATE\)", date, sql)
     for unit, seconds in (("HOUR", 3600), ("DAY", 86400)):
         start = rf"timestamp_seconds(unix_seconds(\1) - pmod(unix_seconds(\1), {seconds}))"
         sql = re.sub(rf"date_trunc\('{unit}', ([\w.]+)\)", start, sql)

@@ -12,6 +12,7 @@
 -- column whole_paths: False if later hops are missing for messages of that hour (hop_coverage)
 -- column forwarded: Messages that qmgr received from another queue manager and sent on, as a gateway
 -- column day: Start of the day of put_time, UTC
+-- column put_date: Date of the puts in UTC. As a DATE, it is the same in every session time zone
 WITH put_rows AS (
   SELECT
     qmgr AS first_qmgr, put_seq, sized, bytes, 0 AS messages, 0 AS hop, qmgr, '' AS snapshot_id,
@@ -100,7 +101,8 @@ SELECT
   CAST(sum(n.bytes) AS BIGINT) AS bytes,
   h.whole_paths,
   CAST(sum(n.forwarded) AS BIGINT) AS forwarded,
-  date_trunc('DAY', n.hour) AS day
+  date_trunc('DAY', n.hour) AS day,
+  CAST(date_trunc('DAY', n.hour) AS DATE) AS put_date
 FROM named AS n
 LEFT JOIN hours AS h ON h.hour = n.hour
 WHERE n.is_sent AND n.messages > 0 AND n.channel IS NOT NULL

@@ -26,6 +26,7 @@
 -- column last_put: Latest put_time
 -- column progress: As in final_dispositions, or rejected
 -- column longest_delay_seconds: Greatest delay_seconds among them (final_dispositions)
+-- column put_date: Date of the puts in UTC. As a DATE, it is the same in every session time zone
 WITH first_hops AS (
   -- Subtracting counts is much cheaper than joining outcomes to hops.
   SELECT put_time, snapshot_id, qmgr, object_type, object_name, object_qmgr, reason, last_put,
@@ -81,4 +82,5 @@ counted AS (
     messages, first_put, last_put, 'rejected', CAST(NULL AS DOUBLE)
   FROM rejected
 )
-SELECT date_trunc('DAY', hour) AS day, counted.* FROM counted
+SELECT date_trunc('DAY', hour) AS day, counted.*, CAST(date_trunc('DAY', hour) AS DATE) AS put_date
+FROM counted

@@ -9,9 +9,11 @@ sources:
         data_tests:
           - unique:
               arguments:
-                column_name: "qmgr || ' ' || put_seq"
+                column_name: "qmgr || ' ' || put_seq || ' ' || hex(message_id)"
               config:
-                where: "object_type = 'QUEUE'" # a publication has an outcome for each destination
+                # A publication has an outcome for each destination. Puts without an ID can share a
+                # put_seq, so only the gate messages.unique can check those.
+                where: "object_type = 'QUEUE' AND octet_length(message_id) > 0"
         columns:
           - name: reason
             data_tests: [not_null]
