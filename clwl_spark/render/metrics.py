@@ -28,6 +28,8 @@ from clwl_spark.pipeline.ledger.runs import DONE, newest_run
 from clwl_spark.pipeline.ledger.staleness import stale_causes
 from clwl_spark.pipeline.recorded_failures import with_records
 from clwl_spark.planning.plans import RuleSet
+from clwl_spark.render.lasting_failures import LOOK_BACK, lasting_failures
+from clwl_spark.routing.hops import paths_by_snapshot
 from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.store.lake import Lake
@@ -199,7 +201,6 @@ def _traffic_metrics(lake: Lake, rule_set: RuleSet) -> tuple[CoveredPeriod, list
 
     rows = counts if lake.span else under_latest(start)
     recent = ends = sum_dispositions(rows, rule_set)
-    # A repaired application brings no new snapshot, so its failures have to expire.
     current = max(start, last - DAY)
     times = (
         _gauge(
@@ -213,7 +214,8 @@ def _traffic_metrics(lake: Lake, rule_set: RuleSet) -> tuple[CoveredPeriod, list
     if current != first:
         recent = sum_dispositions(rows := under_latest(current), rule_set)
     failures = _failure_metric(
-        with_records(recent, rows, rule_set, is_run=not lake.span and current == start)
+        with_records(recent, rows, rule_set, is_run=not lake.span and current == start),
+        *_earlier_failures(lake, rule_set, newest, current, [x[1:] for x in spans]),
     )
     period = CoveredPeriod(lake.span, from_epoch_micros(first), from_epoch_micros(last))
     basis = read_basis(lake, period) if has_held(replace(lake, span=ALL_TIME)) else None
@@ -223,6 +225,25 @@ def _traffic_metrics(lake: Lake, rule_set: RuleSet) -> tuple[CoveredPeriod, list
         [Sample(basis.earlier_waiting if basis else 0, {})],
     )
     return period, [*_arrival_metrics(ends), earlier, failures, *times]
+
+
+def _earlier_failures(
+    lake: Lake, rule_set: RuleSet, newest: str, until: int, spans: list[tuple[int, ...]]
+) -> Iterator[DispositionCounts]:
+    """Yield unrepaired failures before a time. `spans` has each snapshot's first and last put."""
+    first, last = min(x[0] for x in spans), max(x[1] for x in spans)
+    if first >= until:
+        return
+    recent = until
+    if last - until < DAY:  # The latest snapshot has less than a day of puts as evidence.
+        recent = max(min(x[1], until) for x in spans if x[0] < until) - DAY
+    refs = snapshot_catalog(lake).refs if lake.exists(SNAPSHOTS.name) else ()
+    snapshot_id = newest if any(x.snapshot_id == newest for x in refs) else None
+    paths_of = paths_by_snapshot(lake, rule_set)
+    for start, end, is_recent in ((recent, until, True), (last - LOOK_BACK, recent, False)):
+        if (since := max(start, first)) < end:
+            part = lake.during(TimeSpan(from_epoch_micros(since), from_epoch_micros(end)))
+            yield lasting_failures(part, snapshot_id, rule_set, paths_of, is_recent=is_recent)
 
 
 def _arrival_metrics(ends: DispositionCounts) -> list[LakeMetric]:
@@ -257,14 +278,15 @@ def _arrival_metrics(ends: DispositionCounts) -> list[LakeMetric]:
     ]
 
 
-def _failure_metric(ends: DispositionCounts) -> LakeMetric:
+def _failure_metric(*periods: DispositionCounts) -> LakeMetric:
     """Return a gauge of failures by root cause. The smallest are summed, to limit the series."""
     sums: dict[tuple[str, str, str], float] = defaultdict(float)
-    for ending, messages in ends.endings:
+    for ending, messages in (y for x in periods for y in x.endings):
         if ending.is_harm:
             sums[ending.stored_cause] += messages
-    for failure in ends.unpredicted:
-        sums["NOT_PREDICTED", failure.qmgr, failure.queue] += failure.messages
+    for failure in (y for x in periods for y in x.unpredicted):
+        key = ("NOT_PREDICTED", failure.qmgr, failure.queue)
+        sums[key] = max(sums[key], float(failure.messages))  # The periods' records can overlap.
     ranked = sorted(sums.items(), key=lambda x: -x[1])
     others = ("OTHER", "", ""), sum(y for _, y in ranked[_MAX_CAUSES:])
     samples = (
@@ -272,7 +294,7 @@ def _failure_metric(ends: DispositionCounts) -> LakeMetric:
         for x, y in (*ranked[:_MAX_CAUSES], others)
         if y
     )
-    description = "Messages that do not arrive, in the latest snapshot's last 24 hours of puts."
+    description = "Messages that do not arrive, by each cause that is not repaired."
     return _gauge("clwl_current_failures", description, samples)
 
 

@@ -40,7 +40,7 @@ groups:
           summary: Messages could not be routed.
           description: The rejected_messages table lists them with the reason.
       - alert: ClwlPutsFail
-        # It clears when puts under a repaired snapshot are routed, or a day of puts without the fault.
+        # It clears when puts are routed under a snapshot that no longer has the fault.
         expr: clwl_current_failures > 0
         for: 15m
         labels: {severity: warning}

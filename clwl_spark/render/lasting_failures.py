@@ -1,0 +1,83 @@
+"""Find the failures of earlier puts whose cause has not been repaired, for the alert on them.
+
+The daily job adds a snapshot every day, so a new snapshot is no sign of a repair. Nor is a day on
+which nobody put to the faulty queue.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Final
+
+from clwl_spark.analyses.diagnose.traffic import count_puts
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.findings import put_names
+from clwl_spark.paths.model import Put
+from clwl_spark.pipeline.counts.reading import read_counts
+from clwl_spark.pipeline.hops.dispositions import (
+    DispositionCounts,
+    EndingCount,
+    complete_hops,
+    sum_completed,
+)
+from clwl_spark.pipeline.recorded_failures import with_records
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.render.report.endings import RootCause, RoutedFlow
+from clwl_spark.render.report.repairs import Status, check_repair
+from clwl_spark.routing.class_counts import by_class
+from clwl_spark.routing.hops import OpenPaths
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables.timestamps import DAY
+
+LOOK_BACK: Final = 32 * DAY
+"""This covers a monthly job, and keeps a scrape from growing with the lake."""
+
+
+def lasting_failures(
+    lake: Lake, snapshot_id: str | None, rule_set: RuleSet, paths_of: OpenPaths, *, is_recent: bool
+) -> DispositionCounts:
+    """Return the failures of a lake's period whose fault a later snapshot still has.
+
+    Args:
+        snapshot_id: None if it is no longer valid, so that it proves no repair.
+        is_recent: also keep the failures whose repair is only unproven. They have to expire,
+            because no snapshot shows that an application was corrected.
+    """
+    completed = complete_hops(read_counts(lake), paths_of)
+    ends = sum_completed(completed)
+    if is_recent:
+        ends = with_records(ends, completed.source, rule_set)
+    if not snapshot_id or not any(x.is_harm for x, _ in ends.endings):
+        return ends if is_recent else DispositionCounts()
+    paths = paths_of(snapshot_id)
+    by_put = sum_completed(completed, by_class(paths.network.snapshot, rule_set))
+    lasting = {Status.BROKEN, Status.UNPROVEN} if is_recent else {Status.BROKEN}
+    causes = _with_status(lake, paths, by_put)
+    return replace(ends, counts=[x for status, own in causes if status in lasting for x in own])
+
+
+def _with_status(
+    lake: Lake, paths: Paths, ends: DispositionCounts
+) -> Iterator[tuple[Status, list[EndingCount]]]:
+    """Yield each cause's failures, after following their puts again with the same options."""
+    by_cause, variants = defaultdict(list), defaultdict(list)
+    for count in (x for x in ends.counts if x.ending.is_harm):
+        by_cause[count.ending.stored_cause].append(count)
+    for put in count_puts(lake, paths, by_persistence=True):
+        variants[put_names(put)].append(put)
+    puts = {
+        cause: sorted({y for x in own if x.put for y in variants.get(put_names(x.put), [x.put])})
+        for cause, own in by_cause.items()
+    }
+    flows = paths.flows(y for x in puts.values() for y in x)
+    for cause, own in by_cause.items():
+        failed, endings = [*map(_as_flow, own)], [x.ending for x in own]
+        retried = [flows[x] for x in puts[cause]]
+        standing = check_repair(paths.network, failed, endings, retried, has_stopped=True)
+        yield standing.status if retried else Status.UNPROVEN, own
+
+
+def _as_flow(count: EndingCount) -> RoutedFlow:
+    x, names = count.ending, put_names(count.put or Put("", ""))
+    end = (x.disposition.value, x.qmgr, x.reason, x.detail, x.fix)
+    return RoutedFlow(RootCause("harm", *x.stored_cause), names, *end, False, count.messages, 0, 0)
