@@ -100,7 +100,8 @@ def test_gates_check_the_choices_that_a_release_stored(name, host, gate, spark, 
         assert not lake.validate(outcomes=True).failed
         lake.upgrade()
         DeltaTable(folder / "gate_marks").delete()
-        assert not lake.validate(outcomes=True).failed
+        healthy = lake.validate(outcomes=True)
+        assert (healthy.failed, healthy.value.notes) == (False, ())
         route = {"dest_qmgr": host, "channel": f"ROAD.{host}"}
         DeltaTable(folder / "hops").update(new_values=route, predicate="hop = 2 AND NOT is_local")
         assert f"outcomes.{gate}" in {*lake.validate(outcomes=True).findings["gate"]}

@@ -16,10 +16,11 @@ from clwl_spark.paths.model import HARMFUL
 from clwl_spark.pipeline.counts.reading import Counts
 from clwl_spark.pipeline.hops.later_plans import PUT, replan_hops
 from clwl_spark.planning.plans import RuleSet
+from clwl_spark.rows import Row
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.time_ranges import TimeRanges
-from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS, RUNS
+from clwl_spark.store.time_ranges import ALWAYS, TimeRanges
+from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS, RUNS, TOPICS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import WEIGHT
 from clwl_spark.tables.hops import AT_QMGR, DISPOSITION, ENDS, HAPPENS, HOP
@@ -54,9 +55,17 @@ def replan_for_gates(
     hops = counts.hops.where(
         (F.col(HOP) > 1) & lacks_stored_plan() & F.coalesce(HAPPENS, F.lit(True))
     ).withColumn(_NEW_ID, F.xxhash64(*key))
-    chosen = hops.where(times.condition & ((F.col(c.REASON) != 0) | ~F.col(c.IS_LOCAL)))
-    sums = chosen.groupBy(_NEW_ID, *key).agg(F.sum(WEIGHT).alias(WEIGHT))
-    puts = [x.asDict() for x in sums.orderBy(F.desc(WEIGHT), _NEW_ID).take(_MAX_PLANS + 1)]
+    chosen = hops.where(~_has_no_choice(lake))
+
+    def busiest(rows: DataFrame) -> list[Row]:
+        sums = (F.min(c.IS_LOCAL).alias(c.IS_LOCAL), F.sum(WEIGHT).alias(WEIGHT))
+        ranked = rows.groupBy(_NEW_ID, *key).agg(*sums).orderBy(c.IS_LOCAL, F.desc(WEIGHT), _NEW_ID)
+        return [x.asDict() for x in ranked.take(_MAX_PLANS + 1)]
+
+    puts = busiest(chosen.where(times.condition))
+    if times != ALWAYS and any(x[c.VIA] is None for x in puts):
+        # An earlier release's hop can be bound to a route that was chosen on another day.
+        puts = busiest(chosen.where(times.condition | F.isnull(c.VIA)))
     if not puts:
         return None, []
     if not _has_same_exit(lake, rule_set := get_rule_set()):
@@ -70,7 +79,39 @@ def replan_for_gates(
     plans = frame_from_rows(lake.spark, [y.plan | x for x, y in new], ROUTE_PLANS.schema)
     rows = [z | x for x, y in new for z in y.candidates]
     candidates = frame_from_rows(lake.spark, rows, ROUTE_CANDIDATES.schema)
-    return ReplannedHops(_as_puts(counts, hops, plans), plans, candidates), notes
+    as_puts = _as_puts(counts, hops, plans)
+    can_bind = any(y.plan[c.BIND_DEFAULT] == DefBind.GROUP for _, y in new)
+    if can_bind and (unproven := _count_unproven(as_puts.where(c.BOUND), plans, candidates)):
+        notes.append(
+            f"Not confirmed: hops of an earlier release ({unproven:,}) took a route that none of "
+            "the checked snapshots allows. That is right only if their group was bound before. "
+            "Run `clwl restate --from DATE` to route them again."
+        )
+    return ReplannedHops(as_puts.where(~F.col(c.BOUND)), plans, candidates), notes
+
+
+def _has_no_choice(lake: Lake) -> Column:
+    """True for a local delivery of an addressed message, or of a publication to its subscriber."""
+    here = F.col(AT_QMGR)
+    hosts = lake.in_memory(TOPICS.name, c.CLROUTE, ["TOPICHOST"], names=[c.QMGR])[0].drop_null()
+    is_last = F.when(_is_publication(), ~here.isin("", *hosts.unique().to_pylist()))
+    is_own = (F.col(c.OBJECT_QMGR) == here) & (F.col(c.DEST_OBJECT) == F.col(c.OBJECT_NAME))
+    stays = F.col(c.IS_LOCAL) & (F.col(c.DEST_QMGR) == here) & (F.col(c.REASON) == 0)
+    return F.coalesce(stays & is_last.otherwise(is_own), F.lit(False))
+
+
+def _is_publication() -> Column:
+    return F.col(c.OBJECT_TYPE).eqNullSafe(ObjectType.TOPIC.value)
+
+
+def _count_unproven(bound: DataFrame, plans: DataFrame, candidates: DataFrame) -> int:
+    """Count the bound hops to a host that no plan of their put, in any snapshot, can choose."""
+    key = [c.QMGR, c.OBJECT_NAME, c.DEST_QMGR]
+    routes = candidates.where(F.isnull(c.ELIMINATED_BY)).select(c.PLAN_ID, c.DEST_QMGR)
+    host = F.coalesce(c.DEST_QMGR, F.nullif(F.col(c.RESOLVED_QMGR), F.lit("")), c.QMGR)
+    allowed = plans.join(routes, c.PLAN_ID, "left").select(*key[:2], host.alias(c.DEST_QMGR))
+    others = bound.where(F.col(c.REASON) == 0).join(allowed, key, "left_anti")
+    return int(others.agg(F.sum(WEIGHT)).collect()[0][0] or 0)
 
 
 def _has_same_exit(lake: Lake, rule_set: RuleSet) -> bool:
@@ -84,7 +125,7 @@ def _note(why: str) -> str:
 
 
 def _as_puts(counts: Counts, hops: DataFrame, plans: DataFrame) -> DataFrame:
-    """Select `ReplannedHops.hops`. DEFBIND stands in where a release did not store `bound`."""
+    """Select the planned hops. DEFBIND stands in where a release did not store `bound`."""
     # The hops that a gateway's own trace repeats take no turn.
     received = counts.plans.where(F.col(c.VIA) == Via.CLUSTER.value).select(c.PLAN_ID)
     traced = received.join(counts.outcomes, c.PLAN_ID).select(c.SNAPSHOT_ID)
@@ -95,11 +136,11 @@ def _as_puts(counts: Counts, hops: DataFrame, plans: DataFrame) -> DataFrame:
     unsure = traced.union(counts.hops.where(stops).select(c.SNAPSHOT_ID)).distinct()
     if snapshots := [x for (x,) in unsure.collect()]:
         is_turn &= ~F.col(c.SNAPSHOT_ID).isin(snapshots)
+    may_be_bound = ~_is_publication() & default.eqNullSafe(DefBind.GROUP.value)
     return (
         plans.select(F.col(c.PLAN_ID).alias(_NEW_ID), default)
         .join(hops, _NEW_ID)
-        .where(~F.coalesce(c.BOUND, default.eqNullSafe(DefBind.GROUP.value)))
         .withColumn(IS_TURN, F.coalesce(is_turn, F.lit(False)))
         .withColumns({c.QMGR: F.col(AT_QMGR), c.PLAN_ID: F.col(_NEW_ID)})
-        .withColumns({c.BOUND: F.lit(False), c.OUT_OF_ORDER: F.lit(False)})
+        .withColumns({c.BOUND: may_be_bound, c.OUT_OF_ORDER: F.lit(False)})
     )

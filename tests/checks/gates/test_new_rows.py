@@ -100,7 +100,15 @@ def test_a_forwarded_put_cannot_be_bound_to_a_host_that_was_never_a_route(lake):
     assert "outcomes.binding" in failing(lake)
 
 
-def test_altered_copies_of_a_topic_host_fail_in_every_validation(spark, tmp_path):
+@pytest.mark.parametrize(
+    "values",
+    [
+        {"dest_qmgr": "C", "channel": "TO.C"},
+        {"dest_qmgr": "C", "channel": "TO.C", "bound": True},
+        {"dest_qmgr": "HOST", "channel": "", "is_local": True},
+    ],
+)
+def test_altered_copies_of_a_topic_host_fail_in_every_validation(spark, tmp_path, values):
     world = tables(
         *map(rcvr, ("PUB", "HOST", "A", "B", "C")),
         topic("HOST", "NEWS", "news", clroute="TOPICHOST"),
@@ -109,7 +117,51 @@ def test_altered_copies_of_a_topic_host_fail_in_every_validation(spark, tmp_path
     puts = [y for x in ("PUB", "HOST") for y in messages(4, x, "news/1", object_type="TOPIC")]
     lake = cw.lake(routed_lake(spark, tmp_path, world, puts).root, spark=spark)
     assert not lake.validate(outcomes=True).failed
+    copies = "at_qmgr = 'HOST'" if "is_local" in values else "dest_qmgr = 'B'"
     DeltaTable(lake.tables.path("hops")).update(
-        new_values={"dest_qmgr": "C", "channel": "TO.C"}, predicate="hop = 2 AND dest_qmgr = 'B'"
+        new_values=values, predicate=f"hop = 2 AND {copies}"
     )
     assert "outcomes.eliminated" in failing(lake) & failing(lake)
+
+
+def test_hops_without_a_recorded_binding_must_go_to_a_possible_host(spark, tmp_path):
+    members = {"APP": "A", "GATE": "AB", "HOST": "B", "OTHER": "B"}
+    queues = {
+        "GATE": "DEFINE QALIAS(IN) TARGET(Q) CLUSTER(A) DEFBIND(GROUP)",
+        "HOST": "DEFINE QLOCAL(Q) CLUSTER(B) DEFBIND(GROUP)",
+    }
+    for name, clusters in members.items():
+        lines = [f"DEFINE CHANNEL({x}.{name}) CHLTYPE(CLUSRCVR) CLUSTER({x})" for x in clusters]
+        (tmp_path / f"{name}.mqsc").write_text("\n".join([*lines, queues.get(name, "")]))
+    puts = tmp_path / "puts.csv"
+    puts.write_text("qmgr,put_seq,put_time,object_name\nAPP,1,2026-09-02T00:00Z,IN\n")
+    lake = cw.lake(tmp_path / "lake", spark=spark, create=True)
+    lake.ingest([*tmp_path.glob("*.mqsc")], "S", observer="{stem}", valid_from="2026-09-01T00:00Z")
+    lake.load(puts)
+    lake.route(hops=4)
+    hops = DeltaTable(lake.tables.path("hops"))
+    hops.update({"via": "NULL", "bound": "NULL"}, predicate="hop > 1")  # As before lake format 7.
+    healthy = lake.validate(outcomes=True)
+    assert (healthy.failed, healthy.value.notes) == (False, ())
+    hops.update(new_values={"dest_qmgr": "OTHER", "channel": "B.OTHER"}, predicate="hop = 2")
+    assert ["(1)" in x for x in lake.validate(outcomes=True).value.notes] == [True]
+
+
+def test_a_topic_host_may_keep_all_copies(spark, tmp_path):
+    member = "* Queue manager name: {0}\nDEFINE CHANNEL(TO.{0}) CHLTYPE(CLUSRCVR) CLUSTER(K)\n"
+    (estate := tmp_path / "estate.mqsc").write_text(
+        member.format("PUB") + member.format("HOST") + "DEFINE QLOCAL(Q)\n"
+        "DEFINE TOPIC(NEWS) TOPICSTR('news') CLUSTER(K) CLROUTE(TOPICHOST)\n"
+        "DEFINE SUB(S) TOPICSTR('news/1') DEST(Q)\n"
+    )
+    rows = "".join(f"PUB,{x},2026-09-02T00:00Z,TOPIC,news/{x}\n" for x in (1, 2))
+    (puts := tmp_path / "puts.csv").write_text(
+        f"qmgr,put_seq,put_time,object_type,object_name\n{rows}"
+    )
+    lake = cw.lake(tmp_path / "lake", spark=spark, create=True)
+    lake.ingest(estate, "S", valid_from="2026-09-01T00:00Z")
+    lake.load(puts)
+    lake.route(hops=4)
+    assert lake.table("hops").where("hop = 2 AND is_local").count()
+    result = lake.validate(outcomes=True)
+    assert (len(result.findings), result.value.notes) == (0, ())
