@@ -85,6 +85,7 @@ nav:
       - Review an MQSC change: how-to/review.md
       - Simulate a change or an outage: how-to/test-a-change.md
       - Validate a configuration: how-to/validate.md
+      - Use your Great Expectations project: how-to/great-expectations.md
   - Diagnose a problem:
       - Find out why messages do not arrive: how-to/diagnose.md
       - Follow an outage to its end: how-to/outages.md

@@ -6,8 +6,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from functools import reduce
 from itertools import zip_longest
-from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -46,6 +45,9 @@ from clwl_spark.tables.require import check_column_types
 from clwl_spark.tables.routing import OUTCOME_RESULTS
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
 from clwl_spark.traffic.dataframes import Frame, checked_frames
+
+if TYPE_CHECKING:
+    from clwl_spark.checks.gates.validate import ValidationSettings
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _UNNAMED: Final = "unnamed"
@@ -203,22 +205,25 @@ def _make_plans(router: Router, outcomes: DataFrame | None) -> DataFrame | None:
 
 
 def validate_snapshots(
-    snapshots: Snapshots, name: str | None, gates: Sequence[Path], suite_table: str | None
+    snapshots: Snapshots, name: str | None, options: "ValidationSettings"
 ) -> ValidationReport:
     """Run the quality gates on one or all snapshots; return the first failed or the last report."""
     # Great Expectations takes seconds to import.
     from clwl_spark.checks.gates import validate as checks  # noqa: PLC0415
 
-    options = checks.ValidationSettings(tuple(gates), suite_table=suite_table)
+    def run(snapshot_id: str) -> ValidationReport:
+        with releasing():
+            report = checks.run_snapshot_gates(snapshots.source, snapshot_id, options)
+        options.project.publish(report)
+        return report
+
     *earlier, newest = [name] if name is not None else [x.snapshot_id for x in snapshots.refs]
-    judge = releasing()(checks.run_snapshot_gates)
-    reports = (judge(snapshots.source, x, options) for x in earlier)
-    failure = next((x for x in reports if x.failed or x.broken), None)
-    return _log_notes(failure or judge(snapshots.source, newest, options), gates)
+    failure = next((x for x in map(run, earlier) if x.failed or x.broken), None)
+    return _log_notes(failure or run(newest), options.gates)
 
 
 def check_outcomes(
-    batch: Batch, latest: Router | None, gates: Sequence[Path], suite_table: str | None
+    batch: Batch, latest: Router | None, options: "ValidationSettings"
 ) -> ValidationReport:
     """Run the quality gates on a batch of outcomes or hops, and return the report.
 
@@ -232,7 +237,6 @@ def check_outcomes(
         if batch.given.isStreaming:
             raise UsageError("the messages are a stream; pass a batch, such as its source table")
         check_column_types(dict(batch.given.dtypes), MESSAGES)
-    options = checks.ValidationSettings(tuple(gates), suite_table=suite_table)
 
     def run(router: Router) -> ValidationReport:
         # The plans are shared, but the topology must not list the check's routing as its own.
@@ -251,7 +255,8 @@ def check_outcomes(
         if latest and may_retry and failing(other := run(latest)) < failing(report):
             note = "The options of the latest cw.route were used. Pass them to cw.check too."
             report = replace(other, notes=(*other.notes, note))
-    return _log_notes(report, gates)
+    options.project.publish(report)
+    return _log_notes(report, options.gates)
 
 
 def _typed_results(rows: object) -> DataFrame:
@@ -274,7 +279,7 @@ def _typed_results(rows: object) -> DataFrame:
     )
 
 
-def _log_notes(report: ValidationReport, gates: Sequence[Path]) -> ValidationReport:
+def _log_notes(report: ValidationReport, gates: Sequence[object]) -> ValidationReport:
     """Log which quality gates a validation did not evaluate, and return its report unchanged."""
     log = structlog.get_logger()
     for note in report.notes:

@@ -8,7 +8,7 @@ from numbers import Integral, Real
 from os import PathLike, fspath
 from pathlib import Path
 from types import NoneType, UnionType
-from typing import Any, Final, ParamSpec, TypedDict, TypeVar, Unpack, get_args, get_origin
+from typing import Any, Final, ParamSpec, Protocol, TypedDict, TypeVar, Unpack, get_args, get_origin
 
 from clwl_spark.errors import UsageError, did_you_mean
 from clwl_spark.filesystem.locations import local_path
@@ -30,6 +30,33 @@ _SIMPLE: Final[Mapping[object, tuple[type, str]]] = {
 }
 _LONGEST_COUNT: Final = 999_999
 """The largest number that a duration's text allows for one unit."""
+
+
+class Suite(Protocol):
+    """A `great_expectations.ExpectationSuite`. That library takes seconds to import."""
+
+    name: str
+    expectations: list[Any]
+
+
+GateSources = str | Path | Suite | Iterable[str | Path | Suite]
+
+
+class GxOptions(TypedDict, total=False):
+    """Options that connect a validation to your Great Expectations project.
+
+    Attributes:
+        gx_context: Your data context, or its folder. It receives the result of every gate.
+        gx_checkpoint: A checkpoint, or its name. Its suites run as gates, and its actions get the
+            results. Without one, the context's Data Docs are updated.
+        gx_import: Modules that define custom expectations or actions, unless you imported them.
+        suite_parameters: Values for `$PARAMETER`, which override those saved in the suites.
+    """
+
+    gx_context: Any
+    gx_checkpoint: Any
+    gx_import: Names
+    suite_parameters: Mapping[str, Any]
 
 
 class GenerateOptions(TypedDict, total=False):
@@ -87,6 +114,10 @@ class RoutingOptions(TypedDict, total=False):
     binding_ttl: Duration | None
     duplicates: str | None
     message_exit: str | None
+
+
+class CheckOptions(RoutingOptions, GxOptions, total=False):
+    """Options of `check`."""
 
 
 class SharingOptions(TypedDict, total=False):
@@ -283,6 +314,13 @@ def as_paths(paths: Paths) -> list[Path]:
     if isinstance(paths, str) or not isinstance(paths, Iterable):
         return [as_path(paths)]
     return [as_path(x) for x in paths]
+
+
+def as_gates(gates: GateSources) -> list[Any]:
+    """Return paths and suite objects as a list. The objects are checked when they are loaded."""
+    is_one = isinstance(gates, str | Mapping) or any(hasattr(gates, x) for x in ("name", "columns"))
+    items = gates if isinstance(gates, Iterable) and not is_one else [gates]
+    return [local_path(fspath(x)) if isinstance(x, str | PathLike) else x for x in items]
 
 
 def as_names(name: str, values: object) -> list[str]:

@@ -36,13 +36,16 @@ from clwl_spark.api.arguments import (
     CollectOptions,
     Duration,
     EvidenceOptions,
+    GateSources,
     GenerateOptions,
+    GxOptions,
     Names,
     Paths,
     ReviewOptions,
     RoutingOptions,
     SharingOptions,
     as_dict,
+    as_gates,
     as_names,
     as_path,
     as_paths,
@@ -232,10 +235,11 @@ class OpenLake:
         time_zone: str | None = None,
         time_format: str | None = None,
         hops: int | None = None,
-        gates: Paths = (),
+        gates: GateSources = (),
         on_failure: str | None = None,
         since: TimeOption | None = None,
         report: str | Path | None = None,
+        **gx: Unpack[GxOptions],
     ) -> CheckResult[DailyResult]:
         """Run the daily job: ingest, validate, load, route, restate and check the outcomes.
 
@@ -253,10 +257,11 @@ class OpenLake:
             time_zone: Time zone for timestamps that do not include one.
             time_format: A strptime format or "epoch", for timestamps in tables.
             hops: The hop limit. Defaults to 8, or the lake's earlier limit if that is higher.
-            gates: Files or folders with your own gates, on snapshots or outcomes.
+            gates: Files or folders with your own gates, or Great Expectations suites.
             on_failure: Command to run if a gate fails.
             since: Check and report only the puts from this time, date or age on.
             report: Write report.html to this folder.
+            **gx: Your Great Expectations context, checkpoint, modules and parameters.
 
         Returns:
             Whether a gate `failed`, the `verdict` on the latest puts, and its `causes`.
@@ -264,8 +269,8 @@ class OpenLake:
         options = daily.DailyOptions(
             as_paths(topology), as_paths(records), table=as_names("table", table),
             snapshot=snapshot, observer=observer, map=_as_map(fields), time_zone=time_zone,
-            time_format=time_format, hops=hops, gates=as_paths(gates), on_failure=on_failure,
-            since=since, report=optional_path(report),
+            time_format=time_format, hops=hops, gates=as_gates(gates), on_failure=on_failure,
+            since=since, report=optional_path(report), **gx,
         )  # fmt: skip
         result = self._run(daily.run, options)
         _warn_of_rejects("ingest_rejects", len(result.ingest.rejects) if result.ingest else 0)
@@ -428,13 +433,14 @@ class OpenLake:
         *,
         outcomes: bool = False,
         observed: bool = False,
-        gates: Paths = (),
+        gates: GateSources = (),
         html: str | Path | None = None,
         data_docs: str | Path | None = None,
         on_failure: str | None = None,
         suite_table: str | None = None,
         since: TimeOption | None = None,
         until: TimeOption | None = None,
+        **gx: Unpack[GxOptions],
     ) -> ValidationResult:
         """Run the quality gates. If one fails on a snapshot, the snapshot is quarantined.
 
@@ -446,21 +452,22 @@ class OpenLake:
             snapshot: Snapshot to validate. Defaults to the newest, and all that are unchecked.
             outcomes: Validate the routed messages instead.
             observed: Validate the predictions against MQ's own records instead.
-            gates: Files or folders with your own gates.
+            gates: Files or folders with your own gates, or Great Expectations suites.
             html: Write the report to this HTML file.
             data_docs: Write Great Expectations' Data Docs to this folder.
             on_failure: Command to run if a gate fails.
             suite_table: Table for Great Expectations' own suite files. Defaults to their names.
             since: With `outcomes` or `observed`, check the puts from this time, date or age on.
             until: With `outcomes` or `observed`, check the puts before this time, date or age.
+            **gx: Your Great Expectations context, checkpoint, modules and parameters.
 
         Returns:
             Whether a gate `failed`, and the `findings`.
         """
         options = validate.ValidateOptions(
-            snapshot, outcomes=outcomes, observed=observed, gates=as_paths(gates),
+            snapshot, outcomes=outcomes, observed=observed, gates=as_gates(gates),
             html=optional_path(html), data_docs=optional_path(data_docs), on_failure=on_failure,
-            suite_table=suite_table, since=since, until=until,
+            suite_table=suite_table, since=since, until=until, **gx,
         )  # fmt: skip
         result = self._run(validate.run, options)
         return validation_result(result, failed=result.failed)

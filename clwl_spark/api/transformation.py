@@ -4,12 +4,22 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from types import EllipsisType, TracebackType
-from typing import Literal, Self, Unpack, overload
+from typing import TYPE_CHECKING, Any, Literal, Self, Unpack, overload
 
 from pyspark.sql import DataFrame, SparkSession
 
 from clwl_spark.analyses import topologies
-from clwl_spark.api.arguments import Paths, RoutingOptions, as_paths, checked, settings_for
+from clwl_spark.api.arguments import (
+    CheckOptions,
+    GateSources,
+    GxOptions,
+    Paths,
+    RoutingOptions,
+    as_gates,
+    as_paths,
+    checked,
+    settings_for,
+)
 from clwl_spark.api.results import ValidationResult, validation_result
 from clwl_spark.api.sessions import open_empty_context, with_overrides
 from clwl_spark.checks.gates.batch import Batch
@@ -31,6 +41,9 @@ from clwl_spark.tables.routing import OUTCOME_RESULTS
 from clwl_spark.time_options import TimeOption, parse_time_option
 from clwl_spark.traffic.dataframes import Frame
 from clwl_spark.traffic.pandas_frames import messages_frame
+
+if TYPE_CHECKING:
+    from clwl_spark.checks.gates.validate import ValidationSettings
 
 
 class Topology:
@@ -80,22 +93,28 @@ class Topology:
     @checked
     @session_unchanged()
     def validate(
-        self, snapshot: str | None = None, *, gates: Paths = (), suite_table: str | None = None
+        self,
+        snapshot: str | None = None,
+        *,
+        gates: GateSources = (),
+        suite_table: str | None = None,
+        **gx: Unpack[GxOptions],
     ) -> ValidationResult:
-        """Run the quality gates on the snapshots. Nothing is stored or quarantined.
+        """Run the quality gates on the snapshots. No lake is changed.
 
         >>> topology.validate().raise_if_failed()
 
         Args:
             snapshot: Validate only this one.
-            gates: Files or folders with your own gates.
+            gates: Files or folders with your own gates, or Great Expectations suites.
             suite_table: Table for Great Expectations' own suite files. Defaults to their names.
+            **gx: Your Great Expectations context, checkpoint, modules and parameters.
 
         Returns:
             The result of the first snapshot that fails, or else of the newest.
         """
         report = topologies.validate_snapshots(
-            self._snapshots, snapshot, as_paths(gates), suite_table
+            self._snapshots, snapshot, _gate_settings(gates, suite_table, gx)
         )
         return validation_result(report, failed=report.failed)
 
@@ -351,13 +370,13 @@ def check(  # noqa: PLR0913
     state: DataFrame | EllipsisType | None = ...,
     partial: bool = False,
     hops: int = 0,
-    gates: Paths = (),
+    gates: GateSources = (),
     suite_table: str | None = None,
     algorithm: str | None = None,
     exit_function: str | None = None,
-    **options: Unpack[RoutingOptions],
+    **options: Unpack[CheckOptions],
 ) -> ValidationResult:
-    """Run the outcome gates, and your own, on a batch of outcomes or hops. Nothing is stored.
+    """Run the outcome gates, and your own, on a batch of outcomes or hops. No lake is changed.
 
     >>> cw.check(outcomes, topology, messages=messages, state=previous).raise_if_failed()
 
@@ -373,21 +392,33 @@ def check(  # noqa: PLR0913
         suite_table: Table for Great Expectations' own suite files. Defaults to their names.
         algorithm: As for `route`.
         exit_function: As for `route`.
-        options: As for `route`.
+        options: As for `route`, and the options for Great Expectations of `Topology.validate`.
 
     Returns:
         Whether a gate `failed`, and the `findings`. Printing it also shows the gates that lacked
         an input.
     """
     overrides = {"algorithm": algorithm, "exit_function": exit_function, **options}
+    gx = {x: overrides.pop(x) for x in GxOptions.__annotations__ if x in overrides}
     router = _require_topology(topology)._router(**overrides)  # noqa: SLF001
     latest = topology._latest if all(x is None for x in overrides.values()) else None  # noqa: SLF001
     if hops:
         check_hops(hops)
     messages = None if messages is None else messages_frame(topology.spark, messages)
     batch = Batch(router, outcomes, messages, state, partial, hops)
-    report = topologies.check_outcomes(batch, latest, as_paths(gates), suite_table)
+    report = topologies.check_outcomes(batch, latest, _gate_settings(gates, suite_table, gx))
     return validation_result(report, failed=report.failed)
+
+
+def _gate_settings(
+    gates: GateSources, suite_table: str | None, gx: Mapping[str, Any]
+) -> "ValidationSettings":
+    # Great Expectations takes seconds to import.
+    from clwl_spark.checks.gates.gx_project import open_project  # noqa: PLC0415
+    from clwl_spark.checks.gates.validate import ValidationSettings  # noqa: PLC0415
+
+    project = open_project(as_gates(gates), **gx)
+    return ValidationSettings(project.suites, project=project, suite_table=suite_table)
 
 
 def _require_topology(value: object) -> Topology:

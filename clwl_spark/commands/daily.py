@@ -80,6 +80,10 @@ class DailyOptions(Options):
         "the verdict covers the latest puts, and the gates and the report cover the whole lake.",
     )
     report: Path | None = flag("--report DIR", "Also write report.html to this folder.", kind=Path)
+    gx_context: Path | object = same_flag(validate.ValidateOptions, "gx_context")
+    gx_checkpoint: str | object = same_flag(validate.ValidateOptions, "gx_checkpoint")
+    gx_import: Sequence[str] = same_flag(validate.ValidateOptions, "gx_import")
+    suite_parameters: Mapping[str, Any] = same_flag(validate.ValidateOptions, "suite_parameters")
 
     def __post_init__(self) -> None:
         if not self.topology and (self.snapshot or self.observer):
@@ -117,6 +121,10 @@ class DailyOptions(Options):
             on_failure=self.on_failure,
             since=self.since if outcomes else None,
             is_daily=True,
+            gx_context=self.gx_context,
+            gx_checkpoint=self.gx_checkpoint,
+            gx_import=self.gx_import,
+            suite_parameters=self.suite_parameters,
         )
 
     def period_read(self) -> TimeSpan:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import json
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, cached_property
 from importlib import import_module
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, Final
 
 from clwl_spark.commands.base import flags
 from clwl_spark.commands.base.options import TableAccess, TextParts, flag, switch
@@ -15,8 +16,23 @@ from clwl_spark.commands.base.runner import Common, collector_paused, open_lake,
 from clwl_spark.errors import UsageError
 
 if TYPE_CHECKING:
+    from clwl_spark.checks.gates.gx_project import GxProject
     from clwl_spark.checks.gates.results import ValidationReport
     from clwl_spark.pipeline.context import Context
+
+_GX: Final = "Great Expectations"
+
+
+def _parse_parameters(pairs: Sequence[str]) -> dict[str, Any]:
+    parameters = {}
+    for name, equals, text in (x.partition("=") for x in pairs):
+        if not (name and equals):
+            raise UsageError(f"invalid --suite-parameter {name or text!r}: expected NAME=VALUE")
+        try:
+            parameters[name] = json.loads(text)
+        except (ValueError, RecursionError):
+            parameters[name] = text
+    return parameters
 
 
 @dataclass(frozen=True)
@@ -49,8 +65,8 @@ class ValidateOptions(flags.PeriodOptions):
     html: Path | None = flags.gates_html()
     data_docs: Path | None = flag(
         "--data-docs DIR",
-        "Write the results to this folder as Great Expectations Data Docs. The pages load their "
-        "styles from the internet.",
+        "Add the results to a Data Docs site in this folder, if you have no Great Expectations "
+        "project. The pages load their styles from the internet.",
         kind=Path,
     )
     on_failure: str | None = flag(
@@ -59,6 +75,33 @@ class ValidateOptions(flags.PeriodOptions):
         "and receives the results as JSON on standard input.",
     )
     is_daily: bool = False
+    gx_context: Path | object = flag(
+        "--gx-context DIR",
+        "Folder of your Great Expectations project. Its store receives the result of every gate, "
+        "and without --gx-checkpoint its Data Docs are updated.",
+        kind=Path,
+        panel=_GX,
+    )
+    gx_checkpoint: str | object = flag(
+        "--gx-checkpoint NAME",
+        "Checkpoint in --gx-context. Its suites run as gates, and its actions get all results.",
+        panel=_GX,
+    )
+    gx_import: Sequence[str] = flag(
+        "--gx-import MODULE",
+        "Python module with custom expectations or actions, in the project's plugins folder or on "
+        "the Python path. May be repeated.",
+        default=(),
+        panel=_GX,
+    )
+    suite_parameters: Mapping[str, Any] = flag(
+        "--suite-parameter NAME=VALUE",
+        "Value of a $PARAMETER in your suites, as JSON or plain text. It overrides the value saved "
+        "in the suite. May be repeated.",
+        default={},
+        panel=_GX,
+        parse=_parse_parameters,
+    )
 
     def __post_init__(self) -> None:
         from clwl_spark.checks.gates.results import split_hook_command
@@ -74,15 +117,31 @@ class ValidateOptions(flags.PeriodOptions):
         if self.span and not (self.outcomes or self.observed):
             raise UsageError("--since and --until need --outcomes or --observed; add one of them")
 
+    @cached_property
+    def project(self) -> GxProject:
+        """The user's suites, and the Great Expectations project that receives the results."""
+        from clwl_spark.checks.gates.gx_project import open_project
+
+        return open_project(
+            self.gates,
+            self.data_docs,
+            gx_context=self.gx_context,
+            gx_checkpoint=self.gx_checkpoint,
+            gx_import=self.gx_import,
+            suite_parameters=self.suite_parameters,
+        )
+
     def _gates_need_detail(self) -> bool:
-        if not self.gates:
+        if not (self.gates or self.gx_context or self.gx_checkpoint):
             return False
         from clwl_spark.checks.gates.results import GateScope
         from clwl_spark.checks.gates.suites import load_gates
         from clwl_spark.checks.gates.traffic import reads_detail
 
         return reads_detail(
-            load_gates(GateScope.OUTCOMES, self.gates, self.suite_table, is_daily=self.is_daily)
+            load_gates(
+                GateScope.OUTCOMES, self.project.suites, self.suite_table, is_daily=self.is_daily
+            )
         )
 
     def table_access(self) -> TableAccess:
@@ -134,8 +193,8 @@ def _run_gates(context: Context, options: ValidateOptions) -> ValidationReport:
     from clwl_spark.checks.gates import validate as checks
 
     gate_options = checks.ValidationSettings(
-        tuple(options.gates),
-        data_docs=options.data_docs,
+        options.project.suites,
+        project=options.project,
         least_agreement=context.settings.least_agreement,
         suite_table=options.suite_table,
         rule_set=cache(context.routed_rule_set),
@@ -165,7 +224,7 @@ def _run_gates(context: Context, options: ValidateOptions) -> ValidationReport:
 
 
 def _deliver_report(context: Context, options: ValidateOptions, report: ValidationReport) -> str:
-    """Write the gates' --html page, and run --on-failure for each report that did not pass.
+    """Write the --html page, run --on-failure if needed, and publish to Great Expectations.
 
     Returns:
         Why that command failed, or an empty string.
@@ -176,10 +235,11 @@ def _deliver_report(context: Context, options: ValidateOptions, report: Validati
 
     if options.html is not None:
         write_output_file(options.html, gates_page(report), "--html")
-    if options.on_failure is None:
-        return ""
-    bad = (x for x in (report, *report.others) if x.failed or x.broken)
-    problems = [run_hook(options.on_failure, x, context.source.root) for x in bad]
+    reports, hook = (report, *report.others), options.on_failure
+    bad = (x for x in reports if x.failed or x.broken)
+    problems = [run_hook(hook, x, context.source.root) for x in bad] if hook else []
+    for each in sorted(reports, key=lambda x: x.judged_at):
+        options.project.publish(each)
     return next(filter(None, problems), "")
 
 
@@ -210,6 +270,8 @@ def main(common: Common, options: ValidateOptions) -> int:
     clwl validate --lake build/lake --gates our/gates --on-failure 'mail -s gates mq@example.com'
 
     clwl validate --lake build/lake --outcomes --since 2d --data-docs build/docs
+
+    clwl validate --lake build/lake --gx-context gx --gx-checkpoint mq
 
     clwl validate --lake build/lake --observed --explain
     """

@@ -12,6 +12,7 @@ from clwl_spark.checks.gates.results import (
     GateVerdict,
     Severity,
     ValidationReport,
+    row_text,
     sort_by_urgency,
 )
 from clwl_spark.checks.gates.suites import SqlRule
@@ -312,19 +313,10 @@ def _explain_gate(result: GateResult, *, brief: bool) -> Iterator[Text]:
     rows = result.found.rows[: _BRIEF_ROWS if brief else _TERMINAL_ROWS]
     yield Text.assemble(_verdict_label(result), (f" {result.gate}", "bold"))
     yield from _labelled_lines(Expected=result.title)
-    yield from (Text(f"  - {_row_text(row)}") for row in rows)
+    yield from (Text(f"  - {row_text(row)}") for row in rows)
     if (more := result.found.failing - len(rows)) > 0:
         where = "--json or --html" if brief else "the gate_failures table"
         yield Text(f"  and {more:,} more (see {where})", "dim")
     yield from _labelled_lines(
         Why=None if brief else result.why, Fix=result.remedy, Error=result.found.error
     )
-
-
-def _row_text(row: Row) -> str:
-    """Format a row that failed a quality gate on one line: its key columns, then its detail."""
-    location = ", ".join(
-        f"{name} {value}" for name, value in row.items() if name != "detail" and value is not None
-    )
-    detail = row.get("detail")
-    return f"{location}: {detail}" if location and detail else location or str(detail)

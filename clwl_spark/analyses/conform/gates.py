@@ -17,9 +17,7 @@ from clwl_spark.analyses.conform.match import RecordFilter
 from clwl_spark.analyses.conform.model import Conformity
 from clwl_spark.checks.gates.counts import EDGE_MICROS, compare_counts, count_routed
 from clwl_spark.checks.gates.evaluate import GateInput
-from clwl_spark.checks.gates.expectations import check_expectation_arguments
 from clwl_spark.checks.gates.results import GateScope, ValidationReport
-from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.checks.gates.validate import (
     ValidationSettings,
     evaluate_gates,
@@ -68,14 +66,14 @@ def validate_observed(lake: Lake, options: ValidationSettings = _DEFAULT) -> Val
         SettingsError: a suite is invalid.
         MissingLakeError: the lake has neither observed table, or has no outcomes.
     """
-    gates = load_gates(GateScope.OBSERVED, options.gates, options.suite_table)
-    check_expectation_arguments(gates.expectations)
+    gates = options.load_gates(GateScope.OBSERVED)
     started = time.monotonic()
-    counts = _read_counts(lake).toArrow()
+    observed = _read_counts(lake)
+    counts = observed.toArrow()
     found = _compare_routes(lake)
     tables = _gate_tables(lake, counts, found, options.least_agreement)
     frames = {name: frame_from_arrow(lake.spark, table) for name, table in tables.items()}
-    rows = SnapshotRows({OBSERVED_COUNTS.name: counts}, {})
+    rows = SnapshotRows({OBSERVED_COUNTS.name: counts}, {OBSERVED_COUNTS.name: observed})
     inputs = GateInput(lake, tables, frames, (), {})
     subject = (GateScope.OBSERVED, "observed counts")
     report = evaluate_gates(subject, gates, rows, inputs, options, started)

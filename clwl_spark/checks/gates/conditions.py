@@ -1,86 +1,58 @@
-"""Find the comparisons of columns with literal names in a gate's SQL or row condition."""
+"""Find the columns that a user's gate reads, and the names that it compares them with."""
 
-import re
-from collections.abc import Iterator, Mapping
-from typing import Final, NamedTuple
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 from clwl_spark.checks.gates.suites import Expectation, SqlRule
 
-_TEXT: Final = r"""(?:'(?:[^']|'')*'|"[^"]*")"""
-_COMPARISON: Final = re.compile(
-    rf"\b(?P<column>\w+)\s*(?P<operator><=>|==?|<>|!=|\b(?:NOT\s+)?(?:IN|LIKE)\b)\s*"
-    rf"(?P<values>{_TEXT}(?!\s*\|\|)|[(\[]\s*{_TEXT}(?:\s*,\s*{_TEXT})*\s*[)\]])"
-    rf"|(?P<value>{_TEXT})(?:\s*==?\s*(?:\w+\.)?(?P<right>\w+))?",
-    re.IGNORECASE,
-)
+if TYPE_CHECKING:
+    from clwl_spark.checks.gates.sql import Comparison, Tree
 
-
-class Comparison(NamedTuple):
-    """A column, and the names or the LIKE pattern that it is compared with."""
-
-    column: str
-    values: tuple[str, ...]
-    is_negated: bool = False
-    is_pattern: bool = False
+# ruff: noqa: PLC0415  (a job without gates of its own does not import sqlglot)
 
 
 def comparisons(gate: Expectation | SqlRule) -> Iterator[Comparison]:
     """Yield a gate's comparisons, including the values that an expectation forbids."""
-    yield from filter(None, map(_comparison, _COMPARISON.finditer(condition_text(gate))))
+    from clwl_spark.checks.gates.sql import Comparison, comparisons_in
+
+    for tree in filter(None, _trees(gate)):
+        yield from comparisons_in(tree)
     if isinstance(gate, Expectation) and gate.words.expect.endswith("_to_not_be_in_set"):
-        arguments = gate.words.arguments
-        yield Comparison(arguments["column"], tuple(map(str, arguments.get("value_set") or ())))
+        values = tuple(map(str, gate.words.arguments.get("value_set") or ()))
+        yield from (Comparison(x, values) for _, x in gate.words.columns)
 
 
 def required_values(gate: Expectation | SqlRule) -> dict[str, tuple[str, ...]]:
     """Return the values that a row must have for a gate to look at it, by column.
 
-    Only a plain conjunction on one table is understood. For anything else, the dict is empty.
+    Only a conjunction on one table is understood. For anything else, the dict is empty.
     """
-    text = condition_text(gate)
-    if isinstance(gate, SqlRule):
-        where = re.search(
-            r"(?is)\bFROM\s+\w+(?:\s+(?:AS\s+)?\w+)?\s+WHERE\b(.*?)(?:\b(?:GROUP|HAVING|ORDER)\s|$)",
-            text,
-        )
-        text = where[1] if where and len(re.findall(r"(?i)\bFROM\b", text)) == 1 else ""
-    if re.search(r"(?i)\b(?:OR|CASE)\b|\||\([^)]*(?:\(|\bAND\b|&)", re.sub(_TEXT, "", text)):
-        return {}
-    terms = (re.sub(r"^\w+\.", "", x.strip()) for x in re.split(r"(?i)\sAND\s|&", text))
-    found = (_comparison(x) for x in map(_COMPARISON.fullmatch, terms) if x)
-    return {x.column: x.values for x in found if x and not (x.is_negated or x.is_pattern)}
+    from clwl_spark.checks.gates.sql import required_in
+
+    return {x: y for tree in filter(None, _trees(gate)) for x, y in required_in(tree).items()}
 
 
-def condition_text(gate: Expectation | SqlRule) -> str:
-    """Return a rule's SQL or an expectation's row condition, with bare columns and no comments."""
-    if isinstance(gate, SqlRule):
-        text = gate.words.sql
-    else:
-        text = _as_text(gate.words.arguments.get("row_condition"))
-    return re.sub(
-        rf"""(?s)\bcol\(["'](\w+)["']\)|({_TEXT})|--[^\n]*|/\*.*?\*/|`""",
-        lambda x: x[1] or x[2] or " ",
-        text,
-    )
+def columns_used(gate: Expectation | SqlRule) -> list[Comparison] | None:
+    """Return each use of a column in a gate; None if its SQL or condition cannot be parsed."""
+    from clwl_spark.checks.gates.sql import Comparison, column_uses
 
-
-def _as_text(condition: object) -> str:
-    """Convert a row condition to text. Great Expectations saves newer ones as nested objects."""
-    if not isinstance(condition, Mapping):
-        return str(condition or "")
-    if parts := condition.get("conditions"):
-        return f" {condition.get('type')} ".join(map(_as_text, parts))
-    if isinstance(column := condition.get("column"), Mapping):
-        operator = str(condition.get("operator")).replace("_", " ")
-        return f"{column.get('name')} {operator} {condition.get('parameter')!r}"
-    return str(condition.get("pass_through_filter", ""))
-
-
-def _comparison(match: re.Match[str]) -> Comparison | None:
-    """Convert a match of `_COMPARISON`; None if it is only a string."""
-    if not (column := match["column"] or match["right"]):
+    if None in (trees := _trees(gate)):
         return None
-    operator = (match["operator"] or "=").upper()
-    values = (x[1:-1] for x in re.findall(_TEXT, match["values"] or match["value"]))
-    is_negated = operator.startswith(("NOT", "<>", "!="))
-    return Comparison(column.lower(), tuple(values), is_negated, operator.endswith("LIKE"))
+    named = gate.words.columns if isinstance(gate, Expectation) else ()
+    used = (y for x in filter(None, trees) for y in column_uses(x))
+    return [*(Comparison(x, ()) for _, x in named), *used]
+
+
+def _trees(gate: Expectation | SqlRule) -> list[Tree | None]:
+    from clwl_spark.checks.gates.sql import parse, parse_condition
+
+    if isinstance(gate, SqlRule):
+        return [parse(gate.words.sql)]
+    arguments, query = gate.words.arguments, gate.words.query
+    trees = [parse(query.replace("{batch}", gate.table))] if query else []
+    if condition := arguments.get("row_condition"):
+        is_sql = arguments.get("condition_parser") == "spark"
+        trees.append(parse_condition(condition, is_sql=is_sql))
+    return trees

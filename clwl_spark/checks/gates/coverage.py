@@ -5,15 +5,14 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from enum import IntEnum
 from functools import cached_property
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.checks.gates.conditions import (
-    Comparison,
+    columns_used,
     comparisons,
-    condition_text,
     required_values,
 )
 from clwl_spark.checks.gates.results import GateFinding, GateVerdict, Severity, ValidationReport
@@ -48,11 +47,25 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import HOUR
 
+if TYPE_CHECKING:
+    from clwl_spark.checks.gates.sql import Comparison
+
 _Gate = Expectation | SqlRule
 _TRAFFIC: Final = {MESSAGES.name, OUTCOMES.name, HOPS.name, *LAKE_VIEWS, "flows"}
 _OF_OUTAGES: Final = {"outages", "waits", "backlogs", "counted_held", "held_sends"}
 _EMPTY_IF_HEALTHY: Final = {INGEST_REJECTS.name, REJECTED_MESSAGES.name, "findings", *_OF_OUTAGES}
 _OF_FIRST_HOP: Final = {OUTCOMES.name, "puts", "routed_messages"}
+_OF_LAST_HOP: Final = (
+    "final_",
+    "cause",
+    "disposition",
+    "is_harm",
+    "has_arrived",
+    "progress",
+    "delay_",
+)
+_NEVER_SENT: Final = {"rejected", "not_routed", "refused"}
+_FOLDS: Final[Mapping[object, Callable[[str], Column]]] = {str.upper: F.upper, str.lower: F.lower}
 _QMGRS: Final = "queue_managers.qmgr cluster_channels.qmgr queues.qmgr queues.rqmname"
 _DEFINITIONS: Final = {
     "object_qmgr": f"{_QMGRS} queues.queue",
@@ -123,6 +136,8 @@ class Coverage:
                     "Use `clwl route --hops 10`, or pass all rows of cw.route(..., hops=10)"
                 ),
             )
+        if isinstance(gate, SqlRule) and columns_used(gate) is None:
+            yield _Gap.NOTE, "its names were not checked, because clwl cannot parse its SQL"
         for comparison in comparisons(gate):
             yield from self._unmatched_names(gate, comparison, frames)
         if isinstance(gate, Expectation) and gate.words.expect.startswith("expect_table_"):
@@ -141,21 +156,25 @@ class Coverage:
                 yield _Gap.SKIP, "its row condition selects no rows"
 
     def _unmatched_names(
-        self, gate: _Gate, comparison: Comparison, frames: Mapping[str, DataFrame]
+        self, gate: _Gate, comparison: "Comparison", frames: Mapping[str, DataFrame]
     ) -> Iterator[tuple[_Gap, str]]:
         """Yield the names in a comparison that its column cannot have."""
         column = comparison.column
         if (known := self._defined_values(column)) is None:
             return
+        fold = comparison.fold
+        known, cell = {*map(fold, known)}, _FOLDS.get(fold, F.col)(column)
         having = {x: y for x, y in frames.items() if column in y.columns}
         is_first_hop = column == c.DEST_QMGR and having and having.keys() <= _OF_FIRST_HOP
         for value in (x for x in comparison.values if x not in ("", "*")):
-            pattern, matches = re.escape(value), F.col(column) == value
+            pattern, matches = re.escape(value), cell == value
             if comparison.is_pattern:
                 pattern = pattern.replace("%", ".*").replace("_", ".")
-                matches = F.col(column).like(value)
+                matches = cell.like(value)
             # MQ's own objects exist even if a dump leaves them out.
-            is_known = value.startswith("SYSTEM.") or any(re.fullmatch(pattern, x) for x in known)
+            is_known = value.startswith(fold("SYSTEM.")) or any(
+                re.fullmatch(pattern, x) for x in known
+            )
             if is_known and not is_first_hop:
                 continue
             if any(_has_row(x, matches) for x in having.values()):
@@ -213,14 +232,17 @@ def _needs_later_hops(gate: _Gate) -> bool:
     names = {*tables_read_by_gate(gate)} - {"hop_coverage"}
     if names & _OF_OUTAGES:
         return True
-    if "puts" in names:  # It lists every put, and its first hop.
-        text = str(gate.words.arguments) if isinstance(gate, Expectation) else condition_text(gate)
-        text = re.sub(r"disposition\s*=\s*'(rejected|not_routed|refused)'", "", text)
-        if not re.search(
-            r"(?i)\b(final_|cause|disposition|is_harm|has_arrived|progress|delay_)", text
-        ):
-            names.remove("puts")
+    if "puts" in names and not _reads_last_hop(gate):  # It lists every put, and its first hop.
+        names.remove("puts")
     return not {HOPS.name, PATHS.name}.isdisjoint(required_tables(*(f"FROM {x}" for x in names)))
+
+
+def _reads_last_hop(gate: _Gate) -> bool:
+    if (used := columns_used(gate)) is None:
+        text = gate.words.sql if isinstance(gate, SqlRule) else str(gate.words.arguments)
+        return any(x in text.lower() for x in _OF_LAST_HOP)
+    ends = (x for x in used if x.column.startswith(_OF_LAST_HOP))
+    return any(x.is_negated or not x.values or {*x.values} - _NEVER_SENT for x in ends)
 
 
 def _has_row(frame: DataFrame, *conditions: Column) -> bool:

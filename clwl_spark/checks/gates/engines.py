@@ -117,7 +117,7 @@ class SparkSqlEngine:
         """Run a quality rule's SQL; return the number and first of its rows, or the SQL error."""
         try:
             frame = self._named.query(sql)
-            rows = tuple(_jsonable(x.asDict(recursive=True)) for x in frame.take(most))
+            rows = tuple(jsonable_row(x.asDict(recursive=True)) for x in frame.take(most))
             failing = len(rows) if len(rows) < most else frame.count()
         except PySparkException as error:
             first = next((x for x in str(error).splitlines() if x.strip()), "unknown error")
@@ -154,7 +154,7 @@ def _sqlite_values(column: pa.Array) -> list[Any]:
     return cells
 
 
-def _jsonable(row: Row) -> Row:
+def jsonable_row(row: Row) -> Row:
     """Return a row with every value that JSON cannot hold converted to text."""
     return {
         name: x if isinstance(x, (str, int, float, bool, type(None))) else str(x)

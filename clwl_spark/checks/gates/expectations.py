@@ -1,18 +1,16 @@
-"""Run expectations with Great Expectations, on pandas or Spark, and build its Data Docs.
+"""Run expectations with Great Expectations, on pandas or Spark.
 
 It sees pandas' types for a table in memory, and Spark's otherwise. Expectations about types and
 timestamps are converted here, so that both give the same verdict. Routing never calls this module:
 a batch has CHECK constraints and counts its own rows.
 """
 
-import tempfile
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime
 from functools import cache, partial
-from pathlib import Path
+from html import escape
 from typing import Any, Final, Self
 
 import pandas as pd
@@ -23,26 +21,26 @@ from pyspark.sql import types as spark_types
 from pyspark.sql.pandas.types import from_arrow_schema
 from pyspark.sql.types import DataType, StructType, TimestampType
 
+from clwl_spark.checks.gates.engines import jsonable_row
 from clwl_spark.checks.gates.library import (
     ColumnMapExpectation,
+    ExpectationConfiguration,
     ExpectationNotFoundError,
-    ExpectationSuiteIdentifier,
     ExpectationSuiteValidationResult,
     ExpectationValidationResult,
     FailureSeverity,
     GreatExpectationsError,
     GxExpectation,
     ProgressBarsConfig,
-    RunIdentifier,
-    ValidationResultIdentifier,
     get_expectation_impl,
     gx,
     silence_gx,
+    using_context,
 )
 from clwl_spark.checks.gates.results import KEPT_ROWS, GateFinding, GateResult, Severity
-from clwl_spark.checks.gates.suites import Expectation
+from clwl_spark.checks.gates.suites import WITH_OWN_COLUMNS, Expectation, require_column
 from clwl_spark.checks.gates.views import to_nullable_pandas
-from clwl_spark.errors import SettingsError, UsageError
+from clwl_spark.errors import SettingsError
 from clwl_spark.rows import Row
 
 TYPE_ARGUMENTS: Final = {
@@ -111,11 +109,11 @@ def with_times(arguments: Mapping[str, Any], *, as_local: bool) -> dict[str, Any
     return {x: converted(y) if x in _TIME_ARGUMENTS else y for x, y in arguments.items()}
 
 
-OnValidated = Callable[[ExpectationSuiteValidationResult], None]
-"""Receives the result of Great Expectations for one table, named after all its suites."""
+NativeResults = dict[str, ExpectationValidationResult]
+"""The results of Great Expectations, by gate."""
 
-_IDENTITY: Final = "gate"
-_GX_SEVERITY: Final = {
+IDENTITY: Final = "gate"
+GX_SEVERITY: Final = {
     Severity.ERROR: FailureSeverity.CRITICAL,
     Severity.WARN: FailureSeverity.WARNING,
 }
@@ -123,11 +121,17 @@ _GX_SEVERITY: Final = {
 
 @dataclass(frozen=True, slots=True)
 class TableRows:
-    """The rows of a table to validate, its key columns, and its stored schema if known."""
+    """The rows of a table to validate, its key columns, and its stored schema if known.
+
+    `on_spark` returns a pandas table as a DataFrame, for the expectations that need one.
+    `is_published` means that passing results need their observed values too.
+    """
 
     frame: pd.DataFrame | DataFrame
     keys: tuple[str, ...]
     schema: StructType | None = None
+    on_spark: Callable[[], DataFrame] | None = None
+    is_published: bool = False
 
     @classmethod
     def in_memory(cls, table: pa.Table, keys: tuple[str, ...]) -> Self:
@@ -140,8 +144,42 @@ class TableRows:
         return next((x.dataType for x in self.schema or () if x.name == column), None)
 
 
-def discard_validation(_validation: ExpectationSuiteValidationResult) -> None:
-    """Ignore a Great Expectations result. It is the callback when no Data Docs are written."""
+def expectation_class(name: str, where: str) -> type[GxExpectation]:
+    """Return the class that is registered under a name, or raise SettingsError."""
+    try:
+        return get_expectation_impl(name)
+    except ExpectationNotFoundError as error:
+        raise SettingsError(
+            f"{where}: unknown expectation {name!r}. Use a Great Expectations name, such as "
+            "expect_column_values_to_not_be_null, or load a custom one with --gx-import MODULE"
+        ) from error
+
+
+def _is_custom(expectation: Expectation) -> bool:
+    kind = expectation_class(expectation.words.expect, expectation.where)
+    return not kind.__module__.startswith(f"{gx.__name__}.")
+
+
+def with_parameters(expectation: Expectation, parameters: Mapping[str, Any]) -> Expectation:
+    """Fill in an expectation's `$PARAMETER` values, and the defaults of a custom class.
+
+    Raises:
+        SettingsError: the expectation is unknown, or a parameter has no value.
+    """
+    words = expectation.words
+    where = f"{expectation.where}: {words.id}"
+    kind, arguments = expectation_class(words.expect, where), words.arguments
+    if _is_custom(expectation):
+        defaults = kind.construct().dict(include={*kind.domain_keys, *kind.success_keys})
+        arguments = {x: y for x, y in defaults.items() if y is not None} | arguments
+    configuration = ExpectationConfiguration(words.expect, {**arguments})
+    try:
+        configuration.process_suite_parameters({**expectation.parameters, **parameters})
+    except GreatExpectationsError as error:
+        raise SettingsError(
+            f"{where}: {error}. Save a value in the suite, or use --suite-parameter NAME=VALUE"
+        ) from error
+    return replace(expectation, words=words.model_copy(update={"arguments": configuration.kwargs}))
 
 
 def check_expectation_arguments(expectations: Sequence[Expectation]) -> None:
@@ -154,19 +192,20 @@ def check_expectation_arguments(expectations: Sequence[Expectation]) -> None:
 def run_expectations(
     expectations: Sequence[Expectation],
     tables: Mapping[str, TableRows],
-    keep: OnValidated = discard_validation,
+    native: NativeResults | None = None,
 ) -> list[GateResult]:
     """Evaluate expectations table by table, and return their results in the given order.
 
-    `keep` receives each table's validation, for Data Docs.
+    Great Expectations' own results are added to `native`.
     """
     by_table: dict[str, list[Expectation]] = {}
     for expectation in expectations:
+        _require_columns(expectation, tables[expectation.table])
         by_table.setdefault(expectation.table, []).append(expectation)
     results: dict[str, GateResult] = {}
     with silence_gx():
         for table, these in by_table.items():
-            for result in _run_on_table(these, tables[table], keep):
+            for result in _run_on_table(these, tables[table], {} if native is None else native):
                 results[result.gate] = result
     return [results[x.words.id] for x in expectations]
 
@@ -182,33 +221,39 @@ def selects_no_rows(tables: Mapping[str, TableRows], expectation: Expectation) -
     count = {"expect": "expect_table_row_count_to_equal", "arguments": {**condition, "value": 0}}
     probe = replace(expectation, words=expectation.words.model_copy(update=count))
     with silence_gx():
-        return bool(_validate_with_gx([probe], tables[probe.table], "BOOLEAN_ONLY").success)
+        found = _validate_with_gx([probe], tables[probe.table], "BOOLEAN_ONLY")
+    return bool(found[probe.words.id].success)
+
+
+def _require_columns(expectation: Expectation, rows: TableRows) -> None:
+    """Check the columns that were not known yet when the suite was read."""
+    words, table = expectation.words, expectation.table
+    is_about_schema = words.expect.startswith(("expect_table_", "expect_column_to_exist"))
+    for _, name in words.columns if table in WITH_OWN_COLUMNS and not is_about_schema else ():
+        require_column(f"{expectation.where}: {words.id}", table, name, [*rows.frame.columns])
 
 
 def _run_on_table(
-    expectations: Sequence[Expectation], rows: TableRows, keep: OnValidated
+    expectations: Sequence[Expectation], rows: TableRows, native: NativeResults
 ) -> list[GateResult]:
-    """Run Great Expectations on one table. On Spark, a second pass fetches the failing rows."""
-    started = time.monotonic()
-    in_memory = isinstance(rows.frame, pd.DataFrame)
-    validation = _validate_with_gx(expectations, rows, "SUMMARY" if in_memory else "BOOLEAN_ONLY")
-    findings = {_gate_id(x): _gate_finding(x, rows.keys) for x in validation.results}
-    failed = [x for x in expectations if findings[x.words.id].failing and not in_memory]
-    if failed:
-        again = {_gate_id(x): x for x in _validate_with_gx(failed, rows, "SUMMARY").results}
-        findings |= {gate: _gate_finding(x, rows.keys) for gate, x in again.items()}
-        validation.results = [again.get(_gate_id(x), x) for x in validation.results]
-    keep(validation)
+    """Run Great Expectations on one table. SQL and custom metrics can need a DataFrame."""
+    started, left = time.monotonic(), expectations
+    if isinstance(rows.frame, pd.DataFrame):
+        native |= _validate_with_gx(expectations, rows, "SUMMARY")
+        broken = (x for x in expectations if _exception_message(native[x.words.id].exception_info))
+        left = [x for x in broken if rows.on_spark and (x.words.query or _is_custom(x))]
+    if left:
+        frame = rows.on_spark() if rows.on_spark else rows.frame
+        native |= _validate_on_spark(left, replace(rows, frame=frame))
     seconds = round((time.monotonic() - started) / len(expectations), 4)
-    engine = "pandas" if in_memory else "spark"
     return [
         GateResult(
             gate=x.words.id,
             suite=x.suite,
             table=x.table,
             severity=x.severity,
-            found=findings[x.words.id],
-            engine=engine,
+            found=_gate_finding(native[x.words.id], rows.keys),
+            engine="spark" if x in left else "pandas",
             seconds=seconds,
             title=x.words.title,
             why=x.words.why,
@@ -218,14 +263,25 @@ def _run_on_table(
     ]
 
 
+def _validate_on_spark(expectations: Sequence[Expectation], rows: TableRows) -> NativeResults:
+    """Validate a DataFrame. A second pass fetches the failing rows, which takes more jobs."""
+    plain = [x for x in expectations if not x.words.query]
+    found = _validate_with_gx(plain, rows, "BASIC" if rows.is_published else "BOOLEAN_ONLY")
+    failed = [x for x in plain if _gate_finding(found[x.words.id], ()).failing]
+    found |= _validate_with_gx(failed, rows, "SUMMARY")
+    # A query returns its rows only in this format, and at most 200 of them.
+    return found | _validate_with_gx([x for x in expectations if x.words.query], rows, "COMPLETE")
+
+
 def _validate_with_gx(
     expectations: Sequence[Expectation], rows: TableRows, how: str
-) -> ExpectationSuiteValidationResult:
+) -> NativeResults:
     """Validate a table with Great Expectations, in the result format `how`."""
-    names = ", ".join(dict.fromkeys(x.suite for x in expectations))
+    if not expectations:
+        return {}
     of_types = [x for x in expectations if x.words.expect in TYPE_ARGUMENTS and rows.type_of(x)]
     others = [_gx_expectation_for_rows(x, rows) for x in expectations if x not in of_types]
-    suite = gx.ExpectationSuite(names, expectations=others)
+    suite = gx.ExpectationSuite("gates", expectations=others)
     result_format: dict[str, Any] = {"result_format": how}
     if how != "BOOLEAN_ONLY":
         # On Spark, this also limits the rows that are collected on the driver.
@@ -234,9 +290,8 @@ def _validate_with_gx(
     validation: ExpectationSuiteValidationResult = _gx_batch(rows.frame).validate(
         suite, result_format=result_format
     )
-    validation.results += [_type_result(x, rows) for x in of_types]
-    validation.success = all(x.success for x in validation.results)
-    return validation
+    results = (*validation.results, *(_type_result(x, rows) for x in of_types))
+    return {_gate_id(x): x for x in results}
 
 
 def _gx_expectation_for_rows(expectation: Expectation, rows: TableRows) -> GxExpectation:
@@ -260,18 +315,23 @@ def _type_result(expectation: Expectation, rows: TableRows) -> ExpectationValida
         success=success,
         expectation_config=_gx_expectation(expectation).configuration,
         result={"observed_value": type(stored).__name__},
-        exception_info={
-            "raised_exception": bool(error),
-            "exception_message": error or None,
-            "exception_traceback": error or None,
-        },
+        exception_info=exception_info(error),
     )
+
+
+def exception_info(error: str) -> dict[str, Any]:
+    """Describe an error, or its absence, as Great Expectations' results do."""
+    return {
+        "raised_exception": bool(error),
+        "exception_message": error or None,
+        "exception_traceback": escape(error) or None,  # Data Docs insert it as HTML.
+    }
 
 
 def _gate_id(validation: ExpectationValidationResult) -> str:
     """Return the ID of the quality gate that a Great Expectations result belongs to."""
     config: Any = validation.expectation_config
-    return str(config.meta[_IDENTITY])
+    return str(config.meta[IDENTITY])
 
 
 def _gx_batch(frame: pd.DataFrame | DataFrame) -> Any:  # noqa: ANN401  (its type is not exported)
@@ -282,6 +342,8 @@ def _gx_batch(frame: pd.DataFrame | DataFrame) -> Any:  # noqa: ANN401  (its typ
     else:
         # persist=True, its default, would leave a persisted frame behind after each run.
         source = sources.add_or_update_spark("clwl spark", persist=False)
+        # Its SQL must run in the frame's session, which in `foreachBatch` is not the default one.
+        source.get_execution_engine().spark = frame.sparkSession
     asset = source.add_dataframe_asset("rows")
     # A batch definition would make the context serialize all that it holds, each time.
     return asset.get_batch(asset.build_batch_request({"dataframe": frame}))
@@ -290,7 +352,8 @@ def _gx_batch(frame: pd.DataFrame | DataFrame) -> Any:  # noqa: ANN401  (its typ
 @cache
 def _gx_context() -> Any:  # noqa: ANN401
     """Return the shared Great Expectations context, which keeps nothing on disk."""
-    context = gx.get_context(mode="ephemeral")
+    with using_context(None):
+        context = gx.get_context(mode="ephemeral")
     context.variables.progress_bars = ProgressBarsConfig(globally=False)
     return context
 
@@ -304,17 +367,13 @@ def _gx_expectation(
         SettingsError: there is none of that name, or it does not take these arguments.
     """
     definition = expectation.words
+    kind = expectation_class(definition.expect, f"{expectation.where}: {definition.id}")
     try:
-        return get_expectation_impl(definition.expect)(
+        return kind(
             **convert(definition.arguments),
-            severity=_GX_SEVERITY[expectation.severity],
-            meta={_IDENTITY: definition.id},
+            severity=GX_SEVERITY[expectation.severity],
+            meta={IDENTITY: definition.id},
         )
-    except ExpectationNotFoundError as error:
-        raise SettingsError(
-            f"{expectation.where}: {definition.id}: unknown expectation {definition.expect!r}. "
-            "Use a Great Expectations name, such as expect_column_values_to_not_be_null"
-        ) from error
     except (ValueError, TypeError, GreatExpectationsError) as error:
         reason = " ".join(str(error).split())
         raise SettingsError(
@@ -331,6 +390,9 @@ def _gate_finding(validation: ExpectationValidationResult, keys: Sequence[str]) 
     checked = result.get("element_count")
     if validation.success:
         return GateFinding(0, checked=checked)
+    queried = (result.get("details") or {}).get("unexpected_rows")
+    if queried and isinstance(count := result.get("observed_value"), int):
+        return GateFinding(max(count, 1), tuple(map(jsonable_row, queried)), checked)
     failing = result.get("unexpected_count")
     rows = tuple(_failing_rows(validation, keys))
     return GateFinding(failing or max(1, len(rows)), rows, checked)
@@ -379,76 +441,3 @@ def _exception_message(info: Mapping[str, Any] | None) -> str:
         if document.get("raised_exception"):
             return " ".join(str(document.get("exception_message") or "unknown error").split())
     return ""
-
-
-_SITE: Final = "clwl"
-_BATCH: Final = "rows"
-
-
-@contextmanager
-def data_docs(folder: Path | None) -> Iterator[OnValidated]:
-    """Yield a collector of Great Expectations results, and write them as Data Docs on exit.
-
-    They replace the site in `folder`. With None, nothing is written. Unlike clwl's own report, the
-    pages load styles from the network.
-
-    Raises:
-        UsageError: the folder has pages that clwl did not write.
-    """
-    if folder is not None and (pages := _foreign_pages(folder)):
-        raise UsageError(
-            f"--data-docs {folder} has pages that clwl did not write, such as {min(pages)}. "
-            f"Building the site would replace them. Use another folder, such as {folder / _SITE}"
-        )
-    validations: list[ExpectationSuiteValidationResult] = []
-    yield discard_validation if folder is None else validations.append
-    if folder is not None:
-        with silence_gx(), tempfile.TemporaryDirectory(prefix="clwl-docs-") as project:
-            _write_data_docs(validations, folder, project)
-
-
-def _foreign_pages(folder: Path) -> set[Path]:
-    """Return the files, not written by clwl, that building Data Docs in a folder would destroy."""
-    results, suites, index = (folder / x for x in ("validations", "expectations", "index.html"))
-    ours = {*results.glob(f"**/{_SITE}/*/{_BATCH}.html")}
-    ours |= {suites / f"{x.parents[2].relative_to(results)}.html" for x in ours}
-    pages = {x for x in (*results.rglob("*"), *suites.rglob("*")) if x.is_file()}
-    if index.is_file() and b"Data Docs created by Great Expectations" not in index.read_bytes():
-        pages.add(index)
-    return {x for x in pages - ours if not x.name.startswith(".")}
-
-
-def _write_data_docs(
-    validations: Sequence[ExpectationSuiteValidationResult], folder: Path, project: str
-) -> None:
-    """Write Great Expectations results to `folder` as Data Docs, using a temporary project."""
-    context = gx.get_context(mode="file", project_root_dir=project)
-    context.add_data_docs_site(_SITE, _site_config(folder))
-    run = RunIdentifier(run_name=_SITE, run_time=datetime.now(UTC))
-    for validation in validations:
-        name = str(validation.suite_name)
-        context.suites.add(_evaluated_suite(name, validation))
-        validation.meta["run_id"] = run
-        key = ValidationResultIdentifier(ExpectationSuiteIdentifier(name), run, _BATCH)
-        context.validation_results_store.set(key, validation)
-    context.build_data_docs(site_names=[_SITE])
-
-
-def _evaluated_suite(
-    name: str, validation: ExpectationSuiteValidationResult
-) -> gx.ExpectationSuite:
-    """Rebuild a Great Expectations suite from the expectations in a validation's results."""
-    configs: list[Any] = [x.expectation_config for x in validation.results]
-    return gx.ExpectationSuite(name, expectations=[x.to_domain_obj() for x in configs])
-
-
-def _site_config(folder: Path) -> Any:  # noqa: ANN401  (its type is not exported)
-    """Return the configuration of a Data Docs site that is stored in a folder."""
-    return {
-        "class_name": "SiteBuilder",
-        "store_backend": {
-            "class_name": "TupleFilesystemStoreBackend",
-            "base_directory": str(folder.absolute()),
-        },
-        "site_index_builder": {"class_name": "DefaultSiteIndexBuilder"},
-    }

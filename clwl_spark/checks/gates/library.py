@@ -1,12 +1,15 @@
 """Import Great Expectations with its telemetry off. Other modules import its names from here."""
 
+# ruff: noqa: E402  (the telemetry is switched off before the imports)
+# mypy: disable-error-code="attr-defined"
+
 import importlib.util
 import logging
 import os
 import sys
 import warnings
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager, redirect_stdout
 from types import ModuleType
 from typing import Final
 
@@ -61,31 +64,45 @@ if _is_clwl_process() and importlib.util.find_spec("great_expectations"):
     for _name in _DEFERRED:
         _defer_import(_name)
 
-import great_expectations as gx  # noqa: E402  (its telemetry is switched off before)
-from great_expectations.core import (  # noqa: E402
+import great_expectations as gx
+from great_expectations.checkpoint import ActionContext, CheckpointResult, UpdateDataDocsAction
+from great_expectations.core import (
     ExpectationSuiteValidationResult,
     ExpectationValidationResult,
     RunIdentifier,
 )
-from great_expectations.data_context.types.base import ProgressBarsConfig  # noqa: E402
-from great_expectations.data_context.types.resource_identifiers import (  # noqa: E402
+from great_expectations.data_context import AbstractDataContext, project_manager, set_context
+from great_expectations.data_context.types.base import (
+    DataContextConfig,
+    InMemoryStoreBackendDefaults,
+    ProgressBarsConfig,
+)
+from great_expectations.data_context.types.resource_identifiers import (
     ExpectationSuiteIdentifier,
     ValidationResultIdentifier,
 )
-from great_expectations.exceptions.exceptions import (  # noqa: E402
+from great_expectations.exceptions.exceptions import (
+    DataContextRequiredError,
     ExpectationNotFoundError,
     GreatExpectationsError,
 )
-from great_expectations.expectations.expectation import ColumnMapExpectation  # noqa: E402
-from great_expectations.expectations.expectation import Expectation as GxExpectation  # noqa: E402
-from great_expectations.expectations.metadata_types import FailureSeverity  # noqa: E402
-from great_expectations.expectations.registry import get_expectation_impl  # noqa: E402
+from great_expectations.expectations.expectation import ColumnMapExpectation
+from great_expectations.expectations.expectation import Expectation as GxExpectation
+from great_expectations.expectations.expectation_configuration import ExpectationConfiguration
+from great_expectations.expectations.metadata_types import FailureSeverity
+from great_expectations.expectations.registry import get_expectation_impl
+from great_expectations.validator.validation_statistics import calc_validation_statistics
 
 if _lent_file:
     del sys.modules["__main__"].__file__
 
 __all__ = [
+    "AbstractDataContext",
+    "ActionContext",
+    "CheckpointResult",
     "ColumnMapExpectation",
+    "DataContextConfig",
+    "ExpectationConfiguration",
     "ExpectationNotFoundError",
     "ExpectationSuiteIdentifier",
     "ExpectationSuiteValidationResult",
@@ -93,24 +110,49 @@ __all__ = [
     "FailureSeverity",
     "GreatExpectationsError",
     "GxExpectation",
+    "InMemoryStoreBackendDefaults",
     "ProgressBarsConfig",
     "RunIdentifier",
+    "UpdateDataDocsAction",
     "ValidationResultIdentifier",
+    "calc_validation_statistics",
     "get_expectation_impl",
     "gx",
     "silence_gx",
+    "using_context",
 ]
 
 
 @contextmanager
-def silence_gx() -> Iterator[None]:
+def silence_gx(*, keep_log: bool = False) -> Iterator[None]:
     """Suppress the logs and warnings of Great Expectations, which repeat its results."""
     logger = logging.getLogger("great_expectations")
     before = logger.level
-    logger.setLevel(logging.CRITICAL)
+    logger.setLevel(before if keep_log else logging.CRITICAL)
     try:
-        with warnings.catch_warnings():
+        with warnings.catch_warnings(), ExitStack() as stack:
             warnings.simplefilter("ignore")
+            if _is_clwl_process():  # It and the user's actions can print, which would break --json.
+                stack.enter_context(redirect_stdout(sys.stderr))
             yield
     finally:
         logger.setLevel(before)
+
+
+@contextmanager
+def using_context(context: AbstractDataContext | None) -> Iterator[None]:
+    """Make a context, if given, the current one in a block, and then restore the user's.
+
+    Great Expectations has one current context per process, which `get_context` replaces.
+    """
+    try:
+        before = project_manager.get_current_project()
+    except DataContextRequiredError:
+        before = None
+    if context is not None:
+        set_context(context)
+    try:
+        yield
+    finally:
+        if before is not None:
+            set_context(before)

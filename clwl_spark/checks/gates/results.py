@@ -211,6 +211,15 @@ def sort_by_urgency(results: Sequence[GateResult]) -> list[GateResult]:
     )
 
 
+def row_text(row: Row) -> str:
+    """Format a row that failed a quality gate on one line: its key columns, then its detail."""
+    location = ", ".join(
+        f"{name} {value}" for name, value in row.items() if name != "detail" and value is not None
+    )
+    detail = row.get("detail")
+    return f"{location}: {detail}" if location and detail else location or str(detail)
+
+
 def run_hook(command: str, report: ValidationReport, lake: str) -> str:
     """Run the --on-failure command with a validation report on stdin; return its error or ''.
 

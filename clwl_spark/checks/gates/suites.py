@@ -1,4 +1,4 @@
-"""Read and validate suite files, in clwl's format and that of Great Expectations 0.x and 1.x.
+"""Read and validate suites, and select the gates of a validation.
 
 A suite has expectations about one table, and SQL rules that return the failing rows. The built-in
 suites are in `conf/gates`, and users' files can be anywhere.
@@ -8,19 +8,30 @@ import re
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
+from functools import cache
 from pathlib import Path
-from typing import Annotated, Any, Final, Literal, TypeVar
+from typing import TYPE_CHECKING, Annotated, Any, Final, Literal, TypeVar
 
 import yaml
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationError
 
+from clwl_spark.checks.gates.gx_suites import (
+    GxSuite,
+    arguments_of,
+    is_gx_suite,
+    own_settings,
+    suite_from_file,
+)
 from clwl_spark.checks.gates.results import GateScope, Severity
 from clwl_spark.errors import SettingsError, did_you_mean
 from clwl_spark.pipeline.views.definitions import all_views
 from clwl_spark.tables import SNAPSHOT_CONTENT, TABLES
 from clwl_spark.text.parsers import YamlError, load_json, load_yaml
 from clwl_spark.text.small_files import read_small_text
+
+if TYPE_CHECKING:
+    from clwl_spark.checks.gates.library import ExpectationConfiguration
 
 YamlPath = tuple[str | int, ...]
 """The keys and list positions that lead from the root to a value."""
@@ -33,9 +44,12 @@ class SuiteDocument:
     name: str
     content: Any
     lines: dict[YamlPath, int]
+    gx_suite: GxSuite | None = None
 
     def where(self, path: YamlPath) -> str:
         """Return `file:line` of the value at a YAML path, or of its nearest known parent."""
+        if self.gx_suite:
+            return self.name
         while path and path not in self.lines:
             path = path[:-1]
         return f"{self.name}:{self.lines.get(path, 1)}"
@@ -73,43 +87,39 @@ def _value_lines(node: yaml.Node, path: YamlPath, name: str) -> Iterator[tuple[Y
             yield (*path, key.value), line
 
 
-def is_gx_suite(content: object) -> bool:
-    """Return whether a file's content is a suite that Great Expectations saved."""
-    keys = content.keys() if isinstance(content, dict) else set()
-    is_named = "name" in keys or "expectation_suite_name" in keys
-    return is_named and "expectations" in keys and "suite" not in keys
-
-
-def convert_gx_suite(
-    document: SuiteDocument, tables: Collection[str], table: str | None
-) -> SuiteDocument:
-    """Convert a Great Expectations suite to clwl's format.
-
-    It checks `table`, or else the one of `tables` that is in the suite's or the file's name.
+def _as_gates(suite: GxSuite, default_table: str | None) -> SuiteDocument:
+    """Give a Great Expectations suite its table, and each expectation a gate's ID and severity.
 
     Raises:
-        SettingsError: its table is unknown, or it has no valid expectations.
+        SettingsError: its table is unknown, or it has no expectations.
     """
-    content = document.content
-    name = str(content.get("name") or content.get("expectation_suite_name"))
-    table = (
-        table or _table_in_name(name, tables) or _table_in_name(Path(document.name).stem, tables)
-    )
-    if table not in tables:
-        hint = f"; {did_you_mean(table, tables)}" if table else ""
+    hints = (_table_in_name(x, _SCOPES) for x in (suite.name, suite.alias))
+    asset = suite.alias if suite.is_shared and suite.alias in _SCOPES else ""
+    named = own_settings(suite.meta).get("table")
+    table = str(next(filter(None, (named, asset, default_table, *hints)), ""))
+    if table not in _SCOPES:
+        hint = f"; {did_you_mean(table, _SCOPES)}" if table else ""
         raise SettingsError(
-            f"{document.name}: cannot determine which table the suite {name!r} checks. Name the "
-            f"suite after the table, or use `clwl validate --suite-table TABLE`{hint}"
+            f"{suite.where}: cannot determine which table the suite {suite.name!r} checks. Name "
+            f"the suite after the table, or use `clwl validate --suite-table TABLE`{hint}"
         )
-    entries = content["expectations"]
-    if not isinstance(entries, list) or not entries or not all(map(_is_expectation, entries)):
-        raise SettingsError(
-            f"{document.where(('expectations',))}: expected a list of at least one expectation, "
-            "each with a type and kwargs"
-        )
-    prefix = re.sub(r"[^\w.-]+", "-", name)
-    gates = [_convert_gx_expectation(x, f"{prefix}.{at}") for at, x in enumerate(entries, 1)]
-    return replace(document, content={"suite": name, "table": table, "expectations": gates})
+    if not suite.configurations:
+        raise SettingsError(f"{suite.where}: expected at least one expectation")
+    prefix = re.sub(r"[^\w.-]+", "-", suite.name)
+    gates = [
+        {
+            "id": f"{prefix}.{at}",
+            "title": x.description
+            or f"{x.type}({', '.join(f'{k}={v}' for k, v in arguments_of(x).items())})",
+            **own_settings(x.meta),
+            "severity": "error" if x.severity == "critical" else "warn",
+            "expect": x.type,
+            "with": arguments_of(x),
+        }
+        for at, x in enumerate(suite.configurations, 1)
+    ]
+    content = {"suite": suite.name, "scope": _SCOPES[table].value, "table": table}
+    return SuiteDocument(suite.where, {**content, "expectations": gates}, {}, suite)
 
 
 def _table_in_name(name: str, tables: Collection[str]) -> str:
@@ -121,27 +131,6 @@ def _table_in_name(name: str, tables: Collection[str]) -> str:
     found = [x for x in found if x not in common_words] or found
     longest = max(found, key=len, default="")
     return longest if all(x in longest for x in found) else ""
-
-
-def _is_expectation(entry: object) -> bool:
-    """Return whether an entry of a Great Expectations suite is a dict with `kwargs`."""
-    return isinstance(entry, dict) and isinstance(entry.get("kwargs"), dict)
-
-
-def _convert_gx_expectation(entry: dict[str, Any], gate_id: str) -> dict[str, Any]:
-    """Convert one entry of a Great Expectations suite to a gate in clwl's format."""
-    kind = entry.get("type") or entry.get("expectation_type")
-    # These only say how a past run was reported.
-    ignored = ("batch_id", "result_format", "include_config", "catch_exceptions")
-    arguments = {x: y for x, y in entry["kwargs"].items() if x not in ignored}
-    described = ", ".join(f"{x}={y}" for x, y in arguments.items())
-    return {
-        "id": gate_id,
-        "expect": kind,
-        "with": arguments,
-        "severity": "warn" if entry.get("severity") in ("warning", "info") else "error",
-        "title": entry.get("description") or f"{kind}({described})",
-    }
 
 
 VALIDATION_VIEWS: Final[dict[str, tuple[str, ...]]] = {
@@ -157,8 +146,9 @@ PATH_TABLE_COLUMNS: Final = {
 }
 """One row per put and ending, per candidate of each choice of a queue, and per finding."""
 
-_COLUMN_ARGUMENTS: Final = ("column", "column_A", "column_B")
-_COLUMN_LIST_ARGUMENTS: Final = ("column_list", "column_set")
+_COLUMN_ARGUMENTS: Final = ("column", "column_A", "column_B", "column_list", "column_set")
+WITH_OWN_COLUMNS: Final = ("messages", "outcomes", "hops")
+"""The tables that can have columns of the user's, which are known only when the gates run."""
 _BATCH_SUITE: Final = "cw.check"
 _SUFFIXES: Final = (".yml", ".yaml", ".json")
 _SCOPES: Final = {
@@ -175,10 +165,6 @@ _COMMANDS: Final = {
     GateScope.OUTCOMES: "clwl validate --outcomes",
     GateScope.OBSERVED: "clwl validate --observed",
 }
-_READ: Final = re.compile(
-    r"\b(?:FROM|JOIN)\s+((?:\w+(?:\s+AS)?(?:\s+\w+)?\s*,\s*)*\w+)", re.IGNORECASE
-)
-_DEFINED: Final = re.compile(r"(\w+)\s+AS\s*\(", re.IGNORECASE)
 _AnyGate = TypeVar("_AnyGate", "Expectation", "SqlRule")
 
 
@@ -215,6 +201,18 @@ class ExpectationWords(_Gate):
     expect: str
     arguments: dict[str, Any] = Field(default_factory=dict, alias="with")
 
+    @property
+    def columns(self) -> list[tuple[str, str]]:
+        """Each argument that names a column, with that name. Parameters are left out."""
+        values = ((x, self.arguments.get(x, ())) for x in _COLUMN_ARGUMENTS)
+        lists = ((x, y if isinstance(y, list | tuple | set) else [y]) for x, y in values)
+        return [(x, str(z)) for x, y in lists for z in y if not isinstance(z, Mapping)]
+
+    @property
+    def query(self) -> str:
+        """The SQL of an `UnexpectedRowsExpectation`; blank for other expectations."""
+        return str(self.arguments.get("unexpected_rows_query", ""))
+
 
 class RuleWords(_Gate):
     """SQL that returns the failing rows; the column `detail`, if any, says what is wrong.
@@ -242,13 +240,18 @@ class SuiteWords(_StrictModel):
 
 @dataclass(frozen=True, slots=True)
 class Expectation:
-    """An expectation's definition (`words`), its effective severity, and its `file:line`."""
+    """An expectation's definition (`words`), its effective severity, and its `file:line`.
+
+    One from a Great Expectations suite has its `original`, and the suite's saved `parameters`.
+    """
 
     words: ExpectationWords
     suite: str
     table: str
     severity: Severity
     where: str
+    original: "ExpectationConfiguration | None" = field(default=None, compare=False)
+    parameters: Mapping[str, Any] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -271,9 +274,13 @@ class Gates:
     skipped: tuple[str, ...] = ()
 
     @property
+    def all(self) -> list[Expectation | SqlRule]:
+        return [*self.expectations, *self.rules]
+
+    @property
     def ids(self) -> list[str]:
         """The IDs of all quality gates: expectations first, then SQL rules."""
-        return [x.words.id for x in self.expectations] + [x.words.id for x in self.rules]
+        return [x.words.id for x in self.all]
 
     def only_lint(self) -> "Gates":
         """Return only the design lint rules of these checks, noting the user's checks left out."""
@@ -285,17 +292,26 @@ class Gates:
     @property
     def user_gates(self) -> list[Expectation | SqlRule]:
         """The quality gates from the user's own suite files, as opposed to built-in ones."""
-        gates: list[Expectation | SqlRule] = [*self.expectations, *self.rules]
-        return [x for x in gates if _is_user_gate(x)]
+        return [x for x in self.all if _is_user_gate(x)]
+
+
+def names_read_by_gate(gate: Expectation | SqlRule) -> frozenset[str]:
+    """Return the tables, views and summaries that a gate reads; none for a built-in SQL rule.
+
+    Those rules read only what their validation prepares, so they need not be parsed.
+    """
+    if isinstance(gate, Expectation):
+        return frozenset([gate.table])
+    if not _is_user_gate(gate):
+        return frozenset()
+    from clwl_spark.checks.gates.sql import table_names  # noqa: PLC0415
+
+    return table_names(gate.words.sql)
 
 
 def tables_read_by_gate(gate: Expectation | SqlRule) -> list[str]:
-    """Return the lake tables that a quality gate reads. In SQL, they follow FROM and JOIN."""
-    if isinstance(gate, Expectation):
-        return [gate.table]
-    sql = re.sub(r"'[^']*'|--.*", "", gate.words.sql)
-    names = {x.split()[0] for y in _READ.findall(sql.replace("`", "")) for x in y.split(",")}
-    return sorted(names.difference(_DEFINED.findall(sql)).intersection(_SCOPES))
+    """Return the lake's tables and views, and the tables of flows, among `names_read_by_gate`."""
+    return sorted(names_read_by_gate(gate).intersection(_SCOPES))
 
 
 def reads_paths(gate: Expectation | SqlRule) -> bool:
@@ -303,6 +319,7 @@ def reads_paths(gate: Expectation | SqlRule) -> bool:
     return not {"flows", "flow_routes", "hops", *LAKE_VIEWS}.isdisjoint(tables_read_by_gate(gate))
 
 
+@cache
 def gates_folder() -> Path:
     """Return the folder of built-in quality gates: in the package, or a checkout's conf/gates."""
     package = Path(__file__).parents[2]
@@ -312,7 +329,7 @@ def gates_folder() -> Path:
 
 def load_gates(
     scope: GateScope,
-    added: Sequence[Path] = (),
+    added: Sequence[Path | GxSuite] = (),
     suite_table: str | None = None,
     *,
     has_batch: bool = False,
@@ -329,7 +346,7 @@ def load_gates(
             gates have one name; with file and line.
     """
     notes: list[str] = []
-    documents = [*_read_suite_files([gates_folder(), *added], suite_table, notes)]
+    documents = [*_read_suites([gates_folder(), *added], suite_table, notes)]
     suites = [(document, _validate_suite(document)) for document in documents]
     severities: dict[str, str] = {}
     for document, suite in suites:
@@ -355,7 +372,8 @@ def load_gates(
         notes += _not_evaluated_notes(own, other)
         skipped += own
     # A job may pass one folder, or one file with mixed content, to each of its validations.
-    is_shared = severities or any(map(_is_user_gate, enabled)) or any(x.is_dir() for x in added)
+    has_many = any(x.is_dir() if isinstance(x, Path) else x.is_shared for x in added)
+    is_shared = severities or any(map(_is_user_gate, enabled)) or has_many
     if skipped and not is_shared and all(map(reads_paths, skipped)):
         raise SettingsError(f"{skipped[0].where}: none of your gates can run. {'. '.join(notes)}")
     return Gates(
@@ -389,18 +407,31 @@ def _not_evaluated_notes(gates: Sequence[Expectation | SqlRule], scope: GateScop
     return [f"Not evaluated here, but by `{_COMMANDS[scope]}`: {names}"] if gates else []
 
 
-def _read_suite_files(
-    paths: Sequence[Path], table: str | None, notes: list[str]
+def _read_suites(
+    sources: Sequence[Path | GxSuite], table: str | None, notes: list[str]
 ) -> Iterator[SuiteDocument]:
+    """Yield the suites. One of a checkpoint is skipped if it was also given directly."""
+    paths, seen = [x for x in sources if isinstance(x, Path)], set()
+    for suite in (*_read_suite_files(paths, notes), *sources):
+        if isinstance(suite, SuiteDocument):
+            yield suite
+        elif isinstance(suite, GxSuite):
+            document = _as_gates(suite, table)
+            key = (suite.name, suite.id, document.content["table"])
+            if not (suite.is_shared and key in seen):
+                yield document
+            seen.add(key)
+
+
+def _read_suite_files(paths: Sequence[Path], notes: list[str]) -> Iterator[SuiteDocument | GxSuite]:
     """Read quality gate suites from files and folders, and append skipped files to `notes`."""
     for path in paths:
         for file in _list_suite_files(path, paths, notes):
             document = _read_suite_file(file)
-            if is_gx_suite(document.content):
-                document = convert_gx_suite(document, _SCOPES, table)
-                document.content["scope"] = _SCOPES[document.content["table"]].value
             is_suite = isinstance(document.content, dict) and "suite" in document.content
-            if is_suite or file == path or file.suffix.lower() != ".json":
+            if is_gx_suite(document.content):
+                yield suite_from_file(document.content, document.name, file.stem)
+            elif is_suite or file == path or file.suffix.lower() != ".json":
                 yield document
             else:
                 notes.append(f"Not evaluated: {file} is not a suite")
@@ -474,7 +505,7 @@ def _allowed_keys(path: YamlPath) -> list[str]:
     """Return the YAML keys that are valid at a path in a quality gate file, to suggest one."""
     kinds: Mapping[str, type[BaseModel]] = {"expectations": ExpectationWords, "rules": RuleWords}
     kind = kinds.get(str(path[0]), SuiteWords) if len(path) > 1 else SuiteWords
-    return [field.alias or name for name, field in kind.model_fields.items()]
+    return [x.alias or name for name, x in kind.model_fields.items()]
 
 
 def _expectations_in(document: SuiteDocument, suite: SuiteWords) -> list[Expectation]:
@@ -483,11 +514,15 @@ def _expectations_in(document: SuiteDocument, suite: SuiteWords) -> list[Expecta
     expectations = []
     for at, gate in enumerate(suite.expectations):
         path: YamlPath = ("expectations", at)
-        _check_columns(document, (*path, "with"), gate, suite.table, columns)
-        where = document.where(path)
-        expectations.append(
-            Expectation(gate, suite.suite, suite.table, Severity(gate.severity), where)
+        for argument, name in () if suite.table in WITH_OWN_COLUMNS else gate.columns:
+            where = document.where((*path, "with", argument))
+            require_column(f"{where}: {gate.id}", suite.table, name, columns)
+        found = Expectation(
+            gate, suite.suite, suite.table, Severity(gate.severity), document.where(path)
         )
+        if saved := document.gx_suite:
+            found = replace(found, original=saved.configurations[at], parameters=saved.parameters)
+        expectations.append(found)
     return expectations
 
 
@@ -499,22 +534,12 @@ def _rules_in(document: SuiteDocument, suite: SuiteWords) -> list[SqlRule]:
     ]
 
 
-def _check_columns(
-    document: SuiteDocument,
-    path: YamlPath,
-    gate: ExpectationWords,
-    table: str,
-    columns: Sequence[str],
-) -> None:
-    """Raise SettingsError if an expectation names a column that its table does not have."""
-    for argument in (*_COLUMN_ARGUMENTS, *_COLUMN_LIST_ARGUMENTS):
-        value = gate.arguments.get(argument, ())
-        for name in value if isinstance(value, list | tuple) else [value]:
-            if name not in columns:
-                raise SettingsError(
-                    f"{document.where((*path, argument))}: {gate.id}: table '{table}' has no "
-                    f"column {name!r}: {did_you_mean(str(name), columns)}"
-                )
+def require_column(where: str, table: str, name: str, columns: Sequence[str]) -> None:
+    """Raise SettingsError unless a name is one of a table's columns, or a field of one."""
+    if name not in columns and name.partition(".")[0] not in columns:
+        raise SettingsError(
+            f"{where}: table '{table}' has no column {name!r}: {did_you_mean(name, columns)}"
+        )
 
 
 def _check_severities(

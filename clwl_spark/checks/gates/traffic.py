@@ -1,6 +1,5 @@
 """The lake's tables and views as gates read them, and the counts of how messages end."""
 
-import re
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import cache
@@ -11,7 +10,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.checks.gates.outcomes import OUTCOME_VIEWS, utc_day
 from clwl_spark.checks.gates.results import Arrivals
-from clwl_spark.checks.gates.suites import Expectation, Gates, tables_read_by_gate
+from clwl_spark.checks.gates.suites import Gates, names_read_by_gate, tables_read_by_gate
 from clwl_spark.pipeline.counts.reading import Counts
 from clwl_spark.pipeline.views.definitions import required_tables
 from clwl_spark.pipeline.views.frames import open_views, view_frame
@@ -43,8 +42,7 @@ _WITH_NAMES: Final = {
 
 def reads_summaries(gates: Gates) -> bool:
     """Return whether a user's gate reads a summary that the stored counts would change."""
-    texts = (x.table if isinstance(x, Expectation) else x.words.sql for x in gates.user_gates)
-    return any(_WITH_NAMES.intersection(re.findall(r"\w+", x.lower())) for x in texts)
+    return any(_WITH_NAMES & names_read_by_gate(x) for x in gates.user_gates)
 
 
 def reads_detail(gates: Gates) -> bool:

@@ -10,7 +10,7 @@ import json
 import time
 import uuid
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
@@ -32,14 +32,15 @@ from clwl_spark.checks.gates.evaluate import (
     snapshot_gate_input,
 )
 from clwl_spark.checks.gates.expectations import (
-    OnValidated,
+    NativeResults,
     TableRows,
     check_expectation_arguments,
-    data_docs,
-    discard_validation,
     run_expectations,
     selects_no_rows,
+    with_parameters,
 )
+from clwl_spark.checks.gates.gx_project import GxProject
+from clwl_spark.checks.gates.gx_suites import GxSuite
 from clwl_spark.checks.gates.library import gx
 from clwl_spark.checks.gates.new_rows import match_new_rows
 from clwl_spark.checks.gates.outcomes import (
@@ -166,9 +167,9 @@ class ValidationSettings:
     """The settings of a validation.
 
     Attributes:
-        gates: files and folders with the user's own gates.
+        gates: the user's own suites, and files and folders of them.
         in_memory_rows: a snapshot is validated in memory if no table has more rows than this.
-        data_docs: the folder for the expectations' Data Docs; None = write none.
+        project: supplies the suites' parameters, and keeps the results for `publish`.
         least_agreement: the share of a queue manager's compared records, 0 to 1, that must agree
             with the outcomes.
         suite_table: the table that Great Expectations' own suite files check.
@@ -176,13 +177,23 @@ class ValidationSettings:
         is_daily: the same command validates both the snapshots and the outcomes.
     """
 
-    gates: tuple[Path, ...] = ()
+    gates: tuple[Path | GxSuite, ...] = ()
     in_memory_rows: int = IN_MEMORY_ROWS
-    data_docs: Path | None = None
+    project: GxProject = field(default_factory=GxProject)
     least_agreement: float = 0.99
     suite_table: str | None = None
     rule_set: Callable[[], RuleSet] | None = None
     is_daily: bool = False
+
+    def load_gates(self, scope: GateScope, *, has_batch: bool = False) -> Gates:
+        """Load a validation's gates, and check the arguments of its expectations."""
+        gates = load_gates(
+            scope, self.gates, self.suite_table, has_batch=has_batch, is_daily=self.is_daily
+        )
+        own, parameters = gates.user_gates, self.project.parameters
+        ready = [with_parameters(x, parameters) if x in own else x for x in gates.expectations]
+        check_expectation_arguments(ready)
+        return replace(gates, expectations=tuple(ready))
 
 
 def validate_unchecked(
@@ -248,14 +259,11 @@ def _run_or_reuse_gates(
     source: TableSource, snapshot_id: str | None, options: ValidationSettings
 ) -> tuple[ValidationReport, str | None]:
     """Run a snapshot's quality gates, or reuse cached results; return the report and cache key."""
-    gates = load_gates(
-        GateScope.TOPOLOGY, options.gates, options.suite_table, is_daily=options.is_daily
-    )
-    check_expectation_arguments(gates.expectations)
+    gates = options.load_gates(GateScope.TOPOLOGY)
     name = snapshot_catalog(source).whole(snapshot_id).snapshot_id
     started = time.monotonic()
     rows = read_gate_tables(source, name, options.in_memory_rows)
-    is_reusable = isinstance(source, Lake) and options.data_docs is None
+    is_reusable = isinstance(source, Lake) and not options.project.wants_results
     digest = validation_digest(source, rows, gates) if is_reusable else None
     if (earlier := stored_report(source, digest)) is not None:
         report = build_report(GateScope.TOPOLOGY, name, earlier.results, started, gates.notes)
@@ -277,10 +285,7 @@ def validate_outcomes(
         SettingsError: a suite is wrong, with file and line.
         MissingLakeError: there is no table `messages`.
     """
-    gates = load_gates(
-        GateScope.OUTCOMES, options.gates, options.suite_table, is_daily=options.is_daily
-    )
-    check_expectation_arguments(gates.expectations)
+    gates = options.load_gates(GateScope.OUTCOMES)
     started = time.monotonic()
     is_literal = reads_summaries(gates)
     counts = Counts.of_detail(lake) if is_literal else read_counts(lake, DAY)
@@ -299,9 +304,8 @@ def validate_outcomes(
 
 def run_gates_on_batch(batch: Batch, options: ValidationSettings) -> ValidationReport:
     """Run the quality gates on outcomes or hops, and report those that cannot be evaluated."""
-    gates = load_gates(GateScope.OUTCOMES, options.gates, options.suite_table, has_batch=True)
+    gates = options.load_gates(GateScope.OUTCOMES, has_batch=True)
     started = time.monotonic()
-    check_expectation_arguments(gates.expectations)
     batch = batch.as_routed()
     source, left_out = batch.tables(), batch.left_out()
     accounts = reconcile_messages(
@@ -371,26 +375,28 @@ def evaluate_gates(
 
         tables = tables_for_expectations(read_any, rows, gates)
         inputs = inputs if snapshot_id else replace(inputs, read_table=read)
-        with data_docs(options.data_docs) as keep:
-            results = run_expectations_and_rules(gates, tables, inputs, keep)
+        if options.project.wants_results:
+            tables = {x: replace(y, is_published=True) for x, y in tables.items()}
+        native: NativeResults = {}
+        results = run_expectations_and_rules(gates, tables, inputs, native)
+        report = build_report(*subject, results, started, gates.notes)
+        options.project.keep(report.validation_id, gates, native)
         coverage = Coverage(source, read, partial(selects_no_rows, tables), paths, snapshot_id)
-        return coverage.applied_to(build_report(*subject, results, started, gates.notes), gates)
+        return coverage.applied_to(report, gates)
 
 
-def run_gates_on_rows(
-    lake: TableSource, rows: SnapshotRows, gates: Gates, keep: OnValidated = discard_validation
-) -> list[GateResult]:
+def run_gates_on_rows(lake: TableSource, rows: SnapshotRows, gates: Gates) -> list[GateResult]:
     """Run the expectations and SQL quality rules on a snapshot's tables, and store nothing."""
     return run_expectations_and_rules(
         gates,
         tables_for_expectations(rows.spark.__getitem__, rows, gates),
         snapshot_gate_input(lake, rows),
-        keep,
+        {},
     )
 
 
 def run_expectations_and_rules(
-    gates: Gates, tables: Mapping[str, TableRows], gate_input: GateInput, keep: OnValidated
+    gates: Gates, tables: Mapping[str, TableRows], gate_input: GateInput, native: NativeResults
 ) -> list[GateResult]:
     """Run Great Expectations and SQL quality checks, and return the result of each.
 
@@ -398,7 +404,7 @@ def run_expectations_and_rules(
     """
     try:
         return [
-            *run_expectations(gates.expectations, tables, keep),
+            *run_expectations(gates.expectations, tables, native),
             *run_rules(gates.rules, gate_input),
         ]
     finally:
@@ -442,15 +448,21 @@ def tables_for_expectations(
     """Return the tables that the expectations check, in pandas where they fit in memory."""
     parsers = {(x.table, x.words.arguments.get("condition_parser")) for x in gates.expectations}
 
+    def on_spark(name: str) -> DataFrame:
+        return rows.spark[name] if name in rows.spark else read(name)
+
+    def in_memory(name: str, table: pa.Table, keys: tuple[str, ...]) -> TableRows:
+        return replace(TableRows.in_memory(table, keys), on_spark=partial(on_spark, name))
+
     def table_rows(name: str) -> TableRows:
         keys = (TABLE_KEYS | VALIDATION_VIEWS).get(name, ())
         # A row condition in the dialect of one engine runs only there.
         if name in rows.arrow and (name, "spark") not in parsers:
-            return TableRows.in_memory(rows.arrow[name], keys)
-        frame = rows.spark[name] if name in rows.spark else read(name)
+            return in_memory(name, rows.arrow[name], keys)
+        frame = on_spark(name)
         keys = keys or tuple(x for x in _VIEW_KEYS if x in frame.columns)
         if (name, "pandas") in parsers and (few := collect_if_small({name: frame}, IN_MEMORY_ROWS)):
-            return TableRows.in_memory(few[name], keys)
+            return in_memory(name, few[name], keys)
         return TableRows(frame, keys, frame.schema)
 
     return {name: table_rows(name) for name in dict.fromkeys(x.table for x in gates.expectations)}

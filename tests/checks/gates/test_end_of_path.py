@@ -142,6 +142,15 @@ def test_a_gate_that_can_match_nothing_does_not_pass(spark, tmp_path, monkeypatc
     nothing = {"row_condition": 'col("put_seq") > 99', "condition_parser": "great_expectations"}
     cases = {
         "qmgr": ({"sql": typo, "strict": True}, "ERROR"),
+        "upper": (
+            {"sql": typo.replace("final_qmgr", "upper(final_qmgr)"), "strict": True},
+            "ERROR",
+        ),
+        "lower": (
+            {"sql": "SELECT 1 FROM hops WHERE lower(qmgr) = 'big'", "strict": True},
+            "PASSED",
+        ),
+        "case": ({"sql": "SELECT 1 FROM hops WHERE lower(qmgr) = 'APP3'", "strict": True}, "ERROR"),
         "forbidden": ("SELECT qmgr FROM hops WHERE final_qmgr LIKE 'TEST%'", "PASSED"),
         "queue": (
             {"sql": ENDS.format("puts WHERE object_name LIKE 'INN%'"), "strict": True},
@@ -212,6 +221,12 @@ def test_built_in_gates_count_dead_letters_by_cause(spark, tmp_path):
         ("WHERE NOT qmgr = 'A' AND qmgr <> 'B' AND qmgr LIKE 'C'", "ABC", ""),
         ("WHERE qmgr = 'A' AND share > (SELECT avg(share) FROM flows)", "A", ""),
         ("a, flows b WHERE a.qmgr = 'A'", "A", ""),
+        ("WHERE upper(trim(qmgr)) = 'A' AND end_qmgr = upper('b')", "AB", ""),
+        ("WHERE coalesce(qmgr, 'X') IN ('A', 'X')", "A", ""),
+        ("WHERE qmgr IN ('A', owner)", "A", ""),
+        ("WHERE CASE qmgr WHEN 'A' THEN true WHEN 'B' THEN false END", "AB", ""),
+        ("WHERE (qmgr = 'A') AND (is_harm OR share > 0)", "A", "A"),
+        ("WHERE qmgr = 'A' UNION SELECT 1 FROM flows", "A", ""),
         ("WHERE qmgr = 'A' || owner", "", ""),
     ],
 )

@@ -67,7 +67,7 @@ def test_a_failed_snapshot_is_quarantined_and_routing_goes_on(lake, tmp_path, ca
     engine = {"engine": report["engine"]}
     assert json.loads((tmp_path / "hook.json").read_text()) | engine == report
     assert "QUARANTINED" in (tmp_path / "p" / "bad.html").read_text()
-    assert "cluster_channels" in (tmp_path / "docs" / "index.html").read_text()
+    assert "clwl.topology.errors" in (tmp_path / "docs" / "index.html").read_text()
     assert statuses(lake) == {"GOOD": "VALID", "BAD": "QUARANTINED"}
     assert [pin.snapshot_id for pin in snapshot_catalog(lake).refs] == ["GOOD"]
     assert snapshot_catalog(lake).passed_over() == [("BAD", "GOOD")]

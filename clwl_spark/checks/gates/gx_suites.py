@@ -1,0 +1,93 @@
+"""Load a team's Great Expectations suites, from objects or from the files that it saves."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Final
+
+from clwl_spark.errors import SettingsError
+
+if TYPE_CHECKING:
+    from clwl_spark.checks.gates.library import ExpectationConfiguration, gx
+
+META_KEY: Final = "clwl"
+"""The key for clwl's settings in the `meta` of a suite or an expectation."""
+_OF_PAST_RUNS: Final = ("batch_id", "result_format", "include_config", "catch_exceptions")
+
+
+@dataclass(frozen=True, slots=True)
+class GxSuite:
+    """A suite whose expectations are not built yet, because their parameters come later.
+
+    Attributes:
+        where: its file, or else a description for errors.
+        alias: the name of its file or data asset, which can identify its table.
+        is_shared: it comes from a checkpoint, which can serve validations of any scope.
+    """
+
+    name: str
+    id: str | None
+    configurations: Sequence[ExpectationConfiguration]
+    parameters: Mapping[str, Any]
+    meta: Mapping[str, Any]
+    where: str
+    alias: str = ""
+    is_shared: bool = False
+
+
+def is_gx_suite(content: object) -> bool:
+    """Return whether a file's content is a suite that Great Expectations saved."""
+    keys = content.keys() if isinstance(content, dict) else set()
+    is_named = "name" in keys or "expectation_suite_name" in keys
+    return is_named and "expectations" in keys and "suite" not in keys
+
+
+def suite_from_object(suite: gx.ExpectationSuite, asset: str = "") -> GxSuite:
+    """Copy a suite object. `asset` is its data asset, if it belongs to a checkpoint."""
+    configurations = suite.expectation_configurations
+    for expectation, configuration in zip(suite.expectations, configurations, strict=True):
+        # A configuration leaves out what a subclass has as its default.
+        configuration.severity = expectation.severity
+        configuration.description = expectation.description
+    contents = (configurations, suite.suite_parameters, suite.meta)
+    return GxSuite(suite.name, suite.id, *contents, f"suite {suite.name!r}", asset, bool(asset))
+
+
+def suite_from_file(content: Mapping[str, Any], where: str, stem: str) -> GxSuite:
+    """Load a saved suite of Great Expectations 0.x or 1.x.
+
+    `ExpectationSuite` would only log an expectation that it does not know, and leave it out.
+
+    Raises:
+        SettingsError: an entry is not a valid expectation.
+    """
+    from clwl_spark.checks.gates import library  # noqa: PLC0415  (`clwl lint` rarely needs it)
+
+    def configuration(entry: Mapping[str, Any]) -> ExpectationConfiguration:
+        given = {x: entry.get(x) for x in ("meta", "notes", "description", "id")}
+        if entry.get("severity") in ("warning", "info"):
+            given["severity"] = entry["severity"]
+        given |= {"type": entry.get("type") or entry["expectation_type"], "kwargs": entry["kwargs"]}
+        return library.ExpectationConfiguration(**given)  # type: ignore[arg-type]
+
+    name = str(content.get("name") or content.get("expectation_suite_name"))
+    saved = content.get("suite_parameters") or content.get("evaluation_parameters")
+    try:
+        contents = ([*map(configuration, content["expectations"])], {**(saved or {})})
+    except (AttributeError, KeyError, TypeError, library.GreatExpectationsError) as error:
+        raise SettingsError(
+            f"{where}: expected a list of expectations, each with a type and kwargs ({error})"
+        ) from error
+    return GxSuite(name, content.get("id"), *contents, content.get("meta") or {}, where, stem)
+
+
+def arguments_of(configuration: ExpectationConfiguration) -> dict[str, Any]:
+    """Return an expectation's arguments, without those that say how to report it."""
+    return {x: y for x, y in configuration.kwargs.items() if x not in _OF_PAST_RUNS}
+
+
+def own_settings(meta: object) -> Mapping[str, Any]:
+    """Return what the `meta` of a suite or an expectation has for clwl."""
+    found = meta.get(META_KEY) if isinstance(meta, Mapping) else None
+    return found if isinstance(found, Mapping) else {}
