@@ -37,6 +37,7 @@ REASONS: Final = {
     2001: "An alias resolves to another alias or to a model queue.",
     2030: "The message is longer than the MAXMSGL of a queue on its path.",
     2031: "The message is longer than the MAXMSGL of a queue manager on its path.",
+    2048: "A persistent message is put to a temporary dynamic queue.",
     2051: "A queue, alias, remote queue or transmission queue on the path has PUT(DISABLED), or "
     "the topic has PUB(DISABLED).",
     2053: "A queue on the path is at its MAXDEPTH.",
