@@ -12,6 +12,7 @@ from pyspark.sql import functions as F
 from clwl_spark.snapshots import comparison
 from clwl_spark.snapshots.catalog import require_snapshots
 from clwl_spark.snapshots.comparison import CONFIGURATION_TABLES, effective_values
+from clwl_spark.snapshots.sharing_groups import SharingGroups
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.tables import TABLES, Table
@@ -87,6 +88,8 @@ def diff_frame(source: TableSource, before: str, after: str) -> DataFrame:
     rows = {
         x: source.read_or_empty(x, c.SNAPSHOT_ID, [before, after]) for x in CONFIGURATION_TABLES
     }
+    groups = SharingGroups.of(source, [before, after])
+    rows = {x: groups.applied_to_frame(x, y) for x, y in rows.items()}
     changed = [
         x for x in CONFIGURATION_TABLES if _may_differ(rows[x], TABLES[x], before, after)
     ] or CONFIGURATION_TABLES[:1]

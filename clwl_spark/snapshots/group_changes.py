@@ -9,6 +9,7 @@ from dataclasses import replace
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from clwl_spark.mq.read.captures import DUMP
 from clwl_spark.mq.read.mqsc import Command, parse_command
 from clwl_spark.mq.read.records import (
     Attributes,
@@ -21,8 +22,15 @@ from clwl_spark.mq.read.records import (
 from clwl_spark.mq.read.values import PREFIX
 from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER, SHARED, ChannelType
 from clwl_spark.snapshots.comparison import effective_values
-from clwl_spark.snapshots.sharing_groups import COPY, GROUP, Membership
-from clwl_spark.tables import DEFINITIONS, QUEUE_MANAGERS, QUEUES
+from clwl_spark.snapshots.sharing_groups import (
+    COPY,
+    GROUP,
+    GROUP_TABLES,
+    Membership,
+    SharingGroups,
+    listing_key,
+)
+from clwl_spark.tables import CAPTURES, DEFINITIONS, QUEUE_MANAGERS, QUEUE_STATUS, QUEUES, TABLES
 from clwl_spark.tables import columns as c
 
 Tables = Mapping[str, pa.Table]
@@ -118,28 +126,36 @@ def _private_queues(tables: Tables) -> set[tuple[str, str]]:
 
 
 def without_superseded_listings(before: Tables, after: Tables) -> Tables:
-    """Drop a member's unchanged rows of a group's queue that another member's files change.
+    """Drop a member's unchanged rows of a group's object that another member's files change.
 
-    `before` and `after` are two versions of the same files. The member then gets the new rows.
+    `before` and `after` are two versions of the same files. The member then gets the new rows, or
+    loses the object if it has disappeared from the other member's dump.
     """
     if not before or not (groups := Membership.of(after[QUEUE_MANAGERS.name])):
         return after
-    is_of_group = pc.field(c.QSGDISP).isin([SHARED, GROUP]) & (
-        pc.field(c.OBSERVER) == DEFAULT_OBSERVER
+    old, new = (
+        SharingGroups(x[QUEUE_MANAGERS.name], x.__getitem__).listed for x in (before, after)
     )
-    old, new = (x[QUEUES.name].filter(is_of_group) for x in (before, after))
-    listed, changed = (
-        {(x[c.QMGR], x[c.QUEUE]) for x in rows.to_pylist()}
-        for rows in (new, effective_values(QUEUES.name).unmatched(old, new)[1])
-    )
-    superseded = {(x, name) for qmgr, name in changed for x in groups.members(qmgr)} & listed
-    keys = pa.array([f"{qmgr} {name}" for qmgr, name in superseded - changed], pa.string())
-    tables = {**after}
-    for table, name, column, value in (
-        (QUEUES.name, c.QUEUE, c.OBSERVER, DEFAULT_OBSERVER),
-        (DEFINITIONS.name, c.OBJECT, c.KIND, "queue"),
-    ):
-        rows = after[table]
-        is_named = pc.is_in(pc.binary_join_element_wise(rows[c.QMGR], rows[name], " "), keys)
-        tables[table] = rows.filter(pc.invert(pc.and_(is_named, pc.equal(rows[column], value))))
-    return tables
+    is_dump = (pc.field(c.SUBJECT) == DUMP) & pc.field(c.WHOLE)
+    dumped = {*after[CAPTURES.name].filter(is_dump)[c.QMGR].to_pylist()}
+    changed = {x for x in old - new if x[0] in dumped}
+    tables = [x for x in GROUP_TABLES if x != QUEUE_STATUS.name]
+    for table in tables:
+        sides = (x[table].filter(_is_defined_on(table, groups)) for x in (before, after))
+        rows = effective_values(table).unmatched(*sides)[1]
+        changed |= new & {listing_key(table, x) for x in rows.to_pylist()}
+    stale = new & {(y, *x[1:]) for x in changed for y in groups.members(x[0])} - changed
+    result = {**after}
+    for table in tables if stale else ():
+        is_own = _is_defined_on(table, groups)
+        own = after[table].filter(is_own)
+        kept = pa.array([listing_key(table, x) not in stale for x in own.to_pylist()], pa.bool_())
+        result[table] = pa.concat_tables([after[table].filter(~is_own), own.filter(kept)])
+    return result
+
+
+def _is_defined_on(table: str, qmgrs: Iterable[str]) -> pc.Expression:
+    """Select these queue managers' definitions, without the records of cluster caches."""
+    is_own = pc.field(c.QMGR).isin([*qmgrs])
+    has_views = c.OBSERVER in TABLES[table].names
+    return is_own & (pc.field(c.OBSERVER) == DEFAULT_OBSERVER) if has_views else is_own

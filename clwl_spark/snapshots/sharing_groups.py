@@ -118,6 +118,14 @@ class SharingGroups:
     def __bool__(self) -> bool:
         return bool(self._qmgrs)
 
+    @property
+    def listed(self) -> set[tuple[str, str, str]]:
+        """(member, kind, name) of the shared queues and group definitions that each one lists."""
+        listings = self._listings.items() if self else ()
+        return {
+            (y.qmgr, x.kind, x.name) for x, own in listings for y in own if y.disposition != COPY
+        }
+
     def applied(self, table: str, rows: pa.Table) -> pa.Table:
         """Return a table's stored rows with the groups' objects on all of their members."""
         if not (names := self._names(table)):
@@ -152,8 +160,7 @@ class SharingGroups:
 
     def _object(self, table: str, row: Row) -> _Object:
         group = self._groups.get(row[c.SNAPSHOT_ID], Membership()).get(row[c.QMGR], "")
-        kind = _kind(table, row.get(c.KIND, ""))
-        return _Object(row[c.SNAPSHOT_ID], group, kind, row[_NAMED_BY[table]])
+        return _Object(row[c.SNAPSHOT_ID], group, *listing_key(table, row)[1:])
 
     @cached_property
     def _listings(self) -> Mapping[_Object, Sequence[_Listing]]:
@@ -224,6 +231,11 @@ class SharingGroups:
             is_unlisted = not (any(map(_is_definition, own)) or lacks_copy)
             if is_unlisted or member in outdated | partial or (partial and member == best.qmgr):
                 yield member, _copied(table, master, member, own)
+
+
+def listing_key(table: str, row: Row) -> tuple[str, str, str]:
+    """Return the queue manager, kind and name of the object in a row of one of GROUP_TABLES."""
+    return row[c.QMGR], _kind(table, row.get(c.KIND, "")), row[_NAMED_BY[table]]
 
 
 def _kind(table: str, stored: str) -> str:

@@ -129,6 +129,8 @@ def test_the_lake_has_one_backlog_and_one_definition(spark, tmp_path):
         lake.ingest(write(tmp_path / "in", *estate(), RETRYING), "S", valid_from=at(0))
         change = write(tmp_path / "change", script("MQ1", DISABLE))
         lake.ingest(change, "T", base="S", valid_from=at(20))
+        changes = lake.diff("S", "T").to_json()["changes"]
+        assert [(x["key"]["qmgr"], x["new"]) for x in changes] == [("MQ1", False), ("MQ2", False)]
         (tmp_path / "events.json").write_text(event_text(at(10), "MQ2", "TO.FAR", "RUNNING"))
         lake.load(tmp_path / "events.json")
         puts = [(1, "MQ1", "OUT"), (2, "MQ2", "OUT"), (3, "MQ2", "BILL"), (4, "SHOP", "ORDERS")]
@@ -142,3 +144,21 @@ def test_the_lake_has_one_backlog_and_one_definition(spark, tmp_path):
             ("BILL", "failed"): 1,
         }
         assert [x.peak_backlog for x in lake.view("outages").collect() if x.peak_backlog] == [2]
+
+
+def test_a_shared_queue_that_leaves_one_members_dump_is_deleted(lake, tmp_path):
+    def dumps(name, first):
+        texts = estate(first=first)
+        texts[1] = texts[1].replace("\n", "\n* Command issued: dmpmqcfg -m MQ1 -a\n", 1)
+        return write(tmp_path / name, *texts)
+
+    assert lake.review(dumps("before", PAY), dumps("after", "")).verdict == "harm"
+
+
+def test_an_edit_of_one_members_listing_changes_the_shared_channel(lake, tmp_path):
+    listed = "\n".join(OBJECTS)
+    edited = listed.replace("CONNAME('far')", "CONNAME('far') SSLCIPH(ANY_TLS13)")
+    before, after = (
+        write(tmp_path / x, *estate(second=y)) for x, y in (("a", listed), ("b", edited))
+    )
+    assert lake.review(before, after).verdict == "harm"

@@ -52,17 +52,20 @@ def test_diff_and_what_if_agree_on_random_changes(spark, monkeypatch, in_memory)
     by_diff = {
         (
             x["table"],
-            min(x["key"].values()),
+            frozenset(x["key"].values()),
             x["attribute"] if x["change"] == "CHANGED" else x["change"],
         )
         for x in compare_snapshots(lake, "a", "b").changes
     }
     by_what_if = {
-        (x.table, min(x.to_json()["key"].values()), what)
+        (x.table, frozenset(x.to_json()["key"].values()), what)
         for x in changed_rows(*(Snapshot.of(lake, side) for side in "ab"), CONFIGURATION_TABLES)
         for what in (x.columns if x.before and x.after else ["ADDED" if x.after else "REMOVED"])
     }
-    assert by_diff == by_what_if == expected, f"CLWL_SEED={SEED}"
+    assert by_diff == by_what_if, f"CLWL_SEED={SEED}"
+    # A key with two numbers is another member's copy of a queue-sharing group's queue.
+    assert {x[0] for x in by_diff if len(x[1]) > 1} <= {"queues", "queue_status"}
+    assert {(x, *y, z) for x, y, z in by_diff if len(y) == 1} == expected, f"CLWL_SEED={SEED}"
 
 
 @pytest.mark.parametrize(
