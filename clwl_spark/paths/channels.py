@@ -206,9 +206,22 @@ def _cross_sender(
     receiver = network.row(MESSAGE_CHANNELS, link.dest, c.CHANNEL, link.channel)
     check = can_start(network, Connection(link.qmgr, link.channel, link.dest))
     problems = [*_stoppages(network, link, status, receiving, check, MESSAGE_CHANNEL_STATUS)]
+    problems += _other_member_doubts(network, link, check)
     return _crossing(
         network, link, (sender, receiver), problems, length, is_queued=is_queued
     )._replace(check=check)
+
+
+def _other_member_doubts(network: Network, link: Link, check: ChannelCheck) -> Iterator[Ending]:
+    """Yield the faults that a shared channel has only if it starts on another member."""
+    known = {x.cause for x in check.obstacles}
+    for member in network.snapshot.hosts(link.qmgr, link.xmitq):
+        if member in (link.qmgr, *network.down) or not network.channel(member, link.channel):
+            continue
+        for x in can_start(network, Connection(member, link.channel, link.dest)).obstacles:
+            if x.cause not in known:
+                text = f"the shared channel can also start on {member}, but {x.text}"
+                yield link.doubt("GROUP_MEMBER", link.channel, member, (text, x.fix))
 
 
 def _status_tier(status: str) -> int:
