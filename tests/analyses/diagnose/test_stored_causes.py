@@ -9,6 +9,8 @@ from post_office import CLUSRCVR, FAULTS, SENDER, channel, depth, sender, texts,
 
 import clwl_spark as cw
 from clwl_spark.errors import UsageError
+from clwl_spark.pipeline.counts.writing import refresh_counts
+from clwl_spark.pipeline.run import RouteOptions, route
 
 pytestmark = pytest.mark.full
 
@@ -104,7 +106,9 @@ def assert_diagnosed(result, stored):
 @pytest.fixture(scope="module")
 def routed(spark, tmp_path_factory):
     lake = loaded_lake(spark, tmp_path_factory.mktemp("faults"), (PLANTED | OTHERS).values())
-    lake.route(hops=4)
+    # The snapshots are separate cases. `lake.route` would end one's waits under the next.
+    route(lake.tables, RouteOptions(hops=4))
+    refresh_counts(lake.tables)
     return lake, stored_harm(lake)
 
 
