@@ -6,13 +6,10 @@ from dataclasses import dataclass, field
 from functools import cached_property
 
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.findings import AffectedFlow, Impact, put_names, summed_flows
+from clwl_spark.paths.findings import AffectedFlow, Applications, Impact, put_names, summed_flows
 from clwl_spark.paths.flows import Flow, Step
 from clwl_spark.paths.model import Ending, Put
 from clwl_spark.paths.network import Network
-from clwl_spark.pipeline.counts.applications import (
-    Applications,
-)
 
 Shares = list[tuple[Put, float]]
 """Puts, each with a share of its messages."""

@@ -1,7 +1,7 @@
 """The one type of finding, how symptoms are merged into causes, and how findings are ranked."""
 
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from enum import IntEnum, auto
@@ -450,3 +450,15 @@ def as_sentence(text: str) -> str:
     """Add a period to a clause, and capitalize it unless it may start with an MQ name."""
     first = text.partition(" ")[0]
     return (text[0].upper() + text[1:] if first in _OPENERS else text).removesuffix(".") + "."
+
+
+@dataclass(frozen=True, slots=True)
+class Applications:
+    """The messages of each application, by (cause, queue manager, object) of `hop_endings`."""
+
+    by_cause: Mapping[tuple[str, ...], Counter[str]] = field(default_factory=dict)
+
+    def meeting(self, causes: Iterable[tuple[str, ...]]) -> tuple[str, ...]:
+        """Return the applications whose messages met any of the causes, most affected first."""
+        counts = sum((self.by_cause[x] for x in self.by_cause.keys() & causes), Counter[str]())
+        return tuple(sorted(counts, key=lambda x: (-counts[x], x)))

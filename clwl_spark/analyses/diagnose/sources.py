@@ -7,12 +7,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from clwl_spark.analyses.diagnose.failures import Failure
 from clwl_spark.analyses.diagnose.logs import StatusLookup
 from clwl_spark.analyses.diagnose.result import Diagnosis, Examined, Guesses
-from clwl_spark.paths.findings import Finding
+from clwl_spark.paths.findings import Applications, Finding
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.verdicts import percent
-from clwl_spark.pipeline.counts.applications import (
-    Applications,
-)
 
 if TYPE_CHECKING:
     from clwl_spark.paths.engine import Paths

@@ -18,11 +18,10 @@ from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.evidence.passages import Evidence
 from clwl_spark.mq.vocabulary import Bind, Disposition, ObjectType, Persistence, RejectError
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.findings import Finding
+from clwl_spark.paths.findings import Applications, Finding
 from clwl_spark.paths.model import Ending, Put
 from clwl_spark.pipeline.context import TRAFFIC_TABLES, Context
 from clwl_spark.pipeline.counts.applications import (
-    Applications,
     applications_by_cause,
 )
 from clwl_spark.pipeline.counts.reading import Counts, counted_puts, read_counts, with_unit_weight

@@ -1,12 +1,11 @@
 """Count routed messages by the application that put them."""
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
 
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.paths.findings import Applications
 from clwl_spark.pipeline.counts.held import current_counts
 from clwl_spark.pipeline.counts.reading import Counts, current_tables
 from clwl_spark.store.time_ranges import NEVER, TimeRanges
@@ -14,18 +13,6 @@ from clwl_spark.tables import HOP_ENDINGS, MESSAGES, PATH_COUNTS, PATHS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import counts as k
 from clwl_spark.tables import hops as j
-
-
-@dataclass(frozen=True, slots=True)
-class Applications:
-    """The messages of each application, by (cause, queue manager, object) of `hop_endings`."""
-
-    by_cause: Mapping[tuple[str, ...], Counter[str]] = field(default_factory=dict)
-
-    def meeting(self, causes: Iterable[tuple[str, ...]]) -> tuple[str, ...]:
-        """Return the applications whose messages met any of the causes, most affected first."""
-        counts = sum((self.by_cause[x] for x in self.by_cause.keys() & causes), Counter[str]())
-        return tuple(sorted(counts, key=lambda x: (-counts[x], x)))
 
 
 def applications_by_cause(counts: Counts, *snapshot_ids: str) -> Applications:

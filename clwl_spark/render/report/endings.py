@@ -6,10 +6,10 @@ from typing import Final, NamedTuple
 
 from pyspark.sql import DataFrame
 
+from clwl_spark.paths.findings import Applications
 from clwl_spark.paths.model import Put
 from clwl_spark.pipeline.backlogs.basis import Basis, read_basis
 from clwl_spark.pipeline.counts.applications import (
-    Applications,
     applications_by_cause,
 )
 from clwl_spark.pipeline.counts.reading import read_counts

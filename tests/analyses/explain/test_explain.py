@@ -137,6 +137,7 @@ def test_a_request_is_explained_as_the_reference_plans_it(name, at, lake, scenar
         "plan",
         "candidates",
         "routes",
+        "excluded_subscriptions",
         "view",
         "notes",
         "warnings",
