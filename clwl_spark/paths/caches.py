@@ -19,22 +19,28 @@ from clwl_spark.paths.model import ChannelAnswer, Hop, Obstacle
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import PlannedPut, topic_string
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.default_view import NOT_PLACED, OUTSIDE_FILTER, is_from_repository
+from clwl_spark.snapshots.default_view import (
+    COMPARED,
+    NOT_PLACED,
+    OUTSIDE_FILTER,
+    TO_CONNECT,
+    cached_columns,
+    is_from_repository,
+)
 from clwl_spark.snapshots.qmgr_rows import as_displayed
 from clwl_spark.snapshots.snapshot import is_in
-from clwl_spark.tables import CAPTURES, CLUSTER_CHANNELS, DEFINITIONS, QUEUES, TABLES, TOPICS
+from clwl_spark.tables import CAPTURES, DEFINITIONS, TABLES
 from clwl_spark.tables import columns as c
 from clwl_spark.text.lists import join_names
 
 STALE_CACHE: Final = "STALE_CACHE"
-WORKLOAD: Final = (c.CLWLRANK, c.CLWLPRTY, c.CLWLWGHT, c.NETPRTY)
-_TO_CONNECT: Final = (c.CONNAME, c.SSLCIPH)
-_COMPARED: Final = {
-    QUEUES.name: (c.PUT_ENABLED, c.CLWLRANK, c.CLWLPRTY, c.DEFBIND),
-    CLUSTER_CHANNELS.name: (*WORKLOAD, c.SUSPENDED, *_TO_CONNECT),
-    TOPICS.name: (c.TOPICSTR, c.CLROUTE, c.PUB_ENABLED, c.PUB_SCOPE, c.SUB_SCOPE),
-}
 _DISPLAYED_BY: Final = {"queue": "QCLUSTER", "channel": "CLUSQMGR", "topic": "TCLUSTER"}
+_AT_OWN_QUEUE: Final = (
+    FailedStep.LOCAL_QUEUE,
+    FailedStep.ALIAS,
+    FailedStep.REMOTE_QUEUE,
+    FailedStep.QMGR_ALIAS,
+)
 _ADDRESS: Final = re.compile(r"[\w.:-]+(\(\d+\))?")
 
 
@@ -81,7 +87,7 @@ class StaleRecord:
     @property
     def affects_connecting(self) -> bool:
         """Whether the holder calls another address, cipher or channel than the owner offers."""
-        return self.kind == "channel" and (not self.columns or self.columns[-1] in _TO_CONNECT)
+        return self.kind == "channel" and (not self.columns or self.columns[-1] in TO_CONNECT)
 
     def values(self, row: Row) -> str:
         """Format the differing attributes of the cached or the defined row as MQSC."""
@@ -153,13 +159,36 @@ def stale_records(network: Network) -> Mapping[str, Sequence[StaleRecord]]:
 
     def find() -> dict[str, list[StaleRecord]]:
         found = defaultdict(list)
-        records = (x for table in _COMPARED for x in _compare_table(network, table))
+        records = (x for table in COMPARED for x in _compare_table(network, table))
         for x in sorted(records, key=lambda x: (x.holder, x.host, x.name, x.cached[c.CLUSTER])):
             found[x.holder].append(x)
         return {**found}
 
-    snapshot = network.snapshot.last_to_edit(*_COMPARED, DEFINITIONS.name, CAPTURES.name)
+    snapshot = network.snapshot.last_to_edit(*COMPARED, DEFINITIONS.name, CAPTURES.name)
     return snapshot.memo.get("stale records", find)
+
+
+def records_used_by(network: Network, qmgr: str) -> list[StaleRecord]:
+    """Return a queue manager's own stale records, and the repositories' that it falls back on."""
+    records, snapshot = stale_records(network), network.snapshot
+    adopted = snapshot.memo.get(
+        "adopted records",
+        lambda: [
+            x
+            for own in records.values()
+            for x in own
+            if _adopted_columns(network, x.table, x.cached).intersection(x.columns)
+        ],
+    )
+
+    def has_own(x: StaleRecord) -> bool:
+        rows = snapshot.lookup(TABLES[x.table], x.kind, [x.name], observer=qmgr)
+        shown = (
+            as_displayed(x.table, y) for y in rows if (y[c.OBSERVER], y[c.QMGR]) == (qmgr, x.host)
+        )
+        return any(y[z] is not None for y in shown for z in x.columns)
+
+    return [*records.get(qmgr, ()), *(x for x in adopted if not has_own(x))]
 
 
 def deleted_objects(network: Network, kind: str) -> list[StaleRecord]:
@@ -172,7 +201,7 @@ def deleted_objects(network: Network, kind: str) -> list[StaleRecord]:
 
 def stale_columns(network: Network, hop: Hop) -> set[tuple[str, str]]:
     """Return (host, attribute) of the outdated values by which a hop is routed."""
-    records = stale_records(network).get(hop.place.qmgr, ())
+    records = records_used_by(network, hop.place.qmgr)
     return {(x.host, y) for x in records if not x.is_newer and x.concerns(hop) for y in x.columns}
 
 
@@ -182,10 +211,12 @@ def stale_inhibition(put: PlannedPut, step: str, name: str) -> StaleRecord | Non
     if (step, put.reason) == (FailedStep.CHOICE, Reason.CLUSTER_PUT_INHIBITED):
         name = put.named_qmgr if put.plan[c.KIND] == PlanKind.QMGR else put.name
         hosts = {x[c.DEST_QMGR] for x in put.candidates if not x[c.PUT_ENABLED]}
+    elif step in _AT_OWN_QUEUE and put.reason == Reason.PUT_INHIBITED:
+        hosts = {put.qmgr}
     elif step != FailedStep.TOPIC:
         return None
     column = c.PUB_ENABLED if put.is_publication or hosts is None else c.PUT_ENABLED
-    for x in stale_records(Network(put.index)).get(put.qmgr, ()):
+    for x in records_used_by(Network(put.index), put.qmgr):
         is_used = x.name == name and x.host != x.holder and (hosts is None or x.host in hosts)
         if is_used and column in x.columns and x.cached[column] is False and not x.is_newer:
             return x
@@ -199,7 +230,7 @@ def _compare_table(network: Network, table: str) -> Iterator[StaleRecord]:
     def is_cached(col: Any) -> Any:  # noqa: ANN401
         return (col(c.OBSERVER) != DEFAULT_OBSERVER) & (col(c.CLUSTER) != "")
 
-    columns = (c.QMGR, kind, c.CLUSTER, *_COMPARED[table])
+    columns = (c.QMGR, kind, c.CLUSTER, *COMPARED[table])
     versions = [
         dict(zip(columns, x, strict=True)) for x in snapshot.distinct(table, columns, is_cached)
     ]
@@ -232,7 +263,8 @@ def _compare(network: Network, table: str, cached: Row) -> StaleRecord | None:
     listed = [x for x in named if x[c.QMGR] == host]
     rows = [x for x in listed if not is_from_repository(x[c.SOURCE])]
     if row := next((x for x in rows if x[c.CLUSTER] == cached[c.CLUSTER]), None):
-        columns = tuple(x for x in _COMPARED[table] if _differs(network, table, x, cached, row))
+        row = _as_owner_states(network, table, row)
+        columns = tuple(x for x in COMPARED[table] if _differs(network, table, x, cached, row))
         return StaleRecord(table, cached, row, columns) if columns else None
     if is_own:
         return None
@@ -262,12 +294,27 @@ def _compare(network: Network, table: str, cached: Row) -> StaleRecord | None:
     return StaleRecord(table, cached, {}, ()) if is_gone else None
 
 
+def _adopted_columns(network: Network, table: str, row: Row) -> set[str]:
+    """Return the attributes that the default view of a row's object took from a repository."""
+    kind = OBJECT_TABLES[table].kind
+    named = network.snapshot.lookup(TABLES[table], kind, [row[kind]], observer=DEFAULT_OBSERVER)
+    own = (x for x in named if (x[c.QMGR], x[c.CLUSTER]) == (row[c.QMGR], row[c.CLUSTER]))
+    return cached_columns(next(own, {}))
+
+
+def _as_owner_states(network: Network, table: str, row: Row) -> Row:
+    """Return an owner's row with MQ's defaults in place of the values taken from a repository."""
+    shown = {} if row[c.OBSERVER] == DEFAULT_OBSERVER else as_displayed(table, row)
+    omitted = (x for x in _adopted_columns(network, table, row) if shown.get(x) is None)
+    return row | {x: effective_value(table, x, None) for x in omitted}
+
+
 def _differs(network: Network, table: str, column: str, cached: Row, row: Row) -> bool:
     """Return whether both sides show an attribute, with different values."""
     seen, actual = cached[column], effective_value(table, column, row[column])
     if seen is None or seen == actual:
         return False
-    if column in _TO_CONNECT:
+    if column in TO_CONNECT:
         # An auto-definition exit can change these, and MQ fills in a blank host.
         is_fixed = not network.snapshot.qmgr(cached[c.OBSERVER]).get(c.CHADEXIT)
         if column == c.SSLCIPH:

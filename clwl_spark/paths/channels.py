@@ -17,8 +17,9 @@ from clwl_spark.mq.vocabulary import (
     Disposition,
     Reason,
 )
-from clwl_spark.paths.caches import STALE_CACHE, stale_records
+from clwl_spark.paths.caches import STALE_CACHE, records_used_by
 from clwl_spark.paths.connections import (
+    NEGOTIATED,
     Connection,
     can_put,
     can_start,
@@ -131,7 +132,7 @@ def cluster_crossing(
     ]
     ends = [network.row(CLUSTER_CHANNELS, link.dest, c.CHANNEL, link.channel)]
     check = can_start(network, Connection(link.qmgr, link.channel, link.dest, is_automatic=True))
-    for x in stale_records(network).get(link.qmgr, ()) if status != "RUNNING" else ():
+    for x in records_used_by(network, link.qmgr) if status != "RUNNING" else ():
         is_called = x.affects_connecting and (x.host, x.name) == (link.dest, link.channel)
         if is_called and (status == "RETRYING" or not x.is_newer):
             # The sender connects as its cache says, so the defined address does not matter.
@@ -207,6 +208,7 @@ def _cross_sender(
     check = can_start(network, Connection(link.qmgr, link.channel, link.dest))
     problems = [*_stoppages(network, link, status, receiving, check, MESSAGE_CHANNEL_STATUS)]
     problems += _other_member_doubts(network, link, check)
+    problems += _other_receiver_doubts(network, link, check) if ends else ()
     return _crossing(
         network, link, (sender, receiver), problems, length, is_queued=is_queued
     )._replace(check=check)
@@ -221,6 +223,22 @@ def _other_member_doubts(network: Network, link: Link, check: ChannelCheck) -> I
         for x in can_start(network, Connection(member, link.channel, link.dest)).obstacles:
             if x.cause not in known:
                 text = f"the shared channel can also start on {member}, but {x.text}"
+                yield link.doubt("GROUP_MEMBER", link.channel, member, (text, x.fix))
+
+
+def _other_receiver_doubts(network: Network, link: Link, check: ChannelCheck) -> Iterator[Ending]:
+    """Yield the faults that a channel to a group has only if another member accepts it."""
+    causes = {"NO_RECEIVER", *NEGOTIATED} - {x.cause for x in check.obstacles}
+    ends = [
+        {*x.other_ends(link.qmgr, link.xmitq, link.dest)}
+        for x in (network, network.before or network)
+    ]
+    # A member that has lost its receiver still answers at the group's address.
+    members = ends[0] | ends[1] if ends[0] < ends[1] else ends[0]
+    for member in sorted(members - {link.dest, *network.down}):
+        for x in can_start(network, Connection(link.qmgr, link.channel, member)).obstacles:
+            if x.cause in causes:
+                text = f"the channel can also connect to {member}, but {x.text}"
                 yield link.doubt("GROUP_MEMBER", link.channel, member, (text, x.fix))
 
 

@@ -87,7 +87,8 @@ def trigger_fault(network: Network, qmgr: str, xmitq: str, channel: str) -> Trig
         if (name := value(x)) and exists(network, qmgr, of, name) is False
     }
     setting = commands.parameter("TRIGDATA", data or "")
-    if data == "" and (process := value("PROCESS")):
+    process = value("PROCESS") if data == "" else ""
+    if process:
         data = network.attribute(qmgr, "process", process, "USERDATA")
         setting = f"PROCESS({process}) with {commands.parameter('USERDATA', data or '')}"
     # If neither names a channel, the channel initiator looks for one that serves the queue.
@@ -102,6 +103,8 @@ def trigger_fault(network: Network, qmgr: str, xmitq: str, channel: str) -> Trig
         **dict.fromkeys(misnamed, True),
     }
     doubts = {
+        f"has PROCESS({process}), whose USERDATA is not stored": process
+        and network.is_secret(qmgr, "process", process, "USERDATA"),
         f"has INITQ({initq}), which needs a channel initiator of its own": initq
         and initq != _CHANNEL_INITQ,
         f"triggers only at a depth of {value('TRIGDPTH', '1')}": kind == "DEPTH",
@@ -117,6 +120,8 @@ def trigger_fault(network: Network, qmgr: str, xmitq: str, channel: str) -> Trig
 
 
 RECEIVERS: Final = ("RCVR", "RQSTR")
+NEGOTIATED: Final = ("CHLAUTH", "SEQWRAP", "SSLCIPH")
+"""The faults that MQ looks for only when a channel connects."""
 _DEFAULT_PORT: Final = 1414
 _ROUTER_PORT: Final = 443
 """A sender that names this port goes through a router, such as that of OpenShift."""
@@ -465,6 +470,11 @@ def _missing_receiver_obstacles(ends: _Ends) -> Iterator[Obstacle]:
         sender.get(c.XMITQ),
         sender and _address_owner(network, sender),
     )
+    if group := network.snapshot.groups.get(dest):
+        old = ends.old
+        had_receiver = bool(old and old.receiver and old.addresses == ends.addresses)
+        is_known = all(map(network.has_all_channels, network.snapshot.groups.named(group)))
+        is_partner = is_partner or had_receiver or (is_known and group == sender.get(c.XMITQ))
     is_missing = network.has_all_channels(dest) and not network.snapshot.qmgr(dest).get(c.CHAD)
     if is_partner and (is_missing or ends.receiver):
         text = f"channel {channel} cannot start, because {dest} has no receiver of that name"

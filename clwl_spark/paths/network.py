@@ -270,6 +270,11 @@ class Network:
             return default if row.get(c.WHOLE) else None
         return unquote_value(str(value))
 
+    def is_secret(self, qmgr: str, kind: str, name: str, keyword: str) -> bool:
+        """Return whether an object's attribute has a value that ingest left out."""
+        stored = self._find_definition(qmgr, kind, name).get(c.ATTRIBUTES) or "{}"
+        return json.loads(stored).get(keyword, "") is None
+
     def captured(self, qmgr: str, subject: str) -> bool | None:
         """Return whether a DISPLAY ran completely (True), failed (False) or was not ingested."""
         return self.row(CAPTURES, qmgr, c.SUBJECT, subject).get(c.WHOLE)

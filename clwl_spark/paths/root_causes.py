@@ -7,12 +7,13 @@ from collections.abc import Sequence
 from dataclasses import replace
 from difflib import get_close_matches
 
-from clwl_spark.mq.vocabulary import Disposition, FailedStep
+from clwl_spark.mq.vocabulary import Disposition, FailedStep, QueueType
 from clwl_spark.paths.causes import disabled_topic_hosts, excluded_instances
 from clwl_spark.paths.model import Ending
 from clwl_spark.paths.network import Network, cached_per_network
 from clwl_spark.paths.put_plans import PlannedPut, describe_queue
 from clwl_spark.rows import Row
+from clwl_spark.snapshots.sharing_groups import COPY, GROUP
 from clwl_spark.snapshots.snapshot import LEADS_TO
 from clwl_spark.tables import QUEUES
 from clwl_spark.tables import columns as c
@@ -28,9 +29,27 @@ def at_root(network: Network, ending: Ending) -> Ending:
         return replace(ending, object=ending.owner)
     if ending.plan and ending.object:
         ending = _failed_put_at_root(network, PlannedPut(network.snapshot, ending.plan), ending)
-    # A shared queue is one cause, whichever member puts to it.
-    first = network.snapshot.hosts(ending.owner, ending.object)[0]
+    first = _first_member(network, ending.owner, ending.object)
     return ending if first == ending.owner else replace(ending, owner=first)
+
+
+def _first_member(network: Network, qmgr: str, name: str) -> str:
+    """Return the member that stands for a shared queue, or for equal copies of a group's alias."""
+    row = network.queue(qmgr, name) if qmgr in network.snapshot.groups else {}
+    if row.get(c.QSGDISP) not in (GROUP, COPY) or row[c.QTYPE] == QueueType.QLOCAL:
+        return network.snapshot.hosts(qmgr, name)[0]
+    copies = (network.queue(x, name) for x in network.snapshot.groups.members(qmgr))
+    return next(
+        str(x[c.QMGR])
+        for x in copies
+        if x.get(c.QSGDISP) in (GROUP, COPY)
+        and all(x[y] == row[y] for y in (c.PUT_ENABLED, *LEADS_TO))
+        and all(_has_queue(network, x, y) == _has_queue(network, row, y) for y in LEADS_TO)
+    )
+
+
+def _has_queue(network: Network, row: Row, column: str) -> bool:
+    return bool(network.queue(row[c.QMGR], row[column] or ""))
 
 
 def _failed_put_at_root(network: Network, put: PlannedPut, ending: Ending) -> Ending:

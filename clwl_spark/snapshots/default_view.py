@@ -7,13 +7,14 @@ view supplies whatever a DISPLAY left out, so that partial output never hides wh
 Source: CONTRACT, "What MQ's texts become", 1 and 10; SEMANTICS S2.
 """
 
+import re
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, field
 from typing import Final
 
-from clwl_spark.mq.attributes import ATTRIBUTES
+from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES, effective_value
 from clwl_spark.mq.read.records import BY_NAME, FILTERED
 from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER, QmType
 from clwl_spark.rows import Row
@@ -31,11 +32,22 @@ from clwl_spark.tables import columns as c
 CLUSTER_OBJECT_TABLES: Final = (CLUSTER_CHANNELS.name, QUEUES.name, TOPICS.name)
 """The tables of cluster objects. A row's key is (table, observer, qmgr, name, cluster)."""
 
+WORKLOAD: Final = (c.CLWLRANK, c.CLWLPRTY, c.CLWLWGHT, c.NETPRTY)
+TO_CONNECT: Final = (c.CONNAME, c.SSLCIPH)
+COMPARED: Final = {
+    QUEUES.name: (c.PUT_ENABLED, c.CLWLRANK, c.CLWLPRTY, c.DEFBIND),
+    CLUSTER_CHANNELS.name: (*WORKLOAD, c.SUSPENDED, *TO_CONNECT),
+    TOPICS.name: (c.TOPICSTR, c.CLROUTE, c.PUB_ENABLED, c.PUB_SCOPE, c.SUB_SCOPE),
+}
+"""The attributes in which a cached record must agree with its owner's definition."""
+
 SHOWS_IT: Final = " shows it"
 NOT_PLACED: Final = ", cluster not shown"
 """Ends the source of a definition whose display left the cluster out."""
 OUTSIDE_FILTER: Final = ", outside the filter"
 """Ends the source of a row of the default view that completes a filtered DISPLAY."""
+_CACHED: Final = re.compile(r", cached:((?: \w+)+)")
+"""In a definition's source: the columns in which a repository's value replaced MQ's default."""
 
 _LOOKED_UP_BY: Final = {CLUSTER_CHANNELS.name: c.QMGR, QUEUES.name: c.QUEUE, TOPICS.name: ""}
 """A view's rows hide all rows of the default view that have the same value in this column (S2a)."""
@@ -62,6 +74,17 @@ class RepositoryConflict:
 def is_from_repository(source: str | None) -> bool:
     """Return whether a row's source shows that it comes only from a full repository's DISPLAY."""
     return (source or "").endswith(SHOWS_IT)
+
+
+def cached_columns(row: Row) -> set[str]:
+    """Return the columns that a DEFINE left at their defaults, and a full repository overrode."""
+    found = _CACHED.search(row.get(c.SOURCE) or "")
+    return {*found[1].split()} if found else set()
+
+
+def with_cached_columns(source: str, columns: AbstractSet[str]) -> str:
+    """Return a definition's source with these as its `cached_columns`."""
+    return _CACHED.sub("", source) + (f", cached: {' '.join(sorted(columns))}" if columns else "")
 
 
 def filter_mark(row: Row) -> str:
@@ -91,6 +114,7 @@ class ViewMerge:
         merging: the files add to the snapshot's input, so their order does not matter. Otherwise
             they are a later change.
         inventories: the hosts whose objects are all known.
+        whole: (queue manager, kind, name) of the definitions that omit only defaults.
         completed: table -> how many rows of the default view full repositories gave or completed.
         conflicts: the objects that full repositories show differently.
     """
@@ -99,6 +123,7 @@ class ViewMerge:
     stated: AbstractSet[Key]
     merging: bool
     inventories: Inventories
+    whole: AbstractSet[Key] = frozenset()
     completed: Counter[str] = field(default_factory=Counter)
     conflicts: list[RepositoryConflict] = field(default_factory=list)
 
@@ -197,6 +222,20 @@ class ViewMerge:
             self.rows[key] = old | new
             if self.rows[key] != old or key in placed:
                 self.completed[key[0]] += 1
+            # In a later change, a display without its definition is the newer of the two.
+            self._mark_cached(key, new if self.merging or key in self.stated else {})
+
+    def _mark_cached(self, key: Key, taken: Row) -> None:
+        """Note in a whole definition's source which of its values only repositories vouch for."""
+        table, _, qmgr, name, _ = key
+        row, own = self.rows[key], self.rows.get(_with_observer(qmgr, key), {})
+        if row[c.SOURCE] and (qmgr, OBJECT_TABLES[table].kind, name) in self.whole:
+            columns = {
+                x
+                for x in cached_columns(row) | (taken.keys() & {*COMPARED[table]} - {c.SUSPENDED})
+                if row[x] not in (own.get(x), effective_value(table, x, None))
+            }
+            self.rows[key] = row | {c.SOURCE: with_cached_columns(row[c.SOURCE], columns)}
 
     def _assign_clusters(self, shown: Mapping[Key, Sequence[Key]]) -> set[Key]:
         """Set objects' unknown CLUSTER from full repositories' DISPLAYs; return their keys."""

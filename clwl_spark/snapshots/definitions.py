@@ -213,7 +213,8 @@ class QmgrDefinitions:
             if value is None or keyword in _NOT_SETTABLE:
                 continue
             if keyword in keywords:
-                if value != "" or keyword not in definition.values:  # MCAST(DISABLED) is kept.
+                # MCAST(DISABLED) is kept, and so is a value that a listener does not yet run with.
+                if (value != "" and kind != "listener") or keyword not in definition.values:
                     definition.values[keyword] = value_text(attribute, value)
             elif value != attribute.default:
                 self._record_omissions(table, rows, column, f"a {subtype} has no {keyword}")

@@ -9,7 +9,7 @@ from dataclasses import replace
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from clwl_spark.mq.read.captures import DUMP
+from clwl_spark.mq.read.captures import DELETED_COPY, DUMP, copy_subject
 from clwl_spark.mq.read.mqsc import Command, parse_command
 from clwl_spark.mq.read.records import (
     Attributes,
@@ -65,6 +65,50 @@ def for_all_members(states: Sequence[FileState], base: Tables) -> Iterator[FileS
             if echo.objects or echo.open or echo.views:
                 yield echo
     yield from last
+
+
+def captures_with_deleted_copies(before: Tables, after: Tables) -> pa.Table:
+    """Return `captures` with a row for each deleted copy, which its group would otherwise imply."""
+    captures = after[CAPTURES.name]
+    if not (groups := Membership.of(before[QUEUE_MANAGERS.name])):
+        return captures
+    old, new = (
+        {(qmgr, copy_subject(*key)) for qmgr, *key in _groups_of(x).copies} for x in (before, after)
+    )
+    old |= {(x[c.QMGR], x[c.SUBJECT]) for x in captures.filter(_is_deleted_copy()).to_pylist()}
+    snapshot_id = before[QUEUE_MANAGERS.name][c.SNAPSHOT_ID][0].as_py()
+    rows = [
+        {c.SNAPSHOT_ID: snapshot_id, c.QMGR: qmgr, c.SUBJECT: subject, c.WHOLE: True}
+        for qmgr, subject in sorted(old - new)
+        if any((x, subject) in new for x in groups.members(qmgr))
+    ]
+    deleted = pa.Table.from_pylist(rows, captures.schema)
+    return pa.concat_tables([captures.filter(~_is_deleted_copy()), deleted])
+
+
+def with_refreshed_copies(base: Tables, states: Sequence[FileState]) -> Tables:
+    """Restore the deleted copies of the group definitions that a change alters, as MQ does."""
+    captures = base[CAPTURES.name]
+    if not captures.filter(_is_deleted_copy()).num_rows:
+        return base
+    groups = Membership.of(base[QUEUE_MANAGERS.name])
+    for state in states:
+        is_member = pc.field(c.QMGR).isin(groups.members(state.qmgr))
+        for _, x in _deferred_commands(state.open):
+            if _is_of_group({**x.attributes, **x.kept}):
+                is_named = pc.field(c.SUBJECT) == copy_subject(x.kind, x.name)
+                captures = captures.filter(~(is_member & is_named))
+    tables = {**base, CAPTURES.name: captures}
+    refreshed = _groups_of(tables)
+    return {x: refreshed.applied(x, rows) for x, rows in tables.items()}
+
+
+def _is_deleted_copy() -> pc.Expression:
+    return pc.starts_with(pc.field(c.SUBJECT), DELETED_COPY)
+
+
+def _groups_of(tables: Tables) -> SharingGroups:
+    return SharingGroups(tables[QUEUE_MANAGERS.name], tables.__getitem__)
 
 
 def _echo(
@@ -133,9 +177,7 @@ def without_superseded_listings(before: Tables, after: Tables) -> Tables:
     """
     if not before or not (groups := Membership.of(after[QUEUE_MANAGERS.name])):
         return after
-    old, new = (
-        SharingGroups(x[QUEUE_MANAGERS.name], x.__getitem__).listed for x in (before, after)
-    )
+    old, new = (_groups_of(x).listed for x in (before, after))
     is_dump = (pc.field(c.SUBJECT) == DUMP) & pc.field(c.WHOLE)
     dumped = {*after[CAPTURES.name].filter(is_dump)[c.QMGR].to_pylist()}
     changed = {x for x in old - new if x[0] in dumped}

@@ -55,10 +55,13 @@ from clwl_spark.snapshots.default_view import (
     CLUSTER_OBJECT_TABLES,
     NOT_PLACED,
     OUTSIDE_FILTER,
+    cached_columns,
     filter_mark,
     full_repositories,
     is_from_repository,
+    with_cached_columns,
 )
+from clwl_spark.snapshots.listeners import as_defined, record_definitions
 from clwl_spark.snapshots.qmgr_rows import (
     Key,
     Tables,
@@ -375,7 +378,7 @@ def apply_qmgr_files(
         for t, rows in earlier.items()
     }
     updated = UpdatedRows({row_key(t, row): {**row} for t, rows in earlier.items() for row in rows})
-    base = restore_definitions(earlier, qmgr, _EARLIER)
+    base = _earlier_definitions(earlier, qmgr)
     states = [with_repository_names(x, neighbours.receivers) for x in states]
     base.cluster_topics.update(neighbours.topics)
     fresh, after, rejects = _run_files_on_base(base, states)
@@ -392,6 +395,7 @@ def apply_qmgr_files(
     if not merging:
         _drop_unlisted_status(updated, merged)
     _apply_rows(updated, qmgr, merged, merging=merging)
+    record_definitions(updated.rows, (*after.values(), *fresh))
     fill_memberships(updated.rows, states)
     if note_completeness(updated.rows, states, earlier, merging=merging):
         updated.count("queue_managers")
@@ -407,6 +411,12 @@ def apply_qmgr_files(
     existing = {(_KINDS[key[0]], _object_name(key)) for key in updated.rows if key[0] in _KINDS}
     updated.rejects = [_with_consequence(x, existing) for x in updated.rejects]
     return updated
+
+
+def _earlier_definitions(earlier: Tables, qmgr: str) -> FileState:
+    """Rebuild a queue manager's definitions from its rows, without its listeners' status."""
+    listeners = as_defined(earlier.get("listeners", ()), earlier.get(DEFINITIONS_TABLE, ()))
+    return restore_definitions({**earlier, "listeners": listeners}, qmgr, _EARLIER)
 
 
 def _apply_rows(
@@ -527,6 +537,7 @@ def _apply_commands(
             continue
         existing = updated.rows.get(key, {})
         source = _command_location(row, key, locations) or existing.get(c.SOURCE)
+        source = source and with_cached_columns(source, cached_columns(existing) - new.keys())
         updated.rows[key] = {**(existing or row.values), **new, c.SOURCE: source, c.ALTERED: None}
         updated.stated_keys.add(key)
         updated.count(row.table)
@@ -646,6 +657,7 @@ def _apply_row(updated: UpdatedRows, row: SourcedRow, key: Key, values: Row) -> 
     source = (_unchanged_source(old, stated) or location).removesuffix(mark) + min(
         mark, row.filtered
     )
+    source = with_cached_columns(source, cached_columns(retained) - stated.keys())
     updated.rows[key] = {**retained, **stated, c.SOURCE: source, c.ALTERED: altered}
     return stated
 

@@ -28,13 +28,17 @@ from clwl_spark.snapshots.default_view import (
     RepositoryConflict,
     ViewMerge,
 )
-from clwl_spark.snapshots.group_changes import for_all_members
+from clwl_spark.snapshots.group_changes import (
+    captures_with_deleted_copies,
+    for_all_members,
+    with_refreshed_copies,
+)
 from clwl_spark.snapshots.input_files import Sources, find_sources, list_skipped, read_with_notes
 from clwl_spark.snapshots.qmgr_rows import TABLES_WITH_VIEWS, Inventories, Key, row_key, row_owners
 from clwl_spark.snapshots.qmgr_update import UNCOUNTED, Neighbours, apply_qmgr_files
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER
-from clwl_spark.tables import ADMINISTRATION, CAPTURES, INGEST_REJECTS, TABLES
+from clwl_spark.tables import ADMINISTRATION, CAPTURES, DEFINITIONS, INGEST_REJECTS, TABLES
 from clwl_spark.tables import columns as c
 
 Tables = Mapping[str, pa.Table]
@@ -106,9 +110,10 @@ def read_snapshot(
     """
     readings, notes = _parse_input(files, on_progress)
     merging = merging or base is None
-    earlier = {x: _in_snapshot(x, (base or {}).get(x), snapshot_id) for x in CONTENT}
+    stored = {x: _in_snapshot(x, (base or {}).get(x), snapshot_id) for x in CONTENT}
     states: dict[str, list[FileState]] = defaultdict(list)
     parsed = [y for x in readings for y in x.states]
+    earlier = stored if merging else with_refreshed_copies(stored, parsed)
     for state in parsed if merging else for_all_members(parsed, earlier):
         states[state.qmgr].append(state)
     neighbours = Neighbours.of(earlier, parsed)
@@ -133,6 +138,7 @@ def read_snapshot(
         )
         for name, rows in rows_of(names, wanted=False).items()
     }
+    tables[CAPTURES.name] = captures_with_deleted_copies(earlier, tables)
     merge = _merge_views(tables, earlier, {y for x in parts for y in x.stated}, merging=merging)
     given = {qmgr: counts for x in parts for qmgr, counts in x.given.items()}
     rejects = [*(y for x in readings for y in x.rejects), *(y for x in parts for y in x.rejects)]
@@ -143,7 +149,7 @@ def read_snapshot(
         rejects=rejects,
         used=any(x.used for x in parts),
         passed=list_skipped(readings),
-        changes={} if base is None else count_changes(earlier, tables),
+        changes={} if base is None else count_changes(stored, tables),
         shown={x: merge.completed[x] for x in CLUSTER_OBJECT_TABLES if merge.completed[x]},
         disagreements=tuple(merge.conflicts),
         qmgrs=frozenset(names),
@@ -242,6 +248,10 @@ def _merge_views(
     ):
         merge.rows = {
             row_key(x, row): row for x in TABLES_WITH_VIEWS for row in tables[x].to_pylist()
+        }
+        whole = tables[DEFINITIONS.name].filter(pc.field(c.WHOLE))
+        merge.whole = {
+            *zip(*(whole[x].to_pylist() for x in (c.QMGR, c.KIND, c.OBJECT)), strict=True)
         }
         merge.run()
         tables.update(_as_tables(merge.rows))

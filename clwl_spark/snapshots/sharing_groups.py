@@ -17,11 +17,12 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES
+from clwl_spark.mq.read.captures import copy_subject
 from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER, SHARED, ChannelType, QueueType
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.comparison import effective_values
 from clwl_spark.snapshots.default_view import is_from_repository
-from clwl_spark.snapshots.qmgr_rows import fill_from_definition, is_displayed
+from clwl_spark.snapshots.qmgr_rows import fill_from_definition, is_displayed, row_key
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.tables import CAPTURES, DEFINITIONS, QUEUE_MANAGERS, QUEUE_STATUS, QUEUES, TABLES
@@ -126,6 +127,22 @@ class SharingGroups:
             (y.qmgr, x.kind, x.name) for x, own in listings for y in own if y.disposition != COPY
         }
 
+    @property
+    def copies(self) -> set[tuple[str, str, str]]:
+        """(member, kind, name) of the group definitions, and their copies, that each one lists."""
+        listings = self._listings.items() if self else ()
+        return {
+            (y.qmgr, x.kind, x.name) for x, own in listings for y in own if y.disposition != SHARED
+        }
+
+    def unlisted(self, table: str) -> list[Row]:
+        """Return the definitions that one snapshot's members have only through their groups."""
+        if table == QUEUE_STATUS.name or not (names := self._names(table)):
+            return []
+        stored = self._rows(table).filter(self._selects(table, names, pc.field)).to_pylist()
+        keys = {row_key(table, x) for x in stored}
+        return [x for x in self._settled(table, names) if row_key(table, x) not in keys]
+
     def applied(self, table: str, rows: pa.Table) -> pa.Table:
         """Return a table's stored rows with the groups' objects on all of their members."""
         if not (names := self._names(table)):
@@ -225,8 +242,10 @@ class SharingGroups:
         for member in self._groups[key.snapshot_id].named(key.group) if master else ():
             own = rows.get(member, [])
             # A member can delete its copy, so its own complete list counts.
-            lacks_copy = best.disposition == COPY and any(
-                (key.snapshot_id, member, x) in self._captured for x in (key.kind.upper(), "DUMP")
+            lists = (key.kind.upper(), "DUMP") if best.disposition == COPY else ()
+            lacks_copy = any(
+                (key.snapshot_id, member, x) in self._captured
+                for x in (copy_subject(key.kind, key.name), *lists)
             )
             is_unlisted = not (any(map(_is_definition, own)) or lacks_copy)
             if is_unlisted or member in outdated | partial or (partial and member == best.qmgr):

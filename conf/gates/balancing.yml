@@ -279,12 +279,8 @@ rules:
       FROM queues a JOIN queues t ON t.queue = a.target AND t.qmgr <> a.qmgr
       JOIN members m ON m.qmgr = a.qmgr AND m.cluster = t.cluster
       LEFT JOIN queue_managers own ON own.qmgr = a.qmgr
-      LEFT JOIN (SELECT DISTINCT q.queue, g.qsgname FROM queues q
-                 JOIN queue_managers g ON g.qmgr = q.qmgr
-                 WHERE q.qsgdisp = 'SHARED' AND g.qsgname <> '') s
-        ON s.queue = a.target AND s.qsgname = own.qsgname
       WHERE a.qtype = 'QALIAS' AND a.cluster <> '' AND a.defbind <> 'NOTFIXED'
-        AND a.targtype <> 'TOPIC' AND s.queue IS NULL AND COALESCE(own.queues_complete, TRUE)
+        AND a.targtype <> 'TOPIC' AND COALESCE(own.queues_complete, TRUE)
         AND NOT EXISTS (SELECT 1 FROM queues o WHERE o.qmgr = a.qmgr AND o.queue = a.target
                         AND o.qtype <> 'QALIAS')
       GROUP BY a.qmgr, a.queue, a.target

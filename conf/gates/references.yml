@@ -204,14 +204,26 @@ rules:
       Check the channels between that queue manager and the full repositories. Then run on it
       REFRESH CLUSTER('<cluster>') (warning: puts can fail until the cluster cache is rebuilt).
     runs_on: any
+    # A row's source lists the values that ingest filled in from a repository or a definition.
     sql: |
+      WITH stated AS (
+        SELECT observer, qmgr, queue, cluster,
+          CASE WHEN source LIKE '%, cached:% clwlrank%'
+            OR source LIKE '%, as defined:% clwlrank%' THEN NULL ELSE clwlrank END AS clwlrank,
+          CASE WHEN source LIKE '%, cached:% clwlprty%'
+            OR source LIKE '%, as defined:% clwlprty%' THEN NULL ELSE clwlprty END AS clwlprty,
+          CASE WHEN source LIKE '%, cached:% defbind%'
+            OR source LIKE '%, as defined:% defbind%' THEN NULL ELSE defbind END AS defbind,
+          CASE WHEN source LIKE '%, cached:% put_enabled%'
+            OR source LIKE '%, as defined:% put_enabled%' THEN NULL ELSE put_enabled END AS put_enabled
+        FROM queues_raw)
       SELECT v.observer, v.qmgr, v.queue, v.cluster, 'seen with CLWLRANK '
         || COALESCE(v.clwlrank, d.clwlrank, 0) || ', CLWLPRTY '
         || COALESCE(v.clwlprty, d.clwlprty, 0) || ', DEFBIND '
         || COALESCE(v.defbind, d.defbind, 'OPEN') || ', PUT('
         || CASE WHEN COALESCE(v.put_enabled, d.put_enabled, TRUE) THEN 'ENABLED'
            ELSE 'DISABLED' END || ')' AS detail
-      FROM queues_raw v JOIN queues_raw d ON d.qmgr = v.qmgr AND d.queue = v.queue
+      FROM stated v JOIN stated d ON d.qmgr = v.qmgr AND d.queue = v.queue
         AND d.cluster = v.cluster AND d.observer = '*'
       WHERE v.observer <> '*' AND (v.clwlrank <> COALESCE(d.clwlrank, 0)
         OR v.clwlprty <> COALESCE(d.clwlprty, 0) OR v.defbind <> COALESCE(d.defbind, 'OPEN')
@@ -225,12 +237,23 @@ rules:
       REFRESH CLUSTER('<cluster>') (warning: puts can fail until the cluster cache is rebuilt).
     runs_on: any
     sql: |
+      WITH stated AS (
+        SELECT observer, qmgr, channel, cluster,
+          CASE WHEN source LIKE '%, cached:% clwlrank%'
+            OR source LIKE '%, as defined:% clwlrank%' THEN NULL ELSE clwlrank END AS clwlrank,
+          CASE WHEN source LIKE '%, cached:% clwlprty%'
+            OR source LIKE '%, as defined:% clwlprty%' THEN NULL ELSE clwlprty END AS clwlprty,
+          CASE WHEN source LIKE '%, cached:% clwlwght%'
+            OR source LIKE '%, as defined:% clwlwght%' THEN NULL ELSE clwlwght END AS clwlwght,
+          CASE WHEN source LIKE '%, cached:% netprty%'
+            OR source LIKE '%, as defined:% netprty%' THEN NULL ELSE netprty END AS netprty
+        FROM cluster_channels_raw)
       SELECT v.observer, v.qmgr, v.channel, v.cluster, 'seen with CLWLRANK '
         || COALESCE(v.clwlrank, d.clwlrank, 0) || ', CLWLPRTY '
         || COALESCE(v.clwlprty, d.clwlprty, 0) || ', CLWLWGHT '
         || COALESCE(v.clwlwght, d.clwlwght, 50) || ', NETPRTY '
         || COALESCE(v.netprty, d.netprty, 0) AS detail
-      FROM cluster_channels_raw v JOIN cluster_channels_raw d ON d.qmgr = v.qmgr
+      FROM stated v JOIN stated d ON d.qmgr = v.qmgr
         AND d.channel = v.channel AND d.cluster = v.cluster AND d.observer = '*'
       WHERE v.observer <> '*' AND (v.clwlrank <> COALESCE(d.clwlrank, 0)
         OR v.clwlprty <> COALESCE(d.clwlprty, 0) OR v.clwlwght <> COALESCE(d.clwlwght, 50)

@@ -4,6 +4,7 @@ import pytest
 from small_estates import member, network_of, shown, write
 
 import clwl_spark as cw
+from clwl_spark.checks.gates.evaluate import rule_failures
 from clwl_spark.paths.caches import stale_records
 
 pytestmark = pytest.mark.full
@@ -42,6 +43,8 @@ CASES = {
     "enabled again (IT32681)": (OWNER, queue("PUT(DISABLED)"), "PUT(DISABLED)"),
     "own cache (PI08793)": (member("QC", f"{WORK} CLWLPRTY(1)"), queue("CLWLPRTY(5)", "QC"), "(5)"),
     "repository": (member("QC", f"{WORK} PUT(ENABLED)"), queue("PUT(DISABLED)", "QB"), "of QB"),
+    "repository, omitted by the owner": (OWNER, queue("PUT(DISABLED)", "QB"), "of QB"),
+    "repository, partial owner": (partly("CLUSTER(K)"), queue("CLWLRANK(3)", "QB"), None),
     "not displayed by the cache": (member("QC", f"{WORK} CLWLRANK(3)"), queue(), None),
     "not displayed by the owner": (partly("CLUSTER(K)"), queue("CLWLRANK(3)"), None),
     "cluster not displayed": (partly("MAXDEPTH(5)"), queue(), None),
@@ -85,3 +88,27 @@ def test_the_holder_of_the_record_is_the_only_cause(tmp_path, owner, cache, valu
     (cause,) = found.causes
     assert "cluster cache of QA" in cause["summary"]
     assert value in cause["summary"]
+
+
+@pytest.mark.parametrize(
+    ("other", "holders"),
+    [
+        (queue("PUT(ENABLED)"), ["QB"]),
+        (queue("PUT(ENABLED)", "QC"), ["QB"]),
+        (queue("", "QC"), ["QB"]),
+        (queue("PUT(DISABLED)", "QC"), []),
+    ],
+    ids=["current cache", "owner denies", "owner silent", "owner confirms"],
+)
+def test_a_repository_is_not_the_standard_for_other_caches(spark, other, holders):
+    network = network_of(spark, *OTHERS, OWNER, queue("PUT(DISABLED)", "QB"), other)
+    assert [*stale_records(network)] == holders
+    warnings = rule_failures(network.snapshot, ["stale-queue"], {})
+    assert ["DISABLED" in x.summary for x in warnings] == [True] * len(holders)
+
+
+@pytest.mark.parametrize("value", ["PUT(DISABLED)", "CLWLRANK(3)"])
+def test_an_owner_is_not_blamed_for_a_value_that_only_a_repository_has(tmp_path, value):
+    second = [member("QD", WORK), queue("", "QB").replace("QC)", "QD)")] * ("RANK" in value)
+    found = cw.diagnose(write(tmp_path / "in", *OTHERS, OWNER, queue(value, "QB"), *second))
+    assert [(x["kind"], x["qmgr"]) for x in found.causes] == [("stale-queue", "QB")], str(found)

@@ -334,7 +334,13 @@ def test_a_transmission_queue_that_mq_creates_has_the_limits_of_its_model(networ
 
 @pytest.mark.parametrize(
     ("trigdata", "userdata", "expected"),
-    [("", "SHOP.GATE", "yes"), ("", "SHOP.OLD", "no CHANNEL_DOWN"), ("SHOP.GATE", "A.B", "yes")],
+    [
+        ("", "SHOP.GATE", "yes"),
+        ("", "SHOP.OLD", "no CHANNEL_DOWN"),
+        ("SHOP.GATE", "A.B", "yes"),
+        ("", "TOGATE", "no CHANNEL_DOWN"),
+        ("", "'shop.gate'", "no CHANNEL_DOWN"),
+    ],
 )
 def test_a_process_can_name_the_channel_to_trigger(network, trigdata, userdata, expected):
     lines = [
@@ -342,3 +348,15 @@ def test_a_process_can_name_the_channel_to_trigger(network, trigdata, userdata, 
         f"SHOP ALTER QLOCAL(GATE) PROCESS(RUN) TRIGDATA('{trigdata}')",
     ]
     assert answer(network(lines, IDLE)) == expected
+
+
+@pytest.mark.parametrize(("program", "process"), [("", "OTHER"), ("APPLICID(APP)", "RUN")])
+def test_other_userdata_is_not_stored(network, program, process):
+    lines = [
+        f"SHOP DEFINE PROCESS(RUN) {program}",
+        "SHOP ALTER PROCESS(RUN) USERDATA(HUSH)",
+        f"SHOP ALTER QLOCAL(GATE) PROCESS({process})",
+    ]
+    stored = str(network(lines).snapshot.select("definitions").to_pylist())
+    assert "USERDATA" in stored
+    assert "HUSH" not in stored

@@ -11,7 +11,9 @@ from outage_estate import at, event_text, load, put
 from small_estates import member, network_of, script, shown, write
 
 import clwl_spark as cw
+from clwl_spark.checks.gates.views import read_gate_tables
 from clwl_spark.paths.channels import sender_crossing
+from clwl_spark.paths.network import open_network
 from clwl_spark.paths.queues import delivery_ending
 
 pytestmark = pytest.mark.full
@@ -167,3 +169,54 @@ def test_an_edit_of_one_members_listing_changes_the_shared_channel(lake, tmp_pat
 def test_a_shared_channel_can_start_with_any_members_copy(lake, tmp_path):
     change = script("MQ2", "ALTER CHANNEL(TO.FAR) CHLTYPE(SDR) QSGDISP(COPY) SSLCIPH(ANY_TLS13)")
     assert lake.review(script=write(tmp_path / "change", change)).verdict == "unknown"
+
+
+@pytest.mark.parametrize(
+    ("change", "verdict"),
+    [
+        ("DELETE CHANNEL(TO.QSG1) QSGDISP(GROUP)", "harm"),
+        ("DELETE CHANNEL(TO.QSG1) QSGDISP(COPY)", "unknown"),
+        ("ALTER CHANNEL(TO.QSG1) CHLTYPE(RCVR) QSGDISP(COPY) SSLCIPH(ANY_TLS13)", "unknown"),
+        ("ALTER CHANNEL(TO.QSG1) CHLTYPE(RCVR) QSGDISP(GROUP) HBINT(60)", "ok"),
+    ],
+)
+def test_any_member_can_accept_a_channel_to_the_group(lake, tmp_path, change, verdict):
+    found = lake.review(script=write(tmp_path / "change", script("MQ2", change)))
+    assert found.verdict == verdict, str(found)
+
+
+@pytest.mark.parametrize("fault", ["TARGET(PAYY)", "TARGET(PAY) PUT(DISABLED)"])
+def test_a_broken_group_alias_is_one_finding(lake, tmp_path, fault):
+    texts = estate(second="\n".join(OBJECTS))
+    after = write(tmp_path / "b", *(x.replace("TARGET(PAY)", fault) for x in texts))
+    (finding,) = lake.review(write(tmp_path / "a", *texts), after).to_json()["findings"]
+    assert finding["senders"] == ["MQ1", "MQ2"]
+    assert [x["object"] for x in cw.diagnose(after).causes] == ["BILL"]
+
+
+def test_a_deleted_copy_returns_only_with_a_command_for_the_group(spark, tmp_path):
+    steps = [
+        ("MQ2", "DELETE QALIAS(BILL) QSGDISP(COPY)", False),
+        ("MQ2", "DEFINE QLOCAL(OTHER)", False),
+        ("MQ1", "ALTER QALIAS(BILL) QSGDISP(GROUP) DEFPRTY(1)", True),
+    ]
+    with cw.lake(tmp_path / "lake", spark=spark) as lake:
+        lake.ingest(write(tmp_path / "in", *estate()), "S0", valid_from=at(0))
+        for n, (qmgr, command, has_copy) in enumerate(steps, 1):
+            change = write(tmp_path / str(n), script(qmgr, command))
+            lake.ingest(change, f"S{n}", base=f"S{n - 1}", valid_from=at(n), strict=True)
+            network = open_network(lake.tables, f"S{n}")
+            assert [bool(network.queue(x, "BILL")) for x in ("MQ1", "MQ2")] == [True, has_copy]
+
+
+def test_gates_see_a_shared_queue_that_only_another_member_lists(spark, tmp_path):
+    texts = estate(
+        f"{PAY}\nDEFINE QLOCAL(LOG) {SHARED}",
+        "DEFINE QALIAS(A) TARGET(PAY) CLUSTER(K)\nDEFINE QALIAS(B) TARGET(LOG)",
+    )
+    with cw.lake(tmp_path / "lake", spark=spark) as lake:
+        lake.ingest(write(tmp_path / "in", *texts), "S", valid_from=at(0))
+        assert "alias-target" not in str(lake.validate())
+        assert "alias-bound-on-open" not in str(lake.lint())
+        queues = read_gate_tables(lake.tables, "S", 0).spark["queues"]
+        assert sorted(x.qmgr for x in queues.where("queue = 'LOG'").collect()) == ["MQ1", "MQ2"]

@@ -13,6 +13,7 @@ HEADINGS = {
     "CHSTATUS": "AMQ8417I: Display Channel Status details.",
     "CLUSQMGR": "AMQ8441I: Display Cluster Queue Manager details.",
     "QSTATUS": "AMQ8450I: Display queue status details.",
+    "LSSTATUS": "AMQ8631I: Display listener status details.",
     "TCLUSTER": "AMQ8633I: Display topic details.",
 }
 

@@ -30,7 +30,7 @@ from clwl_spark.mq.vocabulary import (
     Via,
     WildcardOperation,
 )
-from clwl_spark.paths.caches import stale_records
+from clwl_spark.paths.caches import records_used_by
 from clwl_spark.paths.causes import excluded_instances, queues_named
 from clwl_spark.paths.findings import Finding, Impact
 from clwl_spark.paths.network import Network
@@ -293,7 +293,7 @@ def _check_channel_status(put: PlannedPut) -> Iterator[Finding]:
 
 def _check_stale_records(put: PlannedPut) -> Iterator[Finding]:
     """Warn if the sender routes by a cached record that differs from its owner's definition."""
-    for x in stale_records(Network(put.index)).get(put.qmgr, ()):
+    for x in records_used_by(Network(put.index), put.qmgr):
         if x.concerns(put):
             yield _caveat(put, x.text, is_warning=not x.is_newer)
 

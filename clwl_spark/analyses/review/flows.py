@@ -63,12 +63,17 @@ class FlowReview:
         groups = defaultdict(lambda: defaultdict(list))
         for x in found:
             causes = self.blame.causes(x.change, x.ending)
-            origins = tuple(sorted({y.origin for y in causes}))
+            origins = tuple(sorted({self._origin(y) for y in causes}))
             groups[x.kind, x.verdict][origins].append(x._replace(causes=causes))
         for (_, verdict), by_causes in groups.items():
             for group in _merge_by_causes(by_causes).values():
                 build = partial(_group_finding, self.effect)
                 yield build(group) if verdict == Verdict.OK else Group(group, build, self._is_named)
+
+    def _origin(self, cause: Cause) -> Cause:
+        """Identify a command, which the files of each member of a group may repeat."""
+        group = self.effect.changed.snapshot.groups.get(cause.qmgr)
+        return Cause(group, cause.command) if group and cause.difference else cause.origin
 
     def _is_named(self, acceptance: Acceptance, difference: _Difference) -> bool:
         """Return whether a name pattern covers a put's new path."""

@@ -37,7 +37,6 @@ from clwl_spark.mq.read.owners import PLACEHOLDER, Owner, OwnerEvidence, Owners,
 from clwl_spark.mq.read.records import FileState, Reject
 from clwl_spark.mq.read.texts import FileReading, expand_observer, parse_file
 from clwl_spark.paths.changes.apply import tables_with_views, with_current_views
-from clwl_spark.paths.changes.restart import with_restarted_listeners
 from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.references import is_built_in
@@ -59,7 +58,6 @@ from clwl_spark.snapshots.reading import Tables, read_snapshot
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.spark.machine import map_in_processes
-from clwl_spark.tables import LISTENERS
 from clwl_spark.tables import columns as c
 from clwl_spark.text.limits import DUMP_BYTES
 
@@ -572,8 +570,8 @@ def _rows_owned_by(tables: Tables, qmgrs: set[str]) -> Mapping[str, pa.Table]:
 
 def with_views_of_files(before: Snapshot, after: Snapshot, versions: Sequence[Version]) -> Snapshot:
     """Return `after` with changed definitions in place of cluster caches and listener status."""
-    if not (tables_with_views(after) or after.names(LISTENERS.name, c.STATUS)):
-        return after
+    if not tables_with_views(after):
+        return with_current_views(before, after)
     sides = [
         {x: [replace(y, views=[]) for y in group] for x, group in side.states().items()}
         for side in versions
@@ -581,8 +579,7 @@ def with_views_of_files(before: Snapshot, after: Snapshot, versions: Sequence[Ve
     same = _same_qmgrs(*sides)
     states = (tuple(y for x in side if x not in same for y in side[x]) for side in sides)
     old, new = (read_snapshot([FileReading("", x, ())]).tables for x in states)
-    current = with_current_views(before, after, (old, new))
-    return with_restarted_listeners(current, old[LISTENERS.name], new[LISTENERS.name])
+    return with_current_views(before, after, (old, new))
 
 
 def new_qmgrs(before: Version, after: Version) -> set[str]:

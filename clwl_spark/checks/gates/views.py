@@ -35,11 +35,12 @@ from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots import applications
 from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
 from clwl_spark.snapshots.default_view import SHOWS_IT
+from clwl_spark.snapshots.sharing_groups import SharingGroups
 from clwl_spark.snapshots.snapshot import MAX_ROWS_IN_MEMORY
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER, TOPOLOGY_DEFAULTS
 from clwl_spark.spark.conf import interpreting
-from clwl_spark.spark.frames import frame_from_rows, rows_at_hand, to_arrow
+from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_hand, to_arrow
 from clwl_spark.tables import (
     ADMINISTRATION,
     APPLICATION_STATUS,
@@ -269,11 +270,28 @@ class SnapshotRows:
 def read_gate_tables(lake: TableSource, snapshot_id: str, max_rows: int) -> SnapshotRows:
     """Read the tables that a snapshot's quality gates query, into memory if all are small."""
 
-    def frame(name: str) -> DataFrame:
+    def stored(name: str) -> DataFrame:
         return lake.read_or_empty(name).where(F.col(c.SNAPSHOT_ID) == snapshot_id)
 
-    frames = LazyFrames({x.name: partial(frame, x.name) for x in SNAPSHOT_TABLES})
-    arrow = _read_snapshot_if_small(lake, snapshot_id, frames, max_rows)
+    def frame(name: str) -> DataFrame:
+        if name not in unlisted:
+            return stored(name)
+        rows = pa.Table.from_pylist(unlisted[name], TABLES[name].arrow(TABLES[name].names))
+        return stored(name).unionByName(
+            frame_from_arrow(lake.spark, rows), allowMissingColumns=True
+        )
+
+    names = [x.name for x in SNAPSHOT_TABLES]
+    arrow = _read_snapshot_if_small(
+        lake, snapshot_id, LazyFrames({x: partial(stored, x) for x in names}), max_rows
+    )
+    # Gates see every stored row as it is, and also the objects that a member has through its group.
+    groups = SharingGroups.of(lake, [snapshot_id])
+    unlisted = {x: rows for x in names if (rows := groups.unlisted(x))}
+    for name in unlisted.keys() & arrow:
+        added = pa.Table.from_pylist(unlisted[name], arrow[name].schema)
+        arrow[name] = _sort_rows(pa.concat_tables([arrow[name], added]))
+    frames = LazyFrames({x: partial(frame, x) for x in names})
     before = partial(_previous_queue_status, lake, snapshot_id, frames)
     if arrow:
         arrow = with_derived_tables(arrow)

@@ -40,7 +40,7 @@ from clwl_spark.mq.read.rows import (
 from clwl_spark.mq.read.security import authority_rows, rule_rows
 from clwl_spark.mq.read.state import action_name, apply_deferred_commands, statement_reject
 from clwl_spark.mq.read.values import PREFIX
-from clwl_spark.mq.syntax import unquote_list
+from clwl_spark.mq.syntax import unquote_list, unquote_value
 
 Namelists = Mapping[str, list[str]]
 
@@ -220,6 +220,7 @@ def assemble_rows(states: Sequence[FileState]) -> tuple[list[SourcedRow], list[R
     `states` is not modified.
     """
     states = reconcile_files(states)
+    _keep_triggered_channels(states)
     context, rejects = build_context(states)
     rows: list[SourcedRow] = []
     for state in states:
@@ -230,6 +231,20 @@ def assemble_rows(states: Sequence[FileState]) -> tuple[list[SourcedRow], list[R
     rows.extend(authority_rows(states))
     rows.extend(rule_rows(states))
     return rows, rejects
+
+
+def _keep_triggered_channels(states: Sequence[FileState]) -> None:
+    """Keep the channel names in the processes that transmission queues use, in place."""
+    keys = {
+        ("process", unquote_value(x.attributes.get(f"{PREFIX}PROCESS", "")))
+        for state in states
+        for x in state.objects.values()
+        if x.attributes.get("USAGE") == "XMITQ"
+    }
+    for state in states:
+        for key in keys & state.objects.keys():
+            attributes = values.with_triggered_channel(state.objects[key].attributes)
+            state.objects[key] = replace(state.objects[key], attributes=attributes)
 
 
 def reconcile_files(states: Sequence[FileState]) -> list[FileState]:

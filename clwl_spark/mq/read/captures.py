@@ -279,6 +279,7 @@ def _find_rest_command(line: str) -> str:
 
 DUMP: Final = "DUMP"
 SCRIPT: Final = "SCRIPT"
+DELETED_COPY: Final = "COPY:"
 KINDS: Final = {
     "QMGR": "qmgr", "QUEUE": "queue", "CHANNEL": "channel", "TOPIC": "topic", "SUB": "sub",
     "PROXYSUB": "sub", "NAMELIST": "namelist", "LISTENER": "listener", "AUTHREC": "authrec",
@@ -309,6 +310,11 @@ _DUMP_FILTER: Final = re.compile(
     re.IGNORECASE,
 )
 _PIPED: Final = re.compile(r"\brunmqsc\b[^|]*+\|(?!\||\s*+(?:tee|cat|more|less)\b[^|]*$)")
+
+
+def copy_subject(kind: str, name: str) -> str:
+    """Return the subject which records that a member has no copy of a group's definition."""
+    return f"{DELETED_COPY}{kind}:{name}"
 
 
 def dump_capture(line: int, command: str) -> Captured:

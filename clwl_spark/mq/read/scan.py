@@ -17,7 +17,7 @@ import yaml
 
 from clwl_spark.mq.passwords import MASK, ends_in_secret
 from clwl_spark.mq.read import display
-from clwl_spark.mq.read.captures import DUMP, KINDS, SCRIPT, dump_capture
+from clwl_spark.mq.read.captures import DELETED_COPY, DUMP, KINDS, SCRIPT, dump_capture
 from clwl_spark.mq.read.display import AMQ_KINDS, read_amq_objects
 from clwl_spark.mq.read.keywords import ENDS, MQ_SYNTAX, OTHER_VERBS, VERBS
 from clwl_spark.mq.read.mqsc import (
@@ -214,7 +214,7 @@ _LINE: Final = re.compile(
       (?P<blank>$)
     | [*\#]+\s*Queue\ manager(?:\ name)?\s*:\s*(?P<dump>\S+)\s*\**\s*$
     | \*\s*Command\ issued\s*:(?P<issued>.*dmpmqcfg.*)
-    | \*\ Captured:(?P<captured>[A-Z !]+)$
+    | \*\ Captured:(?P<captured>[A-Z !]+|\ COPY:[a-z]+:[\w./%]+)$
     | (?P<comment>\*)
     | (?P<echo>\d+)\ :\s(?P<echoed>.*)
     | (?P<aside>:\s++(?:\*|$)|(?:setmqaut|GRTMQMAUT)\s)
@@ -421,7 +421,11 @@ def _read_captures(_lines: Lines, index: int, match: Match) -> ScanResult:
 
     A leading `!` marks a type whose listing failed. The next line's index is also returned.
     """
-    subjects = [x for x in match["captured"].split() if x.lstrip("!") in (DUMP, SCRIPT, *KINDS)]
+    subjects = [
+        x
+        for x in match["captured"].split()
+        if x.lstrip("!") in (DUMP, SCRIPT, *KINDS) or x.startswith(DELETED_COPY)
+    ]
     return [
         Captured(index + 1, x.lstrip("!"), x[0] != "!") for x in (f"!{DUMP}", *subjects)
     ], index + 1

@@ -180,7 +180,7 @@ PREFIX: Final = "="
 INCOMPLETE: Final = "INCOMPLETE"
 """Marks a stored definition that may have more attributes. LIKE passes the mark on."""
 
-_dumps: Final = json.JSONEncoder(sort_keys=True, separators=(",", ":")).encode
+attributes_json: Final = json.JSONEncoder(sort_keys=True, separators=(",", ":")).encode
 _OMITTED: Final = "***"
 _FLAGS: Final = ("SHARE", "HARDENBO")
 _JSON: Final[dict[str, bool | None]] = {_OMITTED: None, "(on)": True, "(off)": False}
@@ -194,6 +194,9 @@ _MORE_THAN_ITS_COLUMN: Final = {"MCAST": "DISABLED"}
 """Values that are kept because their column does not distinguish them from the default."""
 _PLAIN: Final = re.compile(r"-?[A-Z0-9._/%]+")
 _USUAL_CHANNEL_NAME: Final = re.compile(r"[A-Z0-9_]+(\.[A-Z0-9_]+)+")
+_USERDATA: Final = f"{PREFIX}USERDATA"
+_POSSIBLE_CHANNEL: Final = f"{PREFIX}CHANNEL"
+"""Holds a process's USERDATA until it is known what uses the process. It is never stored."""
 _ONLY_WITH_ALL: Final = frozenset({"ALTDATE", "ALTTIME"})
 """With DESCR or USERDATA, these show that a DISPLAY asked for ALL, even if it is not echoed."""
 _FEWEST_OF_ALL: Final = {"QLOCAL": 20, "QMODEL": 20, "channel": 12, "qmgr": 20, "namelist": 2}
@@ -219,18 +222,28 @@ def uninterpreted_from_command(
     They are stored as JSON, so that the definition can be exported whole.
     """
     skipped = _keywords_not_kept(kind, subtype)
-    if kind == "process" and _may_be_secret(parameters):
-        parameters = {**parameters, "USERDATA": f"({_OMITTED})"}  # It is passed to the program.
-    return dict(
+    kept = dict(
         [_stored_attribute(x, text[1:-1]) for x, text in parameters.items() if x not in skipped]
     )
+    if kind == "process" and _USERDATA in kept:
+        data = syntax.unquote_value(kept[_USERDATA])
+        is_name = (
+            len(data) <= CHANNEL_NAME_LENGTH and _NAME.fullmatch(data) and _runs_no_program(kept)
+        )
+        kept[_POSSIBLE_CHANNEL] = kept[_USERDATA] if is_name else ""
+        if data and not (is_name and _USUAL_CHANNEL_NAME.fullmatch(data)):
+            kept[_USERDATA] = _OMITTED  # It is passed to the program, so it may be a secret.
+    return kept
 
 
-def _may_be_secret(process: Mapping[str, str]) -> bool:
-    """Return whether a process has USERDATA other than the name of the channel that it triggers."""
-    data, program = (process.get(x, "").strip("(' )") for x in ("USERDATA", "APPLICID"))
-    is_channel = len(data) <= CHANNEL_NAME_LENGTH and _USUAL_CHANNEL_NAME.fullmatch(data)
-    return bool(data) and not (is_channel and program.upper() in ("", "CSQX START"))
+def _runs_no_program(process: Attributes) -> bool:
+    return syntax.unquote_value(process.get(f"{PREFIX}APPLICID", "")).upper() in ("", "CSQX START")
+
+
+def with_triggered_channel(process: Attributes) -> Attributes:
+    """Keep the USERDATA of a transmission queue's process, if it is a valid channel name."""
+    name = process.get(_POSSIBLE_CHANNEL)
+    return process | {_USERDATA: name} if name and _runs_no_program(process) else process
 
 
 def uninterpreted_from_display(kind: str, subtype: str, attributes: Attributes) -> Attributes:
@@ -309,7 +322,9 @@ def _serialise_kept(
     }
     fewest = _FEWEST_OF_ALL.get(subtype) or _FEWEST_OF_ALL.get(kind, 3)
     is_described = "DESCR" in kept or "USERDATA" in kept
-    return _dumps(kept), is_described and _ONLY_WITH_ALL.issubset(keys) and len(kept) >= fewest
+    return attributes_json(kept), is_described and _ONLY_WITH_ALL.issubset(keys) and len(
+        kept
+    ) >= fewest
 
 
 def restore_uninterpreted(row: Mapping[str, object] | None) -> Attributes:
@@ -328,7 +343,7 @@ def overlay_definition_rows(
     """Merge the JSON attributes in two `definitions` rows of one MQ object. The new row wins."""
     kept = json.loads(str(old["attributes"] or "{}")) | json.loads(str(new["attributes"]))
     subtype, whole = new["subtype"] or old["subtype"], old["whole"] or new["whole"]
-    return {**new, "subtype": subtype, "attributes": _dumps(kept), "whole": whole}
+    return {**new, "subtype": subtype, "attributes": attributes_json(kept), "whole": whole}
 
 
 _ROUTING: Final = (

@@ -37,6 +37,7 @@ from clwl_spark.paths.changes.parser import (
     QmgrDown,
     QmgrUp,
 )
+from clwl_spark.paths.changes.restart import with_restarted_listeners
 from clwl_spark.paths.changes.scope import ChangedRow, changed_rows
 from clwl_spark.paths.network import Network
 from clwl_spark.rows import Row
@@ -167,7 +168,7 @@ def tables_with_views(snapshot: Snapshot) -> list[str]:
 def with_current_views(
     before: Snapshot, after: Snapshot, stated: Sequence[Mapping[str, pa.Table]] = ()
 ) -> Snapshot:
-    """Return `after` with its cluster cache rows updated for definitions changed since `before`.
+    """Return `after` with its caches and listeners updated for definitions changed since `before`.
 
     A DISPLAY can be older than the dump next to it. Ingest completes definitions from the caches,
     and senders keep their entries for a deleted queue.
@@ -176,6 +177,7 @@ def with_current_views(
         stated: both sides' definitions by table, if a missing one is known to be deleted.
             Otherwise it is deleted only if its owner was captured completely.
     """
+    after = with_restarted_listeners(before, after)
     network, hosts = Network(after), set[str]()
     for table in tables_with_views(after):
         comparison, rows = effective_values(table), []

@@ -8,15 +8,14 @@ Source: SEMANTICS 7; IBM, "Working with cluster transmission queues and cluster-
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator
-from typing import Any, Final
-
-import pyarrow as pa
+from typing import Any
 
 from clwl_spark.mq.algorithm.transmit import TransmissionQueues, xmitq_after_next_start
 from clwl_spark.mq.syntax import addresses_without_default_port
 from clwl_spark.mq.vocabulary import SCTQ, ChannelType, DefaultTransmissionQueue, Usage
 from clwl_spark.paths.changes.mqsc import SENDING
 from clwl_spark.paths.connections import (
+    NEGOTIATED,
     can_start,
     connection_statuses,
     list_connections,
@@ -26,9 +25,11 @@ from clwl_spark.paths.model import ChannelAnswer, Obstacle
 from clwl_spark.paths.network import Network, cached_per_network
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.comparison import effective_values
+from clwl_spark.snapshots.listeners import as_defined
 from clwl_spark.snapshots.snapshot import Snapshot, every_row, is_in
 from clwl_spark.tables import (
     CHANNEL_STATUS,
+    DEFINITIONS,
     LISTENERS,
     MESSAGE_CHANNEL_STATUS,
     MESSAGE_CHANNELS,
@@ -39,9 +40,6 @@ from clwl_spark.tables import columns as c
 
 Channels = Collection[tuple[str, str]]
 """Pairs of queue manager and channel."""
-
-_NEGOTIATED: Final = ("CHLAUTH", "SEQWRAP", "SSLCIPH")
-"""The faults that MQ looks for only when a channel connects."""
 
 
 def after_restart(network: Network, before: Network, only: Channels | None = None) -> Snapshot:
@@ -133,15 +131,29 @@ def _sender_after_restart(status: Row, network: Network, before: Network) -> Row
     return status if old <= new else status | {c.REMOTE_QMGR: ""}
 
 
-def with_restarted_listeners(snapshot: Snapshot, old: pa.Table, new: pa.Table) -> Snapshot:
-    """Apply the changes between two tables of listener definitions, which LSSTATUS overrides."""
-    comparison = effective_values(LISTENERS.name)
-    changed = {(x[c.QMGR], x[c.LISTENER]): (x, y) for x, y in comparison.pairs(old, new) if x}
-    rows = []
-    for row in snapshot.select(LISTENERS.name).to_pylist() if changed else ():
-        was, now = changed.get((row[c.QMGR], row[c.LISTENER]), (row, row))
-        rows += [row | {x: now[x] for x in comparison.differing(was, now)}] if now else []
-    return snapshot.replacing(LISTENERS.name, every_row, rows) if changed else snapshot
+def with_restarted_listeners(before: Snapshot, after: Snapshot) -> Snapshot:
+    """Return `after` with the changes to listener definitions that its LSSTATUS does not show."""
+    if not after.names(LISTENERS.name, c.STATUS):
+        return after
+    old, new = _defined_listeners(before), _defined_listeners(after)
+    network, differing = Network(after), effective_values(LISTENERS.name).differing
+    running, rows = after.select(LISTENERS.name).to_pylist(), []
+    for row in running:
+        qmgr = row[c.QMGR]
+        was, now = (x.get((qmgr, row[c.LISTENER])) for x in (old, new))
+        if now:
+            rows.append(row | {x: now[x] for x in differing(was or row, now)})
+        elif not (was and (network.is_scripted(qmgr) or network.captured(qmgr, "LISTENER"))):
+            rows.append(row)
+    return after if rows == running else after.replacing(LISTENERS.name, every_row, rows)
+
+
+def _defined_listeners(snapshot: Snapshot) -> dict[tuple[str, str], Row]:
+    """Map (queue manager, name) to the definition of each listener that has one."""
+    stored = snapshot.select(DEFINITIONS.name, lambda col: col(c.KIND) == "listener").to_pylist()
+    names = {(x[c.QMGR], x[c.OBJECT]) for x in stored}
+    rows = as_defined(snapshot.select(LISTENERS.name).to_pylist(), stored)
+    return {key: x for x in rows if (key := (x[c.QMGR], x[c.LISTENER])) in names}
 
 
 def obstacles_at_restart(network: Network, channels: Channels) -> Iterator[Obstacle]:
@@ -160,6 +172,4 @@ def obstacles_at_restart(network: Network, channels: Channels) -> Iterator[Obsta
                 for y in can_start(stopped, x).obstacles
                 if y not in can_start(network, x).obstacles
             )
-            yield from (
-                y for y in hidden if y.answer == ChannelAnswer.NO and y.cause in _NEGOTIATED
-            )
+            yield from (y for y in hidden if y.answer == ChannelAnswer.NO and y.cause in NEGOTIATED)

@@ -37,6 +37,7 @@ from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.comparison import CONTENT, Inspection, inspect_parsed, inspect_snapshots
 from clwl_spark.snapshots.default_view import RepositoryConflict
 from clwl_spark.snapshots.input_files import Sources, find_definition_sources
+from clwl_spark.snapshots.listeners import DEFINED_COLUMNS
 from clwl_spark.snapshots.qmgr_update import Neighbours
 from clwl_spark.snapshots.reading import (
     ON_DEMAND,
@@ -89,13 +90,11 @@ def inspect_as_repeat(lake: Lake, snapshot_id: str, inspection: Inspection) -> I
     """
     if not inspection.changed_content or not first_used(lake, frozenset([snapshot_id])):
         return None
-    frames = {**inspection.frames}
+    frames = {x: _as_in_1_3(x, rows) for x, rows in inspection.frames.items()}
     later = {x: lake.in_memory(x, c.SNAPSHOT_ID, [snapshot_id]) for x in _AFTER_1_1}
     if not any(x.num_rows for x in later.values()):
         frames = {x: _as_in_1_1(x, rows) for x, rows in frames.items() if x not in _AFTER_1_1}
-    elif CHLAUTH in later[DEFINITIONS.name][c.KIND].to_pylist():
-        return None
-    else:
+    elif CHLAUTH not in later[DEFINITIONS.name][c.KIND].to_pylist():
         for table, column in ((DEFINITIONS.name, c.KIND), (CAPTURES.name, c.SUBJECT)):
             if table in frames:
                 frames[table] = frames[table].where(F.lower(column) != CHLAUTH)
@@ -104,6 +103,17 @@ def inspect_as_repeat(lake: Lake, snapshot_id: str, inspection: Inspection) -> I
         frames = {name: _as_in_1_0(name, x) for name, x in frames.items()}
     repeat = inspect_snapshots(lake, [snapshot_id], frames)
     return None if repeat.changed_content else repeat
+
+
+def _as_in_1_3(table: str, frame: DataFrame) -> DataFrame:
+    """Drop the attributes of listeners and processes that release 1.3 did not store."""
+    if table != DEFINITIONS.name:
+        return frame
+    kind, text = F.col(c.KIND), F.col(c.ATTRIBUTES)
+    listener = F.regexp_replace(text, f'"({"|".join(DEFINED_COLUMNS)})":"[^"]*",?', "")
+    process = F.regexp_replace(text, """"USERDATA":"'?[^' "][^"]*["]""", '"USERDATA":null')
+    reduced = F.when(kind == "listener", F.regexp_replace(listener, ",[}]$", "}"))
+    return frame.withColumn(c.ATTRIBUTES, reduced.when(kind == "process", process).otherwise(text))
 
 
 def _as_in_1_1(table: str, frame: DataFrame) -> DataFrame:

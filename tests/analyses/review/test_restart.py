@@ -200,3 +200,25 @@ def test_a_reset_needs_acceptance_if_it_moves_messages(context, qmgr, command, v
 
 def test_a_replace_that_states_the_new_value_needs_no_acceptance(context):
     assert not reviewed(context, {"EAST": PLANS.replace("CLWLPRTY(2)", "CLWLPRTY(0)")}).failed
+
+
+def test_a_stored_snapshot_has_the_definition_of_a_running_listener(spark, tmp_path):
+    alter = "ALTER LISTENER(TCP) TRPTYPE(TCP)"
+    changes = {
+        "port": (f"{alter} PORT(1415)", "harm"),
+        "control": (f"{alter} CONTROL(MANUAL)", "unknown"),
+        "address": (f"{alter} IPADDR('127.0.0.1')", "unknown"),
+        "deleted": ("DELETE LISTENER(TCP)", "unknown"),
+        "described": (f"{alter} DESCR('main')", "ok"),
+    }
+    with cw.lake(tmp_path / "lake", spark=spark) as lake:
+        lake.ingest(write(tmp_path / "old", ESTATE), "old")
+        for name, (command, verdict) in changes.items():
+            lake.ingest(write(tmp_path / name, ESTATE, {"GATE": command}), name)
+            assert lake.review("old", name).verdict == verdict, name
+        lake.ingest(write(tmp_path / "status"), "later", base="port")
+        assert lake.review("old", "later").verdict == "harm"
+        undo = write(tmp_path / "undo", {"GATE": f"{alter} PORT(1414)"}, status=False)
+        lake.ingest(undo, "undone", base="later")
+        assert lake.review("old", "undone").verdict == "ok"
+        assert lake.review("port", "undone").verdict == "ok"
