@@ -230,7 +230,8 @@ def finding_facts(concern: Finding, printed: set[object]) -> Iterator[tuple[str,
 
     `printed` records the safe command orders that findings share, so that each fix appears once.
     """
-    if concern.verdict != Verdict.OK and concern.flows:
+    # The sentence of a shift names only one of its flows.
+    if concern.flows and (concern.verdict != Verdict.OK or concern.kind == Kind.SHIFTED):
         names, sizes = (
             join_names(opened_name(x.put) for x in concern.flows),
             ", ".join(concern.sizes),

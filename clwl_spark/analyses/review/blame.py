@@ -69,6 +69,9 @@ class Blame:
         else:
             differing = (x for x in pairs.values() if route_choices(x[0]) != route_choices(x[1]))
             found = [y for x in differing for y in self._edits_read_at_hop(x)]
+            # A limit can fail a message, but plays no part in the choice of its route.
+            limits = {"MAXDEPTH", "MAXMSGL"}
+            found = [x for x in found if {*x.interpreted} - limits or not x.is_altered]
         found = found or [y for x in pairs.values() for y in self._edits_read_at_hop(x)]
         if not found:
             qmgrs = {x.place.qmgr for x in (*change.before.hops, *change.after.hops)}

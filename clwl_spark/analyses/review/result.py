@@ -19,7 +19,7 @@ from clwl_spark.text.lists import join_names
 
 _RESERVATIONS: Final = {
     Kind.STOPPED: "messages that name a queue manager, of which none are recorded, would wait",
-    Kind.DIVERTED: "a new cluster instance keeps its own queue manager's messages",
+    Kind.DIVERTED: "a queue manager's own puts now stay on its instance of the queue",
     Kind.UNCONFIRMED: "a new flow leaves these files",
     Kind.NO_READER: "some go to a queue that nothing reads",
     Kind.SINGLE_POINT: "there is a new single point of failure",
