@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from datetime import datetime
-from functools import reduce
+from functools import partial, reduce
 from importlib import import_module
 from operator import or_
 from pathlib import Path
@@ -152,6 +152,7 @@ class DailyResult:
     Attributes:
         puts: how the latest puts end.
         causes: the query `causes` for their period; None if no message is lost.
+        outages: the query `outages` for their period; None if all arrive without waiting.
     """
 
     ingest: IngestSummary | None
@@ -163,6 +164,7 @@ class DailyResult:
     validate_outcomes: ValidationReport | None = None
     causes: QueryAnswer | None = None
     report: Path | None = None
+    outages: QueryAnswer | None = None
 
     @property
     def validations(self) -> list[ValidationReport]:
@@ -198,6 +200,7 @@ class DailyResult:
             **self.puts.to_json(),
             **self.assessment.to_json(),
             "causes": self.causes.to_json()["rows"] if self.causes else [],
+            "outages": self.outages.to_json()["rows"] if self.outages else [],
             **{x: step.to_json() if (step := getattr(self, x)) else None for x in steps},
             "report": self.report and str(self.report),
         }
@@ -291,10 +294,11 @@ def _route_and_check(context: Context, options: DailyOptions, result: DailyResul
     with _step(context, "summary") as step:
         new = routed.messages + restated.restatement.new_messages
         puts, causes, page = assess_latest_puts(step, new, validating.span), None, None
+        question = partial(ask.AskOptions, since=puts.period.span.since, limit=_MAX_CAUSES)
         if puts.assessment.verdict == Verdict.HARM:
-            causes = ask.run(
-                step, ask.AskOptions("causes", since=puts.period.span.since, limit=_MAX_CAUSES)
-            )
+            causes = ask.run(step, question("causes"))
+        is_late = puts.dispositions is not None and puts.dispositions.delays.messages
+        outages = ask.run(step, question("outages")) if causes or is_late else None
         if options.report:
             page = report.run(step, report.ReportOptions(options.report, since=options.since)).file
     return replace(
@@ -305,6 +309,7 @@ def _route_and_check(context: Context, options: DailyOptions, result: DailyResul
         validate_outcomes=checked,
         causes=causes,
         report=page,
+        outages=outages,
     )
 
 
@@ -323,6 +328,8 @@ def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextP
         yield f"Period: the puts from {first} to {last}.{old}"
     if result.puts.basis:
         yield result.puts.basis.text
+    if result.outages:
+        yield from text.outage_lines(result.outages.result)
     if result.causes:
         yield from ("", text.causes_table(result.causes.result))
         if result.causes.result.rows[text.SHOWN_CAUSES :]:

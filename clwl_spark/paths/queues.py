@@ -370,17 +370,21 @@ def max_depth(network: Network, qmgr: str, name: str) -> float:
     return default if exceeded_limit(network, queue, c.MAXDEPTH, default + 1) else math.inf
 
 
+FILLED_BY_BACKLOG = "waiting messages have filled"
+"""Marks the stored detail of a QUEUE_FULL that was predicted, and not read from a CURDEPTH."""
+
+
 def overflow_ending(network: Network, qmgr: str, xmitq: str) -> Ending:
     """Return the failure of a put to a transmission queue that a backlog has filled."""
     limit = int(max_depth(network, qmgr, xmitq))
-    text = f"waiting messages have filled {xmitq} on {qmgr}, which has MAXDEPTH({limit})"
+    text = f"{FILLED_BY_BACKLOG} {xmitq} on {qmgr}, which has MAXDEPTH({limit})"
     larger = commands.alter(
         "QLOCAL",
         xmitq,
         **disposition(network.queue(qmgr, xmitq)),
         MAXDEPTH=min(2 * limit or 5000, 999_999_999),
     )
-    fix = f"restore the channels that they wait for, or {larger} on {qmgr}"
+    fix = f"restore its channels if they are still down, or {larger} on {qmgr}"
     return refused_ending(qmgr, Reason.Q_FULL, "QUEUE_FULL", xmitq, (text, fix))
 
 

@@ -7,8 +7,10 @@ from rich.console import RenderableType
 from rich.text import Text
 
 from clwl_spark.checks.gates.results import GateVerdict, Severity, ValidationReport
+from clwl_spark.pipeline.hops.dispositions import format_amount
 from clwl_spark.pipeline.maintenance.restate import Restatement
 from clwl_spark.render.gates import explain_failed_gates, gates_summary
+from clwl_spark.render.questions.answers import format_cell
 from clwl_spark.render.questions.running import QueryResult
 from clwl_spark.render.terminal import Listing
 from clwl_spark.render.wording import counted
@@ -16,6 +18,12 @@ from clwl_spark.text.lists import join_names
 from clwl_spark.traffic.summary import LoadSummary
 
 SHOWN_CAUSES = 5
+_FATES = {
+    "sent": "sent late",
+    "moved": "reallocated",
+    "waiting": "still waiting",
+    "failed": "failed",
+}
 
 
 def causes_table(causes: QueryResult) -> Listing:
@@ -33,6 +41,19 @@ def causes_table(causes: QueryResult) -> Listing:
         for x in rows
     ]
     return Listing(("waiting", "failed", "on", "cause"), cells, ("waiting", "failed"))
+
+
+def outage_lines(outages: QueryResult) -> Iterator[str]:
+    """Describe the rows of the query `outages` that cost the most messages."""
+    rows = [dict(zip(outages.columns, x, strict=True)) for x in outages.rows]
+    rows.sort(key=lambda x: (-x["failed"] - x["waiting"], -x["peak_backlog"]))
+    for x in rows[:SHOWN_CAUSES]:
+        start, end = (format_cell(y, x[y]) for y in ("started_at", "ended_at"))
+        period = f"from {start} to {end}" if end else f"since {start}, with no end recorded"
+        counts = ", ".join(f"{format_amount(x[y])} {text}" for y, text in _FATES.items() if x[y])
+        yield f"Outage of {x['outage']} {period}: {counts}."
+    if rows[SHOWN_CAUSES:]:
+        yield "`clwl ask outages` lists the other outages."
 
 
 def gates_text(report: ValidationReport) -> str:

@@ -35,9 +35,10 @@ def format_cell(column: str, value: object) -> str:
     if isinstance(value, datetime):
         return f"{value:%Y-%m-%d %a}" if column == "day" else format_timestamp(value, "seconds")
     if isinstance(value, float):
+        decimals = 0 if column.endswith("delay_seconds") else 1
         if column == "arrival_rate" and value < 1:
             value = min(value, 0.999)  # A day with failures must not read 100.0%.
-        return f"{value:.1%}" if column.endswith(_SHARES) else f"{value:,.1f}"
+        return f"{value:.1%}" if column.endswith(_SHARES) else f"{value:,.{decimals}f}"
     if isinstance(value, int) and column not in _IDENTIFIER_COLUMNS:
         return f"{value:,}"
     return printable(str(value))

@@ -13,10 +13,11 @@ from clwl_spark.mq.vocabulary import Disposition, PlanKind, Reason
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Ending
 from clwl_spark.paths.network import Network
-from clwl_spark.paths.queues import delivery_ending
+from clwl_spark.paths.queues import FILLED_BY_BACKLOG, delivery_ending
 from clwl_spark.paths.root_causes import at_root
 from clwl_spark.render.report.endings import RoutedFlow
-from clwl_spark.tables import QUEUE_STATUS
+from clwl_spark.rows import Row
+from clwl_spark.tables import CHANNEL_STATUS, QUEUE_STATUS
 from clwl_spark.tables import columns as c
 
 _SHOWN_BY: Final = {"QUEUE_FULL": c.CURDEPTH, "NO_READER": c.IPPROCS, "STRAY_QUEUE": c.IPPROCS}
@@ -118,5 +119,14 @@ def _queue_doubts(network: Network, failed: Sequence[RoutedFlow]) -> Iterator[st
     ending = delivery_ending(network, cause.qmgr, cause.object, 0)
     if (is_inhibited and not queue[c.PUT_ENABLED]) or ending.stored_cause == cause[1:]:
         yield f"{name} still has this fault in {snapshot}. {_STILL_BOUND}"
+    if all(FILLED_BY_BACKLOG in x.detail for x in failed) and _is_served(network, queue):
+        return  # Channel status predicted this overflow, so it also shows the end.
     if column and network.row(QUEUE_STATUS, cause.qmgr, c.QUEUE, cause.object).get(column) is None:
         yield f"There is no {column.upper()} of {name} in {snapshot}."
+
+
+def _is_served(network: Network, xmitq: Row) -> bool:
+    """Return whether the channel status has senders for a transmission queue, and they all run."""
+    rows = network.snapshot.lookup(CHANNEL_STATUS, c.QMGR, [xmitq[c.QMGR]])
+    senders = (x for x in rows if x[c.CHLTYPE] in ("CLUSSDR", "SDR", "SVR"))
+    return {x[c.STATUS] for x in senders if x[c.XMITQ] in (xmitq[c.QUEUE], "", None)} == {"RUNNING"}

@@ -5,7 +5,7 @@ import { column, firstRows, section, tag } from "./widgets.js";
 
 const COLUMNS = "outage cause started_at ended_at channels peak_backlog longest_delay_seconds sent moved waiting failed would_fill_at".split(" ").map((x) => column(x, x));
 
-const delay = (seconds) => (seconds < 120 ? counted(Math.ceil(seconds), "second") : duration(seconds / 60));
+const delay = (seconds) => (seconds < 120 ? counted(Math.ceil(seconds), "second") : duration(seconds / 60, Math.ceil));
 const lastTime = (x) => Date.parse(x.ended_at ?? x.points.at(-1)?.at ?? x.started_at);
 
 /** A backlog as an area between two times. Messages join it gradually, and leave it at once. */
@@ -38,7 +38,7 @@ function card(x) {
     h("p", {}, h("strong", {}, x.outage), " ", tag(tone, label), ` ${x.cause}${x.channels > 1 ? `, ${x.channels} channels` : ""}`),
     h("div.backlogs", { role: "img", "aria-label": `Backlog with a peak of ${count(x.peak_backlog)}` }, area(x, [start, start + 1.05 * (lastTime(x) - start) + 1], x.peak_backlog, { width: "100%" })),
     h("p.source", {}, `${time(x.started_at)} ${x.ended_at ? `to ${time(x.ended_at)}` : "with no end recorded"}`),
-    h("p", {}, `Peak ${count(x.peak_backlog)}: ${results.join(", ")}.`, x.longest_delay_seconds > 0 && ` Longest wait: ${delay(x.longest_delay_seconds)}.`,
+    h("p", {}, `Peak ${count(x.peak_backlog)}: ${results.join(", ")}.`, x.longest_delay_seconds > 0 && ` Longest wait: up to ${delay(x.longest_delay_seconds)}.`,
       x.would_fill_at && ` If it lasted, the transmission queue was full from ${time(x.would_fill_at)}.`));
 }
 

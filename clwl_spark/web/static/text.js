@@ -16,9 +16,9 @@ export function periodText({ since, until, first_put: first, last_put: last }) {
   return first ? `from ${short(first).slice(0, 16)} to ${short(last).slice(0, 16)} UTC` : "";
 }
 
-export function duration(minutes) {
+export function duration(minutes, round = Math.floor) {
   const [size, unit] = minutes >= 2880 ? [1440, "day"] : minutes >= 120 ? [60, "hour"] : [1, "minute"];
-  return counted(Math.floor(minutes / size), unit);
+  return counted(round(minutes / size), unit);
 }
 
 export function shellWord(word) {

@@ -103,7 +103,9 @@ function snapshotMarks(marks, scale, pixels) {
     const isLater = places[at] === 100;
     const room = (places[at + 1] ?? 100) - places[at];
     const text = `Snapshot ${x.snapshot_id}${x.count > 1 ? ` and ${count(x.count - 1)} before it` : ""}, from ${time(x.valid_from)}`;
-    const mark = link({ ...NO_SELECTION, view: "changes", snapshot: x.snapshot_id, base: x.base }, !isDense && room * pixels > 4500 && h("span", {}, x.snapshot_id));
+    // An event's snapshot is named BASE@TIME, and only the time distinguishes it from its neighbours.
+    const label = x.snapshot_id.match(/@[\d-]{10}T(\d\d:\d\d)/)?.[1] ?? x.snapshot_id;
+    const mark = link({ ...NO_SELECTION, view: "changes", snapshot: x.snapshot_id, base: x.base }, !isDense && room * pixels > 4500 && h("span", {}, label));
     Object.assign(mark, { title: text, className: isLater ? "later" : "" }, SAVED ? { role: "img", ariaLabel: text } : { ariaLabel: `${text}: what changed` });
     Object.assign(mark.style, { left: `${places[at]}%`, maxWidth: `${room}%` });
     return mark;
@@ -151,7 +153,7 @@ function chart({ history }, now, pixels) {
   const columns = [column("From", "from"), column("Result", (x) => RESULTS[resultOf(x)]), column("Cause", (x) => names.get(x.cause)), column("Messages", "messages")];
   return section("Arrivals and failures", columns, history.bars,
     h(`div.frame${history.outages.length ? ".held" : ""}`, {}, h("p", {}, "Snapshots"), snapshotMarks(history.marks, scale, pixels), lanes(series, scale, now.cause),
-      history.outages.length > 0 && backlogLane(history.outages, scale), h("p", {}, `A bar per ${length(scale.width)}`), axis(scale)),
+      history.outages.length > 0 && backlogLane(history.outages, scale), h("p", {}, `Per ${length(scale.width)}`), axis(scale)),
     roving(h("ul.key", { "aria-label": "Series" }, series.map(entry), !SAVED && h("li.how", {}, "To select a period, drag or click the axis"))));
 }
 

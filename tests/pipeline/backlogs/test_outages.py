@@ -143,6 +143,24 @@ def test_a_queue_overflows_only_with_evidence_and_then_for_all_its_channels(lake
     assert found == {("waiting", 0): 5, ("refused", 2053): 4, ("dead_lettered", 2053): 1}
 
 
+def test_an_overflow_is_repaired_only_when_the_status_shows_its_channels_running(lake, day):
+    def alerts():
+        gauges = (x for x in lake.metrics().figures if x["name"] == "clwl_current_failures")
+        return {y["labels"].get("cause_object") for x in gauges for y in x["samples"] if y["value"]}
+
+    # The put that fails is for a channel that runs, and only shares the queue.
+    down = Capture(0, EAST_DOWN, max_depth=2)
+    day(down, puts=[*to_east([1, 2]), put(3, "GATE", "LOANS", "WEST")])
+    for capture in (down._replace(minute=60), Capture(120, has_status=False), Capture(180)):
+        day(capture, puts=[put(capture.minute + 1, "WEST", "LOANS")])
+        assert (SCTQ in alerts()) == (capture.minute < 180)
+
+
+def test_the_daily_job_names_an_outage_that_only_delayed_messages(lake, day):
+    day(Capture(0, EAST_DOWN), Capture(10), puts=to_east([1, 2]))
+    assert [(x["outage"], x["sent"]) for x in lake.daily().to_json()["outages"]] == [("EAST", 2)]
+
+
 def test_a_block_holds_later_runs_until_it_is_repaired(lake, day):
     day(Capture(0), puts=[*to_east([1, 3]), *to_east([2], "NEW")])
     assert day(puts=to_east([60, 61]))["verdict"] == "harm"
