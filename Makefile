@@ -6,7 +6,7 @@ PYTHON ?= $(shell for name in python3 python3.14 python3.13 python3.12 python3.1
   $$name -c '$(NEW_ENOUGH)' 2>/dev/null && echo $$name && break; done)
 VENV   := .venv
 RUN    := $(VENV)/bin/python
-LAKE   ?= build/demo-lake
+LAKE   ?=
 JOBS   ?= 2
 KILLS  ?= 200
 FUZZ   ?= load
@@ -31,8 +31,8 @@ setup: $(TOOLS) ## create .venv with clwl and the development tools
 
 spark: $(SPARK) ## fetch and prepare what Apache Spark needs, ahead of its first use
 
-demo: $(PACKAGE) ## a small cluster and its traffic, from texts to report
-	@$(VENV)/bin/clwl demo --lake $(LAKE)
+demo: $(PACKAGE) ## the tutorial's outage; with LAKE=build/demo-lake, the guides' lake
+	@$(VENV)/bin/clwl demo $(if $(LAKE),--lake $(LAKE),--tutorial build/tutorial)
 
 # Bytecode is cached so that the workers and the tests' subprocesses do not each compile the sources.
 SERIAL := PYTHONDONTWRITEBYTECODE= $(RUN) -m pytest

@@ -64,6 +64,7 @@ validation:
 nav:
   - Home: index.md
   - Getting started: start.md
+  - Tutorial: tutorial.md
   - Limitations and supported versions: limitations.md
   - Run the pipeline:
       - Route a DataFrame: how-to/transform.md

@@ -1,46 +1,41 @@
-"""Rebuild the README's picture: `python docs/screenshot.py`. Needs Chromium."""
+"""Rebuild the pictures of the README and the tutorial: `python docs/screenshot.py`.
+
+It needs Chromium.
+"""
 
 import shutil
-import subprocess
-import sys
 import tempfile
+from contextlib import chdir
 from pathlib import Path
 
 from playwright.sync_api import sync_playwright
 
 import clwl_spark as cw
 
-DOCS = Path(__file__).resolve().parent
-CLWL = (sys.executable, "-m", "clwl_spark")
+IMAGES = Path(__file__).resolve().parent / "images"
 
 
-def save_explorer(folder: str) -> None:
-    """Route the tests' week until its second broken day, and save the first page as a PNG."""
-    week = DOCS.parent / "tests/support/week.py"
-    subprocess.run([sys.executable, week, folder, "16", "1500"], check=True)  # noqa: S603
-    with cw.lake(f"{folder}/lake", create=True) as lake:
-        for day in ("monday", "tuesday", "wednesday"):
-            lake.ingest(f"{folder}/{day}/dumps", day, valid_from="captured")
-            lake.load(f"{folder}/{day}/exports")
-        lake.route(hops=10)
-    words = [*CLWL, "serve", "--lake", "lake", "--port", "0", "--no-browser", "--timeout", "300"]
-    with (
-        subprocess.Popen(words, stdout=subprocess.PIPE, text=True, cwd=folder) as server,  # noqa: S603
-        sync_playwright() as playwright,
-    ):
-        try:
-            url = server.stdout.readline().split()[-1]
+def save_pictures() -> None:
+    """Route the tutorial's days in the current folder, and save the explorer and the report."""
+    with cw.lake("parcels", create=True) as lake:
+        lake.demo(tutorial=".")
+        lake.report("report")
+        pages = {
+            "explorer.png": (lake.serve(port=0).url, 900),
+            "tutorial-report.png": (Path("report/report.html").resolve().as_uri(), 1050),
+        }
+        with sync_playwright() as playwright:
             browser = playwright.chromium.launch(executable_path=shutil.which("chromium"))
-            page = browser.new_page(
-                viewport={"width": 1366, "height": 900}, device_scale_factor=1.5
-            )
-            page.clock.set_fixed_time("2026-03-04T22:05:00Z")
-            page.goto(url, wait_until="networkidle", timeout=300_000)
-            page.screenshot(path=DOCS / "images/explorer.png")
-        finally:
-            server.terminate()
+            for name, (url, height) in pages.items():
+                page = browser.new_page(
+                    viewport={"width": 1500, "height": height}, device_scale_factor=1.5
+                )
+                page.clock.set_fixed_time("2026-09-23T19:05:00Z")
+                page.goto(url, wait_until="networkidle", timeout=300_000)
+                page.locator(".card.outage").wait_for(timeout=300_000)
+                page.screenshot(path=IMAGES / name)
 
 
 if __name__ == "__main__":
-    with tempfile.TemporaryDirectory() as scratch:
-        save_explorer(scratch)
+    with tempfile.TemporaryDirectory() as scratch, chdir(scratch):
+        save_pictures()

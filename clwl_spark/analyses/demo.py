@@ -4,6 +4,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Final
 
+from pyspark.sql import Column
 from pyspark.sql import functions as F
 
 from clwl_spark.checks.gates.results import ValidationReport
@@ -52,7 +53,7 @@ def build_demo_lake(
     """
     lake, progress = context.lake, context.progress
     samples = samples_folder()
-    _check_is_demo(lake)
+    check_is_demo(lake, F.col(c.SNAPSHOT_ID).isin(SNAPSHOT, NIGHT, _NEXT_DAY))
     progress("ingest", 0, 1)
     ingested = ingest(lake, [samples / "topology"], SNAPSHOT, IngestSettings(_VALID_FROM))
     progress("ingest", 1, 1)
@@ -63,19 +64,24 @@ def build_demo_lake(
         _append_messages(lake, samples / "messages.csv", day=1)
     for name in unchecked_snapshots(lake):
         validate_snapshot(lake, name)
-    settings = context.settings.model_copy(update={"state_partitions": _STATE_PARTITIONS})
-    # Some sample puts are invalid on purpose, so the warnings of `clwl route` are not wanted.
-    routed = route_with_hops(lake, route_options(settings), _HOPS, progress)
+    routed = route_samples(context)
     progress("gates", 0, 1)
     night = _check_night(lake, samples / "change" / NIGHT_SCRIPT)
     progress("gates", 1, 1)
     return ingested, routed, night
 
 
-def _check_is_demo(lake: Lake) -> None:
-    """Raise `LakeStateError` if the lake has a snapshot that the demo did not create."""
+def route_samples(context: Context) -> RunSummary:
+    """Follow the lake's new messages to their ends."""
+    settings = context.settings.model_copy(update={"state_partitions": _STATE_PARTITIONS})
+    # Some sample puts are invalid on purpose, so the warnings of `clwl route` are not wanted.
+    return route_with_hops(context.lake, route_options(settings), _HOPS, context.progress)
+
+
+def check_is_demo(lake: Lake, is_own: Column) -> None:
+    """Raise `LakeStateError` if the lake has a row of `snapshots` that is not `is_own`."""
     snapshots = lake.read_or_empty(SNAPSHOTS.name)
-    if not snapshots.where(~F.col(c.SNAPSHOT_ID).isin(SNAPSHOT, NIGHT, _NEXT_DAY)).isEmpty():
+    if not snapshots.where(~is_own).isEmpty():
         raise LakeStateError(
             f"lake {lake.root} contains data that was not created by the demo, and the demo will "
             "not overwrite it. Specify a new folder with --lake"

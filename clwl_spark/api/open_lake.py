@@ -137,6 +137,7 @@ from clwl_spark.commands.state import (
 from clwl_spark.commands.upgrade import UpgradeResult
 from clwl_spark.commands.xmitq import Interruption, SwitchResult, XmitqResult
 from clwl_spark.errors import GateError, InputError, UsageError
+from clwl_spark.filesystem.locations import local_path
 from clwl_spark.mq.vocabulary import Bind, ObjectType, Reach, Via
 from clwl_spark.paths.model import MAX_HOPS
 from clwl_spark.pipeline.context import Context
@@ -1585,15 +1586,25 @@ class OpenLake:
         return Result(self._run(generate.run, generate.GenerateOptions(**values)))
 
     @checked
-    def demo(self, *, two_days: bool = False) -> Result[Any]:
+    def demo(self, *, two_days: bool = False, tutorial: str | Path | None = None) -> Result[Any]:
         """Fill a new lake with the sample cluster, and route its messages.
 
         With `two_days`, a channel weight changes overnight and the messages are put again.
+        With `tutorial`, the lake gets the tutorial's three days instead, and that folder gets a
+        copy of the sample files.
 
         Raises:
             LakeStateError: The lake has other snapshots than the demo's.
         """
-        result = self._run(demo.run, demo.DemoOptions(two_days))
+        options = demo.DemoOptions(
+            two_days, None if tutorial is None else local_path(str(tutorial))
+        )
+        if folder := options.tutorial:
+            from clwl_spark.commands import demo_story  # noqa: PLC0415  (it is slow to import)
+
+            story = self._run(lambda context, _: demo_story.run(context, folder), options)
+            return Result(story, [f"{day}: {x.summary}" for day, x in story.days.items()])
+        result = self._run(demo.run, options)
         text = [f"Routed {result.route.messages:,} messages in lake {result.lake}."]
         return Result(result, [*text, *([f"Report: {result.report}"] if result.report else [])])
 

@@ -85,8 +85,12 @@ def files(
 
 @checked
 def demo(
-    place: str | Path = "clwl-demo", *, two_days: bool = False, spark: SparkSession | None = None
+    place: str | Path = "clwl-demo",
+    *,
+    two_days: bool = False,
+    tutorial: str | Path | None = None,
+    spark: SparkSession | None = None,
 ) -> Result[Any]:
     """Create the demo lake in the folder `place`. See `OpenLake.demo`."""
     with OpenLake(*open_lake_context(settings_for(place, ""), spark, may_be_new=True)) as new:
-        return new.demo(two_days=two_days)
+        return new.demo(two_days=two_days, tutorial=tutorial)

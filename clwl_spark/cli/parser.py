@@ -86,7 +86,7 @@ def _clwl(
 
     clwl doctor [dim]# check this machine[/dim]
 
-    clwl demo [dim]# route the messages of a sample cluster[/dim]
+    clwl demo [dim]# follow a sample cluster through an outage[/dim]
     """
     if version:
         sys.stdout.write(f"clwl {__version__}\n")

@@ -1,17 +1,19 @@
-"""`clwl demo`: route a day of a sample cluster's traffic, explain a put and review a change."""
+"""`clwl demo`: tell the tutorial's story, or build the sample lake that the guides use."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from clwl_spark.commands import ingest
-from clwl_spark.commands.base.options import Options, TableAccess, TextParts, switch
+from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, collector_paused, execute
+from clwl_spark.errors import UsageError
+from clwl_spark.filesystem.locations import local_path
 from clwl_spark.mq.vocabulary import SnapshotStatus
 
 if TYPE_CHECKING:
@@ -23,6 +25,8 @@ if TYPE_CHECKING:
     from clwl_spark.render.report.traffic import WholePaths
 
 _LAKE: Final = "clwl-demo"
+_STORY_FOLDER: Final = Path("clwl-tutorial")
+_STORY_LAKE: Final = "three-days"
 
 
 @dataclass(frozen=True)
@@ -32,6 +36,17 @@ class DemoOptions(Options):
         "Generate two days of sample messages instead of one. A channel's CLWLWGHT changes "
         "between them, so that you can compare before and after.",
     )
+    tutorial: Path | None = flag(
+        "--tutorial DIR",
+        "Tell only the tutorial's story, and copy the sample files to DIR/data/samples. The lake "
+        f"is DIR/{_STORY_LAKE} unless you specify one.",
+        kind=Path,
+        parser=local_path,
+    )
+
+    def __post_init__(self) -> None:
+        if self.tutorial and self.two_days:
+            raise UsageError("--tutorial and --two-days cannot be combined; specify only one")
 
     def table_access(self) -> TableAccess:
         """Return the table needs of `clwl demo`: it routes messages, and no table must exist."""
@@ -162,24 +177,55 @@ def _notes(_options: DemoOptions, result: DemoResult) -> Iterator[str]:
     return ingest.problem_notes(result.ingest.to_json())
 
 
-def main(common: Common, options: DemoOptions) -> int:
-    """Route a sample day of traffic, explain one put and review one change.
+def _tell_story(common: Common, folder: Path) -> int:
+    """Run and print the tutorial's story, by default with a lake in `folder`."""
+    with collector_paused():
+        from clwl_spark.commands import demo_story
 
-    The demo writes to the folder clwl-demo unless you specify --lake. Running it again on the same
-    lake adds nothing.
+    return execute(
+        common if _has_lake(common) else replace(common, lake=str(folder / _STORY_LAKE)),
+        DemoOptions(tutorial=folder),
+        lambda context, _: demo_story.run(context, folder),
+        lambda context, _, story: demo_story.show(context, story),
+        progress="demo",
+    )
+
+
+def _has_lake(common: Common) -> bool:
+    return bool(common.lake or common.catalog or common.config or common.assignments)
+
+
+def _show_place(_context: Context, _options: DemoOptions, result: DemoResult) -> TextParts:
+    yield f"\nThe guides' one-day sample, which has more kinds of faults, is in {result.lake}."
+
+
+def main(common: Common, options: DemoOptions) -> int:
+    """Show an outage behind a gateway on sample files, or build the lake that the guides use.
+
+    With --tutorial, the demo tells the tutorial's story: three days, an outage, its fix and a gate.
+    With --lake, --two-days, --json or --quiet instead, it builds the guides' lake, which has one
+    day with many kinds of faults. Without any of these it does both, in the folders clwl-tutorial
+    and clwl-demo. Running it again adds nothing.
 
     [bold]Examples[/bold]
 
     clwl demo
 
+    clwl demo --tutorial build/tutorial
+
     clwl demo --lake build/demo-lake
 
     clwl demo --lake build/two-days --two-days
     """
-    if not (common.lake or common.catalog or common.config or common.assignments):
+    if options.tutorial:
+        return _tell_story(common, options.tutorial)
+    # The text needs a review, which takes time and is not in the JSON document.
+    text: Callable[..., TextParts] | None = None if common.as_json or common.quiet else show
+    if not _has_lake(common):
+        if text and not options.two_days:
+            _tell_story(common, _STORY_FOLDER)
+            text = _show_place  # Scripts rely on a plain `clwl demo` to build this lake too.
         common = replace(common, lake=_LAKE)
     with collector_paused():
         import_module("clwl_spark.analyses.demo")  # It loads Great Expectations.
-    # The text needs a review, which takes time and is not in the JSON document.
-    text = None if common.as_json or common.quiet else show
     return execute(common, options, run, text, progress="demo", notes=_notes)

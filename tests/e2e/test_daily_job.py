@@ -1,4 +1,4 @@
-"""The README's daily job: as printed on the samples, and on every day of the realistic week."""
+"""The README's daily job: on the sample trace, and on every day of the realistic week."""
 
 import json
 import shutil
@@ -13,6 +13,7 @@ import clwl_spark as cw
 from clwl_spark.cli import main
 
 pytestmark = pytest.mark.full
+DUMPS, RECORDS = (f"data/samples/tutorial/tuesday/{x}" for x in ("dumps", "records"))
 
 
 def run_job(capsys, replacements=None, options=()):
@@ -31,7 +32,7 @@ def run_job(capsys, replacements=None, options=()):
 def test_the_job_routes_every_sample_put(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "data").symlink_to(ROOT / "data")
-    done = run_job(capsys)
+    done = run_job(capsys, {DUMPS: "data/samples/topology", RECORDS: "data/samples/records"})
     assert (done["verdict"], done["route"]["outcomes"], done["route"]["rejected"]) == ("ok", 376, 0)
 
 
@@ -102,8 +103,8 @@ def run_week(folder, capsys, place, options=(), days=DAYS):
     week.write(folder)
     for day in days:
         files = {
-            "data/samples/topology": folder / day / "dumps",
-            "data/samples/records": folder / day / "exports",
+            DUMPS: folder / day / "dumps",
+            RECORDS: folder / day / "exports",
         }
         done = run_job(capsys, {**files, **place}, options)
         new = [x for puts in week.arriving(day).values() for x in puts]

@@ -26,7 +26,7 @@ function emptyLake() {
     codeBlock(command("ingest", "exports", "--snapshot", "today")),
     h("p.muted", {}, "If the queue managers have the REST API, ", h("code", {}, "clwl collect"), " does both steps."),
     h("h2", {}, "Or look at a sample cluster first"),
-    codeBlock("clwl demo --lake build/demo-lake\nclwl serve --lake build/demo-lake"));
+    codeBlock("clwl demo --tutorial build/tutorial\nclwl serve --lake build/tutorial/three-days"));
   return { body, command: command("snapshots") };
 }
 
