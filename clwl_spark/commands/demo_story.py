@@ -79,7 +79,7 @@ def show(context: Context, story: Story) -> TextParts:
         "\nTuesday: DEPOT2's label queue is left put-disabled, and DEPOT1 goes down.", "bold"
     )
     yield from (*tuesday, *outage_lines(story.outages.result))
-    yield Text("\nThe fix enables that queue and raises MAXDEPTH on HUB1. Is it safe?", "bold")
+    yield Text("\nThe fix enables the label queue and raises MAXDEPTH on HUB1. Is it safe?", "bold")
     yield from verdict_lines(story.fix.assessment)
     yield Text("\nWednesday: the fix is in place.", "bold")
     yield from wednesday
@@ -90,7 +90,7 @@ def show(context: Context, story: Story) -> TextParts:
     yield Text("\nNext steps", "bold")
     steps = {
         "See the outage in your browser": context.command_line("serve"),
-        "Follow docs/tutorial.md in the folder that has the sample files": (
+        "Go to the sample files, to run each step yourself with the manual's tutorial": (
             f"cd {quote(str(story.folder))}"
         ),
     }

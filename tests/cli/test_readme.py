@@ -23,6 +23,7 @@ pytestmark = pytest.mark.core
 
 PAGES = {str(path.relative_to(ROOT)): path for path in pages()}
 SLOW_PAGES = {f"docs/how-to/{x}.md" for x in ("explain", "extend", "incident", "test-a-change")}
+SLOW_PAGES.add("docs/tutorial.md")
 
 
 @pytest.fixture(scope="module")

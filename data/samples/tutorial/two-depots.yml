@@ -4,7 +4,8 @@ rules:
     kind: lint
     title: Each shop's messages can reach at least two depots.
     remedy: Put-enable the queue on the other depot, or define it there.
-    runs_on: any
+    runs_on: any  # The SQL works in both Spark and SQLite.
+    strict: true  # It is an error if a name in the query does not exist.
     sql: |
       SELECT qmgr, object_name,
              max(CASE WHEN disposition = 'delivered' THEN end_qmgr END) AS only_depot
