@@ -78,7 +78,8 @@ def show(context: Context, story: Story) -> TextParts:
     yield Text(
         "\nTuesday: DEPOT2's label queue is left put-disabled, and DEPOT1 goes down.", "bold"
     )
-    yield from (*tuesday, *outage_lines(story.outages.result))
+    yield from tuesday
+    yield from outage_lines(story.outages.result)
     yield Text("\nThe fix enables the label queue and raises MAXDEPTH on HUB1. Is it safe?", "bold")
     yield from verdict_lines(story.fix.assessment)
     yield Text("\nWednesday: the fix is in place.", "bold")
