@@ -26,7 +26,7 @@ from clwl_spark.mq.vocabulary import (
 from clwl_spark.paths.model import ChannelAnswer, ChannelCheck, Obstacle
 from clwl_spark.paths.network import Network, cached_per_network
 from clwl_spark.rows import Row
-from clwl_spark.tables import AUTHORITIES
+from clwl_spark.tables import AUTHORITIES, QUEUES, SUBSCRIPTIONS
 from clwl_spark.tables import columns as c
 from clwl_spark.text.lists import join_names
 
@@ -373,9 +373,34 @@ def check_authority(
                 suspects.insert(0, rule.user)
             elif rule.user in suspects and not old.looks_refused:
                 suspects.remove(rule.user)  # The change only grants something.
+    is_ungranted = queues and all(_groups_fall_short(network, qmgr, *x) for x in grants.items())
+    if not suspects and is_ungranted and _is_newly_reached(network, qmgr, queues[0]):
+        suspects = [*grants]
     if not suspects:
         return ChannelCheck(is_assumed=any(x.missing for x in grants.values()))
     return ChannelCheck([_authority_obstacle(entrance, suspects[0], grants[suspects[0]], queues)])
+
+
+def _groups_fall_short(network: Network, qmgr: str, user: str, grant: _Grant) -> bool:
+    """Return whether a group has a channel's authority to connect, but none has that to put."""
+    if grant.missing <= {x for _, x in grant.groups}:
+        return False
+    return any(x == "SETALL" for _, x in _look_up_authority(network, qmgr, user, ()).groups)
+
+
+def _is_newly_reached(network: Network, qmgr: str, name: str) -> bool:
+    """Return whether a change creates a queue, clusters it, or points a definition at it."""
+
+    def entries(side: Network) -> set[tuple[str, ...]]:
+        found: set[tuple[str, ...]] = {
+            (x[c.CLUSTER],) for x in side.rows(QUEUES, qmgr, c.QUEUE, name)
+        }
+        for table, column in ((QUEUES, c.RNAME), (QUEUES, c.TARGET), (SUBSCRIPTIONS, c.DEST)):
+            rows = side.snapshot.lookup(table, column, [name])
+            found |= {(x[c.QMGR], x.get(c.RQMNAME, "")) for x in rows if x[c.QMGR] != qmgr}
+        return found
+
+    return network.before is not None and bool(entries(network) - entries(network.before))
 
 
 def cluster_command_obstacles(network: Network, entrance: Entrance) -> Sequence[Obstacle]:

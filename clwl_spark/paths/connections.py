@@ -483,7 +483,10 @@ def _missing_receiver_obstacles(ends: _Ends) -> Iterator[Obstacle]:
         elif similar := _similar_receiver(network, dest, channel):
             text += f". It has one named {similar}"
         cipher = sender.get(c.SSLCIPH) or None
-        fix = f"{commands.define('CHANNEL', channel, CHLTYPE='RCVR', SSLCIPH=cipher)} on {dest}"
+        others = (network.channel(x, channel) for x in network.snapshot.groups.members(dest))
+        scope = "GROUP" if ends.calls_group and not any(others) else None
+        define = commands.define("CHANNEL", channel, CHLTYPE="RCVR", SSLCIPH=cipher, QSGDISP=scope)
+        fix = f"{define} on {dest}"
         yield replace(ends.obstacle(ChannelAnswer.NO, "NO_RECEIVER", text, fix, sender), owner=dest)
     elif not is_linked:
         text = f"the snapshot has no receiver for channel {channel} of {qmgr}"

@@ -183,6 +183,7 @@ def test_a_shared_channel_can_start_with_any_members_copy(lake, tmp_path):
 def test_any_member_can_accept_a_channel_to_the_group(lake, tmp_path, change, verdict):
     found = lake.review(script=write(tmp_path / "change", script("MQ2", change)))
     assert found.verdict == verdict, str(found)
+    assert verdict != "harm" or "QSGDISP(GROUP)" in found.to_json()["findings"][0]["fix"]
 
 
 @pytest.mark.parametrize("fault", ["TARGET(PAYY)", "TARGET(PAY) PUT(DISABLED)"])
