@@ -1,11 +1,9 @@
 """Predict and explain where each message goes in an IBM MQ cluster.
 
-    import clwl_spark as cw
-
-    outcomes = cw.route(messages, cw.topology("exports/"))
-
-    with cw.lake("build/demo-lake") as lake:
-        print(lake.explain("SHOP1", "PARCEL.IN"))
+>>> import clwl_spark as cw
+>>> hops = cw.route(messages, cw.topology("data/samples/topology"), hops=8)
+>>> cw.lake("build/demo-lake").explain("SHOP1", "PARCEL.IN").verdict
+'ok'
 
 Exports are imported on first use, so importing the package does not load Spark or pandas.
 """

@@ -1,4 +1,7 @@
-"""Run `clwl route` as a spark-submit job."""
+"""Run `clwl route` as a spark-submit job: `spark-submit jobs/route.py --hops 8 --lake LAKE`.
+
+Without `--hops`, only each message's first hop is routed. `jobs/daily.py` runs the whole daily job.
+"""
 
 import sys
 

@@ -10,7 +10,7 @@ from pyspark.sql import functions as F
 from clwl_spark.checks.gates.results import ValidationReport
 from clwl_spark.checks.gates.validate import validate_snapshot
 from clwl_spark.errors import LakeStateError
-from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.mq.vocabulary import DAILY_HOPS, SnapshotStatus
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.maintenance.restate import route_with_hops
@@ -35,7 +35,6 @@ _NEXT_DAY: Final = "next-day"
 _VALID_FROM: Final = datetime(2026, 9, 14, 6, tzinfo=UTC)
 _NIGHT_FROM: Final = datetime(2026, 9, 14, 22, tzinfo=UTC)
 """After the first day's last message."""
-_HOPS: Final = 8
 _STATE_PARTITIONS: Final = 2
 """Nine queue managers need no more, and fewer partitions finish sooner."""
 
@@ -75,7 +74,7 @@ def route_samples(context: Context) -> RunSummary:
     """Follow the lake's new messages to their ends."""
     settings = context.settings.model_copy(update={"state_partitions": _STATE_PARTITIONS})
     # Some sample puts are invalid on purpose, so the warnings of `clwl route` are not wanted.
-    return route_with_hops(context.lake, route_options(settings), _HOPS, context.progress)
+    return route_with_hops(context.lake, route_options(settings), DAILY_HOPS, context.progress)
 
 
 def check_is_demo(lake: Lake, is_own: Column) -> None:

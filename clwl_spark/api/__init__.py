@@ -1,11 +1,4 @@
-"""Open a lake from a notebook or script, and run clwl commands as methods.
-
-import clwl_spark as cw
-
-lake = cw.lake("build/demo-lake")
-lake.explain("SHOP1", "PARCEL.IN").candidates
-lake.what_if("STOP CHANNEL(FREIGHT.DEPOT1) ON SHOP1").by_channel
-"""
+"""Open a lake from a notebook or script, and run clwl commands as methods."""
 
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final

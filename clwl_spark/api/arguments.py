@@ -95,7 +95,7 @@ class GenerateOptions(TypedDict, total=False):
 
 
 class RoutingOptions(TypedDict, total=False):
-    """Settings that `OpenLake.route` and `OpenLake.follow` can override for one call.
+    """Settings that `route`, `check` and a lake's routing methods can override for one call.
 
     Attributes:
         edition: Version of clwl's own routing rules, 1 or 2.
@@ -185,8 +185,9 @@ class ReviewOptions(TypedDict, total=False):
         script: The change as MQSC files, or a folder with one `QMGR.mqsc` for each queue manager.
         base: Review what has changed in the folder since this git revision.
         back_out: Folder in which to write the MQSC that undoes the change.
-        accept: Names whose puts are meant to stop or move, as `NAME` or `NAME@SENDER`.
-        accept_file: File with one such name on each line.
+        accept: Keys of intended findings, or names whose puts are meant to stop or move, as `NAME`
+            or `NAME@SENDER`.
+        accept_file: File with one such key or name on each line.
         allow_unknown: Do not count the verdict `unknown` as a failure.
         assertions: YAML files or folders of assertions.
         traffic: Files of recorded messages, to rank the findings by.

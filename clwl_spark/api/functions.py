@@ -60,8 +60,10 @@ def review(
 ) -> CheckResult[Review]:
     """Check whether an MQSC change is safe, without a lake.
 
-    >>> cw.review("before", "after").verdict
-    >>> cw.review("exports", script="change", back_out="undo").raise_if_failed()
+    Pass the current definitions as `before`, and either the changed ones as `after` or a `script`.
+
+    >>> cw.review("data/samples/topology", script="DEPOT1.mqsc", back_out="undo").verdict
+    'ok'
 
     Returns:
         The `verdict` and the `findings`. The result is true if the review passed.

@@ -246,7 +246,9 @@ class OpenLake:
 
         It is safe to retry. A failed gate does not raise an error until you call `raise_if_failed`.
 
-        >>> lake.daily("dumps/", "puts.csv").raise_if_failed().verdict
+        >>> lake = cw.lake("lake", create=True)
+        >>> lake.daily("data/samples/topology", "data/samples/records").raise_if_failed().verdict
+        'ok'
 
         Args:
             topology: Files or folders with the whole MQ configuration, if there is a new one.
@@ -329,7 +331,8 @@ class OpenLake:
     ) -> Result[IngestSummary]:
         """Read MQSC files, dumps and DISPLAY output into a snapshot.
 
-        >>> lake.ingest("dumps/", "monday", valid_from="2026-03-02T06:00Z").rejects
+        >>> lake.ingest("data/samples/topology", "friday", valid_from="2026-09-18T06:00Z").rejects
+        []
 
         Args:
             paths: One or more files or folders.
@@ -364,7 +367,12 @@ class OpenLake:
 
         Only a table's key columns are required. A missing attribute has MQ's default value.
 
-        >>> lake.ingest_frames({"queue_managers": a, "cluster_channels": b, "queues": c}, "monday")
+        >>> qmgrs = pd.DataFrame({"qmgr": ["QM1", "QM2"]})
+        >>> channels = qmgrs.assign(channel=["TO.QM1", "TO.QM2"], cluster="SALES")
+        >>> queues = qmgrs.assign(queue="ORDERS", qtype="QLOCAL", cluster="SALES")
+        >>> tables = {"queue_managers": qmgrs, "cluster_channels": channels, "queues": queues}
+        >>> lake.ingest_frames(tables, "sales").changed
+        True
 
         Args:
             tables: Spark or pandas DataFrames by table name.
@@ -400,7 +408,7 @@ class OpenLake:
     def diff(self, before: str, after: str) -> Result[SnapshotDiff]:
         """List the rows and attributes that differ between two snapshots.
 
-        >>> lake.diff("monday", "tuesday").frame("changes")
+        >>> lake.diff("demo", "night").frame("changes")
         """
         return Result(self._run(diff.run, diff.DiffOptions(before, after)))
 
@@ -447,7 +455,8 @@ class OpenLake:
 
         A failed gate does not raise an error until you call `raise_if_failed`.
 
-        >>> lake.validate("monday").raise_if_failed()
+        >>> lake.validate("demo").raise_if_failed().status
+        'VALID'
 
         Args:
             snapshot: Snapshot to validate. Defaults to the newest, and all that are unchecked.
@@ -514,7 +523,7 @@ class OpenLake:
 
         `before` and `after` are snapshots or paths. `before` defaults to the latest valid snapshot.
 
-        >>> lake.review(script="change").raise_if_failed()
+        >>> lake.review(script="DEPOT1.mqsc").raise_if_failed()
         """
         command = review_options({**options, "before": before, "after": after})
         exit_function = options.get("exit_function")
@@ -670,8 +679,8 @@ class OpenLake:
             seed: Generate puts from queue counts, using this random seed.
             strict: Load nothing if any record is rejected.
             dry_run: Read and check the files, but write nothing.
-            timeline: Base snapshot from which channel events create new snapshots.
-            step: Interval whose events are combined into one snapshot.
+            timeline: Base snapshot whose events are applied in steps, instead of one by one.
+            step: With `timeline`, the interval whose events are combined into one snapshot.
             keep_repeated: Also load the rows of a table that repeat an earlier load's puts.
             table: Delta tables of puts in a catalog. This needs Apache Spark.
 
@@ -745,7 +754,8 @@ class OpenLake:
     ) -> RoutedRun:
         """Route every message that has not been routed yet, exactly once.
 
-        >>> lake.outcomes(lake.route()).groupBy("dest_qmgr").count()
+        >>> run = lake.route(hops=8)
+        >>> lake.view("traffic").groupBy("progress").sum("messages").show()
 
         Args:
             hops: Follow each message for up to this many hops, and write them to the `hops` table.
@@ -767,7 +777,7 @@ class OpenLake:
     def topology(self, *, since: TimeOption | None = None) -> Topology:
         """Return the valid snapshots with their periods, for `clwl_spark.route`.
 
-        >>> outcomes = cw.route(messages, lake.topology())
+        >>> hops = cw.route(messages, lake.topology(), hops=8)
 
         Args:
             since: Leave out the snapshots that ended before this time, which saves planning.
@@ -811,8 +821,11 @@ class OpenLake:
     ) -> Generator[RoutedRun, None, None]:
         """Route messages as they arrive, and yield a summary of each run.
 
-        >>> for run in lake.follow(poll="10s"):
-        ...     lake.outcomes(run).write.mode("append").saveAsTable("predictions")
+        >>> lake.load("puts.csv", fields={"object_name": "target_queue"})
+        >>> for run in lake.follow(poll="10s", hops=8):
+        ...     print(run.verdict)
+        ...     break
+        ok
 
         Args:
             stop: Called between batches and while waiting. Routing ends when it returns true, or
@@ -888,7 +901,8 @@ class OpenLake:
         The first call for a snapshot takes a few seconds, because it builds and caches the plans.
         Later calls are fast until the topology changes.
 
-        >>> lake.explain("SHOP1", "PARCEL.IN").routes[["dest_qmgr", "expected_share"]]
+        >>> lake.explain("SHOP1", "PARCEL.IN").routes["dest_qmgr"].tolist()
+        ['DEPOT1', 'DEPOT2']
         >>> lake.explain("SHOP1", "fleet/positions/van12", object_type="TOPIC")
 
         Args:
@@ -976,7 +990,7 @@ class OpenLake:
     ) -> IncidentResult:
         """Find out why an object's messages changed route, which are waiting, and what to do.
 
-        >>> lake.incident("ORDERS", "2026-03-02T14:00Z").advice
+        >>> lake.incident("PARCEL.IN", "2026-09-14T14:00Z").advice
 
         Args:
             object_name: The name that applications put to, or the target of an alias.
@@ -1007,7 +1021,10 @@ class OpenLake:
     ) -> Conformity:
         """Compare predicted destinations with the ones MQ recorded.
 
-        >>> lake.conform(qmgr="APP1").differences
+        >>> lake = cw.lake("lake", create=True)
+        >>> lake.daily("data/samples/topology", "data/samples/records")
+        >>> len(lake.conform(qmgr="SHOP1").differences)
+        0
 
         Args:
             object_name: Only compare puts to this object.
@@ -1061,7 +1078,7 @@ class OpenLake:
         different queues share the queue manager's channel counters, so a mix of queues can be
         balanced differently from each queue on its own.
 
-        >>> lake.shares("QM1", {"ORDERS": 3, "INVOICES": 1})
+        >>> lake.shares("SHOP1", {"PARCEL.IN": 3, "TARIFF.REQUEST": 1})
 
         Returns:
             One row per object and route. `share` is the route's share of the object's messages in
@@ -1144,9 +1161,9 @@ class OpenLake:
     ) -> WhatIfResult:
         """Compare where messages go with and without a change. The lake is not modified.
 
-        >>> lake.what_if("STOP CHANNEL(TO.QM2) ON QM1", "ALTER QLOCAL(Q) CLWLPRTY(5) ON QM3")
-        >>> lake.what_if("STOP CONSUMERS(ORDERS) ON QM2", puts={("QM1", "ORDERS"): 100})
-        >>> lake.what_if(to="tuesday").summary
+        >>> lake.what_if("STOP CHANNEL(FREIGHT.DEPOT1) ON SHOP1").verdict
+        'harm'
+        >>> lake.what_if("ENDMQM DEPOT2", puts={("SHOP1", "PARCEL.IN"): 100}).summary
 
         Args:
             changes: MQSC commands. Add `ON <queue manager>` to specify where each one runs.
@@ -1242,7 +1259,7 @@ class OpenLake:
         `sparkContext` or `delta.DeltaTable`, open the lake with `engine="spark"`
         or pass your own session as `spark`.
 
-        >>> lake.table("outcomes").where("reason = 0").groupBy("channel").count()
+        >>> lake.table("outcomes").where("reason = 0").groupBy("channel").count().show()
         """
         if name not in TABLES:
             raise UsageError(f"unknown table {name!r}. Valid tables: {', '.join(TABLES)}")
@@ -1258,7 +1275,7 @@ class OpenLake:
     ) -> DataFrame:
         """Return a built-in view as a Spark DataFrame, which is valid while the lake is open.
 
-        >>> lake.view("puts", since="2026-03-02").groupBy("disposition")
+        >>> lake.view("puts", since="2026-09-14").groupBy("disposition").count().show()
         """
         return open_view(self._context.during(TimeSpan.parse(since, until)), name, self._opened)
 
@@ -1365,7 +1382,9 @@ class OpenLake:
     ) -> RunningExplorer:
         """Start the browser explorer in the background. It never writes to the lake.
 
-        >>> lake.serve().url
+        >>> with lake.serve(port=0) as explorer:
+        ...     print(explorer.url)
+        http://127.0.0.1:...
 
         Args:
             port: Port to listen on. Defaults to 8414, or any free port if that one is in use.
@@ -1575,7 +1594,7 @@ class OpenLake:
     def generate(self, **options: Unpack[GenerateOptions]) -> Result[GenerateResult]:
         """Fill an unused lake with a synthetic cluster and its messages.
 
-        >>> lake.generate(qmgrs=10, instances=3, messages=10_000)
+        >>> cw.lake("trial", create=True).generate(qmgrs=10, instances=3, messages=10_000)
 
         Raises:
             LakeStateError: The lake has messages, or snapshots that were not generated.
@@ -1630,7 +1649,7 @@ class OpenLake:
 
     @checked
     def upgrade(self, *, dry_run: bool = False) -> Result[UpgradeResult]:
-        """Add this version's columns and constraints to an older lake, unless `dry_run`."""
+        """Add this version's columns, constraints and counts to an older lake, unless `dry_run`."""
         return Result(self._run(upgrade.run, upgrade.UpgradeOptions(dry_run)))
 
     @checked
@@ -1688,9 +1707,10 @@ class OpenLake:
     ) -> CollectorRegistry:
         """Return a Prometheus registry that reads the lake's metrics on each scrape.
 
-        This does what `clwl metrics --serve 9464` does:
+        To serve it as `clwl metrics --serve` does, pass it to Prometheus' `start_http_server`.
 
-        >>> prometheus_client.start_http_server(9464, "127.0.0.1", lake.metrics_registry())
+        >>> lake.metrics_registry().get_sample_value("clwl_restate_needed") == 0
+        True
         """
         return prometheus_registry(lambda: self.metrics(since=since, until=until).value.figures)
 

@@ -28,9 +28,7 @@ def lake(  # noqa: PLR0913
     """Open a lake.
 
     >>> lake = cw.lake("build/demo-lake")
-    >>> lake = cw.lake(catalog="messaging.cluster", spark=spark)
-    >>> lake = cw.lake("new-lake", create=True)
-    >>> lake = cw.lake("small-lake", settings={"state_partitions": 2})
+    >>> lake = cw.lake("new-lake", create=True, spark=spark, settings={"state_partitions": 2})
 
     Args:
         place: Folder or URI that contains the lake's Delta tables.
@@ -77,7 +75,7 @@ def files(
 
     The options are those of `OpenLake.ingest`. Rejected records are logged as warnings.
 
-    >>> cw.files("exports").trace("SHOP1", "PARCEL.IN")
+    >>> cw.files("data/samples/topology").trace("SHOP1", "PARCEL.IN")
     """
     members = [member] if isinstance(member, str) else member
     return OpenLake(*open_files_context(Files(as_paths(paths), observer, encoding, members)))

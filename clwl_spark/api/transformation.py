@@ -24,6 +24,7 @@ from clwl_spark.api.results import ValidationResult, validation_result
 from clwl_spark.api.sessions import open_empty_context, with_overrides
 from clwl_spark.checks.gates.batch import Batch
 from clwl_spark.errors import UsageError
+from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.files import Files
 from clwl_spark.routing.hops import check_hops
@@ -123,7 +124,8 @@ class Topology:
     def plans(self, outcomes: DataFrame | None = None) -> DataFrame:
         """Return how each kind of put is resolved, with the columns of `route_plans`.
 
-        >>> outcomes.join(topology.plans().select("plan_id", "resolution_path"), "plan_id")
+        >>> hops = cw.route(messages, topology, hops=8)
+        >>> hops.join(topology.plans().select("plan_id", "resolution_path"), "plan_id").show()
 
         Args:
             outcomes: Stored outcomes or hops of these snapshots, to plan for again. Without them,
@@ -196,7 +198,7 @@ def topology(  # noqa: PLR0913
 ) -> Topology:
     """Read a cluster configuration, for `route`.
 
-    >>> topology = cw.topology("exports/", spark=spark)
+    >>> topology = cw.topology("data/samples/topology", spark=spark)
 
     Args:
         source: Files or folders of MQSC, dumps or DISPLAY output that the driver can read. Or
@@ -293,8 +295,13 @@ def route(  # noqa: PLR0913
 ) -> DataFrame | tuple[DataFrame, DataFrame]:
     """Predict where each message of a batch or a stream goes.
 
-    >>> outcomes = cw.route(messages, topology)
-    >>> outcomes, state = cw.route(messages, topology, state=state, return_state=True)
+    >>> hops = cw.route(messages, topology, hops=8)
+    >>> hops.where("disposition IS NOT NULL").groupBy("disposition", "final_qmgr").count().show()
+
+    To continue the balancing in a later batch, pass the state on:
+
+    >>> first, state = cw.route(messages.where("put_seq < 50"), topology, hops=8, return_state=True)
+    >>> second = cw.route(messages.where("put_seq >= 50"), topology, hops=8, state=state)
 
     Args:
         messages: A Spark or pandas DataFrame. It needs the columns `qmgr`, `put_seq`, `put_time`
@@ -302,6 +309,7 @@ def route(  # noqa: PLR0913
             pass through.
         topology: From `clwl_spark.topology` or `OpenLake.topology`.
         hops: Follow each message for up to this many hops, and return the columns of `hops`.
+            Without it, you get only the first hop, with the columns of `outcomes`.
         whole_paths: Make a stream return every hop, as a batch always does. Without it, a stream
             returns the first hop and the worst expected disposition. It needs its own checkpoint.
         state: The state that an earlier batch returned, or a lake's `router_memory` table.
@@ -327,7 +335,7 @@ def route(  # noqa: PLR0913
     if hops:
         check_hops(hops)
     elif whole_paths:
-        raise UsageError("whole_paths needs a hop limit, such as hops=4")
+        raise UsageError(f"whole_paths needs a hop limit, such as hops={DAILY_HOPS}")
     messages = messages_frame(_require_topology(topology).spark, messages)
     given = UserFrame.of(messages, HOP_RESULTS if hops else OUTCOME_RESULTS)
     _check_same_engine(messages, topology)
@@ -378,7 +386,9 @@ def check(  # noqa: PLR0913
 ) -> ValidationResult:
     """Run the outcome gates, and your own, on a batch of outcomes or hops. No lake is changed.
 
-    >>> cw.check(outcomes, topology, messages=messages, state=previous).raise_if_failed()
+    >>> hops = cw.route(messages, topology, hops=8)
+    >>> cw.check(hops, topology, messages=messages, state=None).failed
+    False
 
     Args:
         outcomes: What `route` returned, or a stored copy.

@@ -18,6 +18,7 @@ from clwl_spark.commands.base.options import Options, TableAccess, TextParts, fl
 from clwl_spark.commands.base.runner import Common, collector_paused, execute
 from clwl_spark.errors import UsageError
 from clwl_spark.filesystem.locations import local_path
+from clwl_spark.mq.vocabulary import DAILY_HOPS
 
 if TYPE_CHECKING:
     from clwl_spark.checks.gates.results import ValidationReport
@@ -29,7 +30,6 @@ if TYPE_CHECKING:
     from clwl_spark.render.questions.asking import QueryAnswer
     from clwl_spark.time_options import TimeSpan
 
-_HOPS: Final = 8
 _MAX_CAUSES: Final = 1_000
 
 
@@ -68,7 +68,7 @@ class DailyOptions(Options):
     time_format: str | None = same_flag(load.LoadOptions, "time_format")
     hops: int | None = flag(
         "--hops N",
-        f"Follow each message through up to N queue managers. Default: {_HOPS}, or the lake's "
+        f"Follow each message through up to N queue managers. Default: {DAILY_HOPS}, or the lake's "
         "earlier limit if that is higher.",
         kind=int,
     )
@@ -137,7 +137,7 @@ class DailyOptions(Options):
             self.ingesting() if self.topology else None,
             self.validating(outcomes=False),
             self.loading(),
-            route.RouteRunOptions(hops=_HOPS if self.hops is None else self.hops),
+            route.RouteRunOptions(hops=DAILY_HOPS if self.hops is None else self.hops),
             restate.RestateOptions(),
             self.validating(outcomes=True),
             report.ReportOptions(self.report, since=self.since) if self.report else None,
@@ -284,7 +284,7 @@ def _route_and_check(context: Context, options: DailyOptions, result: DailyResul
     from clwl_spark.pipeline.route_lake import lake_route_options
 
     with _step(context, "route") as step:
-        hops = options.hops or max(_HOPS, hop_limit(step.lake))
+        hops = options.hops or max(DAILY_HOPS, hop_limit(step.lake))
         routed = route_with_hops(step.lake, lake_route_options(step), hops, step.progress)
     with _step(context, "restate") as step:
         restated = restate.run(step, restate.RestateOptions())

@@ -198,15 +198,13 @@ def main(common: Common, options: RouteRunOptions) -> int:
 
     [bold]Examples[/bold]
 
-    clwl route --lake build/lake
+    clwl route --hops 8 --lake build/lake
 
-    clwl route --lake build/lake --follow --poll 10s --binding-ttl 7d
+    clwl route --hops 8 --lake build/lake --follow --poll 10s --binding-ttl 7d
 
-    clwl route --lake build/lake --duplicates reject
+    clwl route --hops 8 --lake build/lake --duplicates reject
 
-    clwl route --lake build/lake --null-open-id shared
-
-    clwl route --lake build/lake --hops 4
+    clwl route --hops 8 --lake build/lake --null-open-id shared
     """
     if options.follow:
         from clwl_spark.spark.machine import prepare_long_run

@@ -9,6 +9,9 @@ from collections.abc import Iterable
 from enum import IntEnum, StrEnum
 from typing import Final
 
+DAILY_HOPS: Final = 8
+"""The daily job's hop limit, which messages, templates and the manual also recommend."""
+
 
 class QueueType(StrEnum):
     """QTYPE of a queue definition."""

@@ -1,7 +1,6 @@
 """The path engine: follow any number of puts to their dispositions, in one batch per hop.
 
->>> paths = Paths(open_network(lake, snapshot_id), rules)
->>> flows = paths.flows([Put("QM1", "ORDERS")])
+Create a `Paths` from a snapshot and a rule set, and pass the puts to its method `flows`.
 
 A change is a second `Paths` on a changed `Snapshot`, and `compare_flows` finds the differences.
 

@@ -14,6 +14,7 @@ from typing import Any, Final, NamedTuple
 import structlog
 
 from clwl_spark.errors import ClwlError, LakeBusyError, first_names
+from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.pipeline import run
 from clwl_spark.pipeline.backlogs.release import release_backlogs
 from clwl_spark.pipeline.context import Context
@@ -136,7 +137,7 @@ def _warn_of_gateways(context: Context) -> None:
             why = (
                 f"the shares of {first_names(qmgrs)} may be wrong: local and forwarded puts are "
                 "balanced over the same channels there, but only first hops were routed. Run "
-                "`clwl route --hops 10`"
+                f"`clwl route --hops {DAILY_HOPS}`"
             )
             structlog.get_logger().warning("forwarded puts", qmgrs=qmgrs, why=why)
 

@@ -6,6 +6,7 @@ from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime
 from typing import Any, Final
 
+from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.paths.model import Ending
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.pipeline.backlogs.basis import Basis, read_basis
@@ -33,8 +34,8 @@ from clwl_spark.time_options import TimeSpan
 
 FIRST_HOP_ONLY: Final = Assessment(
     Verdict.UNKNOWN,
-    "these counts cover only the first hop. `clwl route --hops 10` or `clwl report` shows whether "
-    "messages arrive.",
+    f"these counts cover only the first hop. `clwl route --hops {DAILY_HOPS}` or `clwl report` "
+    "shows whether messages arrive.",
 )
 """The verdict of a run that has not counted final dispositions."""
 NOTHING_ROUTED: Final = Assessment(Verdict.UNKNOWN, "there were no new messages to route.")

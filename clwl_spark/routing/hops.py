@@ -17,7 +17,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.walk import MAX_HOPS
-from clwl_spark.mq.vocabulary import Disposition, End, Persistence
+from clwl_spark.mq.vocabulary import DAILY_HOPS, Disposition, End, Persistence
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.put_plans import PutPlan, candidate_order, topic_string
@@ -186,7 +186,7 @@ class HopReader:
                 yield [leg], unevaluated_result(leg, *_UNKNOWN_ROUTE_TEXTS)
             elif self.expected is not None and name not in self.expected:
                 why = "messages of older snapshots were not followed beyond their first hop"
-                yield [leg], unevaluated_result(leg, why, "run clwl route --hops 10")
+                yield [leg], unevaluated_result(leg, why, f"run clwl route --hops {DAILY_HOPS}")
             elif leg.plan_id not in plans:
                 lost = ("the lake has no plan for these messages", "run clwl state verify")
                 yield [leg], unevaluated_result(leg, *lost)

@@ -37,7 +37,7 @@ rules:
     severity: warn
     title: Every message has been routed.
     why: Results do not include messages that arrived after the last run.
-    remedy: Run clwl route.
+    remedy: Run clwl route --hops 8.
     runs_on: any
     sql: |
       SELECT counted AS messages, counted || ' messages arrived after the last run' AS detail

@@ -40,6 +40,7 @@ from clwl_spark.analyses.conform.share_causes import ruled_out_causes
 from clwl_spark.analyses.conform.start import first_choices, with_start
 from clwl_spark.analyses.shares.comparison import ShareVerdict, Split, compare_splits
 from clwl_spark.errors import InputError
+from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import lake_semantics
@@ -78,7 +79,8 @@ def conform(
         )
     if not lake.exists(OUTCOMES.name):
         raise InputError(
-            f"lake {lake.root} has no predictions to compare yet: run clwl route first"
+            f"lake {lake.root} has no predictions to compare yet: run "
+            f"`clwl route --hops {DAILY_HOPS}` first"
         )
     counts = compare_channel_counts(lake, selection)
     if not has_routes:

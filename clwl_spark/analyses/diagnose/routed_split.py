@@ -28,7 +28,7 @@ from clwl_spark.analyses.shares.comparison import (
 )
 from clwl_spark.errors import ClwlError
 from clwl_spark.mq import commands
-from clwl_spark.mq.vocabulary import PlanKind
+from clwl_spark.mq.vocabulary import DAILY_HOPS, PlanKind
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import Depth, Finding, Impact
 from clwl_spark.paths.model import ARRIVED, Hop, Put
@@ -48,7 +48,6 @@ from clwl_spark.text.lists import join_names
 
 _MAX_MESSAGES: Final = 100_000
 """The latest messages are routed, up to the last one of the put."""
-_HOPS: Final = 8
 _HIGHEST_PRIORITY: Final = 9
 _IS_OWN: Final = "is_own"
 _COUNT: Final = "count"
@@ -145,7 +144,7 @@ def _route(paths: Paths, messages: pa.Table, options: RouteOptions) -> list[Row]
     snapshots = Snapshots(snapshot, (SnapshotRef(snapshot.snapshot_id, 0),))
     hops = Router(snapshots, options, paths.rule_set.semantics.simulated).route_batch(
         UserFrame.of(frame_from_arrow(snapshot.spark, messages), j.HOP_RESULTS),
-        _HOPS,
+        DAILY_HOPS,
         StateFrame(snapshot.spark, None, is_returned=False),
     )
     keys = (_IS_OWN, *_PLACE, c.DEST_QMGR, c.CHANNEL, c.BOUND, j.DISPOSITION, FINAL_QMGR)

@@ -47,7 +47,7 @@ from clwl_spark.errors import ClwlError, InputError, UsageError
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.algorithm.rules import PUT_ENABLED, RECENTLY_USED, RESUMED
-from clwl_spark.mq.vocabulary import ObjectType, PlanKind, Via
+from clwl_spark.mq.vocabulary import DAILY_HOPS, ObjectType, PlanKind, Via
 from clwl_spark.paths.compare import FlowComparison, compare_flows, impacts_by_ending
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import walk_hops
@@ -453,8 +453,8 @@ def _counts_by_request(
     if puts.qmgr is None:
         raise InputError(
             f"no message to {puts.object_name} was routed around the time of the incident. Run "
-            "`clwl load` and `clwl route` first, or use --from QM to compare that queue "
-            "manager's routes without messages"
+            f"`clwl load` and `clwl route --hops {DAILY_HOPS}` first, or use --from QM to "
+            "compare that queue manager's routes without messages"
         )
     object_type = puts.object_type or ObjectType.QUEUE.value
     return {(puts.qmgr, object_type, puts.object_name, "", Via.LOCAL.value): []}

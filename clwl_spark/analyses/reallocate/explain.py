@@ -42,7 +42,7 @@ from clwl_spark.analyses.reallocate.waiting import (
 )
 from clwl_spark.errors import InputError, UsageError
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.mq.vocabulary import REASON_TEXTS, STATUS_TIERS, Edition
+from clwl_spark.mq.vocabulary import DAILY_HOPS, REASON_TEXTS, STATUS_TIERS, Edition
 from clwl_spark.pipeline.backlogs.routes import plan_privately
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rules.marking import ROUTE_ORDER
@@ -269,7 +269,7 @@ def explain_message(
         where = f" on {qmgr}" if qmgr else ""
         raise UnknownMessageError(
             f"no message {message_id.hex().upper()}{where} has been routed in {lake.root}: check "
-            "the message ID, or run `clwl route` first"
+            f"the message ID, or run `clwl route --hops {DAILY_HOPS}` first"
         )
     rows = _read_reallocations(lake, message_id)
     # Other routes than the first are listed only if the message waited on them.

@@ -28,7 +28,7 @@ from clwl_spark.checks.gates.suites import (
 from clwl_spark.checks.gates.traffic import ReadTable
 from clwl_spark.checks.gates.views import PathTables
 from clwl_spark.errors import did_you_mean
-from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.mq.vocabulary import DAILY_HOPS, Disposition
 from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.views.definitions import required_tables
 from clwl_spark.pipeline.views.frames import open_views
@@ -133,7 +133,8 @@ class Coverage:
                 _Gap.ERROR,
                 (
                     f"{self._not_followed:,} messages were not followed to the end of their paths. "
-                    "Use `clwl route --hops 10`, or pass all rows of cw.route(..., hops=10)"
+                    f"Use `clwl route --hops {DAILY_HOPS}`, or pass all rows of "
+                    f"cw.route(..., hops={DAILY_HOPS})"
                 ),
             )
         if isinstance(gate, SqlRule) and columns_used(gate) is None:

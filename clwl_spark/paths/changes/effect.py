@@ -1,8 +1,7 @@
 """The effect of a change on flows, and on senders that no flow shows, such as clients.
 
->>> effect = Effect(Paths(open_network(lake, old_id), rules), open_network(lake, new_id))
->>> effect.comparison()  # of every put that the change can affect
->>> effect.comparison({Put("QM1", "ORDERS"): 100})  # of known traffic
+`Effect.comparison` covers the traffic that it is given, or else every put that the change can
+affect.
 
 Source: SEMANTICS 11.
 """

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.mq.vocabulary import Bind, Disposition, End, RejectError
+from clwl_spark.mq.vocabulary import DAILY_HOPS, Bind, Disposition, End, RejectError
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Ending, Put, rank_endings, unknown_ending
 from clwl_spark.paths.root_causes import at_root
@@ -355,7 +355,10 @@ def expected_dispositions(paths: Paths, traffic: Mapping[Put, float]) -> Disposi
         doubts = (x for x in (*flow.problems, *assumed) if x.is_unknown)
         for ending, share in {**dict.fromkeys(doubts, 0.0), **flow.endings}.items():
             sums[at_root(paths.network, ending)] += share * traffic[flow.put]
-    why = (f"only the {_MAX_FLOWS:,} busiest puts were followed", "run clwl route --hops 10")
+    why = (
+        f"only the {_MAX_FLOWS:,} busiest puts were followed",
+        f"run clwl route --hops {DAILY_HOPS}",
+    )
     for put in puts[_MAX_FLOWS:]:
         sums[unknown_ending(put.qmgr, "NOT_FOLLOWED", "", *why)] += traffic[put]
     counts = [EndingCount(paths.network.snapshot_id, x, None, y) for x, y in sums.items()]

@@ -9,6 +9,7 @@ from typing import Any
 from pyspark.sql import DataFrame
 
 from clwl_spark.errors import UsageError
+from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.pipeline.backlogs.release import is_up_to_date
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.covered_period import covered_period
@@ -96,7 +97,8 @@ def _answers(context: Context, questions: Sequence[Question], limit: int) -> Ite
     with running.question_sources(context.lake, questions, context.routed_rule_set) as frames:
         note = running.hops_note(frames) if reading_hops else ""
         if reading_hops and (backlog := count_backlog(replace(context.lake, span=ALL_TIME))):
-            note += f" The lake has {counted(backlog, 'message')} left to route. Run `clwl route`."
+            note += f" The lake has {counted(backlog, 'message')} left to route."
+            note += f" Run `clwl route --hops {DAILY_HOPS}`."
         for question in questions:
             notes = [note.strip()] if question in reading_hops else []
             if "dispositions_per_hour" in question.sql:
@@ -108,7 +110,7 @@ def _answers(context: Context, questions: Sequence[Question], limit: int) -> Ite
                 and not note
                 and not is_up_to_date(context.lake)
             ):
-                notes.append("The waits are not up to date. Run `clwl route --hops 10`.")
+                notes.append(f"The waits are not up to date. Run `clwl route --hops {DAILY_HOPS}`.")
             result = running.run_question(frames, question, limit)
             yield replace(result, note=" ".join(filter(None, notes)))
 

@@ -7,6 +7,7 @@ from datetime import timedelta
 from itertools import compress
 from typing import Any, Final
 
+from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.pipeline.counts.reading import Counts, read_counts
 from clwl_spark.pipeline.covered_period import CoveredPeriod
 from clwl_spark.pipeline.hops.dispositions import format_amount
@@ -115,7 +116,7 @@ def hops_note(sources: NamedFrames) -> str:
     return (
         f"Later hops are missing for {missing:,} of {messages:,} messages, which were put between "
         f"{start} and {end}, so this answer estimates or misses part of their paths. Run "
-        "`clwl route --hops 10` to follow them."
+        f"`clwl route --hops {DAILY_HOPS}` to follow them."
     )
 
 

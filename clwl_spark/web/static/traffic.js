@@ -57,7 +57,7 @@ export function trafficSummary(traffic) {
       [...ends, ["of the arrivals are late", traffic.history.progress.arrived_late], ["unreadable", unreadable, "worse"]].map(([label, messages, tone]) => messages > 1e-6 && figure(label, count(messages), tone)),
       rejected > 0 && figure("more rejected as invalid", count(rejected), "unknown")),
     h("p.source", {}, "Each subscriber's copy counts as a message. ",
-      traffic.dispositions_expected && ["Counts after the first hop are expected shares; ", h("code", {}, "clwl route --hops 10"), " routes every hop."]),
+      traffic.dispositions_expected && ["Counts after the first hop are expected shares; ", h("code", {}, "clwl route --hops 8"), " routes every hop."]),
   ];
 }
 
@@ -76,7 +76,7 @@ export function trafficDetails(traffic) {
 export function trafficPage(now) {
   if (!lake.has_outcomes) {
     const steps = servesFiles()
-      ? [command("ingest"), "clwl load --lake lake messages.csv", "clwl route --lake lake", "clwl serve --lake lake"]
+      ? [command("ingest"), "clwl load --lake lake messages.csv", "clwl route --hops 8 --lake lake", "clwl serve --lake lake"]
       : [!lake.has_messages && command("load", "messages.csv"), command("route")].filter(Boolean);
     return { body: h("div.empty", {}, h("h1", {}, "No messages have been routed yet"), h("p", {}, "Traffic appears here once you run:"), steps.map(codeBlock)), command: command("route") };
   }
