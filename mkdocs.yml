@@ -34,23 +34,6 @@ hooks:
   - docs/site_hooks.py
 plugins:
   - search
-  - mkdocstrings:
-      handlers:
-        python:
-          paths: [.]
-          options:
-            docstring_style: google
-            heading_level: 3
-            members_order: source
-            merge_init_into_class: false
-            separate_signature: true
-            show_root_heading: true
-            show_root_full_path: false
-            show_source: false
-            show_signature_annotations: true
-            show_bases: false
-            show_labels: false
-            filters: ["!^_"]
 markdown_extensions:
   - admonition
   - attr_list
@@ -97,6 +80,7 @@ nav:
       - Explore in a browser: how-to/explore.md
   - Concepts:
       - How MQ chooses: concepts/how-mq-chooses.md
+      - Gateways: concepts/gateways.md
       - Engines and exactly-once routing: concepts/engines.md
       - Stored counts: concepts/counts.md
       - Glossary: reference/glossary.md
@@ -110,6 +94,12 @@ nav:
       - Reason codes and values: reference/reasons.md
       - Input limits: reference/limits.md
       - Python API: reference/python.md
+      - Details of cw.route: reference/transformation.md
+      - Details of lakes: reference/lakes.md
+      - Details of input: reference/input.md
+      - Details of validation: reference/validation.md
+      - Details of conform: reference/conform.md
+      - Details of review: reference/review.md
   - Specification:
       - Semantics: semantics.md
       - Contract: contract.md

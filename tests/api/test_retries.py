@@ -59,7 +59,8 @@ def test_the_printed_recipe_can_be_retried_at_any_point(spark, topology, tmp_pat
         run(DAYS[2])
     run(DAYS[1])
     run(DAYS[2])
-    rows = spark.read.parquet(str(tmp_path / "outcomes")).select("day", "dest_qmgr").collect()
+    ends = spark.read.parquet(str(tmp_path / "hops")).where("disposition = 'delivered'")
+    rows = ends.select("day", "final_qmgr").collect()
     assert sorted(rows) == [*zip(DAYS, ["ONE", "TWO", "ONE"], strict=True)]
 
 

@@ -10,11 +10,12 @@ from pathlib import Path
 
 import pytest
 
+import clwl_spark as cw
 from clwl_spark.checks.gates.results import GateScope
 from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.cli.parser import COMMANDS
 from clwl_spark.mq.algorithm.rules import EXIT, ORDER, RULE_DESCRIPTIONS
-from clwl_spark.mq.vocabulary import REASON_TEXTS, Algorithm, RejectError
+from clwl_spark.mq.vocabulary import DAILY_HOPS, REASON_TEXTS, Algorithm, RejectError
 from clwl_spark.pipeline.views.definitions import all_views
 from clwl_spark.render.questions.sql import all_questions
 from clwl_spark.settings import Settings
@@ -66,6 +67,27 @@ def test_the_reference_has_all_that_the_code_has(made):
     gates = [x for scope in GateScope for x in load_gates(scope).ids]
     assert named(made["reference/gates.md"], gates, "| `{0}` |") == []
     assert named(made["reference/reasons.md"], [*REASON_TEXTS, *RejectError], "{0}") == []
+
+
+def test_the_python_reference_has_each_export_with_its_signature(made):
+    page = made["reference/python.md"]
+    assert named(page, cw.__all__, " cw.{0}\n") == []
+    methods = [x for x, y in vars(cw.OpenLake).items() if callable(y) and x[0] != "_"]
+    assert named(page, methods, "\nOpenLake.{0}(") == []
+    assert "OpenLake.diff(before: str, after: str) -> Result[SnapshotDiff]" in page
+    assert "    *,\n    hops: int = 0,\n    whole_paths: bool = False,\n" in page
+
+
+def test_guides_templates_and_messages_use_the_daily_hop_limit():
+    folders = ("docs/how-to", "docs/concepts", "conf", "jobs", "notebooks", "clwl_spark")
+    kinds = ("", ".md", ".py", ".yml", ".json", ".sql", ".js", ".ipynb")
+    files = [y for x in folders for y in (ROOT / x).rglob("*") if y.is_file() and y.suffix in kinds]
+    limits = {
+        int(limit): path.name
+        for path in files
+        for limit in re.findall(rb"(?:--hops |\bhops=)(\d+)", path.read_bytes())
+    }
+    assert [*limits] == [DAILY_HOPS], limits
 
 
 def test_every_column_option_and_rule_is_there_with_its_meaning(made):
@@ -135,7 +157,6 @@ def test_pictures_say_what_they_show():
 def test_the_site_is_built_and_fetches_nothing(tmp_path):
     pytest.importorskip("mkdocs")
     pytest.importorskip("material")
-    pytest.importorskip("mkdocstrings")
     command = [sys.executable, "-m", "mkdocs", "build", "--site-dir", str(tmp_path)]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
