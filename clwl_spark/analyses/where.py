@@ -46,6 +46,7 @@ from clwl_spark.analyses.reallocate.waiting import (
 )
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import (
+    DAILY_HOPS,
     Edition,
     ObjectType,
     PlanKind,
@@ -789,7 +790,7 @@ def _rejected_documents(lake: Lake, query: MessageQuery) -> list[Row]:
 def _unrouted_documents(lake: Lake, query: MessageQuery) -> list[Row]:
     """Return the `clwl where` JSON of each matching message that is loaded but not routed yet."""
     messages = lake.read_or_empty(MESSAGES.name).where(query.condition)
-    route = shlex.join(["clwl", "route", lake.option, lake.root])
+    route = shlex.join(["clwl", "route", lake.option, lake.root, "--hops", str(DAILY_HOPS)])
     sentence = f"It is in the messages table but has not been routed yet. Run `{route}`."
     rows = messages.orderBy(*_PUT_COLUMNS).collect()
     return [_document_without_hops(row.asDict(), MessageState.NOT_ROUTED, sentence) for row in rows]

@@ -18,7 +18,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.analyses.shares.expected import SHARE, route_shares, taken_channel
 from clwl_spark.errors import InputError, MissingLakeError
-from clwl_spark.mq.vocabulary import ObjectType, Via
+from clwl_spark.mq.vocabulary import DAILY_HOPS, ObjectType, Via
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Step
 from clwl_spark.paths.model import Put
@@ -88,7 +88,7 @@ class NothingRoutedError(InputError):
     """The lake has no outcomes to report on."""
 
     def __init__(self, lake: Lake) -> None:
-        command = shlex.join(["clwl", "route", lake.option, lake.root])
+        command = shlex.join(["clwl", "route", lake.option, lake.root, "--hops", str(DAILY_HOPS)])
         text = f"nothing was routed yet in lake {lake.root}. Run `{command}` first"
         if lake.span:
             text = (

@@ -77,8 +77,8 @@ export function trafficPage(now) {
   if (!lake.has_outcomes) {
     const steps = servesFiles()
       ? [command("ingest"), "clwl load --lake lake messages.csv", "clwl route --hops 8 --lake lake", "clwl serve --lake lake"]
-      : [!lake.has_messages && command("load", "messages.csv"), command("route")].filter(Boolean);
-    return { body: h("div.empty", {}, h("h1", {}, "No messages have been routed yet"), h("p", {}, "Traffic appears here once you run:"), steps.map(codeBlock)), command: command("route") };
+      : [!lake.has_messages && command("load", "messages.csv"), command("route", "--hops=8")].filter(Boolean);
+    return { body: h("div.empty", {}, h("h1", {}, "No messages have been routed yet"), h("p", {}, "Traffic appears here once you run:"), steps.map(codeBlock)), command: command("route", "--hops=8") };
   }
   const body = [
     now.message && loaded(use("where", { message: now.message }), (x) => (x.length ? x.map(messageCard) : notice("warn", "No such message."))),

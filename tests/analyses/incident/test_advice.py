@@ -129,7 +129,7 @@ def test_commands_name_a_lake_in_a_catalog_by_that_option():
     lake = Lake(None, "main.mq", in_catalog=True)
     (told,) = recovery_steps(lake.root, [], [], [waiting()], UNTIL, lake.option)
     assert "clwl reallocate --catalog main.mq --qmgr QM1" in told
-    assert "`clwl route --catalog main.mq`" in str(NothingRoutedError(lake))
+    assert "`clwl route --catalog main.mq --hops 8`" in str(NothingRoutedError(lake))
 
 
 def test_routes_come_first_each_once_then_what_waits_then_what_is_bound():
