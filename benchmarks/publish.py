@@ -38,6 +38,7 @@ BASELINES: Final = {
 }
 """The program that each program's time is divided by."""
 PROGRAMS: Final = {
+    "whole_day": "whole_day.py",
     "timings": "run.py",
     "scale_out": "scale_out.py",
     "transformation": "transformation.py",
@@ -49,6 +50,40 @@ PROGRAMS: Final = {
     "review": "review.py",
 }
 """The published keys of the benchmarks' output, and the program that prints each."""
+_HEADLINE: Final = (
+    (
+        "whole_day",
+        "daily",
+        "`clwl daily` for 40 queue managers, without Java",
+        "pyarrow writes the day's puts five times and counts them",
+    ),
+    ("whole_day", "ask causes", "`clwl ask causes` after it", "pyarrow counts one day's puts"),
+    (
+        "transformation",
+        "cw.route",
+        "`cw.route` on Spark, first hops, from Delta to Delta",
+        "a plain round-robin in Spark, without MQ's rules",
+    ),
+    (
+        "gateway",
+        "cw.route",
+        "`cw.route` on Spark, three hops through gateways, not written",
+        "a plain round-robin in Spark for each choice",
+    ),
+    (
+        "timings",
+        "embedded",
+        "`clwl route` without Java, first hops, with start-up",
+        "pyarrow copies the same rows",
+    ),
+    (
+        "timings",
+        WITH_HOPS,
+        "The same with two hops, which writes three rows per message",
+        "the previous row",
+    ),
+)
+"""The README's rows: a part of the figures, its program, and what that and its baseline do."""
 _CASE: Final = {
     "timings": ("messages", "program"),
     "scale_out": ("engine", "messages", "busy", "partitions"),
@@ -154,22 +189,31 @@ def _origin(part: Row) -> str:
 
 
 def _headline(measured: Measured) -> str:
-    """Return the README's table, which has the main programs at their largest size."""
-    tasks = (
-        ("transformation", "cw.route", "`cw.route` on Spark, from Delta to Delta"),
-        ("gateway", "cw.route", "`cw.route` on Spark, three hops through gateways, not written"),
-        ("timings", "embedded", "`clwl route` on the embedded engine, with start-up"),
-        ("timings", WITH_HOPS, "The same with two hops, which writes three rows per message"),
-    )
-    table = []
-    for part, program, task in tasks:
+    """Return the README's table, which has the main programs' last runs at their largest size."""
+    table, origins = [], set()
+    for part, program, task, baseline in _HEADLINE:
         rows = measured.get(part, {}).get("rows", ())
         if own := [x for x in rows if x["program"] == program]:
-            row = max(own, key=lambda x: x["messages"])
+            row = max(reversed(own), key=lambda x: x["messages"])
             cells = {"Task": task, "Messages": _millions(row), "Time": f"{row['seconds']:.1f} s"}
-            table.append(cells | _compared(row, rows))
+            table.append(cells | {"Compared with": baseline} | _compared(row, rows))
+            origins.add(_origin(measured[part]))
     more = "See [Performance](docs/performance.md)."
-    return f"{_markdown(table)}\n\n{_origin(measured['transformation'])}. {more}"
+    return f"{_markdown(table)}\n\n{'. '.join(sorted(origins))}. {more}"
+
+
+def _whole_day(rows: Sequence[Row]) -> list[Row]:
+    return [
+        {
+            "Command": f"`clwl {x['program']}`",
+            "Day": x["day"],
+            "Messages a day": _millions(x),
+            "Time": f"{x['seconds']:.1f} s",
+            "Memory": f"{x['mib'] / 1024:.1f} GiB",
+            **_compared(x, rows),
+        }
+        for x in rows
+    ]
 
 
 def _routing(timings: Sequence[Row]) -> list[Row]:
@@ -179,6 +223,7 @@ def _routing(timings: Sequence[Row]) -> list[Row]:
             "Program": x["program"],
             "Time": f"{x['seconds']:.1f} s",
             "Memory": f"{x['mib'] / 1024:.1f} GiB",
+            "Compared with": BASELINES.get(x["program"], ""),
             **_compared(x, timings),
         }
         for x in timings
@@ -195,11 +240,13 @@ def _commands(timings: Sequence[Row]) -> list[Row]:
 
 
 def _compared(row: Row, timings: Sequence[Row]) -> dict[str, object]:
-    texts = {
-        (x["program"], x["messages"]): f"{x['ratio']:.2f} times {x['baseline']}"
-        for x in ratios(timings)
+    """Return the time of a row's baseline, and the row's time divided by it."""
+    times = {x["program"]: x["seconds"] for x in timings if x["messages"] == row["messages"]}
+    base = row.get("baseline_seconds") or times.get(BASELINES.get(row["program"]))
+    return {
+        "Baseline's time": f"{base:.1f} s" if base else "",
+        "Ratio": f"{row['seconds'] / base:.2f}" if base else "",
     }
-    return {"Compared": texts.get((row["program"], row["messages"]), "")}
 
 
 def _scale_out(rows: Sequence[Row]) -> list[Row]:
@@ -222,6 +269,7 @@ def _transformation(rows: Sequence[Row]) -> list[Row]:
             "Program": x["program"],
             "Time": f"{x['seconds']:.1f} s",
             "Spark jobs": x["jobs"],
+            "Compared with": BASELINES.get(x["program"], ""),
             **_compared(x, rows),
         }
         for x in rows
@@ -277,6 +325,7 @@ def _millions(row: Row) -> str:
 
 
 TABLES: Final[Mapping[str, tuple[str, Callable[[Sequence[Row]], Sequence[Row]]]]] = {
+    "whole_day": ("whole_day", _whole_day),
     "routing": ("timings", _routing),
     "commands": ("timings", _commands),
     "scale_out": ("scale_out", _scale_out),

@@ -1,8 +1,8 @@
 """`clwl daily` and the questions after it, against pyarrow programs that only move the same rows.
 
 The estate has 40 queue managers, and one application whose reply queue is put-disabled. Half of the
-messages are requests. A third of the applications get their replies on dynamic queues. The ratios
-are of CPU time, including worker processes (Linux). The benchmark fails if a count is wrong.
+messages are requests. A third of the applications get their replies on dynamic queues. CPU times
+and `times_floor`, their ratio, include worker processes (Linux). A wrong count fails the benchmark.
 """
 
 import argparse
@@ -11,13 +11,14 @@ import json
 import os
 import runpy
 import sys
-from contextlib import suppress
+from contextlib import chdir, suppress
 from datetime import timedelta
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, Final
 
 import numpy as np
+import publish
 import pyarrow as pa
 import pyarrow.parquet as pq
 from processes import TREE, timed_process
@@ -104,7 +105,8 @@ def against_floor(line: str, copies: int) -> tuple[dict[str, float], dict[str, A
     cost, answer = measure("-m", "clwl_spark", *line.split(), "--lake=lake", "--json")
     floor, _ = measure("-c", FLOOR, str(copies))
     cost["times_floor"] = cost["cpu_seconds"] / floor["cpu_seconds"]
-    return {x: round(y, 1) for x, y in cost.items()}, answer
+    cost["baseline_seconds"] = floor["seconds"]
+    return {x: round(y, 2) for x, y in cost.items()}, answer
 
 
 def main() -> None:
@@ -112,10 +114,10 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--messages", type=int, default=300_000, help="per day")
     parser.add_argument("--days", type=int, default=1)
-    options, days = parser.parse_args(), []
+    parser.add_argument("--publish", action="store_true", help="update the documentation")
+    options, rows = parser.parse_args(), []
     ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
-    with TemporaryDirectory() as folder:
-        os.chdir(folder)
+    with TemporaryDirectory() as folder, chdir(folder):
         for day in range(options.days):
             lost = write_day(day, options.messages)
             cost, answer = against_floor("daily --topology dumps --records puts.parquet", COPIES)
@@ -123,12 +125,14 @@ def main() -> None:
             right = {"delivered": options.messages // 2 * 2 - lost, "dead_lettered": lost}
             if found != right:
                 sys.exit(f"day {day + 1} has {found}, but should have {right}")
-            days.append({"day": day + 1, "engine": answer["engine"], **cost})
-            print(days[-1], file=sys.stderr)
-        questions = {x: against_floor(x, 0)[0] for x in QUESTIONS}
-    print(
-        json.dumps({"messages": options.messages, "days": days, "questions": questions}, indent=1)
-    )
+            size = {"day": day + 1, "messages": options.messages}
+            rows.append({"program": "daily", **size, "engine": answer["engine"], **cost})
+            print(rows[-1], file=sys.stderr)
+        rows += [{"program": x, **size, **against_floor(x, 0)[0]} for x in QUESTIONS]
+    document = {"machine": publish.machine(), "whole_day": rows}
+    print(json.dumps(document, indent=1))
+    if options.publish:
+        publish.publish([document])
 
 
 if __name__ == "__main__":
