@@ -511,7 +511,7 @@ def _class_outline(node: ast.ClassDef) -> str:
 
 def _signature(node: ast.FunctionDef, name: str) -> str:
     """Return a property's type, or a function's signature without `self`."""
-    returns = ast.unparse(node.returns or ast.Constant(None))
+    returns = ast.unparse(node.returns or ast.Constant(None)).replace("'", '"')
     if "property" in map(ast.unparse, node.decorator_list):
         return f"{name}: {returns}"
     parameters = re.split(r", (?=\*|\w+: )", ast.unparse(node.args))
