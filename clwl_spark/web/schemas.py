@@ -50,6 +50,7 @@ _EXPLAIN: _Shape = {
     "plan": _PUT | _all(str, "kind? resolved_object? resolved_qmgr? xmitq?") | {"reason": int},
     "candidates": [_all(str, "dest_qmgr channel? status? why") | {"eliminated_by?": int}],
     "routes": [_ROUTE],
+    "excluded_subscriptions": [dict],
     "view": {"*": str},
     "causes": [_all(str, "key text fix")],
     "findings": [_all(str, "key summary fix")],
@@ -65,6 +66,7 @@ _TRACE: _Shape = {
     "ends": [{"qmgr": str, "queue": str, "share": float}],
     "dead_ends": [_all(str, "qmgr object_name end") | {"reason": int, "share": float}],
     "subscriptions": [_all(str, "qmgr sub_name dest?")],
+    "excluded_subscriptions": [dict],
     **_all([_FLOW | {"qmgr": str, "share": float}], "copies replies"),
 }
 _SIDES = _all(float, "before after")
@@ -316,6 +318,7 @@ _DOCUMENTS: Final[dict[str, _Shape]] = {
         **_all(int, "outcomes failed"),
         "dispositions": [{"disposition": {*Disposition}, "messages": float}],
         "dispositions_expected": bool,
+        "progress": _all(float, "arrived arrived_late waiting failed longest_delay_seconds?"),
         "now": _VERDICT,
         "diagnosis?": _DIAGNOSIS,
         "history": {
