@@ -6,7 +6,14 @@ from dataclasses import dataclass, field
 from functools import cached_property
 
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.findings import AffectedFlow, Applications, Impact, put_names, summed_flows
+from clwl_spark.paths.findings import (
+    AffectedFlow,
+    Applications,
+    Finding,
+    Impact,
+    put_names,
+    summed_flows,
+)
 from clwl_spark.paths.flows import Flow, Step
 from clwl_spark.paths.model import Ending, Put
 from clwl_spark.paths.network import Network
@@ -24,12 +31,16 @@ class History:
         routed: those that were routed under it.
         endings: the first puts and numbers of the routed messages that are lost or not read.
         applications: who put those.
+        unpredicted: the failures that only MQ's records show.
+        assumes_binding: all harm to the snapshot's messages rests on unrecorded bind options.
     """
 
     other_times: Mapping[Put, float] = field(default_factory=dict)
     routed: Mapping[Put, float] = field(default_factory=dict)
     endings: Mapping[Ending, Sequence[tuple[Put, float]]] = field(default_factory=dict)
     applications: Applications = field(default_factory=Applications)
+    unpredicted: Sequence[Finding] = ()
+    assumes_binding: bool = False
 
 
 @dataclass(frozen=True)

@@ -22,6 +22,7 @@ from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.hops import OpenPaths, paths_by_snapshot
 from clwl_spark.routing.intake import snapshot_at
 from clwl_spark.snapshots.catalog import snapshot_catalog, timeline_starts
+from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import LOADS, OBSERVED_ROUTES, QUEUE_MANAGERS, RUNS
 from clwl_spark.tables import columns as c
@@ -39,17 +40,26 @@ _TARGET: Final = [c.QMGR, c.OBJECT_NAME]
 
 
 def with_records(
-    predicted: DispositionCounts, counts: Counts, rule_set: RuleSet, *, is_run: bool = False
+    predicted: DispositionCounts,
+    counts: Counts,
+    rule_set: RuleSet,
+    *,
+    is_run: bool = False,
+    where: Column | None = None,
 ) -> DispositionCounts:
     """Add to the sums of some counts what MQ's records contradict or leave unproven.
 
     Args:
         is_run: also use the records just outside the period that no other run has reported.
+        where: selects the records, if the counts cover only a part of their lake's period.
     """
     lake = counts.lake
     if not (predicted.totals and lake.exists(OBSERVED_ROUTES.name)):
         return predicted
     records = _records_of_run(lake) if is_run else lake.read(OBSERVED_ROUTES.name)
+    if is_known_empty(records):
+        return predicted
+    records = records if where is None else records.where(where)
     failures, paths_of = _recorded_failures(records, counts), paths_by_snapshot(lake, rule_set)
     stranded = _stranded(records, counts, predicted, paths_of)
     is_unconfirmed = not failures and any(x.is_harm for x, _ in predicted.endings)

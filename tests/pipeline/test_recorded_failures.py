@@ -75,6 +75,10 @@ def lake(spark, tmp_path):
             f"DEFINE CHANNEL(TO.{qmgr}) CHLTYPE(CLUSRCVR) CONNAME('{qmgr}') CLUSTER(C)\n"
             f"DEFINE QLOCAL({qmgr}.DEAD)\nALTER QMGR DEADQ({qmgr}.DEAD)\n{queues}\n"
         )
+    (tmp_path / "status.mqsc").write_text(
+        "Starting MQSC for queue manager A.\nAMQ8417I: Display Channel Status details.\n"
+        "   CHANNEL(TO.G) CHLTYPE(CLUSSDR) RQMNAME(G) STATUS(RUNNING)\n"
+    )
     with cw.lake(tmp_path / "lake", spark=spark, create=True) as opened:
         opened.ingest([*tmp_path.glob("*.mqsc")], "s", valid_from=START - timedelta(days=1))
         yield opened
@@ -93,6 +97,26 @@ def test_each_run_reports_only_its_own_records(lake, tmp_path):
         load(lake, tmp_path, hour, records)
         found[name] = lake.route(hops=4).verdict
     assert found == {x: y[0] for x, y in CASES.items()}
+
+
+@pytest.mark.parametrize(
+    "name",
+    ["a put-disabled host", "a channel retries", "an alias that fails only if bound", "and did"],
+)
+def test_diagnose_agrees_with_the_run(lake, tmp_path, name):
+    verdict, records = CASES[name]
+    load(lake, tmp_path, 0, records)
+    lake.route(hops=4)
+    assert lake.diagnose().to_json()["verdict"] == verdict
+
+
+def test_diagnose_lists_a_failure_until_a_day_of_puts_has_succeeded(lake, tmp_path):
+    verdicts = []
+    for hour, records in ((0, CASES["a channel gives up"][1]), (12, []), (25, [])):
+        load(lake, tmp_path, hour, records)
+        lake.route(hops=4)
+        verdicts.append(lake.diagnose().to_json()["verdict"])
+    assert verdicts == ["unknown", "unknown", "ok"]
 
 
 def test_the_whole_lake_the_report_and_the_metrics_agree(lake, tmp_path, capsys):

@@ -7,6 +7,7 @@ from dataclasses import replace
 from clwl_spark.analyses.diagnose.diagnose import Symptom, diagnose_evidence
 from clwl_spark.analyses.diagnose.files import EvidenceFiles, evidence_files
 from clwl_spark.analyses.diagnose.logs import StatusLookup
+from clwl_spark.analyses.diagnose.recorded import qualified_by_records
 from clwl_spark.analyses.diagnose.result import Diagnosis, Examined, Guesses
 from clwl_spark.analyses.diagnose.routed_split import Traffic, with_traffic
 from clwl_spark.analyses.diagnose.sources import Estate
@@ -76,14 +77,13 @@ def diagnose_snapshot(
             return diagnose_evidence(estate, snapshot_id, files, asked)
 
     key = ("diagnose", snapshot_id, asked, context.settings.exit, context.settings.algorithm)
-    records = [OBSERVED_ROUTES.name] if symptom else []
     tables = (
         *TRAFFIC_TABLES,
         OUTCOMES.name,
         HOPS.name,
         HOP_ENDINGS.name,
         HELD_COUNTS.name,
-        *records,
+        OBSERVED_ROUTES.name,
     )
     return context.cached(key, tables, compute)
 
@@ -150,7 +150,10 @@ def examine_estate(
             found = replace(found, findings=[*found.findings, *more])
     return replace(
         estate,
-        found=replace(found, findings=[*map(guesses.applied_to, found.findings)]),
+        found=replace(
+            found,
+            findings=qualified_by_records(map(guesses.applied_to, found.findings), history, estate),
+        ),
         paths=paths,
         status_of=_current_status(context, network, files),
         guesses=guesses,

@@ -12,6 +12,7 @@ from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses.diagnose.failures import Failure
+from clwl_spark.analyses.diagnose.recorded import unpredicted_findings
 from clwl_spark.checks.channels import DOWN_STATUSES, status_finding
 from clwl_spark.checks.usage import History
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
@@ -28,6 +29,7 @@ from clwl_spark.pipeline.counts.reading import Counts, counted_puts, read_counts
 from clwl_spark.pipeline.counts.recount import length_class
 from clwl_spark.pipeline.hops.dispositions import sum_dispositions
 from clwl_spark.pipeline.ledger.staleness import stale_causes
+from clwl_spark.pipeline.recorded_failures import with_records
 from clwl_spark.planning.name_classes import OTHER_LEVEL, OTHER_QMGR, OTHER_QUEUE
 from clwl_spark.routing.class_counts import Collect, by_class
 from clwl_spark.routing.classes import COUNT, GREATEST
@@ -197,17 +199,22 @@ def puts_and_history(lake: Lake, paths: Paths, *, is_edited: bool) -> tuple[Coun
     collect = by_class(paths.network.snapshot, paths.rule_set)
     parts = _count_parts(messages.withColumn(_PART, part.otherwise("not routed")), collect)
     endings: dict[Ending, list[tuple[Put, float]]] = defaultdict(list)
-    applications = Applications()
+    history = History(parts["other times"], parts["routed"], endings)
     if parts["routed"]:
         routed = read_counts(lake).under(*names) if counted else Counts.of_detail(lake, is_routed)
-        for x in sum_dispositions(
+        sums = sum_dispositions(
             routed, paths.rule_set, None if names[1:] else lambda _: paths, collect
-        ).counts:
+        )
+        sums = with_records(sums, routed, paths.rule_set, where=is_own)
+        for x in sums.counts:
             if x.messages and (x.ending.is_harm or x.ending.disposition == Disposition.NO_READER):
                 endings[x.ending].append((x.put or Put(x.ending.qmgr, ""), x.messages))
-        if endings:
-            applications = applications_by_cause(routed, *names)
-    history = History(parts["other times"], parts["routed"], endings, applications)
+        history = replace(
+            history,
+            applications=applications_by_cause(routed, *names) if endings else Applications(),
+            unpredicted=[*unpredicted_findings(sums, routed)],
+            assumes_binding=sums.assumes_binding and not parts["not routed"],
+        )
     return sum(parts.values(), Counter()), history
 
 

@@ -157,7 +157,7 @@ class UnpredictedFailure(NamedTuple):
     detail: str = ""
 
     @property
-    def text(self) -> str:
+    def description(self) -> str:
         if self.detail:
             return (
                 f"MQ sent messages ({self.messages:,}) to {self.queue} on {self.qmgr}, but "
@@ -165,8 +165,7 @@ class UnpredictedFailure(NamedTuple):
             )
         return (
             f"MQ recorded failed puts or dead letters ({self.messages:,}) on {self.qmgr} that were "
-            f"not predicted, last on {self.queue}. They are in the table observed_routes; pass the "
-            "records to `clwl diagnose`."
+            f"not predicted, last on {self.queue}. They are in the table observed_routes."
         )
 
 
@@ -177,7 +176,8 @@ def unless_failed(predicted: Assessment, failures: Sequence[UnpredictedFailure])
     worst = max(failures, key=lambda x: (x.messages, x))
     rest = sum(x.messages for x in failures) - worst.messages
     more = f" The records show {rest:,} more elsewhere." if rest else ""
-    text = f"{worst.text}{more} The prediction: {predicted.summary}"
+    advice = "" if worst.detail else " Pass the records to `clwl diagnose`."
+    text = f"{worst.description}{advice}{more} The prediction: {predicted.summary}"
     return replace(predicted, verdict=Verdict.UNKNOWN, summary=text)
 
 
