@@ -187,7 +187,7 @@ class DamagedMemoryError(LakeStateError):
 
 
 class LostMessagesError(LakeStateError):
-    """A data file of the messages table is missing or damaged."""
+    """A data file or log entry of the messages table is missing or damaged."""
 
 
 class GateError(ClwlError):

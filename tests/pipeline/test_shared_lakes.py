@@ -5,13 +5,14 @@ from pathlib import Path
 
 import pytest
 from aged import grow_older
-from deltalake import DeltaTable, write_deltalake
+from deltalake import DeltaTable, PostCommitHookProperties, write_deltalake
 from seed import SEED
 from shared_lakes import RESULTS, SPARK_ONLY, SharedLake, drawn_steps, killed_after, play
 
 from clwl_spark.errors import CannotWriteError, InputError, LakeStateError
 from clwl_spark.pipeline.engines import spark as spark_engine
 from clwl_spark.pipeline.ledger.progress import find_losses
+from clwl_spark.pipeline.maintenance.repair import repair
 from clwl_spark.pipeline.maintenance.restate import route_with_hops
 from clwl_spark.pipeline.maintenance.verify import verify
 from clwl_spark.pipeline.run import RouteOptions, route
@@ -217,6 +218,23 @@ def test_batches_that_a_restore_has_undone_are_repaired(shared, table):
         with pytest.raises(LakeStateError, match=r"has lost batch 1.*clwl state repair"):
             route(shared.lake, RouteOptions())
         play(shared, ["repair"])
+
+
+def test_a_repair_after_log_clean_up_advises_a_restore_that_works(shared):
+    before = shared.table("outcomes").version()
+    play(shared, ["append", "route", "append", "route"])
+    grow_older(shared.lake.root, 40)
+    shared.append()
+    shared.table().create_checkpoint()
+    shared.table().cleanup_metadata()
+    whole = shared.table("outcomes").version()
+    shared.table("outcomes").restore(
+        before, post_commithook_properties=PostCommitHookProperties(cleanup_expired_logs=False)
+    )
+    with pytest.raises(LakeStateError, match=r"batch 1 .*restore"):
+        repair(shared.lake, RouteOptions(), lambda *_: None)
+    shared.table("outcomes").restore(whole)
+    play(shared, ["route"])
 
 
 @pytest.mark.core

@@ -20,7 +20,7 @@ import pyarrow.parquet as pq
 from pyarrow.dataset import Dataset, dataset
 from pyspark.sql import DataFrame
 
-from clwl_spark.errors import EngineError, LakeStateError
+from clwl_spark.errors import EngineError, LakeStateError, LostMessagesError
 from clwl_spark.filesystem.files import copy_into, delete_file
 from clwl_spark.filesystem.locations import absolute, join_path
 from clwl_spark.logs import OnProgress
@@ -317,9 +317,12 @@ class EmbeddedEngine:
         Raises:
             LakeStateError: its messages or its starting state are no longer known.
         """
-        pending = combine_small_files(self._find_pending(lake, run), self.workers)
+        if (pending := pending_messages(lake, run, self.workers.folder)) is None:
+            raise LostMessagesError(
+                f"the Delta log of the messages table no longer covers batch {run.batch_id}"
+            )
         batch = _EmbeddedBatch(self, lake, run, options, time.time())
-        return batch.route(pending, rule_set, on_progress)
+        return batch.route(combine_small_files(pending, self.workers), rule_set, on_progress)
 
     def _find_pending(self, lake: Lake, run: Run) -> PendingMessages:
         """Return the Parquet files of the messages to route; raise if only Spark can find them."""

@@ -185,7 +185,7 @@ def _reroute(
         again = engine.route_again(lake, run, options, rule_set, on_progress)
     except (LostMessagesError, OSError, pa.ArrowException) as error:
         raise _cannot_reroute_error(
-            run, "the data files that held its messages are missing"
+            run, "the data files or the Delta log entries of its messages are missing"
         ) from error
     _require_same_result(lake, run, again)
     return again, run
