@@ -20,6 +20,7 @@ def run_job(capsys, replacements=None, options=()):
     """Run the README's command with some arguments replaced, and return its JSON."""
     section = README.read_text(encoding="utf-8").split("## Run it every day")[1].split("\n## ")[0]
     (step,) = steps_of(section)
+    assert {*(replacements or {})} <= {*words_of(step.what)}
     words = [str((replacements or {}).get(x, x)) for x in words_of(step.what)]
     code = main([*words, *options, "--json"])
     printed = capsys.readouterr()

@@ -3,7 +3,7 @@
 from collections import Counter
 
 import pytest
-from e2e.test_daily_job import run_job
+from e2e.test_daily_job import DUMPS, RECORDS, run_job
 from recorded_week import CASES, recorded_days
 from week import DAYS, LATE, Week, expected
 
@@ -22,8 +22,8 @@ def run_days(capsys, case, place, options=(), days=DAYS):
     week, loaded = Week(), []
     for day in days:
         files = {
-            "data/samples/topology": folder / day / "dumps",
-            "data/samples/records": folder / day / "exports",
+            DUMPS: folder / day / "dumps",
+            RECORDS: folder / day / "exports",
         }
         done = run_job(capsys, files | place, options)
         new = [x for puts in week.arriving(day).values() for x in puts]

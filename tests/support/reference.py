@@ -300,7 +300,7 @@ class Reference:
             return [outcome(**names, xmitq=plan.xmitq)]
         return [outcome(**names | {"dest_qmgr": view.qmgr}, is_local=True)]
 
-    def _make(self, choice: Choice, view: View, memory: Memory, shown: Rows) -> Row:
+    def _make(self, choice: Choice, view: View, memory: Memory, shown: Rows = ()) -> Row:
         """Make one cluster choice."""
         if choice.reason != 0:
             return outcome(reason=choice.reason)
