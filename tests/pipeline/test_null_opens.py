@@ -4,6 +4,7 @@ import json
 import random
 from collections import Counter
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -20,7 +21,7 @@ from clwl_spark.checks.gates.outcomes import reconcile_lake
 from clwl_spark.cli import main
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.rules import Semantics, SemanticsOptions
-from clwl_spark.mq.vocabulary import NullOpenId
+from clwl_spark.mq.vocabulary import ChannelHandles, NullOpenId
 from clwl_spark.pipeline.ledger.runs import begin_run
 from clwl_spark.pipeline.maintenance.repair import repair
 from clwl_spark.pipeline.maintenance.restate import route_with_hops
@@ -220,8 +221,15 @@ def test_what_was_lost_is_routed_again_and_what_was_changed_is_told(lake: Lake) 
     assert told.what == "binding of the open without an open_id to Q"
 
 
-@pytest.mark.parametrize(("wanted", "expected"), [(SHARED, [6]), (OWN, [2, 2, 2])])
-def test_what_arrives_over_channels_is_of_one_open_too(
+@pytest.mark.parametrize(
+    ("wanted", "expected"),
+    [
+        (OWN, [6]),
+        (replace(SHARED, channel_handles=ChannelHandles.PER_MESSAGE), [6]),
+        (replace(OWN, channel_handles=ChannelHandles.PER_MESSAGE), [2, 2, 2]),
+    ],
+)
+def test_a_channels_messages_share_an_open_unless_both_settings_separate_them(
     lake: Lake, wanted: SemanticsOptions, expected: list[int]
 ) -> None:
     put_rows(lake, MESSAGES.name, [message("QM1", "WAY", x) for x in range(6)])
