@@ -185,6 +185,9 @@ def with_plain_strings(spark: SparkSession, schema: StructType) -> StructType:
 
     Connect's client sends the default collation by name, and Spark 4.2 takes that as explicit. A
     Delta table then gets the type `string collate UTF8_BINARY`, which delta-rs cannot read.
+
+    The client caches this schema, which is invalid as JSON. Select the result's columns before
+    anything uses its `schema`, as a checkpoint on serverless compute does.
     """
 
     def plain(kind: DataType) -> DataType:

@@ -89,7 +89,8 @@ def follow_messages(
     )
     rows = hops.unionByName(puts.join(options, _PUT), allowMissingColumns=True)
     schema = with_plain_strings(spark, from_arrow_schema(_RESULT))
-    return rows.repartition(1).mapInArrow(partial(_simulate, plan, {**hashes}), schema)
+    held = rows.repartition(1).mapInArrow(partial(_simulate, plan, {**hashes}), schema)
+    return held.select(*_RESULT.names)  # See `with_plain_strings`.
 
 
 def _simulate(
