@@ -12,7 +12,7 @@ from pipeline_lakes import DAYS, KilledError, Pipeline, after_each_write, day
 from clwl_spark.pipeline.counts.reading import read_counts, stored_counts
 from clwl_spark.pipeline.counts.recount import recount
 from clwl_spark.pipeline.counts.writing import refresh_counts
-from clwl_spark.pipeline.views.frames import view_statements
+from clwl_spark.pipeline.views.frames import create_views
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.time_ranges import ALWAYS, TimeRanges
@@ -167,7 +167,7 @@ def test_counts_in_a_catalog_survive_a_kill_and_a_delete(spark, tmp_path, monkey
     assert_equal_to_detail(lake, TimeSpan(pipeline.puts[3]["put_time"]), HOUR)
     pipeline.route()
     assert_all_stored(lake)
-    spark.sql(view_statements(schema)["traffic"])
+    create_views(lake)
     with with_settings(spark, {"spark.sql.session.timeZone": "Pacific/Auckland"}):
         second_day = spark.table(f"{schema}.traffic").where("put_date = '2026-03-02'")
         assert second_day.groupBy().sum("messages").first() == (84,)

@@ -100,9 +100,10 @@ def span(number, **told):
     return {"name": "MQPUT ORDERS", "startTimeUnixNano": start, "attributes": attributes}
 
 
-def spans():
+def spans(**fields):
     failed = {"messaging.ibmmq.application.reason_code": "MQRC_UNKNOWN_OBJECT_NAME"}
     some = [span(1), span(2, **failed), span(3, **{"messaging.operation.name": "MQGET"})]
+    some = [x | fields for x in some]
     service = {"attributes": [{"key": "service.name", "value": {"stringValue": "QM1"}}]}
     return {"resourceSpans": [{"resource": service, "scopeSpans": [{"spans": some}]}]}
 
@@ -204,6 +205,7 @@ TEXTS = {
     **ALL,
     **{name: _lines(documents) for name, documents in EVENTS.items()},
     "activity trace, json": written.as_json(trace()),
+    "activity trace, no connection IDs": written.as_json(written.without_connection_ids(trace())),
     "activity trace, json at the left": written.as_raw_json(trace()),
     "activity trace, json_compact": written.as_compact(trace()),
     "activity trace, amqsact -v": written.as_amqsact(trace()),
@@ -216,6 +218,7 @@ TEXTS = {
     + "\n"
     + json.dumps(dspmqrtj(error=2085)),
     "spans": _lines([spans(), spans()]),
+    "spans with a trace ID": _lines([spans(traceId="ab" * 16)]),
     "CSV": CSV,
     "CSV, semicolons": CSV.replace(",", ";"),
     "CSV, numbers for moments": CSV.replace("2026-09-14T08:00:00Z", "1789372800.25"),

@@ -157,7 +157,7 @@ def test_routing_is_that_of_whole_snapshots_row_for_row(lake, tmp_path, step):
 @pytest.mark.spark
 def test_routing_by_spark_is_that_of_whole_snapshots(lake, tmp_path):
     copy = line_and_copy(lake, tmp_path, SEED, 40)
-    route(copy, "embedded")
+    route(copy, "spark")
     route(lake, "spark")
     same_routing(lake, copy)
 
