@@ -190,16 +190,18 @@ def _origin(part: Row) -> str:
 
 def _headline(measured: Measured) -> str:
     """Return the README's table, which has the main programs' last runs at their largest size."""
-    table, origins = [], set()
+    table: list[Row] = []
+    origins: dict[str, list[str]] = {}
     for part, program, task, baseline in _HEADLINE:
         rows = measured.get(part, {}).get("rows", ())
         if own := [x for x in rows if x["program"] == program]:
             row = max(reversed(own), key=lambda x: x["messages"])
             cells = {"Task": task, "Messages": _millions(row), "Time": f"{row['seconds']:.1f} s"}
             table.append(cells | {"Compared with": baseline} | _compared(row, rows))
-            origins.add(_origin(measured[part]))
+            origins.setdefault(_origin(measured[part]), []).append(str(len(table)))
+    notes = [f"{x}: rows {', '.join(y)}" if len(origins) > 1 else x for x, y in origins.items()]
     more = "See [Performance](docs/performance.md)."
-    return f"{_markdown(table)}\n\n{'. '.join(sorted(origins))}. {more}"
+    return f"{_markdown(table)}\n\n{'. '.join(notes)}. {more}"
 
 
 def _whole_day(rows: Sequence[Row]) -> list[Row]:
