@@ -452,7 +452,8 @@ def _initial_values(kind: str, subtype: str) -> dict[str, str]:
 def _changed_keywords(command: ParsedCommand, old: _Object, new: _Object) -> Iterator[str]:
     """Yield the attributes whose known value a DEFINE or ALTER changes."""
     for keyword in sorted(command.values.keys() & old.values.keys()):
-        was, now = old.values[keyword], new.values[keyword]
+        # An object that is read from a snapshot omits the attributes that have their defaults.
+        was, now = old.values[keyword], new.values.get(keyword, command.values[keyword])
         # A subscription's stored topic string starts with that of its TOPICOBJ.
         is_suffix = keyword == "TOPICSTR" and old.values.get("TOPICOBJ")
         if was != now and not (is_suffix and (not now or was.endswith(f"/{now}"))):

@@ -222,3 +222,10 @@ def test_a_stored_snapshot_has_the_definition_of_a_running_listener(spark, tmp_p
         lake.ingest(undo, "undone", base="later")
         assert lake.review("old", "undone").verdict == "ok"
         assert lake.review("port", "undone").verdict == "ok"
+
+
+def test_an_added_alter_can_reset_attributes_to_their_defaults(tmp_path):
+    queue = "DEFINE QLOCAL(SPARE) PUT(DISABLED) GET(DISABLED) MAXDEPTH(9) DESCR('idle')\n"
+    reset = "ALTER QLOCAL(SPARE) PUT(ENABLED) GET(ENABLED) MAXDEPTH(5000) DESCR(' ')\n"
+    old = write(tmp_path / "old", ESTATE, {"EAST": queue})
+    assert cw.review(old, write(tmp_path / "new", ESTATE, {"EAST": queue + reset})).verdict == "ok"
