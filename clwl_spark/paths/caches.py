@@ -79,6 +79,11 @@ class StaleRecord:
         return str(self.cached[self.kind])
 
     @property
+    def key(self) -> tuple[str, str, str]:
+        """The object's queue manager, kind and name."""
+        return self.host, self.kind, self.name
+
+    @property
     def is_newer(self) -> bool:
         """Whether its values arrived after the definition was altered, so the files may be old."""
         altered, received = (x.get(c.ALTERED) or "" for x in (self.defined, self.cached))
@@ -168,18 +173,22 @@ def stale_records(network: Network) -> Mapping[str, Sequence[StaleRecord]]:
     return snapshot.memo.get("stale records", find)
 
 
-def records_used_by(network: Network, qmgr: str) -> list[StaleRecord]:
-    """Return a queue manager's own stale records, and the repositories' that it falls back on."""
-    records, snapshot = stale_records(network), network.snapshot
-    adopted = snapshot.memo.get(
+def adopted_records(network: Network) -> list[StaleRecord]:
+    """Return the full repositories' records whose values replaced defaults in a definition."""
+    return network.snapshot.memo.get(
         "adopted records",
         lambda: [
             x
-            for own in records.values()
+            for own in stale_records(network).values()
             for x in own
-            if _adopted_columns(network, x.table, x.cached).intersection(x.columns)
+            if cached_columns(default_row(network, x.table, x.cached)).intersection(x.columns)
         ],
     )
+
+
+def records_used_by(network: Network, qmgr: str) -> list[StaleRecord]:
+    """Return a queue manager's own stale records, and the repositories' that it falls back on."""
+    records, adopted, snapshot = stale_records(network), adopted_records(network), network.snapshot
 
     def has_own(x: StaleRecord) -> bool:
         rows = snapshot.lookup(TABLES[x.table], x.kind, [x.name], observer=qmgr)
@@ -294,18 +303,18 @@ def _compare(network: Network, table: str, cached: Row) -> StaleRecord | None:
     return StaleRecord(table, cached, {}, ()) if is_gone else None
 
 
-def _adopted_columns(network: Network, table: str, row: Row) -> set[str]:
-    """Return the attributes that the default view of a row's object took from a repository."""
+def default_row(network: Network, table: str, row: Row) -> Row:
+    """Return the default view's row of the same object and cluster; empty if it has none."""
     kind = OBJECT_TABLES[table].kind
     named = network.snapshot.lookup(TABLES[table], kind, [row[kind]], observer=DEFAULT_OBSERVER)
     own = (x for x in named if (x[c.QMGR], x[c.CLUSTER]) == (row[c.QMGR], row[c.CLUSTER]))
-    return cached_columns(next(own, {}))
+    return next(own, {})
 
 
 def _as_owner_states(network: Network, table: str, row: Row) -> Row:
     """Return an owner's row with MQ's defaults in place of the values taken from a repository."""
     shown = {} if row[c.OBSERVER] == DEFAULT_OBSERVER else as_displayed(table, row)
-    omitted = (x for x in _adopted_columns(network, table, row) if shown.get(x) is None)
+    omitted = (x for x in cached_columns(default_row(network, table, row)) if shown.get(x) is None)
     return row | {x: effective_value(table, x, None) for x in omitted}
 
 

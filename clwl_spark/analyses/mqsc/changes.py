@@ -20,6 +20,7 @@ from clwl_spark.mq import commands
 from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.mq.read.texts import parse_file
 from clwl_spark.mq.vocabulary import QueueType
+from clwl_spark.paths.caches import adopted_records
 from clwl_spark.paths.changes.apply import (
     NO_EFFECT,
     Sides,
@@ -113,6 +114,8 @@ def has_effect(sides: Sides, run: ScriptRun) -> bool:
     def is_hidden(x: ScriptStatement) -> bool:
         if x.words == ("START", "CHANNEL"):
             return network.channel(x.qmgr, x.key[2]).get(c.CHLTYPE) == "SVRCONN"
+        if any(x.key == y.key for y in adopted_records(network)):
+            return True
         return not x.is_stored or without_passwords(x.text) != x.text
 
     return any(map(is_hidden, run.statements)) or sides_differ(sides)

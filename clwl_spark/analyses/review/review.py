@@ -14,6 +14,7 @@ from clwl_spark.analyses.mqsc.statements import QmgrObjectKey, ScriptStatement
 from clwl_spark.analyses.review.acceptance import Acceptance, Concern, named
 from clwl_spark.analyses.review.back_out import build_back_out
 from clwl_spark.analyses.review.blame import Blame
+from clwl_spark.analyses.review.disputed import disputed_concerns
 from clwl_spark.analyses.review.faults import NewFaults
 from clwl_spark.analyses.review.flows import FlowReview
 from clwl_spark.analyses.review.order import StepCheck
@@ -146,7 +147,7 @@ def review_change(
         only is not None,
         unused,
     )
-    concerns += unproven.concerns()
+    concerns += (*unproven.concerns(), *disputed_concerns(before, after, change.statements))
     if change.is_scripted and criteria.checks_order and only is None:
         steps = StepCheck(effect, change.statements, edits, comparison.changes, traffic)
         concerns += (*steps.concerns(), *faults.of_restarts(change.statements))
