@@ -30,7 +30,8 @@ def here(words: list[str]) -> Any:
 
 def state_of(spark: SparkSession) -> dict[str, Any]:
     """What somebody would find changed."""
-    views = [x.name for x in spark.catalog.listTables() if x.isTemporary]
+    # Without code generation, as in the tests' session, listTables cannot decode a temporary view.
+    views = [x.tableName for x in spark.sql("SHOW TABLES").collect() if x.isTemporary]
     return {
         "settings": _settings(spark),
         "views": sorted(views),
