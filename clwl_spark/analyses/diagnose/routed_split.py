@@ -236,6 +236,8 @@ def _own_channel_commands(network: Network, hop: Hop) -> Iterator[str]:
             ]
         like = {"LIKE": old[qmgr].get(c.CHANNEL), "CLUSTER": cluster, "CLUSNL": ""}
         address = {x.upper(): old[partner].get(x) or None for x in (c.CONNAME, c.SSLCIPH)}
+        # A CLUSRCVR can leave its CONNAME blank, but a CLUSSDR cannot.
+        address["CONNAME"] = address["CONNAME"] or f"replace-with-address-of-{partner}"
         lines += [
             commands.define("CHANNEL", channel, CHLTYPE="CLUSRCVR", **like, CLWLPRTY=priority),
             commands.define("CHANNEL", new[partner], CHLTYPE="CLUSSDR", CLUSTER=cluster, **address),
