@@ -201,7 +201,7 @@ def test_a_sender_channel_leads_to_the_receiver_of_its_name(spark, tmp_path):
 
 def killed_after(monkeypatch, table, lake, follow):
     """Follow, until a table is written."""
-    for method in ("append", "add_files", "merge", "replace_period"):
+    for method in ("append", "add_files", "merge", "replace", "replace_period"):
         original = getattr(Lake, method)
 
         def killed(self, name, *rest, _write=original):
