@@ -54,7 +54,7 @@ def _group_of(process: int) -> int:
 
 def do_after(name: str, happens: Callable[[], None]) -> None:
     """Let something happen when a table was written, before anything else does."""
-    for method in ("append", "merge", "add_files", "replace_times"):
+    for method in ("append", "merge", "add_files", "replace", "replace_times"):
         original = getattr(Lake, method)
 
         def write(lake: Lake, table: str, *rest: Any, _write: Any = original) -> None:
