@@ -51,7 +51,7 @@ def clwl(*words: str) -> None:
     max_active_runs=1,  # one writer at a time
     default_args={"retries": 2, "retry_delay": timedelta(minutes=1)},
 )
-def clwl_dag() -> None:  # noqa: C901, PLR0915  (one function per task)
+def clwl_dag() -> None:  # noqa: C901  (one function per task)
     """Run the daily job. With records, load and conform as well."""
 
     @task

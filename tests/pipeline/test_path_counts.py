@@ -89,7 +89,7 @@ def kill_after(pipeline, table, operation):
         operation()
 
 
-def test_counts_equal_the_detail_for_any_period_after_any_steps(spark, tmp_path):  # noqa: PLR0915
+def test_counts_equal_the_detail_for_any_period_after_any_steps(spark, tmp_path):
     pipeline, chance = pipeline_with_bursts(spark, tmp_path, SEED), random.Random(SEED)
     lake, commits = pipeline.lake, ("outcomes", "hops", "path_counts", "count_marks")
     pipeline.load(0, 3)

@@ -198,7 +198,7 @@ def choose_with_overrides(
 
 
 @internal
-def _route_without_resets(  # noqa: C901, PLR0912, PLR0915 - one loop; calls that are not inlined are dear
+def _route_without_resets(  # noqa: C901, PLR0912 - one loop; calls that are not inlined are dear
     puts: Puts,
     choices: Choices,
     history: History,

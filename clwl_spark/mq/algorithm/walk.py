@@ -217,7 +217,7 @@ def _estimate_steps(steps: Steps, *_: object) -> int:
 
 # One function on purpose, like the loop in `choose`.
 @compiled_unless_small(_estimate_steps)
-def walk(  # noqa: C901, PLR0912, PLR0913, PLR0915, PLR0917
+def walk(  # noqa: C901, PLR0912, PLR0913, PLR0917
     steps: Steps,
     messages: Walkers,
     nodes: Nodes,
