@@ -257,7 +257,8 @@ def main(common: Common, options: ValidateOptions) -> int:
 
     Routing skips a quarantined snapshot. Gates are defined in files (conf/gates), as Great
     Expectations expectations or SQL queries that return the failing rows. Results go to the
-    gate_results and gate_failures tables.
+    gate_results and gate_failures tables. A gate with `quarantine: false` fails the command, but
+    leaves the snapshot in use.
 
     Exits with code 1 if a gate with severity error fails, or 2 if a gate cannot be evaluated.
 

@@ -16,6 +16,7 @@ from clwl_spark.checks.gates.results import (
     sort_by_urgency,
 )
 from clwl_spark.checks.gates.suites import SqlRule
+from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.pipeline.hops.dispositions import describe_undelivered, format_amount
 from clwl_spark.render.output_files import html_page
 from clwl_spark.render.terminal import Listing
@@ -103,12 +104,14 @@ def gates_summary(report: ValidationReport) -> str:
     if report.status is None:
         return counts
     used = ""
-    if report.failed:
+    if report.quarantines:
         used = (
             f"; routing continues with '{report.used}'"
             if report.used
             else "; there is no earlier valid snapshot to use"
         )
+    elif report.failed and report.status == SnapshotStatus.VALID:
+        used = "; routing still uses it (quarantine: false)"
     return f"{report.status}: {counts}{used}"
 
 

@@ -209,6 +209,7 @@ def _run_rule(rule: SqlRule, tables: GateInput, most: int = KEPT_ROWS) -> GateRe
         title=rule.words.title,
         why=rule.words.why,
         remedy=rule.words.remedy,
+        quarantine=rule.words.quarantine,
     )
 
 

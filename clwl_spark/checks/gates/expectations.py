@@ -258,6 +258,7 @@ def _run_on_table(
             title=x.words.title,
             why=x.words.why,
             remedy=x.words.remedy,
+            quarantine=x.words.quarantine,
         )
         for x in expectations
     ]

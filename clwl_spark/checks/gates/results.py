@@ -69,6 +69,7 @@ class GateResult:
         table: blank for a rule, which can read several.
         engine: pandas, sqlite or spark.
         seconds: for an expectation, an equal share of its table's time.
+        quarantine: false for a policy, whose failure leaves the snapshot in use.
     """
 
     gate: str
@@ -81,6 +82,7 @@ class GateResult:
     title: str
     why: str
     remedy: str
+    quarantine: bool = True
 
     @property
     def verdict(self) -> GateVerdict:
@@ -169,6 +171,12 @@ class ValidationReport:
     def failed(self) -> bool:
         """Whether a quality gate of severity error failed."""
         return bool(self.having(GateVerdict.FAILED, Severity.ERROR))
+
+    @property
+    def quarantines(self) -> bool:
+        """Whether a snapshot failed a gate that quarantines it, and not only a team's policy."""
+        failures = self.having(GateVerdict.FAILED, Severity.ERROR)
+        return self.scope == GateScope.TOPOLOGY and any(gate.quarantine for gate in failures)
 
     @property
     def broken(self) -> list[GateResult]:

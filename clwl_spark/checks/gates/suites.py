@@ -119,6 +119,7 @@ def _as_gates(suite: GxSuite, default_table: str | None) -> SuiteDocument:
         for at, x in enumerate(suite.configurations, 1)
     ]
     content = {"suite": suite.name, "scope": _SCOPES[table].value, "table": table}
+    content["quarantine"] = own_settings(suite.meta).get("quarantine", True)
     return SuiteDocument(suite.where, {**content, "expectations": gates}, {}, suite)
 
 
@@ -184,7 +185,8 @@ class _Gate(_StrictModel):
     """What an expectation and a rule have in common.
 
     An unknown name in the gate is an error if `strict` is true, and a warning if it is not set.
-    If it is false, the gate may match nothing.
+    If it is false, the gate may match nothing. With `quarantine` false, a failure fails the
+    validation, but routing still uses the snapshot.
     """
 
     id: str = Field(pattern=r"^[\w.-]+$")
@@ -193,6 +195,7 @@ class _Gate(_StrictModel):
     why: str = ""
     remedy: str = ""
     strict: bool | None = None
+    quarantine: bool = True
 
 
 class ExpectationWords(_Gate):
@@ -228,11 +231,12 @@ class RuleWords(_Gate):
 
 
 class SuiteWords(_StrictModel):
-    """A file."""
+    """A file. `quarantine` is the default of its gates, and of the warnings that it raises."""
 
     suite: str = Field(min_length=1)
     scope: Literal["topology", "outcomes", "observed"] | None = None
     table: str = ""
+    quarantine: bool = True
     expectations: list[ExpectationWords] = Field(default_factory=list)
     rules: list[RuleWords] = Field(default_factory=list)
     severities: dict[str, _SeverityWord] = Field(default_factory=dict)
@@ -349,9 +353,11 @@ def load_gates(
     documents = [*_read_suites([gates_folder(), *added], suite_table, notes)]
     suites = [(document, _validate_suite(document)) for document in documents]
     severities: dict[str, str] = {}
+    overriding: dict[str, SuiteWords] = {}
     for document, suite in suites:
         _check_severities(document, suite, suites)
         severities |= suite.severities
+        overriding |= dict.fromkeys(suite.severities, suite)
     by_scope: dict[GateScope, list[Expectation | SqlRule]] = {x: [] for x in GateScope}
     for document, suite in (x for x in suites if has_batch or x[1].suite != _BATCH_SUITE):
         gates: list[Expectation | SqlRule] = [
@@ -377,8 +383,8 @@ def load_gates(
     if skipped and not is_shared and all(map(reads_paths, skipped)):
         raise SettingsError(f"{skipped[0].where}: none of your gates can run. {'. '.join(notes)}")
     return Gates(
-        tuple(_with_severity(x, severities) for x in enabled if isinstance(x, Expectation)),
-        tuple(_with_severity(x, severities) for x in enabled if isinstance(x, SqlRule)),
+        tuple(_with_severity(x, overriding) for x in enabled if isinstance(x, Expectation)),
+        tuple(_with_severity(x, overriding) for x in enabled if isinstance(x, SqlRule)),
         tuple(notes),
         tuple(x.words.id for x in skipped),
     )
@@ -522,16 +528,24 @@ def _expectations_in(document: SuiteDocument, suite: SuiteWords) -> list[Expecta
         )
         if saved := document.gx_suite:
             found = replace(found, original=saved.configurations[at], parameters=saved.parameters)
-        expectations.append(found)
+        expectations.append(_with_quarantine_of(suite, found))
     return expectations
 
 
 def _rules_in(document: SuiteDocument, suite: SuiteWords) -> list[SqlRule]:
     """Return a quality gate file's SQL rules, each with its `file:line`."""
-    return [
-        SqlRule(gate, suite.suite, Severity(gate.severity), document.where(("rules", at)))
-        for at, gate in enumerate(suite.rules)
-    ]
+    rules = []
+    for at, words in enumerate(suite.rules):
+        rule = SqlRule(words, suite.suite, Severity(words.severity), document.where(("rules", at)))
+        rules.append(_with_quarantine_of(suite, rule))
+    return rules
+
+
+def _with_quarantine_of(suite: SuiteWords, gate: _AnyGate) -> _AnyGate:
+    """Apply a suite's `quarantine: false` to a gate that does not specify it."""
+    if suite.quarantine or "quarantine" in gate.words.model_fields_set:
+        return gate
+    return replace(gate, words=gate.words.model_copy(update={"quarantine": False}))
 
 
 def require_column(where: str, table: str, name: str, columns: Sequence[str]) -> None:
@@ -575,9 +589,15 @@ def _is_enabled(gate: Expectation | SqlRule, severities: Mapping[str, str]) -> b
     return severities.get(gate.words.id) != "off"
 
 
-def _with_severity(gate: _AnyGate, severities: Mapping[str, str]) -> _AnyGate:
-    """Return a quality gate with its severity overridden by `severities`, if it is listed."""
-    return replace(gate, severity=Severity(severities.get(gate.words.id, gate.severity)))
+def _with_severity(gate: _AnyGate, overriding: Mapping[str, SuiteWords]) -> _AnyGate:
+    """Apply the `severities:` of the suite that lists a gate, if any does."""
+    suite = overriding.get(gate.words.id)
+    if suite is None:
+        return gate
+    # Raising a warning is a policy. A gate on invalid data must keep quarantining.
+    if gate.severity == Severity.WARN:
+        gate = _with_quarantine_of(suite, gate)
+    return replace(gate, severity=Severity(suite.severities[gate.words.id]))
 
 
 def _columns_by_table() -> dict[str, tuple[str, ...]]:

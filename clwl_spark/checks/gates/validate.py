@@ -202,8 +202,8 @@ def validate_unchecked(
     """Validate the newest snapshot and all unchecked ones, and publish or quarantine each.
 
     Returns:
-        The newest report with a failed gate, or else with a broken gate, or else the newest of
-        all. The remaining reports are its `others`.
+        The newest report that quarantines, or else with a broken gate, or else with a failed
+        policy, or else the newest of all. The remaining reports are its `others`.
     """
     newest, checked = snapshot_catalog(lake).whole(None).snapshot_id, checked_snapshots(lake)
     derived = automatic_steps(lake)
@@ -218,18 +218,18 @@ def validate_unchecked(
     catalog = snapshot_catalog(lake)
     heads = [x for x in catalog.ordered if x.snapshot_id in reports]
     done = [
-        replace(report, used=catalog.fallback_for(x)) if report.failed else report
+        replace(report, used=catalog.fallback_for(x)) if report.quarantines else report
         for x in heads
         for report in [reports[x.snapshot_id]]
     ]
-    worst = max(reversed(done), key=lambda x: (x.failed, bool(x.broken)))
+    worst = max(reversed(done), key=lambda each: (each.quarantines, bool(each.broken), each.failed))
     return replace(worst, others=tuple(x for x in done if x is not worst))
 
 
 def validate_snapshot(
     lake: Lake, snapshot_id: str | None = None, options: ValidationSettings = ValidationSettings()
 ) -> ValidationReport:
-    """Validate a snapshot, and quarantine it if a gate of severity error fails, or else publish it.
+    """Validate a snapshot, and quarantine or publish it.
 
     The default is the newest complete snapshot. If a gate could not be evaluated and none failed,
     the snapshot keeps its status. The results are appended to `gate_results` and `gate_failures`.
@@ -473,14 +473,13 @@ def _publish_or_quarantine(
 ) -> ValidationReport:
     """Mark a snapshot valid or quarantined in the lake, and return its report with that status.
 
-    The status does not change if a quality gate could not be evaluated and none failed.
+    A gate that could not be evaluated might have quarantined it, so that publishes nothing.
     """
-    if report.broken and not report.failed:
+    if report.broken and not report.quarantines:
         return replace(report, status=head.status)
-    failed = report.failed
-    status = SnapshotStatus.QUARANTINED if failed else SnapshotStatus.VALID
+    status = SnapshotStatus.QUARANTINED if report.quarantines else SnapshotStatus.VALID
     _set_status(lake, head, status)
-    used = snapshot_catalog(lake).fallback_for(head) if failed else None
+    used = snapshot_catalog(lake).fallback_for(head) if report.quarantines else None
     return replace(report, status=status.value, used=used)
 
 

@@ -161,3 +161,47 @@ def test_verify_finds_a_changed_bound_message_after_old_rows_were_deleted(lake, 
     changed = {"dest_qmgr": other, "channel": f"TO.{other}"}
     outcomes.update(new_values=changed, predicate="put_seq = 1611")
     assert lake.verify_state().failed
+
+
+NO_ALIASES = {"id": "policy", "title": "t", "runs_on": "any"} | {
+    "sql": "SELECT queue FROM queues WHERE qtype = 'QALIAS'"
+}
+NO_QUEUES = {"type": "expect_table_row_count_to_equal", "kwargs": {"value": 0}}
+POLICY = {"quarantine": False}
+
+
+def suite_file(folder, content):
+    file = folder / "ours.json"
+    file.write_text(json.dumps(content))
+    return file
+
+
+@pytest.mark.parametrize(
+    "suite",
+    [
+        pytest.param({"suite": "s", "rules": [NO_ALIASES | POLICY]}, marks=pytest.mark.core),
+        {"suite": "s", "rules": [NO_ALIASES], **POLICY},
+        {"suite": "s", "severities": {"dead-end": "error"}, **POLICY},
+        {"name": "queues", "expectations": [NO_QUEUES], "meta": {"clwl": POLICY}},
+        {"name": "queues", "expectations": [NO_QUEUES | {"meta": {"clwl": POLICY}}]},
+    ],
+)
+def test_a_policy_fails_every_attempt_and_leaves_the_snapshot_in_use(lake, tmp_path, suite):
+    for _attempt in range(2):
+        report = lake.validate(gates=suite_file(tmp_path, suite)).value
+        assert (report.failed, report.quarantines, report.status) == (True, False, "VALID")
+    assert unchecked_snapshots(lake.tables) == []
+
+
+def test_a_failed_policy_does_not_hide_an_invalid_snapshot(lake, tmp_path):
+    ingest(lake, tmp_path, "tuesday", "LAA")
+    ingest(lake, tmp_path, "wednesday")
+    suite = {"suite": "s", "rules": [NO_ALIASES], "severities": {"channel-of-two": "error"}}
+    report = lake.validate(gates=suite_file(tmp_path, suite | POLICY)).value
+    assert (report.subject, report.quarantines, report.used) == ("tuesday", True, "monday")
+
+
+def test_a_gate_overrides_its_file_and_a_policy_ends_the_quarantine(lake, tmp_path):
+    for own, status in (({"quarantine": True}, "QUARANTINED"), ({}, "VALID")):
+        suite = {"suite": "s", "rules": [NO_ALIASES | own], **POLICY}
+        assert lake.validate(gates=suite_file(tmp_path, suite)).value.status == status
