@@ -6,7 +6,7 @@ from datetime import datetime
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.pipeline.counts.reading import stored_counts
+from clwl_spark.pipeline.counts.stored import stored_counts
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, OUTCOMES

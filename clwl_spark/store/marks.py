@@ -8,7 +8,7 @@ Whatever cannot be determined counts as changed.
 import hashlib
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 from urllib.parse import unquote
 
@@ -55,6 +55,11 @@ class Mark:
     number: int = 0
     digests: Mapping[str, str] = field(default_factory=dict)
     """Hashes of other inputs, which the caller compares."""
+
+    def only(self, tables: Iterable[Table]) -> "Mark":
+        """Ignore changes to all other tables."""
+        names = [table.name for table in tables if table.name in self.versions]
+        return replace(self, versions={name: self.versions[name] for name in names})
 
     def outdated(self, lake: Lake) -> TimeRanges:
         """Return the put times that the result does not cover now."""

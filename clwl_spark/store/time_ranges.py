@@ -53,6 +53,11 @@ class TimeRanges:
     def __and__(self, other: "TimeRanges") -> "TimeRanges":
         return ~(~self | ~other)
 
+    @property
+    def start(self) -> int:
+        """The earliest time; END if there is none."""
+        return self.ranges[0][0] if self.ranges else END
+
     def rounded(self, unit: int) -> "TimeRanges":
         """Widen the ranges to multiples of `unit`, and join the closest until few are left."""
         whole = self.of((x - x % unit, y + -y % unit) for x, y in self.ranges)

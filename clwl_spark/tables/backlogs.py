@@ -125,6 +125,10 @@ HELD_COUNTS: Final = Table(
     skipped_by=(c.PUT_TIME, k.FIRST_PUT),
 )
 COUNT_KEY: Final = tuple(x for x in k.COUNT_KEY if x != c.OUT_OF_ORDER)
+OVERDRAWN: Final = (
+    "held_counts has messages that path_counts lacks. Run clwl maintain to correct the counts of "
+)
+"""The error of a query whose subtraction goes negative. The date follows."""
 
 HELD_MARKS: Final = replace(
     k.COUNT_MARKS,

@@ -15,7 +15,7 @@ from pyspark.sql import functions as F
 
 import clwl_spark as cw
 from clwl_spark.errors import LakeStateError
-from clwl_spark.pipeline.counts.reading import stored_counts
+from clwl_spark.pipeline.counts.stored import stored_counts
 from clwl_spark.pipeline.hops.migration import migrate_hops, unpack_ticket
 from clwl_spark.pipeline.state import current_state_rows, state_chains, states_in
 from clwl_spark.routing.options import RouteOptions

@@ -9,8 +9,9 @@ import pytest
 from deltalake import DeltaTable
 from pipeline_lakes import DAYS, KilledError, Pipeline, after_each_write, day
 
-from clwl_spark.pipeline.counts.reading import read_counts, stored_counts
+from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.counts.recount import recount
+from clwl_spark.pipeline.counts.stored import stored_counts
 from clwl_spark.pipeline.counts.writing import refresh_counts
 from clwl_spark.pipeline.views.frames import create_views
 from clwl_spark.spark.conf import with_settings

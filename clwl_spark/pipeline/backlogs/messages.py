@@ -154,8 +154,17 @@ def _read_messages(
     rows = rows.sort_by(
         [(x, "ascending") for x in (c.PUT_TIME, c.QMGR, c.PUT_SEQ, c.MESSAGE_ID, PATH_ID)]
     )
-    own = _rows_by_key(pa.Table.from_batches(options), rows[_PUT]).drop_columns(_PUT)
+    own = _rows_by_key(_one_per_put(options), rows[_PUT]).drop_columns(_PUT)
     return pa.table(rows.columns + own.columns, rows.column_names + own.column_names)
+
+
+def _one_per_put(batches: Sequence[pa.RecordBatch]) -> pa.Table:
+    """Give puts that share a key the greatest of their options, as `recount` does."""
+    options = pa.Table.from_batches(batches)
+    if pc.count_distinct(options[_PUT]).as_py() == options.num_rows:
+        return options
+    greatest = [(name, "max") for name in options.column_names if name != _PUT]
+    return options.group_by(_PUT).aggregate(greatest).rename_columns(options.column_names)
 
 
 def _rows_by_key(rows: pa.Table, keys: Any) -> pa.Table:  # noqa: ANN401

@@ -5,8 +5,8 @@ killed run is simply repeated.
 """
 
 import json
-from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
@@ -18,7 +18,7 @@ import xxhash
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.errors import LakeBusyError
+from clwl_spark.errors import LakeBusyError, LakeStateError
 from clwl_spark.pipeline.backlogs.channels import DOWN, ChannelHistory, captured_backlogs
 from clwl_spark.pipeline.backlogs.graph import StepPlanner
 from clwl_spark.pipeline.backlogs.messages import PATH_ROWS, follow_messages
@@ -33,9 +33,14 @@ from clwl_spark.pipeline.backlogs.period import (
 from clwl_spark.pipeline.backlogs.routes import RouteCatalog, plan_privately
 from clwl_spark.pipeline.backlogs.rows import ENDINGS
 from clwl_spark.pipeline.commit import store_plans, write_endings
-from clwl_spark.pipeline.counts.held import count_held
-from clwl_spark.pipeline.counts.recount import sum_counts
-from clwl_spark.pipeline.counts.writing import refresh_counts
+from clwl_spark.pipeline.counts.held import (
+    count_held,
+    overdrawn_times,
+    times_without_run,
+    with_runs,
+)
+from clwl_spark.pipeline.counts.recount import sum_counts, whole_buckets
+from clwl_spark.pipeline.counts.writing import refresh_counts, replace_counts
 from clwl_spark.pipeline.hops.coverage import hop_limit
 from clwl_spark.pipeline.ledger.lock import one_runner
 from clwl_spark.pipeline.ledger.runs import is_running, newest_run
@@ -49,7 +54,7 @@ from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.marks import Mark, current_versions, read_mark, write_mark
-from clwl_spark.store.time_ranges import END, NEVER, TimeRanges
+from clwl_spark.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
 from clwl_spark.tables import (
     COUNT_MARKS,
     HOPS,
@@ -61,14 +66,33 @@ from clwl_spark.tables import (
     SNAPSHOTS,
     STATUS_EVENTS,
 )
-from clwl_spark.tables import backlogs as b
 from clwl_spark.tables import columns as c
-from clwl_spark.tables import counts as k
-from clwl_spark.tables import hops as j
+from clwl_spark.tables.backlogs import (
+    DOWN_SINCE,
+    DOWN_UNTIL,
+    HELD_COUNTS,
+    HELD_MARKS,
+    HELD_MESSAGES,
+    HELD_PATH_ID,
+    HELD_PATHS,
+    HELD_TABLES,
+    LEFT_AT,
+    PART,
+    REACHED_AT,
+    WAIT_END,
+    Part,
+)
+from clwl_spark.tables.counts import BUCKET, FIRST_PUT, LAST_PUT, LENGTH_CLASS, PATH_ID, WEIGHT
+from clwl_spark.tables.hops import ENDING_ID, HOP
 from clwl_spark.tables.loading import AT
-from clwl_spark.tables.timestamps import DAY, FIRST
+from clwl_spark.tables.timestamps import DAY, FIRST, from_epoch_micros
 
-_WATCHED: Final = (HOPS, b.HELD_PATHS, b.HELD_MESSAGES, b.HELD_COUNTS)
+Announce = Callable[[TimeRanges], object]
+
+_RESULTS: Final = (HELD_PATHS, HELD_MESSAGES, HELD_COUNTS)
+_WATCHED: Final = (HOPS, *_RESULTS)
+"""Messages are followed again if these change. The mark also has a version of `path_counts`: the
+one from which the held counts are known to be subtractable."""
 
 
 class _Planned(NamedTuple):
@@ -77,35 +101,36 @@ class _Planned(NamedTuple):
     plans: Mapping[str, pa.Table]
 
 
-def release_backlogs(lake: Lake, exit_function: str = "") -> None:
+def release_backlogs(
+    lake: Lake, exit_function: str = "", announce: Announce | None = None
+) -> TimeRanges:
     """Bring the counts up to date, and then follow the messages that wait.
 
-    This is left to another process that is routing the lake, or that resumes a killed run. It also
-    needs the workload exit of the last run.
+    This is left to another process that is routing the lake, or that resumes a killed run.
+
+    Args:
+        exit_function: the workload exit. Nothing is followed unless the last run had the same.
+        announce: is called with put times before their result is replaced, so that the caller can
+            store them. A retry after a kill may find nothing left to change.
+
+    Returns:
+        The put times whose held result has changed, in whole buckets of the counts.
+
+    Raises:
+        LakeStateError: more messages are held than were routed, even after counting again.
     """
     refresh_counts(lake)
     if not lake.exists(COUNT_MARKS.name) or not snapshot_catalog(lake).refs:
-        return
+        return NEVER
     with suppress(LakeBusyError), one_runner(lake), queries_released(lake.spark), releasing():
-        mark, digests = read_mark(lake, b.HELD_MARKS), _evidence_digests(lake)
-        days = [int(x) for x, _ in digests.items() ^ mark.digests.items()]
-        times = [*(x * DAY - 1 for x in days), *(x for x, _ in mark.outdated(lake).ranges)]
-        last = newest_run(lake) if times else None
-        if not last or is_running(lake) or (last["exit_function"] or "") != exit_function:
-            return
-        if not mark.versions or min(times) <= FIRST:
-            lake.create(b.HELD_TABLES)
-        versions = current_versions(lake, [HOPS])
-        rule_set = RuleSet(lake_semantics(lake), load_exit(exit_function))
-        _release_from(lake, rule_set, mark, max(min(times), FIRST), has_new_evidence=bool(days))
-        versions |= current_versions(lake, _WATCHED[1:])
-        write_mark(lake, b.HELD_MARKS, Mark(versions, NEVER, mark.number + 2, digests))
+        return _update(lake, exit_function, announce)
+    return NEVER
 
 
 def is_up_to_date(lake: Lake) -> bool:
     """Return whether the held messages reflect the lake's current hops, snapshots and events."""
-    mark = read_mark(lake, b.HELD_MARKS)
-    return not mark.outdated(lake) and mark.digests == _evidence_digests(lake)
+    mark = read_mark(lake, HELD_MARKS)
+    return not mark.only(_WATCHED).outdated(lake) and mark.digests == _evidence_digests(lake)
 
 
 @contextmanager
@@ -114,172 +139,307 @@ def replacing_hops(lake: Lake, times: TimeRanges, *, expires: bool = False) -> I
 
     Delta rewrites whole files, so the mark would otherwise show other times as changed too.
     """
-    mark = read_mark(lake, b.HELD_MARKS)
-    if not (mark.versions and all(lake.exists(x.name) for x in _WATCHED)):
+    mark = read_mark(lake, HELD_MARKS)
+    if not (mark.versions and all(lake.exists(table.name) for table in _WATCHED)):
         yield
         return
-    pending = mark.outdated(lake) | (NEVER if expires else times)
-    if lake.count(b.HELD_COUNTS.name):
-        _replace_held(lake, None, times)
+    pending = mark.only(_WATCHED).outdated(lake)
+    if not expires:
+        pending |= times
+    if lake.count(HELD_COUNTS.name):
+        _replace_held(lake, None, _count(lake, None, times), times)
     yield
-    write_mark(
-        lake,
-        b.HELD_MARKS,
-        replace(
-            mark, versions=current_versions(lake, _WATCHED), pending=pending, number=mark.number + 1
-        ),
+    versions = {**mark.versions, **current_versions(lake, _WATCHED)}
+    write_mark(lake, HELD_MARKS, Mark(versions, pending, mark.number + 1, mark.digests))
+
+
+def _update(lake: Lake, exit_function: str, announce: Announce | None) -> TimeRanges:
+    mark = read_mark(lake, HELD_MARKS)
+    digests = _evidence_digests(lake)
+    # New evidence at midnight can end a wait of the day before.
+    new_evidence = TimeRanges.of(
+        (int(day) * DAY - 1, END) for day, _ in digests.items() ^ mark.digests.items()
     )
+    outdated = mark.only(_WATCHED).outdated(lake) | new_evidence
+    unchecked = _unchecked_times(lake, mark)
+    if not (outdated or unchecked) or not _may_release(lake, exit_function):
+        return NEVER
+
+    if not mark.versions or outdated.start == FIRST:
+        lake.create(HELD_TABLES)
+    # Read first, so that a concurrent commit stays outdated.
+    versions = current_versions(lake, [HOPS])
+    rule_set = RuleSet(lake_semantics(lake), load_exit(exit_function))
+    if unchecked:
+        _add_missing_runs(lake, mark)
+
+    changed = NEVER
+    if outdated:
+        replaced, changed = _release_from(
+            lake, rule_set, outdated.start, announce, has_new_evidence=bool(new_evidence)
+        )
+        unchecked |= replaced
+    changed |= _reconcile(lake, rule_set, unchecked, announce)
+
+    versions |= current_versions(lake, [*_RESULTS, PATH_COUNTS])
+    number = read_mark(lake, HELD_MARKS).number + 1
+    write_mark(lake, HELD_MARKS, Mark(versions, NEVER, number, digests))
+    return changed
+
+
+def _may_release(lake: Lake, exit_function: str) -> bool:
+    last_run = newest_run(lake)
+    if not last_run or is_running(lake):
+        return False
+    return (last_run["exit_function"] or "") == exit_function
+
+
+def _unchecked_times(lake: Lake, mark: Mark) -> TimeRanges:
+    """Return the put times whose held counts were not compared with today's `path_counts`."""
+    if not (lake.exists(HELD_COUNTS.name) and lake.count(HELD_COUNTS.name)):
+        return NEVER
+    if PATH_COUNTS.name not in mark.versions:
+        return ALWAYS
+    return mark.only([PATH_COUNTS]).outdated(lake)
+
+
+def _add_missing_runs(lake: Lake, mark: Mark) -> None:
+    """Correct the held counts of 1.4.0. No message is followed again, so no choice changes."""
+    times = times_without_run(lake, mark)
+    if times:
+        held = lake.read_times(HELD_MESSAGES.name, times)
+        lake.replace_times(HELD_COUNTS.name, _count(lake, held, times), times)
+
+
+def _reconcile(
+    lake: Lake, rule_set: RuleSet, times: TimeRanges, announce: Announce | None
+) -> TimeRanges:
+    """Derive both kinds of counts again where they disagree, and return the changed put times.
+
+    They are written at different times. If a row of `messages` is deleted in between, for example,
+    only one of them knows its length.
+    """
+    overdrawn = overdrawn_times(lake, times)
+    if not overdrawn:
+        return NEVER
+    replace_counts(lake, overdrawn)
+    replaced, changed = _release_from(lake, rule_set, overdrawn.start, announce)
+    # Following again can reach other buckets with deleted messages.
+    replace_counts(lake, overdrawn_times(lake, replaced))
+    if overdrawn_times(lake, replaced | overdrawn):
+        raise LakeStateError(
+            f"lake {lake.root} has more held messages than routed ones. Run `clwl restate --since "
+            f"{from_epoch_micros(overdrawn.start):%Y-%m-%d}` to route them again"
+        )
+    return changed
 
 
 def _evidence_digests(lake: Lake) -> dict[str, str]:
     """Hash each day's valid snapshots and failed retries."""
-    loaded = dict(as_tuples(lake.in_memory(SNAPSHOTS.name, names=(c.SNAPSHOT_ID, c.LOADED_AT))))
+    snapshots = lake.in_memory(SNAPSHOTS.name, names=(c.SNAPSHOT_ID, c.LOADED_AT))
+    loaded_at = {name: time and time.timestamp() for name, time in as_tuples(snapshots)}
     by_day: dict[int, list[object]] = defaultdict(list)
     for name, since, _ in snapshot_catalog(lake).refs:
-        by_day[since // DAY].append((name, since, loaded.get(name) and loaded[name].timestamp()))
-    failures = lake.in_memory(STATUS_EVENTS.name, c.STATUS, DOWN, names=[AT])[AT].cast(pa.int64())
-    for x in pc.value_counts(pc.divide(failures, DAY)).to_pylist():
-        by_day[x["values"]].append(x["counts"])
-    return {str(x): xxhash.xxh32_hexdigest(repr(y).encode()) for x, y in by_day.items()}
+        by_day[since // DAY].append((name, since, loaded_at.get(name)))
+
+    failures = lake.in_memory(STATUS_EVENTS.name, c.STATUS, DOWN, names=[AT])
+    failure_days = pc.divide(failures[AT].cast(pa.int64()), DAY)
+    for group in pc.value_counts(failure_days).to_pylist():
+        by_day[group["values"]].append(group["counts"])
+    return {
+        str(day): xxhash.xxh32_hexdigest(repr(evidence).encode())
+        for day, evidence in by_day.items()
+    }
 
 
 def _release_from(
-    lake: Lake, rule_set: RuleSet, mark: Mark, since: int, *, has_new_evidence: bool
-) -> None:
-
-    catalog, holding = snapshot_catalog(lake), holding_endings(lake)
+    lake: Lake,
+    rule_set: RuleSet,
+    since: int,
+    announce: Announce | None,
+    *,
+    has_new_evidence: bool = False,
+) -> tuple[TimeRanges, TimeRanges]:
+    """Follow the puts from a time on. Return the put times replaced, and those that changed."""
+    catalog = snapshot_catalog(lake)
+    holding = holding_endings(lake)
     if not (holding or captured_backlogs(lake, catalog, since)):
-        return
+        return NEVER, NEVER
+
+    since, waits = _first_affected_put(lake, rule_set, since, has_new_evidence=has_new_evidence)
+    times = TimeRanges.of([(since, END)])
+    mark = read_mark(lake, HELD_MARKS)
+    stored = lake.read_times(HELD_COUNTS.name, times.rounded(BUCKET))
+    old_counts = to_arrow(stored.where(F.unix_micros(LAST_PUT) >= since))
+    # A killed run can have stored messages without their counts.
+    has_stored = bool(mark.pending or old_counts.num_rows)
+
+    paths = _paths_from(lake, catalog, since)
+    has_open_waits = waits[WAIT_END].null_count > 0
+    has_new_waits = select_rows(paths, ENDING_ID, holding).num_rows > 0
+    held = None
+    if has_open_waits or has_new_waits or captured_backlogs(lake, catalog, since):
+        if has_stored:  # The messages that are followed again must not also count as a backlog.
+            waits = _unsettled_waits(lake, since, put_before=since)
+        held = _follow(lake, rule_set, waits, _read_traffic(lake, paths, since))
+    if held is None and not has_stored:
+        return NEVER, NEVER
+
+    new_counts = _count(lake, held, times)
+    changed = _changed_times(old_counts, new_counts)
+    if changed and announce:
+        announce(changed)
+    unfinished = replace(mark, pending=mark.pending | times, number=mark.number + 1)
+    write_mark(lake, HELD_MARKS, unfinished)
+    _replace_held(lake, held, new_counts, times)
+    return times, changed
+
+
+def _first_affected_put(
+    lake: Lake, rule_set: RuleSet, since: int, *, has_new_evidence: bool
+) -> tuple[int, pa.Table]:
+    """Go back to the earliest put whose result can change. Return its time and the waits then."""
+    catalog = snapshot_catalog(lake)
     while True:  # Going back can reach waits that had ended by the first guess.
-        waits = _unsettled_waits(lake, start := _capture_before(catalog, since), END)
-        work = partial(_restart, rule_set, waits, since, has_new_evidence=has_new_evidence)
-        since, has_new_evidence = plan_privately(work, lake, rule_set), False
-        if _capture_before(catalog, since) == start:
-            break
-    times, held = TimeRanges.of([(since, END)]), None
-    stored = lake.read_times(b.HELD_COUNTS.name, times.rounded(k.BUCKET))
-    has_stored = bool(mark.pending or stored.where(F.unix_micros(k.LAST_PUT) >= since).take(1))
-    names = [x.snapshot_id for x in catalog.refs if x.valid_from > since] + [
-        catalog.in_force(since) or ""
-    ]
-    paths = lake.in_memory(PATHS.name, c.SNAPSHOT_ID, names).filter(pc.field(j.HOP) > 0)
-    if (
-        waits[b.WAIT_END].null_count
-        or len(select_rows(paths, j.ENDING_ID, holding))
-        or captured_backlogs(lake, catalog, since)
-    ):
-        traffic = _read_traffic(lake, paths, since)
-        planned = plan_privately(
-            partial(
-                _plan,
-                rule_set,
-                _unsettled_waits(lake, since, since) if has_stored else waits,
-                traffic,
-            ),
-            lake,
-            rule_set,
-        )
-        if ids := [*planned.plan.starts]:
-            own = select_rows(traffic.counts, k.PATH_ID, ids)
-            first, last = (
-                y(own[x].cast(pa.int64())).as_py()
-                for x, y in ((k.FIRST_PUT, pc.min), (k.LAST_PUT, pc.max))
-            )
-            rows = follow_messages(
-                lake,
-                TimeRanges.of([(first, last + 1)]),
-                planned.plan,
-                select_rows(paths, k.PATH_ID, ids),
-                planned.touched,
-            )
-            _store_paths(lake, held := checkpoint(rows, on_disk=True), planned.plans)
-    if held is not None or has_stored:
-        write_mark(
-            lake, b.HELD_MARKS, replace(mark, pending=mark.pending | times, number=mark.number + 1)
-        )
-        _replace_held(lake, held, times)
+        capture = _capture_before(catalog, since)
+        waits = _unsettled_waits(lake, capture, put_before=END)
+        restart = partial(_restart, rule_set, waits, since, has_new_evidence=has_new_evidence)
+        since = plan_privately(restart, lake, rule_set)
+        if _capture_before(catalog, since) == capture:
+            return since, waits
+        has_new_evidence = False
 
 
 def _capture_before(catalog: SnapshotCatalog, time: int) -> int:
     """Return the start of the last ingested snapshot up to a time."""
-    starts = (x.valid_from or 0 for x in reversed(catalog.valid) if x.changed_tables is None)
-    return next((x for x in starts if x <= time), FIRST)
+    for snapshot in reversed(catalog.valid):
+        start = snapshot.valid_from or 0
+        if snapshot.changed_tables is None and start <= time:
+            return start
+    return FIRST
 
 
 def _unsettled_waits(lake: Lake, time: int, put_before: int) -> pa.Table:
     """Return the waits that, or whose outages, last beyond a time, with their messages' counts."""
-    is_open = F.isnull(b.WAIT_END) | (F.isnotnull(b.DOWN_SINCE) & F.isnull(b.DOWN_UNTIL))
-    end = F.greatest(*map(F.unix_micros, (b.LEFT_AT, b.DOWN_UNTIL, b.REACHED_AT)))
+    is_open = F.isnull(WAIT_END) | (F.isnotnull(DOWN_SINCE) & F.isnull(DOWN_UNTIL))
+    end = F.greatest(*map(F.unix_micros, (LEFT_AT, DOWN_UNTIL, REACHED_AT)))
     waits = (
-        lake.read_or_empty(b.HELD_PATHS.name)
+        lake.read_or_empty(HELD_PATHS.name)
         .withColumn(SETTLED_AT, F.when(is_open, END).otherwise(end))
-        .where((F.col(b.PART) == b.Part.WAIT.value) & (F.col(SETTLED_AT) > time))
+        .where((F.col(PART) == Part.WAIT.value) & (F.col(SETTLED_AT) > time))
     )
-    counts = lake.read_or_empty(b.HELD_COUNTS.name).where(F.unix_micros(k.FIRST_PUT) < put_before)
-    counts = waits.select(b.HELD_PATH_ID).distinct().join(counts, b.HELD_PATH_ID)
-    rows = to_arrow(waits.join(sum_counts(counts, b.HELD_PATH_ID), b.HELD_PATH_ID))
-    return rows.cast(
-        pa.schema(
-            x.with_type(pa.int64()) if pa.types.is_timestamp(x.type) else x for x in rows.schema
-        )
+    counts = lake.read_or_empty(HELD_COUNTS.name).where(F.unix_micros(FIRST_PUT) < put_before)
+    counts = waits.select(HELD_PATH_ID).distinct().join(counts, HELD_PATH_ID)
+    rows = to_arrow(waits.join(sum_counts(counts, HELD_PATH_ID), HELD_PATH_ID))
+    in_microseconds = pa.schema(
+        field.with_type(pa.int64()) if pa.types.is_timestamp(field.type) else field
+        for field in rows.schema
     )
+    return rows.cast(in_microseconds)
+
+
+def _paths_from(lake: Lake, catalog: SnapshotCatalog, since: int) -> pa.Table:
+    """Return the hops in `paths` of the snapshots that are in force from a time on."""
+    names = [snapshot.snapshot_id for snapshot in catalog.refs if snapshot.valid_from > since]
+    names.append(catalog.in_force(since) or "")
+    return lake.in_memory(PATHS.name, c.SNAPSHOT_ID, names).filter(pc.field(HOP) > 0)
 
 
 def _read_traffic(lake: Lake, paths: pa.Table, since: int) -> Traffic:
     times = TimeRanges.of([(since, END)])
-    counts = lake.read_times(PATH_COUNTS.name, times.rounded(k.BUCKET)).where(
-        F.unix_micros(k.FIRST_PUT) >= since
-    )
-    sums = to_arrow(sum_counts(counts, k.PATH_ID, c.BIND, c.PERSISTENT, k.LENGTH_CLASS))
-    grouped = lake.read_times(MESSAGES.name, times).where(
-        F.col(c.GROUP_ID).isNotNull() | F.col(c.LOGICAL_ORDER)
-    )
-    paths = paths.filter(pc.is_in(paths[k.PATH_ID], sums[k.PATH_ID].combine_chunks()))
-    return Traffic(since, paths, sums, bool(grouped.select(c.PUT_SEQ).take(1)), hop_limit(lake))
+    counts = lake.read_times(PATH_COUNTS.name, times.rounded(BUCKET))
+    counts = counts.where(F.unix_micros(FIRST_PUT) >= since)
+    sums = to_arrow(sum_counts(counts, PATH_ID, c.BIND, c.PERSISTENT, LENGTH_CLASS))
+    used_paths = paths.filter(pc.is_in(paths[PATH_ID], sums[PATH_ID].combine_chunks()))
+
+    is_grouped = F.col(c.GROUP_ID).isNotNull() | F.col(c.LOGICAL_ORDER)
+    grouped = lake.read_times(MESSAGES.name, times).where(is_grouped)
+    has_groups = bool(grouped.select(c.PUT_SEQ).take(1))
+    return Traffic(since, used_paths, sums, has_groups, hop_limit(lake))
+
+
+def _follow(lake: Lake, rule_set: RuleSet, waits: pa.Table, traffic: Traffic) -> DataFrame | None:
+    """Return the held messages among some traffic, and store their paths; None if it has none."""
+    planned = plan_privately(partial(_plan, rule_set, waits, traffic), lake, rule_set)
+    path_ids = list(planned.plan.starts)
+    if not path_ids:
+        return None
+
+    # Other paths can have traffic for much longer, and their hops need not be read.
+    counts = select_rows(traffic.counts, PATH_ID, path_ids)
+    first_put = pc.min(counts[FIRST_PUT]).value
+    last_put = pc.max(counts[LAST_PUT]).value
+    times = TimeRanges.of([(first_put, last_put + 1)])
+
+    paths = select_rows(traffic.paths, PATH_ID, path_ids)
+    held = follow_messages(lake, times, planned.plan, paths, planned.touched)
+    held = checkpoint(held, on_disk=True)
+    _store_paths(lake, held, planned.plans)
+    return held
 
 
 def _restart(
     rule_set: RuleSet, waits: pa.Table, since: int, source: TableSource, *, has_new_evidence: bool
 ) -> int:
     history = ChannelHistory(source, rule_set)
-    return EarlierWaits(history, RouteCatalog(history, rule_set), waits).restart(
-        since, has_new_evidence=has_new_evidence
-    )
+    earlier = EarlierWaits(history, RouteCatalog(history, rule_set), waits)
+    return earlier.restart(since, has_new_evidence=has_new_evidence)
 
 
 def _plan(rule_set: RuleSet, waits: pa.Table, traffic: Traffic, source: TableSource) -> _Planned:
     history = ChannelHistory(source, rule_set)
-    routes, period = RouteCatalog(history, rule_set), PeriodPaths(history, traffic)
-    plan = StepPlanner(
-        history, routes, period, EarlierWaits(history, routes, waits).backlogs(traffic.since)
-    ).plan()
-    plans = {x.name: routes.plans.tables.in_memory(x.name) for x in (ROUTE_PLANS, ROUTE_CANDIDATES)}
+    routes = RouteCatalog(history, rule_set)
+    period = PeriodPaths(history, traffic)
+    backlogs = EarlierWaits(history, routes, waits).backlogs(traffic.since)
+    plan = StepPlanner(history, routes, period, backlogs).plan()
+    plans = {
+        table.name: routes.plans.tables.in_memory(table.name)
+        for table in (ROUTE_PLANS, ROUTE_CANDIDATES)
+    }
     return _Planned(plan, period.touched, plans)
 
 
 def _store_paths(lake: Lake, held: DataFrame, plans: Mapping[str, pa.Table]) -> None:
     """Store the new held paths, after the endings and plans that they refer to."""
-    table = b.HELD_PATHS.name
-    rows = [y for x in to_arrow(held.select(PATH_ROWS).dropna())[0] for y in json.loads(x.as_py())]
-    snapshots = sorted({x[c.SNAPSHOT_ID] for x in rows})
-    stored = {
-        *lake.in_memory(table, c.SNAPSHOT_ID, snapshots, names=[b.HELD_PATH_ID])[0].to_pylist()
-    }
-    write_endings(lake, [y for x in rows for y in x[ENDINGS]])
-    store_plans(lake, plans, [*{x[c.PLAN_ID] for x in rows if not x[c.IS_LOCAL]}])
-    lake.append(
-        table,
-        pa.Table.from_pylist(
-            [x for x in rows if x[b.HELD_PATH_ID] not in stored], lake.arrow_schema(table)
-        ),
-    )
+    encoded = to_arrow(held.select(PATH_ROWS).dropna())[PATH_ROWS].to_pylist()
+    rows = [row for path in encoded for row in json.loads(path)]
+    write_endings(lake, [ending for row in rows for ending in row[ENDINGS]])
+    store_plans(lake, plans, list({row[c.PLAN_ID] for row in rows if not row[c.IS_LOCAL]}))
+
+    table = HELD_PATHS.name
+    snapshots = sorted({row[c.SNAPSHOT_ID] for row in rows})
+    stored = lake.in_memory(table, c.SNAPSHOT_ID, snapshots, names=[HELD_PATH_ID])
+    stored_ids = set(stored[HELD_PATH_ID].to_pylist())
+    new_rows = [row for row in rows if row[HELD_PATH_ID] not in stored_ids]
+    lake.append(table, pa.Table.from_pylist(new_rows, lake.arrow_schema(table)))
 
 
-def _replace_held(lake: Lake, held: DataFrame | None, times: TimeRanges) -> None:
-    messages, counts = (
-        lake.arrow_schema(x.name).empty_table() for x in (b.HELD_MESSAGES, b.HELD_COUNTS)
-    )
-    if held is not None:
-        messages, counts = held.select(*b.HELD_MESSAGES.names), count_held(held)
-    lake.replace_times(b.HELD_MESSAGES.name, messages, times)
-    lake.replace_times(b.HELD_COUNTS.name, counts, times, k.FIRST_PUT)
+def _count(lake: Lake, held: DataFrame | None, times: TimeRanges) -> pa.Table:
+    """Return the rows of `held_counts` for the held messages of some put times."""
+    schema = lake.arrow_schema(HELD_COUNTS.name)
+    if held is None:
+        return schema.empty_table()
+    counts = to_arrow(count_held(held))
+    if counts[c.RUN_ID].null_count:
+        counts = to_arrow(count_held(with_runs(lake, held, times)))
+    return counts.select(schema.names).cast(schema)
+
+
+def _changed_times(old_counts: pa.Table, new_counts: pa.Table) -> TimeRanges:
+    """Return the buckets in which some held path has gained or lost messages."""
+    gained: Counter[tuple[int, int]] = Counter()
+    for counts, sign in ((old_counts, -1), (new_counts, 1)):
+        buckets = counts[c.PUT_TIME].cast(pa.int64())
+        rows = counts.select([HELD_PATH_ID, WEIGHT]).append_column("bucket", buckets)
+        for path_id, messages, bucket in as_tuples(rows):
+            gained[bucket, path_id] += sign * messages
+    return whole_buckets(bucket for (bucket, _), messages in gained.items() if messages)
+
+
+def _replace_held(lake: Lake, held: DataFrame | None, counts: pa.Table, times: TimeRanges) -> None:
+    if held is None:
+        messages = lake.arrow_schema(HELD_MESSAGES.name).empty_table()
+    else:
+        messages = held.select(*HELD_MESSAGES.names)
+    lake.replace_times(HELD_MESSAGES.name, messages, times)
+    lake.replace_times(HELD_COUNTS.name, counts, times, FIRST_PUT)

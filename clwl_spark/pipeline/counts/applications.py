@@ -11,8 +11,8 @@ from clwl_spark.pipeline.counts.reading import Counts, current_tables
 from clwl_spark.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.tables import HOP_ENDINGS, MESSAGES, PATH_COUNTS, PATHS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables import counts as k
-from clwl_spark.tables import hops as j
+from clwl_spark.tables.counts import BUCKET, PATH_ID, WEIGHT
+from clwl_spark.tables.hops import CAUSE, ENDING_ID
 
 
 def applications_by_cause(counts: Counts, *snapshot_ids: str) -> Applications:
@@ -24,14 +24,14 @@ def applications_by_cause(counts: Counts, *snapshot_ids: str) -> Applications:
         paths, rows = current_counts(counts.lake, paths, rows)
     if snapshot_ids:
         paths = paths.where(F.col(c.SNAPSHOT_ID).isin(*snapshot_ids))
-    endings = counts.lake.read_or_empty(HOP_ENDINGS.name).where(F.col(j.CAUSE) != "")
-    cause = (j.CAUSE, "cause_qmgr", "cause_object")
-    met = endings.join(paths.select(k.PATH_ID, j.ENDING_ID), j.ENDING_ID).select(k.PATH_ID, *cause)
-    groups = met.distinct().join(_sums(rows), k.PATH_ID).groupBy(*cause, c.APPLICATION)
+    endings = counts.lake.read_or_empty(HOP_ENDINGS.name).where(F.col(CAUSE) != "")
+    cause = (CAUSE, "cause_qmgr", "cause_object")
+    met = endings.join(paths.select(PATH_ID, ENDING_ID), ENDING_ID).select(PATH_ID, *cause)
+    groups = met.distinct().join(_sums(rows), PATH_ID).groupBy(*cause, c.APPLICATION)
     found: dict[tuple[str, ...], Counter[str]] = defaultdict(Counter)
-    for *key, name, messages in groups.agg(F.sum(k.WEIGHT)).collect():
+    for *key, name, messages in groups.agg(F.sum(WEIGHT)).collect():
         found[tuple(key)][name] = messages
-    return Applications({**found})
+    return Applications(dict(found))
 
 
 def application_counts(counts: Counts) -> tuple[DataFrame, DataFrame]:
@@ -40,17 +40,19 @@ def application_counts(counts: Counts) -> tuple[DataFrame, DataFrame]:
     if not _has_names(counts):
         return lake.read_or_empty(PATHS.name), _sums(lake.read_times(PATH_COUNTS.name, NEVER))
     paths, rows = current_tables(lake)
-    return paths, _sums(current_counts(lake, paths, rows)[1] if counts.has_held else rows)
+    if counts.has_held:
+        _, rows = current_counts(lake, paths, rows)
+    return paths, _sums(rows)
 
 
 def _has_names(counts: Counts) -> bool:
     """Return whether any application is known. If not, missing counts need not be derived."""
     period = NEVER if counts.stored is None else TimeRanges.during(counts.lake.span)
-    sources = {PATH_COUNTS.name: period.rounded(k.BUCKET), MESSAGES.name: counts.detail}
-    tables = (counts.lake.read_times(x, y) for x, y in sources.items() if y)
-    return any(x.select(c.APPLICATION).dropna().take(1) for x in tables)
+    sources = {PATH_COUNTS.name: period.rounded(BUCKET), MESSAGES.name: counts.detail}
+    tables = (counts.lake.read_times(table, times) for table, times in sources.items() if times)
+    return any(rows.select(c.APPLICATION).dropna().take(1) for rows in tables)
 
 
 def _sums(counts: DataFrame) -> DataFrame:
-    groups = counts.dropna(subset=[c.APPLICATION]).groupBy(k.PATH_ID, c.APPLICATION)
-    return groups.agg(F.sum(k.WEIGHT).alias(k.WEIGHT))
+    groups = counts.dropna(subset=[c.APPLICATION]).groupBy(PATH_ID, c.APPLICATION)
+    return groups.agg(F.sum(WEIGHT).alias(WEIGHT))

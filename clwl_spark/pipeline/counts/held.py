@@ -7,20 +7,48 @@ from pyspark.errors import PySparkException
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.pipeline.counts.recount import put_key, single_counts, sum_counts
+from clwl_spark.pipeline.counts.recount import (
+    bucket_start,
+    message_paths,
+    put_key,
+    single_counts,
+    substitute,
+    sum_counts,
+    whole_buckets,
+)
+from clwl_spark.pipeline.counts.stored import stored_counts
 from clwl_spark.routing.classes import RENAMED
 from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.spark.java_errors import Py4JJavaError
+from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.time_ranges import TimeRanges
-from clwl_spark.tables import HOPS
-from clwl_spark.tables import backlogs as b
+from clwl_spark.store.marks import Mark, read_mark
+from clwl_spark.store.time_ranges import ALWAYS, NEVER, TimeRanges
+from clwl_spark.tables import HOPS, OUTCOMES, PATH_COUNTS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables import counts as k
-from clwl_spark.tables import hops as j
+from clwl_spark.tables.backlogs import (
+    COUNT_KEY,
+    DELAY,
+    FIRST_NAMES,
+    HELD_COUNTS,
+    HELD_MARKS,
+    HELD_MESSAGES,
+    HELD_PATH_ID,
+    HELD_PATHS,
+    MESSAGE_KEY,
+    OVERDRAWN,
+    PART,
+    Part,
+)
+from clwl_spark.tables.counts import BUCKET, PATH_ID, PUT_DATE, STEP, TOTALS, WEIGHT
+from clwl_spark.tables.hops import AT_SEQ, CLASS_ID, FIRST_PLAN_ID, HOP
 
 _KEY: Final = "held_key"
-_ADDED: Final = {x.name: x.type for x in b.HELD_PATHS.columns if x.name in (b.PART, *b.DELAY)}
+_OTHER_RUN: Final = "other_run"
+_COUNTED: Final = (*COUNT_KEY, *TOTALS)
+_ADDED: Final = {
+    column.name: column.type for column in HELD_PATHS.columns if column.name in (PART, *DELAY)
+}
 CURRENT: Final = (*HOPS.names, *_ADDED)
 """The columns of current hops. `part` is null unless the message was held."""
 
@@ -28,74 +56,145 @@ CURRENT: Final = (*HOPS.names, *_ADDED)
 def has_held(lake: Lake) -> bool:
     """Return whether a lake's period may have held messages."""
     try:
-        if not lake.exists(b.HELD_COUNTS.name):
+        if not lake.exists(HELD_COUNTS.name):
             return False
-        rows = lake.read_times(b.HELD_COUNTS.name, TimeRanges.during(lake.span).rounded(k.BUCKET))
-        return not is_known_empty(rows) and bool(rows.select(k.WEIGHT).take(1))
+        rows = lake.read_times(HELD_COUNTS.name, TimeRanges.during(lake.span).rounded(BUCKET))
+        return not is_known_empty(rows) and bool(rows.select(WEIGHT).take(1))
     except (PySparkException, Py4JJavaError):  # A reader may have been granted only older tables.
         return False
 
 
 def count_held(messages: DataFrame) -> DataFrame:
     """Turn rows of `held_messages` into those of `held_counts`."""
-    return sum_counts(single_counts(messages, b.HELD_COUNTS.names), b.HELD_PATH_ID, *b.COUNT_KEY)
+    return sum_counts(single_counts(messages, HELD_COUNTS.names), HELD_PATH_ID, *COUNT_KEY)
+
+
+def with_runs(lake: Lake, held: DataFrame, times: TimeRanges) -> DataFrame:
+    """Give held messages the run under which `path_counts` has them.
+
+    That is the run of their outcome. Hops from before lake format 7 name none.
+    """
+    held = held.withColumn(_KEY, put_key())
+    outcomes = lake.read_times(OUTCOMES.name, times).select(put_key().alias(_KEY), c.RUN_ID)
+    outcomes = held.select(_KEY).join(outcomes, _KEY)
+    runs = outcomes.groupBy(_KEY).agg(F.min(c.RUN_ID).alias(_OTHER_RUN))
+    return held.join(runs, _KEY, "left").withColumn(c.RUN_ID, F.coalesce(c.RUN_ID, _OTHER_RUN))
+
+
+def times_without_run(lake: Lake, mark: Mark) -> TimeRanges:
+    """Return the buckets whose held counts release 1.4.0 stored without `with_runs`."""
+    if PATH_COUNTS.name in mark.versions:  # Only later releases record this version.
+        return NEVER
+    return _buckets_of(lake.read_or_empty(HELD_COUNTS.name).where(F.isnull(c.RUN_ID)))
+
+
+def overdrawn_times(lake: Lake, times: TimeRanges) -> TimeRanges:
+    """Return the buckets in which `held_counts` has messages that `path_counts` lacks."""
+    buckets = times.rounded(BUCKET)
+    held = lake.read_times(HELD_COUNTS.name, buckets)
+    if not buckets or is_known_empty(held):
+        return NEVER
+    remaining = _subtract(lake.read_times(PATH_COUNTS.name, buckets), held)
+    return _buckets_of(remaining.where(F.col(WEIGHT) < 0))
+
+
+def _buckets_of(rows: DataFrame) -> TimeRanges:
+    """Return a few ranges of whole buckets that cover the put times of some rows."""
+    if is_known_empty(rows):
+        return NEVER
+    starts = rows.select(bucket_start(F.col(c.PUT_TIME), BUCKET)).distinct().collect()
+    return whole_buckets(start for (start,) in starts).rounded(BUCKET)
 
 
 def held_counts(lake: Lake) -> DataFrame:
-    """Return the `held_counts` of a lake's period. Buckets that it cuts are counted again."""
+    """Return the `held_counts` of a lake's period. Outdated and cut buckets are counted again."""
     period = TimeRanges.during(lake.span)
-    whole = ~(~period).rounded(k.BUCKET)
-    counts = lake.read_times(b.HELD_COUNTS.name, whole).select(*b.HELD_COUNTS.names)
-    edges = lake.read_times(b.HELD_MESSAGES.name, period & ~whole)
-    if is_known_empty(edges):
+    counts = lake.read_times(HELD_COUNTS.name, period.rounded(BUCKET))
+    if is_known_empty(counts):
+        return counts.select(*HELD_COUNTS.names)
+
+    counts = counts.select(*HELD_COUNTS.names)
+    invalid = _invalid_buckets(lake) & period.rounded(BUCKET)
+    if not invalid:
         return counts
-    return count_held(edges) if not whole else counts.unionByName(count_held(edges))
+    counts = counts.where((~invalid).condition)
+    messages = lake.read_times(HELD_MESSAGES.name, invalid & period)
+    times = _buckets_of(messages) & invalid & period
+    if not times:
+        return counts
+    return counts.unionByName(count_held(_as_recounted(lake, messages, times)))
+
+
+def _invalid_buckets(lake: Lake) -> TimeRanges:
+    """Return where the stored held counts may not match the counts that a reader gets."""
+    stored = stored_counts(lake)
+    if stored is None:
+        return ALWAYS
+    mark = read_mark(lake, HELD_MARKS)
+    times = stored.outdated | stored.edges | mark.outdated(lake) | times_without_run(lake, mark)
+    return times.rounded(BUCKET)
+
+
+def _as_recounted(lake: Lake, held: DataFrame, times: TimeRanges) -> DataFrame:
+    """Keep the held messages that `recount` finds on their path, with its run and options."""
+    puts = message_paths(lake, times).where(F.col(STEP) == 1).withColumn(_KEY, put_key())
+    held = held.select(
+        put_key().alias(_KEY), PATH_ID, HELD_PATH_ID, F.col(c.RUN_ID).alias(_OTHER_RUN)
+    )
+    is_same_run = F.isnull(_OTHER_RUN) | (F.col(_OTHER_RUN) == F.col(c.RUN_ID))
+    return checkpoint(held.join(puts, [_KEY, PATH_ID]).where(is_same_run), on_disk=True)
+
+
+def _held_messages(lake: Lake) -> DataFrame:
+    """Return `held_messages`, except those whose hops another program has since deleted."""
+    messages = lake.read_or_empty(HELD_MESSAGES.name)
+    changed = read_mark(lake, HELD_MARKS).only([HOPS]).outdated(lake)
+    if not changed or is_known_empty(messages):
+        return messages
+    hops = lake.read_times(HOPS.name, changed).where(F.col(HOP) == 1)
+    routed = hops.select(put_key().alias(_KEY)).distinct()
+    rows = messages.join(routed, put_key() == F.col(_KEY), "left")
+    return rows.where(F.isnotnull(_KEY) | ~changed.condition).drop(_KEY)
 
 
 def held_steps(
     lake: Lake, condition: Column | None = None, paths: DataFrame | None = None
 ) -> DataFrame:
     """Return each held message's rows of `held_paths`, with its own key and literal names."""
-    messages = lake.read_or_empty(b.HELD_MESSAGES.name)
-    messages = messages if condition is None else messages.where(condition)
-    messages = messages.select(
-        b.HELD_PATH_ID, *b.MESSAGE_KEY, *(F.col(x).alias(f"real_{x}") for x in b.FIRST_NAMES)
-    )
-    rows = (
-        (lake.read_or_empty(b.HELD_PATHS.name) if paths is None else paths)
-        .drop(c.QMGR, j.FIRST_PLAN_ID)
-        .join(messages, b.HELD_PATH_ID)
-    )
-    for name, common in b.FIRST_NAMES.items():
-        rows = rows.withColumns(
-            {
-                x: F.coalesce(F.when(F.col(x) == F.col(common), F.col(f"real_{name}")), x)
-                for x in RENAMED[name]
-            }
-        )
-    at_seq = F.when(F.col(j.HOP) == 1, F.col(c.PUT_SEQ))
-    return rows.withColumns({j.AT_SEQ: at_seq, j.CLASS_ID: F.lit(None).cast("bigint")})
+    messages = _held_messages(lake)
+    if condition is not None:
+        messages = messages.where(condition)
+    real_names = [F.col(name).alias(f"real_{name}") for name in FIRST_NAMES]
+    messages = messages.select(HELD_PATH_ID, *MESSAGE_KEY, *real_names)
+    if paths is None:
+        paths = lake.read_or_empty(HELD_PATHS.name)
+
+    rows = paths.drop(c.QMGR, FIRST_PLAN_ID).join(messages, HELD_PATH_ID)
+    for name, class_name in FIRST_NAMES.items():
+        rows = substitute(rows, RENAMED[name], old=class_name, new=f"real_{name}")
+    at_seq = F.when(F.col(HOP) == 1, F.col(c.PUT_SEQ))
+    return rows.withColumns({AT_SEQ: at_seq, CLASS_ID: F.lit(None).cast("bigint")})
 
 
 def without_held(
-    lake: Lake, hops: DataFrame, keys: Sequence[str] = (j.FIRST_PLAN_ID, c.RUN_ID)
+    lake: Lake, hops: DataFrame, keys: Sequence[str] = (FIRST_PLAN_ID, c.RUN_ID)
 ) -> DataFrame:
     """Remove the hops that `held_paths` supersedes. `keys` tell identical puts apart."""
     key = F.xxhash64(put_key(), *keys).alias(_KEY)
-    held = lake.read_or_empty(b.HELD_MESSAGES.name).select(key, b.HELD_PATH_ID)
+    held = lake.read_or_empty(HELD_MESSAGES.name).select(key, HELD_PATH_ID)
     rows = held.join(hops.select("*", key), _KEY, "right")
-    return rows.where(F.isnull(b.HELD_PATH_ID)).select(*hops.columns)
+    return rows.where(F.isnull(HELD_PATH_ID)).select(*hops.columns)
 
 
 def only_held(lake: Lake, hops: DataFrame) -> DataFrame:
     """Keep the hops that `held_paths` supersedes."""
-    key = F.xxhash64(put_key(), j.FIRST_PLAN_ID, c.RUN_ID).alias(_KEY)
-    return lake.read(b.HELD_MESSAGES.name).select(key).distinct().join(hops.select("*", key), _KEY)
+    key = F.xxhash64(put_key(), FIRST_PLAN_ID, c.RUN_ID).alias(_KEY)
+    return lake.read(HELD_MESSAGES.name).select(key).distinct().join(hops.select("*", key), _KEY)
 
 
 def without_delay(hops: DataFrame) -> DataFrame:
     """Give hops of messages that were never held the columns of current hops."""
-    return hops.withColumns({x: F.lit(None).cast(y) for x, y in _ADDED.items()})
+    return hops.withColumns({name: F.lit(None).cast(kind) for name, kind in _ADDED.items()})
 
 
 def current_hops(lake: Lake) -> DataFrame:
@@ -103,17 +202,27 @@ def current_hops(lake: Lake) -> DataFrame:
     hops = without_delay(lake.read_or_empty(HOPS.name).select(*HOPS.names))
     if not has_held(lake):
         return hops
-    held = held_steps(lake).where(F.col(b.PART) != b.Part.WAIT.value)
+    held = held_steps(lake).where(F.col(PART) != Part.WAIT.value)
     return without_held(lake, hops).unionByName(held.select(*CURRENT))
 
 
 def current_counts(lake: Lake, paths: DataFrame, counts: DataFrame) -> tuple[DataFrame, DataFrame]:
     """Move the held messages in `paths` and `path_counts` to the paths that they really take."""
-    held, names = held_counts(lake), (*b.COUNT_KEY, *k.TOTALS)
-    removed = held.withColumns({x: -F.col(x) for x, y in k.TOTALS.items() if y == "sum"})
-    left = sum_counts(counts.select(*names).union(removed.select(*names)), *b.COUNT_KEY)
-    moved = held.withColumn(k.PATH_ID, F.col(b.HELD_PATH_ID)).select(*names)
+    held = held_counts(lake)
+    # Dropping a negative row would leave its messages on both of their paths.
+    weight = F.col(WEIGHT)
+    problem = F.concat(F.lit(OVERDRAWN), F.col(PUT_DATE).cast("string"))
+    has_messages = F.when(weight < 0, F.raise_error(problem).cast("boolean")).otherwise(weight > 0)
+    remaining = _subtract(counts, held).where(has_messages)
+    moved = held.withColumn(PATH_ID, F.col(HELD_PATH_ID)).select(*_COUNTED)
+
     paths = without_delay(paths)
-    taken = lake.read(b.HELD_PATHS.name).where(F.col(b.PART) != b.Part.WAIT.value)
-    taken = taken.withColumnRenamed(b.HELD_PATH_ID, k.PATH_ID).select(*paths.columns)
-    return paths.union(taken), left.where(F.col(k.WEIGHT) > 0).union(moved)
+    taken = lake.read(HELD_PATHS.name).where(F.col(PART) != Part.WAIT.value)
+    taken = taken.withColumnRenamed(HELD_PATH_ID, PATH_ID).select(*paths.columns)
+    return paths.union(taken), remaining.union(moved)
+
+
+def _subtract(counts: DataFrame, held: DataFrame) -> DataFrame:
+    negated = {name: -F.col(name) for name, total in TOTALS.items() if total == "sum"}
+    signed = counts.select(*_COUNTED).union(held.withColumns(negated).select(*_COUNTED))
+    return sum_counts(signed, *COUNT_KEY)

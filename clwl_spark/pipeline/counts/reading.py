@@ -3,7 +3,6 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property, reduce
-from operator import or_
 from typing import Final, NamedTuple
 
 from pyspark.sql import Column, DataFrame
@@ -18,14 +17,13 @@ from clwl_spark.pipeline.counts.held import (
     without_delay,
 )
 from clwl_spark.pipeline.counts.recount import bucket_start, recount, sum_counts
+from clwl_spark.pipeline.counts.stored import stored_counts
 from clwl_spark.pipeline.intake.pending import count_backlog
 from clwl_spark.spark.frames import frame_from_arrow, is_known_empty, to_arrow
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.marks import read_mark
 from clwl_spark.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.tables import (
-    COUNT_MARKS,
     HOPS,
     MESSAGES,
     OUTCOMES,
@@ -37,58 +35,35 @@ from clwl_spark.tables import (
     Table,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables import counts as k
-from clwl_spark.tables import hops as j
 from clwl_spark.tables.backlogs import HELD_COUNTS
-from clwl_spark.tables.timestamps import FIRST
+from clwl_spark.tables.counts import (
+    BUCKET,
+    BYTES,
+    FIRST_PUT,
+    LAST_PUT,
+    LENGTH_CLASS,
+    LONGEST,
+    OUTCOME_HOP,
+    PATH_ID,
+    PUT_DATE,
+    SIZED,
+    STEP,
+    WEIGHT,
+)
+from clwl_spark.tables.hops import CLASS_ID, FIRST_PLAN_ID, HOP
 from clwl_spark.time_options import ALL_TIME
 
 _MAX_PLANS: Final = 200_000
 """Up to this many plans are read into memory."""
 _MAX_LISTED_PATHS: Final = 500
 _MANY_PATH_ROWS: Final = 20_000
-_LENGTHS: Final = (c.QMGR, c.PUT_SEQ, c.PUT_TIME, k.SIZED, k.BYTES)
-
-
-class StoredCounts(NamedTuple):
-    """The valid rows of `path_counts` in a lake's period, and the times that they leave out.
-
-    Attributes:
-        outdated: the put times whose counts are missing or out of date.
-        edges: those in the buckets that the period cuts.
-    """
-
-    counts: DataFrame
-    outdated: TimeRanges
-    edges: TimeRanges
-
-
-def stored_counts(lake: Lake) -> StoredCounts | None:
-    """Return the counts of a lake's period; None if it has no valid ones."""
-    if not (mark := read_mark(lake, COUNT_MARKS)).versions:
-        return None
-    period = TimeRanges.during(lake.span)
-    # This comes before the check, which then notices any commit that it includes.
-    counts = lake.read_times(PATH_COUNTS.name, period.rounded(k.BUCKET))
-    outdated = mark.outdated(lake).rounded(k.BUCKET)
-    if not period & ~outdated:
-        return None
-    if cut := (~period).rounded(k.BUCKET) & period.rounded(k.BUCKET) & ~outdated:
-        # A bucket can still be used if all of its puts are in the period.
-        bounds = (F.unix_micros(F.min(k.FIRST_PUT)), F.unix_micros(F.max(k.LAST_PUT)))
-        buckets = counts.where(cut.condition).groupBy(F.unix_micros(c.PUT_TIME)).agg(*bounds)
-        used = (
-            TimeRanges.of([(FIRST, FIRST + 1) if x is None else (x, y + 1)])
-            for _, x, y in buckets.collect()
-        )
-        cut = reduce(or_, (x for x in used if x & ~period), NEVER).rounded(k.BUCKET)
-    counts = counts.where((~(outdated | cut)).condition) if outdated or cut else counts
-    return StoredCounts(counts, outdated & period, cut & period)
+_LENGTHS: Final = (c.QMGR, c.PUT_SEQ, c.PUT_TIME, SIZED, BYTES)
 
 
 def current_tables(lake: Lake) -> tuple[DataFrame, DataFrame]:
     """Return `paths` and `path_counts` for a lake's period, with whatever the stored ones lack."""
-    if (stored := stored_counts(lake)) is None:
+    stored = stored_counts(lake)
+    if stored is None:
         return recount(lake, TimeRanges.during(lake.span))
     return _with_recounted(lake, stored.counts, stored.outdated | stored.edges)
 
@@ -136,17 +111,17 @@ class Counts:
     def under(self, *snapshot_ids: str) -> "Counts":
         """Select the messages that were routed under some snapshots."""
         condition = F.col(c.SNAPSHOT_ID).isin(*snapshot_ids)
-        return replace(
-            self, condition=condition if self.condition is None else condition & self.condition
-        )
+        if self.condition is not None:
+            condition &= self.condition
+        return replace(self, condition=condition)
 
     @cached_property
     def outcomes(self) -> DataFrame:
-        return self._rows(OUTCOMES, F.col(j.HOP) == k.OUTCOME_HOP)
+        return self._rows(OUTCOMES, F.col(HOP) == OUTCOME_HOP)
 
     @cached_property
     def hops(self) -> DataFrame:
-        return self._rows(HOPS, F.col(j.HOP) != k.OUTCOME_HOP)
+        return self._rows(HOPS, F.col(HOP) != OUTCOME_HOP)
 
     @cached_property
     def has_held(self) -> bool:
@@ -158,37 +133,38 @@ class Counts:
         """The weighted hops after waits have ended, with the columns of `held.CURRENT`."""
         if not self.has_held:
             return without_delay(self.hops)
-        added = CURRENT[len(HOPS.names) :]
         if self.stored is None:
-            rows = weighted_columns(with_unit_weight(current_hops(self.lake)), HOPS, *added)
+            parts = [with_unit_weight(current_hops(self.lake))]
         else:
-            paths, counts = current_tables(self.lake)
-            ids = [] if self.detail else _held_path_ids(self.lake)
-            if ids:  # The other paths are weighted already.
-                paths, counts = (x.where(F.col(k.PATH_ID).isin(ids)) for x in (paths, counts))
-            tables = current_counts(self.lake, paths.distinct(), counts)
-            parts = [_weighted_paths(*tables, [k.PATH_ID, c.RUN_ID], self.grain)]
-            parts += [without_delay(self.stored.where(~F.col(k.PATH_ID).isin(ids)))] if ids else []
-            hops = (
-                weighted_columns(x.where(F.col(j.HOP) != k.OUTCOME_HOP), HOPS, *added)
-                for x in parts
-            )
-            rows = reduce(DataFrame.union, hops)
+            is_hop = F.col(HOP) != OUTCOME_HOP
+            parts = [part.where(is_hop) for part in self._after_waits(self.stored)]
+        added = CURRENT[len(HOPS.names) :]
+        rows = reduce(DataFrame.union, (weighted_columns(part, HOPS, *added) for part in parts))
         return rows if self.condition is None else rows.where(self.condition)
+
+    def _after_waits(self, stored: DataFrame) -> list[DataFrame]:
+        """Return the weighted paths that the messages really take, in parts."""
+        paths, counts = current_tables(self.lake)
+        held_ids = [] if self.detail else _held_path_ids(self.lake)
+        unaffected = []
+        if held_ids:  # The other paths are weighted already.
+            is_held = F.col(PATH_ID).isin(held_ids)
+            paths = paths.where(is_held)
+            counts = counts.where(is_held)
+            unaffected.append(without_delay(stored.where(~is_held)))
+        paths, counts = current_counts(self.lake, paths.distinct(), counts)
+        return [_weighted_paths(paths, counts, [PATH_ID, c.RUN_ID], self.grain), *unaffected]
 
     @property
     def lengths(self) -> DataFrame:
         """The rows of the view `counted_lengths`."""
         messages = self.lake.read_times(MESSAGES.name, self.detail)
-        is_empty, messages = is_known_empty(messages), messages.dropna(subset=[c.MSG_LENGTH])
-        sizes = {k.SIZED: F.lit(1), k.BYTES: F.col(c.MSG_LENGTH)}
-        rows = messages.withColumns({x: y.cast("bigint") for x, y in sizes.items()}).select(
-            *_LENGTHS
-        )
+        sizes = {SIZED: F.lit(1).cast("bigint"), BYTES: F.col(c.MSG_LENGTH).cast("bigint")}
+        rows = messages.dropna(subset=[c.MSG_LENGTH]).withColumns(sizes).select(*_LENGTHS)
         if self.stored is None:
             return rows
-        stored = self.stored.where(F.col(k.STEP) == 1).select(*_LENGTHS)
-        return stored if is_empty else stored.union(rows)
+        stored = self.stored.where(F.col(STEP) == 1).select(*_LENGTHS)
+        return stored if is_known_empty(messages) else stored.union(rows)
 
     @cached_property
     def plans(self) -> DataFrame:
@@ -213,7 +189,7 @@ class Counts:
         if not self.looks_up_plans:
             return []
         used = self.outcomes.select(c.PLAN_ID).union(
-            self.hops.select(F.coalesce(j.CLASS_ID, c.PLAN_ID))
+            self.hops.select(F.coalesce(CLASS_ID, c.PLAN_ID))
         )
         ids = to_arrow(used.distinct().limit(_MAX_PLANS))[0]
         return ids.drop_null().to_pylist() if len(ids) < _MAX_PLANS else []
@@ -223,23 +199,22 @@ class Counts:
         detail = self.lake.read_times(table.name, self.detail)
         if not (parts and is_known_empty(detail)):  # Sail fails on some unions with no rows.
             parts.append(with_unit_weight(detail))
-        first, *others = (weighted_columns(x, table) for x in parts)
-        rows = first.union(others[0]) if others else first
+        rows = reduce(DataFrame.union, (weighted_columns(part, table) for part in parts))
         if self.condition is None:
             return rows
         if table is HOPS:
             return rows.where(self.condition)
         return (
-            rows.withColumn(j.FIRST_PLAN_ID, F.col(c.PLAN_ID))
+            rows.withColumn(FIRST_PLAN_ID, F.col(c.PLAN_ID))
             .where(self.condition)
-            .drop(j.FIRST_PLAN_ID)
+            .drop(FIRST_PLAN_ID)
         )
 
 
 def _held_path_ids(lake: Lake) -> list[int]:
     """Return the paths that held messages had at their put; none if they are too many to list."""
-    rows = lake.read_times(HELD_COUNTS.name, TimeRanges.during(lake.span).rounded(k.BUCKET))
-    ids = [x for (x,) in rows.select(k.PATH_ID).distinct().take(_MAX_LISTED_PATHS)]
+    rows = lake.read_times(HELD_COUNTS.name, TimeRanges.during(lake.span).rounded(BUCKET))
+    ids = [path_id for (path_id,) in rows.select(PATH_ID).distinct().take(_MAX_LISTED_PATHS)]
     return ids if len(ids) < _MAX_LISTED_PATHS else []
 
 
@@ -247,9 +222,7 @@ def _distinct_paths(lake: Lake, paths: DataFrame) -> DataFrame:
     """Remove repeated rows. Among many, it is faster to check first that there are any."""
     if not lake.backend.needs_jobs and lake.count(PATHS.name) > _MANY_PATH_ROWS:
         ((rows, ids),) = (
-            paths.where(F.col(k.STEP) == 1)
-            .agg(F.count(k.PATH_ID), F.countDistinct(k.PATH_ID))
-            .collect()
+            paths.where(F.col(STEP) == 1).agg(F.count(PATH_ID), F.countDistinct(PATH_ID)).collect()
         )
         if rows == ids:
             return paths
@@ -258,16 +231,17 @@ def _distinct_paths(lake: Lake, paths: DataFrame) -> DataFrame:
 
 def with_unit_weight(rows: DataFrame) -> DataFrame:
     """Make each row stand for one message."""
-    return rows.withColumns({k.WEIGHT: F.lit(1).cast("bigint"), k.LAST_PUT: F.col(c.PUT_TIME)})
+    return rows.withColumns({WEIGHT: F.lit(1).cast("bigint"), LAST_PUT: F.col(c.PUT_TIME)})
 
 
 def weighted_columns(rows: DataFrame, table: Table, *others: str) -> DataFrame:
     """Select a table's columns, which are null if they are missing, and the weight."""
-    names = {*rows.columns}
-    cells = (
-        x.name if x.name in names else f"CAST(NULL AS {x.type}) AS {x.name}" for x in table.columns
-    )
-    return rows.selectExpr(*cells, k.WEIGHT, k.LAST_PUT, *others)
+    present = set(rows.columns)
+    cells = [
+        column.name if column.name in present else f"CAST(NULL AS {column.type}) AS {column.name}"
+        for column in table.columns
+    ]
+    return rows.selectExpr(*cells, WEIGHT, LAST_PUT, *others)
 
 
 def read_counts(lake: Lake, grain: int | None = None, run_ids: Sequence[str] = ()) -> Counts:
@@ -278,40 +252,36 @@ def read_counts(lake: Lake, grain: int | None = None, run_ids: Sequence[str] = (
         run_ids: selects the messages of these runs.
     """
     condition = F.col(c.RUN_ID).isin(*run_ids) if run_ids else None
-    if (grain and grain % k.BUCKET) or (stored := stored_counts(lake)) is None:
+    splits_buckets = grain and grain % BUCKET
+    stored = None if splits_buckets else stored_counts(lake)
+    if stored is None:
         return replace(Counts.of_detail(lake, condition), looks_up_plans=bool(lake.span))
     # The detail has literal names, so a class would otherwise be listed next to its members.
     recounted = stored.edges if stored.edges and _has_classes(lake, stored.edges) else NEVER
     paths, counts = _with_recounted(lake, stored.counts, recounted)
     detail = stored.outdated | (stored.edges & ~recounted)
-    keys = [k.PATH_ID, c.OUT_OF_ORDER]
+    keys = [PATH_ID, c.OUT_OF_ORDER]
     if condition is not None:
-        counts, keys = counts.where(condition), [*keys, c.RUN_ID]
-    return Counts(
-        lake,
-        _weighted_paths(_distinct_paths(lake, paths), counts, keys, grain),
-        detail,
-        condition,
-        looks_up_plans=True,
-        grain=grain,
-    )
+        counts = counts.where(condition)
+        keys.append(c.RUN_ID)
+    rows = _weighted_paths(_distinct_paths(lake, paths), counts, keys, grain)
+    return Counts(lake, rows, detail, condition, looks_up_plans=True, grain=grain)
 
 
 def _weighted_paths(
     paths: DataFrame, counts: DataFrame, keys: Sequence[str], grain: int | None
 ) -> DataFrame:
     if grain:
-        counts, keys = (
-            counts.withColumn("start", bucket_start(F.col(c.PUT_TIME), grain)),
-            [*keys, "start"],
-        )
+        counts = counts.withColumn("start", bucket_start(F.col(c.PUT_TIME), grain))
+        keys = [*keys, "start"]
+    # Readers join a message's rows by put_seq, so each group gets one of its own.
     sums = sum_counts(counts, *keys).withColumn(c.PUT_SEQ, F.xxhash64(*keys))
-    rows = sums.withColumnRenamed(k.FIRST_PUT, c.PUT_TIME).join(paths, k.PATH_ID)
+    rows = sums.withColumnRenamed(FIRST_PUT, c.PUT_TIME).join(paths, PATH_ID)
     return checkpoint(rows)
 
 
 def _has_classes(lake: Lake, times: TimeRanges) -> bool:
-    return bool(lake.read_times(HOPS.name, times).select(j.CLASS_ID).dropna().take(1))
+    return bool(lake.read_times(HOPS.name, times).select(CLASS_ID).dropna().take(1))
 
 
 class CountedPuts(NamedTuple):
@@ -333,35 +303,45 @@ def counted_puts(lake: Lake) -> CountedPuts | None:
     stored = stored_counts(whole)
     if stored is None or stored.outdated or count_backlog(whole) != 0:
         return None
-    ((routed,),) = stored.counts.agg(F.sum(k.WEIGHT)).collect()
-    if (routed or 0) + (rejects := whole.count(REJECTED_MESSAGES.name)) != whole.count(
-        MESSAGES.name
-    ):
+    ((routed,),) = stored.counts.agg(F.sum(WEIGHT)).collect()
+    rejected = whole.count(REJECTED_MESSAGES.name)
+    if (routed or 0) + rejected != whole.count(MESSAGES.name):
         return None
+
     period = TimeRanges.during(lake.span)
-    buckets = ~(~period).rounded(k.BUCKET)
-    first = (
-        lake.read(PATHS.name).where(F.col(k.STEP) == 1).select(k.PATH_ID, c.PLAN_ID, c.SNAPSHOT_ID)
-    )
-    counts = lake.read_times(PATH_COUNTS.name, buckets) if lake.span else stored.counts
+    inner_buckets = ~(~period).rounded(BUCKET)
+    counts = lake.read_times(PATH_COUNTS.name, inner_buckets) if lake.span else stored.counts
+    requests = _requests_by_path(lake, counts)
+    if requests is None:
+        return None
+    sums = sum_counts(counts, PATH_ID, PUT_DATE, c.BIND, c.PERSISTENT, LENGTH_CLASS)
+    rows = requests.join(sums, PATH_ID)
+    rows = rows.withColumnsRenamed({FIRST_PUT: c.PUT_TIME, LONGEST: c.MSG_LENGTH})
+
+    uncounted = {
+        REJECTED_MESSAGES.name: inner_buckets if rejected else NEVER,
+        MESSAGES.name: period & ~inner_buckets,
+    }
+    others = [
+        lake.read_times(table, times).select(*MESSAGES.names)
+        for table, times in uncounted.items()
+        if times
+    ]
+    return CountedPuts(rows, reduce(DataFrame.union, others) if others else None)
+
+
+def _requests_by_path(lake: Lake, counts: DataFrame) -> DataFrame | None:
+    """Return each path's first put; None if there are too many paths, or a plan is missing."""
+    first_steps = lake.read(PATHS.name).where(F.col(STEP) == 1)
+    first_steps = first_steps.select(PATH_ID, c.PLAN_ID, c.SNAPSHOT_ID)
     if lake.span:
-        first = first.join(counts.select(k.PATH_ID).distinct(), k.PATH_ID)
-    paths = to_arrow(first.distinct().limit(_MAX_PLANS))
-    ids, request = paths[c.PLAN_ID].unique(), [c.PLAN_ID, *REQUEST[1:]]
+        first_steps = first_steps.join(counts.select(PATH_ID).distinct(), PATH_ID)
+    paths = to_arrow(first_steps.distinct().limit(_MAX_PLANS))
     if paths.num_rows == _MAX_PLANS:
         return None
-    plans = lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, ids.to_pylist(), names=request)
-    if plans.num_rows != len(ids):
+
+    plan_ids = paths[c.PLAN_ID].unique().to_pylist()
+    plans = lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, plan_ids, names=[c.PLAN_ID, *REQUEST[1:]])
+    if plans.num_rows != len(plan_ids):
         return None
-    key = (k.PATH_ID, k.PUT_DATE, c.BIND, c.PERSISTENT, k.LENGTH_CLASS)
-    sums = sum_counts(counts, *key)
-    rows = frame_from_arrow(lake.spark, paths.join(plans, c.PLAN_ID)).join(sums, k.PATH_ID)
-    parts = {
-        REJECTED_MESSAGES.name: buckets if rejects else NEVER,
-        MESSAGES.name: period & ~buckets,
-    }
-    others = [lake.read_times(x, y).select(*MESSAGES.names) for x, y in parts.items() if y]
-    return CountedPuts(
-        rows.withColumnsRenamed({k.FIRST_PUT: c.PUT_TIME, k.LONGEST: c.MSG_LENGTH}),
-        reduce(DataFrame.union, others) if others else None,
-    )
+    return frame_from_arrow(lake.spark, paths.join(plans, c.PLAN_ID))

@@ -1,6 +1,6 @@
 """Derive paths and their counts from the rows of `outcomes`, `hops` and `messages`."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from pyspark.sql import Column, DataFrame
@@ -15,11 +15,26 @@ from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.time_ranges import TimeRanges
-from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, PATH_COUNTS, PATHS, ROUTE_PLANS
+from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, PATH_COUNTS, PATHS, ROUTE_PLANS, Table
 from clwl_spark.tables import columns as c
-from clwl_spark.tables import counts as k
-from clwl_spark.tables import hops as j
 from clwl_spark.tables.backlogs import OPTIONS
+from clwl_spark.tables.counts import (
+    BUCKET,
+    BYTES,
+    COUNT_KEY,
+    FIRST_PUT,
+    LAST_PUT,
+    LENGTH_BOUNDS,
+    LENGTH_CLASS,
+    LONGEST,
+    OUTCOME_HOP,
+    PUT_DATE,
+    SIZED,
+    STEP,
+    TOTALS,
+    WEIGHT,
+)
+from clwl_spark.tables.hops import CLASS_ID, DISPOSITION, FIRST_PLAN_ID, HAPPENS, HOP
 from clwl_spark.tables.timestamps import DAY
 
 _MESSAGE: Final = "message_key"
@@ -30,12 +45,16 @@ _FIRST_CLASS: Final = "first_class"
 
 def recount(lake: Lake, times: TimeRanges) -> tuple[DataFrame, DataFrame]:
     """Return the rows of `paths` and `path_counts` for some put times."""
-    rows = with_path_ids(_by_class(lake, times, _message_rows(lake, times)), _MESSAGE)
-    rows = checkpoint(
-        rows.select(*PATHS.names, c.PUT_TIME, c.RUN_ID, c.OUT_OF_ORDER, *OPTIONS), on_disk=True
-    )
-    puts = single_counts(rows.where(F.col(k.STEP) == 1), PATH_COUNTS.names)
-    return rows.select(*PATHS.names).distinct(), sum_counts(puts, *k.COUNT_KEY)
+    names = (*PATHS.names, c.PUT_TIME, c.RUN_ID, c.OUT_OF_ORDER, *OPTIONS)
+    rows = checkpoint(message_paths(lake, times).select(*names), on_disk=True)
+    puts = single_counts(rows.where(F.col(STEP) == 1), PATH_COUNTS.names)
+    return rows.select(*PATHS.names).distinct(), sum_counts(puts, *COUNT_KEY)
+
+
+def message_paths(lake: Lake, times: TimeRanges) -> DataFrame:
+    """Return each message's rows of `paths`, with its own key, run and options."""
+    rows = _by_class(lake, times, _message_rows(lake, times))
+    return with_path_ids(rows, _MESSAGE)
 
 
 def put_key() -> Column:
@@ -47,25 +66,27 @@ def put_key() -> Column:
 
 def single_counts(puts: DataFrame, names: Sequence[str]) -> DataFrame:
     """Turn each message into a row of counts with some columns."""
-    time, length = F.col(c.PUT_TIME), F.col(c.MSG_LENGTH)
+    time = F.col(c.PUT_TIME)
+    length = F.col(c.MSG_LENGTH)
     cells = {
-        k.FIRST_PUT: time,
-        k.LAST_PUT: time,
-        k.PUT_DATE: F.date_from_unix_date((bucket_start(time, DAY) / DAY).cast("int")),
-        c.PUT_TIME: F.timestamp_micros(bucket_start(time, k.BUCKET)),
+        FIRST_PUT: time,
+        LAST_PUT: time,
+        PUT_DATE: F.date_from_unix_date((bucket_start(time, DAY) / DAY).cast("int")),
+        c.PUT_TIME: F.timestamp_micros(bucket_start(time, BUCKET)),
         c.BIND: F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value)),
-        k.LENGTH_CLASS: length_class(length),
-        k.WEIGHT: F.lit(1),
-        k.SIZED: length.isNotNull().cast("int"),
-        k.BYTES: length.cast("bigint"),
-        k.LONGEST: length,
+        LENGTH_CLASS: length_class(length),
+        WEIGHT: F.lit(1),
+        SIZED: length.isNotNull().cast("int"),
+        BYTES: length.cast("bigint"),
+        LONGEST: length,
     }
-    return puts.select(*(cells.get(x, F.col(x)).alias(x) for x in names))
+    return puts.select(*(cells.get(name, F.col(name)).alias(name) for name in names))
 
 
 def sum_counts(counts: DataFrame, *keys: Column | str) -> DataFrame:
     """Combine the rows of `path_counts` that have the same keys."""
-    return counts.groupBy(*keys).agg(*(F.expr(f"{y}({x})").alias(x) for x, y in k.TOTALS.items()))
+    totals = [F.expr(f"{total}({name})").alias(name) for name, total in TOTALS.items()]
+    return counts.groupBy(*keys).agg(*totals)
 
 
 def bucket_start(time: Column, width: int) -> Column:
@@ -74,8 +95,20 @@ def bucket_start(time: Column, width: int) -> Column:
     return micros - (micros % width + width) % width
 
 
+def whole_buckets(starts: Iterable[int]) -> TimeRanges:
+    """Return the put times of the buckets that start at some times."""
+    return TimeRanges.of((start, start + BUCKET) for start in starts)
+
+
 def length_class(length: Column) -> Column:
-    return sum((F.when(length >= x, 1).otherwise(0) for x in k.LENGTH_BOUNDS), F.lit(0))
+    return sum((F.when(length >= bound, 1).otherwise(0) for bound in LENGTH_BOUNDS), F.lit(0))
+
+
+def substitute(rows: DataFrame, names: Iterable[str], *, old: str, new: str) -> DataFrame:
+    """In some columns, replace the value of the column `old` with that of `new`, unless null."""
+    return rows.withColumns(
+        {name: F.coalesce(F.when(F.col(name) == F.col(old), F.col(new)), name) for name in names}
+    )
 
 
 def _message_rows(lake: Lake, times: TimeRanges) -> DataFrame:
@@ -83,53 +116,59 @@ def _message_rows(lake: Lake, times: TimeRanges) -> DataFrame:
 
     These are joins, because the embedded engine is slow on windows with many small partitions.
     """
-    messages, outcomes, hops = (
-        lake.read_times(x.name, times).select(*x.names, put_key().alias(_PUT))
-        for x in (MESSAGES, OUTCOMES, HOPS)
-    )
-    options = messages.groupBy(_PUT).agg(*(F.max(x).alias(x) for x in OPTIONS))
+
+    def read(table: Table) -> DataFrame:
+        return lake.read_times(table.name, times).select(*table.names, put_key().alias(_PUT))
+
     # Puts without an ID can share a key. Since format 7, plans and runs tell most of them apart.
-    hop, own_key = F.col(j.HOP), F.xxhash64(_PUT, j.FIRST_PLAN_ID, c.RUN_ID)
-    outcomes = outcomes.withColumns(
-        {j.HOP: F.lit(k.OUTCOME_HOP), _MESSAGE: F.xxhash64(_PUT, c.PLAN_ID, c.RUN_ID)}
-    )
-    hops = hops.withColumn(_MESSAGE, own_key)
-    first = {_FIRST_CLASS: j.CLASS_ID, **{f"real_{x}": x for x in NAMES}}
-    classes = hops.where((hop == 1) & F.col(j.CLASS_ID).isNotNull()).groupBy(_MESSAGE)
-    # Before that, only the disposition of an earlier hop shows that a hop does not happen.
-    stops = F.col(j.DISPOSITION).isin([x.value for x in HARMFUL if x != Disposition.LOOPING])
-    stops &= F.col(c.OBJECT_TYPE) == ObjectType.QUEUE.value
-    earlier = hops.where(F.col(j.HAPPENS).isNull()).groupBy(_PUT)
-    last_hops = earlier.agg(F.coalesce(F.min(F.when(stops, hop)), F.max(hop)).alias(_LAST_HOP))
+    hops = read(HOPS).withColumn(_MESSAGE, F.xxhash64(_PUT, FIRST_PLAN_ID, c.RUN_ID))
+    outcomes = read(OUTCOMES).withColumn(_MESSAGE, F.xxhash64(_PUT, c.PLAN_ID, c.RUN_ID))
+    outcomes = outcomes.withColumn(HOP, F.lit(OUTCOME_HOP))
+    options = read(MESSAGES).groupBy(_PUT).agg(*(F.max(name).alias(name) for name in OPTIONS))
+
     rows = hops.unionByName(outcomes, allowMissingColumns=True)
-    rows = classes.agg(*(F.max(y).alias(x) for x, y in first.items())).join(rows, _MESSAGE, "right")
-    rows = options.join(last_hops.join(rows, _PUT, "right"), _PUT, "right")
-    return rows.withColumns(
-        {
-            j.HAPPENS: F.when(hop != k.OUTCOME_HOP, F.coalesce(j.HAPPENS, hop <= F.col(_LAST_HOP))),
-            _MESSAGE: F.when(F.isnull(_LAST_HOP), F.col(_MESSAGE)).otherwise(F.col(_PUT)),
-        }
-    )
+    rows = _first_classes(hops).join(rows, _MESSAGE, "right")
+    rows = _last_hops_of_earlier_formats(hops).join(rows, _PUT, "right")
+    rows = options.join(rows, _PUT, "right")
+
+    hop = F.col(HOP)
+    happens = F.when(hop != OUTCOME_HOP, F.coalesce(HAPPENS, hop <= F.col(_LAST_HOP)))
+    message = F.when(F.isnull(_LAST_HOP), F.col(_MESSAGE)).otherwise(F.col(_PUT))
+    return rows.withColumns({HAPPENS: happens, _MESSAGE: message})
+
+
+def _first_classes(hops: DataFrame) -> DataFrame:
+    """Return the class and the literal names of each message that was put by class."""
+    first_hops = hops.where((F.col(HOP) == 1) & F.isnotnull(CLASS_ID))
+    real_names = [F.max(name).alias(f"real_{name}") for name in NAMES]
+    return first_hops.groupBy(_MESSAGE).agg(F.max(CLASS_ID).alias(_FIRST_CLASS), *real_names)
+
+
+def _last_hops_of_earlier_formats(hops: DataFrame) -> DataFrame:
+    """Return the last hop that each put reaches. Before format 7, only dispositions show that."""
+    stopping = [harm.value for harm in HARMFUL if harm != Disposition.LOOPING]
+    stops = F.col(DISPOSITION).isin(stopping) & (F.col(c.OBJECT_TYPE) == ObjectType.QUEUE.value)
+    last_hop = F.coalesce(F.min(F.when(stops, F.col(HOP))), F.max(HOP))
+    return hops.where(F.isnull(HAPPENS)).groupBy(_PUT).agg(last_hop.alias(_LAST_HOP))
 
 
 def _by_class(lake: Lake, times: TimeRanges, rows: DataFrame) -> DataFrame:
     """Give the messages that were routed by class its names and plans: undo `with_real_names`."""
-    used = lake.read_times(HOPS.name, times).where(F.col(j.HOP) == 1).select(j.CLASS_ID)
-    if not (ids := [x for (x,) in used.distinct().collect() if x is not None]):
+    used = lake.read_times(HOPS.name, times).where(F.col(HOP) == 1).select(CLASS_ID)
+    class_ids = [class_id for (class_id,) in used.distinct().collect() if class_id is not None]
+    if not class_ids:
         return rows
-    plans = lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, ids, names=(c.PLAN_ID, *NAMES))
+
+    plans = lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, class_ids, names=(c.PLAN_ID, *NAMES))
     plans = plans.group_by(plans.column_names).aggregate([])
-    plans = plans.rename_columns([_FIRST_CLASS, *(f"class_{x}" for x in NAMES)])
+    plans = plans.rename_columns([_FIRST_CLASS, *(f"class_{name}" for name in NAMES)])
     rows = F.broadcast(frame_from_arrow(lake.spark, plans)).join(rows, _FIRST_CLASS, "right")
     for name, targets in RENAMED.items():
-        real, common = F.col(f"real_{name}"), F.col(f"class_{name}")
-        rows = rows.withColumns(
-            {x: F.coalesce(F.when(F.col(x) == real, common), x) for x in targets}
-        )
-    is_outcome = F.col(j.HOP) == k.OUTCOME_HOP
+        rows = substitute(rows, targets, old=f"real_{name}", new=f"class_{name}")
+    is_outcome = F.col(HOP) == OUTCOME_HOP
     return rows.withColumns(
         {
-            c.PLAN_ID: F.coalesce(j.CLASS_ID, F.when(is_outcome, F.col(_FIRST_CLASS)), c.PLAN_ID),
-            j.FIRST_PLAN_ID: F.when(~is_outcome, F.coalesce(_FIRST_CLASS, j.FIRST_PLAN_ID)),
+            c.PLAN_ID: F.coalesce(CLASS_ID, F.when(is_outcome, F.col(_FIRST_CLASS)), c.PLAN_ID),
+            FIRST_PLAN_ID: F.when(~is_outcome, F.coalesce(_FIRST_CLASS, FIRST_PLAN_ID)),
         }
     )

@@ -1,4 +1,8 @@
-"""Count a walk's messages by path and time, in the tasks that hold its blocks."""
+"""Count a walk's messages by path and time, in the tasks that hold its blocks.
+
+The walk gives each message a sequence of codes, one for each leg that it takes. A shape is such a
+sequence without its snapshot, so the rows of a path that many snapshots share are built once.
+"""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -12,7 +16,7 @@ from numpy.typing import NDArray
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.mq.algorithm.walk import CAME_BACK, CODES_PER_LEG
+from clwl_spark.mq.algorithm import walk
 from clwl_spark.mq.vocabulary import End
 from clwl_spark.pipeline.counts.path_ids import numbered_path
 from clwl_spark.planning.plan_ids import spark_hash
@@ -25,13 +29,29 @@ from clwl_spark.rows import Row
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import OUTCOMES, PATH_COUNTS, PATHS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables import counts as k
-from clwl_spark.tables import hops as j
+from clwl_spark.tables.counts import (
+    BUCKET,
+    BYTES,
+    COUNT_KEY,
+    FIRST_PUT,
+    LAST_PUT,
+    LENGTH_BOUNDS,
+    LENGTH_CLASS,
+    LONGEST,
+    OUTCOME_HOP,
+    PATH_ID,
+    PUT_DATE,
+    SIZED,
+    STEP_NAMES,
+    TOTALS,
+    WEIGHT,
+)
+from clwl_spark.tables.hops import AT_QMGR, CAME_BACK, ENDS, FIRST_PLAN_ID, HOP
 from clwl_spark.tables.timestamps import DAY
 
 _CODES: Final = "codes"
 COUNTED_SCHEMA: Final = PATH_COUNTS.arrow(PATH_COUNTS.names).append(pa.field(_CODES, pa.binary()))
-_OF_OUTCOME: Final = [x for x in k.STEP_NAMES if x in OUTCOMES.names]
+_OF_OUTCOME: Final = [name for name in STEP_NAMES if name in OUTCOMES.names]
 
 
 @dataclass(frozen=True)
@@ -46,45 +66,49 @@ class PathCounter:
         known: dict[bytes, Row] = {}
         for batch in blocks:
             for cells in zip(batch[DATA], batch[ANSWERS], batch[PAYLOAD], strict=True):
-                codes, path, messages = WalkedBlock(
-                    self.legs, *(x.as_buffer() for x in cells)
-                ).paths()
-                shapes, first_legs = self._shapes(codes)
-                new = [x for x in dict.fromkeys(shapes) if x not in known]
-                known.update((x, y[-1]) for x, y in zip(new, self._paths(new), strict=True))
-                sums = _sum_by_path(messages.append_column(_CODES, pa.array(path)))
-                columns = {x: sums[x] for x in sums.column_names}
-                of_path = {
-                    y: [known[x][y] for x in shapes] for y in (k.PATH_ID, c.BIND, c.PERSISTENT)
-                }
-                of_path |= {
-                    k.PATH_ID: self._snapshot_hashes[first_legs] ^ of_path[k.PATH_ID],
-                    _CODES: codes,
-                }
-                columns |= {x: pa.array(y).take(sums[_CODES]) for x, y in of_path.items()}
-                columns[k.PUT_DATE] = (sums[c.PUT_TIME].to_numpy() // DAY).astype(np.int32)
-                columns[c.RUN_ID] = pa.repeat(self.run_id, sums.num_rows)
-                yield from (
-                    pa.table(columns).select(COUNTED_SCHEMA.names).cast(COUNTED_SCHEMA).to_batches()
-                )
+                block = WalkedBlock(self.legs, *(cell.as_buffer() for cell in cells))
+                yield from self._count_block(block, known).to_batches()
+
+    def _count_block(self, block: WalkedBlock, known: dict[bytes, Row]) -> pa.Table:
+        """Count one block. `known` has the last hop of each shape so far, and gets the new ones."""
+        sequences, sequence_of_message, messages = block.paths()
+        shapes, first_legs = self._shapes(sequences)
+        new_shapes = [shape for shape in dict.fromkeys(shapes) if shape not in known]
+        for shape, rows in zip(new_shapes, self._paths(new_shapes), strict=True):
+            known[shape] = rows[-1]
+
+        last_hops = [known[shape] for shape in shapes]
+        by_sequence = {
+            PATH_ID: self._snapshot_hashes[first_legs] ^ [hop[PATH_ID] for hop in last_hops],
+            c.BIND: [hop[c.BIND] for hop in last_hops],
+            c.PERSISTENT: [hop[c.PERSISTENT] for hop in last_hops],
+            _CODES: sequences,
+        }
+        sums = _sum_by_path(messages.append_column(_CODES, pa.array(sequence_of_message)))
+        columns = {name: sums[name] for name in sums.column_names}
+        for name, values in by_sequence.items():
+            columns[name] = pa.array(values).take(sums[_CODES])
+        columns[PUT_DATE] = (sums[c.PUT_TIME].to_numpy() // DAY).astype(np.int32)
+        columns[c.RUN_ID] = pa.repeat(self.run_id, sums.num_rows)
+        return pa.table(columns).select(COUNTED_SCHEMA.names).cast(COUNTED_SCHEMA)
 
     def combine(self, counted: DataFrame | pa.Table) -> tuple[pa.Table, DataFrame | pa.Table]:
         """Turn the results of `count` into rows for `paths` and `path_counts`."""
-        totals = {**k.TOTALS, _CODES: "min"}
+        totals = {**TOTALS, _CODES: "min"}
         if isinstance(counted, DataFrame):
-            sums = (F.expr(f"{y}({x})").alias(x) for x, y in totals.items())
-            counted = checkpoint(counted.groupBy(*k.COUNT_KEY).agg(*sums))
-            codes = counted.groupBy(k.PATH_ID).agg(F.min(_CODES)).toArrow()[1]
+            sums = (F.expr(f"{total}({name})").alias(name) for name, total in totals.items())
+            counted = checkpoint(counted.groupBy(*COUNT_KEY).agg(*sums))
+            codes = counted.groupBy(PATH_ID).agg(F.min(_CODES)).toArrow()[1]
         else:
-            groups = counted.group_by(k.COUNT_KEY, use_threads=False)
+            groups = counted.group_by(COUNT_KEY, use_threads=False)
             counted = groups.aggregate([*totals.items()]).rename_columns(COUNTED_SCHEMA.names)
-            codes = counted.group_by(k.PATH_ID).aggregate([(_CODES, "min")])[1]
+            codes = counted.group_by(PATH_ID).aggregate([(_CODES, "min")])[1]
         return self._path_rows(sorted(codes.to_pylist())), counted.select(PATH_COUNTS.names)
 
     @cached_property
     def _snapshot_hashes(self) -> NDArray[np.int64]:
         codes, names = factorize_rows(self.legs.select([c.SNAPSHOT_ID]))
-        return np.array([spark_hash([x]) for x in names[0].to_pylist()], np.int64)[codes]
+        return np.array([spark_hash([name]) for name in names[0].to_pylist()], np.int64)[codes]
 
     @cached_property
     def _first_alike(self) -> NDArray[np.intp]:
@@ -93,74 +117,71 @@ class PathCounter:
         return np.unique(codes, return_index=True)[1][codes]
 
     def _shapes(self, sequences: list[bytes]) -> tuple[list[bytes], NDArray[np.int32]]:
-        """Return sequences of codes that are equal in all snapshots, and each one's first leg."""
-        codes, bounds = (
-            np.frombuffer(b"".join(sequences), np.int32),
-            np.cumsum([0, *map(len, sequences)]),
-        )
-        legs, flags = np.divmod(codes, CODES_PER_LEG)
-        alike = (self._first_alike[legs] * CODES_PER_LEG + flags).astype(np.int32).tobytes()
-        return [alike[x:y] for x, y in pairwise(bounds.tolist())], legs[
-            bounds[:-1] // codes.itemsize
-        ]
+        """Return the shape and the first leg of each sequence."""
+        codes = np.frombuffer(b"".join(sequences), np.int32)
+        offsets = np.cumsum([0, *map(len, sequences)])
+        legs, flags = np.divmod(codes, walk.CODES_PER_LEG)
+        alike = (self._first_alike[legs] * walk.CODES_PER_LEG + flags).astype(np.int32).tobytes()
+        shapes = [alike[start:end] for start, end in pairwise(offsets.tolist())]
+        return shapes, legs[offsets[:-1] // codes.itemsize]
 
     def _path_rows(self, sequences: list[bytes]) -> pa.Table:
+        schema = PATHS.arrow(PATHS.names)
         shapes, first_legs = self._shapes(sequences)
-        numbers, schema = (
-            {x: at for at, x in enumerate(dict.fromkeys(shapes))},
-            PATHS.arrow(PATHS.names),
-        )
-        paths = pa.array(self._paths([*numbers]), pa.list_(pa.struct(schema))).take(
-            [numbers[x] for x in shapes]
-        )
-        rows, legs = paths.flatten(), first_legs[paths.value_parent_indices().to_numpy()]
-        columns = {x: rows.field(x) for x in schema.names}
+        positions = {shape: position for position, shape in enumerate(dict.fromkeys(shapes))}
+        distinct = pa.array(self._paths(list(positions)), pa.list_(pa.struct(schema)))
+        paths = distinct.take([positions[shape] for shape in shapes])
+
+        rows = paths.flatten()
+        legs = first_legs[paths.value_parent_indices().to_numpy()]
+        columns = {name: rows.field(name) for name in schema.names}
         columns[c.SNAPSHOT_ID] = self.legs[c.SNAPSHOT_ID].take(legs)
-        columns[k.PATH_ID] = columns[k.PATH_ID].to_numpy() ^ self._snapshot_hashes[legs]
+        columns[PATH_ID] = columns[PATH_ID].to_numpy() ^ self._snapshot_hashes[legs]
         return pa.table(columns).cast(schema)
 
     def _paths(self, sequences: list[bytes]) -> Iterator[list[Row]]:
-        """Yield the rows of each sequence of codes. Its hops also have the first put's options."""
+        """Yield the numbered rows of each sequence."""
         used = np.unique(np.frombuffer(b"".join(sequences), np.int32))
-        legs = dict(
-            zip(
-                used.tolist(),
-                decode_dictionaries(legs_of(self.legs, used)).to_pylist(),
-                strict=True,
-            )
-        )
+        used_legs = decode_dictionaries(legs_of(self.legs, used)).to_pylist()
+        legs = dict(zip(used.tolist(), used_legs, strict=True))
         for sequence in sequences:
-            codes, rows = np.frombuffer(sequence, np.int32).tolist(), []
-            first = legs[codes[0]]
-            shared = {x: first[x] for x in (c.QMGR, c.BIND, c.PERSISTENT)}
-            shared |= {j.FIRST_PLAN_ID: first[c.PLAN_ID]}
-            for code in codes:
-                leg, came_back = legs[code], bool(code & CAME_BACK)
-                ends = End.LOOP.value if came_back and leg[j.ENDS] == End.MORE_HOPS else leg[j.ENDS]
-                rows.append(
-                    leg | shared | {j.AT_QMGR: leg[c.QMGR], j.CAME_BACK: came_back, j.ENDS: ends}
-                )
-                if leg[j.HOP] == 1:
-                    rows.append({x: leg[x] for x in _OF_OUTCOME} | {j.HOP: k.OUTCOME_HOP})
-            yield numbered_path(rows)
+            codes = np.frombuffer(sequence, np.int32).tolist()
+            yield numbered_path(_rows_of(codes, legs))
+
+
+def _rows_of(codes: list[int], legs: dict[int, Row]) -> list[Row]:
+    """Return a message's outcomes and hops. The hops also have the first put's options."""
+    first = legs[codes[0]]
+    shared = {name: first[name] for name in (c.QMGR, c.BIND, c.PERSISTENT)}
+    shared[FIRST_PLAN_ID] = first[c.PLAN_ID]
+    rows = []
+    for code in codes:
+        leg = legs[code]
+        came_back = bool(code & walk.CAME_BACK)
+        ends = End.LOOP.value if came_back and leg[ENDS] == End.MORE_HOPS else leg[ENDS]
+        rows.append(leg | shared | {AT_QMGR: leg[c.QMGR], CAME_BACK: came_back, ENDS: ends})
+        if leg[HOP] == 1:
+            rows.append({name: leg[name] for name in _OF_OUTCOME} | {HOP: OUTCOME_HOP})
+    return rows
 
 
 def _sum_by_path(messages: pa.Table) -> pa.Table:
-    time, length = messages[c.PUT_TIME].to_numpy(), messages[c.MSG_LENGTH]
+    time = messages[c.PUT_TIME].to_numpy()
+    length = messages[c.MSG_LENGTH]
     keys = {
         _CODES: messages[_CODES],
-        c.PUT_TIME: time // k.BUCKET * k.BUCKET,
-        k.LENGTH_CLASS: np.searchsorted(k.LENGTH_BOUNDS, length.fill_null(0).to_numpy(), "right"),
+        c.PUT_TIME: time // BUCKET * BUCKET,
+        LENGTH_CLASS: np.searchsorted(LENGTH_BOUNDS, length.fill_null(0).to_numpy(), "right"),
         c.OUT_OF_ORDER: messages[c.OUT_OF_ORDER],
         c.APPLICATION: messages[c.APPLICATION],
     }
     totals = {
-        k.WEIGHT: ("time", "count"),
-        k.SIZED: ("length", "count"),
-        k.BYTES: ("length", "sum"),
-        k.LONGEST: ("length", "max"),
-        k.FIRST_PUT: ("time", "min"),
-        k.LAST_PUT: ("time", "max"),
+        WEIGHT: ("time", "count"),
+        SIZED: ("length", "count"),
+        BYTES: ("length", "sum"),
+        LONGEST: ("length", "max"),
+        FIRST_PUT: ("time", "min"),
+        LAST_PUT: ("time", "max"),
     }
     groups = pa.table({**keys, "time": time, "length": length}).group_by([*keys], use_threads=False)
     return groups.aggregate([*totals.values()]).rename_columns([*keys, *totals])

@@ -9,6 +9,7 @@ message is counted twice.
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from itertools import pairwise
 from typing import Final
 
 import pyarrow as pa
@@ -45,11 +46,13 @@ class CountUpdate:
     @classmethod
     def begin(cls, lake: Lake) -> "CountUpdate":
         # Versions come first, so that a concurrent commit is among the outdated times.
-        versions, mark = current_versions(lake, _WATCHED), read_mark(lake, COUNT_MARKS)
+        versions = current_versions(lake, _WATCHED)
+        mark = read_mark(lake, COUNT_MARKS)
         outdated = mark.pending if mark.versions == versions else mark.outdated(lake)
-        if not mark.versions and all(
-            y.number <= 0 and not lake.count(x) for x, y in versions.items()
-        ):
+        is_new_lake = not mark.versions and all(
+            version.number <= 0 and not lake.count(table) for table, version in versions.items()
+        )
+        if is_new_lake:
             outdated = NEVER
         return cls(lake, versions, outdated.rounded(BUCKET), mark)
 
@@ -68,22 +71,27 @@ class CountUpdate:
         Returns:
             Whether the counts were stored and marked as valid.
         """
-        lake, now = self.lake, current_versions(self.lake, _WATCHED)
-        expected = {x: (y.table_id, y.number + (x in changed)) for x, y in self.versions.items()}
-        if expected != {x: y[:2] for x, y in now.items()}:
-            return False
+        lake = self.lake
+        now = current_versions(lake, _WATCHED)
+        for table, before in self.versions.items():
+            expected = before.number + (table in changed)
+            if now[table].table_id != before.table_id or now[table].number != expected:
+                return False
+
         if self.last.versions and self.outdated == ALWAYS:  # The paths may have been edited too.
             lake.delete_period(PATHS.name, None)
             now |= current_versions(lake, [PATHS])
+        counts = lake.arrow_schema(PATH_COUNTS.name).empty_table()
         if rows:
-            _add_paths(lake, rows[0])
-        counts = rows[1] if rows else lake.arrow_schema(PATH_COUNTS.name).empty_table()
+            paths, counts = rows
+            _add_paths(lake, paths)
         if replaces:
             lake.replace_times(PATH_COUNTS.name, counts, replaces)
         else:
             lake.append(PATH_COUNTS.name, counts)
+
         written = current_versions(lake, (PATHS, PATH_COUNTS))
-        if any(y.number > now[x].number + 1 for x, y in written.items()):
+        if any(version.number > now[table].number + 1 for table, version in written.items()):
             return False
         mark = Mark(now | written, self.outdated & ~replaces, self.last.number + 1)
         write_mark(lake, COUNT_MARKS, mark)
@@ -99,7 +107,8 @@ def _add_paths(lake: Lake, paths: DataFrame | pa.Table) -> None:
         return
     snapshots = paths[c.SNAPSHOT_ID].unique().to_pylist()
     ids = lake.in_memory(PATHS.name, c.SNAPSHOT_ID, snapshots, names=[PATH_ID])[PATH_ID]
-    lake.append(PATHS.name, paths.filter(pc.invert(pc.is_in(paths[PATH_ID], ids.combine_chunks()))))
+    is_stored = pc.is_in(paths[PATH_ID], ids.combine_chunks())
+    lake.append(PATHS.name, paths.filter(pc.invert(is_stored)))
 
 
 def refresh_counts(lake: Lake) -> None:
@@ -114,20 +123,33 @@ def refresh_counts(lake: Lake) -> None:
         return
     with suppress(LakeBusyError), one_runner(lake):
         lake.create(COUNT_TABLES)
-        for times in _parts(lake, CountUpdate.begin(lake).outdated):
-            with queries_released(lake.spark), releasing():
-                if not CountUpdate.begin(lake).store((), recount(lake, times), times):
-                    return
+        replace_counts(lake, CountUpdate.begin(lake).outdated)
+
+
+def replace_counts(lake: Lake, buckets: TimeRanges) -> None:
+    """Count some buckets again from the detail. The caller holds the lake's lock."""
+    if not buckets:
+        return
+    for times in _parts(lake, buckets):
+        with queries_released(lake.spark), releasing():
+            update = CountUpdate.begin(lake)
+            if not update.store(changed=(), rows=recount(lake, times), replaces=times):
+                return
 
 
 def _parts(lake: Lake, times: TimeRanges) -> list[TimeRanges]:
     """Divide put times into parts that are counted and committed one after another."""
-    bounds, rows = [FIRST], 0
-    if (most := lake.max_joined_rows) and lake.count(HOPS.name) > most:
-        hops = lake.read_times(HOPS.name, times).dropna(subset=[c.PUT_TIME])
-        buckets = hops.groupBy(bucket_start(F.col(c.PUT_TIME), BUCKET).alias("start")).count()
-        for start, count in sorted(buckets.collect()):
-            if rows >= most:
-                bounds, rows = [*bounds, start], 0
-            rows += count
-    return [times & TimeRanges.of([x]) for x in zip(bounds, [*bounds[1:], END], strict=True)]
+    limit = lake.max_joined_rows
+    if not limit or lake.count(HOPS.name) <= limit:
+        return [times]
+
+    hops = lake.read_times(HOPS.name, times).dropna(subset=[c.PUT_TIME])
+    buckets = hops.groupBy(bucket_start(F.col(c.PUT_TIME), BUCKET).alias("start")).count()
+    starts = [FIRST]
+    rows_in_part = 0
+    for start, count in sorted(buckets.collect()):
+        if rows_in_part >= limit:
+            starts.append(start)
+            rows_in_part = 0
+        rows_in_part += count
+    return [times & TimeRanges.of([part]) for part in pairwise([*starts, END])]

@@ -7,7 +7,7 @@ import pytest
 from deltalake import DeltaTable
 from render.questions.asking import all_rows, comparable, duck, with_views
 
-from clwl_spark.pipeline.counts.reading import stored_counts
+from clwl_spark.pipeline.counts.stored import stored_counts
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.render.questions.running import question_sources
 from clwl_spark.render.questions.sql import all_questions

@@ -1,0 +1,62 @@
+"""Decide which stored counts are valid for a period."""
+
+from typing import NamedTuple
+
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.marks import read_mark
+from clwl_spark.store.time_ranges import NEVER, TimeRanges
+from clwl_spark.tables import COUNT_MARKS, PATH_COUNTS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.counts import BUCKET, FIRST_PUT, LAST_PUT
+from clwl_spark.tables.timestamps import FIRST
+
+
+class StoredCounts(NamedTuple):
+    """The valid rows of `path_counts` in a lake's period, and the times that they leave out.
+
+    Attributes:
+        outdated: the put times whose counts are missing or out of date.
+        edges: those in the buckets that the period cuts.
+    """
+
+    counts: DataFrame
+    outdated: TimeRanges
+    edges: TimeRanges
+
+
+def stored_counts(lake: Lake) -> StoredCounts | None:
+    """Return the counts of a lake's period; None if it has no valid ones."""
+    mark = read_mark(lake, COUNT_MARKS)
+    if not mark.versions:
+        return None
+    period = TimeRanges.during(lake.span)
+    # This comes before the check, which then notices any commit that it includes.
+    counts = lake.read_times(PATH_COUNTS.name, period.rounded(BUCKET))
+    outdated = mark.outdated(lake).rounded(BUCKET)
+    if not period & ~outdated:
+        return None
+
+    cut = (~period).rounded(BUCKET) & period.rounded(BUCKET) & ~outdated
+    if cut:  # A bucket can still be used if all of its puts are in the period.
+        cut = _buckets_beyond(counts.where(cut.condition), period)
+    if outdated or cut:
+        counts = counts.where((~(outdated | cut)).condition)
+    return StoredCounts(counts, outdated & period, cut & period)
+
+
+def _buckets_beyond(counts: DataFrame, period: TimeRanges) -> TimeRanges:
+    """Return the buckets that have puts outside a period."""
+    bounds = counts.groupBy(F.unix_micros(c.PUT_TIME)).agg(
+        F.unix_micros(F.min(FIRST_PUT)), F.unix_micros(F.max(LAST_PUT))
+    )
+    beyond = NEVER
+    for _, first_put, last_put in bounds.collect():
+        used = TimeRanges.of(
+            [(FIRST, FIRST + 1) if first_put is None else (first_put, last_put + 1)]
+        )
+        if used & ~period:
+            beyond |= used
+    return beyond.rounded(BUCKET)
