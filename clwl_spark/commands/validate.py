@@ -182,7 +182,7 @@ def run(context: Context, options: ValidateOptions) -> ValidationReport:
         structlog.get_logger().warning("gates not evaluated", why=why)
     if problem := _deliver_report(context, options, report):
         why = f"a quality check failed, and so did the on_failure command ({problem}). Correct it"
-        structlog.get_logger().warning("on-failure command failed", why=why)
+        structlog.get_logger().error("on-failure command failed", why=why)
     return report
 
 

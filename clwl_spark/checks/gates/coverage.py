@@ -15,6 +15,9 @@ from clwl_spark.checks.gates.conditions import (
     comparisons,
     required_values,
 )
+from clwl_spark.checks.gates.expectations import is_upper_limit
+from clwl_spark.checks.gates.keywords import UNLISTED_KEYWORDS, intended_keyword, keywords_of
+from clwl_spark.checks.gates.message_shares import is_unweighted_statistic
 from clwl_spark.checks.gates.results import GateFinding, GateVerdict, Severity, ValidationReport
 from clwl_spark.checks.gates.suites import (
     LAKE_VIEWS,
@@ -28,7 +31,7 @@ from clwl_spark.checks.gates.suites import (
 from clwl_spark.checks.gates.traffic import ReadTable
 from clwl_spark.checks.gates.views import PathTables
 from clwl_spark.errors import did_you_mean
-from clwl_spark.mq.vocabulary import DAILY_HOPS, Disposition
+from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.views.definitions import required_tables
 from clwl_spark.pipeline.views.frames import open_views
@@ -141,6 +144,13 @@ class Coverage:
             yield _Gap.NOTE, "its names were not checked, because clwl cannot parse its SQL"
         for comparison in comparisons(gate):
             yield from self._unmatched_names(gate, comparison, frames)
+            yield from _misspelled_keywords(gate, comparison, frames)
+        yield from self._missing_rows(gate, frames)
+
+    def _missing_rows(
+        self, gate: _Gate, frames: Mapping[str, DataFrame]
+    ) -> Iterator[tuple[_Gap, str]]:
+        """Yield a reason for each table in which a gate had nothing to look at."""
         if isinstance(gate, Expectation) and gate.words.expect.startswith("expect_table_"):
             return  # A count of no rows is a valid result.
         required = required_values(gate)
@@ -155,6 +165,8 @@ class Coverage:
                 yield gap, f"{name} has no rows {f'with {which}' if put else 'to check'}"
             elif isinstance(gate, Expectation) and self.selects_no_rows(gate):
                 yield _Gap.SKIP, "its row condition selects no rows"
+            elif isinstance(gate, Expectation):
+                yield from _aggregate_gaps(gate, frame)
 
     def _unmatched_names(
         self, gate: _Gate, comparison: "Comparison", frames: Mapping[str, DataFrame]
@@ -168,10 +180,8 @@ class Coverage:
         having = {x: y for x, y in frames.items() if column in y.columns}
         is_first_hop = column == c.DEST_QMGR and having and having.keys() <= _OF_FIRST_HOP
         for value in (x for x in comparison.values if x not in ("", "*")):
-            pattern, matches = re.escape(value), cell == value
-            if comparison.is_pattern:
-                pattern = pattern.replace("%", ".*").replace("_", ".")
-                matches = cell.like(value)
+            pattern = _as_regex(comparison, value)
+            matches = cell.like(value) if comparison.is_pattern else cell == value
             # MQ's own objects exist even if a dump leaves them out.
             is_known = value.startswith(fold("SYSTEM.")) or any(
                 re.fullmatch(pattern, x) for x in known
@@ -206,8 +216,6 @@ class Coverage:
 
     def _defined_values(self, column: str) -> set[str] | None:
         """Return the values that the configuration allows in a column; None if it has no names."""
-        if column == "disposition":
-            return {*(x.value for x in Disposition), "rejected", "not_routed"}
         places = next((y for x, y in _DEFINITIONS.items() if re.fullmatch(x, column)), "").split()
         for place in (x for x in places if x not in self._names):
             table, name = place.split(".")
@@ -226,6 +234,65 @@ class Coverage:
         sql = "SELECT sum(not_followed) FROM hop_coverage"
         with open_views(read_counts(Lake.of(self.source), HOUR), [sql]) as views:
             return views.query(sql).collect()[0][0] or 0
+
+
+def _as_regex(comparison: "Comparison", value: str) -> str:
+    escaped = re.escape(value)
+    return escaped.replace("%", ".*").replace("_", ".") if comparison.is_pattern else escaped
+
+
+def _misspelled_keywords(
+    gate: _Gate, comparison: "Comparison", frames: Mapping[str, DataFrame]
+) -> Iterator[tuple[_Gap, str]]:
+    """Yield the values in a comparison that its column never has, such as progress 'FAILED'."""
+    column = comparison.column
+    having = {table: frame for table, frame in frames.items() if column in frame.columns}
+    keywords = {word for table in having for word in keywords_of(table, column)}
+    if not keywords and column not in UNLISTED_KEYWORDS:
+        return
+
+    for value in filter(None, comparison.values):
+        if _matches_any(comparison, value, keywords):
+            continue
+        rows = (
+            row for frame in having.values() for row in frame.select(column).distinct().collect()
+        )
+        present = {str(word) for (word,) in rows if word}
+        if _matches_any(comparison, value, present):
+            continue
+        # Without a full list, a value that is merely similar may be another valid keyword.
+        intended = intended_keyword(value, keywords | present, 0.8 if keywords else 0.94)
+        if not keywords and intended is None:
+            continue
+
+        named = {word for other in comparisons(gate) for word in other.values}
+        hides_rows = intended in present - named
+        is_strict = gate.words.strict and reads_paths(gate)
+        is_error = (hides_rows or is_strict) and not comparison.is_negated
+        hint = (
+            f"did you mean {intended!r}?"
+            if intended
+            else f"it is one of {', '.join(sorted(keywords))}"
+        )
+        why = f"{column} is never {value!r} ({hint}). Correct the value, or set `strict: false`"
+        yield _Gap.ERROR if is_error else _Gap.NOTE, why
+
+
+def _matches_any(comparison: "Comparison", value: str, words: set[str]) -> bool:
+    pattern = _as_regex(comparison, value)
+    return any(re.fullmatch(pattern, comparison.fold(word)) for word in words)
+
+
+def _aggregate_gaps(gate: Expectation, frame: DataFrame) -> Iterator[tuple[_Gap, str]]:
+    """Yield the reasons why a maximum, a mean or the like says little about the messages."""
+    column = str(gate.words.arguments.get("column"))
+    # A null delay means that there was none. Other nulls are unknown values.
+    needs_values = is_upper_limit(gate) and not column.endswith("delay_seconds")
+    if needs_values and not _has_row(frame, F.col(column).isNotNull()):
+        yield _Gap.SKIP, f"{column} has no values to check"
+    if is_unweighted_statistic(gate):
+        why = f"it counts rows of {gate.table}. The view final_dispositions has a row per message"
+        yield _Gap.NOTE, why
 
 
 def _needs_later_hops(gate: _Gate) -> bool:

@@ -21,6 +21,7 @@ from pyspark.sql import types as spark_types
 from pyspark.sql.pandas.types import from_arrow_schema
 from pyspark.sql.types import DataType, StructType, TimestampType
 
+from clwl_spark.checks.gates import message_shares
 from clwl_spark.checks.gates.engines import jsonable_row
 from clwl_spark.checks.gates.library import (
     ColumnMapExpectation,
@@ -38,7 +39,7 @@ from clwl_spark.checks.gates.library import (
     using_context,
 )
 from clwl_spark.checks.gates.results import KEPT_ROWS, GateFinding, GateResult, Severity
-from clwl_spark.checks.gates.suites import WITH_OWN_COLUMNS, Expectation, require_column
+from clwl_spark.checks.gates.suites import LAKE_VIEWS, WITH_OWN_COLUMNS, Expectation, require_column
 from clwl_spark.checks.gates.views import to_nullable_pandas
 from clwl_spark.errors import SettingsError
 from clwl_spark.rows import Row
@@ -66,6 +67,10 @@ _TYPE_NAMES: Final = {
     *(x.lower() for x in spark_types.__all__),
     *("int8", "int16", "float32", "smallint", "tinyint", "decimal"),
 }
+_AGGREGATES: Final = frozenset(
+    f"expect_column_{name}_to_be_between" for name in ("max", "min", "mean", "median", "sum")
+)
+_ALL_ROWS: Final = 2**30
 _TIME_ARGUMENTS: Final = ("min_value", "max_value", "value_set")
 
 
@@ -212,17 +217,28 @@ def run_expectations(
 
 def selects_no_rows(tables: Mapping[str, TableRows], expectation: Expectation) -> bool:
     """Return whether an expectation has a row condition that no row meets."""
-    given = expectation.words.arguments
-    if not given.get("row_condition"):
+    if not expectation.words.arguments.get("row_condition"):
         return False
-    condition: dict[str, Any] = {
-        x: given[x] for x in ("row_condition", "condition_parser") if x in given
-    }
-    count = {"expect": "expect_table_row_count_to_equal", "arguments": {**condition, "value": 0}}
-    probe = replace(expectation, words=expectation.words.model_copy(update=count))
+    probe = _on_same_rows(expectation, "expect_table_row_count_to_equal", value=0)
     with silence_gx():
         found = _validate_with_gx([probe], tables[probe.table], "BOOLEAN_ONLY")
     return bool(found[probe.words.id].success)
+
+
+def _on_same_rows(expectation: Expectation, expect: str, **arguments: object) -> Expectation:
+    """Return another kind of expectation with the same row condition."""
+    given = expectation.words.arguments
+    arguments |= {key: given[key] for key in ("row_condition", "condition_parser") if key in given}
+    words = expectation.words.model_copy(update={"expect": expect, "arguments": arguments})
+    return replace(expectation, words=words)
+
+
+def is_upper_limit(expectation: Expectation) -> bool:
+    """Return whether an expectation limits an aggregate of a view, and demands no minimum."""
+    arguments = expectation.words.arguments
+    has_minimum = arguments.get("min_value") not in (None, 0) or arguments.get("strict_min")
+    is_aggregate = expectation.words.expect in _AGGREGATES
+    return is_aggregate and expectation.table in LAKE_VIEWS and not has_minimum
 
 
 def _require_columns(expectation: Expectation, rows: TableRows) -> None:
@@ -245,6 +261,15 @@ def _run_on_table(
     if left:
         frame = rows.on_spark() if rows.on_spark else rows.frame
         native |= _validate_on_spark(left, replace(rows, frame=frame))
+    for expectation in expectations:
+        validation = native[expectation.words.id]
+        if _exception_message(validation.exception_info):
+            continue
+        if message_shares.is_share_of_messages(expectation):
+            native[expectation.words.id] = _validate_share_of_messages(expectation, rows)
+        elif is_upper_limit(expectation) and validation.result.get("observed_value") is None:
+            # Great Expectations fails the maximum of no values, as on a day without delays.
+            validation.success = True
     seconds = round((time.monotonic() - started) / len(expectations), 4)
     return [
         GateResult(
@@ -264,6 +289,38 @@ def _run_on_table(
     ]
 
 
+def _validate_share_of_messages(
+    expectation: Expectation, rows: TableRows
+) -> ExpectationValidationResult:
+    """Evaluate an expectation with `mostly`, weighting each row by its number of messages."""
+    gate = expectation.words.id
+    frame = message_shares.without_ignored_rows(
+        expectation, _gx_expectation(expectation), rows.frame
+    )
+    # A custom expectation can read columns that it does not name.
+    if not isinstance(frame, pd.DataFrame) and not _is_custom(expectation):
+        frame = message_shares.merge_equal_rows(expectation, frame, rows.keys)
+    rows = replace(rows, frame=frame, keys=(*rows.keys, message_shares.WEIGHT))
+
+    probe = _on_same_rows(
+        expectation, "expect_column_sum_to_be_between", column=message_shares.WEIGHT, min_value=0
+    )
+    total = _validate_with_gx([probe], rows, "BASIC")[gate]
+    validation = _validate_with_gx([expectation], rows, "SUMMARY", _ALL_ROWS)[gate]
+    listed = validation.result.get("partial_unexpected_index_list") or ()
+    messages = total.result.get("observed_value") or 0
+    is_complete = not messages or len(listed) == validation.result.get("unexpected_count")
+    if _exception_message(total.exception_info) or not is_complete:
+        reason = _exception_message(validation.exception_info) or "it does not list its rows"
+        error = f"`mostly` cannot count messages ({reason}). Use the view final_dispositions"
+        validation.exception_info = exception_info(error)
+        return validation
+
+    mostly = float(expectation.words.arguments["mostly"])
+    message_shares.weigh(validation, float(messages), mostly)
+    return validation
+
+
 def _validate_on_spark(expectations: Sequence[Expectation], rows: TableRows) -> NativeResults:
     """Validate a DataFrame. A second pass fetches the failing rows, which takes more jobs."""
     plain = [x for x in expectations if not x.words.query]
@@ -275,7 +332,7 @@ def _validate_on_spark(expectations: Sequence[Expectation], rows: TableRows) -> 
 
 
 def _validate_with_gx(
-    expectations: Sequence[Expectation], rows: TableRows, how: str
+    expectations: Sequence[Expectation], rows: TableRows, how: str, max_rows: int = KEPT_ROWS
 ) -> NativeResults:
     """Validate a table with Great Expectations, in the result format `how`."""
     if not expectations:
@@ -286,7 +343,7 @@ def _validate_with_gx(
     result_format: dict[str, Any] = {"result_format": how}
     if how != "BOOLEAN_ONLY":
         # On Spark, this also limits the rows that are collected on the driver.
-        result_format["partial_unexpected_count"] = KEPT_ROWS
+        result_format["partial_unexpected_count"] = max_rows
         result_format["unexpected_index_column_names"] = list(rows.keys)
     validation: ExpectationSuiteValidationResult = _gx_batch(rows.frame).validate(
         suite, result_format=result_format
@@ -395,6 +452,12 @@ def _gate_finding(validation: ExpectationValidationResult, keys: Sequence[str]) 
     if queried and isinstance(count := result.get("observed_value"), int):
         return GateFinding(max(count, 1), tuple(map(jsonable_row, queried)), checked)
     failing = result.get("unexpected_count")
+    groups = (result.get("details") or {}).get(message_shares.FAILING_GROUPS)
+    if groups:
+        share = f"{failing:,} of {checked:,} messages, or {result['unexpected_percent']:.3g}%"
+        first, *others = _failing_rows(validation, (*keys, message_shares.WEIGHT))
+        first = {**first, "detail": f"{first['detail']} (in total {share})"}
+        return GateFinding(groups, (first, *others), checked)
     rows = tuple(_failing_rows(validation, keys))
     return GateFinding(failing or max(1, len(rows)), rows, checked)
 

@@ -13,13 +13,13 @@ import structlog
 from clwl_spark.checks.gates.expectations import expectation_class
 from clwl_spark.checks.gates.gx_results import (
     BATCH,
-    GENERATED,
     RUN_NAME,
     SuiteRun,
     run_identifier,
     suite_runs,
 )
-from clwl_spark.checks.gates.gx_suites import GxSuite, own_settings, suite_from_object
+from clwl_spark.checks.gates.gx_store import CONFIG_FILE, DEFAULT_STORE
+from clwl_spark.checks.gates.gx_suites import GENERATED, GxSuite, own_settings, suite_from_object
 from clwl_spark.checks.gates.library import (
     AbstractDataContext,
     ActionContext,
@@ -42,7 +42,6 @@ from clwl_spark.errors import ClwlError, SettingsError, StorageError, UsageError
 from clwl_spark.filesystem.locations import local_path
 from clwl_spark.rules.function_references import USER_ERRORS
 
-_CONFIG_FILE: Final = "great_expectations.yml"
 _INDEXED_RESULTS: Final = 200
 """The index of `--data-docs` lists this many results, because building it reads each of them."""
 _Stored = dict[ValidationResultIdentifier, ExpectationSuiteValidationResult]
@@ -123,7 +122,10 @@ def open_project(
             import_module(module)
     checkpoint = _open_checkpoint(context, gx_checkpoint)
     definitions = checkpoint.validation_definitions if checkpoint else []
-    suites = [x if isinstance(x, Path) else _whole_suite(context, x) for x in gates]
+    suites = [
+        _suite_folder(context, given) if isinstance(given, Path) else _whole_suite(context, given)
+        for given in gates
+    ]
     suites += [_whole_suite(context, x.suite, x.asset.name) for x in definitions]
     runnable = (x for x in suites if isinstance(x, Path) or GENERATED not in own_settings(x.meta))
     return GxProject(tuple(runnable), parameters, context, checkpoint, data_docs)
@@ -160,13 +162,23 @@ def _open_context(given: object) -> AbstractDataContext | None:
     path = local_path(fspath(given)).absolute()
     # Great Expectations would create a new project in a misspelled folder.
     for folder in (path, path / "gx", path / "great_expectations"):
-        if (folder / _CONFIG_FILE).is_file():
-            with using_context(None), _loading(str(folder / _CONFIG_FILE), "Correct that file"):
+        if (folder / CONFIG_FILE).is_file():
+            with using_context(None), _loading(str(folder / CONFIG_FILE), "Correct that file"):
                 return gx.get_context(mode="file", context_root_dir=folder)
     raise UsageError(
-        f"--gx-context {given} has no {_CONFIG_FILE}. Specify the folder of a Great Expectations "
+        f"--gx-context {given} has no {CONFIG_FILE}. Specify the folder of a Great Expectations "
         "project, or use --data-docs if you have none"
     )
+
+
+def _suite_folder(context: AbstractDataContext | None, given: Path) -> Path:
+    """Let an unused `gx/expectations` stand for the store of a project that keeps it elsewhere."""
+    if context is None or context.root_directory is None:
+        return given
+    default = Path(context.root_directory, DEFAULT_STORE)
+    if given.resolve() != default.resolve() or any(default.glob("[!.]*")):
+        return given
+    return Path(getattr(context.expectations_store.store_backend, "full_base_directory", given))
 
 
 def _open_checkpoint(context: AbstractDataContext | None, given: object) -> gx.Checkpoint | None:
@@ -236,8 +248,9 @@ def _run_actions(checkpoint: gx.Checkpoint, report: ValidationReport, stored: _S
             done.update(action, action.run(checkpoint_result=result, action_context=done))
         except USER_ERRORS as error:
             # As with --on-failure, a broken notification must not stop the others or the job.
+            # Nobody was notified, so it is logged as an error, which --quiet does not hide.
             why = f"{type(error).__name__}: {error}"
-            structlog.get_logger().warning("checkpoint action failed", action=action.name, why=why)
+            structlog.get_logger().error("checkpoint action failed", action=action.name, why=why)
 
 
 def _site_context(folder: Path) -> AbstractDataContext:

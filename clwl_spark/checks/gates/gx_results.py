@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 from uuid import UUID
 
 from clwl_spark.checks.gates.expectations import GX_SEVERITY, IDENTITY, exception_info
-from clwl_spark.checks.gates.gx_suites import META_KEY
+from clwl_spark.checks.gates.gx_suites import GENERATED, META_KEY
 from clwl_spark.checks.gates.library import (
     ExpectationConfiguration,
     ExpectationSuiteValidationResult,
@@ -33,8 +33,6 @@ from clwl_spark.checks.gates.suites import Expectation, Gates, SqlRule
 
 RUN_NAME: Final = "clwl"
 BATCH: Final = "rows"
-GENERATED: Final = "generated"
-"""Marks, in its `meta`, a suite that only describes clwl's gates and cannot be run."""
 _SHOWN_ROWS: Final = 20
 _LISTED: Final = ("partial_unexpected_list", "partial_unexpected_counts")
 _GROUPS: Final = {Severity.ERROR: "errors", Severity.WARN: "warnings"}
@@ -57,7 +55,7 @@ def suite_runs(
 ) -> Iterator[SuiteRun]:
     """Yield a run for each of the team's suites, and one for the other gates of each severity.
 
-    Great Expectations fails a suite for a warning too, so the gates that can quarantine are kept
+    Great Expectations fails a suite for a warning too, so the gates of severity error are kept
     apart. `native` has its own results of the expectations, by gate.
     """
     groups: dict[tuple[str, bool], dict[str, ExpectationConfiguration]] = {}

@@ -13,6 +13,9 @@ if TYPE_CHECKING:
 
 META_KEY: Final = "clwl"
 """The key for clwl's settings in the `meta` of a suite or an expectation."""
+GENERATED: Final = "generated"
+"""Marks, in its `meta`, a suite that only describes clwl's gates and cannot be run."""
+_COLUMN_ARGUMENTS: Final = ("column", "column_A", "column_B", "column_list", "column_set")
 _OF_PAST_RUNS: Final = ("batch_id", "result_format", "include_config", "catch_exceptions")
 
 
@@ -24,6 +27,7 @@ class GxSuite:
         where: its file, or else a description for errors.
         alias: the name of its file or data asset, which can identify its table.
         is_shared: it comes from a checkpoint, which can serve validations of any scope.
+        is_in_store: it was found in a project's store.
     """
 
     name: str
@@ -34,6 +38,13 @@ class GxSuite:
     where: str
     alias: str = ""
     is_shared: bool = False
+    is_in_store: bool = False
+
+    @property
+    def may_be_for_other_data(self) -> bool:
+        """Whether the user neither passed this very suite, nor gave it settings for clwl."""
+        metas = (self.meta, *(configuration.meta for configuration in self.configurations))
+        return (self.is_shared or self.is_in_store) and not any(map(own_settings, metas))
 
 
 def is_gx_suite(content: object) -> bool:
@@ -85,6 +96,16 @@ def suite_from_file(content: Mapping[str, Any], where: str, stem: str) -> GxSuit
 def arguments_of(configuration: ExpectationConfiguration) -> dict[str, Any]:
     """Return an expectation's arguments, without those that say how to report it."""
     return {x: y for x, y in configuration.kwargs.items() if x not in _OF_PAST_RUNS}
+
+
+def column_arguments(arguments: Mapping[str, Any]) -> list[tuple[str, str]]:
+    """Return each argument that names a column, with that name. Parameters are left out."""
+    found = []
+    for argument in _COLUMN_ARGUMENTS:
+        value = arguments.get(argument, ())
+        names = value if isinstance(value, list | tuple | set) else [value]
+        found += [(argument, str(name)) for name in names if not isinstance(name, Mapping)]
+    return found
 
 
 def own_settings(meta: object) -> Mapping[str, Any]:

@@ -88,6 +88,18 @@ def table_names(sql: str) -> frozenset[str]:
     return frozenset()
 
 
+def with_lower_case_tables(sql: str) -> str:
+    """Spell a query's tables as the lake does. SQL ignores their case, but our look-ups do not."""
+    tables = {name.lower() for name in table_names(sql)}
+    with suppress(SqlglotError):
+        for token in reversed(sqlglot.tokenize(sql, _DIALECT)):
+            is_name = token.token_type in (TokenType.VAR, TokenType.IDENTIFIER)
+            if is_name and token.text.lower() in tables:
+                end = token.end + 1
+                sql = sql[: token.start] + sql[token.start : end].lower() + sql[end:]
+    return sql
+
+
 def column_uses(tree: Tree) -> Iterator[Comparison]:
     """Yield each use of a column, with the names that it is directly compared with, if any."""
     for node in tree.dfs():

@@ -6,7 +6,7 @@ suites are in `conf/gates`, and users' files can be anywhere.
 
 import re
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cache
@@ -16,9 +16,12 @@ from typing import TYPE_CHECKING, Annotated, Any, Final, Literal, TypeVar
 import yaml
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationError
 
+from clwl_spark.checks.gates.gx_store import fits_columns, intended_table, is_store, other_data_note
 from clwl_spark.checks.gates.gx_suites import (
+    GENERATED,
     GxSuite,
     arguments_of,
+    column_arguments,
     is_gx_suite,
     own_settings,
     suite_from_file,
@@ -87,16 +90,51 @@ def _value_lines(node: yaml.Node, path: YamlPath, name: str) -> Iterator[tuple[Y
             yield (*path, key.value), line
 
 
-def _as_gates(suite: GxSuite, default_table: str | None) -> SuiteDocument:
+def _table_of(suite: GxSuite, default_table: str | None) -> str:
+    """Return the table that a suite's settings, asset or name refer to; blank if none does."""
+    hints = (_table_in_name(name, _SCOPES) for name in (suite.name, suite.alias))
+    asset = suite.alias if suite.is_shared and suite.alias in _SCOPES else ""
+    named = own_settings(suite.meta).get("table")
+    return str(next(filter(None, (named, asset, default_table, *hints)), ""))
+
+
+def _is_table_guessed(suite: GxSuite, table: str) -> bool:
+    """Return whether a suite's name could contain this table's by chance, as `web.traffic` does."""
+    is_exact = table == suite.name or (suite.is_shared and table == suite.alias)
+    return suite.may_be_for_other_data and not is_exact
+
+
+def _is_for_other_data(suite: GxSuite, table: str) -> bool:
+    """Return whether to skip a suite of a project.
+
+    Raises:
+        SettingsError: it seems to be for clwl, but does not name its table.
+    """
+    if own_settings(suite.meta).get("skip") is True:
+        return True
+    if not _is_table_guessed(suite, table) or (table and table not in _SCOPES):
+        return False
+    if not suite.configurations:
+        return True
+
+    tables = _columns_by_table()
+    if table in WITH_OWN_COLUMNS or (table and fits_columns(suite, tables[table])):
+        return False
+    intended = intended_table(suite, tables)
+    if intended:
+        raise SettingsError(
+            f"{suite.where}: the suite {suite.name!r} seems to be for one of clwl's tables, such "
+            f"as {intended!r}. Name the suite after its table. {_HOW_TO_SKIP}"
+        )
+    return True
+
+
+def _as_gates(suite: GxSuite, table: str) -> SuiteDocument:
     """Give a Great Expectations suite its table, and each expectation a gate's ID and severity.
 
     Raises:
         SettingsError: its table is unknown, or it has no expectations.
     """
-    hints = (_table_in_name(x, _SCOPES) for x in (suite.name, suite.alias))
-    asset = suite.alias if suite.is_shared and suite.alias in _SCOPES else ""
-    named = own_settings(suite.meta).get("table")
-    table = str(next(filter(None, (named, asset, default_table, *hints)), ""))
     if table not in _SCOPES:
         hint = f"; {did_you_mean(table, _SCOPES)}" if table else ""
         raise SettingsError(
@@ -147,9 +185,10 @@ PATH_TABLE_COLUMNS: Final = {
 }
 """One row per put and ending, per candidate of each choice of a queue, and per finding."""
 
-_COLUMN_ARGUMENTS: Final = ("column", "column_A", "column_B", "column_list", "column_set")
+_SUITE_SETTINGS: Final = ("table", "quarantine", "skip")
 WITH_OWN_COLUMNS: Final = ("messages", "outcomes", "hops")
 """The tables that can have columns of the user's, which are known only when the gates run."""
+_HOW_TO_SKIP: Final = 'If it is for other data, set its meta to {"clwl": {"skip": true}}'
 _BATCH_SUITE: Final = "cw.check"
 _SUFFIXES: Final = (".yml", ".yaml", ".json")
 _SCOPES: Final = {
@@ -207,9 +246,7 @@ class ExpectationWords(_Gate):
     @property
     def columns(self) -> list[tuple[str, str]]:
         """Each argument that names a column, with that name. Parameters are left out."""
-        values = ((x, self.arguments.get(x, ())) for x in _COLUMN_ARGUMENTS)
-        lists = ((x, y if isinstance(y, list | tuple | set) else [y]) for x, y in values)
-        return [(x, str(z)) for x, y in lists for z in y if not isinstance(z, Mapping)]
+        return column_arguments(self.arguments)
 
     @property
     def query(self) -> str:
@@ -247,6 +284,7 @@ class Expectation:
     """An expectation's definition (`words`), its effective severity, and its `file:line`.
 
     One from a Great Expectations suite has its `original`, and the suite's saved `parameters`.
+    `unconfirmed` is that suite, if only the user's own columns can show whether it is for clwl.
     """
 
     words: ExpectationWords
@@ -256,6 +294,7 @@ class Expectation:
     where: str
     original: "ExpectationConfiguration | None" = field(default=None, compare=False)
     parameters: Mapping[str, Any] = field(default_factory=dict)
+    unconfirmed: GxSuite | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -285,6 +324,20 @@ class Gates:
     def ids(self) -> list[str]:
         """The IDs of all quality gates: expectations first, then SQL rules."""
         return [x.words.id for x in self.all]
+
+    def without_other_data(self, columns_of: Callable[[str], Collection[str]]) -> "Gates":
+        """Leave out the unconfirmed suites that do not fit their table's real columns."""
+        others = {
+            gate.suite
+            for gate in self.expectations
+            if gate.unconfirmed and not fits_columns(gate.unconfirmed, columns_of(gate.table))
+        }
+        if not others:
+            return self
+        kept = (
+            gate for gate in self.expectations if not gate.unconfirmed or gate.suite not in others
+        )
+        return replace(self, expectations=tuple(kept), notes=(*self.notes, other_data_note(others)))
 
     def only_lint(self) -> "Gates":
         """Return only the design lint rules of these checks, noting the user's checks left out."""
@@ -351,6 +404,8 @@ def load_gates(
     """
     notes: list[str] = []
     documents = [*_read_suites([gates_folder(), *added], suite_table, notes)]
+    if is_daily and scope == GateScope.OUTCOMES:
+        notes.clear()  # The snapshot's validation has listed the skipped files and suites.
     suites = [(document, _validate_suite(document)) for document in documents]
     severities: dict[str, str] = {}
     overriding: dict[str, SuiteWords] = {}
@@ -416,17 +471,32 @@ def _not_evaluated_notes(gates: Sequence[Expectation | SqlRule], scope: GateScop
 def _read_suites(
     sources: Sequence[Path | GxSuite], table: str | None, notes: list[str]
 ) -> Iterator[SuiteDocument]:
-    """Yield the suites. One of a checkpoint is skipped if it was also given directly."""
-    paths, seen = [x for x in sources if isinstance(x, Path)], set()
-    for suite in (*_read_suite_files(paths, notes), *sources):
-        if isinstance(suite, SuiteDocument):
-            yield suite
-        elif isinstance(suite, GxSuite):
-            document = _as_gates(suite, table)
-            key = (suite.name, suite.id, document.content["table"])
-            if not (suite.is_shared and key in seen):
-                yield document
-            seen.add(key)
+    """Yield each of clwl's suites once, and list those for other data in `notes`."""
+    paths = [source for source in sources if isinstance(source, Path)]
+    found = [*_read_suite_files(paths, notes), *sources]
+    yield from (suite for suite in found if isinstance(suite, SuiteDocument))
+
+    native = [suite for suite in found if isinstance(suite, GxSuite)]
+    checked: dict[tuple[str, str | None], set[str]] = {}
+    others = set()
+    # The store comes last, because a checkpoint can supply the table of one of its suites.
+    for suite in sorted(native, key=lambda suite: (suite.is_in_store, suite.is_shared)):
+        own_table = _table_of(suite, table)
+        tables = checked.setdefault((suite.name, suite.id), set())
+        if (suite.is_in_store and tables) or (suite.is_shared and own_table in tables):
+            continue
+        if _is_for_other_data(suite, own_table):
+            others.add(suite.name)
+            continue
+        tables.add(own_table)
+        notes += [
+            f"{suite.where}: the setting {key!r} is ignored: {did_you_mean(key, _SUITE_SETTINGS)}"
+            for key in own_settings(suite.meta)
+            if key not in _SUITE_SETTINGS
+        ]
+        yield _as_gates(suite, own_table)
+    if others:
+        notes.append(other_data_note(others))
 
 
 def _read_suite_files(paths: Sequence[Path], notes: list[str]) -> Iterator[SuiteDocument | GxSuite]:
@@ -436,7 +506,9 @@ def _read_suite_files(paths: Sequence[Path], notes: list[str]) -> Iterator[Suite
             document = _read_suite_file(file)
             is_suite = isinstance(document.content, dict) and "suite" in document.content
             if is_gx_suite(document.content):
-                yield suite_from_file(document.content, document.name, file.stem)
+                if GENERATED not in own_settings(document.content.get("meta")):
+                    suite = suite_from_file(document.content, document.name, file.stem)
+                    yield replace(suite, is_in_store=is_store(path))
             elif is_suite or file == path or file.suffix.lower() != ".json":
                 yield document
             else:
@@ -450,12 +522,22 @@ def _list_suite_files(path: Path, given: Sequence[Path], notes: list[str]) -> li
     if not path.is_dir():
         raise SettingsError(f"{path}: no such file or folder. Check --gates")
     files = sorted(x for x in path.iterdir() if x.suffix.lower() in _SUFFIXES)
+    nested = [
+        file
+        for file in sorted(path.glob("[!.]*/**/*"))
+        if file.suffix.lower() in _SUFFIXES
+        and not any(part.startswith(".") for part in file.relative_to(path).parts)
+        and {file, file.parent}.isdisjoint(given)
+    ]
+    if is_store(path):
+        # Great Expectations saves the suite `a.b` as `a/b.json`.
+        files += [file for file in nested if file.suffix == ".json"]
     if not files:
         raise SettingsError(
             f"{path}: this folder has no *.yml or *.json files of quality checks. Specify another "
             "folder with --gates"
         )
-    below = {x.parent for x in path.glob("[!.]*/*") if x.suffix.lower() in _SUFFIXES} - {*given}
+    below = {file.parent for file in nested if file not in files}
     notes += [f"Not evaluated: the subfolder {x}. Add it with --gates" for x in sorted(below)]
     return files
 
@@ -528,6 +610,8 @@ def _expectations_in(document: SuiteDocument, suite: SuiteWords) -> list[Expecta
         )
         if saved := document.gx_suite:
             found = replace(found, original=saved.configurations[at], parameters=saved.parameters)
+            if suite.table in WITH_OWN_COLUMNS and _is_table_guessed(saved, suite.table):
+                found = replace(found, unconfirmed=saved)
         expectations.append(_with_quarantine_of(suite, found))
     return expectations
 
@@ -537,6 +621,11 @@ def _rules_in(document: SuiteDocument, suite: SuiteWords) -> list[SqlRule]:
     rules = []
     for at, words in enumerate(suite.rules):
         rule = SqlRule(words, suite.suite, Severity(words.severity), document.where(("rules", at)))
+        if _is_user_gate(rule):
+            from clwl_spark.checks.gates.sql import with_lower_case_tables  # noqa: PLC0415
+
+            sql = with_lower_case_tables(words.sql)
+            rule = replace(rule, words=words.model_copy(update={"sql": sql}))
         rules.append(_with_quarantine_of(suite, rule))
     return rules
 

@@ -373,6 +373,7 @@ def evaluate_gates(
                 return frame_from_arrow(source.spark, paths.table(name))
             return read(name)
 
+        gates = gates.without_other_data(lambda table: read_any(table).columns)
         tables = tables_for_expectations(read_any, rows, gates)
         inputs = inputs if snapshot_id else replace(inputs, read_table=read)
         if options.project.wants_results:

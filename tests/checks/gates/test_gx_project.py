@@ -2,6 +2,7 @@
 
 import json
 import sys
+from pathlib import Path
 from typing import Literal
 
 import pytest
@@ -10,6 +11,8 @@ from cli.readme_commands import ROOT, difference, steps_of
 import clwl_spark as cw
 from clwl_spark.checks.gates.gx_project import open_project
 from clwl_spark.checks.gates.library import gx, project_manager, using_context
+from clwl_spark.checks.gates.results import GateScope
+from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.cli import main
 from clwl_spark.errors import SettingsError, UsageError
 
@@ -125,7 +128,7 @@ def test_the_daily_job_runs_a_checkpoints_suites_and_actions(context, tmp_path, 
     (tmp_path / "puts.csv").write_text(
         "qmgr,put_seq,put_time,object_name\nA,1,2099-01-01T00:00Z,Q\n"
     )
-    job = "daily --lake lake --topology good.mqsc --records puts.csv --gx-context . --json"
+    job = "daily --lake lake --topology good.mqsc --records puts.csv --gx-context . --json -q"
     assert main([*job.split(), "--gx-checkpoint=mq", '--suite-parameter=hosts=["B"]']) == 1
     printed = capsys.readouterr()
     assert json.loads(printed.out)["validate_outcomes"]["errors"] == 1
@@ -244,3 +247,75 @@ def test_the_guide_on_spark(spark, tmp_path, capsys):
         assert not difference(step.shown, capsys.readouterr().out)
     assert names["topology"].spark is spark
     assert len([*tmp_path.glob("gx/uncommitted/data_docs/**/rows.html")]) == 9
+
+
+def add_suite(context, name, *columns, **options):
+    expectations = [gxe.ExpectColumnValuesToNotBeNull(column=column) for column in columns]
+    context.suites.add(gx.ExpectationSuite(name, expectations, **options))
+
+
+def gates_in_store(*more, **options):
+    project = open_project([Path("gx/expectations"), *more], **options)
+    return load_gates(GateScope.OUTCOMES, project.suites)
+
+
+@pytest.mark.core
+def test_a_store_supplies_nested_suites_and_lists_those_for_other_data(context):
+    add_suite(context, "nightly.puts", "progress")
+    add_suite(context, "mq.nightly.traffic", "progress")
+    add_suite(context, "clwl.outcomes.errors", "qmgr", meta={"clwl": {"generated": True}})
+    add_suite(context, "subscriptions", "price", meta={"clwl": {"skip": True}})
+    others = {"customers": ["customer_id"], "web.traffic": ["url", "visits", "bytes"], "draft": []}
+    for name, columns in others.items():
+        add_suite(context, name, *columns)
+
+    for gates in (gates_in_store(), gates_in_store(Path("gx/expectations/nightly"))):
+        assert sorted(gate.table for gate in gates.user_gates) == ["puts", "traffic"]
+        (note,) = gates.notes
+        assert all(name in note for name in (*others, "subscriptions"))
+
+
+@pytest.mark.parametrize(
+    ("name", "column", "hint"),
+    [
+        pytest.param("nightly.trafic", "progress", "'traffic'", marks=pytest.mark.core),
+        ("nightly.put", "progress", "'puts'"),
+        ("nightly.puts", "progres", "'progress'"),
+        ("weights", "clwlwght", "weights"),
+        ("traffic", "state", "'state'"),
+    ],
+)
+def test_a_misspelled_suite_in_a_store_is_an_error(context, name, column, hint):
+    add_suite(context, name, column)
+    with pytest.raises(SettingsError, match=hint):
+        gates_in_store()
+
+
+def test_a_checkpoint_supplies_the_table_of_a_stored_suite(context):
+    checkpoint(context, "puts", gxe.ExpectColumnValuesToNotBeNull(column="qmgr"))
+    gates = gates_in_store(gx_context=context, gx_checkpoint="mq")
+    assert ([gate.table for gate in gates.user_gates], gates.notes) == (["puts"], ())
+
+
+def test_a_checkpoints_suite_for_other_data_is_listed(context):
+    checkpoint(context, "customers", gxe.ExpectColumnValuesToNotBeNull(column="email"))
+    gates = gates_in_store(gx_context=context, gx_checkpoint="mq")
+    assert not gates.user_gates
+    assert "nightly" in gates.notes[0]
+
+
+def test_the_users_own_columns_decide_whether_a_suite_is_for_clwl(context):
+    add_suite(context, "chat.messages", "author")
+    add_suite(context, "nightly.messages", "express")
+    gates = gates_in_store().without_other_data(lambda _table: ["qmgr", "express"])
+    assert [gate.suite for gate in gates.user_gates] == ["nightly.messages"]
+    assert "chat.messages" in gates.notes[0]
+
+
+@pytest.mark.usefixtures("context")
+def test_a_store_in_another_folder_is_found(tmp_path):
+    config = tmp_path / "gx/great_expectations.yml"
+    config.write_text(config.read_text().replace("directory: expectations/", "directory: suites/"))
+    add_suite(gx.get_context(mode="file", project_root_dir=tmp_path), "nightly.puts", "progress")
+    assert (tmp_path / "gx/suites/nightly/puts.json").is_file()
+    assert [gate.table for gate in gates_in_store(gx_context="gx").user_gates] == ["puts"]
