@@ -25,6 +25,7 @@ from clwl_spark.checks.gates.suites import (
     Expectation,
     Gates,
     SqlRule,
+    names_read_by_gate,
     reads_paths,
     tables_read_by_gate,
 )
@@ -247,7 +248,8 @@ def _misspelled_keywords(
     """Yield the values in a comparison that its column never has, such as progress 'FAILED'."""
     column = comparison.column
     having = {table: frame for table, frame in frames.items() if column in frame.columns}
-    keywords = {word for table in having for word in keywords_of(table, column)}
+    tables = having or names_read_by_gate(gate) - frames.keys()  # A summary has no frame here.
+    keywords = {word for table in tables for word in keywords_of(table, column)}
     if not keywords and column not in UNLISTED_KEYWORDS:
         return
 

@@ -68,7 +68,7 @@ _TYPE_NAMES: Final = {
     *("int8", "int16", "float32", "smallint", "tinyint", "decimal"),
 }
 _AGGREGATES: Final = frozenset(
-    f"expect_column_{name}_to_be_between" for name in ("max", "min", "mean", "median", "sum")
+    f"expect_column_{name}_to_be_between" for name in ("max", "min", "mean", "sum")
 )
 _ALL_ROWS: Final = 2**30
 _TIME_ARGUMENTS: Final = ("min_value", "max_value", "value_set")

@@ -55,7 +55,7 @@ RARE = {
     "exceeded": (limit("max", "messages"), "FAILED"),
     "no-values": (limit("max", "application"), "SKIPPED"),
     "mean": (limit("mean"), "NOTED"),
-    "median": (limit("median"), "NOTED"),
+    "sum": (limit("sum"), "PASSED"),
     "cause": (where("cause = 'object_name'"), "ERROR"),
     "typo": (forbid("faild"), "ERROR"),
     "harmless-typo": (where("progress = 'WAITING'"), "NOTED"),
