@@ -52,6 +52,7 @@ nav:
   - Run the pipeline:
       - Route a DataFrame: how-to/transform.md
       - Run the routing pipeline: how-to/pipeline.md
+      - Act on the nightly verdict: how-to/verdicts.md
       - Ingest a configuration: how-to/ingest.md
       - Collect from running queue managers: how-to/collect.md
       - Load messages: how-to/load-messages.md

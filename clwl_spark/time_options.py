@@ -35,9 +35,14 @@ def parse_time_option(option: str, given: TimeOption) -> datetime:
     )
 
 
+def is_age(given: TimeOption | None) -> bool:
+    """Return whether an option's value is relative to now, unlike a timestamp or a date."""
+    return isinstance(given, str) and not {"-", "T"} & {*given}
+
+
 def parse_time_or_age(option: str, given: TimeOption) -> datetime:
     """Parse an option's timestamp, UTC date, or age such as 2d, which is counted back from now."""
-    if isinstance(given, str) and not {"-", "T"} & {*given}:
+    if isinstance(given, str) and is_age(given):
         try:
             return datetime.now(UTC) - parse_duration(given)
         except (UsageError, OverflowError) as error:
@@ -82,6 +87,11 @@ class TimeSpan:
             max(filter(None, (self.since, other.since)), default=None),
             min(filter(None, (self.until, other.until)), default=None),
         )
+
+    def overlaps(self, other: "TimeSpan") -> bool:
+        """Return whether two periods have any time in common."""
+        common = self & other
+        return not (common.since and common.until) or common.since < common.until
 
     @property
     def text(self) -> str:

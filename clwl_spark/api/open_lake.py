@@ -143,7 +143,7 @@ from clwl_spark.paths.model import MAX_HOPS
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.route_lake import follow_lake
-from clwl_spark.pipeline.run_verdict import RoutedRun
+from clwl_spark.pipeline.routed_run import RoutedRun
 from clwl_spark.pipeline.snapshots.ingest import IngestSummary
 from clwl_spark.pipeline.views import frames as view_frames
 from clwl_spark.render import shares as insights_text
@@ -240,6 +240,7 @@ class OpenLake:
         on_failure: str | None = None,
         since: TimeOption | None = None,
         report: str | Path | None = None,
+        fail_on: str | None = None,
         **gx: Unpack[GxOptions],
     ) -> CheckResult[DailyResult]:
         """Run the daily job: ingest, validate, load, route, restate and check the outcomes.
@@ -262,18 +263,20 @@ class OpenLake:
             hops: The hop limit. Defaults to 8, or the lake's earlier limit if that is higher.
             gates: Files or folders with your own gates, or Great Expectations suites.
             on_failure: Command to run if a gate fails.
-            since: Check and report only the puts from this time, date or age on.
+            since: Check and report only the puts from this time, date or age on. "changed"
+                selects those whose result this run has changed, and an age includes them.
             report: Write report.html to this folder.
+            fail_on: "harm" or "unknown". This verdict, or a worse one, counts as a failure.
             **gx: Your Great Expectations context, checkpoint, modules and parameters.
 
         Returns:
-            Whether a gate `failed`, the `verdict` on the latest puts, and its `causes`.
+            Whether the job `failed`, and the `verdict`, `causes` and `doubts` of its puts.
         """
         options = daily.DailyOptions(
             as_paths(topology), as_paths(records), table=as_names("table", table),
             snapshot=snapshot, observer=observer, map=_as_map(fields), time_zone=time_zone,
             time_format=time_format, hops=hops, gates=as_gates(gates), on_failure=on_failure,
-            since=since, report=optional_path(report), **gx,
+            since=since, report=optional_path(report), fail_on=fail_on, **gx,
         )  # fmt: skip
         result = self._run(daily.run, options)
         _warn_of_rejects("ingest_rejects", len(result.ingest.rejects) if result.ingest else 0)
@@ -281,7 +284,7 @@ class OpenLake:
         return CheckResult(
             result,
             [*daily.show(self._context, options, result)],
-            failed=any(x.failed or x.broken for x in result.validations),
+            failed=result.failed or any(gates.broken for gates in result.validations),
             _error=GateError if result.failed else InputError,
         )
 

@@ -9,7 +9,6 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import (
     AffectedFlow,
     Applications,
-    Finding,
     Impact,
     put_names,
     summed_flows,
@@ -31,16 +30,14 @@ class History:
         routed: those that were routed under it.
         endings: the first puts and numbers of the routed messages that are lost or not read.
         applications: who put those.
-        unpredicted: the failures that only MQ's records show.
-        assumes_binding: all harm to the snapshot's messages rests on unrecorded bind options.
+        is_all_routed: messages were routed under the snapshot, and none of its time is left.
     """
 
     other_times: Mapping[Put, float] = field(default_factory=dict)
     routed: Mapping[Put, float] = field(default_factory=dict)
     endings: Mapping[Ending, Sequence[tuple[Put, float]]] = field(default_factory=dict)
     applications: Applications = field(default_factory=Applications)
-    unpredicted: Sequence[Finding] = ()
-    assumes_binding: bool = False
+    is_all_routed: bool = False
 
 
 @dataclass(frozen=True)

@@ -1,36 +1,50 @@
-"""`clwl daily`: run the steps of the daily job in one process."""
+"""`clwl daily`: the options, commands and screen of the job in `pipeline/daily.py`."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime
-from functools import partial, reduce
+from functools import reduce
 from importlib import import_module
 from operator import or_
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from clwl_spark.commands import ask, ingest, load, report, restate, route, validate
+from clwl_spark.commands import ingest, load, report, restate, route, validate
 from clwl_spark.commands.base import flags
 from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag, same_flag
-from clwl_spark.commands.base.runner import Common, collector_paused, execute
+from clwl_spark.commands.base.runner import (
+    Common,
+    collector_paused,
+    open_lake,
+    print_result,
+    showing_progress,
+)
 from clwl_spark.errors import UsageError
 from clwl_spark.filesystem.locations import local_path
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 
 if TYPE_CHECKING:
     from clwl_spark.checks.gates.results import ValidationReport
+    from clwl_spark.commands.load import LoadResult
+    from clwl_spark.commands.restate import RestateResult
     from clwl_spark.paths.verdicts import Assessment
+    from clwl_spark.pipeline.account.doubt import Doubt
+    from clwl_spark.pipeline.account.inquiry import Inquiry
+    from clwl_spark.pipeline.account.model import Account
     from clwl_spark.pipeline.context import Context
+    from clwl_spark.pipeline.daily import Scope
+    from clwl_spark.pipeline.ledger.journal import Changes
     from clwl_spark.pipeline.ledger.run_record import RunSummary
-    from clwl_spark.pipeline.run_verdict import RunVerdict
     from clwl_spark.pipeline.snapshots.ingest import IngestSummary
     from clwl_spark.render.questions.asking import QueryAnswer
     from clwl_spark.time_options import TimeSpan
 
 _MAX_CAUSES: Final = 1_000
+_CHANGED: Final = "changed"
+_FAILING_VERDICTS: Final = {None: (), "harm": ("harm",), "unknown": ("harm", "unknown")}
 
 
 @dataclass(frozen=True)
@@ -76,16 +90,25 @@ class DailyOptions(Options):
     on_failure: str | None = same_flag(validate.ValidateOptions, "on_failure")
     since: str | datetime | None = flag(
         "--since T",
-        "Check and report the puts from this time, UTC date or age (such as 2d) on. By default, "
-        "the verdict covers the latest puts, and the gates and the report cover the whole lake.",
+        "Check and report the puts from this time, UTC date or age (such as 2d) on. The value "
+        "changed selects the puts whose result this run has changed, and an age always includes "
+        "those. By default, the verdict covers them, and the gates and the report cover the whole "
+        "lake.",
     )
     report: Path | None = flag("--report DIR", "Also write report.html to this folder.", kind=Path)
     gx_context: Path | object = same_flag(validate.ValidateOptions, "gx_context")
     gx_checkpoint: str | object = same_flag(validate.ValidateOptions, "gx_checkpoint")
     gx_import: Sequence[str] = same_flag(validate.ValidateOptions, "gx_import")
     suite_parameters: Mapping[str, Any] = same_flag(validate.ValidateOptions, "suite_parameters")
+    fail_on: str | None = flag(
+        "--fail-on VERDICT",
+        "Exit with code 1, and run --on-failure, if the verdict is this or worse: harm or unknown. "
+        "By default, only a failed gate does that.",
+    )
 
     def __post_init__(self) -> None:
+        if self.fail_on not in _FAILING_VERDICTS:
+            raise UsageError(f"--fail-on must be harm or unknown, got {self.fail_on!r}")
         if not self.topology and (self.snapshot or self.observer):
             raise UsageError("--snapshot and --observer need --topology")
         if not (self.records or self.table) and (self.map or self.time_format):
@@ -113,13 +136,15 @@ class DailyOptions(Options):
             time_format=self.time_format,
         )
 
-    def validating(self, *, outcomes: bool) -> validate.ValidateOptions:
+    def validating(
+        self, *, outcomes: bool, since: datetime | None = None
+    ) -> validate.ValidateOptions:
         """Return the options of the step `validate`, for the snapshots or the outcomes."""
         return validate.ValidateOptions(
             outcomes=outcomes,
             gates=self.gates,
             on_failure=self.on_failure,
-            since=self.since if outcomes else None,
+            since=since,
             is_daily=True,
             gx_context=self.gx_context,
             gx_checkpoint=self.gx_checkpoint,
@@ -127,20 +152,33 @@ class DailyOptions(Options):
             suite_parameters=self.suite_parameters,
         )
 
+    def scope(self) -> Scope:
+        """Parse --since."""
+        from clwl_spark.pipeline.daily import Scope
+        from clwl_spark.time_options import is_age
+
+        if self.since == _CHANGED:
+            return Scope(includes_changes=True)
+        return Scope(self.period_read(), includes_changes=is_age(self.since))
+
     def period_read(self) -> TimeSpan:
-        """Return the period of --since."""
-        return self.validating(outcomes=True).span
+        """Return the period of --since, by which the engine is chosen."""
+        from clwl_spark.time_options import TimeSpan
+
+        # What the job will change is not known yet. Usually it is the last day.
+        return TimeSpan.parse("1d" if self.since == _CHANGED else self.since, None)
 
     def table_access(self) -> TableAccess:
         """Return the tables that any of the steps reads or writes."""
+        since = self.period_read().since
         steps = (
             self.ingesting() if self.topology else None,
             self.validating(outcomes=False),
             self.loading(),
             route.RouteRunOptions(hops=DAILY_HOPS if self.hops is None else self.hops),
             restate.RestateOptions(),
-            self.validating(outcomes=True),
-            report.ReportOptions(self.report, since=self.since) if self.report else None,
+            self.validating(outcomes=True, since=since),
+            report.ReportOptions(self.report, since=since) if self.report else None,
         )
         return reduce(or_, (x.table_access() for x in steps if x))
 
@@ -150,21 +188,24 @@ class DailyResult:
     """The result of each step; None for a step that had no input.
 
     Attributes:
-        puts: how the latest puts end.
+        puts: the account of the puts whose result the job has changed.
         causes: the query `causes` for their period; None if no message is lost.
         outages: the query `outages` for their period; None if all arrive without waiting.
+        changes: what the verdict reports; None if --since leaves some changes out.
     """
 
     ingest: IngestSummary | None
     validate: ValidationReport
     load: load.LoadResult | None
-    puts: RunVerdict
+    puts: Account
     route: RunSummary | None = None
     restate: restate.RestateResult | None = None
     validate_outcomes: ValidationReport | None = None
     causes: QueryAnswer | None = None
     report: Path | None = None
     outages: QueryAnswer | None = None
+    changes: Changes | None = None
+    fail_on: str | None = None
 
     @property
     def validations(self) -> list[ValidationReport]:
@@ -173,32 +214,24 @@ class DailyResult:
 
     @property
     def failed(self) -> bool:
-        """Whether a gate of severity error failed."""
-        return any(x.failed for x in self.validations)
+        """Whether a gate of severity error failed, or the verdict fails the job."""
+        return any(validation.failed for validation in self.validations) or self.verdict_fails
+
+    @property
+    def verdict_fails(self) -> bool:
+        """Whether the verdict is that of --fail-on, or worse."""
+        return self.assessment.verdict in _FAILING_VERDICTS[self.fail_on]
 
     @property
     def assessment(self) -> Assessment:
-        """Whether the latest puts arrive. It is never OK if the gates did not pass."""
-        from clwl_spark.paths.verdicts import Verdict
-
-        found = self.puts.assessment
-        if not any(x.failed or x.broken for x in self.validations):
-            return found
-        why = "the outcomes did not pass their gates"
-        if self.validate.failed:
-            why = f"snapshot {self.validate.subject} is quarantined"
-        if found.verdict == Verdict.HARM:
-            return replace(found, summary=f"{found.summary} In addition, {why}.")
-        return replace(
-            found, verdict=Verdict.UNKNOWN, summary=f"{why}. Apart from that, {found.summary}"
-        )
+        """Whether the job's puts arrive. It is never OK if the gates did not pass."""
+        return self.puts.assessment
 
     def to_json(self) -> dict[str, Any]:
         """Return the document of `clwl daily --json`."""
         steps = ("ingest", "validate", "load", "route", "restate", "validate_outcomes")
         return {
             **self.puts.to_json(),
-            **self.assessment.to_json(),
             "causes": self.causes.to_json()["rows"] if self.causes else [],
             "outages": self.outages.to_json()["rows"] if self.outages else [],
             **{x: step.to_json() if (step := getattr(self, x)) else None for x in steps},
@@ -225,19 +258,130 @@ def run(context: Context, options: DailyOptions) -> DailyResult:
     Raises:
         InputError: an input is unusable, or a gate on the snapshot could not be evaluated.
     """
-    from clwl_spark.pipeline.run_verdict import RunVerdict
-    from clwl_spark.tables import MESSAGES
+    result = _run_job(context, options)
+    _mark_reported(context, result)
+    return result
 
-    with _step(context, "ingest") as step:
-        ingested = _ingest(step, options) if options.topology else None
-    with _step(context, "validate") as step:
-        validated = _validate_snapshots(step, options, ingested)
-    with _step(context, "load") as step:
-        loaded = load.run(step, loading) if (loading := options.loading()) else None
-    result = DailyResult(ingested, validated, loaded, RunVerdict())
-    return (
-        _route_and_check(context, options, result) if context.lake.exists(MESSAGES.name) else result
+
+def _run_job(context: Context, options: DailyOptions) -> DailyResult:
+    from clwl_spark.pipeline.daily import run_daily_job
+
+    commands = _Commands(options)
+    job = run_daily_job(context, commands, options.scope(), options.hops, _step)
+    result = DailyResult(
+        ingest=commands.ingested,
+        validate=commands.snapshot_gates,
+        load=commands.loaded,
+        puts=job.account,
+        route=job.routed,
+        restate=commands.restated,
+        validate_outcomes=commands.outcome_gates,
+        causes=commands.causes,
+        report=commands.page,
+        outages=commands.outages,
+        changes=job.changes,
+        fail_on=options.fail_on,
     )
+    if options.on_failure and result.verdict_fails:
+        _notify_of_verdict(context, options.on_failure, result)
+    return result
+
+
+def _notify_of_verdict(context: Context, command: str, result: DailyResult) -> None:
+    """Run --on-failure, unless the verdict only repeats the failed gates that have run it."""
+    import structlog
+
+    from clwl_spark.checks.gates.results import run_failure_command
+    from clwl_spark.pipeline.account.doubt import DoubtKind
+
+    doubts = [doubt for doubt in result.puts.doubts if doubt.kind != DoubtKind.FAILED_GATES]
+    if not replace(result, puts=replace(result.puts, doubts=doubts)).verdict_fails:
+        return
+    variables = {
+        "CLWL_LAKE": context.source.root,
+        "CLWL_SCOPE": "verdict",
+        "CLWL_SUBJECT": result.assessment.verdict.value,
+        "CLWL_VALIDATION": result.validations[-1].validation_id,
+    }
+    problem = run_failure_command(command, result.to_json(), variables)
+    if problem:
+        why = f"the verdict fails the job, and the on_failure command failed too ({problem})"
+        structlog.get_logger().warning("on-failure command failed", why=why)
+
+
+def _mark_reported(context: Context, result: DailyResult) -> None:
+    from clwl_spark.pipeline.ledger.journal import record_reported
+
+    if result.changes:
+        record_reported(context.lake, result.changes)
+
+
+@dataclass
+class _Commands:
+    """Runs the job's commands with the user's options, and keeps their results."""
+
+    options: DailyOptions
+    ingested: IngestSummary | None = None
+    snapshot_gates: ValidationReport = field(init=False)
+    loaded: LoadResult | None = None
+    restated: RestateResult | None = None
+    causes: QueryAnswer | None = None
+    outages: QueryAnswer | None = None
+    outcome_gates: ValidationReport | None = None
+    page: Path | None = None
+
+    def ingest(self, context: Context) -> None:
+        if self.options.topology:
+            self.ingested = _ingest(context, self.options)
+
+    def validate_snapshots(self, context: Context) -> None:
+        self.snapshot_gates = _validate_snapshots(context, self.options, self.ingested)
+
+    def load(self, context: Context) -> None:
+        loading = self.options.loading()
+        if loading:
+            self.loaded = load.run(context, loading)
+
+    def restate(self, context: Context) -> None:
+        self.restated = restate.restate_lake(context, restate.RestateOptions())
+
+    def explain(self, inquiry: Inquiry, account: Account) -> None:
+        from clwl_spark.paths.verdicts import Verdict
+        from clwl_spark.render.questions.asking import answer_from_account
+
+        names = []
+        if account.assessment.verdict == Verdict.HARM:
+            names = ["causes", "outages"]
+        elif account.dispositions and account.dispositions.delays.messages:
+            names = ["outages"]
+        answers = answer_from_account(inquiry, account, names, _MAX_CAUSES) if names else {}
+        self.causes = answers.get("causes")
+        self.outages = answers.get("outages")
+
+    def validate_outcomes(self, context: Context, span: TimeSpan) -> None:
+        validating = self.options.validating(outcomes=True, since=span.since)
+        self.outcome_gates = validate.run(context, validating)
+
+    def report(self, context: Context, span: TimeSpan) -> None:
+        if self.options.report:
+            reporting = report.ReportOptions(self.options.report, since=span.since)
+            self.page = report.run(context, reporting).file
+
+    def failed_gates(self) -> list[Doubt]:
+        from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
+
+        doubts = []
+        for gates in filter(None, (self.snapshot_gates, self.outcome_gates)):
+            if not (gates.failed or gates.broken):
+                continue
+            detail = f"snapshot {gates.subject} did not pass its gates"
+            if gates is self.outcome_gates:
+                detail = "the outcomes did not pass their gates"
+            elif gates.quarantines:
+                detail = f"snapshot {gates.subject} is quarantined"
+            remedy = "See the failing rows"
+            doubts.append(Doubt(DoubtKind.FAILED_GATES, detail, remedy, subject=gates.subject))
+        return doubts
 
 
 def _ingest(context: Context, options: DailyOptions) -> IngestSummary:
@@ -270,62 +414,27 @@ def _validate_snapshots(
         note = f"These files were ingested before, and snapshot {found.subject} is newer."
         found = validate.run(context, replace(validating, snapshot=ingested.snapshot_id))
         found = replace(found, notes=(*found.notes, note))
-    if not found.failed:
+    if not found.quarantines:
         require_evaluated(found.results)
     return found
-
-
-def _route_and_check(context: Context, options: DailyOptions, result: DailyResult) -> DailyResult:
-    """Add the results of the steps that need messages."""
-    from clwl_spark.analyses.latest_puts import assess_latest_puts
-    from clwl_spark.paths.verdicts import Verdict
-    from clwl_spark.pipeline.hops.coverage import hop_limit
-    from clwl_spark.pipeline.maintenance.restate import route_with_hops
-    from clwl_spark.pipeline.route_lake import lake_route_options
-
-    with _step(context, "route") as step:
-        hops = options.hops or max(DAILY_HOPS, hop_limit(step.lake))
-        routed = route_with_hops(step.lake, lake_route_options(step), hops, step.progress)
-    with _step(context, "restate") as step:
-        restated = restate.run(step, restate.RestateOptions())
-    validating = options.validating(outcomes=True)
-    with _step(context, "validate outcomes") as step:
-        checked = validate.run(step, validating)
-    with _step(context, "summary") as step:
-        new = routed.messages + restated.restatement.new_messages
-        puts, causes, page = assess_latest_puts(step, new, validating.span), None, None
-        question = partial(ask.AskOptions, since=puts.period.span.since, limit=_MAX_CAUSES)
-        if puts.assessment.verdict == Verdict.HARM:
-            causes = ask.run(step, question("causes"))
-        is_late = puts.dispositions is not None and puts.dispositions.delays.messages
-        outages = ask.run(step, question("outages")) if causes or is_late else None
-        if options.report:
-            page = report.run(step, report.ReportOptions(options.report, since=options.since)).file
-    return replace(
-        result,
-        puts=puts,
-        route=routed,
-        restate=restated,
-        validate_outcomes=checked,
-        causes=causes,
-        report=page,
-        outages=outages,
-    )
 
 
 def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextParts:
     """Yield the verdict, its causes, a line for each step, and the gates that failed."""
     from clwl_spark.render import daily as text
     from clwl_spark.render.terminal import Listing
-    from clwl_spark.render.verdicts import verdict_lines
+    from clwl_spark.render.verdicts import doubt_lines, verdict_lines
     from clwl_spark.tables.timestamps import format_timestamp
 
     yield from verdict_lines(result.assessment)
+    yield from doubt_lines(result.puts.doubts)
     period = result.puts.period
     if times := [*filter(None, (period.first_put, period.last_put))]:
         old = "" if result.route and result.route.messages else " No puts are new in this run."
         first, last = (format_timestamp(x, "seconds") for x in times)
         yield f"Period: the puts from {first} to {last}.{old}"
+    if result.route and not result.changes:
+        yield "Results before --since have changed too. Use --since changed to check them."
     if result.puts.basis:
         yield result.puts.basis.text
     if result.outages:
@@ -363,7 +472,7 @@ def _step_rows(result: DailyResult) -> Iterator[tuple[str, str]]:
         yield "validate --outcomes", f"{period}: {text.gates_text(checked)}"
 
 
-def _notes(_options: DailyOptions, result: DailyResult) -> Iterator[str]:
+def _notes(result: DailyResult) -> Iterator[str]:
     """Yield the rejected records and the assumptions of the steps, for standard error."""
     from clwl_spark.pipeline.ledger.run_record import own_opens_notes
     from clwl_spark.render.load_notes import load_notes
@@ -377,16 +486,19 @@ def _notes(_options: DailyOptions, result: DailyResult) -> Iterator[str]:
         yield from own_opens_notes(result.route.own_opens)
 
 
-def _exit_code(_options: DailyOptions, result: DailyResult) -> int:
+def _exit_code(result: DailyResult) -> int:
     from clwl_spark.checks.gates.evaluate import require_evaluated
     from clwl_spark.render.gates import gates_summary
     from clwl_spark.render.screen import note
 
-    for validation in result.validations:
-        if validation.failed:
-            note(f"clwl: {validation.subject}: {gates_summary(validation)}")
-        elif not result.failed:
+    failed = [validation for validation in result.validations if validation.failed]
+    for validation in failed:
+        note(f"clwl: {validation.subject}: {gates_summary(validation)}")
+    if not failed:
+        for validation in result.validations:
             require_evaluated(validation.results)
+    if result.verdict_fails:
+        note(f"clwl: --fail-on {result.fail_on}: {result.assessment.sentence}")
     return int(result.failed)
 
 
@@ -398,14 +510,29 @@ def main(common: Common, options: DailyOptions) -> int:
 
     If a snapshot is quarantined, the job routes with the last valid one and then exits with code 1,
     as it does for any failed gate. Messages that do not arrive change the verdict, but not the exit
-    code, unless one of your --gates forbids them.
+    code, unless you specify --fail-on or one of your --gates forbids them.
 
     [bold]Examples[/bold]
 
     clwl daily --topology exports/ --records puts/ --lake build/lake
 
+    clwl daily --records puts/ --lake build/lake --since changed --fail-on unknown
+
     clwl daily --records puts/ --lake build/lake --gates our/gates --report build/report
     """
+    from clwl_spark.render.screen import note
+
     with collector_paused():
         import_module("clwl_spark.checks.gates.validate")  # It loads Great Expectations.
-    return execute(common, options, run, show, progress="daily", notes=_notes, exit_code=_exit_code)
+    with open_lake(common, options) as (context, screen):
+        with showing_progress(context, screen, "daily") as reporting:
+            result = _run_job(reporting, options)
+        screen.note(*_notes(result))
+        print_result(screen, result, show(context, options, result), None)
+        if screen.as_json or common.quiet:
+            for validation in result.validations:
+                for why in validation.notes:
+                    note(f"clwl: {why}")
+        # A job that is killed before it has printed its verdict must report the same puts again.
+        _mark_reported(context, result)
+    return _exit_code(result)

@@ -9,12 +9,13 @@ from rich.text import Text
 
 from clwl_spark.analyses import tutorial
 from clwl_spark.analyses.demo import route_samples
-from clwl_spark.analyses.latest_puts import assess_latest_puts
 from clwl_spark.analyses.review.result import Review
 from clwl_spark.checks.gates.results import GateResult
 from clwl_spark.commands import ask, ingest, load, review
 from clwl_spark.commands.base.options import TextParts
 from clwl_spark.paths.verdicts import Assessment
+from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.account.reading import read_account
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.render.daily import outage_lines
@@ -58,7 +59,10 @@ def run(context: Context, folder: Path) -> Story:
         ingest.run(context, ingest.IngestOptions([tutorial.FILES / day / "dumps"], day, "captured"))
     load.run(context, load.LoadOptions([tutorial.FILES / x / "records" for x in tutorial.DAYS]))
     routed = route_samples(context)
-    days = {x: assess_latest_puts(context, 0, y).assessment for x, y in tutorial.DAYS.items()}
+    days = {
+        day: read_account(Inquiry(context.during(span))).assessment
+        for day, span in tutorial.DAYS.items()
+    }
     outages = ask.run(context, ask.AskOptions("outages"))
     context.progress("review", 0, 1)
     dumps = str(tutorial.FILES / tutorial.OUTAGE_DAY / "dumps")

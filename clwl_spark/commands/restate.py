@@ -86,9 +86,24 @@ def run(context: Context, options: RestateOptions) -> RestateResult:
     Such input is a configuration snapshot or messages that came late, or messages since unloaded.
     With --dry-run, it only reports what is outdated.
     """
+    from clwl_spark.pipeline.account.inquiry import Inquiry
+    from clwl_spark.pipeline.account.stored import refresh_doubts, store_doubts
+    from clwl_spark.time_options import TimeSpan
+
+    result = restate_lake(context, options)
+    if options.dry_run:
+        return result
+    if result.restatement.period is None:
+        store_doubts(Inquiry(context, runs=(), only_runs=True), found=())
+    else:
+        refresh_doubts(Inquiry(context.during(TimeSpan.parse(result.since, None)), runs=()))
+    return result
+
+
+def restate_lake(context: Context, options: RestateOptions) -> RestateResult:
+    """Do the same without updating the stored doubts, which the daily job does itself."""
     import structlog
 
-    from clwl_spark.pipeline.events.applying import apply_events
     from clwl_spark.pipeline.maintenance import restate as restating
     from clwl_spark.pipeline.route_lake import lake_route_options, prepare_snapshots
     from clwl_spark.traffic.numbering import renumber_late
@@ -99,9 +114,13 @@ def run(context: Context, options: RestateOptions) -> RestateResult:
     else:
         prepare_snapshots(context)
         renumber_late(lake, since)
-        done = restating.restate(lake, lake_route_options(context), since, context.progress)
-        if apply_events(context):  # They had to wait for a killed run.
-            done = restating.restate(lake, lake_route_options(context), since, context.progress)
+        done = restating.restate(
+            lake,
+            lake_route_options(context),
+            since,
+            context.progress,
+            applies_events=context.settings.apply_events,
+        )
     result = RestateResult(lake.root, options.dry_run, done)
     structlog.get_logger().info(
         "restated", dry_run=options.dry_run, since=result.since, messages=done.messages

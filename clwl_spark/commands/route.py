@@ -15,9 +15,10 @@ from clwl_spark.errors import ClwlError
 from clwl_spark.mq import vocabulary as v
 
 if TYPE_CHECKING:
+    from clwl_spark.pipeline.account.model import Account
     from clwl_spark.pipeline.context import Context
     from clwl_spark.pipeline.route_lake import QuarantinedSnapshot, RouteResult
-    from clwl_spark.pipeline.run_verdict import RoutedRun, RunVerdict
+    from clwl_spark.pipeline.routed_run import RoutedRun
     from clwl_spark.render.screen import Screen
 
 
@@ -135,13 +136,13 @@ def show(context: Context, _options: RouteRunOptions, result: RouteResult) -> Te
     yield from map(stale_note, result.stale[:1])
 
 
-def _estimated(context: Context, summary: RoutedRun) -> RunVerdict:
+def _estimated(context: Context, summary: RoutedRun) -> Account:
     """Return the verdict of a run without hops, with expected dispositions unless that is slow.
 
     It is done only on the embedded engine, and only for small tables.
     """
     from clwl_spark.pipeline.hops.dispositions import MAX_EXPECTED_SNAPSHOTS
-    from clwl_spark.pipeline.run_verdict import assess_run
+    from clwl_spark.pipeline.routed_run import account_of_run
     from clwl_spark.store.sessions import Engine
     from clwl_spark.tables import OUTCOMES, ROUTE_PLANS, SNAPSHOTS
 
@@ -156,22 +157,23 @@ def _estimated(context: Context, summary: RoutedRun) -> RunVerdict:
         if context.engine is Engine.EMBEDDED and all(
             context.lake.count(x) <= y for x, y in max_rows.items()
         ):
-            return assess_run(context, summary, estimates=True)
+            return account_of_run(context, summary, estimates=True)
     return summary.run
 
 
-def _verdict_parts(verdict: RunVerdict) -> TextParts:
+def _verdict_parts(verdict: Account) -> TextParts:
     """Yield terminal text on whether a run's messages arrive, with their period."""
     from rich.text import Text
 
-    from clwl_spark.pipeline.run_verdict import NOTHING_ROUTED
+    from clwl_spark.pipeline.account.doubt import NOTHING_ROUTED
     from clwl_spark.render.dispositions import disposition_lines
-    from clwl_spark.render.verdicts import verdict_lines
+    from clwl_spark.render.verdicts import doubt_lines, verdict_lines
 
     if verdict.assessment == NOTHING_ROUTED:
         yield NOTHING_ROUTED.summary.capitalize()
     else:
         yield from verdict_lines(verdict.assessment)
+    yield from doubt_lines(verdict.doubts)
     if verdict.period_text:
         yield Text(verdict.period_text, "dim")
     if verdict.basis:

@@ -191,6 +191,8 @@ def _run_gates(context: Context, options: ValidateOptions) -> ValidationReport:
     import structlog
 
     from clwl_spark.checks.gates import validate as checks
+    from clwl_spark.pipeline.account.inquiry import Inquiry
+    from clwl_spark.pipeline.account.stored import refresh_doubts
 
     gate_options = checks.ValidationSettings(
         options.project.suites,
@@ -202,6 +204,8 @@ def _run_gates(context: Context, options: ValidateOptions) -> ValidationReport:
     )
     context.progress("gates", 0, 1)
     if options.outcomes:
+        if not options.is_daily:  # The daily job has just stored its doubts.
+            refresh_doubts(Inquiry(context.during(options.span)))
         report = checks.validate_outcomes(context.during(options.span).lake, gate_options)
     elif options.observed:
         # This imports all of routing, which the other gates do not need.

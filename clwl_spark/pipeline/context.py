@@ -36,7 +36,7 @@ from clwl_spark.tables import (
     XMITQ_LINKS,
 )
 from clwl_spark.tables.timestamps import from_epoch_micros, to_epoch_micros
-from clwl_spark.time_options import TimeOption, TimeSpan, parse_time_option
+from clwl_spark.time_options import ALL_TIME, TimeOption, TimeSpan, parse_time_option
 
 _Cache = TypeVar("_Cache")
 _Result = TypeVar("_Result")
@@ -94,6 +94,10 @@ class Context:
     def during(self, span: TimeSpan) -> Self:
         """Return a copy that reads only the puts of a period. It shares the caches."""
         return replace(self, source=self.lake.during(span)) if span else self
+
+    def for_all_time(self) -> Self:
+        """Return a copy that reads all puts again."""
+        return replace(self, source=replace(self.lake, span=ALL_TIME)) if self.lake.span else self
 
     def command_line(self, command: str, *arguments: str) -> str:
         """Return a `clwl` command on the same lake, quoted for a shell."""

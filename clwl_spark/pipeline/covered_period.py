@@ -1,5 +1,6 @@
 """The period that an answer covers, as every command states it."""
 
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import datetime
 
@@ -25,6 +26,12 @@ class CoveredPeriod:
     last_put: datetime | None = None
     estimated_under: str | None = None
     """The snapshot that all puts are applied to, if some were put while it was not in force."""
+
+    @classmethod
+    def spanning(cls, times: Iterable[datetime | None]) -> "CoveredPeriod":
+        """Return the period from the first to the last of some put times."""
+        known = [time for time in times if time]
+        return cls(first_put=min(known, default=None), last_put=max(known, default=None))
 
     @property
     def text(self) -> str:

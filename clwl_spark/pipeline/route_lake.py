@@ -16,20 +16,19 @@ import structlog
 from clwl_spark.errors import ClwlError, LakeBusyError, first_names
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.pipeline import run
-from clwl_spark.pipeline.backlogs.release import release_backlogs
+from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.account.model import FIRST_HOP_ONLY, Account
+from clwl_spark.pipeline.account.reading import LAKE_FINDERS, find_doubts, read_account
 from clwl_spark.pipeline.context import Context
-from clwl_spark.pipeline.counts.reading import read_counts
+from clwl_spark.pipeline.derived import Inputs, refresh_results
 from clwl_spark.pipeline.events.applying import apply_events
 from clwl_spark.pipeline.hops.coverage import count_hops
-from clwl_spark.pipeline.hops.dispositions import sum_dispositions
 from clwl_spark.pipeline.hops.gateways import gateways_with_own_puts
 from clwl_spark.pipeline.intake.pending import count_backlog
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.ledger.staleness import StaleCause, stale_causes
 from clwl_spark.pipeline.maintenance.restate import add_missing_hops, prepare_hops, route_with_hops
-from clwl_spark.pipeline.recorded_failures import with_records
-from clwl_spark.pipeline.rejections import find_rejections
-from clwl_spark.pipeline.run_verdict import FIRST_HOP_ONLY, RoutedRun, RunVerdict, assess_run
+from clwl_spark.pipeline.routed_run import RoutedRun, account_of_run
 from clwl_spark.pipeline.snapshots.listing import UncheckedSnapshotError, unchecked_snapshots
 from clwl_spark.routing.options import RouteOptions, route_options
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -83,7 +82,7 @@ class RouteTotals:
     outcomes: int = 0
     rejected: int = 0
     out_of_order: int = 0
-    run: RunVerdict = field(default_factory=RunVerdict)
+    run: Account = field(default_factory=Account)
 
     def add(self, summary: RoutedRun) -> None:
         """Add one routing run's message counts to the totals."""
@@ -112,22 +111,28 @@ def route_lake(context: Context, hops: int | None = None) -> RouteResult:
             _warn_of_gateways(context)
     apply_events(context)  # Late events wait for a killed run, which has finished now.
     structlog.get_logger().info("routed", **summary.to_json())
-    routed = _with_verdict(context, summary, started if hops else None)
+    routed = _with_account(summary, account_of_run(context, summary, started if hops else None))
     return RouteResult(routed, warn_of_quarantined(context), _warn_if_stale(context))
 
 
 def summarize_lake(context: Context, *, with_hops: bool) -> dict[str, Any]:
     """Return the keys of `clwl route --json` that cover the whole lake, which this scans."""
+    inquiry = Inquiry(context, runs=())
     document: dict[str, Any] = {}
-    routed, rejections = None, find_rejections(context.lake)
     if with_hops:
-        rows, rules = read_counts(context.lake), context.rule_set()
-        counts = with_records(sum_dispositions(rows, rules), rows, rules)
-        document["hops"] = count_hops(context.lake, counts)
-        if counts.totals:
-            document, routed = document | counts.to_json(), counts.assessment
-    verdict = rejections.qualify(routed) or FIRST_HOP_ONLY
-    return {**document, **verdict.to_json(), "rejections": dict(rejections.by_error)}
+        account = read_account(inquiry)
+        document["hops"] = count_hops(context.lake, inquiry.dispositions)
+    else:
+        account = Account(doubts=find_doubts(inquiry, LAKE_FINDERS))
+    if account.dispositions:
+        document |= account.dispositions.to_json()
+    verdict = account.assessment if account.dispositions or account.doubts else FIRST_HOP_ONLY
+    return {
+        **document,
+        **verdict.to_json(),
+        "doubts": [doubt.to_json() for doubt in account.doubts],
+        "rejections": dict(account.rejections.by_error),
+    }
 
 
 def _warn_of_gateways(context: Context) -> None:
@@ -142,14 +147,11 @@ def _warn_of_gateways(context: Context) -> None:
             structlog.get_logger().warning("forwarded puts", qmgrs=qmgrs, why=why)
 
 
-def _with_verdict(
-    context: Context, summary: RunSummary, restated_since: datetime | None = None
-) -> RoutedRun:
-    """Add the verdict to a run's counts, and log a warning if it has rejected any puts."""
-    verdict = assess_run(context, summary, restated_since)
-    if verdict.rejections.by_error:
-        structlog.get_logger().warning("rejected puts", why=verdict.rejections.text)
-    return RoutedRun.of(summary, verdict)
+def _with_account(summary: RunSummary, account: Account) -> RoutedRun:
+    """Add the account to a run's counts, and log a warning if it has rejected any puts."""
+    if account.rejections.by_error:
+        structlog.get_logger().warning("rejected puts", why=account.rejections.text)
+    return RoutedRun.of(summary, account)
 
 
 def follow_lake(
@@ -184,8 +186,8 @@ def follow_lake(
         with queries_released(lake.spark), releasing():
             structlog.get_logger().info("routed", **summary.to_json())
             if hops:
-                release_backlogs(lake, options.exit_function)
-            routed = _with_verdict(context, summary)
+                refresh_results(lake, Inputs(options.exit_function))
+            routed = _with_account(summary, account_of_run(context, summary, is_micro_batch=True))
             reported = warn_of_quarantined(context, reported)
             if not hops and checked == -math.inf:
                 _warn_of_gateways(context)

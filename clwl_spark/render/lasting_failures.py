@@ -20,7 +20,6 @@ from clwl_spark.pipeline.hops.dispositions import (
     complete_hops,
     sum_completed,
 )
-from clwl_spark.pipeline.recorded_failures import with_records
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.render.report.endings import RootCause, RoutedFlow
 from clwl_spark.render.report.repairs import Status, check_repair
@@ -45,8 +44,6 @@ def lasting_failures(
     """
     completed = complete_hops(read_counts(lake), paths_of)
     ends = sum_completed(completed)
-    if is_recent:
-        ends = with_records(ends, completed.source, rule_set)
     if not snapshot_id or not any(x.is_harm for x, _ in ends.endings):
         return ends if is_recent else DispositionCounts()
     paths = paths_of(snapshot_id)

@@ -6,7 +6,7 @@ Source: Prometheus, "Exposition formats"; OpenTelemetry, "OTLP/JSON", ExportMetr
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from typing import Any, Final
@@ -18,7 +18,13 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.paths.verdicts import Verdict
+from clwl_spark.pipeline.account.doubt import UNPREDICTED, Doubt
+from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.account.model import Account
+from clwl_spark.pipeline.account.reading import FINDERS, find_doubts
 from clwl_spark.pipeline.backlogs.basis import read_basis
+from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.counts.held import has_held
 from clwl_spark.pipeline.counts.reading import Counts, read_counts
 from clwl_spark.pipeline.covered_period import CoveredPeriod
@@ -26,11 +32,11 @@ from clwl_spark.pipeline.hops.dispositions import DispositionCounts, sum_disposi
 from clwl_spark.pipeline.intake.pending import count_backlog
 from clwl_spark.pipeline.ledger.runs import DONE, newest_run
 from clwl_spark.pipeline.ledger.staleness import stale_causes
-from clwl_spark.pipeline.recorded_failures import with_records
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.render.lasting_failures import LOOK_BACK, lasting_failures
 from clwl_spark.routing.hops import paths_by_snapshot
-from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
+from clwl_spark.settings import Settings, read_settings
+from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import GATE_RESULTS, MESSAGES, REJECTED_MESSAGES, RUNS, SNAPSHOTS
@@ -89,17 +95,17 @@ class LakeMetrics:
     period: CoveredPeriod = field(default_factory=CoveredPeriod)
 
 
-def read_lake_metrics(lake: Lake, rule_set: RuleSet | None = None) -> LakeMetrics:
+def read_lake_metrics(lake: Lake, settings: Settings | None = None) -> LakeMetrics:
     """Read a lake's monitoring metrics: routing runs, backlog, snapshots, gates and delivery.
 
-    `rule_set` is used for expected dispositions; None = the lake's rules, without an exit.
+    Without `settings`, the defaults apply.
     """
     groups = run_parallel(
         lake.spark,
         lambda part: part(lake),
         [_run_metrics, _backlog_metrics, _staleness_metrics, _snapshot_metrics, _gate_metrics],
     )
-    period, traffic = _traffic_metrics(lake, rule_set or RuleSet(lake_semantics(lake)))
+    period, traffic = _traffic_metrics(Context(lake, settings or read_settings()))
     groups.append(traffic)
     metrics = tuple(x for part in groups for x in part if x.samples)
     ((since,),) = lake.read_or_empty(RUNS.name).agg(F.unix_micros(F.min("started_at"))).collect()
@@ -178,15 +184,19 @@ def _last_run_metrics(row: Mapping[str, Any] | None) -> list[LakeMetric]:
     ]
 
 
-def _traffic_metrics(lake: Lake, rule_set: RuleSet) -> tuple[CoveredPeriod, list[LakeMetric]]:
+def _traffic_metrics(context: Context) -> tuple[CoveredPeriod, list[LakeMetric]]:
     """Return the gauges of how messages end, and their period.
 
     By default that is the snapshot of the latest put, which keeps a frequent scrape affordable.
     """
+    lake = context.lake
+    rule_set = context.rule_set()
     counts = read_counts(lake)
     bounds = (F.unix_micros(F.min(c.PUT_TIME)), F.unix_micros(F.max(LAST_PUT)))
     if not (spans := counts.outcomes.groupBy(c.SNAPSHOT_ID).agg(*bounds).collect()):
-        return CoveredPeriod(lake.span), _arrival_metrics(DispositionCounts()) if lake.span else []
+        arrivals = _arrival_metrics(DispositionCounts()) if lake.span else []
+        account = Account(doubts=find_doubts(Inquiry(context, known_counts=counts)))
+        return CoveredPeriod(lake.span), [*arrivals, *_verdict_metrics(account)]
     newest, _, last = max(spans, key=lambda x: x[2])
     latest = (
         snapshot_catalog(lake).with_same_definitions(newest)
@@ -212,9 +222,14 @@ def _traffic_metrics(lake: Lake, rule_set: RuleSet) -> tuple[CoveredPeriod, list
         for x, y in (("first", first), ("last", last))
     )
     if current != first:
-        recent = sum_dispositions(rows := under_latest(current), rule_set)
+        recent = sum_dispositions(under_latest(current), rule_set)
+    # A new snapshot settles no doubt, so they are looked for in at least a day of puts.
+    last_day = TimeSpan(from_epoch_micros(last - DAY))
+    doubted = lake.span or TimeSpan(from_epoch_micros(min(first, last - DAY)))
+    account = Account(dispositions=ends, doubts=find_doubts(Inquiry(context.during(doubted))))
     failures = _failure_metric(
-        with_records(recent, rows, rule_set, is_run=not lake.span and current == start),
+        [doubt for doubt in account.doubts if doubt.span.overlaps(last_day)],
+        recent,
         *_earlier_failures(lake, rule_set, newest, current, [x[1:] for x in spans]),
     )
     period = CoveredPeriod(lake.span, from_epoch_micros(first), from_epoch_micros(last))
@@ -224,7 +239,18 @@ def _traffic_metrics(lake: Lake, rule_set: RuleSet) -> tuple[CoveredPeriod, list
         "Messages from before the period that still wait.",
         [Sample(basis.earlier_waiting if basis else 0, {})],
     )
-    return period, [*_arrival_metrics(ends), earlier, failures, *times]
+    return period, [*_arrival_metrics(ends), *_verdict_metrics(account), earlier, failures, *times]
+
+
+def _verdict_metrics(account: Account) -> list[LakeMetric]:
+    found = account.assessment.verdict
+    verdicts = [Sample(float(verdict == found), {"verdict": verdict.value}) for verdict in Verdict]
+    by_kind = Counter(doubt.kind for doubt in account.doubts)
+    doubts = [Sample(float(by_kind[kind]), {"kind": kind.value}) for kind in FINDERS]
+    return [
+        _gauge("clwl_verdict", "1 for the verdict on the period's messages.", verdicts),
+        _gauge("clwl_doubts", "Reasons to distrust the period's counts, by kind.", doubts),
+    ]
 
 
 def _earlier_failures(
@@ -278,15 +304,15 @@ def _arrival_metrics(ends: DispositionCounts) -> list[LakeMetric]:
     ]
 
 
-def _failure_metric(*periods: DispositionCounts) -> LakeMetric:
+def _failure_metric(doubts: Sequence[Doubt], *periods: DispositionCounts) -> LakeMetric:
     """Return a gauge of failures by root cause. The smallest are summed, to limit the series."""
     sums: dict[tuple[str, str, str], float] = defaultdict(float)
     for ending, messages in (y for x in periods for y in x.endings):
         if ending.is_harm:
             sums[ending.stored_cause] += messages
-    for failure in (y for x in periods for y in x.unpredicted):
-        key = ("NOT_PREDICTED", failure.qmgr, failure.queue)
-        sums[key] = max(sums[key], float(failure.messages))  # The periods' records can overlap.
+    for doubt in doubts:
+        if doubt.kind in UNPREDICTED:
+            sums["NOT_PREDICTED", doubt.qmgr, doubt.subject] += doubt.size or 0
     ranked = sorted(sums.items(), key=lambda x: -x[1])
     others = ("OTHER", "", ""), sum(y for _, y in ranked[_MAX_CAUSES:])
     samples = (

@@ -1,6 +1,6 @@
 """Verdicts and dispositions for a terminal."""
 
-from collections.abc import Container, Iterator
+from collections.abc import Container, Iterator, Sequence
 from typing import Final
 
 from rich.text import Text
@@ -8,8 +8,10 @@ from rich.text import Text
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import rank_endings
 from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.pipeline.account.doubt import Doubt
 from clwl_spark.render.terminal import Listing
 
+_SHOWN_DOUBTS: Final = 20
 _COLOURS: Final = {Verdict.HARM: "red", Verdict.UNKNOWN: "yellow", Verdict.OK: "green"}
 
 
@@ -18,6 +20,14 @@ def verdict_lines(assessment: Assessment) -> Iterator[Text]:
     yield Text(assessment.sentence, style=f"bold {_COLOURS[assessment.verdict]}")
     if assessment.assumption:
         yield Text(assessment.assumption, style="dim")
+
+
+def doubt_lines(doubts: Sequence[Doubt]) -> Iterator[Text]:
+    """Yield a line for each doubt after the first, which is part of the verdict's sentence."""
+    for doubt in doubts[1:_SHOWN_DOUBTS]:
+        yield Text(f"Doubt: {doubt.text}", style="yellow")
+    if doubts[_SHOWN_DOUBTS:]:
+        yield Text("--json and the view doubts list the other doubts.", style="yellow")
 
 
 def dispositions_table(flow: Flow) -> Listing:

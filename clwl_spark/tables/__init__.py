@@ -5,6 +5,7 @@ Source: CONTRACT.md. Columns that the contract does not name are additions of th
 
 from typing import Final
 
+from clwl_spark.tables.account import JOB_JOURNAL, STORED_DOUBTS
 from clwl_spark.tables.administration import (
     ACTIONS,
     APPLICATION_STATUS,
@@ -111,6 +112,7 @@ __all__ = [
     "HOP_STATES",
     "INGESTED_FILES",
     "INGEST_REJECTS",
+    "JOB_JOURNAL",
     "LISTENERS",
     "LOADS",
     "LOAD_REJECTS",
@@ -145,6 +147,7 @@ __all__ = [
     "SNAPSHOT_RESETS",
     "STATUS_EVENTS",
     "STATUS_TABLES",
+    "STORED_DOUBTS",
     "SUBSCRIPTIONS",
     "SWITCHED_MESSAGES",
     "SWITCHES",
@@ -228,6 +231,8 @@ TABLES: Final[dict[str, Table]] = {
         PATH_COUNTS,
         COUNT_MARKS,
         *HELD_TABLES,
+        STORED_DOUBTS,
+        JOB_JOURNAL,
         XMITQ_LINKS,
         TOPIC_COSTS,
         TOPIC_CONFLICTS,

@@ -49,6 +49,16 @@ rules:
     remedy: Run clwl restate.
     runs_on: any
     sql: SELECT since, reason AS detail FROM stale_causes
+  - id: outcomes.doubts
+    severity: warn
+    title: Nothing casts doubt on the counts.
+    why: Some input is missing, unusable or contradicts the prediction, so failures may be hidden.
+    remedy: Follow the advice in each row. The view doubts has their periods.
+    runs_on: any
+    # The three other kinds have their own gates.
+    sql: |
+      SELECT kind, since, NULLIF(qmgr, '') AS qmgr, detail || '. ' || remedy AS detail
+      FROM period_doubts WHERE kind NOT IN ('STALE', 'NOT_ROUTED', 'REJECTED_PUTS')
   - id: outcomes.orphan
     severity: warn
     title: Every outcome has a matching row in messages.

@@ -8,11 +8,6 @@ from recorded_week import CASES, recorded_days
 from week import DAYS, LATE, Week, expected
 
 import clwl_spark as cw
-from clwl_spark.pipeline.counts.reading import read_counts
-from clwl_spark.pipeline.hops.dispositions import sum_dispositions
-from clwl_spark.pipeline.recorded_failures import with_records
-from clwl_spark.planning.plans import RuleSet
-from clwl_spark.snapshots.catalog import lake_semantics
 
 pytestmark = pytest.mark.full
 
@@ -54,8 +49,7 @@ def test_the_week(spark, tmp_path, capsys, case):
         assert found == Counter(
             (x.qmgr, x.habit, x.end.disposition) for x in puts for _ in range(x.copies)
         )
-        counts, rules = read_counts(lake.tables), RuleSet(lake_semantics(lake.tables))
-        assert not with_records(sum_dispositions(counts, rules), counts, rules).unpredicted
+        assert lake.view("doubts").isEmpty()
         if case[1] != "senders":
             assert lake.table("sightings").where("ambiguous").isEmpty()
 

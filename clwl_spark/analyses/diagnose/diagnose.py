@@ -121,7 +121,7 @@ def diagnose_evidence(
     rest = (examined, files.damage, snapshot_id, found.assumption, files.skipped, found.period)
     if split := estate.split:
         merged.sort(key=lambda x: not x.concerns(split.put))
-        return PutDiagnosis(merged, *rest, split=split)
+        return PutDiagnosis(merged, *rest, found.doubts, split=split)
     if symptom.reason is None and (name := symptom.qmgr or symptom.object_name):
         merged.sort(key=lambda x: (x.impact, name not in (x.qmgr, x.object)))
-    return Diagnosis(merged, *rest)
+    return Diagnosis(merged, *rest, found.doubts)

@@ -7,7 +7,7 @@ from dataclasses import replace
 from clwl_spark.analyses.diagnose.diagnose import Symptom, diagnose_evidence
 from clwl_spark.analyses.diagnose.files import EvidenceFiles, evidence_files
 from clwl_spark.analyses.diagnose.logs import StatusLookup
-from clwl_spark.analyses.diagnose.recorded import qualified_by_records
+from clwl_spark.analyses.diagnose.recorded import with_account
 from clwl_spark.analyses.diagnose.result import Diagnosis, Examined, Guesses
 from clwl_spark.analyses.diagnose.routed_split import Traffic, with_traffic
 from clwl_spark.analyses.diagnose.sources import Estate
@@ -31,7 +31,8 @@ from clwl_spark.paths.findings import put_names
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, open_network
 from clwl_spark.paths.verdicts import describe_assumptions
-from clwl_spark.pipeline.context import TRAFFIC_TABLES, Context
+from clwl_spark.pipeline.account.reading import ACCOUNT_TABLES
+from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.covered_period import covered_period
 from clwl_spark.pipeline.files import FILES_SNAPSHOT_ID
 from clwl_spark.pipeline.snapshots.ingest import snapshot_tables
@@ -41,16 +42,12 @@ from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
-    HOP_ENDINGS,
-    HOPS,
     MESSAGES,
     OBSERVED_ROUTES,
-    OUTCOMES,
     SNAPSHOTS,
     XMITQ_LINKS,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.backlogs import HELD_COUNTS
 from clwl_spark.traffic.load import read_traffic_files
 from clwl_spark.traffic.model import FileOptions, LoadFile
 from clwl_spark.traffic.options import parse_read_options
@@ -77,15 +74,7 @@ def diagnose_snapshot(
             return diagnose_evidence(estate, snapshot_id, files, asked)
 
     key = ("diagnose", snapshot_id, asked, context.settings.exit, context.settings.algorithm)
-    tables = (
-        *TRAFFIC_TABLES,
-        OUTCOMES.name,
-        HOPS.name,
-        HOP_ENDINGS.name,
-        HELD_COUNTS.name,
-        OBSERVED_ROUTES.name,
-    )
-    return context.cached(key, tables, compute)
+    return context.cached(key, ACCOUNT_TABLES, compute)
 
 
 def examine_estate(
@@ -148,12 +137,12 @@ def examine_estate(
             flows = FlowUsage(paths, {}, traffic, history=history).affected(own)
             more = [replace(x, flows=flows) for x in more]
             found = replace(found, findings=[*found.findings, *more])
+    found = replace(found, findings=[*map(guesses.applied_to, found.findings)])
+    if snapshot_id and not files.readings:
+        found = with_account(found, context, snapshot_id, history, estate)
     return replace(
         estate,
-        found=replace(
-            found,
-            findings=qualified_by_records(map(guesses.applied_to, found.findings), history, estate),
-        ),
+        found=found,
         paths=paths,
         status_of=_current_status(context, network, files),
         guesses=guesses,

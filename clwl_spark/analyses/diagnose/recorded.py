@@ -1,51 +1,86 @@
-"""What the MQ records in a lake change in the diagnosis of its routed messages.
+"""What the doubts of a lake's account change in the diagnosis of a snapshot.
 
 Source: SEMANTICS P83.
 """
 
-from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from pyspark.sql import functions as F
-
+from clwl_spark.analyses.diagnose.result import Diagnosis
 from clwl_spark.analyses.diagnose.sources import Estate
 from clwl_spark.checks.usage import History
 from clwl_spark.paths.findings import Depth, Finding, Impact
-from clwl_spark.pipeline.counts.reading import Counts
-from clwl_spark.pipeline.hops.dispositions import DispositionCounts
-from clwl_spark.tables.counts import LAST_PUT
-from clwl_spark.tables.timestamps import DAY
+from clwl_spark.pipeline.account.doubt import UNPREDICTED, Doubt, DoubtKind
+from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.account.reading import FINDERS, find_doubts
+from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.covered_period import covered_period
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.tables import OUTCOMES
+from clwl_spark.tables.timestamps import DAY, from_epoch_micros, to_epoch_micros
+from clwl_spark.time_options import TimeSpan
 
 
-def unpredicted_findings(sums: DispositionCounts, routed: Counts) -> Iterator[Finding]:
-    """Yield the failures that only the records show. A day of later puts counts as a recovery."""
-    if not sums.unpredicted:
-        return
-    last_put = routed.outcomes.agg(F.unix_micros(F.max(LAST_PUT))).collect()[0][0] or 0
-    for x in sums.unpredicted:
-        yield Finding(
-            "not-predicted",
-            x.qmgr,
-            x.queue,
-            x.description,
-            "Close and reopen the queue in the application, or repair the host."
-            if x.detail
-            else f"Pass the records and the dead letters of {x.qmgr} to clwl diagnose as files.",
-            Impact.SUSPECTED if x.last_put >= last_put - DAY else Impact.RECOVERED,
-            established=False,
-            depth=Depth.SYMPTOM,
-            recorded=x.messages,
-        )
+def with_account(
+    found: Diagnosis, context: Context, snapshot_id: str, history: History, given: Estate
+) -> Diagnosis:
+    """Apply the doubts about a snapshot's traffic, except where the `given` files show more."""
+    periods = _periods_of(context, snapshot_id)
+    if periods is None:
+        return found
+    examined, last_day = periods
+    # A diagnosis follows the unrouted puts itself.
+    kinds = FINDERS.keys() - {DoubtKind.NOT_ROUTED}
+    in_files = {(failure.put.qmgr, failure.put.object_name) for failure in given.failures}
+
+    findings = list(found.findings)
+    doubts = []
+    for doubt in find_doubts(Inquiry(context.during(examined)), kinds):
+        is_current = doubt.span.overlaps(last_day)
+        if doubt.kind == DoubtKind.ASSUMED_BINDING:
+            if history.is_all_routed and not given.has_traffic:
+                findings = [*map(_with_unknown_binding, findings)]
+        elif doubt.kind in UNPREDICTED:
+            if (doubt.qmgr, doubt.subject) not in in_files:
+                findings.append(_as_finding(doubt, is_current=is_current))
+        elif is_current:
+            doubts.append(doubt)
+    return replace(found, findings=findings, doubts=doubts)
 
 
-def qualified_by_records(
-    findings: Iterable[Finding], history: History, given: Estate
-) -> list[Finding]:
-    """Apply a lake's records to the findings, except where the `given` files show more."""
-    if history.assumes_binding and not given.has_traffic:
-        findings = map(_with_unknown_binding, findings)
-    in_files = {(x.put.qmgr, x.put.object_name) for x in given.failures}
-    return [*findings, *(x for x in history.unpredicted if (x.qmgr, x.object) not in in_files)]
+def _periods_of(context: Context, snapshot_id: str) -> tuple[TimeSpan, TimeSpan] | None:
+    """Return the puts that are evidence for a snapshot, and their last day; None without any.
+
+    A morning job has today's dumps and yesterday's puts, so that day can precede the snapshot.
+    """
+    if context.lake.memory is not None or not context.lake.exists(OUTCOMES.name):
+        return None
+    catalog = snapshot_catalog(context.lake)
+    starts = {ref.snapshot_id: ref.valid_from for ref in catalog.refs}
+    if snapshot_id not in starts:
+        return None
+    later = [start for start in starts.values() if start > starts[snapshot_id]]
+    until = from_epoch_micros(min(later)) if later else None
+    last_put = covered_period(context.lake.during(TimeSpan(until=until))).last_put
+    if last_put is None:
+        return None
+    last_day = to_epoch_micros(last_put) - DAY
+    since = min(last_day, starts[catalog.with_same_definitions(snapshot_id)[0]])
+    return TimeSpan(from_epoch_micros(since), until), TimeSpan(from_epoch_micros(last_day), until)
+
+
+def _as_finding(doubt: Doubt, *, is_current: bool) -> Finding:
+    """Describe failures that only MQ's records show. A day of later puts counts as a recovery."""
+    return Finding(
+        "not-predicted",
+        doubt.qmgr,
+        doubt.subject,
+        f"{doubt.detail}.",
+        f"{doubt.remedy}.",
+        Impact.SUSPECTED if is_current else Impact.RECOVERED,
+        established=False,
+        depth=Depth.SYMPTOM,
+        recorded=doubt.size or 0,
+    )
 
 
 def _with_unknown_binding(found: Finding) -> Finding:

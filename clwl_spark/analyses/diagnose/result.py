@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 from clwl_spark.mq.evidence.passages import Damage
 from clwl_spark.paths.findings import MAX_LISTED, Finding, Impact
 from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.pipeline.account.doubt import Doubt, assess
 from clwl_spark.text.lists import join_names
 
 if TYPE_CHECKING:  # A diagnosis of logs needs no engine.
@@ -60,6 +61,7 @@ class Diagnosis:
         assumption: the line that says whose channels are assumed to run.
         skipped: unrelated files, which do not affect the verdict.
         period: that of the lake's messages; None without a lake.
+        doubts: those about the last day of these messages.
     """
 
     findings: Sequence[Finding]
@@ -69,6 +71,7 @@ class Diagnosis:
     assumption: str = ""
     skipped: Damage = field(default_factory=Damage)
     period: "CoveredPeriod | None" = None
+    doubts: Sequence[Doubt] = ()
 
     @property
     def scope(self) -> str:
@@ -102,6 +105,9 @@ class Diagnosis:
     @property
     def assessment(self) -> Assessment:
         """The overall verdict on message delivery (harm, unknown or ok), and its reason."""
+        return assess(self._from_findings(), self.doubts)
+
+    def _from_findings(self) -> Assessment:
         causes = self.causes
         if harms := [x for x in causes if x.verdict == Verdict.HARM]:
             which = "the cause" if len(harms) == 1 else f"the largest of {len(harms):,} causes"
@@ -142,6 +148,7 @@ class Diagnosis:
             "snapshot_id": self.snapshot_id,
             "period": self.period.to_json() if self.period else None,
             "scope": self.scope,
+            "doubts": [doubt.to_json() for doubt in self.doubts],
             "causes": [x.to_json() for x in self.causes],
             "folded": [
                 {

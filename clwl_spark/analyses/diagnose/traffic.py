@@ -12,7 +12,6 @@ from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses.diagnose.failures import Failure
-from clwl_spark.analyses.diagnose.recorded import unpredicted_findings
 from clwl_spark.checks.channels import DOWN_STATUSES, status_finding
 from clwl_spark.checks.usage import History
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
@@ -29,7 +28,6 @@ from clwl_spark.pipeline.counts.reading import Counts, counted_puts, read_counts
 from clwl_spark.pipeline.counts.recount import length_class
 from clwl_spark.pipeline.hops.dispositions import sum_dispositions
 from clwl_spark.pipeline.ledger.staleness import stale_causes
-from clwl_spark.pipeline.recorded_failures import with_records
 from clwl_spark.planning.name_classes import OTHER_LEVEL, OTHER_QMGR, OTHER_QUEUE
 from clwl_spark.routing.class_counts import Collect, by_class
 from clwl_spark.routing.classes import COUNT, GREATEST
@@ -205,15 +203,13 @@ def puts_and_history(lake: Lake, paths: Paths, *, is_edited: bool) -> tuple[Coun
         sums = sum_dispositions(
             routed, paths.rule_set, None if names[1:] else lambda _: paths, collect
         )
-        sums = with_records(sums, routed, paths.rule_set, where=is_own)
         for x in sums.counts:
             if x.messages and (x.ending.is_harm or x.ending.disposition == Disposition.NO_READER):
                 endings[x.ending].append((x.put or Put(x.ending.qmgr, ""), x.messages))
         history = replace(
             history,
             applications=applications_by_cause(routed, *names) if endings else Applications(),
-            unpredicted=[*unpredicted_findings(sums, routed)],
-            assumes_binding=sums.assumes_binding and not parts["not routed"],
+            is_all_routed=not parts["not routed"],
         )
     return sum(parts.values(), Counter()), history
 

@@ -11,6 +11,7 @@ from clwl_spark.paths.compare import FlowComparison
 from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.queues import InstanceReaders
 from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.pipeline.account.doubt import Doubt
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts
 
 
@@ -130,6 +131,7 @@ class Incident:
     dispositions: DispositionCounts = field(default_factory=DispositionCounts)
     causes: Sequence[Finding] = ()
     fix_check: FixCheck | None = None
+    doubts: Sequence[Doubt] = ()
 
     def to_json(self) -> dict[str, Any]:
         """Return the document of `clwl incident --json`."""
@@ -139,6 +141,7 @@ class Incident:
             **self.dispositions.to_json(),
             **self.assessment.to_json(),
             "causes": [x.to_json() for x in self.causes],
+            "doubts": [doubt.to_json() for doubt in self.doubts],
             "fix_check": self.fix_check.to_json() if self.fix_check else None,
             **{x: getattr(self, x) for x in (*plain, "other_changes", "advice", "warnings")},
             **{x: [*map(asdict, getattr(self, x))] for x in ("puts", "bound", "waiting")},

@@ -10,6 +10,7 @@
 - `message_words`: messages by day, object and options.
 - `ordered_words`: the messages put in logical order, by object and binding.
 - `stale_causes`: why some outcomes need a restatement.
+- `period_doubts`: the stored doubts of the account, as text.
 
 Source: SEMANTICS 6, P15, P16, P25; CONTRACT, "Messages and outcomes".
 """
@@ -27,6 +28,7 @@ from clwl_spark.checks.gates.replanned import IS_TURN, ReplannedHops, lacks_stor
 from clwl_spark.checks.gates.views import ORDERED_WORDS, blank_if_null, count_ordered_messages
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, RejectError, RouteSource, Via
+from clwl_spark.pipeline.account.stored import stored_doubts
 from clwl_spark.pipeline.counts.reading import Counts, counted_puts, read_counts, with_unit_weight
 from clwl_spark.pipeline.counts.recount import bucket_start
 from clwl_spark.pipeline.horizon import horizon
@@ -89,6 +91,7 @@ _OFFENCE_COLUMNS: Final = (
     "qmgr string, put_seq bigint, messages bigint, outcomes bigint, rejects bigint, copies int, "
     "offence string"
 )
+_DOUBT_COLUMNS: Final = "kind string, since string, qmgr string, detail string, remedy string"
 _PUTS: Final = "puts"
 _SUSPICIOUS: Final = "suspicious"
 
@@ -455,6 +458,7 @@ def outcome_tables(
         for x in causes
         if not period.until or x.since < period.until
     ]
+    doubts = [doubt.to_json() for doubt in stored_doubts(lake)] if isinstance(lake, Lake) else []
     counts = counts or Counts.of_detail(Lake.of(lake))
     wider = _with_adjacent_days(lake)
     # The order of a period's puts matters at its ends, and only the detail has it.
@@ -467,6 +471,7 @@ def outcome_tables(
         candidates = candidates.unionByName(replanned.candidates, allowMissingColumns=True)
     return {
         "stale_causes": frame_from_rows(lake.spark, stale, "since string, reason string"),
+        "period_doubts": frame_from_rows(lake.spark, doubts, _DOUBT_COLUMNS),
         "outcome_counts": _outcome_counts(first),
         "later_counts": later,
         "forwarded_counts": _forwarded_counts(

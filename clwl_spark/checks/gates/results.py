@@ -234,14 +234,19 @@ def run_hook(command: str, report: ValidationReport, lake: str) -> str:
     Its output goes to standard error. It gets the variables CLWL_LAKE, CLWL_SCOPE, CLWL_SUBJECT and
     CLWL_VALIDATION.
     """
-    arguments = split_hook_command(command)
     variables = {
         "CLWL_LAKE": lake,
         "CLWL_SCOPE": report.scope.value,
         "CLWL_SUBJECT": report.subject,
         "CLWL_VALIDATION": report.validation_id,
     }
-    document = json.dumps(report.to_json(), ensure_ascii=False, default=str)
+    return run_failure_command(command, report.to_json(), variables)
+
+
+def run_failure_command(command: str, result: Row, variables: dict[str, str]) -> str:
+    """Run a command with a JSON document on stdin; return its error or ''."""
+    arguments = split_hook_command(command)
+    document = json.dumps(result, ensure_ascii=False, default=str)
     try:
         done = subprocess.run(  # noqa: S603  (the user's own command)
             arguments,

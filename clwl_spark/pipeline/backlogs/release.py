@@ -129,8 +129,19 @@ def release_backlogs(
 
 def is_up_to_date(lake: Lake) -> bool:
     """Return whether the held messages reflect the lake's current hops, snapshots and events."""
+    return not any(outdated_waits(lake))
+
+
+def outdated_waits(lake: Lake) -> tuple[TimeRanges, TimeRanges]:
+    """Return the put times that have new hops, and those that have new snapshots or events."""
     mark = read_mark(lake, HELD_MARKS)
-    return not mark.only(_WATCHED).outdated(lake) and mark.digests == _evidence_digests(lake)
+    return mark.only(_WATCHED).outdated(lake), _after_new_evidence(mark, _evidence_digests(lake))
+
+
+def _after_new_evidence(mark: Mark, digests: Mapping[str, str]) -> TimeRanges:
+    # New evidence at midnight can end a wait of the day before.
+    changed_days = {int(day) for day, _ in digests.items() ^ mark.digests.items()}
+    return TimeRanges.of((day * DAY - 1, END) for day in changed_days)
 
 
 @contextmanager
@@ -156,10 +167,7 @@ def replacing_hops(lake: Lake, times: TimeRanges, *, expires: bool = False) -> I
 def _update(lake: Lake, exit_function: str, announce: Announce | None) -> TimeRanges:
     mark = read_mark(lake, HELD_MARKS)
     digests = _evidence_digests(lake)
-    # New evidence at midnight can end a wait of the day before.
-    new_evidence = TimeRanges.of(
-        (int(day) * DAY - 1, END) for day, _ in digests.items() ^ mark.digests.items()
-    )
+    new_evidence = _after_new_evidence(mark, digests)
     outdated = mark.only(_WATCHED).outdated(lake) | new_evidence
     unchecked = _unchecked_times(lake, mark)
     if not (outdated or unchecked) or not _may_release(lake, exit_function):

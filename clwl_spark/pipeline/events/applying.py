@@ -5,6 +5,7 @@ import structlog
 from clwl_spark.errors import first_names
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.events.timelines import update_timelines
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import columns as c
 
 
@@ -12,7 +13,12 @@ def apply_events(context: Context) -> int:
     """Update the timelines unless the settings forbid it; return the number of new snapshots."""
     if not context.settings.apply_events or context.lake.memory is not None:
         return 0
-    updates = update_timelines(context.lake)
+    return apply_new_events(context.lake)
+
+
+def apply_new_events(lake: Lake) -> int:
+    """Update the timelines, and return the number of new snapshots."""
+    updates = update_timelines(lake)
     ignored = (y for x in updates for y, is_known in x.events if not is_known)
     if names := sorted(
         {f"{x[c.CHANNEL]} on {x[c.QMGR]}" for x in ignored if x[c.STATUS] == "RETRYING"}

@@ -315,6 +315,14 @@ def update_timelines(lake: Lake) -> list[TimelineUpdate]:
     return updates
 
 
+def unapplied_since(lake: Lake) -> int | None:
+    """Return the start of the first snapshot whose timeline does not match the loaded events."""
+    if not lake.exists(EVENT_MARKS.name):  # Loading the first event creates it.
+        return None
+    starts = (period.start for period, _ in _outdated(lake, Events(lake)) if period.end)
+    return min(starts, default=None)
+
+
 def _outdated(lake: Lake, events: Events) -> Iterator[tuple[Period, int]]:
     marks = {
         x[c.SNAPSHOT_ID]: (x[STEP_SECONDS], x[EVENTS_DIGEST])

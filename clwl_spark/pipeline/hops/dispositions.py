@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.mq.vocabulary import DAILY_HOPS, Bind, Disposition, End, RejectError
+from clwl_spark.mq.vocabulary import DAILY_HOPS, Bind, Disposition, End
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Ending, Put, rank_endings, unknown_ending
 from clwl_spark.paths.root_causes import at_root
@@ -142,45 +142,6 @@ def format_seconds(seconds: float) -> str:
     return f"{math.ceil(seconds / size):,} {name}" if math.ceil(seconds) != 1 else "1 second"
 
 
-class UnpredictedFailure(NamedTuple):
-    """Messages that fail according to MQ's records, but not in the prediction.
-
-    Attributes:
-        queue: that of the last one, which was put at the microsecond `last_put`.
-        detail: why they fail, if only their destination was recorded; otherwise blank.
-    """
-
-    qmgr: str
-    queue: str
-    messages: int
-    last_put: int
-    detail: str = ""
-
-    @property
-    def description(self) -> str:
-        if self.detail:
-            return (
-                f"MQ sent messages ({self.messages:,}) to {self.queue} on {self.qmgr}, but "
-                f"{self.detail}. Their handle may have been opened before the records begin."
-            )
-        return (
-            f"MQ recorded failed puts or dead letters ({self.messages:,}) on {self.qmgr} that were "
-            f"not predicted, last on {self.queue}. They are in the table observed_routes."
-        )
-
-
-def unless_failed(predicted: Assessment, failures: Sequence[UnpredictedFailure]) -> Assessment:
-    """Turn an OK into UNKNOWN if there are unpredicted failures, and describe the largest."""
-    if not failures or predicted.verdict != Verdict.OK:
-        return predicted
-    worst = max(failures, key=lambda x: (x.messages, x))
-    rest = sum(x.messages for x in failures) - worst.messages
-    more = f" The records show {rest:,} more elsewhere." if rest else ""
-    advice = "" if worst.detail else " Pass the records to `clwl diagnose`."
-    text = f"{worst.description}{advice}{more} The prediction: {predicted.summary}"
-    return replace(predicted, verdict=Verdict.UNKNOWN, summary=text)
-
-
 @dataclass(frozen=True)
 class DispositionCounts:
     """How messages end. `is_expected` means that some counts rest on expected shares."""
@@ -192,9 +153,6 @@ class DispositionCounts:
     by_hop: Mapping[tuple[int, str | None], int] = field(default_factory=dict)
     """The number of stored hops for each hop number and value of `ends`."""
     delays: Delays = Delays()
-    unpredicted: Sequence[UnpredictedFailure] = ()
-    assumes_binding: bool = False
-    """All harm depends on bind options that MQ did not record."""
 
     @property
     def progress(self) -> dict[str, float]:
@@ -229,15 +187,7 @@ class DispositionCounts:
 
     @property
     def assessment(self) -> Assessment:
-        """The verdict on whether the messages arrive, with a sentence that explains it."""
-        predicted = self._prediction
-        if self.assumes_binding and predicted.verdict == Verdict.HARM:
-            text = f"the bind option was not recorded. If DEFBIND applies, {predicted.summary}"
-            return Assessment(Verdict.UNKNOWN, text)
-        return unless_failed(predicted, self.unpredicted)
-
-    @property
-    def _prediction(self) -> Assessment:
+        """What these counts show. The verdict on a lake's puts is that of their `Account`."""
         verdict, totals = verdict_on_endings([x for x, _ in self.problems]), self.totals
         if not totals:
             return Assessment(Verdict.UNKNOWN, "there are no messages to follow.")
@@ -299,18 +249,6 @@ class DispositionCounts:
             return first.is_harm, max(backlog, sum(y for _, y in group))
 
         return sorted(groups.values(), key=size, reverse=True)
-
-    def assessment_with(self, rejected: Mapping[str, int]) -> Assessment:
-        """Return the verdict on whether messages arrive, allowing for the `rejected` ones.
-
-        OK becomes UNKNOWN if any message other than a duplicate could not be routed.
-        """
-        routed = self.assessment
-        left = sum(y for x, y in rejected.items() if x != RejectError.DUPLICATE)
-        if left and routed.verdict == Verdict.OK:
-            text = f"{left:,} of the messages could not be routed. Of the others, {routed.summary}"
-            return Assessment(Verdict.UNKNOWN, text)
-        return routed
 
     def to_json(self) -> Row:
         """Return the delivery verdict, counts by disposition and problems for `--json`."""

@@ -18,7 +18,8 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import EngineError, LakeStateError
 from clwl_spark.logs import OnProgress, ignore_progress
-from clwl_spark.pipeline.backlogs.release import release_backlogs, replacing_hops
+from clwl_spark.pipeline.backlogs.release import replacing_hops
+from clwl_spark.pipeline.derived import Inputs, refresh_results
 from clwl_spark.pipeline.hops.coverage import (
     HOP_TABLES,
     hop_limit,
@@ -113,12 +114,14 @@ def restate(
     progress: OnProgress = ignore_progress,
     *,
     clears: Sequence[ChangeKind] = (ChangeKind.STALE, ChangeKind.RESTATING),
+    applies_events: bool = False,
 ) -> Restatement:
     """Route past messages again and replace their stored results; return what was redone.
 
     It covers those whose results are out of date, and all that were put from `since` on. Waiting
     messages are routed first. Settings that `options` does not specify are those of the earlier
-    runs. Afterwards, the kinds of `data_changes` in `clears` are deleted.
+    runs. Afterwards, the kinds of `data_changes` in `clears` are deleted. With `applies_events`,
+    the events that had to wait for a killed run are applied once that has finished.
 
     Raises:
         LakeBusyError: a routing run did not finish in time.
@@ -133,21 +136,27 @@ def restate(
         if options.hops:
             prepare_hops(lake, latest, latest.hops)
         upto = newest_mark(lake)
-        waiting = route(lake, latest, progress).messages
-        correct_plans(lake, options.wanted.or_those(lake_semantics(lake)))
-        causes, period = _what_to_restate(lake, since, options.hops)
-        if period is None:
-            release_backlogs(lake, latest.exit_function)
-            return Restatement(new_messages=waiting)
-        options = with_period_settings(lake, options, period)
-        check_restatement(lake)
-        with replacing_hops(lake, TimeRanges.of([(period.start or FIRST, END)]).rounded(BUCKET)):
-            summary = route_again(lake, options, period, upto, progress)
-        for earlier in (x for x in later_hop_lakes(lake) if x.exists(REJECTED_MESSAGES.name)):
-            earlier.delete_period(REJECTED_MESSAGES.name, Period(period.start))
-        delete_changes(lake, recorded_changes(lake, *clears))
-        release_backlogs(lake, options.exit_function)
-    return Restatement(causes, period, summary.messages, summary, waiting)
+        done = Restatement(new_messages=route(lake, latest, progress).messages)
+
+        def route_stale_puts() -> None:
+            nonlocal done
+            correct_plans(lake, options.wanted.or_those(lake_semantics(lake)))
+            causes, period = _what_to_restate(lake, since, options.hops)
+            if period is None:
+                return
+            as_routed = with_period_settings(lake, options, period)
+            check_restatement(lake)
+            times = TimeRanges.of([(period.start or FIRST, END)]).rounded(BUCKET)
+            with replacing_hops(lake, times):
+                summary = route_again(lake, as_routed, period, upto, progress)
+            for hop_lake in later_hop_lakes(lake):
+                if hop_lake.exists(REJECTED_MESSAGES.name):
+                    hop_lake.delete_period(REJECTED_MESSAGES.name, Period(period.start))
+            delete_changes(lake, recorded_changes(lake, *clears))
+            done = Restatement(causes, period, summary.messages, summary, done.new_messages)
+
+        refresh_results(lake, Inputs(latest.exit_function, applies_events, route_stale_puts))
+    return done
 
 
 def route_with_hops(
@@ -176,7 +185,7 @@ def add_missing_hops(lake: Lake, options: RouteOptions, progress: OnProgress) ->
         # Only `clwl restate` renumbers late puts, and it finds them by their STALE marks.
         restate(lake, options, cause.since, progress, clears=[ChangeKind.RESTATING])
     elif options.hops:
-        release_backlogs(lake, options.exit_function)
+        refresh_results(lake, Inputs(options.exit_function))
 
 
 def check_restatement(lake: Lake) -> None:

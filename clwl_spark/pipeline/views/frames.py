@@ -38,6 +38,7 @@ from clwl_spark.tables import (
     PATHS,
     ROUTE_CANDIDATES,
     ROUTE_PLANS,
+    STORED_DOUBTS,
     TABLES,
 )
 from clwl_spark.tables.backlogs import PART, Part
@@ -150,6 +151,7 @@ def _counted_frames(counts: Counts, names: set[str]) -> dict[str, DataFrame]:
             *all_views()["counted_held"].columns
         ),
         "counted_lengths": lambda: counts.lengths,
+        STORED_DOUBTS.name: lambda: _doubts_of_period(counts.lake),
         ROUTE_PLANS.name: lambda: counts.plans,
         ROUTE_CANDIDATES.name: lambda: counts.candidates,
     }
@@ -159,6 +161,15 @@ def _counted_frames(counts: Counts, names: set[str]) -> dict[str, DataFrame]:
     if PATH_COUNTS.name in names:
         frames[PATHS.name], frames[PATH_COUNTS.name] = current_tables(counts.lake)
     return frames
+
+
+def _doubts_of_period(lake: Lake) -> DataFrame:
+    doubts = lake.read_or_empty(STORED_DOUBTS.name)
+    if lake.span.since:
+        doubts = doubts.where(F.isnull("until") | (F.col("until") > lake.span.since))
+    if lake.span.until:
+        doubts = doubts.where(F.isnull("since") | (F.col("since") < lake.span.until))
+    return doubts
 
 
 def create_views(lake: Lake) -> list[str]:

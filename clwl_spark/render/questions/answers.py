@@ -57,6 +57,7 @@ def answer_document(answer: QueryResult) -> dict[str, Any]:
         ],
         "more": answer.more,
         "note": answer.note or None,
+        "doubts": [doubt.to_json() for doubt in answer.doubts],
         "period": answer.period and answer.period.to_json(),
     }
 

@@ -4,26 +4,31 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from pyspark.sql import DataFrame
 
 from clwl_spark.errors import UsageError
-from clwl_spark.mq.vocabulary import DAILY_HOPS
-from clwl_spark.pipeline.backlogs.release import is_up_to_date
+from clwl_spark.pipeline.account.doubt import Doubt
+from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.account.model import Account
+from clwl_spark.pipeline.account.reading import find_doubts
+from clwl_spark.pipeline.account.stored import doubts_frame
 from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.counts.reading import Counts, read_counts
 from clwl_spark.pipeline.covered_period import covered_period
-from clwl_spark.pipeline.intake.pending import count_backlog
-from clwl_spark.pipeline.views.definitions import View
+from clwl_spark.pipeline.views.definitions import View, required_tables
 from clwl_spark.pipeline.views.frames import view_frame
 from clwl_spark.render.questions import running
 from clwl_spark.render.questions.answers import answer_document, questions_document, views_document
 from clwl_spark.render.questions.running import QueryResult
-from clwl_spark.render.questions.sql import Question
-from clwl_spark.render.wording import counted
+from clwl_spark.render.questions.sql import Question, find_question
 from clwl_spark.spark.frames import named_frames
+from clwl_spark.store.periods import TIMED_TABLES
 from clwl_spark.tables import OUTCOMES
-from clwl_spark.time_options import ALL_TIME
+from clwl_spark.tables.timestamps import HOUR
+
+_NOTED_DOUBTS: Final = 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,47 +80,75 @@ class ViewList:
 def run_questions(context: Context, questions: Sequence[Question], limit: int) -> list[QueryResult]:
     """Run built-in SQL queries on the lake, and return up to `limit` rows of each.
 
-    A result gets a note if messages are not routed, lack their later hops, or have no known end.
+    Each result has the period's doubts, and a note if it is incomplete.
     """
     if limit < 1:
         raise UsageError(f"the row limit must be at least 1, got {limit}")
     context.lake.expect(OUTCOMES.name)  # A missing table is an error, not an empty result.
-    results, period = {}, covered_period(context.lake)
+    period = covered_period(context.lake)
+    counts = {
+        uses_counts: read_counts(context.lake, HOUR)
+        if uses_counts
+        else Counts.of_detail(context.lake)
+        for uses_counts in {question.uses_counts for question in questions}
+    }
+    doubts = find_doubts(Inquiry(context, known_counts=counts.get(True)))
+    results = {}
     context.progress("questions", 0, len(questions))
-    for uses_counts in {x.uses_counts for x in questions}:
-        for result in _answers(
-            context, [x for x in questions if x.uses_counts == uses_counts], limit
-        ):
-            results[result.question] = replace(result, period=period)
+    for uses_counts, source in counts.items():
+        alike = [question for question in questions if question.uses_counts == uses_counts]
+        for result in _answers(context, source, alike, limit):
+            results[result.question] = _with_doubts(replace(result, period=period), doubts)
             context.progress("questions", len(results), len(questions))
-    return [results[x] for x in questions]
+    return [results[question] for question in questions]
 
 
-def _answers(context: Context, questions: Sequence[Question], limit: int) -> Iterator[QueryResult]:
-    """Run queries on the same views, and add their notes."""
-    reading_hops = [x for x in questions if running.reads_hops(x.sql)]
-    with running.question_sources(context.lake, questions, context.routed_rule_set) as frames:
-        note = running.hops_note(frames) if reading_hops else ""
-        if reading_hops and (backlog := count_backlog(replace(context.lake, span=ALL_TIME))):
-            note += f" The lake has {counted(backlog, 'message')} left to route."
-            note += f" Run `clwl route --hops {DAILY_HOPS}`."
+def answer_from_account(
+    inquiry: Inquiry, account: Account, names: Sequence[str], limit: int
+) -> dict[str, QueryAnswer]:
+    """Run queries that sum a whole period, on the counts that its account has read."""
+    questions = [find_question(name) for name in names]
+    get_rule_set = inquiry.context.routed_rule_set
+    answers = {}
+    with running.question_sources(inquiry.lake, questions, get_rule_set, inquiry.counts) as frames:
         for question in questions:
-            notes = [note.strip()] if question in reading_hops else []
+            result = replace(running.run_question(frames, question, limit), period=account.period)
+            answers[question.name] = QueryAnswer(_with_doubts(result, account.doubts))
+    return answers
+
+
+def _answers(
+    context: Context, counts: Counts, questions: Sequence[Question], limit: int
+) -> Iterator[QueryResult]:
+    """Run queries on the same views, and note what each one's rows leave out."""
+    reading_hops = [question for question in questions if running.reads_hops(question.sql)]
+    get_rule_set = context.routed_rule_set
+    with running.question_sources(context.lake, questions, get_rule_set, counts) as frames:
+        hops_note = running.hops_note(frames) if reading_hops else ""
+        for question in questions:
+            notes = [hops_note] if question in reading_hops else []
             if "dispositions_per_hour" in question.sql:
                 notes.append(running.unconfirmed_note(frames))
             if question.name == running.UNREAD_QUEUES:
                 notes.append(running.readers_note(frames))
-            if (
-                question.name in ("outages", "waiting-channels")
-                and not note
-                and not is_up_to_date(context.lake)
-            ):
-                notes.append(f"The waits are not up to date. Run `clwl route --hops {DAILY_HOPS}`.")
             result = running.run_question(frames, question, limit)
             yield replace(result, note=" ".join(filter(None, notes)))
 
 
+def _with_doubts(result: QueryResult, doubts: Sequence[Doubt]) -> QueryResult:
+    """Add a period's doubts to a result, unless its query reads no messages."""
+    if TIMED_TABLES.isdisjoint(required_tables(result.question.sql)):
+        return result
+    notes = [result.note]
+    notes += [doubt.text[0].upper() + doubt.text[1:] for doubt in doubts[:_NOTED_DOUBTS]]
+    if doubts[_NOTED_DOUBTS:]:
+        notes.append(f"--json lists all {len(doubts):,} doubts.")
+    return replace(result, note=" ".join(filter(None, notes)), doubts=tuple(doubts))
+
+
 def open_view(context: Context, name: str, lifetime: ExitStack) -> DataFrame:
     """Return a built-in SQL view as a DataFrame, which can be read until `lifetime` is closed."""
+    if name == "doubts":  # The stored ones are only as of the last job.
+        return doubts_frame(context.lake.spark, find_doubts(Inquiry(context)))
     frames = lifetime.enter_context(named_frames(context.lake.spark))
     return view_frame(context.lake, frames, name, context.routed_rule_set)

@@ -8,6 +8,7 @@ from itertools import compress
 from typing import Any, Final
 
 from clwl_spark.mq.vocabulary import DAILY_HOPS
+from clwl_spark.pipeline.account.doubt import Doubt
 from clwl_spark.pipeline.counts.reading import Counts, read_counts
 from clwl_spark.pipeline.covered_period import CoveredPeriod
 from clwl_spark.pipeline.hops.dispositions import format_amount
@@ -62,6 +63,7 @@ class QueryResult:
     more: bool
     note: str = ""
     period: CoveredPeriod | None = None
+    doubts: tuple[Doubt, ...] = ()
 
     def for_readers(self) -> "QueryResult":
         """Return a query's rows for display, without the marker columns that mark no row."""
@@ -75,7 +77,10 @@ class QueryResult:
 
 @contextmanager
 def question_sources(
-    lake: Lake, questions: Collection[Question], get_rule_set: Callable[[], RuleSet] | None = None
+    lake: Lake,
+    questions: Collection[Question],
+    get_rule_set: Callable[[], RuleSet] | None = None,
+    counts: Counts | None = None,
 ) -> Iterator[NamedFrames]:
     """Register the tables and views that built-in SQL queries read, within a `with` block.
 
@@ -85,8 +90,9 @@ def question_sources(
     queries = [question.sql for question in questions]
     queries += [_NOT_FOLLOWED] if any(map(reads_hops, queries)) else []
     queries += [_WITHOUT_STATUS for x in questions if x.name == UNREAD_QUEUES]
-    is_counted = all(x.uses_counts for x in questions)
-    counts = read_counts(lake, HOUR) if is_counted else Counts.of_detail(lake)
+    if counts is None:
+        is_counted = all(x.uses_counts for x in questions)
+        counts = read_counts(lake, HOUR) if is_counted else Counts.of_detail(lake)
     with with_settings(lake.spark, _IN_UTC), open_views(counts, queries, get_rule_set) as sources:
         yield sources
 

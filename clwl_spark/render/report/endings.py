@@ -20,7 +20,6 @@ from clwl_spark.pipeline.hops.dispositions import (
     complete_hops,
     sum_completed,
 )
-from clwl_spark.pipeline.recorded_failures import with_records
 from clwl_spark.pipeline.views.frames import open_views
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.render.report.aggregate import chart_width
@@ -145,7 +144,7 @@ def read_endings(lake: Lake, rule_set: RuleSet, paths_of: OpenPaths | None = Non
     # The flows are followed again under the latest snapshot, so its classes of names apply.
     refs = snapshot_catalog(lake).refs if lake.exists(SNAPSHOTS.name) else ()
     collect = by_class(Snapshot.of(lake, refs[-1].snapshot_id), rule_set) if refs else to_arrow
-    counts = with_records(sum_completed(completed, collect), completed.source, rule_set)
+    counts = sum_completed(completed, collect)
     by_flow = _WITHOUT_DOUBTS if all(x.messages for x in counts.counts) else _WITH_DOUBTS
     with open_views(completed.source, [by_flow], completed=completed) as views:
         views.add("doubted_puts", _doubted_puts(completed))

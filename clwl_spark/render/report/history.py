@@ -1,7 +1,7 @@
 """The first page of the report and the explorer: what happened, and what is broken now."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Final
 
 from clwl_spark.analyses.diagnose.estate import diagnose_snapshot
@@ -10,9 +10,12 @@ from clwl_spark.errors import UsageError
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import Impact
 from clwl_spark.paths.verdicts import Assessment, Verdict
-from clwl_spark.pipeline.context import TRAFFIC_TABLES, Context
+from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind, assess
+from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.account.reading import ACCOUNT_TABLES, find_doubts
+from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.covered_period import covered_period
-from clwl_spark.pipeline.hops.dispositions import describe_undelivered, format_amount, unless_failed
+from clwl_spark.pipeline.hops.dispositions import describe_undelivered, format_amount
 from clwl_spark.render.diagrams import Stream, map_streams
 from clwl_spark.render.flow_map import FlowMap, all_flows, flows_of_cause
 from clwl_spark.render.report.causes import ListedCause, Present, list_causes
@@ -21,21 +24,11 @@ from clwl_spark.render.report.repairs import Status
 from clwl_spark.render.report.timeline import timeline_json
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.tables import HOP_ENDINGS, HOPS, OBSERVED_ROUTES, OUTCOMES
-from clwl_spark.tables.backlogs import HELD_COUNTS
 from clwl_spark.tables.timestamps import DAY, from_epoch_micros, to_epoch_micros
-from clwl_spark.time_options import ALL_TIME, TimeSpan
+from clwl_spark.time_options import TimeSpan
 
 MAX_ROUTED_NODES: Final = 10
 """The timeline leaves less room for this map than other pages have."""
-ENDING_TABLES: Final = (
-    *TRAFFIC_TABLES,
-    OUTCOMES.name,
-    HOPS.name,
-    HOP_ENDINGS.name,
-    HELD_COUNTS.name,
-    OBSERVED_ROUTES.name,
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +38,7 @@ class History:
     routed: RoutedEndings = field(default_factory=RoutedEndings)
     present: Present | None = None
     causes: Sequence[ListedCause] = ()
+    doubts: Sequence[Doubt] = ()
 
     @property
     def not_arrived(self) -> float:
@@ -56,7 +50,7 @@ class History:
         """The number of the period's routed messages. Each subscriber's copy counts."""
         return round(sum(x.messages for x in self.routed.flows), 6)
 
-    def now(self, overall: Assessment, *, has_rejects: bool) -> Assessment:
+    def now(self, overall: Assessment) -> Assessment:
         """Return the verdict on the present. It is `overall` if the period shows the same."""
         faults = [x for x in self.causes if x.finding.impact <= Impact.UNREAD]
         broken, unproven, repaired = ([x for x in faults if x.standing.status == y] for y in Status)
@@ -84,12 +78,19 @@ class History:
             return Assessment(Verdict.HARM if Status.BROKEN in harms else Verdict.UNKNOWN, text)
         if diagnosed.verdict != Verdict.OK:
             return Assessment(diagnosed.verdict, f"{text} Now {diagnosed.summary}")
-        if has_rejects or any(x.finding.verdict == Verdict.UNKNOWN for x in self.causes):
+        if any(x.finding.verdict == Verdict.UNKNOWN for x in self.causes):
             return Assessment(Verdict.UNKNOWN, f"{text} Not all puts could be followed.")
-        last = self.routed.period.last_put
-        since = to_epoch_micros(last) - DAY if last else 0
-        recent = [x for x in self.routed.counts.unpredicted if x.last_put >= since]
-        return unless_failed(Assessment(Verdict.OK, text, diagnosed.assumption), recent)
+        # A day of later puts shows the present, whatever was doubtful before.
+        last_put = self.routed.period.last_put
+        last_day = TimeSpan(
+            from_epoch_micros(to_epoch_micros(last_put) - DAY) if last_put else None
+        )
+        current = [
+            doubt
+            for doubt in self.doubts
+            if doubt.span.overlaps(last_day) or doubt.kind == DoubtKind.REJECTED_PUTS
+        ]
+        return assess(Assessment(Verdict.OK, text, diagnosed.assumption), current)
 
     def flow_map(
         self, cause: str = "", *, estimate: bool = False, max_nodes: int = MAX_ROUTED_NODES
@@ -147,14 +148,15 @@ def routed_endings(context: Context) -> RoutedEndings:
     """Return how the period's messages ended. It is cached until the lake changes."""
     key = ("endings", context.settings.exit, context.settings.algorithm)
     return context.cached(
-        key, ENDING_TABLES, lambda: read_endings(context.lake, context.rule_set())
+        key, ACCOUNT_TABLES, lambda: read_endings(context.lake, context.rule_set())
     )
 
 
 def read_history(context: Context, routed: RoutedEndings, paths: Paths | None) -> History:
     """Check a period's causes against the latest valid snapshot, whose engine is `paths`."""
+    doubts = find_doubts(Inquiry(context, known_dispositions=routed.counts))
     if not paths:
-        return History(routed, None, list_causes(routed, None))
+        return History(routed, None, list_causes(routed, None), doubts)
     catalog = snapshot_catalog(context.lake)
     latest, current, later = catalog.refs[-1], context, RoutedEndings()
     if recent := _latest_traffic(context, latest.valid_from, is_empty=not routed.flows):
@@ -164,7 +166,7 @@ def read_history(context: Context, routed: RoutedEndings, paths: Paths | None) -
     diagnosis = diagnose_snapshot(current, latest.snapshot_id, paths=shared)
     puts = recorded_puts(context, paths, by_persistence=True)
     present = Present(catalog, paths, diagnosis, puts, later.flows)
-    return History(routed, present, list_causes(routed, present))
+    return History(routed, present, list_causes(routed, present), doubts)
 
 
 def _latest_traffic(context: Context, valid_from: int, *, is_empty: bool) -> Context | None:
@@ -176,7 +178,7 @@ def _latest_traffic(context: Context, valid_from: int, *, is_empty: bool) -> Con
     until = None if is_empty else context.lake.span.until
     if not (until or is_empty):
         return None
-    whole = replace(context, source=replace(context.lake, span=ALL_TIME))
+    whole = context.for_all_time()
     start = from_epoch_micros(valid_from)
     for since in dict.fromkeys((max(start, until or start), until)):
         if last := covered_period(whole.lake.during(TimeSpan(since))).last_put:

@@ -6,15 +6,16 @@ from typing import Final
 
 from clwl_spark.analyses.diagnose.result import Diagnosis
 from clwl_spark.analyses.lake_paths import snapshot_paths
-from clwl_spark.mq.vocabulary import RejectError
 from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.pipeline.account.model import Account
+from clwl_spark.pipeline.account.reading import ACCOUNT_TABLES
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts
 from clwl_spark.pipeline.views.frames import open_views
 from clwl_spark.render.report.aggregate import NothingRoutedError, sum_choices
 from clwl_spark.render.report.data import Failures, FlowSeries
-from clwl_spark.render.report.history import ENDING_TABLES, History, read_history, routed_endings
+from clwl_spark.render.report.history import History, read_history, routed_endings
 from clwl_spark.render.report.reading import (
     LISTED_PUTS,
     busiest_puts,
@@ -99,7 +100,7 @@ def channel_load(context: Context) -> Counter[tuple[str, str, str]]:
         with open_views(read_counts(context.lake), [_LOAD]) as views:
             return Counter({x[:3]: x[3] for x in views.query(_LOAD).collect()})
 
-    return context.cached("channel load", ENDING_TABLES, read)
+    return context.cached("channel load", ACCOUNT_TABLES, read)
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,7 +133,7 @@ class WholePaths:
 
         If only the latest configuration snapshot shows harm, its verdict is returned instead.
         """
-        routed = self._ranked.assessment_with(self.first_hops.failures.rejected)
+        routed = Account(dispositions=self._ranked, doubts=self.history.doubts).assessment
         if self.diagnosis and self.diagnosis.assessment.verdict == Verdict.HARM != routed.verdict:
             now, name = self.diagnosis.assessment, self.diagnosis.snapshot_id
             return replace(now, summary=f"in the latest snapshot, {name}, {now.summary}")
@@ -141,14 +142,14 @@ class WholePaths:
     @property
     def now(self) -> Assessment:
         """The verdict on the present, in which a repaired cause is no longer harm."""
-        rejects = self.first_hops.failures.rejected.keys() - {RejectError.DUPLICATE}
-        return self.history.now(self.assessment, has_rejects=bool(rejects))
+        return self.history.now(self.assessment)
 
     def history_json(self) -> Row:
-        """Return the keys `period`, `now` and `history`."""
+        """Return the keys `period`, `now`, `doubts` and `history`."""
         return {
             "period": self.history.routed.period.to_json(),
             "now": self.now.to_json(),
+            "doubts": [doubt.to_json() for doubt in self.history.doubts],
             "history": self.history.to_json(),
         }
 
@@ -180,7 +181,7 @@ def period_history(context: Context) -> History:
         return read_history(context, routed_endings(context), paths)
 
     key = ("history", context.settings.exit, context.settings.algorithm)
-    return context.cached(key, ENDING_TABLES, read)
+    return context.cached(key, ACCOUNT_TABLES, read)
 
 
 def _aggregate_outcomes(lake: Lake) -> Traffic:

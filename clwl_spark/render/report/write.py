@@ -98,6 +98,7 @@ def write_report(context: Context, folder: Path) -> ReportResult:
         **_maps(context, history),
     }
     lead = [traffic.now.sentence, traffic.now.assumption, warning, data.endings.period.text]
+    lead += [f"Doubt: {doubt.text}" for doubt in history.doubts[:_MAX_CAUSES]]
     lead += [totals_text(data), *cause_lines(history, _MAX_CAUSES)]
     title, file = f"Routing report: {Path(head.lake).name}", folder / "report.html"
     html = report_page(title, documents, [*filter(None, lead)], conformity_section(data))

@@ -15,7 +15,7 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.pipeline.recorded_failures import dead_letter_queues
+from clwl_spark.pipeline.account.records import dead_letter_queues
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, SIGHTINGS

@@ -9,8 +9,8 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.pipeline.account.records import dead_letter_queues
 from clwl_spark.pipeline.ledger.staleness import changing_messages
-from clwl_spark.pipeline.recorded_failures import dead_letter_queues
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.spark.materialize import collect_in_parts
 from clwl_spark.store.lake import Lake

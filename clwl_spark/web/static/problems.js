@@ -2,6 +2,7 @@
 
 import { lake, use } from "./api.js";
 import { h } from "./dom.js";
+import { doubtList } from "./doubts.js";
 import { outageList } from "./outages.js";
 import { NO_SELECTION, show, state } from "./state.js";
 import { capitalised, count, counted, percent, time } from "./text.js";
@@ -91,6 +92,7 @@ export function periodCauses(traffic, most) {
   const { diagnosis } = traffic;
   return [
     diagnosis?.verdict === "unknown" && traffic.now.verdict === "ok" && notice("unknown", capitalised(diagnosis.verdict_text)),
+    doubtList(traffic),
     causesByStatus(traffic, { isRanked: true, most }),
     outageList(traffic),
     diagnosis && [foldedFindings(diagnosis), h("p.source", {}, `Latest snapshot: ${diagnosis.snapshot_id}. ${diagnosis.examined.text}`)],

@@ -1,6 +1,7 @@
 // Arrivals and failures over time, by cause, with the snapshots marked. In the explorer it selects the period.
 
 import { byId, fill, h, onSubmit, roving } from "./dom.js";
+import { doubtBands } from "./doubts.js";
 import { backlogLane } from "./outages.js";
 import { causeName } from "./problems.js";
 import { NO_SELECTION, SAVED, show } from "./state.js";
@@ -132,16 +133,17 @@ function periodForm(now, period = {}) {
   return form;
 }
 
-function headline({ history: { messages, progress: x }, dispositions_expected: isExpected }) {
+function headline({ history: { messages, progress: x }, dispositions_expected: isExpected, doubts }) {
   if (!messages) return "No routed messages in this period";
   const parts = [
     `${count(x.arrived)} of ${counted(messages, "message")} arrived${x.arrived_late ? ` (${count(x.arrived_late)} late)` : ""}`,
     x.waiting && `${count(x.waiting)} still waiting`, x.failed && `${count(x.failed)} failed (${percent(x.failed / messages)})`,
+    doubts.length && `with ${counted(doubts.length, "doubt")}`,
   ];
   return `${isExpected ? "Estimated" : "Predicted"}: ${parts.filter(Boolean).join(", ")}`;
 }
 
-function chart({ history }, now, pixels) {
+function chart({ history, doubts }, now, pixels) {
   if (!history.bars.length) return null;
   const [series, scale] = [seriesOf(history), scaleOf(history, Math.max(4, Math.min(16, Math.floor(pixels / 68))))];
   const names = new Map(history.causes.map((x) => [x.id, causeName(x)]));
@@ -152,9 +154,9 @@ function chart({ history }, now, pixels) {
   };
   const columns = [column("From", "from"), column("Result", (x) => RESULTS[resultOf(x)]), column("Cause", (x) => names.get(x.cause)), column("Messages", "messages")];
   return section("Arrivals and failures", columns, history.bars,
-    h(`div.frame${history.outages.length ? ".held" : ""}`, {}, h("p", {}, "Snapshots"), snapshotMarks(history.marks, scale, pixels), lanes(series, scale, now.cause),
+    h(`div.frame${history.outages.length ? ".held" : ""}`, {}, doubtBands(doubts, scale), h("p", {}, "Snapshots"), snapshotMarks(history.marks, scale, pixels), lanes(series, scale, now.cause),
       history.outages.length > 0 && backlogLane(history.outages, scale), h("p", {}, `Per ${length(scale.width)}`), axis(scale)),
-    roving(h("ul.key", { "aria-label": "Series" }, series.map(entry), !SAVED && h("li.how", {}, "To select a period, drag or click the axis"))));
+    roving(h("ul.key", { "aria-label": "Series" }, series.map(entry), doubts.length > 0 && h("li", {}, h("i.fill.doubtful"), " doubtful period"), !SAVED && h("li.how", {}, "To select a period, drag or click the axis"))));
 }
 
 let drawn = [];

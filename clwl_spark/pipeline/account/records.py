@@ -11,14 +11,16 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
-from pyspark.sql import Column, DataFrame
+from pyspark.sql import Column, DataFrame, Row
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import Bind, DefBind, Disposition, ObjectType, Reason, RouteSource
 from clwl_spark.paths.model import HARMFUL, UNREADABLE_CAUSES, Put
+from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
+from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.counts.reading import Counts
-from clwl_spark.pipeline.hops.dispositions import DispositionCounts, UnpredictedFailure
-from clwl_spark.planning.plans import RuleSet
+from clwl_spark.pipeline.covered_period import period_of
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts
 from clwl_spark.routing.hops import OpenPaths, paths_by_snapshot
 from clwl_spark.routing.intake import snapshot_at
 from clwl_spark.snapshots.catalog import snapshot_catalog, timeline_starts
@@ -29,7 +31,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
 from clwl_spark.tables.loading import LOAD_ID, RESOLVED
 from clwl_spark.tables.runs import NEWEST_PUT_TIME, OLDEST_PUT_TIME
-from clwl_spark.tables.timestamps import to_epoch_micros
+from clwl_spark.tables.timestamps import from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import TimeSpan
 
 _OF_ANY_OPEN: Final = (2001, 2057, 2082, 2085, 2087, 2184, 2189)
@@ -39,35 +41,72 @@ _MAX_SNAPSHOTS: Final = 256
 _TARGET: Final = [c.QMGR, c.OBJECT_NAME]
 
 
-def with_records(
-    predicted: DispositionCounts,
-    counts: Counts,
-    rule_set: RuleSet,
-    *,
-    is_run: bool = False,
-    where: Column | None = None,
-) -> DispositionCounts:
-    """Add to the sums of some counts what MQ's records contradict or leave unproven.
+def recorded_failures(inquiry: Inquiry) -> Iterator[Doubt]:
+    """Yield a doubt for each queue manager that recorded more failures than were predicted."""
+    records = _records(inquiry)
+    failures = [] if records is None else _count_failures(records, inquiry.counts)
+    if not failures:
+        return
+    predicted: Counter[str] = Counter()
+    for ending, messages in inquiry.dispositions.endings:
+        if ending.disposition in HARMFUL - {Disposition.WAITING}:
+            predicted[ending.qmgr] += round(messages)
+    for qmgr, queue, recorded, first, last in failures:
+        unpredicted = recorded - predicted[qmgr]
+        if unpredicted > 0:
+            yield Doubt(
+                DoubtKind.RECORDED_FAILURES,
+                f"MQ recorded failed puts or dead letters ({unpredicted:,}) on {qmgr} that were "
+                f"not predicted, last on {queue}. They are in the table observed_routes",
+                f"Pass the records and the dead letters of {qmgr} to `clwl diagnose` as files",
+                from_epoch_micros(first),
+                from_epoch_micros(last + 1),
+                qmgr,
+                queue,
+                unpredicted,
+            )
 
-    Args:
-        is_run: also use the records just outside the period that no other run has reported.
-        where: selects the records, if the counts cover only a part of their lake's period.
+
+def recorded_routes(inquiry: Inquiry) -> Iterator[Doubt]:
+    """Yield a doubt for each host that MQ used and routing avoids, if messages fail there."""
+    records = _records(inquiry)
+    if records is not None and inquiry.dispositions.totals:
+        paths_of = paths_by_snapshot(inquiry.lake, inquiry.context.rule_set())
+        yield from _stranded(records, inquiry.counts, inquiry.dispositions, paths_of)
+
+
+def assumed_binding(inquiry: Inquiry) -> Iterator[Doubt]:
+    """Yield a doubt if all harm depends on bind options that MQ did not record."""
+    records = _records(inquiry)
+    if records is None:
+        return
+    harmed = sum(messages for ending, messages in inquiry.dispositions.endings if ending.is_harm)
+    if not harmed or _count_failures(records, inquiry.counts):
+        return
+    paths_of = paths_by_snapshot(inquiry.lake, inquiry.context.rule_set())
+    if _assumes_binding(records, inquiry.counts, paths_of):
+        period = period_of(inquiry.counts.outcomes)
+        span = TimeSpan.including(period.first_put, period.last_put)
+        yield Doubt(
+            DoubtKind.ASSUMED_BINDING,
+            "the bind option was not recorded, and messages fail only if DEFBIND applies",
+            "Load an activity trace that includes the applications' MQOPEN calls",
+            span.since,
+            span.until,
+            size=round(harmed),
+        )
+
+
+def _records(inquiry: Inquiry) -> DataFrame | None:
+    """Return MQ's records of the period; None if there are none.
+
+    A job also takes the records just outside its period that no other run has reported.
     """
-    lake = counts.lake
-    if not (predicted.totals and lake.exists(OBSERVED_ROUTES.name)):
-        return predicted
-    records = _records_of_run(lake) if is_run else lake.read(OBSERVED_ROUTES.name)
-    if is_known_empty(records):
-        return predicted
-    records = records if where is None else records.where(where)
-    failures, paths_of = _recorded_failures(records, counts), paths_by_snapshot(lake, rule_set)
-    stranded = _stranded(records, counts, predicted, paths_of)
-    is_unconfirmed = not failures and any(x.is_harm for x, _ in predicted.endings)
-    return replace(
-        predicted,
-        unpredicted=(*_unpredicted(failures, predicted), *stranded),
-        assumes_binding=is_unconfirmed and _assumes_binding(records, counts, paths_of),
-    )
+    lake = inquiry.lake
+    if not (lake.exists(OBSERVED_ROUTES.name) and lake.exists(RUNS.name)):
+        return None
+    records = lake.read(OBSERVED_ROUTES.name) if inquiry.runs is None else _records_of_run(lake)
+    return None if is_known_empty(records) else records
 
 
 def dead_letter_queues(lake: Lake) -> list[str]:
@@ -97,11 +136,12 @@ def _records_of_run(lake: Lake) -> DataFrame:
     return records.where(is_new | F.coalesce(LOAD_ID, F.lit("")).isin("", *ids))
 
 
-def _count_and_last() -> tuple[Column, Column]:
-    return F.count(F.lit(1)).alias("puts"), F.unix_micros(F.max(c.PUT_TIME)).alias("last")
+def _count_and_times() -> tuple[Column, Column, Column]:
+    time = F.coalesce(F.unix_micros(c.PUT_TIME), F.lit(0))
+    return F.count(F.lit(1)).alias("puts"), F.min(time).alias("first"), F.max(time).alias("last")
 
 
-def _recorded_failures(records: DataFrame, counts: Counts) -> list[UnpredictedFailure]:
+def _count_failures(records: DataFrame, counts: Counts) -> list[Row]:
     """Count each queue manager's failed puts and dead letters, whether or not they are predicted.
 
     Tools probe for SYSTEM objects, so those do not count.
@@ -130,24 +170,12 @@ def _recorded_failures(records: DataFrame, counts: Counts) -> list[UnpredictedFa
     )
     groups = sure.union(events).union(lost).groupBy(c.QMGR)
     latest = F.max_by(c.OBJECT_NAME, c.PUT_TIME)
-    return [UnpredictedFailure(*x) for x in groups.agg(latest, *_count_and_last()).collect()]
-
-
-def _unpredicted(
-    failures: list[UnpredictedFailure], predicted: DispositionCounts
-) -> Iterator[UnpredictedFailure]:
-    expected: Counter[str] = Counter()
-    for ending, messages in predicted.endings:
-        if ending.disposition in HARMFUL - {Disposition.WAITING}:
-            expected[ending.qmgr] += round(messages)
-    for x in failures:
-        if x.messages > expected[x.qmgr]:
-            yield x._replace(messages=x.messages - expected[x.qmgr])
+    return groups.agg(latest, *_count_and_times()).collect()
 
 
 def _stranded(
     records: DataFrame, counts: Counts, predicted: DispositionCounts, paths_of: OpenPaths
-) -> Iterator[UnpredictedFailure]:
+) -> Iterator[Doubt]:
     """Find the handles that MQ kept on a host which routing avoids, if their messages fail."""
     by_snapshot = defaultdict(list)
     for row in _unrouted_hosts(records, counts, predicted).collect():
@@ -165,7 +193,17 @@ def _stranded(
             if row[c.BIND] is None:  # An unbound message would pass a gateway's alias.
                 endings = (x for x in endings if x.reason != Reason.UNKNOWN_ALIAS_BASE_Q)
             if harm := next((x for x in endings if x.is_harm), None):
-                yield UnpredictedFailure(*place, row["puts"], row["last"], harm.detail)
+                yield Doubt(
+                    DoubtKind.RECORDED_ROUTE,
+                    f"MQ sent messages ({row['puts']:,}) to {put.object_name} on "
+                    f"{put.object_qmgr}, but {harm.detail}. Their handle may have been opened "
+                    "before the records begin",
+                    "Close and reopen the queue in the application, or repair the host",
+                    from_epoch_micros(row["first"]),
+                    from_epoch_micros(row["last"] + 1),
+                    *place,
+                    size=row["puts"],
+                )
 
 
 def _unrouted_hosts(records: DataFrame, counts: Counts, predicted: DispositionCounts) -> DataFrame:
@@ -187,7 +225,7 @@ def _unrouted_hosts(records: DataFrame, counts: Counts, predicted: DispositionCo
     return (
         sent.where(is_chosen & can_bind)
         .groupBy(*put, *host[1:], c.BIND)
-        .agg(*_count_and_last())
+        .agg(*_count_and_times())
         .join(routed, put)
         .where(~F.array_contains("hosts", dest))
         .join(arrivals, host, "left_anti")

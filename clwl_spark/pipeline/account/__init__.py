@@ -1,0 +1,12 @@
+"""The account of a period: its counts, its doubts, and the verdict that follows from both.
+
+Every command and page that says whether a lake's messages arrived reads it.
+
+- `model`: `Account`, and its verdict.
+- `doubt`: `Doubt`, and what doubts do to a verdict.
+- `reading`: `read_account`, and the list of the functions that find doubts.
+- `inquiry`: what those functions are given.
+- `stored`: the table behind the view `doubts`.
+
+The other modules find doubts. To add a kind, write one such function and list it in `reading`.
+"""

@@ -1,0 +1,101 @@
+"""A reason to distrust the counts of a period, and its effect on a verdict."""
+
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass, replace
+from datetime import datetime
+from enum import StrEnum
+from typing import Final
+
+from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.rows import Row
+from clwl_spark.time_options import TimeSpan
+
+
+class DoubtKind(StrEnum):
+    """The kinds of doubt, most urgent first."""
+
+    REJECTED_PUTS = "REJECTED_PUTS"
+    QUARANTINED = "QUARANTINED"
+    RECORDED_FAILURES = "RECORDED_FAILURES"
+    RECORDED_ROUTE = "RECORDED_ROUTE"
+    STALE = "STALE"
+    NOT_ROUTED = "NOT_ROUTED"
+    ASSUMED_BINDING = "ASSUMED_BINDING"
+    FAILED_GATES = "FAILED_GATES"
+
+
+UNPREDICTED: Final = (DoubtKind.RECORDED_FAILURES, DoubtKind.RECORDED_ROUTE)
+"""The doubts that stand for failures which the counts do not have."""
+NOTHING_ROUTED: Final = Assessment(Verdict.UNKNOWN, "there were no new messages to route.")
+
+
+@dataclass(frozen=True, slots=True)
+class Doubt:
+    """A reason why the counts of a period may be incomplete or wrong.
+
+    Attributes:
+        detail: what is wrong, as a clause without a full stop.
+        remedy: what to do, as sentences without the last full stop.
+        since: the earliest put time that it concerns; None = no limit.
+        until: the exclusive end of that period; None = no limit.
+        subject: the file, snapshot, queue or error that it concerns.
+        size: the number of puts or records that it concerns; None = unknown.
+    """
+
+    kind: DoubtKind
+    detail: str
+    remedy: str
+    since: datetime | None = None
+    until: datetime | None = None
+    qmgr: str = ""
+    subject: str = ""
+    size: int | None = None
+
+    @property
+    def key(self) -> tuple[str, str, str, datetime | None]:
+        """Identifies the doubt from one job to the next, while it grows."""
+        return self.kind, self.qmgr, self.subject, self.since
+
+    @property
+    def span(self) -> TimeSpan:
+        return TimeSpan(self.since, self.until)
+
+    @property
+    def text(self) -> str:
+        return f"{self.detail}. {self.remedy}."
+
+    def to_json(self) -> Row:
+        """Return an item of the key `doubts`. It has the columns of the view `doubts`."""
+        return asdict(self) | self.span.to_json() | {"kind": self.kind.value}
+
+
+def by_urgency(doubts: Sequence[Doubt]) -> list[Doubt]:
+    """Sort doubts by their kind, and then the largest first."""
+    kinds = list(DoubtKind)
+    return sorted(
+        doubts, key=lambda doubt: (kinds.index(doubt.kind), -(doubt.size or 0), doubt.detail)
+    )
+
+
+def assess(counted: Assessment | None, doubts: Sequence[Doubt]) -> Assessment:
+    """Return the verdict on some messages. With a doubt it is never OK, and harm stays harm.
+
+    Args:
+        counted: what their counts show; None if no message was counted.
+    """
+    if not doubts:
+        return counted or NOTHING_ROUTED
+
+    worst, *others = by_urgency(doubts)
+    text = worst.text
+    if len(others) == 1:
+        text += " There is 1 more doubt."
+    elif others:
+        text += f" There are {len(others):,} more doubts."
+
+    if counted is None:
+        return Assessment(Verdict.UNKNOWN, text)
+    if counted.verdict == Verdict.HARM:
+        return replace(counted, summary=f"{counted.summary} In addition, {text}")
+    summary = f"{text} Apart from that, {counted.summary}"
+    return replace(counted, verdict=Verdict.UNKNOWN, summary=summary)

@@ -1,0 +1,51 @@
+"""The puts that an account is about, with what has been read about them so far."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cached_property
+
+from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.counts.reading import Counts, read_counts
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts, sum_dispositions
+from clwl_spark.rows import Row
+from clwl_spark.store.lake import Lake
+from clwl_spark.time_options import TimeSpan
+
+
+@dataclass(frozen=True)
+class Inquiry:
+    """The puts of a context's period. Each property is read once, and only if it is needed.
+
+    Attributes:
+        runs: the rows of `runs` that a job is reporting; None if the lake is only being read.
+        only_runs: other runs' puts in the same period are not part of the account.
+        known_counts: the period's counts, if the caller has read them.
+        known_dispositions: their sums, if the caller has computed them.
+    """
+
+    context: Context
+    runs: Sequence[Row] | None = None
+    only_runs: bool = False
+    known_counts: Counts | None = None
+    known_dispositions: DispositionCounts | None = None
+
+    @property
+    def lake(self) -> Lake:
+        """The lake, limited to the period."""
+        return self.context.lake
+
+    @cached_property
+    def whole_lake(self) -> Lake:
+        return self.context.for_all_time().lake
+
+    @property
+    def span(self) -> TimeSpan:
+        return self.lake.span
+
+    @cached_property
+    def counts(self) -> Counts:
+        return self.known_counts or read_counts(self.lake)
+
+    @cached_property
+    def dispositions(self) -> DispositionCounts:
+        return self.known_dispositions or sum_dispositions(self.counts, self.context.rule_set())

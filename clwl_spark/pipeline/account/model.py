@@ -1,0 +1,147 @@
+"""The account of a period, and its verdict."""
+
+from collections import Counter, defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Final, NamedTuple
+
+from clwl_spark.mq.vocabulary import DAILY_HOPS
+from clwl_spark.paths.model import Ending
+from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind, assess, by_urgency
+from clwl_spark.pipeline.backlogs.basis import Basis
+from clwl_spark.pipeline.covered_period import CoveredPeriod
+from clwl_spark.pipeline.hops.dispositions import Delays, DispositionCounts, EndingCount
+from clwl_spark.rows import Row
+from clwl_spark.tables.timestamps import format_timestamp
+
+FIRST_HOP_ONLY: Final = Assessment(
+    Verdict.UNKNOWN,
+    f"these counts cover only the first hop. `clwl route --hops {DAILY_HOPS}` or `clwl report` "
+    "shows whether messages arrive.",
+)
+"""The verdict of a run that has not counted final dispositions."""
+
+
+class Rejections(NamedTuple):
+    """The rejected puts by error, without duplicates, and what to do about the main error."""
+
+    by_error: Mapping[str, int]
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
+class Account:
+    """How the puts of a period end, and how far that can be trusted.
+
+    Attributes:
+        outcomes: the first hops of a run, of which `failed` have a reason code.
+        dispositions: the counts and their causes; None if no path was followed to its end.
+        basis: the evidence that the prediction rests on.
+    """
+
+    period: CoveredPeriod = field(default_factory=CoveredPeriod)
+    outcomes: int = 0
+    failed: int = 0
+    dispositions: DispositionCounts | None = None
+    doubts: Sequence[Doubt] = ()
+    basis: Basis | None = None
+
+    @property
+    def assessment(self) -> Assessment:
+        """Whether the messages arrive. It is never OK if there are none, or with a doubt."""
+        counted = self._counted
+        doubts = [doubt for doubt in self.doubts if doubt.kind != DoubtKind.ASSUMED_BINDING]
+        if counted and counted.verdict == Verdict.HARM and len(doubts) < len(self.doubts):
+            # This doubt concerns the harm itself, and not the messages that are said to arrive.
+            text = f"the bind option was not recorded. If DEFBIND applies, {counted.summary}"
+            counted = Assessment(Verdict.UNKNOWN, text)
+        return assess(counted, doubts)
+
+    @property
+    def _counted(self) -> Assessment | None:
+        """What the counts show if they are taken as true."""
+        if self.dispositions:
+            return self.dispositions.assessment
+        if self.failed:
+            text = f"{self.failed:,} of {self.outcomes:,} puts fail, and {FIRST_HOP_ONLY.summary}"
+            return Assessment(Verdict.HARM, text)
+        return FIRST_HOP_ONLY if self.outcomes else None
+
+    @property
+    def rejections(self) -> Rejections:
+        rejected = [doubt for doubt in self.doubts if doubt.kind == DoubtKind.REJECTED_PUTS]
+        by_error: Counter[str] = Counter()
+        for doubt in rejected:
+            by_error[doubt.subject] += doubt.size or 0
+        return Rejections(dict(by_error), rejected[0].text if rejected else "")
+
+    @property
+    def period_text(self) -> str:
+        """A sentence that states which puts a run has routed; blank if none."""
+        times = filter(None, (self.period.first_put, self.period.last_put))
+        text = " to ".join(format_timestamp(time, "seconds") for time in times)
+        return text and f"Period: the puts of this run, from {text}."
+
+    @property
+    def basis_text(self) -> str:
+        return self.basis.text if self.basis else ""
+
+    def with_doubts(self, doubts: Sequence[Doubt]) -> "Account":
+        """Return this account with further doubts."""
+        return replace(self, doubts=by_urgency([*self.doubts, *doubts]))
+
+    def __add__(self, later: "Account") -> "Account":
+        """Add a later run's account. The result does not grow with the number of runs."""
+        routed = [account for account in (self, later) if account.outcomes]
+        counted = [account.dispositions for account in routed if account.dispositions]
+        doubts = _merge_doubts([*self.doubts, *later.doubts])
+        if any(account.assessment.verdict == Verdict.HARM for account in routed):
+            doubts = [doubt for doubt in doubts if doubt.kind != DoubtKind.ASSUMED_BINDING]
+        first_puts = [self.period.first_put, later.period.first_put]
+        last_puts = [self.period.last_put, later.period.last_put]
+        return Account(
+            CoveredPeriod.spanning([*first_puts, *last_puts]),
+            self.outcomes + later.outcomes,
+            self.failed + later.failed,
+            _merge_counts(counted) if counted and len(counted) == len(routed) else None,
+            doubts,
+            later.basis or self.basis,
+        )
+
+    def to_json(self) -> Row:
+        """Return the verdict's keys of `clwl daily --json`, and the key `run` of `route`."""
+        return {
+            **(self.dispositions or DispositionCounts()).to_json(),
+            **self.assessment.to_json(),
+            "doubts": [doubt.to_json() for doubt in self.doubts],
+            "rejections": dict(self.rejections.by_error),
+            "period": self.period.to_json(),
+            "basis": self.basis.to_json() if self.basis else None,
+        }
+
+
+def _merge_counts(parts: Sequence[DispositionCounts]) -> DispositionCounts:
+    sums: dict[Ending, float] = defaultdict(float)
+    for part in parts:
+        for count in part.counts:
+            sums[count.ending] += count.messages
+    return DispositionCounts(
+        [EndingCount("", ending, None, messages) for ending, messages in sums.items()],
+        is_expected=any(part.is_expected for part in parts),
+        delays=sum((part.delays for part in parts), Delays()),
+    )
+
+
+def _merge_doubts(doubts: Sequence[Doubt]) -> list[Doubt]:
+    """Keep the latest doubt on each subject. Each run rejects its own puts, so those add up."""
+    latest: dict[tuple[str, str, str], Doubt] = {}
+    for doubt in doubts:
+        subject = (doubt.kind, doubt.qmgr, doubt.subject)
+        earlier = latest.get(subject)
+        latest[subject] = doubt
+        if earlier and doubt.kind == DoubtKind.REJECTED_PUTS:
+            puts = (earlier.size or 0) + (doubt.size or 0)
+            detail = f"{puts:,} puts were rejected with {doubt.subject}"
+            latest[subject] = replace(doubt, since=earlier.since, size=puts, detail=detail)
+    return by_urgency(list(latest.values()))

@@ -1,0 +1,77 @@
+"""Read the account of a period."""
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import replace
+from typing import Final
+
+from clwl_spark.pipeline.account import records, rejections, unfinished
+from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind, by_urgency
+from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.account.model import Account
+from clwl_spark.pipeline.backlogs.basis import read_basis
+from clwl_spark.pipeline.context import TRAFFIC_TABLES
+from clwl_spark.pipeline.covered_period import period_of
+from clwl_spark.tables import (
+    DATA_CHANGES,
+    HOP_ENDINGS,
+    HOPS,
+    LOAD_REJECTS,
+    LOADS,
+    OBSERVED_ROUTES,
+    OUTCOMES,
+    REJECTED_MESSAGES,
+)
+from clwl_spark.tables.backlogs import HELD_COUNTS, HELD_MARKS
+
+Finder = Callable[[Inquiry], Iterable[Doubt]]
+"""Yields the doubts of one kind that concern an inquiry's period."""
+
+LAKE_FINDERS: Final[Mapping[DoubtKind, Finder]] = {
+    DoubtKind.REJECTED_PUTS: rejections.rejected_puts,
+    DoubtKind.QUARANTINED: unfinished.quarantined_snapshots,
+    DoubtKind.STALE: unfinished.stale_results,
+    DoubtKind.NOT_ROUTED: unfinished.unrouted_messages,
+}
+"""In a healthy lake these read only small tables, so each job runs them for all time."""
+
+PERIOD_FINDERS: Final[Mapping[DoubtKind, Finder]] = {
+    DoubtKind.RECORDED_FAILURES: records.recorded_failures,
+    DoubtKind.RECORDED_ROUTE: records.recorded_routes,
+    DoubtKind.ASSUMED_BINDING: records.assumed_binding,
+}
+"""The cost of these grows with the period, so a job runs them only for its own."""
+
+FINDERS: Final = {**LAKE_FINDERS, **PERIOD_FINDERS}
+
+_OTHER_TABLES: Final = (
+    OUTCOMES,
+    HOPS,
+    HOP_ENDINGS,
+    HELD_COUNTS,
+    HELD_MARKS,
+    OBSERVED_ROUTES,
+    REJECTED_MESSAGES,
+    DATA_CHANGES,
+    LOADS,
+    LOAD_REJECTS,
+)
+ACCOUNT_TABLES: Final = (*TRAFFIC_TABLES, *(table.name for table in _OTHER_TABLES))
+"""A cached account is valid until one of these tables changes."""
+
+
+def read_account(inquiry: Inquiry, kinds: Iterable[DoubtKind] = tuple(FINDERS)) -> Account:
+    """Count how the puts of a period end, and find the doubts about those counts."""
+    period = period_of(inquiry.counts.outcomes, inquiry.span)
+    account = Account(
+        period, doubts=find_doubts(inquiry, kinds), basis=read_basis(inquiry.lake, period)
+    )
+    if not inquiry.dispositions.totals:
+        return account
+    return replace(account, dispositions=inquiry.dispositions)
+
+
+def find_doubts(inquiry: Inquiry, kinds: Iterable[DoubtKind] = tuple(FINDERS)) -> list[Doubt]:
+    """Return the doubts about a period, most urgent first."""
+    if inquiry.lake.memory is not None:
+        return []  # Files and batches in memory have no loads, runs or quarantines.
+    return by_urgency([doubt for kind in kinds for doubt in FINDERS[kind](inquiry)])

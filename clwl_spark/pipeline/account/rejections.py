@@ -1,0 +1,127 @@
+"""Find the puts that routing has rejected, with the reason and its fix."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Final
+
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.mq.vocabulary import RejectError, SnapshotStatus
+from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
+from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
+from clwl_spark.store.time_ranges import TimeRanges
+from clwl_spark.tables import REJECTED_MESSAGES, RUNS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.runs import NEWEST_PUT_TIME, OLDEST_PUT_TIME
+from clwl_spark.tables.timestamps import DAY, format_timestamp, from_epoch_micros, to_epoch_micros
+
+_INVALID_VALUE: Final = (
+    "a value is missing or invalid",
+    (
+        "The table rejected_messages has the rows. Run `clwl unload FILE`, load the corrected "
+        "file, and run `clwl restate`. If your own job wrote them, correct them in messages and run "
+        "`clwl restate --from DATE`"
+    ),
+)
+
+
+@dataclass(order=True)
+class _Rejected:
+    """Some puts with one error. The times are in microseconds."""
+
+    error: str
+    first: int
+    last: int
+    puts: int
+
+
+def rejected_puts(inquiry: Inquiry) -> Iterator[Doubt]:
+    """Yield a doubt for each error, and each stretch of time without a day's pause in it."""
+    stretches: list[_Rejected] = []
+    for group in sorted(_count_by_day(inquiry)):
+        current = stretches[-1] if stretches else None
+        if current and current.error == group.error and group.first - current.last <= DAY:
+            current.last = max(current.last, group.last)
+            current.puts += group.puts
+        else:
+            stretches.append(group)
+
+    for stretch in stretches:
+        reason, remedy = _INVALID_VALUE
+        if stretch.error == RejectError.NO_SNAPSHOT:
+            catalog = snapshot_catalog(inquiry.lake)
+            reason, remedy = _explain_no_snapshot(catalog, stretch.first, stretch.last)
+        puts = "1 put was" if stretch.puts == 1 else f"{stretch.puts:,} puts were"
+        yield Doubt(
+            DoubtKind.REJECTED_PUTS,
+            f"{puts} rejected with {stretch.error}: {reason}",
+            remedy,
+            from_epoch_micros(stretch.first),
+            from_epoch_micros(stretch.last + 1),
+            subject=stretch.error,
+            size=stretch.puts,
+        )
+
+
+def _count_by_day(inquiry: Inquiry) -> Iterator[_Rejected]:
+    names = ["started_at", "rejected", OLDEST_PUT_TIME, NEWEST_PUT_TIME]
+    runs = inquiry.runs or ()
+    if not inquiry.only_runs:
+        runs = inquiry.lake.in_memory(RUNS.name, names=names).to_pylist()
+    if not any(run["rejected"] for run in runs):
+        return
+    by_start = {to_epoch_micros(run["started_at"]): run for run in runs}
+
+    time = F.unix_micros(c.PUT_TIME)
+    groups = _rejected_rows(inquiry).groupBy(
+        c.ERROR, F.unix_micros(c.REJECTED_AT).alias("started"), F.floor(time / DAY).alias("day")
+    )
+    totals = groups.agg(F.min(time), F.max(time), F.count(F.lit(1)))
+    for error, started, _, first, last, puts in totals.collect():
+        if first is not None:
+            yield _Rejected(error, first, last, puts)
+            continue
+        # A put without a time gets the period of the run that rejected it.
+        run = by_start.get(started, {})
+        known = filter(None, (run.get(OLDEST_PUT_TIME), run.get(NEWEST_PUT_TIME)))
+        times = [*map(to_epoch_micros, known)] or [started or 0]
+        yield _Rejected(error, min(times), max(times), puts)
+
+
+def _rejected_rows(inquiry: Inquiry) -> DataFrame:
+    """Return the period's rejects, and those of a job's runs, whose time may be what is wrong."""
+    starts = [to_epoch_micros(run["started_at"]) for run in inquiry.runs or () if run["rejected"]]
+    is_selected = F.unix_micros(c.REJECTED_AT).isin(starts) if starts else F.lit(False)
+    if not inquiry.only_runs:
+        is_selected |= TimeRanges.during(inquiry.span).condition
+    rows = inquiry.whole_lake.read_or_empty(REJECTED_MESSAGES.name)
+    return rows.where(is_selected & (F.col(c.ERROR) != RejectError.DUPLICATE.value))
+
+
+def _explain_no_snapshot(catalog: SnapshotCatalog, first: int, last: int) -> tuple[str, str]:
+    """Return why the puts between two times had no snapshot, and how to fix it."""
+    covering = catalog.in_force(last)
+    if covering:
+        return f"snapshot {covering} was not available yet", "Run `clwl restate`"
+    for head in reversed(catalog.ordered):
+        if head.status == SnapshotStatus.QUARANTINED and (head.valid_from or 0) <= last:
+            return (
+                f"snapshot {head.snapshot_id} is quarantined",
+                (
+                    f"Run `clwl validate --snapshot {head.snapshot_id} --explain`, ingest "
+                    "corrected files, and run `clwl restate`"
+                ),
+            )
+    since = format_timestamp(from_epoch_micros(first), "seconds")
+    problem = "the lake has no valid snapshot"
+    if catalog.refs:
+        name, micros, _ = catalog.refs[0]
+        start = format_timestamp(from_epoch_micros(micros), "seconds")
+        problem = f"the first snapshot, {name}, starts later, at {start}"
+    return problem, (
+        "Ingest the configuration that applied to the puts with `clwl ingest FILES "
+        f"--snapshot from-{since.replace(':', '')} --valid-from {since}`, then run "
+        "`clwl validate` and `clwl restate`"
+    )

@@ -1,0 +1,75 @@
+"""Keep the table behind the view `doubts` current, for readers that have only SQL."""
+
+from collections.abc import Sequence
+from dataclasses import asdict
+from datetime import UTC, datetime
+
+import pyarrow as pa
+from pyspark.sql import DataFrame, SparkSession
+
+from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
+from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.account.reading import LAKE_FINDERS, PERIOD_FINDERS, find_doubts
+from clwl_spark.pipeline.horizon import horizon
+from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import STORED_DOUBTS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.account import FOUND_AT
+from clwl_spark.time_options import TimeSpan
+
+
+def stored_doubts(lake: Lake) -> dict[Doubt, datetime]:
+    """Return the stored doubts about a lake's period, each with the time when it was found."""
+    doubts = {}
+    for row in lake.in_memory(STORED_DOUBTS.name).to_pylist():
+        found_at = row.pop(FOUND_AT)
+        doubt = Doubt(**row | {c.KIND: DoubtKind(row[c.KIND])})
+        if doubt.span.overlaps(lake.span):
+            doubts[doubt] = found_at
+    return doubts
+
+
+def store_doubts(inquiry: Inquiry, found: Sequence[Doubt]) -> dict[Doubt, datetime]:
+    """Store the doubts that an inquiry has `found`, and delete those whose cause has ended.
+
+    Returns:
+        All of the lake's doubts, each with the time when it was first found.
+    """
+    lake = inquiry.whole_lake
+    stored = stored_doubts(lake)
+    doubts = [doubt for doubt in stored if _was_not_checked(doubt, inquiry)]
+    doubts += [doubt for doubt in found if doubt.kind in PERIOD_FINDERS]
+    doubts += find_doubts(Inquiry(inquiry.context.for_all_time(), inquiry.runs), LAKE_FINDERS)
+    retained = TimeSpan(horizon(lake) if doubts else None)
+    by_key = {doubt.key: doubt for doubt in doubts if doubt.span.overlaps(retained)}
+
+    now = datetime.now(UTC)
+    first_found = {doubt.key: found_at for doubt, found_at in stored.items()}
+    current = {doubt: first_found.get(key, now) for key, doubt in by_key.items()}
+    if current != stored:
+        rows = [asdict(doubt) | {FOUND_AT: found_at} for doubt, found_at in current.items()]
+        table = pa.Table.from_pylist(rows, lake.arrow_schema(STORED_DOUBTS.name))
+        lake.create([STORED_DOUBTS])
+        lake.replace(STORED_DOUBTS.name, table, c.KIND, [kind.value for kind in DoubtKind])
+    return current
+
+
+def _was_not_checked(doubt: Doubt, inquiry: Inquiry) -> bool:
+    """Return whether a stored doubt can still hold even if the inquiry did not find it."""
+    if doubt.kind not in PERIOD_FINDERS:
+        return False
+    return inquiry.only_runs or doubt.span & inquiry.span != doubt.span
+
+
+def refresh_doubts(inquiry: Inquiry) -> list[Doubt]:
+    """Find the doubts about a period, store them, and return them."""
+    doubts = find_doubts(inquiry)
+    store_doubts(inquiry, doubts)
+    return doubts
+
+
+def doubts_frame(spark: SparkSession, doubts: Sequence[Doubt]) -> DataFrame:
+    """Return some doubts as rows of the view `doubts`."""
+    schema = STORED_DOUBTS.arrow([name for name in STORED_DOUBTS.names if name != FOUND_AT])
+    return frame_from_arrow(spark, pa.Table.from_pylist([*map(asdict, doubts)], schema))

@@ -1,0 +1,96 @@
+"""Find the input that the lake has, but that its results do not reflect."""
+
+from collections.abc import Iterator
+
+import pyarrow.compute as pc
+from pyspark.sql import functions as F
+
+from clwl_spark.mq.vocabulary import DAILY_HOPS, SnapshotStatus
+from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
+from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.derived import Inputs, first_outdated
+from clwl_spark.pipeline.intake.pending import count_backlog
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS, SNAPSHOTS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.runs import NEWEST_PUT_TIME
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.time_options import ALL_TIME, TimeSpan
+
+
+def stale_results(inquiry: Inquiry) -> Iterator[Doubt]:
+    """Yield a doubt if a derived result is out of date for the period."""
+    cause = first_outdated(inquiry.whole_lake, Inputs.of(inquiry.context.settings))
+    if cause and TimeSpan(cause.since).overlaps(inquiry.span):
+        since = format_timestamp(cause.since, "seconds")
+        yield Doubt(
+            DoubtKind.STALE,
+            f"the results from {since} on are stale: {cause.reason}",
+            "Run `clwl restate`",
+            cause.since,
+        )
+
+
+def unrouted_messages(inquiry: Inquiry) -> Iterator[Doubt]:
+    """Yield a doubt if the period has messages that no run has taken yet."""
+    if inquiry.runs is not None:
+        return  # What a producer appended while a job ran belongs to the next job.
+    backlog = count_backlog(inquiry.whole_lake)
+    if not backlog:
+        return
+    span = _span_of_backlog(inquiry.whole_lake, backlog)
+    if span.overlaps(inquiry.span):
+        messages = "1 message" if backlog == 1 else f"{backlog:,} messages"
+        yield Doubt(
+            DoubtKind.NOT_ROUTED,
+            f"the lake has {messages} left to route",
+            f"Run `clwl route --hops {DAILY_HOPS}`",
+            span.since,
+            span.until,
+            size=backlog,
+        )
+
+
+def _span_of_backlog(lake: Lake, backlog: int) -> TimeSpan:
+    """Return when the unrouted messages were put. If some are late, that can be any time."""
+    newest_routed = pc.max(lake.in_memory(RUNS.name, names=[NEWEST_PUT_TIME])[0]).as_py()
+    after_routed = TimeSpan.including(None, newest_routed).until
+    later = lake.during(TimeSpan(after_routed)).read(MESSAGES.name)
+    time = F.unix_micros(c.PUT_TIME)
+    ((count, first, last),) = later.agg(F.count(time), F.min(time), F.max(time)).collect()
+    if count < backlog:
+        return ALL_TIME
+    return TimeSpan(from_epoch_micros(first), from_epoch_micros(last + 1))
+
+
+def quarantined_snapshots(inquiry: Inquiry) -> Iterator[Doubt]:
+    """Yield a doubt for each quarantined snapshot whose puts were routed with an earlier one."""
+    if not inquiry.lake.exists(SNAPSHOTS.name):
+        return
+    catalog = snapshot_catalog(inquiry.lake)
+    # Events continue the earlier snapshot, so only another capture ends the period.
+    captures = [head for head in catalog.ordered if head.changed_tables is None]
+    valid_starts = {head.valid_from for head in captures if head.is_valid}
+    end = None
+    for head in reversed(captures):
+        if head.valid_from is None or head.being_written:
+            continue
+        span = TimeSpan(from_epoch_micros(head.valid_from), end)
+        end = span.since
+        is_skipped = head.status == SnapshotStatus.QUARANTINED
+        if not is_skipped or head.valid_from in valid_starts or not span.overlaps(inquiry.span):
+            continue
+        puts = inquiry.lake.during(span).count(OUTCOMES.name)
+        if puts:
+            yield Doubt(
+                DoubtKind.QUARANTINED,
+                f"snapshot {head.snapshot_id} is quarantined, so the puts of its time ({puts:,}) "
+                f"were routed with {catalog.fallback_for(head)}",
+                f"Run `clwl validate --snapshot {head.snapshot_id} --explain`, and correct the "
+                "files. If they are right, give the gate `quarantine: false`",
+                span.since,
+                span.until,
+                subject=head.snapshot_id,
+                size=puts,
+            )

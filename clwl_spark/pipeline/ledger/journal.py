@@ -1,0 +1,138 @@
+"""Track which changed results the daily job has not reported yet.
+
+Runs record their put times in `runs`. Any other change is written to `job_journal` before it is
+made, and a job adds a row only after it has given its verdict. So a retry still knows what a killed
+job changed.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Final
+
+import pyarrow as pa
+
+from clwl_spark.pipeline.ledger.progress import BATCH
+from clwl_spark.pipeline.ledger.runs import DONE
+from clwl_spark.rows import Row
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.time_ranges import TimeRanges
+from clwl_spark.tables import JOB_JOURNAL, RUNS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.runs import NEWEST_PUT_TIME, OLDEST_PUT_TIME, RESTATES
+from clwl_spark.tables.timestamps import FIRST, from_epoch_micros
+from clwl_spark.time_options import ALL_TIME, TimeSpan
+
+_CHANGED: Final = "CHANGED"
+_REPORTED: Final = "REPORTED"
+_BEGINNING: Final = from_epoch_micros(FIRST)
+_RUN_COLUMNS: Final = (
+    BATCH,
+    c.STATUS,
+    RESTATES,
+    OLDEST_PUT_TIME,
+    NEWEST_PUT_TIME,
+    "started_at",
+    "messages",
+    "outcomes",
+    "rejected",
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Changes:
+    """What a job's verdict has to cover.
+
+    Attributes:
+        since: the earliest put whose result has changed; None if no put has a result.
+        runs: the rows of `runs` that are part of the change.
+        found_after: a doubt that was found later is new; None in a lake's first job.
+        is_repeated: nothing has changed, so these are the changes of the last job.
+    """
+
+    since: datetime | None
+    runs: Sequence[Row]
+    found_after: datetime | None = None
+    is_repeated: bool = False
+
+    @property
+    def span(self) -> TimeSpan:
+        return ALL_TIME if self.since == _BEGINNING else TimeSpan(self.since)
+
+
+def open_journal(lake: Lake) -> None:
+    """Start the journal of a lake that has none. Its earlier runs count as reported."""
+    if _entries(lake):
+        return
+    latest: list[Row] = []
+    for run in reversed(_finished_runs(lake)):
+        latest.insert(0, run)
+        if not run[RESTATES]:
+            break
+    lake.create([JOB_JOURNAL])
+    record_reported(lake, Changes(min(_first_puts(latest), default=None), latest))
+
+
+def record_changed(lake: Lake, times: TimeRanges) -> None:
+    """Note that the results of some put times are about to change, if a job will report that."""
+    if times and _entries(lake):
+        _append(lake, {c.KIND: _CHANGED, "since": from_epoch_micros(times.ranges[0][0])})
+
+
+def unreported_changes(lake: Lake) -> Changes:
+    """Return what has changed since the last verdict, or else what that verdict covered."""
+    entries = _entries(lake)
+    reports = [entry for entry in entries if entry[c.KIND] == _REPORTED]
+    last_report = reports[-1]
+    reported_batch = max(report["last_batch"] for report in reports)
+    runs = _finished_runs(lake)
+
+    new_runs = [run for run in runs if run[BATCH] > reported_batch]
+    times = [entry["since"] for entry in entries[entries.index(last_report) + 1 :]]
+    if new_runs or times:
+        since = min([*times, *_first_puts(new_runs)], default=None)
+        # The first row only opens the journal. A lake's old doubts are no news to its first job.
+        return Changes(since, new_runs, last_report["recorded_at"] if reports[1:] else None)
+
+    batches = range(last_report["first_batch"], last_report["last_batch"] + 1)
+    repeated_runs = [run for run in runs if run[BATCH] in batches]
+    found_after = last_report["found_after"]
+    if reports[1:] and not found_after:
+        found_after = last_report["recorded_at"]
+    return Changes(last_report["since"], repeated_runs, found_after, is_repeated=True)
+
+
+def record_reported(lake: Lake, changes: Changes) -> None:
+    """Note that a job has given its verdict on some changes."""
+    if changes.is_repeated:
+        return
+    batches = [run[BATCH] for run in changes.runs]
+    entry = {
+        c.KIND: _REPORTED,
+        "since": changes.since,
+        "first_batch": min(batches, default=-1),
+        "last_batch": max(batches, default=-1),
+        "found_after": changes.found_after,
+    }
+    _append(lake, entry)
+
+
+def _first_puts(runs: Sequence[Row]) -> list[datetime]:
+    # Early releases stored no put times.
+    return [run[OLDEST_PUT_TIME] or _BEGINNING for run in runs if run["outcomes"]]
+
+
+def _finished_runs(lake: Lake) -> list[Row]:
+    runs = lake.in_memory(RUNS.name, names=_RUN_COLUMNS).sort_by(BATCH).to_pylist()
+    return [run for run in runs if run[c.STATUS] == DONE and run["messages"]]
+
+
+def _entries(lake: Lake) -> list[Row]:
+    return list(lake.in_memory(JOB_JOURNAL.name).sort_by("entry_id").to_pylist())
+
+
+def _append(lake: Lake, entry: Row) -> None:
+    entry_id = 1 + max((earlier["entry_id"] for earlier in _entries(lake)), default=0)
+    row = {**entry, "entry_id": entry_id, "recorded_at": datetime.now(UTC)}
+    lake.append(JOB_JOURNAL.name, pa.Table.from_pylist([row], lake.arrow_schema(JOB_JOURNAL.name)))
+    lake.backend.compact_small_files(JOB_JOURNAL.name)

@@ -1,0 +1,40 @@
+"""The stored doubts about a lake's counts, and the journal of what the daily job has reported."""
+
+from typing import Final
+
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.declare import Column, Table, text
+
+FOUND_AT: Final = "found_at"
+
+STORED_DOUBTS: Final = Table(
+    "stored_doubts",
+    "One row per reason to distrust the counts of a period, as of the last job. Query the view "
+    "doubts instead",
+    (
+        text(c.KIND, "Kind of doubt, such as STALE"),
+        Column("since", "timestamp", "Earliest put time that it concerns; null = no limit"),
+        Column("until", "timestamp", "End of that period, exclusive; null = no limit"),
+        text(c.QMGR, "Queue manager that it concerns; blank = no single one"),
+        text("subject", "The file, snapshot, queue or error that it concerns; may be blank"),
+        Column("size", "bigint", "Number of puts or records that it concerns; null = unknown"),
+        text("detail", "What is wrong"),
+        text("remedy", "What to do about it"),
+        Column(FOUND_AT, "timestamp", "When a job first found it"),
+    ),
+)
+
+JOB_JOURNAL: Final = Table(
+    "job_journal",
+    "One row per change of stored results outside a run, and per verdict of the daily job. It "
+    "lets a retry report what a killed job changed",
+    (
+        Column("entry_id", "bigint", "Position in the journal"),
+        text(c.KIND, "CHANGED or REPORTED"),
+        Column("since", "timestamp", "Earliest put time that changed or was reported; null = none"),
+        Column("first_batch", "bigint", "If REPORTED: first batch of the verdict (runs)"),
+        Column("last_batch", "bigint", "If REPORTED: last batch of the verdict"),
+        Column("found_after", "timestamp", "If REPORTED: doubts found later counted as new"),
+        Column("recorded_at", "timestamp", "When the row was written"),
+    ),
+)

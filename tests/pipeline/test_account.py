@@ -1,0 +1,247 @@
+"""Every reader gives the same account of a period, and some job reports every failure."""
+
+import json
+import random
+import shutil
+import sys
+from contextlib import chdir, suppress
+from datetime import datetime
+from functools import partial
+from pathlib import Path
+
+import pytest
+from nightly import (
+    XMITQ_DEPTH,
+    at,
+    write_channel_event,
+    write_dumps,
+    write_put_inhibited_event,
+    write_puts,
+)
+from seed import SEED
+
+import clwl_spark as cw
+from clwl_spark.cli import main
+from clwl_spark.render.metrics import read_lake_metrics
+from clwl_spark.store.lake import Lake
+from clwl_spark.time_options import TimeSpan
+
+pytestmark = pytest.mark.core
+
+
+@pytest.fixture(scope="module")
+def healthy_monday(spark, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("account")
+    with chdir(folder), cw.lake("lake", spark=spark, create=True) as lake:
+        write_puts(0)
+        lake.daily(write_dumps(0), "records", fail_on="unknown").raise_if_failed()
+    return folder
+
+
+@pytest.fixture
+def lake(healthy_monday, spark, tmp_path, monkeypatch):
+    monkeypatch.chdir(shutil.copytree(healthy_monday, tmp_path / "copy"))
+    with cw.lake(Path("lake").absolute(), spark=spark) as opened:
+        yield opened
+
+
+def write_gate(sql):
+    rule = {"id": "ours", "title": "Our rule.", "sql": sql}
+    Path("gate.yml").write_text(json.dumps({"suite": "ours", "rules": [rule]}))
+    return "gate.yml"
+
+
+def kinds(doubts):
+    return {doubt["kind"] for doubt in doubts} - {"FAILED_GATES"}
+
+
+# Each state returns the result of the job that led to it, if there was one.
+
+
+def healthy(lake):
+    return lake.daily(write_dumps(1), write_puts(1))
+
+
+def stale(lake):
+    lake.ingest(write_dumps(0, 8, put="DISABLED"), snapshot="eight", valid_from="captured")
+    lake.ingest(write_dumps(0, 12), snapshot="noon", valid_from="captured")
+
+
+def not_routed(lake):
+    lake.load(write_puts(0, 11, count=40))
+
+
+def recorded_failure(lake):
+    write_put_inhibited_event(at(0, 9.1))
+    return lake.daily(records="records")
+
+
+def quarantined(lake):
+    gate = write_gate("SELECT queue FROM queues WHERE NOT put_enabled")
+    return lake.daily(write_dumps(1, put="DISABLED"), write_puts(1), gates=gate)
+
+
+def overflow_is_learned_later(lake):
+    write_channel_event(at(0, 18), is_running=False)
+    write_puts(0, 19)
+    assert lake.daily(records="records").to_json()["progress"]["waiting"] == 20
+    write_channel_event(at(1, 2), is_running=True)
+    write_puts(1)
+    job = lake.daily(write_dumps(1), "records")
+    assert job.to_json()["progress"]["failed"] == 20 - XMITQ_DEPTH
+    return job
+
+
+@pytest.mark.parametrize(
+    ("state", "verdict", "expected"),
+    [
+        (healthy, "ok", set()),
+        (stale, "unknown", {"STALE"}),
+        (not_routed, "unknown", {"NOT_ROUTED"}),
+        (recorded_failure, "unknown", {"RECORDED_FAILURES"}),
+        (quarantined, "unknown", {"QUARANTINED"}),
+        (overflow_is_learned_later, "harm", set()),
+    ],
+)
+def test_every_reader_has_the_same_verdict_and_doubts(lake, capsys, state, verdict, expected):
+    def command(*arguments):
+        capsys.readouterr()
+        main([*arguments, "--lake=lake", "--json"])
+        return json.loads(capsys.readouterr().out)
+
+    job = state(lake)
+    documents = {} if job is None else {"daily": job.to_json()}
+    documents["report"] = command("report", "--out=pages")
+    documents["incident"] = command(
+        "incident", "--object=ORDERS", f"--since={at(0, 7):%FT%TZ}", f"--until={at(2, 0):%F}"
+    )
+    if state is not not_routed:
+        documents["route"] = command("route", "--hops=8")
+    for reader, document in documents.items():
+        assert (document["verdict"], kinds(document["doubts"])) == (verdict, expected), reader
+
+    # A diagnosis is about the present, and follows the unrouted puts itself.
+    assert command("diagnose")["verdict"] == ("unknown" if expected - {"NOT_ROUTED"} else "ok")
+
+    arrivals = command("ask", "arrivals")
+    assert (kinds(arrivals["doubts"]), bool(arrivals["note"])) == (expected, bool(expected))
+    assert any(row["failed"] for row in arrivals["rows"]) == (verdict == "harm")
+    assert kinds(lake.view("doubts").collect()) == expected
+
+    gauges = {
+        metric.name: [sample.labels for sample in metric.samples if sample.value]
+        for metric in read_lake_metrics(lake.tables.during(TimeSpan(at(0, 0)))).figures
+    }
+    assert gauges["clwl_verdict"] == [{"verdict": verdict}]
+    assert kinds(gauges["clwl_doubts"]) == expected
+
+    gates = command("validate", "--outcomes", "--gates", write_gate("SELECT kind FROM doubts"))
+    assert (gates["errors"], bool(gates["warnings"])) == (bool(expected), verdict != "ok")
+    assert kinds(lake.table("stored_doubts").collect()) == expected
+
+
+def test_a_doubt_concerns_only_its_period_and_ends_with_its_cause(lake):
+    quarantined(lake)
+    assert lake.view("doubts", until=at(1, 0)).isEmpty()
+    assert lake.daily(write_dumps(2), write_puts(2)).verdict == "ok"
+    assert kinds(lake.table("stored_doubts").collect()) == {"QUARANTINED"}
+
+    (doubt,) = lake.view("doubts").collect()
+    lake.validate(snapshot=doubt.subject).raise_if_failed()
+    lake.restate()
+    assert lake.table("stored_doubts").isEmpty()
+
+
+@pytest.mark.parametrize("since", ["changed", pytest.param("1s", marks=pytest.mark.full)])
+def test_the_gates_check_what_the_job_has_changed(lake, since):
+    gate = write_gate("SELECT qmgr FROM traffic WHERE progress = 'failed'")
+    bad_day = write_puts(1, queue="TYPO")
+    for _ in ("first run", "retry"):
+        assert lake.daily(records=bad_day, gates=gate, since=since).failed
+    assert not lake.daily(records=write_puts(2), gates=gate, since=since).failed
+
+
+@pytest.mark.usefixtures("lake")
+def test_fail_on_turns_the_verdict_into_an_exit_code_and_a_notification():
+    Path("notify.py").write_text("open('notified', 'a').write(input() + '\\n')")
+    hook = f"--on-failure={sys.executable} notify.py"
+
+    def exit_code(verdict):
+        return main(["daily", "--lake=lake", "--records=records", f"--fail-on={verdict}", hook])
+
+    write_put_inhibited_event(at(0, 9.1))
+    assert [exit_code("harm"), exit_code("unknown"), exit_code("ok")] == [0, 1, 2]
+    write_puts(1, queue="TYPO")
+    assert exit_code("harm") == 1
+    notified = map(json.loads, Path("notified").read_text().splitlines())
+    assert [document["verdict"] for document in notified] == ["unknown", "harm"]
+
+
+class Killed(BaseException):
+    """Stands for SIGKILL, so no handler may catch it."""
+
+
+def run_until_write(lake, monkeypatch, dumps, is_fatal):
+    """Run the job, and kill it before an append to a table. Return its result if it survives."""
+    append = Lake.append
+
+    def append_or_die(self, table, *arguments, **options):
+        if is_fatal(table):
+            raise Killed
+        append(self, table, *arguments, **options)
+
+    with monkeypatch.context() as patch, suppress(Killed):
+        patch.setattr(Lake, "append", append_or_die)
+        return lake.daily(dumps, "records").to_json()
+    return None
+
+
+def test_the_next_days_job_reports_what_a_killed_job_changed(lake, monkeypatch):
+    write_channel_event(at(0, 18), is_running=False)
+    write_puts(0, 19)
+    lake.daily(records="records")
+    write_channel_event(at(1, 2), is_running=True)
+    assert not run_until_write(lake, monkeypatch, (), lambda _: bool(failed_puts(lake)))
+
+    job = lake.daily(records=write_puts(1)).to_json()
+    assert job["progress"]["failed"] == 20 - XMITQ_DEPTH
+    assert lake.daily(records=write_puts(2)).verdict == "ok"
+
+
+def failed_puts(lake):
+    """Return the times of the puts that have failed, which identify them."""
+    failed = lake.view("puts").where("progress = 'failed'").select("put_time")
+    return set(failed.toArrow()[0].to_pylist())
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("history", range(3))
+def test_some_job_reports_every_failure_despite_late_files_and_kills(lake, monkeypatch, history):
+    chance = random.Random(f"{SEED} {history}")
+    days = 6
+    deliveries = [[] for _ in range(days + 2)]
+    for day in range(1, days):
+        files = [partial(write_puts, day), partial(write_puts, day, 19)]
+        if chance.random() < 0.4:
+            files.append(partial(write_puts, day, 12, 3, "TYPO"))
+        if chance.random() < 0.6:
+            files.append(partial(write_channel_event, at(day, 18), is_running=False))
+            files.append(partial(write_channel_event, at(day + 1, 2), is_running=True))
+        for write in files:
+            deliveries[day + chance.choice((0, 0, 1, 2))].append(write)
+
+    reported = set()
+    for day, files in enumerate(deliveries[1:], 1):
+        for write in files:
+            write()
+        risk = 0.06 if day <= days else 0
+        job = run_until_write(
+            lake, monkeypatch, write_dumps(day), lambda _, risk=risk: chance.random() < risk
+        )
+        if job:
+            first_put = datetime.fromisoformat(job["period"]["first_put"])
+            failed = failed_puts(lake)
+            covered = {time for time in failed if time >= first_put}
+            assert job["progress"]["failed"] == len(covered), f"seed {SEED}, day {day}"
+            reported |= covered
+            assert failed <= reported, f"seed {SEED}, day {day}"
