@@ -21,8 +21,8 @@ _INVALID_VALUE: Final = (
     "a value is missing or invalid",
     (
         "The table rejected_messages has the rows. Run `clwl unload FILE`, load the corrected "
-        "file, and run `clwl restate`. If your own job wrote them, correct them in messages and run "
-        "`clwl restate --from DATE`"
+        "file, and run `clwl restate`. If your own job wrote them, correct them in messages and "
+        "run `clwl restate --from DATE`"
     ),
 )
 

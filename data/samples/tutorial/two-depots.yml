@@ -6,6 +6,7 @@ rules:
     remedy: Put-enable the queue on the other depot, or define it there.
     runs_on: any  # The SQL works in both Spark and SQLite.
     strict: true  # It is an error if a name in the query does not exist.
+    quarantine: false  # Dumps that break this rule are still true, so route with them.
     sql: |
       SELECT qmgr, object_name,
              max(CASE WHEN disposition = 'delivered' THEN end_qmgr END) AS only_depot
