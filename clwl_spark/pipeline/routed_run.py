@@ -76,7 +76,7 @@ def account_of_run(
     Args:
         restated_since: include a restatement that began after this time to add missing hops.
         estimates: use expected shares for the later hops of a run without hops.
-        is_micro_batch: skip the work on the whole lake, which is too much for every small batch.
+        is_micro_batch: do not update the stored doubts, which is too much for every small batch.
     """
     runs = _batches(context.lake, summary, restated_since)
     if not runs:
@@ -87,7 +87,8 @@ def account_of_run(
     )
     context = context.during(TimeSpan.including(period.first_put, period.last_put))
     inquiry = Inquiry(context, runs, only_runs=True)
-    skipped = {DoubtKind.STALE} if is_micro_batch else set()
+    # These puts were just routed with the current snapshots, whatever is stale around them.
+    skipped = {DoubtKind.STALE}
     if any(estimates or run[HOP_LIMIT] for run in routed):
         counts = read_counts(context.lake, run_ids=[run[c.RUN_ID] for run in routed])
         account = read_account(replace(inquiry, known_counts=counts), FINDERS.keys() - skipped)
