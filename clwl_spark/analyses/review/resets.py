@@ -1,6 +1,7 @@
 """Find the attributes that a DEFINE with REPLACE resets because it omits them."""
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from typing import Final
 
 from clwl_spark.analyses.mqsc.edits import Edit
 from clwl_spark.analyses.mqsc.findings import Kind, change_finding
@@ -9,11 +10,19 @@ from clwl_spark.analyses.review.blame import Blame
 from clwl_spark.analyses.review.flows import share_shifts
 from clwl_spark.mq.attributes import Risk, attribute_declaration
 from clwl_spark.mq.vocabulary import Bind
+from clwl_spark.paths.channels import Link
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.findings import Cause, affected_flows
+from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.tables import columns as c
+
+_INHIBITS: Final = frozenset({"PUT", "PUB"})
+_PREFERENCES: Final = frozenset(
+    {"CLWLMRUC", "CLWLPRTY", "CLWLRANK", "CLWLUSEQ", "CLWLWGHT", "NETPRTY"}
+)
+"""Without one of these, messages can go to a host that was deliberately kept as a standby."""
 
 
 def reset_concerns(
@@ -37,18 +46,9 @@ def reset_concerns(
         stated |= {"CLUSTER", "CLUSNL"} if stated & {"CLUSTER", "CLUSNL"} else set()
         if not (omitted := [x for x in edit.keywords if x not in stated]):
             continue
-        routing = {x for x in omitted if attribute_declaration(edit.kind, x).risk == Risk.MODELLED}
-        moved = {
-            x.put: x.messages
-            for blame, changes in (compared if routing and edit.cause not in reported else ())
-            for x in changes
-            if ("DEFBIND" in routing and _is_rebound(x, edit))
-            or (_is_moved(x) and edit.cause in blame.causes(x))
-        }
-        puts, lost = (
-            sorted(moved, key=lambda x: (-moved[x], x)),
-            " ".join(map(edit.old.text, omitted)),
-        )
+        moved = {} if edit.cause in reported else _moved_puts(edit, omitted, compared)
+        puts = sorted(moved, key=lambda put: (-moved[put], put))
+        lost = " ".join(map(edit.old.text, omitted))
         text = f"{edit.name} on {edit.qmgr} loses {lost}, which the new definition omits"
         if puts:
             text += f", so messages from {puts[0].qmgr} to {puts[0].target} are routed differently"
@@ -65,20 +65,69 @@ def reset_concerns(
         yield named(found, Put(edit.qmgr, edit.name)) if puts else found
 
 
+def _moved_puts(
+    edit: Edit, omitted: Sequence[str], compared: Sequence[tuple[Blame, Sequence[FlowChange]]]
+) -> dict[Put, float]:
+    """Return the puts that a reset moves, other than back to a route, with their messages."""
+    lifted = {
+        keyword
+        for keyword in _INHIBITS.intersection(edit.keywords)
+        if edit.old and edit.old.text(keyword) == f"{keyword}(DISABLED)"
+    }
+    routing = {
+        keyword
+        for keyword in set(omitted) - lifted
+        if attribute_declaration(edit.kind, keyword).risk == Risk.MODELLED
+    }
+    if not routing:
+        return {}
+
+    def is_restored(change: FlowChange) -> bool:
+        # A queue that is enabled again can take all of a put's messages, for example local ones.
+        if lifted and _gains_destination(change):
+            return True
+        return routing.isdisjoint(_PREFERENCES) and _only_gains_routes(change)
+
+    moved = {}
+    for blame, changes in compared:
+        for change in changes:
+            is_moved = _is_moved(change) and not is_restored(change)
+            is_rebound = "DEFBIND" in routing and _is_rebound(change, edit)
+            if is_rebound or (is_moved and edit.cause in blame.causes(change)):
+                moved[change.put] = change.messages
+    return moved
+
+
 def _is_moved(change: FlowChange) -> bool:
     """Return whether a destination, channel or transmission queue loses a put's messages."""
     if not change.is_touched:
         return False
-    was, now = (
-        {
-            (y.crossing.link, round(y.share, 9))
-            for x in flow.steps
-            for y in x.transfers
-            if y.crossing
-        }
-        for flow in (change.before, change.after)
-    )
-    return bool(was - now) or any(new < old for old, new in share_shifts(change).values())
+    if _link_shares(change.before) - _link_shares(change.after):
+        return True
+    return any(new < old for old, new in share_shifts(change).values())
+
+
+def _gains_destination(change: FlowChange) -> bool:
+    return any(not old for old, _ in share_shifts(change).values())
+
+
+def _only_gains_routes(change: FlowChange) -> bool:
+    """Return whether a put gains a destination or channel, and keeps every one that worked."""
+    if not any(ending.has_arrived for ending in change.before.eventual):
+        return _gains_destination(change)
+    old_links = {link for link, _ in _link_shares(change.before)}
+    new_links = {link for link, _ in _link_shares(change.after)}
+    keeps_all = old_links <= new_links and all(new for _, new in share_shifts(change).values())
+    return keeps_all and (_gains_destination(change) or old_links < new_links)
+
+
+def _link_shares(flow: Flow) -> set[tuple[Link, float]]:
+    return {
+        (transfer.crossing.link, round(transfer.share, 9))
+        for step in flow.steps
+        for transfer in step.transfers
+        if transfer.crossing
+    }
 
 
 def _is_rebound(change: FlowChange, edit: Edit) -> bool:

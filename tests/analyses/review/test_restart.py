@@ -229,3 +229,24 @@ def test_an_added_alter_can_reset_attributes_to_their_defaults(tmp_path):
     reset = "ALTER QLOCAL(SPARE) PUT(ENABLED) GET(ENABLED) MAXDEPTH(5000) DESCR(' ')\n"
     old = write(tmp_path / "old", ESTATE, {"EAST": queue})
     assert cw.review(old, write(tmp_path / "new", ESTATE, {"EAST": queue + reset})).verdict == "ok"
+
+
+@pytest.mark.parametrize(
+    ("altered", "redeployed", "verdict"),
+    [
+        pytest.param("PUT(DISABLED)", PLANS, "ok", marks=pytest.mark.core),
+        ("PUT(DISABLED) CLWLUSEQ(LOCAL)", PLANS, "ok"),
+        ("PUT(DISABLED) CLWLPRTY(9)", PLANS.replace("PRTY(2)", "PRTY(9)"), "ok"),
+        ("PUT(DISABLED)", PLANS.replace("DEFBIND(NOTFIXED)", ""), "harm"),
+        ("CLWLRANK(5)", PLANS, "harm"),
+    ],
+    ids=["enabled", "with-another-reset", "primary-returns", "loses-defbind", "standby-starts"],
+)
+def test_a_reset_that_only_brings_a_route_back_is_listed_and_passes(
+    context, tmp_path, altered, redeployed, verdict
+):
+    before = write(tmp_path / "before", ESTATE, {"EAST": f"ALTER QLOCAL(PLANS) {altered}"})
+    script = write(tmp_path / "script", {"EAST": redeployed}, status=False)
+    result = review.run(context, ReviewOptions(before, script=[script]))
+    assert [found.verdict for found in result.concerns if found.kind == "reset"] == [verdict]
+    assert result.failed == (verdict == "harm")
