@@ -33,7 +33,9 @@ from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_h
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.tables import (
     HOP_RESULTS,
+    HOPS,
     MESSAGES,
+    OUTCOMES,
     ROUTE_CANDIDATES,
     ROUTE_PLANS,
     SNAPSHOTS,
@@ -273,6 +275,12 @@ def _typed_results(rows: object) -> DataFrame:
         raise UsageError(f"the hops have no column {missing[0]!r}; pass what route() returned")
     types = {x.name: x.type for x in table.columns} | dict.fromkeys(
         (c.ERROR, c.ROUTE_SOURCE), "string"
+    )
+    # The gates read these rows as a lake's tables, which have more columns than routing returns.
+    # A column with such a name is the user's. It is kept, since it can tell two tied puts apart.
+    reserved = {*OUTCOMES.names, *(HOPS.names if table is HOP_RESULTS else ())} - types.keys()
+    rows = rows.toDF(
+        *(f"_own_{name}" if name.lower() in reserved else name for name in rows.columns)
     )
     return rows.withColumns(
         {x: (F.col(x) if x in dtypes else F.lit(None)).cast(y) for x, y in types.items()}

@@ -59,6 +59,14 @@ rules:
     sql: |
       SELECT kind, since, NULLIF(qmgr, '') AS qmgr, detail || '. ' || remedy AS detail
       FROM period_doubts WHERE kind NOT IN ('STALE', 'NOT_ROUTED', 'REJECTED_PUTS')
+  - id: outcomes.progress
+    title: The messages that arrived, wait, failed or have an unknown end add up to the routed ones.
+    why: Otherwise every summary counts some messages twice, or leaves them out.
+    remedy: Run clwl restate --from DAY, which rebuilds the hops and counts from that day on.
+    runs_on: any
+    sql: |
+      SELECT qmgr, day, messages || ' messages are counted as ' || counted AS detail
+      FROM miscounted_messages
   - id: outcomes.orphan
     severity: warn
     title: Every outcome has a matching row in messages.

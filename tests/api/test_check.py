@@ -11,6 +11,8 @@ from worlds import World, frame, random_cases
 
 import clwl_spark as cw
 from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.tables import HOP_ENDINGS, HOPS, MESSAGES, OUTCOMES, PATH_COUNTS, ROUTE_PLANS
+from clwl_spark.tables.backlogs import HELD_PATHS
 
 pytestmark = pytest.mark.full
 
@@ -295,3 +297,39 @@ def test_a_correct_day_takes_few_jobs(spark, topology):
     before = jobs()
     assert cw.check(rows, topology, messages=messages, state=state).findings.empty
     assert jobs() - before <= 30
+
+
+@pytest.mark.parametrize(
+    ("hops", "spell", "has_input"),
+    [
+        pytest.param(4, str.lower, True, marks=pytest.mark.core),
+        (4, str.upper, False),
+        (0, str.lower, False),
+    ],
+)
+def test_own_columns_can_have_the_names_of_a_lakes_columns(spark, topology, hops, spell, has_input):
+    messages = traffic(spark, 1)
+    returned = cw.route(messages, topology, hops=hops).columns
+    tables = (HOPS, OUTCOMES, HOP_ENDINGS, HELD_PATHS, PATH_COUNTS, ROUTE_PLANS)
+    names = {name for table in tables for name in table.names}
+    names -= {*returned, *MESSAGES.names, "at_qmgr"}  # at_qmgr tells hops from outcomes.
+    messages = messages.withColumns({spell(name): F.lit("ours") for name in sorted(names)})
+
+    rows = cw.route(messages, topology, hops=hops)
+    result = cw.check(rows, topology, messages=messages if has_input else None, state=None)
+    assert not result.failed
+    assert not result.value.broken
+
+
+def test_a_users_gate_reads_their_own_column(spark, topology, tmp_path):
+    gates = tmp_path / "ours.yml"
+    gates.write_text(
+        "suite: ours\ntable: hops\nexpectations:\n"
+        "  - id: ours.copies\n    title: Orders are printed once\n"
+        "    expect: expect_column_values_to_be_in_set\n"
+        "    with: {column: copies, value_set: [one]}\n"
+    )
+    rows = cw.route(traffic(spark, 1).withColumn("copies", F.lit("two")), topology, hops=4)
+    result = cw.check(rows, topology, gates=gates)
+    assert result.failed
+    assert not result.value.broken

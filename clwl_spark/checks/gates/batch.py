@@ -145,18 +145,16 @@ class Batch:
         if members is not None:
             rows = {x: frame_from_arrow(source.spark, y) for x, y in tables.items()}
             tables = {x: with_members(y, rows[ROUTE_PLANS.name], members) for x, y in rows.items()}
+        # The user's own columns could have any name that the built-in gates use.
+        ours = self.results.select(*self._table.names, c.ERROR, c.ROUTE_SOURCE)
+        # The hops of a topology's lake are not the batch's.
+        tables[HOPS.name] = source.arrow_schema(HOPS.name).empty_table()
+        tables |= self._as_tables(ours)
         first = self._first(self.results)
-        if self._has_hops:
-            tables[HOPS.name] = _routed(self.results).drop(c.ERROR)
-            absent = {c.OUT_OF_ORDER: F.lit(False), c.RUN_ID: F.lit(None).cast("string")}
-            first = first.withColumns(absent)
-        else:  # The hops of a topology's lake are not the batch's.
-            tables[HOPS.name] = source.arrow_schema(HOPS.name).empty_table()
         rejected = conform_to_table(first.where(F.col(c.ERROR).isNotNull()), MESSAGES, [c.ERROR])
         messages = self._messages.withColumn(_OWN_COLUMNS, row_hash(self._messages, MESSAGES.names))
         tables |= {
             MESSAGES.name: checkpoint(conform_to_table(messages, MESSAGES, [_OWN_COLUMNS])),
-            OUTCOMES.name: _routed(first).drop(c.ERROR),
             REJECTED_MESSAGES.name: rejected.select(
                 *MESSAGES.names, c.ERROR, F.lit(None).cast("timestamp").alias(c.REJECTED_AT)
             ),
@@ -165,6 +163,20 @@ class Batch:
             empty = source.arrow_schema(REJECTED_MESSAGES.name).empty_table()
             tables[REJECTED_MESSAGES.name] = empty
         return MemoryTables.over(source, tables)
+
+    def with_own_columns(self, tables: MemoryTables) -> MemoryTables:
+        """Add the user's columns to the outcomes and hops, for the user's own gates."""
+        whole = self._as_tables(self.results)
+        if self._is_expected:  # `with_endings` hides these hops.
+            del whole[HOPS.name]
+        return MemoryTables.over(tables, whole)
+
+    def _as_tables(self, results: DataFrame) -> dict[str, DataFrame]:
+        routed = _routed(results).drop(c.ERROR)
+        if not self._has_hops:
+            return {OUTCOMES.name: routed}
+        absent = {c.OUT_OF_ORDER: F.lit(False), c.RUN_ID: F.lit(None).cast("string")}
+        return {HOPS.name: routed, OUTCOMES.name: self._first(routed).withColumns(absent)}
 
     def with_later_plans(self, tables: MemoryTables) -> MemoryTables:
         """Add the plans of later hops, which the views of weights and rules need."""
@@ -229,7 +241,8 @@ class Batch:
 
     def left_out(self) -> dict[str, str]:
         """Return why each gate cannot be evaluated; blank if it is not needed for this batch."""
-        gates = dict.fromkeys(("outcomes.waiting", "outcomes.stale"), "")  # about a lake's runs
+        about_a_lake = ("outcomes.waiting", "outcomes.stale", "outcomes.progress")
+        gates = dict.fromkeys(about_a_lake, "")
         if self.is_partial:
             totals = (_LOST, "outcomes.reasons", "outcomes.routed", "outcomes.volume")
             gates |= dict.fromkeys(totals, "The results are only a part of the batch.")

@@ -50,6 +50,7 @@ from clwl_spark.checks.gates.outcomes import (
     reconcile_lake,
     reconcile_messages,
 )
+from clwl_spark.checks.gates.progress import miscounted_messages
 from clwl_spark.checks.gates.replanned import replan_for_gates
 from clwl_spark.checks.gates.results import (
     Arrivals,
@@ -294,6 +295,7 @@ def validate_outcomes(
     replanned, notes = replan_for_gates(counts, new.times if new else ALWAYS, options.rule_set)
     gates = replace(gates, notes=(*gates.notes, *notes))
     frames = outcome_tables(lake, accounts, counts, replanned)
+    frames["miscounted_messages"] = miscounted_messages(counts)
     frames[_ENDS], arrivals = disposition_counts(counts, options.rule_set)
     report = _run_outcome_gates(lake, frames, gates, options, started, arrivals)
     if new:
@@ -331,6 +333,7 @@ def run_gates_on_batch(batch: Batch, options: ValidationSettings) -> ValidationR
         frames[_ENDS], arrivals = disposition_counts(Counts.of_detail(Lake.of(source)), None)
     if any(map(reads_paths, gates.user_gates)):
         source = batch.with_later_plans(source)
+    source = batch.with_own_columns(source)
     report = _run_outcome_gates(source, frames, gates, options, started, arrivals)
     return replace(report, skipped=(*skipped, *report.skipped))
 

@@ -14,6 +14,7 @@ from clwl_spark import errors
 from clwl_spark.commands.base.exit_codes import ANYTHING_ELSE, BAD_INPUT
 from clwl_spark.spark.java_errors import Py4JJavaError, Py4JNetworkError
 from clwl_spark.spark.libraries import REQUIREMENTS, install_command, spark_too_old
+from clwl_spark.tables.backlogs import OVERDRAWN
 
 _VERBOSE_HINT: Final = "run with --verbose for more"
 
@@ -45,6 +46,7 @@ _ADVICE: Final[tuple[tuple[str, str, int], ...]] = (
         ),
         BAD_INPUT,
     ),
+    (OVERDRAWN, "that changes no row of outcomes or hops", BAD_INPUT),
     (r"DELTA_VIOLATE_CONSTRAINT", "a row violates a table constraint; correct it", BAD_INPUT),
     (r"DELTA_NOT_NULL_CONSTRAINT", "a required column is null; supply a value", BAD_INPUT),
     (r"NOT_NULL_ASSERT_VIOLATION", "a required column is null; supply a value", BAD_INPUT),

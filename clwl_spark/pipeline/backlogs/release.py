@@ -236,7 +236,7 @@ def _reconcile(
     replace_counts(lake, overdrawn_times(lake, replaced))
     if overdrawn_times(lake, replaced | overdrawn):
         raise LakeStateError(
-            f"lake {lake.root} has more held messages than routed ones. Run `clwl restate --since "
+            f"lake {lake.root} has more held messages than routed ones. Run `clwl restate --from "
             f"{from_epoch_micros(overdrawn.start):%Y-%m-%d}` to route them again"
         )
     return changed

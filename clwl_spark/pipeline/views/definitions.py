@@ -19,6 +19,7 @@ from clwl_spark.mq.algorithm.rules import rules_as_sql_values
 from clwl_spark.paths.model import ARRIVED, HARMFUL, UNREADABLE_CAUSES
 from clwl_spark.store.spark_tables import name_in_catalog
 from clwl_spark.tables import TABLES
+from clwl_spark.tables.backlogs import OVERDRAWN
 
 COUNTED: Final = frozenset(
     {
@@ -179,6 +180,7 @@ def portable_spark_sql(sql: str, schema: str = "") -> str:
     for unit, seconds in (("HOUR", 3600), ("DAY", 86400)):
         start = rf"timestamp_seconds(unix_seconds(\1) - pmod(unix_seconds(\1), {seconds}))"
         sql = re.sub(rf"date_trunc\('{unit}', ([\w.]+)\)", start, sql)
+    sql = sql.replace("CAST(error(", "CAST(raise_error(")
     difference = re.escape(_SECONDS).replace("SPAN", r"([\w.]+) - ([\w.]+)")
     sql = re.sub(difference, r"(floor((unix_micros(\1) - unix_micros(\2)) / 1e6) * 1e0)", sql)
     names = (*TABLES, *all_views()) if schema else ()
@@ -225,6 +227,7 @@ def read_sql_files(folder: Path) -> list[tuple[str, str]]:
     unreadable = one_of("cause", UNREADABLE_CAUSES)
     values = {
         "count": "CAST(sum(messages) AS BIGINT)",
+        "overdrawn": repr(OVERDRAWN),
         "ladder": rules_as_sql_values(),
         "is_harm": f"({one_of('disposition', HARMFUL)} OR {unreadable})",
         # A cut-off no longer counts once a later run has followed more hops.

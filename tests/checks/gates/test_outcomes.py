@@ -187,8 +187,13 @@ def check_gates(lake):
     found = _reported(lake)
     assert found == AS_PUT | REPORTED
     gates = set(load_gates(GateScope.OUTCOMES).ids)
-    # See test_unload.py and test_first_day.py for the others.
-    assert gates == set(found) | {"outcomes.waiting", "outcomes.stale", "outcomes.routed"}
+    # See test_unload.py, test_held_counts.py and test_first_day.py for the others.
+    assert gates == set(found) | {
+        "outcomes.waiting",
+        "outcomes.stale",
+        "outcomes.routed",
+        "outcomes.progress",
+    }
 
     in_spark = _reported(lake, rows=10)
     assert set(in_spark) == set(found)

@@ -10,6 +10,8 @@ from pipeline_lakes import killed_at
 from reference_backlogs import Backlogs
 
 import clwl_spark as cw
+from clwl_spark.checks.gates.progress import miscounted_messages
+from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import TOPOLOGY_TABLES
 
@@ -66,6 +68,7 @@ def assert_equal_to_reference(api, lake, captures, events):
         counted[x.progress, x.final_qmgr] += x.messages
     assert counted == Counter((x.progress, x.final_qmgr) for x in rows)
     assert counted.total() == len(right)
+    assert miscounted_messages(read_counts(lake)).collect() == []
 
 
 @pytest.mark.parametrize("seed", range(SEED, SEED + 2))

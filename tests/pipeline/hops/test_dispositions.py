@@ -6,6 +6,7 @@ from collections import Counter
 import pytest
 
 import clwl_spark as cw
+from clwl_spark.checks.gates.progress import miscounted_messages
 from clwl_spark.cli import main
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.engine import Paths
@@ -104,6 +105,7 @@ def assert_ends_as_flows(tables, *, is_expected):
 
 
 def assert_one_disposition_each(tables):
+    assert miscounted_messages(read_counts(tables)).collect() == []
     rows = [x for x in tables.rows("hops") if x["disposition"]]
     for put_seq, (put, ends) in enumerate(PUTS.items(), 1):
         if put.object_type == "QUEUE":

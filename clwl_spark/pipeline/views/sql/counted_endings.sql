@@ -22,6 +22,8 @@
 -- column last_put: Latest put_time of those messages
 -- column progress: As in final_dispositions
 -- column longest_delay_seconds: Greatest delay_seconds among them (final_dispositions)
+-- column first_plan_id: As in hops
+-- column subscription: As in final_dispositions
 SELECT
   h.qmgr, h.put_time, p.object_type, p.object_name, p.object_qmgr, h.snapshot_id,
   coalesce(e.disposition, 'unknown') AS disposition,
@@ -35,7 +37,8 @@ SELECT
   {has_arrived} AS has_arrived,
   e.fix, e.copies * h.messages AS messages, h.last_put,
   {progress} AS progress,
-  CASE WHEN {is_late} THEN {seconds h.delayed_until - h.put_time} END AS longest_delay_seconds
+  CASE WHEN {is_late} THEN {seconds h.delayed_until - h.put_time} END AS longest_delay_seconds,
+  h.first_plan_id, e.subscription
 FROM hop_endings AS e
 JOIN counted_current AS h ON h.ending_id = e.ending_id
 LEFT JOIN route_plans AS p ON p.plan_id = h.first_plan_id

@@ -29,4 +29,9 @@ summed AS (
   FROM signed
   GROUP BY path_id, put_time, put_date, run_id, bind, persistent, application, length_class
 )
-SELECT * FROM summed WHERE messages > 0
+-- Dropping a negative row would leave its messages on both of their paths.
+SELECT * FROM summed
+WHERE CASE
+  WHEN messages < 0 THEN CAST(error({overdrawn} || CAST(put_date AS STRING)) AS BOOLEAN)
+  ELSE messages > 0
+END
