@@ -28,7 +28,9 @@ def unpacked(archive, folder):
 def test_everything_that_a_release_offered_is_still_offered(tmp_path):
     offered = {*release_surface.interface(), *release_surface.json_keys(tmp_path / "lake")}
     recorded = {x.stem: set(x.read_text().splitlines()) for x in RELEASES.glob("*.txt")}
-    assert {x: sorted(y - offered) for x, y in recorded.items()} == {"49e03d75": [], "4e7bed54": []}
+    assert recorded
+    for release, promised in recorded.items():
+        assert sorted(promised - offered) == [], release
 
 
 def test_exits_can_import_column_names_from_the_package():

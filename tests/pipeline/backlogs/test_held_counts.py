@@ -10,12 +10,16 @@ from counted_progress import progress_of, stored_progress
 from deltalake import DeltaTable, write_deltalake
 from outage_estate import Capture, at, load, put
 from pyspark.errors import PySparkException
+from seed import SEED
+from worlds import World, random_cases
 
 import clwl_spark as cw
 from clwl_spark.checks.gates.progress import miscounted_messages
 from clwl_spark.cli import main
 from clwl_spark.pipeline.backlogs.release import release_backlogs
-from clwl_spark.pipeline.counts.reading import read_counts
+from clwl_spark.pipeline.counts.reading import Counts, read_counts
+from clwl_spark.pipeline.maintenance.restate import route_with_hops
+from clwl_spark.routing.options import RouteOptions
 from clwl_spark.store.marks import current_versions, read_mark, write_mark
 from clwl_spark.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.tables import COUNT_MARKS, PATH_COUNTS
@@ -153,3 +157,13 @@ def test_spark_counts_cut_periods_and_rejects_a_negative_count(lake, folder):
     mark_as_valid(lake, HELD_MARKS, HELD_COUNTS)
     with pytest.raises(PySparkException, match="clwl maintain"):
         lake.view("traffic").collect()
+
+
+@pytest.mark.full
+def test_random_clusters_pass_the_gate(spark, tmp_path):
+    world = World.made(spark, tmp_path, random_cases(SEED, 20, 2, paths=True), "v9", 2)
+    world.append("messages", [row for batch in world.batches() for row in world.batch(batch)])
+    route_with_hops(world.lake, RouteOptions(), 3)
+    assert world.lake.count(HELD_COUNTS.name)
+    for counts in (read_counts(world.lake), Counts.of_detail(world.lake)):
+        assert miscounted_messages(counts).collect() == []
