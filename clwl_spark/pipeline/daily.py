@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import NamedTuple, Protocol
 
 from clwl_spark.mq.vocabulary import DAILY_HOPS
-from clwl_spark.pipeline.account.doubt import Doubt
+from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.model import Account
 from clwl_spark.pipeline.account.reading import LAKE_FINDERS, find_doubts, read_account
@@ -129,7 +129,9 @@ def run_daily_job(
         commands.report(current, scope.checked(changes))
 
     is_covered = not (changes.since and judged.since and changes.since < judged.since)
-    account = account.with_doubts(commands.failed_gates())
+    explained = {doubt.subject for doubt in account.doubts if doubt.kind == DoubtKind.QUARANTINED}
+    failed_gates = [doubt for doubt in commands.failed_gates() if doubt.subject not in explained]
+    account = account.with_doubts(failed_gates)
     return JobResult(account, routed, changes if is_covered else None)
 
 

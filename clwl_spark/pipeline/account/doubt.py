@@ -97,5 +97,5 @@ def assess(counted: Assessment | None, doubts: Sequence[Doubt]) -> Assessment:
         return Assessment(Verdict.UNKNOWN, text)
     if counted.verdict == Verdict.HARM:
         return replace(counted, summary=f"{counted.summary} In addition, {text}")
-    summary = f"{text} Apart from that, {counted.summary}"
+    summary = f"{text} If the counts are right, {counted.summary}"
     return replace(counted, verdict=Verdict.UNKNOWN, summary=summary)
