@@ -1,13 +1,20 @@
 """An Airflow DAG that loads, routes, restates, checks and maintains a lake every day.
 
-Install clwl on the Airflow worker and set these environment variables: `CLWL_LAKE`, `CLWL_LANDING`
-(MQSC files or DISPLAY output) and `CLWL_REPORTS`. To compare predictions with MQ's traffic records,
-also set `CLWL_RECORDS`. To collect from running queue managers instead of ingesting files, set
-`CLWL_INVENTORY`; the replies are then saved under `CLWL_LANDING`. Exit codes 1 (a gate failed) and
-2 (invalid input, or another run has locked the lake) fail the task at once. Others are retried.
-To delete old puts, set `CLWL_RETENTION` to an age such as 90d.
+Set these environment variables:
 
-If a snapshot is quarantined, routing continues with the last valid one, and the run ends as failed.
+    CLWL_LAKE       the lake
+    CLWL_LANDING    the folder of MQSC files or DISPLAY output
+    CLWL_REPORTS    the folder for the report
+    CLWL_RECORDS    optional: the folder of puts or MQ's traffic records
+    CLWL_CONFORM    optional: `true` runs `clwl conform`, which needs MQ's traces or statistics
+    CLWL_GATES      optional: a file or folder of your own gates
+    CLWL_FAIL_ON    optional: `harm` lets a day with an unknown verdict pass
+    CLWL_INVENTORY  optional: collect from these queue managers, and save replies in CLWL_LANDING
+    CLWL_RETENTION  optional: delete the puts that are older than this age, such as 90d
+    CLWL_PYTHON     optional: a Python with clwl installed, if the scheduler's has none
+
+Exit codes 1 (a verdict or a failed gate) and 2 (invalid input, or another run has locked the lake)
+fail the run without a retry. Others are retried. The lake is maintained after a bad day too.
 """
 
 import os
@@ -27,15 +34,30 @@ LANDING = os.environ.get("CLWL_LANDING", "/data/landing")
 INVENTORY = os.environ.get("CLWL_INVENTORY", "")
 RECORDS = os.environ.get("CLWL_RECORDS", "")
 REPORTS = os.environ.get("CLWL_REPORTS", "/data/reports")
+CONFORM = os.environ.get("CLWL_CONFORM", "").lower() == "true"
+GATES = os.environ.get("CLWL_GATES", "")
+FAIL_ON = os.environ.get("CLWL_FAIL_ON", "unknown")
 RETENTION = os.environ.get("CLWL_RETENTION", "")
 PYTHON = os.environ.get("CLWL_PYTHON", sys.executable)
 NOT_WORTH_A_RETRY = (1, 2)
 ONLY_CHECKED = "--set=unchecked_snapshots=reject"
 
 
+def daily_arguments() -> list[str]:
+    """Check what each run changes, and fail it unless its messages arrive."""
+    arguments = ["--since=changed", f"--fail-on={FAIL_ON}", f"--report={REPORTS}", ONLY_CHECKED]
+    if not INVENTORY:  # `collect` stores its snapshot itself.
+        arguments.append(f"--topology={LANDING}")
+    if RECORDS:
+        arguments.append(f"--records={RECORDS}")
+    if GATES:
+        arguments.append(f"--gates={GATES}")
+    return arguments
+
+
 def clwl(*words: str) -> None:
     """Run a command on the lake, without a shell."""
-    command = [PYTHON, "-m", "clwl_spark", *words, "--lake", LAKE, "--log", "json", "--quiet"]
+    command = [PYTHON, "-m", "clwl_spark", *words, "--lake", LAKE, "--log", "json"]
     code = subprocess.run(command, check=False).returncode
     if code in NOT_WORTH_A_RETRY:
         raise AirflowFailException(f"clwl {words[0]} exited with code {code}")
@@ -51,74 +73,38 @@ def clwl(*words: str) -> None:
     max_active_runs=1,  # one writer at a time
     default_args={"retries": 2, "retry_delay": timedelta(minutes=1)},
 )
-def clwl_dag() -> None:  # noqa: C901  (one function per task)
-    """Run the daily job. With records, load and conform as well."""
+def clwl_dag() -> None:
+    """Run the daily job, and maintain the lake."""
 
     @task
     def collect() -> None:
         clwl("collect", INVENTORY, "--out", LANDING, "--allow-gaps")
 
     @task
-    def ingest() -> None:
-        clwl(
-            "ingest",
-            LANDING,
-            "--valid-from=captured",
-            "--snapshot",
-            f"at-{datetime.now(UTC):%Y%m%dT%H%M%S}",
-        )
+    def daily() -> None:
+        clwl("daily", *daily_arguments())
 
     @task
-    def validate() -> None:
-        clwl("validate")
+    def passed() -> None:
+        """Fail the run if `daily` failed: Airflow looks only at the last tasks."""
 
     @task(trigger_rule="all_done")
-    def validated() -> None:
-        """Wait for `validate`, whether or not it succeeds."""
-
-    @task
-    def gates_passed() -> None:
-        """Fail the run if `validate` failed: Airflow looks only at the last tasks."""
-
-    @task
-    def route() -> None:
-        clwl("route", "--hops=8", ONLY_CHECKED)
-
-    @task
-    def load() -> None:
-        clwl("load", RECORDS)
-
-    @task
     def conform() -> None:
         clwl("conform")
 
-    @task
-    def report() -> None:
-        clwl("report", "--out", REPORTS)
-
-    @task
-    def restate() -> None:
-        clwl("restate", ONLY_CHECKED)
-
-    @task
-    def check() -> None:
-        clwl("validate", "--outcomes")
-
-    @task
+    @task(trigger_rule="all_done")
     def maintain() -> None:
         if RETENTION:
             clwl("maintain", "--expire-before", RETENTION)
         else:
             clwl("maintain")
 
-    snapshot = collect() if INVENTORY else ingest()
-    gates, ready, routed, checked = validate(), validated(), route(), check()
-    snapshot >> gates >> [ready, gates_passed()]
-    [snapshot, ready] >> routed
-    routed >> restate() >> checked >> report() >> maintain()
-    if RECORDS:
-        [snapshot, ready] >> load() >> routed
-        checked >> conform()
+    routed = daily()
+    routed >> [passed(), maintain()]
+    if INVENTORY:
+        collect() >> routed
+    if CONFORM:
+        routed >> conform()
 
 
 clwl_dag()

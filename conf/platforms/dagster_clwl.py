@@ -1,19 +1,24 @@
 """A Dagster job that loads, routes, restates, checks and maintains a lake every day.
 
-Set these environment variables: `CLWL_LAKE`, `CLWL_LANDING` (MQSC files or DISPLAY output),
-`CLWL_REPORTS` and `CLWL_PYTHON` (a Python with clwl installed). To collect from running queue
-managers instead of ingesting files, set `CLWL_INVENTORY`; the replies are then saved under
-`CLWL_LANDING`. Exit codes 1 (a gate failed) and 2 (invalid input, or another run has locked the
-lake) fail the run at once. Others are retried. To load messages or traffic records, set
-`CLWL_RECORDS`. To delete old puts, set `CLWL_RETENTION` to an age such as 90d.
+Set these environment variables:
 
-If a snapshot is quarantined, routing continues with the last valid one, and the run ends as failed.
+    CLWL_LAKE       the lake
+    CLWL_LANDING    the folder of MQSC files or DISPLAY output
+    CLWL_REPORTS    the folder for the report
+    CLWL_RECORDS    optional: the folder of puts or MQ's traffic records
+    CLWL_GATES      optional: a file or folder of your own gates
+    CLWL_FAIL_ON    optional: `harm` lets a day with an unknown verdict pass
+    CLWL_INVENTORY  optional: collect from these queue managers, and save replies in CLWL_LANDING
+    CLWL_RETENTION  optional: delete the puts that are older than this age, such as 90d
+    CLWL_PYTHON     optional: a Python with clwl installed, if the scheduler's has none
+
+Exit codes 1 (a verdict or a failed gate) and 2 (invalid input, or another run has locked the lake)
+fail the run without a retry. Others are retried. The lake is maintained after a bad day too.
 """
 
 import os
 import subprocess
 import sys
-from datetime import UTC, datetime
 
 from dagster import (
     DagsterRunStatus,
@@ -39,25 +44,37 @@ LANDING = os.environ.get("CLWL_LANDING", "/data/landing")
 INVENTORY = os.environ.get("CLWL_INVENTORY", "")
 REPORTS = os.environ.get("CLWL_REPORTS", "/data/reports")
 RECORDS = os.environ.get("CLWL_RECORDS", "")
+GATES = os.environ.get("CLWL_GATES", "")
+FAIL_ON = os.environ.get("CLWL_FAIL_ON", "unknown")
 RETENTION = os.environ.get("CLWL_RETENTION", "")
 PYTHON = os.environ.get("CLWL_PYTHON", sys.executable)
 NOT_WORTH_A_RETRY = (1, 2)
-GATE_FAILED = 1
+BAD_DAY = 1
 ONLY_CHECKED = "--set=unchecked_snapshots=reject"
 UNDER_WAY = [DagsterRunStatus.QUEUED, DagsterRunStatus.STARTING, DagsterRunStatus.STARTED]
 
 
-def clwl(*words: str, name: str = "", tolerated: int = 0) -> OpDefinition:
+def daily_arguments() -> list[str]:
+    """Check what each run changes, and fail it unless its messages arrive."""
+    arguments = ["--since=changed", f"--fail-on={FAIL_ON}", f"--report={REPORTS}", ONLY_CHECKED]
+    if not INVENTORY:  # `collect` stores its snapshot itself.
+        arguments.append(f"--topology={LANDING}")
+    if RECORDS:
+        arguments.append(f"--records={RECORDS}")
+    if GATES:
+        arguments.append(f"--gates={GATES}")
+    return arguments
+
+
+def clwl(*words: str, tolerated: int = 0) -> OpDefinition:
     """An op that runs a command on the lake, without a shell, after another one.
 
     It returns the exit code if that is 0 or `tolerated`, and otherwise fails.
     """
 
-    @op(name=name or words[0], ins={"after": In(Nothing)}, retry_policy=RetryPolicy(2, delay=60))
+    @op(name=words[0], ins={"after": In(Nothing)}, retry_policy=RetryPolicy(2, delay=60))
     def run() -> int:
-        named = ["--snapshot", f"at-{datetime.now(UTC):%Y%m%dT%H%M%S}"]
-        given = [*words, *(named if words[0] == "ingest" else []), "--lake", LAKE]
-        command = [PYTHON, "-m", "clwl_spark", *given, "--log", "json", "--quiet"]
+        command = [PYTHON, "-m", "clwl_spark", *words, "--lake", LAKE, "--log", "json"]
         code = subprocess.run(command, check=False).returncode
         if code not in (0, tolerated):
             raise Failure(
@@ -70,26 +87,24 @@ def clwl(*words: str, name: str = "", tolerated: int = 0) -> OpDefinition:
 
 
 @op(ins={"after": In(Nothing)})
-def gates_passed(code: int) -> None:
-    """Fail the run at its end if `validate` quarantined a snapshot."""
+def passed(code: int) -> None:
+    """Fail the run at its end if `daily` reported a bad verdict or a failed gate."""
     if code:
-        raise Failure(f"clwl validate exited with code {code}", allow_retries=False)
+        raise Failure(f"clwl daily exited with code {code}", allow_retries=False)
 
 
 @job(executor_def=in_process_executor)  # each op starts its own process
 def clwl_job() -> None:
     """Run the daily job."""
-    collect = ("collect", INVENTORY, "--out", LANDING, "--allow-gaps")
-    snapshot = clwl(*collect) if INVENTORY else clwl("ingest", LANDING, "--valid-from=captured")
-    ready = validated = clwl("validate", tolerated=GATE_FAILED)(snapshot())
-    if RECORDS:
-        ready = clwl("load", RECORDS)(ready)
-    routed = clwl("route", "--hops=8", ONLY_CHECKED)(ready)
-    restated = clwl("restate", ONLY_CHECKED)(routed)
-    checked = clwl("validate", "--outcomes", name="check")(restated)
-    reported = clwl("report", "--out", REPORTS)(checked)
-    maintained = clwl("maintain", *(("--expire-before", RETENTION) if RETENTION else ()))(reported)
-    gates_passed(code=validated, after=maintained)
+    run_daily = clwl("daily", *daily_arguments(), tolerated=BAD_DAY)
+    if INVENTORY:
+        collected = clwl("collect", INVENTORY, "--out", LANDING, "--allow-gaps")()
+        code = run_daily(collected)
+    else:
+        code = run_daily()
+    expiry = ["--expire-before", RETENTION] if RETENTION else []
+    maintained = clwl("maintain", *expiry)(code)
+    passed(code=code, after=maintained)
 
 
 @schedule(job=clwl_job, cron_schedule="0 0 * * *", default_status=DefaultScheduleStatus.STOPPED)

@@ -1,5 +1,6 @@
 # A Databricks Asset Bundle that ingests, loads, routes, restates, checks and maintains every day.
-# Copy it to the root of a project that has dist/clwl_spark_slim-*.whl, and add your permissions.
+# Copy it to the root of a project that has dist/clwl_spark_slim-*.whl, and add your permissions
+# and email_notifications. After a crash, repair the run, or let the next one resume its work.
 #   databricks bundle deploy --var catalog=main --var schema=mq --var node_type=m6gd.xlarge
 # To collect from running queue managers, uncomment spark_env_vars, the task collect and the
 # dependency on it, and remove --topology.
@@ -49,8 +50,7 @@ resources:
           job_cluster_key: main
           libraries: &libraries     # the slim wheel keeps the runtime's Spark, pandas and pyarrow
             - whl: ./dist/clwl_spark_slim-*.whl
-          max_retries: 2
-          min_retry_interval_millis: 60000
+          max_retries: 0            # Databricks would retry a verdict and invalid input too
           python_wheel_task:
             package_name: clwl-spark-slim
             entry_point: task
@@ -58,6 +58,8 @@ resources:
               - daily
               - --topology=${var.landing}   # add --time-zone if the dumps are not in UTC
               - --records=${var.records}
+              - --since=changed
+              - --fail-on=unknown           # includes harm; add --gates for your own checks
               - --report=${var.reports}
               - --set=unchecked_snapshots=reject
               - --set=checkpoints=${var.checkpoints}

@@ -29,7 +29,7 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 2
-      podFailurePolicy:            # do not retry 1 (a gate failed) or 2 (invalid input)
+      podFailurePolicy:            # do not retry 1 (a verdict or a failed gate) or 2 (invalid input)
         rules:
           - action: FailJob
             onExitCodes: {containerName: clwl, operator: In, values: [1, 2]}
@@ -59,7 +59,13 @@ spec:
                 - --conf=spark.kubernetes.driver.pod.name=$(POD_NAME)
                 - --conf=spark.kubernetes.namespace=$(POD_NAMESPACE)
                 - /opt/clwl/jobs/clwl.py
-              args: [daily, --lake, "s3a://lakes/mq", --log, json, --set, unchecked_snapshots=reject]
+              args:
+                - daily
+                - --lake=s3a://lakes/mq
+                - --since=changed
+                - --fail-on=unknown   # includes harm
+                - --log=json
+                - --set=unchecked_snapshots=reject
               env:
                 - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
                 - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}

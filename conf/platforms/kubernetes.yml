@@ -10,7 +10,7 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 2
-      podFailurePolicy:            # do not retry 1 (a gate failed) or 2 (invalid input)
+      podFailurePolicy:            # do not retry 1 (a verdict or a failed gate) or 2 (invalid input)
         rules:
           - action: FailJob
             onExitCodes: {containerName: clwl, operator: In, values: [1, 2]}
@@ -28,7 +28,13 @@ spec:
               imagePullPolicy: IfNotPresent   # the default for :latest ignores a local image
               # After a quarantine (exit code 1), routing continues and the job fails at its end.
               # Add --topology and --records to read files from a volume.
-              args: [daily, --lake, /lake, --log, json, --set, unchecked_snapshots=reject]
+              args:
+                - daily
+                - --lake=/lake
+                - --since=changed
+                - --fail-on=unknown   # includes harm
+                - --log=json
+                - --set=unchecked_snapshots=reject
               env:
                 - {name: HOME, value: /tmp}
               resources:

@@ -45,16 +45,24 @@ def airflow(tmp_path):
     return run
 
 
-def test_its_tasks_route_the_lake_and_one_that_cannot_is_not_tried_again(airflow, tmp_path):
+def test_a_bad_day_fails_without_a_retry_and_the_next_one_passes(airflow, scheduled_days, tmp_path):
+    for variables, expected in scheduled_days:
+        done = airflow("dags", "test", "clwl", **variables)
+        code = done.returncode
+        said = done.stdout + done.stderr
+        assert (code != 0) == (expected != 0), said[-3000:]
+        assert not expected or f"clwl daily exited with code {expected}" in said
+        assert "up_for_retry" not in said
+        assert expected == 2 or '"command": "maintain"' in said
+    assert DeltaTable(tmp_path / "lake/outcomes").to_pyarrow_dataset().count_rows() == 2
+    assert (tmp_path / "reports" / "report.html").is_file()
+
+
+def test_mq_records_are_routed_and_compared(airflow, tmp_path):
     lake = tmp_path / "lake"
-    done = airflow("dags", "test", "clwl", CLWL_RECORDS="")
-    assert done.returncode != 0
-    assert "clwl route exited with code 2" in done.stdout + done.stderr
-    assert "up_for_retry" not in done.stdout + done.stderr
-    shutil.rmtree(lake)
     earlier = ("--snapshot", "old", "--valid-from", "2026-09-14T06:00Z")
     assert main(["ingest", str(ROOT / "data/samples/topology"), "--lake", str(lake), *earlier]) == 0
-    done = airflow("dags", "test", "clwl")
+    done = airflow("dags", "test", "clwl", CLWL_CONFORM="true")
     assert done.returncode == 0, (done.stdout + done.stderr)[-3000:]
     assert (lake / "observed_routes").is_dir()
     put, routed = (

@@ -10,8 +10,6 @@ import pytest
 from deltalake import DeltaTable
 from platform_home import DAGSTER, platform_program
 
-from clwl_spark.cli import main
-
 ROOT = Path(__file__).parents[2]
 
 pytestmark = pytest.mark.usefixtures("_without_java")
@@ -26,30 +24,26 @@ def run(tmp_path):
     env = {x: y for x, y in os.environ.items() if not x.startswith("PYTEST")} | {
         "DAGSTER_HOME": str(home),
         "CLWL_LAKE": str(tmp_path / "lake"),
-        "CLWL_LANDING": str(ROOT / "data" / "samples" / "topology"),
         "CLWL_REPORTS": str(tmp_path / "reports"),
         "CLWL_PYTHON": sys.executable,
     }
     words = [platform_program("dagster", DAGSTER), "job", "execute", "-f", job, "-j", "clwl_job"]
 
-    def run():
+    def run(**variables):
         done = subprocess.run(
-            words, cwd=tmp_path, env=env, capture_output=True, text=True, check=False
+            words, cwd=tmp_path, env=env | variables, capture_output=True, text=True, check=False
         )
         return done.returncode, done.stdout + done.stderr
 
     return run
 
 
-def test_its_ops_route_the_lake_and_one_that_cannot_is_not_tried_again(run, tmp_path):
-    code, said = run()
-    assert code != 0
-    assert "clwl route exited with code 2" in said
-    assert "STEP_UP_FOR_RETRY" not in said
-    lake = tmp_path / "lake"
-    shutil.rmtree(lake)
-    assert main(["generate", "--lake", str(lake), "--messages", "200", "--quiet"]) == 0
-    code, said = run()
-    assert code == 0, said[-3000:]
-    assert DeltaTable(lake / "outcomes").to_pyarrow_dataset().to_table().num_rows == 200
+def test_a_bad_day_fails_without_a_retry_and_the_next_one_passes(run, scheduled_days, tmp_path):
+    for variables, expected in scheduled_days:
+        code, said = run(**variables)
+        assert (code != 0) == (expected != 0), said[-3000:]
+        assert not expected or f"clwl daily exited with code {expected}" in said
+        assert "STEP_UP_FOR_RETRY" not in said
+        assert expected == 2 or '"command": "maintain"' in said
+    assert DeltaTable(tmp_path / "lake/outcomes").to_pyarrow_dataset().count_rows() == 2
     assert (tmp_path / "reports" / "report.html").is_file()

@@ -1,13 +1,14 @@
 """Files for platforms: what is not run here is read, and its commands have to be ones of `clwl`."""
 
-import ast
 import json
 import os
 import re
+import runpy
 import subprocess
 import sys
 import tomllib
 from pathlib import Path
+from unittest.mock import MagicMock
 
 import pytest
 import typer
@@ -21,6 +22,7 @@ from clwl_spark.errors import GateError
 FOLDER = Path(__file__).parents[3] / "conf" / "platforms"
 KNOWN = typer.main.get_command(app).commands
 NO_RETRY = {GateError.exit_code, BAD_INPUT}
+ALERTING = {"--since=changed", "--fail-on=unknown"}
 PLACE = re.compile(r"\$\{[\w.]+\}|\{\{[\w.]+\}\}")
 
 
@@ -41,6 +43,8 @@ def test_the_asset_bundle_runs_commands_one_run_at_a_time():
         assert parses(task["python_wheel_task"]["parameters"]) == name
         assert {x["task_key"] for x in task.get("depends_on", [])} <= tasks.keys()
     assert list(tasks) == ["daily", "conform", "maintain", "snapshots"]
+    assert ALERTING.issubset(tasks["daily"]["python_wheel_task"]["parameters"])
+    assert not any(task.get("max_retries") for task in tasks.values())
     # Only the last tasks decide a run's result, so one of them must fail with `daily`.
     assert [x.get("run_if") for x in tasks.values()] == [None, "ALL_DONE", "ALL_DONE", None]
     named = re.findall(r"\$\{var\.(\w+)\}", (FOLDER / "databricks.yml").read_text())
@@ -93,6 +97,7 @@ def test_the_cron_job_routes_alone_and_retries_what_a_retry_helps(name):
     assert rule["onExitCodes"]["containerName"] == container["name"]
     assert container["imagePullPolicy"] == "IfNotPresent"
     assert parses(container["args"]) == "daily"
+    assert ALERTING.issubset(container["args"])
     assert pod["restartPolicy"] == "Never"
     mounted = {x["name"] for x in container.get("volumeMounts", [])}
     assert mounted == {x["name"] for x in pod.get("volumes", [])}
@@ -115,21 +120,21 @@ def test_the_image_routes_with_the_kernel_that_its_build_compiled(tmp_path):
     assert "data saved to" not in printed
 
 
-def test_the_airflow_dag_has_commands_of_clwl():
-    tree = ast.parse((FOLDER / "airflow_clwl.py").read_text())
-    constants = {"ONLY_CHECKED": "--set=unchecked_snapshots=reject"}
-    called = [
-        [
-            x.value if isinstance(x, ast.Constant) else constants.get(getattr(x, "id", ""), "x")
-            for x in call.args
-        ]
-        for call in ast.walk(tree)
-        if isinstance(call, ast.Call) and getattr(call.func, "id", "") == "clwl"
-    ]
-    assert [parses(x) for x in called] == [
-        "collect", "ingest", "validate", "route", "load", "conform", "report",
-        "restate", "validate", "maintain", "maintain",
-    ]  # fmt: skip
+@pytest.mark.parametrize("name", ["airflow_clwl.py", "dagster_clwl.py"])
+@pytest.mark.parametrize("inventory", ["", "inventory.yml"])
+def test_a_scheduler_runs_the_daily_job_and_fails_on_its_verdict(name, inventory, monkeypatch):
+    # tests/platforms runs these files with the real schedulers.
+    for module in ("airflow.sdk", "airflow.sdk.exceptions", "dagster"):
+        monkeypatch.setitem(sys.modules, module, MagicMock())
+    for variable, value in {"INVENTORY": inventory, "RECORDS": "puts", "GATES": "ours"}.items():
+        monkeypatch.setenv(f"CLWL_{variable}", value)
+    template = runpy.run_path(str(FOLDER / name))
+
+    arguments = template["daily_arguments"]()
+    assert parses(["daily", *arguments]) == "daily"
+    assert {*ALERTING, "--records=puts", "--gates=ours"}.issubset(arguments)
+    assert any(each.startswith("--topology") for each in arguments) == (not inventory)
+    assert set(template["NOT_WORTH_A_RETRY"]) == NO_RETRY
 
 
 def test_the_container_file_copies_what_a_checkout_has():
