@@ -8,7 +8,7 @@ import sys
 import tomllib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import date, datetime, timedelta
 from importlib import resources
 from pathlib import Path
 from typing import Annotated, Any, Final, Literal
@@ -169,6 +169,12 @@ class Settings(BaseModel):
     duplicates: Literal["keep", "reject"]
     apply_events: bool
     unchecked_snapshots: Literal["warn", "reject"]
+    volume_min_share: Annotated[float, Field(ge=0, le=1)]
+    volume_min_puts: Annotated[int, Field(ge=1)]
+    volume_quiet_days: Annotated[tuple[date, ...], BeforeValidator(_split_names)]
+    volume_ignored_senders: _Names
+    feed_delay: _Duration
+    feed_max_silence: _Duration
     allowed_modules: _Names
     exit: _FunctionName
     message_exit: _FunctionName

@@ -22,7 +22,7 @@ from clwl_spark.commands.base.runner import (
     print_result,
     showing_progress,
 )
-from clwl_spark.errors import UsageError
+from clwl_spark.errors import InputError, UsageError
 from clwl_spark.filesystem.locations import local_path
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 
@@ -192,6 +192,7 @@ class DailyResult:
         causes: the query `causes` for their period; None if no message is lost.
         outages: the query `outages` for their period; None if all arrive without waiting.
         changes: what the verdict reports; None if --since leaves some changes out.
+        load_error: why nothing could be loaded. It is raised after the other steps have run.
     """
 
     ingest: IngestSummary | None
@@ -206,6 +207,7 @@ class DailyResult:
     outages: QueryAnswer | None = None
     changes: Changes | None = None
     fail_on: str | None = None
+    load_error: InputError | None = None
 
     @property
     def validations(self) -> list[ValidationReport]:
@@ -259,6 +261,8 @@ def run(context: Context, options: DailyOptions) -> DailyResult:
         InputError: an input is unusable, or a gate on the snapshot could not be evaluated.
     """
     result = _run_job(context, options)
+    if result.load_error:
+        raise result.load_error
     _mark_reported(context, result)
     return result
 
@@ -281,6 +285,7 @@ def _run_job(context: Context, options: DailyOptions) -> DailyResult:
         outages=commands.outages,
         changes=job.changes,
         fail_on=options.fail_on,
+        load_error=commands.load_error,
     )
     if options.on_failure and result.verdict_fails:
         _notify_of_verdict(context, options.on_failure, result)
@@ -324,6 +329,7 @@ class _Commands:
     ingested: IngestSummary | None = None
     snapshot_gates: ValidationReport = field(init=False)
     loaded: LoadResult | None = None
+    load_error: InputError | None = None
     restated: RestateResult | None = None
     causes: QueryAnswer | None = None
     outages: QueryAnswer | None = None
@@ -338,9 +344,17 @@ class _Commands:
         self.snapshot_gates = _validate_snapshots(context, self.options, self.ingested)
 
     def load(self, context: Context) -> None:
+        from clwl_spark.traffic.load import NoRecordFilesError, NothingLoadedError
+
         loading = self.options.loading()
-        if loading:
-            self.loaded = load.run(context, loading)
+        if not loading:
+            return
+        try:
+            self.loaded = load.run(context, loading, is_daily=True)
+        except NothingLoadedError as error:
+            self.load_error = error
+            if loading.table and isinstance(error, NoRecordFilesError):
+                self.loaded = load.run(context, replace(loading, paths=()), is_daily=True)
 
     def restate(self, context: Context) -> None:
         self.restated = restate.restate_lake(context, restate.RestateOptions())
@@ -367,10 +381,13 @@ class _Commands:
             reporting = report.ReportOptions(self.options.report, since=span.since)
             self.page = report.run(context, reporting).file
 
-    def failed_gates(self) -> list[Doubt]:
+    def failed_steps(self) -> list[Doubt]:
         from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 
         doubts = []
+        if self.load_error:
+            detail, _, remedy = str(self.load_error).rpartition(". ")
+            doubts.append(Doubt(DoubtKind.NOTHING_LOADED, detail, remedy))
         for gates in filter(None, (self.snapshot_gates, self.outcome_gates)):
             if not (gates.failed or gates.broken):
                 continue
@@ -463,6 +480,8 @@ def _step_rows(result: DailyResult) -> Iterator[tuple[str, str]]:
     yield "validate", f"{result.validate.subject} is {text.gates_text(result.validate)}"
     if result.load:
         yield "load", text.load_text(result.load.summary)
+    elif result.load_error:
+        yield "load", "no usable records"
     if routed := result.route:
         yield "route", f"{counted(routed.messages, 'new message')}; {routed.rejected:,} rejected"
     if result.restate:
@@ -494,6 +513,8 @@ def _exit_code(result: DailyResult) -> int:
     failed = [validation for validation in result.validations if validation.failed]
     for validation in failed:
         note(f"clwl: {validation.subject}: {gates_summary(validation)}")
+    if result.load_error:
+        raise result.load_error
     if not failed:
         for validation in result.validations:
             require_evaluated(validation.results)

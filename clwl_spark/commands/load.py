@@ -146,12 +146,18 @@ class LoadOptions(Options):
         """Return the tables that `clwl load` writes, and whether its input may be large."""
         from clwl_spark.snapshots.comparison import SNAPSHOT_TABLES
         from clwl_spark.snapshots.input_files import may_be_large
-        from clwl_spark.tables import LOAD_REJECTS, LOADS, MESSAGES, OPEN_HANDLES
+        from clwl_spark.tables import LOAD_PROBLEMS, LOAD_REJECTS, LOADS, MESSAGES, OPEN_HANDLES
         from clwl_spark.traffic.writing import LOADED_TABLES
 
         # `messages` is left out: it often belongs to a producer, and most loads do not write it.
         ours = [x for x in (*LOADED_TABLES, OPEN_HANDLES.name) if x != MESSAGES.name]
-        tables = (*ours, LOADS.name, LOAD_REJECTS.name, *(SNAPSHOT_TABLES if self.timeline else ()))
+        tables = (
+            *ours,
+            LOADS.name,
+            LOAD_REJECTS.name,
+            LOAD_PROBLEMS.name,
+            *(SNAPSHOT_TABLES if self.timeline else ()),
+        )
         return TableAccess(
             writes=() if self.dry_run else tables,
             is_much=self.synthesize or bool(self.table) or may_be_large(self.paths),
@@ -175,7 +181,7 @@ class LoadResult:
         return self.summary.to_json()
 
 
-def run(context: Context, options: LoadOptions) -> LoadResult:
+def run(context: Context, options: LoadOptions, *, is_daily: bool = False) -> LoadResult:
     """Load files of puts and MQ's traffic records into Delta tables, unless already loaded."""
     from clwl_spark.pipeline.events.applying import apply_events
     from clwl_spark.traffic.load import load
@@ -183,10 +189,8 @@ def run(context: Context, options: LoadOptions) -> LoadResult:
     from clwl_spark.traffic.tabular.mapping import save_map
     from clwl_spark.traffic.timeline import begin_timeline
 
-    reading, timeline_options = (
-        options.reading(),
-        parse_timeline_options(options.timeline, options.step),
-    )
+    reading = replace(options.reading(), is_daily=is_daily)
+    timeline_options = parse_timeline_options(options.timeline, options.step)
     timeline = None if timeline_options is None else begin_timeline(context.lake, timeline_options)
     summary = load(context.lake, options.paths, reading, context.progress, timeline)
     if context.settings.apply_events and not options.dry_run:
@@ -227,7 +231,8 @@ def main(common: Common, options: LoadOptions) -> int:
 
     Loading the same content twice changes nothing, even under another file name. If a file has
     grown, only its new lines are loaded. Invalid records go to the load_rejects table with their
-    file, line and reason, and the rest is loaded.
+    file, line and reason, and the rest is loaded. A table of puts that is corrected under the same
+    name replaces its earlier version.
 
     A message that several queue managers recorded is loaded once. The puts of their receiving
     channels go to the sightings table.

@@ -31,10 +31,16 @@ class UnloadOptions(Options):
 
     def table_access(self) -> TableAccess:
         """Return the tables that `clwl unload` scans and, unless a dry run, deletes from."""
-        from clwl_spark.tables import DATA_CHANGES, LOAD_REJECTS, LOADS
+        from clwl_spark.tables import DATA_CHANGES, LOAD_PROBLEMS, LOAD_REJECTS, LOADS
         from clwl_spark.traffic.writing import WITH_LOAD_ID
 
-        writes = (*WITH_LOAD_ID, LOADS.name, LOAD_REJECTS.name, DATA_CHANGES.name)
+        writes = (
+            *WITH_LOAD_ID,
+            LOADS.name,
+            LOAD_REJECTS.name,
+            LOAD_PROBLEMS.name,
+            DATA_CHANGES.name,
+        )
         return TableAccess(
             (), () if self.dry_run else writes, scans_messages=True, needs=LOADS.name
         )

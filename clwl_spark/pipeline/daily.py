@@ -12,6 +12,7 @@ from typing import NamedTuple, Protocol
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.account.missing_puts import check_volumes
 from clwl_spark.pipeline.account.model import Account
 from clwl_spark.pipeline.account.reading import LAKE_FINDERS, find_doubts, read_account
 from clwl_spark.pipeline.account.stored import store_doubts
@@ -52,8 +53,8 @@ class Commands(Protocol):
     def report(self, context: Context, span: TimeSpan) -> None:
         """Write the report on a period."""
 
-    def failed_gates(self) -> Sequence[Doubt]:
-        """Return a doubt for each validation that did not pass."""
+    def failed_steps(self) -> Sequence[Doubt]:
+        """Return a doubt for each validation that did not pass, and for a load that failed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,7 +106,7 @@ def run_daily_job(
     with step(context, "load") as current:
         commands.load(current)
     if not context.lake.exists(MESSAGES.name):
-        return JobResult(Account(doubts=commands.failed_gates()))
+        return JobResult(Account(doubts=commands.failed_steps()))
 
     with step(context, "route") as current:
         open_journal(current.lake)
@@ -121,6 +122,7 @@ def run_daily_job(
         # Without a routed put there is no period, and only the runs' rejects are left to report.
         has_period = bool(judged or changes.since)
         inquiry = Inquiry(current.during(judged), changes.runs, only_runs=not has_period)
+        inquiry = check_volumes(inquiry, expects_puts=True)
         account = _account_of_job(inquiry, changes)
         commands.explain(inquiry, account)
     with step(context, "validate outcomes") as current:
@@ -130,8 +132,8 @@ def run_daily_job(
 
     is_covered = not (changes.since and judged.since and changes.since < judged.since)
     explained = {doubt.subject for doubt in account.doubts if doubt.kind == DoubtKind.QUARANTINED}
-    failed_gates = [doubt for doubt in commands.failed_gates() if doubt.subject not in explained]
-    account = account.with_doubts(failed_gates)
+    failed_steps = [doubt for doubt in commands.failed_steps() if doubt.subject not in explained]
+    account = account.with_doubts(failed_steps)
     return JobResult(account, routed, changes if is_covered else None)
 
 

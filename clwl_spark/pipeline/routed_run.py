@@ -6,6 +6,7 @@ from typing import Any
 
 from clwl_spark.pipeline.account.doubt import DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.account.missing_puts import recheck_volumes
 from clwl_spark.pipeline.account.model import Account
 from clwl_spark.pipeline.account.reading import FINDERS, LAKE_FINDERS, find_doubts, read_account
 from clwl_spark.pipeline.account.stored import store_doubts
@@ -87,6 +88,7 @@ def account_of_run(
     )
     context = context.during(TimeSpan.including(period.first_put, period.last_put))
     inquiry = Inquiry(context, runs, only_runs=True)
+    inquiry = recheck_volumes(inquiry)
     # These puts were just routed with the current snapshots, whatever is stale around them.
     skipped = {DoubtKind.STALE}
     if any(estimates or run[HOP_LIMIT] for run in routed):

@@ -6,14 +6,14 @@ from typing import Final
 from clwl_spark.errors import first_names
 from clwl_spark.render.load import MAX_LISTED_FILES
 from clwl_spark.traffic.linking.link import LinkCounts
-from clwl_spark.traffic.load import WHEN_WHOLE
+from clwl_spark.traffic.model import WHEN_WHOLE
 from clwl_spark.traffic.record_files import TraceNotes
 from clwl_spark.traffic.summary import LoadSummary
 from clwl_spark.traffic.timeline import TimelineSummary
 
 _AFTER_REJECTS: Final = (
     "The records above were skipped; valid ones are not affected. Where no other fix is given, "
-    "correct them or export them again, and load them from a new file"
+    "correct the file, and load it again under the same name"
 )
 
 
@@ -63,6 +63,8 @@ def _repeat_notes(summary: LoadSummary) -> Iterator[str]:
         yield (
             "the files are already loaded. To load one with other options, `clwl unload` it first"
         )
+    for file, puts in summary.replaced.items():
+        yield f"{file} was written again, so the {puts:,} puts of its earlier version were unloaded"
     if summary.set_aside:
         yield (
             f"{summary.set_aside:,} record(s) were rejected when these files were first "

@@ -27,6 +27,7 @@ from clwl_spark.text import limits
 from clwl_spark.text.archives import read_members
 from clwl_spark.text.encoding import decode
 from clwl_spark.text.limits import LimitError, check_line_length, format_limit
+from clwl_spark.text.markers import is_marker
 
 if TYPE_CHECKING:  # Every worker imports this module, and logging would double its start-up time.
     from clwl_spark.logs import OnProgress
@@ -45,6 +46,10 @@ _INPUT_NAME: Final = "standard input"
 _PROGRESS_EVERY: Final = 16
 _ACTS: Final = "it acts on a running queue manager and changes no definition; see the actions table"
 _BLOCK: Final = 4 << 20
+
+
+class NoFilesError(IngestError):
+    """The folders exist, but have no input files."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,7 +117,8 @@ def find_sources(
     if not found and text is None:
         places = ", ".join(map(str, paths))
         why = "; ".join(f"{x.file} is {x.why}" for x in skipped[:_MAX_NAMES_IN_ERROR])
-        raise IngestError(f"no files in {places}: {why or _REMEDY}")
+        error = IngestError if skipped else NoFilesError
+        raise error(f"no files in {places}: {why or _REMEDY}")
     description = "; ".join(
         _INPUT_NAME if str(path) == STANDARD_INPUT else _storable_name(path) for path in paths
     )
@@ -183,10 +189,11 @@ def _file_size(path: Path) -> int:
 
 
 def _list_files(path: Path) -> list[Path]:
-    """Return a file itself, or all files below a folder that are not hidden."""
+    """Return a file itself, or all files below a folder except hidden files and markers."""
     if not path.is_dir():
         return [path]
-    return sorted(file for file in path.rglob("*") if not _is_hidden_or_folder(file, path))
+    visible = (file for file in path.rglob("*") if not _is_hidden_or_folder(file, path))
+    return sorted(file for file in visible if not is_marker(file.relative_to(path), file))
 
 
 def _is_hidden_or_folder(file: Path, folder: Path) -> bool:

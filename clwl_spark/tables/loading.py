@@ -4,6 +4,7 @@ Source: CONTRACT, `clwl load`. The contract does not have `loads`.
 """
 
 from dataclasses import replace
+from enum import StrEnum
 from typing import Final
 
 from clwl_spark.mq import vocabulary as v
@@ -40,6 +41,26 @@ ORIGIN_TIME: Final = "origin_time"
 PREVIOUS_QMGR: Final = "previous_qmgr"
 PREVIOUS_TIME: Final = "previous_time"
 AMBIGUOUS: Final = "ambiguous"
+FIRST_RECORD: Final = "first_record"
+LAST_RECORD: Final = "last_record"
+PROBLEM_ID: Final = "problem_id"
+REPEATS: Final = "repeats"
+
+
+class LoadProblem(StrEnum):
+    """What is wrong with an input file."""
+
+    INVALID = "INVALID"
+    INCOMPLETE = "INCOMPLETE"
+    UNUSABLE = "UNUSABLE"
+    FAILED = "FAILED"
+    REPEATED = "REPEATED"
+
+
+_RECORD_TIMES: Final = (
+    Column(FIRST_RECORD, "timestamp", "Earliest valid record; null = unknown", optional=True),
+    Column(LAST_RECORD, "timestamp", "Latest valid record; null = unknown", optional=True),
+)
 
 LOADS: Final = Table(
     "loads",
@@ -73,6 +94,29 @@ LOADS: Final = Table(
         text(CONTINUES, "Load that supplied the start of a file that grew", optional=True),
         boolean(NUMBERED, "True if clwl generated put_seq", optional=True),
         Column(UNLOADED_AT, "timestamp", "When it was unloaded; null = it was not", optional=True),
+        *_RECORD_TIMES,
+    ),
+)
+LOAD_PROBLEMS: Final = Table(
+    "load_problems",
+    "One row per problem of an input file, until the file is corrected or unloaded",
+    (
+        text(PROBLEM_ID, "ID of the problem"),
+        text(
+            c.KIND,
+            "INVALID = some records were rejected; INCOMPLETE = the last one is cut off; UNUSABLE "
+            "= none is valid; FAILED = nor was any other of its load; REPEATED = puts count twice",
+        ),
+        text(FILE, "File name, as given"),
+        text(CONTENT, "As in loads"),
+        text(LOAD_ID, "Load of its valid records; null = it has none"),
+        text(c.QMGR, "Queue manager of its puts; blank = no single one"),
+        Column(ROWS, "bigint", "Number of rejected or repeated records; 0 = the file is empty"),
+        text(c.REASON, "Most frequent reason for a rejection, or the file that is repeated"),
+        text(REPEATS, "If REPEATED: the load that has the same puts"),
+        Column(SINCE, "timestamp", "Start of the period that is in doubt; null = unknown"),
+        Column(UNTIL, "timestamp", "Its end, exclusive; null = unknown"),
+        *_RECORD_TIMES,
     ),
 )
 REPEATED_PUTS: Final = Table(

@@ -56,6 +56,7 @@ from clwl_spark.traffic.ledger import (
     read_loaded_contents,
 )
 from clwl_spark.traffic.linking.link import link_loads
+from clwl_spark.traffic.numbering import mark_late
 from clwl_spark.traffic.overlap import IDENTITY
 from clwl_spark.traffic.pandas_frames import from_pandas
 from clwl_spark.traffic.writing import write_rows
@@ -226,6 +227,8 @@ def _append_load(lake: Lake, new: NewPuts, content: str) -> FrameLoadResult:
     transaction_id = f"{content}-{max(unloads):%Y%m%d%H%M%S%f}" if unloads else content
     if REPEATED_PUTS.name in new.tables:
         lake.create([REPEATED_PUTS])
+    if new.late_times:
+        mark_late(lake, new.late_times)
     for name, rows in new.tables.items():
         write_rows(lake, name, rows, load_transaction(transaction_id))
     link_loads(lake, [load_id])

@@ -165,8 +165,8 @@ def prepare_new_puts(
     reusing = {x: y for x, y in last.items() if x in numbered and lowest[x] <= y[0]}
     new = NewPuts(senders=senders)
     if reusing or any(x.may_restart for x in senders):
-        puts, renumbered = prefix_restarted_frame(lake, puts, last)
-        new = replace(new, renumbered=tuple(renumbered))
+        puts, restarts = prefix_restarted_frame(lake, puts, last)
+        new = replace(new, renumbered=tuple(sorted(restarts.plain)), late_times=restarts.late_times)
     if reusing:
         reused = _join_last_puts(puts, reusing).where(F.col(c.PUT_SEQ) <= F.col(_HIGHEST)).count()
         new = replace(new, reused=reused)
@@ -187,7 +187,9 @@ def _with_order_counts(new: NewPuts, numbered: DataFrame) -> NewPuts:
     )
     _, guessed, late, firsts = zip(*days.collect(), strict=True)
     late_times = sorted(x for x in firsts if x is not None)
-    return replace(new, guessed=sum(guessed), late=sum(late), late_times=late_times)
+    return replace(
+        new, guessed=sum(guessed), late=sum(late), late_times=[*new.late_times, *late_times]
+    )
 
 
 def _join_last_puts(puts: DataFrame, last: LastPuts) -> DataFrame:

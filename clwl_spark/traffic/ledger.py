@@ -1,11 +1,12 @@
 """Track which file contents a lake has loaded. Files are recognized by hash, not by name."""
 
 import hashlib
+import os
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from mmap import mmap
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -36,6 +37,45 @@ _PERIOD_COLUMNS: Final = {
     COUNTER_READINGS.name: (t.AT, t.AT),
 }
 """Table -> the columns with the start and the end of the time that a row covers."""
+
+
+STANDARD_INPUT_NAME: Final = "standard input"
+
+
+class RecordTimes(NamedTuple):
+    """The times of a file's earliest and latest valid record."""
+
+    first: datetime
+    last: datetime
+
+    @classmethod
+    def of(cls, row: Mapping[str, Any]) -> "RecordTimes | None":
+        """Return the times in a row of `loads` or `load_problems`."""
+        return cls(row[t.FIRST_RECORD], row[t.LAST_RECORD]) if row[t.FIRST_RECORD] else None
+
+    @classmethod
+    def of_rows(cls, table: str, rows: pa.Table) -> "RecordTimes | None":
+        begin, end = _PERIOD_COLUMNS.get(table, (c.PUT_TIME, c.PUT_TIME))
+        first = pc.min(rows[begin]).as_py()
+        return cls(first, pc.max(rows[end]).as_py()) if first else None
+
+    @classmethod
+    def spanning(cls, parts: Iterable["RecordTimes | None"]) -> "RecordTimes | None":
+        times = [time for part in parts if part for time in part]
+        return cls(min(times), max(times)) if times else None
+
+    def covers(self, other: "RecordTimes") -> bool:
+        return self.first <= other.first and other.last <= self.last
+
+    def overlaps(self, other: "RecordTimes") -> bool:
+        return self.first <= other.last and other.first <= self.last
+
+
+def is_same_file(name: str, other: str) -> bool:
+    """Return whether two loads name the same path, which may no longer exist."""
+    if name == STANDARD_INPUT_NAME or name.rpartition(os.sep)[2] != other.rpartition(os.sep)[2]:
+        return False
+    return name == other or os.path.realpath(name) == os.path.realpath(other)
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,12 +178,14 @@ class LoadedContents:
         written: hash of a partly written content -> the tables that have its rows.
         bounded: hash -> the table and time bounds of each partial load.
         ids: hash -> the ID of its load.
+        has_unfinished: a load was killed, and may not have linked the rows that it wrote.
     """
 
     contents: Mapping[int, frozenset[str]] = field(default_factory=dict)
     written: Mapping[str, frozenset[str]] = field(default_factory=dict)
     bounded: Mapping[str, Sequence[tuple[str, TimeBounds]]] = field(default_factory=dict)
     ids: Mapping[str, str] = field(default_factory=dict)
+    has_unfinished: bool = False
 
     def part(
         self, data: bytes | mmap, *, grows: bool, size: int | None = None, bounds: str = ""
@@ -218,6 +260,7 @@ def read_loaded_contents(lake: Lake) -> LoadedContents:
         {content: frozenset(tables) for content, tables in written.items()},
         bounded,
         {x[t.CONTENT]: x[t.LOAD_ID] for x in loaded},
+        any(row[c.LOADED_AT] is None for row in loaded),
     )
 
 

@@ -4,6 +4,7 @@ Source: CONTRACT, `clwl load`.
 """
 
 import tempfile
+from codecs import BOM_UTF8
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from mmap import mmap
@@ -12,12 +13,12 @@ from typing import Final
 
 import pyarrow as pa
 
-from clwl_spark.errors import InputError
+from clwl_spark.errors import InputError, first_names
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT, PassedOver
-from clwl_spark.mq.traffic.read import Bytes, RejectedRecord, complete_records_size, has_mq_records
+from clwl_spark.mq.traffic.read import Bytes, RejectedRecord, complete_records_size
 from clwl_spark.pipeline.events.timelines import EVENT_TABLES, adopt_earlier_events
-from clwl_spark.snapshots.input_files import Sources, find_sources
+from clwl_spark.snapshots.input_files import NoFilesError, Sources, find_sources
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, OBSERVED_COUNTS, OBSERVED_ROUTES, REPEATED_PUTS
 from clwl_spark.tables import columns as c
@@ -31,12 +32,17 @@ from clwl_spark.traffic.catalog_tables import read_catalog_table
 from clwl_spark.traffic.completion import Completion
 from clwl_spark.traffic.delta_tables import read_delta_folder, separate_delta_tables
 from clwl_spark.traffic.frames import prepare_new_puts, shared_numbers, survey_senders
-from clwl_spark.traffic.ledger import LoadedContents, NewPart, read_loaded_contents
+from clwl_spark.traffic.identity import identifying_bytes
+from clwl_spark.traffic.ledger import (
+    STANDARD_INPUT_NAME,
+    LoadedContents,
+    NewPart,
+    read_loaded_contents,
+)
 from clwl_spark.traffic.linking.handles import store_opens
-from clwl_spark.traffic.linking.link import LinkCounts, link_files, link_loads
-from clwl_spark.traffic.linking.precedence import prefer_records
+from clwl_spark.traffic.linking.link import LinkCounts, link_files
 from clwl_spark.traffic.linking.stored import Corrections
-from clwl_spark.traffic.model import QUOTED_VALUE, FileOptions, LoadFile, LoadWarning
+from clwl_spark.traffic.model import QUOTED_VALUE, WHEN_WHOLE, FileOptions, LoadFile, LoadWarning
 from clwl_spark.traffic.numbering import (
     NumberedPuts,
     assign_put_seq,
@@ -45,6 +51,7 @@ from clwl_spark.traffic.numbering import (
     read_last_puts,
 )
 from clwl_spark.traffic.overlap import skip_repeats
+from clwl_spark.traffic.problems import FileVersion, Problems
 from clwl_spark.traffic.put_tables import (
     add_table_puts,
     duplicate_warning,
@@ -66,10 +73,10 @@ from clwl_spark.traffic.records.counters import (
 from clwl_spark.traffic.records.parts import (
     HEAD_BYTES,
     FilePart,
-    convert_to_utf8,
     read_or_map,
     split_into_parts,
 )
+from clwl_spark.traffic.rewrites import compare_with_loads
 from clwl_spark.traffic.spool import releasing_pages
 from clwl_spark.traffic.summary import LoadSummary
 from clwl_spark.traffic.tabular.containers import PlainFile, Unpacker
@@ -88,19 +95,19 @@ from clwl_spark.traffic.tabular.formats import (
     start_of_line,
 )
 from clwl_spark.traffic.timeline import Timeline, TimelineSummary
+from clwl_spark.traffic.unload import unload
 from clwl_spark.traffic.writing import (
     LOADED_TABLES,
     SyntheticPuts,
     add_counts_from_readings,
     assign_load_ids,
+    finish_killed_loads,
     synthesize_new_puts,
     with_load_id,
     write_load,
 )
 
 _STILL_WRITTEN: Final = "if the file is still being written, load it again later"
-WHEN_WHOLE: Final = "it is taken when it is whole"
-"""Ends the reason of a reject that may be completed later. Lakes store it, so keep it."""
 
 
 def read_new_content(
@@ -123,23 +130,9 @@ def read_new_content(
     else:
         file = _read_put_table(source.name, data, original, loaded, options)
         file.rejects = [x if x.line else _add_encoding_hint(x, head) for x in file.rejects]
+    file.is_blank = len(original) == len(head) and not head.removeprefix(BOM_UTF8).strip()
     is_loaded = file.has_nothing_new and file.size == len(data)
     return None if is_loaded else file
-
-
-def identifying_bytes(data: Bytes) -> tuple[Bytes, bool]:
-    """Return a file's bytes as they are hashed, and whether it has MQ traces, events or counts.
-
-    Some encodings are converted to UTF-8 first.
-    """
-    head = data[:HEAD_BYTES]
-    has_records = is_text(head) and has_mq_records(
-        convert_to_utf8(data[: 4 * HEAD_BYTES])[:HEAD_BYTES]
-    )
-    # Lakes store these hashes, so this condition must not change. Its last test is also true for
-    # most UTF-16 that has a byte order mark.
-    is_converted = has_records or (is_text(head) and encoding_from_content(head))
-    return (convert_to_utf8(data) if is_converted else data), has_records
 
 
 def _add_encoding_hint(reject: LoadReject, head: bytes) -> LoadReject:
@@ -259,6 +252,25 @@ class NothingLoadedError(InputError):
     """No file has a usable record, or `strict` found a reject. The lake is unchanged."""
 
 
+class NoRecordFilesError(NothingLoadedError, NoFilesError):
+    """The folders are empty."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Reading:
+    """The checked input of a load.
+
+    Attributes:
+        versions: the files that can correct one of the `problems`.
+    """
+
+    loaded: LoadedContents
+    inputs: "_Inputs"
+    records: "_Records"
+    problems: Problems
+    versions: Sequence[FileVersion]
+
+
 @releasing_pages()
 def load(
     lake: Lake,
@@ -280,39 +292,102 @@ def load(
         LimitError: a file exceeds a limit; the lake is unchanged.
     """
     needs_files = options.seed is None and timeline is None and not options.tables
-    sources = find_sources(paths) if paths or needs_files else _NO_SOURCES
+    sources = _find_record_files(paths) if paths or needs_files else _NO_SOURCES
+    reading = _read_and_check(lake, sources, options, on_progress, timeline)
+    if options.dry_run:
+        return _store(lake, reading, options, on_progress, timeline)
+
+    rewritten = [file for file in reading.inputs.files if file.replaces]
+    replaced = {file.name: unload(lake, file.replaces).removed for file in rewritten}
+    if replaced:  # The files were compared with rows that are gone now.
+        reading = _read_and_check(lake, sources, options, on_progress, timeline)
+    reading.problems.add(reading.inputs.files, has_known_files=bool(reading.inputs.known))
+    summary = _store(lake, reading, options, on_progress, timeline)
+    if reading.loaded.has_unfinished:
+        finish_killed_loads(lake)
+    reading.problems.settle(reading.versions)
+    return replace(summary, replaced=replaced)
+
+
+def _find_record_files(paths: Sequence[Path]) -> Sources:
+    try:
+        return find_sources(paths)
+    except NoFilesError as error:
+        raise NoRecordFilesError(
+            f"no files in {', '.join(map(str, paths))}: the folder is empty, or has only hidden, "
+            "marker or temporary files. Check the export of the puts or MQ's records"
+        ) from error
+
+
+def _read_and_check(
+    lake: Lake,
+    sources: Sources,
+    options: FileOptions,
+    on_progress: OnProgress,
+    timeline: Timeline | None,
+) -> _Reading:
+    """Read what is new in the files and tables, and raise unless it can be loaded."""
     loaded = read_loaded_contents(lake)
+    problems = Problems.read(lake)
     with tempfile.TemporaryDirectory(prefix="clwl-load-") as folder:
         inputs = _read_inputs(loaded, sources, Path(folder), options, on_progress)
         for name in options.tables:
             inputs.add(
                 PlainFile(name, Path()), read_catalog_table(lake.spark, name, loaded, options)
             )
-        everything, skipped = inputs.files, [x.name for x in inputs.known]
-        files, large = ([x for x in everything if bool(x.frames) == y] for y in (False, True))
-        warnings = [x for file in everything for x in file.warnings]
-        records = _read_and_deduplicate(lake, files, inputs.known, options, on_progress)
+        records = _read_and_deduplicate(lake, inputs.in_memory, inputs.known, options, on_progress)
+        versions = problems.loaded_versions(inputs.known, loaded)
+    assign_load_ids(inputs.large)
+    for table in inputs.large:
+        table.find_times()
     if timeline is not None:
-        timeline.reject_unusable_events(files)
-    rejects = [_redact_reject(x, options) for file in everything for x in file.rejects]
+        timeline.reject_unusable_events(inputs.in_memory)
     if options.redact:
-        warnings = [replace(x, message=QUOTED_VALUE.sub("'...'", x.message)) for x in warnings]
-    _check_loadable(everything, rejects, warnings, strict=options.strict)
-    new = _prepare_rows(lake, files, loaded, options, timeline)
+        for file in inputs.files:
+            _redact(file)
+
+    usable = [file for file in inputs.files if file.is_usable]
+    if inputs.files and not usable:
+        if options.strict or not (inputs.known and all(map(problems.was_tolerated, inputs.files))):
+            if options.is_daily:
+                problems.add(inputs.files, has_known_files=bool(inputs.known))
+            raise _nothing_usable(inputs)
+        # This is a retry, which must end as its first attempt did.
+        inputs.known += [PlainFile(file.name, Path()) for file in inputs.files]
+        inputs.files = []
+    if options.strict:
+        _check_strictly(inputs)
+    versions += [FileVersion(file.name, file.part, file.times) for file in usable]
+    return _Reading(loaded, inputs, records, problems, versions)
+
+
+def _store(
+    lake: Lake,
+    reading: _Reading,
+    options: FileOptions,
+    on_progress: OnProgress,
+    timeline: Timeline | None,
+) -> LoadSummary:
+    """Number and write the new rows, unless it is a dry run."""
+    inputs = reading.inputs
+    records = reading.records
+    files = inputs.in_memory
+    rejects = inputs.rejects
+    skipped = [file.name for file in inputs.known]
+    new = _prepare_rows(lake, files, reading.loaded, options, timeline)
     is_written = new.has_changes and not options.dry_run
     if is_written:
         records.correct_lake(lake, new.messages.rows)
         _write_rows_and_snapshots(lake, new, rejects, timeline, on_progress)
-        prefer_records(lake, files)
     times = pa.compute.min_max(new.messages.rows[c.PUT_TIME]).as_py()
     summary = LoadSummary(
-        files=len(everything),
+        files=len(inputs.files),
         known=len(skipped),
         set_aside=_count_earlier_rejects(lake, skipped),
         rows={x: new.tables[x].num_rows for x in _COUNTED if x in new.tables},
         rejects=tuple(rejects),
-        passed=(*_skipped_files(sources, files), *inputs.passed),
-        mappings={x.name: x.fields for x in everything if x.fields},
+        passed=(*inputs.passed, *_files_without_rows(files)),
+        mappings={x.name: x.fields for x in inputs.files if x.fields},
         first=times["min"],
         last=times["max"],
         guessed=new.messages.guessed,
@@ -321,18 +396,18 @@ def load(
         links=records.links,
         not_synthesized=new.derived.why_none,
         synthetic=new.derived.puts.num_rows,
-        outside=sum(x.outside for x in everything),
+        outside=sum(x.outside for x in inputs.files),
         read_once=new.from_counters.read_once,
         restarted=new.from_counters.restarted,
         written=is_written,
         timeline=new.grown,
-        unused={x.name: x.unused for x in everything if x.unused},
-        warnings=(*warnings, *warn_of_duplicate_put_seq(files, new.messages.restarted)),
+        unused={x.name: x.unused for x in inputs.files if x.unused},
+        warnings=(*inputs.warnings, *warn_of_duplicate_put_seq(files, new.messages.restarted)),
         reused=new.messages.reused,
         renumbered=new.messages.restarted,
         loads={x.name: x.load_id for x in files if x.has_valid_content},
     )
-    for table in (x for x in large if x.has_valid_content):
+    for table in (x for x in inputs.large if x.has_valid_content):
         on_progress("writing", 0, 1)
         is_first = not (new.has_rows or summary.loads)
         summary = _load_large(lake, table, rejects if is_first else (), options, summary)
@@ -348,7 +423,6 @@ def _load_large(
     summary: LoadSummary,
 ) -> LoadSummary:
     """Write the messages from a large catalog table with Spark; return the updated `summary`."""
-    assign_load_ids([file])
     puts = file.frames[MESSAGES.name].frame
     new = prepare_new_puts(
         lake, puts, survey_senders(puts), file.load_id,
@@ -359,10 +433,9 @@ def _load_large(
     shared = shared_numbers(new.tables[MESSAGES.name].frame) if file.has_put_seq else []
     file.drop_written_tables()
     if not options.dry_run:
-        if new.late:
+        if new.late_times:
             mark_late(lake, new.late_times)
         write_load(lake, [file], file.frames, rejects)
-        link_loads(lake, [file.load_id])
     times = [from_epoch_micros(y) for x in new.senders for y in (x.first, x.last) if y is not None]
     times += filter(None, (summary.first, summary.last))
     duplicates = (duplicate_warning(file.name, 0, *x) for x in shared if x[0] not in new.renumbered)
@@ -467,7 +540,7 @@ def _write_rows_and_snapshots(
 ) -> None:
     """Write the input files' rows to Delta, then the topology snapshots derived from MQ events."""
     on_progress("writing", 0, 1)
-    if new.messages.late:
+    if new.messages.late_times:
         mark_late(lake, new.messages.late_times)
     if timeline is not None or any(new.tables.get(x) for x in EVENT_TABLES):
         adopt_earlier_events(lake)
@@ -518,8 +591,11 @@ def _read_and_deduplicate(
         if OBSERVED_COUNTS.name in file.rows:
             file.rows[OBSERVED_COUNTS.name] = sum_accounting_counts(file.rows[OBSERVED_COUNTS.name])
         file.apply_bounds(options.bounds)
+        file.find_times()
     failed = sum(map(completion.add_refused_puts, files))
-    repeats = 0 if options.keep_repeated else skip_repeats(lake, files)
+    repeats = 0
+    if not options.keep_repeated:
+        repeats = compare_with_loads(lake, files, options) + skip_repeats(lake, files)
     links, corrections = link_files(lake, files)
     for file in files:
         file.drop_written_tables()
@@ -528,19 +604,22 @@ def _read_and_deduplicate(
     return _Records(replace(notes, repeated=repeated, failed=failed), links, corrections, opens)
 
 
-def _skipped_files(sources: Sources, files: Sequence[LoadFile]) -> Iterator[PassedOver]:
-    """Yield the files that were not read or produced no row, each with the reason."""
-    yield from sources.passed
+def _files_without_rows(files: Sequence[LoadFile]) -> Iterator[PassedOver]:
     for file in files:
         if file.needless and not any(file.rows):
             yield PassedOver(file.name, _explain_no_rows(file))
 
 
-def _redact_reject(reject: LoadReject, options: FileOptions) -> LoadReject:
-    """Remove a rejected record's text and quoted values, if `options.redact` is set."""
-    if not options.redact:
-        return reject
-    return replace(reject, text="", reason=QUOTED_VALUE.sub("'...'", reject.reason))
+def _redact(file: LoadFile) -> None:
+    """Remove the text of a file's rejected records, and the values that messages quote."""
+    file.rejects = [
+        replace(reject, text="", reason=QUOTED_VALUE.sub("'...'", reject.reason))
+        for reject in file.rejects
+    ]
+    file.warnings = [
+        replace(warning, message=QUOTED_VALUE.sub("'...'", warning.message))
+        for warning in file.warnings
+    ]
 
 
 def _count_earlier_rejects(lake: Lake, files: Sequence[str]) -> int:
@@ -569,6 +648,23 @@ class _Inputs:
     known: list[PlainFile] = field(default_factory=list)
     _contents: set[str] = field(default_factory=set)
     _series_puts: int = 0
+
+    @property
+    def in_memory(self) -> list[LoadFile]:
+        return [file for file in self.files if not file.frames]
+
+    @property
+    def large(self) -> list[LoadFile]:
+        """The tables whose rows stay on Spark's executors."""
+        return [file for file in self.files if file.frames]
+
+    @property
+    def rejects(self) -> list[LoadReject]:
+        return [reject for file in self.files for reject in file.rejects]
+
+    @property
+    def warnings(self) -> list[LoadWarning]:
+        return [warning for file in self.files for warning in file.warnings]
 
     def add(self, source: PlainFile, file: LoadFile | None) -> None:
         """List an input file as new, incomplete or already loaded (if `file` is None).
@@ -604,12 +700,12 @@ def _read_inputs(
     on_progress: OnProgress,
 ) -> _Inputs:
     """Read what is not loaded yet from each input file, unpacking archives into `folder`."""
-    inputs = _Inputs()
+    inputs = _Inputs(passed=[*sources.passed])
     unpacking = Unpacker(folder, options.fields, inputs.passed)
     paths, tables = separate_delta_tables(sources.files)
     plain = [PlainFile(replace_surrogates(str(x)), x) for x in paths]
     if sources.text is not None:
-        plain.append(PlainFile("standard input", folder / "input"))
+        plain.append(PlainFile(STANDARD_INPUT_NAME, folder / "input"))
         plain[-1].path.write_bytes(sources.text)
     total = len(plain) + len(tables)
     for done, outer in enumerate(plain):
@@ -635,26 +731,32 @@ def _explain_no_rows(file: LoadFile) -> str:
     return f"nothing to load; the file contains only {kinds}"
 
 
-def _check_loadable(
-    files: Sequence[LoadFile],
-    rejects: Sequence[LoadReject],
-    warnings: Sequence[LoadWarning],
-    *,
-    strict: bool,
-) -> None:
-    """Raise if no input file is usable, or with `strict` if a record or value was dropped."""
-    first = "; ".join(f"{x.file}:{x.line}: {x.reason}" for x in rejects[:_REJECTS_IN_ERROR])
-    if files and not any(x.has_valid_content or x.part.written for x in files):
+def _first_rejects(rejects: Sequence[LoadReject]) -> str:
+    first = rejects[:_REJECTS_IN_ERROR]
+    return "; ".join(f"{reject.file}:{reject.line}: {reject.reason}" for reject in first)
+
+
+def _nothing_usable(inputs: _Inputs) -> NothingLoadedError:
+    why = _first_rejects(inputs.rejects)
+    if all(file.is_empty for file in inputs.files):
+        names = first_names([file.name for file in inputs.files])
+        why = f"no rows found in {names}: empty, or only a header"
+    return NothingLoadedError(
+        f"no usable records in {len(inputs.files)} file(s) ({why}). Load a table "
+        "of puts (CSV, JSON, Parquet, Arrow or Excel), or MQ traces, events or statistics"
+    )
+
+
+def _check_strictly(inputs: _Inputs) -> None:
+    """Raise if a record or a value was dropped."""
+    rejects = inputs.rejects
+    if rejects:
         raise NothingLoadedError(
-            f"no usable records in {len(files)} file(s) ({first or 'no rows found'}). Load a table "
-            "of puts (CSV, JSON, Parquet, Arrow or Excel), or MQ traces, events or statistics"
+            f"{len(rejects)} record(s) were rejected ({_first_rejects(rejects)}). Nothing was "
+            "written: correct them, or load without --strict to skip them"
         )
-    if strict and rejects:
-        raise NothingLoadedError(
-            f"{len(rejects)} record(s) were rejected ({first}). Nothing was written: correct them, "
-            "or load without --strict to skip them"
-        )
-    if strict and (loss := next((x for x in warnings if x.is_loss), None)):
+    loss = next((warning for warning in inputs.warnings if warning.is_loss), None)
+    if loss:
         raise NothingLoadedError(
             f"{loss.file}:{loss.line}: {loss.message}. Nothing was written because of --strict: "
             "correct the file, or load without --strict"
@@ -667,8 +769,10 @@ def _number_messages(lake: Lake, messages: Sequence[pa.Table]) -> NumberedPuts:
     qmgrs = sorted(set(rows[c.QMGR].unique().to_pylist()))
     lowest = None if rows[c.PUT_SEQ].null_count else pa.compute.min(rows[c.PUT_SEQ]).as_py()
     last = read_last_puts(lake, qmgrs, lowest) if qmgrs else {}
-    rows, restarted = prefix_restarted_rows(lake, rows, last)
-    return replace(assign_put_seq(rows, last), restarted=restarted)
+    rows, restarts = prefix_restarted_rows(lake, rows, last)
+    numbered = assign_put_seq(rows, last)
+    late_times = [*numbered.late_times, *restarts.late_times]
+    return replace(numbered, restarted=sorted(restarts.plain), late_times=late_times)
 
 
 def _link_observed_routes(

@@ -13,13 +13,15 @@ import numpy as np
 import pyarrow as pa
 from numpy.typing import NDArray
 from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
 
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT
 from clwl_spark.mq.traffic.read import RejectedRecord
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, REPEATED_PUTS, SIGHTINGS
-from clwl_spark.tables.columns import PUT_SEQ
+from clwl_spark.tables.columns import PUT_SEQ, PUT_TIME
 from clwl_spark.tables.loading import COPIES
-from clwl_spark.traffic.ledger import NewPart, TimeBounds, derive_load_id
+from clwl_spark.tables.timestamps import from_epoch_micros
+from clwl_spark.traffic.ledger import NewPart, RecordTimes, TimeBounds, derive_load_id
 from clwl_spark.traffic.records.parts import FilePart
 from clwl_spark.traffic.spool import (
     Mask,
@@ -35,6 +37,8 @@ from clwl_spark.traffic.tabular.mapping import FieldMapping
 
 QUOTED_VALUE: Final = re.compile(r"'[^']*'|\"[^\"]*\"")
 """Matches a value that a reject's reason or a warning quotes from a file."""
+WHEN_WHOLE: Final = "it is taken when it is whole"
+"""Ends the reason of a reject that may be completed later. Lakes store it, so keep it."""
 _ROW: Final = "\0row"
 _APPENDED: Final = ({MESSAGES.name, REPEATED_PUTS.name, SIGHTINGS.name}, {OBSERVED_ROUTES.name})
 """Append-only tables, in which a row loaded twice is stored twice, grouped by kind of row."""
@@ -51,6 +55,8 @@ class FileOptions:
         seed: synthesize puts from counts with this random seed; None = do not.
         keep_repeated: also load the rows of tables that repeat an earlier load's puts.
         tables: catalog tables that are loaded along with the files.
+        is_daily: the files are a nightly feed. A file with the name and times of an earlier one
+            corrects it, and unusable files are recorded even if the load fails.
     """
 
     fields: Mapping[str, str] = field(default_factory=dict)
@@ -62,6 +68,7 @@ class FileOptions:
     seed: int | None = None
     keep_repeated: bool = False
     tables: Sequence[str] = ()
+    is_daily: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,6 +86,14 @@ class LoadWarning:
     message: str
     rows: int = 1
     is_loss: bool = False
+
+
+class Overlap(NamedTuple):
+    """An earlier load, and how many of its puts a file seems to repeat."""
+
+    load_id: str
+    file: str
+    puts: int
 
 
 class CountedFrame(NamedTuple):
@@ -110,6 +125,10 @@ class LoadFile:
         is_joint: it is one of several overlapping traces, which form one load.
         frames: a large table's rows, in place of `rows`.
         has_put_seq: some puts in `frames` have a given put_seq.
+        times: of its valid records, including repeated ones; None = unknown.
+        replaces: the loads of its earlier versions, which it corrects.
+        overlap: the puts that are loaded although they seem to be repeats.
+        is_blank: it has only white space.
     """
 
     name: str
@@ -134,6 +153,30 @@ class LoadFile:
     load_id: str = ""
     frames: dict[str, CountedFrame] = field(default_factory=dict)
     has_put_seq: bool = False
+    times: RecordTimes | None = None
+    replaces: Sequence[str] = ()
+    overlap: Overlap | None = None
+    is_blank: bool = False
+
+    def find_times(self) -> None:
+        """Set `times`. For a large table that takes a query, so it is done only for its rejects."""
+        parts = [RecordTimes.of_rows(table, rows) for table, rows in self.rows.items()]
+        for rows in self.frames.values():
+            if self.rejects and rows.num_rows:
+                time = F.unix_micros(PUT_TIME)
+                (bounds,) = rows.frame.agg(F.min(time), F.max(time)).collect()
+                parts.append(RecordTimes(*map(from_epoch_micros, bounds)))
+        self.times = RecordTimes.spanning(parts)
+
+    @property
+    def is_usable(self) -> bool:
+        """Whether it has valid content, which a killed load may have written already."""
+        return self.has_valid_content or bool(self.part.written)
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether it has at most a header, like the export of a quiet day."""
+        return not self.is_usable and (self.is_blank or not self.rejects)
 
     @property
     def counts(self) -> dict[str, int]:

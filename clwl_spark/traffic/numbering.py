@@ -4,14 +4,15 @@ Messages without a put_seq are numbered in put order, after the lake's last one.
 
 If a queue manager's own numbers restart, such as each day, they are prefixed with the put's
 minute. That needs no state, so a put gets the same put_seq in whichever file and order it arrives,
-and it works for a restart at midnight in any time zone.
+and it works for a restart at midnight in any time zone. The first day keeps its plain numbers. If
+an earlier day is loaded afterwards, `restate` prefixes those too.
 
 A late file is numbered after the lake's last put, so that no routed message changes its key.
 `restate` then exchanges the numbers, and the result is that of loading the files in time order.
 """
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Final
 
@@ -247,7 +248,21 @@ _KEYS: Final = (c.QMGR, c.PUT_SEQ, c.PUT_TIME)
 _NEVER: Final = (0, -1)
 
 
-def prefix_restarted_rows(lake: Lake, rows: pa.Table, last: LastPuts) -> tuple[pa.Table, list[str]]:
+@dataclass(frozen=True, slots=True)
+class Restarts:
+    """The queue managers of a load whose numbers restart.
+
+    Attributes:
+        plain: for each, the period that is already stored with its original numbers. Puts in that
+            period must keep theirs, so that they still match their copies.
+        late_times: the first puts that precede such a period, but get higher numbers.
+    """
+
+    plain: Mapping[str, tuple[int, int]] = field(default_factory=dict)
+    late_times: Sequence[int] = ()
+
+
+def prefix_restarted_rows(lake: Lake, rows: pa.Table, last: LastPuts) -> tuple[pa.Table, Restarts]:
     """Keep put_seq increasing in Arrow messages whose queue manager restarts its numbering.
 
     Their numbers get the put's minute as leading digits. Return the messages, and the queue
@@ -255,14 +270,15 @@ def prefix_restarted_rows(lake: Lake, rows: pa.Table, last: LastPuts) -> tuple[p
     """
     keys = rows.select(_KEYS)
     if keys[c.PUT_SEQ].null_count == keys.num_rows:
-        return rows, []
+        return rows, Restarts()
     lowest = keys.group_by(c.QMGR).aggregate([(c.PUT_SEQ, "min")]).drop_null().to_pylist()
     is_reused = any(x[c.QMGR] in last and x["put_seq_min"] <= last[x[c.QMGR]][0] for x in lowest)
     if not is_reused and not len(repeated_keys(keys)):
-        return rows, []
-    periods = _find_restarting_senders(lake, frame_from_arrow(lake.spark, keys), last)
+        return rows, Restarts()
+    restarts = _find_restarting_senders(lake, frame_from_arrow(lake.spark, keys), last)
+    periods = restarts.plain
     if not periods:
-        return rows, []
+        return rows, Restarts()
     names, bounds = pa.array([*periods]), np.array([*periods.values()])
 
     def prefixed(part: pa.Table) -> pa.Table:
@@ -274,41 +290,39 @@ def prefix_restarted_rows(lake: Lake, rows: pa.Table, last: LastPuts) -> tuple[p
         numbers = pc.add(part[c.PUT_SEQ], np.where(is_plain, 0, micros // MINUTE * _PER_MINUTE))
         return part.set_column(part.column_names.index(c.PUT_SEQ), c.PUT_SEQ, numbers)
 
-    return spool_tables(rows.schema, (prefixed(x) for _, x in table_slices(rows))), sorted(periods)
+    return spool_tables(rows.schema, (prefixed(x) for _, x in table_slices(rows))), restarts
 
 
 def prefix_restarted_frame(
     lake: Lake, messages: DataFrame, last: LastPuts
-) -> tuple[DataFrame, list[str]]:
+) -> tuple[DataFrame, Restarts]:
     """Keep put_seq increasing in a DataFrame of messages whose sender restarts its numbering.
 
     Their numbers get the put's minute as leading digits. Return the messages, and the queue
     managers that this affects.
     """
-    periods = _find_restarting_senders(lake, messages.select(*_KEYS), last)
+    restarts = _find_restarting_senders(lake, messages.select(*_KEYS), last)
+    periods = restarts.plain
     if not periods:
-        return messages, []
+        return messages, restarts
     rows = [(qmgr, *period) for qmgr, period in periods.items()]
     plain = frame_from_rows(lake.spark, rows, "qmgr string, plain_from bigint, plain_to bigint")
     micros, number = F.unix_micros(c.PUT_TIME), F.col(c.PUT_SEQ)
     is_prefixed = ~micros.between(F.col("plain_from"), F.col("plain_to")) & (number < PREFIXED)
     prefix = F.when(is_prefixed, F.floor(micros / MINUTE) * _PER_MINUTE).otherwise(0)
     joined = messages.join(F.broadcast(plain), c.QMGR, "left")
-    return joined.withColumn(c.PUT_SEQ, number + prefix).select(*messages.columns), sorted(periods)
+    return joined.withColumn(c.PUT_SEQ, number + prefix).select(*messages.columns), restarts
 
 
-def _find_restarting_senders(
-    lake: Lake, keys: DataFrame, last: LastPuts
-) -> dict[str, tuple[int, int]]:
+def _find_restarting_senders(lake: Lake, keys: DataFrame, last: LastPuts) -> Restarts:
     """Find the queue managers that reuse put_seq numbers, such as by starting again each day.
 
-    Numbers restart if two puts at least an hour apart share one. Each queue manager is mapped to
-    the period that is already stored with its original numbers. Puts in that period must keep
-    theirs, so that they still match their copies.
+    Numbers restart if two puts at least an hour apart share one.
     """
     micros, is_plain = F.unix_micros(c.PUT_TIME), F.col(c.PUT_SEQ) < _PER_MINUTE
     new = keys.where(is_plain).dropna()
-    lowest = {x[0]: x[1] for x in new.groupBy(c.QMGR).agg(F.min(c.PUT_SEQ)).collect()}
+    starts = new.groupBy(c.QMGR).agg(F.min(c.PUT_SEQ), F.min(micros)).collect()
+    lowest = {qmgr: number for qmgr, number, _ in starts}
     reusing = [x for x in lowest if x in last and lowest[x] <= last[x][0]]
     found = {x for x in reusing if last[x][0] >= PREFIXED}
     stored = new.limit(0)
@@ -321,7 +335,9 @@ def _find_restarting_senders(
         found |= {x[0] for x in shared.collect()}
     spans = stored.groupBy(c.QMGR).agg(F.min(micros), F.max(micros)).collect() if found else []
     periods = {x[0]: (x[1], x[2]) for x in spans}
-    return {x: periods.get(x, _NEVER) for x in found}
+    plain = {qmgr: periods.get(qmgr, _NEVER) for qmgr in found}
+    late_times = [first for qmgr, _, first in starts if qmgr in plain and first < plain[qmgr][0]]
+    return Restarts(plain, late_times)
 
 
 _REASON: Final = "puts were loaded after later ones"
@@ -339,7 +355,7 @@ def mark_late(lake: Lake, times: Collection[int]) -> None:
 def renumber_late(lake: Lake, restated_from: datetime | None) -> None:
     """Update stored messages that were loaded late, so that their put_seq follows put time.
 
-    Numbers that the user gave are never changed.
+    Numbers that the user gave keep their order within a day, and their last eight digits.
 
     Raises:
         LakeStateError: the restatement is not possible; nothing is changed.
@@ -349,7 +365,7 @@ def renumber_late(lake: Lake, restated_from: datetime | None) -> None:
         for x in recorded_changes(lake, ChangeKind.STALE)
         if x.reason == _REASON
     ]
-    loads = sorted({x[t.LOAD_ID] for x in current_loads(lake) if x[t.NUMBERED]}) if marks else []
+    loads = current_loads(lake) if marks else []
     if not loads:
         return
     period = preview(lake, restated_from).period
@@ -358,18 +374,39 @@ def renumber_late(lake: Lake, restated_from: datetime | None) -> None:
     lake.check_writable([x.name for x in tables], deletes=True)
     check_restatement(lake)
     with changing_messages(lake, from_epoch_micros(since), _REASON):
-        rows = where_in(lake.read_period(MESSAGES.name, Period(since)), t.LOAD_ID, loads)
-        rows = rows.where(F.unix_micros(c.PUT_TIME) <= max(credible_until(lake), *marks))
-        by_time, by_number = (
-            F.row_number().over(Window.partitionBy(c.QMGR).orderBy(*x)).alias("place")
-            for x in ([c.PUT_TIME, c.PUT_SEQ], [c.PUT_SEQ])
-        )
-        moved = checkpoint(
-            rows.select(*_SAME, F.col(c.PUT_SEQ).alias(_OLD), by_time)
-            .join(rows.select(c.QMGR, c.PUT_SEQ, by_number), [c.QMGR, "place"])
-            .where(F.col(c.PUT_SEQ) != F.col(_OLD))
-        )
-        # `messages` goes last, so that a retry after a kill finds the same moves.
-        for table in tables:
-            lake.create([table])
-            lake.update(table.name, moved, {**{x: x for x in _SAME}, c.PUT_SEQ: _OLD})
+        is_credible = F.unix_micros(c.PUT_TIME) <= max(credible_until(lake), *marks)
+        for is_generated, find_moves in ((True, _exchanged_numbers), (False, _prefixed_numbers)):
+            ids = {load[t.LOAD_ID] for load in loads if bool(load[t.NUMBERED]) == is_generated}
+            if not ids:
+                continue
+            rows = where_in(lake.read_period(MESSAGES.name, Period(since)), t.LOAD_ID, sorted(ids))
+            moved = checkpoint(find_moves(rows.where(is_credible)))
+            if moved.isEmpty():
+                continue
+            # `messages` goes last, so that a retry after a kill finds the same moves.
+            for table in tables:
+                lake.create([table])
+                lake.update(table.name, moved, {name: name for name in _SAME} | {c.PUT_SEQ: _OLD})
+
+
+def _exchanged_numbers(puts: DataFrame) -> DataFrame:
+    """Return the puts that get another number if each sender's are handed out in time order."""
+    by_time, by_number = (
+        F.row_number().over(Window.partitionBy(c.QMGR).orderBy(*order)).alias("place")
+        for order in ([c.PUT_TIME, c.PUT_SEQ], [c.PUT_SEQ])
+    )
+    return (
+        puts.select(*_SAME, F.col(c.PUT_SEQ).alias(_OLD), by_time)
+        .join(puts.select(c.QMGR, c.PUT_SEQ, by_number), [c.QMGR, "place"])
+        .where(F.col(c.PUT_SEQ) != F.col(_OLD))
+    )
+
+
+def _prefixed_numbers(puts: DataFrame) -> DataFrame:
+    """Return the puts whose plain number needs a prefix, because an earlier put has one."""
+    time = F.unix_micros(c.PUT_TIME)
+    number = F.col(c.PUT_SEQ)
+    starts = puts.where(number >= PREFIXED).groupBy(c.QMGR).agg(F.min(time).alias("start"))
+    plain = puts.where(number < _PER_MINUTE).join(starts, c.QMGR).where(time > F.col("start"))
+    prefixed = number + F.floor(time / MINUTE) * _PER_MINUTE
+    return plain.select(*_SAME, number.alias(_OLD), prefixed.alias(c.PUT_SEQ))

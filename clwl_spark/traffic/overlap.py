@@ -1,7 +1,7 @@
 """Find the puts that an earlier load already supplied.
 
-A put is identified by its queue manager, time, object and message ID. A row without an ID is never
-a repeat. Equal rows within one load are separate puts, because an application can reuse an ID, so
+A put is identified by its queue manager, time, object and message ID. `rewrites` compares the rows
+without. Equal rows within one load are separate puts, because an application can reuse an ID, so
 copies are counted: if the lake has two and a load has three, one is new.
 
 The lake's files from before the load's period are not read. Files are checked with Arrow in this
@@ -29,6 +29,7 @@ from clwl_spark.traffic.model import LoadFile
 from clwl_spark.traffic.spool import (
     Gatherer,
     Longs,
+    Mask,
     count_slices,
     indices_of_duplicates,
     scratch_array,
@@ -83,6 +84,11 @@ def has_message_id() -> Column:
     """Return the condition that a put has a message ID."""
     # The comparison settles most IDs, which saves the regular expression.
     return (F.col(c.MESSAGE_ID) >= F.lit(b"!")) | ~F.hex(c.MESSAGE_ID).rlike("^(00|20)*$")
+
+
+def lacks_message_id(puts: pa.Table) -> Mask:
+    mask: Mask = pc.match_substring_regex(puts[c.MESSAGE_ID], _NO_ID).fill_null(True).to_numpy()
+    return mask
 
 
 def mark_repeats(
@@ -165,7 +171,7 @@ def _copies_of_repeats(sources: Sequence[pa.Table]) -> list[Longs]:
         puts = pd.DataFrame({**codes, "source": np.searchsorted(ends, rows, "right")})
         same = puts.groupby([*IDENTITY, "source"], sort=False)["source"]
         is_repeat = puts.assign(copy=same.cumcount()).duplicated([*IDENTITY, "copy"]).to_numpy()
-        has_no_id = pc.match_substring_regex(part[c.MESSAGE_ID].fill_null(b""), _NO_ID).to_numpy()
+        has_no_id = lacks_message_id(part)
         copies[rows] = np.where(is_repeat & ~has_no_id, same.transform("size"), 0)
     return np.split(copies, ends[:-1])
 

@@ -44,6 +44,7 @@ class LoadSummary:
         loads: the load ID of each file.
         links: what became of the puts of receiving channels.
         not_synthesized: why no messages were generated from counts, if that was requested.
+        replaced: by rewritten file, the messages of its earlier version that were unloaded.
     """
 
     files: int
@@ -73,6 +74,7 @@ class LoadSummary:
     loads: Mapping[str, str] = field(default_factory=dict)
     links: LinkCounts = field(default_factory=LinkCounts)
     not_synthesized: str = ""
+    replaced: Mapping[str, int] = field(default_factory=dict)
 
     def to_json(self) -> dict[str, Any]:
         """Return the load's summary as the JSON object that `clwl load --json` prints."""
@@ -110,6 +112,7 @@ class LoadSummary:
             "counters_read_once": self.read_once,
             "counters_restarted": self.restarted,
             "written": self.written,
+            **({"replaced": dict(self.replaced)} if self.replaced else {}),
             **({"event_snapshots": self.event_snapshots} if self.event_snapshots else {}),
             **({"timeline": self.timeline.to_json()} if self.timeline else {}),
         }

@@ -6,7 +6,7 @@
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import nullcontext
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
@@ -35,11 +35,12 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 from clwl_spark.traffic.delta_tables import separate_delta_tables, version_hashes
+from clwl_spark.traffic.identity import identifying_bytes
 from clwl_spark.traffic.ledger import current_loads, prefix_hashes
 from clwl_spark.traffic.linking.link import link_loads
-from clwl_spark.traffic.load import identifying_bytes
 from clwl_spark.traffic.numbering import PREFIXED
 from clwl_spark.traffic.overlap import IDENTITY
+from clwl_spark.traffic.problems import Problems
 from clwl_spark.traffic.records.parts import read_or_map
 from clwl_spark.traffic.tabular.containers import Unpacker
 from clwl_spark.traffic.tabular.file_table import replace_surrogates
@@ -85,12 +86,35 @@ def unload(lake: Lake, targets: Sequence[str], *, dry_run: bool = False) -> Unlo
         LakeStateError: an earlier release made the load, so its rows cannot be identified.
     """
     current = current_loads(lake)
-    chosen = [x for target in targets for x in _find_loads(target, current)]
+    problems = Problems.read(lake)
+    chosen: list[Row] = []
+    unusable: list[Row] = []
+    for target in targets:
+        try:
+            chosen += _find_loads(target, current)
+        except UsageError:
+            if not problems.of_unusable(target):
+                raise
+            unusable += problems.of_unusable(target)
+
+    summary = UnloadSummary({}, 0, 0, (), needs_restate=False, written=not dry_run)
+    if chosen:
+        summary = _unload_rows(lake, chosen, current, problems, dry_run=dry_run)
+    if not dry_run:
+        problems.delete(unusable)
+    forgotten = {problem[t.PROBLEM_ID]: problem[t.FILE] for problem in unusable}
+    return replace(summary, loads={**summary.loads, **forgotten})
+
+
+def _unload_rows(
+    lake: Lake, chosen: Sequence[Row], current: Sequence[Row], problems: Problems, *, dry_run: bool
+) -> UnloadSummary:
+    """Undo the `chosen` ones of the `current` rows of `loads`."""
     rows = [*{(x[t.CONTENT], x[c.TABLE]): x for x in chosen}.values()]
     others = [x for x in current if x not in rows]
-    _check_removable(lake, rows)
+    ids = sorted({row[t.LOAD_ID] for row in rows})
+    _check_removable(lake, rows, has_problems=bool(problems.of_loads(ids)))
     heirs = _find_heirs(rows, others)
-    ids = sorted({x[t.LOAD_ID] for x in rows})
     leaving = lake.read_or_empty(MESSAGES.name, t.LOAD_ID, ids)
     count, first = leaving.agg(F.count(F.lit(1)), F.min(F.unix_micros(c.PUT_TIME))).collect()[0]
     without_heir = [x for x in ids if x not in heirs]
@@ -109,6 +133,7 @@ def unload(lake: Lake, targets: Sequence[str], *, dry_run: bool = False) -> Unlo
             else changing_messages(lake, from_epoch_micros(first), reason)
         ):
             _remove_rows(lake, ids, staying if replaced else None, heirs)
+        problems.delete(problems.of_loads(ids))
         _mark_unloaded(lake, rows, others)
         if any(x[c.TABLE] == SIGHTINGS.name for x in rows):
             needs_restate |= bool(stale_causes(lake))
@@ -176,9 +201,9 @@ def _describe_loads(rows: Sequence[Row]) -> str:
     )
 
 
-def _check_removable(lake: Lake, rows: Sequence[Row]) -> None:
+def _check_removable(lake: Lake, rows: Sequence[Row], *, has_problems: bool) -> None:
     """Raise if loads cannot be undone: they have no puts, or their rows carry no load ID."""
-    if not any(x[c.TABLE] in (*WITH_LOAD_ID, "") for x in rows):
+    if not has_problems and not any(x[c.TABLE] in (*WITH_LOAD_ID, "") for x in rows):
         raise UsageError(
             f"load {_describe_loads(rows)} supplied only counts or events, which unload does not "
             "remove. Delete them from their tables by the column source"
@@ -238,10 +263,17 @@ def _supplied_by_others(lake: Lake, leaving: DataFrame, ids: Sequence[str]) -> D
     """
     if not lake.exists(REPEATED_PUTS.name):
         return None
-    is_other, same = ~F.coalesce(F.col(t.LOAD_ID).isin(*ids), F.lit(False)), [*IDENTITY]
+    is_other = ~F.coalesce(F.col(t.LOAD_ID).isin(*ids), F.lit(False))
+    # A rewritten file also repeats puts without an ID, and a join would not match their nulls.
+    any_id = {"any_id": F.coalesce(c.MESSAGE_ID, F.lit(b""))}
+    same = [*(name for name in IDENTITY if name != c.MESSAGE_ID), *any_id]
+    leaving = leaving.withColumns(any_id)
     repeats, remaining = (
-        lake.read(x.name).where(is_other).join(leaving.select(*same), same, "left_semi")
-        for x in (REPEATED_PUTS, MESSAGES)
+        lake.read(table.name)
+        .where(is_other)
+        .withColumns(any_id)
+        .join(leaving.select(*same), same, "left_semi")
+        for table in (REPEATED_PUTS, MESSAGES)
     )
     loads = lake.read(LOADS.name).groupBy(t.LOAD_ID).agg(F.min(c.LOADED_AT).alias(c.LOADED_AT))
     put = Window.partitionBy(*same)

@@ -13,7 +13,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import UsageError, first_names
 from clwl_spark.rows import Row
-from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.spark.frames import frame_from_arrow, to_arrow
 from clwl_spark.spark.machine import machine_memory_mib
 from clwl_spark.spark.materialize import MAX_INLINE_ROWS
 from clwl_spark.store.lake import Lake
@@ -33,7 +33,15 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
-from clwl_spark.traffic.ledger import LoadedContents, derive_load_id, load_transaction
+from clwl_spark.traffic.ledger import (
+    LoadedContents,
+    current_loads,
+    derive_load_id,
+    load_transaction,
+    read_loaded_contents,
+)
+from clwl_spark.traffic.linking.link import link_loads
+from clwl_spark.traffic.linking.precedence import prefer_records
 from clwl_spark.traffic.model import CountedFrame, FileOptions, LoadFile
 from clwl_spark.traffic.records.counters import (
     FROM,
@@ -176,6 +184,8 @@ LOADED_TABLES: Final = (
 )  # fmt: skip
 """The tables that a load writes, in order: counts before the readings that they come from."""
 WITH_LOAD_ID: Final = (OBSERVED_ROUTES.name, REPEATED_PUTS.name, SIGHTINGS.name, MESSAGES.name)
+_LINKED: Final = (REPEATED_PUTS.name, MESSAGES.name)
+"""A load of these tables is finished only when its puts are linked with the stored ones."""
 _NOT_DERIVED: Final = SyntheticPuts(pa.table({}), {})
 _GONE: Final = "_gone"
 _KEYED: Final = frozenset(
@@ -225,7 +235,36 @@ def write_load(
         _delete_counts(lake, split)
     for name in names:
         write_rows(lake, name, tables[name], transaction)
-        _write_loads(lake, [x for x in rows if x[c.TABLE] == name])
+        if name not in _LINKED:
+            _write_loads(lake, [row for row in rows if row[c.TABLE] == name])
+    _link_written(lake, files)
+    _write_loads(lake, [row for row in rows if row[c.TABLE] in _LINKED])
+
+
+def _link_written(lake: Lake, files: Sequence[LoadFile]) -> None:
+    records = [file for file in files if REPEATED_PUTS.name in file.rows and not file.fields]
+    if records:
+        prefer_records(lake, pa.concat_tables(file.rows[REPEATED_PUTS.name] for file in records))
+    large = [file.load_id for file in files if file.frames]
+    if large:
+        link_loads(lake, large)
+
+
+def finish_killed_loads(lake: Lake) -> None:
+    """Link the puts of the loads that were killed after they had written all their rows."""
+    loaded = read_loaded_contents(lake)
+    unfinished = [load for load in current_loads(lake) if load[c.LOADED_AT] is None]
+    written = [load for load in unfinished if loaded.has(load[t.CONTENT], load[t.BYTES])]
+    if not written:
+        return
+    load_ids = sorted({load[t.LOAD_ID] for load in written})
+    repeats = lake.read_or_empty(REPEATED_PUTS.name, t.LOAD_ID, load_ids)
+    records = to_arrow(repeats.dropna(subset=[c.RECORDED_QMGR]))
+    if records.num_rows:
+        prefer_records(lake, records.cast(lake.arrow_schema(REPEATED_PUTS.name)))
+    link_loads(lake, load_ids)
+    lake.create([LOADS])
+    _write_loads(lake, [{**load, c.LOADED_AT: datetime.now(UTC)} for load in written])
 
 
 def write_rows(
@@ -274,6 +313,8 @@ def _load_rows(files: Sequence[LoadFile], synthetic: SyntheticPuts) -> Iterator[
             t.WHOLE: file.part.whole if file.between.name else None,
             t.SINCE: file.between.since,
             t.UNTIL: file.between.until,
+            t.FIRST_RECORD: file.times and file.times.first,
+            t.LAST_RECORD: file.times and file.times.last,
             t.NUMBERED: file.is_numbered,
             t.CONTINUES: next(reversed(file.part.earlier_loads), None),
         }

@@ -71,6 +71,12 @@ def not_routed(lake):
     lake.load(write_puts(0, 11, count=40))
 
 
+def rejected_records(lake):
+    file = write_puts(1)
+    file.write_text(file.read_text().replace(f"{at(1, 0):%F}T", "n/a ", 10))
+    return lake.daily(write_dumps(1), "records")
+
+
 def recorded_failure(lake):
     write_put_inhibited_event(at(0, 9.1))
     return lake.daily(records="records")
@@ -98,6 +104,7 @@ def overflow_is_learned_later(lake):
         (healthy, "ok", set()),
         (stale, "unknown", {"STALE"}),
         (not_routed, "unknown", {"NOT_ROUTED"}),
+        (rejected_records, "unknown", {"REJECTED_RECORDS"}),
         (recorded_failure, "unknown", {"RECORDED_FAILURES"}),
         (quarantined, "unknown", {"QUARANTINED"}),
         (overflow_is_learned_later, "harm", set()),

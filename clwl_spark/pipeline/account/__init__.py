@@ -6,6 +6,7 @@ Every command and page that says whether a lake's messages arrived reads it.
 - `doubt`: `Doubt`, and what doubts do to a verdict.
 - `reading`: `read_account`, and the list of the functions that find doubts.
 - `inquiry`: what those functions are given.
+- `volumes`: the rule by which `missing_puts` compares a day with earlier ones.
 - `stored`: the table behind the view `doubts`.
 
 The other modules find doubts. To add a kind, write one such function and list it in `reading`.

@@ -1,7 +1,7 @@
 """A reason to distrust the counts of a period, and its effect on a verdict."""
 
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, fields, replace
 from datetime import datetime
 from enum import StrEnum
 from typing import Final
@@ -15,6 +15,11 @@ class DoubtKind(StrEnum):
     """The kinds of doubt, most urgent first."""
 
     REJECTED_PUTS = "REJECTED_PUTS"
+    REJECTED_RECORDS = "REJECTED_RECORDS"
+    NOTHING_LOADED = "NOTHING_LOADED"
+    REPEATED_PUTS = "REPEATED_PUTS"
+    FEED_STOPPED = "FEED_STOPPED"
+    MISSING_PUTS = "MISSING_PUTS"
     QUARANTINED = "QUARANTINED"
     RECORDED_FAILURES = "RECORDED_FAILURES"
     RECORDED_ROUTE = "RECORDED_ROUTE"
@@ -50,6 +55,12 @@ class Doubt:
     qmgr: str = ""
     subject: str = ""
     size: int | None = None
+
+    @classmethod
+    def from_row(cls, row: Row) -> "Doubt":
+        """Read a row of `stored_doubts`."""
+        values = {field.name: row[field.name] for field in fields(cls)}
+        return cls(**values | {"kind": DoubtKind(row["kind"])})
 
     @property
     def key(self) -> tuple[str, str, str, datetime | None]:

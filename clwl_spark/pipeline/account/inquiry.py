@@ -4,11 +4,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
+from clwl_spark.pipeline.account.doubt import Doubt
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.counts.reading import Counts, read_counts
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, sum_dispositions
 from clwl_spark.rows import Row
 from clwl_spark.store.lake import Lake
+from clwl_spark.tables import STORED_DOUBTS
 from clwl_spark.time_options import TimeSpan
 
 
@@ -21,6 +23,7 @@ class Inquiry:
         only_runs: other runs' puts in the same period are not part of the account.
         known_counts: the period's counts, if the caller has read them.
         known_dispositions: their sums, if the caller has computed them.
+        volume_doubts: the result of `check_volumes`, for all time; None = the stored one applies.
     """
 
     context: Context
@@ -28,6 +31,7 @@ class Inquiry:
     only_runs: bool = False
     known_counts: Counts | None = None
     known_dispositions: DispositionCounts | None = None
+    volume_doubts: Sequence[Doubt] | None = None
 
     @property
     def lake(self) -> Lake:
@@ -49,3 +53,8 @@ class Inquiry:
     @cached_property
     def dispositions(self) -> DispositionCounts:
         return self.known_dispositions or sum_dispositions(self.counts, self.context.rule_set())
+
+    @cached_property
+    def stored_doubts(self) -> list[Doubt]:
+        """The doubts that the last job left, for all time."""
+        return [*map(Doubt.from_row, self.lake.in_memory(STORED_DOUBTS.name).to_pylist())]

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import Final
 
-from clwl_spark.pipeline.account import records, rejections, unfinished
+from clwl_spark.pipeline.account import loads, missing_puts, records, rejections, unfinished
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind, by_urgency
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.model import Account
@@ -15,11 +15,12 @@ from clwl_spark.tables import (
     DATA_CHANGES,
     HOP_ENDINGS,
     HOPS,
-    LOAD_REJECTS,
+    LOAD_PROBLEMS,
     LOADS,
     OBSERVED_ROUTES,
     OUTCOMES,
     REJECTED_MESSAGES,
+    STORED_DOUBTS,
 )
 from clwl_spark.tables.backlogs import HELD_COUNTS, HELD_MARKS
 
@@ -28,6 +29,10 @@ Finder = Callable[[Inquiry], Iterable[Doubt]]
 
 LAKE_FINDERS: Final[Mapping[DoubtKind, Finder]] = {
     DoubtKind.REJECTED_PUTS: rejections.rejected_puts,
+    DoubtKind.REJECTED_RECORDS: loads.rejected_records,
+    DoubtKind.REPEATED_PUTS: loads.repeated_puts,
+    DoubtKind.FEED_STOPPED: missing_puts.stopped_feed,
+    DoubtKind.MISSING_PUTS: missing_puts.missing_puts,
     DoubtKind.QUARANTINED: unfinished.quarantined_snapshots,
     DoubtKind.STALE: unfinished.stale_results,
     DoubtKind.NOT_ROUTED: unfinished.unrouted_messages,
@@ -53,7 +58,8 @@ _OTHER_TABLES: Final = (
     REJECTED_MESSAGES,
     DATA_CHANGES,
     LOADS,
-    LOAD_REJECTS,
+    LOAD_PROBLEMS,
+    STORED_DOUBTS,
 )
 ACCOUNT_TABLES: Final = (*TRAFFIC_TABLES, *(table.name for table in _OTHER_TABLES))
 """A cached account is valid until one of these tables changes."""

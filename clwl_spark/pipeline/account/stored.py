@@ -9,6 +9,7 @@ from pyspark.sql import DataFrame, SparkSession
 
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.account.missing_puts import check_volumes
 from clwl_spark.pipeline.account.reading import LAKE_FINDERS, PERIOD_FINDERS, find_doubts
 from clwl_spark.pipeline.horizon import horizon
 from clwl_spark.spark.frames import frame_from_arrow
@@ -24,7 +25,7 @@ def stored_doubts(lake: Lake) -> dict[Doubt, datetime]:
     doubts = {}
     for row in lake.in_memory(STORED_DOUBTS.name).to_pylist():
         found_at = row.pop(FOUND_AT)
-        doubt = Doubt(**row | {c.KIND: DoubtKind(row[c.KIND])})
+        doubt = Doubt.from_row(row)
         if doubt.span.overlaps(lake.span):
             doubts[doubt] = found_at
     return doubts
@@ -40,7 +41,10 @@ def store_doubts(inquiry: Inquiry, found: Sequence[Doubt]) -> dict[Doubt, dateti
     stored = stored_doubts(lake)
     doubts = [doubt for doubt in stored if _was_not_checked(doubt, inquiry)]
     doubts += [doubt for doubt in found if doubt.kind in PERIOD_FINDERS]
-    doubts += find_doubts(Inquiry(inquiry.context.for_all_time(), inquiry.runs), LAKE_FINDERS)
+    all_time = Inquiry(
+        inquiry.context.for_all_time(), inquiry.runs, volume_doubts=inquiry.volume_doubts
+    )
+    doubts += find_doubts(all_time, LAKE_FINDERS)
     retained = TimeSpan(horizon(lake) if doubts else None)
     by_key = {doubt.key: doubt for doubt in doubts if doubt.span.overlaps(retained)}
 
@@ -64,6 +68,7 @@ def _was_not_checked(doubt: Doubt, inquiry: Inquiry) -> bool:
 
 def refresh_doubts(inquiry: Inquiry) -> list[Doubt]:
     """Find the doubts about a period, store them, and return them."""
+    inquiry = check_volumes(inquiry)
     doubts = find_doubts(inquiry)
     store_doubts(inquiry, doubts)
     return doubts

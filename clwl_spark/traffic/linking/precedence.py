@@ -3,7 +3,6 @@
 The lake is then the same as if the record had been loaded first, except that put_seq stays.
 """
 
-from collections.abc import Sequence
 from typing import Final
 
 import pyarrow as pa
@@ -22,7 +21,6 @@ from clwl_spark.tables.timestamps import to_epoch_micros
 from clwl_spark.traffic.linking.link import link_loads
 from clwl_spark.traffic.linking.matching import own_hops
 from clwl_spark.traffic.linking.stored import rows_since
-from clwl_spark.traffic.model import LoadFile
 from clwl_spark.traffic.overlap import IDENTITY
 from clwl_spark.traffic.spool import with_columns
 
@@ -30,14 +28,11 @@ _SAME: Final = [*IDENTITY]
 
 
 @releasing()
-def prefer_records(lake: Lake, files: Sequence[LoadFile]) -> None:
-    """Swap the records that these written files repeat with the stored puts that have no route.
+def prefer_records(lake: Lake, repeats: pa.Table) -> None:
+    """Swap some written rows of `repeated_puts` with the stored puts that have no route.
 
     Rows that another program wrote have no load_id, and are left as they are.
     """
-    if not (files := [x for x in files if REPEATED_PUTS.name in x.rows and not x.fields]):
-        return
-    repeats = pa.concat_tables(x.rows[REPEATED_PUTS.name] for x in files)
     first = pc.min(repeats[c.PUT_TIME]).as_py()
     repeats = with_columns(repeats, {c.RECORDED_ROUTE: own_hops(repeats)})
     records = frame_from_arrow(lake.spark, repeats.drop_columns([c.PUT_SEQ, COPIES]))
@@ -53,4 +48,4 @@ def prefer_records(lake: Lake, files: Sequence[LoadFile]) -> None:
     with changing_messages(lake, first, "MQ's records of loaded puts were added"):
         lake.update(OBSERVED_ROUTES.name, stored.select(*_SAME, c.PUT_SEQ), same)
         lake.update(MESSAGES.name, records.join(stored.select(*_SAME), _SAME, "left_semi"), same)
-    link_loads(lake, [x.load_id for x in files])
+    link_loads(lake, repeats[LOAD_ID].unique().to_pylist())

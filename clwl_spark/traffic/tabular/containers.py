@@ -18,6 +18,7 @@ from typing import IO, Final, NamedTuple
 from clwl_spark.mq.read.records import PassedOver
 from clwl_spark.text import limits
 from clwl_spark.text.archives import HEAD_BYTES, ArchiveError, detect_container, read_members
+from clwl_spark.text.markers import is_marker
 from clwl_spark.traffic.tabular.csv_tables import HEADER_BYTES, find_header
 from clwl_spark.traffic.tabular.file_table import LoadReject
 from clwl_spark.traffic.tabular.mapping import NEEDED, count_needed_columns
@@ -88,6 +89,8 @@ class Unpacker:
             with tempfile.NamedTemporaryFile(dir=self.folder, delete=False) as copy:
                 copy.write(head)
                 shutil.copyfileobj(member.stream, copy)
+            if is_marker(Path(member.name.removeprefix(name)), Path(copy.name)):
+                continue
             # `read_members` opens every zip file except an Office document.
             if head.startswith(_OLE) or detect_container(head):
                 yield from self._extract_sheets(member.name, Path(copy.name))

@@ -344,3 +344,22 @@ def test_a_correlation_id_names_the_requester_behind_a_gateway(spark, tmp_path):
             "Y",
             "X",
         ]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("step", ["own_hops", "changing_messages", "link_loads"])
+def test_a_record_replaces_a_tables_put_despite_a_kill(lake, load, tmp_path, monkeypatch, step):
+    def killed(*_):
+        raise KeyboardInterrupt
+
+    files = write_files(tmp_path, "spans")
+    load(files["A0"], files["G0"])
+    table = write_table(tmp_path, lake)
+    with cw.lake(tmp_path / "other", spark=lake.spark, create=True) as other:
+        other.load([table, files["G0"]])
+        with monkeypatch.context() as patch:
+            patch.setattr(f"clwl_spark.traffic.linking.precedence.{step}", killed)
+            with pytest.raises(KeyboardInterrupt):
+                other.load(files["A0"])
+        other.load(files["A0"])
+        assert contents(other.tables) == contents(lake)

@@ -1,0 +1,25 @@
+"""Recognize the marker, checksum and temporary files that exporters leave next to their data."""
+
+import re
+from pathlib import Path, PurePath
+from typing import Final
+
+_WORK_FOLDERS: Final = frozenset({"_temporary", "_spark_metadata"})
+# Suffixes match only in lower case, because a dump can be named after a queue manager QM.TMP.
+_NEVER_DATA: Final = re.compile(
+    r"_SUCCESS|_(started|committed)_\w+|_(common_)?metadata|.*_\$folder\$"
+    r"|(MD5|SHA\d+)SUMS(\.txt)?|.*\.(crc|cksum|(md5|sha\d+)(sum)?)"
+    r"|.*\.(tmp|temp|part|partial|filepart|crdownload|inprogress|swp|_COPYING_)|~\$.*"
+    r"|Thumbs\.db|desktop\.ini"
+)
+_FLAG: Final = re.compile(r"(.*\.|_)?(done|ok|ready|success|complete|trg|lock)", re.IGNORECASE)
+_MAX_FLAG_BYTES: Final = 48
+"""Some sites rename a finished export to NAME.done, so a flag must also be too short for data."""
+
+
+def is_marker(name: PurePath, content: Path) -> bool:
+    """Return whether a file holds no input. `name` is its path within a folder or an archive."""
+    if _WORK_FOLDERS.intersection(name.parts) or _NEVER_DATA.fullmatch(name.name):
+        return True
+    is_flag = bool(_FLAG.fullmatch(name.name)) and content.is_file()
+    return is_flag and content.stat().st_size <= _MAX_FLAG_BYTES

@@ -1,0 +1,21 @@
+"""The bytes by which a lake recognizes a file."""
+
+from clwl_spark.mq.traffic.read import Bytes, has_mq_records
+from clwl_spark.text.encoding import encoding_from_content
+from clwl_spark.traffic.records.parts import HEAD_BYTES, convert_to_utf8
+from clwl_spark.traffic.tabular.formats import is_text
+
+
+def identifying_bytes(data: Bytes) -> tuple[Bytes, bool]:
+    """Return a file's bytes as they are hashed, and whether it has MQ traces, events or counts.
+
+    Some encodings are converted to UTF-8 first.
+    """
+    head = data[:HEAD_BYTES]
+    has_records = is_text(head) and has_mq_records(
+        convert_to_utf8(data[: 4 * HEAD_BYTES])[:HEAD_BYTES]
+    )
+    # Lakes store these hashes, so this condition must not change. Its last test is also true for
+    # most UTF-16 that has a byte order mark.
+    is_converted = has_records or (is_text(head) and encoding_from_content(head))
+    return (convert_to_utf8(data) if is_converted else data), has_records

@@ -1,0 +1,169 @@
+"""Files that are damaged, corrected, written again or late."""
+
+from pathlib import Path
+
+import pandas as pd
+import pytest
+from nightly import at, write_dumps
+
+import clwl_spark as cw
+from clwl_spark.cli import main
+
+core = pytest.mark.core
+full = pytest.mark.full
+
+HEADER = "qmgr,put_time,object_name\n"
+INVALID = "SHOP,never,ORDERS\n"
+
+
+@pytest.fixture
+def lake(spark, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("records").mkdir()
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as opened:
+        yield opened
+
+
+def puts(hours, queue="ORDERS"):
+    return "".join(f"SHOP,{at(1, hour).isoformat()},{queue}\n" for hour in hours)
+
+
+def load(lake, rows, name="puts.csv", **options):
+    Path("records", name).write_text(HEADER + rows)
+    return lake.load("records", **options)
+
+
+def hours(lake):
+    times = lake.tables.in_memory("messages")["put_time"].to_pylist()
+    return sorted((time - at(1, 0)).total_seconds() / 3600 for time in times)
+
+
+def problems(lake):
+    rows = lake.tables.in_memory("load_problems").to_pylist()
+    return [row["kind"] for row in rows if row["rows"]]
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "expected"),
+    [
+        pytest.param([1, 3, 3], [1, 2, 3, 3, 3], [1, 2, 3, 3, 3], id="late rows", marks=core),
+        pytest.param([1, 2, 3], [3, 4, 5], [1, 2, 3, 3, 4, 5], id="next export", marks=core),
+        pytest.param(range(20), range(1, 21), range(21), id="moving window", marks=full),
+        pytest.param([2, 1], [3, 2, 1], [1, 2, 3], id="newest first", marks=full),
+        pytest.param(range(9), range(4), range(9), id="cut short", marks=full),
+        pytest.param([5, *range(12)], range(12), range(12), id="row removed", marks=full),
+        pytest.param([2, 4], [1, 3, 5], range(1, 6), id="other puts", marks=full),
+    ],
+)
+def test_a_file_that_is_written_again_counts_each_put_once(lake, first, second, expected):
+    load(lake, puts(first))
+    load(lake, puts(second))
+    assert (hours(lake), problems(lake)) == (list(expected), [])
+
+
+@full
+def test_senders_that_share_a_file_name_do_not_replace_each_other(lake):
+    load(lake, puts([5]).replace("SHOP", "HUB"))
+    load(lake, puts(range(1, 20)))
+    load(lake, puts(range(20)))
+    assert hours(lake) == sorted([5, *range(20)])
+
+
+@full
+def test_unloading_an_earlier_version_keeps_the_puts_of_the_later_one(lake):
+    (first,) = load(lake, puts(range(6))).loads.values()
+    load(lake, puts(range(2, 8)))
+    lake.unload(first)
+    assert hours(lake) == list(range(2, 8))
+
+
+@full
+def test_a_dry_run_or_a_failed_load_replaces_nothing(lake):
+    load(lake, puts([1, 3]))
+    load(lake, puts([1, 2, 3]), dry_run=True)
+    with pytest.raises(cw.InputError):
+        load(lake, puts([1, 2, 3]) + INVALID, strict=True)
+    assert (hours(lake), problems(lake)) == ([1, 3], [])
+
+
+@core
+def test_a_repeat_under_another_name_is_a_problem_until_one_is_unloaded(lake):
+    load(lake, puts(range(1, 15)))
+    load(lake, puts(range(15)), "again.csv")
+    assert problems(lake) == ["REPEATED"]
+    lake.unload("records/puts.csv")
+    assert (hours(lake), problems(lake)) == (list(range(15)), [])
+
+
+@pytest.mark.parametrize(
+    ("damaged", "kind"),
+    [
+        pytest.param(puts([1]) + INVALID, "INVALID", marks=core, id="invalid"),
+        pytest.param(puts([1, 2])[:-20], "INCOMPLETE", marks=full, id="cut"),
+        pytest.param(INVALID, "UNUSABLE", marks=core, id="unusable"),
+    ],
+)
+def test_only_the_corrected_file_ends_a_problem(lake, damaged, kind):
+    Path("records/other.csv").write_text(HEADER + puts([3]))
+    for rows in (damaged, damaged, puts([25]), puts([25])):
+        load(lake, rows)
+        assert problems(lake) == [kind]
+    load(lake, puts([1, 2]))
+    assert (hours(lake), problems(lake)) == ([1, 2, 3, 25], [])
+
+
+@full
+@pytest.mark.parametrize("rows", [INVALID, puts([1]) + INVALID])
+def test_unloading_a_file_ends_its_problem(lake, rows):
+    Path("records/other.csv").write_text(HEADER + puts([3]))
+    load(lake, rows)
+    lake.unload("records/puts.csv")
+    assert (hours(lake), problems(lake)) == ([3], [])
+
+
+@core
+def test_markers_and_empty_exports_are_no_problem_even_in_a_retry(lake):
+    for name in ("_SUCCESS", "puts.csv.sha256", "next.csv.tmp", "puts.done"):
+        Path("records", name).write_text("0123")
+    for name, text in (("quiet.csv", HEADER), ("events.json", ""), ("list.json", "[]\n")):
+        Path("records", name).write_text(text)
+    for _ in ("first run", "retry"):
+        load(lake, puts([1]))
+        assert (hours(lake), problems(lake)) == ([1], [])
+
+
+@full
+def test_the_job_routes_despite_an_empty_folder_and_applies_a_correction(lake, capsys):
+    load(lake, puts([1, 2], "TYPO"))
+    Path("records/puts.csv").unlink()
+    assert main(["daily", "--lake=lake", f"--topology={write_dumps(0)}", "--records=records"]) == 2
+    assert "empty" in capsys.readouterr().err
+    assert lake.table("outcomes").count() == 2
+
+    Path("records/puts.csv").write_text(HEADER + puts([1, 2]))
+    assert (lake.daily(records="records").verdict, hours(lake)) == ("ok", [1, 2])
+
+
+@pytest.mark.parametrize(
+    "as_frame", [pytest.param(False, marks=core), pytest.param(True, marks=full)]
+)
+def test_a_backfilled_day_is_routed_in_order_although_its_numbers_restart(lake, as_frame):
+    topology = {
+        "cluster_channels": pd.DataFrame({"qmgr": [*"ABC"], "channel": [*"ABC"], "cluster": "K"}),
+        "queues": pd.DataFrame({"qmgr": [*"BC"], "queue": "Q", "qtype": "QLOCAL", "cluster": "K"}),
+    }
+    lake.ingest_frames(topology, "first", valid_from=at(0, 0))
+    for day in (2, 3, 1):
+        times = [at(day, hour) for hour in range(3)]
+        rows = pd.DataFrame(
+            {"qmgr": "A", "put_seq": [1, 2, 3], "put_time": times, "object_name": "Q"}
+        )
+        if as_frame:
+            lake.load_frame(rows)
+        else:
+            rows.to_csv("puts.csv", index=False)
+            lake.load("puts.csv")
+        lake.route()
+    lake.restate()
+    outcomes = lake.tables.in_memory("outcomes").sort_by("put_time")
+    assert "".join(outcomes["dest_qmgr"].to_pylist()) == "BCBCBCBCB"
