@@ -20,6 +20,7 @@ from clwl_spark.pipeline.backlogs.release import release_backlogs
 from clwl_spark.pipeline.counts.reading import Counts, read_counts
 from clwl_spark.pipeline.maintenance.restate import route_with_hops
 from clwl_spark.routing.options import RouteOptions
+from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.store.marks import current_versions, read_mark, write_mark
 from clwl_spark.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.tables import COUNT_MARKS, PATH_COUNTS
@@ -155,7 +156,7 @@ def test_spark_counts_cut_periods_and_rejects_a_negative_count(lake, folder):
     assert progress_of(lake) == {"arrived": 2, "waiting": 4}
     double(folder, HELD_COUNTS)
     mark_as_valid(lake, HELD_MARKS, HELD_COUNTS)
-    with pytest.raises(PySparkException, match="clwl maintain"):
+    with pytest.raises((PySparkException, Py4JJavaError), match="clwl maintain"):
         lake.view("traffic").collect()
 
 
