@@ -53,6 +53,7 @@ nav:
       - Route a DataFrame: how-to/transform.md
       - Run the routing pipeline: how-to/pipeline.md
       - Act on the nightly verdict: how-to/verdicts.md
+      - Handle missing dumps: how-to/missing-dumps.md
       - Ingest a configuration: how-to/ingest.md
       - Collect from running queue managers: how-to/collect.md
       - Load messages: how-to/load-messages.md

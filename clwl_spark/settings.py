@@ -168,6 +168,8 @@ class Settings(BaseModel):
     binding_ttl: _Duration
     duplicates: Literal["keep", "reject"]
     apply_events: bool
+    max_dump_lag: _Duration
+    max_dump_age: _Duration
     unchecked_snapshots: Literal["warn", "reject"]
     volume_min_share: Annotated[float, Field(ge=0, le=1)]
     volume_min_puts: Annotated[int, Field(ge=1)]

@@ -145,6 +145,7 @@ from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.route_lake import follow_lake
 from clwl_spark.pipeline.routed_run import RoutedRun
 from clwl_spark.pipeline.snapshots.ingest import IngestSummary
+from clwl_spark.pipeline.snapshots.whole_capture import GapPolicy
 from clwl_spark.pipeline.views import frames as view_frames
 from clwl_spark.render import shares as insights_text
 from clwl_spark.render.metrics import prometheus_registry
@@ -241,6 +242,7 @@ class OpenLake:
         since: TimeOption | None = None,
         report: str | Path | None = None,
         fail_on: str | None = None,
+        accept: Names = (),
         **gx: Unpack[GxOptions],
     ) -> CheckResult[DailyResult]:
         """Run the daily job: ingest, validate, load, route, restate and check the outcomes.
@@ -267,6 +269,7 @@ class OpenLake:
                 selects those whose result this run has changed, and an age includes them.
             report: Write report.html to this folder.
             fail_on: "harm" or "unknown". This verdict, or a worse one, counts as a failure.
+            accept: Queue managers that are retired, or whose doubtful dumps are right.
             **gx: Your Great Expectations context, checkpoint, modules and parameters.
 
         Returns:
@@ -276,7 +279,8 @@ class OpenLake:
             as_paths(topology), as_paths(records), table=as_names("table", table),
             snapshot=snapshot, observer=observer, map=_as_map(fields), time_zone=time_zone,
             time_format=time_format, hops=hops, gates=as_gates(gates), on_failure=on_failure,
-            since=since, report=optional_path(report), fail_on=fail_on, **gx,
+            since=since, report=optional_path(report), fail_on=fail_on,
+            accept=as_names("accept", accept), **gx,
         )  # fmt: skip
         result = self._run(daily.run, options)
         _warn_of_rejects("ingest_rejects", len(result.ingest.rejects) if result.ingest else 0)
@@ -331,6 +335,8 @@ class OpenLake:
         strict: bool = False,
         member: Names = (),
         time_zone: str | None = None,
+        keep_missing: bool = False,
+        accept: Names = (),
     ) -> Result[IngestSummary]:
         """Read MQSC files, dumps and DISPLAY output into a snapshot.
 
@@ -349,6 +355,8 @@ class OpenLake:
             member: Members of a uniform cluster that the shared scripts apply to, each as `QM` or
                 `QM=CONNAME`.
             time_zone: Time zone of capture times that have none. Defaults to UTC.
+            keep_missing: Keep the last known definitions of missing queue managers.
+            accept: Queue managers that are retired, or whose doubtful dumps are right.
 
         Returns:
             The `rows` of each table, and the `rejects` and `warnings`.
@@ -356,7 +364,7 @@ class OpenLake:
         options = ingest.IngestOptions(
             as_paths(paths), snapshot, valid_from=valid_from, observer=observer, base=base,
             encoding=encoding, strict=strict, member=as_names("member", member),
-            time_zone=time_zone,
+            time_zone=time_zone, keep_missing=keep_missing, accept=as_names("accept", accept),
         )  # fmt: skip
         summary = self._run(ingest.run, options)
         _warn_of_rejects("ingest_rejects", len(summary.rejects))
@@ -364,7 +372,13 @@ class OpenLake:
 
     @checked
     def ingest_frames(
-        self, tables: Mapping[str, Frame], snapshot: str, *, valid_from: TimeOption | None = None
+        self,
+        tables: Mapping[str, Frame],
+        snapshot: str,
+        *,
+        valid_from: TimeOption | None = None,
+        keep_missing: bool = False,
+        accept: Names = (),
     ) -> Result[FrameIngestResult]:
         """Store your own topology tables as a snapshot, replacing any rows that it has.
 
@@ -381,6 +395,8 @@ class OpenLake:
             tables: Spark or pandas DataFrames by table name.
             snapshot: Name of the snapshot.
             valid_from: When the snapshot takes effect. Defaults to now for a new snapshot.
+            keep_missing: Keep the last known definitions of missing queue managers.
+            accept: Queue managers that are retired, or whose doubtful dumps are right.
 
         Returns:
             The `rows` of each table, and whether the snapshot `changed`.
@@ -394,8 +410,15 @@ class OpenLake:
                 "invalid tables: expected a dict of DataFrames by table name, such as "
                 "{'queues': DataFrame}"
             )
+        if accept and not keep_missing:
+            raise UsageError("accept needs keep_missing=True")
         with self._use("ingest", TableAccess(writes=SNAPSHOT_TABLES, is_much=True)) as context:
-            return Result(dataframes.ingest_frames(context.lake, tables, snapshot, valid_from))
+            policy = None
+            if keep_missing:
+                policy = GapPolicy(context.settings.max_dump_lag, as_names("accept", accept))
+            return Result(
+                dataframes.ingest_frames(context.lake, tables, snapshot, valid_from, policy)
+            )
 
     @checked
     def snapshots(self) -> pd.DataFrame:

@@ -210,6 +210,8 @@ def ingest_collection(context: Context, collection: Collection) -> Collection:
     Raises:
         UsageError: the lake already has a snapshot of that name.
     """
+    from clwl_spark.pipeline.snapshots.capture_log import write_log
+    from clwl_spark.pipeline.snapshots.gaps import Previous
     from clwl_spark.pipeline.snapshots.last_known import keep_last_known
     from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
     from clwl_spark.tables import SNAPSHOTS
@@ -234,7 +236,11 @@ def ingest_collection(context: Context, collection: Collection) -> Collection:
             f"snapshot '{name}' already exists. The collected replies are saved in "
             f"{replies.folder}; store them under a new name with `clwl ingest`"
         )
-    kept = keep_last_known(lake, latest.snapshot_id, replies) if latest and replies.gaps else []
+    kept = []
+    if replies.gaps:
+        gaps = keep_last_known(Previous.of(lake, latest) if latest else Previous(), replies)
+        write_log(lake, name, gaps)
+        kept = sorted(gap.qmgr for gap in gaps if gap.kept_from)
     summary = ingest.run(context, ingest.IngestOptions([replies.folder], name, replies.started))
     return replace(collection, snapshot_id=name, ingest=summary, last_known=tuple(kept))
 

@@ -27,6 +27,7 @@ from clwl_spark.filesystem.locations import local_path
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 
 if TYPE_CHECKING:
+    from clwl_spark.checks.gates.new_warnings import NewWarning
     from clwl_spark.checks.gates.results import ValidationReport
     from clwl_spark.commands.load import LoadResult
     from clwl_spark.commands.restate import RestateResult
@@ -105,12 +106,13 @@ class DailyOptions(Options):
         "Exit with code 1, and run --on-failure, if the verdict is this or worse: harm or unknown. "
         "By default, only a failed gate does that.",
     )
+    accept: Sequence[str] = same_flag(ingest.IngestOptions, "accept")
 
     def __post_init__(self) -> None:
         if self.fail_on not in _FAILING_VERDICTS:
             raise UsageError(f"--fail-on must be harm or unknown, got {self.fail_on!r}")
-        if not self.topology and (self.snapshot or self.observer):
-            raise UsageError("--snapshot and --observer need --topology")
+        if not self.topology and (self.snapshot or self.observer or self.accept):
+            raise UsageError("--accept, --snapshot and --observer need --topology")
         if not (self.records or self.table) and (self.map or self.time_format):
             raise UsageError("--map and --time-format need --records or --table")
         if "-" in map(str, (*self.topology, *self.records)):
@@ -121,7 +123,13 @@ class DailyOptions(Options):
         """Return the options of the step `ingest`. `name` applies unless --snapshot is given."""
         snapshot = name if self.snapshot is None else self.snapshot
         return ingest.IngestOptions(
-            self.topology, snapshot, "captured", self.observer, time_zone=self.time_zone
+            self.topology,
+            snapshot,
+            "captured",
+            self.observer,
+            time_zone=self.time_zone,
+            keep_missing=True,
+            accept=self.accept,
         )
 
     def loading(self) -> load.LoadOptions | None:
@@ -193,6 +201,7 @@ class DailyResult:
         outages: the query `outages` for their period; None if all arrive without waiting.
         changes: what the verdict reports; None if --since leaves some changes out.
         load_error: why nothing could be loaded. It is raised after the other steps have run.
+        new_warnings: the warnings of gates that the previous job did not have.
     """
 
     ingest: IngestSummary | None
@@ -208,6 +217,7 @@ class DailyResult:
     changes: Changes | None = None
     fail_on: str | None = None
     load_error: InputError | None = None
+    new_warnings: Sequence[NewWarning] = ()
 
     @property
     def validations(self) -> list[ValidationReport]:
@@ -237,6 +247,7 @@ class DailyResult:
             "causes": self.causes.to_json()["rows"] if self.causes else [],
             "outages": self.outages.to_json()["rows"] if self.outages else [],
             **{x: step.to_json() if (step := getattr(self, x)) else None for x in steps},
+            "new_warnings": [warning._asdict() for warning in self.new_warnings],
             "report": self.report and str(self.report),
         }
 
@@ -268,6 +279,7 @@ def run(context: Context, options: DailyOptions) -> DailyResult:
 
 
 def _run_job(context: Context, options: DailyOptions) -> DailyResult:
+    from clwl_spark.checks.gates.new_warnings import find_new_warnings
     from clwl_spark.pipeline.daily import run_daily_job
 
     commands = _Commands(options)
@@ -287,6 +299,9 @@ def _run_job(context: Context, options: DailyOptions) -> DailyResult:
         fail_on=options.fail_on,
         load_error=commands.load_error,
     )
+    last_job = job.changes.found_after if job.changes else None
+    new_warnings = find_new_warnings(context.lake, result.validations, last_job)
+    result = replace(result, new_warnings=new_warnings)
     if options.on_failure and result.verdict_fails:
         _notify_of_verdict(context, options.on_failure, result)
     return result
@@ -356,6 +371,13 @@ class _Commands:
             if loading.table and isinstance(error, NoRecordFilesError):
                 self.loaded = load.run(context, replace(loading, paths=()), is_daily=True)
 
+    def review_retirements(self, context: Context) -> None:
+        from clwl_spark.pipeline.snapshots.whole_capture import has_puts_of_retired
+
+        if self.ingested and has_puts_of_retired(context.lake, self.ingested):
+            self.ingest(context)
+            self.validate_snapshots(context)
+
     def restate(self, context: Context) -> None:
         self.restated = restate.restate_lake(context, restate.RestateOptions())
 
@@ -409,7 +431,7 @@ def _ingest(context: Context, options: DailyOptions) -> IngestSummary:
 
     sources = find_definition_sources(options.topology, options.observer)
     name = options.snapshot or capture_name(sources, parse_time_zone(options.time_zone))
-    summary = ingest.run(context, options.ingesting(name))
+    summary = ingest.run(context, options.ingesting(name), is_named_by_content=not options.snapshot)
     if not summary.written:
         raise IngestError(
             f"{sources.named} contains no MQ configuration. Specify dumps, MQSC or DISPLAY output, "
@@ -445,6 +467,7 @@ def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextP
 
     yield from verdict_lines(result.assessment)
     yield from doubt_lines(result.puts.doubts)
+    yield from text.new_warning_lines(result.new_warnings)
     period = result.puts.period
     if times := [*filter(None, (period.first_put, period.last_put))]:
         old = "" if result.route and result.route.messages else " No puts are new in this run."
@@ -477,6 +500,7 @@ def _step_rows(result: DailyResult) -> Iterator[tuple[str, str]]:
     if read := result.ingest:
         files, rejects = counted(read.files, "file"), counted(len(read.rejects), "record")
         yield "ingest", f"snapshot {read.snapshot_id} from {files}; {rejects} rejected"
+        yield from (("", line) for line in text.capture_lines(read.captures))
     yield "validate", f"{result.validate.subject} is {text.gates_text(result.validate)}"
     if result.load:
         yield "load", text.load_text(result.load.summary)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 _AFTER_REJECTS: Final = (
     "Only the invalid input named above was skipped; everything else was ingested. To include it, "
-    "correct the file or capture it again, then repeat `clwl ingest`"
+    "correct the file or capture it again, then repeat the command"
 )
 
 
@@ -78,11 +78,29 @@ class IngestOptions(Options):
         "With --valid-from captured: the time zone of the machine that ran dmpmqcfg, such as "
         "Europe/Paris. Default: UTC.",
     )
+    keep_missing: bool = switch(
+        "--keep-missing",
+        "Compare the files with the previous snapshot, as `clwl daily` does. A queue manager whose "
+        "dump is missing, failed or cut short keeps its last known definitions.",
+    )
+    accept: Sequence[str] = flag(
+        "--accept QM",
+        "Take this queue manager's files as they are, although its dump seems missing, cut short "
+        "or old. Without a dump, it is retired. Later runs remember this. May be repeated.",
+        default=(),
+        kind=list[str],
+    )
 
     def __post_init__(self) -> None:
         from clwl_spark.pipeline.files import check_snapshot_name
 
         check_snapshot_name(self.snapshot)
+        if self.accept and not self.keep_missing:
+            raise UsageError("--accept needs --keep-missing")
+        if self.keep_missing and self.base:
+            raise UsageError(
+                "--keep-missing cannot be combined with --base, which keeps everything"
+            )
         self.reading()
 
     def reading(self) -> snapshots.IngestSettings:
@@ -115,20 +133,27 @@ class IngestOptions(Options):
         return TableAccess(writes=SNAPSHOT_TABLES, is_much=may_be_large(self.paths))
 
 
-def run(context: Context, options: IngestOptions) -> IngestSummary:
+def run(
+    context: Context, options: IngestOptions, *, is_named_by_content: bool = False
+) -> IngestSummary:
     """Read MQSC, dumps and DISPLAY output into a snapshot, merging with what it already has."""
     import structlog
 
     from clwl_spark.pipeline.events.applying import apply_events
     from clwl_spark.pipeline.snapshots import ingest as snapshots
+    from clwl_spark.pipeline.snapshots.whole_capture import GapPolicy, ingest_capture
 
-    summary = snapshots.ingest(
-        context.lake, options.paths, options.snapshot, options.reading(), context.progress
-    )
+    settings = replace(options.reading(), is_named_by_content=is_named_by_content)
+    arguments = (context.lake, options.paths, options.snapshot, settings)
+    if options.keep_missing:
+        policy = GapPolicy(context.settings.max_dump_lag, options.accept)
+        summary = ingest_capture(*arguments, policy, context.progress)
+    else:
+        summary = snapshots.ingest(*arguments, context.progress)
     if summary.written:
         apply_events(context)
     structlog.get_logger().info(
-        "ingested", snapshot_id=options.snapshot, rejects=len(summary.rejects)
+        "ingested", snapshot_id=summary.snapshot_id, rejects=len(summary.rejects)
     )
     return summary
 

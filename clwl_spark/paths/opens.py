@@ -48,6 +48,7 @@ from clwl_spark.snapshots.default_view import OUTSIDE_FILTER, SHOWS_IT, filter_m
 from clwl_spark.snapshots.sharing_groups import disputed_columns
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.tables import (
+    CAPTURES,
     CHANNEL_STATUS,
     CLUSTER_CHANNELS,
     CLUSTER_SENDERS,
@@ -154,6 +155,8 @@ def _problem_from_definitions(
     if manual:
         # Without any known repository, the other end was probably just not ingested.
         ends = snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, manual)
+        if not ends and _without_dump(snapshot):
+            return None
         is_wrong = receivers or any(x[c.QMTYPE] == QmType.NORMAL for x in ends)
         evidence = f"CLUSSDR {join_names(manual)} matches no CLUSRCVR of a full repository"
         return RepositoryProblem(evidence) if is_wrong else None
@@ -221,7 +224,17 @@ def _missing_definitions(network: Network, put: PlannedPut, name: str) -> Ending
     if is_omitted or not network.has_all_queues(qmgr):
         text = f"the snapshot has only some queues of {qmgr}, and does not show {name or 'TARGET'}"
         return not_ingested_ending(qmgr, name, text)
-    cluster = put.misses_in_cluster and _unseen_cluster(network, qmgr)
+    return _missing_from_cluster(network, qmgr, name) if put.misses_in_cluster else None
+
+
+def _missing_from_cluster(network: Network, qmgr: str, name: str) -> Ending | None:
+    """Return an "unknown" result if a member that was not ingested may advertise a name."""
+    host = _possible_host(network, qmgr)
+    if host:
+        text = f"{name} is not in the snapshot, which lacks the dump of {host}"
+        fix = f"ingest the output of dmpmqcfg -m {host} -a"
+        return unknown_ending(qmgr, "NOT_INGESTED", name, text, fix)
+    cluster = _unseen_cluster(network, qmgr)
     if cluster and not network.snapshot.lookup(QUEUES, c.QUEUE, [name], any_case=True):
         text = f"{name} is not in the snapshot, which has no full repository of {cluster}"
         displays = " and ".join(commands.display(x, "*", "ALL") for x in ("QCLUSTER", "CLUSQMGR"))
@@ -229,6 +242,23 @@ def _missing_definitions(network: Network, put: PlannedPut, name: str) -> Ending
             qmgr, "NOT_INGESTED", name, text, f"ingest {displays} from a full repository"
         )
     return None
+
+
+def _without_dump(snapshot: Snapshot) -> list[str]:
+    """Return the queue managers whose capture failed, and that have no earlier definitions."""
+    dumps = snapshot.lookup(CAPTURES, c.SUBJECT, ["DUMP"])
+    return [row[c.QMGR] for row in dumps if row[c.WHOLE] is False]
+
+
+@cached_per_network
+def _possible_host(network: Network, qmgr: str) -> str:
+    """Return a queue manager without a dump that may advertise more queues to this one."""
+    missing = _without_dump(network.snapshot)
+    if not missing:
+        return ""
+    repositories = repository_receivers(network.snapshot)
+    listed = {row[c.CLUSTER] for row in repositories if network.captured(row[c.QMGR], "QCLUSTER")}
+    return min(missing) if network.snapshot.clusters(qmgr) - listed else ""
 
 
 @cached_per_network
@@ -278,7 +308,8 @@ def is_isolated(network: Network, qmgr: str) -> bool:
 def repository_access_key(network: Network, qmgr: str) -> tuple[object, ...]:
     """Summarize a member's access to its full repositories, for comparing two snapshots."""
     clusters = sorted(network.snapshot.clusters(qmgr))
-    return _unseen_cluster(network, qmgr), *(_find_isolation(network, qmgr, x) for x in clusters)
+    unseen = _unseen_cluster(network, qmgr) or _possible_host(network, qmgr)
+    return unseen, *(_find_isolation(network, qmgr, x) for x in clusters)
 
 
 def repository_lookup_problem(network: Network, hop: Hop) -> Ending | None:

@@ -41,6 +41,9 @@ class Commands(Protocol):
     def load(self, context: Context) -> None:
         """Store the new puts, records and events."""
 
+    def review_retirements(self, context: Context) -> None:
+        """Ingest again if a queue manager that seemed retired has put messages since."""
+
     def restate(self, context: Context) -> None:
         """Refresh the derived results that late input has made stale."""
 
@@ -105,6 +108,7 @@ def run_daily_job(
         commands.validate_snapshots(current)
     with step(context, "load") as current:
         commands.load(current)
+        commands.review_retirements(current)
     if not context.lake.exists(MESSAGES.name):
         return JobResult(Account(doubts=commands.failed_steps()))
 

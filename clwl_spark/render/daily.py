@@ -1,14 +1,16 @@
 """The parts of the summary of `clwl daily`, for a terminal."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from rich.console import RenderableType
 from rich.text import Text
 
-from clwl_spark.checks.gates.results import GateVerdict, Severity, ValidationReport
+from clwl_spark.checks.gates.new_warnings import NewWarning
+from clwl_spark.checks.gates.results import GateVerdict, Severity, ValidationReport, row_text
 from clwl_spark.pipeline.hops.dispositions import format_amount
 from clwl_spark.pipeline.maintenance.restate import Restatement
+from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture
 from clwl_spark.render.gates import explain_failed_gates, gates_summary
 from clwl_spark.render.questions.answers import format_cell
 from clwl_spark.render.questions.running import QueryResult
@@ -62,6 +64,24 @@ def gates_text(report: ValidationReport) -> str:
     return gates_summary(report) + (
         f" ({join_names(warning)})" if warning and not report.failed else ""
     )
+
+
+def new_warning_lines(warnings: Sequence[NewWarning]) -> Iterator[Text]:
+    """Yield a line for each gate that warns of something new, with its first such row."""
+    for warning in warnings:
+        first, *others = warning.rows
+        more = f" (and {len(others):,} more)" if others else ""
+        yield Text(f"New warning ({warning.gate}): {row_text(first)}{more}", "yellow")
+
+
+def capture_lines(captures: Sequence[QmgrCapture]) -> Iterator[str]:
+    """Name all gaps and retirements, because the verdict shows only the first few doubts."""
+    gaps = [capture.qmgr for capture in captures if capture.is_gap]
+    if gaps:
+        yield f"no current dump: {', '.join(gaps)}"
+    retired = [capture.qmgr for capture in captures if capture.state == CaptureState.RETIRED]
+    if retired:
+        yield f"retired: {', '.join(retired)}"
 
 
 def load_text(load: LoadSummary) -> str:

@@ -28,6 +28,7 @@ from clwl_spark.spark.materialize import frame_at_hand
 from clwl_spark.tables import (
     ACTIONS,
     APPLICATION_STATUS,
+    CAPTURE_LOG,
     CAPTURES,
     DEFINITIONS,
     INGEST_REJECTS,
@@ -162,6 +163,7 @@ CONFIGURATION_TABLES: Final = tuple(x.name for x in SNAPSHOT_CONTENT if x not in
 WRITABLE: Final = (*CONTENT, INGEST_REJECTS.name)
 SNAPSHOT_TABLES: Final = (
     *WRITABLE,
+    CAPTURE_LOG.name,
     *(x.name for x in (INGESTED_FILES, SNAPSHOT_CHANGES, SNAPSHOT_REPLACEMENTS, SNAPSHOTS)),
 )
 """All tables that are written with a snapshot. `snapshots` comes last."""

@@ -61,6 +61,7 @@ from clwl_spark.tables.runs import (
 )
 from clwl_spark.tables.topics import TOPIC_CONFLICTS, TOPIC_COSTS
 from clwl_spark.tables.topology import (
+    CAPTURE_LOG,
     CHANNEL_STATUS,
     CLUSTER_CHANNELS,
     CLUSTER_SENDERS,
@@ -91,6 +92,7 @@ __all__ = [
     "AUTHORITIES",
     "BALANCE_HISTORY",
     "CAPTURES",
+    "CAPTURE_LOG",
     "CHANNEL_EVENTS",
     "CHANNEL_STATUS",
     "CLUSTER_CHANNELS",
@@ -205,6 +207,7 @@ TABLES: Final[dict[str, Table]] = {
         *ADMINISTRATION,
         INGEST_REJECTS,
         INGESTED_FILES,
+        CAPTURE_LOG,
         SNAPSHOT_CHANGES,
         SNAPSHOT_REPLACEMENTS,
         MESSAGES,

@@ -205,6 +205,25 @@ SNAPSHOT_REPLACEMENTS: Final = Table(
         key(c.REPLACES, "The earlier snapshot, or one of its timeline"),
     ),
 )
+CAPTURE_LOG: Final = Table(
+    "capture_log",
+    "One row per queue manager in a snapshot of daily or --keep-missing, and per gap of collect",
+    (
+        SNAPSHOT_KEY,
+        key(c.QMGR, "Queue manager"),
+        text(
+            "state", "COMPLETE, RETIRED, ACCEPTED, or a gap: MISSING, FAILED, CUT, OLD, UNANSWERED"
+        ),
+        Column(
+            "captured_at", "timestamp", "When its definitions were captured; null = it has none"
+        ),
+        text("kept_from", "Earlier snapshot whose capture supplied them; null = this one"),
+        text("file", "Its dump or main file; may be blank"),
+        Column("files", "int", "Number of files that describe it"),
+        text("digest", "Hash of that file, by which a later ingest recognizes the same capture"),
+        boolean("has_footer", "Its last usable dump had the closing comments; null = not a dump"),
+    ),
+)
 INGESTED_FILES: Final = Table(
     "ingested_files",
     "One row per queue manager whose files need not be read again while they are unchanged",

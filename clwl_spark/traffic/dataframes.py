@@ -6,7 +6,7 @@ evaluated once, and its rows are not collected to the driver unless they are few
 
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
 from itertools import compress
 from typing import Any, Final
@@ -23,11 +23,12 @@ from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.pipeline.files import check_snapshot_name
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.ledger.runs import outcomes_of_run
+from clwl_spark.pipeline.snapshots.whole_capture import GapPolicy, store_tables
 from clwl_spark.pipeline.snapshots.write import SnapshotRow, commit_snapshots, snapshot_frame
 from clwl_spark.snapshots.comparison import CONTENT, Inspection, inspect_snapshots
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.conf import ONE_TASK_ROWS, interpreting
-from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import put_during
@@ -73,11 +74,13 @@ class FrameIngestResult:
     Attributes:
         rows: its rows, by table.
         changed: false if the snapshot already had exactly these rows.
+        captures: with `keep_missing`, the queue managers that are missing, retired or accepted.
     """
 
     snapshot_id: str
     rows: Mapping[str, int]
     changed: bool
+    captures: list[dict[str, Any]] = field(default_factory=list)
 
     def to_json(self) -> dict[str, Any]:
         """Return the result of ingesting topology DataFrames as a JSON object."""
@@ -113,7 +116,11 @@ class FrameLoadResult:
 
 @releasing()
 def ingest_frames(
-    lake: Lake, tables: Mapping[str, Frame], snapshot: str, valid_from: TimeOption | None = None
+    lake: Lake,
+    tables: Mapping[str, Frame],
+    snapshot: str,
+    valid_from: TimeOption | None = None,
+    policy: GapPolicy | None = None,
 ) -> FrameIngestResult:
     """Validate DataFrames of cluster topology, and store them as a snapshot's entire content.
 
@@ -123,6 +130,7 @@ def ingest_frames(
     Args:
         tables: DataFrames by table name. A table that is left out has no rows.
         valid_from: when it takes effect. Default: now if it is new, otherwise unchanged.
+        policy: keep the last known definitions of missing queue managers; None = do not.
 
     Raises:
         InputError: a table or column is unknown, or there are no rows.
@@ -133,6 +141,12 @@ def ingest_frames(
     check_snapshot_name(snapshot)
     start = None if valid_from is None else parse_time_option("valid_from", valid_from)
     inspection = checked_frames(lake, tables, snapshot)
+    if policy:
+        given = {name: to_arrow(inspection.frames[name]) for name in tables}
+        snapshot, inspection, captures = store_tables(lake, given, snapshot, start, SOURCE, policy)
+        counts = {name: count for name, count in inspection.rows.items() if name in CONTENT}
+        reported = [capture.to_json() for capture in captures]
+        return FrameIngestResult(snapshot, counts, bool(inspection.changed_content), reported)
     head = SnapshotRow(snapshot, datetime.now(UTC), SOURCE)
     changed = bool(inspection.changed_content)
     for old in lake.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot]).to_pylist():

@@ -56,9 +56,12 @@ class SqliteEngine:
             self._load_table(name, table)
             self._create_indexes(name, indexes.get(name, ()))
         for view in views:
-            self._database.execute(f'CREATE TABLE "{view.name}" AS {view.query}')
+            self.add_view(view)
             self._create_indexes(view.name, indexes.get(view.name, ()))
         self._database.execute("COMMIT")
+
+    def add_view(self, view: SqlView) -> None:
+        self._database.execute(f'CREATE TABLE "{view.name}" AS {view.query}')
 
     def add_rows(self, name: str, table: pa.Table) -> None:
         """Load an Arrow table into SQLite, so that quality rules can query it by name."""
@@ -111,7 +114,10 @@ class SparkSqlEngine:
         for name, frame in tables.items():
             self._add_checkpointed(name, frame)
         for view in views:
-            self._add_checkpointed(view.name, self._named.query(view.query))
+            self.add_view(view)
+
+    def add_view(self, view: SqlView) -> None:
+        self._add_checkpointed(view.name, self._named.query(view.query))
 
     def failing(self, sql: str, most: int = KEPT_ROWS) -> GateFinding:
         """Run a quality rule's SQL; return the number and first of its rows, or the SQL error."""

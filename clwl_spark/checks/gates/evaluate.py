@@ -21,11 +21,13 @@ from clwl_spark.checks.gates.results import KEPT_ROWS, GateResult, GateScope, Se
 from clwl_spark.checks.gates.suites import (
     LAKE_VIEWS,
     PATH_TABLE_COLUMNS,
+    PREVIOUS_TABLES,
     ExpectationWords,
     Gates,
     RuleWords,
     SqlRule,
     load_gates,
+    names_read_by_gate,
     tables_read_by_gate,
 )
 from clwl_spark.checks.gates.views import (
@@ -37,6 +39,7 @@ from clwl_spark.checks.gates.views import (
     PathTables,
     SnapshotRows,
     snapshot_views,
+    table_views,
     with_derived_tables,
 )
 from clwl_spark.errors import InputError
@@ -45,6 +48,7 @@ from clwl_spark.paths.findings import Depth, Finding, Impact, evidence_in, merge
 from clwl_spark.paths.model import Fault
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.comparison import CONTENT
+from clwl_spark.snapshots.losses import ReadTable
 from clwl_spark.snapshots.snapshot import Memo, Snapshot
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import (
@@ -122,6 +126,7 @@ class GateInput:
         read_table: returns a table or view of the lake; None = rules cannot read those.
         paths: a snapshot's flows, which are computed only if a rule names one of their tables.
         user_paths: the flows for the user's rules.
+        previous: reads a table of the previous snapshot, if a rule names it.
     """
 
     lake: TableSource
@@ -132,6 +137,8 @@ class GateInput:
     read_table: Callable[[str], DataFrame] | None = None
     paths: PathTables | None = None
     user_paths: AllSenderTables | None = None
+    previous: ReadTable | None = None
+    _added_previous: set[tuple[str, str]] = field(default_factory=set)
     _added: dict[tuple[str, str], PathTables] = field(default_factory=dict)
 
     @cached_property
@@ -160,6 +167,13 @@ class GateInput:
             if paths and self._added.get((engine.name, name)) is not paths:
                 self._added[engine.name, name] = paths
                 engine.add_rows(name, paths.table(name))
+        for name in PREVIOUS_TABLES.keys() & names_read_by_gate(rule):
+            if self.previous and (engine.name, name) not in self._added_previous:
+                self._added_previous.add((engine.name, name))
+                table = PREVIOUS_TABLES[name]
+                engine.add_rows(RAW_TABLE_NAME.format(name), self.previous(table.name))
+                for view in table_views(table, name):
+                    engine.add_view(view)
         return engine
 
     def close(self) -> None:
@@ -182,6 +196,7 @@ def snapshot_gate_input(
         snapshot_views(),
         SNAPSHOT_INDEXES,
         paths=rows.paths,
+        previous=rows.previous,
         user_paths=AllSenderTables(sample=rows.paths, gates=gates)
         if gates and gates.user_gates
         else None,

@@ -184,6 +184,10 @@ PATH_TABLE_COLUMNS: Final = {
     "findings": "kind impact qmgr object detail fix",
 }
 """One row per put and ending, per candidate of each choice of a queue, and per finding."""
+PREVIOUS_TABLES: Final = {
+    f"{table.name}_before": table for table in SNAPSHOT_CONTENT if table.name != "queue_status"
+}
+"""The previous snapshot's tables, loaded if a rule names one. `queue_status_before` always is."""
 
 _SUITE_SETTINGS: Final = ("table", "quarantine", "skip")
 WITH_OWN_COLUMNS: Final = ("messages", "outcomes", "hops")

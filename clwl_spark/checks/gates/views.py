@@ -32,11 +32,11 @@ from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.network import entry_points, open_network
 from clwl_spark.planning import put_authority
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.snapshots import applications
+from clwl_spark.snapshots import applications, losses
 from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
 from clwl_spark.snapshots.default_view import SHOWS_IT
 from clwl_spark.snapshots.sharing_groups import SharingGroups
-from clwl_spark.snapshots.snapshot import MAX_ROWS_IN_MEMORY
+from clwl_spark.snapshots.snapshot import MAX_ROWS_IN_MEMORY, Snapshot
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER, TOPOLOGY_DEFAULTS
 from clwl_spark.spark.conf import interpreting
@@ -260,11 +260,15 @@ class LazyFrames(Mapping[str, DataFrame]):
 
 @dataclass(frozen=True, slots=True)
 class SnapshotRows:
-    """A snapshot's tables as DataFrames, and in `arrow` too if they all fit in memory."""
+    """A snapshot's tables as DataFrames, and in `arrow` too if they all fit in memory.
+
+    `previous` reads a table of the valid snapshot before it, which is empty if there is none.
+    """
 
     arrow: dict[str, pa.Table]
     spark: Mapping[str, DataFrame]
     paths: PathTables = field(default_factory=PathTables)
+    previous: losses.ReadTable | None = None
 
 
 def read_gate_tables(lake: TableSource, snapshot_id: str, max_rows: int) -> SnapshotRows:
@@ -293,14 +297,18 @@ def read_gate_tables(lake: TableSource, snapshot_id: str, max_rows: int) -> Snap
         arrow[name] = _sort_rows(pa.concat_tables([arrow[name], added]))
     frames = LazyFrames({x: partial(frame, x) for x in names})
     before = partial(_previous_queue_status, lake, snapshot_id, frames)
+    previous = _previous_tables(lake, snapshot_id)
+    current = arrow.__getitem__ if arrow else Snapshot.of(lake, snapshot_id).select
+    lost = losses.find_losses(previous, current)
     if arrow:
-        arrow = with_derived_tables(arrow)
+        arrow = with_derived_tables(arrow | {losses.TABLE: lost})
         if arrow[QUEUE_STATUS.name].num_rows:
             arrow[QUEUE_STATUS_BEFORE] = to_arrow(before())
         arrow[ORDERED_WORDS] = _ordered_messages_table(lake)
     puts = partial(_put_authority_frame, lake, frames)
     in_order = partial(count_ordered_messages, lake)
     more = {QUEUE_STATUS_BEFORE: before, put_authority.TABLE: puts, ORDERED_WORDS: in_order}
+    more[losses.TABLE] = partial(frame_from_arrow, lake.spark, lost)
     more[applications.TABLE] = partial(_application_findings_frame, lake, frames)
 
     def open_paths() -> Paths:
@@ -311,7 +319,19 @@ def read_gate_tables(lake: TableSource, snapshot_id: str, max_rows: int) -> Snap
             raise LakeStateError(f"the snapshot has a table of over {MAX_ROWS_IN_MEMORY:,} rows")
         return Paths(open_network(lake, snapshot_id), RuleSet(lake_semantics(lake)))
 
-    return SnapshotRows(arrow, LazyFrames({**frames.makers, **more}), PathTables(open_paths))
+    return SnapshotRows(
+        arrow, LazyFrames({**frames.makers, **more}), PathTables(open_paths), previous
+    )
+
+
+def _previous_tables(lake: TableSource, snapshot_id: str) -> losses.ReadTable:
+    """Open the last valid snapshot that starts before this one."""
+    heads = snapshot_catalog(lake).ordered if lake.exists(SNAPSHOTS.name) else ()
+    start = next((head.valid_from for head in heads if head.snapshot_id == snapshot_id), None)
+    earlier = None if start is None else snapshot_catalog(lake).in_force(start - 1)
+    if earlier is None:
+        return lambda name: lake.arrow_schema(name).empty_table()
+    return Snapshot.of(lake, earlier).select
 
 
 def with_derived_tables(tables: Mapping[str, pa.Table]) -> dict[str, pa.Table]:
@@ -321,6 +341,7 @@ def with_derived_tables(tables: Mapping[str, pa.Table]) -> dict[str, pa.Table]:
     """
     return {
         QUEUE_STATUS_BEFORE: tables[QUEUE_STATUS.name].slice(0, 0),
+        losses.TABLE: losses.SCHEMA.empty_table(),
         ORDERED_WORDS: ORDERED_SCHEMA.empty_table(),
         put_authority.TABLE: _put_authority_table(tables[AUTHORITIES.name]),
         applications.TABLE: application_findings_table(tables.__getitem__),
@@ -430,21 +451,33 @@ def to_nullable_pandas(table: pa.Table) -> pd.DataFrame:
 
 def snapshot_views() -> list[SqlView]:
     """Return the SQL views that quality gates on a snapshot can query, in dependency order."""
-    views = []
-    for table in SNAPSHOT_TABLES:
-        if {c.OBSERVER, c.QMGR} <= set(table.names):
-            views.append(SqlView(f"{table.name}_as_seen", _select_with_defaults(table)))
-            views.append(SqlView(table.name, _select_one_row_per_object(table)))
-        else:
-            views.append(SqlView(table.name, _select_with_defaults(table)))
+    views = [view for table in SNAPSHOT_TABLES for view in table_views(table)]
     views += [
         SqlView(x, f"SELECT * FROM {RAW_TABLE_NAME.format(x)}")  # noqa: S608  (our names)
-        for x in (QUEUE_STATUS_BEFORE, put_authority.TABLE, ORDERED_WORDS, applications.TABLE)
+        for x in (
+            QUEUE_STATUS_BEFORE,
+            put_authority.TABLE,
+            ORDERED_WORDS,
+            applications.TABLE,
+            losses.TABLE,
+        )
     ]
     return [*views, *_DERIVED]
 
 
-def _select_with_defaults(table: Table) -> str:
+def table_views(table: Table, name: str = "") -> list[SqlView]:
+    """Return the views of a table's raw rows, under its own name or another."""
+    name = name or table.name
+    with_defaults = _select_with_defaults(table, name)
+    if not {c.OBSERVER, c.QMGR} <= set(table.names):
+        return [SqlView(name, with_defaults)]
+    return [
+        SqlView(f"{name}_as_seen", with_defaults),
+        SqlView(name, _select_one_row_per_object(table, name)),
+    ]
+
+
+def _select_with_defaults(table: Table, name: str) -> str:
     """Return the SQL for a table's rows with MQ's defaults in place of nulls."""
     defaults = TOPOLOGY_DEFAULTS.get(table.name, {})
     columns = [
@@ -455,10 +488,10 @@ def _select_with_defaults(table: Table) -> str:
         else x.name
         for x in table.columns
     ]
-    return f"SELECT {', '.join(columns)} FROM {RAW_TABLE_NAME.format(table.name)}"  # noqa: S608  (our names)
+    return f"SELECT {', '.join(columns)} FROM {RAW_TABLE_NAME.format(name)}"  # noqa: S608  (our names)
 
 
-def _select_one_row_per_object(table: Table) -> str:
+def _select_one_row_per_object(table: Table, name: str) -> str:
     """Return SQL that keeps one row per MQ object, preferring its definition to DISPLAY output."""
     names = [x.name for x in table.columns if x.name not in (c.OBSERVER, c.SNAPSHOT_ID)]
     keys = [x for x in table.keys if x in names]
@@ -467,7 +500,7 @@ def _select_one_row_per_object(table: Table) -> str:
         f"SELECT {columns} FROM (SELECT {columns}, ROW_NUMBER() OVER ("  # noqa: S608
         f"PARTITION BY {', '.join(keys)} ORDER BY CASE WHEN observer = '{DEFAULT_OBSERVER}' THEN 0 "
         f"WHEN observer = qmgr THEN 1 ELSE 2 END, observer) AS rank_of_view "
-        f"FROM {table.name}_as_seen) AS ranked WHERE rank_of_view = 1"
+        f"FROM {name}_as_seen) AS ranked WHERE rank_of_view = 1"
     )
 
 

@@ -4,7 +4,14 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import Final
 
-from clwl_spark.pipeline.account import loads, missing_puts, records, rejections, unfinished
+from clwl_spark.pipeline.account import (
+    captures,
+    loads,
+    missing_puts,
+    records,
+    rejections,
+    unfinished,
+)
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind, by_urgency
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.model import Account
@@ -34,6 +41,8 @@ LAKE_FINDERS: Final[Mapping[DoubtKind, Finder]] = {
     DoubtKind.FEED_STOPPED: missing_puts.stopped_feed,
     DoubtKind.MISSING_PUTS: missing_puts.missing_puts,
     DoubtKind.QUARANTINED: unfinished.quarantined_snapshots,
+    DoubtKind.CAPTURE_GAP: captures.capture_gaps,
+    DoubtKind.CAPTURES_STOPPED: captures.stopped_captures,
     DoubtKind.STALE: unfinished.stale_results,
     DoubtKind.NOT_ROUTED: unfinished.unrouted_messages,
 }

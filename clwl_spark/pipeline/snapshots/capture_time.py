@@ -10,6 +10,7 @@ from datetime import UTC, datetime, tzinfo
 from typing import Final, NamedTuple
 
 from clwl_spark.logs import ignore_progress
+from clwl_spark.mq.read.dumps import find_dumps
 from clwl_spark.mq.read.texts import FileReading
 from clwl_spark.mq.traffic.records import HEADING
 from clwl_spark.snapshots.input_files import Sources, parse_each_file
@@ -17,9 +18,6 @@ from clwl_spark.tables.timestamps import format_timestamp
 
 CAPTURED: Final = "captured"
 
-_DUMP_HEADER: Final = re.compile(
-    r"Script generated on\s++(\d{4}-\d\d-\d\d)\s++at\s++(\d\d)[.:](\d\d)[.:](\d\d)"
-)
 _COLLECTED: Final = re.compile(r'"command":\s*+"[^"]*+",\s*+"time":\s*+"([^"]{20,35})"')
 
 
@@ -28,6 +26,7 @@ class Start(NamedTuple):
 
     time: datetime
     reason: str
+    is_stated: bool = False
 
     @property
     def note(self) -> str:
@@ -47,9 +46,27 @@ def captured_start(
         earlier: the starts of the other valid snapshots that were ingested from the same paths.
         base: the start of the snapshot that the files change.
     """
+    return usable_start(files_time(sources, zone), earlier, base)
+
+
+def files_time(sources: Sources, zone: tzinfo | None) -> Start | None:
+    """Return when some files were captured; None for standard input that does not state it."""
+    return _latest_stated(sources, zone) or _last_modified(sources)
+
+
+def parse_stamp(stamp: str, zone: tzinfo | None) -> datetime | None:
+    """Convert an ISO 8601 time, by default in `zone`, to UTC; None if it is invalid."""
+    with suppress(ValueError, OverflowError):
+        time = datetime.fromisoformat(stamp)
+        return time.replace(tzinfo=time.tzinfo or zone or UTC).astimezone(UTC)
+    return None
+
+
+def usable_start(
+    start: Start | None, earlier: Mapping[str, datetime], base: datetime | None
+) -> Start:
+    """Return the files' time, or now if it conflicts with other snapshots or the clock."""
     now = datetime.now(UTC)
-    stated = _latest_stated(sources, zone)
-    start = stated or _last_modified(sources)
     if start is None:
         return Start(now, "which is now, because the input states no capture time")
     why = ""
@@ -59,8 +76,8 @@ def captured_start(
         why = "is not after the start of --base"
     # A folder that was not refreshed must not replace the snapshot of the days in between.
     for name, time in earlier.items():
-        if time == start.time or (time > start.time and not stated):
-            why = f"is not after the start of snapshot {name}. To use it, pass it as --valid-from"
+        if time == start.time or (time > start.time and not start.is_stated):
+            why = f"is not after the start of snapshot {name}"
     if why:
         captured = format_timestamp(start.time)
         return Start(now, f"which is now, because the files' time {captured} {why}")
@@ -69,7 +86,7 @@ def captured_start(
 
 def capture_name(sources: Sources, zone: tzinfo | None) -> str:
     """Name a snapshot by its files' capture time and content, so that a retry finds it again."""
-    start = _latest_stated(sources, zone) or _last_modified(sources)
+    start = files_time(sources, zone)
     projects = [(x.entries, x.values_files) for x in sources.projects]
     digest = hashlib.sha256(repr((sources.observer, projects)).encode())
     for path in sources.files:
@@ -84,11 +101,11 @@ def _latest_stated(sources: Sources, zone: tzinfo | None) -> Start | None:
 
     def search(text: str, name: str, _observer: str | None) -> FileReading:
         for stamp in _timestamps(text):
-            with suppress(ValueError, OverflowError):
-                time = datetime.fromisoformat(stamp)
-                assumed = "" if time.tzinfo or zone else " (read as UTC; see --time-zone)"
-                time = time.replace(tzinfo=time.tzinfo or zone or UTC).astimezone(UTC)
-                starts.append(Start(time, f"when {name} was captured{assumed}"))
+            time = parse_stamp(stamp, zone)
+            if time:
+                has_zone = zone or datetime.fromisoformat(stamp).tzinfo
+                assumed = "" if has_zone else " (read as UTC; see --time-zone)"
+                starts.append(Start(time, f"when {name} was captured{assumed}", is_stated=True))
         return FileReading(name, (), ())
 
     parse_each_file(replace(sources, parse=search), ignore_progress)
@@ -97,7 +114,7 @@ def _latest_stated(sources: Sources, zone: tzinfo | None) -> Start | None:
 
 def _timestamps(text: str) -> Iterator[str]:
     """Yield the times in dmpmqcfg headers, replies saved by `clwl collect`, and comment lines."""
-    yield from (f"{day}T{':'.join(time)}" for day, *time in _DUMP_HEADER.findall(text))
+    yield from (dump.generated for dump in find_dumps(text))
     yield from _COLLECTED.findall(text)
     yield from HEADING.findall(text)
 

@@ -23,6 +23,7 @@ from clwl_spark.mq.attributes import Role, column_default, columns_with_role
 from clwl_spark.mq.read.records import UNKNOWN_ATTRIBUTE, PassedOver, Reject
 from clwl_spark.mq.read.uniform import parse_members
 from clwl_spark.mq.vocabulary import CHLAUTH, SnapshotStatus
+from clwl_spark.pipeline.snapshots.capture_log import QmgrCapture
 from clwl_spark.pipeline.snapshots.capture_time import Start, captured_start
 from clwl_spark.pipeline.snapshots.listing import derived_snapshots, has_base_changed
 from clwl_spark.pipeline.snapshots.write import (
@@ -240,6 +241,7 @@ class IngestSettings:
         members: members of a uniform cluster, each as `QM3` or `QM3=host(1414)`.
         from_capture: start when the files were captured, instead of at `valid_from`.
         zone: that of capture times which have none; None = UTC.
+        is_named_by_content: a snapshot that has this name already is from the same files.
     """
 
     valid_from: datetime | None = None
@@ -250,6 +252,7 @@ class IngestSettings:
     members: Sequence[str] = ()
     from_capture: bool = False
     zone: tzinfo | None = None
+    is_named_by_content: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -267,6 +270,7 @@ class IngestSummary:
         for_everybody: rows of the default view that come from what full repositories show.
         disagreements: what full repositories show differently.
         notes: how the files were applied, and what was assumed.
+        captures: with --keep-missing, the queue managers whose capture is not complete.
     """
 
     snapshot_id: str
@@ -282,6 +286,7 @@ class IngestSummary:
     for_everybody: Mapping[str, int] = field(default_factory=dict)
     disagreements: tuple[RepositoryConflict, ...] = ()
     notes: tuple[str, ...] = ()
+    captures: tuple[QmgrCapture, ...] = ()
 
     def to_json(self) -> dict[str, Any]:
         """Return the document of `clwl ingest --json`."""
@@ -302,6 +307,7 @@ class IngestSummary:
             "for_everybody": dict(self.for_everybody),
             "disagreements": [asdict(conflict) for conflict in self.disagreements],
             "notes": list(self.notes),
+            "captures": [capture.to_json() for capture in self.captures],
         }
 
 
@@ -347,7 +353,7 @@ def ingest(
             "attributes that earlier releases did not store, ingest the files as a new snapshot"
         )
         outcome, inspection = replace(outcome, notes=(*outcome.notes, note), repeatable={}), repeat
-    written = earlier is not None or _describes_cluster(outcome)
+    written = earlier is not None or describes_cluster(outcome)
     if written and options.from_capture:
         start = _start_at_capture(work, options.zone, old, base)
         options = replace(options, valid_from=start.time)
@@ -374,7 +380,7 @@ def ingest(
         stale=derived_snapshots(lake, snapshot_id) if inspection.changed_content and old else (),
         for_everybody=outcome.shown,
         disagreements=outcome.disagreements,
-        notes=(*outcome.notes, *_replacement_notes(lake, snapshot_id)),
+        notes=(*outcome.notes, *replacement_notes(lake, snapshot_id)),
     )
 
 
@@ -385,16 +391,21 @@ def _start_at_capture(
     base: "_StoredSnapshot | None",
 ) -> Start:
     """Return when the files were captured. A retry or an added file never delays a snapshot."""
-    earlier = {
-        x[c.SNAPSHOT_ID]: x[c.VALID_FROM]
-        for x in work.lake.in_memory(SNAPSHOTS.name, c.SOURCE, [work.sources.named]).to_pylist()
-        if x[c.SNAPSHOT_ID] != work.snapshot_id and x[c.STATUS] == SnapshotStatus.VALID
-    }
+    earlier = starts_from(work.lake, work.sources, work.snapshot_id)
     start = captured_start(work.sources, zone, earlier, base.valid_from if base else None)
     return Start(old.valid_from, "as before") if old and old.valid_from < start.time else start
 
 
-def _replacement_notes(lake: Lake, snapshot_id: str) -> list[str]:
+def starts_from(lake: Lake, sources: Sources, snapshot_id: str) -> dict[str, datetime]:
+    """Return the starts of the other valid snapshots that were ingested from the same paths."""
+    return {
+        row[c.SNAPSHOT_ID]: row[c.VALID_FROM]
+        for row in lake.in_memory(SNAPSHOTS.name, c.SOURCE, [sources.named]).to_pylist()
+        if row[c.SNAPSHOT_ID] != snapshot_id and row[c.STATUS] == SnapshotStatus.VALID
+    }
+
+
+def replacement_notes(lake: Lake, snapshot_id: str) -> list[str]:
     """Return a note for the user if a snapshot replaces others with the same `valid_from`."""
     if not lake.exists(SNAPSHOT_REPLACEMENTS.name):
         return []
@@ -471,8 +482,8 @@ class _IngestContext:
             on_progress=self.on_progress,
         )
         outcome = self.digests.read_changed(read, base) if merging and base else read(self.sources)
-        outcome = _with_empty_captures(outcome, self.sources)
-        _require_usable(outcome, self.sources, earlier_id, strict=self.strict)
+        outcome = with_empty_captures(outcome, self.sources)
+        require_usable(outcome, self.sources, earlier_id, strict=self.strict)
         rejects = outcome.rejects
         if merging and base:
             rejects = (
@@ -500,7 +511,7 @@ def snapshot_tables(lake: Lake, snapshot_id: str, *, merging: bool = False) -> d
     return tables if merging else {x: groups.applied(x, y) for x, y in tables.items()}
 
 
-def _with_empty_captures(outcome: SnapshotContent, sources: Sources) -> SnapshotContent:
+def with_empty_captures(outcome: SnapshotContent, sources: Sources) -> SnapshotContent:
     """Mark the ingested files as skipped if they are valid MQ output but yield no rows."""
     if outcome.used or outcome.rejects or outcome.passed or not outcome.qmgrs:
         return outcome
@@ -509,14 +520,14 @@ def _with_empty_captures(outcome: SnapshotContent, sources: Sources) -> Snapshot
     )
 
 
-def _require_usable(
+def require_usable(
     outcome: SnapshotContent, sources: Sources, earlier_id: str | None, *, strict: bool
 ) -> None:
     """Raise if ingested files have nothing usable, or if `strict` and a record was rejected."""
     rejects = [f"{x.file}:{x.line}: {x.reason}" for x in outcome.rejects]
     examples = "; ".join(rejects[:_REJECTS_IN_ERROR]) or "no MQ objects found"
     # A DELETE alone gives no row, but it is a valid change to an existing snapshot.
-    used = outcome.used if earlier_id is not None else _describes_cluster(outcome)
+    used = outcome.used if earlier_id is not None else describes_cluster(outcome)
     if not used and not any(not x.line for x in outcome.passed):
         raise IngestError(
             f"nothing in {sources.count} file(s) can be used ({examples}). Provide MQSC scripts, "
@@ -529,7 +540,7 @@ def _require_usable(
         )
 
 
-def _describes_cluster(outcome: SnapshotContent) -> bool:
+def describes_cluster(outcome: SnapshotContent) -> bool:
     """Return whether parsed files gave any rows besides MQSC actions and failed DISPLAYs."""
     return any(n for name, n in outcome.given.items() if name not in (ACTIONS.name, VIEWS.name))
 

@@ -1,4 +1,4 @@
-"""Keep the definitions of queue managers that did not answer, so that a gap deletes nothing.
+"""Keep the definitions of queue managers that were not captured, so that a gap deletes nothing.
 
 A full repository that answered knows better than the earlier snapshot. In its clusters, objects
 get the attributes that it shows, and objects that it no longer shows are dropped. Status and the
@@ -6,93 +6,95 @@ queue manager's own view of the cluster are never kept: they are unknown.
 """
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
-from pyspark.sql import functions as F
+import pyarrow as pa
+import pyarrow.compute as pc
 
-from clwl_spark.snapshots.collect.run import LAST_KNOWN, Replies, read_saved_rows
-from clwl_spark.snapshots.default_view import is_from_repository
+from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture
+from clwl_spark.pipeline.snapshots.gaps import Previous
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.collect.run import LAST_KNOWN, Replies
+from clwl_spark.snapshots.default_view import full_repositories, is_from_repository
 from clwl_spark.snapshots.definitions import DEFINING_TABLES
+from clwl_spark.snapshots.losses import distinct
 from clwl_spark.snapshots.mqsc_writer import qmgr_file_contents
-from clwl_spark.snapshots.qmgr_rows import OWNER_COLUMN, TABLE_COLUMN, group_by_table, rows_as_json
-from clwl_spark.snapshots.views import DEFAULT_OBSERVER
-from clwl_spark.store.lake import Lake
+from clwl_spark.snapshots.qmgr_rows import as_displayed, is_displayed
+from clwl_spark.snapshots.reading import Tables, read_snapshot
+from clwl_spark.tables import CAPTURES, CLUSTER_CHANNELS, LISTENERS, QUEUES, TOPICS
 from clwl_spark.tables import columns as c
 
-_ADVERTISED: Final = {"cluster_channels": c.CHANNEL, "queues": c.QUEUE, "topics": c.TOPIC}
-"""Tables of objects that full repositories show -> the column of their names."""
-
-_Values = Mapping[str, Any]
-_Key = tuple[object, ...]
-
-
-def keep_last_known(lake: Lake, snapshot_id: str, replies: Replies) -> list[str]:
-    """Write MQSC files from an earlier snapshot for queue managers that did not answer.
-
-    Return the names of those for which it had definitions.
-    """
-    files = {x.qmgr: Path(x.file).stem for x in replies.gaps}
-    clusters, advertised = _repository_views(replies)
-    earlier: dict[str, list[tuple[str, dict[str, Any]]]] = {}
-    condition = F.col(OWNER_COLUMN).isin(*files) & F.col(TABLE_COLUMN).isin(*DEFINING_TABLES)
-    for qmgr, table, row in rows_as_json(lake, snapshot_id).where(condition).collect():
-        earlier.setdefault(qmgr, []).append((table, json.loads(row)))
-    kept = []
-    for qmgr, rows in earlier.items():
-        if current := list(_still_true(rows, clusters, advertised)):
-            kept.append(qmgr)
-            head = f"{LAST_KNOWN} {json.dumps(snapshot_id)}.\n"
-            for number, text in enumerate(qmgr_file_contents(qmgr, group_by_table(current))[0], 1):
-                name = f"{files[qmgr]}~last-known{number if number > 1 else ''}.mqsc"
-                (replies.folder / name).write_text(head + text, encoding="utf-8")
-    return sorted(kept)
+_ADVERTISED: Final = {
+    CLUSTER_CHANNELS.name: (c.CHANNEL, "CLUSQMGR"),
+    QUEUES.name: (c.QUEUE, "QCLUSTER"),
+    TOPICS.name: (c.TOPIC, "TCLUSTER"),
+}
+"""Tables of objects that full repositories show -> the column of their names, and the DISPLAY."""
+# A cluster display has no RNAME; the reader fills in a placeholder.
+_NOT_ADVERTISED: Final = (c.OBSERVER, c.RNAME, c.SOURCE, c.ALTERED)
 
 
-def _repository_views(replies: Replies) -> tuple[set[object], dict[_Key, _Values]]:
-    """Return what full repositories report about the queue managers that did not answer.
-
-    The results are the clusters whose full repository answered, and the reported objects by key.
-    """
-    gaps = {x.qmgr for x in replies.gaps}
-    clusters: set[object] = set()
-    advertised: dict[_Key, _Values] = {}
-    for result in (x for x in replies.answered if x.repository_for):
-        clusters.update(result.repository_for)
-        for row in read_saved_rows(replies.folder / result.file):
-            values = row.values
-            is_of_gap = (
-                values.get(c.QMGR) in gaps and values.get(c.CLUSTER) in result.repository_for
-            )
-            if is_of_gap and row.table in _ADVERTISED:
-                # A cluster display has no RNAME; the reader fills in a placeholder.
-                present = {x: y for x, y in values.items() if y is not None and row.knows(x)}
-                kept = {x: y for x, y in present.items() if x not in (c.OBSERVER, c.RNAME)}
-                advertised[_object_key(row.table, values)] = kept
-    return clusters, advertised
+def keep_last_known(previous: Previous, replies: Replies) -> list[QmgrCapture]:
+    """Save MQSC files for the queue managers that did not answer, and return those gaps."""
+    files = [replies.folder / result.file for result in replies.answered if result.repository_for]
+    shown = read_snapshot(files).tables
+    gaps = []
+    for result in replies.gaps:
+        gaps.append(previous.fill(QmgrCapture(result.qmgr, CaptureState.UNANSWERED)))
+        scripts = last_known_scripts(previous, result.qmgr, shown, Path(result.file).stem)
+        for name, text in scripts.items():
+            (replies.folder / name).write_text(text, encoding="utf-8")
+    return gaps
 
 
-def _still_true(
-    rows: Sequence[tuple[str, dict[str, Any]]],
-    clusters: set[object],
-    advertised: Mapping[_Key, _Values],
-) -> Iterator[tuple[str, dict[str, Any]]]:
-    """Yield an unreachable queue manager's old definitions that no full repository contradicts.
-
-    They are updated with the attribute values that the repository reports.
-    """
-    for table, row in rows:
-        if row.get(c.OBSERVER, DEFAULT_OBSERVER) != DEFAULT_OBSERVER:
-            continue
-        if table == "listeners":
-            yield table, {**row, c.STATUS: None}
-        elif table not in _ADVERTISED or row[c.CLUSTER] not in clusters:
-            yield table, row
-        elif _object_key(table, row) in advertised and not is_from_repository(row.get(c.SOURCE)):
-            yield table, {**row, **advertised[_object_key(table, row)]}
+def last_known_scripts(previous: Previous, qmgr: str, current: Tables, stem: str) -> dict[str, str]:
+    """Return `last_known_rows` as MQSC, by file name."""
+    rows = last_known_rows(previous, qmgr, current)
+    texts = qmgr_file_contents(qmgr, rows)[0] if rows else []
+    head = f"{LAST_KNOWN} {json.dumps(previous.snapshot_id)}.\n"
+    return {
+        f"{stem}~last-known{number if number > 1 else ''}.mqsc": head + text
+        for number, text in enumerate(texts, 1)
+    }
 
 
-def _object_key(table: str, row: _Values) -> _Key:
-    """Return (table, queue manager, name, cluster), which identifies a cluster object."""
-    return table, row[c.QMGR], row[_ADVERTISED[table]], row[c.CLUSTER]
+def last_known_rows(previous: Previous, qmgr: str, current: Tables) -> dict[str, list[Row]]:
+    """Return a queue manager's earlier definitions that the `current` capture does not refute."""
+    kept = {}
+    for table in DEFINING_TABLES:
+        rows = [row for row in _rows_of(previous.table(table), qmgr) if not is_displayed(row)]
+        if table == LISTENERS.name:
+            rows = [row | {c.STATUS: None} for row in rows]
+        elif rows and table in _ADVERTISED:
+            rows = list(_still_advertised(table, rows, current))
+        if rows:
+            kept[table] = rows
+    return kept
+
+
+def _still_advertised(table: str, rows: list[Row], current: Tables) -> Iterator[Row]:
+    """Update one queue manager's cluster objects from the full repositories' complete lists."""
+    name_column, display = _ADVERTISED[table]
+    listing = distinct(current[CAPTURES.name], c.QMGR, subject=display, whole=True)
+    channels = current[CLUSTER_CHANNELS.name].filter(pc.field(c.QMTYPE) == "REPOS").to_pylist()
+    repositories = {pair for pair in full_repositories(channels) if pair[0] in listing}
+    clusters = {cluster for _, cluster in repositories}
+    advertised = {
+        (row[name_column], row[c.CLUSTER]): as_displayed(table, row)
+        for row in _rows_of(current[table], rows[0][c.QMGR])
+        if (row[c.OBSERVER], row[c.CLUSTER]) in repositories
+    }
+    for row in rows:
+        shown = advertised.get((row[name_column], row[c.CLUSTER]))
+        if row[c.CLUSTER] not in clusters:
+            yield row
+        elif shown and not is_from_repository(row.get(c.SOURCE)):
+            columns = shown.keys() - _NOT_ADVERTISED
+            yield row | {column: shown[column] for column in columns if shown[column] is not None}
+
+
+def _rows_of(table: pa.Table, qmgr: str) -> list[Row]:
+    rows = table.filter(pc.field(c.QMGR) == qmgr).drop_columns(c.SNAPSHOT_ID).to_pylist()
+    return [{name: value for name, value in row.items() if value is not None} for row in rows]

@@ -37,7 +37,7 @@ from clwl_spark.checks.gates.views import (
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.network import open_network
 from clwl_spark.planning import put_authority
-from clwl_spark.snapshots import applications
+from clwl_spark.snapshots import applications, losses
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import QUEUE_STATUS, TABLES, Table
@@ -124,6 +124,7 @@ def good_world() -> World:
     ]
     world: World = {table.name: [] for table in SNAPSHOT_TABLES}
     world[QUEUE_STATUS_BEFORE] = []
+    world[losses.TABLE] = []
     world[views.ORDERED_WORDS] = []
     for table, row in definitions:
         world[table].append({"snapshot_id": "S1", "observer": "*", **row})
@@ -143,6 +144,9 @@ def rows_of(world: World, spark: SparkSession | None = None) -> SnapshotRows:
             cells = [{column: row[column] for column in views.ORDERED_SCHEMA.names} for row in rows]
             arrow[name] = pa.Table.from_pylist(cells, views.ORDERED_SCHEMA)
             continue
+        if name == losses.TABLE:
+            arrow[name] = pa.Table.from_pylist(rows, losses.SCHEMA)
+            continue
         table = declared(name)
         cells = [{column: row.get(column) for column in table.names} for row in rows]
         arrow[name] = pa.Table.from_pylist(cells, table.arrow(table.names))
@@ -152,6 +156,7 @@ def rows_of(world: World, spark: SparkSession | None = None) -> SnapshotRows:
 
 
 DDLS = {
+    losses.TABLE: from_arrow_schema(losses.SCHEMA),
     put_authority.TABLE: put_authority.DDL,
     views.ORDERED_WORDS: from_arrow_schema(views.ORDERED_SCHEMA),
     applications.TABLE: applications.DDL,

@@ -499,7 +499,14 @@ _CONSUMERS: dict[str, Mutant] = {
 }  # fmt: skip
 
 LINT = _REPOSITORIES | _BALANCING | _CONSUMERS | _HEALTH | _SECURITY
-MUTANTS = EXPECTATIONS | REFERENCES | LINT
+PREVIOUS: dict[str, Mutant] = {
+    f"previous.{kind}": (
+        [adding(("snapshot_losses", {"qmgr": "QM1", "kind": kind}))],
+        {f"previous.{kind}"},
+    )
+    for kind in ("definitions", "receivers", "status")
+}
+MUTANTS = EXPECTATIONS | REFERENCES | LINT | PREVIOUS
 
 ON_PATHS: dict[str, Mutant] = {
     "rank-behind-stopped": (

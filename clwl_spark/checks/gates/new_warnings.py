@@ -1,0 +1,71 @@
+"""Separate the warnings that are new since the previous job from the standing advice."""
+
+import json
+from collections import defaultdict
+from collections.abc import Sequence
+from datetime import datetime
+from typing import Final, NamedTuple
+
+import pyarrow.compute as pc
+
+from clwl_spark.checks.gates.results import KEPT_ROWS, GateVerdict, Severity, ValidationReport
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.tables import GATE_FAILURES, GATE_RESULTS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.gates import JUDGED_AT
+
+_VALIDATION: Final = "validation_id"
+_NAMES: Final = (
+    c.QMGR, c.OBSERVER, c.CLUSTER, c.CHANNEL, c.QUEUE, c.TOPIC, c.SUB_NAME, c.OBJECT,
+    c.OBJECT_NAME, c.REMOTE_QMGR, c.DEST_QMGR, c.KIND,
+)  # fmt: skip
+"""The columns that identify a failing row. Counts, times and file names change every day."""
+_SHOWN_WITH_THE_VERDICT: Final = ("outcomes.doubts", "outcomes.arrived")
+
+
+class NewWarning(NamedTuple):
+    """A gate, and those of its failing rows that the previous job did not have."""
+
+    gate: str
+    title: str
+    rows: list[Row]
+
+
+def find_new_warnings(
+    lake: TableSource, reports: Sequence[ValidationReport], last_job: datetime | None
+) -> list[NewWarning]:
+    """Compare each report with the last one of its scope up to `last_job`, if there is one."""
+    reports = [report for report in reports if report.having(GateVerdict.FAILED, Severity.WARN)]
+    earlier = _earlier_validations(lake, reports, last_job) if reports else {}
+    if not earlier:
+        return []
+    standing = defaultdict(list)
+    for row in lake.in_memory(GATE_FAILURES.name, _VALIDATION, [*earlier.values()]).to_pylist():
+        standing[row["gate"]].append(_identity(json.loads(row["failing_row"])))
+
+    warnings = []
+    for report in (report for report in reports if report.scope in earlier):
+        for result in report.having(GateVerdict.FAILED, Severity.WARN):
+            known = set(standing[result.gate])
+            rows = [row for row in result.found.rows if _identity(row) not in known]
+            is_comparable = len(standing[result.gate]) < KEPT_ROWS
+            if rows and is_comparable and result.gate not in _SHOWN_WITH_THE_VERDICT:
+                warnings.append(NewWarning(result.gate, result.title, rows))
+    return warnings
+
+
+def _earlier_validations(
+    lake: TableSource, reports: Sequence[ValidationReport], last_job: datetime | None
+) -> dict[str, str]:
+    """Return the ID of each scope's validation to compare with."""
+    # Every validation has a row for the first built-in gate, so the others need not be read.
+    gates = [report.results[0].gate for report in reports]
+    rows = lake.in_memory(GATE_RESULTS.name, "gate", gates, names=[_VALIDATION, "scope", JUDGED_AT])
+    limit = last_job or min(report.judged_at for report in reports)
+    rows = rows.filter(pc.field(JUDGED_AT) < limit).sort_by(JUDGED_AT)
+    return {row["scope"]: row[_VALIDATION] for row in rows.to_pylist()}
+
+
+def _identity(row: Row) -> tuple[str, ...]:
+    return tuple(str(row.get(name)) for name in _NAMES)

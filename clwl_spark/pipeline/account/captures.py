@@ -1,0 +1,95 @@
+"""Find the periods whose definitions were missing, cut short or old."""
+
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import replace
+from itertools import pairwise, zip_longest
+from typing import Final
+
+import pyarrow.compute as pc
+
+from clwl_spark.errors import first_names
+from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
+from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.snapshots.capture_log import GAPS, CaptureState, QmgrCapture, read_log
+from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import CAPTURE_LOG, RUNS, SNAPSHOTS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.runs import NEWEST_PUT_TIME
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+
+_RECENT_CAPTURES: Final = 8
+_CAPTURES_OF_A_ROUTINE: Final = 3
+
+
+def capture_gaps(inquiry: Inquiry) -> Iterator[Doubt]:
+    """Yield a doubt for each queue manager, and each series of snapshots that lack its capture."""
+    heads = _valid_captures(inquiry.lake)
+    if not heads:
+        return
+    gaps = defaultdict(list)
+    states = [state.value for state in GAPS]
+    for row in inquiry.lake.in_memory(CAPTURE_LOG.name, "state", states).to_pylist():
+        gaps[row[c.SNAPSHOT_ID]].append(QmgrCapture.of(row))
+
+    by_qmgr: dict[str, list[Doubt]] = defaultdict(list)
+    starts = [from_epoch_micros(head.valid_from or 0) for head in heads]
+    for head, start, end in zip_longest(heads, starts, starts[1:]):
+        for gap in gaps[head.snapshot_id]:
+            detail = gap.describe(start)
+            doubt = Doubt(DoubtKind.CAPTURE_GAP, detail, _remedy(gap), start, end, gap.qmgr)
+            series = by_qmgr[gap.qmgr]
+            if series and series[-1].until == start:
+                doubt = replace(doubt, since=series.pop().since)
+            series.append(doubt)
+    for series in by_qmgr.values():
+        yield from (doubt for doubt in series if doubt.span.overlaps(inquiry.span))
+
+
+def stopped_captures(inquiry: Inquiry) -> Iterator[Doubt]:
+    """Yield a doubt if dumps used to come regularly, and the puts have long outlasted the last."""
+    lake = inquiry.whole_lake
+    heads = _valid_captures(lake)[-_RECENT_CAPTURES:]
+    if len(heads) < _CAPTURES_OF_A_ROUTINE:
+        return
+    log = read_log(lake, heads[-1].snapshot_id).values()
+    dumped = {
+        capture.qmgr: capture.captured_at
+        for capture in log
+        if capture.captured_at and capture.has_footer is not None
+    }
+    newest_put = pc.max(lake.in_memory(RUNS.name, names=[NEWEST_PUT_TIME])[0]).as_py()
+    if not (dumped and newest_put):
+        return
+
+    # New status can start a snapshot without new dumps, so the age is that of the dumps.
+    newest_dump = max(dumped.values())
+    starts = [from_epoch_micros(head.valid_from or 0) for head in heads]
+    longest_pause = max(later - earlier for earlier, later in pairwise(starts))
+    due = newest_dump + max(inquiry.context.settings.max_dump_age, 2 * longest_pause)
+    doubt = Doubt(
+        DoubtKind.CAPTURES_STOPPED,
+        f"no dump of {first_names(sorted(dumped))} has come since "
+        f"{format_timestamp(newest_dump, 'seconds')}",
+        "Repair the export and run the job again, or raise the setting max_dump_age",
+        due,
+    )
+    if newest_put > due and doubt.span.overlaps(inquiry.span):
+        yield doubt
+
+
+def _valid_captures(lake: Lake) -> list[SnapshotHead]:
+    """Return the snapshots in use, without those that inherit the gaps of a base."""
+    if not (lake.exists(CAPTURE_LOG.name) and lake.exists(SNAPSHOTS.name)):
+        return []
+    return [head for head in snapshot_catalog(lake).valid if head.base is None]
+
+
+def _remedy(gap: QmgrCapture) -> str:
+    if gap.state == CaptureState.UNANSWERED:
+        return f"Run `clwl collect` again. If {gap.qmgr} is retired, remove it from the inventory"
+    return (
+        "Supply the dump and run the job again. If the queue manager is retired or its files are "
+        f"right, run the job once with `--accept {gap.qmgr}`"
+    )

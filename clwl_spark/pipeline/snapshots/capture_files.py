@@ -1,0 +1,154 @@
+"""When the files of a capture were written, how they end, and which queue manager each defines."""
+
+import re
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime, tzinfo
+from pathlib import Path, PurePath
+from typing import Final, Self
+
+import xxhash
+
+from clwl_spark.logs import ignore_progress
+from clwl_spark.mq.read.deployments import QMGR_NAME
+from clwl_spark.mq.read.dumps import ends_within_command, find_dumps
+from clwl_spark.mq.read.texts import FileReading
+from clwl_spark.pipeline.snapshots.capture_time import parse_stamp
+from clwl_spark.snapshots.collect.run import LAST_KNOWN
+from clwl_spark.snapshots.input_files import Sources, parse_each_file
+
+_MQ_ERROR: Final = re.compile(r"\s*+(?:AMQ\d{4}[ES]?:|MQCONN)")
+
+
+@dataclass(frozen=True, slots=True)
+class DefiningFile:
+    """A dump, a script or DISPLAY output with a queue manager's definitions.
+
+    Attributes:
+        digest: changes when the file is captured again.
+        dumped_at: the time in its header; None if it is not a dump.
+        is_damaged: it ends within a command, or reports inquiries without an answer.
+        is_failure: it starts with an error of MQ, or is an empty MQSC file.
+        is_last_known: `collect` wrote it for a queue manager that did not answer.
+    """
+
+    name: str
+    digest: str
+    dumped_at: datetime | None = None
+    has_footer: bool = False
+    is_damaged: bool = False
+    is_failure: bool = False
+    is_last_known: bool = False
+    is_display: bool = False
+
+    @property
+    def rank(self) -> tuple[bool, float, bool]:
+        """The highest is a queue manager's main file: its newest dump, or else a script."""
+        time = self.dumped_at.timestamp() if self.dumped_at else 0
+        return not self.is_display, time, self.has_footer
+
+
+@dataclass(frozen=True, slots=True)
+class CaptureFiles:
+    """The files of one capture. DataFrames have none.
+
+    Attributes:
+        main: the main file of each queue manager.
+        counts: how many files describe each queue manager.
+        useless: the files without any definition or status.
+        failures: those that are what a failed dump leaves, unlike a README.
+    """
+
+    main: Mapping[str, DefiningFile] = field(default_factory=dict)
+    counts: Mapping[str, int] = field(default_factory=dict)
+    useless: Sequence[str] = ()
+    failures: Sequence[str] = ()
+
+    @classmethod
+    def of(cls, sources: Sources, readings: Sequence[FileReading], zone: tzinfo | None) -> Self:
+        """Describe the files that were parsed into `readings`."""
+        scanned = _scan(sources, zone)
+        candidates = [(qmgr, file) for (_, qmgr), file in scanned.items() if qmgr]
+        counts: Counter[str] = Counter()
+        useless = []
+        for reading in readings:
+            states = [state for state in reading.states if state.objects or state.views]
+            counts.update(state.qmgr for state in states)
+            if not states:
+                useless.append(reading.source)
+            file = scanned.get((reading.source, ""))
+            for state in states:
+                if file and state.objects:
+                    is_display = all(each.shown or each.implied for each in state.objects.values())
+                    candidates.append((state.qmgr, replace(file, is_display=is_display)))
+        candidates.sort(key=lambda candidate: candidate[1].rank)
+        failures = [
+            file.name for file in scanned.values() if file.is_failure and file.name in useless
+        ]
+        return cls(dict(candidates), counts, useless, failures)
+
+    def useless_file_of(self, qmgr: str, earlier_file: str = "") -> str:
+        """Return a useless file that is named after a queue manager, or as its earlier one was."""
+        # If each queue manager has a folder, all dumps can have the same name.
+        taken = {PurePath(file.name).name for file in self.main.values()} if self.useless else set()
+        own_names = {PurePath(earlier_file).name} - taken
+        for name in self.useless:
+            if _is_named_after(name, qmgr) or PurePath(name).name in own_names:
+                return name
+        return ""
+
+    def names_of_failures(self, known: Collection[str]) -> set[str]:
+        """Infer QM2 from a failed QM2.mqsc, if the dump of QM1 is called QM1.mqsc."""
+        patterns = set()
+        for qmgr, file in self.main.items():
+            prefix, found, suffix = PurePath(file.name).name.partition(qmgr)
+            if found and file.dumped_at:
+                patterns.add(f"{re.escape(prefix)}([A-Z][A-Z0-9._]*){re.escape(suffix)}")
+        names = [
+            PurePath(name).name
+            for name in self.failures
+            if not any(_is_named_after(name, qmgr) for qmgr in known)
+        ]
+        matches = (re.fullmatch(pattern, name) for pattern in patterns for name in names)
+        return {match[1] for match in matches if match and QMGR_NAME.fullmatch(match[1])}
+
+
+def _is_named_after(file: str, qmgr: str) -> bool:
+    path = PurePath(file)
+    word = re.compile(rf"(?<![A-Z0-9]){re.escape(qmgr)}(?![A-Z0-9])", re.IGNORECASE)
+    return bool(word.search(path.name) or word.fullmatch(path.parent.name))
+
+
+def _scan(sources: Sources, zone: tzinfo | None) -> dict[tuple[str, str], DefiningFile]:
+    """Describe each dump by (file, queue manager), and the rest of a file by (file, '')."""
+    files = {}
+
+    def scan(text: str, name: str, _observer: str | None) -> FileReading:
+        # Only its modification time shows that a script was exported again.
+        modified = Path(name).stat().st_mtime if Path(name).is_file() else ""
+        files[name, ""] = DefiningFile(
+            name,
+            _digest(f"{modified}{text}"),
+            is_damaged=ends_within_command(text),
+            is_failure=bool(_MQ_ERROR.match(text)) or (name.endswith(".mqsc") and not text.strip()),
+            is_last_known=text.startswith(LAST_KNOWN),
+        )
+        for dump in find_dumps(text):
+            file = DefiningFile(
+                name,
+                _digest(dump.text),
+                parse_stamp(dump.generated, zone),
+                has_footer=dump.has_footer,
+                is_damaged=dump.has_unanswered or ends_within_command(dump.text),
+            )
+            for qmgr in dump.qmgrs or [""]:
+                files[name, qmgr] = file
+        return FileReading(name, (), ())
+
+    parse_each_file(replace(sources, parse=scan), ignore_progress)
+    return files
+
+
+def _digest(text: str) -> str:
+    return xxhash.xxh3_64_hexdigest(text.encode(errors="replace"))

@@ -1,0 +1,104 @@
+"""Read and write `capture_log`, which says where each queue manager's definitions came from."""
+
+from collections.abc import Iterable
+from dataclasses import asdict, dataclass
+from datetime import datetime
+from enum import StrEnum
+from typing import Final, Self
+
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.reading import as_table
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import CAPTURE_LOG
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import format_timestamp
+
+
+class CaptureState(StrEnum):
+    """What became of one queue manager's capture."""
+
+    COMPLETE = "COMPLETE"
+    MISSING = "MISSING"
+    FAILED = "FAILED"
+    CUT = "CUT"
+    OLD = "OLD"
+    UNANSWERED = "UNANSWERED"
+    RETIRED = "RETIRED"
+    ACCEPTED = "ACCEPTED"
+
+
+GAPS: Final = {
+    CaptureState.MISSING: "the dump of {qmgr} is missing",
+    CaptureState.FAILED: "the dump of {qmgr} is empty or has only an error",
+    CaptureState.CUT: "the dump of {qmgr} is cut short",
+    CaptureState.OLD: "the dump of {qmgr} is older than the others",
+    CaptureState.UNANSWERED: "{qmgr} did not answer",
+}
+"""The states that leave the definitions in doubt, with their descriptions."""
+
+
+@dataclass(frozen=True, slots=True)
+class QmgrCapture:
+    """A row of `capture_log`, whose declaration describes the fields."""
+
+    qmgr: str
+    state: CaptureState
+    captured_at: datetime | None = None
+    kept_from: str | None = None
+    file: str = ""
+    files: int = 0
+    digest: str = ""
+    has_footer: bool | None = None
+
+    @classmethod
+    def of(cls, row: Row) -> Self:
+        """Convert a stored row."""
+        values = {name: value for name, value in row.items() if name != c.SNAPSHOT_ID}
+        return cls(**values | {"state": CaptureState(row["state"])})
+
+    @property
+    def is_gap(self) -> bool:
+        return self.state in GAPS
+
+    @property
+    def is_unknown(self) -> bool:
+        """Whether it is a gap that no earlier definitions fill."""
+        return self.is_gap and self.captured_at is None
+
+    def describe(self, start: datetime) -> str:
+        """Say what is wrong, and what the snapshot that begins at `start` has instead."""
+        if self.state == CaptureState.RETIRED:
+            return f"{self.qmgr} counts as retired: it has no dump, and nothing names it any more"
+        if not self.is_gap:
+            return f"the files of {self.qmgr} are accepted as they are"
+        problem = GAPS[self.state].format(qmgr=self.qmgr)
+        if self.captured_at is None:
+            return f"{problem}, and the lake has no earlier definitions of it"
+        hours = round((start - self.captured_at).total_seconds() / 3600)
+        age = f"{hours // 24} days" if hours >= 2 * 24 else f"{max(hours, 0)} h"
+        time = format_timestamp(self.captured_at, "seconds")
+        return f"{problem}, so its definitions are those of {time} ({age} old)"
+
+    def to_json(self) -> Row:
+        """Return an item of the key `captures`."""
+        return {
+            "qmgr": self.qmgr,
+            "state": self.state.value,
+            "captured_at": self.captured_at and format_timestamp(self.captured_at),
+            "kept_from": self.kept_from,
+            "file": self.file,
+        }
+
+
+def read_log(source: TableSource, snapshot_id: str) -> dict[str, QmgrCapture]:
+    """Return a snapshot's captures by queue manager. A plain ingest records none."""
+    rows = source.in_memory(CAPTURE_LOG.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
+    return {row[c.QMGR]: QmgrCapture.of(row) for row in rows}
+
+
+def write_log(lake: Lake, snapshot_id: str, captures: Iterable[QmgrCapture]) -> None:
+    """Record a snapshot's captures. Do this first, so that a kill cannot hide a gap."""
+    rows = [asdict(capture) | {c.SNAPSHOT_ID: snapshot_id} for capture in captures]
+    lake.create([CAPTURE_LOG])
+    lake.replace(CAPTURE_LOG.name, as_table(CAPTURE_LOG.name, rows), c.SNAPSHOT_ID, [snapshot_id])

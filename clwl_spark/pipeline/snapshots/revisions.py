@@ -1,0 +1,105 @@
+"""Place a capture among a lake's snapshots: which one it follows, repeats or repairs.
+
+Routing may have used a snapshot, so a repair never changes it. The repair is a new snapshot with
+the same start, which replaces it (S1). If the name is taken, it becomes NAME.r2, NAME.r3 and so on.
+"""
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from functools import cached_property
+
+from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.pipeline.snapshots.capture_files import CaptureFiles
+from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture, read_log
+from clwl_spark.pipeline.snapshots.gaps import Previous
+from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import SNAPSHOTS
+from clwl_spark.tables.timestamps import from_epoch_micros
+
+
+def start_of(head: SnapshotHead) -> datetime:
+    """Return when a snapshot takes effect."""
+    return from_epoch_micros(head.valid_from or 0)
+
+
+@dataclass(frozen=True)
+class Revisions:
+    """The snapshots of a lake, as seen by a capture that is to be stored under `name`."""
+
+    lake: Lake
+    name: str
+
+    @cached_property
+    def _heads(self) -> Sequence[SnapshotHead]:
+        """The captures in order. Steps of a timeline are left out, because later loads add some."""
+        heads = snapshot_catalog(self.lake).ordered if self.lake.exists(SNAPSHOTS.name) else ()
+        return [head for head in heads if head.changed_tables is None and not head.being_written]
+
+    @cached_property
+    def _by_number(self) -> dict[int, SnapshotHead]:
+        pattern = re.compile(rf"{re.escape(self.name)}(?:\.r(\d+))?")
+        matches = ((pattern.fullmatch(head.snapshot_id), head) for head in self._heads)
+        return {int(match[1] or 1): head for match, head in matches if match}
+
+    @property
+    def latest(self) -> SnapshotHead | None:
+        """The last snapshot that was stored under this name."""
+        return self._by_number[max(self._by_number)] if self._by_number else None
+
+    @property
+    def unused_name(self) -> str:
+        return f"{self.name}.r{max(self._by_number) + 1}" if self._by_number else self.name
+
+    def flawed(self, snapshot_id: str) -> set[str]:
+        """Return the queue managers that a snapshot's own capture did not supply in full."""
+        log = read_log(self.lake, snapshot_id).values()
+        return {each.qmgr for each in log if each.is_gap or each.state == CaptureState.RETIRED}
+
+    def is_displaced(self, head: SnapshotHead) -> bool:
+        """Return whether a worse capture has replaced a snapshot."""
+        rival = head.replaced_by
+        return bool(rival and self.flawed(rival) - self.flawed(head.snapshot_id))
+
+    def accepted_at(self, start: datetime) -> set[str]:
+        """Return the queue managers that the user accepted in other attempts at this capture."""
+        names = (head.snapshot_id for head in self._heads if start_of(head) == start)
+        captures = (each for name in names for each in read_log(self.lake, name).values())
+        return {each.qmgr for each in captures if each.state == CaptureState.ACCEPTED}
+
+    def previous(self, start: datetime) -> Previous:
+        """Return the snapshot with the last known definitions at a time."""
+        for head in reversed(self._heads):
+            if head.status != SnapshotStatus.VALID or start_of(head) > start:
+                continue
+            if start_of(head) < start or not self.flawed(head.snapshot_id):
+                return Previous.of(self.lake, head)
+        return Previous()
+
+    def repaired(
+        self, files: CaptureFiles, captured: datetime, max_lag: timedelta
+    ) -> SnapshotHead | None:
+        """Return the snapshot that these files complete or correct; None for a new capture."""
+        head = next((each for each in reversed(self._heads) if start_of(each) <= captured), None)
+        if head is None:
+            return None
+        log = read_log(self.lake, head.snapshot_id)
+        changed = {qmgr for qmgr in {*log, *files.main} if _has_changed(qmgr, log, files)}
+        late = changed - (log.keys() - self.flawed(head.snapshot_id))
+        if start_of(head) == captured:
+            # New status or an edited script next to the same dumps is news, and not a correction.
+            edited = {qmgr for qmgr, file in files.main.items() if file.dumped_at is None}
+            has_more = any(files.counts.get(qmgr, 0) > log[qmgr].files for qmgr in log)
+            return head if log and (late or changed - edited or has_more) else None
+
+        # A dump that was taken again is newer than the rest, which must still be the same files.
+        if not changed or files.main.keys() <= changed or captured - start_of(head) > max_lag:
+            return None
+        return head if changed == late or head.status == SnapshotStatus.QUARANTINED else None
+
+
+def _has_changed(qmgr: str, log: Mapping[str, QmgrCapture], files: CaptureFiles) -> bool:
+    before = log[qmgr].digest if qmgr in log else ""
+    return before != (files.main[qmgr].digest if qmgr in files.main else "")

@@ -1,0 +1,285 @@
+"""Store a capture of the whole estate, in which a queue manager that is missing was not deleted."""
+
+from collections.abc import Collection, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyspark.sql import functions as F
+
+from clwl_spark.errors import IngestError, LakeStateError, first_names
+from clwl_spark.logs import OnProgress, ignore_progress
+from clwl_spark.mq.read.captures import DUMP
+from clwl_spark.mq.read.texts import FileReading, parse_file
+from clwl_spark.mq.read.uniform import parse_members
+from clwl_spark.pipeline.snapshots import ingest
+from clwl_spark.pipeline.snapshots.capture_files import CaptureFiles
+from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture, read_log, write_log
+from clwl_spark.pipeline.snapshots.capture_time import Start, files_time, usable_start
+from clwl_spark.pipeline.snapshots.gaps import GapSearch
+from clwl_spark.pipeline.snapshots.last_known import last_known_rows, last_known_scripts
+from clwl_spark.pipeline.snapshots.revisions import Revisions, start_of
+from clwl_spark.pipeline.snapshots.write import SnapshotRow, commit_snapshots, snapshot_frame
+from clwl_spark.snapshots.comparison import CONTENT, Inspection, inspect_parsed
+from clwl_spark.snapshots.input_files import Sources, find_definition_sources, read_with_notes
+from clwl_spark.snapshots.qmgr_rows import row_key
+from clwl_spark.snapshots.reading import ON_DEMAND, Tables, as_table, read_snapshot, reject_rows
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import CAPTURES, INGEST_REJECTS, MESSAGES, SNAPSHOTS
+from clwl_spark.tables import columns as c
+from clwl_spark.time_options import TimeSpan
+
+
+@dataclass(frozen=True, slots=True)
+class GapPolicy:
+    """The setting `max_dump_lag`, and the queue managers of --accept."""
+
+    max_lag: timedelta
+    accepted: Collection[str] = ()
+
+
+class StoredCapture(NamedTuple):
+    """The snapshot that has a capture, and the queue managers that were not complete."""
+
+    snapshot_id: str
+    inspection: Inspection
+    captures: tuple[QmgrCapture, ...]
+
+
+def ingest_capture(
+    lake: Lake,
+    paths: Sequence[Path],
+    name: str,
+    options: ingest.IngestSettings,
+    policy: GapPolicy,
+    on_progress: OnProgress = ignore_progress,
+) -> ingest.IngestSummary:
+    """Ingest files, and keep the last known definitions of the queue managers that they lack.
+
+    Raises:
+        IngestError: as for `ingest`, or no queue manager was captured at all.
+    """
+    sources = find_definition_sources(paths, options.observer, options.encoding)
+    sources = replace(sources, members=parse_members(options.members))
+    revisions = Revisions(lake, name)
+    if _may_merge(revisions, options) and sources.text is None:
+        with suppress(LakeStateError):  # The snapshot is in use and would change, so revise it.
+            return ingest.ingest(lake, paths, name, options, on_progress)
+    if lake.in_catalog:  # It may reject new tables, so find out before reading all files.
+        lake.create([SNAPSHOTS])
+
+    readings, notes = read_with_notes(sources, on_progress)
+    files = CaptureFiles.of(sources, readings, options.zone)
+    start = _choose_start(revisions, sources, files, options, policy)
+    content = read_snapshot(readings, name)
+    search = _search(revisions, content.tables, files, start.time, policy)
+    captures = search.captures()
+    _require_some_capture(search, captures, sources)
+    rejects = content.rejects
+    if any(capture.is_gap for capture in captures):
+        content = read_snapshot(_with_last_known(readings, search, captures), name)
+    content = ingest.with_empty_captures(content, sources)
+    ingest.require_usable(replace(content, rejects=rejects), sources, None, strict=options.strict)
+    summary = ingest.IngestSummary(
+        snapshot_id=name,
+        files=sources.count,
+        rows=content.given,
+        replaced=dict.fromkeys(CONTENT, 0),
+        rejects=tuple(content.rejects),
+        passed=(*sources.passed, *sources.skipped, *content.passed),
+        written=ingest.describes_cluster(content),
+        for_everybody=content.shown,
+        disagreements=content.disagreements,
+    )
+    if not summary.written:
+        return summary
+
+    on_progress("writing", 0, 1)
+    tables = {**content.tables, INGEST_REJECTS.name: reject_rows(name, content.rejects)}
+    stored = _store(revisions, tables, captures, start.time, sources.named)
+    on_progress("writing", 1, 1)
+    notes += [start.note, *ingest.replacement_notes(lake, stored.snapshot_id)]
+    for capture in stored.captures:
+        if capture.state != CaptureState.ACCEPTED or capture.qmgr in policy.accepted:
+            notes.append(capture.describe(start.time))
+    for qmgr in sorted(set(policy.accepted) - {capture.qmgr for capture in captures}):
+        notes.append(f"--accept {qmgr} has no effect, because no queue manager has that name")
+    return replace(
+        summary, snapshot_id=stored.snapshot_id, notes=tuple(notes), captures=stored.captures
+    )
+
+
+def store_tables(
+    lake: Lake, given: Tables, name: str, start: datetime | None, source: str, policy: GapPolicy
+) -> StoredCapture:
+    """Do what `ingest_capture` does, for validated tables."""
+    revisions = Revisions(lake, name)
+    start = start or _default_start(revisions).time
+    tables = {table: as_table(table, ()) for table in CONTENT}
+    for table, rows in given.items():
+        schema = as_table(table, ()).schema
+        tables[table] = rows.select(schema.names).cast(schema)
+    search = _search(revisions, dict(tables), CaptureFiles(), start, policy)
+    captures = search.captures()
+    for qmgr in (capture.qmgr for capture in captures if capture.kept_from):
+        for table, earlier in last_known_rows(search.previous, qmgr, search.tables).items():
+            present = tables[table].filter(pc.field(c.QMGR) == qmgr).to_pylist()
+            keys = {row_key(table, row) for row in present}
+            kept = as_table(table, (row for row in earlier if row_key(table, row) not in keys))
+            tables[table] = pa.concat_tables([tables[table], kept])
+    return _store(revisions, tables, captures, start, source)
+
+
+def has_puts_of_retired(lake: Lake, summary: ingest.IngestSummary) -> bool:
+    """Return whether puts that were loaded after an ingest disprove one of its retirements."""
+    retired = [each.qmgr for each in summary.captures if each.state == CaptureState.RETIRED]
+    head = Revisions(lake, summary.snapshot_id).latest if retired else None
+    return bool(head and _still_putting(lake, start_of(head), retired))
+
+
+def _still_putting(lake: Lake, start: datetime, qmgrs: Collection[str]) -> set[str]:
+    if not lake.exists(MESSAGES.name):
+        return set()
+    puts = lake.during(TimeSpan(start)).read(MESSAGES.name).where(F.col(c.QMGR).isin(*qmgrs))
+    return {qmgr for (qmgr,) in puts.select(c.QMGR).distinct().collect()}
+
+
+def _may_merge(revisions: Revisions, options: ingest.IngestSettings) -> bool:
+    """Return whether a plain ingest can repeat the snapshot, which skips unchanged files.
+
+    It also recognizes the snapshots of earlier releases, which have no log.
+    """
+    head = revisions.latest
+    if head is None or head.snapshot_id != revisions.name or revisions.is_displaced(head):
+        return False
+    log = read_log(revisions.lake, head.snapshot_id).values()
+    is_complete = all(capture.state == CaptureState.COMPLETE for capture in log)
+    return not log or (is_complete and options.is_named_by_content)
+
+
+def _default_start(revisions: Revisions) -> Start:
+    if revisions.latest:
+        return Start(start_of(revisions.latest), "as before")
+    return Start(datetime.now(UTC), "which is now")
+
+
+def _choose_start(
+    revisions: Revisions,
+    sources: Sources,
+    files: CaptureFiles,
+    options: ingest.IngestSettings,
+    policy: GapPolicy,
+) -> Start:
+    if options.valid_from:
+        return Start(options.valid_from, "as specified")
+    default = _default_start(revisions)
+    captured = files_time(sources, options.zone) if options.from_capture else None
+    if captured is None:
+        return default
+    # A name that the user gives again on another day does not move that day into the past.
+    is_same_day = captured.time - default.time <= policy.max_lag
+    if revisions.latest and (options.is_named_by_content or is_same_day):
+        return default
+    repaired = revisions.repaired(files, captured.time, policy.max_lag)
+    if repaired:
+        return Start(start_of(repaired), f"because it corrects snapshot {repaired.snapshot_id}")
+    return usable_start(captured, ingest.starts_from(revisions.lake, sources, revisions.name), None)
+
+
+def _search(
+    revisions: Revisions, tables: Tables, files: CaptureFiles, start: datetime, policy: GapPolicy
+) -> GapSearch:
+    return GapSearch(
+        tables,
+        files,
+        start,
+        revisions.previous(start),
+        policy.max_lag,
+        accepted={*policy.accepted, *revisions.accepted_at(start)},
+        still_putting=partial(_still_putting, revisions.lake, start),
+    )
+
+
+def _require_some_capture(
+    search: GapSearch, captures: Sequence[QmgrCapture], sources: Sources
+) -> None:
+    """Reject a capture in which everything failed, as `collect` does. Nothing would date it."""
+    gaps = [capture for capture in captures if capture.is_gap]
+    usable = search.defined - {gap.qmgr for gap in gaps if gap.is_unknown}
+    if gaps and not usable and (search.defined or search.previous.defined):
+        raise IngestError(
+            f"{sources.named} has no usable dump of any queue manager "
+            f"({first_names([gap.qmgr for gap in gaps])}); nothing was written. Capture them again"
+        )
+
+
+def _with_last_known(
+    readings: Sequence[FileReading], search: GapSearch, captures: Sequence[QmgrCapture]
+) -> list[FileReading]:
+    """Replace the dumps that cannot be trusted by the definitions of the previous snapshot."""
+    completed = []
+    discarded = set()
+    for gap in (capture for capture in captures if capture.kept_from or capture.is_unknown):
+        if gap.state != CaptureState.MISSING:
+            discarded.add((gap.file, gap.qmgr))
+        if gap.kept_from:
+            scripts = last_known_scripts(search.previous, gap.qmgr, search.tables, gap.qmgr)
+            completed += [parse_file(text, name) for name, text in scripts.items()]
+    for reading in readings:
+        states = tuple(
+            state
+            for state in reading.states
+            if not state.objects or (reading.source, state.qmgr) not in discarded
+        )
+        completed.append(replace(reading, states=states))
+    return completed
+
+
+def _store(
+    revisions: Revisions,
+    tables: Tables,
+    captures: Sequence[QmgrCapture],
+    start: datetime,
+    source: str,
+) -> StoredCapture:
+    """Write a snapshot and its log, unless the latest revision has the same."""
+    lake = revisions.lake
+    incomplete = tuple(each for each in captures if each.state != CaptureState.COMPLETE)
+    # These rows make a put unknown instead of failed, if the name could be on that queue manager.
+    unknown = [each.qmgr for each in captures if each.is_unknown]
+    marks = as_table(
+        CAPTURES.name, ({c.QMGR: qmgr, c.SUBJECT: DUMP, c.WHOLE: False} for qmgr in unknown)
+    )
+    tables = {**tables, CAPTURES.name: pa.concat_tables([tables[CAPTURES.name], marks])}
+
+    latest = revisions.latest
+    if latest and start_of(latest) == start and not revisions.is_displaced(latest):
+        inspection = _inspect(lake, latest.snapshot_id, tables)
+        logged = read_log(lake, latest.snapshot_id).values()
+        if not inspection.changed_content and _gap_states(logged) == _gap_states(captures):
+            return StoredCapture(latest.snapshot_id, inspection, incomplete)
+
+    name = revisions.unused_name
+    inspection = _inspect(lake, name, tables)
+    write_log(lake, name, captures)
+    commit_snapshots(lake, inspection, snapshot_frame(lake, SnapshotRow(name, start, source)))
+    return StoredCapture(name, inspection, incomplete)
+
+
+def _gap_states(captures: Collection[QmgrCapture]) -> dict[str, CaptureState]:
+    return {capture.qmgr: capture.state for capture in captures if capture.is_gap}
+
+
+def _inspect(lake: Lake, snapshot_id: str, tables: Tables) -> Inspection:
+    named = {}
+    for table, rows in tables.items():
+        if rows.num_rows or table not in ON_DEMAND or lake.exists(table):
+            position = rows.column_names.index(c.SNAPSHOT_ID)
+            ids = pa.repeat(snapshot_id, rows.num_rows)
+            named[table] = rows.set_column(position, rows.field(position), ids)
+    return inspect_parsed(lake, snapshot_id, named, {})

@@ -1,0 +1,168 @@
+"""A missing dump deletes nothing, and the same command repairs the day when it arrives."""
+
+import json
+import shutil
+from contextlib import chdir
+from pathlib import Path
+
+import pandas as pd
+import pytest
+from nightly import at, write_puts
+from nightly_dumps import DUMP_FAULTS, dump_text, write_capture
+
+import clwl_spark as cw
+
+
+@pytest.fixture(scope="module")
+def monday(spark, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("dumps")
+    with chdir(folder), cw.lake("lake", spark=spark, create=True) as lake:
+        lake.daily(write_capture(0), write_puts(0), fail_on="unknown").raise_if_failed()
+    return folder
+
+
+@pytest.fixture
+def lake(monday, spark, tmp_path, monkeypatch):
+    monkeypatch.chdir(shutil.copytree(monday, tmp_path / "copy"))
+    with cw.lake(Path("lake").absolute(), spark=spark) as opened:
+        yield opened
+
+
+def ingest(lake, name, **options):
+    return lake.ingest("exports", name, valid_from="captured", keep_missing=True, **options)
+
+
+def states(ingested):
+    return {capture["qmgr"]: capture["state"] for capture in ingested.captures}
+
+
+def doubted(lake):
+    return [(doubt.kind, doubt.qmgr) for doubt in lake.view("doubts").collect()]
+
+
+def hosts(lake, snapshot):
+    return {row.qmgr for row in lake.table("queues").collect() if row.snapshot_id == snapshot}
+
+
+@pytest.mark.core
+def test_a_dump_that_is_taken_again_repairs_its_day(lake):
+    dump = write_capture(1) / "WEST.mqsc"
+    dump.unlink()
+    job = lake.daily("exports", write_puts(1))
+    assert (job.verdict, job.progress["arrived"], job.new_warnings) == ("unknown", 20, [])
+    assert doubted(lake) == [("CAPTURE_GAP", "WEST")]
+    assert hosts(lake, job.ingest["snapshot_id"]) == {"EAST", "WEST"}
+
+    dump.write_text(dump_text("WEST", at(1, 11)))
+    job = lake.daily("exports", "records")
+    assert (job.verdict, job.restate["messages"], doubted(lake)) == ("ok", 20, [])
+    assert hosts(lake, job.ingest["snapshot_id"]) == {"EAST"}
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("fault", DUMP_FAULTS)
+def test_definitions_keep_their_age_over_several_bad_nights(lake, fault):
+    for day in (1, 2, 2):
+        DUMP_FAULTS[fault](write_capture(day) / "WEST.mqsc")
+        ingested = ingest(lake, f"day{day}")
+        assert ingested.snapshot_id == f"day{day}"
+        assert [gap["captured_at"][:10] for gap in ingested.captures] == [f"{at(0, 6):%F}"]
+    assert hosts(lake, "day2") == {"EAST", "WEST"}
+    assert doubted(lake) == [("CAPTURE_GAP", "WEST")]
+
+
+@pytest.mark.core
+def test_an_accepted_retirement_is_remembered(lake):
+    (write_capture(1) / "WEST.mqsc").unlink()
+    assert states(ingest(lake, "tuesday")) == {"WEST": "MISSING"}
+    assert ingest(lake, "tuesday", accept="WEST").snapshot_id == "tuesday.r2"
+    assert ingest(lake, "tuesday").snapshot_id == "tuesday.r2"
+    (write_capture(2) / "WEST.mqsc").unlink()
+    ingest(lake, "wednesday")
+    assert (hosts(lake, "wednesday"), doubted(lake)) == ({"EAST"}, [])
+
+
+@pytest.mark.core
+def test_a_retirement_is_a_new_warning_once_and_no_doubt(lake):
+    job = lake.daily(write_capture(1, ["EAST"]), write_puts(1))
+    assert job.verdict == "ok"
+    assert "previous.definitions" in [warning["gate"] for warning in job.new_warnings]
+    job = lake.daily(write_capture(2, ["EAST"]), write_puts(2))
+    assert job.validate["warnings"]
+    assert (job.verdict, job.new_warnings, job.ingest["captures"]) == ("ok", [], [])
+
+
+@pytest.mark.full
+def test_a_sender_without_any_file_is_kept_because_it_puts(lake):
+    for file in write_capture(1).glob("SHOP.*"):
+        file.unlink()
+    job = lake.daily("exports", write_puts(1))
+    assert (job.progress["arrived"], doubted(lake)) == (20, [("CAPTURE_GAP", "SHOP")])
+
+
+@pytest.mark.full
+@pytest.mark.usefixtures("lake")
+@pytest.mark.parametrize(("qmgr", "fault"), [("EAST", "error"), ("EAST", "cut"), ("SHOP", "empty")])
+def test_puts_are_unknown_without_earlier_definitions(spark, qmgr, fault):
+    DUMP_FAULTS[fault](write_capture(0, ["EAST"]) / f"{qmgr}.mqsc")
+    with cw.lake(Path("new").absolute(), spark=spark, create=True) as new:
+        job = new.daily("exports", "records")
+        assert (job.verdict, job.progress["failed"]) == ("unknown", 0)
+        assert [put.disposition for put in new.view("puts").collect()] == ["unknown"] * 20
+        assert doubted(new) == [("CAPTURE_GAP", qmgr)]
+
+
+@pytest.mark.full
+def test_the_right_files_win_again_after_a_bad_copy_of_them(lake):
+    DUMP_FAULTS["cut"](write_capture(0) / "EAST.mqsc")
+    assert lake.daily("exports").verdict == "unknown"
+    assert lake.daily(write_capture(0)).verdict == "ok"
+
+
+@pytest.mark.full
+def test_dumps_that_stop_coming_are_doubted(lake):
+    write_capture(1)
+    ingest(lake, "tuesday")
+    lake.daily(write_capture(2), write_puts(6))
+    assert ("CAPTURES_STOPPED", "") in doubted(lake)
+    write_capture(6)
+    ingest(lake, "sunday")
+    assert ("CAPTURES_STOPPED", "") not in doubted(lake)
+
+
+@pytest.mark.full
+def test_a_capture_without_any_dump_is_rejected(lake):
+    for dump in write_capture(1).glob("*.mqsc"):
+        DUMP_FAULTS["error"](dump)
+    with pytest.raises(cw.InputError, match="EAST"):
+        lake.daily("exports")
+    assert lake.table("snapshots").count() == 1
+
+
+@pytest.mark.core
+def test_gates_compare_a_plain_ingest_with_the_previous_snapshot(lake):
+    (write_capture(1) / "WEST.mqsc").unlink()
+    Path("exports/SHOP.txt").unlink()
+    dump = Path("exports/SHOP.mqsc")
+    dump.write_text(dump.read_text().partition("DEFINE CHANNEL")[0])
+    lake.ingest("exports", "plain", valid_from="captured")
+    sql = "SELECT qmgr, queue FROM queues_before EXCEPT SELECT qmgr, queue FROM queues"
+    rules = [{"id": on, "title": "Ours.", "sql": sql, "runs_on": on} for on in ("any", "spark")]
+    Path("ours.yml").write_text(json.dumps({"suite": "ours", "rules": rules}))
+    results = lake.validate(gates="ours.yml").results
+    failing = {result["gate"]: [row.get("qmgr") for row in result["rows"]] for result in results}
+    assert failing["any"] == failing["spark"] == failing["previous.definitions"] == ["WEST"]
+    assert failing["previous.receivers"] == failing["previous.status"] == ["SHOP"]
+
+
+@pytest.mark.core
+def test_frames_keep_a_queue_manager_that_a_status_names(lake):
+    status = {"qmgr": "SHOP", "channel": "K.WEST", "chltype": "CLUSSDR", "remote_qmgr": "WEST"}
+    tables = {
+        "queue_managers": pd.DataFrame({"qmgr": ["SHOP", "HUB", "EAST"]}),
+        "channel_status": pd.DataFrame([status]),
+    }
+    for is_first in (True, False):
+        stored = lake.ingest_frames(tables, "frames", valid_from=at(1, 6), keep_missing=True)
+        assert (states(stored), stored.changed) == ({"WEST": "MISSING"}, is_first)
+    assert hosts(lake, "frames") == {"WEST"}
