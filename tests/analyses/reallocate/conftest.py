@@ -1,4 +1,4 @@
-"""One routed lake with messages of every kind waiting, for the commands."""
+"""A copy of one routed lake with messages of every kind waiting, for the commands."""
 
 import pytest
 from pyspark.sql import SparkSession
@@ -8,7 +8,7 @@ from waiting_worlds import FIRST, routed_lake
 from clwl_spark.store.lake import Lake
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def lake(spark: SparkSession, tmp_path_factory: pytest.TempPathFactory) -> Lake:
     """GATE puts to RANKED (QM1 first, by rank), PLAIN (both), FIXED (bound) and HERE (local)."""
     rows = tables(

@@ -35,6 +35,12 @@ def story(capsys, lake, put_seq, *more):
     return found
 
 
+@pytest.fixture
+def stopped_channel(lake):
+    event = ChannelEvent("GATE", "TO.QM1", "STOPPED", to_epoch_micros(NOON + timedelta(minutes=1)))
+    reallocate(lake, [event], RuleSet(FIRST))
+
+
 class Killed(BaseException):
     """Stands for the end of the process."""
 
@@ -65,6 +71,7 @@ def test_a_killed_run_leaves_nothing_and_the_next_one_does_it_all(capsys, lake, 
     assert lake.read("reallocation_events").count() == 1
 
 
+@pytest.mark.usefixtures("stopped_channel")
 def test_rank_where_priority_was_meant_is_told(capsys, lake):
     found = story(capsys, lake, 1)
     (event,) = found["events"]
@@ -75,6 +82,7 @@ def test_rank_where_priority_was_meant_is_told(capsys, lake):
     assert {row["channel"] for row in event["candidates"]} == {"TO.QM1", "TO.QM2"}
 
 
+@pytest.mark.usefixtures("stopped_channel")
 def test_the_others_are_told_of_in_words(capsys, lake):
     moved = next(found for found in (story(capsys, lake, x) for x in (3, 4)) if found["events"])
     assert moved["events"][0]["words"] == [
@@ -88,6 +96,7 @@ def test_the_others_are_told_of_in_words(capsys, lake):
     assert "STILL_FAVOURED" in capsys.readouterr().out
 
 
+@pytest.mark.usefixtures("stopped_channel")
 def test_a_history_of_events_is_a_table(capsys, lake):
     later = datetime(2024, 5, 6, 13, tzinfo=UTC)
     lake.create([CHANNEL_EVENTS])
@@ -126,7 +135,6 @@ def test_a_history_of_events_is_a_table(capsys, lake):
         (["--events", "s3://key:word@bucket/events"], "--events has credentials in its URI"),
         (["--events", "outcomes"], "table 'outcomes'"),
         ([*EVENT[:-1], "soon"], "--at 'soon' is not a valid timestamp"),
-        ([*EVENT[:-1], "2020-01-01T00:00:00Z"], "is earlier than the last event"),
         (["--qmgr", "QM2", *EVENT[2:-1], "2020-01-01T00:00:00Z"], "no snapshot is in force at"),
         (["--qmgr", "NOBODY", *EVENT[2:]], "no queue manager 'NOBODY' in snapshot S1"),
         (["--qmgr", "QM2", "--channel", "NOPE", *EVENT[4:]], "QM2 has no cluster-sender channel"),
@@ -140,6 +148,14 @@ def test_wrong_events_are_one_sentence(capsys, lake, words, said):
     shown = capsys.readouterr().err
     assert said in shown
     assert len(shown.strip().splitlines()) == 1
+
+
+@pytest.mark.usefixtures("stopped_channel")
+def test_an_event_before_the_last_one_is_rejected(capsys, lake):
+    capsys.readouterr()
+    assert main(["reallocate", "--lake", lake.root, *EVENT[:-1], "2020-01-01T00:00:00Z"]) == 2
+    (error,) = capsys.readouterr().err.strip().splitlines()
+    assert "is earlier than the last event" in error
 
 
 def test_messages_that_are_not_there_are_refused(capsys, lake):
