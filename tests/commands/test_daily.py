@@ -8,6 +8,7 @@ from contextlib import chdir
 from pathlib import Path
 
 import pytest
+from pipeline_lakes import after_each_write
 
 import clwl_spark as cw
 from clwl_spark.cli import main
@@ -71,6 +72,7 @@ def test_retries_after_each_step_store_the_day_once_and_report_it(job, monkeypat
     assert len(job("--since=2026-03-01")[1]["causes"]) == 2
 
 
+@pytest.mark.core
 def test_a_quarantine_fails_the_job_after_routing_until_the_dump_is_corrected(job):
     write_day(2, "GOOD", is_broken=True)
     for new in (1, 0):
@@ -89,6 +91,7 @@ def test_puts_are_rejected_if_the_only_snapshot_is_quarantined(job):
     assert (code, done["verdict"], done["rejections"]) == (1, "unknown", {"NO_SNAPSHOT": 1})
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("sql", "code", "outcomes"),
     [("SELECT qmgr FROM puts WHERE is_harm", 1, 2), ("SELECT missing FROM queues", 2, 1)],
@@ -102,6 +105,7 @@ def test_each_of_the_users_gates_runs_in_its_own_step(job, sql, code, outcomes):
     assert not done or (done["validate"]["status"], done["validate"]["skipped"]) == ("VALID", [])
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     "option", ["--hops=0", "--since=soon", "--time-zone=Mars", "--report=puts.csv", "--records=-"]
 )
@@ -131,3 +135,17 @@ with cw.lake("lake", engine="embedded", settings={"embedded_rows": 1}) as lake:
     assert lake.tables.count("outcomes") == 2
 """
     subprocess.run([sys.executable, "-c", program], check=True)
+
+
+@pytest.mark.core
+def test_an_internal_error_exits_with_3_and_the_retry_reports_the_day(job):
+    def crash():
+        raise ZeroDivisionError
+
+    write_day(2, "GOOD", "TYPO", "TYPO")
+    with after_each_write(crash):
+        assert job(*BOTH) == (3, None)
+    code, done = job(*BOTH, "--report=pages")
+    assert (code, done["verdict"], done["route"]["messages"]) == (0, "harm", 3)
+    assert [(row["cause_object"], row["not_arrived"]) for row in done["causes"]] == [("TYPO", 2)]
+    assert Path(done["report"]).is_file()

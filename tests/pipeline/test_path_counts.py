@@ -90,6 +90,7 @@ def kill_after(pipeline, table, operation):
         operation()
 
 
+@pytest.mark.core
 def test_counts_equal_the_detail_for_any_period_after_any_steps(spark, tmp_path):
     pipeline, chance = pipeline_with_bursts(spark, tmp_path, SEED), random.Random(SEED)
     lake, commits = pipeline.lake, ("outcomes", "hops", "path_counts", "count_marks")
@@ -135,6 +136,7 @@ def test_counts_equal_the_detail_for_any_period_after_any_steps(spark, tmp_path)
     assert_all_stored(lake)
 
 
+@pytest.mark.core
 def test_a_recount_gives_the_rows_that_the_walk_stored(spark, tmp_path):
     pipeline = pipeline_with_bursts(spark, tmp_path)
     for at, put in enumerate(pipeline.puts):
@@ -195,6 +197,7 @@ def test_time_ranges_are_sets():
         assert members(a.rounded(3)) >= {x // 3 * 3 + y for x in members(a) for y in range(3)}
 
 
+@pytest.mark.core
 def test_a_recount_in_parts_resumes_after_a_kill(spark, tmp_path, monkeypatch):
     monkeypatch.setattr(Lake, "max_joined_rows", 100)
     pipeline = pipeline_with_bursts(spark, tmp_path)

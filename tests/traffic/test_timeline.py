@@ -259,6 +259,7 @@ def statuses(lake, snapshot_id):
     return {(x["qmgr"], x["channel"], x["chltype"], x["remote_qmgr"]): x["status"] for x in rows}
 
 
+@pytest.mark.core
 def test_a_status_that_the_base_lacks_is_of_the_channel_s_owner(lake, load, tmp_path):
     said_ = small(lake, load, tmp_path, [event(30, "QM1", "TO.QM2", "RETRYING")])
     assert said_["timeline"] | {"clocks": []} == {
@@ -273,6 +274,7 @@ def test_a_status_that_the_base_lacks_is_of_the_channel_s_owner(lake, load, tmp_
     assert len(lake.stored("channel_status").collect()) == 0
 
 
+@pytest.mark.core
 def test_a_channel_that_ran_in_between_has_no_known_backlog_any_more(lake, load, tmp_path):
     channel = {"qmgr": "QM1", "channel": "TO.QM2", "chltype": "CLUSSDR", "remote_qmgr": "QM2"}
     base = [{**channel, "status": "RETRYING", "backlog": 5}]
@@ -307,6 +309,7 @@ def test_a_status_is_of_who_has_the_channel_by_then(lake, load, tmp_path):
     assert {x[3]: y for x, y in found.items()} == {"QM2": "RETRYING", "QM3": "STOPPED"}
 
 
+@pytest.mark.core
 def test_a_receiver_s_stop_is_of_all_its_instances(lake, load, tmp_path):
     events = [
         event(1, "QM2", "TO.QM2", "RUNNING", remoteQueueMgrName="QM1", channelType="CLUSRCVR"),
@@ -318,6 +321,7 @@ def test_a_receiver_s_stop_is_of_all_its_instances(lake, load, tmp_path):
     assert set(statuses(lake, found["timeline"]["last"]).values()) == {"STOPPED"}
 
 
+@pytest.mark.core
 def test_the_same_events_again_change_nothing_and_new_ones_make_the_line_longer(
     lake, load, tmp_path
 ):
@@ -356,6 +360,7 @@ def test_an_event_that_cannot_be_believed_is_a_reject(lake, load, tmp_path, seco
     assert len(lake.in_memory("load_rejects")) == 1
 
 
+@pytest.mark.core
 def test_a_late_event_is_inserted_into_the_timeline(lake, load, tmp_path):
     small(lake, load, tmp_path, [event(300, "QM1", "TO.QM2", "RETRYING")])
     found = small(lake, load, tmp_path, [event(200, "QM2", "TO.QM2", "STOPPED")])
@@ -368,6 +373,7 @@ def whole_snapshot(lake, name, seconds):
     put_rows(lake, "snapshots", [{"snapshot_id": name, "valid_from": at, "status": "VALID"}])
 
 
+@pytest.mark.core
 def test_a_line_ends_where_a_newer_snapshot_comes_into_force(lake, load, tmp_path, capsys):
     small(lake, load, tmp_path, [event(30, "QM1", "TO.QM2", "RETRYING")])
     whole_snapshot(lake, "T", 200)
@@ -450,6 +456,7 @@ def rows_of(lake, table, snapshot_id):
     return [{x: y for x, y in row.items() if y is not None and x != "source"} for row in rows]
 
 
+@pytest.mark.core
 def test_an_image_after_a_change_is_what_the_object_is_then(lake, load, tmp_path):
     before = config(5, "QM2", "Queue", queueName="ORDERS", queueType="Local", clwlQueueRank=1)
     before["objectState"] = "Before Change"

@@ -120,3 +120,24 @@ def test_a_receiver_that_is_defined_later_counts_from_then_on():
 def test_senders_are_the_cluster_senders_to_other_queue_managers():
     rows = [row(SENDER), row(FROM_1), row(("QM1", "TO.QM1", "CLUSSDR", "QM1"))]
     assert Statuses(rows, OWNERS).senders == {("QM1", "QM2", "TO.QM2")}
+
+
+def test_a_sender_can_still_fail_after_its_receiver_is_deleted():
+    statuses = Statuses([row(SENDER)], OWNERS)
+    statuses.track_receiver("QM2", "TO.QM2", exists=False)
+    assert statuses.apply(event("QM1", "TO.QM2", "RETRYING"))
+    assert statuses.rows[SENDER]["status"] == "RETRYING"
+
+
+def test_a_sender_that_starts_restarts_only_its_own_stopped_receiver():
+    rows = [row(key, "STOPPED") for key in (SENDER, FROM_1, FROM_3)]
+    retrying = after(rows, event("QM1", "TO.QM2", "RETRYING"))
+    running = after(rows, event("QM1", "TO.QM2", "RUNNING"))
+    assert retrying == {SENDER: "RETRYING", FROM_1: "STOPPED", FROM_3: "STOPPED"}
+    assert running == {SENDER: "RUNNING", FROM_1: "RUNNING", FROM_3: "STOPPED"}
+
+
+@pytest.mark.parametrize(("status", "in_doubt"), [("RUNNING", None), ("STOPPED", 3)])
+def test_only_a_start_resolves_a_batch_in_doubt(status, in_doubt):
+    (change,) = changes([row(SENDER, "RETRYING", curmsgs=3)], event("QM1", "TO.QM2", status))
+    assert change.row["curmsgs"] == in_doubt

@@ -74,6 +74,7 @@ def stored(context):
     return {x.expectation_config.meta["gate"]: x for x in results}
 
 
+@pytest.mark.core
 def test_every_gate_is_stored_with_its_verdict_severity_and_rows(spark, context, tmp_path, caplog):
     query = "SELECT qmgr, '<img src=x>' AS detail FROM {batch}"
     between = {"column": "clwlrank", "max_value": {"$PARAMETER": "rank"}}

@@ -52,6 +52,7 @@ def failing(lake):
     return {x["gate"] for x in rows if x["judged_at"] == last and x["verdict"] != "PASSED"}
 
 
+@pytest.mark.core
 def test_each_day_is_matched_once(lake):
     assert [reconcile_new_rows(lake.tables).figures["messages"] for _ in range(2)] == [14, 0]
 
@@ -68,6 +69,7 @@ def test_covered_rows_do_not_count_against_the_embedded_engine(lake, monkeypatch
     assert rows(AskOptions("arrivals")) < hops < rows(AskOptions("arrivals", object_name="Q"))
 
 
+@pytest.mark.core
 def test_a_loss_on_a_validated_day_fails_until_it_is_restored(lake):
     table = DeltaTable(lake.tables.path("outcomes"))
     table.delete(f"put_seq = 3 AND {FIRST_DAY}")
@@ -77,6 +79,7 @@ def test_a_loss_on_a_validated_day_fails_until_it_is_restored(lake):
     assert reconcile_new_rows(lake.tables).is_clean
 
 
+@pytest.mark.core
 def test_a_copy_of_a_validated_message_is_found_on_another_day(lake):
     messages = lake.tables.in_memory("messages")
     first = messages.sort_by("put_time").to_pylist()[0]

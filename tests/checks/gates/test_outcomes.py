@@ -175,6 +175,7 @@ def test_every_gate_on_outcomes_kills_its_mutant_on_spark(lake):
     check_gates(lake)
 
 
+@pytest.mark.core
 def test_every_gate_on_outcomes_kills_its_mutant(lake):
     check_gates(lake)
 

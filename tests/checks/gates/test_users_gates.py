@@ -35,7 +35,7 @@ def native(folder, name, *more):
     return file
 
 
-@pytest.mark.full
+@pytest.mark.core
 def test_gates_on_outcomes_find_the_failed_puts(spark, tmp_path):
     world = tables(snapshot("S1"), *at("S1", qmgr("A"), *map(rcvr, "AB"), queue("B", "Q", "K")))
     puts = [message("A", name, seq) for seq, name in enumerate(["Q", "NO", "NO"], 1)]

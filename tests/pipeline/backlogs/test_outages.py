@@ -130,6 +130,7 @@ def test_a_release_that_is_killed_after_any_write_is_completed(spark, lake, day,
             ]
 
 
+@pytest.mark.core
 def test_a_queue_overflows_only_with_evidence_and_then_for_all_its_channels(lake, day):
     down = Capture(0, EAST_DOWN, max_depth=5)
     day(
@@ -161,6 +162,7 @@ def test_the_daily_job_names_an_outage_that_only_delayed_messages(lake, day):
     assert [(x["outage"], x["sent"]) for x in lake.daily().to_json()["outages"]] == [("EAST", 2)]
 
 
+@pytest.mark.core
 def test_a_block_holds_later_runs_until_it_is_repaired(lake, day):
     day(Capture(0), puts=[*to_east([1, 3]), *to_east([2], "NEW")])
     assert day(puts=to_east([60, 61]))["verdict"] == "harm"
@@ -184,6 +186,7 @@ def test_a_lasting_outage_is_not_read_again_and_ends_only_with_a_status(lake, da
     assert lake.view("waits").count() == lake.table("held_messages").count() == 0
 
 
+@pytest.mark.core
 def test_a_captured_backlog_was_not_sent_and_its_in_doubt_batch_stays(lake, day):
     prefer = {"EAST": "ALTER QLOCAL(LOANS) CLWLPRTY(5)", "WEST": "ALTER QLOCAL(LOANS) CLWLPRTY(3)"}
     day(Capture(0, more=prefer), puts=[put(x, "DESK", "ORDERS") for x in range(1, 11)])
@@ -196,6 +199,7 @@ def test_a_captured_backlog_was_not_sent_and_its_in_doubt_batch_stays(lake, day)
     assert [x["stay_reason"] for x in asked(lake, "waiting-channels")] == ["IN_DOUBT"]
 
 
+@pytest.mark.core
 def test_each_copy_of_a_publication_waits_by_itself(lake, day):
     sub = "DEFINE QLOCAL(IN)\nDEFINE SUB(S) TOPICSTR('news') DEST(IN)\n"
     remote = "DEFINE SUB(R) TOPICSTR('news') DEST(LOANS) DESTQMGR(NORTH)\n"
@@ -212,6 +216,7 @@ def test_each_copy_of_a_publication_waits_by_itself(lake, day):
     assert ends(lake) == on_time | {("arrived_late", "EAST"): 2, ("arrived_late", "NORTH"): 2}
 
 
+@pytest.mark.core
 def test_replies_keep_their_names_and_long_messages_fail_after_the_wait(lake, day):
     replies = [put(x, "GATE", f"AMQ.{x:016X}", "WEST") for x in range(1, 121)]
     sized = [put(x, "GATE", "LOANS", "WEST", msg_length=x) for x in (130, 140, 150)]
@@ -247,6 +252,7 @@ def test_a_start_event_also_reopens_the_transmission_queue(spark, tmp_path):
         assert lake.validate(outcomes=True, gates=[gates]).failed
 
 
+@pytest.mark.core
 def test_events_follow_the_snapshots_around_them(spark, lake, tmp_path):
     def names():
         return sorted(x.snapshot_id[:4] for x in lake.table("snapshots").collect())

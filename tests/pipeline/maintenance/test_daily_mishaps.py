@@ -68,6 +68,7 @@ def test_one_wrong_put_time_stops_nothing(spark, tmp_path, wrong, since, numbere
     assert job.outcomes() == before
 
 
+@pytest.mark.core
 def test_a_put_from_the_future_passes_a_gateway_only_once(spark, tmp_path):
     job = DailyJob(spark, tmp_path, numbered=True, name="FAR")
     for number, more in ((0, ()), (1, (FUTURE,)), (2, ())):

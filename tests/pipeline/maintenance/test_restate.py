@@ -118,6 +118,7 @@ def test_a_straggler_on_the_first_day(spark, tmp_path):
     pipeline.verify()
 
 
+@pytest.mark.core
 def test_later_hops_are_restated_from_the_horizon(spark, tmp_path):
     pipeline = routed(spark, tmp_path, hops=3)
     pipeline.expire(2)

@@ -56,6 +56,8 @@ CASES = {
     "a dead letter": (["1 A Q>H", "2 *H DLQ>H"], "- 0"),
     "a reallocation after days": (["1 A Q>H", f"{3 * DAY} *I Q>I"], "- 0"),
     "too late": (["1 A Q>H", f"{15 * DAY} *H Q>H"], "- -"),
+    "the longest transit": (["1 A Q>H", f"{14 * DAY + 1} *H Q>H"], "- 0"),
+    "the greatest clock difference": (["301 A Q>H", "1 *H Q>H"], "- 0"),
     "too early": (["400 A Q>H", "1 *H Q>H"], "- -"),
     "a local put never leaves": (["1 A Q>A", "2 *H Q>H"], "- -"),
     "one ID twice": (["1 A Q>H", "2 A Q>H", "3 *H Q>H", "4 *H Q>H"], "- - 0? 1?"),
@@ -179,7 +181,7 @@ def test_links_are_corrected_in_a_catalog(spark, tmp_path):
         assert lake.table("messages").select("open_id", "bind").distinct().count() == 1
 
 
-@pytest.mark.full
+@pytest.mark.core
 def test_a_repeated_sighting_is_stored_once_and_survives_an_unload(spark, lake, load, tmp_path):
     files, both = write_files(tmp_path, "amqsevt"), tmp_path / "both.txt"
     both.write_text(files["G1"].read_text() + files["G0"].read_text())
@@ -298,7 +300,7 @@ def test_a_recorded_failure_prevents_an_all_clear_on_its_own_day(spark, tmp_path
             assert lake.daily().to_json()["verdict"] == verdict
 
 
-@pytest.mark.full
+@pytest.mark.core
 @pytest.mark.parametrize("layout", ["amqsevt", "spans"])
 def test_a_record_replaces_a_tables_put_in_either_order(spark, lake, load, tmp_path, layout):
     files = write_files(tmp_path, layout)
@@ -314,7 +316,7 @@ def test_a_record_replaces_a_tables_put_in_either_order(spark, lake, load, tmp_p
         ] * 10
 
 
-@pytest.mark.full
+@pytest.mark.core
 def test_the_messages_of_one_trace_stay_apart(lake, load, tmp_path):
     calls, channel = [], {"inbound": "TO.G", "sender": "A"}
     for number, host in enumerate("HIJKLM"):  # They share three IDs, and overtake each other.
@@ -330,7 +332,7 @@ def test_the_messages_of_one_trace_stay_apart(lake, load, tmp_path):
     assert sorted(found) == [(x, f"A>G G>{x}") for x in "HIJKLM"]
 
 
-@pytest.mark.full
+@pytest.mark.core
 def test_a_correlation_id_names_the_requester_behind_a_gateway(spark, tmp_path):
     aliases = "".join(f"DEFINE QREMOTE({x}) RQMNAME({x}) XMITQ(OUT) CLUSTER(C)\n" for x in "XY")
     ids = [f"CSQ {'Y':20}".encode("cp500"), f"AMQ {'X':20}".encode()]
@@ -363,3 +365,30 @@ def test_a_record_replaces_a_tables_put_despite_a_kill(lake, load, tmp_path, mon
                 other.load(files["A0"])
         other.load(files["A0"])
         assert contents(other.tables) == contents(lake)
+
+
+@pytest.mark.core
+def test_a_late_gateway_completes_the_routes_of_stored_puts(lake, load, tmp_path):
+    files = write_files(tmp_path, "amqsevt")
+    links = load(files["A0"], files["H0"], files["H1"])["links"]
+    assert (links["linked"], links["unlinked"], links["without_id"]) == (10, 10, 0)
+    links = load(files["G0"], files["G1"])["links"]
+    assert (links["linked"], links["unlinked"], links["merged"]) == (10, 10, 10)
+
+    assert routes(lake) == {"A>G G>H": 10, "G>H": 10}
+    sightings = lake.rows("sightings")
+    found = Counter((row["origin_qmgr"], row["previous_qmgr"], row["qmgr"]) for row in sightings)
+    assert found == dict.fromkeys([tuple("AAG"), tuple("AGH"), tuple("GGH"), (None, None, "G")], 10)
+    numbered = [row for row in lake.rows("observed_routes") if row["put_seq"] is not None]
+    assert Counter(row["qmgr"] for row in numbered) == {"A": 10, "G": 10}
+
+
+@pytest.mark.core
+@pytest.mark.parametrize("order", [(0, 1), (1, 0)])
+def test_puts_get_their_mqopen_from_another_load(lake, load, tmp_path, order):
+    files = write_files(tmp_path, "amqsevt")
+    for half in order:
+        load(files[f"A{half}"])
+    messages = lake.rows("messages")
+    assert [row["bind"] for row in messages] == ["NOT_FIXED"] * 20
+    assert len({row["open_id"] for row in messages}) == 1
