@@ -22,7 +22,7 @@ RELEASE   := $(VENV)/release-$(word 1,$(shell cat requirements-release.txt | cks
 PACKAGE   := $(VENV)/clwl-$(word 1,$(shell (pwd; cat requirements.txt pyproject.toml) | cksum))
 
 .DEFAULT_GOAL := help
-.PHONY: help setup spark demo quick test test-full platforms soak fuzz bench lint docs release doctor lock clean
+.PHONY: help setup spark demo quick test-setup test test-full durations faults platforms soak fuzz bench lint docs release doctor lock clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1 /p' Makefile | while read -r name text; do printf '  make %-9s %s\n' "$$name" "$$text"; done
@@ -35,36 +35,26 @@ demo: $(PACKAGE) ## the tutorial's outage; with LAKE=build/demo-lake, the guides
 	@$(VENV)/bin/clwl demo $(if $(LAKE),--lake $(LAKE),--tutorial build/tutorial)
 
 # Bytecode is cached so that the workers and the tests' subprocesses do not each compile the sources.
-SERIAL := PYTHONDONTWRITEBYTECODE= $(RUN) -m pytest
-PYTEST := $(SERIAL) -n $(JOBS) --dist loadscope --no-loadscope-reorder
+PYTEST := PYTHONDONTWRITEBYTECODE= $(RUN) -m pytest -n $(JOBS) --dist loadscope --no-loadscope-reorder
 FIXED  := CLWL_SEED=$${CLWL_SEED:-1} CLWL_CASES=$${CLWL_CASES:-30}
 
 quick: $(TOOLS) ## unit tests and the main path on the embedded engine; needs no JVM
 	@$(FIXED) $(PYTEST) --tier quick
 
-test: $(TOOLS) $(SPARK) $(STORES) ## also every command, the README and a day on Spark, with fixed seeds
+test-setup: $(TOOLS) $(SPARK) $(STORES)
+
+test: test-setup ## also the daily job's steps, every command, the README and a day on Spark, with fixed seeds
 	@$(FIXED) $(PYTEST) --tier core
 
-# A shard that passes leaves a stamp, so an interrupted or failed run continues with the others.
-# The stamps' folder is named after the sources and the seed: any change starts a new run.
-SHARDS     := $(if $(TESTS),jvm-1 embedded-1,jvm-1 jvm-2 jvm-3 jvm-4 $(addprefix embedded-,1 2 3 4 5 6 7 8 9 10 11 12))
-NO_TESTS   := 5
-SOURCES    := Makefile *.md *.toml *.txt *.yml benchmarks clwl_spark conf data docs jobs notebooks slim tests
-ON_jvm      := (spark or java)
-ON_embedded := not $(ON_jvm)
-shard_part   = $(word $(1),$(subst -, ,$(*F)))
+test-full: $(TOOLS) ## one commit's tests except `make platforms`, in JOBS processes of up to 6 GB; continues an interrupted run
+	@exec $(RUN) tests/support/full_tier.py --jobs $(JOBS) --commit "$(COMMIT)" --only "$(ONLY)" $(TESTS)
 
-test-full: $(TOOLS) $(SPARK) $(STORES) ## everything except `make platforms`, with fresh seeds, in JOBS processes of up to 6 GB
-	@run=build/test-full/$$( (env | grep ^CLWL_; echo $(TESTS); find $(SOURCES) -name __pycache__ -prune -o -type f -exec cksum {} +) | sort | cksum | cut -d' ' -f1) && \
-	  $(MAKE) --no-print-directory --keep-going --jobs $(JOBS) $(patsubst %,$$run/%.passed,$(or $(ONLY),$(SHARDS))) \
-	  $(if $(ONLY),,&& rm -rf $$run/*.passed $$run/lakes)
+durations: $(TOOLS) ## update tests/durations.json from the shards of `make test-full` that passed
+	@$(RUN) tests/support/full_tier.py --refresh-durations
 
-build/test-full/%.passed:
-	@mkdir -p $(@D) && echo "$(*F): started, see $(@:.passed=.log)"
-	@CLWL_TEST_LAKES="$(CURDIR)/$(@D)/lakes" $(SERIAL) -m "$(ON_$(call shard_part,1)) and not platforms" --durations 25 $(TESTS) \
-	  --splits $(words $(filter $(call shard_part,1)-%,$(SHARDS))) --group $(call shard_part,2) > $(@:.passed=.log) 2>&1; \
-	  case $$? in 0|$(NO_TESTS)) touch $@;; esac; \
-	  { grep -E '^(FAILED|ERROR) ' $(@:.passed=.log); tail -1 $(@:.passed=.log); } | sed 's/^/$(*F): /'; test -e $@
+faults: $(TOOLS) ## plant 20 random faults in the daily job's code, and count those that `make test` detects; SEED=n draws others
+	@$(FIXED) PYTHONDONTWRITEBYTECODE= $(RUN) tests/support/planted_faults.py record
+	@$(FIXED) PYTHONDONTWRITEBYTECODE= $(RUN) tests/support/planted_faults.py plant $(if $(SEED),--seed $(SEED))
 
 # None of these tests' Javas lives until its second compiler, or a collector of many threads, pays.
 platforms: export JAVA_TOOL_OPTIONS := -XX:+IgnoreUnrecognizedVMOptions -XX:TieredStopAtLevel=1 \

@@ -7,6 +7,19 @@ counts: a parameter's, then the function's, then the module's.
 import pytest
 
 TIERS = ("quick", "core", "full")
+DAILY_JOB_TESTS = (
+    "tests/checks/gates",
+    "tests/commands/test_daily.py",
+    "tests/e2e/test_daily_job.py",
+    "tests/e2e/test_day_on_spark.py",
+    "tests/e2e/test_one_number.py",
+    "tests/e2e/test_recorded_week.py",
+    "tests/pipeline",
+    "tests/traffic/records/test_linking.py",
+    "tests/traffic/test_timeline.py",
+    "tests/traffic/test_timeline_definitions.py",
+    "tests/traffic/test_timeline_statuses.py",
+)
 _EXPENSIVE_MARKERS = frozenset({"spark", "java", "network"})
 
 
