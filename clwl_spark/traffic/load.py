@@ -348,11 +348,12 @@ def _read_and_check(
 
     usable = [file for file in inputs.files if file.is_usable]
     if inputs.files and not usable:
-        if options.strict or not (inputs.known and all(map(problems.was_tolerated, inputs.files))):
+        is_retry = bool(inputs.known) and all(map(problems.is_left_from_success, inputs.files))
+        if options.strict or not is_retry:
             if options.is_daily:
                 problems.add(inputs.files, has_known_files=bool(inputs.known))
             raise _nothing_usable(inputs)
-        # This is a retry, which must end as its first attempt did.
+        # A retry must end as its first attempt did.
         inputs.known += [PlainFile(file.name, Path()) for file in inputs.files]
         inputs.files = []
     if options.strict:

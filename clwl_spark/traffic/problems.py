@@ -1,6 +1,7 @@
 """Keep the table `load_problems`, from which the account learns of incomplete or repeated input."""
 
 import hashlib
+import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -8,7 +9,6 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 import pyarrow as pa
-import pyarrow.compute as pc
 
 from clwl_spark.rows import Row
 from clwl_spark.store.lake import Lake
@@ -44,6 +44,7 @@ from clwl_spark.traffic.tabular.containers import PlainFile
 from clwl_spark.traffic.tabular.file_table import LoadReject
 
 _WITHOUT_LOAD: Final = (LoadProblem.UNUSABLE, LoadProblem.FAILED)
+_DESCRIPTION: Final = re.compile(r"(^|[/\\])_?(readme|manifest)(\.\w+)?$", re.IGNORECASE)
 
 
 class FileVersion(NamedTuple):
@@ -65,9 +66,19 @@ class Problems:
     def read(cls, lake: Lake) -> "Problems":
         return cls(lake, lake.in_memory(LOAD_PROBLEMS.name).to_pylist())
 
-    def was_tolerated(self, file: LoadFile) -> bool:
+    def is_left_from_success(self, file: LoadFile) -> bool:
+        """Return whether an unusable file is old news, and must not fail a load by itself."""
+        return self._was_tolerated(file) and self._is_left_over(file, has_known_files=True)
+
+    def _was_tolerated(self, file: LoadFile) -> bool:
         """Return whether an earlier load succeeded despite this unusable file."""
-        return any(row[c.KIND] == LoadProblem.UNUSABLE for row in self._of_content(file))
+        earlier = self._of_content(file)
+        if any(row[c.KIND] == LoadProblem.UNUSABLE for row in earlier):
+            return True
+        # It failed its own night's load, and has stayed in the folder since.
+        failed_at = max(filter(None, (row[UNTIL] for row in earlier if row[ROWS])), default=None)
+        newest = self._newest_put() if failed_at else None
+        return bool(newest and failed_at and newest > failed_at)
 
     def loaded_versions(
         self, files: Sequence[PlainFile], loaded: LoadedContents
@@ -97,7 +108,7 @@ class Problems:
                 continue
             else:
                 kind = LoadProblem.FAILED if has_failed else LoadProblem.UNUSABLE
-                found = [_rejection(kind, [] if file.is_empty else file.rejects)]
+                found = [_rejection(kind, [] if _has_lost_nothing(file) else file.rejects)]
             rows += [_row(file, self._period(file, of_load), problem) for problem in found]
 
         known = {row[PROBLEM_ID] for row in self.stored}
@@ -127,14 +138,18 @@ class Problems:
         if rows:
             self.lake.delete(LOAD_PROBLEMS.name, PROBLEM_ID, *(row[PROBLEM_ID] for row in rows))
 
+    def _newest_put(self) -> datetime | None:
+        runs = self.lake.in_memory(RUNS.name, names=[NEWEST_PUT_TIME])
+        return max(runs[0].drop_null().to_pylist(), default=None)
+
     def _of_content(self, file: LoadFile) -> list[Row]:
         same_content = [row for row in self.stored if row[CONTENT] == file.part.content]
         return [row for row in same_content if is_same_file(row[FILE], file.name)]
 
     def _is_left_over(self, file: LoadFile, *, has_known_files: bool) -> bool:
         """Return whether an unusable file is from an earlier night, and not a new failure."""
-        if file.is_empty:
-            return self.was_tolerated(file)
+        if _has_lost_nothing(file):
+            return self._was_tolerated(file)
         if not (has_known_files and self._of_content(file)):
             return False
         # An exporter that reuses a name can fail twice with the same text.
@@ -148,13 +163,16 @@ class Problems:
         """Return when a file's rejected records were probably written. They may have no time."""
         if of_load is None:
             # They belong after the newest put. An open end would make all later nights doubtful.
-            newest = pc.max(self.lake.in_memory(RUNS.name, names=[NEWEST_PUT_TIME])[0]).as_py()
-            after = TimeSpan.including(None, newest).until
+            after = TimeSpan.including(None, self._newest_put()).until
             return TimeSpan.including(after, after)
         first, last = file.times or of_load
         start_of_day = datetime.combine(first, datetime.min.time(), first.tzinfo)
         end_of_day = datetime.combine(last, datetime.max.time(), last.tzinfo)
         return TimeSpan.including(start_of_day, min(end_of_day, of_load.last))
+
+
+def _has_lost_nothing(unusable: LoadFile) -> bool:
+    return unusable.is_empty or bool(_DESCRIPTION.search(unusable.name))
 
 
 def _problems_of_usable(file: LoadFile) -> Iterator[Row]:

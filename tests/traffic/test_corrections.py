@@ -123,7 +123,7 @@ def test_unloading_a_file_ends_its_problem(lake, rows):
 
 @core
 def test_markers_and_empty_exports_are_no_problem_even_in_a_retry(lake):
-    for name in ("_SUCCESS", "puts.csv.sha256", "next.csv.tmp", "puts.done"):
+    for name in ("_SUCCESS", "puts.csv.sha256", "next.csv.tmp", "puts.done", "README.txt"):
         Path("records", name).write_text("0123")
     for name, text in (("quiet.csv", HEADER), ("events.json", ""), ("list.json", "[]\n")):
         Path("records", name).write_text(text)
