@@ -19,6 +19,7 @@ from nightly import (
     write_puts,
 )
 from seed import SEED
+from served_lakes import serving
 
 import clwl_spark as cw
 from clwl_spark.cli import main
@@ -110,7 +111,9 @@ def overflow_is_learned_later(lake):
         (overflow_is_learned_later, "harm", set()),
     ],
 )
-def test_every_reader_has_the_same_verdict_and_doubts(lake, capsys, state, verdict, expected):
+def test_every_reader_has_the_same_verdict_and_doubts(
+    lake, capsys, monkeypatch, state, verdict, expected
+):
     def command(*arguments):
         capsys.readouterr()
         main([*arguments, "--lake=lake", "--json"])
@@ -119,6 +122,9 @@ def test_every_reader_has_the_same_verdict_and_doubts(lake, capsys, state, verdi
     job = state(lake)
     documents = {} if job is None else {"daily": job.to_json()}
     documents["report"] = command("report", "--out=pages")
+    monkeypatch.setattr("clwl_spark.web.server._warm_up", lambda _: None)
+    with serving(lake.tables.spark, lake.tables.root) as explorer:
+        documents["explorer"] = explorer.get("traffic")
     documents["incident"] = command(
         "incident", "--object=ORDERS", f"--since={at(0, 7):%FT%TZ}", f"--until={at(2, 0):%F}"
     )
