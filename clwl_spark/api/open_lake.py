@@ -243,6 +243,7 @@ class OpenLake:
         report: str | Path | None = None,
         fail_on: str | None = None,
         accept: Names = (),
+        member: Names = (),
         **gx: Unpack[GxOptions],
     ) -> CheckResult[DailyResult]:
         """Run the daily job: ingest, validate, load, route, restate and check the outcomes.
@@ -270,6 +271,7 @@ class OpenLake:
             report: Write report.html to this folder.
             fail_on: "harm" or "unknown". This verdict, or a worse one, counts as a failure.
             accept: Queue managers that are retired, or whose doubtful dumps are right.
+            member: Members of a uniform cluster, as in `ingest`.
             **gx: Your Great Expectations context, checkpoint, modules and parameters.
 
         Returns:
@@ -280,7 +282,7 @@ class OpenLake:
             snapshot=snapshot, observer=observer, map=_as_map(fields), time_zone=time_zone,
             time_format=time_format, hops=hops, gates=as_gates(gates), on_failure=on_failure,
             since=since, report=optional_path(report), fail_on=fail_on,
-            accept=as_names("accept", accept), **gx,
+            accept=as_names("accept", accept), member=as_names("member", member), **gx,
         )  # fmt: skip
         result = self._run(daily.run, options)
         _warn_of_rejects("ingest_rejects", len(result.ingest.rejects) if result.ingest else 0)

@@ -107,12 +107,13 @@ class DailyOptions(Options):
         "By default, only a failed gate does that.",
     )
     accept: Sequence[str] = same_flag(ingest.IngestOptions, "accept")
+    member: Sequence[str] | None = same_flag(ingest.IngestOptions, "member")
 
     def __post_init__(self) -> None:
         if self.fail_on not in _FAILING_VERDICTS:
             raise UsageError(f"--fail-on must be harm or unknown, got {self.fail_on!r}")
-        if not self.topology and (self.snapshot or self.observer or self.accept):
-            raise UsageError("--accept, --snapshot and --observer need --topology")
+        if not self.topology and (self.snapshot or self.observer or self.accept or self.member):
+            raise UsageError("--accept, --member, --snapshot and --observer need --topology")
         if not (self.records or self.table) and (self.map or self.time_format):
             raise UsageError("--map and --time-format need --records or --table")
         if "-" in map(str, (*self.topology, *self.records)):
@@ -130,6 +131,7 @@ class DailyOptions(Options):
             time_zone=self.time_zone,
             keep_missing=True,
             accept=self.accept,
+            member=self.member,
         )
 
     def loading(self) -> load.LoadOptions | None:

@@ -210,8 +210,10 @@ CASES = [
     Case(
         "route --duplicates reject --binding-ttl 36h",
         lambda x: x.route(duplicates="reject", binding_ttl=timedelta(hours=36)),
-        # The API returns only the counts, and logs the first three as warnings.
-        without("quarantined", "stale", "rejections", "verdict", "verdict_text", "assumption"),
+        # The API returns only the counts, and has the verdict and the doubts under `run`.
+        without(
+            "quarantined", "stale", "doubts", "rejections", "verdict", "verdict_text", "assumption"
+        ),
     ),
     Case(
         f"explain {PUT_OPTIONS} --at {AT_NINE} --edition 1",

@@ -188,12 +188,13 @@ def check_gates(lake):
     found = _reported(lake)
     assert found == AS_PUT | REPORTED
     gates = set(load_gates(GateScope.OUTCOMES).ids)
-    # See test_unload.py, test_held_counts.py and test_first_day.py for the others.
+    # See test_unload.py, test_account.py, test_held_counts.py and test_first_day.py for the others.
     assert gates == set(found) | {
         "outcomes.waiting",
         "outcomes.stale",
         "outcomes.routed",
         "outcomes.progress",
+        "outcomes.doubts",
     }
 
     in_spark = _reported(lake, rows=10)

@@ -95,7 +95,7 @@ def test_a_failed_snapshot_is_quarantined_and_routing_goes_on(lake, tmp_path, ca
 def test_a_good_snapshot_stays_valid(lake, capsys):
     before = lake.version("snapshots")
     assert main(["validate", "--lake", lake.root, "--snapshot", "GOOD"]) == 0
-    assert "GOOD: VALID: 134 gates, 0 failed, 0 with warnings" in capsys.readouterr().out
+    assert "GOOD: VALID: 137 gates, 0 failed, 0 with warnings" in capsys.readouterr().out
     assert lake.version("snapshots") == before
 
 
