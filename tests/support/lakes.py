@@ -35,6 +35,11 @@ def lake_with(spark: SparkSession, folder: Path | str, tables: Iterable[str] = T
     return Lake(spark, str(folder))
 
 
+def copy_of(lake: Lake, folder: Path) -> Lake:
+    """Copy a shared lake, so that what a test writes cannot affect the later tests."""
+    return Lake(lake.spark, str(shutil.copytree(lake.root, folder / "lake")))
+
+
 def made_once(
     spark: SparkSession, folder: Path | str, key: object, build: Callable[[Path], object]
 ) -> Lake:

@@ -7,7 +7,7 @@ from io import StringIO
 from unittest.mock import ANY
 
 import pytest
-from lakes import lake_with
+from lakes import copy_of, lake_with
 from pyspark.sql import functions as F
 from pyspark.sql.types import StructField, StructType
 from reference import Reference
@@ -173,7 +173,10 @@ def test_a_request_is_explained_as_the_reference_plans_it(name, at, lake, scenar
         )
 
 
-def test_the_last_valid_snapshot_is_the_default_and_resets_up_to_it_count(lake, spark, scenarios):
+def test_the_last_valid_snapshot_is_the_default_and_resets_up_to_it_count(
+    lake, spark, scenarios, tmp_path
+):
+    lake = copy_of(lake, tmp_path)
     names = sorted(scenarios)
     rows = [
         ("GATE", names[-1], names[-2], True),
@@ -250,7 +253,8 @@ def test_what_cannot_be_asked_is_refused_with_the_remedy(lake, spark, tmp_path):
         explain(Lake(spark, str(tmp_path / "none")), ExplainRequest("GATE", "ORDERS"))
 
 
-def test_rule_15_is_as_of_the_history_or_of_an_empty_one(lake, scenarios):
+def test_rule_15_is_as_of_the_history_or_of_an_empty_one(lake, scenarios, tmp_path):
+    lake = copy_of(lake, tmp_path)
     request = replace(
         requested(scenarios["most_recently_used"])[0], snapshot_id="most_recently_used"
     )

@@ -5,6 +5,7 @@ from functools import cache
 
 import pytest
 from analyses.shared_queue.lakes import lake_of
+from lakes import copy_of
 from pyspark.sql import functions as F
 from small_worlds import NOON, at, qmgr, queue, rcvr, seen_by, snapshot, topic
 from worlds import put_rows
@@ -137,7 +138,8 @@ def test_a_view_that_differs_is_listed_with_its_age(look):
     ]
 
 
-def test_an_object_whose_owner_has_none_any_more_is_gone(lake, look):
+def test_an_object_whose_owner_has_none_any_more_is_gone(lake, look, tmp_path):
+    lake = copy_of(lake, tmp_path)
     assert look("QM2", 4).stale == []  # of QM1 no queue at all is told
     rows = lake.read("queues").where("snapshot_id = 'S4' AND qmgr = 'QM2' AND queue = 'PRIVATE'")
     lake.append("queues", rows.withColumn("qmgr", F.lit("QM1")))

@@ -5,6 +5,7 @@ import json
 import pytest
 from analyses.trace.test_journeys import put
 from analyses.trace.way_files import definitions, lake_of
+from lakes import copy_of
 from small_worlds import qmgr, queue, rcvr, remote, tables, topic
 
 from clwl_spark.cli import main
@@ -81,7 +82,8 @@ def test_a_publication_comes_to_subscriptions_and_to_no_queue(capsys, lake):
     assert "final queue" not in shown
 
 
-def test_what_a_transmission_queue_leads_to_can_be_told(capsys, lake, spark):
+def test_what_a_transmission_queue_leads_to_can_be_told(capsys, lake, spark, tmp_path):
+    lake = copy_of(lake, tmp_path)
     words = ("trace", "--from", "QMX", "--object", "ORDERS", "--snapshot", "outside")
     guessed = document(capsys, lake, *words)
     # The message is for QMB, which the snapshot has: a direct channel is assumed.
