@@ -137,7 +137,9 @@ def test_counts_equal_the_detail_for_any_period_after_any_steps(spark, tmp_path)
 
 
 @pytest.mark.core
-def test_a_recount_gives_the_rows_that_the_walk_stored(spark, tmp_path):
+def test_a_recount_gives_the_rows_that_the_walk_stored(spark, tmp_path, monkeypatch):
+    # If the walk stored nothing, the run would recount, and this would compare two recounts.
+    monkeypatch.delattr("clwl_spark.pipeline.counts.writing.recount")
     pipeline = pipeline_with_bursts(spark, tmp_path)
     for at, put in enumerate(pipeline.puts):
         put["object_qmgr"] = "" if at % 2 else "B"

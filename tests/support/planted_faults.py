@@ -134,7 +134,7 @@ def first_failure(file, faulty_source, tests):
         file.write_text(source)
     if exit_code == 0:
         return None
-    failure = re.search(r"^(?:FAILED|ERROR) (\S+)", LOG.read_text(), re.MULTILINE)
+    failure = re.search(r"^(?:FAILED|ERROR) (.+?)(?: - |$)", LOG.read_text(), re.MULTILINE)
     if not failure:
         sys.exit(f"pytest could not run the tests. See {LOG}.")
     return failure[1]

@@ -400,6 +400,13 @@ def test_a_line_takes_no_name_that_another_snapshot_has(lake, load, tmp_path):
     assert (len(lake.rows("snapshots")), len(lake.in_memory("status_events"))) == (3, 1)
 
 
+@pytest.mark.core
+def test_a_load_reports_the_snapshots_that_its_events_add(lake, load, tmp_path):
+    small(lake, load, tmp_path, [event(10, "QM1", "TO.QM2", "RETRYING")])
+    later = write(tmp_path / "later.jsonl", [event(600, "QM1", "TO.QM2", "STOPPED")])
+    assert [load(later).get("event_snapshots", 0) for _ in range(2)] == [1, 0]
+
+
 def test_clocks_that_differ_are_told(lake, load, tmp_path):
     events = []
     for at in (10, 400, 900):
