@@ -256,14 +256,16 @@ class DailyResult:
 
 @contextmanager
 def _step(context: Context, name: str) -> Iterator[Context]:
-    """Report a step's progress under its name, and free its cached rows when it ends."""
+    """Report a step's progress and Spark jobs under its name, and then free its cached rows."""
     from clwl_spark.spark.embedded import queries_released
     from clwl_spark.spark.materialize import releasing
+    from clwl_spark.spark.parallel import jobs_named
 
     def progress(stage: str, done: int, total: int) -> None:
         context.progress(f"{name}: {stage}", done, total)
 
-    with queries_released(context.source.spark), releasing():
+    spark = context.source.spark
+    with queries_released(spark), releasing(), jobs_named(spark, f"clwl daily: {name}"):
         yield replace(context, progress=progress)
 
 

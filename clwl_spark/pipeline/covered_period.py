@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import datetime
+from functools import reduce
 
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
@@ -10,6 +11,7 @@ from pyspark.sql import functions as F
 from clwl_spark.pipeline.counts.stored import stored_counts
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.marks import outermost_times
 from clwl_spark.tables import MESSAGES, OUTCOMES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import FIRST_PUT, LAST_PUT
@@ -60,7 +62,10 @@ def covered_period(lake: Lake, table: str = OUTCOMES.name) -> CoveredPeriod:
     """Return a lake's period, with the first and last put that a table has in it."""
     both = (c.PUT_TIME, F.col(c.PUT_TIME).alias(LAST_PUT))
     if table != OUTCOMES.name or (stored := stored_counts(lake)) is None:
-        return period_of(lake.read_or_empty(table).select(*both), lake.span)
+        if lake.span:
+            return period_of(lake.read_or_empty(table).select(*both), lake.span)
+        ends = [lake.read_times(table, times) for times in outermost_times(lake, table)]
+        return period_of(reduce(DataFrame.union, (rows.select(*both) for rows in ends)))
     rest = lake.read_times(table, stored.outdated | stored.edges).select(*both)
     return period_of(rest.union(stored.counts.select(FIRST_PUT, LAST_PUT)), lake.span)
 

@@ -17,12 +17,13 @@ from clwl_spark.pipeline.account.model import Account
 from clwl_spark.pipeline.account.reading import LAKE_FINDERS, find_doubts, read_account
 from clwl_spark.pipeline.account.stored import store_doubts
 from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.counts.stored import sized_for_counts
 from clwl_spark.pipeline.hops.coverage import hop_limit
 from clwl_spark.pipeline.ledger.journal import Changes, open_journal, unreported_changes
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.maintenance.restate import route_with_hops
 from clwl_spark.pipeline.route_lake import lake_route_options
-from clwl_spark.tables import MESSAGES
+from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
 NamedStep = Callable[[Context, str], AbstractContextManager[Context]]
@@ -127,8 +128,9 @@ def run_daily_job(
         has_period = bool(judged or changes.since)
         inquiry = Inquiry(current.during(judged), changes.runs, only_runs=not has_period)
         inquiry = check_volumes(inquiry, expects_puts=True)
-        account = _account_of_job(inquiry, changes)
-        commands.explain(inquiry, account)
+        with sized_for_counts(inquiry.lake, OBSERVED_ROUTES):
+            account = _account_of_job(inquiry, changes)
+            commands.explain(inquiry, account)
     with step(context, "validate outcomes") as current:
         commands.validate_outcomes(current, scope.checked(changes))
     with step(context, "report") as current:

@@ -5,13 +5,14 @@
 Source: SEMANTICS S1, P1.
 """
 
+import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property, reduce
 from operator import or_
 from typing import Final, Self
 
-from pyspark.sql import Column, DataFrame
+from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F
 from pyspark.sql.types import ArrayType, MapType, NullType, StructType, UserDefinedType, VariantType
 
@@ -27,6 +28,7 @@ from clwl_spark.routing.reject_rules import (
     RejectRule,
 )
 from clwl_spark.snapshots.catalog import SnapshotRef, timeline_starts
+from clwl_spark.spark.conf import capabilities
 from clwl_spark.tables import MESSAGES, OUTCOMES, Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.normalize import spellings
@@ -50,6 +52,8 @@ TEXT_COLUMNS: Final = frozenset((*spellings.NAMES, *spellings.OPTIONS))
 HAS_VALID_TEXT: Final = "has_valid_text"
 """A column whose presence means that the names and options need no validation, unless empty."""
 _SUSPECT_PREFIX: Final = "set_aside_"
+_COMPARED_SNAPSHOTS: Final = 2
+"""Nearly all of a day's puts belong to the newest snapshots, so those are tried first."""
 
 
 def with_requests(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataFrame:
@@ -59,7 +63,7 @@ def with_requests(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataFrame
     first is used.
     """
     defaults = {name: F.coalesce(name, F.lit(value)) for name, value in MESSAGE_DEFAULTS.items()}
-    snapshot = snapshot_at(F.unix_micros(c.PUT_TIME), timeline_starts(refs))
+    snapshot = snapshot_at(messages.sparkSession, F.unix_micros(c.PUT_TIME), timeline_starts(refs))
     defaulted = messages.withColumns(defaults).withColumn(c.SNAPSHOT_ID, snapshot)
     checked = defaulted.withColumn(c.ERROR, _first_error(messages))
     is_topic = F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value
@@ -88,13 +92,10 @@ def select_block_columns(
         amend: takes the result of `with_requests`, and can reject more of it by setting `error`.
         has_classes: add the REQUESTED columns.
     """
-    if HAS_VALID_TEXT not in messages.columns:
-        # This changes no row, but Spark generates a new method from here on. One method for both
-        # normalization and validation is too large for the JVM to compile, which is much slower.
-        messages = messages.select(F.inline(F.array(F.struct(*messages.columns))))
+    messages = _in_new_method(messages)
     originals = (F.col(name).alias(f"given_{name}") for name in _NORMALIZED_COLUMNS)
     rows = with_requests(messages.select("*", *originals), refs)
-    rows = rows if amend is None else amend(rows)
+    rows = _in_new_method(rows if amend is None else amend(rows))
     put_time = F.when(_is_valid_time(), F.col(c.PUT_TIME))
     fields = [_reject_cell(x, put_time).alias(x) for x in MESSAGES.names]
     reject = F.to_json(F.struct(*fields, c.ERROR), JSON_OPTIONS)
@@ -127,6 +128,16 @@ def select_block_columns(
     )
 
 
+def _in_new_method(messages: DataFrame) -> DataFrame:
+    """Change no row, but make Spark generate a new method from here on.
+
+    Normalization, validation and output each need their own, or the JVM would not compile it.
+    """
+    if HAS_VALID_TEXT in messages.columns:
+        return messages
+    return messages.select(F.inline(F.array(F.struct(*messages.columns))))
+
+
 def _join_suspects(messages: DataFrame, keys: DataFrame) -> tuple[DataFrame, Column]:
     """Left-join messages with suspected duplicates; also return a Boolean column for a match."""
     prefixed = keys.select(*(F.col(x).alias(_SUSPECT_PREFIX + x) for x in keys.columns))
@@ -154,7 +165,7 @@ def routable_requests(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataF
 
 def valid_messages(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataFrame:
     """Return the rows of `with_requests` that have no error."""
-    rows = with_requests(messages, refs)
+    rows = with_requests(_in_new_method(messages), refs)
     if HAS_VALID_TEXT not in messages.columns:
         # A filter that is pushed down repeats the normalization for every rule. This stops it.
         rows = rows.withColumn(c.ERROR, F.explode(F.array(c.ERROR)))
@@ -197,15 +208,37 @@ def _is_valid_time() -> Column:
     return F.unix_micros(c.PUT_TIME).between(FIRST, LAST)
 
 
-def snapshot_at(at: Column, refs: Sequence[SnapshotRef]) -> Column:
-    """Return the snapshot in force at a microsecond, by a tree of comparisons and no join."""
+def snapshot_at(spark: SparkSession, at: Column, refs: Sequence[SnapshotRef]) -> Column:
+    """Return the snapshot in force at a microsecond, without a join."""
+    older = refs[:-_COMPARED_SNAPSHOTS]
+    if not older or not capabilities(spark).runs_jobs:
+        return _compare_starts(at, refs)
+    # Spark generates code for each comparison, and Java compiles no method over 8,000 bytes.
+    return F.coalesce(_compare_starts(at, refs[len(older) :]), _look_up_start(at, older))
+
+
+def _compare_starts(at: Column, refs: Sequence[SnapshotRef]) -> Column:
     if not refs:
         return F.lit(None).cast("string")
     if len(refs) == 1:
         return F.when(at >= refs[0].valid_from, F.lit(refs[0].snapshot_id))
     middle = len(refs) // 2
-    later = at >= refs[middle].valid_from
-    return F.when(later, snapshot_at(at, refs[middle:])).otherwise(snapshot_at(at, refs[:middle]))
+    later = F.when(at >= refs[middle].valid_from, _compare_starts(at, refs[middle:]))
+    return later.otherwise(_compare_starts(at, refs[:middle]))
+
+
+def _look_up_start(at: Column, refs: Sequence[SnapshotRef]) -> Column:
+    """Sort a time in among the starts, newest first. Its position is then its snapshot's."""
+    newest_first = refs[::-1]
+    starts = _constant_array([ref.valid_from for ref in newest_first], "bigint")
+    names = _constant_array([ref.snapshot_id for ref in newest_first], "string")
+    position = F.array_position(F.sort_array(F.array_append(starts, at), asc=False), at)
+    return F.try_element_at(names, position.cast("int"))
+
+
+def _constant_array(values: Sequence[object], element_type: str) -> Column:
+    """`lit` would call the JVM for each value."""
+    return F.from_json(F.lit(json.dumps(values)), f"array<{element_type}>")
 
 
 PASSED: Final = "passed_"

@@ -106,7 +106,7 @@ from clwl_spark.spark.conf import must_stay_unchanged, setting
 from clwl_spark.spark.frames import frame_from_arrow, with_plain_strings
 from clwl_spark.spark.internals import has_jvm
 from clwl_spark.spark.materialize import checkpoint, releasing
-from clwl_spark.spark.parallel import session_cores
+from clwl_spark.spark.parallel import session_cores, task_count
 from clwl_spark.tables import HOP_RESULTS, MESSAGES, OUTCOMES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
@@ -125,8 +125,6 @@ _FIRST_HOPS_ONLY: Final = (
     "counts by host or disposition are wrong behind a gateway. Pass whole_paths=True, and use a "
     "new checkpoint"
 )
-_MESSAGES_PER_TASK: Final = 100_000
-"""Starting another task costs about as much as routing this many messages."""
 _MAX_WORKER_MIB: Final = 128
 """Caps `worker_memory_mib`. Using more is no faster, and lets a worker grow with the batch."""
 _BATCHES_WITH_MEMBERS: Final = 8
@@ -299,8 +297,7 @@ class Router:
         usual = self.options.state_partitions
         if isinstance(puts, Ahead):  # Over Connect, counting the cores takes a job.
             return max(usual, session_cores(spark)) if has_jvm(spark) else usual
-        tasks: int = 1 + (pc.sum(puts.rows[COUNT]).as_py() or 0) // _MESSAGES_PER_TASK
-        return min(tasks, max(usual, session_cores(spark))) if tasks > usual else tasks
+        return task_count(spark, pc.sum(puts.rows[COUNT]).as_py() or 0, usual)
 
     def _plan_batch(
         self, puts: DistinctPuts | Ahead, hops: int, bound: pa.Table | None, *, has_state: bool

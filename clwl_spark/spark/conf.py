@@ -11,6 +11,7 @@ Within `session_unchanged` they are not applied, because the user's other thread
 Source: docs/how-to/deploy.md, Databricks.
 """
 
+import math
 import threading
 from collections.abc import Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext
@@ -277,6 +278,8 @@ that needs plans or a lookup of duplicates also ends with an error, and is then 
 
 ONE_TASK_ROWS: Final = 50_000
 """Up to this many rows, one task is faster than several."""
+ONE_JOB_ROWS: Final = 500_000
+"""Up to this many rows, a query does without the jobs of adaptive execution and broadcasts."""
 EMBEDDED_DRIVER_ROWS: Final = 100_000
 """Up to this many rows of a table are read into memory for the embedded engine."""
 INTERPRETED_REQUESTS: Final = 2_000
@@ -284,12 +287,15 @@ INTERPRETED_REQUESTS: Final = 2_000
 _LOG_PARTITIONS: Final = "spark.databricks.delta.snapshotPartitions"
 _PARTITIONS: Final = ("spark.sql.shuffle.partitions", "spark.sql.leafNodeDefaultParallelism")
 _FEW_PARTITIONS: Final = 16
-_ONE_TASK: Final = {
-    **INTERPRETED,
-    **dict.fromkeys(_PARTITIONS, "1"),
+_INTERPRETED_ROWS: Final = 20_000
+_ROWS_PER_TASK: Final = 125_000
+_ONE_JOB: Final = {
+    "spark.sql.adaptive.enabled": "false",
+    "spark.sql.optimizer.runtime.bloomFilter.enabled": "false",
     "spark.sql.autoBroadcastJoinThreshold": "-1",
     "spark.sql.optimizer.disableHints": "true",
 }
+_ONE_TASK: Final = {**_ONE_JOB, **INTERPRETED, **dict.fromkeys(_PARTITIONS, "1")}
 
 
 def max_driver_rows(spark: SparkSession) -> int:
@@ -322,6 +328,16 @@ def in_few_tasks(spark: SparkSession) -> AbstractContextManager[None]:
 def in_one_task(spark: SparkSession, *, when: bool = True) -> AbstractContextManager[None]:
     """Return a context in which Spark runs small queries with one task per shuffle."""
     return _with_jvm_settings(spark, _ONE_TASK) if when else nullcontext()
+
+
+def tuned_for(spark: SparkSession, rows: float) -> AbstractContextManager[None]:
+    """Return a context in which a query of this many rows is one job, unless they are many."""
+    if rows <= _INTERPRETED_ROWS:
+        return in_one_task(spark)
+    if rows > ONE_JOB_ROWS:
+        return nullcontext()
+    tasks = str(math.ceil(rows / _ROWS_PER_TASK))
+    return _with_jvm_settings(spark, _ONE_JOB | dict.fromkeys(_PARTITIONS, tasks))
 
 
 def _few_partitions(spark: SparkSession) -> dict[str, str]:

@@ -30,10 +30,17 @@ class HadoopPath:
     system: Any
     path: Any
 
+    def child(self, name: str) -> "HadoopPath":
+        return HadoopPath(self.system, self.path.suffix(f"/{name}"))
+
+    def exists(self) -> bool:
+        return bool(self.system.exists(self.path))
+
     def fingerprint(self) -> tuple[object, ...] | None:
-        """Return the file's modification time, as a tuple; None if it does not exist."""
+        """Return the file's modification time and size; None if it does not exist."""
         try:
-            return (self.system.getFileStatus(self.path).getModificationTime(),)
+            status = self.system.getFileStatus(self.path)
+            return status.getModificationTime(), status.getLen()
         except Py4JJavaError:
             if self.system.exists(self.path):
                 raise
@@ -48,6 +55,14 @@ class HadoopPath:
         """Return the text of a small file."""
         with closing(self.system.open(self.path)) as stream:
             return bytes(stream.readAllBytes()).decode(errors="replace")
+
+    def read_bytes(self, limit: int) -> bytes:
+        """Return a file's content. Raise `ValueError` if it has more than `limit` bytes."""
+        with closing(self.system.open(self.path)) as stream:
+            content = bytes(stream.readNBytes(limit + 1))
+        if len(content) > limit:
+            raise ValueError(f"the file has more than {limit:,} bytes")
+        return content
 
     def write_new(self, text: str) -> bool:
         """Create a small file; return False if it exists, and leave it as it is."""

@@ -9,10 +9,12 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import cache, partial
-from typing import Any, cast
+from typing import Any, Final, cast
+from urllib.parse import unquote
 
 import pyarrow as pa
 import pyspark
+from pyspark.errors import utils as error_utils
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.types import StructType
 
@@ -20,6 +22,8 @@ from clwl_spark.spark.java_errors import Py4JError
 
 # ruff: noqa: SLF001  (the subject of this module)
 # ruff: noqa: ANN401  (Java objects have no Python types)
+
+_METASTORE: Final = "_clwl_metastore"
 
 # The JVM. PySpark has no public access to Java or to Hadoop's file systems.
 
@@ -57,6 +61,46 @@ def hadoop_file(spark: SparkSession, location: str) -> tuple[Any, Any] | None:
         return None
     path = jvm.org.apache.hadoop.fs.Path(location)
     return path.getFileSystem(conf), path
+
+
+def delta_table_location(spark: SparkSession, schema: str, table: str) -> str:
+    """Return the folder of a Delta table in Spark's own catalog; '' for anything else.
+
+    DESCRIBE would open the table's log, which can take a job.
+    """
+    if _METASTORE not in vars(spark):
+        vars(spark)[_METASTORE] = _metastore(spark)
+    metastore = vars(spark)[_METASTORE]
+    if metastore is None or not metastore.tableExists(schema.lower(), table):
+        return ""
+    entry = metastore.getTable(schema.lower(), table)
+    if entry.provider().toString().lower() != "some(delta)":
+        return ""
+    return unquote(entry.location().toString())
+
+
+def _metastore(spark: SparkSession) -> Any:
+    """Return the metastore behind `spark_catalog`; None if a plug-in has taken that name."""
+    plug_in = spark.conf.get("spark.sql.catalog.spark_catalog", None) or ""
+    is_built_in = plug_in.endswith(".DeltaCatalog")
+    return spark._jsparkSession.sharedState().externalCatalog() if is_built_in else None
+
+
+@contextmanager
+def without_call_sites() -> Iterator[None]:
+    """Keep PySpark from recording the line that builds each column, for its error messages.
+
+    That takes about 20 calls to the JVM per operator. The setting for it is read only once.
+    """
+    was_off = getattr(error_utils, "_enable_debugging_cache", False) is False
+    if was_off:
+        yield
+        return
+    error_utils._enable_debugging_cache = False
+    try:
+        yield
+    finally:
+        error_utils._enable_debugging_cache = None
 
 
 def cache_with_lineage(frame: DataFrame, *, on_disk: bool) -> tuple[DataFrame, int] | None:

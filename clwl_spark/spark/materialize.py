@@ -5,11 +5,12 @@ the driver or to shared storage.
 """
 
 import shutil
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from contextvars import ContextVar
 from pathlib import Path
-from typing import Final
+from typing import Any, Final, TypeVar
+from weakref import WeakKeyDictionary
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -37,6 +38,7 @@ from clwl_spark.spark.internals import (
 from clwl_spark.spark.stored_rows import copy_rows, copy_to_folder
 from clwl_spark.tables.declare import from_arrow_schema
 
+Result = TypeVar("Result")
 Materialize = Callable[[DataFrame], DataFrame]
 
 MAX_INLINE_ROWS: Final = 1_000
@@ -48,6 +50,7 @@ DRIVER_ROWS: Final = 1_000_000
 
 _CLEANUP: Final[ContextVar[ExitStack | None]] = ContextVar("cleanup", default=None)
 """What the innermost `releasing` block frees. It has no frames, so the JVM can free them sooner."""
+_RESULTS: Final[WeakKeyDictionary[ExitStack, dict[Hashable, Any]]] = WeakKeyDictionary()
 
 _IS_KEPT: Final = "_clwl_kept"
 """The attribute that marks a frame from `checkpoint`."""
@@ -159,6 +162,22 @@ def releasing() -> Iterator[None]:
         cleanup.callback(_CLEANUP.reset, _CLEANUP.set(cleanup))
         cleanup.callback(clear_is_empty_cache)
         yield
+
+
+def once_per_block(key: Hashable, compute: Callable[[], Result]) -> Result:
+    """Compute a value once within `releasing`. The key must name the table versions it reads."""
+    block = _CLEANUP.get()
+    if block is None:
+        return compute()
+    results: dict[Hashable, Result] = _RESULTS.setdefault(block, {})
+    if key not in results:
+        results[key] = compute()
+    return results[key]
+
+
+def is_releasing() -> bool:
+    """Return whether this is within `releasing`, whose frames are not handed to the user."""
+    return _CLEANUP.get() is not None
 
 
 def inline(frame: DataFrame) -> DataFrame:

@@ -1,7 +1,8 @@
-"""Run a session's small jobs in parallel, and find out how many cores it has."""
+"""Name a session's jobs, run small ones in parallel, and size their tasks."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from contextvars import copy_context
 from typing import Final, TypeVar
 
@@ -10,13 +11,18 @@ from pyspark.errors import PySparkAttributeError
 from pyspark.sql import SparkSession
 from pyspark.sql import functions as F
 
+from clwl_spark.spark.conf import serverless_folder
 from clwl_spark.spark.embedded import is_embedded
+from clwl_spark.spark.internals import has_jvm
 from clwl_spark.spark.machine import machine_cores
 
 Given = TypeVar("Given")
 Made = TypeVar("Made")
 _AT_A_TIME: Final = 4
 _RANGE: Final = 100_000
+_MESSAGES_PER_TASK: Final = 100_000
+"""Starting another task costs about as much as routing this many messages."""
+_DESCRIPTION: Final = "spark.job.description"
 
 
 def run_parallel(
@@ -27,6 +33,40 @@ def run_parallel(
     with ThreadPoolExecutor(_AT_A_TIME) as pool:
         futures = [pool.submit(copy_context().run, target, x) for x in many]
         return [x.result() for x in futures]
+
+
+@contextmanager
+def jobs_named(spark: SparkSession, name: str) -> Iterator[None]:
+    """Name the block's jobs in Spark's UI. Spark Connect shows the name as a tag."""
+    if is_embedded(spark) or serverless_folder(spark):
+        yield
+    elif has_jvm(spark):
+        earlier = spark.sparkContext.getLocalProperty(_DESCRIPTION)
+        spark.sparkContext.setLocalProperty(_DESCRIPTION, name)
+        try:
+            yield
+        finally:
+            spark.sparkContext.setLocalProperty(_DESCRIPTION, earlier)  # type: ignore[arg-type]
+    else:
+        spark.addTag(name)
+        try:
+            yield
+        finally:
+            spark.removeTag(name)
+
+
+def job_name(spark: SparkSession) -> str | None:
+    """Return the name of this thread's jobs, which a stream does not inherit."""
+    if not has_jvm(spark) or serverless_folder(spark):
+        return None
+    return spark.sparkContext.getLocalProperty(_DESCRIPTION)
+
+
+def task_count(spark: SparkSession, messages: int, usual: int) -> int:
+    """Return how many tasks share some messages: at most `usual`, or one for each core."""
+    tasks = 1 + messages // _MESSAGES_PER_TASK
+    # Over Connect, counting the cores takes a job.
+    return min(tasks, max(usual, session_cores(spark))) if tasks > usual else tasks
 
 
 def session_cores(spark: SparkSession) -> int:

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from typing import Final
 
 from pyspark.errors import PySparkException
@@ -11,6 +12,7 @@ from pyspark.sql.streaming.listener import StreamingQueryProgress
 from clwl_spark.errors import raised_within
 from clwl_spark.spark.conf import limit_to_serverless, reading_logs, serverless_folder
 from clwl_spark.spark.internals import has_jvm, keeping_active_session
+from clwl_spark.spark.parallel import job_name, jobs_named
 
 BatchFunction = Callable[[DataFrame, int], None]
 _SLOW_START: Final = "Python worker failed to connect back"
@@ -51,6 +53,9 @@ def run_batches(rows: DataFrame, function: BatchFunction, checkpoint: str) -> di
 
 def _run_once(rows: DataFrame, function: BatchFunction, checkpoint: str) -> dict[str, int]:
     """Run a stream once with `availableNow` and `foreachBatch`; return its last batch's metrics."""
+    name = job_name(rows.sparkSession)
+    if name:
+        function = partial(_run_named, function, name)
     with (
         reading_logs(rows.sparkSession),
         keeping_active_session(),
@@ -65,6 +70,11 @@ def _run_once(rows: DataFrame, function: BatchFunction, checkpoint: str) -> dict
         query.awaitTermination()
         batches = [x for x in query.recentProgress if x.numInputRows]
         return progress_metrics(batches[-1]) if batches else {}
+
+
+def _run_named(function: BatchFunction, name: str, frame: DataFrame, batch_id: int) -> None:
+    with jobs_named(frame.sparkSession, name):
+        function(frame, batch_id)
 
 
 def progress_metrics(progress: StreamingQueryProgress) -> dict[str, int]:

@@ -6,9 +6,10 @@ the common minimum and `DeltaRsBackend` adds to it. `Lake` chooses the writer of
 """
 
 from dataclasses import dataclass
-from typing import ClassVar
+from typing import ClassVar, Final
 
 import pyarrow as pa
+import pyarrow.compute as pc
 from deltalake import DeltaTable
 from deltalake.exceptions import DeltaError
 from pyspark.sql import SparkSession
@@ -19,9 +20,11 @@ from clwl_spark.store import local_reads
 from clwl_spark.store.commits import mark_transaction, why_unwritable
 from clwl_spark.store.creation import delta_table, has_log
 from clwl_spark.store.maintenance import compact_in_passing
+from clwl_spark.store.mirror import Mirror, open_mirror
 from clwl_spark.store.protocol import (
     NO_TRANSACTION,
     Transaction,
+    add_actions,
     has_unsafe_name,
     newest_transaction,
     open_table,
@@ -29,15 +32,20 @@ from clwl_spark.store.protocol import (
 )
 from clwl_spark.store.spark_tables import (
     TableNames,
+    compact_by_spark,
     has_transaction_by_spark,
     is_only_appended_by_spark,
+    is_small_size,
     load_if_exists,
     table_detail,
+    table_size,
 )
 from clwl_spark.store.table_access import AccessedPaths
 from clwl_spark.tables import TABLES
 
 # ruff: noqa: ARG002  (Spark's answers often do not depend on the arguments)
+
+_FILES_TO_COMPACT: Final = 24
 
 
 @dataclass(frozen=True)
@@ -47,7 +55,7 @@ class SparkBackend:
     Attributes:
         shows_transactions: `newest_transaction` is reliable, and `mark` works.
         shows_files: this process can list a commit's data files, and read them.
-        needs_jobs: even the smallest read or write is a Spark job, so callers combine them.
+        needs_jobs: even the smallest write is a Spark job, so callers combine them.
     """
 
     lake: TableNames
@@ -55,13 +63,31 @@ class SparkBackend:
     shows_files: ClassVar[bool] = False
     needs_jobs: ClassVar[bool] = True
 
+    def mirror(self, table: str) -> Mirror | None:
+        """Return the driver's copy of a table's newest version, if it can have one."""
+        return open_mirror(self.lake, table)
+
     def open_log(self, table: str) -> DeltaTable | None:
-        """Return a table as a delta-rs `DeltaTable`; always None if only Spark reaches it."""
-        return None
+        """Return a table's log, only for reading; None if it is missing or needs a Spark job."""
+        mirror = self.mirror(table)
+        return mirror.delta if mirror else None
+
+    def log_folder(self, table: str, first_version: int) -> str | None:
+        """Return where this process can read a table's commits from a version on, if anywhere."""
+        mirror = self.mirror(table)
+        return mirror.log_from(first_version) if mirror else None
+
+    def size(self, table: str) -> tuple[int, int] | None:
+        """Return the number of a table's files and their bytes; None if they are unknown."""
+        delta = self.open_log(table)
+        if delta is None:
+            return table_size(self.lake.spark, self.lake.sql_name(table))
+        sizes = add_actions(delta)["size_bytes"].to_pylist()
+        return len(sizes), sum(sizes)
 
     def has_table(self, table: str) -> bool:
         """Return whether a Delta table exists, even if its rows cannot be read."""
-        return load_if_exists(self.lake, table) is not None
+        return bool(self.mirror(table)) or load_if_exists(self.lake, table) is not None
 
     def is_known_absent(self, table: str) -> bool:
         """Return whether a table certainly does not exist, without asking Spark."""
@@ -69,12 +95,23 @@ class SparkBackend:
 
     def identity(self, table: str) -> tuple[str, int] | None:
         """Return Delta's ID of a table, and its newest version; None if its log is unreadable."""
+        delta = self.open_log(table)
+        if delta is not None:
+            return str(delta.metadata().id), delta.version()
         detail = table_detail(self.lake.spark, self.lake.sql_name(table))
         return detail.id, self.lake.version(table)
 
     def greatest_rows(self, table: str, column: str) -> pa.Table | None:
         """Return the rows with a column's maximum; None if that would take a Spark query."""
-        return None
+        mirror = self.mirror(table)
+        if not mirror:
+            return None
+        files = mirror.files()
+        if f"max.{column}" in files.column_names:
+            maximums = files[f"max.{column}"]
+            files = files.filter(pc.equal(maximums, pc.max(maximums)).fill_null(True))
+        rows = mirror.rows(TABLES[table], files)
+        return None if rows is None else rows.filter(pc.equal(rows[column], pc.max(rows[column])))
 
     def streams_from_start(self, table: str, *, is_early: bool) -> bool:
         """Return whether a stream can read the table commit by commit, from version 0.
@@ -82,14 +119,23 @@ class SparkBackend:
         That needs a history of nothing but appends. It takes Spark a job to find out, so it only
         does for the first batches (`is_early`).
         """
-        return is_early and is_only_appended_by_spark(self.lake.spark, self.lake.sql_name(table))
+        if not is_early:
+            return False
+        folder = self.log_folder(table, 0)
+        if folder:
+            return local_reads.is_only_appended(folder)
+        return is_only_appended_by_spark(self.lake.spark, self.lake.sql_name(table))
 
     def newest_transaction(self, table: str, application: str) -> int:
         """Return NO_TRANSACTION, because Spark cannot show a Delta table's txnVersion."""
         return NO_TRANSACTION
 
     def probe_transaction(self, table: str, transaction: Transaction) -> bool:
-        """Test with a dummy append whether a Delta table has an idempotent write's ID."""
+        """Return whether a table has an idempotent write's ID. This may take a dummy append."""
+        mirror = self.mirror(table)
+        if mirror:
+            version = mirror.delta.transaction_version(transaction.application)
+            return version is not None and version >= transaction.version
         return has_transaction_by_spark(self.lake, TABLES[table], transaction)
 
     def mark(self, table: str, transaction: Transaction) -> None:
@@ -115,7 +161,10 @@ class SparkBackend:
         return []
 
     def compact_small_files(self, table: str) -> None:
-        """Compact a Delta table's small files; a no-op on Spark, where it would take a job."""
+        """Compact a small table that has many files. In a large one, that would mix the days."""
+        files, size = self.size(table) or (0, 0)
+        if files >= _FILES_TO_COMPACT and is_small_size(1, size):
+            compact_by_spark(self.lake.spark, self.lake.sql_name(table))
 
     def session_for(self, folder: str) -> SparkSession | None:
         """Return the Spark session needed to read a checkpoint folder; None if none is needed."""
@@ -133,6 +182,12 @@ class DeltaRsBackend(SparkBackend):
     shows_transactions: ClassVar[bool] = True
     shows_files: ClassVar[bool] = True
     needs_jobs: ClassVar[bool] = False
+
+    def mirror(self, table: str) -> None:
+        """Return None, because the table itself can be read."""
+
+    def log_folder(self, table: str, first_version: int) -> str:
+        return self.lake.path(table)
 
     def open_log(self, table: str) -> DeltaTable | None:
         """Open a table's newest version with delta-rs; None if it is missing or unreadable."""

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from deltalake.exceptions import DeltaError
 from pyspark.errors import PySparkException
-from pyspark.sql import Row
+from pyspark.sql import Row, SparkSession
 
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import TableSource
@@ -30,12 +30,15 @@ def commits_after(
 ) -> list[Commit] | None:
     """Summarize a Delta table's commits after a version, unordered; None if some have expired."""
     last = lake.version(table) if upto is None else upto
-    if lake.uses_delta_rs:
+    folder = lake.backend.log_folder(table, version + 1)
+    if folder:
         try:
-            return [*map(classify_actions, commit_actions(lake.path(table), version + 1, last))]
+            return [*map(classify_actions, commit_actions(folder, version + 1, last))]
         except (OSError, ValueError):
             return None
-    rows = _history_rows(lake, table, range(version + 1, last + 1), last - version)
+    rows = history_rows(
+        lake.spark, lake.sql_name(table), range(version + 1, last + 1), last - version
+    )
     return None if len(rows) < last - version else [classify_history_row(x.asDict()) for x in rows]
 
 
@@ -54,8 +57,9 @@ def may_add_rows_after(lake: Lake, table: str, version: int) -> bool | None:
 def is_committed_after(lake: Lake, table: str, version: int, time: datetime) -> bool:
     """Return whether a Delta table's version was committed after `time`; False if unknown."""
     try:
-        if lake.uses_delta_rs:
-            (actions,) = commit_actions(lake.path(table), version, version)
+        folder = lake.backend.log_folder(table, version)
+        if folder:
+            (actions,) = commit_actions(folder, version, version)
         else:
             actions = _actions_if_newer(lake, table, version, time)
         timestamp = next(x["commitInfo"]["timestamp"] for x in actions if "commitInfo" in x)
@@ -69,7 +73,7 @@ def _actions_if_newer(lake: Lake, table: str, version: int, time: datetime) -> l
 
     The history has the time of the log file, which is later in a copy of the table.
     """
-    rows = _history_rows(lake, table, range(version, version + 1), _FIRST_LOOK)
+    rows = history_rows(lake.spark, lake.sql_name(table), range(version, version + 1), _FIRST_LOOK)
     if not rows or rows[0].timestamp.astimezone(UTC) <= time:
         return []
     detail = table_detail(lake.spark, lake.sql_name(table))
@@ -82,10 +86,10 @@ def _actions_if_newer(lake: Lake, table: str, version: int, time: datetime) -> l
     return [x for text in texts for x in parse_commit(text)]
 
 
-def _history_rows(lake: Lake, table: str, versions: range, limit: int) -> list[Row]:
+def history_rows(spark: SparkSession, name: str, versions: range, limit: int) -> list[Row]:
     """Return a table's DESCRIBE HISTORY rows for these versions, even while commits arrive."""
     while limit > 0:
-        rows = table_history(lake.spark, lake.sql_name(table), limit)
+        rows = table_history(spark, name, limit)
         if len(rows) < limit or min(x.version for x in rows) <= versions.start:
             return [x for x in rows if x.version in versions]
         limit *= 2

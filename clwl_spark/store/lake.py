@@ -28,8 +28,9 @@ from clwl_spark.spark.frames import (
     rows_at_hand,
     to_arrow,
     where_in,
+    with_rows,
 )
-from clwl_spark.spark.materialize import DRIVER_ROWS, rows_in_files
+from clwl_spark.spark.materialize import DRIVER_ROWS, is_releasing, rows_in_files
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.store import local_reads
 from clwl_spark.store.backends import DeltaRsBackend, SparkBackend
@@ -60,6 +61,7 @@ from clwl_spark.store.local_writes import (
     replace_rows,
     update_rows,
 )
+from clwl_spark.store.mirror import Mirror
 from clwl_spark.store.periods import (
     TIMED_TABLES,
     OneOf,
@@ -69,10 +71,13 @@ from clwl_spark.store.periods import (
     time_literal,
 )
 from clwl_spark.store.protocol import (
+    SMALL_ROWS,
     Transaction,
+    add_actions,
     arrow_dataset,
     column_types,
     describe_unsafe_name,
+    files_reaching,
     has_unsafe_name,
     open_table,
     query_version,
@@ -85,11 +90,13 @@ from clwl_spark.store.spark_tables import (
     clear_by_spark,
     delete_by_spark,
     explaining_ddl_errors,
+    is_small_size,
     load_if_exists,
     load_table,
     merge_frame,
     name_in_catalog,
     name_of_folder,
+    read_selection,
     read_small_table,
     replace_frame,
     table_version,
@@ -286,7 +293,7 @@ class Lake(WritableSource):
             MissingLakeError: there is no such table.
             MissingColumnsError: it lacks columns, or they have other types.
         """
-        frame = self._load_in_span(table, {}) if like else self._load_cached(table)
+        frame = self._load_in_span(table, {}) if like else self._load_cached(table, column, values)
         if frame is None:
             raise MissingLakeError(table, f"lake {self.root}")
         return self._select_with_steps(
@@ -310,16 +317,22 @@ class Lake(WritableSource):
 
     def read_times(self, table: str, times: TimeRanges) -> DataFrame:
         """Return a table's rows with some put times, whatever `span` is; empty if it is missing."""
-        spans, rows = [*times.spans()], None
+        rows = None
         # Any file can have null times, so none is skipped for a range without a start.
-        if spans and self.uses_delta_rs and spans[0].since:
-            rows = self._load(table, *file_bounds(TimeSpan(spans[0].since, spans[-1].until)))
+        if times and times.hull.since and (self.uses_delta_rs or self._has_mirror(table)):
+            rows = self._load(table, *file_bounds(times.hull))
             rows = None if rows is None else conform_to_table(rows, TABLES[table])
-        elif spans:
+        elif times:
             rows = replace(self, span=ALL_TIME).read_or_empty(table)
         if rows is None:
             return frame_from_rows(self.spark, [], TABLES[table].schema)
-        return rows if times == ALWAYS or is_known_empty(rows) else rows.where(times.condition)
+        if times == ALWAYS or is_known_empty(rows):
+            return rows
+        selected = rows.where(times.condition)
+        at_hand = rows_at_hand(rows)
+        if at_hand is None:
+            return selected
+        return with_rows(selected, at_hand.filter(times.arrow_condition))
 
     def expect(self, table: str) -> None:
         """Raise unless a table exists with its declared columns and types."""
@@ -333,7 +346,7 @@ class Lake(WritableSource):
         self, table: str, column: str = "", values: Sequence[str] | Sequence[int] = ()
     ) -> DataFrame:
         """Read a table, or its rows with one of `values` in `column`; empty if it is missing."""
-        frame = self._load_cached(table)
+        frame = self._load_cached(table, column, values)
         if frame is None:
             return frame_from_rows(self.spark, [], TABLES[table].schema)
         return self._select_with_steps(
@@ -353,7 +366,8 @@ class Lake(WritableSource):
             return {}
         if self.backend.is_known_absent(SNAPSHOT_CHANGES.name):
             return {}
-        heads = self._read_if_was_small(SNAPSHOTS.name)  # Spark takes longer to miss a table
+        # Spark takes longer to miss a table.
+        heads = None if self.uses_delta_rs else self._read_small_or_empty(SNAPSHOTS.name)
         if heads is not None and heads[c.CHANGED_TABLES].null_count == heads.num_rows:
             return {}
         if not self.exists(SNAPSHOT_CHANGES.name):
@@ -415,7 +429,7 @@ class Lake(WritableSource):
             rows = (
                 None
                 if self._selected_steps(table, column, values)
-                else self._read_small_or_empty(table)
+                else self._read_small_or_empty(table, column, values)
             )
             rows = (
                 None
@@ -434,15 +448,27 @@ class Lake(WritableSource):
         """Return whether Arrow can read the selected rows from a table's files, without Spark."""
         return self.dataset(table, column, values) is not None
 
-    def _read_small_or_empty(self, table: str) -> pa.Table | None:
-        """Return a small table's cached rows on Spark: empty if it is missing, None if large."""
-        if (rows := self._read_if_was_small(table)) is not None:
+    def _read_small_or_empty(
+        self, table: str, column: str = "", values: Sequence[str] | Sequence[int] = ()
+    ) -> pa.Table | None:
+        """Return at least the selected rows of a table of Spark's; None if they are many."""
+        mirror = self.backend.mirror(table)
+        if mirror:
+            rows = mirror.rows(TABLES[table], mirror.files(column, values))
+        elif (rows := self._read_if_was_small(table)) is None:
+            if not self.exists(table):
+                return self.arrow_schema(table).empty_table()
+            rows = self._read_small(table)
+        if rows is not None or column != c.SNAPSHOT_ID or table not in _CONTENT:
             return rows
-        return (
-            self._read_small(table)
-            if self.exists(table)
-            else self.arrow_schema(table).empty_table()
+        # The table grows every day, but a job reads the same few snapshots again and again.
+        rows = read_selection(
+            self.spark,
+            self.sql_name(table),
+            repr(list(values)),
+            lambda: where_in(self._load_by_spark(table), column, values),
         )
+        return self._as_nullable(table, rows)
 
     def dataset(
         self,
@@ -522,6 +548,11 @@ class Lake(WritableSource):
 
     def rows_as_of(self, table: str, version: int) -> DataFrame | pa.Table:
         """Return the rows of a version of a table; in memory if delta-rs can read it."""
+        mirror = self.backend.mirror(table)
+        if mirror and mirror.delta.version() == version:
+            rows = mirror.rows(TABLES[table], mirror.files(), SMALL_ROWS)
+            if rows is not None:
+                return rows
         files = (
             query_version(self.path(table), version, _dataset_if_readable)
             if self.uses_delta_rs
@@ -562,7 +593,25 @@ class Lake(WritableSource):
         delta = self.backend.open_log(table)
         if delta is None or unreadable_features(delta) or self._is_limited(table):
             return self.read_or_empty(table).count()
+        if not self.uses_delta_rs and add_actions(delta)["num_records"].null_count:
+            return self.read(table).count()
         return local_reads.count_rows(self.path(table), delta)
+
+    def is_known_null(self, table: str, column: str) -> bool:
+        """Return whether a table's log shows that a column is null in every row."""
+        delta = self.backend.open_log(table) if self.memory is None else None
+        if delta is None or unreadable_features(delta):
+            return False
+        files = add_actions(delta)
+        nulls = f"null_count.{column}"
+        if nulls not in files.column_names or files[nulls].null_count:
+            return False
+        return bool(files[nulls].to_pylist() == files["num_records"].to_pylist())
+
+    def is_small(self, table: str) -> bool:
+        """Return whether a table has few and small files. Its rows are not read."""
+        size = self.backend.size(table)
+        return size is not None and is_small_size(*size)
 
     def has_transaction(self, table: str, transaction: Transaction) -> bool:
         """Return whether a table has an idempotent write's ID; always False via Spark's SQL."""
@@ -572,15 +621,38 @@ class Lake(WritableSource):
         """Return a table's newest Delta txnVersion for a txnAppId; NO_TRANSACTION if unknown."""
         return self.backend.newest_transaction(table, application)
 
-    def _load_cached(self, table: str) -> DataFrame | None:
-        """Return a table as a DataFrame, from the cache if it is small; None if it is missing."""
+    def _has_mirror(self, table: str) -> bool:
+        return self.memory is None and self.backend.mirror(table) is not None
+
+    def _load_cached(
+        self, table: str, column: str = "", values: Sequence[str] | Sequence[int] = ()
+    ) -> DataFrame | None:
+        """Return a table as a DataFrame, from the cache if it is small; None if it is missing.
+
+        Files without one of `values` in `column` may be skipped.
+        """
         if self.memory is not None or self._is_limited(table):
             return self._load_in_span(table, {})
+        mirror = self.backend.mirror(table)
+        if mirror:
+            # A snapshot that is stored as changes needs the rows of another one.
+            skips = column and not self._selected_steps(table, column, values)
+            files = mirror.files(column, values) if skips else mirror.files()
+            return self._load_files(table, mirror, files)
         if (rows := self._read_if_was_small(table)) is not None:
             return frame_from_arrow(self.spark, rows)
         frame = self._load(table)
         rows = None if frame is None else self._read_small(table)
         return frame if rows is None else frame_from_arrow(self.spark, rows)
+
+    def _load_files(self, table: str, mirror: Mirror, files: pa.Table) -> DataFrame | None:
+        """Return at least the rows of some of a table's files."""
+        rows = mirror.rows(TABLES[table], files, SMALL_ROWS)
+        if rows is not None:
+            return frame_from_arrow(self.spark, rows)
+        # A frame that the user keeps must outlive a VACUUM, and name the table in its lineage.
+        frame = mirror.frame(self.spark, files) if is_releasing() else None
+        return load_if_exists(self, table) if frame is None else frame
 
     def _load_in_span(self, table: str, at_least: AtLeast) -> DataFrame | None:
         """Return a table's rows in `span`; None if it is missing. `at_least` may skip files."""
@@ -590,7 +662,7 @@ class Lake(WritableSource):
             frame = self._load(table, {**start, **at_least}, end)
         else:
             frame = self.memory.read_or_empty(table)
-        if frame is None or not span:
+        if frame is None or not span or is_known_empty(frame):
             return frame
         return put_during(conform_to_table(frame, TABLES[table]), span)
 
@@ -607,11 +679,13 @@ class Lake(WritableSource):
         """
         if self.uses_delta_rs or TABLES[table].by_anyone:
             return None
-        rows = read_small_table(
-            self.spark,
-            self.sql_name(table),
-            lambda: conform_to_table(load_table(self, table), TABLES[table]),
-        )
+        load = partial(self._load_by_spark, table)
+        return self._as_nullable(table, read_small_table(self.spark, self.sql_name(table), load))
+
+    def _load_by_spark(self, table: str) -> DataFrame:
+        return conform_to_table(load_table(self, table), TABLES[table])
+
+    def _as_nullable(self, table: str, rows: pa.Table | None) -> pa.Table | None:
         schema = pa.schema([x.with_nullable(True) for x in self.arrow_schema(table)])
         return None if rows is None else rows.cast(schema)
 
@@ -640,6 +714,10 @@ class Lake(WritableSource):
                     f"table '{table}' in lake {self.root} uses Delta features that the embedded "
                     f"engine cannot read ({', '.join(lacks)}); use --engine spark"
                 )
+        mirror = self.backend.mirror(table) if table in TABLES and is_releasing() else None
+        if mirror:
+            files = files_reaching(mirror.delta, at_least or {}, before)
+            return self._load_files(table, mirror, files)
         return load_if_exists(self, table)
 
     # Writing.

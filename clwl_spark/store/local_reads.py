@@ -382,7 +382,7 @@ def table_frame(
         before: by column, a time in microseconds. Files without earlier rows may be skipped.
     """
     note_read(folder)
-    types = _frame_schema(table, like)
+    types = frame_schema(table, like)
     skips = (at_least or before) and not partitions_among(table, types.names)
     some = files_reaching(table, at_least or {}, before) if skips else None
     actions = add_actions(table) if some is None else some
@@ -405,7 +405,7 @@ def table_frame(
     return _read_by_sail(spark, folder, names, types)
 
 
-def _frame_schema(table: DeltaTable, like: Table | None) -> StructType:
+def frame_schema(table: DeltaTable, like: Table | None) -> StructType:
     """Return a table's schema as nullable columns, without undeclared partition columns."""
     fields = StructType.fromJson(json.loads(table.schema().to_json()))
     parts = table.metadata().partition_columns

@@ -26,7 +26,7 @@ from clwl_spark.store.creation import LOG
 from clwl_spark.store.history import commits_after
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_reads import commit_actions, greatest_rows
-from clwl_spark.store.protocol import add_actions, open_table, query_version
+from clwl_spark.store.protocol import add_actions, open_table, query_version, unreadable_features
 from clwl_spark.store.time_ranges import ALWAYS, NEVER, TimeRanges
 from clwl_spark.tables import TABLES, Table
 from clwl_spark.tables import columns as c
@@ -69,7 +69,9 @@ class Mark:
 
     def outdated_in_folder(self, root: str) -> TimeRanges:
         """Do the same from the Delta logs, which needs no session."""
-        return self._with_changes(lambda table, old: _logged_changes(root, table, old))
+        return self._with_changes(
+            lambda table, old: _logged_changes(join_path(root, table), table, old)
+        )
 
     def _with_changes(self, changes: Callable[[str, Version], TimeRanges]) -> TimeRanges:
         times = self.pending
@@ -132,12 +134,11 @@ def _digest(folder: str, version: int) -> str:
     return hashlib.sha256(commit.encode()).hexdigest()[:16]
 
 
-def _logged_changes(root: str, table: str, old: Version) -> TimeRanges:
+def _logged_changes(folder: str, table: str, old: Version) -> TimeRanges:
     """Return the put times in the files that commits have added or removed since a version.
 
     A table without put times is a lookup table, to which rows can be added without effect.
     """
-    folder = join_path(root, table)
     delta = open_table(folder)
     if delta is None or str(delta.metadata().id) != old.table_id or delta.version() < old.number:
         return ALWAYS
@@ -185,11 +186,38 @@ def _file_times(files: pa.Table) -> TimeRanges:
     return TimeRanges.of([*ranges, (FIRST, FIRST + bool(pc.sum(files[nulls]).as_py()))])
 
 
+def outermost_times(lake: Lake, table: str) -> list[TimeRanges]:
+    """Return put times that include a table's first and last put, to read only their files."""
+    delta = lake.backend.open_log(table) if lake.memory is None else None
+    if delta is None or unreadable_features(delta):
+        return [ALWAYS]
+    times = _file_times(add_actions(delta))
+    if not (times and times.hull.since and times.hull.until):
+        return [ALWAYS]
+    end = times.ranges[-1][1]
+    return [
+        TimeRanges.of([(times.start, times.start + SECOND)]),
+        TimeRanges.of([(end - 2 * SECOND, end)]),
+    ]
+
+
 def _changes_by_spark(lake: Lake, table: str, old: Version) -> TimeRanges:
-    """Do the same from Spark's history, which shows only what appends have changed."""
+    """Do the same for a table that only Spark reaches."""
     now = _current_version(lake, table)
     if not now.table_id or now.table_id != old.table_id or now.number < old.number:
         return ALWAYS
+    if now.number == old.number:
+        return NEVER
+    # The driver's copy of the log shows more, unless it lacks a version that lists a changed file.
+    folder = lake.backend.log_folder(table, old.number + 1)
+    times = _logged_changes(folder, table, old) if folder else ALWAYS
+    if times != ALWAYS:
+        return times
+    return _appended_times(lake, table, old, now)
+
+
+def _appended_times(lake: Lake, table: str, old: Version, now: Version) -> TimeRanges:
+    """Use Spark's history, which shows only what appends have changed."""
     try:
         commits = commits_after(lake, table, old.number, now.number)
         if commits is None or any(x.changes_rows and not x.is_append for x in commits):

@@ -265,13 +265,13 @@ def partitions_among(table: DeltaTable, columns: Container[str]) -> list[str]:
 def why_files_elsewhere(folder: str) -> str:
     """Return a message if a Delta table has data files outside its folder; otherwise ''."""
     table = open_table(folder)
-    if table is None or not _has_absolute_paths(table):
+    if table is None or not has_absolute_paths(table):
         return ""
     return f"table '{base_name(folder)}' refers to files in another folder, as a shallow clone does"
 
 
 @cached_per_version
-def _has_absolute_paths(table: DeltaTable) -> bool:
+def has_absolute_paths(table: DeltaTable) -> bool:
     """Return whether a Delta log names any current data file by a URI or an absolute path."""
     return any(is_uri(x) or x.startswith("/") for x in add_actions(table)["path"].to_pylist())
 

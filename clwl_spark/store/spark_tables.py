@@ -4,6 +4,7 @@ Each query of a Delta table takes a job over its log, and a command reads a doze
 dozens of times. Their rows are therefore cached, and DESCRIBE DETAIL shows without a job whether
 they are current. After a write, the new rows are derived from the cached ones, if the table's
 version shows that this was the only commit. Reading them back would take two more jobs.
+This cache serves the tables that `mirror` cannot read.
 """
 
 import os
@@ -19,6 +20,7 @@ from weakref import WeakKeyDictionary
 
 import pyarrow as pa
 import pyarrow.compute as pc
+import structlog
 from pyspark.errors import AnalysisException, PySparkException
 from pyspark.sql import DataFrame, DataFrameWriter, Row, SparkSession
 from pyspark.sql import functions as F
@@ -37,7 +39,7 @@ from clwl_spark.spark.conf import (
 from clwl_spark.spark.frames import named_frame, rows_at_hand
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.store.delta_log import classify_history_row
-from clwl_spark.store.protocol import MAX_CACHED_TABLES, SMALL_ROWS, Transaction
+from clwl_spark.store.protocol import SMALL_ROWS, Transaction
 from clwl_spark.tables import Table
 from clwl_spark.tables.declare import to_arrow_schema
 
@@ -53,11 +55,21 @@ class TableNames(Protocol):
     def in_catalog(self) -> bool:
         """Whether the lake is a `catalog.schema`."""
 
+    @property
+    def root(self) -> str:
+        """The lake's folder, or its `catalog.schema`."""
+
+    def name_of(self, table: str) -> str:
+        """Return the name under which the lake stores a table."""
+
     def path(self, table: str) -> str:
         """Return the folder or URI of one of the lake's Delta tables."""
 
     def sql_name(self, table: str) -> str:
         """Return the table's quoted name in SQL."""
+
+    def is_small(self, table: str) -> bool:
+        """Return whether a table has few and small files."""
 
     def version(self, table: str) -> int:
         """Return the table's newest version."""
@@ -90,6 +102,7 @@ _COARSEST_SECONDS: Final = 1.1
 """Some stores time commits only to the second. A commit this much later has another time."""
 _NO_SUCH_VERSION: Final = 2**62
 _VERSIONS: Final = re.compile(r"Available versions: \[(\d+), (\d+)\]")
+_MAX_CACHED_QUERIES: Final = 300
 _RECENT: Final = 16
 """Commits of a table's history that are cached."""
 
@@ -105,7 +118,7 @@ class _TableDetail(NamedTuple):
     @property
     def is_small(self) -> bool:
         """Whether the Delta table has so few files and bytes that its rows may be cached."""
-        return self.files <= _SMALL_FILES and self.size <= _SMALL_BYTES
+        return is_small_size(self.files, self.size)
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,10 +185,36 @@ def read_small_table(
         ).rows
 
 
-def is_small_table(spark: SparkSession, name: str) -> bool:
-    """Whether a table has few and small files. Its rows are not read."""
+def read_selection(
+    spark: SparkSession, name: str, selection: str, load: Callable[[], DataFrame]
+) -> pa.Table | None:
+    """Return a named part of a large table, cached or from `load`; None if it is large too."""
+    with reading_logs(spark):
+        state = _describe(spark, name)
+        if state is None:
+            return None
+        return _read_through_cache(
+            spark, f"{name} {selection}", state, lambda: _collect_if_small(load(), is_empty=False)
+        ).rows
+
+
+def table_size(spark: SparkSession, name: str) -> tuple[int, int] | None:
+    """Return the number of a table's files and their bytes; None if Spark does not show them."""
     state = _describe(spark, name)
-    return state is not None and state.is_small
+    return None if state is None else (state.files, state.size)
+
+
+def is_small_size(files: int, size: int) -> bool:
+    return files <= _SMALL_FILES and size <= _SMALL_BYTES
+
+
+def compact_by_spark(spark: SparkSession, name: str) -> None:
+    """Combine a small table's files. No row depends on that, so a failure is only logged."""
+    try:
+        with write_settings(spark), in_one_task(spark):
+            spark.sql(f"OPTIMIZE {name}").collect()
+    except (PySparkException, Py4JJavaError) as error:
+        structlog.get_logger().info("not compacted", table=name, cause=_error_summary(error))
 
 
 def cached_version(spark: SparkSession, name: str) -> tuple[pa.Table, int] | None:
@@ -264,7 +303,7 @@ def _read_through_cache(
         since = before.since
     is_certain = state.millis % 1000 != 0 or time.monotonic() - since > _COARSEST_SECONDS
     fresh = _CachedTable(state, since, read(), is_certain)
-    if len(cache) >= MAX_CACHED_TABLES:
+    if len(cache) >= _MAX_CACHED_QUERIES:
         cache.clear()
     cache[key] = fresh
     return fresh
@@ -421,7 +460,7 @@ def merge_frame(lake: TableNames, table: Table, frame: DataFrame) -> None:
     keys = " AND ".join(f"t.`{key}` <=> s.`{key}`" for key in table.keys)
     name = lake.sql_name(table.name)
     through = writing_through(lake.spark, name, frame, partial(after_merge, table.keys))
-    with _writing(frame, name), through, named_frame(frame) as source:
+    with _writing(frame, partial(lake.is_small, table.name)), through, named_frame(frame) as source:
         frame.sparkSession.sql(
             f"MERGE INTO {name} t USING {source} s ON {keys} "
             "WHEN MATCHED THEN UPDATE SET * WHEN NOT MATCHED THEN INSERT *"
@@ -438,7 +477,7 @@ def change_frame(
     keys = " AND ".join(f"t.`{key}` = s.`{key}`" for key in table.keys)
     sets = ", ".join(f"t.`{name}` = s.`{name}`" for name in table.names)
     columns, values = (", ".join(f"{x}`{name}`" for name in table.names) for x in ("", "s."))
-    with _writing(frame, lake.sql_name(table.name)), named_frame(frame) as source:
+    with _writing(frame, partial(lake.is_small, table.name)), named_frame(frame) as source:
         frame.sparkSession.sql(
             f"MERGE INTO {lake.sql_name(table.name)} t USING {source} s "  # noqa: S608 (our names)
             f"ON {keys} AND {condition} WHEN MATCHED AND s.`{gone}` THEN DELETE "
@@ -452,7 +491,7 @@ def update_frame(
 ) -> None:
     """Update a Delta table's rows (`t`) that match a DataFrame's (`s`), with Spark's MERGE."""
     sets = ", ".join(f"t.{name} = {value}" for name, value in values.items())
-    with _writing(frame, lake.sql_name(table.name)), named_frame(frame) as source:
+    with _writing(frame, partial(lake.is_small, table.name)), named_frame(frame) as source:
         frame.sparkSession.sql(
             f"MERGE INTO {lake.sql_name(table.name)} t USING {source} s ON {on} "
             f"WHEN MATCHED THEN UPDATE SET {sets}"
@@ -479,16 +518,15 @@ def write_settings(spark: SparkSession) -> AbstractContextManager[None]:
 
 
 @contextmanager
-def _writing(frame: DataFrame, joined_table: str = "") -> Iterator[None]:
+def _writing(frame: DataFrame, joins_few: Callable[[], bool] = lambda: True) -> Iterator[None]:
     """Temporarily apply the Spark settings for writing a DataFrame, tuned if it has few rows."""
     spark = frame.sparkSession
     with write_settings(spark):
         if rows_at_hand(frame) is None:
             yield
             return
-        is_small = not joined_table or is_small_table(spark, joined_table)
         with (
-            in_one_task(spark) if is_small else interpreting(spark),
+            in_one_task(spark) if joins_few() else interpreting(spark),
             with_settings(spark, _CONSTANT_SOURCE),
         ):
             yield

@@ -4,6 +4,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final
 
+import pyarrow as pa
+import pyarrow.compute as pc
 from pyspark.sql import Column
 from pyspark.sql import functions as F
 
@@ -71,6 +73,12 @@ class TimeRanges:
             )
 
     @property
+    def hull(self) -> TimeSpan:
+        """The period from the first range to the last. There must be one."""
+        spans = list(self.spans())
+        return TimeSpan(spans[0].since, spans[-1].until)
+
+    @property
     def sql(self) -> str:
         """The condition on put_time, for Spark and delta-rs."""
         parts = []
@@ -89,6 +97,16 @@ class TimeRanges:
             before = time < F.timestamp_micros(F.lit(end)) if end < END else F.lit(True)
             after = time >= F.timestamp_micros(F.lit(start))
             result |= before | time.isNull() if start == FIRST else before & after
+        return result
+
+    @property
+    def arrow_condition(self) -> pc.Expression:
+        """The same for an Arrow table."""
+        time = pc.field(c.PUT_TIME).cast(pa.int64())
+        result = pc.scalar(False)
+        for start, end in self.ranges:
+            before = time < end if end < END else pc.scalar(True)
+            result |= before | time.is_null() if start == FIRST else before & (time >= start)
         return result
 
 

@@ -21,11 +21,13 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import EngineError, InputError, UsageError
 from clwl_spark.spark.conf import capabilities
 from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.store.spark_tables import table_detail, table_version
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema
 from clwl_spark.tables.loading import LINE
 from clwl_spark.text import limits
+from clwl_spark.traffic.appended_rows import SourceTable
 from clwl_spark.traffic.delta_tables import hash_versions
 from clwl_spark.traffic.ledger import LoadedContents, NewPart
 from clwl_spark.traffic.model import QUOTED_VALUE, CountedFrame, FileOptions, LoadFile, LoadWarning
@@ -220,16 +222,14 @@ def read_catalog_table(
         raise EngineError("the embedded engine cannot read a catalog's table; use --engine spark")
     table = ".".join(f"`{x}`" for x in name.split("."))
     try:
-        size = spark.sql(f"DESCRIBE HISTORY {table} LIMIT 1").collect()[0]["version"] + 1
-        hashes = hash_versions(spark.sql(f"DESCRIBE DETAIL {table}").collect()[0]["id"], size)
+        source = SourceTable(spark, name, table, table_detail(spark, table))
+        size = table_version(spark, table) + 1
+        hashes = hash_versions(source.detail.id, size)
         file = LoadFile(name, loaded.new_part(hashes, options.bounds.name), size)
         if file.has_nothing_new:
             return None
-        rows = spark.read.option("versionAsOf", size - 1).table(table)
-        if start := file.part.start:
-            rows = _appended_rows(
-                name, spark.read.option("versionAsOf", start - 1).table(table), rows
-            )
+        start = file.part.start
+        rows = source.appended(start - 1, size - 1) if start else source.as_of(size - 1)
         add_frame_puts(file, rows, options)
     except PythonException:
         raise  # An executor failed, which says nothing about the table.
@@ -241,21 +241,3 @@ def read_catalog_table(
     except UnreadableFileError as error:
         raise InputError(f"{name}: {error}") from error
     return file
-
-
-def _appended_rows(name: str, before: DataFrame, now: DataFrame) -> DataFrame:
-    """Return the rows appended between two versions of a table; raise if old rows changed."""
-    old, files = ({x.rpartition("/")[2] for x in y.inputFiles()} for y in (before, now))
-    if old <= files:
-        rows = now.where(F.col("_metadata.file_name").isin([*files - old]))
-    else:
-        # Spark cannot compare maps, and no column of a put is one.
-        names = [x for x, kind in now.dtypes if "map<" in kind or "variant" in kind]
-        same_columns = now.limit(0).unionByName(before, allowMissingColumns=True)
-        rows = now.drop(*names).exceptAll(same_columns.drop(*names))
-    if before.count() + rows.count() != now.count():
-        raise InputError(
-            f"rows of {name} were changed or deleted after they were loaded, and clwl can only "
-            f"follow appends. Run `clwl unload {name}`, then load the table again"
-        )
-    return rows

@@ -192,5 +192,5 @@ def test_a_replay_has_no_puts_after_the_only_sender_ends(lakes):
 
 
 def test_a_replay_in_several_tasks_counts_the_same(lakes, monkeypatch):
-    monkeypatch.setattr("clwl_spark.routing.router._MESSAGES_PER_TASK", 100)
+    monkeypatch.setattr("clwl_spark.spark.parallel._MESSAGES_PER_TASK", 100)
     assert shares(lakes[1]) == ANSWERS[shares]

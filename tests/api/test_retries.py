@@ -99,7 +99,7 @@ def test_a_repeated_walk_gives_the_same_bytes_in_any_order_of_blocks(spark, topo
 
     monkeypatch.setattr(transform, "_route_rows", record)
     monkeypatch.setattr("clwl_spark.routing.blocks.BLOCK_ROWS", 37)
-    monkeypatch.setattr("clwl_spark.routing.router._MESSAGES_PER_TASK", 100)
+    monkeypatch.setattr("clwl_spark.spark.parallel._MESSAGES_PER_TASK", 100)
     messages = spark.range(301).selectExpr(
         "if(id % 5 = 0, 'ONE', 'APP') qmgr",
         "id put_seq",

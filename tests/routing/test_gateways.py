@@ -67,7 +67,7 @@ def test_own_columns_bypass_the_walk_and_stay_with_their_messages(topology, monk
     tied = frame(topology.spark, "messages", puts).selectExpr("*", "explode(array(1, 1, 2)) AS n")
     messages = tied.selectExpr("*", "array(concat('note ', put_seq)) AS notes")
     in_one_task = cw.route(messages, topology, hops=3).collect()
-    monkeypatch.setattr("clwl_spark.routing.router._MESSAGES_PER_TASK", 50)
+    monkeypatch.setattr("clwl_spark.spark.parallel._MESSAGES_PER_TASK", 50)
     rows = cw.route(messages.repartition(3, "n", "put_seq"), topology, hops=3).collect()
     assert sorted(map(repr, rows)) == sorted(map(repr, in_one_task))
     assert {(x.put_seq, *x.notes) for x in rows} == {(x, f"note {x}") for x in range(61)}

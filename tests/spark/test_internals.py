@@ -8,6 +8,7 @@ from pathlib import Path
 import pyarrow as pa
 import pytest
 from pyspark import SparkContext, daemon
+from pyspark.errors import utils as error_utils
 from pyspark.sql import SparkSession
 from pyspark.sql.classic.dataframe import DataFrame as ClassicFrame
 from pyspark.sql.connect.dataframe import DataFrame as ConnectFrame
@@ -20,6 +21,7 @@ from clwl_spark.spark.frames import frame_from_arrow, to_arrow
 
 PACKAGE = Path(clwl_spark.__file__).parent
 OF_CLASSES = [
+    (error_utils, "_enable_debugging_cache"),
     (SparkContext, "_jvm"),
     (SparkContext, "_ensure_initialized"),
     (SparkContext, "_active_spark_context"),

@@ -12,14 +12,16 @@ from worlds import put_rows
 from clwl_spark.cli import main
 from clwl_spark.errors import MissingLakeError
 from clwl_spark.filesystem import access
+from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.frames import frame_from_arrow, rows_at_hand
 from clwl_spark.store import spark_tables
 from clwl_spark.store.delta_log import Commit, Offsets
 from clwl_spark.store.history import commits_after
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.mirror import READ_FILES
 from clwl_spark.store.protocol import Transaction
 from clwl_spark.store.spark_tables import after_append, writing_through
-from clwl_spark.tables import SNAPSHOT_CHANGES, SNAPSHOTS
+from clwl_spark.tables import QUEUE_MANAGERS, SNAPSHOT_CHANGES, SNAPSHOTS
 
 pytestmark = [pytest.mark.full, pytest.mark.spark]
 
@@ -31,7 +33,9 @@ def here(spark, tmp_path):
 
 @pytest.fixture
 def elsewhere(spark, tmp_path):
-    return Lake(spark, f"file:{tmp_path}")
+    """The same tables, read as through Spark Connect or in a catalog that guards its files."""
+    with with_settings(spark, {READ_FILES: "false"}):
+        yield Lake(spark, f"file:{tmp_path}")
 
 
 def test_commits_tell_whether_a_stream_misses_their_rows(here, elsewhere):
@@ -202,3 +206,24 @@ def test_own_writes_are_not_read_back_but_those_of_others_are(here, elsewhere, r
         here.append("snapshots", row("mine"))
         here.append("snapshots", row("another"))
     assert_current()
+
+
+def test_a_snapshot_of_a_large_table_is_read_once_until_somebody_writes(
+    here, elsewhere, readings, monkeypatch
+):
+    def add(snapshot, qmgr):
+        put_rows(here, "queue_managers", [{"snapshot_id": snapshot, "observer": "*", "qmgr": qmgr}])
+
+    def qmgrs():
+        return sorted(row["qmgr"] for row in elsewhere.rows("queue_managers", "snapshot_id", ["A"]))
+
+    monkeypatch.setattr(spark_tables, "SMALL_ROWS", 2)
+    monkeypatch.setattr(spark_tables, "_COARSEST_SECONDS", -1)
+    here.create([QUEUE_MANAGERS])
+    for snapshot in "ABC":
+        add(snapshot, "QM1")
+    assert qmgrs() == ["QM1"]
+    readings.clear()
+    assert (qmgrs(), readings) == (["QM1"], [])
+    add("A", "QM2")
+    assert qmgrs() == ["QM1", "QM2"]

@@ -14,7 +14,7 @@ from pyspark.sql import SparkSession
 from pyspark.sql import functions as F
 
 import clwl_spark as cw
-from clwl_spark.routing import router
+from clwl_spark.spark import parallel
 
 COLUMNS = (
     "qmgr string, put_seq bigint, message_id binary, put_time timestamp, object_name string, "
@@ -78,7 +78,7 @@ def _kill_own_executor():
 
 def losing_an_executor(spark, exports, root):
     """Route a second day with hops and state twice. The second time, an executor is killed."""
-    router._MESSAGES_PER_TASK = 1000  # so that `order_no` bypasses the walk
+    parallel._MESSAGES_PER_TASK = 1000  # so that `order_no` bypasses the walk
     topology = _topology(spark, exports)
 
     def route(first, state):

@@ -24,6 +24,7 @@ from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.store.history import commits_after
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.marks import Mark, Version, current_versions, read_mark, write_mark
+from clwl_spark.store.sizing import sized_for
 from clwl_spark.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
 from clwl_spark.tables import GATE_MARKS, HOPS, MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
@@ -64,7 +65,8 @@ def match_new_rows(lake: Lake) -> NewRows:
     watched = (*_MATCHED, HOPS) if lake.exists(HOPS.name) else _MATCHED
     versions, last = current_versions(lake, watched), read_mark(lake, GATE_MARKS)
     times = _times_to_match(lake, last) if versions.keys() == last.versions.keys() else ALWAYS
-    accounts = reconcile_lake(lake, None if times == ALWAYS else _rows_during(lake, times))
+    with sized_for(lake, _MATCHED, times):
+        accounts = reconcile_lake(lake, None if times == ALWAYS else _rows_during(lake, times))
     return NewRows(lake, times, accounts, versions, last)
 
 

@@ -66,7 +66,12 @@ from clwl_spark.checks.gates.suites import (
     load_gates,
     reads_paths,
 )
-from clwl_spark.checks.gates.traffic import disposition_counts, reads_summaries, table_reader
+from clwl_spark.checks.gates.traffic import (
+    disposition_counts,
+    reads_detail,
+    reads_summaries,
+    table_reader,
+)
 from clwl_spark.checks.gates.views import (
     TABLE_KEYS,
     SnapshotRows,
@@ -75,6 +80,7 @@ from clwl_spark.checks.gates.views import (
 )
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.pipeline.counts.reading import Counts, read_counts
+from clwl_spark.pipeline.counts.stored import sized_for_counts
 from clwl_spark.pipeline.covered_period import covered_period
 from clwl_spark.pipeline.snapshots.listing import (
     automatic_steps,
@@ -84,10 +90,11 @@ from clwl_spark.pipeline.snapshots.listing import (
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots.catalog import SnapshotHead, lake_semantics, snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.spark.frames import frame_from_arrow, is_known_empty
 from clwl_spark.spark.materialize import frame_at_hand
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.time_ranges import ALWAYS
+from clwl_spark.store.sizing import sized_for
+from clwl_spark.store.time_ranges import ALWAYS, TimeRanges
 from clwl_spark.tables import (
     GATE_FAILURES,
     GATE_RESULTS,
@@ -289,15 +296,20 @@ def validate_outcomes(
     gates = options.load_gates(GateScope.OUTCOMES)
     started = time.monotonic()
     is_literal = reads_summaries(gates)
-    counts = Counts.of_detail(lake) if is_literal else read_counts(lake, DAY)
     new = None if is_literal or lake.span else match_new_rows(lake)
-    accounts = new.accounts if new else reconcile_lake(lake)
-    replanned, notes = replan_for_gates(counts, new.times if new else ALWAYS, options.rule_set)
-    gates = replace(gates, notes=(*gates.notes, *notes))
-    frames = outcome_tables(lake, accounts, counts, replanned)
-    frames["miscounted_messages"] = miscounted_messages(counts)
-    frames[_ENDS], arrivals = disposition_counts(counts, options.rule_set)
-    report = _run_outcome_gates(lake, frames, gates, options, started, arrivals)
+    with sized_for(lake, [] if new else [MESSAGES], TimeRanges.during(lake.span)):
+        accounts = new.accounts if new else reconcile_lake(lake)
+    # Offences, and the order of a period's puts, are read from the messages themselves.
+    has_offences = not (accounts.is_clean and is_known_empty(accounts.bindings))
+    detail = [MESSAGES] if has_offences or lake.span or reads_detail(gates) else []
+    with sized_for_counts(lake, *detail):
+        counts = Counts.of_detail(lake) if is_literal else read_counts(lake, DAY)
+        replanned, notes = replan_for_gates(counts, new.times if new else ALWAYS, options.rule_set)
+        gates = replace(gates, notes=(*gates.notes, *notes))
+        frames = outcome_tables(lake, accounts, counts, replanned)
+        frames["miscounted_messages"] = miscounted_messages(counts)
+        frames[_ENDS], arrivals = disposition_counts(counts, options.rule_set)
+        report = _run_outcome_gates(lake, frames, gates, options, started, arrivals)
     if new:
         unmet = {x.gate for x in report.results if x.verdict != GateVerdict.PASSED}
         new.mark_checked(has_wrong_hops=bool(replanned and unmet & _ON_CHOICES))

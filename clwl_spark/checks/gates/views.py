@@ -8,7 +8,6 @@ Source: SEMANTICS S2, P1; CONTRACT, "Topology".
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from typing import Any, Final
@@ -41,6 +40,8 @@ from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER, TOPOLOGY_DEFAULTS
 from clwl_spark.spark.conf import interpreting
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_hand, to_arrow
+from clwl_spark.spark.parallel import run_parallel
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
     ADMINISTRATION,
     APPLICATION_STATUS,
@@ -75,6 +76,8 @@ ORDERED_SCHEMA: Final = pa.schema(
 
 def has_no_ordered_messages(lake: TableSource) -> bool:
     """Return True if it is certain, without a Spark job, that no put used MQPMO_LOGICAL_ORDER."""
+    if Lake.of(lake).is_known_null(MESSAGES.name, c.LOGICAL_ORDER):
+        return True
     if not lake.is_local:
         return not lake.exists(MESSAGES.name)
     flag = c.LOGICAL_ORDER
@@ -88,6 +91,8 @@ def count_ordered_messages(lake: TableSource) -> DataFrame:
     Only bound messages, or groups of them, are sure to arrive in order.
     Source: IBM's page on transmission queues, and Hughson's deck.
     """
+    if Lake.of(lake).is_known_null(MESSAGES.name, c.LOGICAL_ORDER):
+        return frame_from_arrow(lake.spark, ORDERED_SCHEMA.empty_table())
     messages = lake.read_or_empty(MESSAGES.name)
     is_topic = F.coalesce(c.OBJECT_TYPE, F.lit("")) == ObjectType.TOPIC.value
     # A filter on the bare column lets Parquet's statistics skip row groups without such messages.
@@ -236,7 +241,6 @@ QUEUE_STATUS_BEFORE: Final = "queue_status_before"
 
 _SAME_CAPTURE: Final = (c.QMGR, c.QUEUE, c.CURDEPTH, c.SOURCE)
 RAW_TABLE_NAME: Final = "{}_raw"
-_READERS: Final = 4
 
 
 class LazyFrames(Mapping[str, DataFrame]):
@@ -275,7 +279,7 @@ def read_gate_tables(lake: TableSource, snapshot_id: str, max_rows: int) -> Snap
     """Read the tables that a snapshot's quality gates query, into memory if all are small."""
 
     def stored(name: str) -> DataFrame:
-        return lake.read_or_empty(name).where(F.col(c.SNAPSHOT_ID) == snapshot_id)
+        return lake.read_or_empty(name, c.SNAPSHOT_ID, [snapshot_id])
 
     def frame(name: str) -> DataFrame:
         if name not in unlisted:
@@ -400,7 +404,7 @@ def _previous_queue_status(
     """
     heads = snapshot_catalog(lake)
     earlier = heads.fallback_for(heads.whole(snapshot_id))
-    rows = lake.read_or_empty(QUEUE_STATUS.name).where(F.col(c.SNAPSHOT_ID) == F.lit(earlier))
+    rows = lake.read_or_empty(QUEUE_STATUS.name, c.SNAPSHOT_ID, [earlier or ""])
     has_base = any(x[c.BASE] for x in lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot_id]))
     if not has_base:
         return rows
@@ -432,8 +436,10 @@ def collect_if_small(frames: Mapping[str, DataFrame], max_rows: int) -> dict[str
         rows = rows_at_hand(frames[name])
         return _sort_rows(to_arrow(frames[name].limit(max_rows + 1)) if rows is None else rows)
 
-    with ThreadPoolExecutor(_READERS) as pool:
-        arrow = dict(zip(frames, pool.map(fetched, frames), strict=True))
+    if not frames:
+        return {}
+    spark = next(iter(frames.values())).sparkSession
+    arrow = dict(zip(frames, run_parallel(spark, fetched, frames), strict=True))
     return arrow if all(x.num_rows <= max_rows for x in arrow.values()) else {}
 
 

@@ -24,6 +24,7 @@ from clwl_spark.render.lineage import reporting_lineage
 from clwl_spark.settings import Settings
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.spark.conf import PLANNING_WORK, SMALL_WORK
+from clwl_spark.spark.internals import without_call_sites
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.store.sessions import (
     Engine,
@@ -164,7 +165,7 @@ def command_scope(context: Context, name: str, tables: TableAccess) -> Iterator[
     """
     lake, settings = context.lake, context.settings
     reads = (*tables.reads, *([tables.needs] if tables.needs else ()))
-    with releasing():
+    with releasing(), without_call_sites():
         if settings.catalog:
             require_schema(lake.spark, settings.catalog, makes=tables.needs is None)
         with reporting_lineage(name, lake, reads) if settings.lineage else nullcontext():

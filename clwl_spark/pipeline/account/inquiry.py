@@ -7,7 +7,13 @@ from functools import cached_property
 from clwl_spark.pipeline.account.doubt import Doubt
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.counts.reading import Counts, read_counts
-from clwl_spark.pipeline.hops.dispositions import DispositionCounts, sum_dispositions
+from clwl_spark.pipeline.hops.dispositions import (
+    CompletedHops,
+    DispositionCounts,
+    complete_hops,
+    sum_completed,
+)
+from clwl_spark.routing.hops import paths_by_snapshot
 from clwl_spark.rows import Row
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import STORED_DOUBTS
@@ -51,8 +57,12 @@ class Inquiry:
         return self.known_counts or read_counts(self.lake)
 
     @cached_property
+    def completed(self) -> CompletedHops:
+        return complete_hops(self.counts, paths_by_snapshot(self.lake, self.context.rule_set()))
+
+    @cached_property
     def dispositions(self) -> DispositionCounts:
-        return self.known_dispositions or sum_dispositions(self.counts, self.context.rule_set())
+        return self.known_dispositions or sum_completed(self.completed)
 
     @cached_property
     def stored_doubts(self) -> list[Doubt]:

@@ -25,7 +25,7 @@ from clwl_spark.pipeline.account.volumes import (
     find_shortfalls,
     has_stopped,
 )
-from clwl_spark.pipeline.counts.stored import stored_counts
+from clwl_spark.pipeline.counts.stored import sized_for_counts, stored_counts
 from clwl_spark.rows import Row
 from clwl_spark.settings import Settings
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -135,14 +135,17 @@ def _read_volumes(lake: Lake, first_day: int) -> Mapping[str, PutsByHour]:
     """Return each sender's puts from a day on; none unless the stored counts are complete."""
     # One put with a wrong clock must not make the days up to it look missing.
     end = _midnight(to_epoch_micros(datetime.now(UTC) + _LIVE_FEED) // DAY)
-    stored = stored_counts(lake.during(TimeSpan(_midnight(first_day), end)))
+    period = lake.during(TimeSpan(_midnight(first_day), end))
+    stored = stored_counts(period)
     if stored is None or stored.outdated:
         return {}
     paths = lake.read(PATHS.name).where(F.col(STEP) == 1).select(PATH_ID, c.QMGR).distinct()
     hours = F.floor(F.unix_micros(c.PUT_TIME) / HOUR).alias("hour")
     sums = stored.counts.join(paths, PATH_ID).groupBy(c.QMGR, hours).agg(F.sum(WEIGHT))
+    with sized_for_counts(period):
+        volumes = sums.collect()
     senders: dict[str, dict[int, int]] = defaultdict(dict)
-    for qmgr, hour, puts in sums.collect():
+    for qmgr, hour, puts in volumes:
         senders[qmgr][int(hour)] = puts
     return senders
 

@@ -127,7 +127,7 @@ def _records_of_run(lake: Lake) -> DataFrame:
     start = max((x[NEWEST_PUT_TIME] for x in earlier), default=None)
     end = min((y for x in runs if until and (y := x[OLDEST_PUT_TIME]) >= until), default=None)
     records = replace(lake, span=TimeSpan(start, end)).read(OBSERVED_ROUTES.name)
-    if not (since and earlier):
+    if not (since and earlier) or is_known_empty(records):
         return records
     is_new = F.unix_micros(c.PUT_TIME) >= to_epoch_micros(since)
     seen_until = max(x["started_at"] for x in earlier)
@@ -211,7 +211,9 @@ def _unrouted_hosts(records: DataFrame, counts: Counts, predicted: DispositionCo
     refs, used = snapshot_catalog(counts.lake).refs, {x.snapshot_id for x in predicted.counts}
     own = [x for x in refs if x.snapshot_id in used]
     snapshot = snapshot_at(
-        F.unix_micros(c.PUT_TIME), own if len(own) <= _MAX_SNAPSHOTS else timeline_starts(refs)
+        counts.lake.spark,
+        F.unix_micros(c.PUT_TIME),
+        own if len(own) <= _MAX_SNAPSHOTS else timeline_starts(refs),
     ).alias(c.SNAPSHOT_ID)
     put, host = [c.SNAPSHOT_ID, *_TARGET], [c.SNAPSHOT_ID, c.DEST_QMGR, RESOLVED]
     dest, is_queue = F.col(c.DEST_QMGR), F.col(c.OBJECT_TYPE) == ObjectType.QUEUE.value

@@ -54,6 +54,7 @@ from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.marks import Mark, current_versions, read_mark, write_mark
+from clwl_spark.store.sizing import sized_for
 from clwl_spark.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
 from clwl_spark.tables import (
     COUNT_MARKS,
@@ -270,11 +271,18 @@ def _release_from(
 ) -> tuple[TimeRanges, TimeRanges]:
     """Follow the puts from a time on. Return the put times replaced, and those that changed."""
     catalog = snapshot_catalog(lake)
-    holding = holding_endings(lake)
-    if not (holding or captured_backlogs(lake, catalog, since)):
+    if not (holding_endings(lake) or captured_backlogs(lake, catalog, since)):
         return NEVER, NEVER
 
     since, waits = _first_affected_put(lake, rule_set, since, has_new_evidence=has_new_evidence)
+    with sized_for(lake, [HOPS], TimeRanges.of([(since, END)])):
+        return _replace_from(lake, rule_set, since, waits, announce)
+
+
+def _replace_from(
+    lake: Lake, rule_set: RuleSet, since: int, waits: pa.Table, announce: Announce | None
+) -> tuple[TimeRanges, TimeRanges]:
+    catalog = snapshot_catalog(lake)
     times = TimeRanges.of([(since, END)])
     mark = read_mark(lake, HELD_MARKS)
     stored = lake.read_times(HELD_COUNTS.name, times.rounded(BUCKET))
@@ -284,7 +292,7 @@ def _release_from(
 
     paths = _paths_from(lake, catalog, since)
     has_open_waits = waits[WAIT_END].null_count > 0
-    has_new_waits = select_rows(paths, ENDING_ID, holding).num_rows > 0
+    has_new_waits = select_rows(paths, ENDING_ID, holding_endings(lake)).num_rows > 0
     held = None
     if has_open_waits or has_new_waits or captured_backlogs(lake, catalog, since):
         if has_stored:  # The messages that are followed again must not also count as a backlog.
@@ -338,7 +346,8 @@ def _unsettled_waits(lake: Lake, time: int, put_before: int) -> pa.Table:
     )
     counts = lake.read_or_empty(HELD_COUNTS.name).where(F.unix_micros(FIRST_PUT) < put_before)
     counts = waits.select(HELD_PATH_ID).distinct().join(counts, HELD_PATH_ID)
-    rows = to_arrow(waits.join(sum_counts(counts, HELD_PATH_ID), HELD_PATH_ID))
+    with sized_for(lake, [HELD_COUNTS], ALWAYS):
+        rows = to_arrow(waits.join(sum_counts(counts, HELD_PATH_ID), HELD_PATH_ID))
     in_microseconds = pa.schema(
         field.with_type(pa.int64()) if pa.types.is_timestamp(field.type) else field
         for field in rows.schema

@@ -18,11 +18,12 @@ from clwl_spark.pipeline.counts.recount import (
 )
 from clwl_spark.pipeline.counts.stored import stored_counts
 from clwl_spark.routing.classes import RENAMED
-from clwl_spark.spark.frames import is_known_empty
+from clwl_spark.spark.frames import is_known_empty, rows_at_hand
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.marks import Mark, read_mark
+from clwl_spark.store.sizing import sized_for
 from clwl_spark.store.time_ranges import ALWAYS, NEVER, TimeRanges
 from clwl_spark.tables import HOPS, OUTCOMES, PATH_COUNTS
 from clwl_spark.tables import columns as c
@@ -59,7 +60,8 @@ def has_held(lake: Lake) -> bool:
         if not lake.exists(HELD_COUNTS.name):
             return False
         rows = lake.read_times(HELD_COUNTS.name, TimeRanges.during(lake.span).rounded(BUCKET))
-        return not is_known_empty(rows) and bool(rows.select(WEIGHT).take(1))
+        at_hand = rows_at_hand(rows)
+        return bool(rows.select(WEIGHT).take(1) if at_hand is None else at_hand.num_rows)
     except (PySparkException, Py4JJavaError):  # A reader may have been granted only older tables.
         return False
 
@@ -95,7 +97,8 @@ def overdrawn_times(lake: Lake, times: TimeRanges) -> TimeRanges:
     if not buckets or is_known_empty(held):
         return NEVER
     remaining = _subtract(lake.read_times(PATH_COUNTS.name, buckets), held)
-    return _buckets_of(remaining.where(F.col(WEIGHT) < 0))
+    with sized_for(lake, [PATH_COUNTS], buckets):
+        return _buckets_of(remaining.where(F.col(WEIGHT) < 0))
 
 
 def _buckets_of(rows: DataFrame) -> TimeRanges:

@@ -94,6 +94,7 @@ from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.files import escape_glob
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
 from clwl_spark.spark.materialize import DRIVER_ROWS, persisted
+from clwl_spark.spark.parallel import task_count
 from clwl_spark.spark.streams import batches_run_in_process, run_batches
 from clwl_spark.store.commits import DataFile
 from clwl_spark.store.lake import Lake
@@ -140,7 +141,7 @@ def _write_result_files(
 
 @dataclass(frozen=True, slots=True)
 class SparkEngine:
-    """Turns routed blocks into rows, in `partitions` tasks that share a busy sender's output."""
+    """Turns routed blocks into rows. A large batch gets `partitions` tasks, or one per core."""
 
     partitions: int
     name: ClassVar[str] = "spark"
@@ -154,7 +155,7 @@ class SparkEngine:
 
 PLANNING_ATTEMPTS: Final = 5
 _STATE_KINDS: Final = (KIND_SAVED, KIND_HISTORY, KIND_STATE)
-_BRIEF_BYTES: Final = 2**13
+_BRIEF_BYTES: Final = 2**16
 """State blocks up to this size come to the driver with the counts, which saves a job each."""
 _COLLECTED_COUNTS: Final = 200_000
 """The counts of up to this many messages are combined on the driver, which saves several jobs."""
@@ -410,7 +411,8 @@ class _MicroBatch:
             if self.run.written is None and self.run.upto != run.upto:
                 write_end(self.lake, run)
             timed = with_put_times(run, (x[FIGURES] for x in rows))
-            return write_batch(self.lake, timed, _SparkResult(self, cached, rows, summary))
+            tasks = task_count(blocks.sparkSession, summary.outcomes, self.engine.partitions)
+            return write_batch(self.lake, timed, _SparkResult(self, cached, rows, summary, tasks))
 
     def _check_batch_id(self, batch_id: int) -> None:
         """Raise unless Spark's micro-batch number is the one that the routing run expects."""
@@ -495,6 +497,7 @@ class _SparkResult:
     blocks: DataFrame
     headers: Sequence[Row]
     counts: RunSummary
+    tasks: int
 
     @property
     def summary(self) -> RunSummary:
@@ -516,11 +519,10 @@ class _SparkResult:
         return self.batch.walk
 
     def counted(self, counter: PathCounter) -> DataFrame | pa.Table:
-        schema = from_arrow_schema(COUNTED_SCHEMA)
+        counts = self._routed_blocks().mapInArrow(counter.count, from_arrow_schema(COUNTED_SCHEMA))
         if self.counts.outcomes > _COLLECTED_COUNTS:
-            return self._routed_blocks().mapInArrow(counter.count, schema)
-        blocks = self._blocks_of_kind(KIND_WALKED).select(DATA, ANSWERS, BLOCK_PAYLOAD)
-        return blocks.mapInArrow(counter.count, schema).toArrow().cast(COUNTED_SCHEMA)
+            return counts
+        return counts.toArrow().cast(COUNTED_SCHEMA)
 
     def results(self, table: str, *, missing_only: bool) -> Results:
         """Return the outcomes or hops, as uncommitted files if the table can take those."""
@@ -535,7 +537,8 @@ class _SparkResult:
 
     def _routed_blocks(self) -> DataFrame:
         blocks = self._blocks_of_kind(KIND_WALKED if self.batch.walk else KIND_OUTCOMES)
-        return blocks.select(DATA, ANSWERS, BLOCK_PAYLOAD).repartition(self.batch.engine.partitions)
+        blocks = blocks.select(DATA, ANSWERS, BLOCK_PAYLOAD)
+        return blocks.coalesce(1) if self.tasks == 1 else blocks.repartition(self.tasks)
 
     def rejected(self, *, missing_only: bool) -> Results:
         """Return a row per rejected message; with `missing_only`, those not yet stored."""

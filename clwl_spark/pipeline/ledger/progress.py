@@ -27,8 +27,7 @@ from clwl_spark.store.history import has_changes_after
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.protocol import NO_TRANSACTION
 from clwl_spark.store.retention import transaction_lifetime
-from clwl_spark.store.spark_tables import has_transaction_by_spark
-from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTER_MEMORY, RUNS, TABLES
+from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTER_MEMORY, RUNS
 from clwl_spark.tables import columns as c
 
 
@@ -307,8 +306,8 @@ def _losses_by_spark(lake: Lake, run: Run, state_batch: int, *, may_write: bool)
     lost = {"memory": _finished_batches(runs, state_batch, "outcomes")}
     for table, count in _COUNTED.items() if may_write else ():
         last = _finished_batches(runs, NO_BATCH, count)[-1:]
-        if not last or has_transaction_by_spark(
-            lake, TABLES[table], replace(run, batch_id=last[0]).once(table)
+        if not last or lake.backend.probe_transaction(
+            table, replace(run, batch_id=last[0]).once(table)
         ):
             continue
         if _lacks_rows(lake, table, runs) and last[0] in _not_expired(lake, table, runs):

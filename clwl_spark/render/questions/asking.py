@@ -110,7 +110,9 @@ def answer_from_account(
     questions = [find_question(name) for name in names]
     get_rule_set = inquiry.context.routed_rule_set
     answers = {}
-    with running.question_sources(inquiry.lake, questions, get_rule_set, inquiry.counts) as frames:
+    with running.question_sources(
+        inquiry.lake, questions, get_rule_set, inquiry.counts, inquiry.completed
+    ) as frames:
         for question in questions:
             result = replace(running.run_question(frames, question, limit), period=account.period)
             answers[question.name] = QueryAnswer(_with_doubts(result, account.doubts))

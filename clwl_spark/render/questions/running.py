@@ -11,7 +11,7 @@ from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.pipeline.account.doubt import Doubt
 from clwl_spark.pipeline.counts.reading import Counts, read_counts
 from clwl_spark.pipeline.covered_period import CoveredPeriod
-from clwl_spark.pipeline.hops.dispositions import format_amount
+from clwl_spark.pipeline.hops.dispositions import CompletedHops, format_amount
 from clwl_spark.pipeline.views.definitions import required_tables
 from clwl_spark.pipeline.views.frames import open_views
 from clwl_spark.planning.plans import RuleSet
@@ -81,6 +81,7 @@ def question_sources(
     questions: Collection[Question],
     get_rule_set: Callable[[], RuleSet] | None = None,
     counts: Counts | None = None,
+    completed: CompletedHops | None = None,
 ) -> Iterator[NamedFrames]:
     """Register the tables and views that built-in SQL queries read, within a `with` block.
 
@@ -93,7 +94,10 @@ def question_sources(
     if counts is None:
         is_counted = all(x.uses_counts for x in questions)
         counts = read_counts(lake, HOUR) if is_counted else Counts.of_detail(lake)
-    with with_settings(lake.spark, _IN_UTC), open_views(counts, queries, get_rule_set) as sources:
+    with (
+        with_settings(lake.spark, _IN_UTC),
+        open_views(counts, queries, get_rule_set, completed) as sources,
+    ):
         yield sources
 
 

@@ -112,11 +112,13 @@ def _is_standard(name: str) -> str:
 
 def _option(name: str) -> str:
     cases = " ".join(f"WHEN {name} RLIKE '{y}' THEN '{x}'" for x, y in s.OPTIONS[name].items())
-    binds = " ".join(f"WHEN {x} THEN '{y}'" for x, y in s.BIND_BITS.items())
+    # A CASE would repeat the parsing for each value, in a method too long for Java to compile.
+    binds = ", ".join(f"{bits}, '{bind}'" for bits, bind in s.BIND_BITS.items())
     for base, pattern in s.OPEN_OPTIONS.items() if name == c.BIND else ():
         digits = f"regexp_replace({_trim(name)}, '{pattern}', '$1')"
         bits = f"try_cast(conv({digits}, {base}, 10) AS int) & {s.BIND_MASK}"
-        cases += f" WHEN {_trim(name)} RLIKE '{pattern}' THEN CASE ({bits}) {binds} ELSE {name} END"
+        bind = f"coalesce(try_element_at(map({binds}), {bits}), {name})"
+        cases += f" WHEN {_trim(name)} RLIKE '{pattern}' THEN {bind}"
     return (
         f"CASE WHEN {name} IS NULL OR {_is_standard(name)} THEN {name} {cases} "
         f"WHEN {_trim(name)} <> '' THEN {name} END"

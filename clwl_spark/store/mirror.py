@@ -1,0 +1,297 @@
+"""Read the logs and small files of Spark's tables on the driver, which takes no Spark job.
+
+Spark needs a job to replay a Delta log, and another to list the files for each query. Here the end
+of the log is copied to a temporary folder, and delta-rs reads it there. Files are fetched through
+the session's own file systems, with its credentials. Nothing is ever written this way.
+
+Each use first looks for the next commit, so another writer's is seen at once. Whatever is unusual
+or fails is left to Spark, which then reads the table or reports the error.
+
+Source: "Delta Transaction Log Protocol": delta log entries, checkpoints, last checkpoint file.
+"""
+
+import json
+import shutil
+import tempfile
+import threading
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final
+from weakref import WeakKeyDictionary, finalize
+
+import pyarrow as pa
+import pyarrow.compute as pc
+import structlog
+from deltalake import DeltaTable
+from deltalake.exceptions import DeltaError
+from pyspark.errors import PySparkException
+from pyspark.sql import DataFrame, SparkSession
+
+from clwl_spark.spark.conf import serverless_folder, setting
+from clwl_spark.spark.files import HadoopPath, escape_glob, hadoop_path
+from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.spark.internals import delta_table_location, has_jvm
+from clwl_spark.spark.java_errors import Py4JError
+from clwl_spark.store.creation import LOG
+from clwl_spark.store.local_reads import frame_schema
+from clwl_spark.store.protocol import (
+    MAX_CACHED_TABLES,
+    add_actions,
+    arrow_dataset,
+    has_absolute_paths,
+    unknown_features,
+)
+from clwl_spark.store.spark_tables import BUILT_IN_CATALOG, TableNames
+from clwl_spark.tables import Table
+
+READ_FILES: Final = "spark.clwl.readTableFiles"
+"""A user sets this Spark setting to false so that only Spark's Delta reader opens the tables."""
+_MAX_BYTES: Final = 2**23
+_MAX_ROWS: Final = 100_000
+_MAX_FILES: Final = 128
+"""Beyond one of these, a Spark job is faster than fetching the files one by one."""
+_MAX_LISTED_FILES: Final = 32
+"""Spark runs a job to look up more paths than this."""
+_FAULTS: Final = (Py4JError, PySparkException, DeltaError, pa.ArrowException, OSError, ValueError)
+
+
+class _LogCopy:
+    """A temporary folder with a table's last checkpoint and the commits since."""
+
+    def __init__(self, table: HadoopPath) -> None:
+        self.table = table
+        self.folder = tempfile.mkdtemp(prefix="clwl-log-")
+        finalize(self, shutil.rmtree, self.folder, ignore_errors=True)
+        Path(self.folder, LOG).mkdir()
+        self.first_version = 0
+        pointer = table.child(f"{LOG}/_last_checkpoint")
+        if pointer.exists():
+            self.first_version = json.loads(pointer.read()).get("version", 0)
+            self.fetch(f"{LOG}/{self.first_version:020}.checkpoint.parquet")
+
+    def fetch(self, name: str) -> None:
+        target = Path(self.folder, name)
+        if not target.exists():
+            # Another thread may be reading the log.
+            unfinished = Path(self.folder, str(threading.get_ident()))
+            unfinished.write_bytes(self.table.child(name).read_bytes(_MAX_BYTES))
+            unfinished.replace(target)
+
+
+def _commit_name(version: int) -> str:
+    return f"{LOG}/{version:020}.json"
+
+
+@dataclass(frozen=True)
+class Mirror:
+    """One version of a table. The `files` that its methods take are rows of `add_actions`."""
+
+    delta: DeltaTable
+    _log: _LogCopy
+    _commit: HadoopPath
+    _fingerprint: object
+    _next_commit: HadoopPath
+    _rows_by_file: dict[str, pa.Table] = field(default_factory=dict)
+
+    @classmethod
+    def read(cls, log: _LogCopy, version: int) -> "Mirror":
+        """Copy the commits from a version on, and open the last of them."""
+        commit = log.table.child(_commit_name(version))
+        while True:
+            fingerprint = commit.fingerprint()
+            log.fetch(_commit_name(version))
+            next_commit = log.table.child(_commit_name(version + 1))
+            if not next_commit.exists():
+                return cls(DeltaTable(log.folder, version), log, commit, fingerprint, next_commit)
+            commit = next_commit
+            version += 1
+
+    def updated(self) -> "Mirror | None":
+        """Return the table's newest version; None if its log has to be copied again."""
+        has_next = self._next_commit.exists()
+        if self._commit.fingerprint() != self._fingerprint:
+            return None  # The table was replaced, or its log was cleaned up.
+        if not has_next:
+            return self
+        if self.delta.version() > self._log.first_version + _MAX_FILES:
+            return None
+        newer = self.read(self._log, self.delta.version() + 1)
+        if newer.delta.schema() == self.delta.schema():
+            newer._rows_by_file.update(self._rows_by_file)  # noqa: SLF001
+        return newer
+
+    def log_from(self, version: int) -> str | None:
+        """Return a local folder whose log has the commits from a version on, if there are few."""
+        earlier = range(max(version, 0), self._log.first_version)
+        if len(earlier) > _MAX_FILES:
+            return None
+        try:
+            for number in reversed(earlier):
+                self._log.fetch(_commit_name(number))
+        except _FAULTS:
+            return None
+        return self._log.folder
+
+    def files(self, column: str = "", values: Sequence[str] | Sequence[int] = ()) -> pa.Table:
+        """Return the files that can have one of the values in a column; all without a column."""
+        files = add_actions(self.delta)
+        if not {f"min.{column}", f"max.{column}"} <= set(files.column_names) or None in values:
+            return files
+        bounds = zip(
+            files[f"min.{column}"].to_pylist(), files[f"max.{column}"].to_pylist(), strict=True
+        )
+        may_match = [
+            low is None or high is None or any(low <= value <= high for value in values)
+            for low, high in bounds
+        ]
+        return files.filter(pa.array(may_match, pa.bool_()))
+
+    def rows(self, table: Table, files: pa.Table, most: int = _MAX_ROWS) -> pa.Table | None:
+        """Read some files, with the declared columns; None if Spark has to read them."""
+        # Arrow may reject values that other programs wrote.
+        if table.by_anyone or not _are_small(files, most):
+            return None
+        declared = table.arrow(table.names)
+        try:
+            stored = arrow_dataset(self.delta).schema
+            if not _has_declared_types(stored, declared, table):
+                return None
+            parts = [self._read_file(name, declared) for name in files["name"].to_pylist()]
+        except _FAULTS:
+            return None
+        if sum(map(len, list(self._rows_by_file.values()))) > 2 * _MAX_ROWS:
+            self._rows_by_file.clear()
+        return pa.concat_tables(parts).combine_chunks() if parts else declared.empty_table()
+
+    def _read_file(self, name: str, schema: pa.Schema) -> pa.Table:
+        rows = self._rows_by_file.get(name)  # Delta never changes a data file.
+        if rows is None:
+            content = pa.py_buffer(self._log.table.child(name).read_bytes(_MAX_BYTES))
+            fragment = arrow_dataset(self.delta).format.make_fragment(content)
+            rows = fragment.to_table(schema=schema)
+            self._rows_by_file[name] = rows
+        return rows
+
+    def frame(self, spark: SparkSession, files: pa.Table) -> DataFrame | None:
+        """Return some files as a frame whose queries need no job over the log, if they are few."""
+        if files.num_rows > _MAX_LISTED_FILES:
+            return None
+        schema = frame_schema(self.delta, None)
+        if not files.num_rows:
+            return frame_from_rows(spark, [], schema)
+        folder = self._log.table.path.toString()
+        paths = [escape_glob(f"{folder}/{name}") for name in files["name"].to_pylist()]
+        try:
+            return spark.read.schema(schema).parquet(*paths)
+        except _FAULTS:
+            return None
+
+
+def _are_small(files: pa.Table, most_rows: int) -> bool:
+    if files.num_rows > _MAX_FILES or files["num_records"].null_count:
+        return False
+    rows = pc.sum(files["num_records"], min_count=0).as_py()
+    size = pc.sum(files["size_bytes"], min_count=0).as_py()
+    return bool(rows <= most_rows and size <= _MAX_BYTES)
+
+
+def _has_declared_types(stored: pa.Schema, declared: pa.Schema, table: Table) -> bool:
+    types = {column.name: column.type for column in stored}
+    present = {name.lower() for name in types}
+    return all(
+        types.get(column.name) == declared.field(column.name).type
+        for column in table.columns
+        if column.name in present or not column.optional
+    )
+
+
+class _TableFolder:
+    """Keeps the mirror of one location current."""
+
+    def __init__(self, path: HadoopPath | None) -> None:
+        self._path = path
+        self._mirror: Mirror | None = None
+        self._lock = threading.Lock()
+
+    def newest(self) -> Mirror | None:
+        with self._lock:
+            try:
+                self._mirror = self._update()
+            except _FAULTS as error:
+                # Trying again on each read could cost more than Spark's jobs.
+                structlog.get_logger().info("table read by Spark", cause=type(error).__name__)
+                self._path = None
+                self._mirror = None
+            return self._mirror
+
+    def _update(self) -> Mirror | None:
+        mirror = self._mirror.updated() if self._mirror else None
+        if mirror is None:
+            if self._path is None or not self._path.child(LOG).exists():
+                return None
+            log = _LogCopy(self._path)
+            mirror = Mirror.read(log, log.first_version)
+        return mirror if mirror is self._mirror else _require_plain(mirror)
+
+
+def _require_plain(mirror: Mirror) -> Mirror:
+    # Writer features count too: with some, a coordinator has commits that the log still lacks.
+    delta = mirror.delta
+    if unknown_features(delta) or delta.metadata().partition_columns or has_absolute_paths(delta):
+        raise DeltaError("the table's files cannot be read as they are")
+    return mirror
+
+
+_FOLDERS: Final[WeakKeyDictionary[SparkSession, dict[str, _TableFolder]]] = WeakKeyDictionary()
+"""By session, because sessions can have different rights, and then by location."""
+
+
+def may_read_files(spark: SparkSession, catalog: str = BUILT_IN_CATALOG) -> bool:
+    """Return whether a catalog's tables may be read as files.
+
+    Other catalogs than Spark's own can filter rows, and hand out the credentials themselves.
+    """
+    return catalog == BUILT_IN_CATALOG and setting(spark, READ_FILES, "").lower() != "false"
+
+
+def open_mirror(lake: TableNames, table: str) -> Mirror | None:
+    """Return a table's newest version; None if it is missing, or only Spark can read it."""
+    spark = lake.spark
+    if not has_jvm(spark) or serverless_folder(spark):
+        return None
+    try:
+        location = _location(lake, table)
+        if not location:
+            return None
+        folders = _FOLDERS.setdefault(spark, {})
+        folder = folders.get(location)
+        if folder is None:
+            if len(folders) >= MAX_CACHED_TABLES:
+                folders.clear()
+            path = None if _commits_elsewhere(spark, location) else hadoop_path(spark, location)
+            folder = folders.setdefault(location, _TableFolder(path))
+    except _FAULTS:
+        return None
+    return folder.newest()
+
+
+def _location(lake: TableNames, table: str) -> str:
+    """The catalog is asked each time, because a name can be dropped or moved."""
+    if not lake.in_catalog:
+        return lake.path(table) if may_read_files(lake.spark) else ""
+    catalog, _, schema = lake.root.partition(".")
+    if not may_read_files(lake.spark, catalog):
+        return ""
+    return delta_table_location(lake.spark, schema, lake.name_of(table))
+
+
+def _commits_elsewhere(spark: SparkSession, location: str) -> bool:
+    """Return whether DynamoDB can have a commit that only Delta's next reader puts in the log."""
+    scheme = location.partition(":")[0]
+    names = (
+        f"{prefix}delta.logStore.{suffix}"
+        for prefix in ("", "spark.")
+        for suffix in ("class", f"{scheme}.impl")
+    )
+    return any("DynamoDB" in setting(spark, name, "") for name in names)

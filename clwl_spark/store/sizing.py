@@ -1,0 +1,40 @@
+"""Tune Spark for the size of what a block of queries reads."""
+
+import math
+from collections.abc import Iterable
+from contextlib import AbstractContextManager, nullcontext
+
+from pyspark.errors import PySparkException
+
+from clwl_spark.spark.conf import ONE_JOB_ROWS, in_one_task, tuned_for
+from clwl_spark.spark.frames import rows_at_hand
+from clwl_spark.spark.java_errors import Py4JJavaError
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.periods import file_bounds
+from clwl_spark.store.protocol import files_reaching
+from clwl_spark.store.time_ranges import TimeRanges
+from clwl_spark.tables import Table
+
+
+def sized_for(
+    lake: Lake, tables: Iterable[Table], times: TimeRanges
+) -> AbstractContextManager[None]:
+    """Return a context in which each query is one job, if some put times have few rows."""
+    if lake.is_embedded or lake.memory is not None:
+        return nullcontext()
+    rows = sum(_estimate_rows(lake, table.name, times) for table in tables) if times else 0
+    return tuned_for(lake.spark, rows)
+
+
+def _estimate_rows(lake: Lake, table: str, times: TimeRanges) -> float:
+    delta = lake.backend.open_log(table)
+    if delta is not None:
+        counts = files_reaching(delta, *file_bounds(times.hull))["num_records"]
+        return math.inf if counts.null_count else sum(counts.to_pylist())
+    try:
+        rows = lake.read_times(table, times)
+        at_hand = rows_at_hand(rows)
+        with in_one_task(lake.spark):
+            return rows.limit(ONE_JOB_ROWS + 1).count() if at_hand is None else len(at_hand)
+    except (PySparkException, Py4JJavaError):  # The block may not need this table.
+        return math.inf

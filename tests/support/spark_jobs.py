@@ -1,0 +1,27 @@
+"""Observe the jobs of a session of Apache Spark."""
+
+from collections import Counter
+from contextlib import contextmanager
+
+
+@contextmanager
+def counting_jobs(spark):
+    """Yield a counter that gets the block's jobs by their name in Spark's UI, when it ends."""
+    context = spark.sparkContext._jsc.sc()
+    first = context.dagScheduler().numTotalJobs()
+    names = Counter()
+    yield names
+    context.listenerBus().waitUntilEmpty()
+    for number in range(first, context.dagScheduler().numTotalJobs()):
+        description = context.statusStore().job(number).description()
+        names[description.get() if description.isDefined() else ""] += 1
+
+
+@contextmanager
+def temporary_schema(spark, name, folder):
+    """Yield the full name of a new schema, whose tables are in a folder."""
+    spark.sql(f"CREATE SCHEMA {name} LOCATION '{folder}'")
+    try:
+        yield f"spark_catalog.{name}"
+    finally:
+        spark.sql(f"DROP SCHEMA {name} CASCADE")
