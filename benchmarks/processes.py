@@ -6,7 +6,7 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -110,7 +110,26 @@ def below(pid: int) -> Iterator[tuple[str, float, float]]:
         if "VmHWM" in status:
             most, now = (int(status[x].split()[0]) / 1024 for x in ("VmHWM", "VmRSS"))
             found[int(folder.name)] = (int(status["PPid"]), program, most, now)
-    family = {pid}
-    while more := {x for x, (parent, *_) in found.items() if parent in family} - family:
-        family |= more
+    family = _family(pid, {child: parent for child, (parent, *_) in found.items()})
     yield from (found[x][1:] for x in family - {pid} if x in found)
+
+
+def cpu_ticks(pid: int) -> dict[int, int]:
+    """Return the CPU time so far of a process and of each descendant, by process ID."""
+    parents = {}
+    ticks = {}
+    for folder in Path("/proc").glob("[0-9]*"):
+        try:
+            status = (folder / "stat").read_text().rpartition(")")[2].split()
+        except OSError:
+            continue
+        parents[int(folder.name)] = int(status[1])
+        ticks[int(folder.name)] = int(status[11]) + int(status[12])
+    return {member: ticks[member] for member in _family(pid, parents)}
+
+
+def _family(pid: int, parents: Mapping[int, int]) -> set[int]:
+    family = {pid}
+    while more := {child for child, parent in parents.items() if parent in family} - family:
+        family |= more
+    return family

@@ -278,6 +278,11 @@ def _sent_to(messages: DataFrame, host: Column) -> DataFrame:
 
 @contextmanager
 def _bench(*, gateway: bool) -> Iterator[Bench]:
+    with TemporaryDirectory(prefix="clwl-bench-") as folder, plain_session(folder) as spark:
+        yield Bench(spark, Path(folder), gateway)
+
+
+def plain_session(folder: str) -> SparkSession:
     """Start a local session with Delta, and none of the tuning of a session that clwl starts."""
     cache = cache_folder(os.environ)
     java = java_home(cache, os.environ)
@@ -285,21 +290,19 @@ def _bench(*, gateway: bool) -> Iterator[Bench]:
     os.environ.update(
         JAVA_HOME=str(java.path), PYSPARK_PYTHON=sys.executable, SPARK_LOCAL_IP="127.0.0.1"
     )
-    with TemporaryDirectory(prefix="clwl-bench-") as folder:
-        settings = {
-            "spark.master": "local[*]",
-            "spark.driver.memory": "8g",
-            "spark.driver.extraClassPath": jars,
-            "spark.sql.extensions": "io.delta.sql.DeltaSparkSessionExtension",
-            "spark.sql.catalog.spark_catalog": "org.apache.spark.sql.delta.catalog.DeltaCatalog",
-            "spark.sql.warehouse.dir": f"{folder}/warehouse",
-            "spark.databricks.delta.snapshotPartitions": "2",
-            "spark.log.level": "ERROR",
-            "spark.ui.enabled": "false",
-            "spark.ui.showConsoleProgress": "false",
-        }
-        with SparkSession.builder.config(map={**settings}).getOrCreate() as spark:
-            yield Bench(spark, Path(folder), gateway)
+    settings = {
+        "spark.master": "local[*]",
+        "spark.driver.memory": "8g",
+        "spark.driver.extraClassPath": jars,
+        "spark.sql.extensions": "io.delta.sql.DeltaSparkSessionExtension",
+        "spark.sql.catalog.spark_catalog": "org.apache.spark.sql.delta.catalog.DeltaCatalog",
+        "spark.sql.warehouse.dir": f"{folder}/warehouse",
+        "spark.databricks.delta.snapshotPartitions": "2",
+        "spark.log.level": "ERROR",
+        "spark.ui.enabled": "false",
+        "spark.ui.showConsoleProgress": "false",
+    }
+    return SparkSession.builder.config(map={**settings}).getOrCreate()
 
 
 if __name__ == "__main__":

@@ -1,0 +1,145 @@
+"""`lake.daily` in a catalog on a user's own Spark session, against a hand-written job (Linux).
+
+The estate and its puts are those of `whole_day.py`. The hand-written job stores the puts, spreads
+them over a list of hosts, writes up to three hops and their counts, and checks that each put ends
+once. It reads no dumps, and knows no rules, history or gates.
+
+Each day has a new session without Delta's cached logs, as a scheduled job does, but the JVM stays
+warm. The last day is the one to compare. CPU time includes the JVM and Python's workers.
+"""
+
+import argparse
+import json
+import os
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import chdir, contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Final
+from unittest.mock import patch
+
+import publish
+from processes import cpu_ticks
+from pyspark.sql import DataFrame, SparkSession, Window
+from pyspark.sql import functions as F
+from transformation import plain_session
+from whole_day import ESTATES, write_day
+
+import clwl_spark as cw
+from clwl_spark.commands import daily
+from clwl_spark.pipeline.context import Context
+
+# ruff: noqa: SLF001  (Spark's count of jobs and the job's steps have no public hook)
+
+SOURCE: Final = "spark_catalog.landing.puts"
+
+
+class Meter:
+    """Measures named steps."""
+
+    def __init__(self, spark: SparkSession) -> None:
+        self.costs: dict[str, dict[str, float]] = {}
+        self._scheduler = spark.sparkContext._jsc.sc().dagScheduler()
+        self._ticks: dict[int, int] = {}
+
+    @contextmanager
+    def step(self, name: str) -> Iterator[None]:
+        """Record the cost of a block."""
+        before = self._read()
+        yield
+        self.costs[name] = {key: round(now - before[key], 1) for key, now in self._read().items()}
+        print(name, self.costs[name], file=sys.stderr)
+
+    def _read(self) -> dict[str, float]:
+        # Nobody waits for Spark's workers, so one that has ended keeps its last reading.
+        self._ticks |= cpu_ticks(os.getpid())
+        return {
+            "seconds": time.monotonic(),
+            "cpu_seconds": sum(self._ticks.values()) / os.sysconf("SC_CLK_TCK"),
+            "jobs": self._scheduler.numTotalJobs(),
+        }
+
+
+def by_hand(spark: SparkSession, puts: DataFrame, day: int) -> None:
+    """Run the job that an engineer would write without clwl."""
+
+    def store(rows: DataFrame, table: str) -> DataFrame:
+        writer = rows.withColumn("day", F.lit(day)).write.format("delta").mode("append")
+        writer.options(txnAppId="daily", txnVersion=day).saveAsTable(f"by_hand.{table}")
+        return spark.table(f"by_hand.{table}").where(F.col("day") == day)
+
+    calls = ESTATES["Estate"](40, seed=1).calls
+    routes = {(call.sender, call.opens): call for call in calls}
+    listed = [(*put, list(call.hosts), call.opens != call.service) for put, call in routes.items()]
+    columns = "qmgr string, object_name string, hosts array<string>, has_gateway boolean"
+    hosts = F.broadcast(spark.createDataFrame(listed, columns))
+
+    messages = store(puts, "messages")
+    turn = F.row_number().over(Window.partitionBy("qmgr", "object_name").orderBy("put_seq"))
+    host = F.coalesce(F.get("hosts", turn % F.size("hosts")), "object_qmgr")
+    routed = messages.join(hosts, ["qmgr", "object_name"], "left").withColumn("host", host)
+    path = "IF(has_gateway, array(qmgr, 'GATEWAY' || put_seq % 2, host), array(qmgr, host))"
+    hops = routed.withColumn("path", F.expr(path)).selectExpr(
+        *messages.columns, "size(path) AS hops", "posexplode(path) AS (hop, at_qmgr)"
+    )
+    ends = store(hops, "hops").where("hop + 1 = hops")
+
+    bucket = F.window("put_time", "10 minutes").start.alias("put_time")
+    counts = store(ends.groupBy("qmgr", "at_qmgr", bucket).count(), "counts")
+    counts.groupBy("at_qmgr").sum("count").collect()
+    if messages.select("qmgr", "put_seq").exceptAll(ends.select("qmgr", "put_seq")).count():
+        sys.exit("the hand-written job lost a put")
+
+
+def run_day(spark: SparkSession, meter: Meter, day: int, options: argparse.Namespace) -> None:
+    """Run both jobs on a new day's files in this folder."""
+    lost = write_day(day, options.messages)
+    file = Path("puts.parquet").absolute()
+    puts = spark.read.parquet(str(file))
+    if not options.files:
+        puts.write.format("delta").mode("append").saveAsTable(SOURCE)
+    spark._jvm.org.apache.spark.sql.delta.DeltaLog.clearCache()  # type: ignore[union-attr]
+    run_step = daily._step
+
+    @contextmanager
+    def measured_step(context: Context, name: str) -> Iterator[Context]:
+        with meter.step(name), run_step(context, name) as current:
+            yield current
+
+    settings = {"checkpoints": str(Path("checkpoints").absolute())}
+    with (
+        meter.step("lake.daily"),
+        patch.object(daily, "_step", measured_step),
+        cw.lake(catalog="spark_catalog.mq", spark=spark, settings=settings) as lake,
+    ):
+        result = lake.daily("dumps", file) if options.files else lake.daily("dumps", table=SOURCE)
+    found = {row["disposition"]: row["messages"] for row in result.to_json()["dispositions"]}
+    right = {"delivered": options.messages // 2 * 2 - lost, "dead_lettered": lost}
+    if result.failed or found != right:
+        sys.exit(f"day {day + 1} should pass its gates and have {right}:\n{result}")
+    with meter.step("by hand"):
+        by_hand(spark, puts, day)
+
+
+def main() -> None:
+    """Run the days, and print the last one's figures."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--messages", type=int, default=20_000, help="per day")
+    parser.add_argument("--days", type=int, default=2)
+    parser.add_argument("--files", action="store_true", help="load a file instead of a table")
+    options = parser.parse_args()
+    with TemporaryDirectory() as folder, plain_session(folder) as spark, chdir(folder):
+        meter = Meter(spark)
+        for schema in ("landing", "mq", "by_hand"):
+            spark.sql(f"CREATE SCHEMA {schema}")
+        for day in range(options.days):
+            run_day(spark.newSession(), meter, day, options)
+    ratio = meter.costs["lake.daily"]["cpu_seconds"] / meter.costs["by hand"]["cpu_seconds"]
+    figures = {**vars(options), "times_by_hand": round(ratio, 1), "steps": meter.costs}
+    print(json.dumps({"machine": publish.machine(), "day_on_spark": figures}, indent=1))
+
+
+if __name__ == "__main__":
+    main()
