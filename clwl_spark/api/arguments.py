@@ -11,7 +11,7 @@ from types import NoneType, UnionType
 from typing import Any, Final, ParamSpec, Protocol, TypedDict, TypeVar, Unpack, get_args, get_origin
 
 from clwl_spark.errors import UsageError, did_you_mean
-from clwl_spark.filesystem.locations import local_path
+from clwl_spark.filesystem.locations import Location, local_path, parse_location
 from clwl_spark.settings import Settings, read_settings
 
 Paths = str | Path | Sequence[str | Path]
@@ -307,14 +307,29 @@ def optional_path(path: str | Path | None) -> Path | None:
 
 def as_paths(paths: Paths) -> list[Path]:
     """Return one path, or an iterable of them, as a list."""
+    return [as_path(path) for path in _listed_paths(paths)]
+
+
+def as_location(path: str | Path) -> Location:
+    """Convert an API argument that is a local path or the URI of an object store."""
+    check_type("path", path, str | Path)
+    return parse_location(fspath(path))
+
+
+def as_locations(paths: Paths) -> list[Location]:
+    """Return one path or URI, or an iterable of them, as a list."""
+    return [as_location(path) for path in _listed_paths(paths)]
+
+
+def _listed_paths(paths: Paths) -> list[str | Path]:
     if isinstance(paths, Mapping) or hasattr(paths, "columns"):
         raise UsageError(
             f"expected paths, got {type(paths).__name__}. For DataFrames, use ingest_frames or "
             "load_frame"
         )
     if isinstance(paths, str) or not isinstance(paths, Iterable):
-        return [as_path(paths)]
-    return [as_path(x) for x in paths]
+        return [paths]
+    return list(paths)
 
 
 def as_gates(gates: GateSources) -> list[Any]:

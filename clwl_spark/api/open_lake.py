@@ -46,6 +46,8 @@ from clwl_spark.api.arguments import (
     SharingOptions,
     as_dict,
     as_gates,
+    as_location,
+    as_locations,
     as_names,
     as_path,
     as_paths,
@@ -137,7 +139,7 @@ from clwl_spark.commands.state import (
 from clwl_spark.commands.upgrade import UpgradeResult
 from clwl_spark.commands.xmitq import Interruption, SwitchResult, XmitqResult
 from clwl_spark.errors import GateError, InputError, UsageError
-from clwl_spark.filesystem.locations import local_path
+from clwl_spark.filesystem.locations import Location, local_path
 from clwl_spark.mq.vocabulary import Bind, ObjectType, Reach, Via
 from clwl_spark.paths.model import MAX_HOPS
 from clwl_spark.pipeline.context import Context
@@ -278,10 +280,10 @@ class OpenLake:
             Whether the job `failed`, and the `verdict`, `causes` and `doubts` of its puts.
         """
         options = daily.DailyOptions(
-            as_paths(topology), as_paths(records), table=as_names("table", table),
+            as_locations(topology), as_locations(records), table=as_names("table", table),
             snapshot=snapshot, observer=observer, map=_as_map(fields), time_zone=time_zone,
             time_format=time_format, hops=hops, gates=as_gates(gates), on_failure=on_failure,
-            since=since, report=optional_path(report), fail_on=fail_on,
+            since=since, report=None if report is None else as_location(report), fail_on=fail_on,
             accept=as_names("accept", accept), member=as_names("member", member), **gx,
         )  # fmt: skip
         result = self._run(daily.run, options)
@@ -364,7 +366,7 @@ class OpenLake:
             The `rows` of each table, and the `rejects` and `warnings`.
         """
         options = ingest.IngestOptions(
-            as_paths(paths), snapshot, valid_from=valid_from, observer=observer, base=base,
+            as_locations(paths), snapshot, valid_from=valid_from, observer=observer, base=base,
             encoding=encoding, strict=strict, member=as_names("member", member),
             time_zone=time_zone, keep_missing=keep_missing, accept=as_names("accept", accept),
         )  # fmt: skip
@@ -720,7 +722,7 @@ class OpenLake:
                 invalid.
         """
         options = load.LoadOptions(
-            [x for path in paths for x in as_paths(path)], map=_as_map(fields),
+            [x for path in paths for x in as_locations(path)], map=_as_map(fields),
             save_map=optional_path(save_map), observer=observer, time_zone=time_zone,
             time_format=time_format, since=since, until=until, redact=redact,
             synthesize=seed is not None, seed=seed or 0, timeline=timeline, step=as_text(step),
@@ -768,7 +770,7 @@ class OpenLake:
         Raises:
             LakeStateError: An earlier release made the load, so its rows cannot be identified.
         """
-        options = unload.UnloadOptions([str(x) for y in loads for x in as_paths(y)], dry_run)
+        options = unload.UnloadOptions([str(x) for y in loads for x in as_locations(y)], dry_run)
         return Result(self._run(unload.run, options))
 
     @checked
@@ -1382,18 +1384,19 @@ class OpenLake:
     @checked
     def report(
         self, out: str | Path, *, since: TimeOption | None = None, until: TimeOption | None = None
-    ) -> Path:
+    ) -> Location:
         """Write an HTML report on the routed messages into the folder `out`, and return its path.
 
         Args:
-            out: Folder for report.html.
+            out: Folder for report.html. For a URI of an object store, `str` of the result is the
+                page's URI.
             since: Start of the period: a timestamp, a UTC date, or an age such as "2d".
             until: End of the period, which is not included.
 
         Raises:
             NothingRoutedError: The period has no routed messages.
         """
-        options = report.ReportOptions(as_path(out), since=since, until=until)
+        options = report.ReportOptions(as_location(out), since=since, until=until)
         return self._run(report.run, options).file
 
     @checked

@@ -23,7 +23,7 @@ from clwl_spark.commands.base.runner import (
     showing_progress,
 )
 from clwl_spark.errors import InputError, UsageError
-from clwl_spark.filesystem.locations import local_path
+from clwl_spark.filesystem.locations import Location, parse_locations, parse_output_folder
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 
 if TYPE_CHECKING:
@@ -50,21 +50,21 @@ _FAILING_VERDICTS: Final = {None: (), "harm": ("harm",), "unknown": ("harm", "un
 
 @dataclass(frozen=True)
 class DailyOptions(Options):
-    topology: Sequence[Path] = flag(
+    topology: Sequence[Location] = flag(
         "--topology PATH",
-        "File or folder with the whole MQ configuration: dumps, MQSC or DISPLAY output. Without "
-        "it, the stored snapshots are used. May be repeated.",
+        "File or folder with the whole MQ configuration: dumps, MQSC or DISPLAY output, local or "
+        "in an object store. Without it, the stored snapshots are used. May be repeated.",
         default=(),
-        kind=list[Path],
-        parser=local_path,
+        kind=list[str],
+        parse=parse_locations,
     )
-    records: Sequence[Path] = flag(
+    records: Sequence[Location] = flag(
         "--records PATH",
-        "File or folder of puts or MQ's traffic records. Without it, the messages that wait in "
-        "the lake are routed. May be repeated.",
+        "File or folder of puts or MQ's traffic records, local or in an object store. Without "
+        "it, the messages that wait in the lake are routed. May be repeated.",
         default=(),
-        kind=list[Path],
-        parser=local_path,
+        kind=list[str],
+        parse=parse_locations,
     )
     table: Sequence[str] = same_flag(load.LoadOptions, "table")
     snapshot: str | None = flag(
@@ -96,7 +96,11 @@ class DailyOptions(Options):
         "those. By default, the verdict covers them, and the gates and the report cover the whole "
         "lake.",
     )
-    report: Path | None = flag("--report DIR", "Also write report.html to this folder.", kind=Path)
+    report: Location | None = flag(
+        "--report DIR",
+        "Also write report.html to this folder, local or in an object store.",
+        parse=parse_output_folder,
+    )
     gx_context: Path | object = same_flag(validate.ValidateOptions, "gx_context")
     gx_checkpoint: str | object = same_flag(validate.ValidateOptions, "gx_checkpoint")
     gx_import: Sequence[str] = same_flag(validate.ValidateOptions, "gx_import")
@@ -214,7 +218,7 @@ class DailyResult:
     restate: restate.RestateResult | None = None
     validate_outcomes: ValidationReport | None = None
     causes: QueryAnswer | None = None
-    report: Path | None = None
+    report: Location | None = None
     outages: QueryAnswer | None = None
     changes: Changes | None = None
     fail_on: str | None = None
@@ -353,7 +357,7 @@ class _Commands:
     causes: QueryAnswer | None = None
     outages: QueryAnswer | None = None
     outcome_gates: ValidationReport | None = None
-    page: Path | None = None
+    page: Location | None = None
 
     def ingest(self, context: Context) -> None:
         if self.options.topology:
@@ -363,7 +367,7 @@ class _Commands:
         self.snapshot_gates = _validate_snapshots(context, self.options, self.ingested)
 
     def load(self, context: Context) -> None:
-        from clwl_spark.traffic.load import NoRecordFilesError, NothingLoadedError
+        from clwl_spark.traffic.record_sources import NoRecordFilesError, NothingLoadedError
 
         loading = self.options.loading()
         if not loading:
@@ -431,11 +435,14 @@ def _ingest(context: Context, options: DailyOptions) -> IngestSummary:
     from clwl_spark.errors import IngestError
     from clwl_spark.pipeline.snapshots.capture_time import capture_name
     from clwl_spark.snapshots.input_files import find_definition_sources
+    from clwl_spark.snapshots.store_copies import local_copies
     from clwl_spark.time_options import parse_time_zone
 
-    sources = find_definition_sources(options.topology, options.observer)
-    name = options.snapshot or capture_name(sources, parse_time_zone(options.time_zone))
-    summary = ingest.run(context, options.ingesting(name), is_named_by_content=not options.snapshot)
+    with local_copies(options.topology) as paths:
+        sources = find_definition_sources(paths, options.observer)
+        name = options.snapshot or capture_name(sources, parse_time_zone(options.time_zone))
+        ingesting = replace(options.ingesting(name), paths=paths)
+        summary = ingest.run(context, ingesting, is_named_by_content=not options.snapshot)
     if not summary.written:
         raise IngestError(
             f"{sources.named} contains no MQ configuration. Specify dumps, MQSC or DISPLAY output, "

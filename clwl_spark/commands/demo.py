@@ -13,7 +13,7 @@ from clwl_spark.commands import ingest
 from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, collector_paused, execute
 from clwl_spark.errors import UsageError
-from clwl_spark.filesystem.locations import local_path
+from clwl_spark.filesystem.locations import Location, local_path
 from clwl_spark.mq.vocabulary import SnapshotStatus
 
 if TYPE_CHECKING:
@@ -70,7 +70,7 @@ class DemoResult:
     route: RunSummary
     explain: Explanation
     night: ValidationReport | None
-    report: Path | None
+    report: Location | None
     seconds: float
     traffic: WholePaths | None = None
 

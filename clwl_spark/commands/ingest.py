@@ -5,13 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, execute
 from clwl_spark.errors import UsageError
-from clwl_spark.filesystem.locations import local_path
+from clwl_spark.filesystem.locations import Location, parse_locations
 
 if TYPE_CHECKING:
     from clwl_spark.pipeline.context import Context
@@ -26,12 +25,13 @@ _AFTER_REJECTS: Final = (
 
 @dataclass(frozen=True)
 class IngestOptions(Options):
-    paths: Sequence[Path] = flag(
+    paths: Sequence[Location] = flag(
         "PATH",
-        "MQSC files, dmpmqcfg dumps, DISPLAY output, or folders of them. Use - for standard input.",
+        "MQSC files, dmpmqcfg dumps, DISPLAY output, or folders of them, local or in an object "
+        "store. Use - for standard input.",
         default=REQUIRED,
-        kind=list[Path],
-        parser=local_path,
+        kind=list[str],
+        parse=parse_locations,
     )
     snapshot: str = flag(
         "--snapshot ID",
@@ -142,14 +142,16 @@ def run(
     from clwl_spark.pipeline.events.applying import apply_events
     from clwl_spark.pipeline.snapshots import ingest as snapshots
     from clwl_spark.pipeline.snapshots.whole_capture import GapPolicy, ingest_capture
+    from clwl_spark.snapshots.store_copies import local_copies
 
     settings = replace(options.reading(), is_named_by_content=is_named_by_content)
-    arguments = (context.lake, options.paths, options.snapshot, settings)
-    if options.keep_missing:
-        policy = GapPolicy(context.settings.max_dump_lag, options.accept)
-        summary = ingest_capture(*arguments, policy, context.progress)
-    else:
-        summary = snapshots.ingest(*arguments, context.progress)
+    with local_copies(options.paths) as paths:
+        arguments = (context.lake, paths, options.snapshot, settings)
+        if options.keep_missing:
+            policy = GapPolicy(context.settings.max_dump_lag, options.accept)
+            summary = ingest_capture(*arguments, policy, context.progress)
+        else:
+            summary = snapshots.ingest(*arguments, context.progress)
     if summary.written:
         apply_events(context)
     structlog.get_logger().info(

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, execute
 from clwl_spark.errors import UsageError
-from clwl_spark.filesystem.locations import local_path
+from clwl_spark.filesystem.locations import Location, parse_locations
 
 if TYPE_CHECKING:
     from clwl_spark.pipeline.context import Context
@@ -30,13 +30,13 @@ def _parse_map(pairs: Sequence[str]) -> Mapping[str, str]:
 class LoadOptions(Options):
     """`map` has a field name for each column, or "" to leave the column empty."""
 
-    paths: Sequence[Path] = flag(
+    paths: Sequence[Location] = flag(
         "PATH",
         "Files to load, or folders of them: tables with one row per MQPUT, or MQ's activity "
-        "traces, events and statistics.",
+        "traces, events and statistics. They can be in an object store.",
         default=(),
-        kind=list[Path],
-        parser=local_path,
+        kind=list[str],
+        parse=parse_locations,
     )
     table: Sequence[str] = flag(
         "--table NAME",
@@ -146,7 +146,14 @@ class LoadOptions(Options):
         """Return the tables that `clwl load` writes, and whether its input may be large."""
         from clwl_spark.snapshots.comparison import SNAPSHOT_TABLES
         from clwl_spark.snapshots.input_files import may_be_large
-        from clwl_spark.tables import LOAD_PROBLEMS, LOAD_REJECTS, LOADS, MESSAGES, OPEN_HANDLES
+        from clwl_spark.tables import (
+            FETCHED_FILES,
+            LOAD_PROBLEMS,
+            LOAD_REJECTS,
+            LOADS,
+            MESSAGES,
+            OPEN_HANDLES,
+        )
         from clwl_spark.traffic.writing import LOADED_TABLES
 
         # `messages` is left out: it often belongs to a producer, and most loads do not write it.
@@ -156,6 +163,7 @@ class LoadOptions(Options):
             LOADS.name,
             LOAD_REJECTS.name,
             LOAD_PROBLEMS.name,
+            FETCHED_FILES.name,
             *(SNAPSHOT_TABLES if self.timeline else ()),
         )
         return TableAccess(

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from clwl_spark.commands.base.flags import PeriodOptions
 from clwl_spark.commands.base.options import REQUIRED, TableAccess, TextParts, flag
 from clwl_spark.commands.base.runner import Common, execute
 from clwl_spark.errors import UsageError
+from clwl_spark.filesystem.locations import Location, StorePath, parse_output_folder
 
 if TYPE_CHECKING:
     from clwl_spark.pipeline.context import Context
@@ -20,9 +20,16 @@ _SHOWN_CAUSES: Final = 5
 
 @dataclass(frozen=True)
 class ReportOptions(PeriodOptions):
-    out: Path = flag("--out DIR", "Folder to write report.html to.", default=REQUIRED, kind=Path)
+    out: Location = flag(
+        "--out DIR",
+        "Folder to write report.html to, local or in an object store.",
+        default=REQUIRED,
+        parse=parse_output_folder,
+    )
 
     def __post_init__(self) -> None:
+        if isinstance(self.out, StorePath):
+            return
         existing = next(x for x in (self.out, *self.out.absolute().parents) if x.exists())
         if not existing.is_dir():
             raise UsageError(

@@ -170,13 +170,14 @@ def write_new(file: str, text: str) -> bool:
     return True
 
 
-def write_over(file: str, text: str) -> None:
+def write_over(file: str, text: str, content_type: str = "") -> None:
     """Write text to a local file or an object store's file, replacing any content."""
     if not is_store(file):
         Path(file).write_text(text, encoding="utf-8")
         return
+    attributes = {"Content-Type": content_type} if content_type else None
     with explaining_store_errors(file):
-        _obstore().put(*_store_and_path(file), text.encode())
+        _obstore().put(*_store_and_path(file), text.encode(), attributes=attributes)
 
 
 def copy_into(folder: str, source: Path) -> None:

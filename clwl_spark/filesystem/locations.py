@@ -3,7 +3,9 @@
 import os
 import posixpath
 import re
-from pathlib import Path, PurePosixPath
+from collections.abc import Iterable
+from dataclasses import dataclass
+from pathlib import Path, PurePath, PurePosixPath
 from typing import Final
 
 from clwl_spark.errors import UsageError
@@ -18,6 +20,24 @@ _SCHEMES: Final = {
 }
 """Object stores that delta-rs, Arrow and Sail all know, by the scheme of their URIs."""
 _PLAIN: Final = re.compile(r"[\w./=@+:-]*", re.ASCII)
+COPIES_PREFIX: Final = "clwl-store-copies-"
+_COPY: Final = re.compile(rf".*?/{COPIES_PREFIX}\w+/({'|'.join(_SCHEMES)})/(.*)", re.DOTALL)
+
+
+@dataclass(frozen=True, slots=True)
+class StorePath:
+    """A file or folder in an object store. `Path` would drop a slash of its URI."""
+
+    uri: str
+
+    def __str__(self) -> str:
+        return self.uri
+
+    def __truediv__(self, name: str) -> "StorePath":
+        return StorePath(join_path(self.uri, name))
+
+
+Location = Path | StorePath
 
 
 def is_uri(location: str) -> bool:
@@ -31,11 +51,48 @@ def local_path(argument: str | Path) -> Path:
         raise UsageError("the path is empty: specify a path, or . for the current folder")
     if is_uri(str(argument)):
         raise UsageError(
-            f"{str(argument).partition(':')[0]}://… is a URI, but this command needs a local path: "
-            "only the lake's own tables can be in an object store. Copy the files to or from the "
-            "store yourself"
+            f"{str(argument).partition(':')[0]}://… is a URI, but this option needs a local path. "
+            "Copy the files to or from the store yourself"
         )
     return Path(argument)
+
+
+def parse_location(text: str) -> Location:
+    """Convert an argument that is a local path or the URI of an object store."""
+    if not is_uri(text):
+        return local_path(text)
+    scheme, _, rest = text.partition(":")
+    if not is_store(text) or split_store_uri(text)[0].endswith("://"):
+        raise UsageError(
+            f"cannot use this {scheme}: URI. Specify a local path, or SCHEME://BUCKET/PATH with "
+            f"one of the schemes {', '.join(_SCHEMES)}"
+        )
+    if has_credentials(text):
+        raise UsageError(
+            f"the {scheme}://… URI has credentials, a query or a fragment. Remove them, and set "
+            "the credentials in the environment"
+        )
+    return StorePath(normalize_store_uri(f"{scheme.lower()}:{rest}"))
+
+
+def parse_locations(arguments: Iterable[str]) -> list[Location]:
+    return [parse_location(argument) for argument in arguments]
+
+
+def parse_output_folder(argument: str) -> Location:
+    """Convert an option that names a folder to write to. A blank is the current folder."""
+    return parse_location(argument or ".")
+
+
+def copy_path(copies: Path, uri: str) -> Path:
+    """Return where an object is copied to, in a temporary folder named with COPIES_PREFIX."""
+    return copies / uri.replace("://", "/", 1)
+
+
+def source_name(path: str | PurePath) -> str:
+    """Return a path as users know it: the URI for a `copy_path`, or else the path itself."""
+    copy = _COPY.fullmatch(str(path).replace(os.sep, "/"))
+    return f"{copy[1]}://{copy[2]}" if copy else str(path)
 
 
 def store_kind(location: str) -> str:

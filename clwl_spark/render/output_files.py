@@ -5,6 +5,8 @@ from contextlib import suppress
 from pathlib import Path
 
 from clwl_spark.errors import CannotWriteError, UsageError, is_full_disk
+from clwl_spark.filesystem.files import store_error, write_over
+from clwl_spark.filesystem.locations import Location, StorePath
 
 
 def html_page(title: str, style: str, body: str) -> str:
@@ -42,6 +44,17 @@ def write_output_file(file: Path, text: str, option: str) -> None:
                 f"cannot write {problem}. Free some disk space and try again"
             ) from error
         raise UsageError(f"cannot write {problem}. Choose a path that you can write to") from error
+
+
+def write_page(file: Location, html: str, option: str) -> None:
+    """Write an HTML page atomically, locally or to an object store."""
+    if not isinstance(file, StorePath):
+        write_output_file(file, html, option)
+        return
+    try:
+        write_over(file.uri, html, "text/html; charset=utf-8")
+    except FileNotFoundError as error:  # The bucket does not exist.
+        raise store_error(file.uri, error) from None
 
 
 def _replace_atomically(file: Path, text: str) -> None:

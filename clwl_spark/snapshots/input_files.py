@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import IO, TYPE_CHECKING, Final
 
 from clwl_spark.errors import IngestError
+from clwl_spark.filesystem.locations import Location, source_name
 from clwl_spark.mq.read.deployments import read_deployment
 from clwl_spark.mq.read.owners import Owners, observer_notes
 from clwl_spark.mq.read.records import UNKNOWN_ATTRIBUTE, PassedOver, Reject
@@ -115,7 +116,7 @@ def find_sources(
     text = _read_within_limits(sys.stdin.buffer, _INPUT_NAME) if len(folders) < len(paths) else None
     found, skipped = _readable_files([*hidden, *folders])
     if not found and text is None:
-        places = ", ".join(map(str, paths))
+        places = ", ".join(map(source_name, paths))
         why = "; ".join(f"{x.file} is {x.why}" for x in skipped[:_MAX_NAMES_IN_ERROR])
         error = IngestError if skipped else NoFilesError
         raise error(f"no files in {places}: {why or _REMEDY}")
@@ -149,12 +150,15 @@ def find_definition_sources(
         sources,
         files=tuple(x for x in sources.files if x not in skipped),
         projects=projects,
-        skipped=tuple(PassedOver(str(x), why) for x, why in skipped.items()),
+        skipped=tuple(PassedOver(source_name(file), why) for file, why in skipped.items()),
     )
 
 
-def may_be_large(paths: Iterable[Path]) -> bool:
+def may_be_large(locations: Sequence[Location]) -> bool:
     """Return whether files and folders may total more than 4 MiB. A pipe's size is unknown."""
+    paths = [location for location in locations if isinstance(location, Path)]
+    if len(paths) < len(locations):
+        return True  # The settings for the object store are not read yet.
     try:
         files = [file for path in paths for file in _list_files(path)]
         return (
@@ -181,7 +185,7 @@ def _readable_files(paths: Iterable[Path]) -> tuple[list[Path], list[PassedOver]
 
 def _storable_name(path: Path) -> str:
     """Return a path as text that a table can store, replacing invalid UTF-8."""
-    return str(path).encode(errors="surrogateescape").decode(errors="replace")
+    return source_name(path).encode(errors="surrogateescape").decode(errors="replace")
 
 
 def _file_size(path: Path) -> int:
@@ -204,7 +208,7 @@ def _is_hidden_or_folder(file: Path, folder: Path) -> bool:
 
 def _why_unreadable(file: Path, root: Path) -> str:
     """Return why a file that was found under `root` is skipped; '' if it can be read."""
-    if _storable_name(file) != str(file):
+    if _storable_name(file) != source_name(file):
         return "a file whose path is not valid UTF-8; rename it"
     if file != root and file.is_symlink():
         try:
@@ -281,7 +285,7 @@ def _read_path(path: Path, sources: Sources) -> list[FileReading]:
     """Open and parse one file or archive. Raise `IngestError` if it cannot be read."""
     try:
         with path.open("rb") as file:
-            return _read_stream(file, str(path), sources)
+            return _read_stream(file, source_name(path), sources)
     except OSError as error:
         raise IngestError(
             f"{path} cannot be read ({error.strerror}). Check the path and its permissions"

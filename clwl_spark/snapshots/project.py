@@ -15,6 +15,7 @@ from typing import Any, Final
 import yaml
 
 from clwl_spark.errors import IngestError, InputError, did_you_mean
+from clwl_spark.filesystem.locations import is_store, source_name
 from clwl_spark.mq.read.deployments import is_qmgr_name
 from clwl_spark.mq.read.owners import (
     Owners,
@@ -70,13 +71,17 @@ class Project:
 
     def has(self, file: str) -> bool:
         """Return whether a file is below the project's folder."""
-        return absolute_path(file).is_relative_to(self.root)
+        return _comparable_path(file).is_relative_to(_comparable_path(self.root))
+
+    def relative(self, file: str) -> PurePath:
+        """Return a file's path within the project's folder."""
+        return _comparable_path(file).relative_to(_comparable_path(self.root))
 
     def entry(self, file: str) -> Entry:
         """Return a file's settings from `.clwl-project.yml`; later matching entries win."""
         found = Entry()
         if self.entries and self.has(file):
-            relative = absolute_path(file).relative_to(self.root)
+            relative = self.relative(file)
             for x in (x for x in self.entries if x.matches(relative)):
                 found = Entry(
                     x.path,
@@ -105,7 +110,9 @@ class Project:
         earlier = load_project(root).entries
         entries = (*earlier, *self.entries, *(Entry(x.path, values=x.values) for x in earlier))
         files = {
-            x: y for x in _values_files(entries) if (y := _read_values_file(root, x)) is not None
+            x: y
+            for x in values_file_names(entries)
+            if (y := _read_values_file(root, x)) is not None
         }
         return Project(root, entries, {**self.values_files, **files})
 
@@ -113,6 +120,12 @@ class Project:
 def absolute_path(path: str | PurePath) -> Path:
     """Return an absolute path without `..`, leaving symbolic links as users see them."""
     return Path(os.path.abspath(path))  # noqa: PTH100
+
+
+def _comparable_path(path: str | PurePath) -> PurePath:
+    """Return an absolute path, or the same path for an object's URI and for its local copy."""
+    name = source_name(path)
+    return PurePath(name) if is_store(name) else absolute_path(name)
 
 
 def find_project(path: Path) -> Project:
@@ -142,16 +155,20 @@ def load_project(root: Path, *, needs_values: bool = False) -> Project:
         return Project(root)
     document = _read_yaml(file) or {"files": []}
     if not isinstance(document, dict) or [*document] != ["files"]:
-        raise InputError(f"{file} must have one key, files, with a list of entries")
+        raise InputError(f"{source_name(file)} must have one key, files, with a list of entries")
     if not isinstance(items := document["files"] or [], list):
-        raise InputError(f"{file}: files must be a list of entries, each with a path")
-    entries = tuple(_parse_entry(x, f"{file}, entry {n}") for n, x in enumerate(items, 1))
+        raise InputError(f"{source_name(file)}: files must be a list of entries, each with a path")
+    entries = tuple(
+        _parse_entry(x, f"{source_name(file)}, entry {n}") for n, x in enumerate(items, 1)
+    )
     files = {}
-    for name in _values_files(entries):
+    for name in values_file_names(entries):
         if (values := _read_values_file(root, name)) is not None:
             files[name] = values
         elif needs_values:
-            raise InputError(f"{file}: there is no values file {name} in {root}")
+            raise InputError(
+                f"{source_name(file)}: there is no values file {name} in {source_name(root)}"
+            )
     return Project(root, entries, files)
 
 
@@ -187,7 +204,7 @@ def _as_list(value: object) -> list[Any]:
     return value if isinstance(value, list) else [value] if value else []
 
 
-def _values_files(entries: Sequence[Entry]) -> set[str]:
+def values_file_names(entries: Sequence[Entry]) -> set[str]:
     """Return the names of the files of template values that project entries refer to."""
     return {y for x in entries for y in x.values if isinstance(y, str)}
 
@@ -218,14 +235,14 @@ def _read_text(file: Path) -> str:
     try:
         return decode(file.read_bytes(), None)
     except OSError as error:
-        raise InputError(f"{file} cannot be read ({error.strerror})") from error
+        raise InputError(f"{source_name(file)} cannot be read ({error.strerror})") from error
 
 
 def _read_yaml(file: Path) -> object:
     try:
         return load_yaml(_read_text(file), as_text=True)[1]
     except YamlError as error:
-        raise InputError(f"{file}:{error.line}: {error}") from error
+        raise InputError(f"{source_name(file)}:{error.line}: {error}") from error
 
 
 def why_skipped(file: Path, folder: Path, project: Project) -> str:
@@ -326,12 +343,13 @@ def error_with_proposal(
     for owners, files in groups:
         for file, entry in propose_entries(owners, files).items():
             if project.has(file):
-                path = absolute_path(file).relative_to(project.root).as_posix()
+                path = project.relative(file).as_posix()
                 entries.setdefault(path, {"path": path, **entry})
     if not entries:
         return IngestError(problem)
-    target = os.path.relpath(project.root / PROJECT_FILE)
-    target = str(project.root / PROJECT_FILE) if target.startswith("..") else target
+    target = source_name(project.root / PROJECT_FILE)
+    if not (is_store(target) or os.path.relpath(target).startswith("..")):
+        target = os.path.relpath(target)
     action = "add these entries to" if project.entries else "save this as"
     error = IngestError(
         f"{problem}. Or check the names and environments below, which are guesses, and {action} "

@@ -16,6 +16,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.errors import IngestError
+from clwl_spark.filesystem.locations import source_name
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.read.records import FileState, PassedOver, Reject
 from clwl_spark.mq.read.texts import FileReading
@@ -320,7 +321,7 @@ def remaining_rejects(
         outcome: the snapshot after the merge.
         before: its tables before the merge.
     """
-    again = {*map(str, sources.files), *(x.file for x in outcome.rejects)}
+    again = {*map(source_name, sources.files), *(x.file for x in outcome.rejects)}
     rows = lake.in_memory(INGEST_REJECTS.name, c.SNAPSHOT_ID, [snapshot_id])
     stored = rows.select([x.name for x in fields(Reject)]).to_pylist()
     earlier = [Reject(**x) for x in stored if x["file"] not in again]

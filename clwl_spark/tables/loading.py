@@ -45,6 +45,8 @@ FIRST_RECORD: Final = "first_record"
 LAST_RECORD: Final = "last_record"
 PROBLEM_ID: Final = "problem_id"
 REPEATS: Final = "repeats"
+URI: Final = "uri"
+OBJECT_VERSION: Final = "object_version"
 
 
 class LoadProblem(StrEnum):
@@ -117,6 +119,17 @@ LOAD_PROBLEMS: Final = Table(
         Column(SINCE, "timestamp", "Start of the period that is in doubt; null = unknown"),
         Column(UNTIL, "timestamp", "Its end, exclusive; null = unknown"),
         *_RECORD_TIMES,
+    ),
+)
+FETCHED_FILES: Final = Table(
+    "fetched_files",
+    "One row per version of a file that a load read from an object store",
+    (
+        text(URI, "URI of the object"),
+        text(OBJECT_VERSION, "Its ETag, size and modification time"),
+        text(FILE, "File name, which differs from the URI for a member of an archive"),
+        text(CONTENT, "SHA-256 of the file. If loads has it, the object is not fetched again"),
+        Column(BYTES, "bigint", "Number of bytes that were hashed"),
     ),
 )
 REPEATED_PUTS: Final = Table(

@@ -19,7 +19,12 @@ _MAX_FLAG_BYTES: Final = 48
 
 def is_marker(name: PurePath, content: Path) -> bool:
     """Return whether a file holds no input. `name` is its path within a folder or an archive."""
+    is_flag = bool(_FLAG.fullmatch(name.name)) and content.is_file()
+    return is_marker_of_size(name, content.stat().st_size if is_flag else None)
+
+
+def is_marker_of_size(name: PurePath, size: int | None) -> bool:
+    """Return whether a file holds no input. Without a `size`, it is not taken for a flag."""
     if _WORK_FOLDERS.intersection(name.parts) or _NEVER_DATA.fullmatch(name.name):
         return True
-    is_flag = bool(_FLAG.fullmatch(name.name)) and content.is_file()
-    return is_flag and content.stat().st_size <= _MAX_FLAG_BYTES
+    return bool(_FLAG.fullmatch(name.name)) and size is not None and size <= _MAX_FLAG_BYTES

@@ -1,4 +1,4 @@
-"""Load puts from a Delta table, in a folder.
+"""Load puts from a Delta table, in a local folder or an object store.
 
 A table grows by versions as a text file grows by bytes: the rows appended since the loaded version
 are new. Files that were only rewritten, as by OPTIMIZE, hold no new rows.
@@ -14,6 +14,9 @@ import pyarrow as pa
 from deltalake import DeltaTable
 from deltalake.exceptions import DeltaError
 
+from clwl_spark.filesystem.access import delta_options
+from clwl_spark.filesystem.files import as_store_error, is_file, read_text
+from clwl_spark.filesystem.locations import Location, StorePath
 from clwl_spark.store.delta_log import parse_commit
 from clwl_spark.store.protocol import files_dataset, unreadable_features
 from clwl_spark.traffic.ledger import LoadedContents, NewPart
@@ -50,12 +53,15 @@ def _enclosing_table(folder: Path, cache: dict[Path, Path | None]) -> Path | Non
 
 
 def read_delta_folder(
-    folder: Path, loaded: LoadedContents, options: FileOptions
+    folder: Location, loaded: LoadedContents, options: FileOptions
 ) -> LoadFile | None:
     """Read the puts appended to a Delta table since its last load; None if it is unchanged."""
     name = str(folder)
     try:
-        table = DeltaTable(folder.absolute())  # a colon would make it a URI
+        if isinstance(folder, StorePath):
+            table = DeltaTable(name, storage_options=delta_options(name))
+        else:
+            table = DeltaTable(folder.absolute())  # a colon would make it a URI
         size = table.version() + 1
         file = LoadFile(name, loaded.new_part(_table_hashes(table), options.bounds.name), size)
         if (start := file.part.start) == size:
@@ -64,6 +70,9 @@ def read_delta_folder(
             file, FileTable(_read_versions(table, folder, range(start, file.size))), options
         )
     except (DeltaError, UnreadableFileError, OSError, ValueError) as error:
+        of_store = as_store_error(name, error) if isinstance(folder, StorePath) else None
+        if of_store:
+            raise of_store from None
         file = LoadFile(name, NewPart(0, name), 0)
         file.rejects.append(LoadReject(name, 0, "", f"cannot read the Delta table: {error}"))
     file.drop_written_tables()
@@ -92,7 +101,7 @@ def hash_versions(table_id: str, versions: int) -> dict[int, str]:
     return {x: hashlib.sha256(f"delta {table_id} {x}".encode()).hexdigest() for x in sizes}
 
 
-def _read_versions(table: DeltaTable, folder: Path, versions: range) -> pa.Table:
+def _read_versions(table: DeltaTable, folder: Location, versions: range) -> pa.Table:
     """Read the rows that a range of Delta versions appended, or all rows if it starts at 0."""
     schema = pa.schema(table.schema().to_arrow())
     if versions.start == 0:
@@ -101,7 +110,7 @@ def _read_versions(table: DeltaTable, folder: Path, versions: range) -> pa.Table
 
 
 def _appended_rows(
-    table: DeltaTable, schema: pa.Schema, folder: Path, versions: range
+    table: DeltaTable, schema: pa.Schema, folder: Location, versions: range
 ) -> Iterator[pa.Table]:
     """Yield the rows of the files that a range of Delta versions added."""
     for version in versions:
@@ -136,19 +145,19 @@ def _rows_kept(table: DeltaTable) -> dict[Path, pa.Array]:
     return {Path(unquote(uri)): mask.values for uri, mask in pairs}
 
 
-def _appended_files(folder: Path, version: int) -> Iterator[str]:
+def _appended_files(folder: Location, version: int) -> Iterator[str]:
     """Yield the paths of the data files that one version of a Delta table appends.
 
     Raises:
         UnreadableFileError: the version changes or deletes rows, or is no longer in the log.
     """
-    log = folder / _LOG / f"{version:020}.json"
-    if not log.exists():
+    log = str(folder / _LOG / f"{version:020}.json")
+    if not is_file(log):
         raise UnreadableFileError(
             f"version {version} is no longer in the table's log, so clwl cannot determine which "
             "rows are new since the last load. Export the new rows to files and load those"
         )
-    for action in parse_commit(log.read_text()):
+    for action in parse_commit(read_text(log)):
         if action.get("remove", {}).get("dataChange"):
             raise UnreadableFileError(
                 f"the Delta table's version {version} changes or deletes rows that may "

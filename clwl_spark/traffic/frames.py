@@ -143,10 +143,13 @@ def prepare_new_puts(
         puts: checkpointed rows with the columns of `messages`. If they also have the column `line`,
             those without a put_seq are numbered in the order of time and line.
         senders: the result of `survey_senders` for them.
+        load_id: '' if each row has its own already.
         keep_repeated: do not look for repeats.
         earlier_loads: the loads that supplied the earlier rows of the same table.
     """
-    puts, tables = puts.withColumn(LOAD_ID, F.lit(load_id)), {}
+    if load_id:
+        puts = puts.withColumn(LOAD_ID, F.lit(load_id))
+    tables = {}
     times = [y for x in senders for y in (x.first_with_id, x.last_with_id) if y is not None]
     if times and not keep_repeated:
         marked = mark_repeats(lake, puts, (min(times), max(times)), load_id, earlier_loads)

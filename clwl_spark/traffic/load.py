@@ -4,37 +4,31 @@ Source: CONTRACT, `clwl load`.
 """
 
 import tempfile
-from codecs import BOM_UTF8
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
-from mmap import mmap
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
 import pyarrow as pa
 
-from clwl_spark.errors import InputError, first_names
+from clwl_spark.errors import first_names
+from clwl_spark.filesystem.locations import Location
 from clwl_spark.logs import OnProgress, ignore_progress
-from clwl_spark.mq.read.records import MAX_REJECT_TEXT, PassedOver
-from clwl_spark.mq.traffic.read import Bytes, RejectedRecord, complete_records_size
+from clwl_spark.mq.read.records import PassedOver
 from clwl_spark.pipeline.events.timelines import EVENT_TABLES, adopt_earlier_events
-from clwl_spark.snapshots.input_files import NoFilesError, Sources, find_sources
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, OBSERVED_COUNTS, OBSERVED_ROUTES, REPEATED_PUTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
 from clwl_spark.tables.loading import LOAD_REJECTS
 from clwl_spark.tables.timestamps import from_epoch_micros
-from clwl_spark.text import limits
-from clwl_spark.text.encoding import decode, encoding_from_content, is_binary
-from clwl_spark.text.limits import LimitError, check_line_length
-from clwl_spark.traffic.catalog_tables import read_catalog_table
 from clwl_spark.traffic.completion import Completion
-from clwl_spark.traffic.delta_tables import read_delta_folder, separate_delta_tables
-from clwl_spark.traffic.frames import prepare_new_puts, shared_numbers, survey_senders
-from clwl_spark.traffic.identity import identifying_bytes
+from clwl_spark.traffic.delta_tables import read_delta_folder
+from clwl_spark.traffic.executor_files import puts_of
+from clwl_spark.traffic.fetched_files import FetchedFiles
+from clwl_spark.traffic.file_reading import read_file
+from clwl_spark.traffic.frames import NewPuts, prepare_new_puts, shared_numbers, survey_senders
 from clwl_spark.traffic.ledger import (
-    STANDARD_INPUT_NAME,
     LoadedContents,
     NewPart,
     read_loaded_contents,
@@ -42,7 +36,14 @@ from clwl_spark.traffic.ledger import (
 from clwl_spark.traffic.linking.handles import store_opens
 from clwl_spark.traffic.linking.link import LinkCounts, link_files
 from clwl_spark.traffic.linking.stored import Corrections
-from clwl_spark.traffic.model import QUOTED_VALUE, WHEN_WHOLE, FileOptions, LoadFile, LoadWarning
+from clwl_spark.traffic.load_inputs import InputReader, Inputs
+from clwl_spark.traffic.model import (
+    QUOTED_VALUE,
+    WHEN_WHOLE,
+    CountedFrame,
+    FileOptions,
+    LoadFile,
+)
 from clwl_spark.traffic.numbering import (
     NumberedPuts,
     assign_put_seq,
@@ -53,7 +54,6 @@ from clwl_spark.traffic.numbering import (
 from clwl_spark.traffic.overlap import skip_repeats
 from clwl_spark.traffic.problems import FileVersion, Problems
 from clwl_spark.traffic.put_tables import (
-    add_table_puts,
     duplicate_warning,
     warn_of_duplicate_put_seq,
 )
@@ -65,16 +65,15 @@ from clwl_spark.traffic.record_files import (
     read_record_files,
     skip_repeated_spans,
 )
+from clwl_spark.traffic.record_sources import (
+    NothingLoadedError,
+    RecordSources,
+    find_record_sources,
+)
 from clwl_spark.traffic.records.counters import (
     ReadingCounts,
     resolve_duplicate_counts,
     sum_accounting_counts,
-)
-from clwl_spark.traffic.records.parts import (
-    HEAD_BYTES,
-    FilePart,
-    read_or_map,
-    split_into_parts,
 )
 from clwl_spark.traffic.rewrites import compare_with_loads
 from clwl_spark.traffic.spool import releasing_pages
@@ -82,17 +81,6 @@ from clwl_spark.traffic.summary import LoadSummary
 from clwl_spark.traffic.tabular.containers import PlainFile, Unpacker
 from clwl_spark.traffic.tabular.file_table import (
     LoadReject,
-    TableLimitError,
-    UnreadableFileError,
-    replace_surrogates,
-)
-from clwl_spark.traffic.tabular.formats import (
-    can_grow,
-    count_line_feeds,
-    is_text,
-    read_appended_rows,
-    read_file_table,
-    start_of_line,
 )
 from clwl_spark.traffic.timeline import Timeline, TimelineSummary
 from clwl_spark.traffic.unload import unload
@@ -107,153 +95,8 @@ from clwl_spark.traffic.writing import (
     write_load,
 )
 
-_STILL_WRITTEN: Final = "if the file is still being written, load it again later"
-
-
-def read_new_content(
-    data: Bytes, index: int, source: PlainFile, loaded: LoadedContents, options: FileOptions
-) -> LoadFile | None:
-    """Read the part of an input file that is not loaded yet; None if all of it is.
-
-    A table of puts is read at once. MQ's records are only divided into parts, which are read later
-    with those of the other files; `index` is the file's position among these.
-
-    Raises:
-        LimitError: the file exceeds a limit.
-    """
-    head, original = data[:HEAD_BYTES], data
-    data, has_records = identifying_bytes(data)
-    if is_text(head):
-        check_line_length(data, source.name)
-    if has_records:
-        file = _split_record_file(index, source, data, loaded, options)
-    else:
-        file = _read_put_table(source.name, data, original, loaded, options)
-        file.rejects = [x if x.line else _add_encoding_hint(x, head) for x in file.rejects]
-    file.is_blank = len(original) == len(head) and not head.removeprefix(BOM_UTF8).strip()
-    is_loaded = file.has_nothing_new and file.size == len(data)
-    return None if is_loaded else file
-
-
-def _add_encoding_hint(reject: LoadReject, head: bytes) -> LoadReject:
-    """Explain in a reject that the file is EBCDIC or binary, if its first bytes suggest so."""
-    page = encoding_from_content(head) or ""
-    if page.startswith("cp"):
-        why = (
-            f"; the file was read as EBCDIC {page}. If it uses another code page, such as "
-            "IBM-273, convert it to UTF-8 with iconv"
-        )
-        return replace(reject, reason=reject.reason + why)
-    if is_text(head) and is_binary(decode(head)):
-        return replace(
-            reject,
-            reason="the file is binary, not text. If it contains SMF records, "
-            "convert it with mqsmfcsv first",
-        )
-    return reject
-
-
-def _read_put_table(
-    name: str, data: Bytes, original: Bytes, loaded: LoadedContents, options: FileOptions
-) -> LoadFile:
-    """Read the puts that are not loaded yet from a CSV, JSON, Parquet or Arrow file.
-
-    `data` is hashed to identify the file, and `original` is the file before conversion to UTF-8.
-    """
-    grows = can_grow(data)
-    file = LoadFile(name, loaded.part(data, grows=grows, bounds=options.bounds.name), len(data))
-    if file.has_nothing_new:
-        return file
-    start, cut_line = file.part.start, 0
-    try:
-        table = (
-            read_appended_rows(data, start, options.fields)
-            if start
-            else read_file_table(original, options.fields)
-        )
-        add_table_puts(file, table, options)
-        cut_line = table.cut_line
-    except TableLimitError as error:
-        raise LimitError(f"{name}:{error.line}: {error}") from error
-    except UnreadableFileError as error:
-        file.rejects.append(LoadReject(name, error.line, "", str(error)))
-        if error.line:
-            return file
-    if grows and file.rejects and (cut_line or data[-1:] != b"\n"):
-        _defer_incomplete_record(file, data, cut_line, loaded, options.bounds.name)
-    file.drop_written_tables()
-    return file
-
-
-def _defer_incomplete_record(
-    file: LoadFile, data: Bytes, cut_line: int, loaded: LoadedContents, bounds: str
-) -> None:
-    """Mark a file as loaded only up to its cut-off last record, so a later load rereads that."""
-    end = 1 + count_line_feeds(data, 0, start_of_line(data, 0))
-    last = min(cut_line or end, end)
-    whole = start_of_line(data, end - last)
-    lines = {x.line for x in file.rejects}
-    is_alone = whole == file.part.start and 0 in lines
-    # A line of JSON may hold puts that are loaded as well as the reject.
-    if whole < file.part.start or file.last_line >= last or not (last in lines or is_alone):
-        return
-    file.size = whole
-    part = loaded.part(data, grows=True, size=whole, bounds=bounds)
-    file.part = replace(part, start=file.part.start)
-    file.rejects = [
-        replace(x, reason=f"{x.reason}; {_STILL_WRITTEN}; {WHEN_WHOLE}")
-        if x.line in (0, last)
-        else x
-        for x in file.rejects
-    ]
-
-
-def _split_record_file(
-    index: int, source: PlainFile, data: Bytes, loaded: LoadedContents, options: FileOptions
-) -> LoadFile:
-    """Split a file of MQ traces, events or statistics into byte ranges for parsing later.
-
-    An incomplete last record is rejected, and does not count as loaded.
-    """
-    size = complete_records_size(data)
-    file = LoadFile(
-        source.name, loaded.part(data, grows=True, size=size, bounds=options.bounds.name), size
-    )
-    if size < len(data) and not file.has_nothing_new:
-        line = count_line_feeds(data, 0, size) + 1
-        text = data[size : size + MAX_REJECT_TEXT].decode(errors="replace").split("\n", 1)[0]
-        file.add_rejects(
-            [
-                RejectedRecord(
-                    line,
-                    text,
-                    f"the last record is incomplete, so load the file again later; {WHEN_WHOLE}",
-                )
-            ]
-        )
-    start = file.part.start
-    if not file.has_nothing_new:
-        in_memory = None if isinstance(data, mmap) else data[: len(data)]
-        how = options.reading
-        whole = FilePart(
-            index, source.path.absolute(), file.name, start, size, 1, False, how, in_memory
-        )
-        file.parts = [*split_into_parts(data, whole)]
-    return file
-
-
 _REJECTS_IN_ERROR: Final = 3
-_NO_SOURCES: Final = Sources((), "")
 _COUNTED: Final = tuple(x for x in LOADED_TABLES if x != REPEATED_PUTS.name)
-_FILES_PER_PROGRESS: Final = 16
-
-
-class NothingLoadedError(InputError):
-    """No file has a usable record, or `strict` found a reject. The lake is unchanged."""
-
-
-class NoRecordFilesError(NothingLoadedError, NoFilesError):
-    """The folders are empty."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -265,16 +108,17 @@ class _Reading:
     """
 
     loaded: LoadedContents
-    inputs: "_Inputs"
+    inputs: Inputs
     records: "_Records"
     problems: Problems
     versions: Sequence[FileVersion]
+    fetched: FetchedFiles
 
 
 @releasing_pages()
 def load(
     lake: Lake,
-    paths: Sequence[Path],
+    paths: Sequence[Location],
     options: FileOptions,
     on_progress: OnProgress,
     timeline: Timeline | None = None,
@@ -292,36 +136,30 @@ def load(
         LimitError: a file exceeds a limit; the lake is unchanged.
     """
     needs_files = options.seed is None and timeline is None and not options.tables
-    sources = _find_record_files(paths) if paths or needs_files else _NO_SOURCES
-    reading = _read_and_check(lake, sources, options, on_progress, timeline)
-    if options.dry_run:
-        return _store(lake, reading, options, on_progress, timeline)
+    sources = find_record_sources(paths) if paths or needs_files else RecordSources()
+    with tempfile.TemporaryDirectory(prefix="clwl-load-") as scratch:
+        folder = Path(scratch)
+        reading = _read_and_check(lake, sources, folder, options, on_progress, timeline)
+        if options.dry_run:
+            return _store(lake, reading, options, on_progress, timeline)
 
-    rewritten = [file for file in reading.inputs.files if file.replaces]
-    replaced = {file.name: unload(lake, file.replaces).removed for file in rewritten}
-    if replaced:  # The files were compared with rows that are gone now.
-        reading = _read_and_check(lake, sources, options, on_progress, timeline)
+        rewritten = [file for file in reading.inputs.files if file.replaces]
+        replaced = {file.name: unload(lake, file.replaces).removed for file in rewritten}
+        if replaced:  # The files were compared with rows that are gone now.
+            reading = _read_and_check(lake, sources, folder, options, on_progress, timeline)
     reading.problems.add(reading.inputs.files, has_known_files=bool(reading.inputs.known))
     summary = _store(lake, reading, options, on_progress, timeline)
     if reading.loaded.has_unfinished:
         finish_killed_loads(lake)
     reading.problems.settle(reading.versions)
+    reading.fetched.write()
     return replace(summary, replaced=replaced)
-
-
-def _find_record_files(paths: Sequence[Path]) -> Sources:
-    try:
-        return find_sources(paths)
-    except NoFilesError as error:
-        raise NoRecordFilesError(
-            f"no files in {', '.join(map(str, paths))}: the folder is empty, or has only hidden, "
-            "marker or temporary files. Check the export of the puts or MQ's records"
-        ) from error
 
 
 def _read_and_check(
     lake: Lake,
-    sources: Sources,
+    sources: RecordSources,
+    folder: Path,
     options: FileOptions,
     on_progress: OnProgress,
     timeline: Timeline | None,
@@ -329,14 +167,14 @@ def _read_and_check(
     """Read what is new in the files and tables, and raise unless it can be loaded."""
     loaded = read_loaded_contents(lake)
     problems = Problems.read(lake)
-    with tempfile.TemporaryDirectory(prefix="clwl-load-") as folder:
-        inputs = _read_inputs(loaded, sources, Path(folder), options, on_progress)
-        for name in options.tables:
-            inputs.add(
-                PlainFile(name, Path()), read_catalog_table(lake.spark, name, loaded, options)
-            )
-        records = _read_and_deduplicate(lake, inputs.in_memory, inputs.known, options, on_progress)
-        versions = problems.loaded_versions(inputs.known, loaded)
+    fetched = FetchedFiles(lake, has_objects=bool(sources.objects))
+    reader = InputReader(lake, loaded, fetched, folder, options)
+    reader.read(sources, on_progress)
+    inputs = reader.inputs
+    parsed = _parse_records(lake, inputs, options, on_progress)
+    reader.move_to_driver_if_needed()
+    records = _deduplicate(lake, inputs.in_memory, options, *parsed)
+    versions = problems.loaded_versions(inputs.unchanged)
     assign_load_ids(inputs.large)
     for table in inputs.large:
         table.find_times()
@@ -359,7 +197,7 @@ def _read_and_check(
     if options.strict:
         _check_strictly(inputs)
     versions += [FileVersion(file.name, file.part, file.times) for file in usable]
-    return _Reading(loaded, inputs, records, problems, versions)
+    return _Reading(loaded, inputs, records, problems, versions, fetched)
 
 
 def _store(
@@ -408,39 +246,52 @@ def _store(
         renumbered=new.messages.restarted,
         loads={x.name: x.load_id for x in files if x.has_valid_content},
     )
-    for table in (x for x in inputs.large if x.has_valid_content):
+    groups = [inputs.remote, *([table] for table in inputs.large if table.has_valid_content)]
+    for group in filter(None, groups):
         on_progress("writing", 0, 1)
         is_first = not (new.has_rows or summary.loads)
-        summary = _load_large(lake, table, rejects if is_first else (), options, summary)
+        summary = _load_large(lake, group, rejects if is_first else (), options, summary)
         on_progress("writing", 1, 1)
     return summary
 
 
 def _load_large(
     lake: Lake,
-    file: LoadFile,
+    files: Sequence[LoadFile],
     rejects: Sequence[LoadReject],
     options: FileOptions,
     summary: LoadSummary,
 ) -> LoadSummary:
-    """Write the messages from a large catalog table with Spark; return the updated `summary`."""
-    puts = file.frames[MESSAGES.name].frame
+    """Write a catalog table, or the executors' files, with Spark; return the updated `summary`."""
+    first = files[0]
+    puts = puts_of(files) if first.remote else first.frames[MESSAGES.name].frame
     new = prepare_new_puts(
-        lake, puts, survey_senders(puts), file.load_id,
-        keep_repeated=options.keep_repeated, earlier_loads=file.part.earlier_loads,
-    )  # fmt: skip
-    file.frames, file.repeated = dict(new.tables), new.count(REPEATED_PUTS.name)
-    file.has_put_seq = any(x.numbered for x in new.senders)
-    shared = shared_numbers(new.tables[MESSAGES.name].frame) if file.has_put_seq else []
-    file.drop_written_tables()
+        lake,
+        puts,
+        survey_senders(puts),
+        first.load_id if len(files) == 1 else "",
+        keep_repeated=options.keep_repeated,
+        earlier_loads=[load_id for file in files for load_id in file.part.earlier_loads],
+    )
+    shared = []
+    if not first.remote and any(sender.numbered for sender in new.senders):
+        first.has_put_seq = True
+        shared = shared_numbers(new.tables[MESSAGES.name].frame)
+    _count_by_file(files, new)
+    tables = {name: new.tables[name] for file in files for name in file.frames}
     if not options.dry_run:
         if new.late_times:
             mark_late(lake, new.late_times)
-        write_load(lake, [file], file.frames, rejects)
+        write_load(lake, files, tables, rejects)
     times = [from_epoch_micros(y) for x in new.senders for y in (x.first, x.last) if y is not None]
     times += filter(None, (summary.first, summary.last))
-    duplicates = (duplicate_warning(file.name, 0, *x) for x in shared if x[0] not in new.renumbered)
-    messages = summary.rows[MESSAGES.name] + file.counts.get(MESSAGES.name, 0)
+    duplicates = (
+        duplicate_warning(first.name, 0, *x) for x in shared if x[0] not in new.renumbered
+    )
+    messages = summary.rows[MESSAGES.name] + sum(
+        file.counts.get(MESSAGES.name, 0) for file in files
+    )
+    skipped = sum(file.repeated + file.loaded_before for file in files)
     return replace(
         summary,
         rows={**summary.rows, MESSAGES.name: messages},
@@ -448,22 +299,38 @@ def _load_large(
         last=max(times, default=None),
         guessed=summary.guessed + new.guessed,
         late=summary.late + new.late,
-        trace=replace(
-            summary.trace, repeated=summary.trace.repeated + file.repeated + file.loaded_before
-        ),
+        trace=replace(summary.trace, repeated=summary.trace.repeated + skipped),
         written=not options.dry_run,
         warnings=(*summary.warnings, *duplicates),
         reused=summary.reused + new.reused,
         renumbered=sorted({*summary.renumbered, *new.renumbered}),
-        loads={**summary.loads, file.name: file.load_id},
+        loads={**summary.loads, **{file.name: file.load_id for file in files}},
     )
+
+
+def _count_by_file(files: Sequence[LoadFile], new: NewPuts) -> None:
+    """Give each file its share of the new and the repeated puts, for its rows in `loads`."""
+    repeats = {files[0].load_id: new.count(REPEATED_PUTS.name)}
+    if len(files) > 1 and REPEATED_PUTS.name in new.tables:
+        by_load = new.tables[REPEATED_PUTS.name].frame.groupBy(t.LOAD_ID).count()
+        repeats = {row[t.LOAD_ID]: row["count"] for row in by_load.collect()}
+    for file in files:
+        file.repeated = repeats.get(file.load_id, 0)
+        counts = {
+            REPEATED_PUTS.name: file.repeated,
+            MESSAGES.name: file.counts[MESSAGES.name] - file.repeated,
+        }
+        file.frames = {
+            name: CountedFrame(rows.frame, counts[name]) for name, rows in new.tables.items()
+        }
+        file.drop_written_tables()
 
 
 def read_traffic_files(
     lake: Lake, files: Sequence[PlainFile], options: FileOptions
 ) -> list[LoadFile]:
     """Parse files and Delta folders of puts, traces, events or statistics, and write nothing."""
-    inputs, loaded = _Inputs(), LoadedContents()
+    inputs, loaded = Inputs(), LoadedContents()
     with tempfile.TemporaryDirectory(prefix="clwl-load-") as folder:
         unpacking = Unpacker(Path(folder), options.fields, inputs.passed)
         for outer in files:
@@ -471,10 +338,9 @@ def read_traffic_files(
                 inputs.add(outer, read_delta_folder(outer.path, loaded, options))
                 continue
             for x in unpacking.files_in(*outer):
-                inputs.add(
-                    x, read_new_content(read_or_map(x.path), len(inputs.files), x, loaded, options)
-                )
-        _read_and_deduplicate(lake, inputs.files, (), options, ignore_progress)
+                inputs.add(x, read_file(x, len(inputs.files), loaded, options))
+        parsed = _parse_records(lake, replace(inputs, known=[]), options, ignore_progress)
+        _deduplicate(lake, inputs.files, options, *parsed)
     return [*inputs.files, *(LoadFile(x.file, NewPart(0, x.file), 0) for x in unpacking.rejects)]
 
 
@@ -569,31 +435,39 @@ class _Records:
             store_opens(lake, self.opens)
 
 
-def _read_and_deduplicate(
-    lake: Lake,
-    files: Sequence[LoadFile],
-    already_loaded: Sequence[PlainFile],
-    options: FileOptions,
-    on_progress: OnProgress,
-) -> _Records:
-    """Parse MQ's traces, events and statistics into each file's rows, and drop unwanted rows.
+def _parse_records(
+    lake: Lake, inputs: Inputs, options: FileOptions, on_progress: OnProgress
+) -> tuple[TraceNotes, pa.Table | None]:
+    """Parse MQ's traces, events and statistics into each file's rows, and apply the time bounds.
 
-    Those are duplicates, and rows outside --since and --until. Each file also gets its load ID.
-    Return counts for the summary, and the changes that linking makes to stored rows.
+    Return counts for the summary, and rows for `open_handles`.
     """
-    earlier = [x.path for x in already_loaded if x.path.is_file()]
+    files = inputs.files
+    # An object that was not fetched again has no path, but `open_handles` has its MQOPENs.
+    earlier = [file.path for file in inputs.known if file.path.is_file()]
     operations = add_earlier_opens(read_record_files(files, on_progress), earlier, options.reading)
     spans = skip_repeated_spans(lake, files, options.bounds)
     completion = Completion(lake)
     for file in files:
         completion.address_replies(file)
     notes, opens = add_traced_puts(lake, files, operations)
-    for file in files:
+    for file in inputs.in_memory:
         if OBSERVED_COUNTS.name in file.rows:
             file.rows[OBSERVED_COUNTS.name] = sum_accounting_counts(file.rows[OBSERVED_COUNTS.name])
         file.apply_bounds(options.bounds)
         file.find_times()
     failed = sum(map(completion.add_refused_puts, files))
+    return replace(notes, repeated=notes.repeated + spans, failed=failed), opens
+
+
+def _deduplicate(
+    lake: Lake,
+    files: Sequence[LoadFile],
+    options: FileOptions,
+    notes: TraceNotes,
+    opens: pa.Table | None,
+) -> _Records:
+    """Skip repeated puts, link the puts of channels, and give each file its load ID."""
     repeats = 0
     if not options.keep_repeated:
         repeats = compare_with_loads(lake, files, options) + skip_repeats(lake, files)
@@ -601,8 +475,8 @@ def _read_and_deduplicate(
     for file in files:
         file.drop_written_tables()
     assign_load_ids(files)
-    repeated = notes.repeated + spans + repeats + sum(x.loaded_before for x in files)
-    return _Records(replace(notes, repeated=repeated, failed=failed), links, corrections, opens)
+    repeated = notes.repeated + repeats + sum(x.loaded_before for x in files)
+    return _Records(replace(notes, repeated=repeated), links, corrections, opens)
 
 
 def _files_without_rows(files: Sequence[LoadFile]) -> Iterator[PassedOver]:
@@ -634,98 +508,6 @@ def _count_earlier_rejects(lake: Lake, files: Sequence[str]) -> int:
     return sum(not str(x).endswith(WHEN_WHOLE) for x in reasons.to_pylist())
 
 
-@dataclass(slots=True)
-class _Inputs:
-    """The files of a load, sorted by what is new in them.
-
-    Attributes:
-        files: files with new content.
-        passed: files that are skipped, or whose only new content is an incomplete record.
-        known: files that are already loaded, or equal an earlier file of this load.
-    """
-
-    files: list[LoadFile] = field(default_factory=list)
-    passed: list[PassedOver] = field(default_factory=list)
-    known: list[PlainFile] = field(default_factory=list)
-    _contents: set[str] = field(default_factory=set)
-    _series_puts: int = 0
-
-    @property
-    def in_memory(self) -> list[LoadFile]:
-        return [file for file in self.files if not file.frames]
-
-    @property
-    def large(self) -> list[LoadFile]:
-        """The tables whose rows stay on Spark's executors."""
-        return [file for file in self.files if file.frames]
-
-    @property
-    def rejects(self) -> list[LoadReject]:
-        return [reject for file in self.files for reject in file.rejects]
-
-    @property
-    def warnings(self) -> list[LoadWarning]:
-        return [warning for file in self.files for warning in file.warnings]
-
-    def add(self, source: PlainFile, file: LoadFile | None) -> None:
-        """List an input file as new, incomplete or already loaded (if `file` is None).
-
-        Raises:
-            LimitError: the series of all files together have too many puts.
-        """
-        if file is not None and file.has_nothing_new:
-            why = (
-                "the only new content is an incomplete record. Load the file again when it has "
-                "been written completely"
-            )
-            self.passed.append(PassedOver(file.name, why))
-        elif file is None or (file.size and file.part.content in self._contents):
-            self.known.append(source)
-        else:
-            self.files.append(file)
-            self._contents.add(file.part.content)
-            self._series_puts += file.series_puts
-        if self._series_puts > limits.SERIES_TOTAL_PUTS:
-            raise limits.LimitError(
-                f"{source.name}: rows with a count column stand for many puts each, and together "
-                f"they exceed the limit of {limits.SERIES_TOTAL_PUTS:,} puts in one load. Lower "
-                "the counts, or load the files separately"
-            )
-
-
-def _read_inputs(
-    loaded: LoadedContents,
-    sources: Sources,
-    folder: Path,
-    options: FileOptions,
-    on_progress: OnProgress,
-) -> _Inputs:
-    """Read what is not loaded yet from each input file, unpacking archives into `folder`."""
-    inputs = _Inputs(passed=[*sources.passed])
-    unpacking = Unpacker(folder, options.fields, inputs.passed)
-    paths, tables = separate_delta_tables(sources.files)
-    plain = [PlainFile(replace_surrogates(str(x)), x) for x in paths]
-    if sources.text is not None:
-        plain.append(PlainFile(STANDARD_INPUT_NAME, folder / "input"))
-        plain[-1].path.write_bytes(sources.text)
-    total = len(plain) + len(tables)
-    for done, outer in enumerate(plain):
-        if done % _FILES_PER_PROGRESS == 0:
-            on_progress("reading", done, total)
-        for file in unpacking.files_in(*outer):
-            inputs.add(
-                file,
-                read_new_content(read_or_map(file.path), len(inputs.files), file, loaded, options),
-            )
-    for path in tables:
-        inputs.add(PlainFile(str(path), path), read_delta_folder(path, loaded, options))
-    inputs.files += [
-        LoadFile(x.file, NewPart(0, x.file), 0, rejects=[x]) for x in unpacking.rejects
-    ]
-    on_progress("reading", total, total)
-    return inputs
-
-
 def _explain_no_rows(file: LoadFile) -> str:
     """Return a message that lists the kinds of records in a file that produced no row."""
     kinds = ", ".join(f"{count} x {kind}" for kind, count in file.needless.items())
@@ -737,7 +519,7 @@ def _first_rejects(rejects: Sequence[LoadReject]) -> str:
     return "; ".join(f"{reject.file}:{reject.line}: {reject.reason}" for reject in first)
 
 
-def _nothing_usable(inputs: _Inputs) -> NothingLoadedError:
+def _nothing_usable(inputs: Inputs) -> NothingLoadedError:
     why = _first_rejects(inputs.rejects)
     if all(file.is_empty for file in inputs.files):
         names = first_names([file.name for file in inputs.files])
@@ -748,7 +530,7 @@ def _nothing_usable(inputs: _Inputs) -> NothingLoadedError:
     )
 
 
-def _check_strictly(inputs: _Inputs) -> None:
+def _check_strictly(inputs: Inputs) -> None:
     """Raise if a record or a value was dropped."""
     rejects = inputs.rejects
     if rejects:

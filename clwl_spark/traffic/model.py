@@ -18,7 +18,7 @@ from pyspark.sql import functions as F
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT
 from clwl_spark.mq.traffic.read import RejectedRecord
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, REPEATED_PUTS, SIGHTINGS
-from clwl_spark.tables.columns import PUT_SEQ, PUT_TIME
+from clwl_spark.tables.columns import PUT_SEQ, PUT_TIME, QMGR
 from clwl_spark.tables.loading import COPIES
 from clwl_spark.tables.timestamps import from_epoch_micros
 from clwl_spark.traffic.ledger import NewPart, RecordTimes, TimeBounds, derive_load_id
@@ -103,6 +103,19 @@ class CountedFrame(NamedTuple):
     num_rows: int
 
 
+class RemotePuts(NamedTuple):
+    """A summary of a file's puts that an executor has read.
+
+    Attributes:
+        position: of the file among those that were read together.
+    """
+
+    position: int
+    puts: int
+    puts_with_id: int
+    senders: Sequence[str]
+
+
 @dataclass(slots=True)
 class LoadFile:
     """A file with new content, and the rows that it produces.
@@ -123,12 +136,14 @@ class LoadFile:
         loaded_before: the number of rows that a load with other bounds already supplied.
         between: the time bounds, if they leave rows out.
         is_joint: it is one of several overlapping traces, which form one load.
-        frames: a large table's rows, in place of `rows`.
+        frames: a large table's rows, in place of `rows`. Files with `remote` share one frame.
         has_put_seq: some puts in `frames` have a given put_seq.
         times: of its valid records, including repeated ones; None = unknown.
         replaces: the loads of its earlier versions, which it corrects.
         overlap: the puts that are loaded although they seem to be repeats.
         is_blank: it has only white space.
+        is_cut: its last record is incomplete.
+        remote: set if it is a file whose puts are on the executors.
     """
 
     name: str
@@ -157,6 +172,16 @@ class LoadFile:
     replaces: Sequence[str] = ()
     overlap: Overlap | None = None
     is_blank: bool = False
+    is_cut: bool = False
+    remote: RemotePuts | None = None
+
+    @property
+    def senders(self) -> Sequence[str]:
+        """The queue managers of its puts, including repeated ones; none for a large table."""
+        if self.remote:
+            return self.remote.senders
+        tables = filter(None, map(self.rows.get, (MESSAGES.name, REPEATED_PUTS.name)))
+        return sorted({name for puts in tables for name in puts[QMGR].unique().to_pylist()})
 
     def find_times(self) -> None:
         """Set `times`. For a large table that takes a query, so it is done only for its rejects."""
@@ -215,6 +240,11 @@ class LoadFile:
     def has_nothing_new(self) -> bool:
         """Whether all of the file is loaded, apart from an incomplete last record."""
         return self.part.start == self.size > 0
+
+    @property
+    def is_loaded(self) -> bool:
+        """Whether all of the file is loaded."""
+        return self.has_nothing_new and not self.is_cut
 
     def add_rejects(self, records: Iterable[RejectedRecord]) -> None:
         """Add records to this input file's rejects, with their text shortened and valid UTF-8."""

@@ -12,7 +12,7 @@ import pyarrow as pa
 
 from clwl_spark.rows import Row
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import LOAD_PROBLEMS, MESSAGES, RUNS
+from clwl_spark.tables import LOAD_PROBLEMS, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import (
     CONTENT,
@@ -29,9 +29,7 @@ from clwl_spark.tables.loading import (
 )
 from clwl_spark.tables.runs import NEWEST_PUT_TIME
 from clwl_spark.time_options import TimeSpan
-from clwl_spark.traffic.identity import identifying_bytes
 from clwl_spark.traffic.ledger import (
-    LoadedContents,
     NewPart,
     RecordTimes,
     current_loads,
@@ -39,8 +37,6 @@ from clwl_spark.traffic.ledger import (
     is_same_file,
 )
 from clwl_spark.traffic.model import WHEN_WHOLE, LoadFile
-from clwl_spark.traffic.records.parts import read_or_map
-from clwl_spark.traffic.tabular.containers import PlainFile
 from clwl_spark.traffic.tabular.file_table import LoadReject
 
 _WITHOUT_LOAD: Final = (LoadProblem.UNUSABLE, LoadProblem.FAILED)
@@ -80,21 +76,16 @@ class Problems:
         newest = self._newest_put() if failed_at else None
         return bool(newest and failed_at and newest > failed_at)
 
-    def loaded_versions(
-        self, files: Sequence[PlainFile], loaded: LoadedContents
-    ) -> list[FileVersion]:
+    def loaded_versions(self, files: Sequence[LoadFile]) -> list[FileVersion]:
         """Identify the files that are loaded already, if their names have a problem."""
         names = {row[FILE] for row in self.stored if row[ROWS]}
         loads = current_loads(self.lake) if names else []
         times = {load[CONTENT]: RecordTimes.of(load) for load in loads}
-        versions = []
-        for file in files:
-            if any(is_same_file(file.name, name) for name in names) and file.path.is_file():
-                data, _ = identifying_bytes(read_or_map(file.path))
-                part = loaded.part(data, grows=True)
-                if part.content in times:
-                    versions.append(FileVersion(file.name, part, times[part.content]))
-        return versions
+        return [
+            FileVersion(file.name, file.part, times[file.part.content])
+            for file in files
+            if file.part.content in times and any(is_same_file(file.name, name) for name in names)
+        ]
 
     def add(self, files: Sequence[LoadFile], *, has_known_files: bool) -> None:
         """Store the problems of a load. Call it before its rows are written, in case of a kill."""
@@ -198,8 +189,7 @@ def _rejection(kind: LoadProblem, rejects: Sequence[LoadReject]) -> Row:
 
 
 def _row(file: LoadFile, period: TimeSpan, problem: Row) -> Row:
-    puts = file.rows.get(MESSAGES.name)
-    senders = puts[c.QMGR].unique().to_pylist() if puts else []
+    senders = file.senders
     identity = repr((file.name, file.part.content, problem[c.KIND], str(period.since)))
     return {
         **problem,

@@ -6,6 +6,7 @@ repeats one only if nearly all of their puts match.
 """
 
 from collections.abc import Sequence
+from datetime import timedelta
 from typing import Final
 
 import numpy as np
@@ -15,7 +16,7 @@ import pyarrow.compute as pc
 
 from clwl_spark.rows import Row
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import MESSAGES, REPEATED_PUTS
+from clwl_spark.tables import MESSAGES, REPEATED_PUTS, SIGHTINGS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import (
     CONTENT,
@@ -25,6 +26,7 @@ from clwl_spark.tables.loading import (
     WHOLE,
 )
 from clwl_spark.traffic.ledger import RecordTimes, current_loads, is_same_file
+from clwl_spark.traffic.linking.matching import MAX_SKEW
 from clwl_spark.traffic.model import FileOptions, LoadFile, LoadWarning, Overlap
 from clwl_spark.traffic.overlap import IDENTITY, lacks_message_id, read_rows_in_period
 from clwl_spark.traffic.spool import table_slices
@@ -73,9 +75,26 @@ def compare_with_loads(lake: Lake, files: Sequence[LoadFile], options: FileOptio
     return sum(file.repeated for file in tables)
 
 
+def may_meet_stored_puts(lake: Lake, files: Sequence[LoadFile]) -> bool:
+    """Return whether files need `compare_with_loads`, or may have puts that a channel recorded."""
+    own = {file.part.content for file in files}  # A killed attempt has listed them.
+    loads = [load for load in current_loads(lake) if load[CONTENT] not in own]
+    of_puts = [load for load in loads if load[c.TABLE] in (MESSAGES.name, REPEATED_PUTS.name)]
+    if any(_loads_of_period(file, of_puts) for file in files):
+        return True
+    period = RecordTimes.spanning(file.times for file in files)
+    of_channels = [load for load in loads if load[c.TABLE] == SIGHTINGS.name]
+    sighted = RecordTimes.spanning(map(RecordTimes.of, of_channels))
+    skew = timedelta(microseconds=MAX_SKEW)
+    return bool(period and sighted and period.first - skew <= sighted.last)
+
+
 def _loads_of_period(file: LoadFile, loads: Sequence[Row]) -> list[Row]:
     """Return the loads that a file may repeat. On an ordinary night there are none."""
-    has_ids = not lacks_message_id(file.rows[MESSAGES.name]).any()
+    if file.remote:
+        has_ids = file.remote.puts_with_id == file.remote.puts
+    else:
+        has_ids = not lacks_message_id(file.rows[MESSAGES.name]).any()
     found = {}
     for load in loads:
         is_own = (load[WHOLE] or load[CONTENT]) == file.part.whole

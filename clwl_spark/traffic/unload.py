@@ -149,7 +149,7 @@ def _find_loads(target: str, loads: Sequence[Row]) -> list[Row]:
     if by_id := [x for x in loads if x[t.LOAD_ID] == target]:
         return by_id
     path = Path(target)
-    by_name = [x for x in loads if x[t.FILE] == replace_surrogates(str(path))]
+    by_name = [x for x in loads if x[t.FILE] in (target, replace_surrogates(str(path)))]
     if target and path.exists():
         if rows := [*_find_loads_by_content(path, loads)]:
             return rows

@@ -6,16 +6,18 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from functools import reduce
 from typing import Any, Final
 
 import pyarrow as pa
+from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import UsageError, first_names
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
 from clwl_spark.spark.machine import machine_memory_mib
-from clwl_spark.spark.materialize import MAX_INLINE_ROWS
+from clwl_spark.spark.materialize import MAX_INLINE_ROWS, checkpoint, releasing
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.protocol import Transaction
 from clwl_spark.tables import (
@@ -55,6 +57,8 @@ from clwl_spark.traffic.records.counters import (
 from clwl_spark.traffic.spool import SLICE, index_slices
 from clwl_spark.traffic.tabular.file_table import LoadReject
 
+SENT_ROWS: Final = 1 << 18
+"""The most rows that the driver hands to Spark at once."""
 _PUTS_PER_MIB: Final = 4_000
 """Synthetic puts that can be generated, sorted and written per MiB of memory; 4,900 measured."""
 
@@ -278,8 +282,20 @@ def write_rows(
             lake.append(table, rows.frame, transaction, max_rows)
     elif table in _KEYED:
         lake.merge(table, keep_last_per_key(rows, table), transaction)
-    else:
+    elif lake.uses_delta_rs or rows.num_rows <= SENT_ROWS:
         lake.append(table, rows, transaction)
+    else:
+        with releasing():
+            lake.append(table, _send_in_parts(lake, table, rows), transaction)
+
+
+def _send_in_parts(lake: Lake, table: str, rows: pa.Table) -> DataFrame:
+    """Store rows temporarily, because the driver's heap holds all of a frame from Arrow."""
+    parts = []
+    for start in range(0, rows.num_rows, SENT_ROWS):
+        part = frame_from_arrow(lake.spark, rows.slice(start, SENT_ROWS), TABLES[table].schema)
+        parts.append(checkpoint(part, detached=True))
+    return reduce(lambda earlier, later: earlier.union(later), parts)
 
 
 def _write_loads(lake: Lake, rows: Sequence[Row], pending: Sequence[str] = ()) -> None:

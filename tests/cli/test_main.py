@@ -130,8 +130,8 @@ def test_a_lake_that_is_not_there_is_bad_input(capsys, monkeypatch, tmp_path, wo
         (["load"], "specify a PATH"),
         (["load", ""], "the path is empty"),
         (["ingest", "no.mqsc", "", "--snapshot", "S"], "the path is empty"),
-        (["load", "s3://bucket/puts.csv"], "s3://… is a URI"),
-        (["report", "--out", "s3://bucket/report"], "s3://… is a URI"),
+        (["load", "hdfs:///puts.csv"], "hdfs: URI"),
+        (["report", "--out", "s3:///report"], "BUCKET"),
         (["state", "export", "gs://bucket/memory.parquet"], "gs://… is a URI"),
         (["lint", "--gates", "s3://bucket/gates"], "s3://… is a URI"),
         (

@@ -1,19 +1,25 @@
 """spark-submit: to a standalone cluster, and to executors whose Python lacks the package."""
 
 import os
+import signal
 import subprocess
 import sys
 import sysconfig
 from pathlib import Path
 
+import disturbed_daily
 import pyarrow.parquet as pq
 import pyspark
 import pytest
 import routing_jobs
-from lake_rows import differing
+from lake_rows import differing, rows_of
+from nightly import write_dumps, write_puts
+from object_stores import BUCKET, s3_server
+from platform_jars import S3A, S3A_EXCLUDED, platform_jars
 from standalone import standalone_cluster
 
 from clwl_spark.cli import main
+from clwl_spark.filesystem import access
 from clwl_spark.spark.conf import INTERPRETED
 from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.java import java_home
@@ -24,6 +30,7 @@ FEW_TASKS = (
     "--conf=spark.sql.shuffle.partitions=2",
     "--conf=spark.databricks.delta.snapshotPartitions=1",
 )
+SHORT_RUN = "-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=240m -XX:+UseSerialGC"
 
 pytestmark = pytest.mark.usefixtures("_without_java")
 
@@ -94,6 +101,52 @@ def test_hops_and_state_are_the_same_after_an_executor_is_killed(tmp_path):
     assert rows("disturbed", "state", "qmgr") == rows("calm", "state", "qmgr")
     forwarded = [(x["order_no"], x["dest_qmgr"]) for x in hops.to_pylist() if x["hop"] == 2]
     assert forwarded == [(f"order {x}", ("ONE", "TWO")[x % 2]) for x in range(2501, 5002)]
+
+
+@pytest.fixture
+def store(tmp_path, monkeypatch):
+    """An S3 server, whose address and credentials every new process inherits."""
+    for name in access.store_variables():
+        monkeypatch.delenv(name)
+    with s3_server(tmp_path) as server:
+        for name, value in (server.environment | {"AWS_ENDPOINT_URL": server.endpoint}).items():
+            monkeypatch.setenv(name, value)
+        yield server.store()
+
+
+@pytest.mark.timeout(2400)
+def test_the_daily_job_in_s3_survives_a_killed_executor_and_driver(store, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    dumps = write_dumps(0)
+    for file in (*dumps.iterdir(), write_puts(0, hour=9), write_puts(0, hour=10)):
+        store.put(str(file), file.read_bytes())
+    assert main(["daily", f"--topology={dumps}", "--records=records", "--lake=calm"]) == 0
+
+    root = f"s3a://{BUCKET}"
+    lake = f"{root}/lake"
+    jars = ",".join(map(str, platform_jars(S3A, S3A_EXCLUDED)))
+    job = [
+        *FEW_TASKS,
+        *(f"--conf={name}={value}" for name, value in INTERPRETED.items()),
+        *(f"--conf=spark.{jvm}.extraJavaOptions={SHORT_RUN}" for jvm in ("driver", "executor")),
+        f"--jars={jars}",
+        f"--py-files={routing_jobs.__file__}",
+        disturbed_daily.__file__,
+    ]
+    daily = ["daily", f"--topology={root}/{dumps}", f"--records={root}/records", f"--lake={lake}"]
+    daily += [f"--report={root}/out", "--fail-on=unknown", "--set=state_partitions=1"]
+    # With one worker, the executor that is killed holds all the puts.
+    with standalone_cluster(tmp_path / "cluster", workers=1) as master:
+        killed = submitted(tmp_path, master, sys.executable, *job, "disturbed", *daily)
+        assert killed.returncode == -signal.SIGKILL, killed.stdout[-3000:] + killed.stderr[-3000:]
+        executors = list(tmp_path.glob("cluster/worker0/app-*/*/stderr"))
+        assert len(executors) > 1
+        assert rows_of(lake, "messages") == rows_of("calm", "messages")
+        retry = submitted(tmp_path, master, sys.executable, *job, "calm", *daily)
+    assert retry.returncode == 0, retry.stdout[-3000:] + retry.stderr[-3000:]
+    assert store.head("out/report.html")["size"]
+    for table in ("messages", "outcomes", "hops"):
+        assert rows_of(lake, table) == rows_of("calm", table)
 
 
 def test_the_remedy_is_named(tmp_path):

@@ -69,7 +69,7 @@ def in_store(spark, exports, root):
     _to_delta(cw.route(stream.parquet(f"{root}/puts"), topology), f"{root}/stream")
 
 
-def _kill_own_executor():
+def kill_own_executor():
     """Kill the JVM that started this worker's daemon (Linux)."""
     pid = Path(f"/proc/{os.getppid()}/stat").read_text().rpartition(")")[2].split()[1]
     assert "CoarseGrainedExecutorBackend" in Path(f"/proc/{pid}/cmdline").read_text()
@@ -95,7 +95,7 @@ def losing_an_executor(spark, exports, root):
         for batch in batches:
             if TaskContext.get().partitionId() == 2 and not Path(root, "killed").exists():
                 Path(root, "killed").touch()
-                _kill_own_executor()
+                kill_own_executor()
             yield batch
 
     route(0, None)[1].write.parquet(f"{root}/disturbed/state")

@@ -6,8 +6,8 @@ from zoneinfo import ZoneInfo
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT
 from clwl_spark.tables import TABLES
 from clwl_spark.text.limits import LimitError
+from clwl_spark.traffic.file_reading import read_new_content
 from clwl_spark.traffic.ledger import LoadedContents
-from clwl_spark.traffic.load import read_new_content
 from clwl_spark.traffic.model import FileOptions
 from clwl_spark.traffic.record_files import read_record_files
 from clwl_spark.traffic.records.trace_puts import derive_traced_puts
@@ -22,7 +22,7 @@ NOTHING = LoadedContents()
 def read(data, known=NOTHING, options=OPTIONS):
     """What `clwl load` reads of a file with these bytes; its rows by table, as they are written."""
     found = read_new_content(data, 0, FILE, known, options)
-    if found is None:
+    if found.is_loaded:
         return None, []
     traces = derive_traced_puts(read_record_files([found], lambda *_: None), [found.name])
     told = [("messages", traces.messages), ("observed_routes", traces.routes)]

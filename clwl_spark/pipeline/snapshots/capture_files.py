@@ -5,11 +5,12 @@ from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, tzinfo
-from pathlib import Path, PurePath
+from pathlib import PurePath
 from typing import Final, Self
 
 import xxhash
 
+from clwl_spark.filesystem.locations import source_name
 from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.deployments import QMGR_NAME
 from clwl_spark.mq.read.dumps import ends_within_command, find_dumps
@@ -123,10 +124,11 @@ def _is_named_after(file: str, qmgr: str) -> bool:
 def _scan(sources: Sources, zone: tzinfo | None) -> dict[tuple[str, str], DefiningFile]:
     """Describe each dump by (file, queue manager), and the rest of a file by (file, '')."""
     files = {}
+    paths = {source_name(path): path for path in sources.files}
 
     def scan(text: str, name: str, _observer: str | None) -> FileReading:
         # Only its modification time shows that a script was exported again.
-        modified = Path(name).stat().st_mtime if Path(name).is_file() else ""
+        modified = paths[name].stat().st_mtime if name in paths else ""
         files[name, ""] = DefiningFile(
             name,
             _digest(f"{modified}{text}"),

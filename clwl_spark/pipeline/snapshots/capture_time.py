@@ -9,6 +9,7 @@ from dataclasses import replace
 from datetime import UTC, datetime, tzinfo
 from typing import Final, NamedTuple
 
+from clwl_spark.filesystem.locations import source_name
 from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.dumps import find_dumps
 from clwl_spark.mq.read.texts import FileReading
@@ -123,5 +124,5 @@ def _last_modified(sources: Sources) -> Start | None:
     if sources.text is not None or not sources.files:
         return None
     seconds, path = max((x.stat().st_mtime, x) for x in sources.files)
-    reason = f"when {path} was last modified, because no file states a capture time"
+    reason = f"when {source_name(path)} was last modified, because no file states a capture time"
     return Start(datetime.fromtimestamp(seconds, UTC), reason)

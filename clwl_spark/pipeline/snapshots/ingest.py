@@ -18,6 +18,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import IngestError, LakeStateError, first_names
+from clwl_spark.filesystem.locations import source_name
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.attributes import Role, column_default, columns_with_role
 from clwl_spark.mq.read.records import UNKNOWN_ATTRIBUTE, PassedOver, Reject
@@ -145,7 +146,7 @@ class FileDigests:
         self._files: dict[str, tuple[int, str]] = {}
         for at, path in enumerate(sources.files if sources.needs_workers else ()):
             with suppress(OSError), path.open("rb") as file:  # Reading reports the error.
-                self._files[str(path)] = at, hashlib.file_digest(file, "sha256").hexdigest()
+                self._files[source_name(path)] = at, hashlib.file_digest(file, "sha256").hexdigest()
 
     def read_changed(
         self, read: Callable[[Sources], SnapshotContent], stored: Tables
@@ -153,7 +154,7 @@ class FileDigests:
         """Merge MQ files into a stored snapshot, skipping queue managers with unchanged files."""
         if unchanged := self._unchanged_qmgrs():
             skipped = {file for x in unchanged.values() for file in x.files}
-            rest = tuple(x for x in self._sources.files if str(x) not in skipped)
+            rest = tuple(x for x in self._sources.files if source_name(x) not in skipped)
             with suppress(IngestError):  # A file may need the others to name its queue manager.
                 content = read(replace(self._sources, files=rest))
                 if (

@@ -6,13 +6,14 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from clwl_spark.filesystem.locations import Location
 from clwl_spark.mq.vocabulary import REASON_TEXTS, STATUS_TIERS
 from clwl_spark.paths.findings import Finding
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.hops.dispositions import format_amount
 from clwl_spark.pipeline.skipped import skipped_text, watching_skipped
 from clwl_spark.render.estate import Inventory, map_estate
-from clwl_spark.render.output_files import write_output_file
+from clwl_spark.render.output_files import write_page
 from clwl_spark.render.report.data import ReportData
 from clwl_spark.render.report.history import History, read_history
 from clwl_spark.render.report.page import (
@@ -45,7 +46,7 @@ _HEADINGS: Final = {
 class ReportResult:
     """The report's file and its content."""
 
-    file: Path
+    file: Location
     data: ReportData
     traffic: WholePaths
     surprises: list[Finding]
@@ -72,7 +73,7 @@ class ReportResult:
         }
 
 
-def write_report(context: Context, folder: Path) -> ReportResult:
+def write_report(context: Context, folder: Location) -> ReportResult:
     """Write report.html into a folder, which is created if necessary.
 
     Raises:
@@ -102,7 +103,7 @@ def write_report(context: Context, folder: Path) -> ReportResult:
     lead += [totals_text(data), *cause_lines(history, _MAX_CAUSES)]
     title, file = f"Routing report: {Path(head.lake).name}", folder / "report.html"
     html = report_page(title, documents, [*filter(None, lead)], conformity_section(data))
-    write_output_file(file, html, "report")
+    write_page(file, html, "report")
     return ReportResult(file, data, traffic, findings, round(time.monotonic() - started, 3))
 
 

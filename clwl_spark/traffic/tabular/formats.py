@@ -11,11 +11,12 @@ from typing import Final
 import pyarrow as pa
 import pyarrow.parquet as pq
 
+from clwl_spark.errors import is_full_disk
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT
 from clwl_spark.mq.traffic.read import Bytes, RejectedRecord
 from clwl_spark.tables.cells import with_valid_utf8
 from clwl_spark.text.encoding import encoding_from_bom, to_utf8
-from clwl_spark.traffic.spool import end_of_line, mapped_bytes
+from clwl_spark.traffic.spool import SLICE, end_of_line, mapped_bytes, spool_tables
 from clwl_spark.traffic.tabular.csv_tables import HEADER_BYTES, find_header, read_csv_table
 from clwl_spark.traffic.tabular.file_table import FileTable, UnreadableFileError
 from clwl_spark.traffic.tabular.json_tables import BETWEEN, read_json_table
@@ -23,6 +24,7 @@ from clwl_spark.traffic.tabular.json_tables import BETWEEN, read_json_table
 PARQUET: Final = b"PAR1"
 ARROW: Final = b"ARROW1"
 _BEGINNING: Final = 4 << 10
+_PARQUET_ROWS_IN_MEMORY: Final = 1 << 18
 _BLOCK: Final = 8 << 20
 _JSON: Final = re.compile(rf"{BETWEEN}(\{{|\[(?![A-Za-z][\w ]*\]))".encode())
 """The start of JSON, but not of a header with SQL Server's [Name]."""
@@ -45,12 +47,14 @@ def _read_parquet_or_arrow(data: Bytes) -> pa.Table:
     try:
         source = pa.BufferReader(pa.py_buffer(data))
         if data[:4] == PARQUET:
-            rows = with_valid_utf8(pq.read_table(source, coerce_int96_timestamp_unit="us"))
+            rows = _read_parquet(source)
         else:
             rows = pa.ipc.open_file(source).read_all()
             rows.validate(full=True)  # Damaged data would otherwise crash the process.
         names = rows.column_names
     except (pa.ArrowException, OSError, UnicodeError) as error:
+        if isinstance(error, MemoryError) or is_full_disk(error):
+            raise  # The file is not at fault.
         raise UnreadableFileError(
             f"the file is truncated or damaged ({error}). Copy or export it again"
         ) from error
@@ -59,6 +63,20 @@ def _read_parquet_or_arrow(data: Bytes) -> pa.Table:
             "the file has duplicate field names: give each field a different name"
         )
     return rows.rename_columns(names)
+
+
+def _read_parquet(source: pa.BufferReader) -> pa.Table:
+    """Read a Parquet file. Many rows go to a temporary file, to keep the memory level."""
+    file = pq.ParquetFile(source, coerce_int96_timestamp_unit="us")
+    if file.metadata.num_rows <= _PARQUET_ROWS_IN_MEMORY:
+        return with_valid_utf8(pq.read_table(source, coerce_int96_timestamp_unit="us"))
+    # Arrow cannot read a nested dictionary in batches that span row groups.
+    parts = (
+        with_valid_utf8(pa.table(batch))
+        for group in range(file.num_row_groups)
+        for batch in file.iter_batches(SLICE, [group])
+    )
+    return spool_tables(with_valid_utf8(pa.Table.from_batches([], file.schema_arrow)).schema, parts)
 
 
 def can_grow(data: Bytes) -> bool:

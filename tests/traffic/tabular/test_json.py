@@ -87,7 +87,7 @@ def test_a_single_line_with_puts_and_a_reject_is_loaded_once():
     text = json.dumps({"puts": [put("A"), put("no name")]})
     first = table(text)
     assert column(first, "object_name") == ["A"]
-    assert table(text, after=first) is None
+    assert table(text, after=first).is_loaded
 
 
 @pytest.mark.parametrize("depth", [60, 100_000])

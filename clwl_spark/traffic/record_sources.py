@@ -1,0 +1,111 @@
+"""Find the files and Delta tables of a load, in local folders and in object stores."""
+
+import hashlib
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final
+
+from clwl_spark.errors import InputError
+from clwl_spark.filesystem.files import list_files
+from clwl_spark.filesystem.locations import Location, StorePath
+from clwl_spark.filesystem.store_inputs import StoreFile, find_files
+from clwl_spark.mq.read.records import PassedOver
+from clwl_spark.snapshots.input_files import NoFilesError, find_sources
+from clwl_spark.traffic.delta_tables import separate_delta_tables
+from clwl_spark.traffic.tabular.containers import PlainFile
+from clwl_spark.traffic.tabular.file_table import replace_surrogates
+
+SourceFile = Path | StoreFile
+
+_DELTA_LOG: Final = "/_delta_log/"
+_PARTITION_FOLDERS: Final = re.compile(r"(/[^/=]+=[^/]*)+$")
+
+
+class NothingLoadedError(InputError):
+    """No file has a usable record, or `strict` found a reject. The lake is unchanged."""
+
+
+class NoRecordFilesError(NothingLoadedError, NoFilesError):
+    """The folders are empty."""
+
+
+@dataclass(frozen=True, slots=True)
+class RecordSources:
+    """The input of a load.
+
+    Attributes:
+        text: standard input, if it is read.
+        passed: files that cannot be read, such as pipes.
+    """
+
+    files: Sequence[SourceFile] = ()
+    delta_tables: Sequence[Location] = ()
+    text: bytes | None = field(default=None, repr=False)
+    passed: Sequence[PassedOver] = ()
+
+    @property
+    def objects(self) -> list[StoreFile]:
+        return [file for file in self.files if isinstance(file, StoreFile)]
+
+
+def find_record_sources(locations: Sequence[Location]) -> RecordSources:
+    """List the local files, and then those in stores.
+
+    Raises:
+        IngestError: a local path does not exist, or there are no files.
+    """
+    local = _find_local([path for path in locations if isinstance(path, Path)])
+    files = list(local.files)
+    tables = list(local.delta_tables)
+    passed = list(local.passed)
+    for location in locations:
+        if isinstance(location, StorePath):
+            found = _find_in_store(location.uri)
+            files += found.files
+            tables += found.delta_tables
+            passed += found.passed
+    if not (files or tables) and local.text is None:
+        raise NoRecordFilesError(
+            f"no files in {', '.join(map(str, locations))}: the folder is empty, or has only "
+            "hidden, marker or temporary files. Check the export of the puts or MQ's records"
+        )
+    by_name = {str(file): file for file in files}
+    return RecordSources(list(by_name.values()), list(dict.fromkeys(tables)), local.text, passed)
+
+
+def _find_local(paths: Sequence[Path]) -> RecordSources:
+    try:
+        sources = find_sources(paths)
+    except NoFilesError:
+        return RecordSources()
+    files, tables = separate_delta_tables(sources.files)
+    return RecordSources(files, tables, sources.text, sources.passed)
+
+
+def _find_in_store(uri: str) -> RecordSources:
+    # A Delta table's partition also has the files that its log has removed.
+    above = _PARTITION_FOLDERS.sub("", uri)
+    if above != uri and list_files(above + _DELTA_LOG):
+        return RecordSources(delta_tables=[StorePath(above)])
+
+    files = find_files(uri)
+    if not files:
+        return RecordSources(passed=[PassedOver(uri, "it does not exist, or has no input files")])
+    roots = sorted({file.uri.partition(_DELTA_LOG)[0] for file in files if _DELTA_LOG in file.uri})
+    prefixes = tuple(f"{root}/" for root in roots)
+    return RecordSources(
+        [file for file in files if not file.uri.startswith(prefixes)],
+        [StorePath(root) for root in roots if not root.startswith(prefixes)],
+    )
+
+
+def on_disk(source: SourceFile, folder: Path) -> PlainFile:
+    """Return a local file as it is, and download an object unless `folder` has it already."""
+    if isinstance(source, Path):
+        return PlainFile(replace_surrogates(str(source)), source)
+    copy = folder / hashlib.sha256(source.uri.encode()).hexdigest()
+    if not copy.exists():
+        source.download(copy)
+    return PlainFile(source.uri, copy)

@@ -1,0 +1,133 @@
+"""Spark's executors read files of puts with the same result as the driver."""
+
+import gzip
+from pathlib import Path
+
+import pandas as pd
+import pytest
+from lake_rows import rows_of
+from nightly import at
+
+import clwl_spark as cw
+from clwl_spark.spark import stored_rows
+from clwl_spark.store.lake import Lake
+from clwl_spark.traffic import executor_files, load_inputs, writing
+
+pytestmark = [pytest.mark.full, pytest.mark.spark]
+
+
+def puts(numbers):
+    """Return puts that share times, so that their order depends on the file and the line."""
+    return pd.DataFrame(
+        {
+            "qm": "SHOP",
+            "time": at(0, number // 6).isoformat(),
+            "queue": "not a name" if number % 10 == 7 else "ORDERS",
+            "msgid": f"{number + 1:048X}",
+            "remark": "two\nlines",
+        }
+        for number in numbers
+    )
+
+
+def stored(lake):
+    rows = {}
+    for table in ("messages", "repeated_puts", "loads", "load_rejects", "load_problems"):
+        frame = lake.tables.in_memory(table).to_pandas()
+        frame = frame.drop(columns=["loaded_at", "unloaded_at", "transaction_id"], errors="ignore")
+        rows[table] = sorted(map(repr, frame.to_dict("records")))
+    return rows
+
+
+@pytest.fixture
+def load_both_ways(spark, tmp_path, monkeypatch):
+    """Load the folder `records` into two lakes, and return the files that needed the driver."""
+    monkeypatch.chdir(tmp_path)
+    Path("records").mkdir()
+    on_driver = set()
+    read_file = load_inputs.read_file
+
+    def noting(source, *others):
+        on_driver.add(Path(source.name).name)
+        return read_file(source, *others)
+
+    def load(**options):
+        results = []
+        size = sum(file.stat().st_size for file in Path("records").iterdir())
+        for name, task_bytes in (("driver", 2 * size), ("executors", 1)):
+            on_driver.clear()
+            monkeypatch.setattr(executor_files, "TASK_BYTES", task_bytes)
+            with cw.lake(tmp_path / name, spark=spark, create=True) as lake:
+                results.append((lake.load("records", **options).to_json(), stored(lake)))
+        assert results[1][0] == results[0][0]
+        assert results[1][1] == results[0][1]
+        return on_driver
+
+    monkeypatch.setattr(load_inputs, "read_file", noting)
+    return load
+
+
+@pytest.mark.core
+def test_rows_and_rejects_of_several_formats_equal_those_of_the_driver(load_both_ways):
+    text = puts(range(0, 60, 3)).to_csv(index=False) + "too,few\n"
+    Path("records/a.csv").write_text(text)
+    Path("records/a-copy.csv").write_text(text)
+    lines = puts(range(1, 60, 3)).to_json(orient="records", lines=True) + '{"qm": "SH'
+    Path("records/b.jsonl.gz").write_bytes(gzip.compress(lines.encode()))
+    puts(range(2, 60, 3)).to_parquet("records/c.parquet")
+    Path("records/d.parquet").write_bytes(b"PAR1 cut short")
+    assert not load_both_ways()
+
+
+def test_overlapping_grown_and_corrected_files_equal_those_of_the_driver(load_both_ways):
+    puts(range(30)).to_csv("records/a.csv", index=False)
+    assert not load_both_ways()
+    puts(range(20, 40, 2)).to_parquet("records/b.parquet")
+    puts(range(21, 30, 2)).to_parquet("records/c.parquet")
+    assert not load_both_ways()
+    grown = puts([*range(30), *range(50, 60)])
+    grown.to_csv("records/a.csv", index=False)
+    assert not load_both_ways()
+    grown.assign(queue="ORDERS").to_csv("records/a.csv", index=False)
+    load_both_ways()
+
+
+def test_given_numbers_and_a_period_equal_those_of_the_driver(load_both_ways):
+    for start in (0, 12, 24):
+        numbers = range(start, start + 12)
+        puts(numbers).assign(put_seq=numbers).to_parquet(f"records/{start}.parquet")
+    assert not load_both_ways(since=at(0, 3))
+
+
+def test_files_that_repeat_each_other_are_compared_on_the_driver(load_both_ways):
+    puts(range(20)).to_parquet("records/a.parquet")
+    puts(range(10, 30)).to_parquet("records/b.parquet")
+    assert load_both_ways() == {"a.parquet", "b.parquet"}
+
+
+def test_puts_are_numbered_together_with_those_in_an_archive(load_both_ways):
+    puts(range(0, 20, 2)).to_parquet("records/a.parquet")
+    puts(range(1, 20, 2)).to_csv("records/b.csv.zip", index=False)
+    assert "a.parquet" in load_both_ways()
+
+
+def test_the_driver_reads_a_file_that_differs_on_the_executors(load_both_ways, monkeypatch):
+    puts(range(20)).to_parquet("records/a.parquet")
+    monkeypatch.setattr(executor_files, "_size_and_time", lambda _: (0, 0))
+    assert load_both_ways() == {"a.parquet"}
+
+
+def test_the_drivers_rows_reach_spark_in_parts_and_in_one_commit(spark, tmp_path, monkeypatch):
+    file = tmp_path / "puts.parquet"
+    puts(range(30)).to_parquet(file)
+    with cw.lake(tmp_path / "whole", spark=spark, create=True) as lake:
+        lake.load(file)
+        rows = lake.tables.in_memory("messages")
+    with cw.lake(tmp_path / "parts", spark=spark, create=True) as lake:
+        lake.tables.create([writing.MESSAGES])
+        monkeypatch.setattr(Lake, "uses_delta_rs", False)
+        monkeypatch.setattr(writing, "SENT_ROWS", 20)
+        monkeypatch.setattr(stored_rows, "DRIVER_BYTES", 0)
+        for _ in range(2):
+            writing.write_rows(lake.tables, "messages", rows, writing.load_transaction("once"))
+    assert rows_of(tmp_path / "parts", "messages") == rows_of(tmp_path / "whole", "messages")
