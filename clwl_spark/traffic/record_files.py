@@ -216,7 +216,7 @@ def _spool_operations(spool: TableSpool, part: FilePart, operations: pa.Table) -
 
 
 def _opens_and_closes(operations: pa.Table) -> pa.Table:
-    """Return the MQOPENs and MQCLOSEs that succeeded."""
+    """Return the MQOPENs, MQCLOSEs and ends of units of work that succeeded."""
     is_mark = pc.less(operations[o.KIND], OperationKind.PUT.value)
     is_good = pc.equal(pc.fill_null(operations["reasoncode"], 0), 0)
     return operations.filter(pc.and_(is_mark, is_good))
@@ -259,6 +259,7 @@ def add_traced_puts(
     for number, file in enumerate(files):
         messages, routes = (slice(x[number], x[number + 1]) for x in ends)
         file.repeated += int(trace.repeated[number])
+        file.needless += Counter({"backed-out put": int(trace.backed_out[number])})
         has_puts = bool(trace.messages_of[number] or trace.repeated[number])
         file.is_joint = has_puts and bool(trace.repeated.any())
         _add_new_traced_rows(file, trace, in_lake, messages, routes)

@@ -54,7 +54,7 @@ def without_connection_ids(events: list[Row]) -> list[Row]:
 
 
 def _event(qmgr: str, last: Row, data: Row) -> Row:
-    when = datetime.fromtimestamp(last["highresTime"] // 1_000_000, UTC)
+    when = datetime.fromisoformat(f"{last['operationDate']}T{last['operationTime']}Z")
     return {
         "eventSource": {
             "objectName": "SYSTEM.ADMIN.TRACE.ACTIVITY.QUEUE",
@@ -99,6 +99,8 @@ def _operations(puts: list[Row]) -> Iterator[Row]:
 
 def _operation(name: str, put: Row) -> Row:
     when = put["put_time"].astimezone(UTC)
+    # IBM lists HighResTime only for the calls that put or get a message.
+    exact = {"highresTime": round(when.timestamp() * 1_000_000)}
     return {
         "operationId": name,
         "threadId": 1,
@@ -106,7 +108,7 @@ def _operation(name: str, put: Row) -> Row:
         "operationTime": f"{when:%H:%M:%S}",
         "compCode": {"name": "Ok", "value": 0},
         "reasonCode": {"name": "None", "value": 0},
-        "highresTime": round(when.timestamp() * 1_000_000),
+        **(exact if name in ("Put", "Put1", "Get") else {}),
     }
 
 

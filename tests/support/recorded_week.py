@@ -221,7 +221,7 @@ class Tracer:
         time, is_topic = _clock(call), call["object_type"] == "TOPIC"
         common = {
             "threadId": connection, "operationDate": f"{time:%F}", "operationTime": f"{time:%T}",
-            "highresTime": round(time.timestamp() * 1e6), "objectType": call["object_type"].title(),
+            "objectType": call["object_type"].title(),
             "objectString" if is_topic else "objectName": call["object_name"],
             "objectQueueMgrName": call["object_qmgr"],
             "compCode": {"name": "Failed" if call["reason"] else "Ok"},
@@ -240,6 +240,7 @@ class Tracer:
             handles[key] = common["hobj"]
         yield common | {
             "operationId": "Put" if "hobj" in common else "Put1", "msgType": call["type"],
+            "highresTime": round(time.timestamp() * 1e6),
             "resolvedQueueName": call.get("dest_object") or "",
             "resolvedQueueMgr": call.get("dest_qmgr") or "",
             "resolvedLocalQueueName": call.get("xmitq") or call.get("dest_object") or "",

@@ -1,7 +1,9 @@
 """Parse application activity trace, from amqsevt and amqsact.
 
-Each MQOPEN, MQCLOSE and put gives one row, and other operations are only counted. Message bodies,
-users and connection names are ignored. amqsact's text, verbose or terse, is first converted to the
+Each MQOPEN, MQCLOSE, put and end of a unit of work gives one row, and other operations are only
+counted. Message bodies, users and connection names are ignored.
+
+amqsact's text, verbose or terse, is first converted to the
 document that amqsevt would write. Fields are named as in `amqsevt -o json`: PCF parameters without
 their prefix.
 
@@ -30,8 +32,10 @@ from clwl_spark.mq.traffic.records import (
 
 
 class OperationKind(IntEnum):
-    """The MQI calls that give a row."""
+    """The MQI calls that give a row. The puts have the highest numbers."""
 
+    BACK = -3
+    COMMIT = -2
     OPEN = 0
     CLOSE = 1
     PUT = 2
@@ -74,6 +78,16 @@ _KINDS: Final[Mapping[object, OperationKind]] = {
     )
     for name in (kind.name.title(), f"MQXF_{kind.name}", f"MQ{kind.name}", number, str(number))
 }
+_ENDS_OF_WORK: Final[Mapping[object, OperationKind]] = {
+    spelling: kind
+    for kind, names in (
+        (OperationKind.BACK, ("BACK", "XAROLLBACK")),
+        # Another connection can commit an XA transaction, so the start of the next one ends it too.
+        (OperationKind.COMMIT, ("CMIT", "DISC", "XACOMMIT", "XASTART")),
+    )
+    for name in names
+    for spelling in (name.title(), f"MQXF_{name}", f"MQ{name}")
+} | {5: OperationKind.COMMIT, 15: OperationKind.COMMIT, 16: OperationKind.BACK}
 _OTHERS: Final = re.compile(
     r"(?:MQXF_|MQ)?(?:CONNX?|DISC|GET|INQ|SET|BEGIN|CMIT|BACK|STAT|CB|CTL|CALLBACK|SUB|SUBRQ|INIT|"
     r"TERM|DATA_CONV_ON_GET|XA ?\w+|AX ?\w+|[1-5]|[1-4]\d)",
@@ -109,6 +123,14 @@ class ActivityEvent(NamedTuple):
     application: str | None = None
 
 
+class WrittenAt(NamedTuple):
+    """When MQ put a trace message, in seconds since 1970, and the local end of its interval."""
+
+    epoch: int
+    date: str
+    time: str
+
+
 @dataclass(slots=True)
 class Operations:
     """The traced events and operations of a file, in order.
@@ -117,12 +139,14 @@ class Operations:
         rows: (kind, index of the event, position in it, values of FIELDS); None = no such field.
         refused: (line, text, reason) for each invalid operation.
         others: the number of other operations, by name.
+        written: by the index of the event. amqsact does not print it.
     """
 
     events: list[ActivityEvent] = field(default_factory=list)
     rows: list[tuple[Any, ...]] = field(default_factory=list)
     refused: list[tuple[int, str, str]] = field(default_factory=list)
     others: Counter[str] = field(default_factory=Counter)
+    written: dict[int, WrittenAt] = field(default_factory=dict)
 
 
 def is_trace(document: Document) -> bool:
@@ -144,6 +168,11 @@ def add_operations(document: Document, line: int, operations: Operations) -> Non
         )
     event = len(operations.events)
     operations.events.append(_parse_event(document, data, line))
+    created = document.get("eventCreation")
+    epoch = created.get("epoch") if isinstance(created, dict) else None
+    if isinstance(epoch, int) and 0 < epoch < 1 << 37:
+        end = (text_field(data, "endDate"), text_field(data, "endTime"))
+        operations.written[event] = WrittenAt(epoch, *end)
     rows, kinds = operations.rows, _KINDS
     for at, operation in enumerate(trace):
         if not isinstance(operation, dict):
@@ -167,10 +196,11 @@ def add_operations(document: Document, line: int, operations: Operations) -> Non
             else text_field({"": _constant_name(row[0])}, "")
         )
         kind = kinds.get(name)
+        if kind is None:
+            _count_other_operation(name, line, operations)
+            kind = _ENDS_OF_WORK.get(name)
         if kind is not None:
             rows.append((kind, event, at, *row))
-        else:
-            _count_other_operation(name, line, operations)
 
 
 @lru_cache(_MAX_SHAPES)

@@ -5,6 +5,7 @@ Grain: one row per operation. The table is not stored; `trace_puts` derives mess
 
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from datetime import datetime
 from functools import lru_cache
 from typing import Any, Final
@@ -18,7 +19,8 @@ from numpy.typing import NDArray
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT
 from clwl_spark.mq.traffic.activity import FIELDS, ActivityEvent, OperationKind, Operations
 from clwl_spark.mq.traffic.read import RejectedRecord
-from clwl_spark.tables.timestamps import to_epoch_micros
+from clwl_spark.tables.timestamps import SECOND, to_epoch_micros
+from clwl_spark.traffic.records.clocks import TraceClock
 from clwl_spark.traffic.spool import (
     Gatherer,
     Longs,
@@ -74,6 +76,7 @@ _EVENT_COLUMNS: Final = ActivityEvent._fields
 _OPEN_TIME_FIELDS: Final = ("highrestime", "operationdate", "operationtime")
 _INT32_LIMIT: Final = 1 << 31
 _MAX_MICROS: Final = 253_402_300_800_000_000
+MQOO_OUTPUT: Final = 0x10
 _SET_BY_PUTTER: Final = 0x200 | 0x800
 """MQPMO_PASS_ALL_CONTEXT and MQPMO_SET_ALL_CONTEXT: put date and time are another message's."""
 _WARNING: Final = re.compile(r"warning|^1$", re.IGNORECASE)
@@ -102,8 +105,13 @@ def operations_table(
     columns[TIME], columns[IS_EXACT] = _operation_times(raw, columns["putoptions"], zone, errors)
     columns[OPENED_AT] = _opened_at(raw)
     columns["reasoncode"] = _clear_warning_reasons(columns["reasoncode"], raw["compcode"])
+    columns[TIME] = _date_other_calls(operations, raw, columns, zone)
+    _reject_undated_failures(columns, errors)
     columns |= _event_columns(operations.events, columns[EVENT])
-    columns[STARTED], columns[CONTEXT] = _event_starts(columns), _put_context(raw)
+    columns[STARTED], columns[CONTEXT] = (
+        _event_starts(operations.events, columns),
+        _put_context(raw),
+    )
     table = pa.table([columns[name] for name in SCHEMA.names], schema=SCHEMA)
     if not errors:
         return table, []
@@ -137,15 +145,70 @@ def _event_columns(events: Sequence[ActivityEvent], indices: pa.Array) -> dict[s
     }
 
 
-def _event_starts(columns: Mapping[str, pa.Array]) -> Longs:
+def _event_starts(events: Sequence[ActivityEvent], columns: Mapping[str, pa.Array]) -> Longs:
     """Return the time that orders each call's event, or 0 if its sequence number is enough.
 
     The numbers restart when a thread connects again, which only a connection ID would show.
     """
-    event, time = columns[EVENT].to_numpy(), columns[TIME].cast(pa.int64()).fill_null(_MAX_MICROS)
-    first = np.full(event[-1] + 1, _MAX_MICROS)
-    np.minimum.at(first, event, time.to_numpy())
-    return np.where(columns[IS_CONNECTION], 0, first[event] % _MAX_MICROS)
+    event = columns[EVENT].to_numpy()
+    time = columns[TIME].cast(pa.int64()).fill_null(_MAX_MICROS).to_numpy()
+    is_exact = columns[IS_EXACT].to_numpy(zero_copy_only=False)
+    has_exact = np.zeros(len(events), dtype=np.bool_)
+    has_exact[event[is_exact]] = True
+    is_best = is_exact | ~has_exact[event]
+    first = np.full(len(events), _MAX_MICROS)
+    np.minimum.at(first, event[is_best], time[is_best])
+    first %= _MAX_MICROS
+
+    # Within one second, an event without an exact time stays behind the one above it in the file.
+    previous: dict[tuple[str, str], tuple[int, int]] = {}
+    for number in np.flatnonzero(first).tolist():
+        own = events[number]
+        start, sequence = previous.get((own.qmgr, own.connection), (0, 0))
+        if not has_exact[number] and first[number] // SECOND == start // SECOND:
+            first[number] = max(first[number], start + (sequence + 1 if own.sequence == 0 else 0))
+        previous[own.qmgr, own.connection] = first[number], own.sequence
+    return np.where(columns[IS_CONNECTION], 0, first[event])
+
+
+def _date_other_calls(
+    operations: Operations,
+    raw: Mapping[str, Sequence[Any]],
+    columns: Mapping[str, pa.Array],
+    zone: ZoneInfo | None,
+) -> pa.Array:
+    """Complete the times with those of the calls that are not puts."""
+    if not columns[TIME].null_count:
+        return columns[TIME]
+    times = columns[TIME].cast(pa.int64()).fill_null(0).to_numpy().copy()
+    event = columns[EVENT].to_numpy()
+    dated = np.flatnonzero(times)
+    samples = dated[run_starts(event[dated])].tolist()
+    clock = TraceClock(operations, raw, {row: int(times[row]) for row in samples}, zone)
+    is_other = columns[KIND].to_numpy() < OperationKind.PUT
+    for row in np.flatnonzero(is_other & (times == 0)).tolist():
+        time = clock.time_of(row) or 0
+        # A whole second must not move a call before the put that precedes it.
+        if row and event[row - 1] == event[row] and 0 < times[row - 1] - time < SECOND:
+            time = times[row - 1]
+        times[row] = time
+    return pa.array(times, mask=(times <= 0) | (times >= _MAX_MICROS)).cast(_TIMESTAMP)
+
+
+def _reject_undated_failures(columns: Mapping[str, pa.Array], errors: RowErrors) -> None:
+    """Report the failed MQOPENs for output that have no time, instead of losing them."""
+    calls = pa.table({name: columns[name] for name in (KIND, "reasoncode", "openoptions", TIME)})
+    why = "the failed MQOPEN has no valid timestamp, or one without a time zone: use --time-zone"
+    for row in np.flatnonzero(failed_opens(calls) & calls[TIME].is_null().to_numpy()).tolist():
+        errors.setdefault(row, why)
+
+
+def failed_opens(operations: pa.Table) -> Mask:
+    """Return a mask of the MQOPENs for output that failed."""
+    is_failure: Mask = int_column(operations, KIND) == OperationKind.OPEN
+    is_failure &= int_column(operations, "reasoncode") != 0
+    is_failure &= (int_column(operations, "openoptions") & MQOO_OUTPUT) != 0
+    return is_failure
 
 
 def _put_context(raw: Mapping[str, Sequence[Any]]) -> pa.Array:
@@ -285,19 +348,24 @@ def _operation_times(
 ) -> tuple[pa.Array, pa.Array]:
     """Return each traced MQI call's time, and whether it has microsecond precision.
 
-    An invalid time rejects only a put, because an MQCLOSE or a successful MQOPEN needs none.
+    An invalid time rejects a put. The local times of other calls are left to `_date_other_calls`.
     """
     exact = raw["highrestime"]
-    if set(map(type, exact)) == {int} and min(exact) > 0 and max(exact) < _MAX_MICROS:
-        return pa.array(exact, pa.int64()).cast(_TIMESTAMP), pa.array([True]).take(
-            pa.array(np.zeros(len(exact), dtype=np.int64))
-        )
+    if set(map(type, exact)) <= {int, type(None)}:
+        with suppress(OverflowError, pa.ArrowInvalid):
+            stated = pa.array(exact, pa.int64())
+            micros = stated.fill_null(0).to_numpy()
+            is_valid = (micros > 0) & (micros < _MAX_MICROS)
+            if is_valid[np.array(raw[KIND], np.int8) >= OperationKind.PUT].all():
+                return pa.array(micros, mask=~is_valid).cast(_TIMESTAMP), pa.array(is_valid)
     times: list[int | None] = [None] * len(exact)
     is_exact = [False] * len(exact)
     for at, (highres, flags) in enumerate(zip(exact, options.to_pylist(), strict=True)):
         try:
             if highres is not None:
                 times[at], is_exact[at] = _parse_highres_time(highres), True
+                continue
+            if raw[KIND][at] < OperationKind.PUT:
                 continue
             fields = [raw[x][at] for x in _TIME_FIELDS]
             times[at] = _parse_put_time(fields, zone, by_putter=bool((flags or 0) & _SET_BY_PUTTER))
@@ -448,7 +516,8 @@ def _duplicate_keys(operations: pa.Table) -> dict[str, NDArray[Any]]:
         "hobj": int_column(operations, "hobj", _NONE),
         KIND: int_column(operations, KIND),
         "is_exact": is_exact,
-        "at": np.where(is_exact, time, position + int_column(operations, STARTED)),
+        "at": np.where(is_exact, time, position),
+        STARTED: np.where(is_exact, 0, int_column(operations, STARTED)),
     }
 
 
@@ -469,7 +538,9 @@ def _mark_duplicates(operations: pa.Table, sums: Longs, connections: Connections
         key_rows = pa.table({name: pa.array(key) for name, key in keys.items()})
         msgid = pc.if_else(pa.array(keys["is_exact"]), part["msgid"], b"")
         key_rows = key_rows.append_column("msgid", msgid).append_column("row", pa.array(rows))
-        key_rows = key_rows.filter(pc.or_(part[IS_CONNECTION], part[IS_EXACT]))
+        # The calls that never have an exact time are identified by the start of their event.
+        is_placed = pa.array((keys[KIND] < OperationKind.PUT) & (keys[STARTED] > 0))
+        key_rows = key_rows.filter(pc.or_(pc.or_(part[IS_CONNECTION], part[IS_EXACT]), is_placed))
         first = key_rows.group_by([*keys, "msgid"], use_threads=False).aggregate([("row", "min")])
         repeated[key_rows["row"].to_numpy()] = True
         repeated[first["row_min"].to_numpy()] = False

@@ -30,6 +30,7 @@ from clwl_spark.traffic.records.operations import (
     int_column,
     run_starts,
 )
+from clwl_spark.traffic.records.units_of_work import UnitsOfWork
 from clwl_spark.traffic.spool import (
     Gatherer,
     Longs,
@@ -43,9 +44,8 @@ from clwl_spark.traffic.spool import (
 )
 
 _NONE: Final = -1
-_MQOO_OUTPUT: Final = 0x10
 _COLUMNS: Final = (
-    o.KIND, o.QMGR, o.CONNECTION, o.TIME, "hobj", "reasoncode", "openoptions",
+    o.KIND, o.QMGR, o.CONNECTION, o.TIME, "hobj", "reasoncode", "openoptions", "putoptions",
 )  # fmt: skip
 _HANDLE_KEY: Final = (o.QMGR, o.CONNECTION, "hobj")
 
@@ -57,7 +57,7 @@ class Handles:
     Attributes:
         is_duplicate: it repeats an earlier operation.
         opened: for a put, the row of its handle's MQOPEN; -1 = the trace has none.
-        ids: for an MQOPEN that has puts, its open_id.
+        ids: for an MQOPEN that has puts or is left open, its open_id.
         set_back: by queue manager, puts that are earlier than the one before in their connection.
         left_open: the rows of the MQOPENs that no MQCLOSE follows.
     """
@@ -67,6 +67,7 @@ class Handles:
     ids: Longs
     set_back: Counter[str]
     left_open: Longs
+    is_backed_out: Mask
 
 
 def match_puts_to_opens(operations: pa.Table) -> Handles:
@@ -86,9 +87,10 @@ def match_puts_to_opens(operations: pa.Table) -> Handles:
     return Handles(
         is_duplicate,
         walk.opened,
-        _assign_open_ids(operations, walk.opened),
+        _assign_open_ids(operations, walk.opened, walk.left_open()),
         set_back,
         walk.left_open(),
+        walk.units.is_backed_out,
     )
 
 
@@ -106,6 +108,7 @@ class _HandleWalk:
     def __init__(self, connections: Connections, is_duplicate: Mask) -> None:
         self.opened: Longs = scratch_array(len(is_duplicate))
         self.set_back: Counter[str] = Counter()
+        self.units = UnitsOfWork(len(is_duplicate))
         self._is_duplicate = is_duplicate
         self._connections = connections
         self._open_at: dict[int, int] = {}
@@ -119,6 +122,7 @@ class _HandleWalk:
         """
         code = self._connections.codes(part)
         is_new = ~self._is_duplicate[rows]
+        self.units.advance(part, rows, code, is_new)
         kind = int_column(part, o.KIND)
         is_bad = int_column(part, "reasoncode") != 0
         is_mark = is_new & (
@@ -184,16 +188,15 @@ class _HandleWalk:
 def put_attempts(operations: pa.Table) -> Mask:
     """Return a mask of the traced calls that are puts, or failed MQOPENs for output."""
     kind = int_column(operations, o.KIND)
-    failed: Mask = (kind == OperationKind.OPEN) & (int_column(operations, "reasoncode") != 0)
-    failed &= (int_column(operations, "openoptions") & _MQOO_OUTPUT) != 0
-    failed &= operations[o.TIME].is_valid().to_numpy()
+    failed = o.failed_opens(operations) & operations[o.TIME].is_valid().to_numpy()
     is_attempt: Mask = failed | (kind >= OperationKind.PUT)
     return is_attempt
 
 
-def _assign_open_ids(operations: pa.Table, opened: Longs) -> Longs:
-    """Derive an ID for each traced MQOPEN that has puts, from its connection, handle and time."""
+def _assign_open_ids(operations: pa.Table, opened: Longs, left_open: Longs) -> Longs:
+    """Derive an ID for each traced MQOPEN in use, from its connection, handle and time."""
     is_used = np.zeros(len(opened), dtype=np.bool_)
+    is_used[left_open] = True
     for at in index_slices(len(opened)):
         is_used[opened[at][opened[at] >= 0]] = True
     ids: Longs = scratch_array(len(opened))
@@ -258,9 +261,10 @@ class ActivityRows:
         messages_of: for each file, its number of messages.
         routes_of: for each file, its number of routes.
         is_exact: for each message, its time has microsecond precision.
-        is_exact_route: the same for each route.
+        is_exact_route: the same for each route. A failed MQOPEN has the best time that it can.
         refused: (file, line, text, reason) of the rejected puts.
         repeated: for each file, its number of duplicate puts.
+        backed_out: for each file, its number of puts that were backed out.
         opens: rows of `open_handles`.
         unopened_handles: the open_ids of the puts whose MQOPEN is not in the trace.
         unopened: MQPUTs whose MQOPEN options, and so whose bind option, are unknown.
@@ -279,6 +283,7 @@ class ActivityRows:
     opens: pa.Table
     unopened_handles: list[int]
     unopened: int
+    backed_out: Longs
     set_back: Counter[str]
 
 
@@ -313,6 +318,7 @@ class _TraceCollector:
         )
         self._refused: list[tuple[int, int, str, str]] = []
         self._unopened = 0
+        self._backed_out = np.zeros(len(files), dtype=np.int64)
         self._unopened_handles: set[int] = set()
         self._left_open = Gatherer(operations).take(handles.left_open)
 
@@ -321,7 +327,9 @@ class _TraceCollector:
         is_duplicate = self._handles.is_duplicate[start : start + part.num_rows]
         is_repeated_put = is_duplicate & (int_column(part, o.KIND) >= OperationKind.PUT)
         self._repeated += self._count_by_file(int_column(part, FILE)[is_repeated_put])
-        attempts = start + np.flatnonzero(~is_duplicate & put_attempts(part))
+        is_backed_out = self._handles.is_backed_out[start : start + part.num_rows]
+        self._backed_out += self._count_by_file(int_column(part, FILE)[is_backed_out])
+        attempts = start + np.flatnonzero(~is_duplicate & ~is_backed_out & put_attempts(part))
         if len(attempts):
             self._add_attempts(part.take(pa.array(attempts - start)), attempts)
 
@@ -343,7 +351,7 @@ class _TraceCollector:
         done, routes_done = self._messages.rows, self._routes.rows
         self._messages.write(as_messages(slice_or_filter(rows, is_message)))
         self._routes.write(self._as_observed_routes(slice_or_filter(rows, is_route)))
-        is_exact = puts[o.IS_EXACT].to_numpy()
+        is_exact = puts[o.IS_EXACT].to_numpy() | o.failed_opens(puts)
         self._is_exact[done : self._messages.rows] = is_exact[is_message]
         self._is_exact_route[routes_done : self._routes.rows] = is_exact[is_route]
         self._message_of[routes_done : self._routes.rows] = number[is_route]
@@ -398,20 +406,22 @@ class _TraceCollector:
             is_exact_route=self._is_exact_route[: routes.num_rows],
             refused=self._refused,
             repeated=self._repeated,
-            opens=_as_open_handles(self._left_open),
+            opens=_as_open_handles(self._left_open, self._handles.ids[self._handles.left_open]),
+            backed_out=self._backed_out,
             unopened_handles=sorted(self._unopened_handles),
             unopened=self._unopened,
             set_back=self._handles.set_back,
         )
 
 
-def _as_open_handles(opens: pa.Table) -> pa.Table:
+def _as_open_handles(opens: pa.Table, open_ids: Longs) -> pa.Table:
     """Convert the MQOPENs for output to rows of `open_handles`."""
-    opens = opens.filter(_has_option(opens["openoptions"], _MQOO_OUTPUT))
-    keys = row_tuples(opens.select((*_HANDLE_KEY, o.OPENED_AT)), np.arange(len(opens)))
+    opens = opens.append_column(c.OPEN_ID, pa.array(open_ids))
+    opens = opens.filter(_has_option(opens["openoptions"], o.MQOO_OUTPUT))
+    keys = row_tuples(opens.select(_HANDLE_KEY), np.arange(len(opens)))
     puts = with_columns(opens, {o.KIND: np.full(len(opens), OperationKind.PUT.value)})
-    rows = _combine_puts_and_opens(puts, opens, pa.array([hash_to_open_id(*x, 0) for x in keys]))
-    own = {HANDLE_ID: [hash_to_open_id(*x[:-1]) for x in keys], OPENED_AT: opens[o.TIME]}
+    rows = _combine_puts_and_opens(puts, opens, opens[c.OPEN_ID])
+    own = {HANDLE_ID: [hash_to_open_id(*key) for key in keys], OPENED_AT: opens[o.TIME]}
     names = OPEN_HANDLES.names
     return with_columns(rows, own).select(names).cast(OPEN_HANDLES.arrow(names)).drop_null()
 

@@ -59,7 +59,11 @@ def test_an_operation_is_known_by_its_name_or_by_its_number(name, kind):
 def test_operations_keep_their_places_among_those_that_put_nothing():
     names = ["Connx", "Open", "Get", "MQXF_GET", "Put", "MQCMIT"]
     found = taken(*({"operationId": x} for x in names))
-    assert [x[:3] for x in found.rows] == [(OperationKind.OPEN, 0, 1), (OperationKind.PUT, 0, 4)]
+    assert [x[:3] for x in found.rows] == [
+        (OperationKind.OPEN, 0, 1),
+        (OperationKind.PUT, 0, 4),
+        (OperationKind.COMMIT, 0, 5),
+    ]
     assert (found.others, found.refused) == ({"MQCONNX": 1, "MQGET": 2, "MQCMIT": 1}, [])
 
 

@@ -1,0 +1,104 @@
+"""Date the traced calls for which MQ writes only a local time, to the second.
+
+Only the calls that put or get a message have HighResTime. They have the local time too, so a trace
+shows its own offset from UTC.
+
+Source: IBM MQ, "Variable parameters for application activity MQI operations".
+"""
+
+from bisect import bisect_left
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from datetime import UTC, tzinfo
+from functools import lru_cache
+from typing import Any, Final
+
+from clwl_spark.mq.traffic.activity import Operations
+from clwl_spark.mq.traffic.records import RecordError, parse_local_time
+from clwl_spark.tables.timestamps import SECOND, to_epoch_micros
+
+_ZONE_STEP: Final = 15 * 60 * SECOND
+_LARGEST_OFFSET: Final = 14 * 3600 * SECOND
+_LONGEST_DELAY: Final = 120 * SECOND
+
+
+class TraceClock:
+    """Converts the local times of a trace's calls to microseconds in UTC."""
+
+    def __init__(
+        self,
+        operations: Operations,
+        fields: Mapping[str, Sequence[Any]],
+        exact_times: Mapping[int, int],
+        zone: tzinfo | None,
+    ) -> None:
+        """Take the calls' fields, and the exact time of one call in each event, by its row."""
+        self._operations = operations
+        self._fields = fields
+        self._zone = zone
+        self._event_offsets: dict[int, int] = {}
+        self._qmgr_offsets: dict[str, list[tuple[int, int]]] = defaultdict(list)
+        for row, exact in exact_times.items():
+            local = self._read(row, UTC)
+            offset = _zone_offset(local, exact)
+            if local is not None and offset is not None:
+                event = fields["event"][row]
+                self._event_offsets[event] = offset
+                self._qmgr_offsets[operations.events[event].qmgr].append((local, offset))
+        for offsets in self._qmgr_offsets.values():
+            offsets.sort()
+
+    def time_of(self, row: int) -> int | None:
+        """Return a call's time; None if it is invalid, or nothing shows its zone."""
+        event = self._fields["event"][row]
+        local = self._read(row, UTC)
+        if local is None:
+            return None
+        if event in self._event_offsets:
+            return local - self._event_offsets[event]
+        offset = self._offset_of_message(event)
+        if offset is None and self._zone:
+            return self._read(row, self._zone)
+        if offset is None:
+            offset = self._nearest_offset(self._operations.events[event].qmgr, local)
+        if offset is None and event in self._operations.written:
+            offset = _zone_offset(local, self._operations.written[event].epoch * SECOND)
+        return None if offset is None else local - offset
+
+    def _read(self, row: int, zone: tzinfo) -> int | None:
+        date = str(self._fields["operationdate"][row])
+        time = str(self._fields["operationtime"][row])
+        return _microseconds(date, time, zone)
+
+    def _offset_of_message(self, event: int) -> int | None:
+        """MQ puts a trace message at the end of its interval, which it gives in local time."""
+        written = self._operations.written.get(event)
+        if written is None:
+            return None
+        return _zone_offset(_microseconds(written.date, written.time, UTC), written.epoch * SECOND)
+
+    def _nearest_offset(self, qmgr: str, local: int) -> int | None:
+        """Use the nearest put, because summer time can begin or end within a trace."""
+        offsets = self._qmgr_offsets[qmgr]
+        if not offsets:
+            return None
+        after = bisect_left(offsets, (local,))
+        neighbours = offsets[max(after - 1, 0) : after + 1]
+        return min(neighbours, key=lambda known: abs(known[0] - local))[1]
+
+
+def _zone_offset(local: int | None, exact: int) -> int | None:
+    """Return the offset of the zone in which two times are about the same, if there is one."""
+    if local is None:
+        return None
+    offset = round((local - exact) / _ZONE_STEP) * _ZONE_STEP
+    fits = abs(offset) <= _LARGEST_OFFSET and abs(local - exact - offset) <= _LONGEST_DELAY
+    return offset if fits else None
+
+
+@lru_cache(4096)
+def _microseconds(date: str, time: str, zone: tzinfo) -> int | None:
+    try:
+        return to_epoch_micros(parse_local_time(date, time).when.replace(tzinfo=zone))
+    except (RecordError, OverflowError):
+        return None
