@@ -54,6 +54,7 @@ nav:
       - Run the routing pipeline: how-to/pipeline.md
       - Act on the nightly verdict: how-to/verdicts.md
       - Handle missing dumps: how-to/missing-dumps.md
+      - Choose what to enable in MQ: how-to/enable-in-mq.md
       - Ingest a configuration: how-to/ingest.md
       - Collect from running queue managers: how-to/collect.md
       - Load messages: how-to/load-messages.md

@@ -168,6 +168,7 @@ class Settings(BaseModel):
     binding_ttl: _Duration
     duplicates: Literal["keep", "reject"]
     apply_events: bool
+    date_changes: bool
     max_dump_lag: _Duration
     max_dump_age: _Duration
     unchecked_snapshots: Literal["warn", "reject"]

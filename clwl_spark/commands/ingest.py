@@ -75,8 +75,8 @@ class IngestOptions(Options):
     )
     time_zone: str | None = flag(
         "--time-zone ZONE",
-        "With --valid-from captured: the time zone of the machine that ran dmpmqcfg, such as "
-        "Europe/Paris. Default: UTC.",
+        "The time zone of the machine that ran dmpmqcfg, such as Europe/Paris. It applies to "
+        "--valid-from captured, and to ALTDATE and ALTTIME. Default: UTC.",
     )
     keep_missing: bool = switch(
         "--keep-missing",
@@ -110,8 +110,6 @@ class IngestOptions(Options):
         from clwl_spark.time_options import parse_time_option, parse_time_zone
 
         from_capture = str(self.valid_from).lower() == CAPTURED
-        if self.time_zone is not None and not from_capture:
-            raise UsageError("--time-zone applies only to --valid-from captured")
         given = None if from_capture else self.valid_from
         start = None if given is None else parse_time_option("--valid-from", given)
         return snapshots.IngestSettings(
@@ -144,7 +142,11 @@ def run(
     from clwl_spark.pipeline.snapshots.whole_capture import GapPolicy, ingest_capture
     from clwl_spark.snapshots.store_copies import local_copies
 
-    settings = replace(options.reading(), is_named_by_content=is_named_by_content)
+    settings = replace(
+        options.reading(),
+        is_named_by_content=is_named_by_content,
+        dates_changes=context.settings.date_changes,
+    )
     with local_copies(options.paths) as paths:
         arguments = (context.lake, paths, options.snapshot, settings)
         if options.keep_missing:

@@ -191,6 +191,8 @@ def records_used_by(network: Network, qmgr: str) -> list[StaleRecord]:
     records, adopted, snapshot = stale_records(network), adopted_records(network), network.snapshot
 
     def has_own(x: StaleRecord) -> bool:
+        if (x.kind, x.host) == ("queue", qmgr):
+            return True
         rows = snapshot.lookup(TABLES[x.table], x.kind, [x.name], observer=qmgr)
         shown = (
             as_displayed(x.table, y) for y in rows if (y[c.OBSERVER], y[c.QMGR]) == (qmgr, x.host)

@@ -29,6 +29,7 @@ from clwl_spark.tables import (
     ACTIONS,
     APPLICATION_STATUS,
     CAPTURE_LOG,
+    CAPTURE_TIMES,
     CAPTURES,
     DEFINITIONS,
     INGEST_REJECTS,
@@ -164,6 +165,7 @@ WRITABLE: Final = (*CONTENT, INGEST_REJECTS.name)
 SNAPSHOT_TABLES: Final = (
     *WRITABLE,
     CAPTURE_LOG.name,
+    CAPTURE_TIMES.name,
     *(x.name for x in (INGESTED_FILES, SNAPSHOT_CHANGES, SNAPSHOT_REPLACEMENTS, SNAPSHOTS)),
 )
 """All tables that are written with a snapshot. `snapshots` comes last."""

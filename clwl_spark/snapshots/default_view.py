@@ -46,7 +46,8 @@ NOT_PLACED: Final = ", cluster not shown"
 """Ends the source of a definition whose display left the cluster out."""
 OUTSIDE_FILTER: Final = ", outside the filter"
 """Ends the source of a row of the default view that completes a filtered DISPLAY."""
-_CACHED: Final = re.compile(r", cached:((?: \w+)+)")
+CACHED_MARK: Final = ", cached:"
+_CACHED: Final = re.compile(rf"{CACHED_MARK}((?: \w+)+)")
 """In a definition's source: the columns in which a repository's value replaced MQ's default."""
 
 _LOOKED_UP_BY: Final = {CLUSTER_CHANNELS.name: c.QMGR, QUEUES.name: c.QUEUE, TOPICS.name: ""}

@@ -25,6 +25,7 @@ from clwl_spark.errors import InputError, near_names
 from clwl_spark.mq import vocabulary as v
 from clwl_spark.mq.attributes import Role, column_default, columns_with_role
 from clwl_spark.mq.vocabulary import Edition, QmType
+from clwl_spark.snapshots.own_definitions import frame_with_own_definitions, with_own_definitions
 from clwl_spark.snapshots.sharing_groups import GROUP_TABLES, SharingGroups
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.conf import (
@@ -148,8 +149,10 @@ def read_topology(
     def read(name: str, groups: SharingGroups | None = None) -> DataFrame:
         held = source.few_in_memory(name, c.SNAPSHOT_ID, snapshot_ids, limit)
         if held is not None:
+            held = with_own_definitions(held) if name == "queues" else held
             return _in_memory_frame(source, name, groups.applied(name, held) if groups else held)
         rows = source.read_or_empty(name, c.SNAPSHOT_ID, snapshot_ids)
+        rows = frame_with_own_definitions(rows) if name == "queues" else rows
         rows = (groups.applied_to_frame(name, rows) if groups else rows).drop(*_UNUSED)
         rows = rows.fillna(FILLED_DEFAULTS[name])
         return rows if name == "channel_status" else materialize(rows)

@@ -44,6 +44,7 @@ from clwl_spark.tables.loading import (
     REPEATED_PUTS,
     SIGHTINGS,
     STATUS_EVENTS,
+    TIMELINE_GAPS,
 )
 from clwl_spark.tables.routing import (
     MESSAGES,
@@ -63,6 +64,7 @@ from clwl_spark.tables.runs import (
 from clwl_spark.tables.topics import TOPIC_CONFLICTS, TOPIC_COSTS
 from clwl_spark.tables.topology import (
     CAPTURE_LOG,
+    CAPTURE_TIMES,
     CHANNEL_STATUS,
     CLUSTER_CHANNELS,
     CLUSTER_SENDERS,
@@ -94,6 +96,7 @@ __all__ = [
     "BALANCE_HISTORY",
     "CAPTURES",
     "CAPTURE_LOG",
+    "CAPTURE_TIMES",
     "CHANNEL_EVENTS",
     "CHANNEL_STATUS",
     "CLUSTER_CHANNELS",
@@ -158,6 +161,7 @@ __all__ = [
     "SWITCHED_MESSAGES",
     "SWITCHES",
     "TABLES",
+    "TIMELINE_GAPS",
     "TOPICS",
     "TOPIC_CONFLICTS",
     "TOPIC_COSTS",
@@ -210,6 +214,7 @@ TABLES: Final[dict[str, Table]] = {
         INGEST_REJECTS,
         INGESTED_FILES,
         CAPTURE_LOG,
+        CAPTURE_TIMES,
         SNAPSHOT_CHANGES,
         SNAPSHOT_REPLACEMENTS,
         MESSAGES,
@@ -258,6 +263,7 @@ TABLES: Final[dict[str, Table]] = {
         STATUS_EVENTS,
         CONFIG_EVENTS,
         EVENT_MARKS,
+        TIMELINE_GAPS,
         COUNTER_READINGS,
     )
 }

@@ -203,18 +203,24 @@ OBSERVED_ROUTES: Final = Table(
         *(x for x in MESSAGES.columns if x.name in (c.BIND, c.OPEN_ID, c.APPLICATION)),
     ),
 )
+ORIGIN: Final = "origin"
 STATUS_EVENTS: Final = Table(
     "status_events",
     "One row per change of a channel's status",
     (
         key(c.QMGR, "Queue manager that reports it"),
         key(AT, "When the status began", "timestamp"),
-        key(c.CHANNEL, "Name of the channel"),
+        key(c.CHANNEL, "Name of the channel; blank = the queue manager itself starts or ends"),
         text(c.CHLTYPE, "Channel type; null = missing from the record"),
         text(c.REMOTE_QMGR, "Queue manager at the other end; null = missing from the record"),
         word(c.STATUS, tuple(v.STATUS_TIERS), "The new STATUS"),
         text(c.REASON, "Reason for the change"),
         text(c.SOURCE, "Source of the record"),
+        text(
+            ORIGIN,
+            "What issued it: a channel INSTANCE, a COMMAND, the QMGR, or UNSTATED",
+            optional=True,
+        ),
     ),
 )
 ATTRIBUTES: Final = "attributes"
@@ -226,7 +232,7 @@ CONFIG_EVENTS: Final = Table(
     (
         key(c.QMGR, "Queue manager that owns the object"),
         key(AT, "Time of the event", "timestamp"),
-        key(c.OBJECT_TYPE, "QUEUE, CHANNEL (a CLUSRCVR) or QMGR"),
+        key(c.OBJECT_TYPE, "QUEUE, CHANNEL, TOPIC, LISTENER or QMGR"),
         key(c.OBJECT_NAME, "Object name; blank = the queue manager itself"),
         word(CHANGE, ("CREATED", "CHANGED", "DELETED"), "Type of change"),
         text(ATTRIBUTES, "JSON: the column values that the event reports for the object"),
@@ -242,6 +248,19 @@ EVENT_MARKS: Final = Table(
         key(c.SNAPSHOT_ID, "Snapshot that the timeline starts from"),
         Column(STEP_SECONDS, "bigint", "Value of --step; 0 = the timeline is automatic"),
         text(EVENTS_DIGEST, "Hash of the snapshot's version and the events; blank = being applied"),
+    ),
+)
+TIMELINE_GAPS: Final = Table(
+    "timeline_gaps",
+    "One row per period in which the evidence does not show a channel's status or a definition",
+    (
+        text(c.SNAPSHOT_ID, "Snapshot that the timeline starts from"),
+        text(c.KIND, "What is not known, such as UNREPORTED_START or DELETED_QUEUE"),
+        Column("since", "timestamp", "Start of the period"),
+        Column("until", "timestamp", "Its exclusive end; null = no capture follows yet"),
+        text(c.QMGR, "Queue manager that it concerns; blank = several"),
+        text(c.OBJECT, "Channel or other object; may be blank"),
+        text("hop_name", "Channel or queue that an affected hop names; blank = any arrival"),
     ),
 )
 COUNTER_READINGS: Final = Table(

@@ -224,6 +224,23 @@ CAPTURE_LOG: Final = Table(
         boolean("has_footer", "Its last usable dump had the closing comments; null = not a dump"),
     ),
 )
+TIME_ZONE: Final = "time_zone"
+FIRST_STATUS: Final = "first_status"
+STATUS_TIMES: Final = "status_times"
+CAPTURE_TIMES: Final = Table(
+    "capture_times",
+    "One row per ingested snapshot whose files show that some facts are older than its start",
+    (
+        SNAPSHOT_KEY,
+        text(TIME_ZONE, "Zone of its ALTDATE and ALTTIME; null = they do not date its changes"),
+        Column(FIRST_STATUS, "timestamp", "Earliest of status_times; null = there is none"),
+        text(
+            STATUS_TIMES,
+            "JSON: queue manager -> channel -> when its status was taken, in microseconds since "
+            "1970. A blank channel stands for all others",
+        ),
+    ),
+)
 INGESTED_FILES: Final = Table(
     "ingested_files",
     "One row per queue manager whose files need not be read again while they are unchanged",

@@ -15,7 +15,8 @@ from clwl_spark.errors import first_names
 from clwl_spark.filesystem.locations import Location
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.read.records import PassedOver
-from clwl_spark.pipeline.events.timelines import EVENT_TABLES, adopt_earlier_events
+from clwl_spark.pipeline.events.periods import EVENT_TABLES
+from clwl_spark.pipeline.events.timelines import adopt_earlier_events
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, OBSERVED_COUNTS, OBSERVED_ROUTES, REPEATED_PUTS
 from clwl_spark.tables import columns as c

@@ -12,12 +12,11 @@ import pyarrow as pa
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.traffic.read import RejectedRecord
+from clwl_spark.pipeline.events.periods import Events, snapshot_periods
 from clwl_spark.pipeline.events.timelines import (
     DEFAULT_STEP,
-    Events,
     TimelineUpdate,
     plan_timeline,
-    snapshot_periods,
 )
 from clwl_spark.pipeline.snapshots.write import (
     SnapshotLine,

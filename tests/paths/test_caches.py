@@ -6,6 +6,9 @@ from small_estates import member, network_of, shown, write
 import clwl_spark as cw
 from clwl_spark.checks.gates.evaluate import rule_failures
 from clwl_spark.paths.caches import stale_records
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.model import Put
+from clwl_spark.snapshots.own_definitions import frame_with_own_definitions
 
 pytestmark = pytest.mark.full
 
@@ -62,6 +65,19 @@ def test_only_what_both_sides_show_is_compared(spark, owner, cache, expected):
     texts = [x.text for own in records.values() for x in own]
     assert len(texts) == bool(expected)
     assert all(expected in x for x in texts)
+
+
+@pytest.mark.core
+@pytest.mark.parametrize("displayed", [(), (queue("", "QC"),)])
+def test_the_owner_routes_by_its_definition_and_the_others_by_the_repository(spark, displayed):
+    hosts = (member("QA"), member("QB", "ALTER QMGR REPOS(K)", WORK), OWNER)
+    network = network_of(spark, *hosts, queue("PUT(DISABLED)", "QB"), *displayed)
+    flows = Paths(network).flows([Put("QA", "WORK"), Put("QC", "WORK")])
+    ends = {put.qmgr: {ending.qmgr for ending in flow.endings} for put, flow in flows.items()}
+    assert ends == {"QA": {"QB"}, "QC": {"QC"}}
+
+    large = frame_with_own_definitions(network.snapshot.read("queues"))
+    assert [row.put_enabled for row in large.where("observer = 'QC'").collect()] == [None]
 
 
 @pytest.mark.parametrize(("day", "is_newer"), [("01", False), ("03", True)])

@@ -6,6 +6,7 @@ history in one pass, one message at a time.
 
 from collections import defaultdict
 from dataclasses import dataclass
+from datetime import timedelta
 from typing import NamedTuple
 
 from outage_estate import CHANNELS, Capture, at
@@ -24,6 +25,23 @@ class State(NamedTuple):
     is_capture: bool
 
 
+def states_of(captures, events):
+    for fact in sorted([*captures, *events], key=lambda fact: fact.minute):
+        time = at(fact.minute)
+        if isinstance(fact, Capture):
+            state = State(f"s{fact.minute}", time, fact.statuses(), {*CHANNELS}, fact, True)
+            yield state
+            continue
+        if fact.status == "RETRYING" and state.statuses[fact.channel] != "RUNNING":
+            # Only a channel that had started can stop, so it has sent its backlog by now.
+            statuses = state.statuses | {fact.channel: "RUNNING"}
+            just_before = time - timedelta(microseconds=1)
+            yield State(f"r{fact.minute}", just_before, statuses, set(), state.capture, False)
+        statuses = state.statuses | {fact.channel: fact.status}
+        state = State(f"e{fact.minute}", time, statuses, {fact.channel}, state.capture, False)
+        yield state
+
+
 @dataclass(eq=False)
 class Message:
     """`hop` is where it is, and `planned` has its later routes until it waits."""
@@ -40,14 +58,7 @@ class Backlogs(Reference):
         """`tables` has the rows of the captures' snapshots."""
         super().__init__({}, edition=2)
         self.states, self.queues, self.blocked = [], defaultdict(list), {}
-        for x in sorted([*captures, *events], key=lambda x: x.minute):
-            if isinstance(x, Capture):
-                state = State(f"s{x.minute}", at(x.minute), x.statuses(), {*CHANNELS}, x, True)
-            else:
-                statuses = state.statuses | {x.channel: x.status}
-                state = State(
-                    f"e{x.minute}", at(x.minute), statuses, {x.channel}, state.capture, False
-                )
+        for state in states_of(captures, events):
             self.states.append(state)
             rows = {
                 name: [
@@ -76,7 +87,7 @@ class Backlogs(Reference):
         return [
             (
                 *x.end,
-                (x.released - x.put["put_time"]).total_seconds()
+                (x.released - x.put["put_time"]) // timedelta(seconds=1)
                 if x.released and x.end[0] == "delivered"
                 else None,
             )
@@ -84,11 +95,14 @@ class Backlogs(Reference):
         ]
 
     def _release(self, state):
+        before = self.states[max(self.states.index(state) - 1, 0)].statuses
         self.state, self.turns, self.handles = state, defaultdict(Memory), {}
         self.due = sorted((x for x in CHANNELS if state.statuses[x] == "RUNNING"), key=CHANNELS.get)
         while self.due:
             self._send_backlog(self.due[0])
         for channel in sorted(x for x in CHANNELS if state.statuses[x] != "RUNNING"):
+            if before[channel] == state.statuses[channel] == "STOPPED":
+                continue
             for message in [*self.queues[channel]]:
                 self._reallocate(channel, message)
 
@@ -178,8 +192,10 @@ class Backlogs(Reference):
         return depth >= self.state.capture.max_depth
 
     def _outlasts_now(self, channel):
-        """Whether the next report on a channel shows that it has not sent until then."""
+        """Whether a start event ends the outage. These captures have no depth to confirm it."""
         if self.state.statuses[channel] == "RUNNING":
             return False
-        later = next((x for x in self.states if x.time > self.now and channel in x.reported), None)
-        return bool(later) and (not later.is_capture or later.statuses[channel] != "RUNNING")
+        for later in self.states:
+            if later.time > self.now and later.statuses[channel] == "RUNNING":
+                return not later.is_capture and channel in later.reported
+        return False

@@ -510,7 +510,6 @@ def test_an_event_changes_one_row_however_many_objects_exist():
 @pytest.mark.parametrize(
     ("data", "why"),
     [
-        ({"queueName": "Q", "clusterNamelist": "NL"}, "cluster namelist"),
         ({"queueName": "Q", "defBind": "Bind Somehow"}, "defBind 'BIND SOMEHOW' is not one of"),
         ({}, "has no queueName"),
         ({"queueName": "Q", "clwlQueueRank": 10}, "clwlQueueRank must be from 0 to 9, not 10"),

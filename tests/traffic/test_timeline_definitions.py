@@ -60,6 +60,25 @@ def test_everybodys_row_and_the_owners_own_change_and_the_views_of_others_stay()
     assert brief(deleted, "observer") == [("REMOVED", "*"), ("REMOVED", "QM1")]
 
 
+def test_an_event_with_a_namelist_changes_the_object_in_its_known_clusters():
+    found = changes([queue(), queue(cluster="L")], event("QUEUE", "Q", cluster=None, maxdepth=9))
+    assert brief(found, "cluster", "maxdepth") == [("CHANGED", "K", 9), ("CHANGED", "L", 9)]
+
+
+@pytest.mark.parametrize(
+    ("kind", "attributes", "table"),
+    [
+        ("TOPIC", {"cluster": "K"}, "topics"),
+        ("CHANNEL", {"chltype": "SDR"}, "message_channels"),
+        ("CHANNEL", {"chltype": "CLUSSDR", "cluster": "K"}, "cluster_senders"),
+        ("LISTENER", {"port": 1415}, "listeners"),
+    ],
+)
+def test_a_created_object_gets_a_row_of_its_own_table(kind, attributes, table):
+    (new,) = changes([], event(kind, "NEW", "CREATED", **attributes))
+    assert (new.table, list(new.row)) == (table, list(TABLES[table].names[1:]))
+
+
 def test_objects_of_another_name_type_or_queue_manager_stay():
     rows = [queue("TO.QM1"), queue("OTHER"), queue("TO.QM1", qmgr="QM2"), receiver()]
     (change,) = changes(rows, event("QUEUE", "TO.QM1", "DELETED"))

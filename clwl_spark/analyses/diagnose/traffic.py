@@ -16,9 +16,10 @@ from clwl_spark.checks.channels import DOWN_STATUSES, status_finding
 from clwl_spark.checks.usage import History
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.evidence.passages import Evidence
+from clwl_spark.mq.traffic.events import Origin
 from clwl_spark.mq.vocabulary import Bind, Disposition, ObjectType, Persistence, RejectError
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.findings import Applications, Finding
+from clwl_spark.paths.findings import Applications, Finding, Impact
 from clwl_spark.paths.model import Ending, Put
 from clwl_spark.pipeline.context import TRAFFIC_TABLES, Context
 from clwl_spark.pipeline.counts.applications import (
@@ -26,6 +27,7 @@ from clwl_spark.pipeline.counts.applications import (
 )
 from clwl_spark.pipeline.counts.reading import Counts, counted_puts, read_counts, with_unit_weight
 from clwl_spark.pipeline.counts.recount import length_class
+from clwl_spark.pipeline.events.start_commands import resolve_starts
 from clwl_spark.pipeline.hops.dispositions import sum_dispositions
 from clwl_spark.pipeline.ledger.staleness import stale_causes
 from clwl_spark.planning.name_classes import OTHER_LEVEL, OTHER_QMGR, OTHER_QUEUE
@@ -33,6 +35,7 @@ from clwl_spark.routing.class_counts import Collect, by_class
 from clwl_spark.routing.classes import COUNT, GREATEST
 from clwl_spark.routing.intake import valid_messages
 from clwl_spark.routing.state import as_tuples
+from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.spark.frames import to_arrow
@@ -47,7 +50,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import WEIGHT
-from clwl_spark.tables.loading import AT
+from clwl_spark.tables.loading import AT, ORIGIN
 from clwl_spark.time_options import ALL_TIME
 
 if TYPE_CHECKING:  # Every command imports this module, and most need no parser.
@@ -252,15 +255,34 @@ def failed_puts(files: Sequence["LoadFile"]) -> Iterator[Failure]:
 
 
 def event_findings(files: Sequence["LoadFile"]) -> Iterator[Finding]:
-    """Yield a finding for each channel whose latest recorded event shows that it is down."""
+    """Yield a finding for each channel or queue manager that is down after its latest event."""
     events = (
         {**row, c.SOURCE: x.name}
         for x in files
         if STATUS_EVENTS.name in x.rows
-        for row in x.rows[STATUS_EVENTS.name].to_pylist()
+        for row in resolve_starts(x.rows[STATUS_EVENTS.name]).to_pylist()
+        if (row[ORIGIN], row[c.STATUS]) != (Origin.COMMAND, "RUNNING")
     )
     latest = {(x[c.QMGR], x[c.CHANNEL]): x for x in sorted(events, key=lambda x: x[AT])}
-    return (status_finding([x]) for x in latest.values() if x[c.STATUS] in DOWN_STATUSES)
+    for event in latest.values():
+        if event[c.STATUS] in DOWN_STATUSES:
+            yield status_finding([event]) if event[c.CHANNEL] else _inactive_finding(event)
+
+
+def _inactive_finding(event: Row) -> Finding:
+    qmgr = event[c.QMGR]
+    return Finding(
+        "not-active",
+        qmgr,
+        qmgr,
+        f"Queue manager {qmgr} ended, and no later event shows that it started again.",
+        "Unless it was ended on purpose, start it.",
+        Impact.SUSPECTED,
+        established=False,
+        confirm="dspmq",
+        evidence=(Evidence(event[c.SOURCE], 0, "Queue Manager Not Active"),),
+        may_be_deliberate=True,
+    )
 
 
 def recorded_puts(

@@ -1,11 +1,9 @@
 """Parse events, statistics and accounting, from amqsevt's JSON and amqsmon's text.
 
-A configuration event gives the topology columns that it states. Its image before a change is
-ignored, because the snapshot has it. amqsevt names a field after its constant: without the prefix,
-with Q spelled out, in camel case. The names for queues are from a capture, and those for channels
-and queue managers follow amqsevt's published source. amqsmon's text is that printed without `-a`.
+amqsevt names a field after its constant: without the prefix, with Q spelled out, in camel case.
+amqsmon's text is that printed without `-a`.
 
-Source: IBM MQ, "Configuration events" and "amqsmon (Display formatted monitoring information)".
+Source: IBM MQ, "Event message descriptions" and "amqsmon".
 """
 
 import json
@@ -13,9 +11,10 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from datetime import UTC, datetime
-from typing import Any, Final
+from enum import StrEnum
+from typing import Final
 
-from clwl_spark.mq.attributes import ATTRIBUTES
+from clwl_spark.mq.traffic.config_events import parse_config_change
 from clwl_spark.mq.traffic.records import (
     ACCOUNTING,
     Document,
@@ -31,121 +30,14 @@ from clwl_spark.mq.traffic.records import (
     text_field,
 )
 
-_RANGES: Final = {
-    x.column: (x.values[0], x.values[-1])
-    for own in ATTRIBUTES.values()
-    for x in own.values()
-    if isinstance(x.values, range)
-}
 
-CREATED: Final = "CREATED"
-CHANGED: Final = "CHANGED"
-DELETED: Final = "DELETED"
-CHANGES: Final[Mapping[int, str]] = {2367: CREATED, 2368: CHANGED, 2369: DELETED, 2370: CHANGED}
-"""The event's reason code -> the type of change."""
+class Origin(StrEnum):
+    """What issued a status event, as far as its own fields show."""
 
-QUEUE: Final = "QUEUE"
-CHANNEL: Final = "CHANNEL"
-QMGR: Final = "QMGR"
-_BEFORE: Final = "BEFORE CHANGE"
-_QUEUE_TYPES: Final = {"LOCAL": "QLOCAL", "ALIAS": "QALIAS", "REMOTE": "QREMOTE"}
-_USES: Final = {"USEQ AS QUEUE MGR": "QMGR", "USEQ LOCAL": "LOCAL", "USEQ ANY": "ANY"}
-_WORDS: Final[Mapping[str, tuple[str, Mapping[str, object]]]] = {
-    "inhibitPut": ("put_enabled", {"PUT ALLOWED": True, "PUT INHIBITED": False}),
-    "clwlUseq": ("clwluseq", _USES),
-    "defBind": (
-        "defbind",
-        {"BIND ON OPEN": "OPEN", "BIND NOT FIXED": "NOTFIXED", "BIND ON GROUP": "GROUP"},
-    ),
-    "usage": ("usage", {"NORMAL": "NORMAL", "TRANSMISSION": "XMITQ"}),
-    "queueType": ("qtype", _QUEUE_TYPES),
-    "defClusterXmitQueueType": ("defclxq", {"SCTQ": "SCTQ", "CHANNEL": "CHANNEL"}),
-}
-"""Field -> column, and its values by their words."""
-_NUMBERS: Final[Mapping[str, str]] = {
-    "clwlQueueRank": "clwlrank", "clwlQueuePriority": "clwlprty", "clwlChannelRank": "clwlrank",
-    "clwlChannelPriority": "clwlprty", "clwlChannelWeight": "clwlwght",
-    "networkPriority": "netprty", "clwlMruChannels": "clwlmruc",
-}  # fmt: skip
-_NAMES: Final[Mapping[str, str]] = {
-    "clusterName": "cluster", "clusChlName": "clchname", "baseObjectName": "target",
-    "baseQueueName": "target", "remoteQueueName": "rname", "remoteQueueMgrName": "rqmname",
-    "xmitQueueName": "xmitq", "connectionName": "conname", "defXmitQueueName": "defxmitq",
-}  # fmt: skip
-
-
-def parse_config_change(reason: int, document: Document, data: Document) -> Iterator[Document]:
-    """Yield a configuration event's object_type, object_name, change and attributes.
-
-    Yield nothing for an object that does not affect routing. Raise `RecordError` if it is invalid.
-    """
-    change = CHANGES.get(reason)
-    if change is None:
-        raise RecordError(
-            f"the MQ configuration event has the unknown reason code {reason}, so clwl cannot "
-            "determine whether the object was created, changed or deleted"
-        )
-    if text_field(document, "objectState").upper() == _BEFORE:
-        return
-    kind = text_field(data, "objectType").upper().replace(" ", "")
-    if kind == "QUEUE" and text_field(data, "queueType").upper() in _QUEUE_TYPES:
-        yield _config_change(QUEUE, _required_config_field(data, "queueName"), change, data)
-    elif kind == "CHANNEL" and _is_cluster_receiver(text_field(data, "channelType")):
-        yield _config_change(CHANNEL, _required_config_field(data, "channelName"), change, data)
-    elif kind in ("QUEUEMGR", "QUEUEMANAGER"):
-        yield _config_change(QMGR, "", change, data)
-
-
-def _config_change(kind: str, name: str, change: str, data: Document) -> Document:
-    """Build a dict of the object, action and routing attributes in an MQ configuration event."""
-    attributes = {} if change == DELETED else dict(_config_columns(data))
-    return {"object_type": kind, "object_name": name, "change": change, "attributes": attributes}
-
-
-def _config_columns(data: Document) -> Iterator[tuple[str, Any]]:
-    """Yield the snapshot column and value of each routing attribute in a configuration event."""
-    if text_field(data, "clusterNamelist"):
-        raise RecordError(
-            "the MQ configuration event refers to a cluster namelist but does not list its "
-            "clusters. Read the object's current definition with `clwl ingest` instead"
-        )
-    for field, (column, allowed) in _WORDS.items():
-        word = text_field(data, field).upper()
-        if word and word not in allowed:
-            raise RecordError(
-                f"the MQ configuration event's {field} {word!r} is not one of {', '.join(allowed)}"
-            )
-        if word:
-            yield column, allowed[word]
-    for field, column in _NUMBERS.items():
-        if isinstance(data.get(field), int):
-            yield column, _check_range(field, data[field], *_RANGES[column])
-    for field, column in _NAMES.items():
-        if isinstance(data.get(field), str):
-            yield column, data[field].rstrip()
-
-
-def _check_range(field: str, value: int, low: int, high: int) -> int:
-    """Return a number from an MQ configuration event, or raise `RecordError` if out of range."""
-    if isinstance(value, bool) or not low <= value <= high:
-        raise RecordError(
-            f"the MQ configuration event has an invalid value: {field} must be from {low} to "
-            f"{high}, not {value}"
-        )
-    return value
-
-
-def _required_config_field(data: Document, field: str) -> str:
-    """Return a text field of an MQ configuration event, or raise `RecordError` if it is blank."""
-    name = text_field(data, field)
-    if not name:
-        raise RecordError(f"the MQ configuration event has no {field} field, which is required")
-    return name
-
-
-def _is_cluster_receiver(channel_type: str) -> bool:
-    """Return whether an MQ event's channel type is CLUSRCVR, in any of its spellings."""
-    return channel_type.upper().replace(" ", "") in ("CLUSRCVR", "CLUSTERRCVR", "CLUSTERRECEIVER")
+    INSTANCE = "INSTANCE"
+    COMMAND = "COMMAND"
+    QMGR = "QMGR"
+    UNSTATED = "UNSTATED"
 
 
 FAILED_PUTS: Final = frozenset({
@@ -156,11 +48,20 @@ FAILED_PUTS: Final = frozenset({
 
 _CONFIG_EVENT: Final = 43
 _QMGR_EVENT: Final = 44
+_PERFORMANCE_EVENT: Final = 45
 _CHANNEL_EVENT: Final = 46
 _STATISTICS_QUEUE: Final = 165
 _STATISTICS_CHANNEL: Final = 166
 _ACCOUNTING_QUEUE: Final = 168
-_STOPPED: Final = frozenset({2283, 2279})
+_NOT_AUTHORIZED: Final = 2035
+_QUEUE_FULL: Final = 2053
+_MQOO_OUTPUT: Final = 0x10
+_QMGR_STATUSES: Final = {2222: "RUNNING", 2223: "STOPPED"}
+"""Queue Manager Active, and Queue Manager Not Active."""
+_CHANNEL_STARTED: Final = 2282
+_CHANNEL_STOPPED: Final = 2283
+_STOPPED_BY_USER: Final = 2279
+_STOPPED: Final = frozenset({_CHANNEL_STOPPED, _STOPPED_BY_USER})
 _STARTED: Final[Mapping[int, str]] = {2282: "RUNNING", 2295: "STARTING", 2296: "STARTING"}
 """Reason of a channel event -> status. A channel that waits for an active slot is STARTING."""
 _NO_STATUS: Final = frozenset({2233, 2234, 2284, 2371, 2552, 2577, 2578})
@@ -196,11 +97,43 @@ def event_records(document: Document) -> Rows:
 
 
 def _qmgr_event(document: Document, data: Document) -> Iterator[Record]:
-    """Yield a row of `observed_routes` if a queue manager event reports a failed put."""
+    """Yield a row if a queue manager event reports a failed put, or that it starts or ends."""
     reason = _event_reason(document)
-    if reason not in FAILED_PUTS:
-        return
-    yield Record(
+    if reason in FAILED_PUTS or (reason == _NOT_AUTHORIZED and _opens_for_output(data)):
+        yield _failed_put(document, data, reason)
+    elif reason in _QMGR_STATUSES:
+        values = {
+            "qmgr": _event_qmgr(document, data),
+            "channel": "",
+            "at": _event_time(document),
+            "status": _QMGR_STATUSES[reason],
+            "reason": text_field(data, "reasonQualifier") or None,
+            "origin": Origin.QMGR.value,
+        }
+        yield Record("status_events", values)
+
+
+def _opens_for_output(data: Document) -> bool:
+    """Return whether a Not Authorized event can be a put's, unlike that of a reader or command."""
+    if text_field(data, "reasonQualifier").upper() not in ("", "OPEN NOT AUTHORIZED"):
+        return False
+    options = data.get("openOptions")
+    if isinstance(options, dict):
+        options = options.get("options")
+    if isinstance(options, int) and not options & _MQOO_OUTPUT:
+        return False
+    return bool(text_field(data, "queueName", "objectName", "topicString"))
+
+
+def _performance_event(document: Document, data: Document) -> Iterator[Record]:
+    """Yield a failed put for Queue Full. MQ reports only the first until the queue has drained."""
+    if _event_reason(document) == _QUEUE_FULL:
+        queue = _required_field(data, "baseObjectName", "baseQueueName", "queueName")
+        yield _failed_put(document, data | {"queueName": queue}, _QUEUE_FULL)
+
+
+def _failed_put(document: Document, data: Document, reason: int) -> Record:
+    return Record(
         "observed_routes",
         {
             "qmgr": _event_qmgr(document, data),
@@ -239,8 +172,22 @@ def _channel_event(document: Document, data: Document) -> Iterator[Record]:
             "remote_qmgr": text_field(data, "remoteQueueMgrName") or None,
             "status": status,
             "reason": qualifier or text_field(document.get("eventReason", {}), "name") or None,
+            "origin": _channel_origin(reason, document, data).value,
         },
     )
+
+
+def _channel_origin(reason: int, document: Document, data: Document) -> Origin:
+    if reason == _STOPPED_BY_USER:
+        return Origin.COMMAND
+    if reason not in (_CHANNEL_STARTED, _CHANNEL_STOPPED):
+        return Origin.QMGR
+    if text_field(data, "connectionName", "xmitQueueName", "xmitQName"):
+        return Origin.INSTANCE
+    # An export that has kept amqsevt's whole envelope has probably not dropped those fields.
+    source = document.get("eventSource")
+    is_whole = isinstance(source, dict) and {"objectName", "objectType", "queueMgr"} <= {*source}
+    return Origin.COMMAND if is_whole and reason == _CHANNEL_STARTED else Origin.UNSTATED
 
 
 def _channel_statistics(document: Document, data: Document) -> Rows:
@@ -306,7 +253,8 @@ def _queue_count(one: Document) -> Document:
 
 def _config_event(document: Document, data: Document) -> Iterator[Record]:
     """Yield the row of `config_events` for a configuration event."""
-    for change in parse_config_change(_event_reason(document), document, data):
+    change = parse_config_change(_event_reason(document), document, data)
+    if change:
         qmgr_field = {"queueMgrName": text_field(data, "queueMgrName", "eventQueueMgr")}
         values = {
             **change,
@@ -320,6 +268,7 @@ def _config_event(document: Document, data: Document) -> Iterator[Record]:
 _READERS: Final[Mapping[int, Callable[[Document, Document], Rows]]] = {
     _CONFIG_EVENT: _config_event,
     _QMGR_EVENT: _qmgr_event,
+    _PERFORMANCE_EVENT: _performance_event,
     _CHANNEL_EVENT: _channel_event,
     _STATISTICS_QUEUE: _queue_statistics,
     _STATISTICS_CHANNEL: _channel_statistics,

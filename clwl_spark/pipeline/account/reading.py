@@ -10,6 +10,7 @@ from clwl_spark.pipeline.account import (
     missing_puts,
     records,
     rejections,
+    timing,
     unfinished,
 )
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind, by_urgency
@@ -28,6 +29,7 @@ from clwl_spark.tables import (
     OUTCOMES,
     REJECTED_MESSAGES,
     STORED_DOUBTS,
+    TIMELINE_GAPS,
 )
 from clwl_spark.tables.backlogs import HELD_COUNTS, HELD_MARKS
 
@@ -51,6 +53,9 @@ LAKE_FINDERS: Final[Mapping[DoubtKind, Finder]] = {
 PERIOD_FINDERS: Final[Mapping[DoubtKind, Finder]] = {
     DoubtKind.RECORDED_FAILURES: records.recorded_failures,
     DoubtKind.RECORDED_ROUTE: records.recorded_routes,
+    DoubtKind.UNPROVEN_OUTAGE: timing.unproven_outages,
+    DoubtKind.INCOMPLETE_CHANGE: timing.incomplete_changes,
+    DoubtKind.INFERRED_HARM: timing.inferred_harm,
     DoubtKind.ASSUMED_BINDING: records.assumed_binding,
 }
 """The cost of these grows with the period, so a job runs them only for its own."""
@@ -69,6 +74,7 @@ _OTHER_TABLES: Final = (
     LOADS,
     LOAD_PROBLEMS,
     STORED_DOUBTS,
+    TIMELINE_GAPS,
 )
 ACCOUNT_TABLES: Final = (*TRAFFIC_TABLES, *(table.name for table in _OTHER_TABLES))
 """A cached account is valid until one of these tables changes."""

@@ -1,13 +1,12 @@
 """When each channel can send, according to the snapshots and events."""
 
-from bisect import bisect_left, bisect_right
+from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from itertools import islice, pairwise
 from typing import Final, NamedTuple
 
-import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.mq.vocabulary import STATUS_TIERS, TIER_OF_WAITING
@@ -18,7 +17,6 @@ from clwl_spark.paths.queues import max_depth
 from clwl_spark.paths.root_causes import at_root
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.snapshot_paths import SENDER_STATUS, SnapshotPaths, Subject
-from clwl_spark.routing.state import as_tuples
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource
@@ -27,18 +25,17 @@ from clwl_spark.tables import (
     CLUSTER_CHANNELS,
     MESSAGE_CHANNEL_STATUS,
     QUEUE_STATUS,
-    STATUS_EVENTS,
     STATUS_TABLES,
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import AT_QMGR
-from clwl_spark.tables.loading import AT
-from clwl_spark.tables.timestamps import FIRST, LAST
+from clwl_spark.tables.timestamps import FIRST
 
 DOWN: Final = tuple(x for x, y in STATUS_TIERS.items() if y >= TIER_OF_WAITING)
 DEFAULT_BATCHSZ: Final = 50
 _SENDING: Final = ("CLUSSDR", "SDR", "SVR")
 _RUNNING: Final = "RUNNING"
+_STOPPED: Final = "STOPPED"
 _OPEN_SNAPSHOTS: Final = 16
 
 
@@ -80,7 +77,7 @@ class Outage(NamedTuple):
 
     Attributes:
         end: the position of the first snapshot under which the link sends; None = there is none.
-        lasted_until: the latest time up to which a capture or an event shows that it lasted.
+        lasted_until: the time up to which a start event or a full queue shows that it lasted.
     """
 
     end: int | None
@@ -209,31 +206,62 @@ class ChannelHistory:
     def outage(self, link: Link, position: int, *, was_down: bool) -> Outage:
         """Follow a link that does not send in one snapshot through the later ones."""
         if (link, position, was_down) not in self._outages:
-            lasted, end = FIRST, None
-            for at in self.later(link, position):
-                sends = self.can_send(link, at, was_down=was_down)
-                is_evidence = self.capture_of(at) != at if sends else self.state(link, at).wait
-                if is_evidence and self.is_reported(link, at):
-                    lasted = self.times[at]
-                if sends:
-                    end = at
-                    break
-            # A failed retry changes no status, and so creates no snapshot.
-            if was_down:
-                channel, hosts = self.state(link, position).channel, self.hosts(*link[:2], position)
-                own = sorted(y for x in hosts for y in self._failures.get((x, channel), ()))
-                count = bisect_left(own, LAST if end is None else self.times[end])
-                lasted = max(lasted, int(own[count - 1])) if count else lasted
-            self._outages[link, position, was_down] = Outage(end, lasted)
+            self._outages[link, position, was_down] = self._follow(
+                link, position, was_down=was_down
+            )
         return self._outages[link, position, was_down]
 
-    @cached_property
-    def _failures(self) -> Mapping[tuple[str, str], Sequence[int]]:
-        key = [c.QMGR, c.CHANNEL]
-        rows = self.source.in_memory(STATUS_EVENTS.name, c.STATUS, DOWN, names=[*key, AT])
-        groups = rows.sort_by(AT).group_by(key, use_threads=False).aggregate([(AT, "list")])
-        times = (x.values.cast(pa.int64()).to_numpy() for x in groups[f"{AT}_list"])
-        return dict(zip(as_tuples(groups.select(key)), times, strict=True))
+    def _follow(self, link: Link, position: int, *, was_down: bool) -> Outage:
+        lasted = FIRST
+        for later in self.later(link, position):
+            if self.can_send(link, later, was_down=was_down):
+                return Outage(
+                    later, self.times[later] if self._ends_on_time(link, later) else lasted
+                )
+            if self._confirms(link, later, position):
+                lasted = self.times[later]
+        return Outage(None, lasted)
+
+    def _ends_on_time(self, link: Link, position: int) -> bool:
+        """Return whether the snapshot that ends an outage starts exactly when it ended (P65)."""
+        if self.capture_of(position) == position:
+            return False
+        # Only an instance's start dates the recovery of a sender.
+        was_down = self.state(link, position - 1).is_down
+        return not was_down or self.state(link, position).status == _RUNNING
+
+    def _confirms(self, link: Link, position: int, since: int) -> bool:
+        """Return whether a capture proves that an outage has filled its queue since a snapshot."""
+        state = self.state(link, position)
+        is_capture = self.capture_of(position) == position
+        if not (is_capture and state.wait and self.is_reported(link, position)):
+            return False
+        if state.effective_status not in DOWN:
+            return True  # A fault in the definitions does not come and go, as a connection does.
+
+        depth = state.backlog
+        if depth and link.channel:  # Other cluster channels can share the queue.
+            statuses = self.network(position).snapshot.lookup(CHANNEL_STATUS, c.QMGR, [link.qmgr])
+            sharing = (row for row in statuses if row[c.XMITQ] in (None, "", link.xmitq))
+            depth = sum(row[c.BACKLOG] or 0 for row in sharing)
+        depth = max(depth, self.capacity(link.qmgr, link.xmitq, position).depth)
+        return depth >= self.capacity(link.qmgr, link.xmitq, since).limit
+
+    def last_confirmed(self, link: Link, position: int) -> int:
+        """Return the last capture up to a position that confirms an outage, or precedes it."""
+        capture = self.capture_of(position)
+        while capture and self.state(link, capture).wait:
+            if self._confirms(link, capture, capture):
+                break
+            capture = self.capture_of(capture - 1)
+        return capture
+
+    def reallocates(self, link: Link, position: int) -> bool:
+        """Return whether a link's messages choose again. A STOPPED channel does not retry (P62)."""
+        state = self.state(link, position)
+        if state.status == _STOPPED and not state.is_gone:
+            return self.state(link, self.in_force(self.times[position] - 1)).status != _STOPPED
+        return state.is_down or state.is_gone
 
     def first_down(self, link: Link, position: int, earliest: int = 0) -> int:
         """Return the first of the consecutive snapshots, up to a position, with a link down."""

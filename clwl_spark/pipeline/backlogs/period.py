@@ -78,10 +78,8 @@ class EarlierWaits:
         """Return the latest time, up to `since`, before which no put's result can change."""
         history = self._history
         since = self._boundary(since)
-        if (
-            has_new_evidence and self._unfinished(since) and self._can_overflow(since)
-        ):  # A capture confirms the time before it.
-            since = min(since, history.times[history.capture_of(history.in_force(since))])
+        if has_new_evidence and self._unfinished(since) and self._can_overflow(since):
+            since = min(since, self._unconfirmed_since(since))
         while True:
             captures = (
                 history.positions[x[c.SNAPSHOT_ID]]
@@ -93,6 +91,25 @@ class EarlierWaits:
             if earliest == since and not self._routes.plan_missing():
                 return since
             since = earliest
+
+    def _unconfirmed_since(self, since: int) -> int:
+        """Return how far back the evidence after a time can prove, or stop proving, an overflow."""
+        history = self._history
+        position = history.in_force(since)
+        earliest = history.capture_of(position)
+        waits = self._unfinished(since)
+        refused = [wait[k.LAST_PUT] for wait in waits if wait[b.WAIT_END] == b.WaitEnd.REFUSED]
+        last_refusal = max(refused, default=FIRST)
+        for wait in waits:
+            link = self._link(wait)
+            outage = history.outage(link, position, was_down=wait[b.CHANNEL_STATE] in DOWN)
+            is_proven = outage.lasted_until > since
+            if is_proven or refused:
+                confirmed = history.last_confirmed(link, position)
+                # A refusal after the last proof rests on evidence that may have been withdrawn.
+                if is_proven or last_refusal >= history.times[confirmed]:
+                    earliest = min(earliest, confirmed)
+        return history.times[earliest]
 
     def _boundary(self, time: int) -> int:
         """Round down to a time that no row of the counts spans."""

@@ -192,7 +192,7 @@ def moves_away(
     history: ChannelHistory, routes: RouteCatalog, link: Link, request: Request, position: int
 ) -> bool:
     """Return whether a snapshot reallocates a put's eligible messages to other channels."""
-    state = history.state(link, position)
-    if not (state.is_down or state.is_gone) or not (found := routes.find(request, position)):
+    found = routes.find(request, position) if history.reallocates(link, position) else None
+    if found is None:
         return False
     return bool(found.channels) and link.channel not in found.channels and not found.is_copy

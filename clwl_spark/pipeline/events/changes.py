@@ -2,11 +2,13 @@
 
 import json
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import datetime
 from operator import itemgetter
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
-from clwl_spark.mq.traffic.events import CHANNEL, DELETED, QMGR, QUEUE
+from clwl_spark.mq.attributes import OBJECT_TABLES
+from clwl_spark.mq.traffic.config_events import DELETED, QUEUE, table_of_event
 from clwl_spark.mq.vocabulary import (
     DEFAULT_STATUS,
     STATUS_TIERS,
@@ -36,26 +38,41 @@ from clwl_spark.tables import (
     Table,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.loading import ATTRIBUTES, CHANGE
+from clwl_spark.tables.loading import AT, ATTRIBUTES, CHANGE
 from clwl_spark.tables.topology import ADDED, CHANGED, REMOVED
 
-TABLE_BY_OBJECT_TYPE: Final = {
-    QUEUE: (QUEUES.name, c.QUEUE),
-    CHANNEL: (CLUSTER_CHANNELS.name, c.CHANNEL),
-    QMGR: (QUEUE_MANAGERS.name, ""),
-}
-"""Object type -> its table and name column; '' = the queue manager's name identifies it."""
+NEW_ROWS: Final = "new_rows"
+"""In a change that a later capture shows: the object's rows there, in place of attributes."""
 _NEW_MEMBER: Final = {c.QMTYPE: QmType.NORMAL.value, c.SUSPENDED: None}
 Key = tuple[Any, ...]
 Object = tuple[str, str, str]
 """(table, queue manager, name)."""
-_NAME_COLUMN: Final = dict(TABLE_BY_OBJECT_TYPE.values())
+_NAME_COLUMN: Final = {table: objects.name for table, objects in OBJECT_TABLES.items()} | {
+    QUEUE_MANAGERS.name: ""
+}
+
+
+def is_own_row(row: Row) -> bool:
+    """Return whether a row is an object's definition, or its owner's display of it."""
+    return row.get(c.OBSERVER, DEFAULT_OBSERVER) in (DEFAULT_OBSERVER, row[c.QMGR])
+
+
+def lacks_clusters(event: Row) -> bool:
+    """Return whether a configuration event has a namelist in place of the object's clusters."""
+    return json.loads(event.get(ATTRIBUTES, "{}")).get(c.CLUSTER, "") is None
+
+
+def _object_of(event: Row) -> Object:
+    table = event.get(c.TABLE) or table_of_event(
+        event[c.OBJECT_TYPE], json.loads(event[ATTRIBUTES])
+    )
+    return table, event[c.QMGR], event[c.OBJECT_NAME]
 
 
 class Definitions:
-    """The queues, CLUSRCVRs and queue managers of a snapshot, as events change them.
+    """The objects of a snapshot, as events change them.
 
-    Other queue managers' views are not changed, because no event says when they learn of a change.
+    An event leaves other queue managers' views, because it does not say when they learn of it.
 
     Attributes:
         rows: by object, and then by key; without snapshot_id.
@@ -82,28 +99,32 @@ class Definitions:
 
     def apply(self, event: Row) -> None:
         """Create, change or delete an object's definition according to a configuration event."""
-        table, name = TABLE_BY_OBJECT_TYPE[event["object_type"]]
-        object_key = (table, event[c.QMGR], event["object_name"])
+        object_key = _object_of(event)
+        table = object_key[0]
         rows = self.rows[object_key]
         self._earlier.setdefault(object_key, dict(rows))
-        keys = [
-            x for x, row in rows.items() if row[c.OBSERVER] in (DEFAULT_OBSERVER, event[c.QMGR])
-        ]
+        viewers = {row.get(c.OBSERVER) for row in event.get(NEW_ROWS, ())}
+        keys = [key for key, row in rows.items() if is_own_row(row) or row[c.OBSERVER] in viewers]
         before = [rows.pop(x) for x in keys]
+        if NEW_ROWS in event:
+            for row in event[NEW_ROWS]:
+                self._store_row(table, row)
+            return
         if event["change"] == DELETED:
             return
         attributes = json.loads(event["attributes"])
-        own_rows = before or [self._blank_row(table, name, event)]
+        if lacks_clusters(event):
+            del attributes[c.CLUSTER]
+        own_rows = before or [self._blank_row(table, _NAME_COLUMN[table], event)]
         if c.CLUSTER in attributes:
             # One row for each that sees it so: its clusters are now this one.
-            own_rows = [*{row[c.OBSERVER]: row for row in own_rows}.values()]
+            own_rows = [*{row.get(c.OBSERVER): row for row in own_rows}.values()]
         for row in own_rows:
-            changed = {x: y for x, y in attributes.items() if x in row}
-            self._update_row(table, row, {**changed, c.SOURCE: event[c.SOURCE], c.ALTERED: None})
+            self._update_row(table, row, attributes | {c.SOURCE: event[c.SOURCE], c.ALTERED: None})
 
     def _update_row(self, table: str, row: Row, attributes: Row) -> None:
         """Store an MQ object's changed attributes. A CLUSRCVR that is in no cluster is dropped."""
-        now = {**row, **attributes}
+        now = {name: attributes.get(name, value) for name, value in row.items()}
         if table == CLUSTER_CHANNELS.name:
             if not now[c.CLUSTER]:
                 return
@@ -128,14 +149,12 @@ class Definitions:
     @staticmethod
     def _blank_row(table: str, name: str, event: Row) -> Row:
         """Return a definition without attributes for the MQ object that an event creates."""
-        row = dict.fromkeys(x for x in TABLES[table].names if x != c.SNAPSHOT_ID)
-        row |= {c.OBSERVER: DEFAULT_OBSERVER, c.QMGR: event[c.QMGR]}
-        if name:
-            row |= {name: event["object_name"], c.CLUSTER: ""}
-        return row
+        known = {c.OBSERVER: DEFAULT_OBSERVER, c.QMGR: event[c.QMGR], c.CLUSTER: ""}
+        known[name] = event[c.OBJECT_NAME]
+        return {column: known.get(column) for column in TABLES[table].names[1:]}
 
     def _store_row(self, table: str, row: Row) -> None:
-        """Add or replace a queue's, CLUSRCVR's or queue manager's definition in memory."""
+        """Add or replace an object's definition in memory."""
         keys = (x for x in TABLES[table].keys if x != c.SNAPSHOT_ID)
         object_key = (table, row[c.QMGR], row.get(_NAME_COLUMN[table], ""))
         self.rows[object_key][tuple(row[x] for x in keys)] = row
@@ -159,10 +178,21 @@ _CLUSTER_CHANNEL_TYPES: Final = (ChannelType.CLUSSDR.value, ChannelType.CLUSRCVR
 _RUNNING: Final = "RUNNING"
 _SENDING: Final = ("CLUSSDR", "SDR", "SVR")
 _STOPPED: Final = "STOPPED"
-_StatusKey = tuple[str, str, str, str]
-"""(qmgr, channel, chltype, remote_qmgr)."""
 Receiver = tuple[str, str]
 """(queue manager, channel) of a CLUSRCVR."""
+
+
+class StatusKey(NamedTuple):
+    """Identifies a channel instance."""
+
+    qmgr: str
+    channel: str
+    chltype: str
+    remote_qmgr: str
+
+    @property
+    def is_sending(self) -> bool:
+        return self.chltype in _SENDING
 
 
 class Statuses:
@@ -180,14 +210,14 @@ class Statuses:
 
         `others` are its rows of `message_channels`.
         """
-        self.rows: dict[_StatusKey, Row] = {}
+        self.rows: dict[StatusKey, Row] = {}
         self.is_significant = False
-        self._earlier: dict[_StatusKey, Row | None] = {}
-        self._by_channel: dict[tuple[str, str], list[_StatusKey]] = defaultdict(list)
+        self._earlier: dict[StatusKey, Row | None] = {}
+        self._by_channel: dict[tuple[str, str], list[StatusKey]] = defaultdict(list)
         self._owners: dict[str, set[str]] = defaultdict(set)
         self._former: dict[str, set[str]] = defaultdict(set)
         self._defined = {(x[c.QMGR], x[c.CHANNEL]): x for x in others}
-        self._by_name: dict[str, list[_StatusKey]] = defaultdict(list)
+        self._by_name: dict[str, list[StatusKey]] = defaultdict(list)
         for qmgr, channel in channels:
             self.track_receiver(qmgr, channel)
         for row in rows:
@@ -207,11 +237,19 @@ class Statuses:
         else:
             self._owners[channel].discard(qmgr)
 
+    def track_channel(self, definition: Row) -> None:
+        """Record a new or changed row of `message_channels`."""
+        self._defined[definition[c.QMGR], definition[c.CHANNEL]] = definition
+
+    def status(self, key: StatusKey) -> str:
+        return self.rows.get(key, {}).get(c.STATUS) or DEFAULT_STATUS
+
     def apply(self, event: Row) -> bool:
         """Update channel statuses from a channel event; False if the channel is not known."""
-        keys = self._affected_keys(event)
-        for qmgr, channel, kind, remote in keys:
-            self._set_status((qmgr, channel, kind, remote), event)
+        keys = self.affected_keys(event)
+        for key in keys:
+            qmgr, channel, kind, remote = key
+            self._set_status(key, event)
             if event[c.STATUS] == _RUNNING and kind in _SENDING:
                 # A sender cannot start while its receiver is stopped, whose events may be missing.
                 for x in self._by_name[channel]:
@@ -227,7 +265,7 @@ class Statuses:
         for key in self._by_channel[event[c.QMGR], event[c.CHANNEL]]:
             self._set_status(key, event | {c.STATUS: DEFAULT_STATUS})
 
-    def _set_status(self, key: _StatusKey, event: Row) -> None:
+    def _set_status(self, key: StatusKey, event: Row) -> None:
         before = self.rows.get(key) or dict.fromkeys(_table_of(key[2]).names[1:]) | dict(
             zip(_KEY, key, strict=True)
         )
@@ -276,13 +314,13 @@ class Statuses:
 
     def _store_row(self, row: Row) -> None:
         """Add or replace a channel instance's status row in memory."""
-        key: _StatusKey = tuple(row[x] for x in _KEY)
+        key = StatusKey._make(row[x] for x in _KEY)
         if key not in self.rows:
             self._by_channel[key[0], key[1]].append(key)
             self._by_name[key[1]].append(key)
         self.rows[key] = row
 
-    def _affected_keys(self, event: Row) -> list[_StatusKey]:
+    def affected_keys(self, event: Row) -> list[StatusKey]:
         """Return the keys of the channel instances whose status a channel event changes.
 
         Without a channel type, the channel is a CLUSRCVR on its owner and a CLUSSDR elsewhere.
@@ -294,18 +332,20 @@ class Statuses:
         if outside and event[c.CHLTYPE] not in _CLUSTER_CHANNEL_TYPES:
             return [x for x in outside if x[3] == event[c.REMOTE_QMGR]] or outside
         if defined := self._defined.get((qmgr, channel)):
-            return [(qmgr, channel, defined[c.CHLTYPE], "")]
+            return [StatusKey(qmgr, channel, defined[c.CHLTYPE], "")]
         owners = self._owners[channel] or self._former[channel]
         kind = event[c.CHLTYPE] or _CLUSTER_CHANNEL_TYPES[qmgr in owners]
         if kind not in _CLUSTER_CHANNEL_TYPES or not owners:
             return []
         other = event[c.REMOTE_QMGR]
         if other:
-            return [(qmgr, channel, kind, other)]
+            return [StatusKey(qmgr, channel, kind, other)]
         existing = [x for x in self._by_channel[qmgr, channel] if x[2] == kind]
         if kind == ChannelType.CLUSSDR.value:
             return _sender_keys(qmgr, channel, owners, existing)
-        return (existing if event[c.STATUS] == _STOPPED else []) or [(qmgr, channel, kind, "")]
+        return (existing if event[c.STATUS] == _STOPPED else []) or [
+            StatusKey(qmgr, channel, kind, "")
+        ]
 
 
 def _table_of(chltype: str) -> Table:
@@ -317,15 +357,15 @@ def _tier(row: Row | None) -> int:
 
 
 def _sender_keys(
-    qmgr: str, channel: str, owners: set[str], existing: Iterable[_StatusKey]
-) -> list[_StatusKey]:
+    qmgr: str, channel: str, owners: set[str], existing: Iterable[StatusKey]
+) -> list[StatusKey]:
     """Return the keys of the status rows for a queue manager's CLUSSDRs of one channel name.
 
     `owners` define the matching CLUSRCVR. If no row exists yet, there is a new key for each owner.
     """
     kind = ChannelType.CLUSSDR.value
     to_owners = [x for x in existing if x[3] in owners]
-    return to_owners or [(qmgr, channel, kind, x) for x in sorted(owners - {qmgr})]
+    return to_owners or [StatusKey(qmgr, channel, kind, x) for x in sorted(owners - {qmgr})]
 
 
 def _status_and_backlog(row: Row) -> tuple[str | None, int | None]:
@@ -334,22 +374,32 @@ def _status_and_backlog(row: Row) -> tuple[str | None, int | None]:
 
 
 class Estate:
-    """A snapshot's statuses, and the definitions of some queue managers."""
+    """A snapshot's statuses, and the definitions of the queue managers that some events concern.
 
-    def __init__(self, lake: Lake, snapshot_id: str, qmgrs: Collection[str]) -> None:
-        self._snapshot = Snapshot.of(lake, snapshot_id)
-        qmgrs = {y for x in qmgrs for y in self._snapshot.groups.members(x)}
+    Attributes:
+        without_clusters: since when each (queue manager, object) is in clusters that no row names.
+    """
+
+    def __init__(self, lake: Lake, snapshot: Snapshot, events: Sequence[Row]) -> None:
+        self.without_clusters: dict[tuple[str, str], datetime] = {}
+        self._snapshot = snapshot
+        qmgrs = {member for event in events for member in snapshot.groups.members(event[c.QMGR])}
         channels = self._snapshot.lookup(MESSAGE_CHANNELS, c.QMGR, qmgrs)
         self._xmitqs = {(x[c.QMGR], x[c.CHANNEL]): x[c.XMITQ] for x in channels}
 
         def read(table: str, *, of_all: bool = False) -> list[Row]:
-            rows = lake.in_memory(table, c.SNAPSHOT_ID, [snapshot_id])
+            if not events:
+                return []
+            rows = lake.in_memory(table, c.SNAPSHOT_ID, [snapshot.snapshot_id])
             return [*(rows if of_all else select_rows(rows, c.QMGR, [*qmgrs])).to_pylist()]
 
         receivers = read(CLUSTER_CHANNELS.name, of_all=True)
         statuses = (y for x in STATUS_TABLES for y in read(x, of_all=True))
         self.statuses = Statuses(statuses, map(itemgetter(c.QMGR, c.CHANNEL), receivers), channels)
-        self._definitions = Definitions({x: read(x) for x in _NAME_COLUMN}, receivers)
+        tables = {_object_of(event)[0] for event in events if c.STATUS not in event}
+        tables |= {QUEUES.name, CLUSTER_CHANNELS.name}
+        self._definitions = Definitions({table: read(table) for table in tables}, receivers)
+        self._receivers = list(filter(is_own_row, receivers))
         self._depths = {
             (x[c.QMGR], x[c.QUEUE]): x for x in read(QUEUE_STATUS.name) if x[c.CURDEPTH]
         }
@@ -358,15 +408,7 @@ class Estate:
     def apply(self, event: Row) -> bool:
         """Apply an event of either kind; False if it is about an unknown channel."""
         if c.STATUS not in event:
-            is_queue = event[c.OBJECT_TYPE] == QUEUE
-            listing = self._listing(event[c.QMGR], event[c.OBJECT_NAME]) if is_queue else []
-            for qmgr in listing or [event[c.QMGR]]:
-                self._definitions.apply(event | {c.QMGR: qmgr})
-            if event[c.OBJECT_TYPE] == CHANNEL:
-                channel = (event[c.QMGR], event[c.OBJECT_NAME])
-                self.statuses.track_receiver(
-                    *channel, exists=self._definitions.is_receiver(*channel)
-                )
+            self._change_definition(event)
             return True
         is_known = self.statuses.apply(event)
         qmgr, name = event[c.QMGR], event[c.CHANNEL]
@@ -376,6 +418,35 @@ class Estate:
         if event[c.STATUS] == _RUNNING and self.statuses.is_significant:
             self._reopen_queues(event)
         return is_known
+
+    def _change_definition(self, event: Row) -> None:
+        table, owner, name = _object_of(event)
+        can_be_shared = table == QUEUES.name and NEW_ROWS not in event
+        listing = self._listing(owner, name) if can_be_shared else []
+        for qmgr in listing or [owner]:
+            self._definitions.apply(event | {c.QMGR: qmgr})
+
+        rows = self._definitions.rows[table, listing[0] if listing else owner, name].values()
+        if any(row.get(c.CLUSTER) for row in rows):
+            self.without_clusters.pop((owner, name), None)
+        elif lacks_clusters(event):
+            self.without_clusters.setdefault((owner, name), event[AT])
+        if table == CLUSTER_CHANNELS.name:
+            exists = self._definitions.is_receiver(owner, name)
+            self.statuses.track_receiver(owner, name, exists=exists)
+        elif table == MESSAGE_CHANNELS.name:
+            for row in rows:
+                self.statuses.track_channel(row)
+
+    def senders_to(self, qmgr: str) -> list[StatusKey]:
+        """Return the channels to a queue manager: those with a status, and all of its clusters'."""
+        keys = {key for key in self.statuses.rows if key.is_sending and key.remote_qmgr == qmgr}
+        for own in (row for row in self._receivers if row[c.QMGR] == qmgr):
+            members = {row[c.QMGR] for row in self._receivers if row[c.CLUSTER] == own[c.CLUSTER]}
+            keys |= {
+                StatusKey(member, own[c.CHANNEL], "CLUSSDR", qmgr) for member in members - {qmgr}
+            }
+        return sorted(keys)
 
     def _listing(self, qmgr: str, queue: str) -> list[str]:
         """Return the queue managers under which the snapshot stores a possibly shared queue."""

@@ -1,7 +1,7 @@
 """Keep each snapshot's timeline equal to the events between it and the next ingested snapshot.
 
-A timeline is a function of those events, whatever order they were loaded in. When they change, its
-steps are replaced from the first one that differs. Source: SEMANTICS S5.
+A timeline is a function of those events and of both snapshots, whatever order they were loaded in.
+When they change, its steps are replaced from the first one that differs. Source: SEMANTICS S5.
 """
 
 import json
@@ -9,15 +9,15 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import groupby, takewhile
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
-import numpy as np
-import pandas as pd
 import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.errors import LakeStateError
-from clwl_spark.pipeline.events.changes import Estate
+from clwl_spark.pipeline.events.evidence import Evidence
+from clwl_spark.pipeline.events.gaps import Gap, write_gaps
+from clwl_spark.pipeline.events.periods import EVENT_TABLES, Events, Period, snapshot_periods
 from clwl_spark.pipeline.horizon import horizon
 from clwl_spark.pipeline.ledger.lock import PATIENCE, exclusively
 from clwl_spark.pipeline.ledger.runs import is_running
@@ -30,17 +30,14 @@ from clwl_spark.pipeline.snapshots.write import (
     write_timeline,
 )
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
+from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
-    CONFIG_EVENTS,
+    CAPTURE_TIMES,
     EVENT_MARKS,
     RUNS,
     SNAPSHOT_CHANGES,
     SNAPSHOTS,
-    STATUS_EVENTS,
-    STATUS_TABLES,
-    TABLES,
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import AT, EVENTS_DIGEST, STEP_SECONDS
@@ -50,7 +47,6 @@ from clwl_spark.tables.timestamps import (
     LAST,
     SECOND,
     format_timestamp,
-    from_epoch_micros,
     to_epoch_micros,
 )
 from clwl_spark.tables.topology import REMOVED, ROW_KEY, ROW_VALUES
@@ -58,83 +54,6 @@ from clwl_spark.tables.topology import REMOVED, ROW_KEY, ROW_VALUES
 AUTOMATIC: Final = 0
 """As a step: each event that matters starts a snapshot, at its own time."""
 DEFAULT_STEP: Final = 60
-EVENT_TABLES: Final = (STATUS_EVENTS.name, CONFIG_EVENTS.name)
-
-
-class Events:
-    """A lake's events, with any `new` ones that are not stored yet."""
-
-    def __init__(self, lake: Lake, new: Mapping[str, pa.Table] | None = None) -> None:
-        self._tables = {x: lake.in_memory(x) for x in EVENT_TABLES}
-        for name in self._tables.keys() & (new := new or {}).keys():
-            stored = self._tables[name]
-            rows = pa.concat_tables(
-                [stored, new[name].select(stored.column_names).cast(stored.schema)]
-            )
-            self._tables[name] = rows.filter(
-                ~rows.select(TABLES[name].keys).to_pandas().duplicated(keep="last").to_numpy()
-            )
-        tables = self._tables.values()
-        self.times = np.concatenate([x[AT].cast(pa.int64()).to_numpy() for x in tables])
-        self._hashes = np.concatenate(
-            [
-                pd.util.hash_pandas_object(x.drop_columns(c.SOURCE).to_pandas(), index=False)
-                for x in tables
-            ]
-        )
-
-    def digest(self, start: int, end: int) -> int:
-        """Hash the events of a period; 0 if it has none."""
-        return int(self._hashes[(self.times >= start) & (self.times < end)].sum())
-
-    def between(self, start: int, end: int) -> list[Row]:
-        """Return a period's events by time, with configuration before status."""
-        time = pc.field(AT).cast(pa.int64())
-        rows = (
-            y
-            for x in self._tables.values()
-            for y in x.filter((time >= start) & (time < end)).to_pylist()
-        )
-        return sorted(rows, key=lambda x: (x[AT], c.STATUS in x, x[c.QMGR], x.get(c.CHANNEL) or ""))
-
-
-class Period(NamedTuple):
-    """The time in which an ingested snapshot applies.
-
-    Attributes:
-        inherited_from: the start of the capture that its `--base` goes back to, or its own.
-        loaded_at: identifies its content.
-    """
-
-    head: SnapshotHead
-    start: int
-    end: int
-    inherited_from: int
-    loaded_at: Any
-
-    def digest(self, events: Events) -> str:
-        value = events.digest(self.inherited_from, self.end)
-        return f"{value:x} {self.loaded_at and self.loaded_at.timestamp()}" if value else "none"
-
-
-def snapshot_periods(lake: Lake) -> dict[str, Period]:
-    """Return the period of each ingested snapshot. It is empty if routing skips the snapshot."""
-    heads = {x.snapshot_id: x for x in snapshot_catalog(lake).ordered}
-    loaded = {
-        x[c.SNAPSHOT_ID]: x[c.LOADED_AT]
-        for x in lake.in_memory(SNAPSHOTS.name, names=(c.SNAPSHOT_ID, c.LOADED_AT)).to_pylist()
-    }
-    origins: dict[str | None, int] = {}
-    for name, head in heads.items():
-        origins[name] = origins.get(head.base, head.valid_from or 0)
-    periods, end = {}, LAST
-    for name, head in reversed(heads.items()):
-        if head.changed_tables is None and head.is_valid:
-            periods[name] = Period(head, head.valid_from or 0, end, origins[name], loaded.get(name))
-            end = periods[name].start
-        elif head.changed_tables is None:
-            periods[name] = Period(head, 0, 0, 0, loaded.get(name))
-    return dict(reversed(periods.items()))
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,6 +73,7 @@ class TimelineUpdate:
     added: Sequence[TimelineStep]
     events: Sequence[tuple[Row, bool]]
     senders: set[tuple[str, str, str]]
+    gaps: Sequence[Gap]
 
     def write(self, lake: Lake) -> None:
         """Replace the steps. The mark's digest comes last, so a killed update is repeated."""
@@ -163,6 +83,7 @@ class TimelineUpdate:
                 remove_steps(lake, self.removed)
                 forget_plans(lake, [x.snapshot_id for x in self.added])
                 write_timeline(lake, read_timeline(lake, self.base), self.added)
+            write_gaps(lake, self.base, self.gaps)
             _write_marks(lake, [(self.base, self.step, self.digest)])
 
 
@@ -173,9 +94,11 @@ def plan_timeline(lake: Lake, period: Period, events: Events, step: int) -> Time
         LakeStateError: another snapshot has the name of a new step.
     """
     base, steps, applied = period.head.snapshot_id, [], []
-    own = [*_inherited_events(lake, period, events), *events.between(period.start, period.end)]
-    estate = Estate(lake, base, {x[c.QMGR] for x in own})
-    for _, group in groupby(own, lambda x: to_epoch_micros(x[AT]) // (step * SECOND or 1)):
+    evidence = Evidence(lake, period, events, is_automatic=step == AUTOMATIC)
+    estate = evidence.estate
+    for _, group in groupby(
+        evidence.changes(), lambda x: to_epoch_micros(x[AT]) // (step * SECOND or 1)
+    ):
         applied += [(x, estate.apply(x)) for x in group]
         if changes := estate.pop_changes(only_if_significant=step == AUTOMATIC):
             at = applied[-1][0][AT]
@@ -193,27 +116,8 @@ def plan_timeline(lake: Lake, period: Period, events: Events, step: int) -> Time
         steps[count:],
         applied,
         estate.statuses.senders,
+        evidence.gaps(),
     )
-
-
-def _inherited_events(lake: Lake, period: Period, events: Events) -> list[Row]:
-    """Repeat the earlier events of channels whose status a snapshot only copies from its base."""
-    earlier = [x for x in events.between(period.inherited_from, period.start) if c.STATUS in x]
-    heads = {x.snapshot_id: x for x in snapshot_catalog(lake).ordered}
-    head, inherited = period.head, list[Row]()
-
-    def statuses(name: str) -> set[tuple[Any, ...]]:
-        rows = (
-            y for x in STATUS_TABLES for y in lake.in_memory(x, c.SNAPSHOT_ID, [name]).to_pylist()
-        )
-        return {(x[c.QMGR], x[c.CHANNEL], x[c.STATUS], x[c.SOURCE]) for x in rows}
-
-    while earlier and head.changed_tables is None and (base := heads.pop(head.base or "", None)):
-        captured = {x[:2] for x in statuses(head.snapshot_id) ^ statuses(base.snapshot_id)}
-        earlier, head = [x for x in earlier if (x[c.QMGR], x[c.CHANNEL]) not in captured], base
-        count = sum(to_epoch_micros(x[AT]) < (base.valid_from or 0) for x in earlier)
-        earlier, inherited = earlier[:count], earlier[count:] + inherited
-    return [x | {AT: from_epoch_micros(period.start)} for x in inherited]
 
 
 def _count_unchanged(
@@ -299,9 +203,10 @@ def update_timelines(lake: Lake) -> list[TimelineUpdate]:
 
     The steps that a killed run may be using are left until it has finished.
     """
-    if not (
-        any(lake.exists(x) and lake.count(x) for x in EVENT_TABLES) and lake.exists(SNAPSHOTS.name)
-    ):
+    has_evidence = lake.exists(CAPTURE_TIMES.name) or any(
+        lake.exists(table) and lake.count(table) for table in EVENT_TABLES
+    )
+    if not (has_evidence and lake.exists(SNAPSHOTS.name)):
         return []
     adopt_earlier_events(lake)
     updates = []
@@ -317,7 +222,7 @@ def update_timelines(lake: Lake) -> list[TimelineUpdate]:
 
 def unapplied_since(lake: Lake) -> int | None:
     """Return the start of the first snapshot whose timeline does not match the loaded events."""
-    if not lake.exists(EVENT_MARKS.name):  # Loading the first event creates it.
+    if not lake.exists(EVENT_MARKS.name):  # The first event or dated capture creates it.
         return None
     starts = (period.start for period, _ in _outdated(lake, Events(lake)) if period.end)
     return min(starts, default=None)

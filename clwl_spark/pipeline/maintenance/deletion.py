@@ -46,6 +46,7 @@ from clwl_spark.tables import (
     REJECTED_MESSAGES,
     RUNS,
     TABLES,
+    TIMELINE_GAPS,
     TOPIC_CONFLICTS,
     TOPIC_COSTS,
 )
@@ -53,7 +54,13 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import NEXT_PUT_TIME, ChangeKind
 from clwl_spark.tables.timestamps import DAY, FIRST, from_epoch_micros, to_epoch_micros
 
-DROPPED_FROM: Final = (TOPIC_COSTS.name, TOPIC_CONFLICTS.name, EVENT_MARKS.name, *SNAPSHOT_TABLES)
+DROPPED_FROM: Final = (
+    TOPIC_COSTS.name,
+    TOPIC_CONFLICTS.name,
+    EVENT_MARKS.name,
+    TIMELINE_GAPS.name,
+    *SNAPSHOT_TABLES,
+)
 
 
 def drop_snapshot(lake: Lake, snapshot_id: str) -> list[str]:

@@ -19,7 +19,7 @@ from clwl_spark.tables.timestamps import format_timestamp
 
 CAPTURED: Final = "captured"
 
-_COLLECTED: Final = re.compile(r'"command":\s*+"[^"]*+",\s*+"time":\s*+"([^"]{20,35})"')
+COLLECTED: Final = re.compile(r'"command":\s*+"[^"]*+",\s*+"time":\s*+"([^"]{20,35})"')
 
 
 class Start(NamedTuple):
@@ -116,7 +116,7 @@ def _latest_stated(sources: Sources, zone: tzinfo | None) -> Start | None:
 def _timestamps(text: str) -> Iterator[str]:
     """Yield the times in dmpmqcfg headers, replies saved by `clwl collect`, and comment lines."""
     yield from (dump.generated for dump in find_dumps(text))
-    yield from _COLLECTED.findall(text)
+    yield from COLLECTED.findall(text)
     yield from HEADING.findall(text)
 
 

@@ -26,6 +26,7 @@ from clwl_spark.mq.read.uniform import parse_members
 from clwl_spark.mq.vocabulary import CHLAUTH, SnapshotStatus
 from clwl_spark.pipeline.snapshots.capture_log import QmgrCapture
 from clwl_spark.pipeline.snapshots.capture_time import Start, captured_start
+from clwl_spark.pipeline.snapshots.fact_times import FactTimes, find_fact_times
 from clwl_spark.pipeline.snapshots.listing import derived_snapshots, has_base_changed
 from clwl_spark.pipeline.snapshots.write import (
     DROPPED,
@@ -243,6 +244,7 @@ class IngestSettings:
         from_capture: start when the files were captured, instead of at `valid_from`.
         zone: that of capture times which have none; None = UTC.
         is_named_by_content: a snapshot that has this name already is from the same files.
+        dates_changes: ALTDATE and ALTTIME date the changes since the previous capture.
     """
 
     valid_from: datetime | None = None
@@ -254,6 +256,11 @@ class IngestSettings:
     from_capture: bool = False
     zone: tzinfo | None = None
     is_named_by_content: bool = False
+    dates_changes: bool = True
+
+    def fact_times(self, sources: Sources, tables: Tables, start: datetime) -> FactTimes:
+        """Find the facts in some files that are older than their snapshot."""
+        return find_fact_times(sources, tables, start, self.zone, dates_changes=self.dates_changes)
 
 
 @dataclass(frozen=True, slots=True)
@@ -363,6 +370,9 @@ def ingest(
         changed = bool(inspection.changed_content)
         head = _new_snapshot_row((old, base), work, options, changed=changed, rebuilt=rebuilt)
         work.on_progress("writing", 0, 1)
+        # Repeating an earlier release's ingest must not restate the day before it.
+        if old is None or (changed and not first_used(lake, frozenset([snapshot_id]))):
+            options.fact_times(sources, outcome.tables, head.valid_from).write(lake, snapshot_id)
         commit_snapshots(lake, inspection, snapshot_frame(lake, head))
         if old is not None:
             renew_base(lake, head)

@@ -21,6 +21,7 @@ from clwl_spark.pipeline.snapshots import ingest
 from clwl_spark.pipeline.snapshots.capture_files import CaptureFiles
 from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture, read_log, write_log
 from clwl_spark.pipeline.snapshots.capture_time import Start, files_time, usable_start
+from clwl_spark.pipeline.snapshots.fact_times import FactTimes
 from clwl_spark.pipeline.snapshots.gaps import GapSearch
 from clwl_spark.pipeline.snapshots.last_known import last_known_rows, last_known_scripts
 from clwl_spark.pipeline.snapshots.revisions import Revisions, start_of
@@ -101,7 +102,8 @@ def ingest_capture(
 
     on_progress("writing", 0, 1)
     tables = {**content.tables, INGEST_REJECTS.name: reject_rows(name, content.rejects)}
-    stored = _store(revisions, tables, captures, start.time, sources.named)
+    times = options.fact_times(sources, tables, start.time)
+    stored = _store(revisions, tables, captures, start.time, sources.named, times=times)
     on_progress("writing", 1, 1)
     notes += [start.note, *ingest.replacement_notes(lake, stored.snapshot_id)]
     for capture in stored.captures:
@@ -132,7 +134,7 @@ def store_tables(
             keys = {row_key(table, row) for row in present}
             kept = as_table(table, (row for row in earlier if row_key(table, row) not in keys))
             tables[table] = pa.concat_tables([tables[table], kept])
-    return _store(revisions, tables, captures, start, source)
+    return _store(revisions, tables, captures, start, source, times=FactTimes())
 
 
 def has_puts_of_retired(lake: Lake, summary: ingest.IngestSummary) -> bool:
@@ -246,6 +248,8 @@ def _store(
     captures: Sequence[QmgrCapture],
     start: datetime,
     source: str,
+    *,
+    times: FactTimes,
 ) -> StoredCapture:
     """Write a snapshot and its log, unless the latest revision has the same."""
     lake = revisions.lake
@@ -267,6 +271,7 @@ def _store(
     name = revisions.unused_name
     inspection = _inspect(lake, name, tables)
     write_log(lake, name, captures)
+    times.write(lake, name)
     commit_snapshots(lake, inspection, snapshot_frame(lake, SnapshotRow(name, start, source)))
     return StoredCapture(name, inspection, incomplete)
 

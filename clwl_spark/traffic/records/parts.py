@@ -12,18 +12,21 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
+from operator import itemgetter
 from pathlib import Path
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 import pyarrow as pa
 
+from clwl_spark.mq.traffic.events import Origin
 from clwl_spark.mq.traffic.read import Bytes, RejectedRecord, decode_records, record_start_pattern
 from clwl_spark.mq.traffic.read import parse_mq_records as records_of_text
 from clwl_spark.mq.traffic.records import ACCOUNTING, LocalTime, Record
 from clwl_spark.pipeline.engines.workers import workers
-from clwl_spark.tables import TABLES
+from clwl_spark.tables import STATUS_EVENTS, TABLES
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.loading import ORIGIN
 from clwl_spark.text.encoding import decode, encoding_from_bom, encoding_from_content
 from clwl_spark.traffic.records.operations import SCHEMA, operations_table
 from clwl_spark.traffic.spool import memory_map
@@ -81,10 +84,25 @@ def rows_from_records(
         if c.SOURCE in TABLES[record.table].names:
             values[c.SOURCE] = f"{file}:{line}" + (f" ({record.kind})" if record.kind else "")
         rows.setdefault(record.table, []).append((line, values))
+    if STATUS_EVENTS.name in rows:
+        rows[STATUS_EVENTS.name] = _without_redundant_starts(rows[STATUS_EVENTS.name])
     tables = {name: _build_valid_rows(name, x, rejects) for name, x in rows.items()}
     operations, unusable = operations_table(parsed.operations, options.zone)
     rejects = sorted([*rejects, *unusable], key=lambda x: x.line)
     return RecordedRows(tables, rejects, parsed.needless + parsed.operations.others, operations)
+
+
+def _without_redundant_starts(
+    events: list[tuple[int, dict[str, Any]]],
+) -> list[tuple[int, dict[str, Any]]]:
+    """A channel keeps one event a second, so a command's must not replace that of an instance."""
+    key = itemgetter(*STATUS_EVENTS.keys, c.STATUS)
+    of_instances = {key(row) for _, row in events if row[ORIGIN] == Origin.INSTANCE}
+    return [
+        (line, row)
+        for line, row in events
+        if row[ORIGIN] == Origin.INSTANCE or key(row) not in of_instances
+    ]
 
 
 def _values_in_utc(record: Record, zone: ZoneInfo | None) -> dict[str, Any] | None:

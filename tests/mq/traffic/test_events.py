@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 
 import pytest
 
+from clwl_spark.mq.attributes import EVENT_FIELDS, KEYWORDS, OBJECT_TABLES
 from clwl_spark.mq.traffic.events import event_records, monitoring_items
 from clwl_spark.mq.traffic.read import parse_mq_records
 from clwl_spark.mq.traffic.records import InvalidRecord, RecordError, SkippedRecord
@@ -45,6 +46,7 @@ def test_a_channel_event_tells_type_and_other_end_without_padding():
             "remote_qmgr": "QM2",
             "status": "RETRYING",
             "reason": "Channel Stopped Retry",
+            "origin": "UNSTATED",
         }
     ]
 
@@ -74,8 +76,8 @@ def test_an_event_without_its_whose_when_or_why_is_refused(outer, why):
 
 @pytest.mark.parametrize(
     ("kind", "reason"),
-    [(44, 2016), (44, 2222), (45, 2053), (46, 2234), (46, 2371), (99, 2412)],
-    ids=["get inhibited", "active", "performance", "auto-definition", "TLS", "command"],
+    [(44, 2016), (44, 2411), (45, 2224), (46, 2234), (46, 2371), (99, 2412)],
+    ids=["get inhibited", "logger", "depth high", "auto-definition", "TLS", "command"],
 )
 def test_an_event_of_neither_a_failed_put_nor_a_status_gives_no_row(kind, reason):
     assert rows(kind, reason, {"queueName": "A", "channelName": "C"}) == []
@@ -93,6 +95,57 @@ def test_an_event_of_neither_a_failed_put_nor_a_status_gives_no_row(kind, reason
 def test_a_put_that_failed_is_to_a_queue_or_to_a_topic_string(data, put):
     (row,) = rows(44, 2085, data)
     assert (row["object_type"], row["object_name"], row["object_qmgr"]) == put
+
+
+def test_queue_full_is_a_failed_put_to_its_base_object():
+    (row,) = rows(45, 2053, {"baseObjectName": "ORDERS"})
+    assert (row["object_name"], row["reason"]) == ("ORDERS", 2053)
+
+
+@pytest.mark.parametrize(
+    ("call", "options", "puts"), [("Open", 0x2010, 1), ("Open", 0x2002, 0), ("Sub Dest", 0x10, 0)]
+)
+def test_not_authorized_is_a_failed_put_only_for_an_open_for_output(call, options, puts):
+    data = {"reasonQualifier": f"{call} Not Authorized", "openOptions": {"options": options}}
+    assert len(rows(44, 2035, data | {"queueName": "ORDERS"})) == puts
+
+
+def test_each_modelled_attribute_of_a_definition_has_an_event_field():
+    tables = OBJECT_TABLES.keys() - {"subscriptions"}
+    keywords = {keyword for table in tables for keyword in KEYWORDS[table].values()}
+    not_in_definitions = {"SUSPEND", "QMTYPE", "CLSTATE", "STATUS", "UNIFORMCL"}
+    assert keywords - not_in_definitions == EVENT_FIELDS.keys()
+
+
+@pytest.mark.parametrize(
+    ("data", "columns"),
+    [
+        (
+            {"objectType": "Queue", "queueName": "Q", "queueType": "Local", "maxQueueDepth": 7,
+             "inhibitGet": "Get Inhibited", "triggerControl": "Off", "scope": "Queue Mgr",
+             "streamQueueQos": "Must Dup"},
+            {"qtype": "QLOCAL", "maxdepth": 7, "qget": "DISABLED", "triggered": None, "qscope": "",
+             "strmqos": "MUSTDUP"},
+        ),
+        (
+            {"objectType": "Queue Mgr", "deadLetterQueueName": "DLQ ", "pubsubMode": "Compat"},
+            {"deadq": "DLQ", "psmode": "COMPAT"},
+        ),
+        (
+            {"objectType": "Topic", "topicName": "T", "inhibitPub": "Pub As Parent",
+             "clusterPubRoute": "Topic Host", "proxySub": "Proxy Sub Force"},
+            {"pub_enabled": None, "clroute": "TOPICHOST", "proxysub": "FORCE"},
+        ),
+        (
+            {"objectType": "Channel", "channelName": "C", "channelType": "Sender",
+             "xmitQueueName": "X", "msgExitName": ["a", "b"], "useDeadLetterQueue": "No"},
+            {"chltype": "SDR", "xmitq": "X", "msgexit": "a,b", "usedlq": "NO"},
+        ),
+    ],
+)  # fmt: skip
+def test_a_configuration_event_sets_the_columns_of_its_object(data, columns):
+    (row,) = rows(43, 2368, data)
+    assert json.loads(row["attributes"]) == columns
 
 
 def test_an_idle_queue_is_counted_by_statistics_and_not_by_accounting():

@@ -140,6 +140,9 @@ def test_a_queue_overflows_only_with_evidence_and_then_for_all_its_channels(lake
     (outage,) = lake.view("outages").toArrow().to_pylist()
     assert (outage["waiting"], outage["failed"], outage["would_fill_at"]) == (8, 0, at(6))
     day(down._replace(minute=1440))
+    assert ("failed", "GATE") not in ends(lake)
+    assert [doubt.kind for doubt in lake.view("doubts").collect()] == ["UNPROVEN_OUTAGE"]
+    day(down._replace(minute=2880, shown={"BANK.EAST": "XQMSGSA(5)"}))
     found = Counter((x.disposition, x.reason) for x in lake.view("puts").collect())
     assert found == {("waiting", 0): 5, ("refused", 2053): 4, ("dead_lettered", 2053): 1}
 
@@ -152,9 +155,18 @@ def test_an_overflow_is_repaired_only_when_the_status_shows_its_channels_running
     # The put that fails is for a channel that runs, and only shares the queue.
     down = Capture(0, EAST_DOWN, max_depth=2)
     day(down, puts=[*to_east([1, 2]), put(3, "GATE", "LOANS", "WEST")])
-    for capture in (down._replace(minute=60), Capture(120, has_status=False), Capture(180)):
+    full = down._replace(minute=60, shown={"BANK.EAST": "XQMSGSA(2)"})
+    for capture in (full, Capture(120, has_status=False), Capture(180)):
         day(capture, puts=[put(capture.minute + 1, "WEST", "LOANS")])
         assert (SCTQ in alerts()) == (capture.minute < 180)
+
+
+@pytest.mark.core
+def test_a_stopped_channel_reallocates_only_as_it_stops(lake, day):
+    events = [(10, "BANK.EAST", "STOPPED"), (10, "BANK.NORTH", "STOPPED")]
+    events += [(10, "BANK.WEST", "STOPPED"), (30, "BANK.WEST", "RUNNING")]
+    day(Capture(0), puts=[put(minute, "GATE", "LOANS") for minute in range(11, 21)], events=events)
+    assert ends(lake) == {("arrived_late", "WEST"): 4, ("waiting", "GATE"): 6}
 
 
 def test_the_daily_job_names_an_outage_that_only_delayed_messages(lake, day):

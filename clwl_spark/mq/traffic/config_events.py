@@ -1,0 +1,138 @@
+"""Convert a configuration event of amqsevt to the topology columns that it states.
+
+The image before a change is ignored, because the snapshot has it. amqsevt names fields and values
+after MQ's constants, without their prefix. Those for queues are from a capture, and the others
+follow amqsevt's published source.
+
+Source: IBM MQ, "Configuration events".
+"""
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
+
+from clwl_spark.mq.attributes import (
+    ATTRIBUTES,
+    EVENT_FIELDS,
+    OBJECT_TABLES,
+    TABLE_OF,
+    Attribute,
+)
+from clwl_spark.mq.traffic.activity import normalize_field_name
+from clwl_spark.mq.traffic.records import Document, RecordError, text_field
+
+CREATED: Final = "CREATED"
+CHANGED: Final = "CHANGED"
+DELETED: Final = "DELETED"
+CHANGES: Final[Mapping[int, str]] = {2367: CREATED, 2368: CHANGED, 2369: DELETED, 2370: CHANGED}
+"""The event's reason code -> the type of change."""
+
+QUEUE: Final = "QUEUE"
+CHANNEL: Final = "CHANNEL"
+QMGR: Final = "QMGR"
+
+_QUEUE_TYPES: Final = {"LOCAL": "QLOCAL", "ALIAS": "QALIAS", "REMOTE": "QREMOTE"}
+_CLUSTER_TABLES: Final = ("queues", "topics", "cluster_channels", "cluster_senders")
+_VALUE_PREFIX: Final = re.compile(r"^(?:PUT|GET|PUB|SUB|USEQ|BIND ON|BIND|PROXY SUB) ")
+_MQSC_WORDS: Final = {
+    "ALLOWED": "ENABLED", "INHIBITED": "DISABLED", "ON": "YES", "OFF": "NO",
+    "QUEUEMGR": "QMGR", "QUEUEMANAGER": "QMGR", "ASQUEUEMGR": "QMGR", "ASQMGR": "QMGR",
+    "QUEUEMGRSTART": "STARTONLY", "TRANSMISSION": "XMITQ", "BESTEFFORT": "BESTEF",
+    "SENDER": "SDR", "SERVER": "SVR", "RECEIVER": "RCVR", "REQUESTER": "RQSTR",
+    "CLUSTERRCVR": "CLUSRCVR", "CLUSTERRECEIVER": "CLUSRCVR", "CLUSTERSENDER": "CLUSSDR",
+}  # fmt: skip
+"""The values that amqsevt does not spell as MQSC does, without their blanks."""
+_STREAM_QUALITIES: Final = {0: "BESTEF", 1: "MUSTDUP"}
+
+
+def table_of_event(object_type: str, attributes: Document) -> str:
+    """Return the topology table that a row of `config_events` changes."""
+    # Earlier releases stored only the events of CLUSRCVRs, without their type.
+    subtypes = {QUEUE: "QLOCAL", CHANNEL: attributes.get("chltype", "CLUSRCVR")}
+    return TABLE_OF[object_type.lower(), subtypes.get(object_type, "")]
+
+
+def parse_config_change(reason: int, document: Document, data: Document) -> Document | None:
+    """Return a configuration event's object_type, object_name, change and attributes.
+
+    Return None for an object that clwl does not model. Raise `RecordError` if it is invalid.
+    """
+    change = CHANGES.get(reason)
+    if change is None:
+        raise RecordError(
+            f"the MQ configuration event has the unknown reason code {reason}, so clwl cannot "
+            "determine whether the object was created, changed or deleted"
+        )
+    kind = _mqsc_word(text_field(data, "objectType"))
+    attributes = {}
+    if kind == QUEUE:
+        attributes["qtype"] = _QUEUE_TYPES.get(text_field(data, "queueType").upper(), "")
+    elif kind == CHANNEL:
+        attributes["chltype"] = _mqsc_word(text_field(data, "channelType"))
+    table = TABLE_OF.get((kind.lower(), next(iter(attributes.values()), "")))
+    if table is None or text_field(document, "objectState").upper() == "BEFORE CHANGE":
+        return None
+
+    name_field = f"{OBJECT_TABLES[table].kind}Name"
+    name = text_field(data, name_field)
+    if kind != QMGR and not name:
+        raise RecordError(
+            f"the MQ configuration event has no {name_field} field, which is required"
+        )
+    if change != DELETED:
+        attributes.update(_columns(table, data))
+    return {"object_type": kind, "object_name": name, "change": change, "attributes": attributes}
+
+
+def _columns(table: str, data: Document) -> Iterator[tuple[str, Any]]:
+    """Yield the column and value of each modelled attribute that an event states."""
+    if text_field(data, "clusterNamelist"):
+        # The event does not list the clusters. Null stands for those that the object has.
+        yield "cluster", None
+    elif table in _CLUSTER_TABLES and isinstance(data.get("clusterName"), str):
+        yield "cluster", data["clusterName"].rstrip()
+
+    fields = {normalize_field_name(field): field for field in data}
+    for attribute in ATTRIBUTES[table].values():
+        for constant in EVENT_FIELDS.get(attribute.keyword, ()):
+            field = fields.get(normalize_field_name(constant))
+            if field:
+                yield from _column(attribute, field, data[field])
+
+
+def _column(attribute: Attribute, field: str, value: object) -> Iterator[tuple[str, Any]]:
+    """Yield an attribute's column and stored value, unless the field has none."""
+    allowed = attribute.values
+    if attribute.keyword == "STRMQOS" and isinstance(value, int):
+        value = _STREAM_QUALITIES.get(value)  # An older amqsevt does not know its words.
+    if isinstance(value, list):
+        value = ",".join(filter(None, (str(item).strip() for item in value)))
+
+    if isinstance(allowed, range):
+        if isinstance(value, int):
+            yield attribute.column, _check_range(field, value, allowed)
+    elif isinstance(value, str) and not attribute.words:
+        yield attribute.column, value.rstrip()
+    elif isinstance(value, str) and value.strip():
+        word = _mqsc_word(value)
+        if word not in attribute.words:
+            raise RecordError(
+                f"the MQ configuration event's {field} {value.strip().upper()!r} is not one of "
+                f"the values of {attribute.keyword}: {', '.join(attribute.words)}"
+            )
+        yield attribute.column, attribute.words[word]
+
+
+def _mqsc_word(value: str) -> str:
+    """Convert a value such as "Put Inhibited" to MQSC's word, here DISABLED."""
+    word = _VALUE_PREFIX.sub("", value.upper()).replace(" ", "")
+    return _MQSC_WORDS.get(word, word)
+
+
+def _check_range(field: str, value: int, allowed: range) -> int:
+    if isinstance(value, bool) or value not in allowed:
+        raise RecordError(
+            f"the MQ configuration event has an invalid value: {field} must be from {allowed[0]} "
+            f"to {allowed[-1]}, not {value}"
+        )
+    return value

@@ -1,0 +1,193 @@
+"""Find the messages whose result depends on a time that no evidence shows."""
+
+from collections.abc import Collection, Iterator
+from typing import Final
+
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyspark.sql import functions as F
+
+from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
+from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.events.gaps import GapKind
+from clwl_spark.pipeline.events.periods import snapshot_periods
+from clwl_spark.pipeline.hops.dispositions import sum_dispositions
+from clwl_spark.routing.class_counts import by_class
+from clwl_spark.routing.hops import paths_by_snapshot
+from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.store.time_ranges import TimeRanges
+from clwl_spark.tables import HOPS, TIMELINE_GAPS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import HELD_COUNTS, HELD_PATH_ID, HELD_PATHS, IS_OVER_LIMIT
+from clwl_spark.tables.counts import BUCKET, FIRST_PUT, LAST_PUT, WEIGHT
+from clwl_spark.tables.hops import AT_QMGR, HAPPENS, HOP
+from clwl_spark.tables.timestamps import LAST, format_timestamp, from_epoch_micros
+
+_OUTAGE_TEXTS: Final = {
+    GapKind.UNREPORTED_START: (
+        (
+            "channel {name} on {qmgr} stopped at {time}, and CHLEV(EXCEPTION) does not report "
+            "its next start. The later messages ({count:,}) count as sent, but may have waited"
+        ),
+        "Check the channel's status, and run ALTER QMGR CHLEV(ENABLED) on {qmgr}",
+    ),
+    GapKind.MISSING_START: (
+        (
+            "channel {name} on {qmgr} was down at {time} and later stopped again, but no event "
+            "shows its start. Its messages ({count:,}) count as sent just before that stop"
+        ),
+        "Load all channel events of {qmgr}, which needs CHLEV(ENABLED)",
+    ),
+    GapKind.INACTIVE_QMGR: (
+        "{qmgr} was not active from {time}, but messages ({count:,}) count as reaching it then",
+        "Load the channel events of the queue managers that send to {qmgr}",
+    ),
+}
+_CHANGE_TEXTS: Final = {
+    GapKind.DELETED_QUEUE: (
+        (
+            "queue {name} on {qmgr} was deleted at an unknown time after {time}, so some of its "
+            "messages ({count:,}) may have failed"
+        ),
+        "Check that its applications had stopped. With CONFIGEV(ENABLED), an event shows the time",
+    ),
+}
+
+
+def unproven_outages(inquiry: Inquiry) -> Iterator[Doubt]:
+    """Yield a doubt for each outage of unknown length that messages depend on."""
+    yield from _met_gaps(inquiry, DoubtKind.UNPROVEN_OUTAGE, _OUTAGE_TEXTS)
+    yield from _possible_overflows(inquiry)
+
+
+def incomplete_changes(inquiry: Inquiry) -> Iterator[Doubt]:
+    """Yield a doubt for each change that a timeline could not apply."""
+    yield from _met_gaps(inquiry, DoubtKind.INCOMPLETE_CHANGE, _CHANGE_TEXTS)
+    for gap in _gaps(inquiry, [GapKind.UNKNOWN_CLUSTERS]).to_pylist():
+        yield Doubt(
+            DoubtKind.INCOMPLETE_CHANGE,
+            f"an event shares {gap[c.OBJECT]} on {gap[c.QMGR]} through a cluster namelist, but "
+            "does not list its clusters",
+            f"Ingest a new dump of {gap[c.QMGR]}",
+            gap["since"],
+            gap["until"],
+            gap[c.QMGR],
+            gap[c.OBJECT],
+        )
+
+
+def inferred_harm(inquiry: Inquiry) -> Iterator[Doubt]:
+    """Yield a doubt for the messages that fail between two captures, but under neither of them."""
+    for gap in _gaps(inquiry, [GapKind.ORDER_OF_CHANGES]).to_pylist():
+        messages = _failures_in_between(inquiry, gap[c.SNAPSHOT_ID])
+        if messages:
+            yield Doubt(
+                DoubtKind.INFERRED_HARM,
+                f"messages ({messages:,}) fail only between the changes that ALTDATE and ALTTIME "
+                f"show from {format_timestamp(gap['since'], 'seconds')} on. An earlier change of "
+                "the same objects would leave no trace",
+                "Load the configuration events or an activity trace of that time",
+                gap["since"],
+                gap["until"],
+                subject=gap[c.SNAPSHOT_ID],
+                size=messages,
+            )
+
+
+def _failures_in_between(inquiry: Inquiry, capture: str) -> int:
+    lake = inquiry.whole_lake
+    steps = {name for name, step in lake.steps().items() if step.root == capture}
+    harmed = {count.snapshot_id for count in inquiry.dispositions.counts if count.ending.is_harm}
+    following = snapshot_periods(lake)[capture].next if steps & harmed else None
+    if following is None:
+        return 0
+
+    rule_set = inquiry.context.rule_set()
+    paths_of = paths_by_snapshot(lake, rule_set)
+    by_put = by_class(paths_of(following.snapshot_id).network.snapshot, rule_set)
+    sums = sum_dispositions(inquiry.counts.under(*steps & harmed), rule_set, paths_of, by_put)
+    total = 0.0
+    for step, ending, put, messages in sums.counts:
+        if put is None or not ending.is_harm or ending.disposition == Disposition.WAITING:
+            continue
+        before, between, after = (
+            {each.cause for each in paths_of(name).flows([put])[put].endings if each.is_harm}
+            for name in (capture, step, following.snapshot_id)
+        )
+        if ending.cause in between and not (before or after):
+            total += messages
+    return round(total)
+
+
+def _gaps(inquiry: Inquiry, kinds: Collection[GapKind]) -> pa.Table:
+    """Return the rows of `timeline_gaps` that overlap the period."""
+    gaps = inquiry.whole_lake.in_memory(TIMELINE_GAPS.name, c.KIND, [kind.value for kind in kinds])
+    if inquiry.span.since:
+        gaps = gaps.filter(pc.field("until").is_null() | (pc.field("until") > inquiry.span.since))
+    if inquiry.span.until:
+        gaps = gaps.filter(pc.field("since") < inquiry.span.until)
+    return gaps if gaps.num_rows and inquiry.lake.exists(HOPS.name) else gaps[:0]
+
+
+def _met_gaps(
+    inquiry: Inquiry, kind: DoubtKind, texts: dict[GapKind, tuple[str, str]]
+) -> Iterator[Doubt]:
+    """Yield a doubt for each object of some gaps that messages have used during them."""
+    gaps = _gaps(inquiry, texts)
+    if not gaps.num_rows:
+        return
+    names = [c.CHANNEL, c.XMITQ, c.OBJECT_NAME, c.DEST_OBJECT]
+    hops = inquiry.counts.hops.where(HAPPENS).select(
+        F.col(AT_QMGR).alias(c.QMGR),
+        F.array(*names).alias("names"),
+        F.unix_micros(c.PUT_TIME).alias(FIRST_PUT),
+        F.unix_micros(LAST_PUT).alias(LAST_PUT),
+        HOP,
+        WEIGHT,
+    )
+    since = F.unix_micros("since")
+    until = F.coalesce(F.unix_micros("until"), F.lit(LAST))
+    name = F.col("hop_name")
+    is_used = F.when(name == "", F.col(HOP) > 1).otherwise(F.array_contains("names", name))
+    met = (
+        hops.join(F.broadcast(frame_from_arrow(inquiry.lake.spark, gaps)), c.QMGR)
+        .where(is_used & (F.col(LAST_PUT) >= since) & (F.col(FIRST_PUT) < until))
+        .groupBy(c.SNAPSHOT_ID, c.KIND, c.QMGR, c.OBJECT)
+        .agg(F.min(since), F.min(FIRST_PUT), F.max(LAST_PUT), F.sum(WEIGHT))
+    )
+    for _, gap_kind, qmgr, subject, start, first, last, count in met.collect():
+        time = format_timestamp(from_epoch_micros(start), "seconds")
+        detail, remedy = (
+            text.format(name=subject, qmgr=qmgr, time=time, count=count) for text in texts[gap_kind]
+        )
+        period = (from_epoch_micros(first), from_epoch_micros(last + 1))
+        yield Doubt(kind, detail, remedy, *period, qmgr, subject, count)
+
+
+def _possible_overflows(inquiry: Inquiry) -> Iterator[Doubt]:
+    """Yield a doubt for each transmission queue that was full if an outage lasted (P65)."""
+    lake = inquiry.lake
+    if not (lake.exists(HELD_COUNTS.name) and lake.count(HELD_COUNTS.name)):
+        return
+    if not inquiry.counts.has_held:
+        return
+    waits = inquiry.whole_lake.read(HELD_PATHS.name).where(IS_OVER_LIMIT)
+    waits = waits.select(HELD_PATH_ID, AT_QMGR, c.XMITQ).distinct()
+    counts = lake.read_times(HELD_COUNTS.name, TimeRanges.during(lake.span).rounded(BUCKET))
+    queues = counts.join(waits, HELD_PATH_ID).groupBy(AT_QMGR, c.XMITQ)
+    times = (F.min(F.unix_micros(FIRST_PUT)), F.max(F.unix_micros(LAST_PUT)))
+    for qmgr, xmitq, first, last, count in queues.agg(*times, F.sum(WEIGHT)).collect():
+        doubt = Doubt(
+            DoubtKind.UNPROVEN_OUTAGE,
+            f"nothing shows how long an outage lasted. If it did not end sooner, {xmitq} on {qmgr} "
+            f"was full, and refused messages ({count:,}) that count as late or waiting",
+            f"Load the channel events of {qmgr}, or capture the queue's depth with its status",
+            from_epoch_micros(first),
+            from_epoch_micros(last + 1),
+            qmgr,
+            xmitq,
+            count,
+        )
+        if doubt.span.overlaps(inquiry.span):
+            yield doubt

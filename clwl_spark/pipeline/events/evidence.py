@@ -1,0 +1,119 @@
+"""Put everything that is known about the time between two captures into one series."""
+
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from clwl_spark.mq.vocabulary import STATUS_TIERS
+from clwl_spark.paths.network import Network
+from clwl_spark.pipeline.events.alterations import Alterations
+from clwl_spark.pipeline.events.changes import Estate, lacks_clusters
+from clwl_spark.pipeline.events.gaps import Gap, GapKind
+from clwl_spark.pipeline.events.outages import CAPTURE, OutageReader, is_down
+from clwl_spark.pipeline.events.periods import Events, Period
+from clwl_spark.pipeline.snapshots.fact_times import FactTimes
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import STATUS_TABLES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.loading import AT, ORIGIN
+from clwl_spark.tables.timestamps import LAST, from_epoch_micros, to_epoch_micros
+
+
+class Evidence:
+    """The facts of a period, and the estate that they change.
+
+    A timeline that is not automatic has only MQ's events.
+    """
+
+    def __init__(self, lake: Lake, period: Period, events: Events, *, is_automatic: bool) -> None:
+        self._period = period
+        self._is_automatic = is_automatic
+        self._gaps: list[Gap] = []
+        self._facts = [
+            *_inherited_events(lake, period, events),
+            *_events_since_status(lake, period, events),
+            *events.between(period.start, period.end),
+        ]
+        capture = Network(Snapshot.of(lake, period.head.snapshot_id), {})
+        following = Network(Snapshot.of(lake, period.next.snapshot_id), {}) if period.next else None
+        if following and is_automatic:
+            self._add_next_capture(capture, following, FactTimes.read(lake, following.snapshot_id))
+        self.estate = Estate(lake, capture.snapshot, self._facts)
+        start = from_epoch_micros(period.start)
+        self._outages = OutageReader(self.estate, capture, following, start)
+
+    def _add_next_capture(self, capture: Network, following: Network, times: FactTimes) -> None:
+        if times.time_zone:
+            start = from_epoch_micros(self._period.start)
+            end = from_epoch_micros(self._period.end)
+            recorded = [
+                event
+                for event in self._facts
+                if c.STATUS not in event and not lacks_clusters(event)
+            ]
+            alterations = Alterations(capture, following, start, end, times.time_zone)
+            changes, self._gaps = alterations.find(recorded)
+            self._facts += changes
+        if times.statuses:
+            # They come first, so that an event of the same second outranks them.
+            self._facts[:0] = _early_statuses(following, times, self._period)
+        self._facts.sort(key=lambda event: (event[AT], c.STATUS in event))
+
+    def changes(self) -> Iterator[Row]:
+        """Yield the events. Apply each one to `estate` before you take the next."""
+        return self._outages.read(self._facts, splits_outages=self._is_automatic)
+
+    def gaps(self) -> list[Gap]:
+        """Return what the facts leave open, once they have all been applied."""
+        gaps = [*self._gaps, *self._outages.gaps]
+        for (qmgr, name), since in self.estate.without_clusters.items():
+            gaps.append(Gap(GapKind.UNKNOWN_CLUSTERS, since, None, qmgr, name))
+        end = None if self._period.end == LAST else from_epoch_micros(self._period.end)
+        return [gap._replace(until=gap.until or end) for gap in gaps]
+
+
+def _events_since_status(lake: Lake, period: Period, events: Events) -> Sequence[Row]:
+    """Repeat the events between a channel's captured status and the start of its snapshot."""
+    earlier = events.between(period.first_status, period.start)
+    if not earlier:
+        return []
+    times = FactTimes.read(lake, period.head.snapshot_id)
+    repeated = []
+    for event in earlier:
+        taken_at = event.get(c.CHANNEL) and times.status_time(event[c.QMGR], event[c.CHANNEL])
+        if taken_at and taken_at <= to_epoch_micros(event[AT]):
+            repeated.append(event | {AT: from_epoch_micros(period.start)})
+    return repeated
+
+
+def _early_statuses(following: Network, times: FactTimes, period: Period) -> Iterator[Row]:
+    """Yield the statuses of the next capture that were taken within a period, as events."""
+    for table in STATUS_TABLES:
+        for row in following.snapshot.select(table).to_pylist():
+            time = times.status_time(row[c.QMGR], row[c.CHANNEL]) or period.end
+            is_settled = is_down(row[c.STATUS]) or STATUS_TIERS.get(row[c.STATUS]) == 1
+            # A backlog shows more than the status does, and is followed from its capture (P60).
+            if period.start < time < period.end and is_settled and not row[c.BACKLOG]:
+                yield row | {AT: from_epoch_micros(time), ORIGIN: CAPTURE}
+
+
+def _inherited_events(lake: Lake, period: Period, events: Events) -> list[Row]:
+    """Repeat the earlier events of channels whose status a snapshot only copies from its base."""
+    earlier = [x for x in events.between(period.inherited_from, period.start) if c.STATUS in x]
+    heads = {x.snapshot_id: x for x in snapshot_catalog(lake).ordered}
+    head, inherited = period.head, list[Row]()
+
+    def statuses(name: str) -> set[tuple[Any, ...]]:
+        rows = (
+            y for x in STATUS_TABLES for y in lake.in_memory(x, c.SNAPSHOT_ID, [name]).to_pylist()
+        )
+        return {(x[c.QMGR], x[c.CHANNEL], x[c.STATUS], x[c.SOURCE]) for x in rows}
+
+    while earlier and head.changed_tables is None and (base := heads.pop(head.base or "", None)):
+        captured = {x[:2] for x in statuses(head.snapshot_id) ^ statuses(base.snapshot_id)}
+        earlier, head = [x for x in earlier if (x[c.QMGR], x[c.CHANNEL]) not in captured], base
+        count = sum(to_epoch_micros(x[AT]) < (base.valid_from or 0) for x in earlier)
+        earlier, inherited = earlier[:count], earlier[count:] + inherited
+    return [x | {AT: from_epoch_micros(period.start)} for x in inherited]

@@ -1,0 +1,43 @@
+"""The parts of a timeline that its evidence leaves open. They are doubts if messages meet them."""
+
+from collections.abc import Sequence
+from datetime import datetime
+from enum import StrEnum
+from typing import NamedTuple
+
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import TIMELINE_GAPS
+from clwl_spark.tables import columns as c
+
+
+class GapKind(StrEnum):
+    """What a timeline does not know."""
+
+    UNREPORTED_START = "UNREPORTED_START"
+    MISSING_START = "MISSING_START"
+    INACTIVE_QMGR = "INACTIVE_QMGR"
+    DELETED_QUEUE = "DELETED_QUEUE"
+    UNKNOWN_CLUSTERS = "UNKNOWN_CLUSTERS"
+    ORDER_OF_CHANGES = "ORDER_OF_CHANGES"
+
+
+class Gap(NamedTuple):
+    """A row of `timeline_gaps`, whose declaration describes the fields."""
+
+    kind: str
+    since: datetime
+    until: datetime | None = None
+    qmgr: str = ""
+    object: str = ""
+    hop_name: str = ""
+
+
+def write_gaps(lake: Lake, snapshot_id: str, gaps: Sequence[Gap]) -> None:
+    """Replace the gaps of a snapshot's timeline."""
+    table = TIMELINE_GAPS.name
+    if gaps:
+        lake.create([TIMELINE_GAPS])
+        rows = lake.arrow_rows(table, [(snapshot_id, *gap) for gap in gaps])
+        lake.replace(table, rows, c.SNAPSHOT_ID, [snapshot_id])
+    elif lake.in_memory(table, c.SNAPSHOT_ID, [snapshot_id]).num_rows:
+        lake.delete(table, c.SNAPSHOT_ID, snapshot_id)

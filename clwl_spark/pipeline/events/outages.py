@@ -1,0 +1,176 @@
+"""Decide what the events of channels and queue managers show about outages (SEMANTICS S5)."""
+
+from collections.abc import Iterator, Sequence
+from datetime import datetime, timedelta
+from itertools import groupby
+from operator import itemgetter
+from typing import Final
+
+from clwl_spark.mq.traffic.events import Origin
+from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS, TIER_OF_WAITING
+from clwl_spark.paths.network import Network
+from clwl_spark.pipeline.events.changes import Estate, StatusKey
+from clwl_spark.pipeline.events.gaps import Gap, GapKind
+from clwl_spark.rows import Row
+from clwl_spark.tables import CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.loading import AT, ORIGIN
+
+CAPTURE: Final = "CAPTURE"
+"""The origin of a status of the next capture, which was taken before that snapshot starts."""
+
+_RUNNING: Final = "RUNNING"
+_RETRYING: Final = "RETRYING"
+_INSTANT: Final = timedelta(microseconds=1)
+
+
+def is_down(status: str) -> bool:
+    return STATUS_TIERS.get(status, 1) >= TIER_OF_WAITING
+
+
+class OutageReader:
+    """Turns the events of one period into the changes of status that they prove.
+
+    Attributes:
+        gaps: the outages whose length they leave open.
+    """
+
+    def __init__(
+        self, estate: Estate, capture: Network, next_capture: Network | None, start: datetime
+    ) -> None:
+        self.gaps: list[Gap] = []
+        self._estate = estate
+        self._statuses = estate.statuses
+        self._capture = capture
+        self._next_capture = next_capture
+        self._start = start
+        self._following: dict[int, Row] = {}
+        self._down_since: dict[StatusKey, datetime] = {}
+        self._inactive_since: dict[str, datetime] = {}
+        # The senders to inactive queue managers, with the status that they return to.
+        self._cut_off: dict[StatusKey, str] = {}
+
+    def read(self, events: Sequence[Row], *, splits_outages: bool) -> Iterator[Row]:
+        """Yield the events to apply. The caller applies each one before it takes the next."""
+        latest: dict[tuple[str, str], Row] = {}
+        for event in events:
+            if c.STATUS in event and event[ORIGIN] != CAPTURE:
+                channel = (event[c.QMGR], event[c.CHANNEL])
+                if channel in latest:
+                    self._following[id(latest[channel])] = event
+                latest[channel] = event
+
+        for time, group in groupby(events, itemgetter(AT)):
+            simultaneous = list(group)
+            for event in simultaneous:
+                if splits_outages and time > self._start and event.get(c.STATUS) == _RETRYING:
+                    yield from self._unreported_runs(event)
+            for event in simultaneous:
+                yield from self._changes(event)
+        for qmgr, since in self._inactive_since.items():
+            self.gaps.append(Gap(GapKind.INACTIVE_QMGR, since, None, qmgr))
+
+    def _changes(self, event: Row) -> Iterator[Row]:
+        if c.STATUS not in event:
+            yield event
+        elif event[ORIGIN] == CAPTURE:
+            yield from self._captured(event)
+        elif not event[c.CHANNEL]:
+            is_active = event[c.STATUS] == _RUNNING
+            yield from self._qmgr_starts(event) if is_active else self._qmgr_ends(event)
+        elif (event[ORIGIN], event[c.STATUS]) == (Origin.COMMAND, _RUNNING):
+            yield from self._start_command(event)
+        elif self._end_is_unknown(event):
+            self._note_break(event)
+        else:
+            yield from self._reported(event)
+
+    def _unreported_runs(self, stop: Row) -> Iterator[Row]:
+        """Only a channel that had started issues a stop, so a second one ends the first outage."""
+        if stop[ORIGIN] == CAPTURE:
+            return
+        for key in self._statuses.affected_keys(stop):
+            if key.is_sending and is_down(self._statuses.status(key)) and key not in self._cut_off:
+                since = self._down_since.get(key, self._start)
+                self._note_gap(GapKind.MISSING_START, key, since, stop[AT])
+                yield _with_status(stop, key, DEFAULT_STATUS) | {AT: stop[AT] - _INSTANT}
+
+    def _reported(self, event: Row) -> Iterator[Row]:
+        keys = self._statuses.affected_keys(event)
+        if event[c.STATUS] == DEFAULT_STATUS and any(key in self._cut_off for key in keys):
+            return  # It ended normally, but cannot start again while its partner is inactive.
+        if event[c.STATUS] == _RUNNING:
+            yield from self._qmgr_starts(event)
+        for key in keys:
+            self._cut_off.pop(key, None)
+            if not is_down(self._statuses.status(key)):
+                self._down_since[key] = event[AT]
+        yield event
+
+    def _captured(self, status: Row) -> Iterator[Row]:
+        """A running channel becomes INACTIVE, because a capture does not show when it started."""
+        shows_down = is_down(status[c.STATUS])
+        for key in self._statuses.affected_keys(status):
+            if is_down(self._statuses.status(key)) != shows_down:
+                self._down_since[key] = status[AT]
+                yield _with_status(status, key, status[c.STATUS] if shows_down else DEFAULT_STATUS)
+
+    def _start_command(self, command: Row) -> Iterator[Row]:
+        """The command only enables a channel. A sender then tries to connect."""
+        for key in self._statuses.affected_keys(command):
+            if self._statuses.status(key) == "STOPPED":
+                yield _with_status(command, key, _RETRYING if key.is_sending else DEFAULT_STATUS)
+
+    def _end_is_unknown(self, event: Row) -> bool:
+        """Return whether a channel leaves the best tier, and MQ would not report its return."""
+        qmgr = event[c.QMGR]
+        if STATUS_TIERS.get(event[c.STATUS], 1) == 1:
+            return False
+        if self._capture.attribute(qmgr, "qmgr", qmgr, "CHLEV") != "EXCEPTION":
+            return False
+        following = self._following.get(id(event))
+        if following:  # CHLEV may have been enabled since the capture.
+            return bool(following[c.STATUS] != _RUNNING)
+        if self._next_capture is None:
+            return True
+        return not any(
+            is_down(row[c.STATUS])
+            for table in (CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS)
+            for row in self._next_capture.rows(table, qmgr, c.CHANNEL, event[c.CHANNEL])
+        )
+
+    def _note_break(self, stop: Row) -> None:
+        if is_down(stop[c.STATUS]):
+            until = self._following.get(id(stop), {}).get(AT)
+            for key in self._statuses.affected_keys(stop):
+                self._note_gap(GapKind.UNREPORTED_START, key, stop[AT], until)
+
+    def _note_gap(
+        self, kind: GapKind, key: StatusKey, since: datetime, until: datetime | None
+    ) -> None:
+        # A hop names a cluster channel, but only the transmission queue of any other channel.
+        name = key.channel
+        if key.chltype != "CLUSSDR":
+            name = self._capture.channel(key.qmgr, key.channel).get(c.XMITQ) or ""
+        self.gaps.append(Gap(kind, since, until, key.qmgr, key.channel, name))
+
+    def _qmgr_ends(self, event: Row) -> Iterator[Row]:
+        self._inactive_since.setdefault(event[c.QMGR], event[AT])
+        for key in self._estate.senders_to(event[c.QMGR]):
+            status = self._statuses.status(key)
+            if not is_down(status):
+                self._cut_off[key] = status
+                yield _with_status(event, key, _RETRYING)
+
+    def _qmgr_starts(self, event: Row) -> Iterator[Row]:
+        qmgr = event[c.QMGR]
+        if qmgr not in self._inactive_since:
+            return
+        since = self._inactive_since.pop(qmgr)
+        self.gaps.append(Gap(GapKind.INACTIVE_QMGR, since, event[AT], qmgr))
+        for key in [key for key in self._cut_off if key.remote_qmgr == qmgr]:
+            yield _with_status(event, key, self._cut_off.pop(key))
+
+
+def _with_status(event: Row, key: StatusKey, status: str) -> Row:
+    return event | key._asdict() | {c.STATUS: status}

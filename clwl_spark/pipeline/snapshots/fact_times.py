@@ -1,0 +1,131 @@
+"""Record when a capture's statuses were taken, and the time zone of its ALTDATE and ALTTIME."""
+
+import json
+from bisect import bisect_right
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime, timedelta, tzinfo
+from typing import Final, NamedTuple, Self
+
+import pyarrow.compute as pc
+
+from clwl_spark.logs import ignore_progress
+from clwl_spark.mq.read.dumps import find_dumps
+from clwl_spark.mq.read.rest import LineNumbers
+from clwl_spark.mq.read.texts import FileReading
+from clwl_spark.mq.traffic.records import HEADING
+from clwl_spark.pipeline.snapshots.capture_time import COLLECTED, parse_stamp
+from clwl_spark.snapshots.input_files import Sources, parse_each_file
+from clwl_spark.snapshots.reading import Tables
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import CAPTURE_TIMES, CAPTURES, DEFINITIONS, QUEUES, STATUS_TABLES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import from_epoch_micros, to_epoch_micros
+from clwl_spark.tables.topology import STATUS_TIMES, TIME_ZONE
+
+_OTHER_CHANNELS: Final = ""
+_SAME_ZONE: Final = timedelta(minutes=29)
+
+
+@dataclass(frozen=True, slots=True)
+class FactTimes:
+    """A row of `capture_times`, whose declaration describes the fields."""
+
+    time_zone: str | None = None
+    statuses: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
+
+    @classmethod
+    def read(cls, lake: Lake, snapshot_id: str) -> Self:
+        for row in lake.in_memory(CAPTURE_TIMES.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist():
+            return cls(row[TIME_ZONE], json.loads(row[STATUS_TIMES]))
+        return cls()
+
+    def write(self, lake: Lake, snapshot_id: str) -> None:
+        """Add these times to the stored ones. Do this before the snapshot, in case of a kill."""
+        if not (self.time_zone or self.statuses):
+            return
+        stored = self.read(lake, snapshot_id)
+        statuses = {**stored.statuses, **self.statuses}
+        times = [time for own in statuses.values() for time in own.values()]
+        earliest = from_epoch_micros(min(times)) if times else None
+        row = (snapshot_id, self.time_zone or stored.time_zone, earliest, json.dumps(statuses))
+        lake.create([CAPTURE_TIMES])
+        rows = lake.arrow_rows(CAPTURE_TIMES.name, [row])
+        lake.replace(CAPTURE_TIMES.name, rows, c.SNAPSHOT_ID, [snapshot_id])
+
+    def status_time(self, qmgr: str, channel: str) -> int | None:
+        """Return when a channel's status was taken; None = at the start of the snapshot."""
+        own = self.statuses.get(qmgr, {})
+        return own.get(channel, own.get(_OTHER_CHANNELS))
+
+
+class _Stamps(NamedTuple):
+    """The times in dump headers, and each file's other times with their lines."""
+
+    dumps: list[str]
+    by_file: dict[str, list[tuple[int, str]]]
+
+
+def find_fact_times(
+    sources: Sources, tables: Tables, start: datetime, zone: tzinfo | None, *, dates_changes: bool
+) -> FactTimes:
+    """Search the files that were parsed into `tables`, for a snapshot that begins at `start`."""
+    statuses = list(_status_sources(tables))
+    dated = (tables[table.name][c.ALTERED] for table in (QUEUES, DEFINITIONS))
+    dates_changes = dates_changes and any(pc.max(column).as_py() for column in dated)
+    if not (statuses or dates_changes):
+        return FactTimes()
+
+    start = start.replace(tzinfo=start.tzinfo or UTC)
+    stamps = _find_stamps(sources)
+    # A wrong zone would move facts by hours, so UTC is assumed only if the start agrees with it.
+    in_utc = filter(None, (parse_stamp(stamp, UTC) for stamp in stamps.dumps))
+    if zone is None and any(abs(start - time) <= _SAME_ZONE for time in in_utc):
+        zone = UTC
+
+    times: dict[str, dict[str, int]] = {}
+    for qmgr, channel, source in statuses:
+        time = to_epoch_micros(min(_time_of(source, stamps, zone) or start, start))
+        own = times.setdefault(qmgr, {})
+        if time != own.get(_OTHER_CHANNELS, to_epoch_micros(start)):
+            own[channel] = time
+    earlier = {qmgr: own for qmgr, own in times.items() if own}
+    return FactTimes(str(zone) if zone and dates_changes else None, earlier)
+
+
+def _status_sources(tables: Tables) -> Iterator[tuple[str, str, str]]:
+    """Yield (qmgr, channel, source), first of the complete displays and then of each status."""
+    is_complete = (pc.field(c.SUBJECT) == "CHSTATUS") & pc.field(c.WHOLE)
+    for row in tables[CAPTURES.name].filter(is_complete).to_pylist():
+        yield row[c.QMGR], _OTHER_CHANNELS, row[c.SOURCE] or ""
+    for table in STATUS_TABLES:
+        for row in tables[table].select([c.QMGR, c.CHANNEL, c.SOURCE]).to_pylist():
+            yield row[c.QMGR], row[c.CHANNEL], row[c.SOURCE] or ""
+
+
+def _find_stamps(sources: Sources) -> _Stamps:
+    stamps = _Stamps([], {})
+
+    def search(text: str, name: str, _observer: str | None) -> FileReading:
+        stamps.dumps.extend(dump.generated for dump in find_dumps(text))
+        matches = list(HEADING.finditer(text)) or list(COLLECTED.finditer(text))
+        if matches:
+            lines = LineNumbers(text)
+            stamps.by_file[name] = [(lines.at(match.start(1)), match[1]) for match in matches]
+        return FileReading(name, (), ())
+
+    parse_each_file(replace(sources, parse=search), ignore_progress)
+    return stamps
+
+
+def _time_of(source: str, stamps: _Stamps, zone: tzinfo | None) -> datetime | None:
+    """Return the last time above a row's line, or else the first in its file."""
+    file, _, rest = source.rpartition(":")
+    own = stamps.by_file.get(file) or stamps.by_file.get(source)
+    if not own:
+        return None
+    line = rest.partition(",")[0]
+    above = bisect_right(own, int(line), key=lambda stamp: stamp[0]) if line.isdecimal() else 0
+    _, stamp = own[max(above - 1, 0)]
+    time = parse_stamp(stamp, zone)
+    return time if time and (zone or datetime.fromisoformat(stamp).tzinfo) else None
