@@ -45,6 +45,17 @@ def host_event(hour, reason):
     return hour, 44, reason, {"queueMgrName": "@.H"}
 
 
+def traced_put(hour, **head):
+    call = {"operationId": "Put1", "objectName": "@.Q", "msgId": "AB" * 24}
+    call["highresTime"] = int(at(0, hour).timestamp()) * 10**6
+    return hour, 209, 0, head | {"activityTrace": [call]}
+
+
+def crossing(hour):
+    receiver = {"queueMgrName": "@.H", "channelName": "TO.@.H", "channelType": "Clusrcvr"}
+    return traced_put(hour), traced_put(hour + 0.001, **receiver)
+
+
 class Case(NamedTuple):
     """`@` stands for the case's name. `changes` are the sender's, in Tuesday's dump."""
 
@@ -64,6 +75,7 @@ CASES = {
     "HEALTHY": Case(ON_TIME, (start_command(7), start(7.01), stop(19, "Ok"))),
     "FUTILE": Case(OVERFLOW, (stop(9), start_command(10), start(14))),
     "RESTARTED": Case(OVERFLOW, (stop(9, "Disabled"), start(14), start_command(14))),
+    "CROSSED": Case(DELAY, (stop(9), *crossing(12), start(14)), "UNPROVEN_OUTAGE"),
     "TWO_STOPS": Case(DELAY, (stop(9), stop(13), start(14)), "UNPROVEN_OUTAGE"),
     "EXCEPTION": Case(ON_TIME, (stop(9), stop(17)), "UNPROVEN_OUTAGE", "EXCEPTION"),
     "AT_NIGHT": Case(ON_TIME, (stop(23),), chlev="EXCEPTION"),
@@ -144,7 +156,7 @@ def results(spark, tmp_path_factory):
         doubts = defaultdict(set)
         for doubt in lake.route(hops=8).to_json()["run"]["doubts"]:
             doubts[doubt["qmgr"].removesuffix(".H")].add(doubt["kind"])
-        return lake.view("puts").collect(), doubts
+        return lake.view("puts").where("object_name = 'IN'").collect(), doubts
 
 
 @pytest.mark.parametrize("name", CASES)

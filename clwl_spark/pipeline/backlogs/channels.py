@@ -15,6 +15,7 @@ from clwl_spark.paths.model import Ending
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.queues import max_depth
 from clwl_spark.paths.root_causes import at_root
+from clwl_spark.pipeline.backlogs.crossings import Crossings
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.snapshot_paths import SENDER_STATUS, SnapshotPaths, Subject
 from clwl_spark.rows import Row
@@ -29,13 +30,14 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import AT_QMGR
-from clwl_spark.tables.timestamps import FIRST
+from clwl_spark.tables.timestamps import FIRST, SECOND
 
 DOWN: Final = tuple(x for x, y in STATUS_TIERS.items() if y >= TIER_OF_WAITING)
 DEFAULT_BATCHSZ: Final = 50
 _SENDING: Final = ("CLUSSDR", "SDR", "SVR")
 _RUNNING: Final = "RUNNING"
 _STOPPED: Final = "STOPPED"
+_CLOCK_DIFFERENCE: Final = 60 * SECOND
 _OPEN_SNAPSHOTS: Final = 16
 
 
@@ -246,6 +248,19 @@ class ChannelHistory:
             depth = sum(row[c.BACKLOG] or 0 for row in sharing)
         depth = max(depth, self.capacity(link.qmgr, link.xmitq, position).depth)
         return depth >= self.capacity(link.qmgr, link.xmitq, since).limit
+
+    def proven_until(self, link: Link, position: int, crossings: Crossings) -> int:
+        """Return how long an outage is known to last. A message that crossed disproves the rest."""
+        state = self.state(link, position)
+        lasted = self.outage(link, position, was_down=state.effective_status in DOWN).lasted_until
+        recorded = crossings.get((link.qmgr, state.channel))
+        if not recorded or lasted == FIRST:
+            return lasted
+        start = self.times[self.first_down(link, position, self.last_confirmed(link, position))]
+        for time in sorted(recorded):
+            if start + _CLOCK_DIFFERENCE < time < lasted - _CLOCK_DIFFERENCE:
+                return self.times[self.last_confirmed(link, self.in_force(time))]
+        return lasted
 
     def last_confirmed(self, link: Link, position: int) -> int:
         """Return the last capture up to a position that confirms an outage, or precedes it."""

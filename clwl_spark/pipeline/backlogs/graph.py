@@ -128,10 +128,10 @@ class StepPlanner:
                 break
         links = {x.link for x in self._steps if x.link and x.wait} | {x.link for x in self._earlier}
         lasted_until = {
-            (x, at): history.outage(x, at, was_down=state.effective_status in DOWN).lasted_until
+            (x, at): history.proven_until(x, at, period.crossings)
             for qmgr, xmitq, at in sorted(self._fillable)
             for x in links
-            if x[:2] == (qmgr, xmitq) and (state := history.state(x, at)).wait
+            if x[:2] == (qmgr, xmitq) and history.state(x, at).wait
         }
         captures = [*map(history.capture_of, range(len(history.times)))]
         return ReleasePlan(

@@ -18,6 +18,7 @@ from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import Disposition, Persistence
 from clwl_spark.paths.channels import Link
 from clwl_spark.pipeline.backlogs.channels import DOWN, ChannelHistory, captured_backlogs
+from clwl_spark.pipeline.backlogs.crossings import Crossings
 from clwl_spark.pipeline.backlogs.model import Backlog, Traits
 from clwl_spark.pipeline.backlogs.routes import RouteCatalog, moves_away
 from clwl_spark.routing.hops import HopReader
@@ -174,6 +175,7 @@ class Traffic(NamedTuple):
     counts: pa.Table
     has_groups: bool
     hop_limit: int
+    crossings: Crossings
 
 
 class PeriodPaths:
@@ -189,6 +191,7 @@ class PeriodPaths:
     def __init__(self, history: ChannelHistory, traffic: Traffic) -> None:
         self._history, self._traffic, self._paths = history, traffic, traffic.paths
         self.first, self.hop_limit = history.in_force(traffic.since), traffic.hop_limit
+        self.crossings = traffic.crossings
         self.plan_ids = self._paths[c.PLAN_ID].unique().drop_null().to_pylist()
         self.endings = _read_endings(
             history.source, self._paths[j.ENDING_ID].unique().drop_null().to_pylist()

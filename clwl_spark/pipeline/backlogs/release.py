@@ -20,6 +20,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeBusyError, LakeStateError
 from clwl_spark.pipeline.backlogs.channels import DOWN, ChannelHistory, captured_backlogs
+from clwl_spark.pipeline.backlogs.crossings import recorded_crossings
 from clwl_spark.pipeline.backlogs.graph import StepPlanner
 from clwl_spark.pipeline.backlogs.messages import PATH_ROWS, follow_messages
 from clwl_spark.pipeline.backlogs.model import ReleasePlan
@@ -372,7 +373,9 @@ def _read_traffic(lake: Lake, paths: pa.Table, since: int) -> Traffic:
     is_grouped = F.col(c.GROUP_ID).isNotNull() | F.col(c.LOGICAL_ORDER)
     grouped = lake.read_times(MESSAGES.name, times).where(is_grouped)
     has_groups = bool(grouped.select(c.PUT_SEQ).take(1))
-    return Traffic(since, used_paths, sums, has_groups, hop_limit(lake))
+    return Traffic(
+        since, used_paths, sums, has_groups, hop_limit(lake), recorded_crossings(lake, since)
+    )
 
 
 def _follow(lake: Lake, rule_set: RuleSet, waits: pa.Table, traffic: Traffic) -> DataFrame | None:
