@@ -81,10 +81,22 @@ from clwl_spark.tables import (
     REJECTED_MESSAGES,
     ROUTE_CANDIDATES,
     ROUTE_PLANS,
+    Table,
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import waiting as w
-from clwl_spark.tables.backlogs import REACHED_AT, WAIT_CHANNEL, WAIT_END, WaitEnd
+from clwl_spark.tables.backlogs import (
+    EVIDENCE,
+    HELD_MESSAGES,
+    NOT_PREDICTED,
+    PREDICTED_PATH_ID,
+    REACHED_AT,
+    RECORDED_RESULTS,
+    WAIT_CHANNEL,
+    WAIT_END,
+    Evidence,
+    WaitEnd,
+)
 from clwl_spark.tables.hops import AT_QMGR, AT_SEQ, HOP
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
 from clwl_spark.tables.waiting import WaitingBy
@@ -316,7 +328,7 @@ def _describe_route(hop: MessageHop) -> str:
 def _route_count_text(hop: MessageHop) -> str:
     """Return a suffix such as ", one of 3 routes". Publications choose per copy, and get none."""
     if hop.row.get(c.ROUTE_SOURCE) == RouteSource.RECORDED:
-        return ", bound where MQ recorded it"
+        return ", as MQ recorded"
     if hop.row[c.BOUND]:
         return ", bound by an earlier message"
     count = 0 if hop.topic_string is not None else len(hop.routes)
@@ -390,10 +402,12 @@ def _explain_backlog(hop: MessageHop) -> str:
 _KEY: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
 
 
-def _with_unreached_hops(lake: Lake, legs: Sequence[Row]) -> dict[int, list[Row]]:
+def _with_unreached_hops(
+    lake: Lake, legs: Sequence[Row], *, is_corrected: bool
+) -> dict[int, list[Row]]:
     """Group a message's legs by hop. If it never got further, add where its route leads."""
     rows, reached = [*legs], {(x[HOP], x[c.QMGR]): x for x in legs}
-    if not any(x[REACHED_AT] for x in legs):
+    if not (is_corrected or any(leg[REACHED_AT] for leg in legs)):
         same = _matches_put(legs[0], {name: F.col(name) for name in _KEY})
         stored = lake.read_or_empty(HOPS.name).where(same & (F.col(HOP) > 1))
         for x in stored.orderBy(HOP, AT_QMGR, AT_SEQ, c.DEST_QMGR, c.CHANNEL).collect():
@@ -516,7 +530,11 @@ def with_dispositions(lake: Lake, rule_set: RuleSet, found: Iterable[Row]) -> It
             MessageState.SENT,
             MessageState.ON_XMITQ,
         )
-        failure = next((x for x, _ in endings if x.is_harm and x.reason), None)
+        harmful = (ending for ending, _ in endings if ending.is_harm)
+        failures = (each for each in harmful if each.reason or each.cause == NOT_PREDICTED)
+        failure = next(failures, None)
+        if failure and failure.cause == NOT_PREDICTED:  # The hops have no cause for it.
+            seems_fine |= document["state"] == MessageState.FAILED
         if failure and seems_fine and not counts.is_expected:
             subject = "One of its copies" if endings[1:] else "It"
             added["state"] = MessageState.FAILED.value
@@ -545,7 +563,8 @@ def _group_by_message(rows: Iterable[Row]) -> dict[_Key, list[Row]]:
 def _message_document(locator: "_HopLocator", legs: Sequence[Row]) -> Row:
     """Follow one routed message over all hops, and build the JSON that says where it is."""
     lake, query = locator.lake, locator.query
-    by_hop = _with_unreached_hops(lake, _as_of(legs, query.at))
+    is_corrected = _value_of(lake, HELD_MESSAGES, PREDICTED_PATH_ID, legs[0]) is not None
+    by_hop = _with_unreached_hops(lake, _as_of(legs, query.at), is_corrected=is_corrected)
     first = by_hop.pop(1)
     hops = latest = [locator.locate(1, row) for row in first]
     for hop, rows in by_hop.items():
@@ -557,25 +576,26 @@ def _message_document(locator: "_HopLocator", legs: Sequence[Row]) -> Row:
         hops = [*hops, *latest]
     hops = [*hops, *_rejected_next_hops(lake, first[0], latest)]
     put = first[0]
-    recorded = _recorded_route(lake, put)
+    record = _value_of(lake, MESSAGES, c.RECORDED_ROUTE, put)
+    recorded = [hop._asdict() for hop in parse_record(record or "")]
     return {
         **_put_fields(put),
         "at": format_timestamp(from_epoch_micros(query.at)),
         "state": _overall_state(hops).value,
         "summary": summarize_hops(hops),
+        EVIDENCE: _value_of(lake, RECORDED_RESULTS, EVIDENCE, put) or Evidence.PREDICTED.value,
         c.RECORDED_ROUTE: recorded,
         "differs_from_record": _differs_from_record(hops, recorded),
         "hops": [_hop_document(x) for x in hops],
     }
 
 
-def _recorded_route(lake: Lake, put: Row) -> list[Row]:
-    """Return each queue manager where MQ recorded a put of the message, and its destination."""
+def _value_of(lake: Lake, table: Table, column: str, put: Row) -> Any:  # noqa: ANN401
+    """Return a cell of a message's row in a table; None if it has none."""
     time = to_epoch_micros(put[c.PUT_TIME].astimezone(UTC))
-    rows = lake.read_times(MESSAGES.name, TimeRanges.of([(time, time + 1)]))
-    same = _matches_put(put, {x: F.col(x) for x in _KEY})
-    ((record,),) = rows.where(same).agg(F.max(c.RECORDED_ROUTE)).collect()
-    return [x._asdict() for x in parse_record(record or "")]
+    rows = lake.read_times(table.name, TimeRanges.of([(time, time + 1)]))
+    same = _matches_put(put, {name: F.col(name) for name in _KEY})
+    return rows.where(same).agg(F.max(column)).collect()[0][0]
 
 
 def _differs_from_record(hops: Sequence[MessageHop], recorded: Sequence[Row]) -> bool:

@@ -10,7 +10,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from clwl_spark.pipeline.backlogs.period import holding_endings
-from clwl_spark.pipeline.backlogs.release import outdated_waits, release_backlogs
+from clwl_spark.pipeline.backlogs.release import outdated_waits, release_backlogs, unapplied_records
 from clwl_spark.pipeline.counts.held import has_held
 from clwl_spark.pipeline.events.applying import apply_new_events
 from clwl_spark.pipeline.events.timelines import unapplied_since
@@ -70,7 +70,19 @@ def _refresh_outcomes(_lake: Lake, inputs: Inputs) -> None:
         inputs.route_again()
 
 
-def _outdated_waits(lake: Lake, _inputs: Inputs) -> list[StaleCause]:
+def _outdated_endings(lake: Lake, _inputs: Inputs) -> list[StaleCause]:
+    return [*_outdated_corrections(lake), *_outdated_waits(lake)]
+
+
+def _outdated_corrections(lake: Lake) -> list[StaleCause]:
+    times = unapplied_records(lake)
+    # The records of puts that are not routed yet make no result stale.
+    if not times or lake.read_times(HOPS.name, times).isEmpty():
+        return []
+    return [StaleCause(from_epoch_micros(times.start), "MQ's records were loaded or unloaded")]
+
+
+def _outdated_waits(lake: Lake) -> list[StaleCause]:
     if not (lake.exists(HOPS.name) and holding_endings(lake)):
         return []
     routed, with_new_evidence = outdated_waits(lake)
@@ -84,7 +96,7 @@ def _outdated_waits(lake: Lake, _inputs: Inputs) -> list[StaleCause]:
     return [StaleCause(from_epoch_micros(routed.start), "the waits are not up to date")]
 
 
-def _refresh_waits(lake: Lake, inputs: Inputs) -> None:
+def _refresh_endings(lake: Lake, inputs: Inputs) -> None:
     """This counts the hops first. Old counts mislead nobody, as readers then use the hops."""
     release_backlogs(lake, inputs.exit_function, announce=partial(record_changed, lake))
 
@@ -92,7 +104,7 @@ def _refresh_waits(lake: Lake, inputs: Inputs) -> None:
 DERIVED_RESULTS: Final = (
     DerivedResult(_outdated_timelines, _refresh_timelines),
     DerivedResult(_outdated_outcomes, _refresh_outcomes),
-    DerivedResult(_outdated_waits, _refresh_waits),
+    DerivedResult(_outdated_endings, _refresh_endings),
 )
 
 

@@ -49,12 +49,12 @@ def lasting_failures(
     paths = paths_of(snapshot_id)
     by_put = sum_completed(completed, by_class(paths.network.snapshot, rule_set))
     lasting = {Status.BROKEN, Status.UNPROVEN} if is_recent else {Status.BROKEN}
-    causes = _with_status(lake, paths, by_put)
+    causes = _with_status(lake, paths, by_put, has_stopped=not is_recent)
     return replace(ends, counts=[x for status, own in causes if status in lasting for x in own])
 
 
 def _with_status(
-    lake: Lake, paths: Paths, ends: DispositionCounts
+    lake: Lake, paths: Paths, ends: DispositionCounts, *, has_stopped: bool
 ) -> Iterator[tuple[Status, list[EndingCount]]]:
     """Yield each cause's failures, after following their puts again with the same options."""
     by_cause, variants = defaultdict(list), defaultdict(list)
@@ -70,7 +70,7 @@ def _with_status(
     for cause, own in by_cause.items():
         failed, endings = [*map(_as_flow, own)], [x.ending for x in own]
         retried = [flows[x] for x in puts[cause]]
-        standing = check_repair(paths.network, failed, endings, retried, has_stopped=True)
+        standing = check_repair(paths.network, failed, endings, retried, has_stopped=has_stopped)
         yield standing.status if retried else Status.UNPROVEN, own
 
 

@@ -138,7 +138,7 @@ def _trace_notes(notes: TraceNotes) -> Iterator[str]:
     if notes.failed:
         yield (
             f"MQ refused {notes.failed:,} puts for reasons that the snapshots do not show. They "
-            "are not routed or counted; find them in the observed_routes table"
+            "count as failed, and the table observed_routes has their reason codes"
         )
     for qmgr, count in notes.set_back.most_common(MAX_LISTED_FILES):
         yield (

@@ -19,7 +19,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.verdicts import Verdict
-from clwl_spark.pipeline.account.doubt import UNPREDICTED, Doubt
+from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.model import Account
 from clwl_spark.pipeline.account.reading import FINDERS, find_doubts
@@ -311,7 +311,7 @@ def _failure_metric(doubts: Sequence[Doubt], *periods: DispositionCounts) -> Lak
         if ending.is_harm:
             sums[ending.stored_cause] += messages
     for doubt in doubts:
-        if doubt.kind in UNPREDICTED:
+        if doubt.kind == DoubtKind.RECORDED_FAILURES:
             sums["NOT_PREDICTED", doubt.qmgr, doubt.subject] += doubt.size or 0
     ranked = sorted(sums.items(), key=lambda x: -x[1])
     others = ("OTHER", "", ""), sum(y for _, y in ranked[_MAX_CAUSES:])

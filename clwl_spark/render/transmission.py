@@ -28,6 +28,7 @@ from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.render.terminal import Listing
 from clwl_spark.render.wording import counted
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import EVIDENCE, Evidence
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 
 
@@ -53,10 +54,12 @@ def render_message_hops(message: Mapping[str, Any]) -> RenderableType:
         parts += [Text(f"     fix: {x['fix']}") for x in hop["causes"]]
         parts += [Text(f"     {x}", style="dim") for x in hop["notes"]]
         parts += [Text(f"     warning: {x}", style="yellow") for x in hop["warnings"]]
+    evidence = message.get(EVIDENCE, Evidence.PREDICTED)
+    basis = "as of its put" if evidence == Evidence.PREDICTED else f"{evidence} by MQ's records"
     for x in message.get("dispositions", ()):
         label = f"expected ({x['share']:.0%})" if message["dispositions_expected"] else "final"
         text = ": ".join(filter(None, (x["text"], x["detail"])))
-        parts.append(Text(f"  {label}, as of its put: {text}"))
+        parts.append(Text(f"  {label}, {basis}: {text}"))
     return Group(*parts)
 
 

@@ -12,7 +12,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.tables import HOPS, MESSAGES, OBSERVED_ROUTES, OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.backlogs import HELD_MESSAGES
+from clwl_spark.tables.backlogs import HELD_MESSAGES, RECORDED_RESULTS
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import TimeSpan
 
@@ -20,7 +20,16 @@ OneOf = Callable[[str, Sequence[str]], str]
 """Builds `column IN (values)`. Spark and delta-rs quote strings differently."""
 PERIOD_COLUMNS: Final = (c.QMGR, c.PUT_SEQ, c.PUT_TIME)
 TIMED_TABLES: Final = frozenset(
-    x.name for x in (MESSAGES, OUTCOMES, HOPS, HELD_MESSAGES, REJECTED_MESSAGES, OBSERVED_ROUTES)
+    x.name
+    for x in (
+        MESSAGES,
+        OUTCOMES,
+        HOPS,
+        HELD_MESSAGES,
+        RECORDED_RESULTS,
+        REJECTED_MESSAGES,
+        OBSERVED_ROUTES,
+    )
 )
 """The tables to which --since and --until apply."""
 

@@ -1,4 +1,4 @@
-"""The messages that an outage holds up, and what becomes of them. Source: SEMANTICS 14."""
+"""The messages that an outage holds up, or that MQ's records decide. Source: SEMANTICS 14, 16."""
 
 from dataclasses import replace
 from enum import StrEnum
@@ -11,6 +11,14 @@ from clwl_spark.tables.declare import Column, Table, boolean, text
 from clwl_spark.tables.routing import MESSAGES
 
 HELD_PATH_ID: Final = "held_path_id"
+PREDICTED_PATH_ID: Final = "predicted_path_id"
+EVIDENCE: Final = "evidence"
+MISMATCH: Final = "mismatch"
+RECORDED_AT: Final = "recorded_at"
+NOT_PREDICTED: Final = "NOT_PREDICTED"
+"""The cause of a failure that MQ recorded, and that the snapshot does not explain."""
+UNEXPECTED_ROUTE: Final = "UNEXPECTED_ROUTE"
+"""The cause of an unknown end: MQ used a route on which the snapshot has a fault."""
 PART: Final = "part"
 ROUTED_UNDER: Final = "routed_under"
 REACHED_AT: Final = "reached_at"
@@ -57,6 +65,31 @@ class StayReason(StrEnum):
     CHANNEL_NOT_STOPPED = "CHANNEL_NOT_STOPPED"
 
 
+class Evidence(StrEnum):
+    """What the result of a message rests on."""
+
+    CONFIRMED = "confirmed"
+    CORRECTED = "corrected"
+    PREDICTED = "predicted"
+
+
+class Mismatch(StrEnum):
+    """The likeliest reason why a record contradicts the prediction."""
+
+    STATUS = "STATUS"
+    UNKNOWN_QUEUE = "UNKNOWN_QUEUE"
+    UNSEEN_FAULT = "UNSEEN_FAULT"
+    DEFINITIONS = "DEFINITIONS"
+    CHOICE = "CHOICE"
+
+
+_PREDICTED: Final = Column(
+    PREDICTED_PATH_ID,
+    "bigint",
+    "The path without MQ's records (held_paths, or path_id if there was no wait); null = the "
+    "records changed nothing",
+    optional=True,
+)
 _ID: Final = Column(HELD_PATH_ID, "bigint", "The path that they really take (held_paths)")
 
 HELD_PATHS: Final = Table(
@@ -103,8 +136,8 @@ OPTIONS: Final = (c.BIND, c.PERSISTENT, c.MSG_LENGTH, c.APPLICATION)
 
 HELD_MESSAGES: Final = Table(
     "held_messages",
-    "One row per message that waits, waited, blocks a channel, or is refused because of a backlog. "
-    "Its rows in held_paths supersede those in hops",
+    "One row per message that waits, waited, blocks a channel, or is refused because of a backlog, "
+    "or whose path MQ's records change. Its rows in held_paths supersede those in hops",
     (
         *(
             Column(x.name, x.type, "As in hops, on hop 1")
@@ -114,6 +147,7 @@ HELD_MESSAGES: Final = Table(
         *(Column(x.name, x.type, "As in messages") for x in MESSAGES.columns if x.name in OPTIONS),
         Column(k.PATH_ID, "bigint", "Its path as of the put (paths)"),
         replace(_ID, comment="The path that it really takes (held_paths)"),
+        _PREDICTED,
     ),
     skipped_by=(c.PUT_TIME, HELD_PATH_ID),
 )
@@ -121,7 +155,7 @@ HELD_MESSAGES: Final = Table(
 HELD_COUNTS: Final = Table(
     "held_counts",
     "One row per held path and row of path_counts: the messages that take that path instead",
-    (_ID, *(x for x in k.PATH_COUNTS.columns if x.name != c.OUT_OF_ORDER)),
+    (_ID, *(x for x in k.PATH_COUNTS.columns if x.name != c.OUT_OF_ORDER), _PREDICTED),
     skipped_by=(c.PUT_TIME, k.FIRST_PUT),
 )
 COUNT_KEY: Final = tuple(x for x in k.COUNT_KEY if x != c.OUT_OF_ORDER)
@@ -135,4 +169,17 @@ HELD_MARKS: Final = replace(
     name="held_marks",
     comment="One row per update of held_messages, with the hops and snapshots that it covers",
 )
-HELD_TABLES: Final = (HELD_PATHS, HELD_MESSAGES, HELD_COUNTS, HELD_MARKS)
+
+RECORDED_RESULTS: Final = Table(
+    "recorded_results",
+    "One row per routed message that MQ recorded, or that changes places with a recorded one",
+    (
+        *(column for column in HELD_MESSAGES.columns if column.name in MESSAGE_KEY),
+        text(c.SNAPSHOT_ID, "Snapshot in effect at put_time"),
+        text(EVIDENCE, "confirmed or corrected; predicted if the records stop before its end"),
+        text(MISMATCH, f"Likeliest cause of a correction: {', '.join(Mismatch)}; null = none"),
+        Column(RECORDED_AT, "timestamp", "Time of its last record, or else put_time"),
+    ),
+    skipped_by=(c.PUT_TIME, RECORDED_AT),
+)
+HELD_TABLES: Final = (HELD_PATHS, HELD_MESSAGES, HELD_COUNTS, RECORDED_RESULTS, HELD_MARKS)

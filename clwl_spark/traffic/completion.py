@@ -41,6 +41,8 @@ _CORRELATED: Final = "correlated"
 _QMGR_IN_CONTEXT: Final = "/(?:414d5120|c3e2d840)(?P<qmgr>[0-9a-f]{24})"
 """The same in a span's correlation ID, after `AMQ ` in ASCII or `CSQ ` in EBCDIC."""
 _SNAPSHOT: Final = "snapshot"
+_OF_PROBES: Final = (2035, 2085)
+"""The reason codes with which tools find out which SYSTEM queues they can use."""
 
 
 class Completion:
@@ -85,9 +87,9 @@ class Completion:
         return with_columns(puts, {c.OBJECT_QMGR: pa.array(named, pa.string())})
 
     def add_refused_puts(self, file: LoadFile) -> int:
-        """Add the failed puts that the snapshot explains to `messages`, and count the others.
+        """Add applications' failed puts to `messages`, and count those that no snapshot explains.
 
-        Routing would report those others as delivered.
+        Their rows of `observed_routes` have the reason, which decides their result.
         """
         if (routes := file.rows.get(OBSERVED_ROUTES.name)) is None:
             return 0
@@ -95,18 +97,22 @@ class Completion:
         is_put = pc.or_(routes[c.OPEN_ID].is_valid(), routes[c.BIND].is_valid())
         is_named = pc.and_(routes[c.MESSAGE_ID].is_valid(), routes[c.APPLICATION].is_valid())
         is_own = pc.and_(pc.or_(is_put, is_named), routes[c.INBOUND_CHANNEL].is_null())
+        is_system = pc.starts_with(routes[c.OBJECT_NAME], "SYSTEM.")
+        is_probe = pc.and_(is_system, pc.is_in(routes[c.REASON], pa.array(_OF_PROBES)))
+        is_own = pc.and_not(is_own, is_probe)
         has_failed = pc.and_(is_own, pc.not_equal(routes[c.REASON], 0)).fill_null(False)
         failed, rows = routes.filter(has_failed), np.flatnonzero(has_failed)
         if not len(rows):
             return 0
         is_explained = self._test(failed, pc.scalar(True), _is_refused, (c.REASON, c.BIND))
-        keys, explained = failed.select(IDENTITY), np.flatnonzero(is_explained)
-        is_new = is_explained & ~is_in_lake(self._lake, MESSAGES.name, keys, explained)
+        keys = failed.select(IDENTITY)
+        is_new = ~is_in_lake(self._lake, MESSAGES.name, keys, np.arange(len(rows)))
+        file.note_repeats(as_messages(failed), (~is_new).astype(np.int64))
         if not len(file.message_of):
             file.message_of = np.full(routes.num_rows, -1)
         file.message_of[rows[is_new]] = file.counts.get(MESSAGES.name, 0) + np.arange(is_new.sum())
         append_rows(file, MESSAGES.name, as_messages(failed.filter(is_new)))
-        return len(rows) - len(explained)
+        return int(np.count_nonzero(~is_explained))
 
     @cached_property
     def _refs(self) -> Sequence[SnapshotRef]:

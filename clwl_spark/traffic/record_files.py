@@ -30,6 +30,7 @@ from clwl_spark.traffic.records.trace_puts import (
     FILE,
     SCHEMA,
     ActivityRows,
+    as_messages,
     derive_traced_puts,
     match_puts_to_opens,
 )
@@ -77,6 +78,7 @@ def skip_repeated_spans(lake: Lake, files: Sequence[LoadFile], bounds: TimeBound
             if name == MESSAGES.name:
                 file.skip_puts(in_file.astype(np.int64))
             else:
+                _note_repeated_failures(file, file.rows[name], in_file)
                 file.rows[name] = rows_where(file.rows[name], ~in_file)
                 file.message_of = file.message_of[~in_file]
     return sum(x.repeated for x in span_files)
@@ -328,8 +330,16 @@ def _add_new_traced_rows(
     file.message_of = links[:count]
     if is_stored.any():
         file.note_repeats(trace.messages[messages], is_stored.astype(np.int64))
+    _note_repeated_failures(file, trace.routes[routes], failed)
     append_rows(file, MESSAGES.name, rows_where(trace.messages[messages], ~is_stored))
     append_rows(file, OBSERVED_ROUTES.name, rows_where(trace.routes[routes], ~is_old))
+
+
+def _note_repeated_failures(file: LoadFile, routes: pa.Table, is_stored: Mask) -> None:
+    """Note that a file has some stored failures too, so that they outlast the other load."""
+    if is_stored.any():
+        failures = rows_where(routes, is_stored).filter(pc.field(c.REASON) != 0)
+        file.note_repeats(as_messages(failures), np.ones(failures.num_rows, np.int64))
 
 
 def append_rows(file: LoadFile, name: str, rows: pa.Table) -> None:

@@ -14,6 +14,7 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from clwl_spark.pipeline.backlogs.corrections.model import MAX_SKEW
 from clwl_spark.rows import Row
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, REPEATED_PUTS, SIGHTINGS
@@ -26,7 +27,6 @@ from clwl_spark.tables.loading import (
     WHOLE,
 )
 from clwl_spark.traffic.ledger import RecordTimes, current_loads, is_same_file
-from clwl_spark.traffic.linking.matching import MAX_SKEW
 from clwl_spark.traffic.model import FileOptions, LoadFile, LoadWarning, Overlap
 from clwl_spark.traffic.overlap import IDENTITY, lacks_message_id, read_rows_in_period
 from clwl_spark.traffic.spool import table_slices

@@ -16,12 +16,16 @@ from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeStateError, UsageError, first_names
+from clwl_spark.pipeline.backlogs.corrections.records import is_on_dead_letter_queue
+from clwl_spark.pipeline.backlogs.release import unapplied_records
+from clwl_spark.pipeline.ledger.journal import record_changed
 from clwl_spark.pipeline.ledger.staleness import changing_messages, stale_causes
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.input_files import find_sources
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.time_ranges import END, TimeRanges
 from clwl_spark.tables import (
     LOAD_REJECTS,
     LOADS,
@@ -33,7 +37,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.tables.timestamps import DAY, format_timestamp, from_epoch_micros
 from clwl_spark.traffic.delta_tables import separate_delta_tables, version_hashes
 from clwl_spark.traffic.identity import identifying_bytes
 from clwl_spark.traffic.ledger import current_loads, prefix_hashes
@@ -137,6 +141,7 @@ def _unload_rows(
         _mark_unloaded(lake, rows, others)
         if any(x[c.TABLE] == SIGHTINGS.name for x in rows):
             needs_restate |= bool(stale_causes(lake))
+        needs_restate = needs_restate or bool(unapplied_records(lake))
     unchanged = sorted({x[c.TABLE] for x in rows if x[t.ROWS]} - {*WITH_LOAD_ID})
     return UnloadSummary(loads, count - kept, kept, unchanged, needs_restate, not dry_run)
 
@@ -307,6 +312,7 @@ def _remove_rows(
         x for x in (OBSERVED_ROUTES, MESSAGES, SIGHTINGS, REPEATED_PUTS) if lake.exists(x.name)
     ]
     lake.create([*tables, LOADS])
+    _announce_failures(lake, ids)
     if staying is not None:
         same = {x: x for x in IDENTITY}
         if OBSERVED_ROUTES in tables:
@@ -320,9 +326,35 @@ def _remove_rows(
             lake.update(table.name, inherited, {t.LOAD_ID: old})
     if SIGHTINGS in tables and REPEATED_PUTS in tables:
         _pass_on_sightings(lake, ids)
+    if OBSERVED_ROUTES in tables and REPEATED_PUTS in tables:
+        _pass_on_failures(lake, ids)
     link_loads(lake, ids, are_leaving=True)
     for table in tables:
         lake.delete(table.name, t.LOAD_ID, *ids)
+
+
+def _announce_failures(lake: Lake, ids: Sequence[str]) -> None:
+    """Make the next job look at the time of some loads' failures again, to end their doubts."""
+    routes = lake.read_or_empty(OBSERVED_ROUTES.name, t.LOAD_ID, ids)
+    failures = routes.where((F.col(c.REASON) != 0) | is_on_dead_letter_queue(lake))
+    ((first,),) = failures.agg(F.min(F.unix_micros(c.PUT_TIME))).collect()
+    if first is not None:
+        record_changed(lake, TimeRanges.of([(first, END)]).rounded(DAY))
+
+
+def _pass_on_failures(lake: Lake, ids: Sequence[str]) -> None:
+    """Reassign the failed opens and channels' failed puts that another load also recorded."""
+    old = _OLD[t.LOAD_ID]
+    # A failed call can lack a message ID, and a join would not match the nulls.
+    key = F.xxhash64(c.QMGR, F.unix_micros(c.PUT_TIME), c.OBJECT_NAME, c.MESSAGE_ID).alias("call")
+    repeats = lake.read(REPEATED_PUTS.name).where(~F.col(t.LOAD_ID).isin(*ids))
+    others = repeats.groupBy(key).agg(F.min(t.LOAD_ID).alias(t.LOAD_ID))
+    failures = lake.read(OBSERVED_ROUTES.name, t.LOAD_ID, ids).where(F.col(c.REASON) != 0)
+    leaving = failures.select(key, *IDENTITY, F.col(t.LOAD_ID).alias(old))
+    staying = checkpoint(leaving.join(others, "call"))
+    if not staying.isEmpty():
+        same = {name: name for name in IDENTITY}
+        lake.update(OBSERVED_ROUTES.name, staying, same | {t.LOAD_ID: old})
 
 
 def _pass_on_sightings(lake: Lake, ids: Sequence[str]) -> None:

@@ -58,18 +58,21 @@ def test_waits_that_an_upgrade_counted_twice_are_corrected_without_a_new_choice(
     folder = unpacked(OUTAGES / "bbc3ea2c-071c1c8c.tar.xz", tmp_path)
     right = {"arrived": DAY + TRACED, "arrived_late": DAY, "waiting": DAY}
 
-    def versions():
-        tables = ("outcomes", "hops", "held_messages", "held_paths")
-        return [DeltaTable(folder / table).version() for table in tables]
+    def choices():
+        # `held_messages` gets a new column, so its rows are compared and not its version.
+        names = ["qmgr", "put_seq", "held_path_id"]
+        held = DeltaTable(folder / "held_messages").to_pyarrow_table(columns=names).to_pylist()
+        tables = ("outcomes", "hops", "held_paths")
+        return sorted(held, key=str), [DeltaTable(folder / table).version() for table in tables]
 
-    before = versions()
+    before = choices()
     with pytest.raises(duckdb.Error, match="held_counts"):
         stored_progress(folder)
     with cw.lake(folder, spark=spark) as lake:
         assert progress_of(lake) == right
         assert not release_backlogs(lake.tables)
     assert stored_progress(folder) == right
-    assert versions() == before
+    assert choices() == before
 
 
 @pytest.mark.core

@@ -128,8 +128,8 @@ def test_the_whole_lake_the_report_and_the_metrics_agree(lake, tmp_path, capsys)
     load(lake, tmp_path, 0, CASES["a dead letter without a sender"][1])
     load(lake, tmp_path, 1, CASES["a put-disabled host"][1])
     routed = json.loads(output("route", "--hops=4", "--json"))
-    assert (routed["verdict"], routed["progress"]["arrived"]) == ("unknown", 3)
+    assert (routed["verdict"], routed["progress"]["arrived"]) == ("unknown", 2)
     report = json.loads(output("report", "--json", "--out", str(tmp_path / "report")))
     assert report["verdict"] == report["now"]["verdict"] == "unknown"
     failures = [x for x in output("metrics").splitlines() if x.startswith("clwl_current_failures")]
-    assert [("NOT_PREDICTED" in x, x.split()[-1]) for x in failures] == [(True, "1.0")] * 2
+    assert [("NOT_PREDICTED" in x, x.split()[-1]) for x in failures] == [(True, "1.0")]

@@ -38,6 +38,7 @@ _COLUMNS = [x.split()[0] for x in SCHEMA.split(",")]
 _REASONS = {
     0: "NONE",
     2051: "PUT_INHIBITED",
+    2053: "Q_FULL",
     2082: "UNKNOWN_ALIAS_BASE_Q",
     2085: "UNKNOWN_OBJECT_NAME",
 }
@@ -166,7 +167,7 @@ class Recording(Reference):
             path.write_text(tracer.text(calls, layout), encoding="utf-8")
 
 
-def _clock(call):
+def clock_time(call):
     """Return a call's time on its queue manager's clock, which is up to four seconds off."""
     offset = zlib.crc32(call["qmgr"].encode()) % 8_000_000 - 4_000_000
     return call["put_time"] + timedelta(microseconds=offset + call["number"] % 1000)
@@ -204,8 +205,9 @@ class Tracer:
     def _record(self, connection, calls, layout):
         first = calls[0]
         head = {
-            "queueMgrName": first["qmgr"], "startDate": f"{_clock(first):%F}",
-            "startTime": f"{_clock(first):%H.%M.%S}", "sequenceNumber": self._sequence[connection],
+            "queueMgrName": first["qmgr"], "startDate": f"{clock_time(first):%F}",
+            "startTime": f"{clock_time(first):%H.%M.%S}",
+            "sequenceNumber": self._sequence[connection],
             "applName": first["application"], "processId": 4711, "userIdentifier": "mqm",
         }  # fmt: skip
         self._sequence[connection] += 1
@@ -218,7 +220,7 @@ class Tracer:
         return {"eventType": {"name": "Activity Trace", "value": 209}, "eventData": head}
 
     def _operations(self, connection, call):
-        time, is_topic = _clock(call), call["object_type"] == "TOPIC"
+        time, is_topic = clock_time(call), call["object_type"] == "TOPIC"
         common = {
             "threadId": connection, "operationDate": f"{time:%F}", "operationTime": f"{time:%T}",
             "objectType": call["object_type"].title(),
@@ -284,7 +286,7 @@ def _span(call):
     }
     span = {
         "traceId": f"{call['number'] + 1:032x}",
-        "startTimeUnixNano": f"{round(_clock(call).timestamp() * 1e6)}000",
+        "startTimeUnixNano": f"{round(clock_time(call).timestamp() * 1e6)}000",
         "attributes": attributes({f"messaging.{x}": y for x, y in values.items()}),
     }
     resource = {"attributes": attributes({"service.name": call["qmgr"]})}

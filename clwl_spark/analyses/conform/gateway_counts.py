@@ -43,7 +43,7 @@ def forwarded_messages(
         j.FIRST_PLAN_ID, F.col(c.PLAN_ID)
     )
     rows = rows.join(onward.select(j.FIRST_PLAN_ID).distinct(), j.FIRST_PLAN_ID)
-    rows = without_held(lake, rows) if has_held(lake) else rows
+    rows = without_held(lake, rows, only_waits=True) if has_held(lake) else rows
     queues = lake.read_or_empty(QUEUES.name).select(c.QUEUE).distinct()
     rows = rows.join(queues, F.col(c.QUEUE) == F.col(c.OBJECT_NAME), "left")
     rows = rows.where(F.isnotnull(c.QUEUE) | F.col(c.PLAN_ID).isin([0, *plan_ids]))

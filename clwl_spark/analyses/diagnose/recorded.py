@@ -3,19 +3,22 @@
 Source: SEMANTICS P83.
 """
 
+from collections.abc import Iterator
 from dataclasses import replace
 
 from clwl_spark.analyses.diagnose.result import Diagnosis
 from clwl_spark.analyses.diagnose.sources import Estate
 from clwl_spark.checks.usage import History
-from clwl_spark.paths.findings import Depth, Finding, Impact
-from clwl_spark.pipeline.account.doubt import UNPREDICTED, Doubt, DoubtKind
+from clwl_spark.paths.findings import Depth, Finding, Impact, as_sentence
+from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.reading import FINDERS, find_doubts
+from clwl_spark.pipeline.backlogs.corrections.records import has_records
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.covered_period import covered_period
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import OUTCOMES
+from clwl_spark.tables.backlogs import NOT_PREDICTED, UNEXPECTED_ROUTE
 from clwl_spark.tables.timestamps import DAY, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import TimeSpan
 
@@ -39,12 +42,35 @@ def with_account(
         if doubt.kind == DoubtKind.ASSUMED_BINDING:
             if history.is_all_routed and not given.has_traffic:
                 findings = [*map(_with_unknown_binding, findings)]
-        elif doubt.kind in UNPREDICTED:
+        elif doubt.kind == DoubtKind.RECORDED_FAILURES:
             if (doubt.qmgr, doubt.subject) not in in_files:
                 findings.append(_as_finding(doubt, is_current=is_current))
         elif is_current:
             doubts.append(doubt)
+    if has_records(context.lake):
+        recorded = _recorded_endings(Inquiry(context.during(last_day)), history)
+        findings += [each for each in recorded if (each.qmgr, each.object) not in in_files]
     return replace(found, findings=findings, doubts=doubts)
+
+
+def _recorded_endings(inquiry: Inquiry, history: History) -> Iterator[Finding]:
+    """Yield the problems that only MQ's records show. A newer snapshot does not refute them."""
+    if not inquiry.counts.has_held:
+        return
+    for ending, messages in inquiry.dispositions.problems:
+        if ending.cause in (NOT_PREDICTED, UNEXPECTED_ROUTE) and ending not in history.endings:
+            yield Finding(
+                "not-predicted",
+                ending.qmgr,
+                ending.object,
+                f"Messages are {ending.phrase}: {ending.detail}.",
+                as_sentence(ending.fix),
+                Impact.HARM if ending.is_harm else Impact.SUSPECTED,
+                established=ending.is_harm,
+                depth=Depth.SYMPTOM,
+                recorded=round(messages),
+                root_causes=frozenset([ending.stored_cause]),
+            )
 
 
 def _periods_of(context: Context, snapshot_id: str) -> tuple[TimeSpan, TimeSpan] | None:

@@ -7,6 +7,7 @@ from typing import Final
 
 from clwl_spark.mq.vocabulary import Disposition, ObjectType, Via
 from clwl_spark.tables import HOPS, OUTCOMES, TABLES
+from clwl_spark.tables.backlogs import Evidence
 
 UNLISTED_KEYWORDS: Final = ("cause", "wait_cause", "deciding_rule", "reader_state", "bind")
 """The columns of keywords for which only the values that occur are known."""
@@ -17,6 +18,7 @@ _OF_RESULTS: Final = {
         *("arrived", "arrived_late", "waiting", "failed", "unknown", "no_subscriber"),
         *_UNROUTED,
     ),
+    "evidence": tuple(evidence.value for evidence in Evidence),
     "object_type": tuple(kind.value for kind in ObjectType),
     "via": tuple(via.value for via in Via),
 }

@@ -24,7 +24,6 @@ class DoubtKind(StrEnum):
     CAPTURE_GAP = "CAPTURE_GAP"
     CAPTURES_STOPPED = "CAPTURES_STOPPED"
     RECORDED_FAILURES = "RECORDED_FAILURES"
-    RECORDED_ROUTE = "RECORDED_ROUTE"
     UNPROVEN_OUTAGE = "UNPROVEN_OUTAGE"
     INCOMPLETE_CHANGE = "INCOMPLETE_CHANGE"
     INFERRED_HARM = "INFERRED_HARM"
@@ -34,8 +33,6 @@ class DoubtKind(StrEnum):
     FAILED_GATES = "FAILED_GATES"
 
 
-UNPREDICTED: Final = (DoubtKind.RECORDED_FAILURES, DoubtKind.RECORDED_ROUTE)
-"""The doubts that stand for failures which the counts do not have."""
 NOTHING_ROUTED: Final = Assessment(Verdict.UNKNOWN, "there were no new messages to route.")
 
 

@@ -111,13 +111,16 @@ class Account:
             doubts = [doubt for doubt in doubts if doubt.kind != DoubtKind.ASSUMED_BINDING]
         first_puts = [self.period.first_put, later.period.first_put]
         last_puts = [self.period.last_put, later.period.last_put]
+        basis = later.basis or self.basis
+        if self.basis and later.basis:
+            basis = replace(later.basis, trust=self.basis.trust + later.basis.trust)
         return Account(
             CoveredPeriod.spanning([*first_puts, *last_puts]),
             self.outcomes + later.outcomes,
             self.failed + later.failed,
             _merge_counts(counted) if counted and len(counted) == len(routed) else None,
             doubts,
-            later.basis or self.basis,
+            basis,
         )
 
     def to_json(self) -> Row:

@@ -17,6 +17,7 @@ from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind, by_urgency
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.model import Account
 from clwl_spark.pipeline.backlogs.basis import read_basis
+from clwl_spark.pipeline.backlogs.corrections.trust import read_trust
 from clwl_spark.pipeline.context import TRAFFIC_TABLES
 from clwl_spark.pipeline.covered_period import period_of
 from clwl_spark.tables import (
@@ -52,7 +53,6 @@ LAKE_FINDERS: Final[Mapping[DoubtKind, Finder]] = {
 
 PERIOD_FINDERS: Final[Mapping[DoubtKind, Finder]] = {
     DoubtKind.RECORDED_FAILURES: records.recorded_failures,
-    DoubtKind.RECORDED_ROUTE: records.recorded_routes,
     DoubtKind.UNPROVEN_OUTAGE: timing.unproven_outages,
     DoubtKind.INCOMPLETE_CHANGE: timing.incomplete_changes,
     DoubtKind.INFERRED_HARM: timing.inferred_harm,
@@ -83,8 +83,9 @@ ACCOUNT_TABLES: Final = (*TRAFFIC_TABLES, *(table.name for table in _OTHER_TABLE
 def read_account(inquiry: Inquiry, kinds: Iterable[DoubtKind] = tuple(FINDERS)) -> Account:
     """Count how the puts of a period end, and find the doubts about those counts."""
     period = period_of(inquiry.counts.outcomes, inquiry.span)
+    trust = read_trust(inquiry.counts, inquiry.dispositions)
     account = Account(
-        period, doubts=find_doubts(inquiry, kinds), basis=read_basis(inquiry.lake, period)
+        period, doubts=find_doubts(inquiry, kinds), basis=read_basis(inquiry.lake, period, trust)
     )
     if not inquiry.dispositions.totals:
         return account

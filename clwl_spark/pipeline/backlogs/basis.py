@@ -1,11 +1,12 @@
 """What a verdict on routed messages rests on, and the backlogs that it does not cover."""
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 import pyarrow.compute as pc
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.pipeline.backlogs.corrections.trust import Trust
 from clwl_spark.pipeline.counts.held import has_held
 from clwl_spark.pipeline.covered_period import CoveredPeriod
 from clwl_spark.pipeline.hops.dispositions import format_seconds
@@ -45,6 +46,7 @@ class Basis:
     earlier_waiting: int = 0
     earlier_failed: int = 0
     would_fill: tuple[int, str, str] | None = None
+    trust: Trust = field(default_factory=Trust)
 
     @property
     def status_age(self) -> float | None:
@@ -53,10 +55,13 @@ class Basis:
 
     @property
     def text(self) -> str:
-        text = "This is a prediction without captured channel status"
+        subject = "This is a prediction"
+        if self.trust.text:
+            subject = f"{self.trust.text}. The predictions were made"
+        text = f"{subject} without captured channel status"
         if self.status_age is not None:
             age = format_seconds(self.status_age)
-            text = f"This is a prediction from channel status that was {age} old at the last put"
+            text = f"{subject} from channel status that was {age} old at the last put"
         if self.last_event is not None:
             text += f", with events up to {_time(self.last_event)}"
         if self.earlier_waiting:
@@ -71,6 +76,7 @@ class Basis:
     def to_json(self) -> Row:
         return {
             "text": self.text,
+            "evidence": self.trust.to_json(),
             "status_captured_at": _time(self.captured_at),
             "status_age_seconds": self.status_age,
             "last_event_at": _time(self.last_event),
@@ -84,7 +90,7 @@ def _time(micros: int | None) -> str | None:
     return None if micros is None else format_timestamp(from_epoch_micros(micros), "seconds")
 
 
-def read_basis(lake: Lake, period: CoveredPeriod) -> Basis | None:
+def read_basis(lake: Lake, period: CoveredPeriod, trust: Trust | None = None) -> Basis | None:
     """Return the basis of a period's results; None if it has no puts."""
     if not (period.first_put and period.last_put and lake.exists(SNAPSHOTS.name)):
         return None
@@ -95,8 +101,9 @@ def read_basis(lake: Lake, period: CoveredPeriod) -> Basis | None:
         for x in catalog.valid
         if x.changed_tables is None and (x.valid_from or 0) <= last
     }
+    trust = trust or Trust()
     if not captures:
-        return Basis(last)
+        return Basis(last, trust=trust)
     start = max((y for x in captures.values() if (y := x.valid_from or 0) <= first), default=first)
     name, head = captures.popitem()
     steps = catalog.refs_for(x for x, y in lake.steps().items() if y.root == name)
@@ -104,7 +111,10 @@ def read_basis(lake: Lake, period: CoveredPeriod) -> Basis | None:
     while sources and head.base in captures and _status_sources(lake, head.base) == sources:
         head = captures.pop(head.base)
     basis = Basis(
-        last, head.valid_from if sources else None, steps[-1].valid_from if steps else None
+        last,
+        head.valid_from if sources else None,
+        steps[-1].valid_from if steps else None,
+        trust=trust,
     )
     return _with_backlogs(lake, basis, start, first) if has_held(lake) else basis
 

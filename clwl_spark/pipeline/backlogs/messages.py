@@ -45,7 +45,7 @@ _RESULT: Final = b.HELD_MESSAGES.arrow(b.HELD_MESSAGES.names).append(
 _ROWS_PER_BATCH: Final = 65_536
 
 
-def _hop_hash(plan_id: Column) -> Column:
+def hop_hash(plan_id: Column) -> Column:
     """Hash the columns that a hop has in common with its row of `paths`."""
     host = F.when(F.col(c.CHANNEL).isNotNull(), F.col(c.DEST_QMGR))
     names = (c.QMGR, j.HOP, c.SNAPSHOT_ID, c.CHANNEL, c.REASON, c.BOUND, j.ENDING_ID)
@@ -61,7 +61,7 @@ def follow_messages(
         paths: the hops of the plan's paths.
         touched: at least one hop of each, which few other messages have.
     """
-    spark, own_hash = lake.spark, _hop_hash(F.col(c.PLAN_ID))
+    spark, own_hash = lake.spark, hop_hash(F.col(c.PLAN_ID))
     hashes = defaultdict(list)
     for path, _, value in as_tuples(
         to_arrow(frame_from_arrow(spark, paths).select(PATH_ID, STEP, own_hash).distinct())
@@ -70,7 +70,7 @@ def follow_messages(
     senders = F.col(c.QMGR).isin(touched[c.QMGR].unique().to_pylist())
     hops = lake.read_times(HOPS.name, times).where(senders)
     hops = hops.select(
-        *_OWN, j.HOP, put_key().alias(_PUT), _hop_hash(F.coalesce(j.CLASS_ID, c.PLAN_ID))
+        *_OWN, j.HOP, put_key().alias(_PUT), hop_hash(F.coalesce(j.CLASS_ID, c.PLAN_ID))
     )
     wanted = F.broadcast(frame_from_arrow(spark, touched).select(own_hash).distinct())
     puts = checkpoint(wanted.join(hops, _HASH).select(_PUT).distinct(), on_disk=True)
@@ -131,6 +131,7 @@ def _simulate(
         pa.array(history, mask=pd.Series(ids).duplicated().to_numpy())
     )
     rows = messages.append_column(b.HELD_PATH_ID, pa.array(ids)).append_column(PATH_ROWS, texts)
+    rows = rows.append_column(b.PREDICTED_PATH_ID, pa.nulls(len(ids), pa.int64()))
     yield from rows.select(_RESULT.names).cast(_RESULT).to_batches(_ROWS_PER_BATCH)
 
 

@@ -1,4 +1,4 @@
-"""Keep the held messages of a lake equal to what its hops, snapshots and events imply.
+"""Keep the held messages of a lake equal to what its hops, snapshots, events and records imply.
 
 A run replaces the result from one put time on. It records that time first and clears it last, so a
 killed run is simply repeated.
@@ -6,7 +6,7 @@ killed run is simply repeated.
 
 import json
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
@@ -20,6 +20,13 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeBusyError, LakeStateError
 from clwl_spark.pipeline.backlogs.channels import DOWN, ChannelHistory, captured_backlogs
+from clwl_spark.pipeline.backlogs.corrections.messages import correct_messages
+from clwl_spark.pipeline.backlogs.corrections.records import (
+    RECORD_TABLES,
+    after_new_records,
+    has_records,
+    recorded_days,
+)
 from clwl_spark.pipeline.backlogs.crossings import recorded_crossings
 from clwl_spark.pipeline.backlogs.graph import StepPlanner
 from clwl_spark.pipeline.backlogs.messages import PATH_ROWS, follow_messages
@@ -32,7 +39,7 @@ from clwl_spark.pipeline.backlogs.period import (
     holding_endings,
 )
 from clwl_spark.pipeline.backlogs.routes import RouteCatalog, plan_privately
-from clwl_spark.pipeline.backlogs.rows import ENDINGS
+from clwl_spark.pipeline.backlogs.rows import ENDINGS, in_microseconds
 from clwl_spark.pipeline.commit import store_plans, write_endings
 from clwl_spark.pipeline.counts.held import (
     count_held,
@@ -47,11 +54,12 @@ from clwl_spark.pipeline.ledger.lock import one_runner
 from clwl_spark.pipeline.ledger.runs import is_running, newest_run
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.state import as_tuples
+from clwl_spark.rows import Row
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.snapshots.catalog import SnapshotCatalog, lake_semantics, snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource, select_rows
 from clwl_spark.spark.embedded import queries_released
-from clwl_spark.spark.frames import to_arrow
+from clwl_spark.spark.frames import is_known_empty, to_arrow
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.marks import Mark, current_versions, read_mark, write_mark
@@ -80,7 +88,9 @@ from clwl_spark.tables.backlogs import (
     HELD_TABLES,
     LEFT_AT,
     PART,
+    PREDICTED_PATH_ID,
     REACHED_AT,
+    RECORDED_RESULTS,
     WAIT_END,
     Part,
 )
@@ -106,7 +116,7 @@ class _Planned(NamedTuple):
 def release_backlogs(
     lake: Lake, exit_function: str = "", announce: Announce | None = None
 ) -> TimeRanges:
-    """Bring the counts up to date, and then follow the messages that wait.
+    """Bring the counts up to date, follow the messages that wait, and apply MQ's records.
 
     This is left to another process that is routing the lake, or that resumes a killed run.
 
@@ -140,6 +150,17 @@ def outdated_waits(lake: Lake) -> tuple[TimeRanges, TimeRanges]:
     return mark.only(_WATCHED).outdated(lake), _after_new_evidence(mark, _evidence_digests(lake))
 
 
+def unapplied_records(lake: Lake) -> TimeRanges:
+    """Return the put times whose records were loaded or unloaded after the last release."""
+    mark = read_mark(lake, HELD_MARKS)
+    return after_new_records(lake, mark) if _covers_records(mark) else NEVER
+
+
+def _covers_records(mark: Mark) -> bool:
+    """Release 1.4.0 applied no records, and its tables lack the columns for them."""
+    return all(table.name in mark.versions for table in RECORD_TABLES)
+
+
 def _after_new_evidence(mark: Mark, digests: Mapping[str, str]) -> TimeRanges:
     # New evidence at midnight can end a wait of the day before.
     changed_days = {int(day) for day, _ in digests.items() ^ mark.digests.items()}
@@ -157,28 +178,37 @@ def replacing_hops(lake: Lake, times: TimeRanges, *, expires: bool = False) -> I
         yield
         return
     pending = mark.only(_WATCHED).outdated(lake)
+    watched = list(_WATCHED)
     if not expires:
         pending |= times
+    elif _covers_records(mark):  # The records expire too.
+        pending |= after_new_records(lake, mark)
+        watched += RECORD_TABLES
+    if not _covers_records(mark):
+        lake.create(HELD_TABLES)
+    if _has_results(lake, times):
+        _replace_results(lake, None, times)
     if lake.count(HELD_COUNTS.name):
         _replace_held(lake, None, _count(lake, None, times), times)
     yield
-    versions = {**mark.versions, **current_versions(lake, _WATCHED)}
+    versions = {**mark.versions, **current_versions(lake, watched)}
     write_mark(lake, HELD_MARKS, Mark(versions, pending, mark.number + 1, mark.digests))
 
 
 def _update(lake: Lake, exit_function: str, announce: Announce | None) -> TimeRanges:
     mark = read_mark(lake, HELD_MARKS)
     digests = _evidence_digests(lake)
-    new_evidence = _after_new_evidence(mark, digests)
+    # Read first, so that a concurrent commit stays outdated.
+    versions = current_versions(lake, RECORD_TABLES)
+    new_evidence = _after_new_evidence(mark, digests) | after_new_records(lake, mark)
     outdated = mark.only(_WATCHED).outdated(lake) | new_evidence
     unchecked = _unchecked_times(lake, mark)
     if not (outdated or unchecked) or not _may_release(lake, exit_function):
         return NEVER
 
-    if not mark.versions or outdated.start == FIRST:
+    if not _covers_records(mark) or outdated.start == FIRST:
         lake.create(HELD_TABLES)
-    # Read first, so that a concurrent commit stays outdated.
-    versions = current_versions(lake, [HOPS])
+    versions |= current_versions(lake, [HOPS])
     rule_set = RuleSet(lake_semantics(lake), load_exit(exit_function))
     if unchecked:
         _add_missing_runs(lake, mark)
@@ -272,7 +302,8 @@ def _release_from(
 ) -> tuple[TimeRanges, TimeRanges]:
     """Follow the puts from a time on. Return the put times replaced, and those that changed."""
     catalog = snapshot_catalog(lake)
-    if not (holding_endings(lake) or captured_backlogs(lake, catalog, since)):
+    has_waits = holding_endings(lake) or captured_backlogs(lake, catalog, since)
+    if not (has_waits or _depends_on_records(lake, since)):
         return NEVER, NEVER
 
     since, waits = _first_affected_put(lake, rule_set, since, has_new_evidence=has_new_evidence)
@@ -299,7 +330,13 @@ def _replace_from(
         if has_stored:  # The messages that are followed again must not also count as a backlog.
             waits = _unsettled_waits(lake, since, put_before=since)
         held = _follow(lake, rule_set, waits, _read_traffic(lake, paths, since))
-    if held is None and not has_stored:
+
+    days = [times & TimeRanges.of([(day, day + DAY)]) for day in recorded_days(lake, since)]
+    held, results, path_rows = correct_messages(lake, rule_set, days, paths, held)
+    _store_paths(lake, path_rows)
+    replaces_held = held is not None or has_stored
+    replaces_results = results is not None or _has_results(lake, times)
+    if not (replaces_held or replaces_results):
         return NEVER, NEVER
 
     new_counts = _count(lake, held, times)
@@ -308,7 +345,10 @@ def _replace_from(
         announce(changed)
     unfinished = replace(mark, pending=mark.pending | times, number=mark.number + 1)
     write_mark(lake, HELD_MARKS, unfinished)
-    _replace_held(lake, held, new_counts, times)
+    if replaces_held:
+        _replace_held(lake, held, new_counts, times)
+    if replaces_results:
+        _replace_results(lake, results, times)
     return times, changed
 
 
@@ -318,13 +358,26 @@ def _first_affected_put(
     """Go back to the earliest put whose result can change. Return its time and the waits then."""
     catalog = snapshot_catalog(lake)
     while True:  # Going back can reach waits that had ended by the first guess.
+        since = _start_of_exchanges(lake, catalog, since)
+        start = since
         capture = _capture_before(catalog, since)
         waits = _unsettled_waits(lake, capture, put_before=END)
         restart = partial(_restart, rule_set, waits, since, has_new_evidence=has_new_evidence)
         since = plan_privately(restart, lake, rule_set)
-        if _capture_before(catalog, since) == capture:
+        is_whole = since == start or since == _start_of_exchanges(lake, catalog, since)
+        if is_whole and _capture_before(catalog, since) == capture:
             return since, waits
         has_new_evidence = False
+
+
+def _start_of_exchanges(lake: Lake, catalog: SnapshotCatalog, time: int) -> int:
+    """Go back to the first put that can change places with one at a time (P93)."""
+    midnight = time // DAY * DAY
+    starts = [snapshot.valid_from for snapshot in catalog.refs if snapshot.valid_from <= time]
+    start = max([midnight, FIRST, *starts])
+    if start == time or midnight in recorded_days(lake, time):
+        return start
+    return start if _has_results(lake, TimeRanges.of([(start, time)])) else time
 
 
 def _capture_before(catalog: SnapshotCatalog, time: int) -> int:
@@ -346,14 +399,12 @@ def _unsettled_waits(lake: Lake, time: int, put_before: int) -> pa.Table:
         .where((F.col(PART) == Part.WAIT.value) & (F.col(SETTLED_AT) > time))
     )
     counts = lake.read_or_empty(HELD_COUNTS.name).where(F.unix_micros(FIRST_PUT) < put_before)
+    # The simulation continues from its own result, so that it does not matter where a run starts.
+    counts = counts.withColumn(HELD_PATH_ID, F.coalesce(PREDICTED_PATH_ID, HELD_PATH_ID))
     counts = waits.select(HELD_PATH_ID).distinct().join(counts, HELD_PATH_ID)
     with sized_for(lake, [HELD_COUNTS], ALWAYS):
         rows = to_arrow(waits.join(sum_counts(counts, HELD_PATH_ID), HELD_PATH_ID))
-    in_microseconds = pa.schema(
-        field.with_type(pa.int64()) if pa.types.is_timestamp(field.type) else field
-        for field in rows.schema
-    )
-    return rows.cast(in_microseconds)
+    return in_microseconds(rows)
 
 
 def _paths_from(lake: Lake, catalog: SnapshotCatalog, since: int) -> pa.Table:
@@ -394,7 +445,10 @@ def _follow(lake: Lake, rule_set: RuleSet, waits: pa.Table, traffic: Traffic) ->
     paths = select_rows(traffic.paths, PATH_ID, path_ids)
     held = follow_messages(lake, times, planned.plan, paths, planned.touched)
     held = checkpoint(held, on_disk=True)
-    _store_paths(lake, held, planned.plans)
+    encoded = to_arrow(held.select(PATH_ROWS).dropna())[PATH_ROWS].to_pylist()
+    rows = [row for path in encoded for row in json.loads(path)]
+    store_plans(lake, planned.plans, list({row[c.PLAN_ID] for row in rows if not row[c.IS_LOCAL]}))
+    _store_paths(lake, rows)
     return held
 
 
@@ -419,12 +473,11 @@ def _plan(rule_set: RuleSet, waits: pa.Table, traffic: Traffic, source: TableSou
     return _Planned(plan, period.touched, plans)
 
 
-def _store_paths(lake: Lake, held: DataFrame, plans: Mapping[str, pa.Table]) -> None:
-    """Store the new held paths, after the endings and plans that they refer to."""
-    encoded = to_arrow(held.select(PATH_ROWS).dropna())[PATH_ROWS].to_pylist()
-    rows = [row for path in encoded for row in json.loads(path)]
+def _store_paths(lake: Lake, rows: Sequence[Row]) -> None:
+    """Store the new held paths, after the endings that they refer to."""
+    if not rows:
+        return
     write_endings(lake, [ending for row in rows for ending in row[ENDINGS]])
-    store_plans(lake, plans, list({row[c.PLAN_ID] for row in rows if not row[c.IS_LOCAL]}))
 
     table = HELD_PATHS.name
     snapshots = sorted({row[c.SNAPSHOT_ID] for row in rows})
@@ -463,3 +516,25 @@ def _replace_held(lake: Lake, held: DataFrame | None, counts: pa.Table, times: T
         messages = held.select(*HELD_MESSAGES.names)
     lake.replace_times(HELD_MESSAGES.name, messages, times)
     lake.replace_times(HELD_COUNTS.name, counts, times, FIRST_PUT)
+
+
+def _depends_on_records(lake: Lake, since: int) -> bool:
+    """Return whether the puts from a time on have records, or had some."""
+    if not has_records(lake):
+        return False
+    # A killed run can have stored corrections whose records were unloaded since.
+    if read_mark(lake, HELD_MARKS).pending or recorded_days(lake, since):
+        return True
+    return _has_results(lake, TimeRanges.of([(since, END)]))
+
+
+def _has_results(lake: Lake, times: TimeRanges) -> bool:
+    if not has_records(lake):
+        return False
+    results = lake.read_times(RECORDED_RESULTS.name, times)
+    return not is_known_empty(results) and bool(results.select(c.PUT_SEQ).take(1))
+
+
+def _replace_results(lake: Lake, results: DataFrame | None, times: TimeRanges) -> None:
+    empty = lake.arrow_schema(RECORDED_RESULTS.name).empty_table()
+    lake.replace_times(RECORDED_RESULTS.name, empty if results is None else results, times)

@@ -4,6 +4,8 @@ from collections.abc import Iterator, Sequence
 from enum import IntEnum
 from typing import Final, NamedTuple
 
+import pyarrow as pa
+
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.pipeline.backlogs.model import ReleasePlan, Step
 from clwl_spark.pipeline.hops.dispositions import stored_ending
@@ -89,12 +91,27 @@ def path_rows(
         for x, y in described
         if x.action == Action.PASSES and y[b.PART] != b.Part.WAIT and has_failure(y[ENDINGS])
     }
-    shared = {x: first[x] for x in (c.QMGR, c.SNAPSHOT_ID, j.FIRST_PLAN_ID)}
-    shared |= {y: first[x] for x, y in b.FIRST_NAMES.items()}
-    rows = [y | shared | ({b.FAILS_NEXT: True} if x in failing else {}) for x, y in described]
+    rows = [row | {b.FAILS_NEXT: True} if event in failing else row for event, row in described]
+    return numbered_rows(rows, first)
+
+
+def numbered_rows(rows: Sequence[Row], first: Row) -> list[Row]:
+    """Add the ID, the steps, and the cells that all rows take from the `first` hop."""
+    shared = {name: first[name] for name in (c.QMGR, c.SNAPSHOT_ID, j.FIRST_PLAN_ID)}
+    shared |= {first_name: first[name] for name, first_name in b.FIRST_NAMES.items()}
+    rows = [row | shared for row in rows]
     names = b.HELD_PATHS.names[2:]
-    path_id = spark_hash([repr([[str(x.get(y)) for y in names] for x in rows])])
-    return [x | {b.HELD_PATH_ID: path_id, STEP: at} for at, x in enumerate(rows, 1)]
+    path_id = spark_hash([repr([[str(row.get(name)) for name in names] for row in rows])])
+    return [row | {b.HELD_PATH_ID: path_id, STEP: step} for step, row in enumerate(rows, 1)]
+
+
+def in_microseconds(rows: pa.Table) -> pa.Table:
+    """Convert the timestamps of stored rows to the integers that unstored ones have."""
+    schema = pa.schema(
+        field.with_type(pa.int64()) if pa.types.is_timestamp(field.type) else field
+        for field in rows.schema
+    )
+    return rows.cast(schema)
 
 
 def _event_rows(plan: ReleasePlan, event: Event, causes: Sequence[Row]) -> Iterator[Row]:

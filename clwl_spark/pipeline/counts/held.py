@@ -39,6 +39,7 @@ from clwl_spark.tables.backlogs import (
     MESSAGE_KEY,
     OVERDRAWN,
     PART,
+    PREDICTED_PATH_ID,
     Part,
 )
 from clwl_spark.tables.counts import BUCKET, PATH_ID, PUT_DATE, STEP, TOTALS, WEIGHT
@@ -68,7 +69,8 @@ def has_held(lake: Lake) -> bool:
 
 def count_held(messages: DataFrame) -> DataFrame:
     """Turn rows of `held_messages` into those of `held_counts`."""
-    return sum_counts(single_counts(messages, HELD_COUNTS.names), HELD_PATH_ID, *COUNT_KEY)
+    singles = single_counts(messages, HELD_COUNTS.names)
+    return sum_counts(singles, HELD_PATH_ID, PREDICTED_PATH_ID, *COUNT_KEY)
 
 
 def with_runs(lake: Lake, held: DataFrame, times: TimeRanges) -> DataFrame:
@@ -142,7 +144,11 @@ def _as_recounted(lake: Lake, held: DataFrame, times: TimeRanges) -> DataFrame:
     """Keep the held messages that `recount` finds on their path, with its run and options."""
     puts = message_paths(lake, times).where(F.col(STEP) == 1).withColumn(_KEY, put_key())
     held = held.select(
-        put_key().alias(_KEY), PATH_ID, HELD_PATH_ID, F.col(c.RUN_ID).alias(_OTHER_RUN)
+        put_key().alias(_KEY),
+        PATH_ID,
+        HELD_PATH_ID,
+        PREDICTED_PATH_ID,
+        F.col(c.RUN_ID).alias(_OTHER_RUN),
     )
     is_same_run = F.isnull(_OTHER_RUN) | (F.col(_OTHER_RUN) == F.col(c.RUN_ID))
     return checkpoint(held.join(puts, [_KEY, PATH_ID]).where(is_same_run), on_disk=True)
@@ -180,12 +186,21 @@ def held_steps(
 
 
 def without_held(
-    lake: Lake, hops: DataFrame, keys: Sequence[str] = (FIRST_PLAN_ID, c.RUN_ID)
+    lake: Lake,
+    hops: DataFrame,
+    keys: Sequence[str] = (FIRST_PLAN_ID, c.RUN_ID),
+    *,
+    only_waits: bool = False,
 ) -> DataFrame:
-    """Remove the hops that `held_paths` supersedes. `keys` tell identical puts apart."""
+    """Remove the hops that `held_paths` supersedes. `keys` tell identical puts apart.
+
+    With `only_waits`, MQ's records have no effect: only the messages predicted to wait are removed.
+    """
     key = F.xxhash64(put_key(), *keys).alias(_KEY)
-    held = lake.read_or_empty(HELD_MESSAGES.name).select(key, HELD_PATH_ID)
-    rows = held.join(hops.select("*", key), _KEY, "right")
+    held = lake.read_or_empty(HELD_MESSAGES.name)
+    if only_waits:
+        held = held.where(~F.col(PREDICTED_PATH_ID).eqNullSafe(F.col(PATH_ID)))
+    rows = held.select(key, HELD_PATH_ID).join(hops.select("*", key), _KEY, "right")
     return rows.where(F.isnull(HELD_PATH_ID)).select(*hops.columns)
 
 

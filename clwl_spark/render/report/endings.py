@@ -9,6 +9,7 @@ from pyspark.sql import DataFrame
 from clwl_spark.paths.findings import Applications
 from clwl_spark.paths.model import Put
 from clwl_spark.pipeline.backlogs.basis import Basis, read_basis
+from clwl_spark.pipeline.backlogs.corrections.trust import read_trust
 from clwl_spark.pipeline.counts.applications import (
     applications_by_cause,
 )
@@ -157,7 +158,7 @@ def read_endings(lake: Lake, rule_set: RuleSet, paths_of: OpenPaths | None = Non
         sorted(Bar(RootCause(*x[:4]), *x[4:]) for x in bars),
         width,
         read_outages(completed.source),
-        read_basis(lake, period),
+        read_basis(lake, period, read_trust(completed.source, counts)),
         applications_by_cause(completed.source),
     )
 

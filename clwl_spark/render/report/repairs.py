@@ -19,6 +19,7 @@ from clwl_spark.render.report.endings import RoutedFlow
 from clwl_spark.rows import Row
 from clwl_spark.tables import CHANNEL_STATUS, QUEUE_STATUS
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import NOT_PREDICTED
 
 _SHOWN_BY: Final = {"QUEUE_FULL": c.CURDEPTH, "NO_READER": c.IPPROCS, "STRAY_QUEUE": c.IPPROCS}
 _UNKNOWN_NAMES: Final = (Reason.UNKNOWN_OBJECT_NAME, Reason.UNKNOWN_REMOTE_Q_MGR)
@@ -74,6 +75,9 @@ def check_repair(
                 f"{name}. Check that the application was corrected.",
             )
         return Standing(Status.BROKEN, f"Snapshot {name} still has this fault.")
+    if cause.kind == NOT_PREDICTED and not has_stopped:
+        why = "Only MQ's records show this fault, so only later traffic can show its repair."
+        return Standing(Status.UNPROVEN, why)
     if doubt := next(_doubts(network, failed, endings, retried), ""):
         return Standing(Status.UNPROVEN, doubt)
     left = sorted({_AFTERWARDS[x.disposition] for x in failed if x.disposition in _AFTERWARDS})

@@ -15,7 +15,8 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.pipeline.account.records import dead_letter_queues
+from clwl_spark.pipeline.backlogs.corrections.model import MAX_SKEW
+from clwl_spark.pipeline.backlogs.corrections.records import dead_letter_queues
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, SIGHTINGS
@@ -25,7 +26,6 @@ from clwl_spark.tables.timestamps import DAY, to_epoch_micros
 from clwl_spark.traffic.linking.matching import (
     EVIDENCE,
     LINK,
-    MAX_SKEW,
     RESULT,
     link_puts,
     own_hops,

@@ -244,11 +244,14 @@ def test_spans_supply_replies_refusals_and_applications(spark, tmp_path, hops):
         puts = Counter(
             (x.application, x.object_qmgr, x.reason) for x in lake.view("puts").collect()
         )
-        assert puts == {("till", "", 0): 3, ("server", "H", 0): 2, ("batch", "", 2051): 1}
+        right = Counter({("till", "", 0): 3, ("server", "H", 0): 2, ("batch", "", 2051): 1})
+        right["till", "", 2051 if hops else 0] += 1  # Records are applied to whole paths.
+        assert puts == right
         assert [*lake.ask("pinned")["applications"]] == ["till"]
         if hops:
-            assert lake.diagnose().to_json()["causes"][0]["applications"] == ["batch"]
-            assert [*lake.ask("causes")["applications"]] == ["batch"]
+            causes = lake.diagnose().to_json()["causes"]
+            assert sorted(cause["applications"] for cause in causes) == [["batch"], ["till"]]
+            assert sorted(lake.ask("causes")["applications"]) == ["batch", "till"]
 
 
 @pytest.mark.full

@@ -1,4 +1,5 @@
--- title: The hops that messages take once their waits have ended. The table hops has them as of the put
+-- title: The hops that messages take once their waits have ended and MQ's records are applied.
+--   The table hops has the prediction as of the put
 -- row: a row of hops or, for a held message, of held_paths
 -- column qmgr: As in hops
 -- column put_seq: As in hops

@@ -7,7 +7,7 @@
 -- column object_type: QUEUE or TOPIC
 -- column object_name: Queue name or topic string that the application used
 -- column object_qmgr: Object queue manager named by the put; blank = none
--- column dest_qmgr: Destination of the first hop, after any reallocation; null = none, or a
+-- column dest_qmgr: Destination of the first hop, as reallocated or recorded; null = none, or a
 --   publication with several
 -- column disposition: As in final_dispositions. It is unknown until `clwl route --hops` has followed
 --   the message, not_routed before any run, and rejected for a row of rejected_messages
@@ -32,6 +32,7 @@
 -- column progress: As in final_dispositions
 -- column delay_seconds: As in final_dispositions
 -- column application: Application that put the message; null = unknown
+-- column evidence: confirmed or corrected if MQ's records decide the result, and otherwise predicted
 WITH deciding AS (
   SELECT c.plan_id, max_by(l.rule_name, l.place) AS rule_name
   FROM route_candidates AS c
@@ -90,11 +91,19 @@ supplied AS (
   GROUP BY qmgr, put_seq, put_time, object_name
 ),
 moved AS (
-  SELECT m.qmgr, m.put_seq, m.put_time, m.object_name, min(p.dest_qmgr) AS dest_qmgr
+  SELECT
+    m.qmgr, m.put_seq, m.put_time, m.object_name,
+    min(CASE WHEN p.dest_qmgr = p.first_object_qmgr THEN m.object_qmgr ELSE p.dest_qmgr END) AS dest_qmgr
   FROM held_paths AS p
   JOIN held_messages AS m ON m.held_path_id = p.held_path_id
-  WHERE p.part = 'HOP' AND p.hop = 1 AND p.reached_at IS NOT NULL
+  WHERE p.part = 'HOP' AND p.hop = 1
+    AND (p.reached_at IS NOT NULL OR m.predicted_path_id IS NOT NULL)
   GROUP BY m.qmgr, m.put_seq, m.put_time, m.object_name
+),
+recorded AS (
+  SELECT qmgr, put_seq, put_time, max(evidence) AS evidence
+  FROM recorded_results
+  GROUP BY qmgr, put_seq, put_time
 ),
 rejects AS (
   SELECT qmgr, put_seq, put_time, min(error) AS error
@@ -109,7 +118,7 @@ SELECT
   m.object_type,
   m.object_name,
   m.object_qmgr,
-  coalesce(v.dest_qmgr, e.dest_qmgr, h.dest_qmgr) AS dest_qmgr,
+  CASE WHEN v.qmgr IS NULL THEN coalesce(e.dest_qmgr, h.dest_qmgr) ELSE nullif(v.dest_qmgr, '') END AS dest_qmgr,
   CASE
     WHEN e.disposition IS NOT NULL THEN e.disposition
     WHEN h.qmgr IS NOT NULL THEN 'unknown'
@@ -134,7 +143,8 @@ SELECT
   nullif(e.cause_object, '') AS cause_object,
   coalesce(e.progress, 'unknown') AS progress,
   e.delay_seconds,
-  m.application
+  m.application,
+  coalesce(d.evidence, 'predicted') AS evidence
 FROM supplied AS m
 LEFT JOIN first_hops AS h
   ON h.qmgr = m.qmgr AND h.put_seq = m.put_seq AND h.put_time = m.put_time
@@ -145,4 +155,5 @@ LEFT JOIN endings AS e
 LEFT JOIN moved AS v
   ON v.qmgr = m.qmgr AND v.put_seq = m.put_seq AND v.put_time = m.put_time
   AND v.object_name = m.object_name
+LEFT JOIN recorded AS d ON d.qmgr = m.qmgr AND d.put_seq = m.put_seq AND d.put_time = m.put_time
 LEFT JOIN rejects AS r ON r.qmgr = m.qmgr AND r.put_seq = m.put_seq AND r.put_time = m.put_time

@@ -1,0 +1,12 @@
+"""Let MQ's records decide the results of their messages. Source: SEMANTICS 16.
+
+The release calls this after it has followed the waits, and stores a corrected message like a held
+one. `hops` keeps the prediction.
+
+- `records`: finds the records of each message, and the put times that new records concern.
+- `messages`: groups the messages by prediction and records, and applies each group's decision.
+- `model`: a group, its records, and a path that is compared with them.
+- `decisions`: chooses each group's path.
+- `rewriting`: builds the path if no predicted one fits.
+- `trust`: counts the confirmed and corrected results.
+"""

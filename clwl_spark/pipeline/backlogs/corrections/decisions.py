@@ -1,0 +1,161 @@
+"""Choose the path of each group of messages. Source: SEMANTICS P91 to P94."""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+from clwl_spark.mq.vocabulary import Disposition, Reason
+from clwl_spark.pipeline.backlogs.corrections.model import Group, Path, RecordedPut, Records
+from clwl_spark.pipeline.backlogs.corrections.rewriting import rewritten
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.hops import OpenPaths, paths_by_snapshot
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.tables.backlogs import Evidence, Mismatch
+
+_TOO_LONG: Final = (2030, 2031, 2218)
+"""The reason codes that depend on a message's length, and so say nothing about another message."""
+
+
+class Decision(NamedTuple):
+    """The result of a group's messages. `path` is None if they keep their predicted one."""
+
+    group_id: int
+    path: Path | None
+    evidence: Evidence
+    mismatch: Mismatch | None = None
+
+
+class Exchange(NamedTuple):
+    """Gives another path to a group's messages from position `start` up to `stop`."""
+
+    group_id: int
+    path: Path
+    start: int
+    stop: int
+
+
+def decide(
+    groups: Sequence[Group], rule_set: RuleSet, source: TableSource
+) -> tuple[list[Decision], list[Exchange]]:
+    """Decide the groups that have records, and move other messages to keep the routes' shares."""
+    paths_of = paths_by_snapshot(source, rule_set)
+    families = defaultdict(list)
+    for group in groups:
+        families[group.family].append(_with_usable_records(group))
+
+    decisions: list[Decision] = []
+    exchanges: list[Exchange] = []
+    for family in families.values():
+        usage: Counter[Path] = Counter()
+        for group in family:
+            usage[group.path] += group.messages
+        chosen = [(group, _closest_path(group, usage)) for group in family]
+        decisions += [
+            _decide(group, path, paths_of) for group, path in chosen if group.records.puts
+        ]
+        exchanges += _keep_shares(chosen)
+    return decisions, exchanges
+
+
+def _with_usable_records(group: Group) -> Group:
+    """Of a publication, use only whether MQ accepted it."""
+    if not (group.path.has_copies and group.records.puts):
+        return group
+    first = group.records.puts[0]
+    is_refused = group.path.ending.disposition == Disposition.REFUSED
+    if first.reason or (is_refused and not first.previous):
+        return group._replace(records=Records([RecordedPut(first.qmgr, reason=first.reason)]))
+    return group._replace(records=Records())
+
+
+def _closest_path(group: Group, usage: Counter[Path]) -> Path:
+    """Return the path, among those predicted for the same put, that best matches the records."""
+    own = group.path
+    records = group.records
+    if own.has_copies or (own.fits(records) and all(own.agreement(records))):
+        return own
+
+    def closeness(path: Path) -> tuple[object, ...]:
+        return (
+            path.agreement(records),
+            path.fits(records),
+            path is own,
+            path.ending.reason == own.ending.reason,
+            path.ending.disposition == own.ending.disposition,
+            path.ending.qmgr == own.ending.qmgr,
+            path.is_bound == own.is_bound,
+            usage[path],
+        )
+
+    candidates = [path for path in usage if _can_replace(path, own)]
+    if own.waits and records.disposition:  # It may have been sent before it could be reallocated.
+        candidates.append(own.without_waits())
+    return max(candidates, key=closeness)
+
+
+def _can_replace(path: Path, own: Path) -> bool:
+    is_too_long = path.ending.reason in _TOO_LONG
+    return not path.has_copies and (not is_too_long or own.ending.reason in _TOO_LONG)
+
+
+def _decide(group: Group, closest: Path, paths_of: OpenPaths) -> Decision:
+    own = group.path
+    path = closest if closest.fits(group.records) else rewritten(closest, group, paths_of)
+    if _result(path) != _result(own):
+        return Decision(group.group_id, path, Evidence.CORRECTED, _mismatch(own, closest, path))
+    evidence = Evidence.CONFIRMED if group.records.disposition else Evidence.PREDICTED
+    return Decision(group.group_id, None if path is own else path, evidence)
+
+
+def _result(path: Path) -> tuple[object, ...]:
+    """Return what a correction changes. Which host takes its turn is never predicted exactly."""
+    ending = path.ending
+    if ending.has_arrived:
+        return ending.is_harm, path.is_delayed
+    return ending.disposition, ending.reason
+
+
+def _mismatch(own: Path, closest: Path, path: Path) -> Mismatch:
+    """Return the likeliest reason why a prediction was wrong."""
+    predicted = closest.ending
+    if path is closest and path.destinations != own.destinations:
+        return Mismatch.CHOICE
+    if predicted.reason == Reason.UNKNOWN_OBJECT_NAME:
+        return Mismatch.UNKNOWN_QUEUE
+    if path.ending.is_harm and path.ending.reason:
+        return Mismatch.UNSEEN_FAULT
+    if own.waits or path.is_delayed or predicted.reason == Reason.Q_FULL:
+        return Mismatch.STATUS
+    return Mismatch.DEFINITIONS
+
+
+def _keep_shares(chosen: Sequence[tuple[Group, Path]]) -> Iterator[Exchange]:
+    """Give the routes that recorded messages have left to messages that no record contradicts.
+
+    If only a healthy host is traced, its arrivals would otherwise take messages away from a broken
+    host, and none would ever go the other way.
+    """
+    gained: Counter[tuple[str | None, ...]] = Counter()
+    vacated: Counter[Path] = Counter()
+    for group, path in chosen:
+        if path.destinations != group.path.destinations and not group.path.is_bound:
+            gained[path.destinations] += group.messages
+            gained[group.path.destinations] -= group.messages
+            vacated[group.path] += group.messages
+
+    for group, path in chosen:
+        records = group.records
+        if records.disposition or path.is_bound or path.ending.reason in _TOO_LONG:
+            continue
+        moved = 0
+        for target, places in vacated.items():
+            surplus = min(gained[path.destinations], -gained[target.destinations])
+            count = min(group.messages - moved, places, surplus)
+            if count <= 0 or not _can_replace(target, path):
+                continue
+            if target.fits(records) and all(target.agreement(records)):
+                yield Exchange(group.group_id, target, moved, moved + count)
+                moved += count
+                vacated[target] -= count
+                gained[path.destinations] -= count
+                gained[target.destinations] += count

@@ -1,0 +1,251 @@
+"""Group messages by their prediction and their records, and apply each group's decision.
+
+Only the groups reach the driver.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from functools import partial, reduce
+from typing import Final, NamedTuple
+
+import pyarrow as pa
+from pyspark.sql import Column, DataFrame, Window
+from pyspark.sql import functions as F
+
+from clwl_spark.pipeline.backlogs.corrections.decisions import Decision, Exchange, decide
+from clwl_spark.pipeline.backlogs.corrections.model import MAX_SKEW, Group, Path, Records
+from clwl_spark.pipeline.backlogs.corrections.records import PUT_KEY, RECORDS, puts_with_records
+from clwl_spark.pipeline.backlogs.messages import hop_hash
+from clwl_spark.pipeline.backlogs.routes import plan_privately
+from clwl_spark.pipeline.backlogs.rows import ENDINGS, in_microseconds, numbered_rows
+from clwl_spark.pipeline.counts.recount import bucket_start, put_key
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.table_source import select_rows
+from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, to_arrow
+from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.time_ranges import TimeRanges
+from clwl_spark.tables import HOP_ENDINGS, HOPS, PATH_COUNTS, QUEUE_MANAGERS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import (
+    EVIDENCE,
+    FIRST_NAMES,
+    HELD_MESSAGES,
+    HELD_PATH_ID,
+    HELD_PATHS,
+    MESSAGE_KEY,
+    MISMATCH,
+    PART,
+    PREDICTED_PATH_ID,
+    RECORDED_AT,
+    RECORDED_RESULTS,
+    ROUTED_UNDER,
+    Evidence,
+    Part,
+)
+from clwl_spark.tables.counts import BUCKET, PATH_ID, STEP
+from clwl_spark.tables.hops import (
+    CLASS_ID,
+    DECIDING_RULE,
+    ENDING_ID,
+    ENDS,
+    FIRST_PLAN_ID,
+    HAPPENS,
+    HOP,
+    ORDINAL,
+)
+from clwl_spark.tables.timestamps import MINUTE
+
+_KEY: Final = "message_key"
+_GROUP: Final = "group_id"
+_SIGNATURE: Final = "signature"
+_UNTIL: Final = "recorded_until"
+_IS_LATE: Final = "is_late"
+_GROUPED_BY: Final = (PATH_ID, PREDICTED_PATH_ID, c.BIND, c.PERSISTENT, RECORDS, _UNTIL, _IS_LATE)
+
+
+class Corrected(NamedTuple):
+    """Rows of `held_messages`, `recorded_results` and `held_paths`. None stands for no rows."""
+
+    held: DataFrame | None
+    results: DataFrame | None
+    path_rows: list[Row]
+
+
+def correct_messages(
+    lake: Lake,
+    rule_set: RuleSet,
+    days: Iterable[TimeRanges],
+    paths: pa.Table,
+    held: DataFrame | None,
+) -> Corrected:
+    """Apply the records to the puts of some days.
+
+    Args:
+        paths: the hops of their paths, and possibly others.
+        held: the messages that are predicted to wait. Their paths must be stored.
+    """
+    parts = []
+    path_rows: dict[Path, list[Row]] = {}
+    for times in days if paths.num_rows else ():
+        messages = checkpoint(_grouped_messages(lake, times, paths, held), on_disk=True)
+        groups = _read_groups(lake, messages, paths)
+        if not any(group.records.puts for group in groups):
+            continue
+        decisions, exchanges = plan_privately(partial(decide, groups, rule_set), lake, rule_set)
+        used = {decision.path for decision in decisions} | {each.path for each in exchanges}
+        for path in filter(None, used):
+            path_rows[path] = numbered_rows(path.rows, path.as_put[0])
+        if decisions:
+            ids = {path: rows[0][HELD_PATH_ID] for path, rows in path_rows.items()}
+            parts.append(checkpoint(_apply(messages, decisions, exchanges, ids), on_disk=True))
+    if not parts:
+        return Corrected(held, None, [])
+
+    decided = reduce(DataFrame.unionByName, parts)
+    if path_rows:
+        held = _replace_paths(held, decided.dropna(subset=[HELD_PATH_ID]))
+    distinct = {(row[HELD_PATH_ID], row[STEP]): row for rows in path_rows.values() for row in rows}
+    return Corrected(held, decided.select(*RECORDED_RESULTS.names), list(distinct.values()))
+
+
+def _message_key() -> Column:
+    return F.xxhash64(put_key(), FIRST_PLAN_ID, c.RUN_ID).alias(_KEY)
+
+
+def _signature(plan_id: Column) -> Column:
+    """Aggregate the hops of a message, or of a path, to a hash that both have in common."""
+    hop = F.xxhash64(hop_hash(plan_id), c.VIA, c.CLUSTER, DECIDING_RULE, ENDS)
+    return F.xxhash64(F.bit_xor(hop), F.count(HOP)).alias(_SIGNATURE)
+
+
+def _messages_on_paths(lake: Lake, times: TimeRanges, paths: pa.Table) -> DataFrame:
+    """Return each message with its path. That is much cheaper than `message_paths`."""
+    used = lake.read_times(PATH_COUNTS.name, times.rounded(BUCKET)).select(PATH_ID).distinct()
+    steps = used.join(frame_from_arrow(lake.spark, paths).distinct(), PATH_ID)
+    signatures = steps.groupBy(PATH_ID).agg(_signature(F.col(c.PLAN_ID)))
+    known = signatures.groupBy(_SIGNATURE).agg(
+        F.min(PATH_ID).alias(PATH_ID), F.count(PATH_ID).alias("paths")
+    )
+    known = known.where(F.col("paths") == 1)
+
+    first_names = (F.max(F.when(F.col(HOP) == 1, F.col(name))).alias(name) for name in FIRST_NAMES)
+    hops = lake.read_times(HOPS.name, times).dropna(subset=[FIRST_PLAN_ID])
+    messages = hops.groupBy(*MESSAGE_KEY, c.SNAPSHOT_ID).agg(
+        _signature(F.coalesce(CLASS_ID, c.PLAN_ID)), *first_names
+    )
+    return known.join(messages, _SIGNATURE).select("*", _message_key(), put_key().alias(PUT_KEY))
+
+
+def _grouped_messages(
+    lake: Lake, times: TimeRanges, paths: pa.Table, held: DataFrame | None
+) -> DataFrame:
+    messages = puts_with_records(lake, times).join(_messages_on_paths(lake, times, paths), PUT_KEY)
+    predicted = F.col(PATH_ID)
+    if held is not None:
+        messages = held.select(_message_key(), HELD_PATH_ID).join(messages, _KEY, "right")
+        predicted = F.coalesce(HELD_PATH_ID, PATH_ID)
+
+    delay = F.unix_micros(RECORDED_AT) - F.unix_micros(c.PUT_TIME)
+    is_late = delay > MAX_SKEW
+    time_matters = is_late | ((predicted != F.col(PATH_ID)) & (delay != 0))
+    until = F.when(time_matters, bucket_start(F.col(RECORDED_AT), MINUTE) + MINUTE)
+    messages = messages.withColumns(
+        {PREDICTED_PATH_ID: predicted, _UNTIL: until, _IS_LATE: is_late}
+    )
+    texts = (F.coalesce(F.col(name).cast("string"), F.lit("")) for name in _GROUPED_BY)
+    return messages.withColumn(_GROUP, F.xxhash64(*texts)).drop(HELD_PATH_ID, _SIGNATURE, PUT_KEY)
+
+
+def _read_groups(lake: Lake, messages: DataFrame, paths: pa.Table) -> list[Group]:
+    counted = to_arrow(messages.groupBy(_GROUP, *_GROUPED_BY).count()).sort_by(_GROUP).to_pylist()
+    pairs = {(row[PATH_ID], row[PREDICTED_PATH_ID]) for row in counted}
+    predicted = _read_paths(lake, paths, pairs) if pairs else {}
+    groups = []
+    for row in counted:
+        path = predicted[row[PATH_ID], row[PREDICTED_PATH_ID]]
+        first = path.as_put[0]
+        family = (first[c.SNAPSHOT_ID], first[FIRST_PLAN_ID], row[c.BIND], row[c.PERSISTENT])
+        records = Records.parse(row[RECORDS], row[_UNTIL], is_late=row[_IS_LATE])
+        groups.append(Group(row[_GROUP], family, path, records, row[c.BIND], row["count"]))
+    return groups
+
+
+def _read_paths(
+    lake: Lake, paths: pa.Table, pairs: set[tuple[int, int]]
+) -> dict[tuple[int, int], Path]:
+    """Return the path for each pair of a path_id and a predicted_path_id."""
+    paths = select_rows(paths, PATH_ID, [path_id for path_id, _ in pairs])
+    as_put = _rows_by_path(lake, paths, PATH_ID)
+    held_ids = [held_id for path_id, held_id in pairs if held_id != path_id]
+    held = {}
+    if held_ids:
+        stored = lake.in_memory(HELD_PATHS.name, HELD_PATH_ID, held_ids)
+        held = _rows_by_path(lake, stored, HELD_PATH_ID)
+
+    hosts = set(lake.in_memory(QUEUE_MANAGERS.name, names=[c.QMGR])[c.QMGR].unique().to_pylist())
+    hosts |= {row[c.DEST_QMGR] for rows in as_put.values() for row in rows if row[c.CHANNEL]}
+    found = {}
+    for path_id, held_id in pairs:
+        rows = held.get(held_id) or [row for row in as_put[path_id] if row[HAPPENS]]
+        found[path_id, held_id] = Path(rows, as_put[path_id], hosts)
+    return found
+
+
+def _rows_by_path(lake: Lake, steps: pa.Table, key: str) -> dict[int, list[Row]]:
+    """Give rows of `paths` or `held_paths` their endings, and times in microseconds."""
+    ending_ids = steps[ENDING_ID].drop_null().unique().to_pylist()
+    endings = defaultdict(list)
+    for row in lake.in_memory(HOP_ENDINGS.name, ENDING_ID, ending_ids).sort_by(ORDINAL).to_pylist():
+        endings[row[ENDING_ID]].append(row)
+
+    by_path: dict[int, dict[int, Row]] = defaultdict(dict)
+    for row in in_microseconds(steps).sort_by(STEP).to_pylist():
+        defaults = {PART: Part.HOP.value, ROUTED_UNDER: row[c.SNAPSHOT_ID]}
+        by_path[row[key]][row[STEP]] = defaults | row | {ENDINGS: endings[row[ENDING_ID]]}
+    return {path_id: list(rows.values()) for path_id, rows in by_path.items()}
+
+
+def _apply(
+    messages: DataFrame,
+    decisions: Sequence[Decision],
+    exchanges: Sequence[Exchange],
+    ids: Mapping[Path, int],
+) -> DataFrame:
+    """Return the decided messages. `held_path_id` is null for those that keep their path."""
+    rows = [
+        (group_id, path and ids[path], evidence.value, mismatch and mismatch.value)
+        for group_id, path, evidence, mismatch in decisions
+    ]
+    schema = f"{_GROUP} bigint, {HELD_PATH_ID} bigint, {EVIDENCE} string, {MISMATCH} string"
+    decided = frame_from_rows(messages.sparkSession, rows, schema).join(messages, _GROUP)
+    if not exchanges:
+        return decided
+    exchanged = checkpoint(_exchanged(messages, exchanges, ids), on_disk=True)
+    # The embedded engine fails on a union with a join to literal rows.
+    others = checkpoint(decided, on_disk=True).join(exchanged.select(_KEY), _KEY, "left_anti")
+    return others.unionByName(exchanged, allowMissingColumns=True)
+
+
+def _exchanged(
+    messages: DataFrame, exchanges: Sequence[Exchange], ids: Mapping[Path, int]
+) -> DataFrame:
+    rows = [(group_id, ids[path], start, stop) for group_id, path, start, stop in exchanges]
+    schema = f"{_GROUP} bigint, {HELD_PATH_ID} bigint, start bigint, stop bigint"
+    ranges = frame_from_rows(messages.sparkSession, rows, schema)
+    # A hash spreads the moved messages over the day.
+    order = Window.partitionBy(_GROUP).orderBy(put_key())
+    movable = messages.where(F.col(_GROUP).isin([exchange.group_id for exchange in exchanges]))
+    moved = ranges.join(movable.withColumn("position", F.row_number().over(order) - 1), _GROUP)
+    moved = moved.where((F.col("position") >= F.col("start")) & (F.col("position") < F.col("stop")))
+    evidence = F.lit(Evidence.PREDICTED.value).alias(EVIDENCE)
+    return moved.select(*messages.columns, HELD_PATH_ID, evidence)
+
+
+def _replace_paths(held: DataFrame | None, moved: DataFrame) -> DataFrame:
+    rows = moved.select(*HELD_MESSAGES.names)
+    if held is not None:
+        others = held.select("*", _message_key()).join(moved.select(_KEY), _KEY, "left_anti")
+        rows = rows.union(others.select(*HELD_MESSAGES.names))
+    return checkpoint(rows, on_disk=True)

@@ -1,0 +1,236 @@
+"""What MQ recorded about a message, and the predicted paths that are compared with it."""
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final, NamedTuple
+
+from clwl_spark.mq.vocabulary import Disposition, End, ObjectType, Reason, RouteSource
+from clwl_spark.paths.model import Ending
+from clwl_spark.pipeline.backlogs.rows import ENDINGS
+from clwl_spark.pipeline.hops.dispositions import stored_ending
+from clwl_spark.routing.legs import NO_STATUS
+from clwl_spark.rows import Row
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import DELAYED_UNTIL, PART, Part
+from clwl_spark.tables.hops import AT_QMGR, CAUSE, COPIES, ENDS, HAPPENS, HOP, SUBSCRIPTION
+from clwl_spark.tables.timestamps import MINUTE
+
+MAX_SKEW: Final = 5 * MINUTE
+"""How much the clocks of two queue managers may differ."""
+BETWEEN_FIELDS: Final = "\x1f"
+BETWEEN_PUTS: Final = "\x1e"
+
+
+class RecordedPut(NamedTuple):
+    """One put of a message. A field that the record lacks is blank.
+
+    Attributes:
+        queue: the resolved queue; blank = the name that the application used. For a dead letter,
+            the queue that the channel tried first.
+        previous: the queue manager of the recorded put before it.
+        channel: the receiving channel that made the put.
+        dead_letter_queue: the DEADQ, if the message was put there.
+        reason: the MQRC of a refusal or a dead letter, as text.
+    """
+
+    qmgr: str
+    dest: str = ""
+    queue: str = ""
+    xmitq: str = ""
+    previous: str = ""
+    channel: str = ""
+    dead_letter_queue: str = ""
+    reason: str = ""
+
+
+@dataclass(frozen=True)
+class Records:
+    """The recorded puts of a message, from the first to the last.
+
+    Attributes:
+        until: the end of the last put's minute. It is None unless a delay is in question.
+        is_late: that put came later than different clocks can explain.
+    """
+
+    puts: Sequence[RecordedPut] = ()
+    until: int | None = None
+    is_late: bool = False
+
+    @classmethod
+    def parse(cls, text: str, until: int | None, *, is_late: bool) -> "Records":
+        """Read the column `records`. The links give the order, because clocks differ."""
+        parts = filter(None, text.split(BETWEEN_PUTS))
+        left = [RecordedPut(*part.split(BETWEEN_FIELDS)) for part in parts]
+        puts: list[RecordedPut] = []
+        while left:
+            unvisited = {put.qmgr for put in left}
+            following = [put for put in left if put.previous == (puts[-1].qmgr if puts else "")]
+            # The sender may have no record of its own.
+            following = following or [put for put in left if put.previous not in unvisited]
+            puts.append(min(following or left, key=lambda put: put.dest == put.qmgr))
+            left.remove(puts[-1])
+        return cls(puts, until, is_late)
+
+    @property
+    def last(self) -> RecordedPut:
+        return self.puts[-1]
+
+    @property
+    def reason(self) -> int:
+        return int(self.last.reason or 0)
+
+    @property
+    def disposition(self) -> Disposition | None:
+        """How the message ends; None if the records stop before that."""
+        if not self.puts:
+            return None
+        if self.last.dead_letter_queue:
+            return Disposition.DEAD_LETTERED
+        if self.reason:
+            return Disposition.REFUSED
+        stays = self.last.dest == self.last.qmgr and not self.last.xmitq
+        return Disposition.DELIVERED if stays else None
+
+
+@dataclass(frozen=True, eq=False)
+class Path:
+    """A predicted path. Its rows are like those of `held_paths`, each with its ENDINGS.
+
+    Attributes:
+        rows: the hops that happen, and the waits.
+        as_put: its rows of `paths`, which also show where the route leads after a failure.
+        hosts: the names that are known to be queue managers, and not aliases.
+    """
+
+    rows: Sequence[Row]
+    as_put: Sequence[Row]
+    hosts: Collection[str]
+
+    @cached_property
+    def hops(self) -> list[Row]:
+        return [row for row in self.rows if row[PART] == Part.HOP]
+
+    @cached_property
+    def waits(self) -> list[Row]:
+        return [row for row in self.rows if row[PART] == Part.WAIT]
+
+    @cached_property
+    def route(self) -> list[Row]:
+        """The hops, followed by those that the message would make if nothing stopped it."""
+        last = self.hops[-1]
+        for position, row in enumerate(self.as_put):
+            if all(row[name] == last[name] for name in (HOP, AT_QMGR, c.DEST_QMGR)):
+                return [*self.hops, *self.as_put[position + 1 :]]
+        return self.hops
+
+    @cached_property
+    def destinations(self) -> tuple[str | None, ...]:
+        return tuple(row[c.DEST_QMGR] for row in self.route)
+
+    @cached_property
+    def _endings(self) -> list[Row]:
+        return [ending for row in self.rows if row[PART] != Part.WAIT for ending in row[ENDINGS]]
+
+    @cached_property
+    def ending(self) -> Ending:
+        for ending in reversed(self._endings):
+            if ending[COPIES]:
+                return stored_ending(ending)
+        return Ending(Disposition.UNKNOWN, self.hops[-1][AT_QMGR])
+
+    @cached_property
+    def has_copies(self) -> bool:
+        """Whether the message is published. The records cannot tell its copies apart."""
+        is_published = any(
+            row[c.OBJECT_TYPE] == ObjectType.TOPIC or row[ENDS] == End.TOPIC for row in self.as_put
+        )
+        return is_published or any(ending[SUBSCRIPTION] for ending in self._endings)
+
+    @cached_property
+    def is_bound(self) -> bool:
+        return any(row[c.BOUND] or row[c.ROUTE_SOURCE] == RouteSource.RECORDED for row in self.hops)
+
+    @property
+    def is_delayed(self) -> bool:
+        return bool(self.hops[-1].get(DELAYED_UNTIL))
+
+    def without_waits(self) -> "Path":
+        return Path([row for row in self.as_put if row[HAPPENS]], self.as_put, self.hosts)
+
+    def agreement(self, records: Records) -> tuple[bool, ...]:
+        """Return which recorded places and choices are on the route, the latest first."""
+        places = {self.ending.qmgr, *(row[AT_QMGR] for row in self.route)}
+        facts = []
+        for put in reversed(records.puts):
+            facts += [put.qmgr in places, self.sends_like(put)]
+        return tuple(facts)
+
+    def sends_like(self, put: RecordedPut) -> bool:
+        """Return whether the route can be the one that MQ chose for a put."""
+        if put.dest not in self.hosts or put.dead_letter_queue:
+            return True
+        for row in (*self.route, *self.waits):
+            if row[AT_QMGR] != put.qmgr:
+                continue
+            # Through a queue manager alias, MQ can record the addressee instead of the gateway.
+            addressees = {later[c.OBJECT_QMGR] for later in self.route if later[HOP] > row[HOP]}
+            is_point_to_point = row[c.XMITQ] and not row[c.CHANNEL] and put.dest != put.qmgr
+            if is_point_to_point or put.dest in (row[c.DEST_QMGR], *addressees):
+                return True
+        return False
+
+    def fits(self, records: Records) -> bool:
+        """Return whether the records leave nothing to correct."""
+        return not records.puts or (self.ends_like(records) and self.waits_like(records))
+
+    def ends_like(self, records: Records) -> bool:
+        ending = self.ending
+        last = records.last
+        if records.disposition is None:
+            is_stopped = ending.qmgr == last.qmgr and ending.reason and not self._fails_on_channel
+            is_reached = any(row[AT_QMGR] == last.qmgr for row in self.hops)
+            return is_reached and not is_stopped and self.sends_like(last)
+        if ending.qmgr != last.qmgr:
+            return False
+        if not ending.has_arrived:
+            has_same_reason = records.reason in (0, ending.reason)
+            return ending.disposition == records.disposition and has_same_reason
+        if records.disposition != Disposition.DELIVERED:
+            # An application can address the dead-letter queue like any other.
+            return ending.queue == last.dead_letter_queue
+        has_doubts = any(not row[COPIES] and row[CAUSE] != NO_STATUS for row in self._endings)
+        is_same_queue = last.queue in ("", ending.queue, self.hops[-1][c.OBJECT_NAME])
+        return (is_same_queue or ending.is_on_dynamic_queue) and not has_doubts
+
+    @property
+    def _fails_on_channel(self) -> bool:
+        """Whether the put succeeds, and the sending channel then rejects the message."""
+        return self.ending.reason == Reason.MSG_TOO_BIG_FOR_CHANNEL
+
+    def waits_like(self, records: Records) -> bool:
+        """Return whether the waits before the last record agree with its time."""
+        if not records.last.previous:
+            return True
+        before = [row for row in self.hops if row[AT_QMGR] != records.last.qmgr]
+        reached = [row[HOP] for row in self.hops if row[AT_QMGR] == records.last.qmgr]
+        delays = [row.get(DELAYED_UNTIL) for row in before if not reached or row[HOP] < reached[-1]]
+        released = max(filter(None, delays), default=None)
+        if released is None:
+            return not records.is_late
+        return records.until is not None and records.until >= released - MAX_SKEW
+
+
+class Group(NamedTuple):
+    """Messages that have the same prediction and the same records.
+
+    Attributes:
+        family: equal for the groups whose messages could have taken each other's routes.
+    """
+
+    group_id: int
+    family: tuple[object, ...]
+    path: Path
+    records: Records
+    bind: str | None
+    messages: int

@@ -1,0 +1,190 @@
+"""Find MQ's records of each message, and the put times that they concern."""
+
+from typing import Final
+
+from pyspark.sql import Column, DataFrame, Window
+from pyspark.sql import functions as F
+
+from clwl_spark.pipeline.backlogs.corrections.model import (
+    BETWEEN_FIELDS,
+    BETWEEN_PUTS,
+    MAX_SKEW,
+    RecordedPut,
+)
+from clwl_spark.pipeline.counts.recount import bucket_start, put_key
+from clwl_spark.spark.frames import is_known_empty
+from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.marks import Mark
+from clwl_spark.store.time_ranges import END, NEVER, TimeRanges
+from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, QUEUE_MANAGERS, SIGHTINGS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import OPTIONS, RECORDED_AT, RECORDED_RESULTS
+from clwl_spark.tables.loading import ORIGIN_QMGR, ORIGIN_TIME, PREVIOUS_QMGR
+from clwl_spark.tables.timestamps import DAY, FIRST
+
+RECORD_TABLES: Final = (OBSERVED_ROUTES, SIGHTINGS)
+PUT_KEY: Final = "put_key"
+RECORDS: Final = "records"
+"""A message's recorded puts as text, which `Records.parse` reads."""
+_ORIGIN: Final = "origin_key"
+_FAILED_AT: Final = "failed_at"
+_TRIED: Final = "tried_queue"
+_OWN: Final = (c.RECORDED_QMGR, c.RECORDED_OBJECT, c.RECORDED_XMITQ)
+
+
+def has_records(lake: Lake) -> bool:
+    return any(lake.exists(table.name) for table in RECORD_TABLES)
+
+
+def dead_letter_queues(lake: Lake) -> list[str]:
+    """Return `QMGR QUEUE` for the DEADQ of each queue manager in any snapshot."""
+    if not lake.exists(QUEUE_MANAGERS.name):
+        return []
+    names = [c.QMGR, c.DEADQ]
+    pairs = lake.in_memory(QUEUE_MANAGERS.name, names=names).group_by(names).aggregate([])
+    return [f"{pair[c.QMGR]} {pair[c.DEADQ]}" for pair in pairs.to_pylist() if pair[c.DEADQ]]
+
+
+def is_on_dead_letter_queue(lake: Lake) -> Column:
+    return F.concat_ws(" ", c.QMGR, c.OBJECT_NAME).isin("", *dead_letter_queues(lake))
+
+
+def recorded_days(lake: Lake, since: int) -> list[int]:
+    """Return the midnights of the days, from that of `since` on, whose puts can have records."""
+    if not has_records(lake):
+        return []
+    midnight = since // DAY * DAY
+    return [day for day in _first_puts_by_day(lake, midnight - MAX_SKEW) if day >= midnight]
+
+
+def after_new_records(lake: Lake, mark: Mark) -> TimeRanges:
+    """Return the times from the earliest put whose records have changed since a mark."""
+    tables = [table for table in RECORD_TABLES if lake.exists(table.name)]
+    since = FIRST
+    if all(table.name in mark.versions for table in tables):
+        since = Mark(mark.versions, NEVER).only(tables).outdated(lake).start
+    if since == END:
+        return NEVER
+
+    starts = list(_first_puts_by_day(lake, since).values())
+    # Records that were unloaded have left only their results.
+    results = lake.read_or_empty(RECORDED_RESULTS.name)
+    if not is_known_empty(results):
+        results = results.where(F.col(RECORDED_AT) >= F.timestamp_micros(F.lit(since)))
+        starts += filter(None, results.agg(F.min(F.unix_micros(c.PUT_TIME))).collect()[0])
+    return TimeRanges.of((start, END) for start in starts)
+
+
+def _first_puts_by_day(lake: Lake, since: int) -> dict[int, int]:
+    """Return each day's earliest put that has a record from a time on. Events have no put."""
+    routes = lake.read_times(OBSERVED_ROUTES.name, TimeRanges.of([(since, END)]))
+    sightings = lake.read_times(SIGHTINGS.name, TimeRanges.of([(since, END)]))
+    if is_known_empty(routes) and is_known_empty(sightings):
+        return {}
+    times = routes.where(F.isnotnull(c.PUT_SEQ) | F.isnotnull(c.MESSAGE_ID)).select(c.PUT_TIME)
+    if not is_known_empty(sightings):
+        times = times.union(sightings.select(F.coalesce(ORIGIN_TIME, c.PUT_TIME).alias(c.PUT_TIME)))
+    days = times.dropna().groupBy(bucket_start(F.col(c.PUT_TIME), DAY).alias("day"))
+    return dict(sorted(map(tuple, days.agg(F.min(F.unix_micros(c.PUT_TIME))).collect())))
+
+
+def puts_with_records(lake: Lake, times: TimeRanges) -> DataFrame:
+    """Return each put of some times, with PUT_KEY, its options, RECORDS and RECORDED_AT."""
+    is_accepted = F.isnotnull(c.RECORDED_QMGR) | F.isnotnull(c.RECORDED_CONTEXT)
+    names = (c.QMGR, c.PUT_TIME, c.OBJECT_NAME, *_OWN, *OPTIONS)
+    # Rejected duplicates share a key. As in `recount`, the greatest options apply.
+    puts = lake.read_times(MESSAGES.name, times).groupBy(put_key().alias(PUT_KEY))
+    rows = puts.agg(
+        F.max(_origin_key(c.QMGR, c.PUT_TIME)).alias(_ORIGIN),
+        F.max(is_accepted).alias("is_accepted"),
+        *(F.max(name).alias(name) for name in names),
+    )
+    rows = checkpoint(rows, on_disk=True)
+    later = _later_puts(lake, times, rows)
+    rows = _refusals(lake, times).join(rows, [_ORIGIN, c.OBJECT_NAME], "right")
+    rows = later.join(rows, _ORIGIN, "right")
+
+    # A retry can succeed with the same ID, within the second to which a trace rounds its times.
+    is_refused = F.isnotnull(c.REASON) & ~F.col("is_accepted")
+    accepted = _put_text(
+        dest=F.col(c.RECORDED_QMGR),
+        queue=_other_than(F.col(c.RECORDED_OBJECT), c.OBJECT_NAME),
+        xmitq=F.col(c.RECORDED_XMITQ),
+    )
+    records = F.concat_ws(BETWEEN_PUTS, F.when(F.col("is_accepted"), accepted), RECORDS)
+    records = F.when(is_refused, _put_text(reason=F.col(c.REASON))).otherwise(records)
+    recorded_at = F.coalesce(F.when(~is_refused, F.col(RECORDED_AT)), c.PUT_TIME)
+    return rows.select(PUT_KEY, *OPTIONS, records.alias(RECORDS), recorded_at.alias(RECORDED_AT))
+
+
+def _origin_key(qmgr: str, time: str) -> Column:
+    return F.xxhash64(qmgr, F.unix_micros(time), F.coalesce(c.MESSAGE_ID, F.unhex(F.lit(""))))
+
+
+def _other_than(queue: Column, first_name: str) -> Column:
+    """Leave out the name that the application used, so that dynamic queues share a group."""
+    return F.when(queue != F.col(first_name), queue)
+
+
+def _put_text(**fields: Column) -> Column:
+    """Encode a `RecordedPut` on the row's queue manager."""
+    values = (fields.get(name, F.lit("")).cast("string") for name in RecordedPut._fields[1:])
+    return F.concat_ws(BETWEEN_FIELDS, c.QMGR, *(F.coalesce(value, F.lit("")) for value in values))
+
+
+def _refusals(lake: Lake, times: TimeRanges) -> DataFrame:
+    routes = lake.read_times(OBSERVED_ROUTES.name, times)
+    is_put = F.isnotnull(c.PUT_SEQ) | F.isnotnull(c.MESSAGE_ID)
+    refused = routes.where(is_put & (F.col(c.REASON) != 0) & F.isnull(c.INBOUND_CHANNEL))
+    puts = refused.groupBy(_origin_key(c.QMGR, c.PUT_TIME).alias(_ORIGIN), c.OBJECT_NAME)
+    return puts.agg(F.max(c.REASON).alias(c.REASON))
+
+
+def _later_puts(lake: Lake, times: TimeRanges, puts: DataFrame) -> DataFrame:
+    """Return the RECORDS of the channels that put each message, and the time of the last."""
+    later = TimeRanges.of([(times.start - MAX_SKEW, END)])
+    start, end = (F.timestamp_micros(F.lit(bound)) for bound in times.ranges[0])
+    sightings = lake.read_times(SIGHTINGS.name, later)
+    sightings = sightings.where((F.col(ORIGIN_TIME) >= start) & (F.col(ORIGIN_TIME) < end))
+    sightings = sightings.withColumn(_ORIGIN, _origin_key(ORIGIN_QMGR, ORIGIN_TIME))
+    is_dead = is_on_dead_letter_queue(lake)
+    attempts = _failed_attempts(lake, later, sightings.where(is_dead))
+    sightings = attempts.join(sightings, [_ORIGIN, c.QMGR], "right")
+
+    # A link cannot tell apart the puts that share a queue manager, time and ID.
+    origins = puts.groupBy(_ORIGIN).agg(
+        F.max(c.OBJECT_NAME).alias("first_name"), F.count(PUT_KEY).alias("puts")
+    )
+    sightings = origins.where(F.col("puts") == 1).join(sightings, _ORIGIN)
+    queue = F.when(is_dead, F.col(_TRIED)).otherwise(F.coalesce(c.RECORDED_OBJECT, c.OBJECT_NAME))
+    text = _put_text(
+        dest=F.col(c.RECORDED_QMGR),
+        queue=_other_than(queue, "first_name"),
+        xmitq=F.col(c.RECORDED_XMITQ),
+        previous=F.col(PREVIOUS_QMGR),
+        channel=F.col(c.INBOUND_CHANNEL),
+        dead_letter_queue=F.when(is_dead, F.col(c.OBJECT_NAME)),
+        reason=F.when(is_dead, F.col(c.REASON)),
+    )
+    return sightings.groupBy(_ORIGIN).agg(
+        F.array_join(F.sort_array(F.collect_list(text)), BETWEEN_PUTS).alias(RECORDS),
+        F.coalesce(F.max(F.when(is_dead, F.col(c.PUT_TIME))), F.max(c.PUT_TIME)).alias(RECORDED_AT),
+    )
+
+
+def _failed_attempts(lake: Lake, times: TimeRanges, dead_letters: DataFrame) -> DataFrame:
+    """Return the reason and the queue of the channel's last failed put before each dead letter."""
+    message = [c.QMGR, c.MESSAGE_ID]
+    routes = lake.read_times(OBSERVED_ROUTES.name, times)
+    failed = routes.where((F.col(c.REASON) != 0) & F.isnotnull(c.INBOUND_CHANNEL))
+    failed = failed.withColumn(_FAILED_AT, F.unix_micros(c.PUT_TIME))
+
+    # A join on the ID alone would be quadratic for an application that reuses one.
+    both = dead_letters.select(*message, c.PUT_TIME, _ORIGIN).unionByName(
+        failed.select(*message, c.PUT_TIME, _FAILED_AT), allowMissingColumns=True
+    )
+    so_far = Window.partitionBy(*message).orderBy(F.unix_micros(c.PUT_TIME))
+    latest = both.select(*message, _ORIGIN, F.max(_FAILED_AT).over(so_far).alias(_FAILED_AT))
+    attempts = latest.dropna().join(failed, [*message, _FAILED_AT]).groupBy(_ORIGIN, c.QMGR)
+    return attempts.agg(F.max(c.REASON).alias(c.REASON), F.max(c.OBJECT_NAME).alias(_TRIED))

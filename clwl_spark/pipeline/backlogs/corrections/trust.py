@@ -1,0 +1,98 @@
+"""Count the results that MQ's records confirm or correct. Source: SEMANTICS P94."""
+
+from collections import Counter
+from dataclasses import dataclass, field
+from typing import Final
+
+from pyspark.errors import PySparkException
+
+from clwl_spark.pipeline.backlogs.corrections.records import has_records
+from clwl_spark.pipeline.counts.reading import Counts
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts
+from clwl_spark.rows import Row
+from clwl_spark.spark.frames import is_known_empty
+from clwl_spark.spark.java_errors import Py4JJavaError
+from clwl_spark.tables.backlogs import EVIDENCE, MISMATCH, RECORDED_RESULTS, Evidence, Mismatch
+
+_EXPLANATIONS: Final = {
+    Mismatch.STATUS: "a status that was out of date: load channel events, or capture it more often",
+    Mismatch.UNKNOWN_QUEUE: "a queue that no dump has: if it is dynamic, add its prefix to the "
+    "setting dynamic_queues",
+    Mismatch.UNSEEN_FAULT: "a fault that no capture shows, such as a briefly full queue",
+    Mismatch.DEFINITIONS: "a definition that the dumps lack, or that changed after them",
+    Mismatch.CHOICE: "workload balancing, which is predicted in shares and not for each message",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Trust:
+    """How many results rest on MQ's records. `mismatches` has the corrected ones, by cause."""
+
+    confirmed: int = 0
+    predicted: int = 0
+    mismatches: Counter[Mismatch] = field(default_factory=Counter)
+
+    @property
+    def corrected(self) -> int:
+        return self.mismatches.total()
+
+    @property
+    def likeliest_cause(self) -> Mismatch | None:
+        return max(sorted(self.mismatches), key=self.mismatches.__getitem__, default=None)
+
+    @property
+    def text(self) -> str:
+        """Sentences without the last full stop; blank if everything is predicted."""
+        if not (self.confirmed or self.corrected):
+            return ""
+        text = (
+            f"Results: {self.confirmed:,} confirmed by MQ's records, {self.corrected:,} corrected "
+            f"by them, {self.predicted:,} only predicted"
+        )
+        if self.likeliest_cause:
+            text += (
+                f". The likeliest cause of the corrections is {_EXPLANATIONS[self.likeliest_cause]}"
+            )
+        return text
+
+    def __add__(self, other: "Trust") -> "Trust":
+        return Trust(
+            self.confirmed + other.confirmed,
+            self.predicted + other.predicted,
+            self.mismatches + other.mismatches,
+        )
+
+    def to_json(self) -> Row:
+        return {
+            "confirmed": self.confirmed,
+            "corrected": self.corrected,
+            "predicted": self.predicted,
+            "likeliest_cause": self.likeliest_cause and self.likeliest_cause.value,
+        }
+
+
+def read_trust(counts: Counts, dispositions: DispositionCounts) -> Trust:
+    """Divide the results of some messages by their evidence."""
+    confirmed = 0
+    mismatches: Counter[Mismatch] = Counter()
+    for evidence, mismatch, messages in _count_results(counts):
+        if evidence == Evidence.CONFIRMED:
+            confirmed += messages
+        elif evidence == Evidence.CORRECTED:
+            mismatches[Mismatch(mismatch)] += messages
+    total = round(sum(dispositions.totals.values()))
+    return Trust(confirmed, max(total - confirmed - mismatches.total(), 0), mismatches)
+
+
+def _count_results(counts: Counts) -> list[tuple[str, str, int]]:
+    try:
+        if not has_records(counts.lake):
+            return []
+        results = counts.lake.read_or_empty(RECORDED_RESULTS.name)
+        if is_known_empty(results):
+            return []
+        if counts.condition is not None:
+            results = results.where(counts.condition)
+        return [tuple(row) for row in results.groupBy(EVIDENCE, MISMATCH).count().collect()]
+    except (PySparkException, Py4JJavaError):  # A reader may have been granted only older tables.
+        return []

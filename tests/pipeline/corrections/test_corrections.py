@@ -1,0 +1,178 @@
+"""MQ's record of a message decides its result."""
+
+import json
+import shutil
+from collections import Counter
+
+import pytest
+from lakes import run_embedded
+from outage_estate import Capture, at
+from pipeline_lakes import killed_at
+from recorded_day import (
+    DEAD,
+    FULL,
+    MORE,
+    RECORDED,
+    hosts_calls,
+    prepare_day,
+    received,
+    route_recorded_day,
+    senders_calls,
+    sent,
+)
+from reference_records import message_id, number_of, write_table, write_trace
+
+import clwl_spark as cw
+from clwl_spark.cli import main
+from clwl_spark.pipeline.backlogs.release import release_backlogs
+
+
+def results(lake):
+    return {
+        number_of(row): (row.progress, row.final_qmgr, row.reason, row.evidence)
+        for row in lake.view("puts").collect()
+    }
+
+
+@pytest.fixture(scope="module")
+def corrected_day(spark, tmp_path_factory):
+    """Return the folder of a lake, and the result of its job."""
+    folder = tmp_path_factory.mktemp("corrected")
+    with cw.lake(folder / "lake", spark=spark) as lake:
+        return folder, lake.daily(records=prepare_day(lake, folder)).to_json()
+
+
+@pytest.fixture
+def lake(corrected_day, spark, tmp_path):
+    shutil.copytree(corrected_day[0], tmp_path, dirs_exist_ok=True)
+    with cw.lake(tmp_path / "lake", spark=spark) as opened:
+        yield opened
+
+
+@pytest.mark.core
+def test_records_decide_the_views_and_the_account(lake, corrected_day):
+    _, job = corrected_day
+    assert results(lake) == RECORDED
+    assert (job["verdict"], job["doubts"]) == ("harm", [])
+    assert [job["progress"][name] for name in ("arrived", "waiting", "failed")] == [5, 0, 2]
+    evidence = job["basis"]["evidence"]
+    assert [evidence[name] for name in ("confirmed", "corrected", "predicted")] == [1, 5, 1]
+    predicted = Counter(row.disposition for row in lake.table("hops").collect() if row.disposition)
+    assert predicted == {"delivered": 4, "refused": 1, "waiting": 2}
+
+
+@pytest.mark.full
+def test_where_diagnose_and_the_report_follow_the_records(lake, tmp_path, capsys):
+    def command(*arguments):
+        capsys.readouterr()
+        main([*arguments, f"--lake={tmp_path / 'lake'}", "--json"])
+        return json.loads(capsys.readouterr().out)
+
+    for number in (DEAD, FULL, 5, 6, 7):
+        progress, qmgr, _, evidence = RECORDED[number]
+        (found,) = command("where", message_id(number).hex())
+        assert found["state"] == ("FAILED" if progress == "failed" else "ARRIVED")
+        assert (found["hops"][-1]["qmgr"], found["evidence"]) == (qmgr, evidence)
+    # The next morning's capture shows no fault, which does not undo the failures.
+    for minute in (None, 1440):
+        if minute:
+            Capture(minute, more=MORE).ingest(lake, tmp_path)
+            lake.restate()
+        causes = command("diagnose")["causes"]
+        assert {each["object"] for each in causes if each["impact"] == "harm"} >= {"LOANS", "OWN"}
+    report = command("report", f"--out={tmp_path / 'pages'}")
+    assert report["verdict"] == "harm"
+    assert report["now"]["verdict"] != "ok"
+
+
+@pytest.mark.full
+def test_unloaded_records_are_undone_and_late_ones_are_reported(lake, tmp_path):
+    assert lake.unload(tmp_path / "hosts.json").needs_restate
+    lake.daily()
+    assert results(lake)[DEAD] == ("arrived", "WEST", 0, "predicted")
+    assert results(lake)[6] == ("waiting", "DESK", 0, "predicted")
+    next_day = write_trace(tmp_path / "next.json", [sent(1500, "EAST")])
+    assert lake.daily(records=next_day).to_json()["progress"]["failed"] == 0
+
+    assert lake.daily(records=tmp_path / "hosts.json").to_json()["progress"]["failed"] == 2
+    assert results(lake).items() > RECORDED.items()
+
+
+@pytest.mark.full
+def test_a_killed_correction_is_completed_by_the_next(lake, tmp_path):
+    late = write_trace(tmp_path / "late.json", [received(2, "NORTH", "DLQ")])
+    lake.load(late)
+    assert "STALE" in {row.kind for row in lake.view("doubts").collect()}
+    for commits in (2, 3, 4):
+        with killed_at(commits):
+            release_backlogs(lake.tables)
+    release_backlogs(lake.tables)
+    assert results(lake) == RECORDED | {2: ("failed", "NORTH", 0, "corrected")}
+
+
+@pytest.mark.full
+def test_a_failure_that_two_loads_recorded_outlasts_one_of_them(lake, tmp_path):
+    lake.load(write_trace(tmp_path / "both.json", senders_calls() + hosts_calls()))
+    lake.unload([tmp_path / "senders.json", tmp_path / "hosts.json"])
+    lake.restate()
+    assert results(lake) == RECORDED
+
+
+@pytest.mark.full
+def test_a_late_event_is_a_doubt_about_its_own_time(lake, tmp_path):
+    def event(minute):
+        document = {
+            "eventType": {"value": 44},
+            "eventReason": {"value": 2051},
+            "eventCreation": {"epoch": int(at(minute).timestamp())},
+            "eventData": {"queueMgrName": "GATE", "queueName": "LOANS"},
+        }
+        return json.dumps(document) + "\n"
+
+    def job(minute, *files):
+        puts = write_table(tmp_path / f"{minute}.csv", [sent(minute, "EAST")])
+        doubts = lake.daily(records=[puts, *files]).to_json()["doubts"]
+        return [doubt["size"] for doubt in doubts if doubt["kind"] == "RECORDED_FAILURES"]
+
+    assert job(1500) == []
+    events = tmp_path / "events.json"
+    events.write_text(event(115) + event(125) + event(600))
+    assert job(1600, events) == [2, 1]
+    assert job(1700) == []
+
+
+@pytest.mark.core
+def test_tracing_only_some_queue_managers_keeps_the_totals(lake, tmp_path):
+    """Each day has other traces. MQ's turns differ from the simulated ones for half the puts."""
+    untraced = []
+    calls = []
+    for day, traced in enumerate(("EAST", "WEST", "GATE"), 1):
+        for turn in range(12):
+            number = 1440 * day + 20 * turn
+            host = "EAST" if turn % 4 < 2 else "WEST"
+            (calls if traced == "GATE" else untraced).append(sent(number, host, "SPLIT"))
+            if host == traced:
+                calls.append(received(number, host, "SPLIT" if host == "EAST" else "DLQ"))
+    lake.load(
+        [write_table(tmp_path / "puts.csv", untraced), write_trace(tmp_path / "t.json", calls)]
+    )
+    lake.route(hops=8)
+    found = {number: result[:2] for number, result in results(lake).items() if number >= 1440}
+    assert len(found) == 36
+    for number, result in found.items():
+        assert result == (("arrived", "EAST") if number // 20 % 4 < 2 else ("failed", "WEST"))
+
+
+@pytest.mark.full
+@pytest.mark.spark
+def test_a_day_is_corrected_in_a_catalog(spark, tmp_path):
+    """The embedded engine routes the day, because only the correction is new on Spark."""
+    run_embedded(spark, route_recorded_day, tmp_path)
+    catalog = "spark_catalog.corrected_day"
+    spark.sql(f"CREATE SCHEMA {catalog} LOCATION '{tmp_path}/schema'")
+    for log in (tmp_path / "lake").glob("*/_delta_log"):
+        spark.sql(f"CREATE TABLE {catalog}.{log.parent.name} USING delta LOCATION '{log.parent}'")
+    settings = {"checkpoints": str(tmp_path / "checkpoints")}
+    with cw.lake(catalog=catalog, spark=spark, settings=settings) as lake:
+        assert release_backlogs(lake.tables)
+        assert results(lake) == RECORDED
