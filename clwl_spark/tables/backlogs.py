@@ -14,6 +14,7 @@ HELD_PATH_ID: Final = "held_path_id"
 PREDICTED_PATH_ID: Final = "predicted_path_id"
 EVIDENCE: Final = "evidence"
 MISMATCH: Final = "mismatch"
+SHOWS_END: Final = "shows_end"
 RECORDED_AT: Final = "recorded_at"
 NOT_PREDICTED: Final = "NOT_PREDICTED"
 """The cause of a failure that MQ recorded, and that the snapshot does not explain."""
@@ -178,6 +179,7 @@ RECORDED_RESULTS: Final = Table(
         text(c.SNAPSHOT_ID, "Snapshot in effect at put_time"),
         text(EVIDENCE, "confirmed or corrected; predicted if the records stop before its end"),
         text(MISMATCH, f"Likeliest cause of a correction: {', '.join(Mismatch)}; null = none"),
+        boolean(SHOWS_END, "True if a record shows how it ends"),
         Column(RECORDED_AT, "timestamp", "Time of its last record, or else put_time"),
     ),
     skipped_by=(c.PUT_TIME, RECORDED_AT),

@@ -61,7 +61,7 @@ def test_waits_that_an_upgrade_counted_twice_are_corrected_without_a_new_choice(
     def choices():
         # `held_messages` gets a new column, so its rows are compared and not its version.
         names = ["qmgr", "put_seq", "held_path_id"]
-        held = DeltaTable(folder / "held_messages").to_pyarrow_table(columns=names).to_pylist()
+        held = DeltaTable(folder / "held_messages").to_pyarrow_dataset().to_table(names).to_pylist()
         tables = ("outcomes", "hops", "held_paths")
         return sorted(held, key=str), [DeltaTable(folder / table).version() for table in tables]
 

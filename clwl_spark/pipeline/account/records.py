@@ -32,10 +32,9 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
 from clwl_spark.tables.backlogs import (
     DELAYED_UNTIL,
-    EVIDENCE,
     RECORDED_AT,
     RECORDED_RESULTS,
-    Evidence,
+    SHOWS_END,
 )
 from clwl_spark.tables.counts import WEIGHT
 from clwl_spark.tables.loading import FIRST_RECORD, LOAD_ID
@@ -180,8 +179,7 @@ def _undecided_failures(lake: Lake, records: DataFrame) -> list[_Failures]:
     lost = attempts.join(later.where(~_has_failed()).select(*message), message, "left_anti")
 
     results = lake.read_or_empty(RECORDED_RESULTS.name).where(
-        (F.col(RECORDED_AT) >= F.timestamp_micros(F.lit(first)))
-        & (F.col(EVIDENCE) != Evidence.PREDICTED.value)
+        (F.col(RECORDED_AT) >= F.timestamp_micros(F.lit(first))) & F.col(SHOWS_END)
     )
     decided = results.select(c.MESSAGE_ID, F.col(RECORDED_AT).alias(c.PUT_TIME))
     others = failures.where(~is_attempt).join(decided, decided.columns, "left_anti")

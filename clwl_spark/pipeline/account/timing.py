@@ -8,8 +8,10 @@ import pyarrow.compute as pc
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.paths.model import HARMFUL, UNREADABLE_CAUSES
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.backlogs.corrections.trust import undecided_hops
 from clwl_spark.pipeline.events.gaps import GapKind
 from clwl_spark.pipeline.events.periods import snapshot_periods
 from clwl_spark.pipeline.hops.dispositions import sum_dispositions
@@ -21,7 +23,7 @@ from clwl_spark.tables import HOPS, TIMELINE_GAPS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import HELD_COUNTS, HELD_PATH_ID, HELD_PATHS, IS_OVER_LIMIT
 from clwl_spark.tables.counts import BUCKET, FIRST_PUT, LAST_PUT, WEIGHT
-from clwl_spark.tables.hops import AT_QMGR, HAPPENS, HOP
+from clwl_spark.tables.hops import AT_QMGR, CAUSE, DISPOSITION, HAPPENS, HOP
 from clwl_spark.tables.timestamps import LAST, format_timestamp, from_epoch_micros
 
 _OUTAGE_TEXTS: Final = {
@@ -117,7 +119,14 @@ def _failures_in_between(inquiry: Inquiry, capture: str) -> int:
         )
         if ending.cause in between and not (before or after):
             total += messages
-    return round(total)
+    if not total:
+        return 0
+
+    # A failure that MQ recorded is a fact.
+    is_harm = F.col(DISPOSITION).isin([harm.value for harm in HARMFUL])
+    hops = undecided_hops(inquiry.counts.under(*steps & harmed))
+    failing = hops.where(is_harm | F.col(CAUSE).isin(*UNREADABLE_CAUSES))
+    return min(round(total), int(failing.agg(F.sum(WEIGHT)).collect()[0][0] or 0))
 
 
 def _gaps(inquiry: Inquiry, kinds: Collection[GapKind]) -> pa.Table:
@@ -138,13 +147,17 @@ def _met_gaps(
     if not gaps.num_rows:
         return
     names = [c.CHANNEL, c.XMITQ, c.OBJECT_NAME, c.DEST_OBJECT]
-    hops = inquiry.counts.hops.where(HAPPENS).select(
-        F.col(AT_QMGR).alias(c.QMGR),
-        F.array(*names).alias("names"),
-        F.unix_micros(c.PUT_TIME).alias(FIRST_PUT),
-        F.unix_micros(LAST_PUT).alias(LAST_PUT),
-        HOP,
-        WEIGHT,
+    hops = (
+        undecided_hops(inquiry.counts)
+        .where(HAPPENS)
+        .select(
+            F.col(AT_QMGR).alias(c.QMGR),
+            F.array(*names).alias("names"),
+            F.unix_micros(c.PUT_TIME).alias(FIRST_PUT),
+            F.unix_micros(LAST_PUT).alias(LAST_PUT),
+            HOP,
+            WEIGHT,
+        )
     )
     since = F.unix_micros("since")
     until = F.coalesce(F.unix_micros("until"), F.lit(LAST))

@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 from lakes import run_embedded
-from outage_estate import Capture, at
+from outage_estate import Capture, at, load
 from pipeline_lakes import killed_at
 from recorded_day import (
     DEAD,
@@ -20,7 +20,7 @@ from recorded_day import (
     senders_calls,
     sent,
 )
-from reference_records import message_id, number_of, write_table, write_trace
+from reference_records import message_id, number_of, traced_put, write_table, write_trace
 
 import clwl_spark as cw
 from clwl_spark.cli import main
@@ -139,6 +139,19 @@ def test_a_late_event_is_a_doubt_about_its_own_time(lake, tmp_path):
     events.write_text(event(115) + event(125) + event(600))
     assert job(1600, events) == [2, 1]
     assert job(1700) == []
+
+
+@pytest.mark.full
+def test_an_outage_of_unknown_length_is_no_doubt_for_a_recorded_arrival(lake, tmp_path):
+    unrecorded = write_table(
+        tmp_path / "puts.csv", [traced_put(200, 200, "DESK", "GATE", "ORDERS")]
+    )
+    lake.load(unrecorded)
+    load(lake, tmp_path, events=[(minute, "FRONT.GATE", "RETRYING") for minute in (150, 300)])
+    lake.restate()
+    assert [(row.kind, row.size) for row in lake.view("doubts").collect()] == [
+        ("UNPROVEN_OUTAGE", 1)
+    ]
 
 
 @pytest.mark.core

@@ -117,3 +117,4 @@ def test_counts_agree_with_any_part_of_the_evidence(spark, tmp_path, seed):
         load(lake, tmp_path, events=[event for event in events if event not in known_events])
         lake.load([traces[qmgr] for qmgr in QMGRS if qmgr not in traced])
         assert {number: end_of(row) for number, row in results(lake).items()} == ends
+        assert lake.view("doubts").collect() == []

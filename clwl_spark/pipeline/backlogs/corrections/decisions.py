@@ -2,6 +2,7 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 from clwl_spark.mq.vocabulary import Disposition, Reason
@@ -10,7 +11,8 @@ from clwl_spark.pipeline.backlogs.corrections.rewriting import rewritten
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.hops import OpenPaths, paths_by_snapshot
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.tables.backlogs import Evidence, Mismatch
+from clwl_spark.tables.backlogs import IS_OVER_LIMIT, Evidence, Mismatch
+from clwl_spark.tables.hops import AT_QMGR, HOP
 
 _TOO_LONG: Final = (2030, 2031, 2218)
 """The reason codes that depend on a message's length, and so say nothing about another message."""
@@ -22,6 +24,7 @@ class Decision(NamedTuple):
     group_id: int
     path: Path | None
     evidence: Evidence
+    shows_end: bool
     mismatch: Mismatch | None = None
 
 
@@ -101,10 +104,24 @@ def _can_replace(path: Path, own: Path) -> bool:
 def _decide(group: Group, closest: Path, paths_of: OpenPaths) -> Decision:
     own = group.path
     path = closest if closest.fits(group.records) else rewritten(closest, group, paths_of)
+    path = _without_overflow_doubts(path, group.records)
+    shows_end = group.records.disposition is not None
     if _result(path) != _result(own):
-        return Decision(group.group_id, path, Evidence.CORRECTED, _mismatch(own, closest, path))
-    evidence = Evidence.CONFIRMED if group.records.disposition else Evidence.PREDICTED
-    return Decision(group.group_id, None if path is own else path, evidence)
+        mismatch = _mismatch(own, closest, path)
+        return Decision(group.group_id, path, Evidence.CORRECTED, shows_end, mismatch)
+    evidence = Evidence.CONFIRMED if shows_end else Evidence.PREDICTED
+    return Decision(group.group_id, None if path is own else path, evidence, shows_end)
+
+
+def _without_overflow_doubts(path: Path, records: Records) -> Path:
+    """Every transmission queue up to the last record has accepted the message."""
+    reached = [row[HOP] for row in path.hops if row[AT_QMGR] == records.last.qmgr]
+    last_hop = max(reached, default=path.hops[-1][HOP])
+    doubted = [wait for wait in path.waits if wait[IS_OVER_LIMIT] and wait[HOP] <= last_hop]
+    if not doubted:
+        return path
+    rows = [row | {IS_OVER_LIMIT: False} if row in doubted else row for row in path.rows]
+    return replace(path, rows=rows)
 
 
 def _result(path: Path) -> tuple[object, ...]:

@@ -41,6 +41,7 @@ from clwl_spark.tables.backlogs import (
     RECORDED_AT,
     RECORDED_RESULTS,
     ROUTED_UNDER,
+    SHOWS_END,
     Evidence,
     Part,
 )
@@ -215,10 +216,11 @@ def _apply(
 ) -> DataFrame:
     """Return the decided messages. `held_path_id` is null for those that keep their path."""
     rows = [
-        (group_id, path and ids[path], evidence.value, mismatch and mismatch.value)
-        for group_id, path, evidence, mismatch in decisions
+        (group_id, path and ids[path], evidence.value, shows_end, mismatch and mismatch.value)
+        for group_id, path, evidence, shows_end, mismatch in decisions
     ]
-    schema = f"{_GROUP} bigint, {HELD_PATH_ID} bigint, {EVIDENCE} string, {MISMATCH} string"
+    schema = f"{_GROUP} bigint, {HELD_PATH_ID} bigint, "
+    schema += f"{EVIDENCE} string, {SHOWS_END} boolean, {MISMATCH} string"
     decided = frame_from_rows(messages.sparkSession, rows, schema).join(messages, _GROUP)
     if not exchanges:
         return decided
@@ -240,7 +242,7 @@ def _exchanged(
     moved = ranges.join(movable.withColumn("position", F.row_number().over(order) - 1), _GROUP)
     moved = moved.where((F.col("position") >= F.col("start")) & (F.col("position") < F.col("stop")))
     evidence = F.lit(Evidence.PREDICTED.value).alias(EVIDENCE)
-    return moved.select(*messages.columns, HELD_PATH_ID, evidence)
+    return moved.select(*messages.columns, HELD_PATH_ID, evidence, F.lit(False).alias(SHOWS_END))
 
 
 def _replace_paths(held: DataFrame | None, moved: DataFrame) -> DataFrame:

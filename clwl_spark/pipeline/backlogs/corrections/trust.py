@@ -5,14 +5,23 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from pyspark.errors import PySparkException
+from pyspark.sql import DataFrame
 
-from clwl_spark.pipeline.backlogs.corrections.records import has_records
+from clwl_spark.pipeline.backlogs.corrections.records import PUT_KEY, has_records
 from clwl_spark.pipeline.counts.reading import Counts
+from clwl_spark.pipeline.counts.recount import put_key
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.spark.java_errors import Py4JJavaError
-from clwl_spark.tables.backlogs import EVIDENCE, MISMATCH, RECORDED_RESULTS, Evidence, Mismatch
+from clwl_spark.tables.backlogs import (
+    EVIDENCE,
+    MISMATCH,
+    RECORDED_RESULTS,
+    SHOWS_END,
+    Evidence,
+    Mismatch,
+)
 
 _EXPLANATIONS: Final = {
     Mismatch.STATUS: "a status that was out of date: load channel events, or capture it more often",
@@ -82,6 +91,15 @@ def read_trust(counts: Counts, dispositions: DispositionCounts) -> Trust:
             mismatches[Mismatch(mismatch)] += messages
     total = round(sum(dispositions.totals.values()))
     return Trust(confirmed, max(total - confirmed - mismatches.total(), 0), mismatches)
+
+
+def undecided_hops(counts: Counts) -> DataFrame:
+    """Return the weighted hops of the messages whose end no record shows."""
+    if not _count_results(counts):
+        return counts.hops
+    decided = counts.lake.read(RECORDED_RESULTS.name).where(SHOWS_END)
+    hops = Counts.of_detail(counts.lake, counts.condition).hops.withColumn(PUT_KEY, put_key())
+    return hops.join(decided.select(put_key().alias(PUT_KEY)), PUT_KEY, "left_anti")
 
 
 def _count_results(counts: Counts) -> list[tuple[str, str, int]]:
