@@ -23,7 +23,16 @@ from clwl_spark.pipeline.ledger.journal import Changes, open_journal, unreported
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.maintenance.restate import route_with_hops
 from clwl_spark.pipeline.route_lake import lake_route_options
-from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import (
+    GATE_RESULTS,
+    HOP_ENDINGS,
+    LOADS,
+    MESSAGES,
+    OBSERVED_ROUTES,
+    SNAPSHOT_RESETS,
+    SNAPSHOTS,
+)
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
 NamedStep = Callable[[Context, str], AbstractContextManager[Context]]
@@ -119,6 +128,7 @@ def run_daily_job(
         routed = route_with_hops(current.lake, lake_route_options(current), hops, current.progress)
     with step(context, "restate") as current:
         commands.restate(current)
+        _compact_small_tables(current.lake)
 
     # The account comes before the gates, which read its stored doubts.
     with step(context, "summary") as current:
@@ -141,6 +151,14 @@ def run_daily_job(
     failed_steps = [doubt for doubt in commands.failed_steps() if doubt.subject not in explained]
     account = account.with_doubts(failed_steps)
     return JobResult(account, routed, changes if is_covered else None)
+
+
+def _compact_small_tables(lake: Lake) -> None:
+    """These tables gain a file a day, and Spark's driver fetches all of them in every job."""
+    if not lake.backend.needs_jobs:
+        return
+    for table in (SNAPSHOTS, SNAPSHOT_RESETS, LOADS, GATE_RESULTS, HOP_ENDINGS):
+        lake.backend.compact_small_files(table.name)
 
 
 def _account_of_job(inquiry: Inquiry, changes: Changes) -> Account:

@@ -96,7 +96,7 @@ def without_call_sites() -> Iterator[None]:
     if was_off:
         yield
         return
-    error_utils._enable_debugging_cache = False
+    error_utils._enable_debugging_cache = False  # type: ignore[assignment]
     try:
         yield
     finally:

@@ -35,7 +35,6 @@ from clwl_spark.store.spark_tables import (
     compact_by_spark,
     has_transaction_by_spark,
     is_only_appended_by_spark,
-    is_small_size,
     load_if_exists,
     table_detail,
     table_size,
@@ -46,6 +45,7 @@ from clwl_spark.tables import TABLES
 # ruff: noqa: ARG002  (Spark's answers often do not depend on the arguments)
 
 _FILES_TO_COMPACT: Final = 24
+_SMALL_FILE_BYTES: Final = 2**16
 
 
 @dataclass(frozen=True)
@@ -161,9 +161,9 @@ class SparkBackend:
         return []
 
     def compact_small_files(self, table: str) -> None:
-        """Compact a small table that has many files. In a large one, that would mix the days."""
+        """Compact a table of many tiny files. Larger ones stay, as OPTIMIZE would mix the days."""
         files, size = self.size(table) or (0, 0)
-        if files >= _FILES_TO_COMPACT and is_small_size(1, size):
+        if files >= _FILES_TO_COMPACT and size <= files * _SMALL_FILE_BYTES:
             compact_by_spark(self.lake.spark, self.lake.sql_name(table))
 
     def session_for(self, folder: str) -> SparkSession | None:

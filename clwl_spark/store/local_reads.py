@@ -32,6 +32,7 @@ from clwl_spark.filesystem.locations import base_name, is_store, is_uri, join_pa
 from clwl_spark.spark.embedded import is_embedded, plain_path
 from clwl_spark.spark.files import escape_glob
 from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.spark.materialize import once_per_block
 from clwl_spark.store.creation import LOG, has_log
 from clwl_spark.store.delta_log import classify_actions, parse_commit
 from clwl_spark.store.protocol import (
@@ -93,7 +94,9 @@ def open_dataset(
 
 def _dataset_if_complete(folder: str, table: DeltaTable) -> FileSystemDataset | None:
     """Return a Delta table as an Arrow dataset; None if a file is missing or it is unreadable."""
-    if first_missing(_file_paths(folder, table)):
+    # A table gains files every day, and a command opens it dozens of times.
+    key = (folder, table.metadata().id, table.version())
+    if once_per_block(key, lambda: first_missing(_file_paths(folder, table))):
         return None
     try:
         return arrow_dataset(table)

@@ -49,8 +49,9 @@ READ_FILES: Final = "spark.clwl.readTableFiles"
 """A user sets this Spark setting to false so that only Spark's Delta reader opens the tables."""
 _MAX_BYTES: Final = 2**23
 _MAX_ROWS: Final = 100_000
-_MAX_FILES: Final = 128
+_MAX_FILES: Final = 1_000
 """Beyond one of these, a Spark job is faster than fetching the files one by one."""
+_MAX_COMMITS: Final = 128
 _MAX_LISTED_FILES: Final = 32
 """Spark runs a job to look up more paths than this."""
 _FAULTS: Final = (Py4JError, PySparkException, DeltaError, pa.ArrowException, OSError, ValueError)
@@ -114,7 +115,7 @@ class Mirror:
             return None  # The table was replaced, or its log was cleaned up.
         if not has_next:
             return self
-        if self.delta.version() > self._log.first_version + _MAX_FILES:
+        if self.delta.version() > self._log.first_version + _MAX_COMMITS:
             return None
         newer = self.read(self._log, self.delta.version() + 1)
         if newer.delta.schema() == self.delta.schema():
@@ -123,10 +124,14 @@ class Mirror:
 
     def log_from(self, version: int) -> str | None:
         """Return a local folder whose log has the commits from a version on, if there are few."""
-        earlier = range(max(version, 0), self._log.first_version)
-        if len(earlier) > _MAX_FILES:
+        first = min(max(version, 0), self.delta.version())
+        earlier = range(first, self._log.first_version)
+        if len(earlier) > _MAX_COMMITS:
             return None
         try:
+            # A stream cannot start at a commit that only this copy still has.
+            if not self._log.table.child(_commit_name(first)).exists():
+                return None
             for number in reversed(earlier):
                 self._log.fetch(_commit_name(number))
         except _FAULTS:
