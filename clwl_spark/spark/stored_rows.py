@@ -14,7 +14,6 @@ from pyspark.sql.types import (
     BinaryType,
     MapType,
     StringType,
-    StructField,
     StructType,
 )
 
@@ -76,7 +75,7 @@ def _copy_if_small(frame: DataFrame) -> DataFrame | None:
     first would compute the frame twice.
     """
     most = DRIVER_BYTES // _ROW_BYTES
-    size = sum(map(_variable_bytes, frame.schema), F.lit(0))
+    size = _variable_bytes(frame.schema)
     row = F.struct(*frame.columns, F.lit(True).alias(_IS_ROW))
     padding = F.array_repeat(F.when(F.lit(False), row), (size / _ROW_BYTES).cast("int"))
     rows = frame.select(F.inline(F.concat(F.array(row), padding))).limit(most + 1).toArrow()
@@ -86,10 +85,12 @@ def _copy_if_small(frame: DataFrame) -> DataFrame | None:
     return frame_from_arrow(frame.sparkSession, rows, frame.schema)
 
 
-def _variable_bytes(field: StructField) -> Column:
-    if isinstance(field.dataType, StringType | BinaryType | ArrayType | MapType | StructType):
-        return F.coalesce(F.octet_length(F.col(field.name).cast("string")), F.lit(0))
-    return F.lit(0)
+def _variable_bytes(schema: StructType) -> Column:
+    variable = StringType | BinaryType | ArrayType | MapType | StructType
+    names = [field.name for field in schema if isinstance(field.dataType, variable)]
+    sizes = [f"coalesce(octet_length(CAST({name} AS string)), 0)" for name in names]
+    # This is SQL text, because Spark Connect cannot send a sum of 50 nested columns.
+    return F.expr(" + ".join(["0", *sizes]))
 
 
 def _copy_to_storage(frame: DataFrame, cleanup: ExitStack) -> DataFrame:
