@@ -102,9 +102,9 @@ def test_a_log_that_was_cleaned_up_is_read_from_its_checkpoint(spark, lake, riva
         assert names(lake) == list("ABCD")
         assert len(commits_after(lake, "snapshots", 2)) == 2
     assert not jobs
-    assert commits_after(lake, "snapshots", 0) is None
     min(tmp_path.glob("a lake/snapshots/_delta_log/*.json")).unlink()
     assert commits_after(lake, "snapshots", 2) is None
+    assert commits_after(lake, "snapshots", 0) is None
 
 
 def test_a_table_that_gets_deletion_vectors_is_left_to_spark(spark, lake, rival):
