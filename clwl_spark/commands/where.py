@@ -78,7 +78,7 @@ def show(_context: Context, _options: WhereOptions, result: WhereResult) -> Text
     from clwl_spark.render.transmission import render_message_hops
 
     yield from map(render_message_hops, result.messages)
-    if result.messages:
+    if any(each.get("evidence", "predicted") == "predicted" for each in result.messages):
         yield (
             "Where several routes are valid, this is the simulation's choice. MQ may have taken "
             "another; clwl explain lists them."

@@ -10,10 +10,12 @@ from clwl_spark.analyses.diagnose.result import Diagnosis
 from clwl_spark.analyses.diagnose.sources import Estate
 from clwl_spark.checks.usage import History
 from clwl_spark.paths.findings import Depth, Finding, Impact, as_sentence
+from clwl_spark.paths.model import StoredCause
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.reading import FINDERS, find_doubts
 from clwl_spark.pipeline.backlogs.corrections.records import has_records
+from clwl_spark.pipeline.backlogs.corrections.trust import refuted_causes
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.covered_period import covered_period
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -48,9 +50,25 @@ def with_account(
         elif is_current:
             doubts.append(doubt)
     if has_records(context.lake):
-        recorded = _recorded_endings(Inquiry(context.during(last_day)), history)
+        inquiry = Inquiry(context.during(last_day))
+        refuted = set() if given.has_traffic else refuted_causes(inquiry.counts, snapshot_id)
+        if refuted:
+            refuted -= {ending.stored_cause for ending, _ in inquiry.dispositions.problems}
+        findings = [_unless_refuted(finding, refuted) for finding in findings]
+        recorded = _recorded_endings(inquiry, history)
         findings += [each for each in recorded if (each.qmgr, each.object) not in in_files]
     return replace(found, findings=findings, doubts=doubts)
+
+
+def _unless_refuted(found: Finding, refuted: set[StoredCause]) -> Finding:
+    """Downgrade a fault that only the snapshot shows, if MQ's records show messages passing it."""
+    # A channel's status is a finding of its own, without the messages that wait.
+    causes = found.root_causes or {StoredCause("CHANNEL_DOWN", found.qmgr, found.object)}
+    is_seen = found.recorded or (found.root_causes and any(flow.messages for flow in found.flows))
+    if is_seen or not causes <= refuted:
+        return found
+    summary = f"MQ recorded messages that this did not stop. The snapshot shows: {found.summary}"
+    return replace(found, summary=summary, impact=Impact.RECOVERED, established=False)
 
 
 def _recorded_endings(inquiry: Inquiry, history: History) -> Iterator[Finding]:

@@ -79,7 +79,7 @@ def test_where_diagnose_and_the_report_follow_the_records(lake, tmp_path, capsys
             Capture(minute, more=MORE).ingest(lake, tmp_path)
             lake.restate()
         causes = command("diagnose")["causes"]
-        assert {each["object"] for each in causes if each["impact"] == "harm"} >= {"LOANS", "OWN"}
+        assert {each["object"] for each in causes if each["impact"] == "harm"} == {"LOANS", "OWN"}
     report = command("report", f"--out={tmp_path / 'pages'}")
     assert report["verdict"] == "harm"
     assert report["now"]["verdict"] != "ok"

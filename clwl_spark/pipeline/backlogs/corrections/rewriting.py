@@ -14,7 +14,6 @@ from clwl_spark.mq.vocabulary import (
     Reason,
     RouteSource,
     Via,
-    reason_text,
 )
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Ending, Put, unknown_ending
@@ -187,8 +186,7 @@ def _arrival(paths: Paths, qmgr: str, queue: str) -> Ending:
 def _failure(hop: Row, records: Records, disposition: Disposition) -> Ending:
     put = records.last
     queue = put.queue or hop[c.OBJECT_NAME]
-    reason = f" with {reason_text(records.reason)}" if records.reason else ""
-    detail = f"MQ recorded that puts to {queue} on {put.qmgr} failed{reason}"
+    detail = f"MQ recorded failed puts to {queue} on {put.qmgr}, which no snapshot explains"
     fix = _FIXES.get(records.reason, f"pass the error log of {put.qmgr} to clwl diagnose")
     if put.dead_letter_queue:
         fix += f"; then retry the messages on {put.dead_letter_queue}"

@@ -1,4 +1,4 @@
-"""Count the results that MQ's records confirm or correct. Source: SEMANTICS P94."""
+"""Find out which predictions MQ's records confirm or correct. Source: SEMANTICS P94."""
 
 from collections import Counter
 from dataclasses import dataclass, field
@@ -6,14 +6,18 @@ from typing import Final
 
 from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
 
+from clwl_spark.paths.model import StoredCause
 from clwl_spark.pipeline.backlogs.corrections.records import PUT_KEY, has_records
 from clwl_spark.pipeline.counts.reading import Counts
 from clwl_spark.pipeline.counts.recount import put_key
-from clwl_spark.pipeline.hops.dispositions import DispositionCounts
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts, stored_ending
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.spark.java_errors import Py4JJavaError
+from clwl_spark.tables import HOP_ENDINGS, HOPS
+from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
     EVIDENCE,
     MISMATCH,
@@ -22,6 +26,7 @@ from clwl_spark.tables.backlogs import (
     Evidence,
     Mismatch,
 )
+from clwl_spark.tables.hops import ENDING_ID
 
 _EXPLANATIONS: Final = {
     Mismatch.STATUS: "a status that was out of date: load channel events, or capture it more often",
@@ -100,6 +105,25 @@ def undecided_hops(counts: Counts) -> DataFrame:
     decided = counts.lake.read(RECORDED_RESULTS.name).where(SHOWS_END)
     hops = Counts.of_detail(counts.lake, counts.condition).hops.withColumn(PUT_KEY, put_key())
     return hops.join(decided.select(put_key().alias(PUT_KEY)), PUT_KEY, "left_anti")
+
+
+def refuted_causes(counts: Counts, snapshot_id: str) -> set[StoredCause]:
+    """Return a snapshot's causes that were predicted for messages, but did not stop them.
+
+    Earlier messages say nothing about a newer snapshot, except that no dump has dynamic queues.
+    """
+    if not counts.has_held:
+        return set()
+    lake = counts.lake
+    is_wrong = F.col(MISMATCH).isin(Mismatch.STATUS.value, Mismatch.DEFINITIONS.value)
+    is_dynamic = F.col(MISMATCH) == Mismatch.UNKNOWN_QUEUE.value
+    results = lake.read_or_empty(RECORDED_RESULTS.name).where(SHOWS_END)
+    results = results.where(is_dynamic | (is_wrong & (F.col(c.SNAPSHOT_ID) == snapshot_id)))
+    hops = lake.read(HOPS.name).select(put_key().alias(PUT_KEY), ENDING_ID).dropna()
+    predicted = results.select(put_key().alias(PUT_KEY)).join(hops, PUT_KEY)
+    ids = [ending_id for (ending_id,) in predicted.select(ENDING_ID).distinct().collect()]
+    rows = lake.in_memory(HOP_ENDINGS.name, ENDING_ID, ids).to_pylist() if ids else []
+    return {ending.stored_cause for ending in map(stored_ending, rows) if ending.is_harm}
 
 
 def _count_results(counts: Counts) -> list[tuple[str, str, int]]:
