@@ -3,7 +3,7 @@
 import json
 import shutil
 from collections import Counter, defaultdict
-from datetime import datetime
+from datetime import datetime, timedelta
 
 import pytest
 from cli.readme_commands import README, ROOT, steps_of, words_of
@@ -98,6 +98,18 @@ def test_a_late_file_is_still_put_in_order_after_missing_hops_were_added(spark, 
         assert [x.put_seq for x in lake.table("hops").orderBy("put_time").collect()] == [1, 2]
 
 
+def reported_puts(week, day, loaded, new):
+    """Return the puts of a job's verdict. It goes back to restated days and to waits that ended."""
+    today = week.days[day].date
+    yesterday = today - timedelta(days=1)
+    starts = [put.time.replace(hour=0, minute=0) for put in new]
+    for put in loaded:
+        if put.known_at(yesterday) != put.known_at(today):
+            starts.append(put.time.replace(minute=put.time.minute // 10 * 10))
+    since = min(starts).replace(second=0, microsecond=0)
+    return [put.known_at(today) for put in loaded if put.time >= since]
+
+
 def run_week(folder, capsys, place, options=(), days=DAYS):
     """Run the job on each day, and compare what it reports with the planted faults."""
     week, loaded = Week(outages=True), []
@@ -112,10 +124,8 @@ def run_week(folder, capsys, place, options=(), days=DAYS):
         loaded += new
         assert (done["route"]["messages"], done["route"]["rejected"]) == (len(new), 0), day
         assert bool(done["restate"]["messages"]) == (day in LATE.values()), day
-        # After a late file, the verdict includes the days that were restated.
-        first_day = min(x.time for x in new).date()
         known = [x.known_at(week.days[day].date) for x in loaded]
-        covered = [x for x in known if x.time.date() >= first_day]
+        covered = reported_puts(week, day, loaded, new)
         counts, right = (
             {x["disposition"]: x["messages"] for x in done["dispositions"]},
             expected(covered),

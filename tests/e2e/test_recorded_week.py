@@ -3,7 +3,7 @@
 from collections import Counter
 
 import pytest
-from e2e.test_daily_job import DUMPS, RECORDS, run_job
+from e2e.test_daily_job import DUMPS, RECORDS, reported_puts, run_job
 from recorded_week import CASES, recorded_days
 from week import DAYS, LATE, Week, expected
 
@@ -23,10 +23,11 @@ def run_days(capsys, case, place, options=(), days=DAYS):
         done = run_job(capsys, files | place, options)
         new = [x for puts in week.arriving(day).values() for x in puts]
         loaded += new
-        first_day = min(x.time for x in new).date()
-        covered = [x.known_at(week.days[day].date) for x in loaded if x.time.date() >= first_day]
-        if case[1] != "senders" and day == "thursday":
-            covered = week.days[day].puts  # The hosts' records stand in for the late file.
+        known = loaded
+        if case[1] != "senders" and day in ("thursday", "friday"):
+            # The hosts' records stand in for the late file.
+            known = [put for name in DAYS[: DAYS.index(day) + 1] for put in week.days[name].puts]
+        covered = reported_puts(week, day, known, new)
         counts, right = (
             {x["disposition"]: x["messages"] for x in done["dispositions"]},
             expected(covered),

@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 import pyarrow as pa
 from pyspark.sql import DataFrame, SparkSession
 
+from clwl_spark.filesystem.locations import is_uri
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.missing_puts import check_volumes
@@ -38,6 +39,9 @@ def store_doubts(inquiry: Inquiry, found: Sequence[Doubt]) -> dict[Doubt, dateti
         All of the lake's doubts, each with the time when it was first found.
     """
     lake = inquiry.whole_lake
+    if is_uri(lake.root) and not lake.exists(STORED_DOUBTS.name):
+        # A DuckDB script for a lake in a store reads the table without knowing whether it exists.
+        lake.create([STORED_DOUBTS])
     stored = stored_doubts(lake)
     doubts = [doubt for doubt in stored if _was_not_checked(doubt, inquiry)]
     doubts += [doubt for doubt in found if doubt.kind in PERIOD_FINDERS]

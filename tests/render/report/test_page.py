@@ -13,9 +13,11 @@ from clwl_spark.analyses.diagnose.result import Diagnosis, Examined
 from clwl_spark.mq.vocabulary import Algorithm, Disposition
 from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.model import Ending
+from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, EndingCount
 from clwl_spark.render.report.aggregate import bucket_width
 from clwl_spark.render.report.data import Funnel
+from clwl_spark.render.report.history import History
 from clwl_spark.render.report.page import (
     conformity_section,
     report_page,
@@ -100,8 +102,9 @@ def test_messages_without_an_open_id_are_noted():
 
 def traffic(*endings, causes=(), rejected=False):
     counts = DispositionCounts([EndingCount("s", x, None, y) for x, y in endings])
-    first_hops = Traffic(failures=parcels().failures) if rejected else Traffic()
-    return WholePaths(first_hops, counts, Diagnosis(causes, Examined(), snapshot_id="now"))
+    doubts = [Doubt(DoubtKind.REJECTED_PUTS, "1 put was rejected", "Correct it")] * rejected
+    diagnosis = Diagnosis(causes, Examined(), snapshot_id="now")
+    return WholePaths(Traffic(), counts, diagnosis, History(doubts=doubts))
 
 
 def test_rejected_messages_and_harm_in_the_latest_snapshot_prevent_an_all_clear():
