@@ -103,9 +103,8 @@ def reported_puts(week, day, loaded, new):
     today = week.days[day].date
     yesterday = today - timedelta(days=1)
     starts = [put.time.replace(hour=0, minute=0) for put in new]
-    for put in loaded:
-        if put.known_at(yesterday) != put.known_at(today):
-            starts.append(put.time.replace(minute=put.time.minute // 10 * 10))
+    released = [put for put in loaded if put.known_at(yesterday) != put.known_at(today)]
+    starts += [put.time.replace(minute=put.time.minute // 10 * 10) for put in released]
     since = min(starts).replace(second=0, microsecond=0)
     return [put.known_at(today) for put in loaded if put.time >= since]
 

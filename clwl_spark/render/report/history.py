@@ -130,6 +130,7 @@ class History:
             "not_arrived": self.not_arrived,
             "progress": self.routed.counts.progress,
             "basis": self.routed.basis.text if self.routed.basis else "",
+            "evidence": self.routed.basis and self.routed.basis.trust.to_json(),
             "outages": [*self.routed.outages],
             "causes": [x.to_json() for x in self.causes],
             **timeline_json(self.routed, self.causes, present.catalog.refs if present else ()),

@@ -133,14 +133,15 @@ function periodForm(now, period = {}) {
   return form;
 }
 
-function headline({ history: { messages, progress: x }, dispositions_expected: isExpected, doubts }) {
+function headline({ history: { messages, progress: x, evidence }, dispositions_expected: isExpected, doubts }) {
   if (!messages) return "No routed messages in this period";
   const parts = [
     `${count(x.arrived)} of ${counted(messages, "message")} arrived${x.arrived_late ? ` (${count(x.arrived_late)} late)` : ""}`,
     x.waiting && `${count(x.waiting)} still waiting`, x.failed && `${count(x.failed)} failed (${percent(x.failed / messages)})`,
     doubts.length && `with ${counted(doubts.length, "doubt")}`,
   ];
-  return `${isExpected ? "Estimated" : "Predicted"}: ${parts.filter(Boolean).join(", ")}`;
+  const source = evidence?.corrected ? "Corrected by MQ's records" : "Predicted";
+  return `${isExpected ? "Estimated" : source}: ${parts.filter(Boolean).join(", ")}`;
 }
 
 function chart({ history, doubts }, now, pixels) {
