@@ -153,9 +153,9 @@ def results(spark, tmp_path_factory):
     folder = tmp_path_factory.mktemp("facts")
     with cw.lake(folder / "lake", spark=spark, create=True) as lake:
         store_days(lake, folder, CASES)
-        doubts = defaultdict(set)
+        doubts = defaultdict(dict)  # The largest doubt of each kind comes first.
         for doubt in lake.route(hops=8).to_json()["run"]["doubts"]:
-            doubts[doubt["qmgr"].removesuffix(".H")].add(doubt["kind"])
+            doubts[doubt["qmgr"].removesuffix(".H")].setdefault(doubt["kind"], doubt["size"])
         return lake.view("puts").where("object_name = 'IN'").collect(), doubts
 
 
@@ -163,7 +163,13 @@ def results(spark, tmp_path_factory):
 def test_messages_end_as_the_evidence_shows(results, name):
     puts, doubts = results
     assert Counter(put.progress for put in puts if put.qmgr == name) == CASES[name].progress
-    assert doubts[name] == {CASES[name].doubt} - {""}
+    assert doubts[name].keys() == {CASES[name].doubt} - {""}
+
+
+def test_a_doubt_counts_only_the_messages_of_its_time(results):
+    _, doubts = results
+    sizes = [doubts[name]["UNPROVEN_OUTAGE"] for name in ("EXCEPTION", "TWO_STOPS", "NO_DEPTH")]
+    assert sizes == [9, 4, 7]
 
 
 def test_a_wait_ends_when_the_status_was_taken_and_not_with_the_last_dump(results):

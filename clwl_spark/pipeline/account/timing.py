@@ -12,6 +12,7 @@ from clwl_spark.paths.model import HARMFUL, UNREADABLE_CAUSES
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.backlogs.corrections.trust import undecided_hops
+from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.events.gaps import GapKind
 from clwl_spark.pipeline.events.periods import snapshot_periods
 from clwl_spark.pipeline.hops.dispositions import sum_dispositions
@@ -148,7 +149,7 @@ def _met_gaps(
         return
     names = [c.CHANNEL, c.XMITQ, c.OBJECT_NAME, c.DEST_OBJECT]
     hops = (
-        undecided_hops(inquiry.counts)
+        undecided_hops(read_counts(inquiry.lake, grain=BUCKET))
         .where(HAPPENS)
         .select(
             F.col(AT_QMGR).alias(c.QMGR),

@@ -7,7 +7,7 @@ from clwl_spark.mq.vocabulary import STATUS_TIERS
 from clwl_spark.paths.network import Network
 from clwl_spark.pipeline.events.alterations import Alterations
 from clwl_spark.pipeline.events.changes import Estate, lacks_clusters
-from clwl_spark.pipeline.events.gaps import Gap, GapKind
+from clwl_spark.pipeline.events.gaps import Gap, GapKind, joined
 from clwl_spark.pipeline.events.outages import CAPTURE, OutageReader, is_down
 from clwl_spark.pipeline.events.periods import Events, Period
 from clwl_spark.pipeline.snapshots.fact_times import FactTimes
@@ -71,7 +71,7 @@ class Evidence:
         for (qmgr, name), since in self.estate.without_clusters.items():
             gaps.append(Gap(GapKind.UNKNOWN_CLUSTERS, since, None, qmgr, name))
         end = None if self._period.end == LAST else from_epoch_micros(self._period.end)
-        return [gap._replace(until=gap.until or end) for gap in gaps]
+        return [gap._replace(until=gap.until or end) for gap in joined(gaps)]
 
 
 def _events_since_status(lake: Lake, period: Period, events: Events) -> Sequence[Row]:

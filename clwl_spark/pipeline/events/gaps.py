@@ -32,6 +32,16 @@ class Gap(NamedTuple):
     hop_name: str = ""
 
 
+def joined(gaps: Sequence[Gap]) -> list[Gap]:
+    """Join an object's consecutive gaps, so that a channel which keeps breaking has only one."""
+    by_end: dict[tuple[object, ...], Gap] = {}
+    for gap in sorted(gaps, key=lambda gap: gap.since):
+        subject = (gap.kind, gap.qmgr, gap.object)
+        first = by_end.pop((*subject, gap.since), gap)
+        by_end.setdefault((*subject, gap.until), first._replace(until=gap.until))
+    return list(by_end.values())
+
+
 def write_gaps(lake: Lake, snapshot_id: str, gaps: Sequence[Gap]) -> None:
     """Replace the gaps of a snapshot's timeline."""
     table = TIMELINE_GAPS.name
