@@ -245,8 +245,8 @@ def _traffic_metrics(context: Context) -> tuple[CoveredPeriod, list[LakeMetric]]
 def _verdict_metrics(account: Account) -> list[LakeMetric]:
     found = account.assessment.verdict
     verdicts = [Sample(float(verdict == found), {"verdict": verdict.value}) for verdict in Verdict]
-    by_kind = Counter(doubt.kind for doubt in account.doubts)
-    doubts = [Sample(float(by_kind[kind]), {"kind": kind.value}) for kind in FINDERS]
+    by_kind = dict.fromkeys(FINDERS, 0) | Counter(doubt.kind for doubt in account.doubts)
+    doubts = [Sample(float(by_kind[kind]), {"kind": kind.value}) for kind in by_kind]
     return [
         _gauge("clwl_verdict", "1 for the verdict on the period's messages.", verdicts),
         _gauge("clwl_doubts", "Reasons to distrust the period's counts, by kind.", doubts),

@@ -18,6 +18,7 @@ from nightly import (
     write_put_inhibited_event,
     write_puts,
 )
+from pyspark.errors import AnalysisException
 from seed import SEED
 from served_lakes import serving
 
@@ -151,6 +152,21 @@ def test_every_reader_has_the_same_verdict_and_doubts(
     gates = command("validate", "--outcomes", "--gates", write_gate("SELECT kind FROM doubts"))
     assert (gates["errors"], bool(gates["warnings"])) == (bool(expected), verdict != "ok")
     assert kinds(lake.table("stored_doubts").collect()) == expected
+
+
+def test_a_reader_who_may_not_read_a_table_gets_its_answer_with_a_doubt(lake, monkeypatch, capsys):
+    read = Lake.in_memory
+
+    def read_if_granted(self, table, *arguments, **options):
+        if table == "data_changes":
+            raise AnalysisException("permission denied")
+        return read(self, table, *arguments, **options)
+
+    monkeypatch.setattr(Lake, "in_memory", read_if_granted)
+    assert main(["ask", "arrivals", f"--lake={lake.tables.root}", "--json"]) == 0
+    answer = json.loads(capsys.readouterr().out)
+    assert answer["rows"][0]["arrived"] == 20
+    assert kinds(answer["doubts"]) == {"NOT_CHECKED"}
 
 
 def test_a_doubt_concerns_only_its_period_and_ends_with_its_cause(lake):

@@ -4,6 +4,8 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import Final
 
+from pyspark.errors import PySparkException
+
 from clwl_spark.pipeline.account import (
     captures,
     loads,
@@ -20,6 +22,7 @@ from clwl_spark.pipeline.backlogs.basis import read_basis
 from clwl_spark.pipeline.backlogs.corrections.trust import read_trust
 from clwl_spark.pipeline.context import TRAFFIC_TABLES
 from clwl_spark.pipeline.covered_period import period_of
+from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.tables import (
     DATA_CHANGES,
     HOP_ENDINGS,
@@ -92,8 +95,27 @@ def read_account(inquiry: Inquiry, kinds: Iterable[DoubtKind] = tuple(FINDERS)) 
     return replace(account, dispositions=inquiry.dispositions)
 
 
-def find_doubts(inquiry: Inquiry, kinds: Iterable[DoubtKind] = tuple(FINDERS)) -> list[Doubt]:
-    """Return the doubts about a period, most urgent first."""
+def find_doubts(
+    inquiry: Inquiry, kinds: Iterable[DoubtKind] = tuple(FINDERS), *, is_stored: bool = False
+) -> list[Doubt]:
+    """Return the doubts about a period, most urgent first.
+
+    A reader may have been granted only some tables, so a check that fails becomes a doubt. It
+    raises in a job, or if the result `is_stored`, where it would erase what was found before.
+    """
     if inquiry.lake.memory is not None:
         return []  # Files and batches in memory have no loads, runs or quarantines.
-    return by_urgency([doubt for kind in kinds for doubt in FINDERS[kind](inquiry)])
+    doubts: list[Doubt] = []
+    errors = {}
+    for kind in kinds:
+        try:
+            doubts += FINDERS[kind](inquiry)
+        except (PySparkException, Py4JJavaError) as error:
+            if is_stored or inquiry.runs is not None:
+                raise
+            errors[kind] = str(error).strip().partition("\n")[0]
+    if errors:
+        detail = f"the checks for {', '.join(sorted(errors))} failed ({errors[min(errors)]})"
+        remedy = "Make sure that you may read all of the lake's tables"
+        doubts.append(Doubt(DoubtKind.NOT_CHECKED, detail, remedy))
+    return by_urgency(doubts)

@@ -48,7 +48,7 @@ def store_doubts(inquiry: Inquiry, found: Sequence[Doubt]) -> dict[Doubt, dateti
     all_time = Inquiry(
         inquiry.context.for_all_time(), inquiry.runs, volume_doubts=inquiry.volume_doubts
     )
-    doubts += find_doubts(all_time, LAKE_FINDERS)
+    doubts += find_doubts(all_time, LAKE_FINDERS, is_stored=True)
     retained = TimeSpan(horizon(lake) if doubts else None)
     by_key = {doubt.key: doubt for doubt in doubts if doubt.span.overlaps(retained)}
 
@@ -73,7 +73,7 @@ def _was_not_checked(doubt: Doubt, inquiry: Inquiry) -> bool:
 def refresh_doubts(inquiry: Inquiry) -> list[Doubt]:
     """Find the doubts about a period, store them, and return them."""
     inquiry = check_volumes(inquiry)
-    doubts = find_doubts(inquiry)
+    doubts = find_doubts(inquiry, is_stored=True)
     store_doubts(inquiry, doubts)
     return doubts
 
