@@ -136,7 +136,9 @@ def _invalid_buckets(lake: Lake) -> TimeRanges:
     if stored is None:
         return ALWAYS
     mark = read_mark(lake, HELD_MARKS)
-    times = stored.outdated | stored.edges | mark.outdated(lake) | times_without_run(lake, mark)
+    # The mark also has the tables of MQ's records, which the stored counts do not have to match.
+    changed = mark.only([HOPS, PATH_COUNTS, HELD_PATHS, HELD_MESSAGES, HELD_COUNTS]).outdated(lake)
+    times = stored.outdated | stored.edges | changed | times_without_run(lake, mark)
     return times.rounded(BUCKET)
 
 
