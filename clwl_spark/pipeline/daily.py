@@ -17,13 +17,13 @@ from clwl_spark.pipeline.account.model import Account
 from clwl_spark.pipeline.account.reading import LAKE_FINDERS, find_doubts, read_account
 from clwl_spark.pipeline.account.stored import store_doubts
 from clwl_spark.pipeline.context import Context
-from clwl_spark.pipeline.counts.stored import sized_for_counts
 from clwl_spark.pipeline.hops.coverage import hop_limit
 from clwl_spark.pipeline.ledger.journal import Changes, open_journal, unreported_changes
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.maintenance.restate import route_with_hops
 from clwl_spark.pipeline.route_lake import lake_route_options
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.sizing import sized_for_counts
 from clwl_spark.tables import (
     GATE_RESULTS,
     HOP_ENDINGS,

@@ -10,10 +10,12 @@ from clwl_spark.spark.conf import ONE_JOB_ROWS, in_one_task, tuned_for
 from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.marks import read_mark
 from clwl_spark.store.periods import file_bounds
 from clwl_spark.store.protocol import files_reaching
 from clwl_spark.store.time_ranges import TimeRanges
-from clwl_spark.tables import Table
+from clwl_spark.tables import COUNT_MARKS, OUTCOMES, PATH_COUNTS, Table
+from clwl_spark.tables.counts import BUCKET
 
 
 def sized_for(
@@ -24,6 +26,15 @@ def sized_for(
         return nullcontext()
     rows = sum(_estimate_rows(lake, table.name, times) for table in tables) if times else 0
     return tuned_for(lake.spark, rows)
+
+
+def sized_for_counts(lake: Lake, *others: Table) -> AbstractContextManager[None]:
+    """Tune Spark for queries on the counts of a lake's period, and on some other tables."""
+    if lake.is_embedded:
+        return nullcontext()
+    period = TimeRanges.during(lake.span).rounded(BUCKET)
+    needs_detail = read_mark(lake, COUNT_MARKS).outdated(lake) & period
+    return sized_for(lake, [OUTCOMES if needs_detail else PATH_COUNTS, *others], period)
 
 
 def _estimate_rows(lake: Lake, table: str, times: TimeRanges) -> float:

@@ -282,7 +282,7 @@ def write_rows(
             lake.append(table, rows.frame, transaction, max_rows)
     elif table in _KEYED:
         lake.merge(table, keep_last_per_key(rows, table), transaction)
-    elif lake.uses_delta_rs or rows.num_rows <= SENT_ROWS:
+    elif not lake.backend.needs_jobs or rows.num_rows <= SENT_ROWS:
         lake.append(table, rows, transaction)
     else:
         with releasing():

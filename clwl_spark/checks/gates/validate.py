@@ -80,7 +80,6 @@ from clwl_spark.checks.gates.views import (
 )
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.pipeline.counts.reading import Counts, read_counts
-from clwl_spark.pipeline.counts.stored import sized_for_counts
 from clwl_spark.pipeline.covered_period import covered_period
 from clwl_spark.pipeline.snapshots.listing import (
     automatic_steps,
@@ -93,7 +92,7 @@ from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_arrow, is_known_empty
 from clwl_spark.spark.materialize import frame_at_hand
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.sizing import sized_for
+from clwl_spark.store.sizing import sized_for, sized_for_counts
 from clwl_spark.store.time_ranges import ALWAYS, TimeRanges
 from clwl_spark.tables import (
     GATE_FAILURES,

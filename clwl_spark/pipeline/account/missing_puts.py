@@ -25,11 +25,12 @@ from clwl_spark.pipeline.account.volumes import (
     find_shortfalls,
     has_stopped,
 )
-from clwl_spark.pipeline.counts.stored import sized_for_counts, stored_counts
+from clwl_spark.pipeline.counts.stored import stored_counts
 from clwl_spark.rows import Row
 from clwl_spark.settings import Settings
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.sizing import sized_for_counts
 from clwl_spark.tables import CLUSTER_CHANNELS, PATHS, QUEUE_MANAGERS, RUNS, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import PATH_ID, STEP, WEIGHT

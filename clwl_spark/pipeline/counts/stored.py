@@ -1,6 +1,5 @@
 """Decide which stored counts are valid for a period."""
 
-from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from typing import NamedTuple
 
@@ -10,9 +9,8 @@ from pyspark.sql import functions as F
 from clwl_spark.spark.materialize import once_per_block
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.marks import read_mark
-from clwl_spark.store.sizing import sized_for
 from clwl_spark.store.time_ranges import NEVER, TimeRanges
-from clwl_spark.tables import COUNT_MARKS, OUTCOMES, PATH_COUNTS, Table
+from clwl_spark.tables import COUNT_MARKS, PATH_COUNTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import BUCKET, FIRST_PUT, LAST_PUT
 from clwl_spark.tables.timestamps import FIRST
@@ -50,15 +48,6 @@ def stored_counts(lake: Lake) -> StoredCounts | None:
     if outdated or cut:
         counts = counts.where((~(outdated | cut)).condition)
     return StoredCounts(counts, outdated & period, cut & period)
-
-
-def sized_for_counts(lake: Lake, *others: Table) -> AbstractContextManager[None]:
-    """Tune Spark for queries on the counts of a lake's period, and on some other tables."""
-    if lake.is_embedded:
-        return nullcontext()
-    period = TimeRanges.during(lake.span).rounded(BUCKET)
-    needs_detail = read_mark(lake, COUNT_MARKS).outdated(lake) & period
-    return sized_for(lake, [OUTCOMES if needs_detail else PATH_COUNTS, *others], period)
 
 
 def _buckets_beyond(counts: DataFrame, period: TimeRanges) -> TimeRanges:
