@@ -19,11 +19,15 @@ from waiting_worlds import routed_lake
 from worlds import put_rows
 
 from clwl_spark.logs import ignore_progress
+from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.account.stored import refresh_doubts
+from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.maintenance.restate import route_with_hops
 from clwl_spark.pipeline.run import RouteOptions
 from clwl_spark.pipeline.views.definitions import all_views
 from clwl_spark.render.questions.running import question_sources
 from clwl_spark.render.questions.sql import Question, all_questions
+from clwl_spark.settings import read_settings
 from clwl_spark.tables import TABLES
 
 
@@ -88,6 +92,7 @@ def lake(spark, tmp_path_factory):
     route_with_hops(lake, RouteOptions(state_partitions=2), 2, ignore_progress)
     put_rows(lake, "messages", late)
     route_with_hops(lake, RouteOptions(state_partitions=2), 2, ignore_progress)
+    refresh_doubts(Inquiry(Context(lake, read_settings())))
     return lake
 
 
