@@ -241,6 +241,11 @@ class DailyResult:
         return self.assessment.verdict in _FAILING_VERDICTS[self.fail_on]
 
     @property
+    def omits_changes(self) -> bool:
+        """Whether results before --since have changed too, which the verdict does not cover."""
+        return self.route is not None and self.changes is None
+
+    @property
     def assessment(self) -> Assessment:
         """Whether the job's puts arrive. It is never OK if the gates did not pass."""
         return self.puts.assessment
@@ -254,6 +259,7 @@ class DailyResult:
             "outages": self.outages.to_json()["rows"] if self.outages else [],
             **{x: step.to_json() if (step := getattr(self, x)) else None for x in steps},
             "new_warnings": [warning._asdict() for warning in self.new_warnings],
+            "omits_changes": self.omits_changes,
             "report": self.report and str(self.report),
         }
 
@@ -484,7 +490,7 @@ def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextP
         old = "" if result.route and result.route.messages else " No puts are new in this run."
         first, last = (format_timestamp(x, "seconds") for x in times)
         yield f"Period: the puts from {first} to {last}.{old}"
-    if result.route and not result.changes:
+    if result.omits_changes:
         yield "Results before --since have changed too. Use --since changed to check them."
     if result.puts.basis:
         yield result.puts.basis.text

@@ -6,7 +6,7 @@ from typing import Any
 
 from clwl_spark.pipeline.account.doubt import DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
-from clwl_spark.pipeline.account.missing_puts import recheck_volumes
+from clwl_spark.pipeline.account.missing_puts import check_volumes, recheck_volumes
 from clwl_spark.pipeline.account.model import Account
 from clwl_spark.pipeline.account.reading import FINDERS, LAKE_FINDERS, find_doubts, read_account
 from clwl_spark.pipeline.account.stored import store_doubts
@@ -88,7 +88,11 @@ def account_of_run(
     )
     context = context.during(TimeSpan.including(period.first_put, period.last_put))
     inquiry = Inquiry(context, runs, only_runs=True)
-    inquiry = recheck_volumes(inquiry)
+    stores_doubts = not (is_micro_batch or estimates)
+    if stores_doubts and any(run[HOP_LIMIT] for run in routed):
+        inquiry = check_volumes(inquiry)
+    else:
+        inquiry = recheck_volumes(inquiry)
     # These puts were just routed with the current snapshots, whatever is stale around them.
     skipped = {DoubtKind.STALE}
     if any(estimates or run[HOP_LIMIT] for run in routed):
@@ -96,7 +100,7 @@ def account_of_run(
         account = read_account(replace(inquiry, known_counts=counts), FINDERS.keys() - skipped)
     else:
         account = Account(period, doubts=find_doubts(inquiry, LAKE_FINDERS.keys() - skipped))
-    if not (is_micro_batch or estimates):
+    if stores_doubts:
         store_doubts(inquiry, account.doubts)
     return replace(
         account,

@@ -190,6 +190,15 @@ def test_the_gates_check_what_the_job_has_changed(lake, since):
     assert not lake.daily(records=write_puts(2), gates=gate, since=since).failed
 
 
+@pytest.mark.full
+def test_changes_before_a_date_are_flagged_and_left_to_the_next_job(lake):
+    files = [write_puts(1, queue="TYPO"), write_puts(2)]
+    limited = lake.daily(records=files, since=at(2, 0))
+    assert (limited.verdict, limited.omits_changes) == ("ok", True)
+    following = lake.daily()
+    assert (following.verdict, following.omits_changes) == ("harm", False)
+
+
 @pytest.mark.usefixtures("lake")
 def test_fail_on_turns_the_verdict_into_an_exit_code_and_a_notification():
     Path("notify.py").write_text("open('notified', 'a').write(input() + '\\n')")

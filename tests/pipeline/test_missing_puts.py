@@ -154,3 +154,15 @@ def test_a_silent_sender_is_named_until_its_file_arrives(lake):
     lake.ingest(write_dumps(2), snapshot="now")
     assert nightly_doubts(lake) == []
     assert nightly_doubts(lake) == []
+
+
+@pytest.mark.full
+def test_a_silent_sender_is_found_without_the_daily_job(lake):
+    for day in (0, 1):
+        of_hub = write_puts(day).read_text().replace("SHOP", "HUB")
+        Path(f"records/hub-{day}.csv").write_text(of_hub)
+    assert nightly_doubts(lake, write_dumps(0)) == []
+
+    lake.load(write_puts(2))
+    assert lake.route(hops=8).verdict == "unknown"
+    assert [doubt.qmgr for doubt in lake.view("doubts").collect()] == ["HUB"]
