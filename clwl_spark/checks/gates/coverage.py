@@ -57,7 +57,13 @@ if TYPE_CHECKING:
 _Gate = Expectation | SqlRule
 _TRAFFIC: Final = {MESSAGES.name, OUTCOMES.name, HOPS.name, *LAKE_VIEWS, "flows"}
 _OF_OUTAGES: Final = {"outages", "waits", "backlogs", "counted_held", "held_sends"}
-_EMPTY_IF_HEALTHY: Final = {INGEST_REJECTS.name, REJECTED_MESSAGES.name, "findings", *_OF_OUTAGES}
+_EMPTY_IF_HEALTHY: Final = {
+    INGEST_REJECTS.name,
+    REJECTED_MESSAGES.name,
+    "findings",
+    "doubts",
+    *_OF_OUTAGES,
+}
 _OF_FIRST_HOP: Final = {OUTCOMES.name, "puts", "routed_messages"}
 _OF_LAST_HOP: Final = (
     "final_",
