@@ -243,7 +243,7 @@ def _check_sender_repositories(put: PlannedPut) -> Iterator[Finding]:
         return
     for cluster in sorted(clusters or put.index.clusters(put.qmgr)):
         problem = repository_problem(put.index, put.qmgr, cluster)
-        if problem is not None:
+        if problem is not None and not problem.has_untried:
             yield _caveat(
                 put,
                 f"{put.qmgr} has no working channel to a full repository of {cluster}: "

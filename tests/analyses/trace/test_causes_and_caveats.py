@@ -211,6 +211,26 @@ def test_doubts_that_cannot_change_the_answer_are_left_out(ask, put):
     assert (found.warnings, found.notes[1:]) == ([], [])
 
 
+@pytest.mark.parametrize(("down", "is_cut_off"), [(["HUB"], False), (["HUB", "SPARE"], True)])
+def test_an_inactive_channel_to_the_other_repository_counts_as_working(
+    spark, tmp_path, down, is_cut_off
+):
+    scripts = {
+        "HUB": member("HUB", "ALTER QMGR REPOS(SHOP)", repository="TO.SPARE"),
+        "SPARE": member("SPARE", "ALTER QMGR REPOS(SHOP)"),
+        "STORE": member("STORE", "DEFINE QLOCAL(ORDERS) CLUSTER(SHOP)"),
+        "APP": member("APP"),
+    }
+    texts = [(f"{name}.mqsc", f"* Queue manager name: {name}{scripts[name]}") for name in scripts]
+    statuses = "".join(status(f"TO.{name}", name, "RETRYING") for name in down)
+    heading = "Starting MQSC for queue manager APP.\n     1 : DISPLAY CHSTATUS(*)"
+    texts.append(("APP.txt", f"{heading}{statuses}\n"))
+    lake = lake_of(spark, tmp_path / "lake", {"S": read_texts(texts).rows})
+
+    found = explain_cached(PlanCache(), lake, ExplainRequest("APP", "ORDERS"))
+    assert bool(found.warnings) == is_cut_off
+
+
 def test_a_snapshot_too_large_to_hold_gives_the_same_answers(lake, ask, monkeypatch):
     puts = [("CUT", "lower"), ("APP", "LOWER"), ("APP", "OUTER")]
     held = [ask(*put) for put in puts]
