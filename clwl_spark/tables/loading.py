@@ -171,6 +171,36 @@ OPEN_HANDLES: Final = Table(
         ),
     ),
 )
+CONNECTION_ID: Final = "connection_id"
+IS_BACKED_OUT: Final = "is_backed_out"
+CALL_SECOND: Final = "call_second"
+CALL_NUMBER: Final = "call_number"
+CALL_ORDER: Final = (CALL_SECOND, CALL_NUMBER)
+_CALL: Final = (
+    Column(CONNECTION_ID, "bigint", "Hash of the queue manager and the connection"),
+    Column(CALL_SECOND, "bigint", "Seconds since 1970; 0 = call_number is enough to order calls"),
+    Column(CALL_NUMBER, "bigint", "The record's sequence number, followed by the position in it"),
+)
+PENDING_PUTS: Final = Table(
+    "pending_puts",
+    "One row per traced put whose unit of work does not end in the same file",
+    (
+        *(replace(column, key=False) for column in MESSAGES.columns if column.name != c.PUT_SEQ),
+        *_CALL,
+        boolean(IS_BACKED_OUT, "True if another file backs it out, so that it is not a message"),
+        text(c.SOURCE, "Source of the record"),
+    ),
+)
+UNIT_ENDS: Final = Table(
+    "unit_ends",
+    "One row per series of a connection's commits, or of its backouts, in a file: the last call",
+    (
+        *_CALL,
+        Column("ended_at", "timestamp", "Time of the call; null = unknown"),
+        boolean(IS_BACKED_OUT, "True for a backout, and false for a commit"),
+        LOAD,
+    ),
+)
 LOAD_REJECTS: Final = Table(
     "load_rejects",
     "One row per record that could not be loaded",

@@ -20,6 +20,7 @@ from clwl_spark.tables import (
     MESSAGES,
     OBSERVED_COUNTS,
     OBSERVED_ROUTES,
+    PENDING_PUTS,
     REPEATED_PUTS,
     STATUS_EVENTS,
 )
@@ -28,6 +29,7 @@ from clwl_spark.tables import loading as t
 from clwl_spark.traffic.records.counters import FROM, TO
 
 _PERIOD_COLUMNS: Final = {
+    PENDING_PUTS.name: (c.PUT_TIME, c.PUT_TIME),
     MESSAGES.name: (c.PUT_TIME, c.PUT_TIME),
     REPEATED_PUTS.name: (c.PUT_TIME, c.PUT_TIME),
     OBSERVED_ROUTES.name: (c.PUT_TIME, c.PUT_TIME),

@@ -39,6 +39,7 @@ from clwl_spark.traffic.linking.link import LinkCounts, link_files
 from clwl_spark.traffic.linking.stored import Corrections
 from clwl_spark.traffic.load_inputs import InputReader, Inputs
 from clwl_spark.traffic.model import (
+    OF_UNITS,
     QUOTED_VALUE,
     WHEN_WHOLE,
     CountedFrame,
@@ -97,7 +98,9 @@ from clwl_spark.traffic.writing import (
 )
 
 _REJECTS_IN_ERROR: Final = 3
-_COUNTED: Final = tuple(x for x in LOADED_TABLES if x != REPEATED_PUTS.name)
+_COUNTED: Final = tuple(
+    name for name in LOADED_TABLES if name not in (REPEATED_PUTS.name, *OF_UNITS)
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -482,7 +485,11 @@ def _deduplicate(
 
 def _files_without_rows(files: Sequence[LoadFile]) -> Iterator[PassedOver]:
     for file in files:
-        if file.needless and not any(file.rows):
+        has_effect = (
+            name not in OF_UNITS or pa.compute.any(rows[t.IS_BACKED_OUT]).as_py()
+            for name, rows in file.rows.items()
+        )
+        if file.needless and not any(has_effect):
             yield PassedOver(file.name, _explain_no_rows(file))
 
 

@@ -17,7 +17,14 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT
 from clwl_spark.mq.traffic.read import RejectedRecord
-from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, REPEATED_PUTS, SIGHTINGS
+from clwl_spark.tables import (
+    MESSAGES,
+    OBSERVED_ROUTES,
+    PENDING_PUTS,
+    REPEATED_PUTS,
+    SIGHTINGS,
+    UNIT_ENDS,
+)
 from clwl_spark.tables.columns import PUT_SEQ, PUT_TIME, QMGR
 from clwl_spark.tables.loading import COPIES
 from clwl_spark.tables.timestamps import from_epoch_micros
@@ -39,6 +46,8 @@ QUOTED_VALUE: Final = re.compile(r"'[^']*'|\"[^\"]*\"")
 """Matches a value that a reject's reason or a warning quotes from a file."""
 WHEN_WHOLE: Final = "it is taken when it is whole"
 """Ends the reason of a reject that may be completed later. Lakes store it, so keep it."""
+OF_UNITS: Final = (UNIT_ENDS.name, PENDING_PUTS.name)
+"""The tables that join units of work across files. Their rows do not count as records."""
 _ROW: Final = "\0row"
 _APPENDED: Final = ({MESSAGES.name, REPEATED_PUTS.name, SIGHTINGS.name}, {OBSERVED_ROUTES.name})
 """Append-only tables, in which a row loaded twice is stored twice, grouped by kind of row."""
@@ -185,7 +194,11 @@ class LoadFile:
 
     def find_times(self) -> None:
         """Set `times`. For a large table that takes a query, so it is done only for its rejects."""
-        parts = [RecordTimes.of_rows(table, rows) for table, rows in self.rows.items()]
+        parts = [
+            RecordTimes.of_rows(table, rows)
+            for table, rows in self.rows.items()
+            if table not in OF_UNITS
+        ]
         for rows in self.frames.values():
             if self.rejects and rows.num_rows:
                 time = F.unix_micros(PUT_TIME)
@@ -304,7 +317,8 @@ class LoadFile:
                     for at, part in table_slices(rows)
                 ),
             )
-            self.outside += rows.num_rows - within.num_rows
+            if name not in OF_UNITS:
+                self.outside += rows.num_rows - within.num_rows
             new = self._drop_loaded_before(name, within)
             kept_rows[name] = new[_ROW].to_numpy()
             self.rows[name] = new.drop_columns([_ROW])

@@ -20,14 +20,15 @@ from clwl_spark.mq.traffic.read import RejectedRecord
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, SIGHTINGS
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.loading import IS_BACKED_OUT
 from clwl_spark.traffic.ledger import TimeBounds
 from clwl_spark.traffic.linking.handles import stored_opens, with_opens
 from clwl_spark.traffic.model import LoadFile, interrupted_loads
 from clwl_spark.traffic.overlap import IDENTITY, read_rows_in_period, suspected_repeats
 from clwl_spark.traffic.records import operations as o
+from clwl_spark.traffic.records.operations import FILE
 from clwl_spark.traffic.records.parts import FilePart, RecordedRows, loaded_trace_parts, read_parts
 from clwl_spark.traffic.records.trace_puts import (
-    FILE,
     SCHEMA,
     ActivityRows,
     as_messages,
@@ -218,8 +219,8 @@ def _spool_operations(spool: TableSpool, part: FilePart, operations: pa.Table) -
 
 
 def _opens_and_closes(operations: pa.Table) -> pa.Table:
-    """Return the MQOPENs, MQCLOSEs and ends of units of work that succeeded."""
-    is_mark = pc.less(operations[o.KIND], OperationKind.PUT.value)
+    """Return the MQOPENs and MQCLOSEs that succeeded."""
+    is_mark = pc.is_in(operations[o.KIND], pa.array([OperationKind.OPEN, OperationKind.CLOSE]))
     is_good = pc.equal(pc.fill_null(operations["reasoncode"], 0), 0)
     return operations.filter(pc.and_(is_mark, is_good))
 
@@ -267,10 +268,21 @@ def add_traced_puts(
         _add_new_traced_rows(file, trace, in_lake, messages, routes)
     for number, line, text, reason in trace.refused:
         files[number].add_rejects([RejectedRecord(line, text, reason)])
+    _add_units(files, trace)
     repeated = int(trace.repeated.sum()) + sum(
         int(np.count_nonzero(x)) for x in (in_lake.messages, in_lake.failures)
     )
     return TraceNotes(repeated, trace.unopened, trace.set_back), trace.opens
+
+
+def _add_units(files: Sequence[LoadFile], trace: ActivityRows) -> None:
+    for name, rows in trace.units.items():
+        numbers = rows[FILE].to_numpy()
+        for number in np.unique(numbers).tolist():
+            own = rows_where(rows.drop_columns(FILE), numbers == number)
+            # A commit must not make a file usable whose puts were all rejected.
+            if files[number].has_valid_content or pc.any(own[IS_BACKED_OUT]).as_py():
+                append_rows(files[number], name, own)
 
 
 def _with_stored_opens(lake: Lake, trace: ActivityRows) -> ActivityRows:

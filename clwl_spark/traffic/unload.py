@@ -31,9 +31,11 @@ from clwl_spark.tables import (
     LOADS,
     MESSAGES,
     OBSERVED_ROUTES,
+    PENDING_PUTS,
     REPEATED_PUTS,
     RUNS,
     SIGHTINGS,
+    UNIT_ENDS,
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
@@ -41,6 +43,7 @@ from clwl_spark.tables.timestamps import DAY, format_timestamp, from_epoch_micro
 from clwl_spark.traffic.delta_tables import separate_delta_tables, version_hashes
 from clwl_spark.traffic.identity import identifying_bytes
 from clwl_spark.traffic.ledger import current_loads, prefix_hashes
+from clwl_spark.traffic.linking.backouts import apply_backouts
 from clwl_spark.traffic.linking.link import link_loads
 from clwl_spark.traffic.numbering import PREFIXED
 from clwl_spark.traffic.overlap import IDENTITY
@@ -137,9 +140,10 @@ def _unload_rows(
             else changing_messages(lake, from_epoch_micros(first), reason)
         ):
             _remove_rows(lake, ids, staying if replaced else None, heirs)
+        apply_backouts(lake)
         problems.delete(problems.of_loads(ids))
         _mark_unloaded(lake, rows, others)
-        if any(x[c.TABLE] == SIGHTINGS.name for x in rows):
+        if any(row[c.TABLE] in (SIGHTINGS.name, UNIT_ENDS.name) for row in rows):
             needs_restate |= bool(stale_causes(lake))
         needs_restate = needs_restate or bool(unapplied_records(lake))
     unchanged = sorted({x[c.TABLE] for x in rows if x[t.ROWS]} - {*WITH_LOAD_ID})
@@ -308,9 +312,8 @@ def _remove_rows(
 
     Those that another loaded file also supplied are first reassigned to it.
     """
-    tables = [
-        x for x in (OBSERVED_ROUTES, MESSAGES, SIGHTINGS, REPEATED_PUTS) if lake.exists(x.name)
-    ]
+    loaded = (PENDING_PUTS, UNIT_ENDS, OBSERVED_ROUTES, MESSAGES, SIGHTINGS, REPEATED_PUTS)
+    tables = [table for table in loaded if lake.exists(table.name)]
     lake.create([*tables, LOADS])
     _announce_failures(lake, ids)
     if staying is not None:

@@ -42,9 +42,10 @@ from clwl_spark.traffic.ledger import (
     load_transaction,
     read_loaded_contents,
 )
+from clwl_spark.traffic.linking.backouts import apply_backouts
 from clwl_spark.traffic.linking.link import link_loads
 from clwl_spark.traffic.linking.precedence import prefer_records
-from clwl_spark.traffic.model import CountedFrame, FileOptions, LoadFile
+from clwl_spark.traffic.model import OF_UNITS, CountedFrame, FileOptions, LoadFile
 from clwl_spark.traffic.records.counters import (
     FROM,
     TO,
@@ -184,11 +185,17 @@ def keep_last_per_key(rows: pa.Table, name: str) -> pa.Table:
 
 LOADED_TABLES: Final = (
     OBSERVED_ROUTES.name, OBSERVED_COUNTS.name, COUNTER_READINGS.name, STATUS_EVENTS.name,
-    CONFIG_EVENTS.name, REPEATED_PUTS.name, SIGHTINGS.name, MESSAGES.name,
+    CONFIG_EVENTS.name, *OF_UNITS, REPEATED_PUTS.name, SIGHTINGS.name, MESSAGES.name,
 )  # fmt: skip
 """The tables that a load writes, in order: counts before the readings that they come from."""
-WITH_LOAD_ID: Final = (OBSERVED_ROUTES.name, REPEATED_PUTS.name, SIGHTINGS.name, MESSAGES.name)
-_LINKED: Final = (REPEATED_PUTS.name, MESSAGES.name)
+WITH_LOAD_ID: Final = (
+    OBSERVED_ROUTES.name,
+    *OF_UNITS,
+    REPEATED_PUTS.name,
+    SIGHTINGS.name,
+    MESSAGES.name,
+)
+_LINKED: Final = (*OF_UNITS, REPEATED_PUTS.name, MESSAGES.name)
 """A load of these tables is finished only when its puts are linked with the stored ones."""
 _NOT_DERIVED: Final = SyntheticPuts(pa.table({}), {})
 _GONE: Final = "_gone"
@@ -252,6 +259,8 @@ def _link_written(lake: Lake, files: Sequence[LoadFile]) -> None:
     large = [file.load_id for file in files if file.frames]
     if large:
         link_loads(lake, large)
+    if any(name in OF_UNITS for file in files for name in file.rows):
+        apply_backouts(lake)
 
 
 def finish_killed_loads(lake: Lake) -> None:
@@ -267,6 +276,7 @@ def finish_killed_loads(lake: Lake) -> None:
     if records.num_rows:
         prefer_records(lake, records.cast(lake.arrow_schema(REPEATED_PUTS.name)))
     link_loads(lake, load_ids)
+    apply_backouts(lake)
     lake.create([LOADS])
     _write_loads(lake, [{**load, c.LOADED_AT: datetime.now(UTC)} for load in written])
 

@@ -122,6 +122,8 @@ _EXPIRED_BY: Final = {
     "messages": c.PUT_TIME,
     "repeated_puts": c.PUT_TIME,
     "sightings": c.PUT_TIME,
+    "pending_puts": c.PUT_TIME,
+    "unit_ends": "ended_at",
     "open_handles": "opened_at",
     "observed_routes": c.PUT_TIME,
     "observed_counts": "from_time",

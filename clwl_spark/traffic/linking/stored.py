@@ -142,11 +142,11 @@ class Corrections:
             lake.create(tables)
             since = min(pc.min(x[c.PUT_TIME]).as_py() for x in changed)
             with changing_messages(lake, since, "records of other queue managers were linked"):
-                _update(lake, MESSAGES, self.rerouted, _KEY)
-                self._add(lake, pending)
+                update_rows(lake, MESSAGES, self.rerouted, _KEY)
+                add_messages(lake, self.added, pending)
                 self._remove(lake)
         key = (*IDENTITY, t.POSITION)
-        _update(lake, SIGHTINGS, self.sightings.select([*key, *LINK]), key)
+        update_rows(lake, SIGHTINGS, self.sightings.select([*key, *LINK]), key)
 
     def _remove(self, lake: Lake) -> None:
         if count := self.removed.num_rows:
@@ -154,33 +154,35 @@ class Corrections:
             marked = with_columns(
                 self.removed.select(_KEY), {t.LOAD_ID: pa.repeat(_SUPERSEDED, count)}
             )
-            _update(lake, MESSAGES, marked, _KEY)
+            update_rows(lake, MESSAGES, marked, _KEY)
             lake.delete(MESSAGES.name, t.LOAD_ID, _SUPERSEDED)
 
-    def _add(self, lake: Lake, pending: pa.Table | None) -> None:
-        if not (count := self.added.num_rows):
-            return
-        last = read_last_puts(lake, self.added[c.QMGR].unique().to_pylist())
-        if pending is not None:
-            ends = pending.group_by(c.QMGR).aggregate([(c.PUT_SEQ, "max"), (c.PUT_TIME, "max")])
-            for qmgr, number, time in map(dict.values, ends.to_pylist()):
-                before = last.get(qmgr, (0, 0))
-                last[qmgr] = (max(before[0], number), max(before[1], to_epoch_micros(time)))
-        rows = with_columns(self.added, {c.PUT_SEQ: pa.nulls(count, pa.int64())})
-        numbered = assign_put_seq(rows.select(MESSAGES.names), last)
-        if numbered.late:
-            mark_late(lake, numbered.late_times)
-        _set_put_seq(lake, numbered.rows)
-        lake.append(MESSAGES.name, numbered.rows)
+
+def add_messages(lake: Lake, puts: pa.Table, pending: pa.Table | None = None) -> None:
+    """Number puts after the stored and the `pending` messages, and store them."""
+    if not (count := puts.num_rows):
+        return
+    last = read_last_puts(lake, puts[c.QMGR].unique().to_pylist())
+    if pending is not None:
+        ends = pending.group_by(c.QMGR).aggregate([(c.PUT_SEQ, "max"), (c.PUT_TIME, "max")])
+        for qmgr, number, time in map(dict.values, ends.to_pylist()):
+            before = last.get(qmgr, (0, 0))
+            last[qmgr] = (max(before[0], number), max(before[1], to_epoch_micros(time)))
+    rows = with_columns(puts, {c.PUT_SEQ: pa.nulls(count, pa.int64())})
+    numbered = assign_put_seq(rows.select(MESSAGES.names), last)
+    if numbered.late:
+        mark_late(lake, numbered.late_times)
+    _set_put_seq(lake, numbered.rows)
+    lake.append(MESSAGES.name, numbered.rows)
 
 
 def _set_put_seq(lake: Lake, messages: pa.Table) -> None:
     """Copy the put_seq of some channels' puts to their observed routes."""
     key = (*IDENTITY, c.INBOUND_CHANNEL)
-    _update(lake, OBSERVED_ROUTES, messages.select([*key, c.PUT_SEQ]), key)
+    update_rows(lake, OBSERVED_ROUTES, messages.select([*key, c.PUT_SEQ]), key)
 
 
-def _update(lake: Lake, table: Table, rows: pa.Table, key: Sequence[str]) -> None:
+def update_rows(lake: Lake, table: Table, rows: pa.Table, key: Sequence[str]) -> None:
     if rows.num_rows:
         lake.update(table.name, frame_from_arrow(lake.spark, rows), {x: x for x in key})
 

@@ -37,6 +37,9 @@ BY_CLUSTER, TIME, IS_EXACT, OPENED_AT = "by_cluster", "time", "is_exact", "opene
 BY_SENDER, INBOUND, APPLICATION = "by_sender", "inbound_channel", "application"
 STARTED, CONTEXT = "started", "context"
 
+FILE: Final = "file"
+"""The column that is added to the operations, with the index of their file."""
+
 _NAME: Final = pa.dictionary(pa.int32(), pa.string())
 _TIMESTAMP: Final = pa.timestamp("us", tz="UTC")
 SCHEMA: Final = pa.schema(

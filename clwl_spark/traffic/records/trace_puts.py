@@ -7,7 +7,7 @@ Source: IBM MQ documentation, "Application activity trace message reference"; MQ
 """
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -19,18 +19,26 @@ from numpy.typing import NDArray
 from clwl_spark.mq.traffic.activity import OperationKind
 from clwl_spark.mq.traffic.records import REPLY_TYPES, hash_to_open_id
 from clwl_spark.mq.vocabulary import Bind, ObjectType, Reach, Via
-from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, OPEN_HANDLES
+from clwl_spark.tables import (
+    MESSAGES,
+    OBSERVED_ROUTES,
+    OPEN_HANDLES,
+    PENDING_PUTS,
+    UNIT_ENDS,
+    Table,
+)
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.loading import HANDLE_ID, LOAD_ID, OPENED_AT, RESOLVED
+from clwl_spark.tables.loading import HANDLE_ID, IS_BACKED_OUT, OPENED_AT, RESOLVED
 from clwl_spark.tables.normalize.spellings import OF_PUT1
 from clwl_spark.traffic.records import operations as o
 from clwl_spark.traffic.records.operations import (
+    FILE,
     Connections,
     find_duplicate_operations,
     int_column,
     run_starts,
 )
-from clwl_spark.traffic.records.units_of_work import UnitsOfWork
+from clwl_spark.traffic.records.units_of_work import UnitsOfWork, call_positions, describe_ends
 from clwl_spark.traffic.spool import (
     Gatherer,
     Longs,
@@ -45,7 +53,7 @@ from clwl_spark.traffic.spool import (
 
 _NONE: Final = -1
 _COLUMNS: Final = (
-    o.KIND, o.QMGR, o.CONNECTION, o.TIME, "hobj", "reasoncode", "openoptions", "putoptions",
+    o.KIND, o.QMGR, o.CONNECTION, o.TIME, "hobj", "reasoncode", "openoptions", "putoptions", FILE,
 )  # fmt: skip
 _HANDLE_KEY: Final = (o.QMGR, o.CONNECTION, "hobj")
 
@@ -67,7 +75,7 @@ class Handles:
     ids: Longs
     set_back: Counter[str]
     left_open: Longs
-    is_backed_out: Mask
+    units: UnitsOfWork
 
 
 def match_puts_to_opens(operations: pa.Table) -> Handles:
@@ -90,7 +98,7 @@ def match_puts_to_opens(operations: pa.Table) -> Handles:
         _assign_open_ids(operations, walk.opened, walk.left_open()),
         set_back,
         walk.left_open(),
-        walk.units.is_backed_out,
+        walk.units,
     )
 
 
@@ -240,8 +248,6 @@ def ids_without_open(operations: pa.Table, rows: Longs) -> list[int]:
     return [numbers[x] for x in keys]
 
 
-FILE: Final = "file"
-"""The column that is added to the operations, with the index of their file."""
 SCHEMA: Final = o.SCHEMA.append(pa.field(FILE, pa.int32()))
 
 _TOPICS: Final = ("Topic", "MQOT_TOPIC", "TOPIC", "8")
@@ -265,6 +271,7 @@ class ActivityRows:
         refused: (file, line, text, reason) of the rejected puts.
         repeated: for each file, its number of duplicate puts.
         backed_out: for each file, its number of puts that were backed out.
+        units: the rows of `pending_puts` and `unit_ends`, by table, with FILE.
         opens: rows of `open_handles`.
         unopened_handles: the open_ids of the puts whose MQOPEN is not in the trace.
         unopened: MQPUTs whose MQOPEN options, and so whose bind option, are unknown.
@@ -284,6 +291,7 @@ class ActivityRows:
     unopened_handles: list[int]
     unopened: int
     backed_out: Longs
+    units: Mapping[str, pa.Table]
     set_back: Counter[str]
 
 
@@ -319,6 +327,10 @@ class _TraceCollector:
         self._refused: list[tuple[int, int, str, str]] = []
         self._unopened = 0
         self._backed_out = np.zeros(len(files), dtype=np.int64)
+        self._units = {
+            table.name: TableSpool(table.arrow(table.names).append(SCHEMA.field(FILE)))
+            for table in (PENDING_PUTS, UNIT_ENDS)
+        }
         self._unopened_handles: set[int] = set()
         self._left_open = Gatherer(operations).take(handles.left_open)
 
@@ -327,20 +339,43 @@ class _TraceCollector:
         is_duplicate = self._handles.is_duplicate[start : start + part.num_rows]
         is_repeated_put = is_duplicate & (int_column(part, o.KIND) >= OperationKind.PUT)
         self._repeated += self._count_by_file(int_column(part, FILE)[is_repeated_put])
-        is_backed_out = self._handles.is_backed_out[start : start + part.num_rows]
+        is_backed_out = self._handles.units.is_backed_out[start : start + part.num_rows]
         self._backed_out += self._count_by_file(int_column(part, FILE)[is_backed_out])
         attempts = start + np.flatnonzero(~is_duplicate & ~is_backed_out & put_attempts(part))
         if len(attempts):
             self._add_attempts(part.take(pa.array(attempts - start)), attempts)
+        self._add_units(start, part)
 
-    def _add_attempts(self, puts: pa.Table, numbers: Longs) -> None:
-        """Convert traced puts and failed MQOPENs to rows of `messages` and `observed_routes`."""
+    def _add_units(self, start: int, part: pa.Table) -> None:
+        """Collect the puts that other files can back out, and the calls that decide theirs."""
+        units = self._handles.units
+        own = slice(start, start + part.num_rows)
+        pending = np.flatnonzero(units.is_pending[own] & ~part[o.BY_SENDER].to_numpy())
+        if len(pending):
+            puts = part.take(pending)
+            rows, _ = self._with_opens(puts, start + pending)
+            state = {IS_BACKED_OUT: units.is_backed_out[start + pending], **call_positions(puts)}
+            rows = with_columns(self._with_source(rows), state)
+            rows = rows.filter(rows[c.OBJECT_NAME].is_valid())
+            stored = as_rows_of(PENDING_PUTS, rows)
+            self._units[PENDING_PUTS.name].write(stored.append_column(FILE, rows[FILE]))
+        if units.is_last_end[own].any():
+            ends = part.filter(units.is_last_end[own])
+            stored = as_rows_of(UNIT_ENDS, describe_ends(ends))
+            self._units[UNIT_ENDS.name].write(stored.append_column(FILE, ends[FILE]))
+
+    def _with_opens(self, puts: pa.Table, numbers: Longs) -> tuple[pa.Table, pa.Table]:
+        """Return some puts combined with their MQOPENs, and those MQOPENs."""
         opened = self._handles.opened[numbers]
         opens = self._fetch_opens(opened)
         if (is_stale := _has_stale_open(puts, opens)).any():
             opened = np.where(is_stale, _NONE, opened)
             opens = self._fetch_opens(opened)
-        rows = _combine_puts_and_opens(puts, opens, self._open_ids(puts, opened))
+        return _combine_puts_and_opens(puts, opens, self._open_ids(puts, opened)), opens
+
+    def _add_attempts(self, puts: pa.Table, numbers: Longs) -> None:
+        """Convert traced puts and failed MQOPENs to rows of `messages` and `observed_routes`."""
+        rows, opens = self._with_opens(puts, numbers)
         is_put = int_column(puts, o.KIND) == OperationKind.PUT
         unopened = ~_is_not_null(opens["openoptions"]) & is_put & ~_is_not_null(puts[o.INBOUND])
         has_name, is_good = _is_not_null(rows[c.OBJECT_NAME]), int_column(puts, "reasoncode") == 0
@@ -350,7 +385,8 @@ class _TraceCollector:
         number = np.where(is_message, np.cumsum(is_message) - 1 + self._messages.rows, _NONE)
         done, routes_done = self._messages.rows, self._routes.rows
         self._messages.write(as_messages(slice_or_filter(rows, is_message)))
-        self._routes.write(self._as_observed_routes(slice_or_filter(rows, is_route)))
+        routes = self._with_source(slice_or_filter(rows, is_route))
+        self._routes.write(as_rows_of(OBSERVED_ROUTES, routes))
         is_exact = puts[o.IS_EXACT].to_numpy() | o.failed_opens(puts)
         self._is_exact[done : self._messages.rows] = is_exact[is_message]
         self._is_exact_route[routes_done : self._routes.rows] = is_exact[is_route]
@@ -384,14 +420,11 @@ class _TraceCollector:
             self._unopened_handles.update(ids[lone].tolist())
         return pa.array(ids, mask=~is_put)
 
-    def _as_observed_routes(self, rows: pa.Table) -> pa.Table:
-        """Shape traced puts as rows of `observed_routes`, with file:line as their source."""
+    def _with_source(self, rows: pa.Table) -> pa.Table:
+        """Give traced puts file:line as their source."""
         names = self._names.take(rows[FILE].combine_chunks())
         lines = rows[o.LINE].combine_chunks().cast(pa.string())
-        rows = rows.append_column(c.SOURCE, pc.binary_join_element_wise(names, lines, ":"))
-        rows = rows.append_column(LOAD_ID, pa.nulls(len(rows), pa.string()))
-        names = OBSERVED_ROUTES.names
-        return rows.select(names).cast(OBSERVED_ROUTES.arrow(names))
+        return rows.append_column(c.SOURCE, pc.binary_join_element_wise(names, lines, ":"))
 
     def result(self) -> ActivityRows:
         """Return all messages, destinations and rejects collected from the activity trace."""
@@ -408,6 +441,7 @@ class _TraceCollector:
             repeated=self._repeated,
             opens=_as_open_handles(self._left_open, self._handles.ids[self._handles.left_open]),
             backed_out=self._backed_out,
+            units={name: spool.table() for name, spool in self._units.items()},
             unopened_handles=sorted(self._unopened_handles),
             unopened=self._unopened,
             set_back=self._handles.set_back,
@@ -562,8 +596,12 @@ def _has_destination(rows: pa.Table) -> Mask:
 
 
 def as_messages(rows: pa.Table) -> pa.Table:
-    """Shape Arrow rows to the schema of the table `messages`; missing columns are null."""
-    schema = MESSAGES.arrow(MESSAGES.names)
+    return as_rows_of(MESSAGES, rows)
+
+
+def as_rows_of(table: Table, rows: pa.Table) -> pa.Table:
+    """Shape Arrow rows to a table's schema; missing columns are null."""
+    schema = table.arrow(table.names)
     cells = [
         rows[x.name].cast(x.type) if x.name in rows.column_names else pa.nulls(len(rows), x.type)
         for x in schema

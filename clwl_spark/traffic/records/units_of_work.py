@@ -7,8 +7,21 @@ import numpy as np
 import pyarrow as pa
 
 from clwl_spark.mq.traffic.activity import OperationKind
-from clwl_spark.traffic.records.operations import KIND, int_column, run_starts
-from clwl_spark.traffic.spool import Longs, Mask
+from clwl_spark.mq.traffic.records import hash_to_open_id
+from clwl_spark.tables.loading import CALL_NUMBER, CALL_SECOND, CONNECTION_ID, IS_BACKED_OUT
+from clwl_spark.tables.timestamps import SECOND
+from clwl_spark.traffic.records.operations import (
+    FILE,
+    IS_CONNECTION,
+    KIND,
+    PLACE,
+    SEQUENCE,
+    TIME,
+    Connections,
+    int_column,
+    run_starts,
+)
+from clwl_spark.traffic.spool import Longs, Mask, scratch_array
 
 _MQPMO_SYNCPOINT: Final = 0x2
 _MQRC_BACKED_OUT: Final = 2003
@@ -19,10 +32,15 @@ class UnitsOfWork:
 
     Attributes:
         is_backed_out: for each operation. A unit whose end is not in the trace counts as committed.
+        is_pending: it is a put whose unit does not end in the same file.
+        is_last_end: it is the last of a connection's consecutive commits, or backouts, in a file.
     """
 
     def __init__(self, operations: int) -> None:
         self.is_backed_out: Mask = np.zeros(operations, dtype=np.bool_)
+        self.is_pending: Mask = np.zeros(operations, dtype=np.bool_)
+        self.is_last_end: Mask = np.zeros(operations, dtype=np.bool_)
+        self._files = scratch_array(operations, np.int32)
         self._uncommitted: dict[int, list[Longs]] = defaultdict(list)
 
     def advance(self, part: pa.Table, rows: Longs, connections: Longs, is_new: Mask) -> None:
@@ -32,13 +50,19 @@ class UnitsOfWork:
         is_put = (kind >= OperationKind.PUT) & (reason == 0)
         is_put &= (int_column(part, "putoptions") & _MQPMO_SYNCPOINT) != 0
         is_commit = kind == OperationKind.COMMIT
-        backs_out = (kind == OperationKind.BACK) & (reason == 0)
-        backs_out |= is_commit & (reason == _MQRC_BACKED_OUT)
+        backs_out = _backs_out(part)
+        calls = np.flatnonzero(is_new & (is_put | is_commit | backs_out))
+        calls = calls[np.argsort(connections[calls], kind="stable")]
+        self._files[rows[calls]] = int_column(part, FILE)[calls]
+        self.is_pending[rows[calls]] = is_put[calls]
+
+        ends = calls[~is_put[calls]]
+        is_first = run_starts(connections[ends]) | run_starts(self._files[rows[ends]])
+        is_first |= run_starts(backs_out[ends].astype(np.int64))
+        self.is_last_end[rows[ends]] = np.roll(is_first, -1)
         if not (self._uncommitted or is_put.any()):
             return
 
-        calls = np.flatnonzero(is_new & (is_put | is_commit | backs_out))
-        calls = calls[np.argsort(connections[calls], kind="stable")]
         starts = np.flatnonzero(run_starts(connections[calls]))
         for own in np.split(calls, starts)[1:]:
             connection = int(connections[own[0]])
@@ -46,9 +70,43 @@ class UnitsOfWork:
             ends = own[~is_put[own]]
             if len(ends):
                 for earlier in self._uncommitted.pop(connection, ()):
-                    self.is_backed_out[earlier] = backs_out[ends[0]]
+                    self._end(earlier, rows[ends[:1]], backs_out[ends[:1]])
                 ended = puts[puts < ends[-1]]
-                self.is_backed_out[rows[ended]] = backs_out[ends[np.searchsorted(ends, ended)]]
+                following = ends[np.searchsorted(ends, ended)]
+                self._end(rows[ended], rows[following], backs_out[following])
                 puts = puts[len(ended) :]
             if len(puts):
                 self._uncommitted[connection].append(rows[puts])
+
+    def _end(self, puts: Longs, ends: Longs, backs_out: Mask) -> None:
+        self.is_backed_out[puts] = backs_out
+        self.is_pending[puts] = self._files[puts] != self._files[ends]
+
+
+def _backs_out(calls: pa.Table) -> Mask:
+    kind = int_column(calls, KIND)
+    reason = int_column(calls, "reasoncode")
+    backs_out: Mask = (kind == OperationKind.BACK) & (reason == 0)
+    backs_out |= (kind == OperationKind.COMMIT) & (reason == _MQRC_BACKED_OUT)
+    return backs_out
+
+
+def call_positions(calls: pa.Table) -> dict[str, Longs]:
+    """Return the columns that order a connection's calls across files."""
+    connections = Connections()
+    codes = connections.codes(calls)
+    ids = np.array([hash_to_open_id(*name) for name in connections.names], np.int64)
+    # Only puts have exact times, and sequence numbers restart when a thread connects again.
+    seconds = calls[TIME].cast(pa.int64()).fill_null(0).to_numpy() // SECOND
+    return {
+        CONNECTION_ID: ids[codes],
+        CALL_SECOND: np.where(calls[IS_CONNECTION], 0, seconds),
+        CALL_NUMBER: (int_column(calls, SEQUENCE) << 32) | int_column(calls, PLACE),
+    }
+
+
+def describe_ends(ends: pa.Table) -> pa.Table:
+    """Return the columns of `unit_ends` that some commits and backouts supply."""
+    return pa.table(
+        {**call_positions(ends), "ended_at": ends[TIME], IS_BACKED_OUT: _backs_out(ends)}
+    )

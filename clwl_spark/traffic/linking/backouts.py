@@ -1,0 +1,149 @@
+"""Apply the end of a unit of work to the puts of other files, whichever is loaded first.
+
+A row of `pending_puts` is decided by its connection's next row in `unit_ends`. It keeps the whole
+put, so that the message can return if the backout is unloaded. Source: SEMANTICS P84.
+"""
+
+from bisect import bisect_right
+from collections import defaultdict
+from collections.abc import Sequence
+from operator import itemgetter
+from typing import Final
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyspark.sql import functions as F
+
+from clwl_spark.pipeline.ledger.staleness import changing_messages
+from clwl_spark.rows import Row
+from clwl_spark.spark.frames import to_arrow
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import (
+    MESSAGES,
+    OBSERVED_ROUTES,
+    PENDING_PUTS,
+    REPEATED_PUTS,
+    SIGHTINGS,
+    UNIT_ENDS,
+    Table,
+)
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.loading import (
+    CALL_ORDER,
+    CONNECTION_ID,
+    IS_BACKED_OUT,
+    LOAD_ID,
+    POSITION,
+    RESOLVED,
+)
+from clwl_spark.traffic.linking.handles import stored_opens, with_opens
+from clwl_spark.traffic.linking.link import link_loads
+from clwl_spark.traffic.linking.matching import own_hops
+from clwl_spark.traffic.linking.stored import add_messages, update_rows
+from clwl_spark.traffic.overlap import IDENTITY
+from clwl_spark.traffic.record_files import is_in_lake
+from clwl_spark.traffic.records.trace_puts import as_rows_of
+from clwl_spark.traffic.spool import with_columns
+
+_TABLES: Final = (OBSERVED_ROUTES, SIGHTINGS, MESSAGES)
+_LEAVING: Final = "backed-out"
+"""The load_id of the rows that are about to be deleted."""
+_position = itemgetter(*CALL_ORDER)
+_identity = itemgetter(*IDENTITY)
+
+
+def apply_backouts(lake: Lake) -> None:
+    """Remove the stored puts that were backed out, and restore those that no longer are."""
+    if not (lake.exists(PENDING_PUTS.name) and lake.exists(UNIT_ENDS.name)):
+        return
+    changed = _changed_puts(lake)
+    if not changed.num_rows:
+        return
+
+    tables = [table for table in _TABLES if lake.exists(table.name)]
+    lake.check_writable([table.name for table in tables], deletes=True)
+    lake.create(tables)
+    first = pc.min(changed[c.PUT_TIME]).as_py()
+    with changing_messages(lake, first, "another trace shows how a unit of work ended"):
+        _remove(lake, changed.filter(pc.field(IS_BACKED_OUT)), tables)
+        _restore(lake, changed.filter(~pc.field(IS_BACKED_OUT)))
+    # This comes last, so that a retry after a kill finds the same changes.
+    key = (*IDENTITY, CONNECTION_ID)
+    update_rows(lake, PENDING_PUTS, changed.select([*key, IS_BACKED_OUT]), key)
+
+
+def _changed_puts(lake: Lake) -> pa.Table:
+    """Return the pending puts whose `is_backed_out` is out of date, with its new value."""
+    schema = lake.arrow_schema(PENDING_PUTS.name)
+    pending = lake.read(PENDING_PUTS.name)
+    ends = lake.read(UNIT_ENDS.name)
+    connections = ends.where(IS_BACKED_OUT).select(CONNECTION_ID)
+    connections = connections.union(pending.where(IS_BACKED_OUT).select(CONNECTION_ID))
+    affected = pending.join(connections, CONNECTION_ID, "left_semi")
+    puts = to_arrow(affected).to_pylist()
+    if not puts:
+        return schema.empty_table()
+
+    ends = ends.join(affected.select(CONNECTION_ID), CONNECTION_ID, "left_semi")
+    ends_of = defaultdict(list)
+    for end in sorted(to_arrow(ends).to_pylist(), key=_position):
+        ends_of[end[CONNECTION_ID]].append(end)
+
+    # Deleting a put that a table of puts lists too would lose it when the trace is unloaded.
+    repeats = lake.read_or_empty(REPEATED_PUTS.name)
+    repeats = repeats.where(F.isnull(c.RECORDED_QMGR) & F.isnull(c.RECORDED_CONTEXT))
+    repeats = repeats.join(affected.select(*IDENTITY), list(IDENTITY), "left_semi")
+    repeats = repeats.join(pending.select(LOAD_ID), LOAD_ID, "left_anti")
+    listed = set(map(_identity, to_arrow(repeats).to_pylist()))
+
+    changed = {}
+    for put in puts:
+        is_gone = _is_backed_out(put, ends_of[put[CONNECTION_ID]]) and _identity(put) not in listed
+        if is_gone != put[IS_BACKED_OUT]:
+            changed[_identity(put)] = put | {IS_BACKED_OUT: is_gone}
+    return pa.Table.from_pylist(list(changed.values()), schema)
+
+
+def _is_backed_out(put: Row, ends: Sequence[Row]) -> bool:
+    following = bisect_right(ends, _position(put), key=_position)
+    return following < len(ends) and ends[following][IS_BACKED_OUT]
+
+
+def _remove(lake: Lake, puts: pa.Table, tables: Sequence[Table]) -> None:
+    if not puts.num_rows:
+        return
+    marked = with_columns(puts.select(IDENTITY), {LOAD_ID: pa.repeat(_LEAVING, puts.num_rows)})
+    for table in tables:
+        update_rows(lake, table, marked, IDENTITY)
+    link_loads(lake, [_LEAVING], are_leaving=True)
+    for table in tables:
+        lake.delete(table.name, LOAD_ID, _LEAVING)
+
+
+def _restore(lake: Lake, puts: pa.Table) -> None:
+    if not puts.num_rows:
+        return
+    puts = with_opens(puts, stored_opens(lake, puts[c.OPEN_ID].drop_null().to_pylist()))
+    derived = {
+        c.RECORDED_ROUTE: own_hops(puts),
+        c.DEST_QMGR: puts[c.RECORDED_QMGR],
+        RESOLVED: puts[c.RECORDED_OBJECT],
+        c.XMITQ: puts[c.RECORDED_XMITQ],
+        c.REASON: np.zeros(puts.num_rows, np.int32),
+        POSITION: np.arange(puts.num_rows),
+    }
+    puts = with_columns(puts, derived)
+    has_route = pc.field(RESOLVED).is_valid() | pc.field(c.DEST_QMGR).is_valid()
+    by_channel = pc.field(c.INBOUND_CHANNEL).is_valid()
+
+    lake.create(_TABLES)
+    for table, belongs in ((OBSERVED_ROUTES, has_route), (SIGHTINGS, by_channel)):
+        lake.append(table.name, _missing_rows(lake, table, puts.filter(belongs)))
+    add_messages(lake, _missing_rows(lake, MESSAGES, puts.filter(~by_channel)))
+    link_loads(lake, puts[LOAD_ID].unique().to_pylist())
+
+
+def _missing_rows(lake: Lake, table: Table, puts: pa.Table) -> pa.Table:
+    is_stored = is_in_lake(lake, table.name, puts.select(IDENTITY), np.arange(puts.num_rows))
+    return as_rows_of(table, puts.filter(~is_stored))
