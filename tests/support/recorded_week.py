@@ -213,6 +213,7 @@ class Tracer:
         self._sequence[connection] += 1
         if "inbound" in first:
             kind = "Clusrcvr" if first["via"] == "CLUSTER" else "Receiver"
+            kind = first.get("channel_type", kind)
             head |= {"applName": "amqrmppa", "channelName": first["inbound"], "channelType": kind}
         if layout == "amqsact":
             head["correlId"] = f"AMQC{first['qmgr']:12}".encode().hex() + f"{connection:016x}"

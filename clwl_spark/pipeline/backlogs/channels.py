@@ -15,7 +15,6 @@ from clwl_spark.paths.model import Ending
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.queues import max_depth
 from clwl_spark.paths.root_causes import at_root
-from clwl_spark.pipeline.backlogs.crossings import Crossings
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.snapshot_paths import SENDER_STATUS, SnapshotPaths, Subject
 from clwl_spark.rows import Row
@@ -31,6 +30,9 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import AT_QMGR
 from clwl_spark.tables.timestamps import FIRST, SECOND
+
+Crossings = Mapping[tuple[str, str], Sequence[int]]
+"""(sending queue manager, channel) -> some times at which it delivered a message."""
 
 DOWN: Final = tuple(x for x, y in STATUS_TIERS.items() if y >= TIER_OF_WAITING)
 DEFAULT_BATCHSZ: Final = 50

@@ -1,33 +1,160 @@
-"""When MQ recorded a message beyond a channel, which shows that the channel ran (P65)."""
+"""When MQ recorded a message beyond a channel, which shows that the channel ran (P65, P95)."""
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from typing import Final
 
+from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
+from clwl_spark.pipeline.backlogs.channels import Crossings
+from clwl_spark.pipeline.backlogs.corrections.model import BETWEEN_FIELDS, BETWEEN_PUTS, MAX_SKEW
+from clwl_spark.pipeline.counts.recount import bucket_start
 from clwl_spark.spark.frames import is_known_empty
+from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import SIGHTINGS
+from clwl_spark.store.time_ranges import END, TimeRanges
+from clwl_spark.tables import HOPS, SIGHTINGS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.counts import BUCKET
-from clwl_spark.tables.loading import PREVIOUS_QMGR
+from clwl_spark.tables.backlogs import (
+    DOWN_SINCE,
+    HELD_COUNTS,
+    HELD_PATH_ID,
+    HELD_PATHS,
+    LEFT_AT,
+    NEXT_QMGR,
+    REACHED_AT,
+    WAIT_CHANNEL,
+    WAIT_END,
+    WaitEnd,
+)
+from clwl_spark.tables.counts import BUCKET, FIRST_PUT
+from clwl_spark.tables.hops import AT_QMGR
+from clwl_spark.tables.loading import AMBIGUOUS, ORIGIN_TIME, PREVIOUS_QMGR, PREVIOUS_TIME
+from clwl_spark.tables.timestamps import MINUTE
 
-Crossings = Mapping[tuple[str, str], Sequence[int]]
-"""(sending queue manager, channel) -> some times at which it delivered a message."""
+CROSSED: Final = "crossed"
+"""The waits of a message that crossings end, as text for `Crossing.parse`."""
+CROSSED_AT: Final = "crossed_at"
+_LINK: Final = [AT_QMGR, WAIT_CHANNEL, NEXT_QMGR]
+_SINCE: Final = "since"
 
 
 def recorded_crossings(lake: Lake, since: int) -> Crossings:
     """Return each channel's first and last recorded message of every ten minutes from a time on."""
-    if not lake.exists(SIGHTINGS.name):
+    rows = _crossings(lake, since)
+    if rows is None:
         return {}
-    sightings = lake.read_from(SIGHTINGS.name, {c.PUT_TIME: since})
-    if is_known_empty(sightings):
-        return {}
-    channel = [PREVIOUS_QMGR, c.INBOUND_CHANNEL]
-    time = F.unix_micros(c.PUT_TIME)
-    linked = sightings.dropna(subset=channel).withColumn("bucket", F.floor(time / BUCKET))
-    buckets = linked.groupBy(*channel, "bucket").agg(F.min(time), F.max(time))
+    buckets = rows.groupBy(
+        AT_QMGR, WAIT_CHANNEL, F.floor(F.col(CROSSED_AT) / BUCKET).alias("bucket")
+    )
     crossings: dict[tuple[str, str], list[int]] = defaultdict(list)
-    for qmgr, name, _, first, last in buckets.collect():
+    for qmgr, name, _, first, last in buckets.agg(F.min(CROSSED_AT), F.max(CROSSED_AT)).collect():
         crossings[qmgr, name] += [first, last]
     return dict(crossings)
+
+
+def first_crossed_put(lake: Lake, since: int) -> int | None:
+    """Return the earliest put whose stored wait the crossings from a time on can end."""
+    counts = lake.read_or_empty(HELD_COUNTS.name)
+    crossings = None if is_known_empty(counts) else _crossings(lake, since)
+    if crossings is None:
+        return None
+    periods = crossings.groupBy(*_LINK).agg(
+        F.min(CROSSED_AT).alias("first"), F.max(CROSSED_AT).alias("last")
+    )
+    waits = _waits(lake).join(periods, _LINK)
+    waits = waits.where((F.col("last") >= F.col(_SINCE)) & _ends_wait(F.col("first")))
+    puts = counts.join(waits, HELD_PATH_ID, "left_semi")
+    first: int | None = puts.agg(F.min(F.unix_micros(FIRST_PUT))).collect()[0][0]
+    return first
+
+
+def crossed_messages(lake: Lake, held: DataFrame, key: str, since: int) -> DataFrame | None:
+    """Return `key`, put_time, CROSSED and CROSSED_AT of the held messages whose channel ran."""
+    crossings = _crossings(lake, since)
+    if crossings is None:
+        return None
+    waits = _waits(lake).join(held.select(key, c.PUT_TIME, HELD_PATH_ID), HELD_PATH_ID)
+    outages = waits.groupBy(*_LINK, _SINCE).agg(F.max(LEFT_AT).alias(LEFT_AT))
+    crossed_at = F.col(CROSSED_AT)
+    crossings = outages.join(crossings, _LINK).where(
+        (crossed_at >= F.col(_SINCE)) & _ends_wait(crossed_at)
+    )
+    crossings = _without_detours(lake, checkpoint(crossings, on_disk=True))
+    if crossings is None:
+        return None
+
+    # Sorting both together finds each wait's next crossing, which a join would do quadratically.
+    waits = waits.withColumn(_SINCE, F.greatest(_SINCE, F.unix_micros(c.PUT_TIME)))
+    times = crossings.select(*_LINK, CROSSED_AT, crossed_at.alias(_SINCE))
+    later = Window.partitionBy(*_LINK).orderBy(F.desc(_SINCE))
+    both = waits.unionByName(times, allowMissingColumns=True)
+    ended = both.withColumn(CROSSED_AT, F.min(CROSSED_AT).over(later))
+    ended = ended.where(F.isnotnull(key) & _ends_wait(crossed_at))
+
+    is_late = crossed_at - F.unix_micros(F.coalesce(REACHED_AT, c.PUT_TIME)) > MAX_SKEW
+    until = F.when(
+        is_late, bucket_start(F.timestamp_micros(crossed_at), MINUTE) + MINUTE
+    ).otherwise(0)
+    text = F.concat_ws(BETWEEN_FIELDS, *_LINK, until.cast("string"))
+    messages = ended.groupBy(key, c.PUT_TIME).agg(
+        F.array_join(F.sort_array(F.collect_set(text)), BETWEEN_PUTS).alias(CROSSED),
+        F.timestamp_micros(F.max(CROSSED_AT)).alias(CROSSED_AT),
+    )
+    return checkpoint(messages, on_disk=True)
+
+
+def _crossings(lake: Lake, since: int) -> DataFrame | None:
+    """Return the link, time and message of each sighting whose sender is known."""
+    if not lake.exists(SIGHTINGS.name):
+        return None
+    sightings = lake.read_times(SIGHTINGS.name, TimeRanges.of([(since, END)]))
+    if is_known_empty(sightings):
+        return None
+    # A forwarded publication has no previous put. Its new ID names the queue manager that made it.
+    issuer = F.regexp_extract(F.hex(c.MESSAGE_ID), "^414D5120((?:[2-7][0-9A-F]){12})", 1)
+    is_forwarded = F.col(c.OBJECT_NAME) == "SYSTEM.INTER.QMGR.PUBS"
+    publisher = F.when(is_forwarded, F.rtrim(F.unhex(issuer).cast("string")))
+    return sightings.select(
+        F.coalesce(PREVIOUS_QMGR, publisher).alias(AT_QMGR),
+        F.col(c.INBOUND_CHANNEL).alias(WAIT_CHANNEL),
+        F.col(c.QMGR).alias(NEXT_QMGR),
+        F.greatest(F.unix_micros(c.PUT_TIME), F.unix_micros(PREVIOUS_TIME)).alias(CROSSED_AT),
+        c.MESSAGE_ID,
+        ORIGIN_TIME,
+        AMBIGUOUS,
+    ).dropna(subset=_LINK)
+
+
+def _waits(lake: Lake) -> DataFrame:
+    """Return the waits that end when their channel runs, and from when a crossing shows that."""
+    is_sent = F.isnull(WAIT_END) | (F.col(WAIT_END) == WaitEnd.SENT.value)
+    waits = lake.read_or_empty(HELD_PATHS.name).where(F.isnotnull(DOWN_SINCE) & is_sent)
+    since = F.greatest(F.unix_micros(DOWN_SINCE) + MAX_SKEW, F.unix_micros(REACHED_AT))
+    left_at = F.coalesce(F.unix_micros(LEFT_AT), F.lit(END))
+    return waits.select(
+        HELD_PATH_ID, *_LINK, REACHED_AT, since.alias(_SINCE), left_at.alias(LEFT_AT)
+    )
+
+
+def _ends_wait(time: Column) -> Column:
+    return time < F.col(LEFT_AT) - MAX_SKEW
+
+
+def _without_detours(lake: Lake, crossings: DataFrame) -> DataFrame | None:
+    """Drop the messages that can have come from another sender; None if there were none at all.
+
+    All senders share a cluster channel's name, and a gateway without records leaves no link.
+    """
+    put_time = F.coalesce(F.unix_micros(ORIGIN_TIME), CROSSED_AT)
+    ((first,),) = crossings.agg(F.min(put_time)).collect()
+    if first is None:
+        return None
+    hops = lake.read_times(HOPS.name, TimeRanges.of([(first, END)])).where(F.col(c.XMITQ) != "")
+    hops = hops.withColumnRenamed(c.PUT_TIME, ORIGIN_TIME)
+    message = [c.MESSAGE_ID, ORIGIN_TIME]
+    gateways = hops.select(*message, F.col(AT_QMGR).alias(c.DEST_QMGR))
+    indirect = hops.select(*message, AT_QMGR, c.DEST_QMGR).join(gateways, gateways.columns)
+    rows = crossings.where(~F.coalesce(AMBIGUOUS, F.lit(False)))
+    rows = rows.join(indirect, [*message, AT_QMGR], "left")
+    return rows.where(F.coalesce(c.DEST_QMGR, NEXT_QMGR) == F.col(NEXT_QMGR))

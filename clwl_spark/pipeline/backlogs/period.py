@@ -17,8 +17,7 @@ import pyarrow.compute as pc
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import Disposition, Persistence
 from clwl_spark.paths.channels import Link
-from clwl_spark.pipeline.backlogs.channels import DOWN, ChannelHistory, captured_backlogs
-from clwl_spark.pipeline.backlogs.crossings import Crossings
+from clwl_spark.pipeline.backlogs.channels import DOWN, ChannelHistory, Crossings, captured_backlogs
 from clwl_spark.pipeline.backlogs.model import Backlog, Traits
 from clwl_spark.pipeline.backlogs.routes import RouteCatalog, moves_away
 from clwl_spark.routing.hops import HopReader

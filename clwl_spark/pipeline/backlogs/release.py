@@ -331,8 +331,7 @@ def _replace_from(
             waits = _unsettled_waits(lake, since, put_before=since)
         held = _follow(lake, rule_set, waits, _read_traffic(lake, paths, since))
 
-    days = [times & TimeRanges.of([(day, day + DAY)]) for day in recorded_days(lake, since)]
-    held, results, path_rows = correct_messages(lake, rule_set, days, paths, held)
+    held, results, path_rows = correct_messages(lake, rule_set, since, paths, held)
     _store_paths(lake, path_rows)
     replaces_held = held is not None or has_stored
     replaces_results = results is not None or _has_results(lake, times)

@@ -14,15 +14,13 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.mq.vocabulary import ObjectType
-from clwl_spark.pipeline.backlogs.corrections.model import MAX_SKEW
+from clwl_spark.pipeline.backlogs.corrections.model import MAX_SKEW, MAX_TRANSIT
 from clwl_spark.tables import MESSAGES, SIGHTINGS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
 from clwl_spark.tables.timestamps import DAY
 from clwl_spark.traffic.spool import Longs, Mask
 
-MAX_TRANSIT: Final = 14 * DAY
-"""How long a message may take from one recorded put to the next."""
 LINK: Final = (t.ORIGIN_QMGR, t.ORIGIN_TIME, t.PREVIOUS_QMGR, t.PREVIOUS_TIME, t.AMBIGUOUS)
 EVIDENCE: Final = MESSAGES.arrow((
     c.PUT_TIME, c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.RECORDED_QMGR, c.RECORDED_OBJECT,

@@ -9,7 +9,7 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.pipeline.backlogs.corrections.model import MAX_SKEW
+from clwl_spark.pipeline.backlogs.corrections.model import MAX_SKEW, MAX_TRANSIT
 from clwl_spark.pipeline.backlogs.corrections.records import dead_letter_queues
 from clwl_spark.pipeline.ledger.staleness import changing_messages
 from clwl_spark.spark.frames import frame_from_arrow
@@ -19,7 +19,7 @@ from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, SIGHTINGS, Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
 from clwl_spark.tables.timestamps import FIRST, to_epoch_micros
-from clwl_spark.traffic.linking.matching import EVIDENCE, LINK, MAX_TRANSIT
+from clwl_spark.traffic.linking.matching import EVIDENCE, LINK
 from clwl_spark.traffic.numbering import assign_put_seq, mark_late, read_last_puts
 from clwl_spark.traffic.overlap import IDENTITY, has_message_id
 from clwl_spark.traffic.spool import Mask, rows_where, spool_tables, with_columns

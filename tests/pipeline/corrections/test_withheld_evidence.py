@@ -5,7 +5,7 @@ from collections import Counter
 from random import Random
 
 import pytest
-from outage_estate import CHANNELS, HOSTS, SCTQ, Capture, Event, load
+from outage_estate import CHANNELS, HOSTS, SCTQ, Capture, Event, at, load
 from reference_records import PlayedMQ, number_of, write_table, write_trace
 
 import clwl_spark as cw
@@ -63,6 +63,55 @@ def results(lake):
     return by_number
 
 
+def proven_backlog(time, events, joined):
+    """Return how many messages can be on the gateway in outages that the evidence shows at a time.
+
+    An outage needs a start event to end it, with no other stop before that. `joined` has the host,
+    start and end of each wait there.
+    """
+    lasting = set()
+    for host in HOSTS:
+        own = sorted(event for event in events if event.channel == f"BANK.{host}")
+        before = [event.status for event in own if at(event.minute) <= time]
+        after = [event.status for event in own if at(event.minute) > time]
+        if before[-1:] == ["RETRYING"] and after[:1] == ["RUNNING"]:
+            lasting.add(host)
+    return sum(host in lasting and start <= time < end for host, start, end in joined)
+
+
+def check_overflows(lake, found, captures, events):
+    """Each overflow that no record shows needs MAX_DEPTH messages in outages that are proven."""
+    captured = [
+        Event(capture.minute, channel, "CAPTURED" if status == "RUNNING" else status)
+        for capture in captures
+        for channel, status in capture.statuses().items()
+    ]
+    steps = lake.tables.in_memory("held_paths").to_pylist()
+    joined = []
+    times = {}
+    for message in lake.tables.in_memory("held_messages").to_pylist():
+        row = found[int.from_bytes(message["message_id"][4:])]
+        predicted = message["predicted_path_id"] or message["held_path_id"]
+        for wait in steps:
+            if (wait["part"], wait["at_qmgr"]) != ("WAIT", "GATE"):
+                continue
+            start = wait["reached_at"] or message["put_time"]
+            if wait["wait_end"] != "REFUSED" and wait["held_path_id"] == predicted:
+                joined.append((wait["next_qmgr"], start, wait["left_at"] or at(3 * DAY)))
+            elif wait["wait_end"] == "REFUSED" and wait["held_path_id"] == message["held_path_id"]:
+                times[row] = start
+
+    unrecorded = [
+        row for row in found.values() if row.cause_object == SCTQ and row.evidence == "predicted"
+    ]
+    for row in unrecorded:
+        time = times[row]
+        # A later capture that still shows the outage neither ends nor proves it.
+        shown = [each for each in captured if at(each.minute) <= time or each.status == "CAPTURED"]
+        assert proven_backlog(time, [*events, *shown], joined) >= MAX_DEPTH
+    return unrecorded
+
+
 def end_of(row):
     return row.disposition, row.final_qmgr, row.reason
 
@@ -78,7 +127,10 @@ def test_counts_agree_with_any_part_of_the_evidence(spark, tmp_path, seed):
         )
         for qmgr in QMGRS
     }
-    traced = chance.sample(QMGRS, 3)
+    # Only a day without the gateway's trace has overflows that are merely predicted.
+    traced = chance.sample([qmgr for qmgr in QMGRS if qmgr != "GATE"], 2)
+    if seed % 2:
+        traced.append("GATE")
     known_events = [event for event in events if chance.random() < 0.7]
     late_capture = chance.choice(captures[1:])
     files = [traces[qmgr] for qmgr in traced]
@@ -91,6 +143,7 @@ def test_counts_agree_with_any_part_of_the_evidence(spark, tmp_path, seed):
             if capture is not late_capture:
                 capture.ingest(lake, tmp_path)
         load(lake, tmp_path, events=known_events)
+        known_captures = [capture for capture in captures if capture is not late_capture]
         for file in chance.sample(files, len(files)):
             lake.load(file)
         found = results(lake)
@@ -107,14 +160,14 @@ def test_counts_agree_with_any_part_of_the_evidence(spark, tmp_path, seed):
             if call["qmgr"] in traced and call["xmitq"]:  # It got this far, and was accepted.
                 assert row.final_qmgr != call.get("sender")
                 assert row.final_qmgr != call["qmgr"] or row.progress != "failed"
-        # Without a record, only the event that ends an outage shows that it lasted.
-        restarted = {CHANNELS[each.channel][0] for each in known_events if each.status == "RUNNING"}
-        for row in found.values():
-            if row.cause_object == SCTQ and row.evidence == "predicted":
-                assert row.cause_qmgr in restarted - set(traced)
+        overflows = check_overflows(lake, found, known_captures, known_events)
+        assert not (overflows and "GATE" in traced)
 
         late_capture.ingest(lake, tmp_path)
         load(lake, tmp_path, events=[event for event in events if event not in known_events])
+        if "GATE" not in traced:
+            overflows = check_overflows(lake, results(lake), captures, events)
+            assert bool(overflows) == any(end[1] == "GATE" for end in ends.values())
         lake.load([traces[qmgr] for qmgr in QMGRS if qmgr not in traced])
         assert {number: end_of(row) for number, row in results(lake).items()} == ends
         assert lake.view("doubts").collect() == []

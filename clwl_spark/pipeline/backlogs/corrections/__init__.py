@@ -8,5 +8,6 @@ one. `hops` keeps the prediction.
 - `model`: a group, its records, and a path that is compared with them.
 - `decisions`: chooses each group's path.
 - `rewriting`: builds the path if no predicted one fits.
+- `sending`: ends the waits for a channel that another message has crossed.
 - `trust`: counts the confirmed and corrected results.
 """

@@ -1,4 +1,4 @@
-"""Choose the path of each group of messages. Source: SEMANTICS P91 to P94."""
+"""Choose the path of each group of messages. Source: SEMANTICS P91 to P95."""
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
@@ -7,7 +7,8 @@ from typing import Final, NamedTuple
 
 from clwl_spark.mq.vocabulary import Disposition, Reason
 from clwl_spark.pipeline.backlogs.corrections.model import Group, Path, RecordedPut, Records
-from clwl_spark.pipeline.backlogs.corrections.rewriting import rewritten
+from clwl_spark.pipeline.backlogs.corrections.rewriting import rewritten, with_recorded_copies
+from clwl_spark.pipeline.backlogs.corrections.sending import sent_by
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.hops import OpenPaths, paths_by_snapshot
 from clwl_spark.snapshots.table_source import TableSource
@@ -43,10 +44,13 @@ def decide(
     """Decide the groups that have records, and move other messages to keep the routes' shares."""
     paths_of = paths_by_snapshot(source, rule_set)
     families = defaultdict(list)
-    for group in groups:
-        families[group.family].append(_with_usable_records(group))
-
     decisions: list[Decision] = []
+    for group in groups:
+        if not group.path.has_copies:
+            families[group.family].append(group)
+        elif group.records.puts or group.crossings:
+            decisions += _decide_publication(group, paths_of)
+
     exchanges: list[Exchange] = []
     for family in families.values():
         usage: Counter[Path] = Counter()
@@ -54,28 +58,37 @@ def decide(
             usage[group.path] += group.messages
         chosen = [(group, _closest_path(group, usage)) for group in family]
         decisions += [
-            _decide(group, path, paths_of) for group, path in chosen if group.records.puts
+            _decide(group, path, paths_of)
+            for group, path in chosen
+            if group.records.puts or group.crossings
         ]
         exchanges += _keep_shares(chosen)
     return decisions, exchanges
 
 
-def _with_usable_records(group: Group) -> Group:
-    """Of a publication, use only whether MQ accepted it."""
-    if not (group.path.has_copies and group.records.puts):
-        return group
-    first = group.records.puts[0]
-    is_refused = group.path.ending.disposition == Disposition.REFUSED
-    if first.reason or (is_refused and not first.previous):
-        return group._replace(records=Records([RecordedPut(first.qmgr, reason=first.reason)]))
-    return group._replace(records=Records())
+def _decide_publication(group: Group, paths_of: OpenPaths) -> Iterator[Decision]:
+    """Yield a decision if the records change a publication, or show that MQ refused it."""
+    own = group.path
+    puts = group.records.puts
+    is_refused = own.ending.disposition == Disposition.REFUSED
+    if puts and not puts[0].previous and (puts[0].reason or is_refused):
+        first = RecordedPut(puts[0].qmgr, reason=puts[0].reason)
+        yield _decide(group._replace(records=Records([first])), own, paths_of)
+        return
+
+    sent = sent_by(own, group.crossings, paths_of)
+    received = [put for put in puts if put.previous not in ("", put.qmgr)]
+    path = with_recorded_copies(sent, received, paths_of)
+    if path is not own:
+        mismatch = Mismatch.STATUS if path is sent else Mismatch.UNSEEN_FAULT
+        yield Decision(group.group_id, path, Evidence.CORRECTED, shows_end=False, mismatch=mismatch)
 
 
 def _closest_path(group: Group, usage: Counter[Path]) -> Path:
     """Return the path, among those predicted for the same put, that best matches the records."""
     own = group.path
     records = group.records
-    if own.has_copies or (own.fits(records) and all(own.agreement(records))):
+    if own.fits(records) and all(own.agreement(records)):
         return own
 
     def closeness(path: Path) -> tuple[object, ...]:
@@ -98,14 +111,17 @@ def _closest_path(group: Group, usage: Counter[Path]) -> Path:
 
 def _can_replace(path: Path, own: Path) -> bool:
     is_too_long = path.ending.reason in _TOO_LONG
-    return not path.has_copies and (not is_too_long or own.ending.reason in _TOO_LONG)
+    return not is_too_long or own.ending.reason in _TOO_LONG
 
 
 def _decide(group: Group, closest: Path, paths_of: OpenPaths) -> Decision:
     own = group.path
     path = closest if closest.fits(group.records) else rewritten(closest, group, paths_of)
-    path = _without_overflow_doubts(path, group.records)
+    if group.records.puts:
+        path = _without_overflow_doubts(path, group.records)
     shows_end = group.records.disposition is not None
+    if not shows_end:
+        path = sent_by(path, group.crossings, paths_of)
     if _result(path) != _result(own):
         mismatch = _mismatch(own, closest, path)
         return Decision(group.group_id, path, Evidence.CORRECTED, shows_end, mismatch)

@@ -4,7 +4,7 @@ Only the groups reach the driver.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial, reduce
 from typing import Final, NamedTuple
 
@@ -13,8 +13,14 @@ from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.pipeline.backlogs.corrections.decisions import Decision, Exchange, decide
-from clwl_spark.pipeline.backlogs.corrections.model import MAX_SKEW, Group, Path, Records
-from clwl_spark.pipeline.backlogs.corrections.records import PUT_KEY, RECORDS, puts_with_records
+from clwl_spark.pipeline.backlogs.corrections.model import MAX_SKEW, Crossing, Group, Path, Records
+from clwl_spark.pipeline.backlogs.corrections.records import (
+    PUT_KEY,
+    RECORDS,
+    puts_with_records,
+    recorded_days,
+)
+from clwl_spark.pipeline.backlogs.crossings import CROSSED, CROSSED_AT, crossed_messages
 from clwl_spark.pipeline.backlogs.messages import hop_hash
 from clwl_spark.pipeline.backlogs.routes import plan_privately
 from clwl_spark.pipeline.backlogs.rows import ENDINGS, in_microseconds, numbered_rows
@@ -56,14 +62,23 @@ from clwl_spark.tables.hops import (
     HOP,
     ORDINAL,
 )
-from clwl_spark.tables.timestamps import MINUTE
+from clwl_spark.tables.timestamps import DAY, MINUTE
 
 _KEY: Final = "message_key"
 _GROUP: Final = "group_id"
 _SIGNATURE: Final = "signature"
 _UNTIL: Final = "recorded_until"
 _IS_LATE: Final = "is_late"
-_GROUPED_BY: Final = (PATH_ID, PREDICTED_PATH_ID, c.BIND, c.PERSISTENT, RECORDS, _UNTIL, _IS_LATE)
+_GROUPED_BY: Final = (
+    PATH_ID,
+    PREDICTED_PATH_ID,
+    c.BIND,
+    c.PERSISTENT,
+    RECORDS,
+    _UNTIL,
+    _IS_LATE,
+    CROSSED,
+)
 
 
 class Corrected(NamedTuple):
@@ -77,22 +92,31 @@ class Corrected(NamedTuple):
 def correct_messages(
     lake: Lake,
     rule_set: RuleSet,
-    days: Iterable[TimeRanges],
+    since: int,
     paths: pa.Table,
     held: DataFrame | None,
 ) -> Corrected:
-    """Apply the records to the puts of some days.
+    """Apply the records to the puts from a time on.
 
     Args:
         paths: the hops of their paths, and possibly others.
         held: the messages that are predicted to wait. Their paths must be stored.
     """
+    days = set(recorded_days(lake, since))
+    crossed = None
+    if held is not None:
+        crossed = crossed_messages(lake, held.select("*", _message_key()), _KEY, since)
+    if crossed is not None:
+        midnights = crossed.select(bucket_start(F.col(c.PUT_TIME), DAY)).distinct()
+        days.update(day for (day,) in midnights.collect())
+
     parts = []
     path_rows: dict[Path, list[Row]] = {}
-    for times in days if paths.num_rows else ():
-        messages = checkpoint(_grouped_messages(lake, times, paths, held), on_disk=True)
+    for day in sorted(days) if paths.num_rows else ():
+        times = TimeRanges.of([(max(day, since), day + DAY)])
+        messages = checkpoint(_grouped_messages(lake, times, paths, held, crossed), on_disk=True)
         groups = _read_groups(lake, messages, paths)
-        if not any(group.records.puts for group in groups):
+        if not any(group.records.puts or group.crossings for group in groups):
             continue
         decisions, exchanges = plan_privately(partial(decide, groups, rule_set), lake, rule_set)
         used = {decision.path for decision in decisions} | {each.path for each in exchanges}
@@ -140,13 +164,21 @@ def _messages_on_paths(lake: Lake, times: TimeRanges, paths: pa.Table) -> DataFr
 
 
 def _grouped_messages(
-    lake: Lake, times: TimeRanges, paths: pa.Table, held: DataFrame | None
+    lake: Lake,
+    times: TimeRanges,
+    paths: pa.Table,
+    held: DataFrame | None,
+    crossed: DataFrame | None,
 ) -> DataFrame:
     messages = puts_with_records(lake, times).join(_messages_on_paths(lake, times, paths), PUT_KEY)
     predicted = F.col(PATH_ID)
     if held is not None:
         messages = held.select(_message_key(), HELD_PATH_ID).join(messages, _KEY, "right")
         predicted = F.coalesce(HELD_PATH_ID, PATH_ID)
+    if crossed is None:
+        messages = messages.withColumns({CROSSED: F.lit(""), CROSSED_AT: F.col(RECORDED_AT)})
+    else:
+        messages = crossed.drop(c.PUT_TIME).join(messages, _KEY, "right")
 
     delay = F.unix_micros(RECORDED_AT) - F.unix_micros(c.PUT_TIME)
     is_late = delay > MAX_SKEW
@@ -169,7 +201,10 @@ def _read_groups(lake: Lake, messages: DataFrame, paths: pa.Table) -> list[Group
         first = path.as_put[0]
         family = (first[c.SNAPSHOT_ID], first[FIRST_PLAN_ID], row[c.BIND], row[c.PERSISTENT])
         records = Records.parse(row[RECORDS], row[_UNTIL], is_late=row[_IS_LATE])
-        groups.append(Group(row[_GROUP], family, path, records, row[c.BIND], row["count"]))
+        crossings = Crossing.parse(row[CROSSED] or "")
+        groups.append(
+            Group(row[_GROUP], family, path, records, row[c.BIND], row["count"], crossings)
+        )
     return groups
 
 
@@ -222,6 +257,11 @@ def _apply(
     schema = f"{_GROUP} bigint, {HELD_PATH_ID} bigint, "
     schema += f"{EVIDENCE} string, {SHOWS_END} boolean, {MISMATCH} string"
     decided = frame_from_rows(messages.sparkSession, rows, schema).join(messages, _GROUP)
+    # Unloading the other message's record must find the results that rest on it.
+    is_crossed = ~F.col(SHOWS_END) & (F.col(CROSSED_AT) > F.col(RECORDED_AT))
+    decided = decided.withColumn(
+        RECORDED_AT, F.when(is_crossed, F.col(CROSSED_AT)).otherwise(F.col(RECORDED_AT))
+    )
     if not exchanges:
         return decided
     exchanged = checkpoint(_exchanged(messages, exchanges, ids), on_disk=True)

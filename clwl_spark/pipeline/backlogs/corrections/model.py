@@ -12,12 +12,23 @@ from clwl_spark.pipeline.hops.dispositions import stored_ending
 from clwl_spark.routing.legs import NO_STATUS
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.backlogs import DELAYED_UNTIL, PART, Part
+from clwl_spark.tables.backlogs import (
+    DELAYED_UNTIL,
+    LEFT_AT,
+    NEXT_QMGR,
+    PART,
+    WAIT_CHANNEL,
+    WAIT_END,
+    Part,
+    WaitEnd,
+)
 from clwl_spark.tables.hops import AT_QMGR, CAUSE, COPIES, ENDS, HAPPENS, HOP, SUBSCRIPTION
-from clwl_spark.tables.timestamps import MINUTE
+from clwl_spark.tables.timestamps import DAY, MINUTE
 
 MAX_SKEW: Final = 5 * MINUTE
 """How much the clocks of two queue managers may differ."""
+MAX_TRANSIT: Final = 14 * DAY
+"""How long a message may take from one recorded put to the next."""
 BETWEEN_FIELDS: Final = "\x1f"
 BETWEEN_PUTS: Final = "\x1e"
 
@@ -28,7 +39,7 @@ class RecordedPut(NamedTuple):
     Attributes:
         queue: the resolved queue; blank = the name that the application used. For a dead letter,
             the queue that the channel tried first.
-        previous: the queue manager of the recorded put before it.
+        previous: the queue manager of the recorded put before it; its own for a sending channel.
         channel: the receiving channel that made the put.
         dead_letter_queue: the DEADQ, if the message was put there.
         reason: the MQRC of a refusal or a dead letter, as text.
@@ -141,7 +152,7 @@ class Path:
 
     @cached_property
     def has_copies(self) -> bool:
-        """Whether the message is published. The records cannot tell its copies apart."""
+        """Whether the message is published."""
         is_published = any(
             row[c.OBJECT_TYPE] == ObjectType.TOPIC or row[ENDS] == End.TOPIC for row in self.as_put
         )
@@ -221,6 +232,29 @@ class Path:
         return records.until is not None and records.until >= released - MAX_SKEW
 
 
+class Crossing(NamedTuple):
+    """Shows that a waiting message was sent by `until`, or at once if that is 0."""
+
+    qmgr: str
+    channel: str
+    dest: str
+    until: int
+
+    @classmethod
+    def parse(cls, text: str) -> list["Crossing"]:
+        parts = (part.split(BETWEEN_FIELDS) for part in text.split(BETWEEN_PUTS) if part)
+        return [cls(qmgr, channel, dest, int(until)) for qmgr, channel, dest, until in parts]
+
+    def ends(self, wait: Row) -> bool:
+        if (wait[AT_QMGR], wait[WAIT_CHANNEL], wait[NEXT_QMGR]) != (
+            self.qmgr,
+            self.channel,
+            self.dest,
+        ):
+            return False
+        return not wait[WAIT_END] or (wait[WAIT_END] == WaitEnd.SENT and self.until < wait[LEFT_AT])
+
+
 class Group(NamedTuple):
     """Messages that have the same prediction and the same records.
 
@@ -234,3 +268,4 @@ class Group(NamedTuple):
     records: Records
     bind: str | None
     messages: int
+    crossings: Sequence[Crossing]

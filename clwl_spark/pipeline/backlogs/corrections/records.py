@@ -9,8 +9,10 @@ from clwl_spark.pipeline.backlogs.corrections.model import (
     BETWEEN_FIELDS,
     BETWEEN_PUTS,
     MAX_SKEW,
+    MAX_TRANSIT,
     RecordedPut,
 )
+from clwl_spark.pipeline.backlogs.crossings import first_crossed_put
 from clwl_spark.pipeline.counts.recount import bucket_start, put_key
 from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.spark.materialize import checkpoint
@@ -68,6 +70,7 @@ def after_new_records(lake: Lake, mark: Mark) -> TimeRanges:
         return NEVER
 
     starts = list(_first_puts_by_day(lake, since).values())
+    starts += filter(None, [first_crossed_put(lake, since)])
     # Records that were unloaded have left only their results.
     results = lake.read_or_empty(RECORDED_RESULTS.name)
     if not is_known_empty(results):
@@ -79,7 +82,7 @@ def after_new_records(lake: Lake, mark: Mark) -> TimeRanges:
 def _first_puts_by_day(lake: Lake, since: int) -> dict[int, int]:
     """Return each day's earliest put that has a record from a time on. Events have no put."""
     routes = lake.read_times(OBSERVED_ROUTES.name, TimeRanges.of([(since, END)]))
-    sightings = lake.read_times(SIGHTINGS.name, TimeRanges.of([(since, END)]))
+    sightings = _channel_puts(lake, TimeRanges.of([(since, END)]))
     if is_known_empty(routes) and is_known_empty(sightings):
         return {}
     times = routes.where(F.isnotnull(c.PUT_SEQ) | F.isnotnull(c.MESSAGE_ID)).select(c.PUT_TIME)
@@ -87,6 +90,41 @@ def _first_puts_by_day(lake: Lake, since: int) -> dict[int, int]:
         times = times.union(sightings.select(F.coalesce(ORIGIN_TIME, c.PUT_TIME).alias(c.PUT_TIME)))
     days = times.dropna().groupBy(bucket_start(F.col(c.PUT_TIME), DAY).alias("day"))
     return dict(sorted(map(tuple, days.agg(F.min(F.unix_micros(c.PUT_TIME))).collect())))
+
+
+def _channel_puts(lake: Lake, times: TimeRanges) -> DataFrame:
+    """Return the sightings of some times, and sending channels' dead letters in the same form."""
+    sightings = lake.read_times(SIGHTINGS.name, times)
+    routes = lake.read_times(OBSERVED_ROUTES.name, times)
+    if is_known_empty(routes):
+        return sightings
+    dead = routes.where((F.col(c.INBOUND_CHANNEL) == "") & (F.col(c.REASON) == 0))
+    dead = dead.where(is_on_dead_letter_queue(lake))
+    ((first,),) = dead.agg(F.min(F.unix_micros(c.PUT_TIME))).collect()
+    if first is None:
+        return sightings
+
+    # A receiving channel can lack a name too, but its put is a sighting.
+    put = [c.QMGR, c.PUT_TIME, c.MESSAGE_ID, c.OBJECT_NAME]
+    dead = dead.select(*put).distinct().join(sightings.select(*put), put, "left_anti")
+    messages = lake.read_times(MESSAGES.name, TimeRanges.of([(first - MAX_TRANSIT, END)]))
+    by_id = messages.join(dead.select(c.MESSAGE_ID), c.MESSAGE_ID, "left_semi").groupBy(
+        c.MESSAGE_ID
+    )
+    origins = by_id.agg(
+        F.max(c.QMGR).alias(ORIGIN_QMGR),
+        F.max(c.PUT_TIME).alias(ORIGIN_TIME),
+        F.count(c.QMGR).alias("puts"),
+    )
+    transit = F.unix_micros(c.PUT_TIME) - F.unix_micros(ORIGIN_TIME)
+    linked = dead.join(origins, c.MESSAGE_ID).where(
+        (F.col("puts") == 1) & transit.between(-MAX_SKEW, MAX_TRANSIT)
+    )
+    linked = linked.withColumns({PREVIOUS_QMGR: F.col(c.QMGR), c.RECORDED_QMGR: F.col(c.QMGR)})
+    # The embedded engine cannot plan this union as a part of another.
+    return checkpoint(
+        sightings.unionByName(linked.drop("puts"), allowMissingColumns=True), on_disk=True
+    )
 
 
 def puts_with_records(lake: Lake, times: TimeRanges) -> DataFrame:
@@ -145,7 +183,7 @@ def _later_puts(lake: Lake, times: TimeRanges, puts: DataFrame) -> DataFrame:
     """Return the RECORDS of the channels that put each message, and the time of the last."""
     later = TimeRanges.of([(times.start - MAX_SKEW, END)])
     start, end = (F.timestamp_micros(F.lit(bound)) for bound in times.ranges[0])
-    sightings = lake.read_times(SIGHTINGS.name, later)
+    sightings = _channel_puts(lake, later)
     sightings = sightings.where((F.col(ORIGIN_TIME) >= start) & (F.col(ORIGIN_TIME) < end))
     sightings = sightings.withColumn(_ORIGIN, _origin_key(ORIGIN_QMGR, ORIGIN_TIME))
     is_dead = is_on_dead_letter_queue(lake)

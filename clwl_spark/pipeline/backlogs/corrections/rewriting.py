@@ -19,7 +19,8 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Ending, Put, unknown_ending
 from clwl_spark.paths.root_causes import at_root
 from clwl_spark.pipeline.backlogs.corrections.model import Group, Path, RecordedPut, Records
-from clwl_spark.pipeline.backlogs.rows import with_endings
+from clwl_spark.pipeline.backlogs.rows import ENDINGS, with_endings
+from clwl_spark.pipeline.hops.dispositions import stored_ending
 from clwl_spark.routing.hops import OpenPaths, ending_rows
 from clwl_spark.routing.legs import LegEnding
 from clwl_spark.rows import Row
@@ -41,7 +42,16 @@ from clwl_spark.tables.backlogs import (
     Part,
     WaitEnd,
 )
-from clwl_spark.tables.hops import AT_QMGR, CAME_BACK, ENDS, HAPPENS, HOP, READER_STATE
+from clwl_spark.tables.hops import (
+    AT_QMGR,
+    CAME_BACK,
+    COPIES,
+    ENDS,
+    HAPPENS,
+    HOP,
+    READER_STATE,
+    SUBSCRIPTION,
+)
 
 _NO_ROUTE: Final[Row] = {
     **dict.fromkeys((c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.XMITQ, READER_STATE)),
@@ -80,7 +90,7 @@ def _hops_to_last_record(path: Path, records: Records) -> list[Row]:
     first = path.route[0]
     hops = [first]
     for put in records.puts:
-        if not put.previous:
+        if not put.previous or put.qmgr == hops[-1][AT_QMGR]:
             continue
         places = [row[AT_QMGR] for row in path.route]
         if hops == path.route[: len(hops)] and put.qmgr in places[len(hops) :]:
@@ -151,15 +161,53 @@ def _last_hop(hop: Row, path: Path, group: Group, paths: Paths) -> Row:
             hop[c.CHANNEL] = _channel_to(paths, hop)
         ending = _ending_beyond(paths, hop, group.bind if hop[HOP] == 1 else Bind.AS_Q_DEF)
         hop = hop | {ENDS: End.LEAVES.value}
-    return with_endings(hop, ending_rows([LegEnding(ending)], is_expected=False))
+    return with_endings(hop, [ending_row(ending)])
 
 
-def _put_of(hop: Row) -> Put:
+def ending_row(ending: Ending, copy: Row | None = None) -> Row:
+    """Return the row of `hop_endings` for a message, or for the same subscriber as `copy`."""
+    own = LegEnding(ending, copy[COPIES], copy[SUBSCRIPTION]) if copy else LegEnding(ending)
+    return ending_rows([own], is_expected=False)[0]
+
+
+def with_recorded_copies(path: Path, puts: Sequence[RecordedPut], paths_of: OpenPaths) -> Path:
+    """Return a publication's path whose copies end as recorded; the same path if they do."""
+    rows = list(path.rows)
+    for put in puts:
+        # A copy that is forwarded to a queue manager stands for all subscribers there.
+        is_for_all = not put.queue or put.queue.startswith("SYSTEM.INTER.QMGR.")
+        copies = [
+            (position, copy)
+            for position, row in enumerate(rows)
+            for copy in row[ENDINGS]
+            if row[PART] != Part.WAIT and copy[COPIES] and copy["final_qmgr"] == put.qmgr
+        ]
+        for position, copy in copies:
+            row = rows[position]
+            old = stored_ending(copy)
+            is_named = put.queue in filter(None, (old.queue, old.object))
+            is_meant = is_named or len(copies) == 1 or (is_for_all and put.qmgr == row[c.DEST_QMGR])
+            if put.dead_letter_queue and old.has_arrived and is_meant:
+                new = _failure(row, Records([put]), Disposition.DEAD_LETTERED)
+            elif is_named and old.reason and Records([put]).disposition == Disposition.DELIVERED:
+                new = _arrival(paths_of(row[ROUTED_UNDER]), put.qmgr, put.queue)
+            else:
+                continue
+            others = [
+                each
+                for each in row[ENDINGS]
+                if (each[SUBSCRIPTION], stored_ending(each)) != (copy[SUBSCRIPTION], old)
+            ]
+            rows[position] = with_endings(row, [ending_row(new, copy), *others])
+    return path if rows == list(path.rows) else replace(path, rows=rows)
+
+
+def put_of(hop: Row) -> Put:
     via = hop[c.VIA] or Via.LOCAL.value
     return Put(hop[AT_QMGR], hop[c.OBJECT_NAME], hop[c.OBJECT_QMGR], via, hop[c.OBJECT_TYPE])
 
 
-def _endings(paths: Paths, put: Put) -> list[Ending]:
+def predicted_endings(paths: Paths, put: Put) -> list[Ending]:
     """Return how a put is predicted to end, the likeliest first."""
     shares = paths.flows([put])[put].endings
     return sorted(shares, key=lambda ending: -shares[ending])
@@ -167,7 +215,7 @@ def _endings(paths: Paths, put: Put) -> list[Ending]:
 
 def _channel_to(paths: Paths, hop: Row) -> str | None:
     """Return a cluster channel to a hop's destination, even if the rules eliminate it."""
-    put = _put_of(hop)
+    put = put_of(hop)
     paths.flows([put])
     plan = paths.plans.get(put.request(paths.network.snapshot_id))
     candidates = plan.candidates if plan else ()
@@ -177,7 +225,7 @@ def _channel_to(paths: Paths, hop: Row) -> str | None:
 
 def _arrival(paths: Paths, qmgr: str, queue: str) -> Ending:
     """Return a delivery. The snapshot still decides whether anything can read the queue."""
-    for ending in _endings(paths, Put(qmgr, queue, qmgr)):
+    for ending in predicted_endings(paths, Put(qmgr, queue, qmgr)):
         if ending.has_arrived and ending.qmgr == qmgr:
             return ending
     return Ending(Disposition.DELIVERED, qmgr, queue)
@@ -187,6 +235,8 @@ def _failure(hop: Row, records: Records, disposition: Disposition) -> Ending:
     put = records.last
     queue = put.queue or hop[c.OBJECT_NAME]
     detail = f"MQ recorded failed puts to {queue} on {put.qmgr}, which no snapshot explains"
+    if put.previous == put.qmgr:
+        detail = f"a sending channel of {put.qmgr} dead-lettered messages for {queue}"
     fix = _FIXES.get(records.reason, f"pass the error log of {put.qmgr} to clwl diagnose")
     if put.dead_letter_queue:
         fix += f"; then retry the messages on {put.dead_letter_queue}"
@@ -207,10 +257,10 @@ def _ending_beyond(paths: Paths, hop: Row, bind: str | None) -> Ending:
     qmgr = hop[AT_QMGR]
     dest = hop[c.DEST_QMGR]
     queue = hop[c.DEST_OBJECT]
-    expected = _endings(paths, _put_of(hop))
+    expected = predicted_endings(paths, put_of(hop))
     endings = expected
     if dest and (hop[c.CHANNEL] or hop[c.ROUTE_SOURCE] == RouteSource.RECORDED):
-        endings = _endings(paths, Put(qmgr, queue, dest))
+        endings = predicted_endings(paths, Put(qmgr, queue, dest))
         default = paths.network.queue(dest, queue).get(c.DEFBIND)
         is_unbound = bind == Bind.NOT_FIXED or (bind, default) == (Bind.AS_Q_DEF, DefBind.NOTFIXED)
         # Only a bound message is addressed to the gateway, where its alias then fails.
@@ -219,7 +269,7 @@ def _ending_beyond(paths: Paths, hop: Row, bind: str | None) -> Ending:
         is_outdated = is_unbound and endings[0] not in expected
         is_down = endings[0].qmgr == qmgr and endings[0].cause == "CHANNEL_DOWN"
         if is_alias or (is_outdated and is_down) or endings[0].disposition == Disposition.REFUSED:
-            endings = _endings(paths, Put(dest, queue, via=Via.CLUSTER.value))
+            endings = predicted_endings(paths, Put(dest, queue, via=Via.CLUSTER.value))
         elif is_outdated and (endings[0].reason, endings[0].object) == (
             Reason.PUT_INHIBITED,
             queue,

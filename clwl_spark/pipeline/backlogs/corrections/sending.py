@@ -1,0 +1,125 @@
+"""End the waits for a channel that another message has crossed. Source: SEMANTICS P95."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from clwl_spark.mq.vocabulary import Disposition, End, Via
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.model import Ending, Put
+from clwl_spark.paths.queues import channel_fallback
+from clwl_spark.paths.root_causes import at_root
+from clwl_spark.pipeline.backlogs.corrections.model import Crossing, Path
+from clwl_spark.pipeline.backlogs.corrections.rewriting import ending_row, predicted_endings, put_of
+from clwl_spark.pipeline.backlogs.rows import ENDINGS, has_failure, with_endings
+from clwl_spark.routing.hops import OpenPaths
+from clwl_spark.rows import Row
+from clwl_spark.tables import SUBSCRIPTIONS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import (
+    DELAY,
+    DELAYED_UNTIL,
+    DOWN_UNTIL,
+    FAILS_NEXT,
+    LEFT_AT,
+    NEXT_QMGR,
+    PART,
+    REACHED_AT,
+    ROUTED_UNDER,
+    WAIT_CHANNEL,
+    WAIT_END,
+    Part,
+    WaitEnd,
+)
+from clwl_spark.tables.hops import AT_QMGR, COPIES, ENDING_ID, ENDS, HAPPENS, HOP, SUBSCRIPTION
+
+
+def sent_by(path: Path, crossings: Sequence[Crossing], paths_of: OpenPaths) -> Path:
+    """Return a path whose waits end with some crossings; the same path if none does."""
+    for crossing in crossings:
+        for wait in filter(crossing.ends, path.waits):
+            path = replace(path, rows=_after_sending(path, wait, crossing.until, paths_of))
+    return path
+
+
+def _after_sending(path: Path, wait: Row, until: int, paths_of: OpenPaths) -> list[Row]:
+    delay: Row = dict.fromkeys(DELAY)
+    delayed_until = until or wait[DELAYED_UNTIL]
+    if delayed_until:
+        delay = {name: wait[name] for name in DELAY} | {DELAYED_UNTIL: delayed_until}
+
+    rows = []
+    fails = wait[FAILS_NEXT]
+    for row in path.rows:
+        if row is wait:
+            continue
+        if not _depends_on(row, wait):
+            rows.append(row)
+        elif wait[WAIT_END]:
+            reached_at = delayed_until if row[HOP] > wait[HOP] else row[REACHED_AT]
+            rows.append(row | delay | {REACHED_AT: reached_at})
+        else:
+            onward = _onward(path, row, wait, paths_of(wait[ROUTED_UNDER]), delayed_until)
+            rows += [hop | delay for hop in onward]
+            fails = has_failure(rows[-1][ENDINGS])
+    if until:
+        end = {LEFT_AT: until, DOWN_UNTIL: until, WAIT_END: WaitEnd.SENT.value, FAILS_NEXT: fails}
+        rows.append(wait | end)
+    return rows
+
+
+def _depends_on(row: Row, wait: Row) -> bool:
+    """Return whether a hop is the one that waits, or is made when the wait ends."""
+    if row[PART] == Part.WAIT:
+        return False
+    is_same_hop = all(row[name] == wait[name] for name in (HOP, AT_QMGR, c.DEST_QMGR))
+    if not wait[WAIT_END]:
+        return is_same_hop and row[ENDING_ID] == wait[ENDING_ID]
+    return bool(row.get(DELAYED_UNTIL) == wait[LEFT_AT] and (is_same_hop or row[HOP] > wait[HOP]))
+
+
+def _onward(path: Path, hop: Row, wait: Row, paths: Paths, reached_at: int | None) -> Iterator[Row]:
+    """Yield a waiting hop as it is once its channel has sent, and the hops after it."""
+    later = [] if path.has_copies else path.route[len(path.hops) :]
+    if not later:
+        copies = [copy for copy in hop[ENDINGS] if copy[COPIES]]
+        endings = [ending_row(_beyond(paths, hop, wait, copy), copy) for copy in copies]
+        yield with_endings(hop, endings)
+        return
+
+    yield with_endings(hop, [])
+    channel = wait[WAIT_CHANNEL]
+    for following in later:
+        row = following | {HAPPENS: True, REACHED_AT: reached_at}
+        possible = predicted_endings(paths, put_of(row))
+        here = [ending for ending in possible if ending.qmgr == row[AT_QMGR]]
+        stops = [ending for ending in here if ending.is_harm and _is_on_route(ending, row)]
+        if stops or following is later[-1]:
+            ending = _by_channel(paths, (stops or here or possible)[0], channel)
+            yield with_endings(row, [ending_row(ending)])
+            return
+        yield row
+        channel = row[c.CHANNEL] or ""
+
+
+def _is_on_route(ending: Ending, hop: Row) -> bool:
+    return ending.disposition != Disposition.WAITING or hop[c.CHANNEL] in (None, ending.channel)
+
+
+def _beyond(paths: Paths, hop: Row, wait: Row, copy: Row) -> Ending:
+    """Predict the end of a message, or of a subscriber's copy, that has no later hops."""
+    qmgr = wait[NEXT_QMGR]
+    put = Put(qmgr, hop[c.DEST_OBJECT], hop[c.DEST_QMGR])
+    if hop[ENDS] == End.TOPIC:
+        put = put_of(hop | {AT_QMGR: qmgr, c.VIA: Via.CLUSTER.value})
+        subscription = paths.network.row(SUBSCRIPTIONS, qmgr, c.SUB_NAME, copy[SUBSCRIPTION] or "")
+        if subscription.get(c.DEST):
+            put = Put(qmgr, subscription[c.DEST], subscription[c.DEST_QMGR] or "")
+    worst = max(predicted_endings(paths, put), key=lambda ending: ending.is_harm)
+    return _by_channel(paths, worst, wait[WAIT_CHANNEL])
+
+
+def _by_channel(paths: Paths, ending: Ending, channel: str) -> Ending:
+    """A channel cannot pass a refusal on to the application."""
+    if ending.disposition == Disposition.REFUSED:
+        ending = channel_fallback(paths.network, ending.qmgr, channel, 0).applied_to(ending)
+    return at_root(paths.network, ending)
