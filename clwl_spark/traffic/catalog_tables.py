@@ -28,6 +28,7 @@ from clwl_spark.tables.declare import from_arrow_schema
 from clwl_spark.tables.loading import LINE
 from clwl_spark.text import limits
 from clwl_spark.traffic.appended_rows import SourceTable
+from clwl_spark.traffic.closed_handles import CLOSE, close_mask, mark_closes, with_separate_opens
 from clwl_spark.traffic.delta_tables import hash_versions
 from clwl_spark.traffic.ledger import LoadedContents, NewPart
 from clwl_spark.traffic.model import QUOTED_VALUE, CountedFrame, FileOptions, LoadFile, LoadWarning
@@ -123,13 +124,18 @@ class _Converter:
             rows = pa.table(batch).rename_columns([*self.sample.column_names, LINES])
             file, line = LoadFile(self.name, self.part, 0), rows[LINES][0].as_py()
             try:
-                add_table_puts(file, FileTable(rows, earlier=lambda: self.sample), self.options)
+                add_table_puts(
+                    file, FileTable(rows, earlier=lambda: self.sample), self.options, is_part=True
+                )
             except UnreadableFileError as problem:
                 error = str(problem)
                 break
+            file.keys = None  # They leave out the closes, and only the driver uses them.
             file.apply_bounds(self.options.bounds)
             puts = file.rows[MESSAGES.name]
-            totals.update(rows=rows.num_rows, puts=puts.num_rows, rejects=len(file.rejects))
+            closes = int(close_mask(puts).sum())
+            totals.update(puts=puts.num_rows - closes, closes=closes)
+            totals.update(rows=rows.num_rows, rejects=len(file.rejects))
             totals.update(outside=file.outside, before=file.loaded_before)
             needless += file.needless
             warnings = _merge_warnings([*warnings, *file.warnings])
@@ -204,6 +210,10 @@ def _collect_converted(file: LoadFile, converted: DataFrame) -> None:
     file.needless += sum((Counter(x["needless"]) for x in reports), Counter[str]())
     file.outside, file.loaded_before = totals["outside"], totals["before"]
     puts = converted.where(F.col(LINE).isNotNull()).select(*MESSAGES.names, LINE)
+    if totals["closes"]:
+        is_close = F.col(c.OBJECT_TYPE).eqNullSafe(CLOSE)
+        puts = with_separate_opens(mark_closes(puts, is_close, LINE).where(~is_close))
+        puts = checkpoint(puts, on_disk=True)
     file.frames[MESSAGES.name] = CountedFrame(puts, totals["puts"])
 
 

@@ -48,6 +48,7 @@ from clwl_spark.tables.normalize.by_spark import is_other_call, normalize
 from clwl_spark.tables.normalize.spellings import IDENTIFIERS, OPERATION
 from clwl_spark.tables.require import cast_to_table, message_columns, unread_name
 from clwl_spark.time_options import ALL_TIME, TimeOption, parse_time_option
+from clwl_spark.traffic.closed_handles import mark_closes, with_separate_opens
 from clwl_spark.traffic.fingerprint import HASHES, SOURCE, fingerprint, with_hashes
 from clwl_spark.traffic.frames import NewPuts, prepare_new_puts, survey_senders
 from clwl_spark.traffic.ledger import (
@@ -194,10 +195,13 @@ def load_frame(lake: Lake, messages: Frame, *, keep_repeated: bool = False) -> F
     unused = tuple(x for x in data.columns if x.lower() not in given)
     typed = cast_to_table(data, MESSAGES)
     if OPERATION in given:
+        is_close = is_other_call() & F.upper(OPERATION).contains("CLOSE")
+        if c.OPEN_ID in given and not typed.where(is_close).isEmpty():
+            typed = mark_closes(typed, is_close, c.PUT_SEQ)
         typed = typed.where(~is_other_call())
     absent = {x.name: F.lit(None).cast(x.type) for x in MESSAGES.columns if x.name not in given}
     typed = checkpoint(typed.drop(*absent)).withColumns(absent)
-    frame = normalize(with_hashes(typed), given)
+    frame = normalize(with_separate_opens(with_hashes(typed)), given)
     unreadable = [x for x in MESSAGES.names if unread_name(x) in frame.columns]
     flags = [F.col(unread_name(x)).cast("int") for x in unreadable]
     senders = survey_senders(frame, [*flags, *map(F.col, HASHES)])

@@ -15,9 +15,18 @@ from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.normalize.spellings import OPERATION
 from clwl_spark.text import limits
+from clwl_spark.traffic.closed_handles import CLOSE, close_mask, separate_opens
 from clwl_spark.traffic.model import FileOptions, LoadFile, LoadWarning
 from clwl_spark.traffic.records.parts import rows_from_records
-from clwl_spark.traffic.spool import SLICE, Longs, TableSpool, index_slices, repeated_keys
+from clwl_spark.traffic.spool import (
+    SLICE,
+    Longs,
+    TableSpool,
+    index_slices,
+    repeated_keys,
+    rows_where,
+    with_columns,
+)
 from clwl_spark.traffic.tabular.cells import (
     ConvertedRows,
     ReadOptions,
@@ -187,8 +196,12 @@ _RULE: Final = re.compile(r"[-=:+\s]*")
 """The cells of an empty row, or of the line under the header of a Markdown or SQL table."""
 
 
-def add_table_puts(file: LoadFile, table: FileTable, options: FileOptions) -> None:
+def add_table_puts(
+    file: LoadFile, table: FileTable, options: FileOptions, *, is_part: bool = False
+) -> None:
     """Convert an input table's rows to puts, and add them, rejects and warnings to `file`.
+
+    With `is_part`, the closes stay among the puts, because they also apply to the other parts.
 
     Raises:
         UnreadableFileError: none of it can be used; the file has no rows then.
@@ -199,7 +212,7 @@ def add_table_puts(file: LoadFile, table: FileTable, options: FileOptions) -> No
         if is_span_table(table.fields):
             _add_span_puts(file, table, options)
         elif table.fields:
-            _PutTable(file, table, options).convert()
+            _PutTable(file, table, options).convert(is_part=is_part)
     except pa.ArrowInvalid as error:
         raise UnreadableFileError(
             f"a column of the file has a type that clwl cannot convert ({error}). Export that "
@@ -270,7 +283,7 @@ class _PutTable:
         self._warnings: dict[str, LoadWarning] = {}
         self._series_number = 0
 
-    def convert(self) -> None:
+    def convert(self, *, is_part: bool) -> None:
         """Convert a user's table of puts to `messages` rows, and attach them to the input file."""
         file, table = self._file, self._table
         puts = TableSpool(MESSAGES.arrow(MESSAGES.names))
@@ -278,16 +291,24 @@ class _PutTable:
         parts = (
             self._expand_series()
             if COUNT in self._fields
-            else map(_usable_rows, self._convert_slices())
+            else (_puts_and_closes(cells, lines) for cells, lines, _ in self._convert_slices())
         )
-        for rows, lines in parts:
+        has_closes = {OPERATION, c.OPEN_ID} <= self._fields.keys()
+        for rows, all_lines in parts:
             puts.write(rows)
+            lines = all_lines[~close_mask(rows)] if has_closes else all_lines
             file.last_line = int(lines.max(initial=file.last_line))
             if c.PUT_SEQ in self._fields:
                 lines_of_keys.write(pa.table({LINES: lines}))
-        rows = file.rows[MESSAGES.name] = puts.table()
+        rows = puts.table()
+        if has_closes and not is_part:
+            calls = separate_opens(pa.concat_tables([*self._earlier_closes(), rows]))
+            rows = rows_where(calls, ~close_mask(calls))
+        file.rows[MESSAGES.name] = rows
         if c.PUT_SEQ in self._fields:
             keys = rows.select((c.QMGR, c.PUT_SEQ))
+            if has_closes:
+                keys = rows_where(keys, ~close_mask(rows))
             file.keys = keys.append_column(LINES, lines_of_keys.table()[LINES])
             if 0 < (empty := keys[c.PUT_SEQ].null_count) < keys.num_rows:
                 line = file.keys[LINES][pc.index(keys[c.PUT_SEQ].is_null(), True).as_py()].as_py()
@@ -299,6 +320,16 @@ class _PutTable:
         file.warnings += self._warnings.values()
         unused = (x for x in table.fields if x not in self._fields.values())
         file.unused = [x for x in unused if table.rows[x].null_count < table.rows.num_rows]
+
+    def _earlier_closes(self) -> Iterator[pa.Table]:
+        """Yield the closes in the part of a growing file that is already loaded."""
+        earlier = self._table.earlier() if self._table.earlier else None
+        if earlier is None or not set(self._fields.values()) <= set(earlier.column_names):
+            return
+        for part in index_slices(earlier.num_rows):
+            cells = convert_to_messages(earlier[part], self._fields, self._how, self._clock)
+            calls, _ = _puts_and_closes(cells, np.arange(cells.rows.num_rows))
+            yield calls.filter(close_mask(calls))
 
     def _convert_slices(self) -> Iterator[tuple[ConvertedRows, Longs, list[Series]]]:
         """Convert an input table to messages slice by slice, recording rejects and warnings."""
@@ -332,8 +363,6 @@ class _PutTable:
         """Count and report the rows that are skipped because they are not MQPUT or MQPUT1."""
         self._file.needless["a call that is not a put"] += len(lines)
         why = f"the row is skipped, because its {self._fields[OPERATION]} is not MQPUT or MQPUT1"
-        if c.OPEN_ID in self._fields:
-            why += ". Puts with the same handle count as one open, even across an MQCLOSE"
         self._warn(OPERATION, lines, why)
 
     def _reject_invalid_rows(self, rows: pa.Table, cells: ConvertedRows, lines: Longs) -> None:
@@ -420,6 +449,17 @@ class _PutTable:
             yield from (
                 (x, lines[indices]) for x, indices in expand_series(firsts, series, self._fields)
             )
+
+
+def _puts_and_closes(cells: ConvertedRows, lines: Longs) -> tuple[pa.Table, Longs]:
+    """Return the valid puts, and the closes that have a handle and a time, with their lines."""
+    if cells.closes is None or not cells.closes.any():
+        return _usable_rows((cells, lines, None))
+    rows = cells.rows
+    is_complete = pc.and_(rows[c.OPEN_ID].is_valid(), rows[c.PUT_TIME].is_valid()).to_numpy()
+    is_kept = cells.usable | (cells.closes & is_complete)
+    rows = with_columns(rows, {c.OBJECT_TYPE: pc.if_else(cells.closes, CLOSE, rows[c.OBJECT_TYPE])})
+    return rows.filter(is_kept), lines[is_kept]
 
 
 def _usable_rows(part: tuple[ConvertedRows, Longs, object]) -> tuple[pa.Table, Longs]:

@@ -325,7 +325,7 @@ def _parse_number(value: object) -> int | None:
 @lru_cache(4096)
 def _parse_number_text(text: str) -> int:
     """Parse a decimal integer, or a hexadecimal one that starts with 0x."""
-    text = text.strip()
+    text = text.strip().removesuffix(".0")
     return int(text, 16) if text[:2] in ("0x", "0X") else int(text)
 
 

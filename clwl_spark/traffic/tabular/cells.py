@@ -91,6 +91,7 @@ class ConvertedRows:
         reasons: row index -> why it is not.
         remarks: by a key that is the same for the same kind of remark.
         other_calls: the rows that record a call other than a put. They are not usable.
+        closes: those of them that record an MQCLOSE.
     """
 
     rows: pa.Table
@@ -98,6 +99,7 @@ class ConvertedRows:
     reasons: dict[int, str] = field(default_factory=dict)
     remarks: dict[str, Remark] = field(default_factory=dict)
     other_calls: Mask | None = None
+    closes: Mask | None = None
 
     def reject(self, where: pa.Array, why: str | Callable[[int], str]) -> None:
         """Mark the input rows where the mask is true as invalid. A row keeps its first reason."""
@@ -186,6 +188,7 @@ def _keep_puts(operations: pa.Array, cells: ConvertedRows) -> pa.Array:
         ),
     )
     cells.other_calls = cells.usable & ~_to_numpy_mask(pc.is_in(names, pa.array(values.PUTS)))
+    cells.closes = _to_numpy_mask(pc.is_in(names, pa.array(["MQCLOSE"])))
     cells.usable &= ~cells.other_calls
     return names
 

@@ -6,8 +6,9 @@ import pytest
 
 from clwl_spark.mq.traffic.activity import OperationKind
 from clwl_spark.traffic import spool
-from clwl_spark.traffic.records.operations import SCHEMA, Connections, find_duplicate_operations
+from clwl_spark.traffic.records.operations import Connections, find_duplicate_operations
 from clwl_spark.traffic.records.trace_puts import (
+    SCHEMA,
     ids_without_open,
     match_puts_to_opens,
     put_attempts,

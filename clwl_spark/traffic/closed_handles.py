@@ -1,0 +1,72 @@
+"""Start a new open after each MQCLOSE in a table of MQI calls, because MQ reuses handles.
+
+The closes stay among the puts until then, with CLOSE as their object type. A close applies to the
+puts of its queue manager and handle, and of its object if it names one. A later put's open_id
+includes the time of the last close, so it differs between files, and their number, for equal times.
+"""
+
+from typing import Final
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyspark.sql import Column, DataFrame, Window
+from pyspark.sql import functions as F
+
+from clwl_spark.tables import columns as c
+from clwl_spark.traffic.spool import Mask, with_columns
+
+CLOSE: Final = "MQCLOSE"
+_CLOSED: Final = "closed"
+_HANDLE: Final = [c.QMGR, c.OPEN_ID]
+_HANDLE_BITS: Final = 10
+
+
+def close_mask(calls: pa.Table) -> Mask:
+    mask: Mask = pc.equal(calls[c.OBJECT_TYPE], CLOSE).fill_null(False).to_numpy()
+    return mask
+
+
+def separate_opens(calls: pa.Table) -> pa.Table:
+    """Change the open_id of the puts that follow a close. Equal times keep their order."""
+    is_close = close_mask(calls)
+    if not is_close.any():
+        return calls
+    keys = {
+        name: pc.index_in(calls[name], calls[name].unique()) for name in (*_HANDLE, c.OBJECT_NAME)
+    }
+    rows = pa.table({**keys, c.PUT_TIME: calls[c.PUT_TIME].cast(pa.int64())}).to_pandas()
+    rows = rows.sort_values(c.PUT_TIME, kind="stable")
+    is_named = calls[c.OBJECT_NAME].is_valid().to_numpy()
+
+    closed = np.zeros(len(rows), np.int64)
+    for applies, scope in ((is_named, [*_HANDLE, c.OBJECT_NAME]), (~is_named, _HANDLE)):
+        rows["closes"] = (is_close & applies)[rows.index]
+        rows["closed_at"] = rows[c.PUT_TIME] * rows["closes"]
+        handles = rows.groupby(scope)
+        closed[rows.index] += (
+            handles["closed_at"].cummax() + handles["closes"].cumsum()
+        ).to_numpy()
+    return with_columns(
+        calls, {c.OPEN_ID: pc.bit_wise_xor(calls[c.OPEN_ID], closed << _HANDLE_BITS)}
+    )
+
+
+def mark_closes(calls: DataFrame, is_close: Column, order: str) -> DataFrame:
+    """Add the column that `with_separate_opens` needs. `order` decides between equal times."""
+    is_named = F.coalesce(F.trim(c.OBJECT_NAME), F.lit("")) != ""
+    closed = F.lit(0)
+    for applies, scope in ((is_named, [*_HANDLE, c.OBJECT_NAME]), (~is_named, _HANDLE)):
+        so_far = Window.partitionBy(*scope).orderBy(c.PUT_TIME, F.asc_nulls_last(order))
+        so_far = so_far.rowsBetween(Window.unboundedPreceding, Window.currentRow)
+        time = F.when(is_close & applies, F.unix_micros(c.PUT_TIME))
+        closed += F.coalesce(F.max(time).over(so_far), F.lit(0)) + F.count(time).over(so_far)
+    return calls.withColumn(_CLOSED, closed)
+
+
+def with_separate_opens(puts: DataFrame) -> DataFrame:
+    """Do what `separate_opens` does, for the puts that have been through `mark_closes`."""
+    if _CLOSED not in puts.columns:
+        return puts
+    open_id = F.col(c.OPEN_ID).bitwiseXOR(F.shiftleft(_CLOSED, _HANDLE_BITS))
+    return puts.withColumn(c.OPEN_ID, open_id).drop(_CLOSED)

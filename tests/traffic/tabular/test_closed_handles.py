@@ -1,0 +1,42 @@
+"""An MQCLOSE in a table of calls ends its handle's open."""
+
+import io
+
+import pandas as pd
+import pytest
+from traffic.tables_of_puts import AT, column, table
+
+import clwl_spark as cw
+from clwl_spark.traffic import catalog_tables
+from clwl_spark.traffic.ledger import NewPart
+from clwl_spark.traffic.model import FileOptions, LoadFile
+
+CALLS = (
+    "MQPUT,2,Q MQCLOSE,4,Q MQCLOSE,2,OTHER MQPUT,2,Q MQCLOSE,2,Q MQPUT,2,Q MQPUT,2,Q MQCLOSE,2, "
+    "MQPUT,2,Q"
+)
+LINES = [
+    "qmgr,put_time,put_seq,operation,open_id,object_name\n",
+    *(f"A,{AT},{number},{call}\n" for number, call in enumerate(CALLS.split(), 1)),
+]
+TEXT = "".join(LINES)
+
+
+@pytest.mark.core
+def test_puts_after_a_close_belong_to_another_open():
+    ids = column(table(TEXT), "open_id")
+    assert list(map(ids.index, ids)) == [0, 0, 2, 2, 4]
+    assert column(table(TEXT, after=table("".join(LINES[:7]))), "open_id") == ids[3:]
+
+
+@pytest.mark.full
+def test_a_dataframe_and_a_large_table_give_the_opens_of_a_file(spark, tmp_path, monkeypatch):
+    frame = spark.createDataFrame(pd.read_csv(io.StringIO(TEXT), keep_default_na=False))
+    monkeypatch.setattr(catalog_tables, "SAMPLE_ROWS", 3)
+    large = LoadFile("table", NewPart(0, "table"), 0)
+    catalog_tables.add_frame_puts(large, frame, FileOptions())
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
+        lake.load_frame(frame)
+        for puts in (lake.table("messages"), large.frames["messages"].frame):
+            ids = [row.open_id for row in puts.orderBy("put_seq").collect()]
+            assert ids == column(table(TEXT), "open_id")
