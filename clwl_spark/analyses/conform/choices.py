@@ -198,12 +198,13 @@ def first_hop_splits(tally: Sequence[Row], plans: Mapping[int, Plan]) -> list[Sp
         if not (split and x[IS_CHOICE]) or x[SEEN[c.REASON]]:
             continue
         split.switches += x[SWITCHES]
-        split.may_be_bound += x[MAY_BE_BOUND]
         if x[c.DEST_QMGR]:
             split.routed[x[c.DEST_QMGR]] += x[RECORD_COUNT]
         hosts = {y[c.DEST_QMGR] for y in plan.fitting(x, plan.routes)}
         if len(hosts) == 1:
-            split.recorded[hosts.pop()] += x[RECORD_COUNT]
+            (host,) = hosts
+            split.recorded[host] += x[RECORD_COUNT]
+            split.may_be_bound[host] += x[MAY_BE_BOUND]
         elif hosts:
             split.unplaced += x[RECORD_COUNT]
     return [*splits.values()]

@@ -31,7 +31,8 @@ from clwl_spark.tables.runs import NEXT_PUT_TIME
 from clwl_spark.tables.timestamps import DAY
 
 RUN: Final = "run"
-"""If a handle with an unknown bind option keeps to its hosts, how often it has changed them."""
+"""If a handle with an unknown bind option keeps to its hosts, how often it has changed them.
+It is null for the first put, which is a choice under any option."""
 _ROTATES: Final = "rotates"
 _KEY: Final = [c.QMGR, c.PUT_SEQ, c.PUT_TIME, c.OBJECT_NAME]
 
@@ -91,7 +92,7 @@ def _with_inferred_binds(messages: DataFrame) -> DataFrame:
         }
     )
     rotates = 2 * F.avg("changes").over(handle) > 1 - F.avg("share").over(handle)
-    run = F.when(~rotates & (size > 1), F.sum("changes").over(order))
+    run = F.when(~rotates & (F.row_number().over(order) > 1), F.sum("changes").over(order))
     reopened = F.when((F.col(RUN) > 0) & F.isnotnull(c.OPEN_ID), F.xxhash64(c.OPEN_ID, RUN))
     rows = rows.withColumns({_ROTATES: rotates, RUN: run}).withColumns(
         {

@@ -7,7 +7,7 @@ the messages, so the work here grows with the number of routes and not with the 
 
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from math import log, sqrt
 from statistics import NormalDist
@@ -69,7 +69,7 @@ class Split:
         verdict: set by `compare_splits`.
         is_suspect: the choices are too few for a verdict, but their counts fit no rotation.
         switches: the recorded choices whose host differs from that of the previous one.
-        may_be_bound: those that can be the puts of a bound handle instead.
+        may_be_bound: by host, the recorded choices that can be a bound handle's later puts.
         totals: describes the totals of its channels, if those prove the difference.
         may_hide_fault: there is no verdict, and the records are those that a fault would give.
     """
@@ -87,7 +87,7 @@ class Split:
     verdict: ShareVerdict = ShareVerdict.TOO_FEW
     is_suspect: bool = False
     switches: int = 0
-    may_be_bound: int = 0
+    may_be_bound: Counter[str] = field(default_factory=Counter)
     totals: str = ""
     may_hide_fault: bool = False
 
@@ -210,14 +210,31 @@ def compare_splits(splits: Iterable[Split]) -> None:
     small = []
     for own in senders.values():
         found = _compare_sender(own)
-        differing = [x for x in own if x.verdict == ShareVerdict.DIFFERS]
-        if unsure := [x for x in differing if x.may_be_bound > _NOTABLE * x.recorded.total()]:
+        unsure = _explained_by_binding(own)
+        if unsure:
             for x in unsure:
                 x.doubt = "the records fit bound handles, and do not have the bind option"
                 x.may_hide_fault = True
             found = _compare_sender(own)
         small += found
     _mark_suspects(small)
+
+
+def _explained_by_binding(splits: Sequence[Split]) -> list[Split]:
+    """Return the differences that vanish if each handle without a bind option is one choice."""
+    if not any(split.may_be_bound.total() for split in splits):
+        return []
+    certain = [
+        replace(split, recorded=split.recorded - split.may_be_bound, switches=0) for split in splits
+    ]
+    _compare_sender(certain)
+    return [
+        split
+        for split, reduced in zip(splits, certain, strict=True)
+        if split.verdict == ShareVerdict.DIFFERS
+        and reduced.verdict != ShareVerdict.DIFFERS
+        and split.may_be_bound.total() > _NOTABLE * split.recorded.total()
+    ]
 
 
 def _compare_sender(splits: Sequence[Split]) -> list[tuple[list[Split], float]]:

@@ -38,6 +38,7 @@ class Trial(NamedTuple):
     traced: str = "STGH"
     knows_bind: bool = True
     size: int = 1200
+    per_handle: int = 9999
 
 
 def weights(*values):
@@ -60,6 +61,12 @@ TRIALS = {
     "unknown option, rotating": Trial("S:ALL", OPEN, knows_bind=False),
     "unknown option, bound": Trial("S:ALL", per_open=9999, knows_bind=False, size=200),
     "unknown option, reopened": Trial("S:ALL", OPEN, per_open=100, knows_bind=False, size=400),
+    "unknown option, few handles": Trial(
+        "S:ALL", HEAVY, per_open=200, per_handle=200, knows_bind=False, size=400
+    ),
+    "unknown option, many handles": Trial(
+        "S:ALL", HEAVY, per_open=10, per_handle=10, knows_bind=False, size=400
+    ),
     "gateway": Trial(GATEWAY, HEAVY),
     "gateway, in a cycle": Trial("S:G T:G G:ALL", order="cycle"),
     "gateway, sampled": Trial(GATEWAY, kept=0.1),
@@ -88,6 +95,9 @@ TRIALS = {
     "bound gateway, spread": Trial("S:G", OPEN, {"defbind": "NOTFIXED"}, size=100),
     "bound gateway, standby used": Trial("S:G", OPEN | PREFERRED, {"C": {}}, size=100),
     "bound gateway, restarting, priority": Trial("S:G", OPEN, PREFERRED, per_burst=10, size=400),
+    "unknown option, one host": Trial(
+        "S:ALL", None, PREFERRED, per_handle=20, knows_bind=False, size=500
+    ),
 }
 
 
@@ -130,7 +140,15 @@ def recorded_day(cluster, trial):
         if number >= 50 and rng.random() < trial.kept:
             route = " ".join("{at_qmgr}>{dest_qmgr}".format_map(x) for x in hops)
             put = puts[number] | {"recorded_route": route, "recorded_qmgr": hops[0]["dest_qmgr"]}
-            yield put | ({} if trial.knows_bind else {"bind": None, "open_id": 1}), hops[0]
+            yield (
+                put
+                | (
+                    {}
+                    if trial.knows_bind
+                    else {"bind": None, "open_id": number // trial.per_handle}
+                ),
+                hops[0],
+            )
 
 
 def recorded_lake(spark, folder, trials):
