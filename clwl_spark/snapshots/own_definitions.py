@@ -1,53 +1,55 @@
-"""Give a queue's owner its own definition, where the default view has a repository's value.
+"""Give an object's owner its own definition, where the default view has a repository's value.
 
 A DEFINE that omits an attribute has MQ's default. If a full repository has cached another value,
 the other queue managers route by that, but the owner does not. Source: SEMANTICS S2.
 """
 
-from typing import Final
+from operator import itemgetter
 
 import pyarrow as pa
 import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.mq.attributes import OBJECT_TABLES
 from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER
-from clwl_spark.snapshots.default_view import CACHED_MARK, cached_columns
+from clwl_spark.snapshots.default_view import CACHED_MARK, COMPARED, cached_columns
 from clwl_spark.snapshots.qmgr_rows import as_displayed, is_self_display
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
-from clwl_spark.tables import QUEUES
+from clwl_spark.tables import TABLES
 from clwl_spark.tables import columns as c
 
-_INSTANCE: Final = (c.SNAPSHOT_ID, c.QMGR, c.QUEUE, c.CLUSTER)
 
-
-def with_own_definitions(queues: pa.Table) -> pa.Table:
-    """Add or correct the owner's view of each queue whose definition has cached values."""
-    marked = queues.filter(pc.match_substring(queues[c.SOURCE], CACHED_MARK))
+def with_own_definitions(table: str, rows: pa.Table) -> pa.Table:
+    """Add or correct the owner's view of each object whose definition has cached values."""
+    if table not in COMPARED:
+        return rows
+    name = OBJECT_TABLES[table].name
+    marked = rows.filter(pc.match_substring(rows[c.SOURCE], CACHED_MARK))
     if not marked.num_rows:
-        return queues
+        return rows
+    instance = itemgetter(c.SNAPSHOT_ID, c.QMGR, name, c.CLUSTER)
     is_own = pc.field(c.OBSERVER) == pc.field(c.QMGR)
-    is_affected = is_own & pc.field(c.QUEUE).isin(marked[c.QUEUE].unique())
-    own = {_instance(row): row for row in queues.filter(is_affected).to_pylist()}
+    is_affected = is_own & pc.field(name).isin(marked[name].unique())
+    own = {instance(row): row for row in rows.filter(is_affected).to_pylist()}
     for definition in marked.filter(pc.field(c.OBSERVER) == DEFAULT_OBSERVER).to_pylist():
-        row = own.get(_instance(definition), definition)
-        shown = as_displayed(QUEUES.name, row) if is_self_display(row) else {}
+        row = own.get(instance(definition), definition)
+        shown = as_displayed(table, row) if is_self_display(row) else {}
         stated = {column: shown.get(column) for column in cached_columns(definition)}
-        own[_instance(row)] = row | stated | {c.OBSERVER: row[c.QMGR]}
-    corrected = pa.Table.from_pylist(list(own.values()), queues.schema)
-    return pa.concat_tables([queues.filter(~is_affected), corrected])
+        own[instance(row)] = row | stated | {c.OBSERVER: row[c.QMGR]}
+    corrected = pa.Table.from_pylist(list(own.values()), rows.schema)
+    return pa.concat_tables([rows.filter(~is_affected), corrected])
 
 
-def frame_with_own_definitions(queues: DataFrame) -> DataFrame:
-    """Do the same for a table that is too large for the driver. Such queues are few."""
-    marked = queues.where(F.col(c.SOURCE).contains(CACHED_MARK)).select(c.QUEUE).collect()
+def frame_with_own_definitions(table: str, rows: DataFrame) -> DataFrame:
+    """Do the same for a table that is too large for the driver. Such objects are few."""
+    if table not in COMPARED:
+        return rows
+    name = OBJECT_TABLES[table].name
+    marked = rows.where(F.col(c.SOURCE).contains(CACHED_MARK)).select(name).collect()
     if not marked:
-        return queues
-    is_affected = F.col(c.QUEUE).isin(sorted({name for (name,) in marked}))
-    affected = to_arrow(queues.where(is_affected)).cast(QUEUES.arrow(queues.columns))
-    corrected = frame_from_arrow(queues.sparkSession, with_own_definitions(affected))
-    return queues.where(~is_affected).unionByName(corrected)
-
-
-def _instance(row: dict[str, object]) -> tuple[object, ...]:
-    return tuple(row[column] for column in _INSTANCE)
+        return rows
+    is_affected = F.col(name).isin(sorted({value for (value,) in marked}))
+    affected = to_arrow(rows.where(is_affected)).cast(TABLES[table].arrow(rows.columns))
+    corrected = frame_from_arrow(rows.sparkSession, with_own_definitions(table, affected))
+    return rows.where(~is_affected).unionByName(corrected)

@@ -149,10 +149,10 @@ def read_topology(
     def read(name: str, groups: SharingGroups | None = None) -> DataFrame:
         held = source.few_in_memory(name, c.SNAPSHOT_ID, snapshot_ids, limit)
         if held is not None:
-            held = with_own_definitions(held) if name == "queues" else held
+            held = with_own_definitions(name, held)
             return _in_memory_frame(source, name, groups.applied(name, held) if groups else held)
         rows = source.read_or_empty(name, c.SNAPSHOT_ID, snapshot_ids)
-        rows = frame_with_own_definitions(rows) if name == "queues" else rows
+        rows = frame_with_own_definitions(name, rows)
         rows = (groups.applied_to_frame(name, rows) if groups else rows).drop(*_UNUSED)
         rows = rows.fillna(FILLED_DEFAULTS[name])
         return rows if name == "channel_status" else materialize(rows)

@@ -23,13 +23,13 @@ def queue(values="", holder="QA"):
     return shown(holder, "QCLUSTER", f"QUEUE(WORK) TYPE(QCLUSTER) CLUSTER(K) CLUSQMGR(QC) {values}")
 
 
-def channel(values):
+def channel(values, holder="QA"):
     names = "CLUSQMGR(QC) CHANNEL(K.QC) CLUSTER(K) DEFTYPE(CLUSSDRA)"
-    return shown("QA", "CLUSQMGR", f"{names} {values}")
+    return shown(holder, "CLUSQMGR", f"{names} {values}")
 
 
-def topic(values):
-    return shown("QA", "TCLUSTER", f"TOPIC(T) TYPE(CLUSTER) CLUSTER(K) CLUSQMGR(QC) {values}")
+def topic(values, holder="QA"):
+    return shown(holder, "TCLUSTER", f"TOPIC(T) TYPE(CLUSTER) CLUSTER(K) CLUSQMGR(QC) {values}")
 
 
 def partly(values):
@@ -76,8 +76,28 @@ def test_the_owner_routes_by_its_definition_and_the_others_by_the_repository(spa
     ends = {put.qmgr: {ending.qmgr for ending in flow.endings} for put, flow in flows.items()}
     assert ends == {"QA": {"QB"}, "QC": {"QC"}}
 
-    large = frame_with_own_definitions(network.snapshot.read("queues"))
+    large = frame_with_own_definitions("queues", network.snapshot.read("queues"))
     assert [row.put_enabled for row in large.where("observer = 'QC'").collect()] == [None]
+
+
+def test_the_owner_of_a_topic_publishes_by_its_definition(spark):
+    network = network_of(spark, *OTHERS, OWNER, topic("TOPICSTR(t) PUB(DISABLED)", "QB"))
+    flows = Paths(network).flows([Put(qmgr, "t", object_type="TOPIC") for qmgr in ("QA", "QC")])
+    reasons = {put.qmgr: {end.reason for end in flow.endings} for put, flow in flows.items()}
+    assert reasons == {"QA": {2051}, "QC": {0}}
+
+
+def test_the_owner_of_a_channel_ranks_it_by_its_definition(spark):
+    hosts = (
+        member("QA"),
+        member("QB", "ALTER QMGR REPOS(K)", WORK),
+        member("QC", f"{WORK} CLWLUSEQ(ANY)"),
+    )
+    network = network_of(spark, *hosts, channel("CLWLRANK(5)", "QB"))
+    paths = Paths(network)
+    for put, expected in ((Put("QA", "WORK"), {"QC"}), (Put("QC", "WORK"), {"QB", "QC"})):
+        paths.flows([put])
+        assert {route["dest_qmgr"] for route in paths.plans[put.request("S")].routes} == expected
 
 
 @pytest.mark.parametrize(("day", "is_newer"), [("01", False), ("03", True)])
