@@ -229,6 +229,7 @@ class CollectOptions(TypedDict, total=False):
         deadline: Time limit for the whole collection.
         max_reply_mb: Size limit for one reply.
         keep: Delete the replies of earlier collections that are older than this.
+        time_zone: Time zone of the queue managers, to date changes by ALTDATE and ALTTIME.
     """
 
     out: str | Path
@@ -239,6 +240,7 @@ class CollectOptions(TypedDict, total=False):
     deadline: Duration
     max_reply_mb: int
     keep: Duration
+    time_zone: str
 
 
 def parameter_types(function: Callable[..., object]) -> dict[str, Any]:

@@ -91,8 +91,15 @@ class CollectOptions(Options):
         "Delete the replies in --out that are older than this, such as 30d. Only files that "
         "collect wrote are deleted. Default: keep all.",
     )
+    time_zone: str | None = flag(
+        "--time-zone ZONE",
+        "The time zone of the queue managers, such as Europe/Paris. With it, a change since the "
+        "last snapshot applies from its ALTDATE and ALTTIME. Default: it applies from this run.",
+    )
 
     def __post_init__(self) -> None:
+        from clwl_spark.time_options import parse_time_zone
+
         if self.script:
             return
         if self.inventory is None:
@@ -104,6 +111,7 @@ class CollectOptions(Options):
             raise UsageError("the snapshot name is blank; specify a name, or omit --snapshot")
         self.limits()
         self.retention()
+        parse_time_zone(self.time_zone)
 
     def retention(self) -> timedelta | None:
         """Parse --keep: how long the queue managers' saved replies are kept; None = always."""
@@ -241,7 +249,10 @@ def ingest_collection(context: Context, collection: Collection) -> Collection:
         gaps = keep_last_known(Previous.of(lake, latest) if latest else Previous(), replies)
         write_log(lake, name, gaps)
         kept = sorted(gap.qmgr for gap in gaps if gap.kept_from)
-    summary = ingest.run(context, ingest.IngestOptions([replies.folder], name, replies.started))
+    files = ingest.IngestOptions(
+        [replies.folder], name, replies.started, time_zone=options.time_zone
+    )
+    summary = ingest.run(context, files)
     return replace(collection, snapshot_id=name, ingest=summary, last_known=tuple(kept))
 
 

@@ -3,6 +3,8 @@
 import json
 import subprocess
 import sys
+from datetime import UTC, datetime, timedelta
+from zoneinfo import ZoneInfo
 
 import pytest
 from deltalake import DeltaTable
@@ -144,3 +146,18 @@ def test_collecting_without_a_lake_needs_no_spark(tmp_path):
     )
     assert done.returncode == 0, done.stderr
     assert len(list(tmp_path.glob("collected/*/*.json"))) == 7
+
+
+def test_a_collected_change_applies_from_its_altdate(clwl, server):
+    depot = server.qmgrs["DEPOT1"]
+    altered = datetime.now(UTC).replace(microsecond=0) - timedelta(hours=3)
+    depot.define("queue", "WORK", TYPE="QLOCAL", ALTDATE="2020-01-01", ALTTIME="00.00.00")
+    folder = clwl("collect", "inventory.yml", lake=None)["folder"]
+    clwl("ingest", folder, "--snapshot", "before", "--valid-from", "2021-01-01T00:00:00Z")
+
+    local = altered.astimezone(ZoneInfo("Asia/Tokyo"))
+    stamp = {"ALTDATE": f"{local:%F}", "ALTTIME": f"{local:%H.%M.%S}"}
+    depot.define("queue", "WORK", TYPE="QLOCAL", PUT="DISABLED", **stamp)
+    clwl("collect", "inventory.yml", "--time-zone", "Asia/Tokyo")
+    assert rows("snapshots", "valid_from", base="before") == [(altered,)]
+    assert clwl("collect", "inventory.yml", "--time-zone", "Asia/Tokyo")["unchanged"]

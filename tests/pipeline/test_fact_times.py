@@ -177,6 +177,18 @@ def test_a_wait_ends_when_the_status_was_taken_and_not_with_the_last_dump(result
     assert max(put.delay_seconds or 0 for put in puts if put.qmgr == "NO_START") == 12 * 3600
 
 
+def test_a_timeline_in_steps_follows_the_same_evidence(spark, tmp_path):
+    stops = Case(DELAY, (stop(9), stop(13.01), start(14)))
+    cases = {"ALTERED": CASES["ALTERED"], "TWO_STOPS": stops}
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
+        store_days(lake, tmp_path, cases)
+        lake.load(tmp_path / "records", timeline="day0")
+        lake.route(hops=8)
+        puts = lake.view("puts").collect()
+    for name, case in cases.items():
+        assert Counter(put.progress for put in puts if put.qmgr == name) == case.progress
+
+
 def test_harm_that_neither_capture_shows_is_only_a_doubt(spark, tmp_path):
     # NEW may have been created before 13:00, and altered again at 15:00.
     changes = (("QALIAS(IN)", "TARGET(NEW)", 13), ("QLOCAL(NEW)", "MAXDEPTH(9)", 15))

@@ -143,7 +143,8 @@ class Alterations:
             return False
         others = self._after.snapshot.lookup(QUEUES, c.QUEUE, [difference.name])
         is_shared = any(row[c.CLUSTER] for row in others)
-        return bool(self._after.captured(difference.qmgr, DUMP)) and not is_shared
+        is_listed = any(self._after.captured(difference.qmgr, whole) for whole in (DUMP, "QUEUE"))
+        return is_listed and not is_shared
 
 
 def _deciding(table: str, rows: pa.Table) -> pa.Table:

@@ -22,14 +22,10 @@ from clwl_spark.tables.timestamps import LAST, from_epoch_micros, to_epoch_micro
 
 
 class Evidence:
-    """The facts of a period, and the estate that they change.
+    """The facts of a period, and the estate that they change."""
 
-    A timeline that is not automatic has only MQ's events.
-    """
-
-    def __init__(self, lake: Lake, period: Period, events: Events, *, is_automatic: bool) -> None:
+    def __init__(self, lake: Lake, period: Period, events: Events) -> None:
         self._period = period
-        self._is_automatic = is_automatic
         self._gaps: list[Gap] = []
         self._facts = [
             *_inherited_events(lake, period, events),
@@ -38,7 +34,7 @@ class Evidence:
         ]
         capture = Network(Snapshot.of(lake, period.head.snapshot_id), {})
         following = Network(Snapshot.of(lake, period.next.snapshot_id), {}) if period.next else None
-        if following and is_automatic:
+        if following:
             self._add_next_capture(capture, following, FactTimes.read(lake, following.snapshot_id))
         self.estate = Estate(lake, capture.snapshot, self._facts)
         start = from_epoch_micros(period.start)
@@ -63,7 +59,7 @@ class Evidence:
 
     def changes(self) -> Iterator[Row]:
         """Yield the events. Apply each one to `estate` before you take the next."""
-        return self._outages.read(self._facts, splits_outages=self._is_automatic)
+        return self._outages.read(self._facts)
 
     def gaps(self) -> list[Gap]:
         """Return what the facts leave open, once they have all been applied."""

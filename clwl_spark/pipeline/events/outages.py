@@ -18,6 +18,8 @@ from clwl_spark.tables.loading import AT, ORIGIN
 
 CAPTURE: Final = "CAPTURE"
 """The origin of a status of the next capture, which was taken before that snapshot starts."""
+UNREPORTED: Final = "UNREPORTED"
+"""The origin of the status that separates two outages whose start event is missing."""
 
 _RUNNING: Final = "RUNNING"
 _RETRYING: Final = "RETRYING"
@@ -50,7 +52,7 @@ class OutageReader:
         # The senders to inactive queue managers, with the status that they return to.
         self._cut_off: dict[StatusKey, str] = {}
 
-    def read(self, events: Sequence[Row], *, splits_outages: bool) -> Iterator[Row]:
+    def read(self, events: Sequence[Row]) -> Iterator[Row]:
         """Yield the events to apply. The caller applies each one before it takes the next."""
         latest: dict[tuple[str, str], Row] = {}
         for event in events:
@@ -63,7 +65,7 @@ class OutageReader:
         for time, group in groupby(events, itemgetter(AT)):
             simultaneous = list(group)
             for event in simultaneous:
-                if splits_outages and time > self._start and event.get(c.STATUS) == _RETRYING:
+                if time > self._start and event.get(c.STATUS) == _RETRYING:
                     yield from self._unreported_runs(event)
             for event in simultaneous:
                 yield from self._changes(event)
@@ -93,7 +95,10 @@ class OutageReader:
             if key.is_sending and is_down(self._statuses.status(key)) and key not in self._cut_off:
                 since = self._down_since.get(key, self._start)
                 self._note_gap(GapKind.MISSING_START, key, since, stop[AT])
-                yield _with_status(stop, key, DEFAULT_STATUS) | {AT: stop[AT] - _INSTANT}
+                yield _with_status(stop, key, DEFAULT_STATUS) | {
+                    AT: stop[AT] - _INSTANT,
+                    ORIGIN: UNREPORTED,
+                }
 
     def _reported(self, event: Row) -> Iterator[Row]:
         keys = self._statuses.affected_keys(event)

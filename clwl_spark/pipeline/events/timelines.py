@@ -17,6 +17,7 @@ import pyarrow.compute as pc
 from clwl_spark.errors import LakeStateError
 from clwl_spark.pipeline.events.evidence import Evidence
 from clwl_spark.pipeline.events.gaps import Gap, write_gaps
+from clwl_spark.pipeline.events.outages import UNREPORTED
 from clwl_spark.pipeline.events.periods import EVENT_TABLES, Events, Period, snapshot_periods
 from clwl_spark.pipeline.horizon import horizon
 from clwl_spark.pipeline.ledger.lock import PATIENCE, exclusively
@@ -40,7 +41,7 @@ from clwl_spark.tables import (
     SNAPSHOTS,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.loading import AT, EVENTS_DIGEST, STEP_SECONDS
+from clwl_spark.tables.loading import AT, EVENTS_DIGEST, ORIGIN, STEP_SECONDS
 from clwl_spark.tables.runs import NEWEST_PUT_TIME
 from clwl_spark.tables.timestamps import (
     FIRST,
@@ -94,11 +95,9 @@ def plan_timeline(lake: Lake, period: Period, events: Events, step: int) -> Time
         LakeStateError: another snapshot has the name of a new step.
     """
     base, steps, applied = period.head.snapshot_id, [], []
-    evidence = Evidence(lake, period, events, is_automatic=step == AUTOMATIC)
+    evidence = Evidence(lake, period, events)
     estate = evidence.estate
-    for _, group in groupby(
-        evidence.changes(), lambda x: to_epoch_micros(x[AT]) // (step * SECOND or 1)
-    ):
+    for _, group in groupby(evidence.changes(), lambda event: _step_of(event, step)):
         applied += [(x, estate.apply(x)) for x in group]
         if changes := estate.pop_changes(only_if_significant=step == AUTOMATIC):
             at = applied[-1][0][AT]
@@ -118,6 +117,14 @@ def plan_timeline(lake: Lake, period: Period, events: Events, step: int) -> Time
         estate.statuses.senders,
         evidence.gaps(),
     )
+
+
+def _step_of(event: Row, step: int) -> int:
+    """Return the start of an event's step. The end of an outage must not vanish in the next one."""
+    time = to_epoch_micros(event[AT])
+    if step == AUTOMATIC or event.get(ORIGIN) == UNREPORTED:
+        return time
+    return time - time % (step * SECOND)
 
 
 def _count_unchanged(
