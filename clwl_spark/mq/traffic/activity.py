@@ -26,8 +26,10 @@ from clwl_spark.mq.traffic.records import (
     CHANNEL_PROGRAM,
     Document,
     RecordError,
+    constant_value,
     is_writable,
     text_field,
+    whole_number,
 )
 
 
@@ -81,13 +83,13 @@ _KINDS: Final[Mapping[object, OperationKind]] = {
 _ENDS_OF_WORK: Final[Mapping[object, OperationKind]] = {
     spelling: kind
     for kind, names in (
-        (OperationKind.BACK, ("BACK", "XAROLLBACK")),
+        (OperationKind.BACK, {"BACK": 16, "XAROLLBACK": 32}),
         # Another connection can commit an XA transaction, so the start of the next one ends it too.
-        (OperationKind.COMMIT, ("CMIT", "DISC", "XACOMMIT", "XASTART")),
+        (OperationKind.COMMIT, {"CMIT": 15, "DISC": 5, "XACOMMIT": 25, "XASTART": 33}),
     )
-    for name in names
-    for spelling in (name.title(), f"MQXF_{name}", f"MQ{name}")
-} | {5: OperationKind.COMMIT, 15: OperationKind.COMMIT, 16: OperationKind.BACK}
+    for name, number in names.items()
+    for spelling in (name.title(), f"MQXF_{name}", f"MQ{name}", number, str(number))
+}
 _OTHERS: Final = re.compile(
     r"(?:MQXF_|MQ)?(?:CONNX?|DISC|GET|INQ|SET|BEGIN|CMIT|BACK|STAT|CB|CTL|CALLBACK|SUB|SUBRQ|INIT|"
     r"TERM|DATA_CONV_ON_GET|XA ?\w+|AX ?\w+|[1-5]|[1-4]\d)",
@@ -151,9 +153,8 @@ class Operations:
 
 def is_trace(document: Document) -> bool:
     """Return whether an amqsevt event is an activity trace."""
-    kind = document["eventType"]
     data = document["eventData"]
-    number = kind.get("value") if isinstance(kind, dict) else None
+    number = constant_value(document["eventType"])
     return number == _ACTIVITY_TRACE or (isinstance(data, dict) and "activityTrace" in data)
 
 
@@ -169,7 +170,7 @@ def add_operations(document: Document, line: int, operations: Operations) -> Non
     event = len(operations.events)
     operations.events.append(_parse_event(document, data, line))
     created = document.get("eventCreation")
-    epoch = created.get("epoch") if isinstance(created, dict) else None
+    epoch = whole_number(created.get("epoch")) if isinstance(created, dict) else None
     if isinstance(epoch, int) and 0 < epoch < 1 << 37:
         end = (text_field(data, "endDate"), text_field(data, "endTime"))
         operations.written[event] = WrittenAt(epoch, *end)
@@ -291,7 +292,7 @@ def _thread_of(fields: Document, operations: list[Any]) -> str:
 def _parse_sequence_number(value: object) -> int:
     """Parse an activity trace record's sequenceNumber; 0 for None. Raise if it is invalid."""
     try:
-        number = int(str(value if value is not None else 0))
+        number = int(str(value if value is not None else 0).removesuffix(".0"))
     except ValueError as error:
         raise RecordError(
             f"the activity trace record's sequenceNumber {value!r} is not an integer"

@@ -19,7 +19,12 @@ from clwl_spark.mq.attributes import (
     Attribute,
 )
 from clwl_spark.mq.traffic.activity import normalize_field_name
-from clwl_spark.mq.traffic.records import Document, RecordError, text_field
+from clwl_spark.mq.traffic.records import (
+    Document,
+    RecordError,
+    text_field,
+    whole_number,
+)
 
 CREATED: Final = "CREATED"
 CHANGED: Final = "CHANGED"
@@ -33,11 +38,12 @@ QMGR: Final = "QMGR"
 
 _QUEUE_TYPES: Final = {"LOCAL": "QLOCAL", "ALIAS": "QALIAS", "REMOTE": "QREMOTE"}
 _CLUSTER_TABLES: Final = ("queues", "topics", "cluster_channels", "cluster_senders")
-_VALUE_PREFIX: Final = re.compile(r"^(?:PUT|GET|PUB|SUB|USEQ|BIND ON|BIND|PROXY SUB) ")
+_VALUE_PREFIX: Final = re.compile(r"^(?:PUT|GET|PUB|SUB|USEQ|BIND ON|BIND|PROXY SUB|CONTROL) ")
 _MQSC_WORDS: Final = {
     "ALLOWED": "ENABLED", "INHIBITED": "DISABLED", "ON": "YES", "OFF": "NO",
     "QUEUEMGR": "QMGR", "QUEUEMANAGER": "QMGR", "ASQUEUEMGR": "QMGR", "ASQMGR": "QMGR",
-    "QUEUEMGRSTART": "STARTONLY", "TRANSMISSION": "XMITQ", "BESTEFFORT": "BESTEF",
+    "QMGRSTART": "STARTONLY", "QUEUEMGRSTART": "STARTONLY",
+    "TRANSMISSION": "XMITQ", "BESTEFFORT": "BESTEF",
     "SENDER": "SDR", "SERVER": "SVR", "RECEIVER": "RCVR", "REQUESTER": "RQSTR",
     "CLUSTERRCVR": "CLUSRCVR", "CLUSTERRECEIVER": "CLUSRCVR", "CLUSTERSENDER": "CLUSSDR",
 }  # fmt: skip
@@ -103,6 +109,9 @@ def _columns(table: str, data: Document) -> Iterator[tuple[str, Any]]:
 def _column(attribute: Attribute, field: str, value: object) -> Iterator[tuple[str, Any]]:
     """Yield an attribute's column and stored value, unless the field has none."""
     allowed = attribute.values
+    number = whole_number(value)
+    if number is not None and (isinstance(allowed, range) or attribute.keyword == "STRMQOS"):
+        value = number
     if attribute.keyword == "STRMQOS" and isinstance(value, int):
         value = _STREAM_QUALITIES.get(value)  # An older amqsevt does not know its words.
     if isinstance(value, list):
@@ -115,6 +124,8 @@ def _column(attribute: Attribute, field: str, value: object) -> Iterator[tuple[s
         yield attribute.column, value.rstrip()
     elif isinstance(value, str) and value.strip():
         word = _mqsc_word(value)
+        if (attribute.keyword, word) == ("CLROUTE", "NONE"):  # The topic is in no cluster.
+            return
         if word not in attribute.words:
             raise RecordError(
                 f"the MQ configuration event's {field} {value.strip().upper()!r} is not one of "

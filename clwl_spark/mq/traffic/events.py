@@ -24,10 +24,12 @@ from clwl_spark.mq.traffic.records import (
     Record,
     RecordError,
     SkippedRecord,
+    constant_value,
     json_objects,
     parse_count,
     parse_local_time,
     text_field,
+    whole_number,
 )
 
 
@@ -88,10 +90,8 @@ def event_records(document: Document) -> Rows:
 
     Raise `RecordError` if a field that all its rows need is missing.
     """
-    kind = document["eventType"]
-    number = kind.get("value") if isinstance(kind, dict) else None
     data = document["eventData"]
-    reader = _READERS.get(number if isinstance(number, int) else 0)
+    reader = _READERS.get(constant_value(document["eventType"]))
     if reader is not None and isinstance(data, dict):
         yield from reader(document, data)
 
@@ -120,7 +120,8 @@ def _opens_for_output(data: Document) -> bool:
     options = data.get("openOptions")
     if isinstance(options, dict):
         options = options.get("options")
-    if isinstance(options, int) and not options & _MQOO_OUTPUT:
+    options = whole_number(options)
+    if options is not None and not options & _MQOO_OUTPUT:
         return False
     return bool(text_field(data, "queueName", "objectName", "topicString"))
 
@@ -307,9 +308,7 @@ def _event_qmgr(document: Document, data: Document) -> str:
 
 def _event_reason(document: Document) -> int:
     """Return an amqsevt event's numeric reason code; 0 if it has none."""
-    reason = document.get("eventReason")
-    value = reason.get("value") if isinstance(reason, dict) else None
-    return value if isinstance(value, int) else 0
+    return constant_value(document.get("eventReason"))
 
 
 def _event_time(document: Document) -> datetime:
@@ -317,7 +316,7 @@ def _event_time(document: Document) -> datetime:
     created = document.get("eventCreation")
     epoch = created.get("epoch") if isinstance(created, dict) else None
     try:
-        return datetime.fromtimestamp(int(str(epoch)), UTC)
+        return datetime.fromtimestamp(int(str(whole_number(epoch))), UTC)
     except (ValueError, OverflowError, OSError) as error:
         raise RecordError(
             "the MQ event has no usable timestamp: its field eventCreation.epoch is missing or "

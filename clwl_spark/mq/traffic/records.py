@@ -12,6 +12,7 @@ from clwl_spark.errors import InputError
 
 Document = dict[str, Any]
 MAX_COUNT: Final = 2**63 - 1
+_WHOLE_NUMBER: Final = re.compile(r"\s*(-?[0-9]{1,19})(?:\.0*)?\s*")
 ACCOUNTING: Final = "accounting"
 """The kind of a record that counts only one connection or task."""
 CHANNEL_PROGRAM: Final = re.compile(r"(?i)\b(?:amqrmppa|amqcrsta|runmqchl)(?:\.exe)?$")
@@ -73,6 +74,19 @@ def text_field(document: Document, *names: str) -> str:
     return ""
 
 
+def whole_number(value: object) -> int | None:
+    """Return an integer, which a log tool may have rewritten as "43" or 43.0; else None."""
+    if type(value) is int:
+        return value
+    match = _WHOLE_NUMBER.fullmatch(str(value)) if isinstance(value, str | float) else None
+    return int(match[1]) if match else None
+
+
+def constant_value(constant: object) -> int:
+    """Return the number in amqsevt's {name, value} form of a constant; 0 if there is none."""
+    return whole_number(constant.get("value") if isinstance(constant, dict) else None) or 0
+
+
 def hash_to_open_id(*values: object) -> int:
     """Hash values to a repeatable number below 2**63."""
     text = "|".join(map(str, values)).encode(errors="replace")
@@ -98,7 +112,7 @@ def parse_count(value: object) -> int:
     if isinstance(value, list):
         return sum(map(parse_count, value))
     try:
-        number = int(str(value if value is not None else 0))
+        number = int(str(value if value is not None else 0).removesuffix(".0"))
     except ValueError as error:
         raise RecordError(f"{value!r} is not a valid count of messages") from error
     if number < 0:

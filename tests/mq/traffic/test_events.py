@@ -148,6 +148,24 @@ def test_a_configuration_event_sets_the_columns_of_its_object(data, columns):
     assert json.loads(row["attributes"]) == columns
 
 
+@pytest.mark.parametrize("spelled", [str, float])
+def test_numbers_that_a_log_tool_rewrote_are_read(spelled):
+    data = {"objectType": "Queue", "queueType": "Local", "queueName": "Q"}
+    data["maxQueueDepth"] = spelled(99)
+    (row,) = rows(spelled(43), spelled(2368), data, eventCreation={"epoch": spelled(86_400)})
+    assert json.loads(row["attributes"])["maxdepth"] == 99
+
+
+@pytest.mark.parametrize(
+    ("value", "word"), [("Control Q Mgr Start", "STARTONLY"), ("Control Queue Mgr", "QMGR")]
+)
+def test_a_listeners_control_is_read_with_the_prefix_of_its_constant(value, word):
+    (row,) = rows(
+        43, 2368, {"objectType": "Listener", "listenerName": "L", "listenerControl": value}
+    )
+    assert json.loads(row["attributes"]) == {"control": word}
+
+
 def test_an_idle_queue_is_counted_by_statistics_and_not_by_accounting():
     queues = [{"qName": "IDLE"}, None, {"qName": "BUSY", "puts": ["1", 20], "put1s": 300}]
     data = {**TIMES, "qStatisticsData": queues, "qAccountingData": queues}
