@@ -63,6 +63,7 @@ class StayReason(StrEnum):
 
     STILL_FAVOURED = "STILL_FAVOURED"
     NOT_CLUSTER_CHANNEL = "NOT_CLUSTER_CHANNEL"
+    CHANNEL_STOPPED = "CHANNEL_STOPPED"
     CHANNEL_NOT_STOPPED = "CHANNEL_NOT_STOPPED"
 
 
@@ -184,4 +185,21 @@ RECORDED_RESULTS: Final = Table(
     ),
     skipped_by=(c.PUT_TIME, RECORDED_AT),
 )
-HELD_TABLES: Final = (HELD_PATHS, HELD_MESSAGES, HELD_COUNTS, RECORDED_RESULTS, HELD_MARKS)
+RECORDED_COUNTS: Final = Table(
+    "recorded_counts",
+    "One row per row of the counts whose messages MQ's records decide, on their real path",
+    (
+        *(column for column in k.PATH_COUNTS.columns if column.name in (*COUNT_KEY, k.FIRST_PUT)),
+        Column(Evidence.CONFIRMED.value, "bigint", "Number of results that the records confirm"),
+        Column(Evidence.CORRECTED.value, "bigint", "Number of results that they correct"),
+    ),
+    skipped_by=(c.PUT_TIME, k.FIRST_PUT),
+)
+HELD_TABLES: Final = (
+    HELD_PATHS,
+    HELD_MESSAGES,
+    HELD_COUNTS,
+    RECORDED_RESULTS,
+    RECORDED_COUNTS,
+    HELD_MARKS,
+)

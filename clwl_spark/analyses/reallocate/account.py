@@ -50,6 +50,7 @@ _STAYS: Final = {
     "IN_DOUBT": "it is in the channel's in-doubt batch",
     "STILL_FAVOURED": "the workload rules favour no other channel",
     "NOT_CLUSTER_CHANNEL": "the channel is not a cluster channel",
+    "CHANNEL_STOPPED": "a STOPPED channel does not retry, and reallocates only as it stops",
     "CHANNEL_NOT_STOPPED": "no status shows the sending end as stopped or retrying",
 }
 

@@ -28,6 +28,7 @@ from clwl_spark.tables import (
     STATUS_TABLES,
 )
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import StayReason
 from clwl_spark.tables.hops import AT_QMGR
 from clwl_spark.tables.timestamps import FIRST, SECOND
 
@@ -68,6 +69,13 @@ class ChannelState(NamedTuple):
     @property
     def is_down(self) -> bool:
         return self.status in DOWN
+
+    @property
+    def stay_reason(self) -> StayReason:
+        """Why an eligible message that waits for it is not reallocated."""
+        if self.status == _STOPPED:
+            return StayReason.CHANNEL_STOPPED
+        return StayReason.STILL_FAVOURED if self.is_down else StayReason.CHANNEL_NOT_STOPPED
 
     @property
     def effective_status(self) -> str:

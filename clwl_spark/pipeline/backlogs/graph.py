@@ -489,11 +489,7 @@ class StepPlanner:
                 )
                 or ""
             )
-        cells[b.STAY_REASON] = reason or str(
-            b.StayReason.STILL_FAVOURED
-            if history.state(link, start).is_down
-            else b.StayReason.CHANNEL_NOT_STOPPED
-        )
+        cells[b.STAY_REASON] = reason or history.state(link, start).stay_reason.value
         for at in history.later(link, max(step.position, start - 1), (c.QMGR, link.dest)):
             has_left = False
             if history.can_send(link, at, was_down=was_down):

@@ -34,6 +34,7 @@ from clwl_spark.tables.waiting import IneligibleReason
 _HOLDING: Final = (Disposition.WAITING.value, Disposition.BLOCKING.value)
 _ELIGIBLE: Final = (
     b.StayReason.STILL_FAVOURED,
+    b.StayReason.CHANNEL_STOPPED,
     b.StayReason.CHANNEL_NOT_STOPPED,
     IneligibleReason.IN_DOUBT,
 )

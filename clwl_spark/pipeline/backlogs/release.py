@@ -27,6 +27,7 @@ from clwl_spark.pipeline.backlogs.corrections.records import (
     has_records,
     recorded_days,
 )
+from clwl_spark.pipeline.backlogs.corrections.trust import count_evidence
 from clwl_spark.pipeline.backlogs.crossings import recorded_crossings
 from clwl_spark.pipeline.backlogs.graph import StepPlanner
 from clwl_spark.pipeline.backlogs.messages import PATH_ROWS, follow_messages
@@ -90,6 +91,7 @@ from clwl_spark.tables.backlogs import (
     PART,
     PREDICTED_PATH_ID,
     REACHED_AT,
+    RECORDED_COUNTS,
     RECORDED_RESULTS,
     WAIT_END,
     Part,
@@ -486,14 +488,20 @@ def _store_paths(lake: Lake, rows: Sequence[Row]) -> None:
     lake.append(table, pa.Table.from_pylist(new_rows, lake.arrow_schema(table)))
 
 
-def _count(lake: Lake, held: DataFrame | None, times: TimeRanges) -> pa.Table:
-    """Return the rows of `held_counts` for the held messages of some put times."""
-    schema = lake.arrow_schema(HELD_COUNTS.name)
+def _count(
+    lake: Lake,
+    held: DataFrame | None,
+    times: TimeRanges,
+    table: str = HELD_COUNTS.name,
+    count: Callable[[DataFrame], DataFrame] = count_held,
+) -> pa.Table:
+    """Return the rows of a table of counts for the held or decided messages of some put times."""
+    schema = lake.arrow_schema(table)
     if held is None:
         return schema.empty_table()
-    counts = to_arrow(count_held(held))
+    counts = to_arrow(count(held))
     if counts[c.RUN_ID].null_count:
-        counts = to_arrow(count_held(with_runs(lake, held, times)))
+        counts = to_arrow(count(with_runs(lake, held, times)))
     return counts.select(schema.names).cast(schema)
 
 
@@ -535,5 +543,9 @@ def _has_results(lake: Lake, times: TimeRanges) -> bool:
 
 
 def _replace_results(lake: Lake, results: DataFrame | None, times: TimeRanges) -> None:
-    empty = lake.arrow_schema(RECORDED_RESULTS.name).empty_table()
-    lake.replace_times(RECORDED_RESULTS.name, empty if results is None else results, times)
+    rows = lake.arrow_schema(RECORDED_RESULTS.name).empty_table()
+    if results is not None:
+        rows = results.select(*RECORDED_RESULTS.names)
+    counts = _count(lake, results, times, RECORDED_COUNTS.name, count_evidence)
+    lake.replace_times(RECORDED_COUNTS.name, counts, times, FIRST_PUT)
+    lake.replace_times(RECORDED_RESULTS.name, rows, times)

@@ -167,6 +167,7 @@ def test_a_stopped_channel_reallocates_only_as_it_stops(lake, day):
     events += [(10, "BANK.WEST", "STOPPED"), (30, "BANK.WEST", "RUNNING")]
     day(Capture(0), puts=[put(minute, "GATE", "LOANS") for minute in range(11, 21)], events=events)
     assert ends(lake) == {("arrived_late", "WEST"): 4, ("waiting", "GATE"): 6}
+    assert {row["stay_reason"] for row in asked(lake, "waiting-channels")} == {"CHANNEL_STOPPED"}
 
 
 def test_the_daily_job_names_an_outage_that_only_delayed_messages(lake, day):

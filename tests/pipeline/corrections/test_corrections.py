@@ -9,6 +9,7 @@ from lakes import run_embedded
 from outage_estate import Capture, at, load
 from pipeline_lakes import killed_at
 from recorded_day import (
+    CROWD,
     DEAD,
     FULL,
     MORE,
@@ -21,6 +22,7 @@ from recorded_day import (
     sent,
 )
 from reference_records import message_id, number_of, traced_put, write_table, write_trace
+from traffic.test_catalog_tables import collected_rows
 
 import clwl_spark as cw
 from clwl_spark.cli import main
@@ -57,6 +59,8 @@ def test_records_decide_the_views_and_the_account(lake, corrected_day):
     assert [job["progress"][name] for name in ("arrived", "waiting", "failed")] == [5, 0, 2]
     evidence = job["basis"]["evidence"]
     assert [evidence[name] for name in ("confirmed", "corrected", "predicted")] == [1, 5, 1]
+    totals = lake.view("traffic").groupBy().sum("confirmed", "corrected", "messages")
+    assert totals.collect() == [(1, 5, 7)]
     predicted = Counter(row.disposition for row in lake.table("hops").collect() if row.disposition)
     assert predicted == {"delivered": 4, "refused": 1, "waiting": 2}
 
@@ -178,7 +182,7 @@ def test_tracing_only_some_queue_managers_keeps_the_totals(lake, tmp_path):
 
 @pytest.mark.full
 @pytest.mark.spark
-def test_a_day_is_corrected_in_a_catalog(spark, tmp_path):
+def test_a_day_is_corrected_in_a_catalog(spark, tmp_path, monkeypatch):
     """The embedded engine routes the day, because only the correction is new on Spark."""
     run_embedded(spark, route_recorded_day, tmp_path)
     catalog = "spark_catalog.corrected_day"
@@ -187,5 +191,11 @@ def test_a_day_is_corrected_in_a_catalog(spark, tmp_path):
         spark.sql(f"CREATE TABLE {catalog}.{log.parent.name} USING delta LOCATION '{log.parent}'")
     settings = {"checkpoints": str(tmp_path / "checkpoints")}
     with cw.lake(catalog=catalog, spark=spark, settings=settings) as lake:
+        sizes = collected_rows(spark, monkeypatch)
         assert release_backlogs(lake.tables)
-        assert results(lake) == RECORDED
+        assert max(sizes) < CROWD / 10  # Not even the corrected messages reach the driver.
+        found = results(lake)
+        assert found.items() > RECORDED.items()
+        assert [found[number][0] for number in (8, 9)] == ["failed", "arrived"]
+        totals = lake.view("traffic").groupBy().sum("confirmed", "corrected")
+        assert totals.collect() == [(1 + CROWD * 0.9, 8 + CROWD * 0.1)]

@@ -55,8 +55,11 @@ def results(lake):
     lake.restate()
     rows = lake.view("puts").collect()
     counted = Counter()
+    evidence = Counter()
     for row in lake.view("traffic").collect():
         counted[row.progress, row.final_qmgr] += row.messages
+        evidence.update(confirmed=row.confirmed, corrected=row.corrected)
+    assert evidence == Counter(row.evidence for row in rows if row.evidence != "predicted")
     assert counted == Counter((row.progress, row.final_qmgr) for row in rows)
     by_number = {number_of(row): row for row in rows}
     assert len(by_number) == len(rows)

@@ -52,6 +52,8 @@ def test_traffic_has_utc_dates_in_any_time_zone(week_lake, zone):
         "held_paths",
         "held_counts",
         "held_messages",
+        "recorded_results",
+        "recorded_counts",
     )
     connection = with_views(
         duck({x: DeltaTable(week_lake / x).to_pyarrow_dataset() for x in names})

@@ -45,7 +45,6 @@ from clwl_spark.tables.backlogs import (
     PART,
     PREDICTED_PATH_ID,
     RECORDED_AT,
-    RECORDED_RESULTS,
     ROUTED_UNDER,
     SHOWS_END,
     Evidence,
@@ -82,7 +81,10 @@ _GROUPED_BY: Final = (
 
 
 class Corrected(NamedTuple):
-    """Rows of `held_messages`, `recorded_results` and `held_paths`. None stands for no rows."""
+    """Rows of `held_messages`, `recorded_results` and `held_paths`. None stands for no rows.
+
+    The results also have the columns of held messages.
+    """
 
     held: DataFrame | None
     results: DataFrame | None
@@ -132,7 +134,7 @@ def correct_messages(
     if path_rows:
         held = _replace_paths(held, decided.dropna(subset=[HELD_PATH_ID]))
     distinct = {(row[HELD_PATH_ID], row[STEP]): row for rows in path_rows.values() for row in rows}
-    return Corrected(held, decided.select(*RECORDED_RESULTS.names), list(distinct.values()))
+    return Corrected(held, decided, list(distinct.values()))
 
 
 def _message_key() -> Column:

@@ -11,7 +11,7 @@ from pyspark.sql import functions as F
 from clwl_spark.paths.model import StoredCause
 from clwl_spark.pipeline.backlogs.corrections.records import PUT_KEY, has_records
 from clwl_spark.pipeline.counts.reading import Counts
-from clwl_spark.pipeline.counts.recount import put_key
+from clwl_spark.pipeline.counts.recount import put_key, single_counts
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, stored_ending
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import is_known_empty
@@ -19,13 +19,18 @@ from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.tables import HOP_ENDINGS, HOPS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
+    COUNT_KEY,
     EVIDENCE,
+    HELD_PATH_ID,
     MISMATCH,
+    PREDICTED_PATH_ID,
+    RECORDED_COUNTS,
     RECORDED_RESULTS,
     SHOWS_END,
     Evidence,
     Mismatch,
 )
+from clwl_spark.tables.counts import FIRST_PUT, PATH_ID
 from clwl_spark.tables.hops import ENDING_ID
 
 _EXPLANATIONS: Final = {
@@ -96,6 +101,18 @@ def read_trust(counts: Counts, dispositions: DispositionCounts) -> Trust:
             mismatches[Mismatch(mismatch)] += messages
     total = round(sum(dispositions.totals.values()))
     return Trust(confirmed, max(total - confirmed - mismatches.total(), 0), mismatches)
+
+
+def count_evidence(results: DataFrame) -> DataFrame:
+    """Sum the decided messages to rows of `recorded_counts`."""
+    decided = results.where(F.col(EVIDENCE) != Evidence.PREDICTED.value)
+    decided = decided.withColumn(PATH_ID, F.coalesce(HELD_PATH_ID, PREDICTED_PATH_ID))
+    totals = (
+        F.count(F.when(F.col(EVIDENCE) == kind.value, 1)).alias(kind.value)
+        for kind in (Evidence.CONFIRMED, Evidence.CORRECTED)
+    )
+    rows = single_counts(decided, [*COUNT_KEY, FIRST_PUT, EVIDENCE]).groupBy(*COUNT_KEY)
+    return rows.agg(F.min(FIRST_PUT).alias(FIRST_PUT), *totals).select(*RECORDED_COUNTS.names)
 
 
 def undecided_hops(counts: Counts) -> DataFrame:

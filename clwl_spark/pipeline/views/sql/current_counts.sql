@@ -11,6 +11,7 @@
 -- column bytes: As in path_counts
 -- column first_put: As in path_counts
 -- column last_put: As in path_counts
+-- column length_class: As in path_counts
 WITH signed AS (
   SELECT path_id, put_time, put_date, run_id, bind, persistent, application, length_class, messages, bytes, first_put, last_put
   FROM path_counts
@@ -25,7 +26,7 @@ summed AS (
   SELECT
     path_id, put_time, put_date, run_id, bind, persistent, application,
     {count} AS messages, CAST(sum(bytes) AS BIGINT) AS bytes,
-    min(first_put) AS first_put, max(last_put) AS last_put
+    min(first_put) AS first_put, max(last_put) AS last_put, length_class
   FROM signed
   GROUP BY path_id, put_time, put_date, run_id, bind, persistent, application, length_class
 )

@@ -31,6 +31,12 @@
 -- column progress: arrived, arrived_late, waiting or failed; otherwise unknown or no_subscriber
 -- column delay_seconds: Whole seconds from the put to the end of the last wait, if it arrives late. This is
 --   an upper bound, unless an event gives that time
+-- column evidence: confirmed or corrected if MQ's records decide the result, and otherwise predicted
+WITH recorded AS (
+  SELECT qmgr, put_seq, put_time, max(evidence) AS evidence
+  FROM recorded_results
+  GROUP BY qmgr, put_seq, put_time
+)
 SELECT
   h.qmgr,
   h.put_seq,
@@ -58,8 +64,10 @@ SELECT
   {has_arrived} AS has_arrived,
   e.fix,
   {progress} AS progress,
-  CASE WHEN {is_late} THEN {seconds h.delayed_until - h.put_time} END AS delay_seconds
+  CASE WHEN {is_late} THEN {seconds h.delayed_until - h.put_time} END AS delay_seconds,
+  coalesce(d.evidence, 'predicted') AS evidence
 FROM hop_endings AS e
 JOIN current_hops AS h ON h.ending_id = e.ending_id
 LEFT JOIN route_plans AS p ON p.plan_id = h.first_plan_id
+LEFT JOIN recorded AS d ON d.qmgr = h.qmgr AND d.put_seq = h.put_seq AND d.put_time = h.put_time
 WHERE {is_final}

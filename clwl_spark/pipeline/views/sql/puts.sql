@@ -45,7 +45,8 @@ known AS (
   SELECT
     qmgr, put_seq, put_time, object_name, message_id, CAST(NULL AS STRING) AS dest_qmgr,
     disposition, final_qmgr, final_queue, subscription, copies, final_reason AS reason, detail,
-    is_harm, has_arrived, cause, cause_qmgr, cause_object, progress, delay_seconds, true AS is_final
+    is_harm, has_arrived, cause, cause_qmgr, cause_object, progress, delay_seconds, evidence,
+    true AS is_final
   FROM final_dispositions
   UNION ALL
   SELECT
@@ -57,7 +58,7 @@ known AS (
     CASE WHEN o.reason = 0 THEN 'only the first hop is known: run clwl route --hops' END AS detail,
     o.reason <> 0 AS is_harm, false AS has_arrived, '' AS cause, '' AS cause_qmgr,
     '' AS cause_object, CASE WHEN o.reason <> 0 THEN 'failed' END AS progress,
-    CAST(NULL AS DOUBLE) AS delay_seconds, false AS is_final
+    CAST(NULL AS DOUBLE) AS delay_seconds, 'predicted' AS evidence, false AS is_final
   FROM outcomes AS o
 ),
 endings AS (
@@ -100,11 +101,6 @@ moved AS (
     AND (p.reached_at IS NOT NULL OR m.predicted_path_id IS NOT NULL)
   GROUP BY m.qmgr, m.put_seq, m.put_time, m.object_name
 ),
-recorded AS (
-  SELECT qmgr, put_seq, put_time, max(evidence) AS evidence
-  FROM recorded_results
-  GROUP BY qmgr, put_seq, put_time
-),
 rejects AS (
   SELECT qmgr, put_seq, put_time, min(error) AS error
   FROM rejected_messages
@@ -144,7 +140,7 @@ SELECT
   coalesce(e.progress, 'unknown') AS progress,
   e.delay_seconds,
   m.application,
-  coalesce(d.evidence, 'predicted') AS evidence
+  coalesce(e.evidence, 'predicted') AS evidence
 FROM supplied AS m
 LEFT JOIN first_hops AS h
   ON h.qmgr = m.qmgr AND h.put_seq = m.put_seq AND h.put_time = m.put_time
@@ -155,5 +151,4 @@ LEFT JOIN endings AS e
 LEFT JOIN moved AS v
   ON v.qmgr = m.qmgr AND v.put_seq = m.put_seq AND v.put_time = m.put_time
   AND v.object_name = m.object_name
-LEFT JOIN recorded AS d ON d.qmgr = m.qmgr AND d.put_seq = m.put_seq AND d.put_time = m.put_time
 LEFT JOIN rejects AS r ON r.qmgr = m.qmgr AND r.put_seq = m.put_seq AND r.put_time = m.put_time

@@ -32,6 +32,8 @@
 -- column progress: As in final_dispositions
 -- column longest_delay_seconds: Greatest delay_seconds among them (final_dispositions)
 -- column application: Application that put the messages; null = unknown
+-- column confirmed: Number of the messages whose result MQ's records confirm
+-- column corrected: Number whose result they corrected. The rest are only predicted
 WITH endings AS (
   SELECT
     h.path_id, e.disposition, e.final_qmgr, e.final_queue, e.final_reason, e.subscription, e.detail,
@@ -58,8 +60,17 @@ SELECT
   n.first_put, n.last_put,
   coalesce(e.progress, 'unknown') AS progress,
   {seconds e.delayed_until - n.first_put} AS longest_delay_seconds,
-  n.application
+  n.application,
+  -- A command's period can cut a row short.
+  least(coalesce(r.confirmed, 0), n.messages - least(coalesce(r.corrected, 0), n.messages))
+    * coalesce(e.copies, 1e0) AS confirmed,
+  least(coalesce(r.corrected, 0), n.messages) * coalesce(e.copies, 1e0) AS corrected
 FROM current_paths AS p
 LEFT JOIN endings AS e ON e.path_id = p.path_id
 JOIN current_counts AS n ON n.path_id = p.path_id
+LEFT JOIN recorded_counts AS r
+  ON r.path_id = n.path_id AND r.put_time = n.put_time AND r.put_date = n.put_date
+  AND r.bind = n.bind AND r.length_class = n.length_class
+  AND (r.run_id IS NOT DISTINCT FROM n.run_id) AND (r.persistent IS NOT DISTINCT FROM n.persistent)
+  AND (r.application IS NOT DISTINCT FROM n.application)
 WHERE p.step = 1
