@@ -198,4 +198,4 @@ def test_a_day_is_corrected_in_a_catalog(spark, tmp_path, monkeypatch):
         assert found.items() > RECORDED.items()
         assert [found[number][0] for number in (8, 9)] == ["failed", "arrived"]
         totals = lake.view("traffic").groupBy().sum("confirmed", "corrected")
-        assert totals.collect() == [(1 + CROWD * 0.9, 8 + CROWD * 0.1)]
+        assert totals.collect() == [(1 + CROWD * 0.9, 7 + CROWD * 0.1)]

@@ -6,13 +6,19 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from clwl_spark.mq.vocabulary import Disposition, Reason
-from clwl_spark.pipeline.backlogs.corrections.model import Group, Path, RecordedPut, Records
+from clwl_spark.pipeline.backlogs.corrections.model import (
+    Crossing,
+    Group,
+    Path,
+    RecordedPut,
+    Records,
+)
 from clwl_spark.pipeline.backlogs.corrections.rewriting import rewritten, with_recorded_copies
 from clwl_spark.pipeline.backlogs.corrections.sending import sent_by
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.hops import OpenPaths, paths_by_snapshot
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.tables.backlogs import IS_OVER_LIMIT, Evidence, Mismatch
+from clwl_spark.tables.backlogs import IS_OVER_LIMIT, NOT_PREDICTED, Evidence, Mismatch
 from clwl_spark.tables.hops import AT_QMGR, HOP
 
 _TOO_LONG: Final = (2030, 2031, 2218)
@@ -62,7 +68,7 @@ def decide(
             for group, path in chosen
             if group.records.puts or group.crossings
         ]
-        exchanges += _keep_shares(chosen)
+        exchanges += _keep_shares(chosen, paths_of)
     return decisions, exchanges
 
 
@@ -155,40 +161,46 @@ def _mismatch(own: Path, closest: Path, path: Path) -> Mismatch:
         return Mismatch.CHOICE
     if predicted.reason == Reason.UNKNOWN_OBJECT_NAME:
         return Mismatch.UNKNOWN_QUEUE
-    if path.ending.is_harm and path.ending.reason:
+    if path.ending.cause == NOT_PREDICTED or (path.ending.is_harm and path.ending.reason):
         return Mismatch.UNSEEN_FAULT
     if own.waits or path.is_delayed or predicted.reason == Reason.Q_FULL:
         return Mismatch.STATUS
     return Mismatch.DEFINITIONS
 
 
-def _keep_shares(chosen: Sequence[tuple[Group, Path]]) -> Iterator[Exchange]:
+def _keep_shares(chosen: Sequence[tuple[Group, Path]], paths_of: OpenPaths) -> Iterator[Exchange]:
     """Give the routes that recorded messages have left to messages that no record contradicts.
 
     If only a healthy host is traced, its arrivals would otherwise take messages away from a broken
     host, and none would ever go the other way.
     """
     gained: Counter[tuple[str | None, ...]] = Counter()
-    vacated: Counter[Path] = Counter()
+    vacated: Counter[tuple[Path, tuple[Crossing, ...]]] = Counter()
     for group, path in chosen:
         if path.destinations != group.path.destinations and not group.path.is_bound:
             gained[path.destinations] += group.messages
             gained[group.path.destinations] -= group.messages
-            vacated[group.path] += group.messages
+            prompt = tuple(crossing for crossing in group.crossings if not crossing.until)
+            vacated[group.path, prompt] += group.messages
 
     for group, path in chosen:
         records = group.records
         if records.disposition or path.is_bound or path.ending.reason in _TOO_LONG:
             continue
         moved = 0
-        for target, places in vacated.items():
+        for (target, prompt), places in vacated.items():
             surplus = min(gained[path.destinations], -gained[target.destinations])
             count = min(group.messages - moved, places, surplus)
             if count <= 0 or not _can_replace(target, path):
                 continue
             if target.fits(records) and all(target.agreement(records)):
-                yield Exchange(group.group_id, target, moved, moved + count)
+                # Its own crossings decide its own channels. On others, it takes the vacated place.
+                inherited = [
+                    crossing for crossing in prompt if not any(map(crossing.ends, path.waits))
+                ]
+                sent = sent_by(target, [*group.crossings, *inherited], paths_of)
+                yield Exchange(group.group_id, sent, moved, moved + count)
                 moved += count
-                vacated[target] -= count
+                vacated[target, prompt] -= count
                 gained[path.destinations] -= count
                 gained[target.destinations] += count

@@ -131,6 +131,11 @@ def correct_messages(
         return Corrected(held, None, [])
 
     decided = reduce(DataFrame.unionByName, parts)
+    # Unloading the other message's record must find the results that rest on it.
+    is_crossed = ~F.col(SHOWS_END) & (F.col(CROSSED_AT) > F.col(RECORDED_AT))
+    decided = decided.withColumn(
+        RECORDED_AT, F.when(is_crossed, F.col(CROSSED_AT)).otherwise(F.col(RECORDED_AT))
+    )
     if path_rows:
         held = _replace_paths(held, decided.dropna(subset=[HELD_PATH_ID]))
     distinct = {(row[HELD_PATH_ID], row[STEP]): row for rows in path_rows.values() for row in rows}
@@ -259,11 +264,6 @@ def _apply(
     schema = f"{_GROUP} bigint, {HELD_PATH_ID} bigint, "
     schema += f"{EVIDENCE} string, {SHOWS_END} boolean, {MISMATCH} string"
     decided = frame_from_rows(messages.sparkSession, rows, schema).join(messages, _GROUP)
-    # Unloading the other message's record must find the results that rest on it.
-    is_crossed = ~F.col(SHOWS_END) & (F.col(CROSSED_AT) > F.col(RECORDED_AT))
-    decided = decided.withColumn(
-        RECORDED_AT, F.when(is_crossed, F.col(CROSSED_AT)).otherwise(F.col(RECORDED_AT))
-    )
     if not exchanges:
         return decided
     exchanged = checkpoint(_exchanged(messages, exchanges, ids), on_disk=True)
