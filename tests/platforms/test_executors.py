@@ -140,12 +140,13 @@ def test_the_daily_job_in_s3_survives_a_killed_executor_and_driver(store, tmp_pa
         killed = submitted(tmp_path, master, sys.executable, *job, "disturbed", *daily)
         assert killed.returncode == -signal.SIGKILL, killed.stdout[-3000:] + killed.stderr[-3000:]
         executors = list(tmp_path.glob("cluster/worker0/app-*/*/stderr"))
-        assert len(executors) > 1
-        assert rows_of(lake, "messages") == rows_of("calm", "messages")
+        assert len(executors) > 2
+        assert rows_of(lake, "hops") == rows_of("calm", "hops")
+        assert not rows_of(lake, "balance_history")
         retry = submitted(tmp_path, master, sys.executable, *job, "calm", *daily)
     assert retry.returncode == 0, retry.stdout[-3000:] + retry.stderr[-3000:]
     assert store.head("out/report.html")["size"]
-    for table in ("messages", "outcomes", "hops"):
+    for table in ("messages", "outcomes", "hops", "balance_history"):
         assert rows_of(lake, table) == rows_of("calm", table)
 
 
