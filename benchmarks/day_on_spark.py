@@ -5,16 +5,19 @@ them over a list of hosts, writes up to three hops and their counts, and checks 
 once. It reads no dumps, and knows no rules, history or gates.
 
 Each day has a new session without Delta's cached logs, as a scheduled job does, but the JVM stays
-warm. The last day is the one to compare. CPU time includes the JVM and Python's workers.
+warm. The first day only warms it up. CPU time includes the JVM and Python's workers.
 """
 
 import argparse
 import json
 import os
+import resource
 import sys
 import time
 from collections.abc import Iterator
+from concurrent.futures import ProcessPoolExecutor
 from contextlib import chdir, contextmanager
+from multiprocessing import get_context
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
@@ -59,7 +62,13 @@ class Meter:
             "seconds": time.monotonic(),
             "cpu_seconds": sum(self._ticks.values()) / os.sysconf("SC_CLK_TCK"),
             "jobs": self._scheduler.numTotalJobs(),
+            "driver_growth_mib": peak_mib(),
         }
+
+
+def peak_mib() -> int:
+    """Return the most memory that the Python driver has held."""
+    return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss // 1024
 
 
 def by_hand(spark: SparkSession, puts: DataFrame, day: int) -> None:
@@ -93,12 +102,14 @@ def by_hand(spark: SparkSession, puts: DataFrame, day: int) -> None:
         sys.exit("the hand-written job lost a put")
 
 
-def run_day(spark: SparkSession, meter: Meter, day: int, options: argparse.Namespace) -> None:
+def run_day(spark: SparkSession, meter: Meter, day: int, messages: int, *, files: bool) -> None:
     """Run both jobs on a new day's files in this folder."""
-    lost = write_day(day, options.messages)
+    # Generating the puts here would count as the driver's memory.
+    with ProcessPoolExecutor(1, get_context("spawn")) as pool:
+        lost = pool.submit(write_day, day, messages).result()
     file = Path("puts.parquet").absolute()
     puts = spark.read.parquet(str(file))
-    if not options.files:
+    if not files:
         puts.write.format("delta").mode("append").saveAsTable(SOURCE)
     spark._jvm.org.apache.spark.sql.delta.DeltaLog.clearCache()  # type: ignore[union-attr]
     run_step = daily._step
@@ -114,31 +125,59 @@ def run_day(spark: SparkSession, meter: Meter, day: int, options: argparse.Names
         patch.object(daily, "_step", measured_step),
         cw.lake(catalog="spark_catalog.mq", spark=spark, settings=settings) as lake,
     ):
-        result = lake.daily("dumps", file) if options.files else lake.daily("dumps", table=SOURCE)
+        result = lake.daily("dumps", file) if files else lake.daily("dumps", table=SOURCE)
     found = {row["disposition"]: row["messages"] for row in result.to_json()["dispositions"]}
-    right = {"delivered": options.messages // 2 * 2 - lost, "dead_lettered": lost}
+    right = {"delivered": messages // 2 * 2 - lost, "dead_lettered": lost}
     if result.failed or found != right:
         sys.exit(f"day {day + 1} should pass its gates and have {right}:\n{result}")
     with meter.step("by hand"):
         by_hand(spark, puts, day)
 
 
+def figures_of_day(meter: Meter) -> dict[str, object]:
+    """Return the cost of the day that has just run."""
+    job = meter.costs["lake.daily"]
+    baseline = meter.costs["by hand"]
+    return {
+        "program": "lake.daily",
+        "seconds": job["seconds"],
+        "jobs": job["jobs"],
+        "driver_mib": peak_mib(),
+        "baseline_seconds": baseline["seconds"],
+        "times_by_hand": round(job["cpu_seconds"] / baseline["cpu_seconds"], 1),
+    }
+
+
 def main() -> None:
-    """Run the days, and print the last one's figures."""
+    """Run the days, and print the figures of all but the first."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--messages", type=int, default=20_000, help="per day")
-    parser.add_argument("--days", type=int, default=2)
+    parser.add_argument(
+        "--messages",
+        type=int,
+        nargs="+",
+        default=[20_000, 20_000],
+        help="of each day, starting with the warm-up; no day may have fewer than the one before",
+    )
     parser.add_argument("--files", action="store_true", help="load a file instead of a table")
+    parser.add_argument("--publish", action="store_true", help="update the documentation")
     options = parser.parse_args()
+    if options.messages != sorted(options.messages) or not options.messages[1:]:
+        parser.error("--messages needs at least two numbers, in ascending order")
+    source = "file" if options.files else "table"
+    rows = []
     with TemporaryDirectory() as folder, plain_session(folder) as spark, chdir(folder):
         meter = Meter(spark)
         for schema in ("landing", "mq", "by_hand"):
             spark.sql(f"CREATE SCHEMA {schema}")
-        for day in range(options.days):
-            run_day(spark.newSession(), meter, day, options)
-    ratio = meter.costs["lake.daily"]["cpu_seconds"] / meter.costs["by hand"]["cpu_seconds"]
-    figures = {**vars(options), "times_by_hand": round(ratio, 1), "steps": meter.costs}
-    print(json.dumps({"machine": publish.machine(), "day_on_spark": figures}, indent=1))
+        for day, messages in enumerate(options.messages):
+            run_day(spark.newSession(), meter, day, messages, files=options.files)
+            case = {"day": day + 1, "messages": messages, "source": source}
+            rows.append(case | figures_of_day(meter))
+            print(rows[-1], file=sys.stderr)
+    document = {"machine": publish.machine(), "day_on_spark": rows[1:]}
+    print(json.dumps(document, indent=1))
+    if options.publish:
+        publish.publish([document])
 
 
 if __name__ == "__main__":

@@ -8,6 +8,7 @@ import argparse
 import json
 import platform
 import re
+import statistics
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from importlib.metadata import version
 from pathlib import Path
@@ -39,6 +40,7 @@ BASELINES: Final = {
 """The program that each program's time is divided by."""
 PROGRAMS: Final = {
     "whole_day": "whole_day.py",
+    "day_on_spark": "day_on_spark.py",
     "timings": "run.py",
     "scale_out": "scale_out.py",
     "transformation": "transformation.py",
@@ -57,7 +59,13 @@ _HEADLINE: Final = (
         "`clwl daily` for 40 queue managers, without Java",
         "pyarrow writes the day's puts five times and counts them",
     ),
-    ("whole_day", "ask causes", "`clwl ask causes` after it", "pyarrow counts one day's puts"),
+    (
+        "day_on_spark",
+        "lake.daily",
+        "`lake.daily` for the same estate, in a Spark catalog",
+        "a Spark job that stores puts, hops and counts, without MQ's rules or gates",
+    ),
+    ("whole_day", "ask causes", "`clwl ask causes`, without Java", "pyarrow counts one day's puts"),
     (
         "transformation",
         "cw.route",
@@ -65,26 +73,21 @@ _HEADLINE: Final = (
         "a plain round-robin in Spark, without MQ's rules",
     ),
     (
+        "transformation",
+        "lake.route, in a catalog",
+        "`lake.route` in a Spark catalog, first hops, exactly once",
+        "the same round-robin",
+    ),
+    (
         "gateway",
         "cw.route",
         "`cw.route` on Spark, three hops through gateways, not written",
         "a plain round-robin in Spark for each choice",
     ),
-    (
-        "timings",
-        "embedded",
-        "`clwl route` without Java, first hops, with start-up",
-        "pyarrow copies the same rows",
-    ),
-    (
-        "timings",
-        WITH_HOPS,
-        "The same with two hops, which writes three rows per message",
-        "the previous row",
-    ),
 )
 """The README's rows: a part of the figures, its program, and what that and its baseline do."""
 _CASE: Final = {
+    "day_on_spark": ("messages", "source", "day"),
     "timings": ("messages", "program"),
     "scale_out": ("engine", "messages", "busy", "partitions"),
 }
@@ -189,19 +192,45 @@ def _origin(part: Row) -> str:
 
 
 def _headline(measured: Measured) -> str:
-    """Return the README's table, which has the main programs' last runs at their largest size."""
+    """Return the README's table, which has the main programs' median runs at their largest size."""
     table: list[Row] = []
     origins: dict[str, list[str]] = {}
     for part, program, task, baseline in _HEADLINE:
         rows = measured.get(part, {}).get("rows", ())
-        if own := [x for x in rows if x["program"] == program]:
-            row = max(reversed(own), key=lambda x: x["messages"])
+        runs = [run for run in rows if run["program"] == program]
+        if runs:
+            row = _median_run(runs)
             cells = {"Task": task, "Messages": _millions(row), "Time": f"{row['seconds']:.1f} s"}
             table.append(cells | {"Compared with": baseline} | _compared(row, rows))
             origins.setdefault(_origin(measured[part]), []).append(str(len(table)))
     notes = [f"{x}: rows {', '.join(y)}" if len(origins) > 1 else x for x, y in origins.items()]
     more = "See [Performance](docs/performance.md)."
     return f"{_markdown(table)}\n\n{'. '.join(notes)}. {more}"
+
+
+def _median_run(runs: Sequence[Row]) -> Row:
+    """Combine a program's runs at its largest size."""
+    size = max(run["messages"] for run in runs)
+    largest = [run for run in runs if run["messages"] == size]
+    times = largest[0].keys() & {"seconds", "baseline_seconds"}
+    medians = {name: statistics.median(run[name] for run in largest) for name in times}
+    return {**largest[0], **medians}
+
+
+def _day_on_spark(rows: Sequence[Row]) -> list[Row]:
+    return [
+        {
+            "Messages a day": f"{row['messages']:,}",
+            "Source": row["source"],
+            "Day": row["day"],
+            "Spark jobs": row["jobs"],
+            "Python driver's memory": f"{row['driver_mib']:,} MiB",
+            "Time": f"{row['seconds']:.1f} s",
+            **_compared(row, rows),
+            "Ratio of CPU times": row["times_by_hand"],
+        }
+        for row in rows
+    ]
 
 
 def _whole_day(rows: Sequence[Row]) -> list[Row]:
@@ -328,6 +357,7 @@ def _millions(row: Row) -> str:
 
 TABLES: Final[Mapping[str, tuple[str, Callable[[Sequence[Row]], Sequence[Row]]]]] = {
     "whole_day": ("whole_day", _whole_day),
+    "day_on_spark": ("day_on_spark", _day_on_spark),
     "routing": ("timings", _routing),
     "commands": ("timings", _commands),
     "scale_out": ("scale_out", _scale_out),

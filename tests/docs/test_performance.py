@@ -42,10 +42,10 @@ def test_a_partial_run_keeps_the_other_rows_of_the_same_machine():
     assert measured["timings"]["rows"] == [timing("embedded", 4.0), timing("spark", 6.0)]
 
 
-def test_the_headline_leads_with_the_last_day_and_a_question():
-    runs = [("daily", 30.0), ("daily", 20.0), ("ask causes", 3.0)]
+def test_the_headline_leads_with_the_median_day_and_a_question():
+    runs = [("daily", 30.0), ("daily", 20.0), ("daily", 4.0), ("ask causes", 3.0)]
     rows = [timing(*x) | {"baseline_seconds": 2.0} for x in runs]
-    measured = publish.updated(MEASURED, {"machine": MACHINE, "whole_day": rows})
+    measured = publish.updated({}, {"machine": MACHINE, "whole_day": rows})
     table = publish.with_tables("<!-- measured: headline -->\n<!-- end -->", measured)
     ratios = [x.split("|")[-2].strip() for x in table.splitlines() if x.startswith("| `")]
     assert ratios[:2] == ["10.00", "1.50"]
