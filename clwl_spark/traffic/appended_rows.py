@@ -20,6 +20,7 @@ from clwl_spark.store.delta_log import classify_history_row
 from clwl_spark.store.history import history_rows
 from clwl_spark.store.mirror import may_read_files
 
+_FEED_COLUMNS: Final = ("_change_type", "_commit_version", "_commit_timestamp")
 _MAX_RUNS: Final = 100
 """Each series of appends takes Spark two replays of the log."""
 
@@ -39,6 +40,10 @@ class SourceTable:
     def appended(self, after: int, last: int) -> DataFrame:
         """Return the rows appended between two versions; raise if earlier rows have changed."""
         appends = self._runs_of_appends(after, last)
+        if appends and not self._can_read_as_parquet(()):
+            inserted = self._from_change_feed(appends[0][0], last)
+            if inserted is not None:
+                return inserted
         # Without access to the files, each series of appends would scan the table.
         if appends is None or (len(appends) > 1 and not self._can_read_as_parquet(())):
             return self._compare(self.as_of(after), self.as_of(last))
@@ -63,6 +68,19 @@ class SourceTable:
             if is_append:
                 runs.append((versions[0] - 1, versions[-1]))
         return runs if len(runs) <= _MAX_RUNS else None
+
+    def _from_change_feed(self, after: int, last: int) -> DataFrame | None:
+        """Read some appends through the catalog; None if the change data feed lacks them."""
+        if self.detail.properties.get("delta.enableChangeDataFeed", "").lower() != "true":
+            return None
+        reader = self.spark.read.options(
+            readChangeFeed=True, startingVersion=after + 1, endingVersion=last
+        )
+        try:
+            # A feed that was enabled after these versions fails only when it is read.
+            return checkpoint(reader.table(self.sql_name).drop(*_FEED_COLUMNS), on_disk=True)
+        except (PySparkException, Py4JJavaError):
+            return None
 
     def _rows_in_new_files(self, after: int, last: int) -> DataFrame:
         rows = self.as_of(last)

@@ -3,6 +3,8 @@
 import pytest
 from spark_jobs import temporary_schema
 
+from clwl_spark.spark.conf import with_settings
+from clwl_spark.store.mirror import READ_FILES
 from clwl_spark.store.spark_tables import table_detail, table_version
 from clwl_spark.traffic.appended_rows import SourceTable
 
@@ -64,3 +66,20 @@ def test_mapped_columns_keep_their_values(spark):
     create(spark, "TBLPROPERTIES (delta.columnMapping.mode = 'name')")
     append(spark, 2)
     assert_appended(spark, 2)
+
+
+def test_a_catalog_that_guards_its_files_is_read_through_the_change_feed(spark, tmp_path):
+    create(spark, "TBLPROPERTIES (delta.enableChangeDataFeed = true)")
+    damage(list(tmp_path.rglob("*.parquet")))
+    append(spark, 2)
+    with with_settings(spark, {READ_FILES: "false"}):
+        assert_appended(spark, 2)
+
+
+def test_appends_from_before_the_change_feed_are_not_lost(spark):
+    create(spark)
+    append(spark, 2)
+    spark.sql(f"ALTER TABLE {TABLE} SET TBLPROPERTIES (delta.enableChangeDataFeed = true)")
+    append(spark, 3)
+    with with_settings(spark, {READ_FILES: "false"}):
+        assert_appended(spark, 2, 3)
