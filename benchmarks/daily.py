@@ -34,8 +34,11 @@ from clwl_spark.tables import (
     MESSAGES,
     PATH_COUNTS,
     PATHS,
+    ROUTE_CANDIDATES,
+    ROUTE_PLANS,
     ROUTER_MEMORY,
     RUNS,
+    SNAPSHOT_RESETS,
     TABLES,
 )
 
@@ -97,7 +100,7 @@ def repeat_day(lake: Lake, files: Sequence[tuple[str, pa.Table]], days: int, put
     last = read_mark(lake, COUNT_MARKS)
     versions = current_versions(lake, (TABLES[x] for x in last.versions))
     write_mark(lake, COUNT_MARKS, Mark(versions, last.pending, last.number + 1))
-    for small in (RUNS, PATHS, PATH_COUNTS):
+    for small in (RUNS, PATHS, PATH_COUNTS, ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOT_RESETS):
         lake.backend.compact_small_files(small.name)
 
 

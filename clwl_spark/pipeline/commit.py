@@ -30,7 +30,7 @@ from clwl_spark.pipeline.ledger.staleness import record_stale, with_earlier_rele
 from clwl_spark.pipeline.output import PARQUET_SETTINGS
 from clwl_spark.pipeline.state import history_rows, starting_states, state_rows
 from clwl_spark.routing.blocks import CLASS_ID
-from clwl_spark.routing.classes import copy_for_members, new_members
+from clwl_spark.routing.classes import copy_for_members, distinct_members
 from clwl_spark.routing.output import TIMES, parse_figures
 from clwl_spark.routing.state import NO_PUT_SEQ, read_state_position
 from clwl_spark.routing.transitions import WalkPlan
@@ -191,13 +191,23 @@ def _copy_class_plans(lake: Lake, members: DataFrame | None) -> None:
     """Give each name that was routed by class its own rows, so that its outcomes join to a plan."""
     if members is None:
         return
-    new = checkpoint(new_members(members, lake.read(ROUTE_PLANS.name)))
-    if ids := [x for (x,) in distinct_rows(new, CLASS_ID)]:
-        tables = (ROUTE_CANDIDATES.name, ROUTE_PLANS.name)
-        rows = {x: lake.in_memory(x, c.PLAN_ID, ids) for x in tables}
-        frames = {x: frame_from_arrow(lake.spark, y) for x, y in rows.items() if y.num_rows}
-        for table, frame in frames.items():
-            lake.append(table, copy_for_members(frame, frames[ROUTE_PLANS.name], new))
+    members = checkpoint(distinct_members(members))
+    class_ids = [class_id for (class_id,) in distinct_rows(members, CLASS_ID)]
+    if not class_ids:
+        return
+    tables = (ROUTE_CANDIDATES.name, ROUTE_PLANS.name)
+    of_classes = {table: lake.in_memory(table, c.PLAN_ID, class_ids) for table in tables}
+
+    # A member's plan has the snapshot of its class, so the other days' plans are not read.
+    snapshots = of_classes[ROUTE_PLANS.name][c.SNAPSHOT_ID].unique().to_pylist()
+    stored = lake.read(ROUTE_PLANS.name, c.SNAPSHOT_ID, snapshots)
+    new = checkpoint(members.join(stored.select(c.PLAN_ID), c.PLAN_ID, "left_anti"))
+    if new.isEmpty():
+        return
+    plans = frame_from_arrow(lake.spark, of_classes[ROUTE_PLANS.name])
+    for table, rows in of_classes.items():
+        if rows.num_rows:
+            lake.append(table, copy_for_members(frame_from_arrow(lake.spark, rows), plans, new))
 
 
 def write_endings(lake: Lake, rows: Sequence[Row]) -> None:

@@ -7,7 +7,7 @@ that are also commands come from `commands/daily.py`, which knows the user's opt
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
-from typing import NamedTuple, Protocol
+from typing import Final, NamedTuple, Protocol
 
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
@@ -25,15 +25,32 @@ from clwl_spark.pipeline.route_lake import lake_route_options
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.sizing import sized_for_counts
 from clwl_spark.tables import (
+    CAPTURE_TIMES,
+    CONFIG_EVENTS,
+    EVENT_MARKS,
     GATE_RESULTS,
     HOP_ENDINGS,
     LOADS,
     MESSAGES,
     OBSERVED_ROUTES,
-    SNAPSHOT_RESETS,
     SNAPSHOTS,
+    STATUS_EVENTS,
 )
+from clwl_spark.tables.backlogs import HELD_PATHS
 from clwl_spark.time_options import ALL_TIME, TimeSpan
+
+_READ_WHOLE: Final = (
+    SNAPSHOTS,
+    CAPTURE_TIMES,
+    LOADS,
+    GATE_RESULTS,
+    HOP_ENDINGS,
+    STATUS_EVENTS,
+    CONFIG_EVENTS,
+    EVENT_MARKS,
+    HELD_PATHS,
+)
+"""These tables gain a small file a day, and every job opens all of their files."""
 
 NamedStep = Callable[[Context, str], AbstractContextManager[Context]]
 """Runs a block as one step of the job, under a name."""
@@ -154,10 +171,7 @@ def run_daily_job(
 
 
 def _compact_small_tables(lake: Lake) -> None:
-    """These tables gain a file a day, and Spark's driver fetches all of them in every job."""
-    if not lake.backend.needs_jobs:
-        return
-    for table in (SNAPSHOTS, SNAPSHOT_RESETS, LOADS, GATE_RESULTS, HOP_ENDINGS):
+    for table in _READ_WHOLE:
         lake.backend.compact_small_files(table.name)
 
 

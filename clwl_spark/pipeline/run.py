@@ -361,7 +361,9 @@ def _route_batch(call: _Call, adjust: Callable[[Run], Run] | None = None) -> tup
         with releasing():
             summary = _route_with_engine(call, run if adjust is None else adjust(run))
         if summary.batch_id is not None:
-            call.lake.backend.compact_small_files(RUNS.name)
+            # The next run opens all of their files. Statistics cannot locate a plan's hashed ID.
+            for table in (RUNS, ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOT_RESETS):
+                call.lake.backend.compact_small_files(table.name)
     return run, summary
 
 

@@ -350,10 +350,13 @@ def class_members(answers: pa.Table) -> pa.Table:
     return members.cast(MEMBER_SCHEMA)
 
 
+def distinct_members(members: DataFrame) -> DataFrame:
+    return members.groupBy(c.PLAN_ID, *NAMES).agg(F.min(CLASS_ID).alias(CLASS_ID))
+
+
 def new_members(members: DataFrame, plans: DataFrame) -> DataFrame:
     """Return the distinct members that have no plan of their own."""
-    distinct = members.groupBy(c.PLAN_ID, *NAMES).agg(F.min(CLASS_ID).alias(CLASS_ID))
-    return distinct.join(plans.select(c.PLAN_ID), c.PLAN_ID, "left_anti")
+    return distinct_members(members).join(plans.select(c.PLAN_ID), c.PLAN_ID, "left_anti")
 
 
 def copy_for_members(rows: DataFrame, plans: DataFrame, members: DataFrame) -> DataFrame:

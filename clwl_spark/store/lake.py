@@ -78,6 +78,7 @@ from clwl_spark.store.protocol import (
     column_types,
     describe_unsafe_name,
     files_reaching,
+    files_with_values,
     has_unsafe_name,
     open_table,
     query_version,
@@ -592,7 +593,9 @@ class Lake(WritableSource):
         """Count the rows of a table, from its log if possible."""
         delta = self.backend.open_log(table)
         if delta is None or unreadable_features(delta) or self._is_limited(table):
-            return self.read_or_empty(table).count()
+            frame = self.read_or_empty(table)
+            rows = rows_at_hand(frame)
+            return frame.count() if rows is None else int(rows.num_rows)
         if not self.uses_delta_rs and add_actions(delta)["num_records"].null_count:
             return self.read(table).count()
         return local_reads.count_rows(self.path(table), delta)
@@ -633,17 +636,24 @@ class Lake(WritableSource):
         """
         if self.memory is not None or self._is_limited(table):
             return self._load_in_span(table, {})
+        # A snapshot that is stored as changes needs the rows of another one.
+        steps = self._selected_steps(table, column, values) if column else []
+        if steps and column == c.SNAPSHOT_ID:
+            values = [*map(str, values), *{step.root for step in steps}]
+        elif steps:
+            column = ""
         mirror = self.backend.mirror(table)
         if mirror:
-            # A snapshot that is stored as changes needs the rows of another one.
-            skips = column and not self._selected_steps(table, column, values)
-            files = mirror.files(column, values) if skips else mirror.files()
-            return self._load_files(table, mirror, files)
-        if (rows := self._read_if_was_small(table)) is not None:
+            return self._load_files(table, mirror, mirror.files(column, values))
+        rows = self._read_if_was_small(table)
+        if rows is not None and rows.num_rows <= SMALL_ROWS:
             return frame_from_arrow(self.spark, rows)
-        frame = self._load(table)
-        rows = None if frame is None else self._read_small(table)
-        return frame if rows is None else frame_from_arrow(self.spark, rows)
+        frame = self._load(table, column=column, values=values)
+        if frame is not None and rows is None:
+            rows = self._read_small(table)
+        if rows is None or rows.num_rows > SMALL_ROWS:
+            return frame
+        return frame_from_arrow(self.spark, rows)
 
     def _load_files(self, table: str, mirror: Mirror, files: pa.Table) -> DataFrame | None:
         """Return at least the rows of some of a table's files."""
@@ -680,7 +690,10 @@ class Lake(WritableSource):
         if self.uses_delta_rs or TABLES[table].by_anyone:
             return None
         load = partial(self._load_by_spark, table)
-        return self._as_nullable(table, read_small_table(self.spark, self.sql_name(table), load))
+        # Plans and topology are looked up again and again, but messages belong on the executors.
+        most = SMALL_ROWS if table in TIMED_TABLES else None
+        rows = read_small_table(self.spark, self.sql_name(table), load, most)
+        return self._as_nullable(table, rows)
 
     def _load_by_spark(self, table: str) -> DataFrame:
         return conform_to_table(load_table(self, table), TABLES[table])
@@ -690,12 +703,19 @@ class Lake(WritableSource):
         return None if rows is None else rows.cast(schema)
 
     def _load(
-        self, table: str, at_least: AtLeast | None = None, before: Mapping[str, int] | None = None
+        self,
+        table: str,
+        at_least: AtLeast | None = None,
+        before: Mapping[str, int] | None = None,
+        *,
+        column: str = "",
+        values: Sequence[str] | Sequence[int] = (),
     ) -> DataFrame | None:
         """Return a table as a DataFrame, without checking its columns; None if it is missing.
 
-        Files outside the bounds `at_least` and `before` may be skipped. In a local folder, delta-rs
-        reads few rows for either engine, because Spark is slow to open a table.
+        Files outside the bounds `at_least` and `before`, or without one of `values` in `column`,
+        may be skipped. In a local folder, delta-rs reads few rows for either engine, because Spark
+        is slow to open a table.
         """
         if self.uses_delta_rs:
             folder = self.path(table)
@@ -704,9 +724,9 @@ class Lake(WritableSource):
                 return None
             lacks = [] if delta is None else unreadable_features(delta)
             if delta is not None and not lacks:
-                frame = local_reads.table_frame(
-                    self.spark, delta, folder, at_least, TABLES.get(table), before
-                )
+                files = files_reaching(delta, at_least or {}, before)
+                files = files_with_values(files, column, values)
+                frame = local_reads.table_frame(self.spark, delta, folder, files, TABLES.get(table))
                 if frame is not None:
                     return frame
             if self.is_embedded:

@@ -154,15 +154,18 @@ def read_selected(
     if values is None:
         return read(None)
     if column in _HASHES and isinstance(source, FileSystemDataset):
-        source = _files_with(source, column, values)
+        needed = files_with_hashes(source, column, values)
+        source = _without_files(source, set(source.files) - needed)
     try:
         return read(pc.field(column).isin(values))
     except pa.ArrowNotImplementedError:
         return read(pc.coalesce(pc.field(column)).isin(values))
 
 
-def _files_with(source: FileSystemDataset, column: str, values: pa.Array) -> Dataset:
+def files_with_hashes(source: FileSystemDataset, column: str, values: pa.Array) -> set[str]:
     """Return the files that have one of the values. That column is read once for each file."""
+    if not len(values):
+        return set()
     folder = getattr(source.filesystem, "base_path", None)
     cached = _hashes_by_file(folder, column) if folder else {}
     hashes = {x: y for x in source.files if (y := cached.get(x)) is not None}
@@ -175,12 +178,13 @@ def _files_with(source: FileSystemDataset, column: str, values: pa.Array) -> Dat
     chunks = [y for x in hashes.values() for y in x.chunks]
     matches = np.flatnonzero(pc.is_in(pa.chunked_array(chunks, values.type), values).to_numpy())
     found = np.searchsorted(np.cumsum([*map(len, hashes.values())]), matches, "right")
-    return _without_files(source, {*np.delete(np.array([*hashes], object), found)})
+    names = list(hashes)
+    return {names[position] for position in np.unique(found)}
 
 
-@lru_cache(maxsize=4)
+@lru_cache(maxsize=8)
 def _hashes_by_file(_folder: str, _column: str) -> dict[str, pa.ChunkedArray]:
-    """Return a table's cache for `_files_with`. Delta never changes a data file."""
+    """Return a table's cache for `files_with_hashes`. Delta never changes a data file."""
     return {}
 
 
@@ -373,28 +377,26 @@ def table_frame(
     spark: SparkSession,
     table: DeltaTable,
     folder: str,
-    at_least: AtLeast | None = None,
+    files: pa.Table | None = None,
     like: Table | None = None,
-    before: Mapping[str, int] | None = None,
 ) -> DataFrame | None:
     """Read a delta-rs table as a DataFrame of nullable columns; None if Spark should read it.
 
     Args:
-        at_least: files without such rows may be skipped.
+        files: rows of `add_actions`. The other files may be skipped.
         like: the table's declaration. Partition columns that it lacks are left out.
-        before: by column, a time in microseconds. Files without earlier rows may be skipped.
     """
     note_read(folder)
     types = frame_schema(table, like)
-    skips = (at_least or before) and not partitions_among(table, types.names)
-    some = files_reaching(table, at_least or {}, before) if skips else None
-    actions = add_actions(table) if some is None else some
+    all_files = add_actions(table)
+    actions = all_files if files is None or partitions_among(table, types.names) else files
     names = actions["name"].to_pylist()
     try:
         if not _is_inlined(spark, table, actions, types):
             rows = None
-        elif some is None:
-            rows = _read_all_rows(table).select(types.names)
+        elif len(actions) == len(all_files):
+            read = _snapshot_rows if base_name(folder) == SNAPSHOTS.name else _read_all_rows
+            rows = read(table).select(types.names)
         else:
             rows = _read_parquet([join_path(folder, x) for x in names], types)
     except (DeltaError, OSError, pa.ArrowException):

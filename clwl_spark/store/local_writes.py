@@ -73,8 +73,8 @@ _COMMIT_ID_FIELD: Final = "clwlCommit"
 """The field of commitInfo that has a commit's token."""
 _CHECKPOINT_INTERVAL: Final = 100
 """delta-rs' default: it writes a checkpoint with versions 99, 199 and so on."""
-_INTERVAL_IN_STORES: Final = 20
-"""In a store, each commit since the last checkpoint costs every reader two requests."""
+_OWN_INTERVAL: Final = 20
+"""Every reader replays the commits since the last checkpoint, in a store with two requests each."""
 _UNDERSTOOD: Final = re.compile(r"interval \d+ (week|day|hour|minute|second)s?")
 
 
@@ -132,22 +132,23 @@ def commit(
             _raise_unless_retryable(folder, error, conflicts - lost, late)
             _wait(lost)
             continue
-        if is_store(folder):
-            _spare_later_listings(table, tried_after)
+        _shorten_later_reads(folder, table, tried_after)
         cache_table(folder, table)
         return True
 
 
-def _spare_later_listings(table: DeltaTable, before: int) -> None:
-    """Refresh a delta-rs table after a commit, and checkpoint its log every 20 commits.
+def _shorten_later_reads(folder: str, table: DeltaTable, before: int) -> None:
+    """Checkpoint a table's log every 20 commits, and in a store refresh it after each one.
 
-    That saves readers requests to an object store. Failures are ignored.
+    Failures are ignored.
     """
     commits = before + 2
+    is_due = commits % _OWN_INTERVAL == 0 and commits % _CHECKPOINT_INTERVAL != 0
     with suppress(DeltaError, OSError):
-        if table.version() == before:  # a commit of files leaves the object as it was
+        # A commit of files leaves the object as it was.
+        if table.version() == before and (is_due or is_store(folder)):
             table.update_incremental()
-        if commits % _INTERVAL_IN_STORES == 0 and commits % _CHECKPOINT_INTERVAL:
+        if is_due:
             table.create_checkpoint()
 
 

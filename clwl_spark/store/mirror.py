@@ -39,6 +39,7 @@ from clwl_spark.store.protocol import (
     MAX_CACHED_TABLES,
     add_actions,
     arrow_dataset,
+    files_with_values,
     has_absolute_paths,
     unknown_features,
 )
@@ -140,17 +141,7 @@ class Mirror:
 
     def files(self, column: str = "", values: Sequence[str] | Sequence[int] = ()) -> pa.Table:
         """Return the files that can have one of the values in a column; all without a column."""
-        files = add_actions(self.delta)
-        if not {f"min.{column}", f"max.{column}"} <= set(files.column_names) or None in values:
-            return files
-        bounds = zip(
-            files[f"min.{column}"].to_pylist(), files[f"max.{column}"].to_pylist(), strict=True
-        )
-        may_match = [
-            low is None or high is None or any(low <= value <= high for value in values)
-            for low, high in bounds
-        ]
-        return files.filter(pa.array(may_match, pa.bool_()))
+        return files_with_values(add_actions(self.delta), column, values)
 
     def rows(self, table: Table, files: pa.Table, most: int = _MAX_ROWS) -> pa.Table | None:
         """Read some files, with the declared columns; None if Spark has to read them."""

@@ -6,11 +6,12 @@ Source: "Delta Transaction Log Protocol": table features, reader and writer vers
 import json
 import re
 import threading
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import wraps
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 from urllib.parse import unquote
 
 import pyarrow as pa
@@ -245,6 +246,25 @@ def files_reaching(
         if (name := f"max.{column}") in files.column_names:
             files = files.filter(_may_reach(files[name], least))
     return files
+
+
+def files_with_values(
+    files: pa.Table, column: str, values: Sequence[str] | Sequence[int]
+) -> pa.Table:
+    """Select the rows of `add_actions` whose statistics allow one of the values in a column."""
+    if not {f"min.{column}", f"max.{column}"} <= set(files.column_names) or None in values:
+        return files
+    ordered: list[Any] = sorted(values)
+
+    def may_match(low: Any, high: Any) -> bool:  # noqa: ANN401
+        try:
+            return bisect_left(ordered, low) < bisect_right(ordered, high)
+        except TypeError:  # There are no statistics, or the column has the wrong type.
+            return True
+
+    lows = files[f"min.{column}"].to_pylist()
+    highs = files[f"max.{column}"].to_pylist()
+    return files.filter(pa.array(map(may_match, lows, highs), pa.bool_()))
 
 
 def _may_reach(greatest: pa.ChunkedArray, least: int) -> pa.Array | pa.ChunkedArray:

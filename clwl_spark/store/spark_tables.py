@@ -39,7 +39,7 @@ from clwl_spark.spark.conf import (
 from clwl_spark.spark.frames import named_frame, rows_at_hand
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.store.delta_log import classify_history_row
-from clwl_spark.store.protocol import SMALL_ROWS, Transaction
+from clwl_spark.store.protocol import Transaction
 from clwl_spark.tables import Table
 from clwl_spark.tables.declare import to_arrow_schema
 
@@ -95,6 +95,7 @@ _NOT_THERE: Final = (
     "SCHEMA_NOT_FOUND",
     "DELTA_SCHEMA_NOT_SET",
 )
+_CACHED_ROWS: Final = 100_000
 _SMALL_FILES: Final = 128
 _SMALL_BYTES: Final = 2**21
 """A daily job adds a file a day to each table, and reading them all beats a query per question."""
@@ -169,11 +170,11 @@ def was_small(spark: SparkSession, name: str) -> bool:
 
 
 def read_small_table(
-    spark: SparkSession, name: str, load: Callable[[], DataFrame]
+    spark: SparkSession, name: str, load: Callable[[], DataFrame], most: int | None = None
 ) -> pa.Table | None:
     """Return a small Delta table's current rows, cached or from `load`; None if it is large.
 
-    The table or view must exist, or have been cached before.
+    The table or view must exist, or have been cached before. `most` lowers the limit on its rows.
     """
     with reading_logs(spark):
         state = _describe(spark, name)
@@ -181,7 +182,10 @@ def read_small_table(
             _CACHE.get(spark, {}).pop(name, None)
             return None
         return _read_through_cache(
-            spark, name, state, lambda: _collect_if_small(load(), is_empty=not state.files)
+            spark,
+            name,
+            state,
+            lambda: _collect_if_small(load(), is_empty=not state.files, most=most),
         ).rows
 
 
@@ -229,7 +233,7 @@ def cached_version(spark: SparkSession, name: str) -> tuple[pa.Table, int] | Non
 
 def cache_rows(spark: SparkSession, name: str, rows: pa.Table, version: int) -> None:
     """Cache the rows that a version of a table has, if it is still the newest."""
-    state = _describe(spark, name) if rows.num_rows <= SMALL_ROWS else None
+    state = _describe(spark, name) if rows.num_rows <= _CACHED_ROWS else None
     if state is not None and _reported_version(spark, name) == version:
         _CACHE.get(spark, {}).pop(name, None)
         _read_through_cache(spark, name, state, lambda: rows)
@@ -321,12 +325,15 @@ def _describe(spark: SparkSession, name: str) -> _TableDetail | None:
     return _TableDetail(*detail, round(x.lastModified.timestamp() * 1000))
 
 
-def _collect_if_small(frame: DataFrame, *, is_empty: bool) -> pa.Table | None:
-    """Collect a frame's rows; None if there are more than SMALL_ROWS."""
+def _collect_if_small(
+    frame: DataFrame, *, is_empty: bool, most: int | None = None
+) -> pa.Table | None:
+    """Collect a frame's rows; None if there are more than `most`."""
     if is_empty:
         return to_arrow_schema(frame.schema).empty_table()
-    rows = frame.limit(SMALL_ROWS + 1).toArrow()
-    return rows if rows.num_rows <= SMALL_ROWS else None
+    most = most or _CACHED_ROWS
+    rows = frame.limit(most + 1).toArrow()
+    return rows if rows.num_rows <= most else None
 
 
 Remaining = Callable[[pa.Table, pa.Table], pa.Table | None]

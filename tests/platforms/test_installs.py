@@ -43,6 +43,14 @@ from clwl_spark.cli import main
 spark = SparkSession.builder.getOrCreate()
 for arguments in json.loads(sys.argv[1]):
     assert main(arguments) == 0, arguments
+
+# Only Spark reaches a lake at a URI, but its small tables must still take no job.
+from pathlib import Path
+from clwl_spark.store.lake import Lake
+count_jobs = spark.sparkContext._jsc.sc().dagScheduler().numTotalJobs
+jobs = count_jobs()
+assert Lake(spark, Path("lake").absolute().as_uri()).rows("queues")
+assert count_jobs() == jobs
 """
 
 pytestmark = pytest.mark.timeout(2400)

@@ -7,6 +7,7 @@ from pathlib import Path
 import pyarrow as pa
 import pytest
 from deltalake import DeltaTable, write_deltalake
+from spark_jobs import counting_jobs
 from worlds import put_rows
 
 from clwl_spark.cli import main
@@ -19,9 +20,9 @@ from clwl_spark.store.delta_log import Commit, Offsets
 from clwl_spark.store.history import commits_after
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.mirror import READ_FILES
-from clwl_spark.store.protocol import Transaction
+from clwl_spark.store.protocol import SMALL_ROWS, Transaction
 from clwl_spark.store.spark_tables import after_append, writing_through
-from clwl_spark.tables import QUEUE_MANAGERS, SNAPSHOT_CHANGES, SNAPSHOTS
+from clwl_spark.tables import PATHS, QUEUE_MANAGERS, SNAPSHOT_CHANGES, SNAPSHOTS
 
 pytestmark = [pytest.mark.full, pytest.mark.spark]
 
@@ -131,6 +132,7 @@ def test_to_read_it_again_takes_no_job_and_no_look_whether_it_is_there(
     scheduler = spark.sparkContext._jsc.sc().dagScheduler()
     jobs = scheduler.numTotalJobs()
     assert (elsewhere.in_memory("snapshots"), elsewhere.steps()) == (rows, {})
+    assert elsewhere.count("snapshots") == 1
     assert (scheduler.numTotalJobs(), len(readings)) == (jobs, 1)
 
 
@@ -153,7 +155,7 @@ def test_a_step_that_comes_later_is_seen(here, elsewhere):
 
 
 def test_a_larger_one_is_left_to_spark(here, elsewhere, readings, monkeypatch):
-    monkeypatch.setattr(spark_tables, "SMALL_ROWS", 0)
+    monkeypatch.setattr(spark_tables, "_CACHED_ROWS", 0)
     assert elsewhere.few_in_memory("snapshots") is None
     assert elsewhere.rows("snapshots") == here.rows("snapshots")
     assert readings
@@ -217,7 +219,7 @@ def test_a_snapshot_of_a_large_table_is_read_once_until_somebody_writes(
     def qmgrs():
         return sorted(row["qmgr"] for row in elsewhere.rows("queue_managers", "snapshot_id", ["A"]))
 
-    monkeypatch.setattr(spark_tables, "SMALL_ROWS", 2)
+    monkeypatch.setattr(spark_tables, "_CACHED_ROWS", 2)
     monkeypatch.setattr(spark_tables, "_COARSEST_SECONDS", -1)
     here.create([QUEUE_MANAGERS])
     for snapshot in "ABC":
@@ -227,3 +229,17 @@ def test_a_snapshot_of_a_large_table_is_read_once_until_somebody_writes(
     assert (qmgrs(), readings) == (["QM1"], [])
     add("A", "QM2")
     assert qmgrs() == ["QM1", "QM2"]
+
+
+def test_look_ups_in_a_table_too_large_to_inline_take_no_job_until_somebody_writes(
+    spark, here, elsewhere, monkeypatch
+):
+    monkeypatch.setattr(spark_tables, "_COARSEST_SECONDS", -1)
+    here.create([PATHS])
+    put_rows(here, "paths", [{"path_id": number} for number in range(SMALL_ROWS + 1)])
+    assert rows_at_hand(elsewhere.read("paths")) is None
+    with counting_jobs(spark) as jobs:
+        assert len(elsewhere.rows("paths", "path_id", [1, 2])) == 2
+    assert not jobs
+    put_rows(here, "paths", [{"path_id": 2}])
+    assert len(elsewhere.rows("paths", "path_id", [1, 2])) == 3

@@ -39,12 +39,18 @@ from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import with_clwlmruc
 from clwl_spark.spark.frames import frame_from_rows, is_known_empty
+from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.lookups import read_referenced
+from clwl_spark.store.marks import read_mark
 from clwl_spark.tables import (
+    COUNT_MARKS,
     MESSAGES,
     OUTCOMES,
+    PATHS,
     QUEUE_MANAGERS,
     REJECTED_MESSAGES,
+    ROUTE_CANDIDATES,
     ROUTE_PLANS,
     RUNS,
     SNAPSHOT_RESETS,
@@ -462,9 +468,13 @@ def outcome_tables(
     counts = counts or Counts.of_detail(Lake.of(lake))
     wider = _with_adjacent_days(lake)
     # The order of a period's puts matters at its ends, and only the detail has it.
-    own = counts if wider is lake else Counts.of_detail(counts.lake)
     first = counts.outcomes if wider is lake else with_unit_weight(_consecutive_outcomes(lake))
-    later, plans, candidates = _later_counts(counts), own.plans, own.candidates
+    later = _later_counts(counts)
+    if wider is lake:
+        plans = counts.plans
+        candidates = counts.candidates
+    else:
+        plans, candidates = _plans_of_period(counts.lake, first, later)
     if replanned:
         later = later.union(_outcome_counts(replanned.hops, HOP, IS_TURN))
         plans = plans.unionByName(replanned.plans, allowMissingColumns=True)
@@ -502,6 +512,23 @@ def counted_tables(counts: Counts, *, has_hops: bool) -> dict[str, DataFrame]:
         tables["later_counts"] = _later_counts(counts)
         tables["forwarded_counts"] = _forwarded_counts(counts)
     return tables
+
+
+def _plans_of_period(lake: Lake, first: DataFrame, later: DataFrame) -> list[DataFrame]:
+    """Return the plans and candidates of a period's hops, and those of other days' paths.
+
+    Earlier plans explain a binding or a changed weight. Their copies for each reply queue add
+    nothing to that, and are most of both tables.
+    """
+    tables = (ROUTE_PLANS, ROUTE_CANDIDATES)
+    if read_mark(lake, COUNT_MARKS).outdated(lake):
+        return [lake.read_or_empty(table.name) for table in tables]
+    users = (rows.select(c.PLAN_ID) for rows in (first, later, lake.read(PATHS.name)))
+    used = checkpoint(reduce(DataFrame.union, users).distinct())
+    return [
+        read_referenced(lake, table, used, c.PLAN_ID).join(used, c.PLAN_ID, "left_semi")
+        for table in tables
+    ]
 
 
 def _with_adjacent_days(lake: TableSource) -> TableSource:

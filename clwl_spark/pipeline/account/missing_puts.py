@@ -25,13 +25,14 @@ from clwl_spark.pipeline.account.volumes import (
     find_shortfalls,
     has_stopped,
 )
+from clwl_spark.pipeline.counts.reading import paths_of
 from clwl_spark.pipeline.counts.stored import stored_counts
 from clwl_spark.rows import Row
 from clwl_spark.settings import Settings
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.sizing import sized_for_counts
-from clwl_spark.tables import CLUSTER_CHANNELS, PATHS, QUEUE_MANAGERS, RUNS, SNAPSHOTS
+from clwl_spark.tables import CLUSTER_CHANNELS, QUEUE_MANAGERS, RUNS, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import PATH_ID, STEP, WEIGHT
 from clwl_spark.tables.runs import NEWEST_PUT_TIME
@@ -140,7 +141,8 @@ def _read_volumes(lake: Lake, first_day: int) -> Mapping[str, PutsByHour]:
     stored = stored_counts(period)
     if stored is None or stored.outdated:
         return {}
-    paths = lake.read(PATHS.name).where(F.col(STEP) == 1).select(PATH_ID, c.QMGR).distinct()
+    first_steps = paths_of(period, stored.counts).where(F.col(STEP) == 1)
+    paths = first_steps.select(PATH_ID, c.QMGR).distinct()
     hours = F.floor(F.unix_micros(c.PUT_TIME) / HOUR).alias("hour")
     sums = stored.counts.join(paths, PATH_ID).groupBy(c.QMGR, hours).agg(F.sum(WEIGHT))
     with sized_for_counts(period):

@@ -2,16 +2,18 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import chain
 from typing import Final
 
-from pyspark.sql import DataFrame
+from pyspark.sql import DataFrame, Row
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import RejectError, SnapshotStatus
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
-from clwl_spark.store.time_ranges import TimeRanges
+from clwl_spark.spark.frames import is_known_empty
+from clwl_spark.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.tables import REJECTED_MESSAGES, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import NEWEST_PUT_TIME, OLDEST_PUT_TIME
@@ -74,12 +76,8 @@ def _count_by_day(inquiry: Inquiry) -> Iterator[_Rejected]:
         return
     by_start = {to_epoch_micros(run["started_at"]): run for run in runs}
 
-    time = F.unix_micros(c.PUT_TIME)
-    groups = _rejected_rows(inquiry).groupBy(
-        c.ERROR, F.unix_micros(c.REJECTED_AT).alias("started"), F.floor(time / DAY).alias("day")
-    )
-    totals = groups.agg(F.min(time), F.max(time), F.count(F.lit(1)))
-    for error, started, _, first, last, puts in totals.collect():
+    totals = chain.from_iterable(map(_daily_totals, _rejected_rows(inquiry)))
+    for error, started, _, first, last, puts in totals:
         if first is not None:
             yield _Rejected(error, first, last, puts)
             continue
@@ -90,14 +88,25 @@ def _count_by_day(inquiry: Inquiry) -> Iterator[_Rejected]:
         yield _Rejected(error, min(times), max(times), puts)
 
 
-def _rejected_rows(inquiry: Inquiry) -> DataFrame:
-    """Return the period's rejects, and those of a job's runs, whose time may be what is wrong."""
+def _daily_totals(rejects: DataFrame) -> list[Row]:
+    time = F.unix_micros(c.PUT_TIME)
+    groups = rejects.where(F.col(c.ERROR) != RejectError.DUPLICATE.value).groupBy(
+        c.ERROR, F.unix_micros(c.REJECTED_AT).alias("started"), F.floor(time / DAY).alias("day")
+    )
+    return groups.agg(F.min(time), F.max(time), F.count(F.lit(1))).collect()
+
+
+def _rejected_rows(inquiry: Inquiry) -> Iterator[DataFrame]:
+    """Yield the period's rejects, and those of a job's runs, whose time may be what is wrong."""
+    lake = inquiry.whole_lake
+    period = NEVER if inquiry.only_runs else TimeRanges.during(inquiry.span)
+    in_period = lake.read_times(REJECTED_MESSAGES.name, period)
+    if not is_known_empty(in_period):
+        yield in_period
     starts = [to_epoch_micros(run["started_at"]) for run in inquiry.runs or () if run["rejected"]]
-    is_selected = F.unix_micros(c.REJECTED_AT).isin(starts) if starts else F.lit(False)
-    if not inquiry.only_runs:
-        is_selected |= TimeRanges.during(inquiry.span).condition
-    rows = inquiry.whole_lake.read_or_empty(REJECTED_MESSAGES.name)
-    return rows.where(is_selected & (F.col(c.ERROR) != RejectError.DUPLICATE.value))
+    if starts and ~period and lake.exists(REJECTED_MESSAGES.name):
+        recent = lake.read_from(REJECTED_MESSAGES.name, {c.REJECTED_AT: min(starts)})
+        yield recent.where(F.unix_micros(c.REJECTED_AT).isin(starts) & (~period).condition)
 
 
 def _explain_no_snapshot(catalog: SnapshotCatalog, first: int, last: int) -> tuple[str, str]:

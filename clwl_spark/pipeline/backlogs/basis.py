@@ -13,6 +13,7 @@ from clwl_spark.pipeline.hops.dispositions import format_seconds
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.lookups import read_referenced
 from clwl_spark.tables import CAPTURES, SNAPSHOTS, STATUS_TABLES
 from clwl_spark.tables import backlogs as b
 from clwl_spark.tables import columns as c
@@ -131,12 +132,13 @@ def _status_sources(lake: Lake, name: str) -> set[str]:
 
 def _with_backlogs(lake: Lake, basis: Basis, start: int, first_put: int) -> Basis:
     waits = lake.read(b.HELD_PATHS.name).where(F.col(b.PART) == b.Part.WAIT.value)
-    rows = waits.join(lake.read(b.HELD_COUNTS.name), b.HELD_PATH_ID).where(
-        F.unix_micros(k.FIRST_PUT) <= basis.last_put
-    )
     is_earlier = F.unix_micros(k.LAST_PUT) < first_put
     stays = F.isnull(b.WAIT_END) & (F.col(j.DISPOSITION) == Disposition.WAITING.value)
     fails = F.col(b.FAILS_NEXT) & (F.unix_micros(b.LEFT_AT) >= start)
+    # Most waits have ended without harm, and their counts need not be read.
+    waits = waits.where(stays | fails | F.col(b.IS_OVER_LIMIT))
+    counts = read_referenced(lake, b.HELD_COUNTS, waits, b.HELD_PATH_ID)
+    rows = waits.join(counts, b.HELD_PATH_ID).where(F.unix_micros(k.FIRST_PUT) <= basis.last_put)
     full_at = F.when(
         F.col(b.IS_OVER_LIMIT) & ~is_earlier, F.unix_micros(F.coalesce(b.REACHED_AT, k.FIRST_PUT))
     )

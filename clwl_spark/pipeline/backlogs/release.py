@@ -63,6 +63,7 @@ from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.frames import is_known_empty, to_arrow
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.lookups import read_referenced
 from clwl_spark.store.marks import Mark, current_versions, read_mark, write_mark
 from clwl_spark.store.sizing import sized_for
 from clwl_spark.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
@@ -399,7 +400,8 @@ def _unsettled_waits(lake: Lake, time: int, put_before: int) -> pa.Table:
         .withColumn(SETTLED_AT, F.when(is_open, END).otherwise(end))
         .where((F.col(PART) == Part.WAIT.value) & (F.col(SETTLED_AT) > time))
     )
-    counts = lake.read_or_empty(HELD_COUNTS.name).where(F.unix_micros(FIRST_PUT) < put_before)
+    counts = read_referenced(lake, HELD_COUNTS, waits, HELD_PATH_ID, PREDICTED_PATH_ID)
+    counts = counts.where(F.unix_micros(FIRST_PUT) < put_before)
     # The simulation continues from its own result, so that it does not matter where a run starts.
     counts = counts.withColumn(HELD_PATH_ID, F.coalesce(PREDICTED_PATH_ID, HELD_PATH_ID))
     counts = waits.select(HELD_PATH_ID).distinct().join(counts, HELD_PATH_ID)

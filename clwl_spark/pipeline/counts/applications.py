@@ -39,7 +39,7 @@ def application_counts(counts: Counts) -> tuple[DataFrame, DataFrame]:
     lake = counts.lake
     if not _has_names(counts):
         return lake.read_or_empty(PATHS.name), _sums(lake.read_times(PATH_COUNTS.name, NEVER))
-    paths, rows = current_tables(lake)
+    paths, rows = current_tables(lake, all_paths=True)
     if counts.has_held:
         _, rows = current_counts(lake, paths, rows)
     return paths, _sums(rows)

@@ -22,6 +22,7 @@ from clwl_spark.spark.frames import is_known_empty, rows_at_hand
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.lookups import read_referenced
 from clwl_spark.store.marks import Mark, read_mark
 from clwl_spark.store.sizing import sized_for
 from clwl_spark.store.time_ranges import ALWAYS, NEVER, TimeRanges
@@ -60,6 +61,8 @@ def has_held(lake: Lake) -> bool:
     try:
         if not lake.exists(HELD_COUNTS.name):
             return False
+        if not lake.span:
+            return bool(lake.count(HELD_COUNTS.name))
         rows = lake.read_times(HELD_COUNTS.name, TimeRanges.during(lake.span).rounded(BUCKET))
         at_hand = rows_at_hand(rows)
         return bool(rows.select(WEIGHT).take(1) if at_hand is None else at_hand.num_rows)
@@ -237,7 +240,8 @@ def current_counts(lake: Lake, paths: DataFrame, counts: DataFrame) -> tuple[Dat
     moved = held.withColumn(PATH_ID, F.col(HELD_PATH_ID)).select(*_COUNTED)
 
     paths = without_delay(paths)
-    taken = lake.read(HELD_PATHS.name).where(F.col(PART) != Part.WAIT.value)
+    taken = read_referenced(lake, HELD_PATHS, held, HELD_PATH_ID)
+    taken = taken.where(F.col(PART) != Part.WAIT.value)
     taken = taken.withColumnRenamed(HELD_PATH_ID, PATH_ID).select(*paths.columns)
     return paths.union(taken), remaining.union(moved)
 

@@ -22,8 +22,11 @@ from clwl_spark.pipeline.intake.pending import count_backlog
 from clwl_spark.spark.frames import frame_from_arrow, is_known_empty, rows_at_hand, to_arrow
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.lookups import read_referenced
+from clwl_spark.store.marks import read_mark
 from clwl_spark.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.tables import (
+    COUNT_MARKS,
     HOPS,
     MESSAGES,
     OUTCOMES,
@@ -60,18 +63,26 @@ _MANY_PATH_ROWS: Final = 20_000
 _LENGTHS: Final = (c.QMGR, c.PUT_SEQ, c.PUT_TIME, SIZED, BYTES)
 
 
-def current_tables(lake: Lake) -> tuple[DataFrame, DataFrame]:
-    """Return `paths` and `path_counts` for a lake's period, with whatever the stored ones lack."""
+def current_tables(lake: Lake, *, all_paths: bool = False) -> tuple[DataFrame, DataFrame]:
+    """Return `paths` and `path_counts` for a lake's period, with whatever the stored ones lack.
+
+    The paths of other periods may be left out, unless `all_paths` is true.
+    """
     stored = stored_counts(lake)
     if stored is None:
         return recount(lake, TimeRanges.during(lake.span))
-    return _with_recounted(lake, stored.counts, stored.outdated | stored.edges)
+    paths = lake.read(PATHS.name) if all_paths else paths_of(lake, stored.counts)
+    return _with_recounted(lake, paths, stored.counts, stored.outdated | stored.edges)
+
+
+def paths_of(lake: Lake, counts: DataFrame) -> DataFrame:
+    """Return at least the rows of `paths` that the counts of a lake's period refer to."""
+    return read_referenced(lake, PATHS, counts, PATH_ID) if lake.span else lake.read(PATHS.name)
 
 
 def _with_recounted(
-    lake: Lake, counts: DataFrame, times: TimeRanges
+    lake: Lake, paths: DataFrame, counts: DataFrame, times: TimeRanges
 ) -> tuple[DataFrame, DataFrame]:
-    paths = lake.read(PATHS.name)
     if not times:
         return paths, counts
     more_paths, more_counts = recount(lake, times)
@@ -223,7 +234,8 @@ def _held_path_ids(lake: Lake) -> list[int]:
 
 def _distinct_paths(lake: Lake, paths: DataFrame) -> DataFrame:
     """Remove repeated rows. Among many, it is faster to check first that there are any."""
-    if not lake.backend.needs_jobs and lake.count(PATHS.name) > _MANY_PATH_ROWS:
+    may_be_many = rows_at_hand(paths) is None and not lake.backend.needs_jobs
+    if may_be_many and lake.count(PATHS.name) > _MANY_PATH_ROWS:
         ((rows, ids),) = (
             paths.where(F.col(STEP) == 1).agg(F.count(PATH_ID), F.countDistinct(PATH_ID)).collect()
         )
@@ -261,7 +273,7 @@ def read_counts(lake: Lake, grain: int | None = None, run_ids: Sequence[str] = (
         return replace(Counts.of_detail(lake, condition), looks_up_plans=bool(lake.span))
     # The detail has literal names, so a class would otherwise be listed next to its members.
     recounted = stored.edges if stored.edges and _has_classes(lake, stored.edges) else NEVER
-    paths, counts = _with_recounted(lake, stored.counts, recounted)
+    paths, counts = _with_recounted(lake, paths_of(lake, stored.counts), stored.counts, recounted)
     detail = stored.outdated | (stored.edges & ~recounted)
     keys = [PATH_ID, c.OUT_OF_ORDER]
     if condition is not None:
@@ -303,17 +315,17 @@ class CountedPuts(NamedTuple):
 def counted_puts(lake: Lake) -> CountedPuts | None:
     """Summarize `messages` from the counts; None unless these account for all of its rows."""
     whole = replace(lake, span=ALL_TIME)
-    stored = stored_counts(whole)
-    if stored is None or stored.outdated or count_backlog(whole) != 0:
+    mark = read_mark(lake, COUNT_MARKS)
+    if not mark.versions or mark.outdated(lake) or count_backlog(whole) != 0:
         return None
-    ((routed,),) = stored.counts.agg(F.sum(WEIGHT)).collect()
+    routed = _counted_messages(whole)
     rejected = whole.count(REJECTED_MESSAGES.name)
-    if (routed or 0) + rejected != whole.count(MESSAGES.name):
+    if routed + rejected != whole.count(MESSAGES.name):
         return None
 
     period = TimeRanges.during(lake.span)
     inner_buckets = ~(~period).rounded(BUCKET)
-    counts = lake.read_times(PATH_COUNTS.name, inner_buckets) if lake.span else stored.counts
+    counts = lake.read_times(PATH_COUNTS.name, inner_buckets)
     requests = _requests_by_path(lake, counts)
     if requests is None:
         return None
@@ -333,9 +345,17 @@ def counted_puts(lake: Lake) -> CountedPuts | None:
     return CountedPuts(rows, reduce(DataFrame.union, others) if others else None)
 
 
+def _counted_messages(lake: Lake) -> int:
+    """Sum the stored counts of all days, without reading their other columns."""
+    files = lake.dataset(PATH_COUNTS.name)
+    if files is None:
+        return int(lake.read(PATH_COUNTS.name).agg(F.sum(WEIGHT)).collect()[0][0] or 0)
+    return sum(batch[WEIGHT].sum().as_py() or 0 for batch in files.to_batches(columns=[WEIGHT]))
+
+
 def _requests_by_path(lake: Lake, counts: DataFrame) -> DataFrame | None:
     """Return each path's first put; None if there are too many paths, or a plan is missing."""
-    first_steps = lake.read(PATHS.name).where(F.col(STEP) == 1)
+    first_steps = paths_of(lake, counts).where(F.col(STEP) == 1)
     first_steps = first_steps.select(PATH_ID, c.PLAN_ID, c.SNAPSHOT_ID)
     if lake.span:
         first_steps = first_steps.join(counts.select(PATH_ID).distinct(), PATH_ID)

@@ -13,7 +13,9 @@ from clwl_spark.mq.vocabulary import DEFAULT_STATUS
 from clwl_spark.pipeline.events.start_commands import resolve_starts
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
+from clwl_spark.spark.materialize import once_per_block
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.marks import current_versions
 from clwl_spark.tables import (
     CAPTURE_TIMES,
     CONFIG_EVENTS,
@@ -80,6 +82,14 @@ class Events:
             for y in x.filter((time >= start) & (time < end)).to_pylist()
         )
         return sorted(rows, key=lambda x: (x[AT], c.STATUS in x, x[c.QMGR], x.get(c.CHANNEL) or ""))
+
+
+def stored_events(lake: Lake) -> Events:
+    """Return a lake's events. A command reads them again only after a commit to their tables."""
+    if lake.memory is not None:
+        return Events(lake)
+    versions = current_versions(lake, (STATUS_EVENTS, CONFIG_EVENTS))
+    return once_per_block((Events, lake.root, *versions.values()), lambda: Events(lake))
 
 
 def _hash_events(events: pa.Table) -> Any:  # noqa: ANN401

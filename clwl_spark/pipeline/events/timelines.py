@@ -18,7 +18,13 @@ from clwl_spark.errors import LakeStateError
 from clwl_spark.pipeline.events.evidence import Evidence
 from clwl_spark.pipeline.events.gaps import Gap, write_gaps
 from clwl_spark.pipeline.events.outages import UNREPORTED
-from clwl_spark.pipeline.events.periods import EVENT_TABLES, Events, Period, snapshot_periods
+from clwl_spark.pipeline.events.periods import (
+    EVENT_TABLES,
+    Events,
+    Period,
+    snapshot_periods,
+    stored_events,
+)
 from clwl_spark.pipeline.horizon import horizon
 from clwl_spark.pipeline.ledger.lock import PATIENCE, exclusively
 from clwl_spark.pipeline.ledger.runs import is_running
@@ -195,7 +201,7 @@ def adopt_earlier_events(lake: Lake) -> None:
     if lake.count(EVENT_MARKS.name):
         return
     marks = [("", AUTOMATIC, "")]
-    if lake.exists(SNAPSHOTS.name) and len((events := Events(lake)).times):
+    if lake.exists(SNAPSHOTS.name) and len((events := stored_events(lake)).times):
         roots, routed = {x.root for x in lake.steps().values()}, _newest_put(lake)
         marks += [
             (name, DEFAULT_STEP if name in roots else AUTOMATIC, x.digest(events))
@@ -217,9 +223,9 @@ def update_timelines(lake: Lake) -> list[TimelineUpdate]:
         return []
     adopt_earlier_events(lake)
     updates = []
-    if any(_outdated(lake, Events(lake))):
+    if any(_outdated(lake, stored_events(lake))):
         with exclusively(lake, PATIENCE):
-            for period, step in _outdated(lake, events := Events(lake)):
+            for period, step in _outdated(lake, events := stored_events(lake)):
                 update = plan_timeline(lake, period, events, step)
                 if not (update.removed and is_running(lake)):
                     update.write(lake)
@@ -231,7 +237,7 @@ def unapplied_since(lake: Lake) -> int | None:
     """Return the start of the first snapshot whose timeline does not match the loaded events."""
     if not lake.exists(EVENT_MARKS.name):  # The first event or dated capture creates it.
         return None
-    starts = (period.start for period, _ in _outdated(lake, Events(lake)) if period.end)
+    starts = (period.start for period, _ in _outdated(lake, stored_events(lake)) if period.end)
     return min(starts, default=None)
 
 

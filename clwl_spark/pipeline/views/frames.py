@@ -159,7 +159,7 @@ def _counted_frames(counts: Counts, names: set[str]) -> dict[str, DataFrame]:
     if "counted_applications" in names:
         frames[PATHS.name], frames["counted_applications"] = application_counts(counts)
     if PATH_COUNTS.name in names:
-        frames[PATHS.name], frames[PATH_COUNTS.name] = current_tables(counts.lake)
+        frames[PATHS.name], frames[PATH_COUNTS.name] = current_tables(counts.lake, all_paths=True)
     return frames
 
 

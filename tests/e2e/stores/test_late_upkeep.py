@@ -89,7 +89,7 @@ def test_compaction_in_passing_ends_no_run_and_keeps_each_row_once(
 
 
 def test_commits_before_a_checkpoint_of_a_few_commits_ago_are_not_read(folder, proxy, monkeypatch):
-    monkeypatch.setattr(local_writes, "_INTERVAL_IN_STORES", 5)
+    monkeypatch.setattr(local_writes, "_OWN_INTERVAL", 5)
     three_files(folder)
     for version in (4, 5):
         mark_transaction(folder, "test", version)

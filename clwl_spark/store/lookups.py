@@ -1,0 +1,43 @@
+"""Read the part of a growing table that a period's rows refer to by a hashed ID."""
+
+from typing import Final
+
+from pyspark.sql import DataFrame
+
+from clwl_spark.filesystem.locations import join_path
+from clwl_spark.spark.frames import rows_at_hand, to_arrow
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.local_reads import active_files, files_with_hashes
+from clwl_spark.store.protocol import SMALL_ROWS
+from clwl_spark.tables import Table
+
+_MAX_IDS: Final = 200_000
+
+
+def read_referenced(lake: Lake, table: Table, referring: DataFrame, *columns: str) -> DataFrame:
+    """Return at least the rows that have one of some IDs in any of `columns`.
+
+    The IDs are those that `referring` has in the first of these columns. A small table is read
+    whole, and so is one that only Spark reaches, because the look-up would cost more than it saves.
+    """
+    delta = lake.backend.open_log(table.name) if lake.reads_directly(table.name) else None
+    if delta is None or delta.metadata().partition_columns or lake.count(table.name) <= SMALL_ROWS:
+        return lake.read_or_empty(table.name)
+
+    rows = rows_at_hand(referring)
+    if rows is None:
+        rows = to_arrow(referring.select(columns[0]).distinct().limit(_MAX_IDS))
+    ids = rows[columns[0]].unique()
+    version = delta.version()
+    source = lake.dataset(table.name, version=version)
+    folder = lake.path(table.name)
+    files = active_files(folder, version)
+    if source is None or files is None or len(ids) >= _MAX_IDS:
+        return lake.read_or_empty(table.name)
+
+    needed = {
+        join_path(folder, name)
+        for column in columns
+        for name in files_with_hashes(source, column, ids.drop_null())
+    }
+    return lake.read_files(table.name, [(path, size) for path, size in files if path in needed])
