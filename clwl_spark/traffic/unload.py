@@ -40,10 +40,10 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
 from clwl_spark.tables.timestamps import DAY, format_timestamp, from_epoch_micros
+from clwl_spark.traffic.backouts import apply_backouts
 from clwl_spark.traffic.delta_tables import separate_delta_tables, version_hashes
 from clwl_spark.traffic.identity import identifying_bytes
 from clwl_spark.traffic.ledger import current_loads, prefix_hashes
-from clwl_spark.traffic.linking.backouts import apply_backouts
 from clwl_spark.traffic.linking.link import link_loads
 from clwl_spark.traffic.numbering import PREFIXED
 from clwl_spark.traffic.overlap import IDENTITY

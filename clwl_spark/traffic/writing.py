@@ -35,6 +35,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
+from clwl_spark.traffic.backouts import apply_backouts
 from clwl_spark.traffic.ledger import (
     LoadedContents,
     current_loads,
@@ -42,7 +43,6 @@ from clwl_spark.traffic.ledger import (
     load_transaction,
     read_loaded_contents,
 )
-from clwl_spark.traffic.linking.backouts import apply_backouts
 from clwl_spark.traffic.linking.link import link_loads
 from clwl_spark.traffic.linking.precedence import prefer_records
 from clwl_spark.traffic.model import OF_UNITS, CountedFrame, FileOptions, LoadFile

@@ -20,6 +20,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeBusyError, LakeStateError
 from clwl_spark.pipeline.backlogs.channels import DOWN, ChannelHistory, captured_backlogs
+from clwl_spark.pipeline.backlogs.corrections.crossings import recorded_crossings
 from clwl_spark.pipeline.backlogs.corrections.messages import correct_messages
 from clwl_spark.pipeline.backlogs.corrections.records import (
     RECORD_TABLES,
@@ -28,7 +29,6 @@ from clwl_spark.pipeline.backlogs.corrections.records import (
     recorded_days,
 )
 from clwl_spark.pipeline.backlogs.corrections.trust import count_evidence
-from clwl_spark.pipeline.backlogs.crossings import recorded_crossings
 from clwl_spark.pipeline.backlogs.graph import StepPlanner
 from clwl_spark.pipeline.backlogs.messages import PATH_ROWS, follow_messages
 from clwl_spark.pipeline.backlogs.model import ReleasePlan

@@ -8,6 +8,7 @@ one. `hops` keeps the prediction.
 - `model`: a group, its records, and a path that is compared with them.
 - `decisions`: chooses each group's path.
 - `rewriting`: builds the path if no predicted one fits.
-- `sending`: ends the waits for a channel that another message has crossed.
+- `crossings`: finds the waits for a channel that another message has crossed.
+- `sending`: ends them.
 - `trust`: counts the confirmed and corrected results.
 """

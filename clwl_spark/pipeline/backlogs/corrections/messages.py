@@ -12,6 +12,7 @@ import pyarrow as pa
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
+from clwl_spark.pipeline.backlogs.corrections.crossings import CROSSED, CROSSED_AT, crossed_messages
 from clwl_spark.pipeline.backlogs.corrections.decisions import Decision, Exchange, decide
 from clwl_spark.pipeline.backlogs.corrections.model import MAX_SKEW, Crossing, Group, Path, Records
 from clwl_spark.pipeline.backlogs.corrections.records import (
@@ -20,7 +21,6 @@ from clwl_spark.pipeline.backlogs.corrections.records import (
     puts_with_records,
     recorded_days,
 )
-from clwl_spark.pipeline.backlogs.crossings import CROSSED, CROSSED_AT, crossed_messages
 from clwl_spark.pipeline.backlogs.messages import hop_hash
 from clwl_spark.pipeline.backlogs.routes import plan_privately
 from clwl_spark.pipeline.backlogs.rows import ENDINGS, in_microseconds, numbered_rows

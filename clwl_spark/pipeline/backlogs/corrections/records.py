@@ -5,6 +5,7 @@ from typing import Final
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
+from clwl_spark.pipeline.backlogs.corrections.crossings import first_crossed_put
 from clwl_spark.pipeline.backlogs.corrections.model import (
     BETWEEN_FIELDS,
     BETWEEN_PUTS,
@@ -12,7 +13,6 @@ from clwl_spark.pipeline.backlogs.corrections.model import (
     MAX_TRANSIT,
     RecordedPut,
 )
-from clwl_spark.pipeline.backlogs.crossings import first_crossed_put
 from clwl_spark.pipeline.counts.recount import bucket_start, put_key
 from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.spark.materialize import checkpoint
