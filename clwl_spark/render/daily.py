@@ -54,6 +54,8 @@ def outage_lines(outages: QueryResult) -> Iterator[str]:
         period = f"from {start} to {end}" if end else f"since {start}, with no end recorded"
         counts = ", ".join(f"{format_amount(x[y])} {text}" for y, text in _FATES.items() if x[y])
         yield f"Outage of {x['outage']} {period}: {counts}."
+        if x["no_other_route"]:
+            yield f"Why no other route: {x['no_other_route']}"
     if rows[SHOWN_CAUSES:]:
         yield "`clwl ask outages` lists the other outages."
 

@@ -33,6 +33,7 @@ WAIT_END: Final = "wait_end"
 NEXT_QMGR: Final = "next_qmgr"
 CHANNEL_STATE: Final = "channel_state"
 STAY_REASON: Final = "stay_reason"
+NO_OTHER_ROUTE: Final = "no_other_route"
 DOWN_SINCE: Final = "down_since"
 DOWN_UNTIL: Final = "down_until"
 IS_OVER_LIMIT: Final = "is_over_limit"
@@ -127,6 +128,12 @@ HELD_PATHS: Final = Table(
         ),
         boolean(
             FAILS_NEXT, "True if the message fails at or after this wait, and before any other"
+        ),
+        Column(
+            NO_OTHER_ROUTE,
+            "string",
+            "Why the message did not take another route, in words",
+            optional=True,
         ),
     ),
     skipped_by=(c.SNAPSHOT_ID,),

@@ -332,7 +332,7 @@ _DOCUMENTS: Final[dict[str, _Shape]] = {
             "progress": _all(float, "arrived arrived_late waiting failed"),
             "basis": str,
             "outages": [
-                _all(str, "outage cause started_at ended_at? would_fill_at?")
+                _all(str, "outage cause started_at ended_at? would_fill_at? no_other_route?")
                 | _all(int, "channels peak_backlog sent moved waiting failed")
                 | {"longest_delay_seconds?": float, "points": [{"at": str, "backlog": int}]}
             ],

@@ -35,6 +35,7 @@ from clwl_spark.pipeline.backlogs.model import (
     Traits,
     Wait,
 )
+from clwl_spark.pipeline.backlogs.other_routes import why_no_other_route
 from clwl_spark.pipeline.backlogs.period import PeriodPaths, request_of
 from clwl_spark.pipeline.backlogs.routes import RouteCatalog, ineligible_reason, moves_away
 from clwl_spark.pipeline.backlogs.rows import with_endings
@@ -490,6 +491,15 @@ class StepPlanner:
                 or ""
             )
         cells[b.STAY_REASON] = reason or history.state(link, start).stay_reason.value
+        routes = self._routes.find(request, start)
+        if routes:
+            cells[b.NO_OTHER_ROUTE] = why_no_other_route(
+                routes,
+                link,
+                self._semantics.algorithm,
+                stay_reason=reason,
+                is_bound=bool(put.row[c.BOUND]),
+            )
         for at in history.later(link, max(step.position, start - 1), (c.QMGR, link.dest)):
             has_left = False
             if history.can_send(link, at, was_down=was_down):

@@ -142,6 +142,8 @@ def _event_rows(plan: ReleasePlan, event: Event, causes: Sequence[Row]) -> Itera
             x: outage.get(x)
             for x in (b.WAIT_CHANNEL, b.NEXT_QMGR, b.CHANNEL_STATE, b.DOWN_SINCE, b.DOWN_UNTIL)
         }
+        if step.wait:
+            cells[b.NO_OTHER_ROUTE] = step.wait.cells.get(b.NO_OTHER_ROUTE)
         yield refused | cells | wait_cause(outage) | _wait_cells(b.WaitEnd.REFUSED, fails=True)
     else:
         yield from _wait_rows(plan, event, row, causes[event.cause])

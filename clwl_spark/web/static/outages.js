@@ -3,7 +3,7 @@ import { h } from "./dom.js";
 import { count, counted, duration, time } from "./text.js";
 import { column, firstRows, section, tag } from "./widgets.js";
 
-const COLUMNS = "outage cause started_at ended_at channels peak_backlog longest_delay_seconds sent moved waiting failed would_fill_at".split(" ").map((x) => column(x, x));
+const COLUMNS = "outage cause started_at ended_at channels peak_backlog longest_delay_seconds sent moved waiting failed would_fill_at no_other_route".split(" ").map((x) => column(x, x));
 
 const delay = (seconds) => (seconds < 120 ? counted(Math.ceil(seconds), "second") : duration(seconds / 60, Math.ceil));
 const lastTime = (x) => Date.parse(x.ended_at ?? x.points.at(-1)?.at ?? x.started_at);
@@ -39,7 +39,8 @@ function card(x) {
     h("div.backlogs", { role: "img", "aria-label": `Backlog with a peak of ${count(x.peak_backlog)}` }, area(x, [start, start + 1.05 * (lastTime(x) - start) + 1], x.peak_backlog, { width: "100%" })),
     h("p.source", {}, `${time(x.started_at)} ${x.ended_at ? `to ${time(x.ended_at)}` : "with no end recorded"}`),
     h("p", {}, `Peak ${count(x.peak_backlog)}: ${results.join(", ")}.`, x.longest_delay_seconds > 0 && ` Longest wait: up to ${delay(x.longest_delay_seconds)}.`,
-      x.would_fill_at && ` If it lasted, the transmission queue was full from ${time(x.would_fill_at)}.`));
+      x.would_fill_at && ` If it lasted, the transmission queue was full from ${time(x.would_fill_at)}.`),
+    x.no_other_route && h("p", {}, h("strong", {}, "Why no other route: "), x.no_other_route));
 }
 
 export const outageList = ({ history: { outages } }) => outages.length > 0 &&

@@ -13,6 +13,7 @@
 -- column failed: Messages that block the channel, found the queue full, or failed after the wait
 -- column would_fill_at: When a transmission queue would have refused the first put. It is null unless
 --   the backlog exceeds MAXDEPTH and nothing shows that the outage lasted that long
+-- column no_other_route: Why its messages took no other route: the three most common reasons in waits
 WITH totals AS (
   SELECT
     outage, outage_start, min(cause) AS cause,
@@ -27,10 +28,33 @@ WITH totals AS (
   FROM waits
   GROUP BY outage, outage_start
 ),
+ranked_reasons AS (
+  SELECT
+    outage, outage_start, no_other_route || '.' AS sentence,
+    row_number() OVER (
+      PARTITION BY outage, outage_start ORDER BY sum(messages) DESC, no_other_route
+    ) AS place
+  FROM waits
+  WHERE no_other_route IS NOT NULL
+  GROUP BY outage, outage_start, no_other_route
+),
+reasons AS (
+  SELECT
+    outage, outage_start,
+    concat_ws(' ',
+      max(CASE WHEN place = 1 THEN sentence END),
+      max(CASE WHEN place = 2 THEN sentence END),
+      max(CASE WHEN place = 3 THEN sentence END),
+      CASE WHEN count(*) > 3 THEN 'The view waits has the other reasons.' END
+    ) AS no_other_route
+  FROM ranked_reasons
+  GROUP BY outage, outage_start
+),
 peaks AS (SELECT outage, outage_start, max(backlog) AS backlog FROM backlogs GROUP BY 1, 2)
 SELECT
   t.outage, t.cause, t.outage_start AS started_at, t.ended_at, t.channels,
   coalesce(p.backlog, 0) AS peak_backlog, t.longest_delay_seconds, t.sent, t.moved, t.waiting,
-  t.failed, t.would_fill_at
+  t.failed, t.would_fill_at, r.no_other_route
 FROM totals AS t
 LEFT JOIN peaks AS p ON p.outage = t.outage AND p.outage_start = t.outage_start
+LEFT JOIN reasons AS r ON r.outage = t.outage AND r.outage_start = t.outage_start

@@ -25,6 +25,8 @@
 -- column last_at: When the last one did
 -- column left_at: When they left it; null = they have not
 -- column recovered_at: When the channel could send again; null = no snapshot or event shows that
+-- column no_other_route: Why they took no other route: the rule that eliminated each other instance,
+--   a binding, or that there is none. Null = their own channel works, or release 1.4.0 stored the wait
 WITH own AS (
   SELECT
     CASE
@@ -40,7 +42,7 @@ WITH own AS (
     coalesce(p.fails_next, false) AS fails, coalesce(p.is_over_limit, false) AS is_over_limit,
     n.messages, n.first_put, n.last_put,
     coalesce(p.reached_at, n.first_put) AS first_at, coalesce(p.reached_at, n.last_put) AS last_at,
-    p.left_at,
+    p.left_at, p.no_other_route,
     CASE
       WHEN p.wait_end = 'SENT' THEN p.left_at
       WHEN p.wait_end IS NOT NULL AND p.down_since IS NOT NULL THEN p.down_until
@@ -69,5 +71,5 @@ SELECT
   ) AS outage_start,
   snapshot_id, qmgr, object_name, at_qmgr, xmitq, channel, dest_qmgr, status, bound, cause,
   cause_qmgr, cause_object, result, stay_reason, fails, is_over_limit, messages, first_put, last_put,
-  first_at, last_at, left_at, recovered_at
+  first_at, last_at, left_at, recovered_at, no_other_route
 FROM compared

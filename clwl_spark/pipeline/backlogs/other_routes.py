@@ -1,0 +1,94 @@
+"""Explain from a put's plan why a waiting message did not take another route."""
+
+from collections import defaultdict
+from collections.abc import Sequence
+from typing import Final
+
+from clwl_spark.mq.algorithm.rules import BY_NUMBER, SAME_ROUTE, rule_numbers_in_order
+from clwl_spark.mq.vocabulary import STATUS_TIERS, TIER_OF_WAITING, Algorithm, PlanKind
+from clwl_spark.pipeline.backlogs.model import Link
+from clwl_spark.pipeline.backlogs.routes import PlannedRoutes
+from clwl_spark.rows import Row
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.waiting import IneligibleReason
+from clwl_spark.text.lists import join_names
+
+_BINDINGS: Final[dict[str, str]] = {
+    IneligibleReason.BIND_ON_OPEN: "BIND_ON_OPEN",
+    IneligibleReason.LOGICAL_GROUP: "BIND_ON_GROUP",
+}
+
+
+def why_no_other_route(
+    routes: PlannedRoutes, link: Link, algorithm: Algorithm, *, stay_reason: str, is_bound: bool
+) -> str:
+    """Return the reason as a sentence without its full stop.
+
+    Args:
+        routes: the put's plan when the wait began.
+        is_bound: an earlier put of the same handle or group chose the route.
+    """
+    plan = routes.plan.plan
+    if not link.channel:
+        return f"{link.qmgr} resolves the name to transmission queue {link.xmitq}, without a choice"
+    if routes.is_copy:
+        return f"{link.dest} needs its own copy of each publication"
+
+    is_addressed = plan[c.KIND] == PlanKind.QMGR
+    others = _other_candidates(routes.plan.candidates, link, algorithm)
+    if not others and is_addressed:
+        return f"{link.qmgr} has no other channel for messages that name {plan[c.RESOLVED_QMGR]}"
+    if not others:
+        return f"{link.qmgr} knows no other instance of {plan[c.RESOLVED_OBJECT]}"
+
+    by_obstacle = defaultdict(list)
+    for name, candidate in others.items():
+        by_obstacle[_obstacle(candidate)].append(name)
+    available = by_obstacle.pop(None, [])
+    clauses = [f"{obstacle} {join_names(names)}" for obstacle, names in by_obstacle.items()]
+
+    # MQ balances by channel status, which does not show a blocked channel or a disabled queue.
+    is_still_chosen = link.channel in routes.channels
+    binding = _BINDINGS.get(stay_reason)
+    if binding and (is_bound or (available and not is_still_chosen)):
+        clauses.insert(0, f"{binding} ties the messages to {link.dest}")
+    elif available and is_still_chosen:
+        clauses.insert(0, f"the status of {link.channel} does not divert the messages")
+    elif available:
+        clauses.insert(0, f"the messages were queued before {link.channel} failed")
+
+    target = plan[c.RESOLVED_QMGR if is_addressed else c.RESOLVED_OBJECT]
+    return f"When {link.qmgr} sends to {target}, {', and '.join(clauses)}"
+
+
+def _other_candidates(
+    candidates: Sequence[Row], link: Link, algorithm: Algorithm
+) -> dict[str, Row]:
+    """Return the best candidate of each other host, and of each other channel to the same host."""
+    ladder: list[int | None] = [*rule_numbers_in_order(algorithm), None]
+    best = {}
+    for candidate in sorted(candidates, key=lambda row: ladder.index(row[c.ELIMINATED_BY])):
+        if candidate[c.ELIMINATED_BY] == SAME_ROUTE:
+            continue
+        if candidate[c.DEST_QMGR] != link.dest:
+            best[candidate[c.DEST_QMGR]] = candidate
+        elif candidate[c.CHANNEL] != link.channel and _is_in_same_cluster(candidate):
+            best[f"{link.dest} over {candidate[c.CHANNEL]}"] = candidate
+    return dict(sorted(best.items()))
+
+
+def _is_in_same_cluster(candidate: Row) -> bool:
+    """A gateway's channels in its other clusters are candidates too, but were never an option."""
+    is_shared = candidate[c.INSTANCE_CLUSTER] == candidate[c.CHANNEL_CLUSTER]
+    return bool(is_shared and candidate[c.CHANNEL_SHARED])
+
+
+def _obstacle(candidate: Row) -> str | None:
+    """Return what keeps messages from a candidate, as the words before its name."""
+    rule = BY_NUMBER.get(candidate[c.ELIMINATED_BY])
+    if rule and not rule.step:
+        return f'the rule "{rule.name}" eliminates'
+    status = candidate[c.STATUS]
+    if rule or STATUS_TIERS.get(status, 1) >= TIER_OF_WAITING:
+        return f"the channel is {status} for"
+    return None
