@@ -152,7 +152,7 @@ def _standings(
     latest, newest_put = catalog.refs[-1], max((x.last_put for x in every), default=0)
     # Routing knows the open handles, so its result counts even where a new open would succeed.
     recurs = Standing(
-        Status.BROKEN, f"Messages met it under the latest snapshot, {latest.snapshot_id}."
+        Status.BROKEN, f"Messages met it, and the definitions are the same in {latest.snapshot_id}."
     )
     last_met = {x.cause: x.last_put for x in sorted(every, key=lambda x: x.last_put)}
     since = catalog.refs[-len(catalog.with_same_definitions(latest.snapshot_id))].valid_from
