@@ -62,7 +62,10 @@ export function trafficSummary(traffic) {
 }
 
 export function trafficDetails(traffic) {
+  const evidence = traffic.history.evidence;
+  const hasRecords = Boolean(evidence?.corrected || evidence?.confirmed);
   return [
+    hasRecords && h("p", {}, h("strong", {}, "The destinations, failures and findings below are the prediction, without the corrections from MQ's records.")),
     chart(traffic.choices),
     h("div.cards", {},
       (traffic.failures.length > 0 || rejections(traffic).length > 0) && h("div", {},
