@@ -45,6 +45,7 @@ if TYPE_CHECKING:
     from clwl_spark.api import TraceResult as TraceResult
     from clwl_spark.api import TrafficShares as TrafficShares
     from clwl_spark.api import ValidationResult as ValidationResult
+    from clwl_spark.api import WhatIfHistoryResult as WhatIfHistoryResult
     from clwl_spark.api import WhatIfResult as WhatIfResult
     from clwl_spark.errors import ClwlError, GateError, InputError, UsageError
 
@@ -84,6 +85,7 @@ _RESULTS: Final = (
     "TraceResult",
     "TrafficShares",
     "ValidationResult",
+    "WhatIfHistoryResult",
     "WhatIfResult",
 )
 """Importable by name for annotations, but left out of `from clwl_spark import *`."""

@@ -18,3 +18,4 @@ class WhatIfMethod(StrEnum):
     AUTO = "auto"
     PLANS = "plans"
     REPLAY = "replay"
+    HISTORY = "history"

@@ -4,7 +4,7 @@ No formula gives the shares of real traffic. Objects share their channels' count
 of the puts matters, and so do bindings and the puts that a queue manager forwards.
 """
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Final
 
 import pyarrow as pa
@@ -12,34 +12,28 @@ import pyarrow.compute as pc
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses import route_counts
+from clwl_spark.analyses.replayer import Replayer
 from clwl_spark.analyses.route_counts import IS_FIRST, ROUTES, WAITS
-from clwl_spark.analyses.shares.expected import rejected_duplicates
 from clwl_spark.mq.vocabulary import (
     STATUS_TIERS,
     TIER_OF_WAITING,
     ChannelType,
-    Duplicates,
     ObjectType,
 )
 from clwl_spark.paths.engine import Paths
 from clwl_spark.pipeline.hops.coverage import hop_limit
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, EndingCount, stored_ending
-from clwl_spark.routing.classes import COUNT, DistinctPuts
+from clwl_spark.routing.classes import COUNT
 from clwl_spark.routing.hop_counts import COUNTED
-from clwl_spark.routing.hops import OpenPaths
 from clwl_spark.routing.intake import UserFrame
-from clwl_spark.routing.leg_cases import Possibilities
 from clwl_spark.routing.options import RouteOptions
-from clwl_spark.routing.router import Router, Snapshots
+from clwl_spark.routing.router import Snapshots
 from clwl_spark.routing.state import as_tuples
-from clwl_spark.routing.state_frames import StateFrame
-from clwl_spark.routing.transitions import WalkPlan
-from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.snapshot import Snapshot, is_in
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import CHANNEL_STATUS, MESSAGES, ROUTE_CANDIDATES, ROUTE_PLANS
+from clwl_spark.tables import CHANNEL_STATUS, MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
 
@@ -58,32 +52,6 @@ class Replay:
     dispositions: DispositionCounts
 
 
-@dataclass(frozen=True)
-class _PathsRouter(Router):
-    """A router that starts with what `paths` has already planned."""
-
-    paths: Paths
-
-    def _plan_walk(
-        self, puts: DistinctPuts, hops: int, bound: pa.Table, ahead: Possibilities | None
-    ) -> WalkPlan:
-        # As a first hop, a received publication has another plan (`RuleSet.is_onward`).
-        received = {
-            x for x in puts.requests.values() if x.object_type == ObjectType.TOPIC and x.object_qmgr
-        }
-        known = [y for x, y in self.paths.plans.copy().items() if x not in received]
-        tables = self.plans(2).tables
-        for name, rows in (
-            (ROUTE_CANDIDATES.name, [y for x in known for y in x.candidates]),
-            (ROUTE_PLANS.name, [x.plan | {c.RESET_EPOCH: 0} for x in known]),
-        ):
-            tables.add_rows(name, pa.Table.from_pylist(rows, tables.arrow_schema(name)))
-        return super()._plan_walk(puts, hops, bound, ahead)
-
-    def paths_of(self) -> OpenPaths:
-        return lambda _: self.paths
-
-
 def replay_traffic(lake: Lake, paths: Paths, options: RouteOptions, sender: str = "") -> Replay:
     """Route the stored messages to their ends under the snapshot of `paths`, and count the hops.
 
@@ -95,13 +63,10 @@ def replay_traffic(lake: Lake, paths: Paths, options: RouteOptions, sender: str 
         messages = messages.where(F.col(c.QMGR) == sender)
     if down := paths.network.down:
         messages = messages.where(~F.col(c.QMGR).isin(sorted(down)))
-    if not rejected_duplicates(lake).isEmpty():
-        options = replace(options, duplicates=Duplicates.REJECT)
-    snapshots = Snapshots(snapshot, (SnapshotRef(snapshot.snapshot_id, 0),), is_complete=True)
-    router = _PathsRouter(snapshots, options, paths.rule_set.semantics.simulated, paths)
-    state, hops = StateFrame(lake.spark, None, is_returned=False), max(_HOPS, hop_limit(lake))
+    replayer = Replayer.on_snapshot(paths, options).like(lake)
+    hops = max(_HOPS, hop_limit(lake))
     with releasing():
-        counts = router.route_batch(UserFrame.of(messages), hops, state, only_counts=True)
+        counts = replayer.route(UserFrame.of(messages), hops, only_counts=True)
         sums = to_arrow(counts.groupBy(*COUNTED, c.ERROR).agg(F.sum(COUNT).alias(COUNT)))
     is_rejected = pc.field(c.ERROR).is_valid()
     routed = sums.filter(~is_rejected & pc.field(j.HAPPENS))
@@ -109,7 +74,7 @@ def replay_traffic(lake: Lake, paths: Paths, options: RouteOptions, sender: str 
     return Replay(
         float(messages.count() - rejected),
         _as_routes(routed, snapshot),
-        _dispositions(routed, snapshots),
+        _dispositions(routed, replayer.router.snapshots),
     )
 
 

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
         TraceResult,
         TrafficShares,
         ValidationResult,
+        WhatIfHistoryResult,
         WhatIfResult,
     )
     from clwl_spark.api.transformation import Topology, check, route, topology
@@ -43,6 +44,7 @@ __all__ = [
     "TraceResult",
     "TrafficShares",
     "ValidationResult",
+    "WhatIfHistoryResult",
     "WhatIfResult",
     "check",
     "collect_files",

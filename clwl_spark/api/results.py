@@ -17,6 +17,7 @@ from clwl_spark.analyses.lake_shares import TrafficSharesResult
 from clwl_spark.analyses.shares.expected import SHARE
 from clwl_spark.analyses.trace import Trace
 from clwl_spark.analyses.what_if.comparison import AFTER, BEFORE
+from clwl_spark.analyses.what_if.history.result import ReplayedHistory
 from clwl_spark.analyses.what_if.result import WhatIf
 from clwl_spark.api.document import CheckResult, LakeAnswer
 from clwl_spark.checks.gates.evaluate import require_evaluated
@@ -42,6 +43,7 @@ from clwl_spark.render.notebook import (
 )
 from clwl_spark.render.shares import render_traffic
 from clwl_spark.render.what_if import what_if_parts
+from clwl_spark.render.what_if_history import history_parts
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 
@@ -189,6 +191,59 @@ def _destination_label(row: Mapping[str, Any]) -> str:
 
 
 @dataclass(frozen=True, slots=True, repr=False)
+class WhatIfHistoryResult(LakeAnswer):
+    """The result of `OpenLake.what_if` with `method="history"`.
+
+    Attributes:
+        answer: The underlying result that the properties are built from.
+    """
+
+    answer: ReplayedHistory
+
+    @property
+    def verdict(self) -> str:
+        """Whether the period's messages arrive with the change: `ok`, `harm` or `unknown`."""
+        return self.answer.assessment.verdict.value
+
+    @property
+    def summary(self) -> str:
+        """The verdict, with the counts of both sides."""
+        return self.answer.assessment.sentence
+
+    @property
+    def progress(self) -> pd.DataFrame:
+        """The messages `before` and `after` the change, indexed by their `progress`."""
+        return pd.DataFrame(self.answer.to_json()["progress"]).rename_axis("progress")
+
+    @property
+    def transmission_queues(self) -> pd.DataFrame:
+        """One row per side and queue with a backlog: when it fills, and the MAXDEPTH it needs."""
+        names = (c.QMGR, c.XMITQ, "maxdepth", "full_at", "maxdepth_needed")
+        return self._by_side("transmission_queues", names)
+
+    @property
+    def problems(self) -> pd.DataFrame:
+        """One row per side and way in which messages do not arrive."""
+        names = ("disposition", c.QMGR, c.REASON, "object", "messages", "detail")
+        return self._by_side("problems", names)
+
+    def _by_side(self, key: str, names: Sequence[str]) -> pd.DataFrame:
+        sides = self.answer.to_json()[key]
+        rows = [{"side": side, **row} for side in sides for row in sides[side]]
+        return rows_to_pandas(rows, ("side", *names))
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the document of `clwl what-if --method history --json`."""
+        return dict(self._json(self.answer.to_json()))
+
+    def __repr__(self) -> str:
+        return self._plain_text(*history_parts(self.answer, _SHOWN_ROWS))
+
+    def _repr_html_(self) -> str:
+        return preformatted(repr(self))
+
+
+@dataclass(frozen=True, repr=False)
 class WhatIfResult(LakeAnswer):
     """The result of `OpenLake.what_if`: outcome counts `before` and `after` a change.
 

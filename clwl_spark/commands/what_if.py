@@ -19,9 +19,11 @@ from clwl_spark.mq import jms
 if TYPE_CHECKING:
     from clwl_spark.analyses.shares.expected import PutVolume
     from clwl_spark.analyses.sweep import SweepResult
+    from clwl_spark.analyses.what_if.history.result import ReplayedHistory
     from clwl_spark.analyses.what_if.result import WhatIf
     from clwl_spark.analyses.what_if.simulate import Proposal
     from clwl_spark.pipeline.context import Context
+    from clwl_spark.pipeline.covered_period import CoveredPeriod
 
 
 @dataclass(frozen=True)
@@ -60,9 +62,10 @@ class WhatIfOptions(flags.ReplayOptions):
     )
     method: str = flag(
         "--method METHOD",
-        "How to test a change. replay routes each loaded message before and after it. plans only "
-        "compares each route's expected share of the messages, which is faster. auto uses replay, "
-        "unless you give --put or no messages are loaded.",
+        "How to test a change. replay routes each loaded message on one snapshot, before and after "
+        "it. plans only compares each route's expected share, which is faster. history replays the "
+        "period with all of its snapshots and outages. auto uses history with --start or --end, "
+        "plans with --put or without loaded messages, and otherwise replay.",
         default=WhatIfMethod.AUTO,
         case_sensitive=False,
     )
@@ -70,6 +73,17 @@ class WhatIfOptions(flags.ReplayOptions):
     at: str | datetime | None = flags.snapshot_time()
     limit: int = flags.limit(default=15)
     exit: str | None = flags.exit_function()
+    start: str | datetime | None = flag(
+        "--start TIME",
+        "Apply the change from this time on: a timestamp, or a time of day in UTC such as 10:00 on "
+        "the period's last day. The default is the start of the period.",
+        panel="Period",
+    )
+    end: str | datetime | None = flag(
+        "--end TIME",
+        "Undo the change at this timestamp or time of day. By default, it stays.",
+        panel="Period",
+    )
 
     def __post_init__(self) -> None:
         if sum((bool(self.change or self.script), self.to is not None, bool(self.sweep))) != 1:
@@ -91,8 +105,41 @@ class WhatIfOptions(flags.ReplayOptions):
                 "--method replay routes the lake's messages, so it cannot be combined with --put. "
                 "Remove one of them"
             )
+        if self.replays_history:
+            self._check_history()
         self.proposal()
         self.put_volumes()
+
+    @property
+    def replays_history(self) -> bool:
+        """Whether the period is replayed with all of its snapshots."""
+        return self.method == WhatIfMethod.HISTORY or (self.start, self.end) != (None, None)
+
+    def _check_history(self) -> None:
+        if self.method not in (WhatIfMethod.AUTO, WhatIfMethod.HISTORY):
+            raise UsageError(f"--start and --end need --method history, not {self.method}")
+        others = {
+            "--to": self.to,
+            "--sweep": self.sweep,
+            "--put": self.puts,
+            "--snapshot": self.snapshot,
+            "--at": self.at,
+        }
+        for option, value in others.items():
+            if value:
+                raise UsageError(
+                    f"{option} cannot be combined with --method history, --start or --end, which "
+                    "apply MQSC to a period's own snapshots and messages. Select the period with "
+                    "--since and --until"
+                )
+
+    def stated_period(self, context: Context) -> CoveredPeriod | None:
+        """Return the period of the messages, and whether their counts are estimates."""
+        from clwl_spark.pipeline.covered_period import replayed_period
+
+        if self.replays_history:
+            return replayed_period(context.lake, None)
+        return super().stated_period(context)
 
     def proposal(self) -> Proposal:
         """Return the configuration change to simulate, and the snapshot to apply it to."""
@@ -150,6 +197,19 @@ def show(context: Context, options: WhatIfOptions, result: WhatIf) -> TextParts:
         yield from own_opens_notes(count_own_opens(context.lake))
 
 
+def run_history(context: Context, options: WhatIfOptions) -> ReplayedHistory:
+    """Replay a period, with its outages, before and after a change. Nothing is written."""
+    from clwl_spark.analyses.what_if.history.compare import replay_history
+
+    return replay_history(context, options.proposal(), options.start, options.end)
+
+
+def _show_history(_context: Context, options: WhatIfOptions, result: ReplayedHistory) -> TextParts:
+    from clwl_spark.render.what_if_history import history_parts
+
+    yield from history_parts(result, options.limit)
+
+
 def sweep(context: Context, options: WhatIfOptions) -> SweepResult:
     """Simulate an outage of each channel, queue manager or cluster, and rank them by harm."""
     from clwl_spark.analyses.sweep import SWEPT_KINDS, run_sweep
@@ -195,6 +255,9 @@ def main(common: LakeOrFiles, options: WhatIfOptions) -> int:
     The answer starts with a verdict: ok, harm or unknown. The exit code is 0 for all three. Without
     --put or loaded messages, every put that the change can affect is tested.
 
+    With --method history, the period is replayed with its outages, to show whether a fix would
+    have helped. Add --start and --end to rehearse an outage, and see when transmission queues fill.
+
     With --sweep, each channel, queue manager or cluster fails in turn. The result shows the single
     points of failure and where the traffic would go, based on expected shares.
 
@@ -206,10 +269,14 @@ def main(common: LakeOrFiles, options: WhatIfOptions) -> int:
 
     clwl what-if --lake build/lake --change "ENDMQM QM2" --put QM1:ORDERS
 
+    clwl what-if --lake build/lake --change "ENDMQM QM2" --start 10:00 --end 14:00
+
     clwl what-if --lake build/lake --to tuesday
 
     clwl what-if --lake build/lake --sweep queue-managers --json
     """
+    if options.replays_history:
+        return execute(common, options, run_history, _show_history, progress="what-if")
     if options.sweep:
         return execute(common, options, sweep, _show_sweep, progress="sweep")
     return execute(common, options, run, show, progress="what-if")

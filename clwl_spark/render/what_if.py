@@ -161,6 +161,8 @@ def _flow_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
     yield f"What if: {'; '.join(answer.said)}"
     puts = _PUTS[answer.plans.basis if answer.plans else Basis.MESSAGES]
     yield Text(f"Compared on snapshot {answer.snapshot_id}, with {puts}", "dim")
+    if answer.had_outage:
+        yield "This period had an outage. To replay it with the change, use --method history."
     yield from _disposition_changes(flows)
     yield from _impact_lines("New harm", flows.new_harm, limit, verdict)
     yield from _impact_lines("Unknown", flows.unknowns, limit, verdict)

@@ -42,6 +42,7 @@ from clwl_spark.routing.blocks import (
     NAMES,
     NOT_PLANNED,
     OPTIONAL_KEYS,
+    PAYLOAD,
     extra_payload_columns,
 )
 from clwl_spark.routing.bypass import in_fixed_order, spread_blocks, with_digest
@@ -55,6 +56,7 @@ from clwl_spark.routing.classes import (
     counted_requests,
 )
 from clwl_spark.routing.hop_counts import HOP_COUNTS, count_hops
+from clwl_spark.routing.hop_rows import KIND_WALKED
 from clwl_spark.routing.hops import (
     OPTIONS,
     ExpectedLegs,
@@ -75,6 +77,7 @@ from clwl_spark.routing.legs import BINDING
 from clwl_spark.routing.message_exit import load_message_exit
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.output import (
+    ANSWERS,
     DATA,
     GROUP,
     KIND_HISTORY,
@@ -98,6 +101,7 @@ from clwl_spark.routing.transform import (
 from clwl_spark.routing.transitions import WalkPlan, plan_walk
 from clwl_spark.rows import Row
 from clwl_spark.rules.exit import load_exit
+from clwl_spark.rules.marking import Rule
 from clwl_spark.snapshots.catalog import SnapshotRef, timeline_starts, without_timelines
 from clwl_spark.snapshots.private_source import run_privately
 from clwl_spark.snapshots.snapshot import Memo
@@ -176,13 +180,31 @@ class Ahead(NamedTuple):
         return [x._replace(snapshot_id=y.snapshot_id) for x in selected for y in refs]
 
 
+class _PreparedBatch(NamedTuple):
+    """A planned batch, with the arguments of `route_blocks`."""
+
+    frame: UserFrame
+    rows: DataFrame
+    inputs: DataFrame
+    options: BucketOptions
+    class_map: ClassMap | None
+    walk: WalkPlan | None
+
+
 @dataclass(frozen=True)
 class Router:
-    """Routes messages under some snapshots, with one set of options."""
+    """Routes messages under some snapshots, with one set of options.
+
+    Attributes:
+        loaded_exit: the workload exit of the options, if the caller has loaded it.
+        open_paths: the snapshots, if the caller has them open.
+    """
 
     snapshots: Snapshots
     options: RouteOptions
     semantics: Semantics
+    loaded_exit: Rule | None = None
+    open_paths: OpenPaths | None = None
 
     def __post_init__(self) -> None:
         load_message_exit(self.options.message_exit)  # fails here, and not later in a worker
@@ -198,7 +220,9 @@ class Router:
         name, source = self.options.exit_function, self.snapshots.source
         return self.snapshots.plans.get(
             (self.semantics, name, hop > 1),
-            lambda: InMemoryPlans(source, RuleSet(self.semantics, load_exit(name), hop > 1)),
+            lambda: InMemoryPlans(
+                source, RuleSet(self.semantics, self.loaded_exit or load_exit(name), hop > 1)
+            ),
         )
 
     @property
@@ -250,19 +274,11 @@ class Router:
         duplicates. With `ahead`, the messages are not read for planning. `on_walk` receives the
         plan of all possible hops. With `hops` and `only_counts`, the rows are HOP_COUNTS.
         """
-        source, rules = self.snapshots.source, self.plans().rule_set
-        frame, puts = (
-            (frame, ahead) if ahead else survey_batch(frame, self.refs, source, rules, hops)
+        frame, rows, inputs, options, class_map, walk = self._prepare_batch(
+            frame, hops, state, earlier, ahead
         )
-        messages, spark = frame.messages, frame.messages.sparkSession
-        tasks, bound = self._task_count(spark, puts), state.bound_routes() if hops else None
-        facts, class_map, walk = self.privately(
-            partial(Router._plan_batch, puts=puts, hops=hops, bound=bound, has_state=state.is_used)
-        )
-        self._store_endings(walk.endings if walk else ())
-        inputs = _with_states(frame_from_arrow(spark, facts), state.sender_states())
-        rows = self._block_columns(frame, earlier, has_hops=bool(hops), has_classes=bool(class_map))
-        options = self._bucket_options(self.refs, tasks, facts)
+        messages = frame.messages
+        tasks = options.buckets
         if walk:
             on_walk(walk)
             rows, options = _for_walk(
@@ -291,6 +307,40 @@ class Router:
         if ahead and hops:
             results = _with_unrouted(results)
         return frame.result(results, HOP_RESULTS if hops else OUTCOME_RESULTS)
+
+    def walk_blocks(
+        self, frame: UserFrame, hops: int, state: StateFrame
+    ) -> tuple[DataFrame, WalkPlan]:
+        """Return the walk of a batch's valid messages as blocks, like those of a lake's run."""
+        batch = self._prepare_batch(frame, hops, state, None, None)
+        walk = cast("WalkPlan", batch.walk)
+        options = replace(batch.options, buckets=1, transitions=walk.transitions)
+        blocks = route_blocks(batch.rows, batch.inputs, options, add_keys=walk.starts)
+        return blocks.where(F.col(KIND) == KIND_WALKED).select(DATA, ANSWERS, PAYLOAD), walk
+
+    def _prepare_batch(
+        self,
+        frame: UserFrame,
+        hops: int,
+        state: StateFrame,
+        earlier: DataFrame | None,
+        ahead: Ahead | None,
+    ) -> _PreparedBatch:
+        source, rules = self.snapshots.source, self.plans().rule_set
+        frame, puts = (
+            (frame, ahead) if ahead else survey_batch(frame, self.refs, source, rules, hops)
+        )
+        spark = frame.messages.sparkSession
+        tasks = self._task_count(spark, puts)
+        bound = state.bound_routes() if hops else None
+        facts, class_map, walk = self.privately(
+            partial(Router._plan_batch, puts=puts, hops=hops, bound=bound, has_state=state.is_used)
+        )
+        self._store_endings(walk.endings if walk else ())
+        inputs = _with_states(frame_from_arrow(spark, facts), state.sender_states())
+        rows = self._block_columns(frame, earlier, has_hops=bool(hops), has_classes=bool(class_map))
+        options = self._bucket_options(self.refs, tasks, facts)
+        return _PreparedBatch(frame, rows, inputs, options, class_map, walk)
 
     def _task_count(self, spark: SparkSession, puts: DistinctPuts | Ahead) -> int:
         """Choose the number of tasks that route a batch."""
@@ -545,7 +595,7 @@ class Router:
 
     def paths_of(self) -> OpenPaths:
         """Return a function from a snapshot's name to an object that traces puts through it."""
-        return paths_by_snapshot(self.snapshots.source, self.plans().rule_set)
+        return self.open_paths or paths_by_snapshot(self.snapshots.source, self.plans().rule_set)
 
     def _store_endings(self, rows: Sequence[Row]) -> None:
         """Keep the explanations of how messages end in memory, for the table `hop_endings`."""

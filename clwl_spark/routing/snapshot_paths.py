@@ -164,14 +164,12 @@ class SnapshotPaths:
         snapshot = replace(Snapshot.of(self._source, name), head=base.snapshot)
         for table in STATUS_TABLES:
             if (rows := base.snapshot.held(table)) is not None:
-                changed = _with_changes(
-                    rows, [x for x in latest.values() if x.table == table], name
-                )
+                changed = with_changes(rows, [x for x in latest.values() if x.table == table], name)
                 snapshot.memo.get(table, changed.combine_chunks)
         return replace(base, snapshot=snapshot)
 
 
-def _with_changes(rows: pa.Table, changes: Sequence[StatusChange], snapshot_id: str) -> pa.Table:
+def with_changes(rows: pa.Table, changes: Sequence[StatusChange], snapshot_id: str) -> pa.Table:
     keys = pc.binary_join_element_wise(*(rows[x] for x in _KEY), "\0")
     is_changed = pc.is_in(keys, pa.array(("\0".join(x.key[1:]) for x in changes), keys.type))
     added = [x.row | {c.SNAPSHOT_ID: snapshot_id} for x in changes if not x.is_removed]

@@ -60,6 +60,14 @@ class TimeRanges:
         """The earliest time; END if there is none."""
         return self.ranges[0][0] if self.ranges else END
 
+    @property
+    def end(self) -> int:
+        """The exclusive end of the last range; FIRST if there is none."""
+        return self.ranges[-1][1] if self.ranges else FIRST
+
+    def __contains__(self, time: int) -> bool:
+        return any(start <= time < end for start, end in self.ranges)
+
     def rounded(self, unit: int) -> "TimeRanges":
         """Widen the ranges to multiples of `unit`, and join the closest until few are left."""
         whole = self.of((x - x % unit, y + -y % unit) for x, y in self.ranges)

@@ -362,7 +362,27 @@ async def post_replay(app: _App, query: Annotated[q.Changes, Query()]) -> Respon
     The response is JSON Lines: several `{"progress": {"stage", "done", "total"}}`, and last either
     `{"error": ...}` or `{"result": ...}` with the document of `clwl what-if --json`.
     """
-    app = app.during(query)
+    return _stream_replay(
+        app.during(query), lambda context: what_if.run(context, query.for_what_if("replay"))
+    )
+
+
+@router.post(
+    "/what-if/history",
+    response_class=StreamingResponse,
+    responses=responses("what-if/history", "application/jsonl"),
+)
+async def post_history(app: _App, query: Annotated[q.TimedChanges, Query()]) -> Response:
+    """Replay the period with its outages. The lines are like those of /what-if/replay.
+
+    The result is the document of `clwl what-if --method history --json`.
+    """
+    return _stream_replay(
+        app.during(query), lambda context: what_if.run_history(context, query.for_history())
+    )
+
+
+def _stream_replay(app: Explorer, run: Callable[[Context], HasJson]) -> Response:
     progress: dict[str, object] = {"stage": "starting", "done": 0, "total": 0}
 
     def on_progress(stage: str, done: int, total: int) -> None:
@@ -372,7 +392,7 @@ async def post_replay(app: _App, query: Annotated[q.Changes, Query()]) -> Respon
 
     def replay() -> str:
         context = replace(app.context, progress=on_progress)
-        return app.run(lambda x: what_if.run(x, query.for_what_if("replay")), context)
+        return app.run(run, context)
 
     async def lines() -> AsyncIterator[str]:
         try:

@@ -94,6 +94,17 @@ class Changes(InSnapshot):
         return WhatIfOptions(change=tuple(self.change), snapshot=self.snapshot, method=method)
 
 
+class TimedChanges(Changes):
+    """Changes to all snapshots of a period."""
+
+    start: str | None = Field(None, description="Apply them from this timestamp or time of day on.")
+    end: str | None = Field(None, description="Undo them at this timestamp or time of day.")
+
+    def for_history(self) -> WhatIfOptions:
+        """Convert the HTTP query parameters to the options of `clwl what-if --method history`."""
+        return WhatIfOptions(**self.model_dump(), method="history")
+
+
 class ChangedPut(PutQuery, Changes):
     """One put, before and after some changes."""
 

@@ -97,12 +97,27 @@ _WHAT_IF: _Shape = {
     **_all([str], "changes down not_simulated"),
     **_all(_SIDES, "outcomes failed waiting without_reader?"),
     **_all([_SIDES], "by_object by_queue_manager by_channel by_reason by_unread_queue stranded"),
+    "had_outage": bool,
     "all_hops": dict,
     "busiest_channel": _all(dict, "before? after?"),
     "requests?": _all(int, "total replanned"),
     **_all([dict], "new_hosts changed_objects?"),
     **_all(float, "moved seconds"),
     "mqsc": [_all(str, "qmgr text")],
+}
+_REPLAY_LINE: _Shape = {"progress?": {"stage": str, "done": int, "total": int}, "error?": str}
+_QUEUE_DEPTH = _all(str, "qmgr xmitq full_at?") | _all(int, "maxdepth? maxdepth_needed")
+_HISTORY: _Shape = {
+    **_VERDICT,
+    "method": str,
+    "changes": [str],
+    "applies": _all(str, "since? until?"),
+    "progress": _all({"*": float}, "before after"),
+    "longest_delay_seconds": _all(float, "before after"),
+    "problems": _all([_ENDING | {"messages": float}], "before after"),
+    "transmission_queues": _all([_QUEUE_DEPTH], "before after"),
+    "doubts": [dict],
+    "seconds": float,
 }
 _DIAGRAM: _Shape = {
     "is_publication": bool,
@@ -358,11 +373,8 @@ _RESPONSES: Final[_Shape] = {
             "hops": [{"hop": int, "qmgr": str, "state": str}],
         }
     ],
-    "what-if/replay": {
-        "progress?": {"stage": str, "done": int, "total": int},
-        "error?": str,
-        "result?": _WHAT_IF,
-    },
+    "what-if/replay": _REPLAY_LINE | {"result?": _WHAT_IF},
+    "what-if/history": _REPLAY_LINE | {"result?": _HISTORY},
 }
 
 

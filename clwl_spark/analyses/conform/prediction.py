@@ -3,31 +3,25 @@
 A lake binds handles where MQ recorded them, so such a lake's messages are simulated again.
 """
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses.conform.match import ROUTE_FIELDS, STORED_REASON, RecordFilter
-from clwl_spark.analyses.shares.expected import rejected_duplicates
-from clwl_spark.mq.vocabulary import Bind, Duplicates, RouteSource
+from clwl_spark.analyses.replayer import Replayer
+from clwl_spark.mq.vocabulary import Bind, RouteSource
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.intake import UserFrame
 from clwl_spark.routing.options import RouteOptions
-from clwl_spark.routing.plan_cache import InMemoryPlans
-from clwl_spark.routing.router import Router, Snapshots
-from clwl_spark.routing.state import SENDER_STATE_VERSION
-from clwl_spark.routing.state_frames import StateFrame
 from clwl_spark.rows import Row
 from clwl_spark.settings import parse_duration
-from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, RUNS, SAVED_STATES
+from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
-from clwl_spark.tables.runs import NEXT_PUT_TIME
 from clwl_spark.tables.timestamps import DAY
 
 RUN: Final = "run"
@@ -105,41 +99,17 @@ def _with_inferred_binds(messages: DataFrame) -> DataFrame:
     return checkpoint(rows, on_disk=True)
 
 
-@dataclass(frozen=True)
-class _RuleSetRouter(Router):
-    """A router whose workload exit is already loaded."""
-
-    rule_set: RuleSet
-
-    def plans(self, hop: int = 1) -> InMemoryPlans:
-        rules, source = replace(self.rule_set, is_onward=hop > 1), self.snapshots.source
-        return self.snapshots.plans.get(hop > 1, lambda: InMemoryPlans(source, rules))
-
-
 def _simulate(
     lake: Lake, messages: DataFrame, period: RecordFilter, rule_set: RuleSet, run: Row
 ) -> DataFrame:
     """Route a period's days as the lake's last run did, from the state that they began with."""
-    state, options = None, RouteOptions(exit_function=str(rule_set.exit_function or ""))
+    options = RouteOptions()
     if period.since is not None:
-        start = period.since // DAY * DAY
-        period, state = replace(period, since=start), _states_at(lake, start)
+        period = replace(period, since=period.since // DAY * DAY)
     if ttl := run.get("binding_ttl"):
         options = replace(options, binding_ttl=parse_duration(ttl))
-    if not rejected_duplicates(lake).isEmpty():
-        options = replace(options, duplicates=Duplicates.REJECT)
-    snapshots = Snapshots(lake, snapshot_catalog(lake).refs, is_complete=True)
-    router = _RuleSetRouter(snapshots, options, rule_set.semantics.simulated, rule_set)
+    replayer = Replayer.over_time(lake, rule_set, options).like(lake, period.since)
     frame = UserFrame.of(messages.where(period.condition()), j.HOP_RESULTS)
     frame = replace(frame, names={x: y for x, y in frame.names.items() if y == _ROTATES})
-    before = StateFrame(lake.spark, state, is_returned=False)
-    rows = router.route_batch(frame, run.get(j.HOP_LIMIT) or 0, before)
+    rows = replayer.route(frame, run.get(j.HOP_LIMIT) or 0)
     return checkpoint(rows.where(F.isnull(c.ERROR)), on_disk=True)
-
-
-def _states_at(lake: Lake, midnight: int) -> DataFrame:
-    saved = lake.read_or_empty(SAVED_STATES.name).where(
-        (F.unix_micros(c.PUT_TIME) < midnight) & (F.unix_micros(NEXT_PUT_TIME) >= midnight)
-    )
-    constants = {j.BATCH_ID: F.lit(0), "version": F.lit(SENDER_STATE_VERSION)}
-    return saved.dropDuplicates([c.QMGR]).withColumns(constants)

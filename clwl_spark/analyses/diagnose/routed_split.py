@@ -15,6 +15,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.analyses.diagnose.sources import PutSplit
 from clwl_spark.analyses.fixes import paths_after_commands
+from clwl_spark.analyses.replayer import Replayer
 from clwl_spark.analyses.shares.comparison import (
     FINAL_QMGR,
     RECORDED_END,
@@ -36,10 +37,7 @@ from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.routing.intake import UserFrame
 from clwl_spark.routing.options import RouteOptions
-from clwl_spark.routing.router import Router, Snapshots
-from clwl_spark.routing.state_frames import StateFrame
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES
 from clwl_spark.tables import columns as c
@@ -141,12 +139,8 @@ def _recorded_ends(records: DataFrame, put: Put) -> Counter[str]:
 def _route(paths: Paths, messages: pa.Table, options: RouteOptions) -> list[Row]:
     """Route messages to their ends on one snapshot, from an empty history, and count the hops."""
     snapshot = paths.network.snapshot
-    snapshots = Snapshots(snapshot, (SnapshotRef(snapshot.snapshot_id, 0),))
-    hops = Router(snapshots, options, paths.rule_set.semantics.simulated).route_batch(
-        UserFrame.of(frame_from_arrow(snapshot.spark, messages), j.HOP_RESULTS),
-        DAILY_HOPS,
-        StateFrame(snapshot.spark, None, is_returned=False),
-    )
+    frame = UserFrame.of(frame_from_arrow(snapshot.spark, messages), j.HOP_RESULTS)
+    hops = Replayer.on_snapshot(paths, options).route(frame, DAILY_HOPS)
     keys = (_IS_OWN, *_PLACE, c.DEST_QMGR, c.CHANNEL, c.BOUND, j.DISPOSITION, FINAL_QMGR)
     return [x.asDict() for x in hops.where(F.isnull(c.ERROR)).groupBy(*keys).count().collect()]
 

@@ -85,6 +85,7 @@ class WhatIf:
         assessment: the verdict on the change, which is that of `clwl review`.
         findings: the review's findings that fail the change, or that `flows` does not show.
         not_simulated: the parts of the change that can stop messages but that `flows` ignores.
+        had_outage: the period of the messages had one, which a single snapshot cannot show.
     """
 
     snapshot_id: str
@@ -99,6 +100,7 @@ class WhatIf:
     assessment: Assessment = FlowComparison(()).assessment
     findings: Sequence[Finding] = ()
     not_simulated: Sequence[str] = ()
+    had_outage: bool = False
 
     @property
     def has_traffic(self) -> bool:
@@ -117,6 +119,7 @@ class WhatIf:
             **self.assessment.to_json(),
             "findings": [x.to_change_json() for x in self.findings],
             "not_simulated": [*self.not_simulated],
+            "had_outage": self.had_outage,
             "snapshot_id": self.snapshot_id,
             "changes": list(self.said),
             "method": str(self.method),

@@ -36,6 +36,7 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, open_network
 from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.pipeline.backlogs.basis import had_outage
 from clwl_spark.pipeline.context import Context
 from clwl_spark.routing.options import route_options
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -68,6 +69,13 @@ class Proposal:
         for command in self.commands:
             parse_change(command)
 
+    @property
+    def described(self) -> tuple[str, ...]:
+        """The change as it was given, without passwords."""
+        if self.to is not None:
+            return (f"snapshot {self.to}",)
+        return (*map(str, self.scripts), *map(without_passwords, self.commands))
+
 
 def simulate_change(
     context: Context, proposal: Proposal, puts: Sequence[PutVolume], method: str
@@ -85,9 +93,6 @@ def simulate_change(
     started, lake = time.monotonic(), context.lake
     sides, effect, run = _run_proposal(context, proposal)
     snapshot_id = sides.original.snapshot_id
-    described = (*map(str, proposal.scripts), *map(without_passwords, proposal.commands))
-    if proposal.to is not None:
-        described = (f"snapshot {proposal.to}",)
     if method == WhatIfMethod.REPLAY:
         lake.expect(MESSAGES.name)
     context.progress("planning", 0, 1)
@@ -129,7 +134,7 @@ def simulate_change(
         moves, details = compare_plans(effect, workload, flows.changes)
     return WhatIf(
         snapshot_id,
-        described,
+        proposal.described,
         moves,
         advise_added_hosts(
             lake, snapshot_id, sides, (moves.all_hops or moves).by_object, effect.before.rule_set
@@ -142,6 +147,7 @@ def simulate_change(
         _assessment(review, flows, counts_flows=only is not None),
         findings,
         unchecked,
+        workload.basis == Basis.MESSAGES and had_outage(lake),
     )
 
 

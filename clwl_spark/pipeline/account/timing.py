@@ -1,10 +1,11 @@
 """Find the messages whose result depends on a time that no evidence shows."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from typing import Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
+from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import Disposition
@@ -26,6 +27,7 @@ from clwl_spark.tables.backlogs import HELD_COUNTS, HELD_PATH_ID, HELD_PATHS, IS
 from clwl_spark.tables.counts import BUCKET, FIRST_PUT, LAST_PUT, WEIGHT
 from clwl_spark.tables.hops import AT_QMGR, CAUSE, DISPOSITION, HAPPENS, HOP
 from clwl_spark.tables.timestamps import LAST, format_timestamp, from_epoch_micros
+from clwl_spark.time_options import TimeSpan
 
 _OUTAGE_TEXTS: Final = {
     GapKind.UNREPORTED_START: (
@@ -80,6 +82,12 @@ def incomplete_changes(inquiry: Inquiry) -> Iterator[Doubt]:
         )
 
 
+def gaps_met_by(inquiry: Inquiry, read_hops: Callable[[], DataFrame]) -> Iterator[Doubt]:
+    """Yield the doubts about outages and changes for weighted hops that are not stored."""
+    yield from _met_gaps(inquiry, DoubtKind.UNPROVEN_OUTAGE, _OUTAGE_TEXTS, read_hops)
+    yield from _met_gaps(inquiry, DoubtKind.INCOMPLETE_CHANGE, _CHANGE_TEXTS, read_hops)
+
+
 def inferred_harm(inquiry: Inquiry) -> Iterator[Doubt]:
     """Yield a doubt for the messages that fail between two captures, but under neither of them."""
     for gap in _gaps(inquiry, [GapKind.ORDER_OF_CHANGES]).to_pylist():
@@ -130,35 +138,35 @@ def _failures_in_between(inquiry: Inquiry, capture: str) -> int:
     return min(round(total), int(failing.agg(F.sum(WEIGHT)).collect()[0][0] or 0))
 
 
-def _gaps(inquiry: Inquiry, kinds: Collection[GapKind]) -> pa.Table:
+def _gaps(inquiry: Inquiry, kinds: Collection[GapKind], *, has_hops: bool = False) -> pa.Table:
     """Return the rows of `timeline_gaps` that overlap the period."""
     gaps = inquiry.whole_lake.in_memory(TIMELINE_GAPS.name, c.KIND, [kind.value for kind in kinds])
     if inquiry.span.since:
         gaps = gaps.filter(pc.field("until").is_null() | (pc.field("until") > inquiry.span.since))
     if inquiry.span.until:
         gaps = gaps.filter(pc.field("since") < inquiry.span.until)
-    return gaps if gaps.num_rows and inquiry.lake.exists(HOPS.name) else gaps[:0]
+    return gaps if gaps.num_rows and (has_hops or inquiry.lake.exists(HOPS.name)) else gaps[:0]
 
 
 def _met_gaps(
-    inquiry: Inquiry, kind: DoubtKind, texts: dict[GapKind, tuple[str, str]]
+    inquiry: Inquiry,
+    kind: DoubtKind,
+    texts: dict[GapKind, tuple[str, str]],
+    read_hops: Callable[[], DataFrame] | None = None,
 ) -> Iterator[Doubt]:
     """Yield a doubt for each object of some gaps that messages have used during them."""
-    gaps = _gaps(inquiry, texts)
+    gaps = _gaps(inquiry, texts, has_hops=read_hops is not None)
     if not gaps.num_rows:
         return
     names = [c.CHANNEL, c.XMITQ, c.OBJECT_NAME, c.DEST_OBJECT]
-    hops = (
-        undecided_hops(read_counts(inquiry.lake, grain=BUCKET))
-        .where(HAPPENS)
-        .select(
-            F.col(AT_QMGR).alias(c.QMGR),
-            F.array(*names).alias("names"),
-            F.unix_micros(c.PUT_TIME).alias(FIRST_PUT),
-            F.unix_micros(LAST_PUT).alias(LAST_PUT),
-            HOP,
-            WEIGHT,
-        )
+    hops = read_hops() if read_hops else undecided_hops(read_counts(inquiry.lake, grain=BUCKET))
+    hops = hops.where(HAPPENS).select(
+        F.col(AT_QMGR).alias(c.QMGR),
+        F.array(*names).alias("names"),
+        F.unix_micros(c.PUT_TIME).alias(FIRST_PUT),
+        F.unix_micros(LAST_PUT).alias(LAST_PUT),
+        HOP,
+        WEIGHT,
     )
     since = F.unix_micros("since")
     until = F.coalesce(F.unix_micros("until"), F.lit(LAST))
@@ -192,16 +200,21 @@ def _possible_overflows(inquiry: Inquiry) -> Iterator[Doubt]:
     queues = counts.join(waits, HELD_PATH_ID).groupBy(AT_QMGR, c.XMITQ)
     times = (F.min(F.unix_micros(FIRST_PUT)), F.max(F.unix_micros(LAST_PUT)))
     for qmgr, xmitq, first, last, count in queues.agg(*times, F.sum(WEIGHT)).collect():
-        doubt = Doubt(
-            DoubtKind.UNPROVEN_OUTAGE,
-            f"nothing shows how long an outage lasted. If it did not end sooner, {xmitq} on {qmgr} "
-            f"was full, and refused messages ({count:,}) that count as late or waiting",
-            f"Load the channel events of {qmgr}, or capture the queue's depth with its status",
-            from_epoch_micros(first),
-            from_epoch_micros(last + 1),
-            qmgr,
-            xmitq,
-            count,
-        )
-        if doubt.span.overlaps(inquiry.span):
-            yield doubt
+        span = TimeSpan(from_epoch_micros(first), from_epoch_micros(last + 1))
+        if span.overlaps(inquiry.span):
+            yield possible_overflow(qmgr, xmitq, span, count)
+
+
+def possible_overflow(qmgr: str, xmitq: str, span: TimeSpan, count: int) -> Doubt:
+    """Describe the messages that a queue refused if an outage lasted."""
+    return Doubt(
+        DoubtKind.UNPROVEN_OUTAGE,
+        f"nothing shows how long an outage lasted. If it did not end sooner, {xmitq} on {qmgr} "
+        f"was full, and refused messages ({count:,}) that count as late or waiting",
+        f"Load the channel events of {qmgr}, or capture the queue's depth with its status",
+        span.since,
+        span.until,
+        qmgr,
+        xmitq,
+        count,
+    )

@@ -6,6 +6,7 @@ import pyarrow.compute as pc
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.pipeline.backlogs.channels import DOWN
 from clwl_spark.pipeline.backlogs.corrections.trust import Trust
 from clwl_spark.pipeline.counts.held import has_held
 from clwl_spark.pipeline.covered_period import CoveredPeriod
@@ -14,11 +15,13 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.lookups import read_referenced
-from clwl_spark.tables import CAPTURES, SNAPSHOTS, STATUS_TABLES
+from clwl_spark.store.time_ranges import TimeRanges
+from clwl_spark.tables import CAPTURES, SNAPSHOTS, STATUS_EVENTS, STATUS_TABLES
 from clwl_spark.tables import backlogs as b
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import counts as k
 from clwl_spark.tables import hops as j
+from clwl_spark.tables.loading import AT
 from clwl_spark.tables.timestamps import (
     SECOND,
     format_timestamp,
@@ -118,6 +121,22 @@ def read_basis(lake: Lake, period: CoveredPeriod, trust: Trust | None = None) ->
         trust=trust,
     )
     return _with_backlogs(lake, basis, start, first) if has_held(lake) else basis
+
+
+def had_outage(lake: Lake) -> bool:
+    """Return whether a channel went down in a lake's period, or any of its messages waited."""
+    if lake.memory is not None:
+        return False
+    period = TimeRanges.during(lake.span)
+    stops = lake.in_memory(STATUS_EVENTS.name, c.STATUS, DOWN, names=[AT])
+    if stops.rename_columns([c.PUT_TIME]).filter(period.arrow_condition).num_rows:
+        return True
+    if not has_held(lake):
+        return False
+    # Messages that MQ's records correct are held too, without any wait.
+    counts = lake.read_times(b.HELD_COUNTS.name, period.rounded(k.BUCKET))
+    waits = lake.read(b.HELD_PATHS.name).where(F.col(b.PART) == b.Part.WAIT.value)
+    return bool(waits.join(counts, b.HELD_PATH_ID).select(b.HELD_PATH_ID).take(1))
 
 
 def _status_sources(lake: Lake, name: str) -> set[str]:

@@ -19,7 +19,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeBusyError, LakeStateError
-from clwl_spark.pipeline.backlogs.channels import DOWN, ChannelHistory, captured_backlogs
+from clwl_spark.pipeline.backlogs.channels import DOWN, ChannelHistory, Crossings, captured_backlogs
 from clwl_spark.pipeline.backlogs.corrections.crossings import recorded_crossings
 from clwl_spark.pipeline.backlogs.corrections.messages import correct_messages
 from clwl_spark.pipeline.backlogs.corrections.records import (
@@ -110,7 +110,7 @@ _WATCHED: Final = (HOPS, *_RESULTS)
 one from which the held counts are known to be subtractable."""
 
 
-class _Planned(NamedTuple):
+class PlannedRelease(NamedTuple):
     plan: ReleasePlan
     touched: pa.Table
     plans: Mapping[str, pa.Table]
@@ -331,8 +331,9 @@ def _replace_from(
     held = None
     if has_open_waits or has_new_waits or captured_backlogs(lake, catalog, since):
         if has_stored:  # The messages that are followed again must not also count as a backlog.
-            waits = _unsettled_waits(lake, since, put_before=since)
-        held = _follow(lake, rule_set, waits, _read_traffic(lake, paths, since))
+            waits = unsettled_waits(lake, since, put_before=since)
+        traffic = read_traffic(lake, paths, since, hop_limit(lake), recorded_crossings(lake, since))
+        held = _follow(lake, rule_set, waits, traffic)
 
     held, results, path_rows = correct_messages(lake, rule_set, since, paths, held)
     _store_paths(lake, path_rows)
@@ -363,7 +364,7 @@ def _first_affected_put(
         since = _start_of_exchanges(lake, catalog, since)
         start = since
         capture = _capture_before(catalog, since)
-        waits = _unsettled_waits(lake, capture, put_before=END)
+        waits = unsettled_waits(lake, capture, put_before=END)
         restart = partial(_restart, rule_set, waits, since, has_new_evidence=has_new_evidence)
         since = plan_privately(restart, lake, rule_set)
         is_whole = since == start or since == _start_of_exchanges(lake, catalog, since)
@@ -391,7 +392,7 @@ def _capture_before(catalog: SnapshotCatalog, time: int) -> int:
     return FIRST
 
 
-def _unsettled_waits(lake: Lake, time: int, put_before: int) -> pa.Table:
+def unsettled_waits(lake: Lake, time: int, put_before: int) -> pa.Table:
     """Return the waits that, or whose outages, last beyond a time, with their messages' counts."""
     is_open = F.isnull(WAIT_END) | (F.isnotnull(DOWN_SINCE) & F.isnull(DOWN_UNTIL))
     end = F.greatest(*map(F.unix_micros, (LEFT_AT, DOWN_UNTIL, REACHED_AT)))
@@ -417,7 +418,9 @@ def _paths_from(lake: Lake, catalog: SnapshotCatalog, since: int) -> pa.Table:
     return lake.in_memory(PATHS.name, c.SNAPSHOT_ID, names).filter(pc.field(HOP) > 0)
 
 
-def _read_traffic(lake: Lake, paths: pa.Table, since: int) -> Traffic:
+def read_traffic(
+    lake: Lake, paths: pa.Table, since: int, hops: int, crossings: Crossings
+) -> Traffic:
     times = TimeRanges.of([(since, END)])
     counts = lake.read_times(PATH_COUNTS.name, times.rounded(BUCKET))
     counts = counts.where(F.unix_micros(FIRST_PUT) >= since)
@@ -427,17 +430,32 @@ def _read_traffic(lake: Lake, paths: pa.Table, since: int) -> Traffic:
     is_grouped = F.col(c.GROUP_ID).isNotNull() | F.col(c.LOGICAL_ORDER)
     grouped = lake.read_times(MESSAGES.name, times).where(is_grouped)
     has_groups = bool(grouped.select(c.PUT_SEQ).take(1))
-    return Traffic(
-        since, used_paths, sums, has_groups, hop_limit(lake), recorded_crossings(lake, since)
-    )
+    return Traffic(since, used_paths, sums, has_groups, hops, crossings)
 
 
 def _follow(lake: Lake, rule_set: RuleSet, waits: pa.Table, traffic: Traffic) -> DataFrame | None:
     """Return the held messages among some traffic, and store their paths; None if it has none."""
-    planned = plan_privately(partial(_plan, rule_set, waits, traffic), lake, rule_set)
-    path_ids = list(planned.plan.starts)
-    if not path_ids:
+    planned = plan_release(lake, rule_set, waits, traffic)
+    if not planned.plan.starts:
         return None
+    held, rows = follow_planned(lake, planned, traffic)
+    store_plans(lake, planned.plans, list({row[c.PLAN_ID] for row in rows if not row[c.IS_LOCAL]}))
+    _store_paths(lake, rows)
+    return held
+
+
+def plan_release(
+    lake: Lake, rule_set: RuleSet, waits: pa.Table | None, traffic: Traffic
+) -> PlannedRelease:
+    """Plan the steps of the messages that can wait. `waits` are those of earlier puts, if any."""
+    return plan_privately(partial(_plan, rule_set, waits, traffic), lake, rule_set)
+
+
+def follow_planned(
+    lake: Lake, planned: PlannedRelease, traffic: Traffic
+) -> tuple[DataFrame, list[Row]]:
+    """Return the held messages and the rows of their paths. Nothing is stored."""
+    path_ids = list(planned.plan.starts)
 
     # Other paths can have traffic for much longer, and their hops need not be read.
     counts = select_rows(traffic.counts, PATH_ID, path_ids)
@@ -450,9 +468,7 @@ def _follow(lake: Lake, rule_set: RuleSet, waits: pa.Table, traffic: Traffic) ->
     held = checkpoint(held, on_disk=True)
     encoded = to_arrow(held.select(PATH_ROWS).dropna())[PATH_ROWS].to_pylist()
     rows = [row for path in encoded for row in json.loads(path)]
-    store_plans(lake, planned.plans, list({row[c.PLAN_ID] for row in rows if not row[c.IS_LOCAL]}))
-    _store_paths(lake, rows)
-    return held
+    return held, rows
 
 
 def _restart(
@@ -463,17 +479,19 @@ def _restart(
     return earlier.restart(since, has_new_evidence=has_new_evidence)
 
 
-def _plan(rule_set: RuleSet, waits: pa.Table, traffic: Traffic, source: TableSource) -> _Planned:
+def _plan(
+    rule_set: RuleSet, waits: pa.Table | None, traffic: Traffic, source: TableSource
+) -> PlannedRelease:
     history = ChannelHistory(source, rule_set)
     routes = RouteCatalog(history, rule_set)
     period = PeriodPaths(history, traffic)
-    backlogs = EarlierWaits(history, routes, waits).backlogs(traffic.since)
+    backlogs = [] if waits is None else EarlierWaits(history, routes, waits).backlogs(traffic.since)
     plan = StepPlanner(history, routes, period, backlogs).plan()
     plans = {
         table.name: routes.plans.tables.in_memory(table.name)
         for table in (ROUTE_PLANS, ROUTE_CANDIDATES)
     }
-    return _Planned(plan, period.touched, plans)
+    return PlannedRelease(plan, period.touched, plans)
 
 
 def _store_paths(lake: Lake, rows: Sequence[Row]) -> None:

@@ -229,9 +229,15 @@ def current_hops(lake: Lake) -> DataFrame:
     return without_held(lake, hops).unionByName(held.select(*CURRENT))
 
 
-def current_counts(lake: Lake, paths: DataFrame, counts: DataFrame) -> tuple[DataFrame, DataFrame]:
-    """Move the held messages in `paths` and `path_counts` to the paths that they really take."""
-    held = held_counts(lake)
+def current_counts(
+    lake: Lake, paths: DataFrame, counts: DataFrame, held: DataFrame | None = None
+) -> tuple[DataFrame, DataFrame]:
+    """Move the held messages in `paths` and `path_counts` to the paths that they really take.
+
+    `held` replaces the lake's `held_counts`.
+    """
+    if held is None:
+        held = held_counts(lake)
     # Dropping a negative row would leave its messages on both of their paths.
     weight = F.col(WEIGHT)
     problem = F.concat(F.lit(OVERDRAWN), F.col(PUT_DATE).cast("string"))

@@ -164,7 +164,7 @@ class Counts:
             counts = counts.where(is_held)
             unaffected.append(without_delay(stored.where(~is_held)))
         paths, counts = current_counts(self.lake, paths.distinct(), counts)
-        return [_weighted_paths(paths, counts, [PATH_ID, c.RUN_ID], self.grain), *unaffected]
+        return [weighted_paths(paths, counts, [PATH_ID, c.RUN_ID], self.grain), *unaffected]
 
     @property
     def lengths(self) -> DataFrame:
@@ -279,11 +279,11 @@ def read_counts(lake: Lake, grain: int | None = None, run_ids: Sequence[str] = (
     if condition is not None:
         counts = counts.where(condition)
         keys.append(c.RUN_ID)
-    rows = _weighted_paths(_distinct_paths(lake, paths), counts, keys, grain)
+    rows = weighted_paths(_distinct_paths(lake, paths), counts, keys, grain)
     return Counts(lake, rows, detail, condition, looks_up_plans=True, grain=grain)
 
 
-def _weighted_paths(
+def weighted_paths(
     paths: DataFrame, counts: DataFrame, keys: Sequence[str], grain: int | None
 ) -> DataFrame:
     if grain:

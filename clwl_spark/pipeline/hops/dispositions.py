@@ -424,7 +424,7 @@ def sum_completed(completed: CompletedHops, by_put: Collect | None = None) -> Di
         groups = _group_hops_by_put(source.plans, by_put, hops)
     elif estimated or source.has_held:
         groups = _group_hops(hops)
-    delays = _sum_delays(completed) if source.has_held else Delays()
+    delays = _sum_delays(source.lake, hops) if source.has_held else Delays()
     return replace(
         _with_endings(source.lake, groups, estimated),
         by_hop=_by_hop(completed.stored),
@@ -432,12 +432,17 @@ def sum_completed(completed: CompletedHops, by_put: Collect | None = None) -> Di
     )
 
 
-def _sum_delays(completed: CompletedHops) -> Delays:
+def sum_hops(lake: Lake, hops: DataFrame) -> DispositionCounts:
+    """Sum weighted current hops that follow every message to its end."""
+    return replace(_with_endings(lake, _group_hops(hops)), delays=_sum_delays(lake, hops))
+
+
+def _sum_delays(lake: Lake, hops: DataFrame) -> Delays:
     delay = (F.unix_micros(DELAYED_UNTIL) - F.unix_micros(c.PUT_TIME)) / SECOND
-    groups = completed.hops.dropna(subset=[DELAYED_UNTIL, j.ENDING_ID]).groupBy(j.ENDING_ID)
+    groups = hops.dropna(subset=[DELAYED_UNTIL, j.ENDING_ID]).groupBy(j.ENDING_ID)
     late = {x[0]: x[1:] for x in groups.agg(F.sum(WEIGHT), F.max(delay)).collect()}
     total = Delays()
-    for row in completed.source.lake.in_memory(HOP_ENDINGS.name, j.ENDING_ID, [*late]).to_pylist():
+    for row in lake.in_memory(HOP_ENDINGS.name, j.ENDING_ID, [*late]).to_pylist():
         if (ending := stored_ending(row)).has_arrived and not ending.is_harm:
             messages, longest = late[row[j.ENDING_ID]]
             total += Delays(messages * row[j.COPIES], longest)

@@ -142,14 +142,14 @@ def write_timeline(lake: Lake, line: SnapshotLine, steps: Sequence[TimelineStep]
     left = lake.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, names, names=[c.SNAPSHOT_ID])
     if left.num_rows:
         lake.delete(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, *names)
-    rows = [row for x in steps for row in _change_rows(x)]
+    rows = [row for x in steps for row in change_rows(x)]
     lake.append(SNAPSHOT_CHANGES.name, lake.arrow_rows(SNAPSHOT_CHANGES.name, rows))
     base_loaded = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [line.last])[0][c.LOADED_AT]
     heads = [*_snapshot_rows(line.last, base_loaded, steps)]
     lake.append(SNAPSHOTS.name, lake.arrow_rows(SNAPSHOTS.name, heads))
 
 
-def _change_rows(step: TimelineStep) -> Iterable[tuple[Any, ...]]:
+def change_rows(step: TimelineStep) -> Iterable[tuple[Any, ...]]:
     """Yield a `snapshot_changes` row for each row that a snapshot adds, changes or removes."""
     for x in step.changes:
         non_null = {name: value for name, value in x.row.items() if value is not None}

@@ -5,6 +5,7 @@ import { useFlows } from "./canvas.js";
 import { h } from "./dom.js";
 import { go, period, query, redraw } from "./state.js";
 import { count, counted } from "./text.js";
+import { historySection } from "./what_if_history.js";
 import { DISPOSITIONS, codeBlock, column, figure, firstRows, labelled, loaded, notice, numberColumn, putColumns, putText, table, verdict } from "./widgets.js";
 
 const replays = new Map();
@@ -24,7 +25,7 @@ export function changeList(changes) {
     h("button.quiet", { "aria-label": `Remove ${mqsc}`, onclick: () => go({ change: changes.toSpliced(at, 1) }) }, "✕")));
 }
 
-async function replay(key, parameters) {
+async function replay(path, key, parameters) {
   const update = (value) => {
     if (JSON.stringify(value) === JSON.stringify(replays.get(key))) return;
     replays.set(key, value);
@@ -32,7 +33,7 @@ async function replay(key, parameters) {
   };
   update({ progress: { done: 0, total: 0 } });
   try {
-    for await (const line of stream("what-if/replay", parameters)) update(line);
+    for await (const line of stream(path, parameters)) update(line);
   } catch (error) {
     update({ error: error.message });
   }
@@ -42,7 +43,7 @@ function replayControls(key, parameters) {
   const { progress, error, result } = replays.get(key) ?? {};
   if (result || !lake.has_messages) return null;
   if (progress) return h("label.progress", {}, "Replaying the messages ", h("progress", { max: progress.total || 1, value: progress.done || null }));
-  return [error && notice("error", error), h("button.small", { onclick: () => replay(key, parameters) }, "Replay exactly")];
+  return [error && notice("error", error), h("button.small", { onclick: () => replay("what-if/replay", key, parameters) }, "Replay exactly")];
 }
 
 const isOwnPut = (x) => x.cause === "QMGR_DOWN" && x.disposition === "refused";
@@ -94,12 +95,20 @@ function replayed(effect) {
   ];
 }
 
+/** It needs no estimate, which fails if the shown snapshot has the change already. */
+function periodReplay(now, estimate) {
+  if (!lake.has_messages) return null;
+  const parameters = { change: now.change, ...period() };
+  const key = query({ ...parameters, method: "history", version: lake.version });
+  return historySection(replays.get(key) ?? {}, estimate?.had_outage, (times) => replay("what-if/history", key, { ...parameters, ...times }));
+}
+
 export function effectPanel(now, snapshot) {
   const entry = useEffect(now, snapshot);
   if (!entry) return null;
   const parameters = { change: now.change, snapshot, ...period() };
   const key = query({ ...parameters, version: lake.version });
-  return h("div.effect", {}, h("h2", {}, now.since || now.until || lake.period ? "Effect on the period's traffic" : "Effect on all traffic"), loaded(entry, (estimate) => {
+  return h("div.effect", {}, h("h2", {}, now.since || now.until || lake.period ? "Effect on the period's traffic" : "Effect on all traffic"), periodReplay(now, entry.data), loaded(entry, (estimate) => {
     const effect = replays.get(key)?.result ?? estimate;
     return [
       verdict(withOwnPutsLast(effect)),

@@ -1,0 +1,91 @@
+"""Route stored messages again, for an analysis. MQ's records are ignored, and nothing is stored."""
+
+from dataclasses import dataclass, replace
+from typing import Self
+
+import pyarrow as pa
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.analyses.shares.expected import rejected_duplicates
+from clwl_spark.mq.vocabulary import Duplicates, ObjectType
+from clwl_spark.paths.engine import Paths
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.intake import UserFrame
+from clwl_spark.routing.options import RouteOptions
+from clwl_spark.routing.router import Router, Snapshots
+from clwl_spark.routing.state import SENDER_STATE_VERSION
+from clwl_spark.routing.state_frames import StateFrame
+from clwl_spark.routing.transitions import WalkPlan
+from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS, SAVED_STATES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.hops import BATCH_ID
+from clwl_spark.tables.runs import NEXT_PUT_TIME
+
+
+@dataclass(frozen=True)
+class Replayer:
+    """A router, and the routing state that it starts from; None = an empty history."""
+
+    router: Router
+    state: DataFrame | None = None
+
+    @classmethod
+    def on_snapshot(cls, paths: Paths, options: RouteOptions) -> Self:
+        """Apply one snapshot to every message, whenever it was put, and reuse its plans."""
+        snapshot = paths.network.snapshot
+        snapshots = Snapshots(snapshot, (SnapshotRef(snapshot.snapshot_id, 0),), is_complete=True)
+        semantics = paths.rule_set.semantics.simulated
+        router = Router(snapshots, options, semantics, open_paths=lambda _: paths)
+
+        # As a first hop, a received publication has another plan (`RuleSet.is_onward`).
+        known = [
+            plan
+            for request, plan in paths.plans.copy().items()
+            if not (request.object_type == ObjectType.TOPIC and request.object_qmgr)
+        ]
+        rows_by_table = {
+            ROUTE_CANDIDATES.name: [row for plan in known for row in plan.candidates],
+            ROUTE_PLANS.name: [plan.plan | {c.RESET_EPOCH: 0} for plan in known],
+        }
+        tables = router.plans(2).tables
+        for table, rows in rows_by_table.items():
+            tables.add_rows(table, pa.Table.from_pylist(rows, tables.arrow_schema(table)))
+        return cls(router)
+
+    @classmethod
+    def over_time(cls, source: TableSource, rule_set: RuleSet, options: RouteOptions) -> Self:
+        """Route each message under the snapshot that was in force when it was put."""
+        snapshots = Snapshots(source, snapshot_catalog(source).refs, is_complete=True)
+        options = replace(options, exit_function=str(rule_set.exit_function or ""))
+        return cls(Router(snapshots, options, rule_set.semantics.simulated, rule_set.exit_function))
+
+    def like(self, lake: Lake, midnight: int | None = None) -> Self:
+        """Reject duplicates if a lake did, and start from the state that it saved at a midnight."""
+        router = self.router
+        if not rejected_duplicates(lake).isEmpty():
+            router = replace(router, options=replace(router.options, duplicates=Duplicates.REJECT))
+        state = None if midnight is None else _states_at(lake, midnight)
+        return replace(self, router=router, state=state)
+
+    def route(self, frame: UserFrame, hops: int, *, only_counts: bool = False) -> DataFrame:
+        """Return the rows of `Router.route_batch`."""
+        return self.router.route_batch(frame, hops, self._start(), only_counts=only_counts)
+
+    def walk(self, frame: UserFrame, hops: int) -> tuple[DataFrame, WalkPlan]:
+        """Return the blocks and the plan of `Router.walk_blocks`."""
+        return self.router.walk_blocks(frame, hops, self._start())
+
+    def _start(self) -> StateFrame:
+        return StateFrame(self.router.snapshots.source.spark, self.state, is_returned=False)
+
+
+def _states_at(lake: Lake, midnight: int) -> DataFrame:
+    saved = lake.read_or_empty(SAVED_STATES.name).where(
+        (F.unix_micros(c.PUT_TIME) < midnight) & (F.unix_micros(NEXT_PUT_TIME) >= midnight)
+    )
+    constants = {BATCH_ID: F.lit(0), "version": F.lit(SENDER_STATE_VERSION)}
+    return saved.dropDuplicates([c.QMGR]).withColumns(constants)

@@ -1,0 +1,150 @@
+"""Apply a change to each snapshot between its start and its end."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Final
+
+import pyarrow as pa
+
+from clwl_spark.analyses.mqsc.changes import run_changes
+from clwl_spark.analyses.mqsc.findings import Kind
+from clwl_spark.analyses.mqsc.scripts import ScriptRun
+from clwl_spark.analyses.what_if.history.series import Stage
+from clwl_spark.errors import InputError
+from clwl_spark.paths.changes.mqsc import NothingHitError, Operation
+from clwl_spark.paths.changes.parser import Change
+from clwl_spark.paths.changes.restart import after_restart
+from clwl_spark.paths.network import Network
+from clwl_spark.paths.verdicts import Verdict
+from clwl_spark.pipeline.backlogs.channels import DOWN
+from clwl_spark.routing.snapshot_paths import StatusChange, with_changes
+from clwl_spark.snapshots.table_source import TableSource, select_rows
+from clwl_spark.store.time_ranges import END, TimeRanges
+from clwl_spark.tables import CHANNEL_STATUS, STATUS_TABLES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+
+_SELECTS_XMITQ: Final = frozenset({"CLCHNAME", "DEFCLXQ"})
+_STARTED: Final = {c.STATUS: "RUNNING", c.BACKLOG: None}
+
+
+@dataclass(frozen=True, slots=True)
+class TimedChange:
+    """Commands, the texts of scripts by file name, and when they apply."""
+
+    commands: Sequence[Change]
+    scripts: Mapping[str, str]
+    times: TimeRanges
+
+    def applied_to(self, lake: TableSource, real: Sequence[Stage], last_put: int) -> list[Stage]:
+        """Return the stages with the change, and with new ones at its start and its end.
+
+        Raises:
+            NothingHitError: it does not fit a snapshot up to the period's last put.
+        """
+        stages: list[Stage] = []
+        definitions: Mapping[str, pa.Table] | None = None
+        for stage in _split_at(_split_at(real, self.times.start), self.times.end):
+            if stage.start not in self.times:
+                is_end = stages and stage.start == self.times.end
+                stages.append(_with_channels_started(stages[-1], stage) if is_end else stage)
+                continue
+            if definitions is not None and stage.head.continues(stages[-1].name):
+                stages.append(stage.with_tables(definitions))
+                continue
+
+            # A later snapshot only ends waits, and may have the real fix already.
+            must_fit = stage.start <= max(last_put, self.times.start)
+            changed, definitions = self._edit(lake, stage, must_fit=must_fit)
+            stages.append(_with_backlogs_kept(stages[-1], changed) if stages else changed)
+        return stages
+
+    def _edit(
+        self, lake: TableSource, stage: Stage, *, must_fit: bool
+    ) -> tuple[Stage, Mapping[str, pa.Table] | None]:
+        """Return a changed stage, and its edited tables unless they depend on channel status."""
+        original = stage.open(lake)
+        try:
+            sides, run = run_changes(original, self.commands, self.scripts)
+        except InputError as error:
+            if must_fit:
+                raise _misfit_error(stage, str(error)) from error
+            return stage, None
+        if must_fit:
+            _require_accepted(stage, run)
+
+        snapshot = sides.changed
+        if any(statement.keywords & _SELECTS_XMITQ for statement in run.statements):
+            # The captured status would keep each channel on its old transmission queue.
+            snapshot = after_restart(Network(snapshot), Network(original))
+        tables = {edit.table: snapshot.select(edit.table) for edit in snapshot.edits()}
+        uses_status = (
+            any(table in tables for table in STATUS_TABLES)
+            or any(isinstance(command, Operation) for command in self.commands)
+            or any(statement.operates_channel for statement in run.statements)
+        )
+        return replace(stage.with_tables(tables), ended=sides.down), None if uses_status else tables
+
+
+def _require_accepted(stage: Stage, run: ScriptRun) -> None:
+    accepted = {statement.cause for statement in run.statements}
+    for concern in run.concerns:
+        is_skipped = concern.kind == Kind.REJECTED or concern.verdict != Verdict.OK
+        if is_skipped and accepted.isdisjoint(concern.causes):
+            raise _misfit_error(stage, concern.summary)
+
+
+def _misfit_error(stage: Stage, reason: str) -> NothingHitError:
+    time = format_timestamp(from_epoch_micros(stage.start), "seconds")
+    return NothingHitError(
+        f"the change does not fit snapshot {stage.name.partition('@')[0]} as of {time}: "
+        f"{reason.rstrip('.')}. Correct the change, or leave that time out with --since and "
+        "--until, or with --start and --end"
+    )
+
+
+def _split_at(stages: Sequence[Stage], time: int) -> Sequence[Stage]:
+    """Make sure that a stage starts at a time."""
+    earlier = [stage for stage in stages if stage.start <= time]
+    if not earlier or time in (earlier[-1].start, END):
+        return stages
+    current = earlier[-1]
+    head = current.head._replace(
+        snapshot_id=f"{current.name}@{format_timestamp(from_epoch_micros(time))}",
+        valid_from=time,
+        base=current.name,
+        changed_tables=CHANNEL_STATUS.name,
+    )
+    return [*earlier, replace(current, head=head), *stages[len(earlier) :]]
+
+
+def _with_channels_started(previous: Stage, stage: Stage) -> Stage:
+    """Show the end of a rehearsed outage. A channel without a status would not send its backlog."""
+    still_down = {status.key for status in _down_channels(stage)}
+    started = [
+        status._replace(row=status.row | _STARTED)
+        for status in _down_channels(previous)
+        if status.key not in still_down
+    ]
+    return _with_statuses(stage, started)
+
+
+def _with_backlogs_kept(previous: Stage, stage: Stage) -> Stage:
+    """The channels of an ended queue manager cannot recover, even though they really did."""
+    own = [status for status in _down_channels(previous) if status.row[c.QMGR] in stage.ended]
+    return _with_statuses(stage, own)
+
+
+def _down_channels(stage: Stage) -> list[StatusChange]:
+    return [
+        StatusChange(table, row, is_removed=False)
+        for table in STATUS_TABLES
+        for row in select_rows(stage.tables[table], c.STATUS, DOWN).to_pylist()
+    ]
+
+
+def _with_statuses(stage: Stage, statuses: Sequence[StatusChange]) -> Stage:
+    for table in {status.table for status in statuses}:
+        own = [status for status in statuses if status.table == table]
+        stage = stage.with_tables({table: with_changes(stage.tables[table], own, stage.name)})
+    return stage

@@ -1,0 +1,120 @@
+"""Replay a period without and with a change."""
+
+import time
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from clwl_spark.analyses.review.inputs import read_script_files
+from clwl_spark.analyses.what_if.history.change import TimedChange
+from clwl_spark.analyses.what_if.history.depths import measure_queues, with_shifted_depths
+from clwl_spark.analyses.what_if.history.doubts import hidden_effects, replay_doubts
+from clwl_spark.analyses.what_if.history.extent import change_times, find_extent
+from clwl_spark.analyses.what_if.history.result import Outcome, ReplayedHistory
+from clwl_spark.analyses.what_if.history.series import Stage, read_stages
+from clwl_spark.analyses.what_if.history.side import Reality, Side
+from clwl_spark.analyses.what_if.simulate import Proposal
+from clwl_spark.mq.vocabulary import DAILY_HOPS
+from clwl_spark.paths.changes.parser import parse_change
+from clwl_spark.paths.verdicts import Verdict
+from clwl_spark.pipeline.account.doubt import by_urgency
+from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.covered_period import covered_period
+from clwl_spark.pipeline.hops.coverage import hop_limit
+from clwl_spark.pipeline.ledger.runs import newest_run
+from clwl_spark.routing.options import RouteOptions, route_options
+from clwl_spark.settings import parse_duration
+from clwl_spark.spark.embedded import queries_released
+from clwl_spark.spark.materialize import releasing
+from clwl_spark.store.sizing import sized_for
+from clwl_spark.tables import MESSAGES, RUNS
+from clwl_spark.tables.timestamps import to_epoch_micros
+from clwl_spark.time_options import TimeOption
+
+
+def replay_history(
+    context: Context, proposal: Proposal, start: TimeOption | None, end: TimeOption | None
+) -> ReplayedHistory:
+    """Route and release a period's messages under its own snapshots, and under changed ones.
+
+    Raises:
+        NothingHitError: the change does not fit one of the period's snapshots.
+        UsageError: its start or end is invalid, or the tables are not in a lake.
+    """
+    started = time.monotonic()
+    lake = context.lake
+    lake.path(MESSAGES.name)  # Files have no history, so this raises for them.
+    context.snapshot()  # And this raises unless a snapshot is valid.
+    period = covered_period(lake, MESSAGES.name) if lake.exists(MESSAGES.name) else None
+    if not (period and period.first_put and period.last_put):
+        return ReplayedHistory(proposal.described)
+
+    first_put = to_epoch_micros(period.first_put)
+    last_put = to_epoch_micros(period.last_put)
+    change = TimedChange(
+        [parse_change(command) for command in proposal.commands],
+        read_script_files([Path(script) for script in proposal.scripts]),
+        change_times(lake, first_put, last_put, start, end),
+    )
+    with queries_released(lake.spark), releasing():
+        extent = find_extent(lake, first_put, last_put, change.times)
+        reality = Reality(
+            context.for_all_time().lake, extent, context.rule_set(), _options(context)
+        )
+        with sized_for(lake, [MESSAGES], extent.replayed):
+            result = _compare(context, reality, change, last_put)
+    return replace(result, changes=proposal.described, seconds=round(time.monotonic() - started, 3))
+
+
+def _options(context: Context) -> RouteOptions:
+    """Return the options of the settings, with the lake's hop limit and lifetime of bindings."""
+    lake = context.lake
+    options = replace(route_options(context.settings), hops=max(DAILY_HOPS, hop_limit(lake)))
+    run = newest_run(lake) if lake.exists(RUNS.name) else None
+    if run and run.get("binding_ttl") and "binding_ttl" not in options.given:
+        return replace(options, binding_ttl=parse_duration(run["binding_ttl"]))
+    return options
+
+
+def _compare(
+    context: Context, reality: Reality, change: TimedChange, last_put: int
+) -> ReplayedHistory:
+    context.progress("planning", 0, 1)
+    real = read_stages(reality.lake, reality.extent.snapshots)
+    changed = change.applied_to(reality.lake, real, last_put)
+
+    context.progress("routing", 0, 2)
+    before = Side(reality, real)
+    without_change = _outcome(reality, before, real, before)
+    context.progress("routing", 1, 2)
+    after = _replay_changed(reality, changed, before)
+    with_change = _outcome(reality, after, changed, before)
+    context.progress("routing", 2, 2)
+
+    doubts = replay_doubts(context, before, after, without_change.dispositions)
+    if with_change.dispositions.assessment.verdict == Verdict.OK:
+        doubts += hidden_effects(context, change, real, after)
+    return ReplayedHistory((), change.times.hull, without_change, with_change, by_urgency(doubts))
+
+
+def _replay_changed(reality: Reality, stages: Sequence[Stage], before: Side) -> Side:
+    """Replay until the captured depths agree with the messages that wait in the replay.
+
+    A depth depends only on earlier puts, so each repetition settles at least one more capture.
+    """
+    side = Side(reality, stages)
+    for _ in range(sum(stage.is_capture for stage in stages)):
+        corrected = with_shifted_depths(stages, before.stays, side.stays)
+        if corrected == side.stages:
+            break
+        side = Side(reality, corrected)
+    return side
+
+
+def _outcome(reality: Reality, side: Side, stages: Sequence[Stage], before: Side) -> Outcome:
+    # A queue that was captured full refuses messages before they can be counted as waiting.
+    emptied = with_shifted_depths(stages, before.stays, {})
+    roomy = side if emptied == side.stages else Side(reality, emptied)
+    since = reality.extent.period.start
+    queues = measure_queues(side.channels, side.stays, roomy.unlimited_stays(), since)
+    return Outcome(side.dispositions(), queues)

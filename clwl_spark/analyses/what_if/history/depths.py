@@ -1,0 +1,171 @@
+"""How deep the transmission queues of a replay get."""
+
+import math
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+import pyarrow as pa
+
+from clwl_spark.analyses.what_if.history.series import Stage
+from clwl_spark.pipeline.backlogs.channels import ChannelHistory
+from clwl_spark.pipeline.backlogs.rows import in_microseconds
+from clwl_spark.rows import Row
+from clwl_spark.store.time_ranges import END
+from clwl_spark.tables import QUEUE_STATUS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import (
+    HELD_PATH_ID,
+    IS_OVER_LIMIT,
+    LEFT_AT,
+    PART,
+    REACHED_AT,
+    WAIT_END,
+    WAIT_OBJECT,
+    Part,
+    WaitEnd,
+)
+from clwl_spark.tables.counts import FIRST_PUT, WEIGHT
+from clwl_spark.tables.hops import AT_QMGR
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+
+
+class Stay(NamedTuple):
+    """Messages that reach a queue under one snapshot, from `since` on, and leave it together.
+
+    Attributes:
+        is_over_limit: they would have been refused if an outage of unknown length lasted.
+        cause: the object at fault.
+    """
+
+    since: int
+    until: int
+    messages: int
+    is_refused: bool
+    is_over_limit: bool
+    cause: str
+
+
+Stays = Mapping[tuple[str, str], Sequence[Stay]]
+"""By queue manager and transmission queue."""
+
+
+@dataclass(frozen=True, slots=True)
+class QueueDepth:
+    """A transmission queue on which messages wait.
+
+    Attributes:
+        maxdepth: None = the snapshot does not show it.
+        full_at: when it first has no room for a message; None = never.
+        needed: its greatest depth if no queue refuses a message.
+    """
+
+    qmgr: str
+    xmitq: str
+    maxdepth: int | None
+    full_at: int | None
+    needed: int
+
+    def to_json(self) -> Row:
+        full_at = self.full_at and format_timestamp(from_epoch_micros(self.full_at), "seconds")
+        return {
+            c.QMGR: self.qmgr,
+            c.XMITQ: self.xmitq,
+            "maxdepth": self.maxdepth,
+            "full_at": full_at,
+            "maxdepth_needed": self.needed,
+        }
+
+
+def list_stays(history: ChannelHistory, path_rows: Sequence[Row], counts: pa.Table) -> Stays:
+    """Combine rows of `held_paths` and `held_counts`."""
+    sums = counts.group_by(HELD_PATH_ID).aggregate([(WEIGHT, "sum"), (FIRST_PUT, "min")])
+    by_path = {row[HELD_PATH_ID]: row for row in in_microseconds(sums).to_pylist()}
+    stays = defaultdict(list)
+    for wait in path_rows:
+        if wait[PART] != Part.WAIT:
+            continue
+        count = by_path[wait[HELD_PATH_ID]]
+        since = wait.get(REACHED_AT) or count[f"{FIRST_PUT}_min"]
+        is_refused = wait[WAIT_END] == WaitEnd.REFUSED
+        stay = Stay(
+            since,
+            since if is_refused else wait.get(LEFT_AT) or END,
+            count[f"{WEIGHT}_sum"],
+            is_refused,
+            bool(wait.get(IS_OVER_LIMIT)),
+            wait[WAIT_OBJECT],
+        )
+        owner = history.hosts(wait[AT_QMGR], wait[c.XMITQ], history.in_force(since))[0]
+        stays[owner, wait[c.XMITQ]].append(stay)
+    return dict(stays)
+
+
+def measure_queues(
+    history: ChannelHistory, stays: Stays, unlimited: Stays, since: int
+) -> list[QueueDepth]:
+    """Describe each queue that holds messages after a time, those that fill first.
+
+    `unlimited` has the stays if no queue refuses a message.
+    """
+    queues = []
+    for queue in sorted({*stays, *unlimited}):
+        current = [stay for stay in unlimited.get(queue) or stays[queue] if stay.until > since]
+        if not current:
+            continue
+        # A queue is deepest just before some messages leave it.
+        needed, deepest_at = max(
+            (_total_depth(history, queue, current, time), time)
+            for time in {stay.until for stay in current}
+        )
+        start = min(stay.since for stay in current)
+        excess = [stay for stay in stays.get(queue, ()) if stay.is_refused or stay.is_over_limit]
+        full_at = min((stay.since for stay in excess if stay.since >= start), default=None)
+        last_arrival = max([start, *(stay.since for stay in current if stay.since < deepest_at)])
+        limit = history.capacity(*queue, history.in_force(full_at or last_arrival)).limit
+        queues.append(
+            QueueDepth(*queue, None if limit == math.inf else int(limit), full_at, needed)
+        )
+    return sorted(queues, key=lambda depth: (depth.full_at or END, -depth.needed))
+
+
+def _total_depth(
+    history: ChannelHistory, queue: tuple[str, str], stays: Sequence[Stay], time: int
+) -> int:
+    """Return the depth just before a time, with the other messages that a capture shows (P65)."""
+    depths = [_depth(stays, time)]
+    for position in {history.in_force(stay.since) for stay in stays if stay.until == time}:
+        capacity = history.capacity(*queue, position)
+        joined = [stay for stay in stays if stay.since >= history.times[capacity.capture]]
+        depths.append(capacity.depth + _depth(joined, time))
+    return max(depths)
+
+
+def _depth(stays: Sequence[Stay], time: int) -> int:
+    return sum(stay.messages for stay in stays if stay.since < time <= stay.until)
+
+
+def with_shifted_depths(stages: Sequence[Stage], real: Stays, other: Stays) -> list[Stage]:
+    """Correct each captured CURDEPTH for a replay in which other messages wait than really did."""
+    shifted = []
+    shifts: dict[tuple[str, str], int] = {}
+    for stage in stages:
+        if stage.is_capture:
+            shifts = {
+                queue: _depth(other.get(queue, ()), stage.start) - _depth(stays, stage.start)
+                for queue, stays in real.items()
+            }
+        statuses = stage.tables[QUEUE_STATUS.name]
+        rows = statuses.to_pylist() if any(shifts.values()) else []
+        # The simulation counts any additional messages itself.
+        lower = [
+            row
+            for row in rows
+            if row[c.CURDEPTH] and shifts.get((row[c.QMGR], row[c.QUEUE]), 0) < 0
+        ]
+        for row in lower:
+            row[c.CURDEPTH] = max(row[c.CURDEPTH] + shifts[row[c.QMGR], row[c.QUEUE]], 0)
+        tables = {QUEUE_STATUS.name: pa.Table.from_pylist(rows, statuses.schema)} if lower else {}
+        shifted.append(stage.with_tables(tables))
+    return shifted

@@ -1,0 +1,164 @@
+"""Find the reasons to distrust a replay: those of the real period, and those of the simulation."""
+
+from collections.abc import Iterator, Sequence
+
+from clwl_spark.analyses.mqsc.changes import run_changes
+from clwl_spark.analyses.mqsc.findings import Kind
+from clwl_spark.analyses.review.inputs import simulated_change
+from clwl_spark.analyses.review.review import Criteria, review_change
+from clwl_spark.analyses.shares.expected import rejected_duplicates
+from clwl_spark.analyses.what_if.history.change import TimedChange
+from clwl_spark.analyses.what_if.history.extent import EARLIER
+from clwl_spark.analyses.what_if.history.series import Stage
+from clwl_spark.analyses.what_if.history.side import Side
+from clwl_spark.analyses.what_if.simulate import traffic_workload
+from clwl_spark.paths.changes.effect import Effect
+from clwl_spark.paths.changes.mqsc import Operation
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.findings import Finding
+from clwl_spark.paths.network import Network, open_network
+from clwl_spark.paths.verdicts import Verdict
+from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
+from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.account.reading import FINDERS, find_doubts
+from clwl_spark.pipeline.account.timing import gaps_met_by, possible_overflow
+from clwl_spark.pipeline.backlogs.corrections.records import has_records
+from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts, format_amount
+from clwl_spark.pipeline.ledger.runs import newest_run
+from clwl_spark.store.time_ranges import TimeRanges
+from clwl_spark.tables import HOPS, MESSAGES, RUNS
+from clwl_spark.tables.counts import BUCKET
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+
+
+def replay_doubts(
+    context: Context, before: Side, after: Side, simulated: DispositionCounts
+) -> list[Doubt]:
+    """Return the doubts about a period and its replays. `simulated` has the counts of `before`."""
+    inquiry = Inquiry(context)
+    # A replay also routes the messages that the lake has not routed yet.
+    doubts = find_doubts(inquiry, [kind for kind in FINDERS if kind != DoubtKind.NOT_ROUTED])
+    if all(doubt.kind != DoubtKind.REJECTED_PUTS for doubt in doubts):
+        doubts += _rejected_puts(context, before)
+    doubts += _unexplained_harm(inquiry, simulated)
+    doubts += _other_exits(context)
+    doubts += _earlier_messages(before, after)
+
+    known = {doubt.key[:3] for doubt in doubts}
+    met = [*gaps_met_by(inquiry, lambda: after.hops(grain=BUCKET)), *_unproven_outages(after)]
+    return doubts + [
+        doubt for doubt in met if doubt.key[:3] not in known and doubt.span.overlaps(inquiry.span)
+    ]
+
+
+def _undelivered(counts: DispositionCounts) -> float:
+    return counts.progress["failed"] + counts.progress["waiting"]
+
+
+def _rejected_puts(context: Context, before: Side) -> Iterator[Doubt]:
+    missing = context.lake.count(MESSAGES.name) - before.puts()
+    if missing > 0:
+        missing -= rejected_duplicates(context.lake).count()
+    if missing > 0:
+        detail = f"some of the period's puts ({missing:,}) cannot be routed, and are not counted"
+        yield Doubt(DoubtKind.REJECTED_PUTS, detail, "Run `clwl route` to see why", size=missing)
+
+
+def _unexplained_harm(inquiry: Inquiry, simulated: DispositionCounts) -> Iterator[Doubt]:
+    if not (has_records(inquiry.whole_lake) and inquiry.lake.exists(HOPS.name)):
+        return
+    unexplained = round(_undelivered(inquiry.dispositions) - _undelivered(simulated))
+    if unexplained > 0:
+        yield Doubt(
+            DoubtKind.RECORDED_FAILURES,
+            f"MQ's records show more undelivered messages ({unexplained:,}) than the replay "
+            "without the change, so the change may not help those",
+            "Run `clwl conform` to see where the records differ",
+            size=unexplained,
+        )
+
+
+def _other_exits(context: Context) -> Iterator[Doubt]:
+    run = newest_run(context.lake) if context.lake.exists(RUNS.name) else None
+    for column, setting in (("exit_function", "exit"), ("message_exit", "message_exit")):
+        if run and run.get(column) and not getattr(context.settings, setting):
+            detail = f"the lake was routed with the exit {run[column]}, but the replay was not"
+            yield Doubt(DoubtKind.NOT_CHECKED, detail, f"Add --set {setting}={run[column]}")
+
+
+def _earlier_messages(before: Side, after: Side) -> Iterator[Doubt]:
+    harmed = _undelivered(after.dispositions(EARLIER))
+    if harmed:
+        harmed -= _undelivered(before.dispositions(EARLIER))
+    if harmed > 0:
+        yield Doubt(
+            DoubtKind.NOT_CHECKED,
+            f"the change also stops messages ({format_amount(harmed)}) that were put before the "
+            "period",
+            "Use an earlier --since to count them",
+            size=round(harmed),
+        )
+
+
+def _unproven_outages(side: Side) -> Iterator[Doubt]:
+    for (qmgr, xmitq), stays in side.stays.items():
+        excess = [stay for stay in stays if stay.is_over_limit]
+        if excess:
+            messages = sum(stay.messages for stay in excess)
+            times = TimeRanges.of((stay.since, stay.until + 1) for stay in excess)
+            yield possible_overflow(qmgr, xmitq, times.hull, messages)
+    for link, time in side.undated_outages:
+        channel = link.channel or link.xmitq
+        captured = from_epoch_micros(time)
+        yield Doubt(
+            DoubtKind.UNPROVEN_OUTAGE,
+            f"{channel} on {link.qmgr} had a backlog at {format_timestamp(captured, 'seconds')}, "
+            "but nothing shows when it stopped, so the replay cannot route around that outage",
+            f"Load the channel events of {link.qmgr}",
+            until=captured,
+            qmgr=link.qmgr,
+            subject=channel,
+        )
+
+
+def hidden_effects(
+    context: Context, change: TimedChange, real: Sequence[Stage], after: Side
+) -> Iterator[Doubt]:
+    """Yield what a review of the change finds, although all replayed messages arrive.
+
+    A replay keeps the real channel status. So it misses a change that would have kept a channel
+    from starting, or an application from connecting.
+    """
+    commands = [command for command in change.commands if not isinstance(command, Operation)]
+    if not (commands or change.scripts):
+        return
+    started = [stage for stage in real if stage.start <= change.times.start]
+    snapshot = (started[-1] if started else real[0]).open(context.lake)
+    paths = Paths(open_network(snapshot, snapshot.snapshot_id), context.rule_set())
+    sides, run = run_changes(snapshot, commands, change.scripts)
+    workload = traffic_workload(context.lake.during(change.times.hull), paths, (), sides.changed)
+    if workload is None:
+        return
+
+    effect = Effect(paths, Network(sides.changed, paths.network.stated))
+    affected = {put: count for put, count in workload.messages.items() if effect.affects(put)}
+    criteria = Criteria(paths.rule_set, workload.messages, only_verdict=True)
+    reviewed = simulated_change(context, effect, run)
+    for finding in review_change(reviewed, criteria, effect, effect.comparison(affected)).concerns:
+        if finding.verdict != Verdict.OK and not _is_replayed(finding, after):
+            yield Doubt(
+                DoubtKind.NOT_CHECKED,
+                f"the change has an effect that the replay misses: {finding.summary.rstrip('.')}",
+                "Check it with `clwl review`",
+                qmgr=finding.qmgr,
+                subject=finding.object,
+            )
+
+
+def _is_replayed(finding: Finding, side: Side) -> bool:
+    """Return whether a review's finding is about a backlog that the replay has followed."""
+    if finding.kind in (Kind.LIMIT, Kind.NOT_CHECKED):
+        return (finding.qmgr, finding.object) in side.stays and "MAXDEPTH" in finding.summary
+    causes = {stay.cause for stays in side.stays.values() for stay in stays}
+    return finding.kind == Kind.STOPPED and finding.object in causes

@@ -1,0 +1,132 @@
+"""Decide when a change applies, and which puts and snapshots a period's result depends on."""
+
+from dataclasses import dataclass, replace
+from typing import Final
+
+import pyarrow.compute as pc
+from pyspark.sql import Column
+from pyspark.sql import functions as F
+
+from clwl_spark.errors import UsageError
+from clwl_spark.mq.vocabulary import DAILY_HOPS
+from clwl_spark.pipeline.backlogs.channels import captured_backlogs
+from clwl_spark.pipeline.backlogs.release import outdated_waits, unsettled_waits
+from clwl_spark.pipeline.hops.coverage import hops_missing_from
+from clwl_spark.pipeline.intake.pending import count_backlog
+from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.time_ranges import END, TimeRanges
+from clwl_spark.tables import HOPS, RUNS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import LEFT_AT
+from clwl_spark.tables.counts import FIRST_PUT
+from clwl_spark.tables.runs import NEWEST_PUT_TIME
+from clwl_spark.tables.timestamps import DAY, FIRST, to_epoch_micros
+from clwl_spark.time_options import ALL_TIME, TimeOption, micros_before
+
+EARLIER: Final = "earlier"
+WITHIN: Final = "within"
+LATER: Final = "later"
+
+
+@dataclass(frozen=True, slots=True)
+class Extent:
+    """The times of a replay.
+
+    Attributes:
+        period: the puts that are counted.
+        replayed: those, and the puts that share their queues or routing state.
+        changed: when the change applies.
+    """
+
+    period: TimeRanges
+    replayed: TimeRanges
+    changed: TimeRanges
+    snapshots: list[SnapshotHead]
+
+    @property
+    def part(self) -> Column:
+        """Whether a message was put EARLIER than the period, WITHIN it or LATER."""
+        is_earlier = F.unix_micros(c.PUT_TIME) < self.period.start
+        return F.when(self.period.condition, WITHIN).when(is_earlier, EARLIER).otherwise(LATER)
+
+
+def change_times(
+    lake: Lake, first_put: int, last_put: int, start: TimeOption | None, end: TimeOption | None
+) -> TimeRanges:
+    """Parse --start and --end. A time of day is on the period's last day, or follows --start.
+
+    Raises:
+        UsageError: they are invalid, or outside the days of the period's puts.
+    """
+    days = TimeRanges.of([(_midnight(first_put), _midnight(last_put) + DAY)])
+    days &= TimeRanges.during(lake.span)
+    # A change need not fit a snapshot that was replaced before the first put.
+    starts = [ref.valid_from for ref in snapshot_catalog(lake).refs if ref.valid_from <= first_put]
+    since = max([TimeRanges.during(lake.span).start, *starts])
+    anchor = days.end - 1
+    if start is not None:
+        since = micros_before("--start", start, anchor)
+        anchor = since + DAY
+    else:
+        anchor = _midnight(last_put) + DAY
+    until = END if end is None else micros_before("--end", end, anchor)
+    if start is not None and until <= since:
+        raise UsageError("--end is not later than --start")
+    times = TimeRanges.of([(since, until)])
+    if not times & days:
+        raise UsageError(
+            f"the change does not apply to the period's puts, which are {days.hull.text}. Check "
+            "--start and --end"
+        )
+    return times
+
+
+def find_extent(lake: Lake, first_put: int, last_put: int, changed: TimeRanges) -> Extent:
+    """Widen a lake's period to everything that can decide how its messages end."""
+    period = TimeRanges.during(lake.span)
+    lake = replace(lake, span=ALL_TIME)
+    catalog = snapshot_catalog(lake)
+    known_until = _waits_known_until(lake)
+    since = _quiet_midnight(lake, min(first_put, changed.start, known_until))
+
+    until = END
+    if last_put < known_until and period.end < END:
+        last_release = pc.max(unsettled_waits(lake, last_put, period.end)[LEFT_AT]).as_py()
+        until = max(period.end, last_release or FIRST, changed.end if changed.end < END else FIRST)
+
+    captures = [head.valid_from or 0 for head in catalog.valid if head.changed_tables is None]
+    # The previous day's snapshots can have resets that a saved routing state has not seen yet.
+    first = max((time for time in captures if time < since), default=FIRST)
+    last = min((time for time in captures if time >= until), default=END)
+    stuck = {row[c.SNAPSHOT_ID] for row in captured_backlogs(lake, catalog, until - 1)}
+    if catalog.in_force(last) in stuck:  # That backlog consists of the last puts before it.
+        until = last
+    snapshots = [head for head in catalog.valid if first <= (head.valid_from or 0) <= last]
+    return Extent(period, TimeRanges.of([(since, until)]), changed, snapshots)
+
+
+def _waits_known_until(lake: Lake) -> int:
+    """Return the put time up to which a lake knows which messages waited."""
+    if not lake.exists(HOPS.name):
+        return FIRST
+    times = [hops_missing_from(lake, DAILY_HOPS), *(each.start for each in outdated_waits(lake))]
+    if count_backlog(lake) != 0:
+        newest = pc.max(lake.in_memory(RUNS.name, names=[NEWEST_PUT_TIME])[0]).as_py()
+        times.append(to_epoch_micros(newest) if newest else FIRST)
+    return min(times)
+
+
+def _quiet_midnight(lake: Lake, time: int) -> int:
+    """Go back to a midnight at which no message waited. Routing states are saved at midnight."""
+    midnight = _midnight(time)
+    while midnight > FIRST:
+        waits = unsettled_waits(lake, midnight, put_before=midnight)
+        if not waits.num_rows:
+            break
+        midnight = _midnight(pc.min(waits[FIRST_PUT]).as_py())
+    return midnight
+
+
+def _midnight(time: int) -> int:
+    return max(time // DAY * DAY, FIRST)

@@ -1,0 +1,151 @@
+"""A period's snapshots in memory, in a form that can be edited and then read like a lake's."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Self
+
+import pyarrow as pa
+
+from clwl_spark.pipeline.snapshots.write import RowChange, TimelineStep, change_rows
+from clwl_spark.routing.snapshot_paths import StatusChange, with_changes
+from clwl_spark.snapshots.catalog import SnapshotHead
+from clwl_spark.snapshots.comparison import CONTENT, stored_values
+from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.snapshots.table_source import MemoryTables, TableSource, Values, select_rows
+from clwl_spark.tables import (
+    CHANNEL_STATUS,
+    SNAPSHOT_CHANGES,
+    SNAPSHOTS,
+    STATUS_TABLES,
+    TABLES,
+    XMITQ_LINKS,
+)
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import from_epoch_micros
+from clwl_spark.tables.topology import CHANGED, REMOVED, ROW_KEY, ROW_VALUES, parse_changed_row
+
+
+@dataclass(frozen=True, slots=True)
+class Stage:
+    """One snapshot. Stages share their unchanged tables, so `snapshot_id` in those means nothing.
+
+    Attributes:
+        ended: the queue managers that a change has ended.
+    """
+
+    head: SnapshotHead
+    tables: Mapping[str, pa.Table]
+    ended: frozenset[str] = frozenset()
+
+    @property
+    def name(self) -> str:
+        return self.head.snapshot_id
+
+    @property
+    def start(self) -> int:
+        return self.head.valid_from or 0
+
+    @property
+    def is_capture(self) -> bool:
+        return self.head.changed_tables is None
+
+    def rows(self, table: str) -> pa.Table:
+        rows = self.tables[table]
+        position = rows.column_names.index(c.SNAPSHOT_ID)
+        return rows.set_column(position, rows.field(position), pa.repeat(self.name, rows.num_rows))
+
+    def with_tables(self, tables: Mapping[str, pa.Table]) -> Self:
+        return replace(self, tables={**self.tables, **tables})
+
+    def open(self, lake: TableSource) -> Snapshot:
+        tables = {table: self.rows(table) for table in CONTENT}
+        return Snapshot.of(MemoryTables.over(lake, tables), self.name)
+
+
+def read_stages(lake: TableSource, heads: Sequence[SnapshotHead]) -> list[Stage]:
+    """Read consecutive snapshots. A step of a timeline is built from the one before it."""
+    steps = [head.snapshot_id for head in heads if head.changed_tables is not None]
+    changes: dict[str, dict[str, list[StatusChange]]] = defaultdict(lambda: defaultdict(list))
+    for stored in lake.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, steps).to_pylist():
+        table = stored[c.TABLE]
+        row = parse_changed_row(TABLES[table], stored[ROW_KEY], stored[ROW_VALUES])
+        change = StatusChange(table, row, is_removed=stored[ROW_VALUES] is None)
+        changes[stored[c.SNAPSHOT_ID]][table].append(change)
+
+    stages: list[Stage] = []
+    for head in heads:
+        name = head.snapshot_id
+        is_step = name in changes and bool(stages) and stages[-1].name == head.base
+        tables = dict(stages[-1].tables) if is_step else {}
+        for table in changes[name] if is_step else CONTENT:
+            if is_step and table in STATUS_TABLES:
+                tables[table] = with_changes(tables[table], changes[name][table], name)
+            else:
+                tables[table] = lake.in_memory(table, c.SNAPSHOT_ID, [name])
+        stages.append(Stage(head, tables))
+    return stages
+
+
+@dataclass(frozen=True)
+class Series(MemoryTables):
+    """The tables of some stages. A day can have hundreds, so their rows are joined on demand."""
+
+    stages: Sequence[Stage] = field(default=(), repr=False, compare=False)
+
+    @classmethod
+    def of(cls, lake: TableSource, stages: Sequence[Stage]) -> Self:
+        """Describe the stages in `snapshots` and `snapshot_changes`, as a lake does."""
+        heads = []
+        changes: list[Sequence[object]] = []
+        for previous, stage in zip([None, *stages], stages, strict=False):
+            head = stage.head
+            if previous and not stage.is_capture:
+                rows = list(_differences(previous, stage))
+                # Without any difference, it shares its plans like a change of status.
+                tables = sorted({row.table for row in rows}) or [CHANNEL_STATUS.name]
+                head = head._replace(base=previous.name, changed_tables=",".join(tables))
+                statuses = [row for row in rows if row.table in STATUS_TABLES]
+                step = TimelineStep(stage.name, from_epoch_micros(stage.start), statuses)
+                changes.extend(change_rows(step))
+            heads.append(head._asdict())
+
+        series = cls(lake.spark, {}, stages=stages)
+        series.tables.update(
+            {
+                SNAPSHOTS.name: pa.Table.from_pylist(heads, lake.arrow_schema(SNAPSHOTS.name)),
+                SNAPSHOT_CHANGES.name: series.arrow_rows(SNAPSHOT_CHANGES.name, changes),
+                XMITQ_LINKS.name: lake.in_memory(XMITQ_LINKS.name),
+            }
+        )
+        return series
+
+    def exists(self, table: str) -> bool:
+        return table in CONTENT or super().exists(table)
+
+    def few_in_memory(
+        self,
+        table: str,
+        column: str = "",
+        values: Values = (),
+        most: int | None = None,
+        *,
+        names: Sequence[str] = (),
+    ) -> pa.Table | None:
+        if table not in CONTENT:
+            return super().few_in_memory(table, column, values, most, names=names)
+        stages = [stage for stage in self.stages if column != c.SNAPSHOT_ID or stage.name in values]
+        parts = [self.arrow_schema(table).empty_table(), *(stage.rows(table) for stage in stages)]
+        rows = pa.concat_tables(parts, promote_options="permissive")
+        return select_rows(rows, column, values, names).combine_chunks()
+
+
+def _differences(previous: Stage, stage: Stage) -> Iterator[RowChange]:
+    for table in CONTENT:
+        if stage.tables[table] is previous.tables[table]:
+            continue
+        earlier = replace(previous, head=stage.head).rows(table)
+        for old, new in stored_values(table).pairs(earlier, stage.rows(table)):
+            row = dict(new or old or {})
+            del row[c.SNAPSHOT_ID]
+            yield RowChange(table, row, CHANGED if new else REMOVED, "")

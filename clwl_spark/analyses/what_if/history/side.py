@@ -1,0 +1,237 @@
+"""Route, release and count a period's messages under one series of snapshots, without storing."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+from typing import Any, Final, NamedTuple
+
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.analyses.replayer import Replayer
+from clwl_spark.analyses.what_if.history.depths import Stays, list_stays
+from clwl_spark.analyses.what_if.history.extent import WITHIN, Extent
+from clwl_spark.analyses.what_if.history.series import Series, Stage
+from clwl_spark.paths.channels import Link
+from clwl_spark.paths.flows import flow_of_stopped_sender
+from clwl_spark.paths.model import ANY_QUEUE, Put
+from clwl_spark.pipeline.backlogs.channels import ChannelHistory, Crossings, captured_backlogs
+from clwl_spark.pipeline.backlogs.corrections.crossings import recorded_crossings
+from clwl_spark.pipeline.backlogs.period import Traffic, holding_endings
+from clwl_spark.pipeline.backlogs.release import (
+    PlannedRelease,
+    follow_planned,
+    plan_release,
+    read_traffic,
+)
+from clwl_spark.pipeline.backlogs.rows import ENDINGS
+from clwl_spark.pipeline.counts.held import count_held, current_counts, without_delay
+from clwl_spark.pipeline.counts.reading import weighted_paths
+from clwl_spark.pipeline.counts.walked import COUNTED_SCHEMA, PathCounter
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts, EndingCount, sum_hops
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.blocks import FOR_COUNTS
+from clwl_spark.routing.intake import UserFrame
+from clwl_spark.routing.options import RouteOptions
+from clwl_spark.routing.output import GROUP, ResultReader
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.table_source import MemoryTables, select_rows
+from clwl_spark.spark.frames import frame_from_arrow, to_arrow, with_plain_strings
+from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import HOP_ENDINGS, HOPS, MESSAGES, PATH_COUNTS, PATHS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import HELD_PATHS
+from clwl_spark.tables.counts import PATH_ID, WEIGHT
+from clwl_spark.tables.declare import from_arrow_schema
+from clwl_spark.tables.hops import ENDING_ID, HOP, ORDINAL
+from clwl_spark.tables.timestamps import FIRST, LAST
+
+_RUN_ID: Final = "what-if"
+_PART: Final = c.APPLICATION
+"""The counts keep applications apart, so this column has each message's `Extent.part` instead."""
+
+
+@dataclass(frozen=True)
+class Reality:
+    """The inputs that all sides share. `lake` is not limited to the period."""
+
+    lake: Lake
+    extent: Extent
+    rule_set: RuleSet
+    options: RouteOptions
+
+    @cached_property
+    def messages(self) -> DataFrame:
+        rows = self.lake.read_times(MESSAGES.name, self.extent.replayed).select(*MESSAGES.names)
+        return rows.withColumn(c.RECORDED_ROUTE, F.lit(None).cast("string"))
+
+    @cached_property
+    def channels(self) -> ChannelHistory:
+        return ChannelHistory(self.lake, self.rule_set)
+
+    @cached_property
+    def crossings(self) -> Crossings:
+        return recorded_crossings(self.lake, self.extent.replayed.start)
+
+
+class _Held(NamedTuple):
+    """Rows of `held_paths` and `held_counts`."""
+
+    paths: Sequence[Row]
+    counts: pa.Table
+
+
+class Side:
+    """One replay. Its tables are named like a lake's, and only their counts reach the driver."""
+
+    def __init__(self, reality: Reality, stages: Sequence[Stage]) -> None:
+        self.stages = stages
+        self._reality = reality
+        series = Series.of(reality.lake, stages)
+        replayer = Replayer.over_time(series, reality.rule_set, reality.options)
+        replayer = replayer.like(reality.lake, reality.extent.replayed.start)
+        self._rule_set = replayer.router.plans().rule_set
+        self._memory = MemoryTables.over(replayer.router.plans(2).tables, {})
+        self._lake = Lake.of(self._memory)
+        self.channels = ChannelHistory(series, self._rule_set)
+
+        self._route(replayer)
+        self._planned = self._plan_release()
+        self._held = self._planned and self._release(self._planned)
+        self.stays: Stays = {}
+        if self._held:
+            self.stays = list_stays(self.channels, *self._held)
+            self._add_endings([ending for row in self._held.paths for ending in row[ENDINGS]])
+            self._set_rows(HELD_PATHS.name, self._held.paths)
+
+    @property
+    def undated_outages(self) -> list[tuple[Link, int]]:
+        """The links with a captured backlog but no stop event, each with the capture's time."""
+        unsent = self._planned.plan.unsent if self._planned else {}
+        return [(link, self.channels.times[capture]) for link, capture in unsent]
+
+    def puts(self, part: str = WITHIN) -> int:
+        """Count the puts that have a result."""
+        routed = select_rows(self._counts, _PART, [part])[WEIGHT].to_pylist()
+        return int(sum(routed) + sum(count.messages for count in self._not_put(part)))
+
+    def hops(self, part: str = WITHIN, grain: int | None = None) -> DataFrame:
+        """Return the weighted hops that messages take in the end, like `Counts.current`."""
+        spark = self._lake.spark
+        paths = frame_from_arrow(spark, self._paths)
+        counts = frame_from_arrow(spark, select_rows(self._counts, _PART, [part]))
+        held = self._held and select_rows(self._held.counts, _PART, [part])
+        if held:
+            paths, counts = current_counts(self._lake, paths, counts, frame_from_arrow(spark, held))
+        else:
+            paths = without_delay(paths)
+        return weighted_paths(paths, counts, [PATH_ID], grain)
+
+    def dispositions(self, part: str = WITHIN) -> DispositionCounts:
+        sums = sum_hops(self._lake, self.hops(part)) if self.puts(part) else DispositionCounts()
+        return replace(sums, counts=[*sums.counts, *self._not_put(part)])
+
+    def unlimited_stays(self) -> Stays:
+        """Return the stays if no backlog makes a queue refuse a message."""
+        has_refusals = any(stay.is_refused for stays in self.stays.values() for stay in stays)
+        if not (self._planned and has_refusals):
+            return self.stays
+        plan = replace(self._planned.plan, lasted_until={})
+        return list_stays(self.channels, *self._release(self._planned._replace(plan=plan)))
+
+    def _route(self, replayer: Replayer) -> None:
+        messages = self._reality.messages
+        part = self._reality.extent.part
+        self._refused: Sequence[Sequence[Any]] = []
+        ended = sorted({qmgr for stage in self.stages for qmgr in stage.ended})
+        if ended:
+            is_down = F.trim(c.QMGR).isin(ended) & self._reality.extent.changed.condition
+            groups = messages.where(is_down).groupBy(F.trim(c.QMGR), part.alias("part"))
+            self._refused = groups.count().collect()
+            messages = messages.where(~is_down)
+
+        frame = UserFrame.of(messages)
+        counted = {FOR_COUNTS[c.MSG_LENGTH]: F.col(c.MSG_LENGTH), FOR_COUNTS[_PART]: part}
+        carrying = replace(
+            frame, typed=frame.typed.withColumns(counted), names={name: name for name in counted}
+        )
+        blocks, walk = replayer.walk(carrying, self._reality.options.hops)
+        self._blocks = checkpoint(blocks, on_disk=True)
+        self._legs = walk.legs
+
+        counter = PathCounter(walk.legs, _RUN_ID)
+        schema = with_plain_strings(self._lake.spark, from_arrow_schema(COUNTED_SCHEMA))
+        rows = to_arrow(self._blocks.mapInArrow(counter.count, schema).select(*schema.names))
+        self._paths = self._lake.arrow_schema(PATHS.name).empty_table()
+        self._counts: pa.Table = self._lake.arrow_schema(PATH_COUNTS.name).empty_table()
+        if rows.num_rows:
+            paths, self._counts = counter.combine(rows.cast(COUNTED_SCHEMA))
+            self._paths = paths.filter(pc.field(HOP) > 0)
+        self._memory.tables[PATH_COUNTS.name] = self._counts
+        self._memory.tables[MESSAGES.name] = frame.messages.withColumn(_PART, part)
+        self._add_endings(walk.endings)
+
+    def _not_put(self, part: str) -> list[EndingCount]:
+        """Count the puts of applications whose queue manager the change has ended."""
+        return [
+            EndingCount("", ending, None, messages)
+            for qmgr, own_part, messages in self._refused
+            if own_part == part
+            for ending in flow_of_stopped_sender(Put(qmgr, ANY_QUEUE)).endings
+        ]
+
+    @cached_property
+    def _traffic(self) -> Traffic:
+        since = max(self._reality.extent.replayed.start, self.stages[0].start)
+        return read_traffic(self._lake, self._paths, since, self._reality.options.hops, {})
+
+    def _plan_release(self) -> PlannedRelease | None:
+        """Plan what waiting messages can do, and provide their hops; None if none can wait."""
+        lake = self._lake
+        waiting = select_rows(self._paths, ENDING_ID, holding_endings(lake))
+        backlogs = captured_backlogs(lake, self.channels.catalog, FIRST)
+        if not (waiting.num_rows or (backlogs and self._paths.num_rows)):
+            return None
+        planned = plan_release(lake, self._rule_set, None, self._traffic)
+        if not planned.plan.starts:
+            return None
+
+        reader = ResultReader(self._legs, has_hops=True)
+        schema = with_plain_strings(lake.spark, reader.grouped_schema)
+        snapshots = planned.touched[c.SNAPSHOT_ID].unique().to_pylist()
+        groups = self._blocks.mapInArrow(reader.grouped, schema).select(*schema.names)
+        groups = checkpoint(groups.where(F.col(c.SNAPSHOT_ID).isin(snapshots)), on_disk=True)
+        hops = groups.select("*", F.inline(GROUP), F.lit(_RUN_ID).alias(c.RUN_ID))
+        self._memory.tables[HOPS.name] = hops.select(*HOPS.names)
+
+        proofs = {place: self._lasts_until(*place) for place in planned.plan.lasted_until}
+        return planned._replace(plan=replace(planned.plan, lasted_until=proofs))
+
+    def _lasts_until(self, link: Link, position: int) -> int:
+        """A rehearsed outage is certain. The evidence of a real one is as it really was (P65)."""
+        real = self._reality.channels
+        real_position = real.in_force(self.channels.times[position])
+        real_state = real.state(link, real_position)
+        is_rehearsed = (
+            not real_state.wait
+            or real_state.effective_status != self.channels.state(link, position).effective_status
+            or not self.stages[position].ended.isdisjoint((link.qmgr, link.dest))
+        )
+        if is_rehearsed:
+            return LAST
+        return real.proven_until(link, real_position, self._reality.crossings)
+
+    def _release(self, planned: PlannedRelease) -> _Held:
+        messages, paths = follow_planned(self._lake, planned, self._traffic)
+        return _Held(paths, to_arrow(count_held(messages)))
+
+    def _add_endings(self, rows: Sequence[Row]) -> None:
+        known = self._memory.in_memory(HOP_ENDINGS.name).to_pylist()
+        distinct = {(row[ENDING_ID], row[ORDINAL]): row for row in (*known, *rows)}
+        self._set_rows(HOP_ENDINGS.name, list(distinct.values()))
+
+    def _set_rows(self, table: str, rows: Sequence[Row]) -> None:
+        self._memory.tables[table] = pa.Table.from_pylist(rows, self._lake.arrow_schema(table))

@@ -1,0 +1,270 @@
+"""`what-if --method history` replays a period with its outages."""
+
+import os
+from collections import Counter
+from random import Random
+
+import pytest
+from lakes import template
+from outage_estate import CHANNELS, HOSTS, SCTQ, Capture, at, put
+from replayed_days import (
+    DISABLED,
+    ENABLE,
+    ONLY_WEST,
+    build_outage_day,
+    counts,
+    deepen,
+    fill,
+    orders,
+    west_down,
+)
+
+import clwl_spark as cw
+from clwl_spark.commands.what_if import WhatIfOptions
+from clwl_spark.errors import InputError, UsageError
+
+pytestmark = pytest.mark.full
+
+SEED = int(os.environ.get("CLWL_SEED", "1"))
+DAY = 1440
+MIDNIGHT = 1080
+NO_EFFECT = "ALTER QLOCAL(LOANS) PUT(ENABLED) ON WEST"
+
+
+@pytest.fixture
+def day(spark):
+    """The shared lake of `build_outage_day`. No replay may touch any of its files."""
+    folder = template("outage day", lambda folder: build_outage_day(spark, folder)) / "lake"
+
+    def modified():
+        return {path: path.stat().st_mtime_ns for path in (folder, *folder.rglob("*"))}
+
+    before = modified()
+    with cw.lake(folder, spark=spark) as lake:
+        yield lake
+    assert modified() == before
+
+
+@pytest.fixture
+def empty(spark, tmp_path):
+    with cw.lake(tmp_path / "lake", spark=spark) as lake:
+        yield lake
+
+
+def queues(result, side):
+    rows = result.to_json()["transmission_queues"][side]
+    return [(row["qmgr"], row["full_at"], row["maxdepth_needed"]) for row in rows]
+
+
+def doubts(result):
+    return {doubt["kind"] for doubt in result.to_json()["doubts"]}
+
+
+@pytest.mark.core
+def test_another_instance_would_have_saved_every_message(day):
+    result = day.what_if(ENABLE, method="history")
+    assert counts(result, "before") == (120, 25, 0, 35)
+    assert counts(result, "after") == (180, 0, 0, 0)
+    assert result.to_json()["longest_delay_seconds"] == {"before": 3600, "after": 0}
+    assert queues(result, "before") == [("GATE", "2026-09-14T07:25:00Z", 60)]
+    assert result.verdict == "ok"
+
+
+@pytest.mark.core
+def test_a_rehearsed_outage_fills_the_queue_until_its_end(day):
+    result = day.what_if("ENDMQM WEST", method="history", start="06:45", end="08:15")
+    assert counts(result, "after") == (90, 25, 0, 65)
+    assert queues(result, "after") == [("GATE", "2026-09-14T07:10:00Z", 90)]
+    assert (result.verdict, doubts(result)) == ("harm", set())
+
+
+@pytest.mark.parametrize(("depth", "verdict"), [(60, "ok"), (59, "harm")])
+def test_the_needed_maxdepth_is_just_enough(day, depth, verdict):
+    result = day.what_if(deepen(depth), method="history")
+    assert counts(result, "after") == (120, depth, 0, 60 - depth)
+    assert result.verdict == verdict
+
+
+def test_a_change_without_effect_gives_equal_sides(day):
+    document = day.what_if(NO_EFFECT, method="history").to_json()
+    for key in ("progress", "longest_delay_seconds", "problems", "transmission_queues"):
+        assert document[key]["before"] == document[key]["after"]
+    assert document["verdict"] == "harm"
+
+
+def test_an_outage_without_an_end_overflows(day):
+    assert counts(day.what_if("ENDMQM WEST", method="history"), "after") == (0, 0, 25, 155)
+
+
+def test_an_ended_gateway_fails_its_own_puts_and_delays_the_others(day):
+    result = day.what_if("ENDMQM GATE", start="06:00", end="06:30", until=at(60))
+    assert counts(result, "after") == (30, 20, 0, 10)
+
+
+def test_a_temporary_fault_in_a_definition_only_delays(day):
+    change = f"ALTER QLOCAL({SCTQ}) GET(DISABLED) ON GATE"
+    result = day.what_if(change, start="06:10", end="06:30", until=at(60))
+    assert (counts(result, "after"), result.verdict) == ((40, 20, 0, 0), "ok")
+
+
+def test_an_empty_period_is_unknown(day):
+    assert day.what_if(ENABLE, method="history", since="2026-09-20").verdict == "unknown"
+
+
+def test_a_change_that_the_real_status_hides_is_not_ok(day):
+    change = "ALTER CHANNEL(SHOP.GATE) CHLTYPE(SDR) SSLCIPH(ANY_TLS12) ON SHOP"
+    assert day.what_if(change, method="history", until=at(60)).verdict != "ok"
+
+
+def test_harm_to_messages_that_already_waited_is_a_doubt(day):
+    changes = (
+        ENABLE,
+        "ALTER QLOCAL(LOANS) CLWLPRTY(9) ON NORTH",
+        "ALTER QLOCAL(LOANS) MAXDEPTH(0) ON WEST",
+    )
+    result = day.what_if(*changes, method="history", since=at(120))
+    assert counts(result, "after") == (60, 0, 0, 0)
+    assert result.verdict == "unknown"
+    assert 25 in [doubt["size"] for doubt in result.to_json()["doubts"]]
+
+
+def test_other_methods_point_to_history_only_after_an_outage(day):
+    assert "--method history" in repr(day.what_if(ENABLE, method="plans"))
+    assert not day.what_if(ENABLE, method="plans", until=at(60)).to_json()["had_outage"]
+
+
+@pytest.mark.parametrize(
+    "times", [{"start": "noon"}, {"start": at(9), "end": at(8)}, {"start": at(3 * DAY)}]
+)
+def test_invalid_times_are_rejected(day, times):
+    with pytest.raises(UsageError, match="--start"):
+        day.what_if(ENABLE, method="history", **times)
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("other", [{"method": "plans"}, {"puts": ["A:B"]}, {"snapshot": "s"}])
+def test_options_for_one_snapshot_are_rejected(other):
+    with pytest.raises(UsageError, match="history"):
+        WhatIfOptions(change=[ENABLE], start="10:00", **other)
+
+
+def test_a_change_must_fit_only_the_snapshots_of_the_period(empty, tmp_path):
+    captures = [Capture(0), Capture(DAY, more={"WEST": "DEFINE QLOCAL(NEW)"})]
+    fill(empty, tmp_path, captures, [put(minute, "GATE", "NEW", "WEST") for minute in (1, DAY + 1)])
+    with pytest.raises(InputError, match=f"snapshot s{DAY} .* already exists"):
+        empty.what_if("DEFINE QLOCAL(NEW) ON WEST", method="history")
+    result = empty.what_if("DEFINE QLOCAL(NEW) ON WEST", method="history", until=at(MIDNIGHT))
+    assert (counts(result, "before"), counts(result, "after")) == ((0, 0, 0, 1), (1, 0, 0, 0))
+
+
+@pytest.mark.parametrize("hops", [8, 0, None])
+def test_waits_from_before_the_period_and_beyond_it_count(empty, tmp_path, hops):
+    captures = [Capture(0, more=ONLY_WEST, max_depth=25)]
+    puts = orders(range(MIDNIGHT - 15, MIDNIGHT + 45))
+    fill(empty, tmp_path, captures, puts, west_down(MIDNIGHT - 20, MIDNIGHT + 60), hops)
+    result = empty.what_if(
+        deepen(60), method="history", since=at(MIDNIGHT + 3), until=at(MIDNIGHT + 33)
+    )
+    assert (counts(result, "before"), counts(result, "after")) == ((0, 7, 0, 23), (0, 30, 0, 0))
+    assert queues(result, "after") == [("GATE", None, 60)]
+    assert result.verdict == "ok"
+
+
+def test_a_handle_stays_bound_from_the_day_before(empty, tmp_path):
+    # The second handle is not bound to the host that an empty history chooses first.
+    puts = [put(MIDNIGHT - 9, "GATE", "FIXED", open_id=1)]
+    puts += [put(MIDNIGHT + minute, "GATE", "FIXED", open_id=2) for minute in range(-1, 5)]
+    fill(empty, tmp_path, [Capture(0)], puts)
+    host = empty.table("outcomes").orderBy("put_seq").collect()[-1].dest_qmgr
+    result = empty.what_if(f"ENDMQM {host}", method="history", since=at(MIDNIGHT))
+    assert counts(result, "after") == (0, 0, 5, 0)
+
+
+def test_rejected_puts_keep_the_verdict_from_being_ok(empty, tmp_path):
+    puts = orders([-5, 1, 2, 3])  # No snapshot is in force for the first.
+    fill(empty, tmp_path, [Capture(0)], puts, hops=None)
+    for _ in ("loaded", "routed"):
+        result = empty.what_if(NO_EFFECT, method="history")
+        assert (result.verdict, doubts(result)) == ("unknown", {"REJECTED_PUTS"})
+        empty.route(hops=8)
+
+
+def test_overflow_in_an_outage_of_unknown_length_is_a_doubt(empty, tmp_path):
+    captures = [Capture(0, {"BANK.WEST": "RETRYING"}, ONLY_WEST), Capture(DAY, more=ONLY_WEST)]
+    fill(empty, tmp_path, captures, orders(range(30)))
+    result = empty.what_if(deepen(10), method="history")
+    assert counts(result, "after") == (0, 30, 0, 0)
+    assert (result.verdict, doubts(result)) == ("unknown", {"UNPROVEN_OUTAGE"})
+
+
+def test_a_captured_depth_falls_with_the_backlog_that_caused_it(empty, tmp_path):
+    depth = f"\nAMQ8450I: Display queue status details.\n   QUEUE({SCTQ}) TYPE(QUEUE) CURDEPTH(25)"
+    shown = {"BANK.WEST": f"XMITQ({SCTQ}) XQMSGSA(25){depth}"}
+    captures = [
+        Capture(0, more=ONLY_WEST, max_depth=25),
+        Capture(100, {"BANK.WEST": "RETRYING"}, ONLY_WEST, shown, max_depth=25),
+    ]
+    fill(empty, tmp_path, captures, orders(range(180)), west_down(60, 120))
+    result = empty.what_if(ENABLE, method="history")
+    assert counts(result, "before") == (120, 25, 0, 35)
+    assert queues(result, "before") == [("GATE", "2026-09-14T07:25:00Z", 60)]
+    assert (counts(result, "after"), result.verdict) == ((180, 0, 0, 0), "ok")
+
+
+def draw_days(chance):
+    """Return the captures, puts and events of three days."""
+    more = {chance.choice(HOSTS): DISABLED}
+    down = {}
+    captures = []
+    events = []
+    for minute in sorted({0, DAY, 2 * DAY, *chance.sample(range(3 * DAY), 14)}):
+        if minute % DAY == 0:
+            captures.append(Capture(minute, dict(down), more, max_depth=12))
+            continue
+        channel = chance.choice([*CHANNELS, *down])
+        if not down.pop(channel, None):
+            down[channel] = chance.choice(("RETRYING", "STOPPED"))
+        events.append((minute, channel, down.get(channel, "RUNNING")))
+    targets = [("SHOP", "ORDERS"), ("SHOP", "PINNED"), ("DESK", "ORDERS"), ("GATE", "LOANS")]
+    targets += [("GATE", "FIXED"), ("GATE", "LOANS", "WEST")]
+    minutes = sorted(chance.sample(range(1, 3 * DAY), 400))
+    puts = [put(minute, *chance.choice(targets), open_id=minute // 500) for minute in minutes]
+    return captures, puts, events
+
+
+def draw_changes(chance):
+    """Return a command for each of some queue managers."""
+    commands = {"GATE": f"ALTER QLOCAL({SCTQ}) MAXDEPTH({chance.choice((5, 30, 500))})"}
+    for host in chance.sample(HOSTS, 2):
+        commands[host] = chance.choice(
+            [
+                "ALTER QLOCAL(LOANS) PUT(ENABLED) CLWLPRTY(3)",
+                "ALTER QLOCAL(LOANS) PUT(DISABLED)",
+                "ALTER QLOCAL(FIXED) CLWLRANK(2)",
+                f"ALTER CHANNEL(BANK.{host}) CHLTYPE(CLUSRCVR) CLWLWGHT(90)",
+            ]
+        )
+    return commands
+
+
+@pytest.mark.parametrize("seed", range(SEED, SEED + 3))
+def test_each_side_equals_a_fresh_lake(spark, empty, tmp_path, seed):
+    chance = Random(seed)
+    captures, puts, events = draw_days(chance)
+    commands = draw_changes(chance)
+    first_day = seed % 3
+    since = at(first_day * DAY)
+    fill(empty, tmp_path, captures, puts, events)
+    changes = [f"{command} ON {qmgr}" for qmgr, command in commands.items()]
+    document = empty.what_if(*changes, method="history", since=since).to_json()
+
+    more = captures[0].more
+    more = more | {qmgr: more.get(qmgr, "") + command for qmgr, command in commands.items()}
+    captures[first_day:] = [capture._replace(more=more) for capture in captures[first_day:]]
+    with cw.lake(tmp_path / "fresh", spark=spark) as fresh:
+        fill(fresh, tmp_path, captures, puts, events)
+        for side, lake in (("before", empty), ("after", fresh)):
+            rows = lake.view("final_dispositions", since=since).collect()
+            assert +Counter(document["progress"][side]) == Counter(row.progress for row in rows)
+            delays = [row.delay_seconds for row in rows if row.progress == "arrived_late"]
+            assert document["longest_delay_seconds"][side] == max(delays, default=0)

@@ -1,0 +1,30 @@
+"""The explorer replays the selected period with a change, in Chromium."""
+
+import pytest
+import served_lakes
+from lakes import template
+from playwright.sync_api import expect
+from replayed_days import ENABLE, build_outage_day
+
+pytestmark = pytest.mark.full
+
+
+def test_the_what_if_bar_replays_the_period_with_a_start_and_an_end(spark, page):
+    folder = template("outage day", lambda folder: build_outage_day(spark, folder))
+    limits = served_lakes.RequestLimits(seconds=120)
+    with served_lakes.serving(spark, folder / "lake", limits=limits) as client:
+        page.goto(f"{client.url}?since=2026-09-14T06:30:00Z")
+        page.get_by_label("What if").fill(ENABLE)
+        page.get_by_label("What if").press("Enter")
+        section = page.get_by_label("Replay of the period")
+        expect(section).to_contain_text("had an outage")
+
+        def expect_counts(label, *counts):
+            cells = section.get_by_role("row", name=label).get_by_role("cell")
+            expect(cells).to_have_text([label, *counts])
+
+        section.get_by_role("button", name="Replay the period").click()
+        expect_counts("Arrived on time", "90", "150")
+        section.get_by_label("End (UTC)").fill("07:30")
+        section.get_by_role("button", name="Replay the period").click()
+        expect_counts("Failed", "35", "5")
