@@ -18,7 +18,7 @@ from clwl_spark.analyses.shares.expected import SHARE
 from clwl_spark.analyses.trace import Trace
 from clwl_spark.analyses.what_if.comparison import AFTER, BEFORE
 from clwl_spark.analyses.what_if.history.result import ReplayedHistory
-from clwl_spark.analyses.what_if.result import WhatIf
+from clwl_spark.analyses.what_if.result import OUTAGE_HINT, WhatIf
 from clwl_spark.api.document import CheckResult, LakeAnswer
 from clwl_spark.checks.gates.evaluate import require_evaluated
 from clwl_spark.checks.gates.results import GateVerdict, ValidationReport, sort_by_urgency
@@ -319,13 +319,14 @@ class WhatIfResult(LakeAnswer):
         moves, change = self.answer.moves.all_hops or self.answer.moves, "; ".join(self.answer.said)
         share = moves.moved / moves.before if moves.before else 0.0
         lost = len(moves.stranded)
+        hint = f" {OUTAGE_HINT}" if self.answer.had_outage else ""
         return (
             f"{self.answer.assessment.sentence} "
             f"What if {change}: of {moves.before:,.0f} outcomes on snapshot "
             f"{self.answer.snapshot_id}, {moves.moved:,.0f} ({share:.1%}) go elsewhere. "
             f"Failed puts: {moves.failed[0]:,.0f} before, {moves.failed[1]:,.0f} after. "
             f"Waiting for a channel that is down: {moves.waiting[0]:,.0f} before, "
-            f"{moves.waiting[1]:,.0f} after. Requests that lose their last route: {lost:,}."
+            f"{moves.waiting[1]:,.0f} after. Requests that lose their last route: {lost:,}.{hint}"
         )
 
     def to_json(self) -> dict[str, Any]:

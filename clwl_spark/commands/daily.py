@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from functools import reduce
 from importlib import import_module
 from operator import or_
@@ -496,6 +496,10 @@ def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextP
         yield result.puts.basis.text
     if result.outages:
         yield from text.outage_lines(result.outages.result)
+        if result.outages.result.rows and times:
+            days = (f"--since={times[0].date()}", f"--until={times[-1].date() + timedelta(days=1)}")
+            command = context.command_line("what-if", "--method=history", *days, "--change=MQSC")
+            yield f"To test a fix: {command}"
     if result.causes:
         yield from ("", text.causes_table(result.causes.result))
         if result.causes.result.rows[text.SHOWN_CAUSES :]:

@@ -12,7 +12,7 @@ from clwl_spark.analyses.shares.advice import REPLAYED, Advice
 from clwl_spark.analyses.sweep import OutageCost, SweepResult
 from clwl_spark.analyses.what_if.comparison import AFTER, BEFORE
 from clwl_spark.analyses.what_if.on_plans import Basis
-from clwl_spark.analyses.what_if.result import MAX_NEW_HOSTS, WhatIf
+from clwl_spark.analyses.what_if.result import MAX_NEW_HOSTS, OUTAGE_HINT, WhatIf
 from clwl_spark.mq.commands import script
 from clwl_spark.mq.vocabulary import ObjectType, Via
 from clwl_spark.paths.compare import EndingImpact, FlowComparison
@@ -162,7 +162,7 @@ def _flow_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
     puts = _PUTS[answer.plans.basis if answer.plans else Basis.MESSAGES]
     yield Text(f"Compared on snapshot {answer.snapshot_id}, with {puts}", "dim")
     if answer.had_outage:
-        yield "This period had an outage. To replay it with the change, use --method history."
+        yield OUTAGE_HINT
     yield from _disposition_changes(flows)
     yield from _impact_lines("New harm", flows.new_harm, limit, verdict)
     yield from _impact_lines("Unknown", flows.unknowns, limit, verdict)

@@ -23,6 +23,9 @@ from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER, UnknownQueueManagerError
 from clwl_spark.tables import columns as c
 
+OUTAGE_HINT: Final = (
+    "This period had an outage. To replay it with the change, use --method history."
+)
 MAX_NEW_HOSTS: Final = 3
 """The number of new hosts that get advice. Each one needs a trace of its own."""
 

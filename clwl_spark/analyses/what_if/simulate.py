@@ -25,7 +25,7 @@ from clwl_spark.analyses.what_if.on_plans import (
     maxmsgl_limits,
     possible_workload,
 )
-from clwl_spark.analyses.what_if.result import WhatIf, advise_added_hosts
+from clwl_spark.analyses.what_if.result import OUTAGE_HINT, WhatIf, advise_added_hosts
 from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.paths.changes.apply import NO_EFFECT, Sides, sides_from_snapshots
 from clwl_spark.paths.changes.effect import Effect, unchanged_paths
@@ -215,7 +215,8 @@ def _run_proposal(context: Context, proposal: Proposal) -> tuple[Sides, Effect, 
         effect = Effect(paths, Network(sides.changed, paths.network.stated))
         is_idle = run and not (run.concerns or has_effect(sides, run))
         if is_idle and not _review_proposal(context, proposal, run, effect, {}, None).failed:
-            raise NothingHitError(NO_EFFECT)
+            hint = f". {OUTAGE_HINT}" if had_outage(context.lake) else ""
+            raise NothingHitError(NO_EFFECT + hint)
         return sides, effect, run
 
     # A script may have been edited.

@@ -7,6 +7,7 @@ from random import Random
 import pytest
 from lakes import template
 from outage_estate import CHANNELS, HOSTS, SCTQ, Capture, at, put
+from recorded_day import prepare_day
 from replayed_days import (
     DISABLED,
     ENABLE,
@@ -20,6 +21,8 @@ from replayed_days import (
 )
 
 import clwl_spark as cw
+from clwl_spark.analyses.what_if.history.depths import QueueDepth
+from clwl_spark.analyses.what_if.history.doubts import unknown_limits
 from clwl_spark.commands.what_if import WhatIfOptions
 from clwl_spark.errors import InputError, UsageError
 
@@ -130,6 +133,8 @@ def test_harm_to_messages_that_already_waited_is_a_doubt(day):
 
 def test_other_methods_point_to_history_only_after_an_outage(day):
     assert "--method history" in repr(day.what_if(ENABLE, method="plans"))
+    with pytest.raises(InputError, match="--method history"):
+        day.what_if(NO_EFFECT)
     assert not day.what_if(ENABLE, method="plans", until=at(60)).to_json()["had_outage"]
 
 
@@ -161,7 +166,11 @@ def test_a_change_must_fit_only_the_snapshots_of_the_period(empty, tmp_path):
 def test_waits_from_before_the_period_and_beyond_it_count(empty, tmp_path, hops):
     captures = [Capture(0, more=ONLY_WEST, max_depth=25)]
     puts = orders(range(MIDNIGHT - 15, MIDNIGHT + 45))
-    fill(empty, tmp_path, captures, puts, west_down(MIDNIGHT - 20, MIDNIGHT + 60), hops)
+    events = west_down(MIDNIGHT - 20, MIDNIGHT + 60)
+    # A later and larger outage has nothing to do with the period.
+    puts += orders(range(DAY, DAY + 90))
+    events += west_down(DAY, DAY + 100)
+    fill(empty, tmp_path, captures, puts, events, hops)
     result = empty.what_if(
         deepen(60), method="history", since=at(MIDNIGHT + 3), until=at(MIDNIGHT + 33)
     )
@@ -209,6 +218,35 @@ def test_a_captured_depth_falls_with_the_backlog_that_caused_it(empty, tmp_path)
     assert counts(result, "before") == (120, 25, 0, 35)
     assert queues(result, "before") == [("GATE", "2026-09-14T07:25:00Z", 60)]
     assert (counts(result, "after"), result.verdict) == ((180, 0, 0, 0), "ok")
+
+
+def test_recorded_failures_that_no_side_reproduces_are_a_doubt(empty, tmp_path):
+    empty.load(prepare_day(empty, tmp_path))
+    empty.route(hops=8)
+    changes = ("START CHANNEL(FRONT.GATE) ON DESK", "DEFINE QLOCAL(REPLY.77) ON GATE")
+    result = empty.what_if(*changes, method="history")
+    assert counts(result, "after") == (7, 0, 0, 0)
+    assert result.verdict == "unknown"
+    assert "RECORDED_FAILURES" in doubts(result)
+
+
+def test_a_lost_subscription_is_harm(empty, tmp_path):
+    more = {"GATE": "DEFINE QLOCAL(NEWS)\nDEFINE SUB(READER) TOPICSTR('news') DEST(NEWS)"}
+    fill(empty, tmp_path, [Capture(0, more=more)], [put(1, "GATE", "news", object_type="TOPIC")])
+    result = empty.what_if("DELETE SUB(READER) ON GATE", method="history")
+    assert (result.progress["after"]["no_subscriber"], result.verdict) == (1, "harm")
+
+
+def test_a_rehearsed_outage_ends_without_any_captured_status(empty, tmp_path):
+    fill(empty, tmp_path, [Capture(0, more=ONLY_WEST, has_status=False)], orders(range(30)))
+    result = empty.what_if("STOP CHANNEL(BANK.WEST) ON GATE", start="06:10", end="06:20")
+    assert counts(result, "after") == (20, 10, 0, 0)
+
+
+@pytest.mark.quick
+def test_a_large_backlog_on_a_queue_of_unknown_size_is_a_doubt():
+    depths = [QueueDepth("GATE", f"X{needed}", None, None, needed) for needed in (5000, 5001)]
+    assert [doubt.subject for doubt in unknown_limits(depths)] == ["X5001"]
 
 
 def draw_days(chance):

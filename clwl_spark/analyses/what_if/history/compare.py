@@ -8,12 +8,13 @@ from pathlib import Path
 from clwl_spark.analyses.review.inputs import read_script_files
 from clwl_spark.analyses.what_if.history.change import TimedChange
 from clwl_spark.analyses.what_if.history.depths import measure_queues, with_shifted_depths
-from clwl_spark.analyses.what_if.history.doubts import hidden_effects, replay_doubts
+from clwl_spark.analyses.what_if.history.doubts import hidden_effects, replay_doubts, unknown_limits
 from clwl_spark.analyses.what_if.history.extent import change_times, find_extent
 from clwl_spark.analyses.what_if.history.result import Outcome, ReplayedHistory
 from clwl_spark.analyses.what_if.history.series import Stage, read_stages
 from clwl_spark.analyses.what_if.history.side import Reality, Side
 from clwl_spark.analyses.what_if.simulate import Proposal
+from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.paths.changes.parser import parse_change
 from clwl_spark.paths.verdicts import Verdict
@@ -43,8 +44,9 @@ def replay_history(
     """
     started = time.monotonic()
     lake = context.lake
-    lake.path(MESSAGES.name)  # Files have no history, so this raises for them.
-    context.snapshot()  # And this raises unless a snapshot is valid.
+    if lake.memory is not None:
+        raise UsageError("--method history needs a lake with messages, and cannot use --files")
+    context.snapshot()  # This raises unless the lake has a valid snapshot.
     period = covered_period(lake, MESSAGES.name) if lake.exists(MESSAGES.name) else None
     if not (period and period.first_put and period.last_put):
         return ReplayedHistory(proposal.described)
@@ -92,6 +94,7 @@ def _compare(
     context.progress("routing", 2, 2)
 
     doubts = replay_doubts(context, before, after, without_change.dispositions)
+    doubts += unknown_limits(with_change.queues)
     if with_change.dispositions.assessment.verdict == Verdict.OK:
         doubts += hidden_effects(context, change, real, after)
     return ReplayedHistory((), change.times.hull, without_change, with_change, by_urgency(doubts))
@@ -115,6 +118,7 @@ def _outcome(reality: Reality, side: Side, stages: Sequence[Stage], before: Side
     # A queue that was captured full refuses messages before they can be counted as waiting.
     emptied = with_shifted_depths(stages, before.stays, {})
     roomy = side if emptied == side.stages else Side(reality, emptied)
-    since = reality.extent.period.start
-    queues = measure_queues(side.channels, side.stays, roomy.unlimited_stays(), since)
+    queues = measure_queues(
+        side.channels, side.stays, roomy.unlimited_stays(), reality.extent.measured
+    )
     return Outcome(side.dispositions(), queues)

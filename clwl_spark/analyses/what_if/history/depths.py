@@ -12,7 +12,7 @@ from clwl_spark.analyses.what_if.history.series import Stage
 from clwl_spark.pipeline.backlogs.channels import ChannelHistory
 from clwl_spark.pipeline.backlogs.rows import in_microseconds
 from clwl_spark.rows import Row
-from clwl_spark.store.time_ranges import END
+from clwl_spark.store.time_ranges import END, TimeRanges
 from clwl_spark.tables import QUEUE_STATUS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
@@ -103,15 +103,15 @@ def list_stays(history: ChannelHistory, path_rows: Sequence[Row], counts: pa.Tab
 
 
 def measure_queues(
-    history: ChannelHistory, stays: Stays, unlimited: Stays, since: int
+    history: ChannelHistory, stays: Stays, unlimited: Stays, times: TimeRanges
 ) -> list[QueueDepth]:
-    """Describe each queue that holds messages after a time, those that fill first.
+    """Describe each queue that holds messages at some times, those that fill first.
 
     `unlimited` has the stays if no queue refuses a message.
     """
     queues = []
     for queue in sorted({*stays, *unlimited}):
-        current = [stay for stay in unlimited.get(queue) or stays[queue] if stay.until > since]
+        current = _backlogs_during(unlimited.get(queue) or stays[queue], times)
         if not current:
             continue
         # A queue is deepest just before some messages leave it.
@@ -120,14 +120,22 @@ def measure_queues(
             for time in {stay.until for stay in current}
         )
         start = min(stay.since for stay in current)
+        end = max(stay.until for stay in current)
         excess = [stay for stay in stays.get(queue, ()) if stay.is_refused or stay.is_over_limit]
-        full_at = min((stay.since for stay in excess if stay.since >= start), default=None)
+        full_at = min((stay.since for stay in excess if start <= stay.since <= end), default=None)
         last_arrival = max([start, *(stay.since for stay in current if stay.since < deepest_at)])
         limit = history.capacity(*queue, history.in_force(full_at or last_arrival)).limit
         queues.append(
             QueueDepth(*queue, None if limit == math.inf else int(limit), full_at, needed)
         )
     return sorted(queues, key=lambda depth: (depth.full_at or END, -depth.needed))
+
+
+def _backlogs_during(stays: Sequence[Stay], times: TimeRanges) -> list[Stay]:
+    """Select the stays that overlap some times, and the later ones that join their backlog."""
+    later = [stay for stay in stays if stay.until > times.start]
+    end = max([times.end, *(stay.until for stay in later if stay.since < times.end)])
+    return [stay for stay in later if stay.since < end]
 
 
 def _total_depth(

@@ -1,5 +1,6 @@
 """Find the reasons to distrust a replay: those of the real period, and those of the simulation."""
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from clwl_spark.analyses.mqsc.changes import run_changes
@@ -8,10 +9,13 @@ from clwl_spark.analyses.review.inputs import simulated_change
 from clwl_spark.analyses.review.review import Criteria, review_change
 from clwl_spark.analyses.shares.expected import rejected_duplicates
 from clwl_spark.analyses.what_if.history.change import TimedChange
+from clwl_spark.analyses.what_if.history.depths import QueueDepth
 from clwl_spark.analyses.what_if.history.extent import EARLIER
 from clwl_spark.analyses.what_if.history.series import Stage
 from clwl_spark.analyses.what_if.history.side import Side
 from clwl_spark.analyses.what_if.simulate import traffic_workload
+from clwl_spark.mq.attributes import column_default
+from clwl_spark.mq.vocabulary import SCTQ
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.changes.mqsc import Operation
 from clwl_spark.paths.engine import Paths
@@ -24,10 +28,11 @@ from clwl_spark.pipeline.account.reading import FINDERS, find_doubts
 from clwl_spark.pipeline.account.timing import gaps_met_by, possible_overflow
 from clwl_spark.pipeline.backlogs.corrections.records import has_records
 from clwl_spark.pipeline.context import Context
-from clwl_spark.pipeline.hops.dispositions import DispositionCounts, format_amount
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts
 from clwl_spark.pipeline.ledger.runs import newest_run
 from clwl_spark.store.time_ranges import TimeRanges
-from clwl_spark.tables import HOPS, MESSAGES, RUNS
+from clwl_spark.tables import HOPS, MESSAGES, QUEUES, RUNS
+from clwl_spark.tables.columns import MAXDEPTH
 from clwl_spark.tables.counts import BUCKET
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 
@@ -52,8 +57,14 @@ def replay_doubts(
     ]
 
 
-def _undelivered(counts: DispositionCounts) -> float:
-    return counts.progress["failed"] + counts.progress["waiting"]
+def _additional_harm(counts: DispositionCounts, baseline: DispositionCounts) -> int:
+    """Count the extra undelivered messages by cause, so that fewer of one cannot hide another."""
+    extra: Counter[tuple[str, str, str]] = Counter()
+    for side, sign in ((counts, 1), (baseline, -1)):
+        for ending, messages in side.endings:
+            if ending.is_harm:
+                extra[ending.disposition, ending.cause, ending.object] += sign * round(messages)
+    return (+extra).total()
 
 
 def _rejected_puts(context: Context, before: Side) -> Iterator[Doubt]:
@@ -68,12 +79,12 @@ def _rejected_puts(context: Context, before: Side) -> Iterator[Doubt]:
 def _unexplained_harm(inquiry: Inquiry, simulated: DispositionCounts) -> Iterator[Doubt]:
     if not (has_records(inquiry.whole_lake) and inquiry.lake.exists(HOPS.name)):
         return
-    unexplained = round(_undelivered(inquiry.dispositions) - _undelivered(simulated))
+    unexplained = _additional_harm(inquiry.dispositions, simulated)
     if unexplained > 0:
         yield Doubt(
             DoubtKind.RECORDED_FAILURES,
-            f"MQ's records show more undelivered messages ({unexplained:,}) than the replay "
-            "without the change, so the change may not help those",
+            f"MQ's records show undelivered messages ({unexplained:,}) that the replay does not "
+            "reproduce, so the change may not help those",
             "Run `clwl conform` to see where the records differ",
             size=unexplained,
         )
@@ -88,16 +99,14 @@ def _other_exits(context: Context) -> Iterator[Doubt]:
 
 
 def _earlier_messages(before: Side, after: Side) -> Iterator[Doubt]:
-    harmed = _undelivered(after.dispositions(EARLIER))
-    if harmed:
-        harmed -= _undelivered(before.dispositions(EARLIER))
+    earlier = after.dispositions(EARLIER)
+    harmed = _additional_harm(earlier, before.dispositions(EARLIER)) if earlier.problems else 0
     if harmed > 0:
         yield Doubt(
             DoubtKind.NOT_CHECKED,
-            f"the change also stops messages ({format_amount(harmed)}) that were put before the "
-            "period",
+            f"the change also stops messages ({harmed:,}) that were put before the period",
             "Use an earlier --since to count them",
-            size=round(harmed),
+            size=harmed,
         )
 
 
@@ -120,6 +129,22 @@ def _unproven_outages(side: Side) -> Iterator[Doubt]:
             qmgr=link.qmgr,
             subject=channel,
         )
+
+
+def unknown_limits(queues: Sequence[QueueDepth]) -> Iterator[Doubt]:
+    """Yield a doubt for each queue of unknown size that needs more than MQ's default."""
+    default = int(column_default(QUEUES.name, MAXDEPTH))
+    for queue in queues:
+        # MQ creates the shared cluster transmission queue with the greatest possible MAXDEPTH.
+        if queue.maxdepth is None and queue.needed > default and queue.xmitq != SCTQ:
+            yield Doubt(
+                DoubtKind.NOT_CHECKED,
+                f"{queue.xmitq} on {queue.qmgr} must hold {queue.needed:,} messages, but the "
+                "snapshot does not show its MAXDEPTH",
+                f"Ingest the output of `dmpmqcfg -a` for {queue.qmgr}",
+                qmgr=queue.qmgr,
+                subject=queue.xmitq,
+            )
 
 
 def hidden_effects(

@@ -45,6 +45,11 @@ class Extent:
     snapshots: list[SnapshotHead]
 
     @property
+    def measured(self) -> TimeRanges:
+        """The times whose backlogs are reported: the period, and all of a rehearsal."""
+        return self.period | self.changed if self.changed.end < END else self.period
+
+    @property
     def part(self) -> Column:
         """Whether a message was put EARLIER than the period, WITHIN it or LATER."""
         is_earlier = F.unix_micros(c.PUT_TIME) < self.period.start
@@ -64,9 +69,8 @@ def change_times(
     # A change need not fit a snapshot that was replaced before the first put.
     starts = [ref.valid_from for ref in snapshot_catalog(lake).refs if ref.valid_from <= first_put]
     since = max([TimeRanges.during(lake.span).start, *starts])
-    anchor = days.end - 1
     if start is not None:
-        since = micros_before("--start", start, anchor)
+        since = micros_before("--start", start, days.end - 1)
         anchor = since + DAY
     else:
         anchor = _midnight(last_put) + DAY

@@ -1,8 +1,8 @@
 """Route, release and count a period's messages under one series of snapshots, without storing."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, Final, NamedTuple
 
 import pyarrow as pa
@@ -202,8 +202,8 @@ class Side:
         reader = ResultReader(self._legs, has_hops=True)
         schema = with_plain_strings(lake.spark, reader.grouped_schema)
         snapshots = planned.touched[c.SNAPSHOT_ID].unique().to_pylist()
-        groups = self._blocks.mapInArrow(reader.grouped, schema).select(*schema.names)
-        groups = checkpoint(groups.where(F.col(c.SNAPSHOT_ID).isin(snapshots)), on_disk=True)
+        groups = self._blocks.mapInArrow(partial(_hops_under, reader, snapshots), schema)
+        groups = checkpoint(groups.select(*schema.names), on_disk=True)
         hops = groups.select("*", F.inline(GROUP), F.lit(_RUN_ID).alias(c.RUN_ID))
         self._memory.tables[HOPS.name] = hops.select(*HOPS.names)
 
@@ -235,3 +235,11 @@ class Side:
 
     def _set_rows(self, table: str, rows: Sequence[Row]) -> None:
         self._memory.tables[table] = pa.Table.from_pylist(rows, self._lake.arrow_schema(table))
+
+
+def _hops_under(
+    reader: ResultReader, snapshots: Sequence[str], blocks: Iterable[pa.RecordBatch]
+) -> Iterator[pa.RecordBatch]:
+    """Yield only the grouped hops of some snapshots, since most of a day has no outage."""
+    for groups in reader.grouped(blocks):
+        yield groups.filter(pc.is_in(groups[c.SNAPSHOT_ID], pa.array(snapshots)))
