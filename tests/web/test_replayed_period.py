@@ -28,3 +28,7 @@ def test_the_what_if_bar_replays_the_period_with_a_start_and_an_end(spark, page)
         section.get_by_label("End (UTC)").fill("07:30")
         section.get_by_role("button", name="Replay the period").click()
         expect_counts("Failed", "35", "5")
+
+        page.goto(f"{client.url}?change=ALTER QLOCAL(LOANS) PUT(ENABLED) ON WEST")
+        expect(page.locator(".effect .hint")).to_contain_text("Replay the period")
+        expect(section.get_by_role("button", name="Replay the period")).to_be_visible()

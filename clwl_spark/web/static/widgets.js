@@ -62,6 +62,10 @@ export function loaded(entry, draw, waiting = "Working…") {
   if (entry.data) return draw(entry.data);
   if (!entry.error) return h("p.loading", { "aria-busy": "true" }, waiting);
   if (SAVED) return h("p.hint", {}, entry.error);
+  // After an incident, the latest snapshot usually has the fix that the user wants to replay.
+  if (/^the change has no effect.*--method history/.test(entry.error)) {
+    return h("p.hint", {}, "The selected snapshot has this change already. “Replay the period” shows whether it would have helped in the outage.");
+  }
   const retry = () => {
     forgetErrors();
     redraw();
