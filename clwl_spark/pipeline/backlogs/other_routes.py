@@ -6,7 +6,7 @@ from typing import Final
 
 from clwl_spark.mq.algorithm.rules import BY_NUMBER, SAME_ROUTE, rule_numbers_in_order
 from clwl_spark.mq.vocabulary import STATUS_TIERS, TIER_OF_WAITING, Algorithm, PlanKind
-from clwl_spark.pipeline.backlogs.model import Link
+from clwl_spark.paths.channels import Link
 from clwl_spark.pipeline.backlogs.routes import PlannedRoutes
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
