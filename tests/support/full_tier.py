@@ -133,6 +133,16 @@ def finish_shard(folder, name, exit_code):
         print(f"{name}: {line}")
 
 
+def stop_shard(process):
+    process.terminate()
+    try:
+        process.wait(timeout=5)
+    except subprocess.TimeoutExpired:
+        # A command that a test runs in its own process handles the signal, and pytest continues.
+        process.kill()
+        process.wait()
+
+
 def run_shards(folder, shards, jobs):
     waiting = [name for name in shards if name not in shards_with(folder, "passed")]
     running = {}
@@ -148,8 +158,7 @@ def run_shards(folder, shards, jobs):
                     finish_shard(folder, name, process.returncode)
     finally:
         for process in running.values():
-            process.terminate()
-            process.wait()
+            stop_shard(process)
 
 
 def run_tier(options):
