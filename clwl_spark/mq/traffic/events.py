@@ -91,7 +91,10 @@ def event_records(document: Document) -> Rows:
     Raise `RecordError` if a field that all its rows need is missing.
     """
     data = document["eventData"]
-    reader = _READERS.get(constant_value(document["eventType"]))
+    event_type = constant_value(document["eventType"])
+    if not event_type and "eventReason" in document:
+        raise RecordError("the MQ event's eventType has no numeric value, which is required")
+    reader = _READERS.get(event_type)
     if reader is not None and isinstance(data, dict):
         yield from reader(document, data)
 

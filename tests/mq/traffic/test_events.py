@@ -148,6 +148,13 @@ def test_a_configuration_event_sets_the_columns_of_its_object(data, columns):
     assert json.loads(row["attributes"]) == columns
 
 
+@pytest.mark.parametrize("event_type", [None, float("nan"), ""])
+def test_an_event_without_a_type_is_rejected(event_type):
+    document = {"eventType": {"value": event_type}, "eventReason": {"value": 2283}, "eventData": {}}
+    with pytest.raises(RecordError):
+        list(event_records(document))
+
+
 @pytest.mark.parametrize("spelled", [str, float])
 def test_numbers_that_a_log_tool_rewrote_are_read(spelled):
     data = {"objectType": "Queue", "queueType": "Local", "queueName": "Q"}
