@@ -11,7 +11,14 @@ a lake. A message passes through these modules in order:
    `bindings`. Then `sender` runs MQ's choice on the arrays of `bucket_plans`, and asks the
    `message_exit` if there is one.
 5. `answers` encodes the result, and `output` unpacks it into a row of `outcomes`.
-6. `hops` and `legs` follow that outcome to the next queue manager, where it starts again.
+
+With hops, a gateway's choices depend on the messages of all senders, so steps 4 and 5 differ:
+
+- `starts` lists the batch's distinct first puts. `transitions` compiles their routes into a table,
+  for which `legs` and `hops` work out where each route ends or continues.
+- `turns` merges the senders' messages by time, and the `walker` follows each one to its end. This
+  runs in one task, and emits only integers.
+- `hop_rows` turns those into rows of `outcomes` and `hops`, in any number of tasks.
 
 `state` is what a sender keeps between batches, and `state_frames` is its form as a DataFrame.
 
