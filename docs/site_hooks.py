@@ -15,12 +15,21 @@ TOP_PAGES: Final = {
 
 
 def on_files(files: Any, config: Any) -> Any:  # noqa: ANN401  (mkdocs is not imported here)
-    """Add the pages outside `docs` to the site."""
+    """Add the pages outside `docs`, and the code that they link to, to the site."""
     from mkdocs.structure.files import File  # noqa: PLC0415  (the tests go without it)
 
     for source, path in TOP_PAGES.items():
         files.append(File.generated(config, path, abs_src_path=str(ROOT / source)))
+    for source in linked_modules():
+        # As .txt, a browser shows the file instead of downloading it.
+        files.append(File.generated(config, f"{source}.txt", abs_src_path=str(ROOT / source)))
     return files
+
+
+def linked_modules() -> set[str]:
+    """Return the paths of the source files that the README links to."""
+    readme = (ROOT / "README.md").read_text(encoding="utf-8")
+    return set(re.findall(r"\]\((clwl_spark/[\w/]+\.py)\)", readme))
 
 
 def on_page_markdown(markdown: str, page: Any, **_: Any) -> str:  # noqa: ANN401
@@ -34,6 +43,8 @@ def with_site_links(markdown: str, path: str) -> str:
     def adapted(link: re.Match[str]) -> str:
         source = posixpath.normpath(posixpath.join(folder, link[0]))
         target = TOP_PAGES.get(source, source.removeprefix("docs/"))
+        if target.endswith(".py"):
+            target += ".txt"
         return posixpath.relpath(target, posixpath.dirname(path) or ".")
 
     return re.sub(r"(?<=\]\()[\w./-]+\.\w+(?=[#)])", adapted, markdown)
