@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from functools import cached_property
 
 from clwl_spark.pipeline.account.doubt import Doubt
@@ -17,6 +18,7 @@ from clwl_spark.routing.hops import paths_by_snapshot
 from clwl_spark.rows import Row
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import STORED_DOUBTS
+from clwl_spark.tables.account import FOUND_AT
 from clwl_spark.time_options import TimeSpan
 
 
@@ -65,6 +67,7 @@ class Inquiry:
         return self.known_dispositions or sum_completed(self.completed)
 
     @cached_property
-    def stored_doubts(self) -> list[Doubt]:
-        """The doubts that the last job left, for all time."""
-        return [*map(Doubt.from_row, self.lake.in_memory(STORED_DOUBTS.name).to_pylist())]
+    def stored_doubts(self) -> dict[Doubt, datetime]:
+        """The doubts that the last job left, for all time, and when each was found."""
+        rows = self.lake.in_memory(STORED_DOUBTS.name).to_pylist()
+        return {Doubt.from_row(row): row[FOUND_AT] for row in rows}

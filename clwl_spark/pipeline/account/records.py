@@ -83,8 +83,16 @@ def recorded_failures(inquiry: Inquiry) -> Iterator[Doubt]:
             spell.records,
         )
         is_earlier = not doubt.span.overlaps(TimeSpan(inquiry.span.since))
-        if not (is_earlier and doubt in inquiry.stored_doubts):
+        if not (is_earlier and _was_known_before_runs(doubt, inquiry)):
             yield doubt
+
+
+def _was_known_before_runs(doubt: Doubt, inquiry: Inquiry) -> bool:
+    """A doubt that the runs stored themselves belongs to every verdict on them, also a retry's."""
+    found_at = inquiry.stored_doubts.get(doubt)
+    if found_at is None:
+        return False
+    return all(found_at < run["started_at"] for run in inquiry.runs or ())
 
 
 def assumed_binding(inquiry: Inquiry) -> Iterator[Doubt]:

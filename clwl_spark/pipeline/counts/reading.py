@@ -273,7 +273,8 @@ def read_counts(lake: Lake, grain: int | None = None, run_ids: Sequence[str] = (
         return replace(Counts.of_detail(lake, condition), looks_up_plans=bool(lake.span))
     # The detail has literal names, so a class would otherwise be listed next to its members.
     recounted = stored.edges if stored.edges and _has_classes(lake, stored.edges) else NEVER
-    paths, counts = _with_recounted(lake, paths_of(lake, stored.counts), stored.counts, recounted)
+    stored_paths = paths_of(lake, stored.counts)
+    paths, counts = _with_recounted(lake, stored_paths, stored.counts, recounted)
     detail = stored.outdated | (stored.edges & ~recounted)
     keys = [PATH_ID, c.OUT_OF_ORDER]
     if condition is not None:

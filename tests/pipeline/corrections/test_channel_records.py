@@ -41,6 +41,7 @@ def progress(lake, *files):
     return [row.progress for row in after_job(lake, *files)]
 
 
+@pytest.mark.core
 def test_a_crossing_sends_only_the_earlier_messages_of_its_channel(lake, tmp_path):
     untraced = [put(minute, "DESK", "ORDERS") for minute in (10, 1499, 1600)]
     load(lake, tmp_path, [put(5, "SHOP", "ORDERS"), *untraced])

@@ -431,7 +431,7 @@ BAD: dict = {
     ),
     "numbers as texts": (in_put(hobj="100", msgLength="20", persistence="1"), 2, None),
     "reason as a number": (in_put(reasonCode=0), 2, None),
-    "a reason alone": (in_put(reasonCode="2053", resolvedQueueMgr=None), 1, None),
+    "a reason alone": (in_put(reasonCode="2053", resolvedQueueMgr=None), 2, None),
     "length in words": (in_put(msgLength="long"), 1, "msglength 'long' is invalid"),
     "length out of range": (in_put(msgLength=1 << 40), 1, "msglength 1099511627776 is out of"),
     "identifier": (in_put(msgId="XYZ"), 1, "msgid 'XYZ' is invalid"),
