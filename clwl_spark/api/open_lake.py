@@ -12,7 +12,7 @@ from datetime import date
 from numbers import Integral
 from pathlib import Path
 from types import TracebackType
-from typing import Any, Final, Literal, Self, TypeVar, Unpack, overload
+from typing import Any, Final, Self, TypeVar, Unpack
 
 import pandas as pd
 import structlog
@@ -1176,34 +1176,6 @@ class OpenLake:
         )
         return self._run_with_text(advise.run, advise.show, options, exit_function=exit_function)
 
-    @overload
-    def what_if(  # type: ignore[overload-overlap]
-        self,
-        *changes: str,
-        method: Literal["history"],
-        scripts: Paths = (),
-        exit_function: str | None = None,
-        since: TimeOption | None = None,
-        until: TimeOption | None = None,
-        start: TimeOption | None = None,
-        end: TimeOption | None = None,
-    ) -> WhatIfHistoryResult: ...
-
-    @overload
-    def what_if(
-        self,
-        *changes: str,
-        scripts: Paths = (),
-        to: str | None = None,
-        puts: Mapping[tuple[str, str], int] | None = None,
-        method: str = "auto",
-        snapshot: str | None = None,
-        at: TimeOption | None = None,
-        exit_function: str | None = None,
-        since: TimeOption | None = None,
-        until: TimeOption | None = None,
-    ) -> WhatIfResult: ...
-
     @checked
     def what_if(
         self,
@@ -1217,9 +1189,7 @@ class OpenLake:
         exit_function: str | None = None,
         since: TimeOption | None = None,
         until: TimeOption | None = None,
-        start: TimeOption | None = None,
-        end: TimeOption | None = None,
-    ) -> WhatIfResult | WhatIfHistoryResult:
+    ) -> WhatIfResult:
         """Compare where messages go with and without a change. The lake is not modified.
 
         >>> lake.what_if("STOP CHANNEL(FREIGHT.DEPOT1) ON SHOP1").verdict
@@ -1233,18 +1203,15 @@ class OpenLake:
             puts: Message counts by (queue manager, object). Defaults to the lake's messages.
             method: "replay" routes each of the lake's messages. "plans" compares long-run shares,
                 and is faster. "auto" replays, unless you pass `puts` or the lake has no messages.
-                "history" replays the period with all of its snapshots and outages.
+                To replay a period with its outages, use `what_if_history`.
             snapshot: Snapshot to start from.
             at: Start from the snapshot that is in force at this time.
             exit_function: Cluster workload exit, as `module:function`.
             since: Only use the messages put from this time, date or age on.
             until: End of that period, which is not included.
-            start: With "history", apply the change from this timestamp or time of day on.
-            end: With "history", undo the change at this timestamp or time of day.
 
         Returns:
-            The `verdict` on whole paths, and the counts of first hops and of `all_hops`. With
-            "history", the messages' `progress` and the depths of `transmission_queues` instead.
+            The `verdict` on whole paths, and the counts of first hops and of `all_hops`.
 
         Raises:
             UnknownChangeError: A command is not recognised.
@@ -1265,14 +1232,47 @@ class OpenLake:
             at=at,
             since=since,
             until=until,
-            start=start,
-            end=end,
         )
         if options.replays_history:
-            return self._answer(
-                what_if.run_history, WhatIfHistoryResult, options, exit_function=exit_function
-            )
+            raise UsageError("to replay a period with its outages, call what_if_history")
         return self._answer(what_if.run, WhatIfResult, options, exit_function=exit_function)
+
+    @checked
+    def what_if_history(
+        self,
+        *changes: str,
+        scripts: Paths = (),
+        since: TimeOption | None = None,
+        until: TimeOption | None = None,
+        start: TimeOption | None = None,
+        end: TimeOption | None = None,
+        exit_function: str | None = None,
+    ) -> WhatIfHistoryResult:
+        """Replay a period, with all of its snapshots and outages, with and without a change.
+
+        This is `clwl what-if --method history`. The lake is not modified.
+
+        Args:
+            changes: MQSC commands. Add `ON <queue manager>` to specify where each one runs.
+            scripts: MQSC files to apply before `changes`.
+            since: Only use the messages put from this time, date or age on.
+            until: End of that period, which is not included.
+            start: Apply the change from this timestamp or time of day on.
+            end: Undo the change at this timestamp or time of day.
+            exit_function: Cluster workload exit, as `module:function`.
+
+        Returns:
+            The `verdict`, the messages' `progress`, and the depths of `transmission_queues`.
+        """
+        files = as_paths(scripts)
+        if not (changes or files):
+            raise UsageError("specify MQSC commands or scripts")
+        options = what_if.WhatIfOptions(
+            changes, files, method="history", since=since, until=until, start=start, end=end
+        )
+        return self._answer(
+            what_if.run_history, WhatIfHistoryResult, options, exit_function=exit_function
+        )
 
     @checked
     def sweep(

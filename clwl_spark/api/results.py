@@ -192,7 +192,7 @@ def _destination_label(row: Mapping[str, Any]) -> str:
 
 @dataclass(frozen=True, slots=True, repr=False)
 class WhatIfHistoryResult(LakeAnswer):
-    """The result of `OpenLake.what_if` with `method="history"`.
+    """The result of `OpenLake.what_if_history`.
 
     Attributes:
         answer: The underlying result that the properties are built from.
@@ -243,7 +243,7 @@ class WhatIfHistoryResult(LakeAnswer):
         return preformatted(repr(self))
 
 
-@dataclass(frozen=True, repr=False)
+@dataclass(frozen=True, slots=True, repr=False)
 class WhatIfResult(LakeAnswer):
     """The result of `OpenLake.what_if`: outcome counts `before` and `after` a change.
 

@@ -50,7 +50,7 @@ MODES = {
     "shares": {"traffic": "traffic_shares"},
     "snapshots": {"drop": "drop_snapshot"},
     "state": {"action": "verify_state", "file": "import_state", "exit": "repair_state"},
-    "what-if": {"sweep": "sweep"},
+    "what-if": {"sweep": "sweep", "start": "what_if_history"},
 }
 """Options that select another method or function."""
 RENAMED = {

@@ -65,7 +65,7 @@ def doubts(result):
 
 @pytest.mark.core
 def test_another_instance_would_have_saved_every_message(day):
-    result = day.what_if(ENABLE, method="history")
+    result = day.what_if_history(ENABLE)
     assert counts(result, "before") == (120, 25, 0, 35)
     assert counts(result, "after") == (180, 0, 0, 0)
     assert result.to_json()["longest_delay_seconds"] == {"before": 3600, "after": 0}
@@ -75,7 +75,7 @@ def test_another_instance_would_have_saved_every_message(day):
 
 @pytest.mark.core
 def test_a_rehearsed_outage_fills_the_queue_until_its_end(day):
-    result = day.what_if("ENDMQM WEST", method="history", start="06:45", end="08:15")
+    result = day.what_if_history("ENDMQM WEST", start="06:45", end="08:15")
     assert counts(result, "after") == (90, 25, 0, 65)
     assert queues(result, "after") == [("GATE", "2026-09-14T07:10:00Z", 90)]
     assert (result.verdict, doubts(result)) == ("harm", set())
@@ -83,40 +83,40 @@ def test_a_rehearsed_outage_fills_the_queue_until_its_end(day):
 
 @pytest.mark.parametrize(("depth", "verdict"), [(60, "ok"), (59, "harm")])
 def test_the_needed_maxdepth_is_just_enough(day, depth, verdict):
-    result = day.what_if(deepen(depth), method="history")
+    result = day.what_if_history(deepen(depth))
     assert counts(result, "after") == (120, depth, 0, 60 - depth)
     assert result.verdict == verdict
 
 
 def test_a_change_without_effect_gives_equal_sides(day):
-    document = day.what_if(NO_EFFECT, method="history").to_json()
+    document = day.what_if_history(NO_EFFECT).to_json()
     for key in ("progress", "longest_delay_seconds", "problems", "transmission_queues"):
         assert document[key]["before"] == document[key]["after"]
     assert document["verdict"] == "harm"
 
 
 def test_an_outage_without_an_end_overflows(day):
-    assert counts(day.what_if("ENDMQM WEST", method="history"), "after") == (0, 0, 25, 155)
+    assert counts(day.what_if_history("ENDMQM WEST"), "after") == (0, 0, 25, 155)
 
 
 def test_an_ended_gateway_fails_its_own_puts_and_delays_the_others(day):
-    result = day.what_if("ENDMQM GATE", start="06:00", end="06:30", until=at(60))
+    result = day.what_if_history("ENDMQM GATE", start="06:00", end="06:30", until=at(60))
     assert counts(result, "after") == (30, 20, 0, 10)
 
 
 def test_a_temporary_fault_in_a_definition_only_delays(day):
     change = f"ALTER QLOCAL({SCTQ}) GET(DISABLED) ON GATE"
-    result = day.what_if(change, start="06:10", end="06:30", until=at(60))
+    result = day.what_if_history(change, start="06:10", end="06:30", until=at(60))
     assert (counts(result, "after"), result.verdict) == ((40, 20, 0, 0), "ok")
 
 
 def test_an_empty_period_is_unknown(day):
-    assert day.what_if(ENABLE, method="history", since="2026-09-20").verdict == "unknown"
+    assert day.what_if_history(ENABLE, since="2026-09-20").verdict == "unknown"
 
 
 def test_a_change_that_the_real_status_hides_is_not_ok(day):
     change = "ALTER CHANNEL(SHOP.GATE) CHLTYPE(SDR) SSLCIPH(ANY_TLS12) ON SHOP"
-    assert day.what_if(change, method="history", until=at(60)).verdict != "ok"
+    assert day.what_if_history(change, until=at(60)).verdict != "ok"
 
 
 def test_harm_to_messages_that_already_waited_is_a_doubt(day):
@@ -125,7 +125,7 @@ def test_harm_to_messages_that_already_waited_is_a_doubt(day):
         "ALTER QLOCAL(LOANS) CLWLPRTY(9) ON NORTH",
         "ALTER QLOCAL(LOANS) MAXDEPTH(0) ON WEST",
     )
-    result = day.what_if(*changes, method="history", since=at(120))
+    result = day.what_if_history(*changes, since=at(120))
     assert counts(result, "after") == (60, 0, 0, 0)
     assert result.verdict == "unknown"
     assert 25 in [doubt["size"] for doubt in result.to_json()["doubts"]]
@@ -143,7 +143,12 @@ def test_other_methods_point_to_history_only_after_an_outage(day):
 )
 def test_invalid_times_are_rejected(day, times):
     with pytest.raises(UsageError, match="--start"):
-        day.what_if(ENABLE, method="history", **times)
+        day.what_if_history(ENABLE, **times)
+
+
+def test_what_if_names_the_method_that_replays_history(day):
+    with pytest.raises(UsageError, match="what_if_history"):
+        day.what_if(ENABLE, method="history")
 
 
 @pytest.mark.quick
@@ -157,8 +162,8 @@ def test_a_change_must_fit_only_the_snapshots_of_the_period(empty, tmp_path):
     captures = [Capture(0), Capture(DAY, more={"WEST": "DEFINE QLOCAL(NEW)"})]
     fill(empty, tmp_path, captures, [put(minute, "GATE", "NEW", "WEST") for minute in (1, DAY + 1)])
     with pytest.raises(InputError, match=f"snapshot s{DAY} .* already exists"):
-        empty.what_if("DEFINE QLOCAL(NEW) ON WEST", method="history")
-    result = empty.what_if("DEFINE QLOCAL(NEW) ON WEST", method="history", until=at(MIDNIGHT))
+        empty.what_if_history("DEFINE QLOCAL(NEW) ON WEST")
+    result = empty.what_if_history("DEFINE QLOCAL(NEW) ON WEST", until=at(MIDNIGHT))
     assert (counts(result, "before"), counts(result, "after")) == ((0, 0, 0, 1), (1, 0, 0, 0))
 
 
@@ -171,9 +176,7 @@ def test_waits_from_before_the_period_and_beyond_it_count(empty, tmp_path, hops)
     puts += orders(range(DAY, DAY + 90))
     events += west_down(DAY, DAY + 100)
     fill(empty, tmp_path, captures, puts, events, hops)
-    result = empty.what_if(
-        deepen(60), method="history", since=at(MIDNIGHT + 3), until=at(MIDNIGHT + 33)
-    )
+    result = empty.what_if_history(deepen(60), since=at(MIDNIGHT + 3), until=at(MIDNIGHT + 33))
     assert (counts(result, "before"), counts(result, "after")) == ((0, 7, 0, 23), (0, 30, 0, 0))
     assert queues(result, "after") == [("GATE", None, 60)]
     assert result.verdict == "ok"
@@ -185,7 +188,7 @@ def test_a_handle_stays_bound_from_the_day_before(empty, tmp_path):
     puts += [put(MIDNIGHT + minute, "GATE", "FIXED", open_id=2) for minute in range(-1, 5)]
     fill(empty, tmp_path, [Capture(0)], puts)
     host = empty.table("outcomes").orderBy("put_seq").collect()[-1].dest_qmgr
-    result = empty.what_if(f"ENDMQM {host}", method="history", since=at(MIDNIGHT))
+    result = empty.what_if_history(f"ENDMQM {host}", since=at(MIDNIGHT))
     assert counts(result, "after") == (0, 0, 5, 0)
 
 
@@ -193,7 +196,7 @@ def test_rejected_puts_keep_the_verdict_from_being_ok(empty, tmp_path):
     puts = orders([-5, 1, 2, 3])  # No snapshot is in force for the first.
     fill(empty, tmp_path, [Capture(0)], puts, hops=None)
     for _ in ("loaded", "routed"):
-        result = empty.what_if(NO_EFFECT, method="history")
+        result = empty.what_if_history(NO_EFFECT)
         assert (result.verdict, doubts(result)) == ("unknown", {"REJECTED_PUTS"})
         empty.route(hops=8)
 
@@ -201,7 +204,7 @@ def test_rejected_puts_keep_the_verdict_from_being_ok(empty, tmp_path):
 def test_overflow_in_an_outage_of_unknown_length_is_a_doubt(empty, tmp_path):
     captures = [Capture(0, {"BANK.WEST": "RETRYING"}, ONLY_WEST), Capture(DAY, more=ONLY_WEST)]
     fill(empty, tmp_path, captures, orders(range(30)))
-    result = empty.what_if(deepen(10), method="history")
+    result = empty.what_if_history(deepen(10))
     assert counts(result, "after") == (0, 30, 0, 0)
     assert (result.verdict, doubts(result)) == ("unknown", {"UNPROVEN_OUTAGE"})
 
@@ -214,7 +217,7 @@ def test_a_captured_depth_falls_with_the_backlog_that_caused_it(empty, tmp_path)
         Capture(100, {"BANK.WEST": "RETRYING"}, ONLY_WEST, shown, max_depth=25),
     ]
     fill(empty, tmp_path, captures, orders(range(180)), west_down(60, 120))
-    result = empty.what_if(ENABLE, method="history")
+    result = empty.what_if_history(ENABLE)
     assert counts(result, "before") == (120, 25, 0, 35)
     assert queues(result, "before") == [("GATE", "2026-09-14T07:25:00Z", 60)]
     assert (counts(result, "after"), result.verdict) == ((180, 0, 0, 0), "ok")
@@ -224,7 +227,7 @@ def test_recorded_failures_that_no_side_reproduces_are_a_doubt(empty, tmp_path):
     empty.load(prepare_day(empty, tmp_path))
     empty.route(hops=8)
     changes = ("START CHANNEL(FRONT.GATE) ON DESK", "DEFINE QLOCAL(REPLY.77) ON GATE")
-    result = empty.what_if(*changes, method="history")
+    result = empty.what_if_history(*changes)
     assert counts(result, "after") == (7, 0, 0, 0)
     assert result.verdict == "unknown"
     assert "RECORDED_FAILURES" in doubts(result)
@@ -233,13 +236,13 @@ def test_recorded_failures_that_no_side_reproduces_are_a_doubt(empty, tmp_path):
 def test_a_lost_subscription_is_harm(empty, tmp_path):
     more = {"GATE": "DEFINE QLOCAL(NEWS)\nDEFINE SUB(READER) TOPICSTR('news') DEST(NEWS)"}
     fill(empty, tmp_path, [Capture(0, more=more)], [put(1, "GATE", "news", object_type="TOPIC")])
-    result = empty.what_if("DELETE SUB(READER) ON GATE", method="history")
+    result = empty.what_if_history("DELETE SUB(READER) ON GATE")
     assert (result.progress["after"]["no_subscriber"], result.verdict) == (1, "harm")
 
 
 def test_a_rehearsed_outage_ends_without_any_captured_status(empty, tmp_path):
     fill(empty, tmp_path, [Capture(0, more=ONLY_WEST, has_status=False)], orders(range(30)))
-    result = empty.what_if("STOP CHANNEL(BANK.WEST) ON GATE", start="06:10", end="06:20")
+    result = empty.what_if_history("STOP CHANNEL(BANK.WEST) ON GATE", start="06:10", end="06:20")
     assert counts(result, "after") == (20, 10, 0, 0)
 
 
@@ -294,7 +297,7 @@ def test_each_side_equals_a_fresh_lake(spark, empty, tmp_path, seed):
     since = at(first_day * DAY)
     fill(empty, tmp_path, captures, puts, events)
     changes = [f"{command} ON {qmgr}" for qmgr, command in commands.items()]
-    document = empty.what_if(*changes, method="history", since=since).to_json()
+    document = empty.what_if_history(*changes, since=since).to_json()
 
     more = captures[0].more
     more = more | {qmgr: more.get(qmgr, "") + command for qmgr, command in commands.items()}

@@ -34,7 +34,7 @@ def test_no_message_reaches_the_driver(spark, tmp_path, monkeypatch):
     measure("collect", len)
     measure("_collect_as_arrow", lambda batches: sum(map(len, batches)))
     with cw.lake(catalog="spark_catalog.replayed", spark=spark) as lake:
-        result = lake.what_if("ENDMQM GATE", deepen(HELD), start="06:00", end="08:00")
+        result = lake.what_if_history("ENDMQM GATE", deepen(HELD), start="06:00", end="08:00")
     assert sum(counts(result, "before")) == sum(counts(result, "after")) == HELD
     assert counts(result, "after") == (0, HELD, 0, 0)
     assert 0 < max(sizes) < SMALL_ROWS < HELD
