@@ -256,19 +256,25 @@ def load_plans(source: TableSource, ids: Collection[int]) -> dict[int, PutPlan]:
     }
 
 
-def _with_leg_key(outcomes: DataFrame, limits: Sequence[int]) -> DataFrame:
-    """Add to routed messages the columns that decide their next hop."""
+def limits_exceeded(limits: Sequence[int]) -> Column:
+    """Return how many of the sorted `length_limits` a message exceeds."""
     length = F.col(c.MSG_LENGTH)
     exceeded = F.when(length.isNull(), 0)
     for count, limit in enumerate(limits):
         exceeded = exceeded.when(length <= limit, count)
+    return exceeded.otherwise(len(limits))
+
+
+def _with_leg_key(outcomes: DataFrame, limits: Sequence[int]) -> DataFrame:
+    """Add to routed messages the columns that decide their next hop."""
+    length = F.col(c.MSG_LENGTH)
     rows = outcomes.withColumns(
         {
             j.AT_QMGR: F.col(c.QMGR),
             j.AT_SEQ: F.col(c.PUT_SEQ),
             "in_group": F.col(c.GROUP_ID).isNotNull(),
             "persistence": persistence_column(),
-            _LIMITS_EXCEEDED: exceeded.otherwise(len(limits)),
+            _LIMITS_EXCEEDED: limits_exceeded(limits),
         }
     )
     is_long = length > limits[0] if limits else F.lit(False)

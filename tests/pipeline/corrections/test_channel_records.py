@@ -61,6 +61,23 @@ def test_a_crossing_sends_only_the_earlier_messages_of_its_channel(lake, tmp_pat
     assert [row.delay_seconds // 60 for row in after_job(lake)] == [2875, 2870, 1381, 1280]
 
 
+def test_a_message_that_a_crossing_sends_can_be_too_long_for_its_queue(lake, tmp_path):
+    small = dict.fromkeys(("WEST", "EAST", "NORTH"), "ALTER QLOCAL(LOANS) MAXMSGL(1000)")
+    Capture(5, DOWN, small).ingest(lake, tmp_path)
+    lengths = {10: 1000, 11: 1001}
+    load(
+        lake,
+        tmp_path,
+        [put(minute, "DESK", "ORDERS", msg_length=length) for minute, length in lengths.items()],
+    )
+    calls = [
+        traced_put(1, 60, "DESK", "GATE", "ORDERS"),
+        traced_put(1, 60, "GATE", "WEST", "ORDERS", "DESK", dest_object="LOANS"),
+    ]
+    trace = write_trace(tmp_path / "trace.json", calls)
+    assert progress(lake, trace) == ["arrived_late", "failed", "arrived"]
+
+
 def test_records_decide_the_copies_of_a_publication(lake, tmp_path):
     new_id = b"AMQ GATE        " + bytes(range(8))
     calls = [

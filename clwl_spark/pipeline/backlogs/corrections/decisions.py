@@ -82,7 +82,7 @@ def _decide_publication(group: Group, paths_of: OpenPaths) -> Iterator[Decision]
         yield _decide(group._replace(records=Records([first])), own, paths_of)
         return
 
-    sent = sent_by(own, group.crossings, paths_of)
+    sent = sent_by(own, group.crossings, group.length, paths_of)
     received = [put for put in puts if put.previous not in ("", put.qmgr)]
     path = with_recorded_copies(sent, received, paths_of)
     if path is not own:
@@ -127,7 +127,7 @@ def _decide(group: Group, closest: Path, paths_of: OpenPaths) -> Decision:
         path = _without_overflow_doubts(path, group.records)
     shows_end = group.records.disposition is not None
     if not shows_end:
-        path = sent_by(path, group.crossings, paths_of)
+        path = sent_by(path, group.crossings, group.length, paths_of)
     if _result(path) != _result(own):
         mismatch = _mismatch(own, closest, path)
         return Decision(group.group_id, path, Evidence.CORRECTED, shows_end, mismatch)
@@ -198,7 +198,7 @@ def _keep_shares(chosen: Sequence[tuple[Group, Path]], paths_of: OpenPaths) -> I
                 inherited = [
                     crossing for crossing in prompt if not any(map(crossing.ends, path.waits))
                 ]
-                sent = sent_by(target, [*group.crossings, *inherited], paths_of)
+                sent = sent_by(target, [*group.crossings, *inherited], group.length, paths_of)
                 yield Exchange(group.group_id, sent, moved, moved + count)
                 moved += count
                 vacated[target, prompt] -= count

@@ -26,6 +26,7 @@ from clwl_spark.pipeline.backlogs.routes import plan_privately
 from clwl_spark.pipeline.backlogs.rows import ENDINGS, in_microseconds, numbered_rows
 from clwl_spark.pipeline.counts.recount import bucket_start, put_key
 from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.hops import HopReader, limits_exceeded, paths_by_snapshot
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import select_rows
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, to_arrow
@@ -68,11 +69,13 @@ _GROUP: Final = "group_id"
 _SIGNATURE: Final = "signature"
 _UNTIL: Final = "recorded_until"
 _IS_LATE: Final = "is_late"
+_LIMITS_EXCEEDED: Final = "limits_exceeded"
 _GROUPED_BY: Final = (
     PATH_ID,
     PREDICTED_PATH_ID,
     c.BIND,
     c.PERSISTENT,
+    _LIMITS_EXCEEDED,
     RECORDS,
     _UNTIL,
     _IS_LATE,
@@ -112,11 +115,16 @@ def correct_messages(
         midnights = crossed.select(bucket_start(F.col(c.PUT_TIME), DAY)).distinct()
         days.update(day for (day,) in midnights.collect())
 
+    if not (days and paths.num_rows):
+        return Corrected(held, None, [])
+
+    limits = _length_limits(lake, rule_set, paths)
     parts = []
     path_rows: dict[Path, list[Row]] = {}
-    for day in sorted(days) if paths.num_rows else ():
+    for day in sorted(days):
         times = TimeRanges.of([(max(day, since), day + DAY)])
-        messages = checkpoint(_grouped_messages(lake, times, paths, held, crossed), on_disk=True)
+        messages = _predicted_messages(lake, times, paths, held, crossed)
+        messages = checkpoint(_with_groups(messages, limits), on_disk=True)
         groups = _read_groups(lake, messages, paths)
         if not any(group.records.puts or group.crossings for group in groups):
             continue
@@ -140,6 +148,11 @@ def correct_messages(
         held = _replace_paths(held, decided.dropna(subset=[HELD_PATH_ID]))
     distinct = {(row[HELD_PATH_ID], row[STEP]): row for rows in path_rows.values() for row in rows}
     return Corrected(held, decided, list(distinct.values()))
+
+
+def _length_limits(lake: Lake, rule_set: RuleSet, paths: pa.Table) -> list[int]:
+    paths_of = paths_by_snapshot(lake, rule_set)
+    return HopReader(lake, paths_of).length_limits(paths[c.SNAPSHOT_ID].unique().to_pylist())
 
 
 def _message_key() -> Column:
@@ -170,7 +183,7 @@ def _messages_on_paths(lake: Lake, times: TimeRanges, paths: pa.Table) -> DataFr
     return known.join(messages, _SIGNATURE).select("*", _message_key(), put_key().alias(PUT_KEY))
 
 
-def _grouped_messages(
+def _predicted_messages(
     lake: Lake,
     times: TimeRanges,
     paths: pa.Table,
@@ -194,12 +207,20 @@ def _grouped_messages(
     messages = messages.withColumns(
         {PREDICTED_PATH_ID: predicted, _UNTIL: until, _IS_LATE: is_late}
     )
+    return messages.drop(HELD_PATH_ID, _SIGNATURE, PUT_KEY)
+
+
+def _with_groups(messages: DataFrame, limits: Sequence[int]) -> DataFrame:
+    messages = messages.withColumn(_LIMITS_EXCEEDED, limits_exceeded(limits))
     texts = (F.coalesce(F.col(name).cast("string"), F.lit("")) for name in _GROUPED_BY)
-    return messages.withColumn(_GROUP, F.xxhash64(*texts)).drop(HELD_PATH_ID, _SIGNATURE, PUT_KEY)
+    return messages.withColumn(_GROUP, F.xxhash64(*texts))
 
 
 def _read_groups(lake: Lake, messages: DataFrame, paths: pa.Table) -> list[Group]:
-    counted = to_arrow(messages.groupBy(_GROUP, *_GROUPED_BY).count()).sort_by(_GROUP).to_pylist()
+    sums = messages.groupBy(_GROUP, *_GROUPED_BY).agg(
+        F.count(_GROUP).alias("count"), F.max(c.MSG_LENGTH).alias("longest")
+    )
+    counted = to_arrow(sums).sort_by(_GROUP).to_pylist()
     pairs = {(row[PATH_ID], row[PREDICTED_PATH_ID]) for row in counted}
     predicted = _read_paths(lake, paths, pairs) if pairs else {}
     groups = []
@@ -209,8 +230,9 @@ def _read_groups(lake: Lake, messages: DataFrame, paths: pa.Table) -> list[Group
         family = (first[c.SNAPSHOT_ID], first[FIRST_PLAN_ID], row[c.BIND], row[c.PERSISTENT])
         records = Records.parse(row[RECORDS], row[_UNTIL], is_late=row[_IS_LATE])
         crossings = Crossing.parse(row[CROSSED] or "")
+        length = row["longest"] if row[_LIMITS_EXCEEDED] else 0
         groups.append(
-            Group(row[_GROUP], family, path, records, row[c.BIND], row["count"], crossings)
+            Group(row[_GROUP], family, path, records, row[c.BIND], row["count"], crossings, length)
         )
     return groups
 

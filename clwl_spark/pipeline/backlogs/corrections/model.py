@@ -260,6 +260,7 @@ class Group(NamedTuple):
 
     Attributes:
         family: equal for the groups whose messages could have taken each other's routes.
+        length: that of the longest message. All exceed the same limits, and 0 stands for none.
     """
 
     group_id: int
@@ -269,3 +270,4 @@ class Group(NamedTuple):
     bind: str | None
     messages: int
     crossings: Sequence[Crossing]
+    length: int

@@ -159,7 +159,8 @@ def _last_hop(hop: Row, path: Path, group: Group, paths: Paths) -> Row:
         if not (hop[c.DEST_QMGR] and path.sends_like(put)):
             hop = _sent_to(hop, put.dest, queue, put.xmitq)
             hop[c.CHANNEL] = _channel_to(paths, hop)
-        ending = _ending_beyond(paths, hop, group.bind if hop[HOP] == 1 else Bind.AS_Q_DEF)
+        bind = group.bind if hop[HOP] == 1 else Bind.AS_Q_DEF
+        ending = _ending_beyond(paths, hop, bind, group.length)
         hop = hop | {ENDS: End.LEAVES.value}
     return with_endings(hop, [ending_row(ending)])
 
@@ -207,8 +208,9 @@ def put_of(hop: Row) -> Put:
     return Put(hop[AT_QMGR], hop[c.OBJECT_NAME], hop[c.OBJECT_QMGR], via, hop[c.OBJECT_TYPE])
 
 
-def predicted_endings(paths: Paths, put: Put) -> list[Ending]:
+def predicted_endings(paths: Paths, put: Put, length: int = 0) -> list[Ending]:
     """Return how a put is predicted to end, the likeliest first."""
+    put = replace(put, length=length)
     shares = paths.flows([put])[put].endings
     return sorted(shares, key=lambda ending: -shares[ending])
 
@@ -252,15 +254,15 @@ def _failure(hop: Row, records: Records, disposition: Disposition) -> Ending:
     )
 
 
-def _ending_beyond(paths: Paths, hop: Row, bind: str | None) -> Ending:
+def _ending_beyond(paths: Paths, hop: Row, bind: str | None, length: int) -> Ending:
     """Predict the end of a message that MQ accepted for a route which no other message shows."""
     qmgr = hop[AT_QMGR]
     dest = hop[c.DEST_QMGR]
     queue = hop[c.DEST_OBJECT]
-    expected = predicted_endings(paths, put_of(hop))
+    expected = predicted_endings(paths, put_of(hop), length)
     endings = expected
     if dest and (hop[c.CHANNEL] or hop[c.ROUTE_SOURCE] == RouteSource.RECORDED):
-        endings = predicted_endings(paths, Put(qmgr, queue, dest))
+        endings = predicted_endings(paths, Put(qmgr, queue, dest), length)
         default = paths.network.queue(dest, queue).get(c.DEFBIND)
         is_unbound = bind == Bind.NOT_FIXED or (bind, default) == (Bind.AS_Q_DEF, DefBind.NOTFIXED)
         # Only a bound message is addressed to the gateway, where its alias then fails.
@@ -269,7 +271,7 @@ def _ending_beyond(paths: Paths, hop: Row, bind: str | None) -> Ending:
         is_outdated = is_unbound and endings[0] not in expected
         is_down = endings[0].qmgr == qmgr and endings[0].cause == "CHANNEL_DOWN"
         if is_alias or (is_outdated and is_down) or endings[0].disposition == Disposition.REFUSED:
-            endings = predicted_endings(paths, Put(dest, queue, via=Via.CLUSTER.value))
+            endings = predicted_endings(paths, Put(dest, queue, via=Via.CLUSTER.value), length)
         elif is_outdated and (endings[0].reason, endings[0].object) == (
             Reason.PUT_INHIBITED,
             queue,

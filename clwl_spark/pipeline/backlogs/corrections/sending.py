@@ -33,15 +33,17 @@ from clwl_spark.tables.backlogs import (
 from clwl_spark.tables.hops import AT_QMGR, COPIES, ENDING_ID, ENDS, HAPPENS, HOP, SUBSCRIPTION
 
 
-def sent_by(path: Path, crossings: Sequence[Crossing], paths_of: OpenPaths) -> Path:
+def sent_by(path: Path, crossings: Sequence[Crossing], length: int, paths_of: OpenPaths) -> Path:
     """Return a path whose waits end with some crossings; the same path if none does."""
     for crossing in crossings:
         for wait in filter(crossing.ends, path.waits):
-            path = replace(path, rows=_after_sending(path, wait, crossing.until, paths_of))
+            path = replace(path, rows=_after_sending(path, wait, crossing.until, length, paths_of))
     return path
 
 
-def _after_sending(path: Path, wait: Row, until: int, paths_of: OpenPaths) -> list[Row]:
+def _after_sending(
+    path: Path, wait: Row, until: int, length: int, paths_of: OpenPaths
+) -> list[Row]:
     delay: Row = dict.fromkeys(DELAY)
     delayed_until = until or wait[DELAYED_UNTIL]
     if delayed_until:
@@ -58,7 +60,9 @@ def _after_sending(path: Path, wait: Row, until: int, paths_of: OpenPaths) -> li
             reached_at = delayed_until if row[HOP] > wait[HOP] else row[REACHED_AT]
             rows.append(row | delay | {REACHED_AT: reached_at})
         else:
-            onward = _onward(path, row, wait, paths_of(wait[ROUTED_UNDER]), delayed_until)
+            paths = paths_of(wait[ROUTED_UNDER])
+            first, *later = _onward(path, row, wait, length, paths)
+            onward = [first, *(hop | {REACHED_AT: delayed_until} for hop in later)]
             rows += [hop | delay for hop in onward]
             fails = has_failure(rows[-1][ENDINGS])
     if until:
@@ -77,24 +81,24 @@ def _depends_on(row: Row, wait: Row) -> bool:
     return bool(row.get(DELAYED_UNTIL) == wait[LEFT_AT] and (is_same_hop or row[HOP] > wait[HOP]))
 
 
-def _onward(path: Path, hop: Row, wait: Row, paths: Paths, reached_at: int | None) -> Iterator[Row]:
+def _onward(path: Path, hop: Row, wait: Row, length: int, paths: Paths) -> Iterator[Row]:
     """Yield a waiting hop as it is once its channel has sent, and the hops after it."""
     later = [] if path.has_copies else path.route[len(path.hops) :]
     if not later:
         copies = [copy for copy in hop[ENDINGS] if copy[COPIES]]
-        endings = [ending_row(_beyond(paths, hop, wait, copy), copy) for copy in copies]
+        endings = [ending_row(_beyond(paths, hop, wait, copy, length), copy) for copy in copies]
         yield with_endings(hop, endings)
         return
 
     yield with_endings(hop, [])
     channel = wait[WAIT_CHANNEL]
     for following in later:
-        row = following | {HAPPENS: True, REACHED_AT: reached_at}
-        possible = predicted_endings(paths, put_of(row))
+        row = following | {HAPPENS: True}
+        possible = predicted_endings(paths, put_of(row), length)
         here = [ending for ending in possible if ending.qmgr == row[AT_QMGR]]
         stops = [ending for ending in here if ending.is_harm and _is_on_route(ending, row)]
         if stops or following is later[-1]:
-            ending = _by_channel(paths, (stops or here or possible)[0], channel)
+            ending = _by_channel(paths, (stops or here or possible)[0], channel, length)
             yield with_endings(row, [ending_row(ending)])
             return
         yield row
@@ -105,7 +109,7 @@ def _is_on_route(ending: Ending, hop: Row) -> bool:
     return ending.disposition != Disposition.WAITING or hop[c.CHANNEL] in (None, ending.channel)
 
 
-def _beyond(paths: Paths, hop: Row, wait: Row, copy: Row) -> Ending:
+def _beyond(paths: Paths, hop: Row, wait: Row, copy: Row, length: int) -> Ending:
     """Predict the end of a message, or of a subscriber's copy, that has no later hops."""
     qmgr = wait[NEXT_QMGR]
     put = Put(qmgr, hop[c.DEST_OBJECT], hop[c.DEST_QMGR])
@@ -114,12 +118,12 @@ def _beyond(paths: Paths, hop: Row, wait: Row, copy: Row) -> Ending:
         subscription = paths.network.row(SUBSCRIPTIONS, qmgr, c.SUB_NAME, copy[SUBSCRIPTION] or "")
         if subscription.get(c.DEST):
             put = Put(qmgr, subscription[c.DEST], subscription[c.DEST_QMGR] or "")
-    worst = max(predicted_endings(paths, put), key=lambda ending: ending.is_harm)
-    return _by_channel(paths, worst, wait[WAIT_CHANNEL])
+    worst = max(predicted_endings(paths, put, length), key=lambda ending: ending.is_harm)
+    return _by_channel(paths, worst, wait[WAIT_CHANNEL], length)
 
 
-def _by_channel(paths: Paths, ending: Ending, channel: str) -> Ending:
+def _by_channel(paths: Paths, ending: Ending, channel: str, length: int) -> Ending:
     """A channel cannot pass a refusal on to the application."""
     if ending.disposition == Disposition.REFUSED:
-        ending = channel_fallback(paths.network, ending.qmgr, channel, 0).applied_to(ending)
+        ending = channel_fallback(paths.network, ending.qmgr, channel, length).applied_to(ending)
     return at_root(paths.network, ending)
