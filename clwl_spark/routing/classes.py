@@ -39,6 +39,7 @@ from clwl_spark.routing.plan_maker import index_requests
 from clwl_spark.routing.state import as_tuples, table_from_tuples
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import distinct_rows, to_arrow
+from clwl_spark.spark.materialize import persisted
 from clwl_spark.tables import ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import ENDING_COLUMNS
@@ -102,6 +103,12 @@ def collect_puts(counted: DataFrame, source: TableSource, rules: RuleSet) -> Dis
     rows = to_arrow(counted.limit(ROWS_AT_ONCE))
     if rows.num_rows < ROWS_AT_ONCE:
         return combine_puts(lambda: [rows], source, rules)
+    # Caching would slow the usual batch down, but here it saves a scan of all messages.
+    with persisted(counted) as cached:
+        return _collect_by_class(cached, source, rules)
+
+
+def _collect_by_class(counted: DataFrame, source: TableSource, rules: RuleSet) -> DistinctPuts:
     snapshots = [x for (x,) in distinct_rows(counted, c.SNAPSHOT_ID)]
     classes = NameClasses.read(source, snapshots, rules.semantics.dynamic_prefixes)
 
