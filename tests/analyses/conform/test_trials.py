@@ -26,7 +26,7 @@ QUEUES = {"ALL": "ABC", "AB": "AB", "BC": "BC", "A": "A"}
 
 
 class Trial(NamedTuple):
-    """`known` changes the estate, and `fault` only the real one. A key is a host or `defbind`."""
+    """`known` changes the estate, and `fault` only the real one. A key is a host or attribute."""
 
     puts: str
     known: dict | None = None
@@ -39,6 +39,7 @@ class Trial(NamedTuple):
     knows_bind: bool = True
     size: int = 1200
     per_handle: int = 9999
+    opened_before_trace: int = 0
 
 
 def weights(*values):
@@ -47,6 +48,7 @@ def weights(*values):
 
 HEAVY, EVEN, OPEN = weights(60, 30, 30), weights(30, 30, 30), {"defbind": "OPEN"}
 SUSPENDED, PREFERRED = {"B": {"suspended": True}}, {"C": {"clwlprty": 1}}
+ANY = {"clwluseq": "ANY"}
 SHARED, GATEWAY = "S:ALL S:ALL S:BC", "S:G T:G G:BC"
 TRIALS = {
     "shared": Trial(SHARED),
@@ -98,15 +100,20 @@ TRIALS = {
     "unknown option, one host": Trial(
         "S:ALL", None, PREFERRED, per_handle=20, knows_bind=False, size=500
     ),
+    "some options unknown": Trial("A:ALL", ANY, traced="A", opened_before_trace=300, size=400),
+    "some options unknown, all local": Trial(
+        "A:ALL", ANY, {"clwluseq": "LOCAL"}, traced="A", opened_before_trace=300, size=400
+    ),
 }
 
 
 def estate(cluster, changes):
     name, options = f"{cluster}.{{}}".format, {"defbind": changes.get("defbind", "NOTFIXED")}
+    local = options | {"clwluseq": changes.get("clwluseq", "QMGR")}
     return [
         *(qmgr(name(x)) for x in "STGHABC"),
         *(rcvr(name(x), cluster, **changes.get(x, {})) for x in "STGHABC"),
-        *(queue(name(y), name(f"Q{x}"), cluster, **options) for x in QUEUES for y in QUEUES[x]),
+        *(queue(name(y), name(f"Q{x}"), cluster, **local) for x in QUEUES for y in QUEUES[x]),
         *(
             alias(name(y), name(f"Q{x}"), name("QALL"), cluster=cluster, **options)
             for x in ("G", "GH")
@@ -140,15 +147,9 @@ def recorded_day(cluster, trial):
         if number >= 50 and rng.random() < trial.kept:
             route = " ".join("{at_qmgr}>{dest_qmgr}".format_map(x) for x in hops)
             put = puts[number] | {"recorded_route": route, "recorded_qmgr": hops[0]["dest_qmgr"]}
-            yield (
-                put
-                | (
-                    {}
-                    if trial.knows_bind
-                    else {"bind": None, "open_id": number // trial.per_handle}
-                ),
-                hops[0],
-            )
+            if not trial.knows_bind or number < trial.opened_before_trace:
+                put |= {"bind": None, "open_id": number // trial.per_handle}
+            yield put, hops[0]
 
 
 def recorded_lake(spark, folder, trials):
