@@ -123,9 +123,11 @@ def test_the_site_shows_no_backslash_before_a_bar_in_code():
     assert HOOKS["with_plain_bars"](r"| `a\|b` c\|d `e` |") == r"| `a|b` c\|d `e` |"
 
 
-def test_no_link_leads_into_source_code():
+def test_only_the_readme_links_to_source_code():
     link = re.compile(r"\]\((?:\.\./)*(?:clwl_spark|conf)/")
-    assert [x.name for x in WRITTEN if link.search(x.read_text(encoding="utf-8"))] == []
+    linking = [page for page in WRITTEN if link.search(page.read_text(encoding="utf-8"))]
+    assert linking == [ROOT / "README.md"]
+    assert {(ROOT / module).is_file() for module in HOOKS["linked_modules"]()} == {True}
 
 
 def test_every_page_is_in_the_navigation():
