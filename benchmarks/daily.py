@@ -126,14 +126,15 @@ def shifted(rows: pa.Table, days: int, puts: int) -> pa.Table:
     return pa.table([*map(shift, rows.column_names)], schema=rows.schema)
 
 
-def measure(lake: Path, days: int) -> dict[str, float]:
-    """Time both commands on a copy of a lake. The CPU time leaves out routing workers."""
+def measure(lake: Path, days: int, engine: str) -> dict[str, float]:
+    """Time both commands on a copy of a lake. The CPU time leaves out workers and the JVM."""
     copy, last = fresh_copy(lake), name_of(days - 1)
     commands = {"route": [f"--hops={HOPS}"], "report": [f"--since={last}", f"--out={copy}/report"]}
+    common = [f"--lake={copy}", f"--engine={engine}"]
     before = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
     seconds = {
-        x: timed_process([*CLWL, x, *y, f"--lake={copy}"], reads_json=False).seconds
-        for x, y in commands.items()
+        command: timed_process([*CLWL, command, *arguments, *common], reads_json=False).seconds
+        for command, arguments in commands.items()
     }
     cpu = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before
     return {**seconds, "seconds": sum(seconds.values()), "cpu_seconds": cpu}
@@ -147,6 +148,7 @@ def main() -> None:
     )
     parser.add_argument("--messages", type=int, default=30_000, help="per day")
     parser.add_argument("--runs", type=int, default=3, help="0 only builds the lakes")
+    parser.add_argument("--engine", choices=["embedded", "spark"], default="embedded")
     parser.add_argument("--work", type=Path, default=WORK, help="keeps the lakes")
     options = parser.parse_args()
     folder = options.work.absolute() / f"daily-{options.messages}"
@@ -155,9 +157,9 @@ def main() -> None:
         build(missing, options.messages)
     runs = defaultdict(list)
     for days, lake in [*lakes.items()] * options.runs:
-        runs[days].append(measure(lake, days))
+        runs[days].append(measure(lake, days, options.engine))
     rows = [
-        {"days": days, "messages": options.messages}
+        {"engine": options.engine, "days": days, "messages": options.messages}
         | {x: round(statistics.median(y[x] for y in own), 2) for x in own[0]}
         for days, own in runs.items()
     ]

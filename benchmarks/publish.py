@@ -11,6 +11,7 @@ import re
 import statistics
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from importlib.metadata import version
+from operator import itemgetter
 from pathlib import Path
 from typing import Any, Final
 
@@ -24,7 +25,7 @@ README: Final = DOCS.parent / "README.md"
 
 FLOOR: Final = "pyarrow copy"
 IMPORT: Final = "import of PySpark's Connect client"
-WITH_HOPS: Final = "embedded, with two hops"
+WITH_HOPS: Final = "embedded, with `--hops 2`"
 IN_CATALOG: Final = "spark, in a catalog"
 ROUND_ROBIN: Final = "hand-written round-robin"
 BASELINES: Final = {
@@ -88,6 +89,7 @@ _HEADLINE: Final = (
 """The README's rows: a part of the figures, its program, and what that and its baseline do."""
 _CASE: Final = {
     "day_on_spark": ("messages", "source", "day"),
+    "daily": ("engine", "days", "messages"),
     "timings": ("messages", "program"),
     "scale_out": ("engine", "messages", "busy", "partitions"),
 }
@@ -336,14 +338,19 @@ def _growth(rows: Sequence[Row]) -> list[Row]:
 
 
 def _daily(rows: Sequence[Row]) -> list[Row]:
-    return [
-        {
-            "Lake": f"{x['days']} days of {x['messages']:,} messages",
-            "CPU time to route one day with hops and report on it": f"{x['cpu_seconds']:.1f} s",
-            "Compared": f"{x['cpu_seconds'] / rows[0]['cpu_seconds']:.2f}",
-        }
-        for x in rows
-    ]
+    table: list[Row] = []
+    youngest: dict[str, float] = {}
+    for row in sorted(rows, key=itemgetter("engine", "days")):
+        baseline = youngest.setdefault(row["engine"], row["seconds"])
+        table.append(
+            {
+                "Engine": row["engine"],
+                "Lake": f"{row['days']} days of {row['messages']:,} messages",
+                "Time to route one day with hops and report on it": f"{row['seconds']:.1f} s",
+                "Ratio": f"{row['seconds'] / baseline:.2f}",
+            }
+        )
+    return table
 
 
 def _only(*columns: str) -> Callable[[Sequence[Row]], list[Row]]:
