@@ -13,6 +13,7 @@ import pytest
 import structlog
 from killed_lakes import Killed
 from pyspark.sql import SparkSession
+from seed import SEED
 from tiers import TIERS, runs_in
 from week_lakes import copy_week_lake
 from xdist.remote import Producer
@@ -133,6 +134,11 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     tier = config.getoption("tier")
     config.hook.pytest_deselected(items=[x for x in items if not runs_in(x, tier)])
     items[:] = sorted((x for x in items if runs_in(x, tier)), key=_order)
+
+
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """Show the seed with every failure, so that a random test can be repeated."""
+    item.add_report_section("setup", "seed", f"CLWL_SEED={SEED}")
 
 
 def pytest_configure() -> None:

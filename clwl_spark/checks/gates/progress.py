@@ -50,6 +50,7 @@ GROUP BY 1, 2
 def miscounted_messages(counts: Counts) -> DataFrame:
     """Return each sender and day whose endings do not add up to its messages.
 
+    The counts need a grain of a day or less.
     A row without a sender means that the counts as a whole differ from the table `outcomes`.
     """
     with open_views(counts, [_TOTALS]) as views:

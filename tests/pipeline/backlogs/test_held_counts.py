@@ -25,6 +25,7 @@ from clwl_spark.store.marks import current_versions, read_mark, write_mark
 from clwl_spark.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.tables import COUNT_MARKS, PATH_COUNTS
 from clwl_spark.tables.backlogs import HELD_COUNTS, HELD_MARKS
+from clwl_spark.tables.timestamps import DAY
 from clwl_spark.time_options import TimeSpan
 
 pytestmark = pytest.mark.core
@@ -166,5 +167,5 @@ def test_random_clusters_pass_the_gate(spark, tmp_path):
     world.append("messages", [row for batch in world.batches() for row in world.batch(batch)])
     route_with_hops(world.lake, RouteOptions(), 3)
     assert world.lake.count(HELD_COUNTS.name)
-    for counts in (read_counts(world.lake), Counts.of_detail(world.lake)):
+    for counts in (read_counts(world.lake, DAY), Counts.of_detail(world.lake)):
         assert miscounted_messages(counts).collect() == []
