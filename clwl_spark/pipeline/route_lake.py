@@ -238,7 +238,8 @@ def lake_route_options(context: Context) -> RouteOptions:
 
 def prepare_snapshots(context: Context) -> list[str]:
     """Apply the events that no earlier command has, and then call `require_checked`."""
-    apply_events(context)
+    with run.explaining_failures(context.lake):  # This can be a run's first write.
+        apply_events(context)
     return require_checked(context)
 
 

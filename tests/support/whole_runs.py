@@ -70,7 +70,7 @@ def complains(done: subprocess.CompletedProcess[str], exit_code: int, *words: st
     assert done.stderr.count("\n") == 1, done.stderr
     assert "Traceback" not in done.stderr
     for word in words:
-        assert word in done.stderr
+        assert word in done.stderr, done.stderr
 
 
 def goes_on(killed: Killed, world: World, **how: object) -> None:
