@@ -60,7 +60,7 @@ from clwl_spark.rules.exit import load_exit
 from clwl_spark.snapshots.catalog import SnapshotCatalog, lake_semantics, snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource, select_rows
 from clwl_spark.spark.embedded import queries_released
-from clwl_spark.spark.frames import is_known_empty, to_arrow
+from clwl_spark.spark.frames import frame_from_rows, is_known_empty, to_arrow
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.lookups import read_referenced
@@ -89,6 +89,7 @@ from clwl_spark.tables.backlogs import (
     HELD_PATHS,
     HELD_TABLES,
     LEFT_AT,
+    NO_OTHER_ROUTE,
     PART,
     PREDICTED_PATH_ID,
     REACHED_AT,
@@ -97,7 +98,15 @@ from clwl_spark.tables.backlogs import (
     WAIT_END,
     Part,
 )
-from clwl_spark.tables.counts import BUCKET, FIRST_PUT, LAST_PUT, LENGTH_CLASS, PATH_ID, WEIGHT
+from clwl_spark.tables.counts import (
+    BUCKET,
+    FIRST_PUT,
+    LAST_PUT,
+    LENGTH_CLASS,
+    PATH_ID,
+    STEP,
+    WEIGHT,
+)
 from clwl_spark.tables.hops import ENDING_ID, HOP
 from clwl_spark.tables.loading import AT
 from clwl_spark.tables.timestamps import DAY, FIRST, from_epoch_micros
@@ -502,10 +511,23 @@ def _store_paths(lake: Lake, rows: Sequence[Row]) -> None:
 
     table = HELD_PATHS.name
     snapshots = sorted({row[c.SNAPSHOT_ID] for row in rows})
-    stored = lake.in_memory(table, c.SNAPSHOT_ID, snapshots, names=[HELD_PATH_ID])
+    names = [HELD_PATH_ID, STEP, NO_OTHER_ROUTE]
+    stored = lake.in_memory(table, c.SNAPSHOT_ID, snapshots, names=names)
     stored_ids = set(stored[HELD_PATH_ID].to_pylist())
     new_rows = [row for row in rows if row[HELD_PATH_ID] not in stored_ids]
     lake.append(table, pa.Table.from_pylist(new_rows, lake.arrow_schema(table)))
+
+    # The ID does not cover the explanation, which a stored path can lack.
+    explanations = {
+        (row[HELD_PATH_ID], row[STEP]): row[NO_OTHER_ROUTE]
+        for row in rows
+        if row[HELD_PATH_ID] in stored_ids and row.get(NO_OTHER_ROUTE)
+    }
+    changed = {(*key, text) for key, text in explanations.items()} - set(as_tuples(stored))
+    if changed:
+        schema = f"{HELD_PATH_ID} bigint, {STEP} int, {NO_OTHER_ROUTE} string"
+        updates = frame_from_rows(lake.spark, sorted(changed), schema)
+        lake.update(table, updates, {HELD_PATH_ID: HELD_PATH_ID, STEP: STEP})
 
 
 def _count(

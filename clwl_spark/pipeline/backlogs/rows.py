@@ -100,7 +100,8 @@ def numbered_rows(rows: Sequence[Row], first: Row) -> list[Row]:
     shared = {name: first[name] for name in (c.QMGR, c.SNAPSHOT_ID, j.FIRST_PLAN_ID)}
     shared |= {first_name: first[name] for name, first_name in b.FIRST_NAMES.items()}
     rows = [row | shared for row in rows]
-    names = b.HELD_PATHS.names[2:]
+    # With the explanation in it, the waits that 1.4.0 stored would get new IDs, and seem changed.
+    names = [name for name in b.HELD_PATHS.names[2:] if name != b.NO_OTHER_ROUTE]
     path_id = spark_hash([repr([[str(row.get(name)) for name in names] for row in rows])])
     return [row | {b.HELD_PATH_ID: path_id, STEP: step} for step, row in enumerate(rows, 1)]
 
