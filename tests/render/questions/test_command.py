@@ -56,8 +56,8 @@ def test_sql_is_printed_as_it_is(capsys):
     assert document(capsys, "moved-traffic", "--sql") == {"sql": shown}
     assert clwl_ask("--sql", "--lake", "s3://b/lake") == 0
     shown = capsys.readouterr().out
-    assert shown.count("delta_scan('s3://b/lake/") == 20
-    assert shown.count("CREATE OR REPLACE TEMP VIEW") == 20 + len(all_views())
+    assert shown.count("delta_scan('s3://b/lake/") == 21
+    assert shown.count("CREATE OR REPLACE TEMP VIEW") == 21 + len(all_views())
 
 
 @pytest.mark.parametrize(
