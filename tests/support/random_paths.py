@@ -75,11 +75,14 @@ class _Paths:
 
     def set_queues(self) -> None:
         """Make some of the existing local queues shared, and let some stream."""
+        # A queue's rows can differ in `usage`, but it cannot be shared in only some clusters.
+        dispositions = {}
 
         def draw(row: Row) -> Row:
             if row["qtype"] != "QLOCAL" or row["usage"] == "XMITQ":
                 return {}
             shared = {"qsgdisp": "SHARED"} if self.rng.random() < 0.2 else {}
+            shared = dispositions.setdefault((row["qmgr"], row["queue"]), shared)
             return shared | (self._streaming() if self.rng.random() < 0.2 else {})
 
         self._set("queues", ("qmgr", "queue", "qtype", "usage"), draw)
