@@ -61,6 +61,7 @@ def test_a_crossing_sends_only_the_earlier_messages_of_its_channel(lake, tmp_pat
     assert [row.delay_seconds // 60 for row in after_job(lake)] == [2875, 2870, 1381, 1280]
 
 
+@pytest.mark.core
 def test_a_message_that_a_crossing_sends_can_be_too_long_for_its_queue(lake, tmp_path):
     small = dict.fromkeys(("WEST", "EAST", "NORTH"), "ALTER QLOCAL(LOANS) MAXMSGL(1000)")
     Capture(5, DOWN, small).ingest(lake, tmp_path)

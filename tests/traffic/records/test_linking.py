@@ -284,7 +284,7 @@ def test_synthesize_says_why_it_generates_nothing(load, tmp_path):
     assert reason("Q")
 
 
-@pytest.mark.full
+@pytest.mark.core
 def test_a_recorded_failure_prevents_an_all_clear_on_its_own_day(spark, tmp_path):
     estate = write_estate(tmp_path, "DEFINE QLOCAL(DLQ)\nALTER QMGR DEADQ(DLQ)")
     dead = {"object_name": "DLQ", "dest_object": "DLQ", "inbound": "TO.H", "sender": "G"}
