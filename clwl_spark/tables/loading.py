@@ -183,11 +183,12 @@ _CALL: Final = (
 )
 PENDING_PUTS: Final = Table(
     "pending_puts",
-    "One row per traced put whose unit of work does not end in the same file",
+    "One row per traced put that its own file does not commit. If that file backs it out, "
+    "connection_id is null",
     (
         *(replace(column, key=False) for column in MESSAGES.columns if column.name != c.PUT_SEQ),
         *_CALL,
-        boolean(IS_BACKED_OUT, "True if another file backs it out, so that it is not a message"),
+        boolean(IS_BACKED_OUT, "True if it was backed out, so that it is not a message"),
         text(c.SOURCE, "Source of the record"),
     ),
 )

@@ -17,13 +17,12 @@ from pyspark.sql import functions as F
 
 from clwl_spark.pipeline.ledger.staleness import changing_messages
 from clwl_spark.rows import Row
-from clwl_spark.spark.frames import to_arrow
+from clwl_spark.spark.frames import frame_from_arrow, to_arrow
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
     MESSAGES,
     OBSERVED_ROUTES,
     PENDING_PUTS,
-    REPEATED_PUTS,
     SIGHTINGS,
     UNIT_ENDS,
     Table,
@@ -41,26 +40,29 @@ from clwl_spark.traffic.linking.handles import stored_opens, with_opens
 from clwl_spark.traffic.linking.link import link_loads
 from clwl_spark.traffic.linking.matching import own_hops
 from clwl_spark.traffic.linking.stored import add_messages, update_rows
-from clwl_spark.traffic.overlap import IDENTITY
+from clwl_spark.traffic.listed_backouts import LEAVING, remove_listed_puts
+from clwl_spark.traffic.overlap import IDENTITY, backed_out_puts
 from clwl_spark.traffic.record_files import is_in_lake
 from clwl_spark.traffic.records.trace_puts import as_rows_of
 from clwl_spark.traffic.spool import with_columns
 
 _TABLES: Final = (OBSERVED_ROUTES, SIGHTINGS, MESSAGES)
-_LEAVING: Final = "backed-out"
-"""The load_id of the rows that are about to be deleted."""
 _position = itemgetter(*CALL_ORDER)
 _identity = itemgetter(*IDENTITY)
 
 
-def apply_backouts(lake: Lake) -> None:
+def apply_backouts(lake: Lake, new_loads: Sequence[str] = ()) -> None:
     """Remove the stored puts that were backed out, and restore those that no longer are."""
     if not (lake.exists(PENDING_PUTS.name) and lake.exists(UNIT_ENDS.name)):
         return
     changed = _changed_puts(lake)
-    if not changed.num_rows:
-        return
+    if changed.num_rows:
+        _apply_changes(lake, changed)
+    if new_loads:
+        remove_listed_puts(lake, backed_out_puts(lake).where(F.col(LOAD_ID).isin(*new_loads)))
 
+
+def _apply_changes(lake: Lake, changed: pa.Table) -> None:
     tables = [table for table in _TABLES if lake.exists(table.name)]
     lake.check_writable([table.name for table in tables], deletes=True)
     lake.create(tables)
@@ -90,16 +92,9 @@ def _changed_puts(lake: Lake) -> pa.Table:
     for end in sorted(to_arrow(ends).to_pylist(), key=_position):
         ends_of[end[CONNECTION_ID]].append(end)
 
-    # Deleting a put that a table of puts lists too would lose it when the trace is unloaded.
-    repeats = lake.read_or_empty(REPEATED_PUTS.name)
-    repeats = repeats.where(F.isnull(c.RECORDED_QMGR) & F.isnull(c.RECORDED_CONTEXT))
-    repeats = repeats.join(affected.select(*IDENTITY), list(IDENTITY), "left_semi")
-    repeats = repeats.join(pending.select(LOAD_ID), LOAD_ID, "left_anti")
-    listed = set(map(_identity, to_arrow(repeats).to_pylist()))
-
     changed = {}
     for put in puts:
-        is_gone = _is_backed_out(put, ends_of[put[CONNECTION_ID]]) and _identity(put) not in listed
+        is_gone = _is_backed_out(put, ends_of[put[CONNECTION_ID]])
         if is_gone != put[IS_BACKED_OUT]:
             changed[_identity(put)] = put | {IS_BACKED_OUT: is_gone}
     return pa.Table.from_pylist(list(changed.values()), schema)
@@ -113,12 +108,13 @@ def _is_backed_out(put: Row, ends: Sequence[Row]) -> bool:
 def _remove(lake: Lake, puts: pa.Table, tables: Sequence[Table]) -> None:
     if not puts.num_rows:
         return
-    marked = with_columns(puts.select(IDENTITY), {LOAD_ID: pa.repeat(_LEAVING, puts.num_rows)})
+    remove_listed_puts(lake, frame_from_arrow(lake.spark, puts.select(IDENTITY)))
+    marked = with_columns(puts.select(IDENTITY), {LOAD_ID: pa.repeat(LEAVING, puts.num_rows)})
     for table in tables:
         update_rows(lake, table, marked, IDENTITY)
-    link_loads(lake, [_LEAVING], are_leaving=True)
+    link_loads(lake, [LEAVING], are_leaving=True)
     for table in tables:
-        lake.delete(table.name, LOAD_ID, _LEAVING)
+        lake.delete(table.name, LOAD_ID, LEAVING)
 
 
 def _restore(lake: Lake, puts: pa.Table) -> None:

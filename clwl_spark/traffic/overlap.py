@@ -2,7 +2,8 @@
 
 A put is identified by its queue manager, time, object and message ID. `rewrites` compares the rows
 without. Equal rows within one load are separate puts, because an application can reuse an ID, so
-copies are counted: if the lake has two and a load has three, one is new.
+copies are counted: if the lake has two and a load has three, one is new. A traced put that was
+backed out counts as a copy, so that a table of puts does not turn it into a message.
 
 The lake's files from before the load's period are not read. Files are checked with Arrow in this
 process, and a DataFrame is checked on its cluster.
@@ -10,6 +11,7 @@ process, and a DataFrame is checked on its cluster.
 
 from collections.abc import Iterator, Sequence
 from datetime import datetime
+from functools import reduce
 from typing import Final
 
 import numpy as np
@@ -21,10 +23,10 @@ from pyspark.sql import functions as F
 
 from clwl_spark.spark.materialize import checkpoint, collect_in_parts
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import MESSAGES
+from clwl_spark.tables import MESSAGES, PENDING_PUTS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.loading import COPIES, LINE, LOAD_ID
-from clwl_spark.tables.timestamps import to_epoch_micros
+from clwl_spark.tables.loading import COPIES, IS_BACKED_OUT, LINE, LOAD_ID
+from clwl_spark.tables.timestamps import FIRST, to_epoch_micros
 from clwl_spark.traffic.model import LoadFile
 from clwl_spark.traffic.spool import (
     Gatherer,
@@ -64,7 +66,9 @@ def skip_repeats(lake: Lake, files: Sequence[LoadFile]) -> int:
             lake, MESSAGES.name, (*IDENTITY, LOAD_ID), (period["min"], period["max"])
         ),
     )
-    if not stored.num_rows and len(sources) == 1:
+    backed_out = _read_backed_out(lake, files, to_epoch_micros(period["min"]))
+    known = pa.concat_tables([stored.select(IDENTITY), *backed_out])
+    if not known.num_rows and len(sources) == 1:
         return 0
     earlier = stored.filter(pc.is_in(stored[LOAD_ID], own_loads))
     before = [
@@ -72,12 +76,29 @@ def skip_repeats(lake: Lake, files: Sequence[LoadFile]) -> int:
         for x in sources
     ]
     whole = [pa.concat_tables([x.select(IDENTITY), y]) for x, y in zip(before, keys, strict=True)]
-    copies = _copies_of_repeats([stored.select(IDENTITY), *whole])[1:]
+    copies = _copies_of_repeats([known, *whole])[1:]
     return sum(
         file.skip_puts(counts[old.num_rows :])
         for file, counts, old in zip(sources, copies, before, strict=True)
         if file.fields
     )
+
+
+def backed_out_puts(lake: Lake, since: int = FIRST) -> DataFrame:
+    """Return the backed-out rows of `pending_puts` from a put time on that have a message ID."""
+    puts = lake.read(PENDING_PUTS.name).where(F.col(IS_BACKED_OUT) & has_message_id())
+    return puts.where(F.col(c.PUT_TIME) >= F.timestamp_micros(F.lit(since)))
+
+
+def _read_backed_out(lake: Lake, files: Sequence[LoadFile], since: int) -> Iterator[pa.Table]:
+    """Yield the IDENTITY of the puts that stored traces, or some new files, back out."""
+    schema = MESSAGES.arrow(IDENTITY)
+    if lake.exists(PENDING_PUTS.name):
+        yield from collect_in_parts(backed_out_puts(lake, since).select(*IDENTITY), schema)
+    for file in files:
+        if PENDING_PUTS.name in file.rows:
+            puts = file.rows[PENDING_PUTS.name].filter(pc.field(IS_BACKED_OUT))
+            yield puts.select(IDENTITY).cast(schema)
 
 
 def has_message_id() -> Column:
@@ -102,10 +123,15 @@ def mark_repeats(
         period: the first and last microsecond of the puts that have a message ID.
         earlier_loads: loads of the same source table, whose rows do not count as earlier copies.
     """
-    if not lake.exists(MESSAGES.name):
+    known = []
+    if lake.exists(MESSAGES.name):
+        known.append(lake.read_from(MESSAGES.name, {c.PUT_TIME: period[0]}))
+    if lake.exists(PENDING_PUTS.name):
+        known.append(backed_out_puts(lake, period[0]))
+    if not known:
         return None
+    stored = reduce(DataFrame.union, (rows.select(*IDENTITY, LOAD_ID) for rows in known))
     in_period = F.col(c.PUT_TIME).between(*(F.timestamp_micros(F.lit(x)) for x in period))
-    stored = lake.read_from(MESSAGES.name, {c.PUT_TIME: period[0]})
     stored = stored.where(in_period & has_message_id())
     stored = stored.where(~F.col(LOAD_ID).eqNullSafe(load_id))  # A killed attempt wrote those.
     if stored.isEmpty():

@@ -45,6 +45,8 @@ from clwl_spark.traffic.delta_tables import separate_delta_tables, version_hashe
 from clwl_spark.traffic.identity import identifying_bytes
 from clwl_spark.traffic.ledger import current_loads, prefix_hashes
 from clwl_spark.traffic.linking.link import link_loads
+from clwl_spark.traffic.listed_backouts import restore_listed_puts
+from clwl_spark.traffic.model import OF_UNITS
 from clwl_spark.traffic.numbering import PREFIXED
 from clwl_spark.traffic.overlap import IDENTITY
 from clwl_spark.traffic.problems import Problems
@@ -139,11 +141,12 @@ def _unload_rows(
             if first is None
             else changing_messages(lake, from_epoch_micros(first), reason)
         ):
+            restore_listed_puts(lake, without_heir)
             _remove_rows(lake, ids, staying if replaced else None, heirs)
         apply_backouts(lake)
         problems.delete(problems.of_loads(ids))
         _mark_unloaded(lake, rows, others)
-        if any(row[c.TABLE] in (SIGHTINGS.name, UNIT_ENDS.name) for row in rows):
+        if any(row[c.TABLE] in (SIGHTINGS.name, *OF_UNITS) for row in rows):
             needs_restate |= bool(stale_causes(lake))
         needs_restate = needs_restate or bool(unapplied_records(lake))
     unchanged = sorted({x[c.TABLE] for x in rows if x[t.ROWS]} - {*WITH_LOAD_ID})

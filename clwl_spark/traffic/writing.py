@@ -260,7 +260,7 @@ def _link_written(lake: Lake, files: Sequence[LoadFile]) -> None:
     if large:
         link_loads(lake, large)
     if any(name in OF_UNITS for file in files for name in file.rows):
-        apply_backouts(lake)
+        apply_backouts(lake, [file.load_id for file in files])
 
 
 def finish_killed_loads(lake: Lake) -> None:
@@ -276,7 +276,7 @@ def finish_killed_loads(lake: Lake) -> None:
     if records.num_rows:
         prefer_records(lake, records.cast(lake.arrow_schema(REPEATED_PUTS.name)))
     link_loads(lake, load_ids)
-    apply_backouts(lake)
+    apply_backouts(lake, load_ids)
     lake.create([LOADS])
     _write_loads(lake, [{**load, c.LOADED_AT: datetime.now(UTC)} for load in written])
 

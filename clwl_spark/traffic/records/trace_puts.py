@@ -28,7 +28,7 @@ from clwl_spark.tables import (
     Table,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.loading import HANDLE_ID, IS_BACKED_OUT, OPENED_AT, RESOLVED
+from clwl_spark.tables.loading import CONNECTION_ID, HANDLE_ID, IS_BACKED_OUT, OPENED_AT, RESOLVED
 from clwl_spark.tables.normalize.spellings import OF_PUT1
 from clwl_spark.traffic.records import operations as o
 from clwl_spark.traffic.records.operations import (
@@ -347,14 +347,17 @@ class _TraceCollector:
         self._add_units(start, part)
 
     def _add_units(self, start: int, part: pa.Table) -> None:
-        """Collect the puts that other files can back out, and the calls that decide theirs."""
+        """Collect the puts that are not committed, and the calls that decide other files' puts."""
         units = self._handles.units
         own = slice(start, start + part.num_rows)
-        pending = np.flatnonzero(units.is_pending[own] & ~part[o.BY_SENDER].to_numpy())
+        is_uncommitted = units.is_pending[own] | units.is_backed_out[own]
+        pending = np.flatnonzero(is_uncommitted & ~part[o.BY_SENDER].to_numpy())
         if len(pending):
             puts = part.take(pending)
             rows, _ = self._with_opens(puts, start + pending)
             state = {IS_BACKED_OUT: units.is_backed_out[start + pending], **call_positions(puts)}
+            is_decided = ~units.is_pending[start + pending]
+            state[CONNECTION_ID] = pa.array(state[CONNECTION_ID], mask=is_decided)
             rows = with_columns(self._with_source(rows), state)
             rows = rows.filter(rows[c.OBJECT_NAME].is_valid())
             stored = as_rows_of(PENDING_PUTS, rows)

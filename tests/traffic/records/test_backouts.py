@@ -1,6 +1,7 @@
 """A unit of work can end in another file than its puts."""
 
 import json
+from datetime import timedelta
 
 import pytest
 from outage_estate import Capture, at
@@ -81,3 +82,69 @@ def test_the_job_restates_a_day_after_a_backout(lake, trace, tmp_path):
     assert evidence(*backouts) == ["predicted"]
     assert lake.unload(backouts).needs_restate
     assert evidence() == ["confirmed", "predicted"]
+
+
+@pytest.fixture
+def application_log(tmp_path):
+    """A table of the puts 1 to 3. The application does not know which were backed out."""
+    lines = ["qmgr,object_name,put_time,message_id"]
+    for number in (1, 2, 3):
+        time = at(10) + timedelta(milliseconds=number)
+        lines.append(f"GATE,LOANS,{time.isoformat()},{number:048X}")
+    file = tmp_path / "puts.csv"
+    file.write_text("\n".join(lines) + "\n")
+    return file
+
+
+@pytest.mark.parametrize(
+    "loads",
+    [
+        pytest.param("log whole", marks=pytest.mark.core),
+        pytest.param("whole log", marks=pytest.mark.full),
+        pytest.param("whole+log", marks=pytest.mark.full),
+        pytest.param("log puts backout", marks=pytest.mark.full),
+        pytest.param("backout log puts", marks=pytest.mark.full),
+        pytest.param("puts+backout log", marks=pytest.mark.full),
+    ],
+)
+def test_a_backout_outranks_a_table_that_lists_the_put(lake, trace, application_log, loads):
+    calls = [put(1), call("Cmit"), put(2)]
+    traces = {
+        "puts": trace(0, *calls),
+        "backout": trace(1, call("Back")),
+        "whole": trace(2, *calls, call("Back")),
+    }
+    files = traces | {"log": application_log}
+    for names in loads.split():
+        lake.load([files[name] for name in names.split("+")])
+    assert stored(lake) == [1, 3]
+
+    lake.unload([file for name, file in traces.items() if name in loads])
+    assert stored(lake) == [1, 2, 3]
+    assert lake.table("messages").select("put_seq").distinct().count() == 3
+    lake.unload(application_log)
+    assert stored(lake) == []
+
+
+@pytest.mark.full
+def test_a_dataframe_does_not_bring_back_a_backed_out_put(lake, trace, spark):
+    lake.load(trace(0, put(1), call("Back")))
+    rows = [
+        ("GATE", "LOANS", number, at(10) + timedelta(milliseconds=number), number.to_bytes(24))
+        for number in (1, 2)
+    ]
+    schema = "qmgr string, object_name string, put_seq long, put_time timestamp, message_id binary"
+    lake.load_frame(spark.createDataFrame(rows, schema))
+    assert stored(lake) == [2]
+
+
+@pytest.mark.full
+def test_the_job_restates_a_tables_day_after_a_backout(lake, trace, application_log, tmp_path):
+    Capture(0).ingest(lake, tmp_path)
+    lake.daily(records=[application_log])
+    backout = trace(0, put(2), call("Back"))
+    assert lake.daily(records=[backout]).to_json()["verdict"] == "ok"
+    assert stored(lake, "outcomes") == [1, 3]
+    assert lake.unload(backout).needs_restate
+    lake.daily()
+    assert stored(lake, "outcomes") == [1, 2, 3]
