@@ -79,6 +79,25 @@ def test_a_message_that_a_crossing_sends_can_be_too_long_for_its_queue(lake, tmp
     assert progress(lake, trace) == ["arrived_late", "failed", "arrived"]
 
 
+def test_a_released_message_meets_the_limits_of_a_snapshot_without_puts(lake, tmp_path):
+    lengths = {10: 1000, 11: 1001}
+    puts = [
+        put(minute, "DESK", "PINNED.WEST", msg_length=length) for minute, length in lengths.items()
+    ]
+    remote = {"GATE": "DEFINE QREMOTE(PINNED.WEST) RNAME(LOANS) RQMNAME(WEST) CLUSTER(FRONT)"}
+    small = {"WEST": "ALTER QLOCAL(LOANS) MAXMSGL(1000)"}
+    Capture(5, DOWN, remote).ingest(lake, tmp_path)
+    Capture(20, {"BANK.WEST": "RETRYING"}, remote | small).ingest(lake, tmp_path)
+    Capture(70, {"BANK.WEST": "RETRYING"}, remote).ingest(lake, tmp_path)
+    load(lake, tmp_path, puts)
+    calls = [
+        traced_put(1, 80, "GATE", "WEST", "LOANS"),
+        traced_put(1, 80, "WEST", "WEST", "LOANS", "GATE"),
+    ]
+    trace = write_trace(tmp_path / "trace.json", calls)
+    assert progress(lake, trace) == ["arrived_late", "failed", "arrived"]
+
+
 def test_records_decide_the_copies_of_a_publication(lake, tmp_path):
     new_id = b"AMQ GATE        " + bytes(range(8))
     calls = [

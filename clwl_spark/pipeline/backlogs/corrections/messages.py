@@ -118,7 +118,7 @@ def correct_messages(
     if not (days and paths.num_rows):
         return Corrected(held, None, [])
 
-    limits = _length_limits(lake, rule_set, paths)
+    limits = _length_limits(lake, rule_set, paths, None if crossed is None else held)
     parts = []
     path_rows: dict[Path, list[Row]] = {}
     for day in sorted(days):
@@ -150,9 +150,18 @@ def correct_messages(
     return Corrected(held, decided, list(distinct.values()))
 
 
-def _length_limits(lake: Lake, rule_set: RuleSet, paths: pa.Table) -> list[int]:
+def _length_limits(
+    lake: Lake, rule_set: RuleSet, paths: pa.Table, held: DataFrame | None
+) -> list[int]:
+    """Return the limits of the snapshots under which messages were put, or routed again."""
+    snapshots = set(paths[c.SNAPSHOT_ID].unique().to_pylist())
+    if held is not None:
+        steps = lake.read(HELD_PATHS.name)
+        steps = steps.join(held.select(HELD_PATH_ID), HELD_PATH_ID, "left_semi")
+        later = steps.select(ROUTED_UNDER).dropna().distinct()
+        snapshots.update(name for (name,) in later.collect())
     paths_of = paths_by_snapshot(lake, rule_set)
-    return HopReader(lake, paths_of).length_limits(paths[c.SNAPSHOT_ID].unique().to_pylist())
+    return HopReader(lake, paths_of).length_limits(sorted(snapshots))
 
 
 def _message_key() -> Column:
