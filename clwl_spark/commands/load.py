@@ -147,6 +147,7 @@ class LoadOptions(Options):
         from clwl_spark.snapshots.comparison import SNAPSHOT_TABLES
         from clwl_spark.snapshots.input_files import may_be_large
         from clwl_spark.tables import (
+            CLOSED_HANDLES,
             FETCHED_FILES,
             LOAD_PROBLEMS,
             LOAD_REJECTS,
@@ -157,7 +158,11 @@ class LoadOptions(Options):
         from clwl_spark.traffic.writing import LOADED_TABLES
 
         # `messages` is left out: it often belongs to a producer, and most loads do not write it.
-        ours = [x for x in (*LOADED_TABLES, OPEN_HANDLES.name) if x != MESSAGES.name]
+        ours = [
+            x
+            for x in (*LOADED_TABLES, OPEN_HANDLES.name, CLOSED_HANDLES.name)
+            if x != MESSAGES.name
+        ]
         tables = (
             *ours,
             LOADS.name,

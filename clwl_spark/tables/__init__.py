@@ -31,6 +31,7 @@ from clwl_spark.tables.hops import (
     XMITQ_LINKS,
 )
 from clwl_spark.tables.loading import (
+    CLOSED_HANDLES,
     CONFIG_EVENTS,
     COUNTER_READINGS,
     EVENT_MARKS,
@@ -101,6 +102,7 @@ __all__ = [
     "CAPTURE_TIMES",
     "CHANNEL_EVENTS",
     "CHANNEL_STATUS",
+    "CLOSED_HANDLES",
     "CLUSTER_CHANNELS",
     "CLUSTER_SENDERS",
     "CONFIG_EVENTS",
@@ -265,6 +267,7 @@ TABLES: Final[dict[str, Table]] = {
         OPEN_HANDLES,
         PENDING_PUTS,
         UNIT_ENDS,
+        CLOSED_HANDLES,
         OBSERVED_ROUTES,
         STATUS_EVENTS,
         CONFIG_EVENTS,

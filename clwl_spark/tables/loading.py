@@ -171,6 +171,20 @@ OPEN_HANDLES: Final = Table(
         ),
     ),
 )
+CLOSED_AT: Final = "closed_at"
+NEXT_OPEN_ID: Final = "next_open_id"
+CLOSED_HANDLES: Final = Table(
+    "closed_handles",
+    "One row per handle that a table of MQI calls closes: its last MQCLOSE in that load",
+    (
+        text(c.QMGR, "Queue manager of the call"),
+        Column(c.OPEN_ID, "bigint", "The handle, as the table gives it"),
+        text(c.OBJECT_NAME, "Object that the call names; null = any"),
+        Column(CLOSED_AT, "timestamp", "Time of the call"),
+        Column(NEXT_OPEN_ID, "bigint", "open_id of the handle's later puts"),
+        LOAD,
+    ),
+)
 CONNECTION_ID: Final = "connection_id"
 IS_BACKED_OUT: Final = "is_backed_out"
 CALL_SECOND: Final = "call_second"

@@ -28,7 +28,13 @@ from clwl_spark.tables.declare import from_arrow_schema
 from clwl_spark.tables.loading import LINE
 from clwl_spark.text import limits
 from clwl_spark.traffic.appended_rows import SourceTable
-from clwl_spark.traffic.closed_handles import CLOSE, close_mask, mark_closes, with_separate_opens
+from clwl_spark.traffic.closed_handles import (
+    CLOSE,
+    close_mask,
+    last_marked_closes,
+    mark_closes,
+    with_separate_opens,
+)
 from clwl_spark.traffic.delta_tables import hash_versions
 from clwl_spark.traffic.ledger import LoadedContents, NewPart
 from clwl_spark.traffic.model import QUOTED_VALUE, CountedFrame, FileOptions, LoadFile, LoadWarning
@@ -212,8 +218,9 @@ def _collect_converted(file: LoadFile, converted: DataFrame) -> None:
     puts = converted.where(F.col(LINE).isNotNull()).select(*MESSAGES.names, LINE)
     if totals["closes"]:
         is_close = F.col(c.OBJECT_TYPE).eqNullSafe(CLOSE)
-        puts = with_separate_opens(mark_closes(puts, is_close, LINE).where(~is_close))
-        puts = checkpoint(puts, on_disk=True)
+        calls = checkpoint(mark_closes(puts, is_close, LINE), on_disk=True)
+        file.closes = last_marked_closes(calls.where(is_close))
+        puts = with_separate_opens(calls.where(~is_close))
     file.frames[MESSAGES.name] = CountedFrame(puts, totals["puts"])
 
 

@@ -14,11 +14,13 @@ from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.loading import CLOSED_AT, NEXT_OPEN_ID
 from clwl_spark.traffic.spool import Mask, with_columns
 
 CLOSE: Final = "MQCLOSE"
 _CLOSED: Final = "closed"
 _HANDLE: Final = [c.QMGR, c.OPEN_ID]
+_SCOPE: Final = [*_HANDLE, c.OBJECT_NAME]
 _HANDLE_BITS: Final = 10
 
 
@@ -40,7 +42,7 @@ def separate_opens(calls: pa.Table) -> pa.Table:
     is_named = calls[c.OBJECT_NAME].is_valid().to_numpy()
 
     closed = np.zeros(len(rows), np.int64)
-    for applies, scope in ((is_named, [*_HANDLE, c.OBJECT_NAME]), (~is_named, _HANDLE)):
+    for applies, scope in ((is_named, _SCOPE), (~is_named, _HANDLE)):
         rows["closes"] = (is_close & applies)[rows.index]
         rows["closed_at"] = rows[c.PUT_TIME] * rows["closes"]
         handles = rows.groupby(scope)
@@ -52,11 +54,30 @@ def separate_opens(calls: pa.Table) -> pa.Table:
     )
 
 
+def last_closes(calls: pa.Table, separated: pa.Table) -> pa.Table:
+    """Return rows for `closed_handles`, given some calls before and after `separate_opens`."""
+    closes = calls.select([*_SCOPE, c.PUT_TIME]).append_column(NEXT_OPEN_ID, separated[c.OPEN_ID])
+    closes = closes.filter(close_mask(calls)).sort_by(c.PUT_TIME)
+    handles = closes.group_by(_SCOPE, use_threads=False)
+    last = handles.aggregate([(c.PUT_TIME, "last"), (NEXT_OPEN_ID, "last")])
+    return last.rename_columns([*_SCOPE, CLOSED_AT, NEXT_OPEN_ID])
+
+
+def last_marked_closes(closes: DataFrame) -> DataFrame:
+    """Do what `last_closes` does, for the closes that have been through `mark_closes`."""
+    name = F.trim(c.OBJECT_NAME)
+    handles = closes.withColumns({c.QMGR: F.trim(c.QMGR), c.OBJECT_NAME: F.when(name != "", name)})
+    last = handles.groupBy(*_SCOPE).agg(
+        F.max(c.PUT_TIME).alias(CLOSED_AT), F.max(_CLOSED).alias(_CLOSED)
+    )
+    return last.select(*_SCOPE, CLOSED_AT, _separate_open_id().alias(NEXT_OPEN_ID))
+
+
 def mark_closes(calls: DataFrame, is_close: Column, order: str) -> DataFrame:
     """Add the column that `with_separate_opens` needs. `order` decides between equal times."""
     is_named = F.coalesce(F.trim(c.OBJECT_NAME), F.lit("")) != ""
     closed = F.lit(0)
-    for applies, scope in ((is_named, [*_HANDLE, c.OBJECT_NAME]), (~is_named, _HANDLE)):
+    for applies, scope in ((is_named, _SCOPE), (~is_named, _HANDLE)):
         so_far = Window.partitionBy(*scope).orderBy(c.PUT_TIME, F.asc_nulls_last(order))
         so_far = so_far.rowsBetween(Window.unboundedPreceding, Window.currentRow)
         time = F.when(is_close & applies, F.unix_micros(c.PUT_TIME))
@@ -68,5 +89,8 @@ def with_separate_opens(puts: DataFrame) -> DataFrame:
     """Do what `separate_opens` does, for the puts that have been through `mark_closes`."""
     if _CLOSED not in puts.columns:
         return puts
-    open_id = F.col(c.OPEN_ID).bitwiseXOR(F.shiftleft(_CLOSED, _HANDLE_BITS))
-    return puts.withColumn(c.OPEN_ID, open_id).drop(_CLOSED)
+    return puts.withColumn(c.OPEN_ID, _separate_open_id()).drop(_CLOSED)
+
+
+def _separate_open_id() -> Column:
+    return F.col(c.OPEN_ID).bitwiseXOR(F.shiftleft(_CLOSED, _HANDLE_BITS))

@@ -48,7 +48,8 @@ from clwl_spark.tables.normalize.by_spark import is_other_call, normalize
 from clwl_spark.tables.normalize.spellings import IDENTIFIERS, OPERATION
 from clwl_spark.tables.require import cast_to_table, message_columns, unread_name
 from clwl_spark.time_options import ALL_TIME, TimeOption, parse_time_option
-from clwl_spark.traffic.closed_handles import mark_closes, with_separate_opens
+from clwl_spark.traffic.closed_handles import last_marked_closes, mark_closes, with_separate_opens
+from clwl_spark.traffic.earlier_closes import store_closes, with_earlier_closes
 from clwl_spark.traffic.fingerprint import HASHES, SOURCE, fingerprint, with_hashes
 from clwl_spark.traffic.frames import NewPuts, prepare_new_puts, survey_senders
 from clwl_spark.traffic.ledger import (
@@ -194,10 +195,12 @@ def load_frame(lake: Lake, messages: Frame, *, keep_repeated: bool = False) -> F
     given = message_columns(data)
     unused = tuple(x for x in data.columns if x.lower() not in given)
     typed = cast_to_table(data, MESSAGES)
+    closes = None
     if OPERATION in given:
         is_close = is_other_call() & F.upper(OPERATION).contains("CLOSE")
         if c.OPEN_ID in given and not typed.where(is_close).isEmpty():
-            typed = mark_closes(typed, is_close, c.PUT_SEQ)
+            typed = checkpoint(mark_closes(typed, is_close, c.PUT_SEQ))
+            closes = last_marked_closes(typed.where(is_close))
         typed = typed.where(~is_other_call())
     absent = {x.name: F.lit(None).cast(x.type) for x in MESSAGES.columns if x.name not in given}
     typed = checkpoint(typed.drop(*absent)).withColumns(absent)
@@ -221,10 +224,14 @@ def load_frame(lake: Lake, messages: Frame, *, keep_repeated: bool = False) -> F
     if (contents := read_loaded_contents(lake)).has(content, 0):
         return FrameLoadResult(0, already_loaded=True, unused=unused, load_id=contents.ids[content])
     lake.create([MESSAGES, LOADS])
+    if closes is not None:
+        store_closes(lake, [(derive_load_id(content), closes)])
     if not count:
         return FrameLoadResult(0, unused=unused, load_id=_EMPTY_LOAD)
     with interpreting(lake.spark) if count <= ONE_TASK_ROWS else nullcontext():
         puts = frame.select(*MESSAGES.names)
+        if OPERATION in given:
+            puts = with_earlier_closes(lake, puts, derive_load_id(content))
         new = prepare_new_puts(
             lake, puts, senders, derive_load_id(content), keep_repeated=keep_repeated
         )

@@ -239,7 +239,7 @@ class _Reader:
         puts = file.rows.get(MESSAGES.name)
         needs_links = puts is not None and puts[c.INBOUND_CHANNEL].null_count < puts.num_rows
         repeats_numbers = file.keys is not None and len(repeated_keys(file.keys)) > 0
-        if is_interrupted or has_records or needs_links or repeats_numbers:
+        if is_interrupted or has_records or needs_links or repeats_numbers or file.has_calls:
             return None
         file.apply_bounds(self.options.bounds)
         file.find_times()

@@ -25,6 +25,7 @@ from clwl_spark.tables.loading import LOAD_REJECTS
 from clwl_spark.tables.timestamps import from_epoch_micros
 from clwl_spark.traffic.completion import Completion
 from clwl_spark.traffic.delta_tables import read_delta_folder
+from clwl_spark.traffic.earlier_closes import apply_earlier_closes, with_earlier_closes
 from clwl_spark.traffic.executor_files import puts_of
 from clwl_spark.traffic.fetched_files import FetchedFiles
 from clwl_spark.traffic.file_reading import read_file
@@ -269,6 +270,8 @@ def _load_large(
     """Write a catalog table, or the executors' files, with Spark; return the updated `summary`."""
     first = files[0]
     puts = puts_of(files) if first.remote else first.frames[MESSAGES.name].frame
+    if first.has_calls:
+        puts = with_earlier_closes(lake, puts, first.load_id)
     new = prepare_new_puts(
         lake,
         puts,
@@ -479,6 +482,7 @@ def _deduplicate(
     for file in files:
         file.drop_written_tables()
     assign_load_ids(files)
+    apply_earlier_closes(lake, files)
     repeated = notes.repeated + repeats + sum(x.loaded_before for x in files)
     return _Records(replace(notes, repeated=repeated), links, corrections, opens)
 

@@ -25,8 +25,9 @@ from clwl_spark.tables import (
     SIGHTINGS,
     UNIT_ENDS,
 )
-from clwl_spark.tables.columns import PUT_SEQ, PUT_TIME, QMGR
+from clwl_spark.tables.columns import OPEN_ID, PUT_SEQ, PUT_TIME, QMGR
 from clwl_spark.tables.loading import COPIES
+from clwl_spark.tables.normalize.spellings import OPERATION
 from clwl_spark.tables.timestamps import from_epoch_micros
 from clwl_spark.traffic.ledger import NewPart, RecordTimes, TimeBounds, derive_load_id
 from clwl_spark.traffic.records.parts import FilePart
@@ -153,6 +154,7 @@ class LoadFile:
         is_blank: it has only white space.
         is_cut: its last record is incomplete.
         remote: set if it is a file whose puts are on the executors.
+        closes: its rows for `closed_handles`, without load_id; None = it has no MQCLOSE.
     """
 
     name: str
@@ -183,6 +185,12 @@ class LoadFile:
     is_blank: bool = False
     is_cut: bool = False
     remote: RemotePuts | None = None
+    closes: pa.Table | DataFrame | None = None
+
+    @property
+    def has_calls(self) -> bool:
+        """Whether it is a table of MQI calls with their handles."""
+        return {OPERATION, OPEN_ID} <= self.fields.keys()
 
     @property
     def senders(self) -> Sequence[str]:

@@ -15,7 +15,7 @@ from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.normalize.spellings import OPERATION
 from clwl_spark.text import limits
-from clwl_spark.traffic.closed_handles import CLOSE, close_mask, separate_opens
+from clwl_spark.traffic.closed_handles import CLOSE, close_mask, last_closes, separate_opens
 from clwl_spark.traffic.model import FileOptions, LoadFile, LoadWarning
 from clwl_spark.traffic.records.parts import rows_from_records
 from clwl_spark.traffic.spool import (
@@ -293,7 +293,7 @@ class _PutTable:
             if COUNT in self._fields
             else (_puts_and_closes(cells, lines) for cells, lines, _ in self._convert_slices())
         )
-        has_closes = {OPERATION, c.OPEN_ID} <= self._fields.keys()
+        has_closes = file.has_calls
         for rows, all_lines in parts:
             puts.write(rows)
             lines = all_lines[~close_mask(rows)] if has_closes else all_lines
@@ -302,8 +302,10 @@ class _PutTable:
                 lines_of_keys.write(pa.table({LINES: lines}))
         rows = puts.table()
         if has_closes and not is_part:
-            calls = separate_opens(pa.concat_tables([*self._earlier_closes(), rows]))
-            rows = rows_where(calls, ~close_mask(calls))
+            calls = pa.concat_tables([*self._earlier_closes(), rows])
+            separated = separate_opens(calls)
+            file.closes = last_closes(calls, separated) or None
+            rows = rows_where(separated, ~close_mask(calls))
         file.rows[MESSAGES.name] = rows
         if c.PUT_SEQ in self._fields:
             keys = rows.select((c.QMGR, c.PUT_SEQ))

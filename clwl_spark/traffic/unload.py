@@ -27,6 +27,7 @@ from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.time_ranges import END, TimeRanges
 from clwl_spark.tables import (
+    CLOSED_HANDLES,
     LOAD_REJECTS,
     LOADS,
     MESSAGES,
@@ -316,7 +317,7 @@ def _remove_rows(
     Those that another loaded file also supplied are first reassigned to it.
     """
     loaded = (PENDING_PUTS, UNIT_ENDS, OBSERVED_ROUTES, MESSAGES, SIGHTINGS, REPEATED_PUTS)
-    tables = [table for table in loaded if lake.exists(table.name)]
+    tables = [table for table in (CLOSED_HANDLES, *loaded) if lake.exists(table.name)]
     lake.create([*tables, LOADS])
     _announce_failures(lake, ids)
     if staying is not None:

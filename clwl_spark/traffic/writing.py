@@ -36,6 +36,7 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
 from clwl_spark.traffic.backouts import apply_backouts
+from clwl_spark.traffic.earlier_closes import store_closes
 from clwl_spark.traffic.ledger import (
     LoadedContents,
     current_loads,
@@ -240,6 +241,8 @@ def write_load(
     transaction_id = uuid.uuid4().hex
     rows = [{**x, t.TRANSACTION_ID: transaction_id} for x in _load_rows(files, synthetic)]
     transaction = load_transaction(transaction_id)
+    usable = [file for file in files if file.has_valid_content]
+    store_closes(lake, [(file.load_id, file.closes) for file in usable if file.closes is not None])
     _write_loads(lake, rows, names)
     _write_rejects(lake, rejects, transaction)
     if split and lake.exists(OBSERVED_COUNTS.name):

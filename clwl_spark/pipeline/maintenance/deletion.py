@@ -124,6 +124,7 @@ _EXPIRED_BY: Final = {
     "sightings": c.PUT_TIME,
     "pending_puts": c.PUT_TIME,
     "unit_ends": "ended_at",
+    "closed_handles": "closed_at",
     "open_handles": "opened_at",
     "observed_routes": c.PUT_TIME,
     "observed_counts": "from_time",

@@ -40,3 +40,61 @@ def test_a_dataframe_and_a_large_table_give_the_opens_of_a_file(spark, tmp_path,
         for puts in (lake.table("messages"), large.frames["messages"].frame):
             ids = [row.open_id for row in puts.orderBy("put_seq").collect()]
             assert ids == column(table(TEXT), "open_id")
+        for closes in (lake.table("closed_handles"), large.closes):
+            next_ids = {row.next_open_id for row in closes.collect()}
+            assert next_ids == set(table(TEXT).closes["next_open_id"].to_pylist())
+
+
+DAYS = {
+    1: "MQPUT,2,Q MQCLOSE,2,Q",
+    2: "MQPUT,2,Q MQCLOSE,2,Q MQPUT,2,Q MQCLOSE,2,OTHER",
+    3: "MQPUT,2,Q",
+    4: "MQCLOSE,2,",
+    5: "MQPUT,2,Q",
+}
+
+
+@pytest.fixture
+def daily_files(tmp_path):
+    files = []
+    for day, calls in DAYS.items():
+        numbered = enumerate(calls.split(), day * 10)
+        lines = [f"A,2026-09-0{day}T10:00:00Z,{number},{call}\n" for number, call in numbered]
+        files.append(tmp_path / f"day{day}.csv")
+        files[-1].write_text("".join([LINES[0], *lines]))
+    return files
+
+
+def opens(lake):
+    """Return, for each put, the position of the first put of its open."""
+    ids = [row.open_id for row in lake.table("messages").orderBy("put_seq").collect()]
+    return list(map(ids.index, ids))
+
+
+@pytest.mark.parametrize(
+    "method",
+    [
+        pytest.param("daily", marks=pytest.mark.core),
+        pytest.param("together", marks=pytest.mark.full),
+        pytest.param("dataframes", marks=pytest.mark.full),
+    ],
+)
+def test_a_close_applies_to_the_following_days(spark, tmp_path, daily_files, method):
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
+        if method == "together":
+            lake.load(daily_files[::-1])
+        for file in daily_files:
+            if method == "dataframes":
+                lake.load_frame(spark.createDataFrame(pd.read_csv(file, keep_default_na=False)))
+            else:
+                lake.load(file)
+        assert opens(lake) == [0, 1, 2, 2, 4]
+
+
+@pytest.mark.full
+def test_an_unloaded_close_no_longer_applies(spark, tmp_path, daily_files):
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
+        lake.load(daily_files[:4])
+        lake.unload(daily_files[3])
+        lake.load(daily_files[4])
+        assert opens(lake) == [0, 1, 2, 2, 2]

@@ -1,0 +1,112 @@
+"""Apply the MQCLOSEs of one table of MQI calls to the puts of the next.
+
+Until its own table closes a handle, a put has the bare handle as its open_id. It gets the
+`next_open_id` of the handle's latest close in an earlier table instead.
+"""
+
+from collections.abc import Sequence
+from typing import Final
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.spark.frames import frame_from_arrow, to_arrow
+from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import CLOSED_HANDLES, MESSAGES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.loading import CLOSED_AT, LOAD_ID, NEXT_OPEN_ID
+from clwl_spark.traffic.model import LoadFile
+from clwl_spark.traffic.spool import spool_tables, table_slices, with_columns
+
+_OPEN: Final = [c.QMGR, c.OPEN_ID, c.OBJECT_NAME]
+_FILE: Final = "file_number"
+"""The position of a file among those of its load, by time. Stored closes come before all."""
+
+
+def store_closes(lake: Lake, closes: Sequence[tuple[str, pa.Table | DataFrame]]) -> None:
+    """Store the last closes of some loads, by load ID. The duplicates of a retry are harmless."""
+    if not closes:
+        return
+    lake.create([CLOSED_HANDLES])
+    in_memory = []
+    for load_id, rows in closes:
+        if isinstance(rows, pa.Table):
+            in_memory.append(rows.append_column(LOAD_ID, pa.repeat(load_id, rows.num_rows)))
+        else:
+            lake.append(CLOSED_HANDLES.name, rows.withColumn(LOAD_ID, F.lit(load_id)))
+    if in_memory:
+        lake.append(CLOSED_HANDLES.name, pa.concat_tables(in_memory))
+
+
+def apply_earlier_closes(lake: Lake, files: Sequence[LoadFile]) -> None:
+    """Change the open_id of the files' puts whose handle was closed in an earlier file."""
+    tables = sorted((file for file in files if file.has_calls), key=_start)
+    opens = []
+    new_closes = []
+    for number, file in enumerate(tables):
+        if isinstance(file.closes, pa.Table) and file is not tables[-1]:
+            new_closes.append(_with_file(file.closes, number))
+        if MESSAGES.name in file.rows:
+            first = file.rows[MESSAGES.name].group_by(_OPEN).aggregate([(c.PUT_TIME, "min")])
+            opens.append(_with_file(first.rename_columns([*_OPEN, c.PUT_TIME]), number))
+    if not opens or not (new_closes or lake.exists(CLOSED_HANDLES.name)):
+        return
+
+    closes = _stored_closes(lake, [file.load_id for file in tables])
+    if new_closes:
+        closes = closes.unionByName(frame_from_arrow(lake.spark, pa.concat_tables(new_closes)))
+    changed = to_arrow(_next_ids(frame_from_arrow(lake.spark, pa.concat_tables(opens)), closes))
+    for number in changed[_FILE].unique().to_pylist():
+        own = changed.filter(pc.field(_FILE) == number)
+        puts = tables[number].rows[MESSAGES.name]
+        parts = (_with_next_ids(part, own) for _, part in table_slices(puts))
+        tables[number].rows[MESSAGES.name] = spool_tables(puts.schema, parts)
+
+
+def with_earlier_closes(lake: Lake, puts: DataFrame, load_id: str) -> DataFrame:
+    """Do what `apply_earlier_closes` does, for the puts of one DataFrame."""
+    if not lake.exists(CLOSED_HANDLES.name):
+        return puts
+    opens = puts.groupBy(*_OPEN).agg(F.min(c.PUT_TIME).alias(c.PUT_TIME))
+    changed = _next_ids(opens.withColumn(_FILE, F.lit(0)), _stored_closes(lake, [load_id]))
+    joined = changed.join(puts, _OPEN, "right")
+    joined = joined.withColumn(c.OPEN_ID, F.coalesce(NEXT_OPEN_ID, c.OPEN_ID))
+    return checkpoint(joined.select(*puts.columns), on_disk=True)
+
+
+def _start(file: LoadFile) -> float:
+    """A file without puts comes first, so that its closes apply to all others."""
+    return file.times.first.timestamp() if file.times else -np.inf
+
+
+def _with_file(rows: pa.Table, number: int) -> pa.Table:
+    return rows.append_column(_FILE, pa.repeat(number, rows.num_rows))
+
+
+def _stored_closes(lake: Lake, own_loads: Sequence[str]) -> DataFrame:
+    # A killed attempt may have stored the closes of the same files.
+    closes = lake.read_or_empty(CLOSED_HANDLES.name).where(~F.col(LOAD_ID).isin(*own_loads))
+    return closes.select(*_OPEN, CLOSED_AT, NEXT_OPEN_ID, F.lit(-1).cast("bigint").alias(_FILE))
+
+
+def _next_ids(opens: DataFrame, closes: DataFrame) -> DataFrame:
+    """Return the `next_open_id` for each open whose first put follows a close."""
+    closes = closes.withColumnsRenamed({c.OBJECT_NAME: "closed_object", _FILE: "closed_in"})
+    pairs = opens.join(closes, [c.QMGR, c.OPEN_ID])
+    pairs = pairs.where(F.coalesce("closed_object", c.OBJECT_NAME) == F.col(c.OBJECT_NAME))
+    pairs = pairs.where(F.col("closed_in") < F.col(_FILE))
+    pairs = pairs.where(F.col(CLOSED_AT) <= F.col(c.PUT_TIME))
+    return pairs.groupBy(_FILE, *_OPEN).agg(F.max_by(NEXT_OPEN_ID, CLOSED_AT).alias(NEXT_OPEN_ID))
+
+
+def _with_next_ids(puts: pa.Table, changed: pa.Table) -> pa.Table:
+    keys = puts.select(_OPEN)
+    next_ids = changed.select(_OPEN).cast(keys.schema)
+    next_ids = next_ids.append_column(NEXT_OPEN_ID, changed[NEXT_OPEN_ID])
+    numbered = keys.append_column("row", pa.array(np.arange(puts.num_rows)))
+    found = numbered.join(next_ids, _OPEN, join_type="left outer").sort_by("row")
+    return with_columns(puts, {c.OPEN_ID: pc.coalesce(found[NEXT_OPEN_ID], puts[c.OPEN_ID])})
