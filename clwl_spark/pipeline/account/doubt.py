@@ -4,11 +4,13 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass, fields, replace
 from datetime import datetime
 from enum import StrEnum
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.rows import Row
-from clwl_spark.time_options import TimeSpan
+
+if TYPE_CHECKING:
+    from clwl_spark.time_options import TimeSpan
 
 
 class DoubtKind(StrEnum):
@@ -71,7 +73,10 @@ class Doubt:
         return self.kind, self.qmgr, self.subject, self.since
 
     @property
-    def span(self) -> TimeSpan:
+    def span(self) -> "TimeSpan":
+        # This import loads PySpark, which `diagnose` does not need for logs.
+        from clwl_spark.time_options import TimeSpan  # noqa: PLC0415
+
         return TimeSpan(self.since, self.until)
 
     @property
