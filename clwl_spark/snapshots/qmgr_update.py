@@ -528,6 +528,7 @@ def _apply_commands(
     locations: Mapping[tuple[str, str], str],
 ) -> None:
     """Apply the effects of MQSC commands, such as ALTER and DELETE, to snapshot rows in place."""
+    earlier = {key[:4]: updated.rows[key] for key in before if key in updated.rows}
     for key in before.keys() - after.keys():
         updated.rows.pop(key, None)
         updated.used = True
@@ -537,7 +538,10 @@ def _apply_commands(
             continue
         existing = updated.rows.get(key, {})
         source = _command_location(row, key, locations) or existing.get(c.SOURCE)
-        source = source and with_cached_columns(source, cached_columns(existing) - new.keys())
+        # A change of CLUSTER gives the object a new row, but a cached value is still not its own.
+        old = existing or earlier.get(key[:4], {})
+        cached = {name for name in cached_columns(old) if new.get(name, old[name]) == old[name]}
+        source = source and with_cached_columns(source, cached)
         updated.rows[key] = {**(existing or row.values), **new, c.SOURCE: source, c.ALTERED: None}
         updated.stated_keys.add(key)
         updated.count(row.table)

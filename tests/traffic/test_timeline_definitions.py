@@ -5,6 +5,7 @@ import json
 import pytest
 
 from clwl_spark.pipeline.events.changes import Definitions
+from clwl_spark.snapshots.default_view import cached_columns, with_cached_columns
 from clwl_spark.tables import TABLES
 
 
@@ -44,6 +45,13 @@ def test_what_an_event_tells_is_changed_and_what_it_does_not_tell_stays():
     del expected["snapshot_id"]
     assert (change.table, change.change, change.source) == ("queues", "CHANGED", "events:7")
     assert change.row == expected
+
+
+def test_an_event_confirms_only_the_cached_values_that_it_sets():
+    source = with_cached_columns("base:1", {"clwlrank", "put_enabled"})
+    known = queue(clwlrank=3, put_enabled=False, source=source)
+    (change,) = changes([known], event("QUEUE", "Q", clwlrank=4))
+    assert cached_columns(change.row) == {"put_enabled"}
 
 
 def test_an_attribute_that_is_no_column_of_the_objects_table_is_left_out():

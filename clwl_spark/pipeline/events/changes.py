@@ -21,6 +21,7 @@ from clwl_spark.pipeline.snapshots.write import (
 )
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.comparison import stored_values
+from clwl_spark.snapshots.default_view import cached_columns, with_cached_columns
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import select_rows
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER
@@ -120,7 +121,9 @@ class Definitions:
             # One row for each that sees it so: its clusters are now this one.
             own_rows = [*{row.get(c.OBSERVER): row for row in own_rows}.values()]
         for row in own_rows:
-            self._update_row(table, row, attributes | {c.SOURCE: event[c.SOURCE], c.ALTERED: None})
+            cached = cached_columns(row) - attributes.keys()
+            source = event[c.SOURCE] and with_cached_columns(event[c.SOURCE], cached)
+            self._update_row(table, row, attributes | {c.SOURCE: source, c.ALTERED: None})
 
     def _update_row(self, table: str, row: Row, attributes: Row) -> None:
         """Store an MQ object's changed attributes. A CLUSRCVR that is in no cluster is dropped."""

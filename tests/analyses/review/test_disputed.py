@@ -22,8 +22,9 @@ def estate(folder, *commands):
     [
         pytest.param(WORK, DISABLE, "unknown", marks=pytest.mark.core),
         (WORK, f"{WORK} PUT(DISABLED) REPLACE", "unknown"),
-        (WORK, "DELETE QLOCAL(WORK)", "unknown"),
+        (WORK, "DELETE QLOCAL(WORK)", "harm"),  # The puts of QC itself did arrive.
         (WORK, "ALTER QLOCAL(WORK) CLUSTER(' ')", "unknown"),
+        (WORK, "ALTER QLOCAL(WORK) CLWLPRTY(5)", "ok"),
         (WORK, "ALTER QLOCAL(WORK) PUT(ENABLED)", "ok"),
         (WORK, "ALTER QLOCAL(WORK) DESCR('orders')", "ok"),
         (f"{WORK} PUT(ENABLED)", DISABLE, "harm"),
