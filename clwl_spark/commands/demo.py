@@ -131,7 +131,11 @@ def show(context: Context, options: DemoOptions, result: DemoResult) -> TextPart
     from clwl_spark.render.demo import put_parts, review_parts, traffic_parts
     from clwl_spark.render.report.traffic import whole_path_traffic
 
-    yield from traffic_parts((result.traffic or whole_path_traffic(context)).to_json())
+    traffic = result.traffic or whole_path_traffic(context)
+    # The sample's rejected puts are deliberate, so the demo counts them without advice on a repair.
+    counted = replace(traffic, history=replace(traffic.history, doubts=()))
+    is_same = counted.assessment.verdict == traffic.assessment.verdict
+    yield from traffic_parts((counted if is_same else traffic).to_json())
     yield from put_parts(result.explain)
     review = review_snapshots(context, demo.SNAPSHOT, demo.NIGHT)
     yield from review_parts(review, demo.NIGHT_SCRIPT, demo.NIGHT_QMGR)
