@@ -854,9 +854,9 @@ class OpenLake:
 
         >>> lake.load("puts.csv", fields={"object_name": "target_queue"})
         >>> for run in lake.follow(poll="10s", hops=8):
-        ...     print(run.verdict)
+        ...     print(run.verdict)  # The demo's snapshot for that day is quarantined.
         ...     break
-        ok
+        unknown
 
         Args:
             stop: Called between batches and while waiting. Routing ends when it returns true, or

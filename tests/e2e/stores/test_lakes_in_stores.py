@@ -63,7 +63,8 @@ def test_its_tables_are_those_of_the_disk_row_for_row(two, proxy):
         append_more(lake)
         do("route", "--lake", lake)
     here, there = two
-    assert tables_of(there) == tables_of(here)
+    # In a store, that table exists even without a doubt, for the DuckDB scripts.
+    assert tables_of(there) == tables_of(here) | {"stored_doubts"}
     assert {"outcomes", "router_memory", "balance_history", "runs"} <= tables_of(here)
     for table in tables_of(here):
         assert same(rows_of(str(here), table), rows_of(there, table)), table
