@@ -12,6 +12,7 @@ from datetime import date, datetime, timedelta
 from importlib import resources
 from pathlib import Path
 from typing import Annotated, Any, Final, Literal
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from pydantic import (
     AfterValidator,
@@ -71,6 +72,18 @@ def format_duration(time: timedelta) -> str:
         count, time = divmod(time, unit)
         parts.append(f"{count}{name}" if count else "")
     return "".join(parts) or "0s"
+
+
+def parse_time_zone(name: str | None) -> ZoneInfo | None:
+    """Return the zone that --time-zone names; raise `UsageError` if it is unknown."""
+    if name is None:
+        return None
+    try:
+        return ZoneInfo(name)
+    except (ZoneInfoNotFoundError, ValueError, OSError) as error:
+        raise UsageError(
+            f"unknown --time-zone {name}: use UTC or a zone name such as Europe/Paris"
+        ) from error
 
 
 def parse_timestamp(text: str) -> datetime:

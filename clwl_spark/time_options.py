@@ -4,7 +4,6 @@ import re
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Final
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from clwl_spark.errors import UsageError
 from clwl_spark.settings import parse_duration, parse_timestamp
@@ -116,18 +115,6 @@ def parse_since_until(
         None if since is None else parse_time_or_age("--since", since),
         None if until is None else parse_time_or_age("--until", until),
     )
-
-
-def parse_time_zone(name: str | None) -> ZoneInfo | None:
-    """Return the zone that --time-zone names; raise `UsageError` if it is unknown."""
-    if name is None:
-        return None
-    try:
-        return ZoneInfo(name)
-    except (ZoneInfoNotFoundError, ValueError, OSError) as error:
-        raise UsageError(
-            f"unknown --time-zone {name}: use UTC or a zone name such as Europe/Paris"
-        ) from error
 
 
 def option_micros(option: str, given: TimeOption) -> int:

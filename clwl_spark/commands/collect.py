@@ -98,7 +98,7 @@ class CollectOptions(Options):
     )
 
     def __post_init__(self) -> None:
-        from clwl_spark.time_options import parse_time_zone
+        from clwl_spark.settings import parse_time_zone
 
         if self.script:
             return

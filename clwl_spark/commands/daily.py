@@ -440,9 +440,9 @@ class _Commands:
 def _ingest(context: Context, options: DailyOptions) -> IngestSummary:
     from clwl_spark.errors import IngestError
     from clwl_spark.pipeline.snapshots.capture_time import capture_name
+    from clwl_spark.settings import parse_time_zone
     from clwl_spark.snapshots.input_files import find_definition_sources
     from clwl_spark.snapshots.store_copies import local_copies
-    from clwl_spark.time_options import parse_time_zone
 
     with local_copies(options.topology) as paths:
         sources = find_definition_sources(paths, options.observer)

@@ -107,7 +107,8 @@ class IngestOptions(Options):
         """Return the parsed options for reading MQ configuration files into a snapshot."""
         from clwl_spark.pipeline.snapshots import ingest as snapshots
         from clwl_spark.pipeline.snapshots.capture_time import CAPTURED
-        from clwl_spark.time_options import parse_time_option, parse_time_zone
+        from clwl_spark.settings import parse_time_zone
+        from clwl_spark.time_options import parse_time_option
 
         from_capture = str(self.valid_from).lower() == CAPTURED
         given = None if from_capture else self.valid_from

@@ -9,7 +9,7 @@ from clwl_spark.analyses.where import make_message_query
 from clwl_spark.cli.parser import _build_options
 from clwl_spark.commands.share_queue import ShareQueueOptions
 from clwl_spark.errors import ClwlError, UsageError
-from clwl_spark.time_options import parse_time_zone
+from clwl_spark.settings import parse_time_zone
 from clwl_spark.traffic.options import parse_time_bounds, parse_timeline_options
 
 NOON = "2026-09-14T12:00:00Z"
