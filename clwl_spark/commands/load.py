@@ -158,13 +158,11 @@ class LoadOptions(Options):
         from clwl_spark.traffic.writing import LOADED_TABLES
 
         # `messages` is left out: it often belongs to a producer, and most loads do not write it.
-        ours = [
-            x
-            for x in (*LOADED_TABLES, OPEN_HANDLES.name, CLOSED_HANDLES.name)
-            if x != MESSAGES.name
-        ]
+        ours = [name for name in LOADED_TABLES if name != MESSAGES.name]
         tables = (
             *ours,
+            OPEN_HANDLES.name,
+            CLOSED_HANDLES.name,
             LOADS.name,
             LOAD_REJECTS.name,
             LOAD_PROBLEMS.name,

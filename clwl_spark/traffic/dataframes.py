@@ -4,7 +4,7 @@ Input is a Spark DataFrame of the lake's session, or a pandas DataFrame. A Spark
 evaluated once, and its rows are not collected to the driver unless they are few.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
@@ -50,7 +50,13 @@ from clwl_spark.tables.require import cast_to_table, message_columns, unread_nam
 from clwl_spark.time_options import ALL_TIME, TimeOption, parse_time_option
 from clwl_spark.traffic.closed_handles import last_marked_closes, mark_closes, with_separate_opens
 from clwl_spark.traffic.earlier_closes import store_closes, with_earlier_closes
-from clwl_spark.traffic.fingerprint import HASHES, SOURCE, fingerprint, with_hashes
+from clwl_spark.traffic.fingerprint import (
+    HASHES,
+    SOURCE,
+    fingerprint,
+    fingerprint_closes,
+    with_hashes,
+)
 from clwl_spark.traffic.frames import NewPuts, prepare_new_puts, survey_senders
 from clwl_spark.traffic.ledger import (
     current_loads,
@@ -195,13 +201,7 @@ def load_frame(lake: Lake, messages: Frame, *, keep_repeated: bool = False) -> F
     given = message_columns(data)
     unused = tuple(x for x in data.columns if x.lower() not in given)
     typed = cast_to_table(data, MESSAGES)
-    closes = None
-    if OPERATION in given:
-        is_close = is_other_call() & F.upper(OPERATION).contains("CLOSE")
-        if c.OPEN_ID in given and not typed.where(is_close).isEmpty():
-            typed = checkpoint(mark_closes(typed, is_close, c.PUT_SEQ))
-            closes = last_marked_closes(typed.where(is_close))
-        typed = typed.where(~is_other_call())
+    typed, closes = _split_calls(typed, given)
     absent = {x.name: F.lit(None).cast(x.type) for x in MESSAGES.columns if x.name not in given}
     typed = checkpoint(typed.drop(*absent)).withColumns(absent)
     frame = normalize(with_separate_opens(with_hashes(typed)), given)
@@ -212,7 +212,10 @@ def load_frame(lake: Lake, messages: Frame, *, keep_repeated: bool = False) -> F
     for name in compress(unreadable, sums):
         _reject_unreadable(frame, name)
     count = sum(x.rows for x in senders)
-    content = fingerprint(lake, typed, count, sums[len(flags) :])
+    if closes is not None and not count:
+        content = fingerprint_closes(closes)
+    else:
+        content = fingerprint(lake, typed, count, sums[len(flags) :])
     if unused:
         why = (
             "some columns of the DataFrame are ignored, because the messages table has no "
@@ -226,8 +229,10 @@ def load_frame(lake: Lake, messages: Frame, *, keep_repeated: bool = False) -> F
     lake.create([MESSAGES, LOADS])
     if closes is not None:
         store_closes(lake, [(derive_load_id(content), closes)])
-    if not count:
+    elif not count:
         return FrameLoadResult(0, unused=unused, load_id=_EMPTY_LOAD)
+    if not count:
+        return replace(_append_load(lake, NewPuts(), content), unused=unused)
     with interpreting(lake.spark) if count <= ONE_TASK_ROWS else nullcontext():
         puts = frame.select(*MESSAGES.names)
         if OPERATION in given:
@@ -237,6 +242,18 @@ def load_frame(lake: Lake, messages: Frame, *, keep_repeated: bool = False) -> F
         )
         loaded = _append_load(lake, new, content)
     return replace(loaded, unused=unused)
+
+
+def _split_calls(calls: DataFrame, given: Container[str]) -> tuple[DataFrame, DataFrame | None]:
+    """Return the puts among some MQI calls, and each handle's last close if there are closes."""
+    if OPERATION not in given:
+        return calls, None
+    closes = None
+    is_close = is_other_call() & F.upper(OPERATION).contains("CLOSE")
+    if c.OPEN_ID in given and not calls.where(is_close).isEmpty():
+        calls = checkpoint(mark_closes(calls, is_close, c.PUT_SEQ))
+        closes = last_marked_closes(calls.where(is_close))
+    return calls.where(~is_other_call()), closes
 
 
 def _append_load(lake: Lake, new: NewPuts, content: str) -> FrameLoadResult:
@@ -261,8 +278,10 @@ def _append_load(lake: Lake, new: NewPuts, content: str) -> FrameLoadResult:
         t.CONTENT: content, t.BYTES: 0, t.FILE: SOURCE, t.LOAD_ID: load_id,
         t.TRANSACTION_ID: transaction_id, c.LOADED_AT: datetime.now(UTC),
     }  # fmt: skip
+    # A load of only closes needs a row too, so that it can be unloaded.
+    written = [name for name in new.tables if new.count(name)] or [MESSAGES.name]
     loads = pa.Table.from_pylist(
-        [{**load, c.TABLE: x, t.ROWS: new.count(x)} for x in new.tables if new.count(x)],
+        [{**load, c.TABLE: name, t.ROWS: new.count(name)} for name in written],
         lake.arrow_schema(LOADS.name),
     )
     if earlier.num_rows:

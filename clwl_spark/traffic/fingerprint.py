@@ -48,6 +48,14 @@ def fingerprint(lake: Lake, messages: DataFrame, count: int, sums: Sequence[int]
     return _digest(count, *sums)[:_DIGITS]
 
 
+def fingerprint_closes(closes: DataFrame) -> str:
+    """Return `loads.content` for MQI calls without puts, given their rows for `closed_handles`."""
+    cells = closes.withColumn(t.CLOSED_AT, F.unix_micros(t.CLOSED_AT))
+    # Each handle has one row, so no two hashes cancel each other out.
+    (totals,) = cells.agg(F.count(F.lit(1)), F.bit_xor(F.xxhash64(*cells.columns))).collect()
+    return _digest(*totals)[:_DIGITS]
+
+
 def _earlier_fingerprint(messages: DataFrame, count: int) -> str:
     digest = F.sha2(F.to_json(F.struct(*(_as_text(x.name, x.type) for x in _HASHED))), 256)
     parts = (F.conv(F.substring("digest", at, 15), 16, 10).cast("decimal(28,0)") for at in (1, 16))

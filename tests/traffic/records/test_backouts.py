@@ -4,6 +4,7 @@ import json
 from datetime import timedelta
 
 import pytest
+from killed_loads import retried_after_each_write
 from outage_estate import Capture, at
 
 import clwl_spark as cw
@@ -148,3 +149,18 @@ def test_the_job_restates_a_tables_day_after_a_backout(lake, trace, application_
     assert lake.unload(backout).needs_restate
     lake.daily()
     assert stored(lake, "outcomes") == [1, 2, 3]
+
+
+@pytest.mark.full
+def test_a_listed_put_leaves_and_returns_despite_a_kill(
+    spark, lake, trace, application_log, tmp_path
+):
+    backout = trace(0, put(2), call("Back"))
+    lake.load(application_log)
+    for retried in retried_after_each_write(spark, tmp_path / "lake", "load", backout):
+        assert stored(retried) == [1, 3]
+        assert stored(retried, "repeated_puts") == [2]
+
+    lake.load(backout)
+    for retried in retried_after_each_write(spark, tmp_path / "lake", "unload", backout):
+        assert stored(retried) == [1, 2, 3]

@@ -4,6 +4,7 @@ import io
 
 import pandas as pd
 import pytest
+from killed_loads import retried_after_each_write
 from traffic.tables_of_puts import AT, column, table
 
 import clwl_spark as cw
@@ -98,3 +99,27 @@ def test_an_unloaded_close_no_longer_applies(spark, tmp_path, daily_files):
         lake.unload(daily_files[3])
         lake.load(daily_files[4])
         assert opens(lake) == [0, 1, 2, 2, 2]
+
+
+@pytest.mark.full
+def test_a_dataframe_of_closes_can_be_retried_and_unloaded(spark, tmp_path, daily_files):
+    closes = spark.createDataFrame(pd.read_csv(daily_files[3], keep_default_na=False))
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
+        lake.load(daily_files[:3])
+        load_id = lake.load_frame(closes).load_id
+        assert lake.load_frame(closes).already_loaded
+        other_handle = closes.withColumn("open_id", closes.open_id + 1)
+        assert not lake.load_frame(other_handle).already_loaded
+
+        lake.unload(load_id)
+        lake.load(daily_files[4])
+        assert opens(lake) == [0, 1, 2, 2, 2]
+
+
+@pytest.mark.full
+def test_a_killed_load_does_not_apply_its_closes_twice(spark, tmp_path, daily_files):
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
+        lake.load(daily_files[0])
+    for lake in retried_after_each_write(spark, tmp_path / "lake", "load", daily_files[1]):
+        lake.load(daily_files[2])
+        assert opens(lake) == [0, 1, 2, 2]
