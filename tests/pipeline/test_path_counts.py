@@ -177,7 +177,9 @@ def test_counts_in_a_catalog_survive_a_kill_and_a_delete(spark, tmp_path, monkey
         second_day = spark.table(f"{schema}.traffic").where("put_date = '2026-03-02'")
         assert second_day.groupBy().sum("messages").first() == (84,)
     lake.delete("hops", "put_seq", 9)
-    assert stored_counts(lake) is None
+    (outdated,) = stored_counts(lake).outdated.spans()
+    assert day(0) <= outdated.since < outdated.until < day(1)
+    assert_equal_to_detail(lake)
     refresh_counts(lake)
     assert_all_stored(lake)
 

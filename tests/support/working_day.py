@@ -100,7 +100,10 @@ def assert_as_on_the_disk(
     for command, one, other in zip(shared, found, wanted, strict=True):
         assert _anywhere(one, place) == _anywhere(other, lake), command
     here, there = (folder / x / "tables" for x in ("here", "there"))
-    assert tables(there) == tables(here)
+    # In a store, that table exists even without a doubt, for the DuckDB scripts.
+    only_there = set(tables(there)) - set(tables(here))
+    assert only_there <= {"stored_doubts"}
+    assert not any(rows(there, table) for table in only_there)
     assert rows(there, "outcomes")
     for table in tables(here):
         assert rows(there, table) == rows(here, table), table
