@@ -53,6 +53,10 @@ COUNTED = (
 def differing(left, right):
     """The tables of two lakes, of other engines or places, that do not have the same rows."""
     found = tables_of(left) ^ tables_of(right)
+    # In a store, that table exists even without a doubt, for the DuckDB scripts.
+    for lake in (left, right):
+        if "stored_doubts" in found & tables_of(lake) and not rows_of(lake, "stored_doubts"):
+            found.remove("stored_doubts")
     for table in tables_of(left) & tables_of(right):
         one, other = (_comparable(str(x), table) for x in (left, right))
         if not same(one, other):
