@@ -33,6 +33,7 @@ OF_ONE_RUN: Final = frozenset(
         "engine",
         "event_id",
         "finished_at",
+        "found_at",
         "judged_at",
         "load_id",
         "mark",  # It has the IDs of Delta tables.
