@@ -6,6 +6,7 @@ from typing import Final
 
 from pyspark.errors import PySparkException
 
+from clwl_spark.errors import MissingLakeError
 from clwl_spark.pipeline.account import (
     captures,
     loads,
@@ -110,12 +111,12 @@ def find_doubts(
     for kind in kinds:
         try:
             doubts += FINDERS[kind](inquiry)
-        except (PySparkException, Py4JJavaError) as error:
+        except (PySparkException, Py4JJavaError, MissingLakeError) as error:
             if is_stored or inquiry.runs is not None:
                 raise
             errors[kind] = str(error).strip().partition("\n")[0]
     if errors:
         detail = f"the checks for {', '.join(sorted(errors))} failed ({errors[min(errors)]})"
-        remedy = "Make sure that you may read all of the lake's tables"
+        remedy = "Make sure that all of the lake's tables exist, and that you may read them"
         doubts.append(Doubt(DoubtKind.NOT_CHECKED, detail, remedy))
     return by_urgency(doubts)
