@@ -10,6 +10,7 @@ from clwl_spark.analyses.mqsc.findings import Kind
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.findings import Impact
 from clwl_spark.paths.verdicts import Verdict
+from clwl_spark.pipeline.account.doubt import DoubtKind
 from clwl_spark.render.estate import STATES
 from clwl_spark.render.report.causes import GROUPS
 
@@ -106,6 +107,11 @@ _WHAT_IF: _Shape = {
     "mqsc": [_all(str, "qmgr text")],
 }
 _REPLAY_LINE: _Shape = {"progress?": {"stage": str, "done": int, "total": int}, "error?": str}
+_DOUBT: _Shape = {
+    "kind": {*DoubtKind},
+    **_all(str, "detail remedy since? until? qmgr subject"),
+    "size?": int,
+}
 _QUEUE_DEPTH = _all(str, "qmgr xmitq full_at?") | _all(int, "maxdepth? maxdepth_needed")
 _HISTORY: _Shape = {
     **_VERDICT,
@@ -116,7 +122,7 @@ _HISTORY: _Shape = {
     "longest_delay_seconds": _all(float, "before after"),
     "problems": _all([_ENDING | {"messages": float}], "before after"),
     "transmission_queues": _all([_QUEUE_DEPTH], "before after"),
-    "doubts": [dict],
+    "doubts": [_DOUBT],
     "seconds": float,
 }
 _DIAGRAM: _Shape = {
@@ -175,6 +181,7 @@ _DIAGNOSIS = {
     "snapshot_id": str,
     "scope": str,
     "causes": [_CAUSE],
+    "doubts": [_DOUBT],
     "folded": [{"impact": str, "count": int, "examples": [_CAUSE]}],
     "examined": _all(int, "qmgrs qmgrs_with_status flows messages") | {"text": str},
     "damaged": [_LINE],
@@ -335,6 +342,7 @@ _DOCUMENTS: Final[dict[str, _Shape]] = {
         "dispositions_expected": bool,
         "progress": _all(float, "arrived arrived_late waiting failed longest_delay_seconds?"),
         "now": _VERDICT,
+        "doubts": [_DOUBT],
         "diagnosis?": _DIAGNOSIS,
         "history": {
             **_all(float, "messages not_arrived bucket_seconds"),
