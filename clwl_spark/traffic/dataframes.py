@@ -49,7 +49,7 @@ from clwl_spark.tables.normalize.spellings import IDENTIFIERS, OPERATION
 from clwl_spark.tables.require import cast_to_table, message_columns, unread_name
 from clwl_spark.time_options import ALL_TIME, TimeOption, parse_time_option
 from clwl_spark.traffic.closed_handles import last_marked_closes, mark_closes, with_separate_opens
-from clwl_spark.traffic.earlier_closes import store_closes, with_earlier_closes
+from clwl_spark.traffic.earlier_closes import store_added_closes, store_closes, with_earlier_closes
 from clwl_spark.traffic.fingerprint import (
     HASHES,
     SOURCE,
@@ -225,6 +225,9 @@ def load_frame(lake: Lake, messages: Frame, *, keep_repeated: bool = False) -> F
             "unused columns", table=MESSAGES.name, columns=unused, why=why
         )
     if (contents := read_loaded_contents(lake)).has(content, 0):
+        # Closes are not part of the puts' fingerprint, which lakes store.
+        if closes is not None:
+            store_added_closes(lake, contents.ids[content], closes)
         return FrameLoadResult(0, already_loaded=True, unused=unused, load_id=contents.ids[content])
     lake.create([MESSAGES, LOADS])
     if closes is not None:

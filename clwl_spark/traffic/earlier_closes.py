@@ -10,6 +10,7 @@ from typing import Final
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
+import structlog
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
@@ -40,6 +41,20 @@ def store_closes(lake: Lake, closes: Sequence[tuple[str, pa.Table | DataFrame]])
             lake.append(CLOSED_HANDLES.name, rows.withColumn(LOAD_ID, F.lit(load_id)))
     if in_memory:
         lake.append(CLOSED_HANDLES.name, pa.concat_tables(in_memory))
+
+
+def store_added_closes(lake: Lake, load_id: str, closes: DataFrame) -> None:
+    """Store the closes that a DataFrame has gained since its puts were loaded."""
+    stored = lake.read_or_empty(CLOSED_HANDLES.name, LOAD_ID, [load_id])
+    added = checkpoint(closes.exceptAll(stored.select(*closes.columns)))
+    if added.isEmpty():
+        return
+    store_closes(lake, [(load_id, added)])
+    why = (
+        "the DataFrame's puts were already loaded, so its new MQCLOSEs apply only to later loads. "
+        "To apply them to its own puts too, unload it and load it again"
+    )
+    structlog.get_logger().warning("added closes", load_id=load_id, why=why)
 
 
 def apply_earlier_closes(lake: Lake, files: Sequence[LoadFile]) -> None:

@@ -101,7 +101,20 @@ def test_an_unloaded_close_no_longer_applies(spark, tmp_path, daily_files):
         assert opens(lake) == [0, 1, 2, 2, 2]
 
 
-@pytest.mark.full
+@pytest.mark.core
+def test_closes_added_to_a_loaded_dataframe_apply_to_later_puts(spark, tmp_path, daily_files):
+    calls = spark.createDataFrame(pd.read_csv(daily_files[0]))
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
+        lake.load_frame(calls.where("operation = 'MQPUT'"))
+        for _ in range(2):
+            assert lake.load_frame(calls).already_loaded
+        assert lake.table("closed_handles").count() == 1
+
+        lake.load(daily_files[2])
+        assert opens(lake) == [0, 1]
+
+
+@pytest.mark.core
 def test_a_dataframe_of_closes_can_be_retried_and_unloaded(spark, tmp_path, daily_files):
     closes = spark.createDataFrame(pd.read_csv(daily_files[3], keep_default_na=False))
     with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
