@@ -58,7 +58,10 @@ EVENTS = {
     "queue manager events": [
         event(44, 2085, {"queueName": "NOWHERE", "objectQMgrName": "QM9"}),
         event(44, 2222, {}),
+        event(44, 2035, {"queueName": "ORDERS", "reasonQualifier": "Open Not Authorized",
+                         "openOptions": {"options": 0x10}}),
     ],
+    "performance events": [event(45, 2053, {"baseObjectName": "ORDERS"})],
     "configuration events": [
         event(43, 2368, {"objectType": "Queue", "queueType": "Local", "queueName": "ORDERS",
                          "clwlQueueRank": 3, "defBind": "Bind Not Fixed",

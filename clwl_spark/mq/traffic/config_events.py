@@ -51,13 +51,6 @@ _MQSC_WORDS: Final = {
 _STREAM_QUALITIES: Final = {0: "BESTEF", 1: "MUSTDUP"}
 
 
-def table_of_event(object_type: str, attributes: Document) -> str:
-    """Return the topology table that a row of `config_events` changes."""
-    # Earlier releases stored only the events of CLUSRCVRs, without their type.
-    subtypes = {QUEUE: "QLOCAL", CHANNEL: attributes.get("chltype", "CLUSRCVR")}
-    return TABLE_OF[object_type.lower(), subtypes.get(object_type, "")]
-
-
 def parse_config_change(reason: int, document: Document, data: Document) -> Document | None:
     """Return a configuration event's object_type, object_name, change and attributes.
 

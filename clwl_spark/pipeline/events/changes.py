@@ -7,8 +7,8 @@ from datetime import datetime
 from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
-from clwl_spark.mq.attributes import OBJECT_TABLES
-from clwl_spark.mq.traffic.config_events import DELETED, QUEUE, table_of_event
+from clwl_spark.mq.attributes import OBJECT_TABLES, TABLE_OF
+from clwl_spark.mq.traffic.config_events import CHANNEL, DELETED, QUEUE
 from clwl_spark.mq.vocabulary import (
     DEFAULT_STATUS,
     STATUS_TIERS,
@@ -63,10 +63,17 @@ def lacks_clusters(event: Row) -> bool:
     return json.loads(event.get(ATTRIBUTES, "{}")).get(c.CLUSTER, "") is None
 
 
+def _changed_table(event: Row) -> str:
+    """Return the topology table that a row of `config_events` changes."""
+    object_type = event[c.OBJECT_TYPE]
+    attributes = json.loads(event[ATTRIBUTES])
+    # Earlier releases stored only the events of CLUSRCVRs, without their type.
+    subtypes = {QUEUE: "QLOCAL", CHANNEL: attributes.get("chltype", "CLUSRCVR")}
+    return TABLE_OF[object_type.lower(), subtypes.get(object_type, "")]
+
+
 def _object_of(event: Row) -> Object:
-    table = event.get(c.TABLE) or table_of_event(
-        event[c.OBJECT_TYPE], json.loads(event[ATTRIBUTES])
-    )
+    table = event.get(c.TABLE) or _changed_table(event)
     return table, event[c.QMGR], event[c.OBJECT_NAME]
 
 
