@@ -85,8 +85,15 @@ def test_a_repair_needs_proof(broken, tmp_path, capsys, state, verdict, remainin
     ingest(lake, 12, **state)
     document, statuses = report(lake, capsys)
     assert statuses == dict.fromkeys(OBJECTS, "repaired") | remaining
-    assert (document["verdict"], document["now"]["verdict"]) == ("harm", verdict)
     assert document["history"]["not_arrived"] == 4
+
+    # The new snapshot may have released the waiting message, which only the next job determines.
+    assert [doubt["kind"] for doubt in document["doubts"]] == ["STALE"]
+    assert document["now"]["verdict"] != "ok"
+    run(lake, "restate")
+    document, _ = report(lake, capsys)
+    assert not document["doubts"]
+    assert (document["verdict"], document["now"]["verdict"]) == ("harm", verdict)
 
 
 def test_a_healthy_period_does_not_hide_what_is_broken_now(broken, capsys):
