@@ -4,16 +4,16 @@ MQ writes Channel Started for both. Only an instance's event has a connection na
 can also have lost that field. Source: SEMANTICS S5.
 """
 
+from datetime import timedelta
 from typing import Final
 
-import pandas as pd
 import pyarrow as pa
 
 from clwl_spark.mq.traffic.events import Origin
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import AT, ORIGIN
 
-_TIME_TO_CONNECT: Final = pd.Timedelta(seconds=60)
+_TIME_TO_CONNECT: Final = timedelta(seconds=60)
 _CHANNEL: Final = [c.QMGR, c.CHANNEL]
 
 
