@@ -61,7 +61,7 @@ platforms: export JAVA_TOOL_OPTIONS := -XX:+IgnoreUnrecognizedVMOptions -XX:Tier
   -XX:+NeverActAsServerClassMachine -XX:MaxRAM=8g -XX:InitialRAMPercentage=12 -XX:+UseTransparentHugePages \
   -XX:ReservedCodeCacheSize=240m -XX:MetaspaceSize=256m \
   -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote $(JAVA_TOOL_OPTIONS)
-platforms: $(TOOLS) $(SPARK) $(STORES) ## what needs servers and libraries of data platforms; 20 minutes, longer while it fetches
+platforms: $(TOOLS) $(SPARK) $(STORES) ## what needs servers and libraries of data platforms, which it downloads
 	@$(PYTEST) -m platforms $(TESTS)
 
 soak: $(TOOLS) $(SPARK) ## KILLS (200) runs killed at random, then shared and restated lakes; SEED=n repeats it
