@@ -23,10 +23,10 @@ from clwl_spark.mq.vocabulary import (
 from clwl_spark.paths.engine import Paths
 from clwl_spark.pipeline.hops.coverage import hop_limit
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, EndingCount, stored_ending
-from clwl_spark.routing.classes import COUNT
-from clwl_spark.routing.hop_counts import COUNTED
-from clwl_spark.routing.intake import UserFrame
+from clwl_spark.routing.intake.messages import UserFrame
 from clwl_spark.routing.options import RouteOptions
+from clwl_spark.routing.plans.classes import COUNT
+from clwl_spark.routing.results.hop_counts import COUNTED
 from clwl_spark.routing.router import Snapshots
 from clwl_spark.routing.state import as_tuples
 from clwl_spark.snapshots.snapshot import Snapshot, is_in

@@ -11,12 +11,12 @@ from clwl_spark.analyses.shares.expected import rejected_duplicates
 from clwl_spark.mq.vocabulary import Duplicates, ObjectType
 from clwl_spark.paths.engine import Paths
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.intake import UserFrame
+from clwl_spark.routing.intake.messages import UserFrame
+from clwl_spark.routing.links.transitions import WalkPlan
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.router import Router, Snapshots
 from clwl_spark.routing.state import SENDER_STATE_VERSION
 from clwl_spark.routing.state_frames import StateFrame
-from clwl_spark.routing.transitions import WalkPlan
 from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.store.lake import Lake

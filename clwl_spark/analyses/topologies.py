@@ -21,8 +21,8 @@ from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.rules import BY_NUMBER
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.pipeline.files import Files, check_snapshot_name, read_snapshot_tables
-from clwl_spark.routing.ahead import list_possible_requests
-from clwl_spark.routing.plan_maker import index_requests
+from clwl_spark.routing.links.ahead import list_possible_requests
+from clwl_spark.routing.plans.plan_maker import index_requests
 from clwl_spark.routing.replan import plan_again, plan_rows, with_members
 from clwl_spark.routing.router import Router, Snapshots
 from clwl_spark.snapshots.catalog import snapshot_catalog

@@ -67,8 +67,8 @@ from clwl_spark.pipeline.hops.dispositions import (
 from clwl_spark.pipeline.hops.later_plans import replan_hops
 from clwl_spark.pipeline.hops.migration import hop_lake_at, unpack_ticket
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.hops import paths_by_snapshot
-from clwl_spark.routing.recorded import parse_record
+from clwl_spark.routing.choice.recorded import parse_record
+from clwl_spark.routing.links.hops import paths_by_snapshot
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.snapshots.snapshot import Snapshot

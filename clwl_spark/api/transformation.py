@@ -27,8 +27,8 @@ from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.files import Files
-from clwl_spark.routing.hops import check_hops
-from clwl_spark.routing.intake import UserFrame
+from clwl_spark.routing.intake.messages import UserFrame
+from clwl_spark.routing.links.hops import check_hops
 from clwl_spark.routing.options import route_options
 from clwl_spark.routing.router import Ahead, Router, Snapshots
 from clwl_spark.routing.state_frames import StateFrame

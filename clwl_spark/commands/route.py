@@ -92,7 +92,7 @@ class RouteRunOptions(Options):
         """Return the tables that `clwl route` writes its predictions to. Rejects a bad --hops."""
         from clwl_spark.pipeline.hops.coverage import HOP_TABLES
         from clwl_spark.pipeline.run import WRITTEN_BY_ROW
-        from clwl_spark.routing.hops import check_hops
+        from clwl_spark.routing.links.hops import check_hops
         from clwl_spark.tables import MESSAGES
 
         # Not checked in `__post_init__`, which must import no library before `prepare_long_run`.

@@ -29,12 +29,12 @@ from clwl_spark.pipeline.ledger.runs import finish
 from clwl_spark.pipeline.ledger.staleness import record_stale, with_earlier_releases
 from clwl_spark.pipeline.output import PARQUET_SETTINGS
 from clwl_spark.pipeline.state import history_rows, starting_states, state_rows
-from clwl_spark.routing.blocks import CLASS_ID
-from clwl_spark.routing.classes import copy_for_members, distinct_members
-from clwl_spark.routing.output import TIMES, parse_figures
+from clwl_spark.routing.links.transitions import WalkPlan
+from clwl_spark.routing.plans.classes import copy_for_members, distinct_members
+from clwl_spark.routing.results.output import TIMES, parse_figures
 from clwl_spark.routing.state import NO_PUT_SEQ, read_state_position
-from clwl_spark.routing.transitions import WalkPlan
-from clwl_spark.routing.walker import CUT_OFF, ENDINGS
+from clwl_spark.routing.transport.blocks import CLASS_ID
+from clwl_spark.routing.walk.walker import CUT_OFF, ENDINGS
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import select_rows
 from clwl_spark.spark.conf import with_settings

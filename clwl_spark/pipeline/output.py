@@ -20,10 +20,17 @@ from numpy.typing import NDArray
 from clwl_spark.filesystem.files import file_size, parquet_sink
 from clwl_spark.filesystem.locations import join_path
 from clwl_spark.pipeline.intake.by_arrow import Split, read_split
-from clwl_spark.routing.answers import ANSWER_SCHEMA
-from clwl_spark.routing.blocks import BLOCK_ROWS, GATHERED_ROWS, PAYLOAD, ROW, SPLIT_ROW, from_ipc
-from clwl_spark.routing.hop_rows import PER_HOP
-from clwl_spark.routing.output import ANSWER, ANSWERS, DATA, ROUTED_COLUMNS, ResultReader
+from clwl_spark.routing.results.answers import ANSWER_SCHEMA
+from clwl_spark.routing.results.hop_rows import PER_HOP
+from clwl_spark.routing.results.output import ANSWER, ANSWERS, DATA, ROUTED_COLUMNS, ResultReader
+from clwl_spark.routing.transport.blocks import (
+    BLOCK_ROWS,
+    GATHERED_ROWS,
+    PAYLOAD,
+    ROW,
+    SPLIT_ROW,
+    from_ipc,
+)
 from clwl_spark.store.commits import DataFile
 from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES
 from clwl_spark.tables import columns as c

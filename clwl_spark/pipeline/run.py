@@ -89,7 +89,7 @@ from clwl_spark.pipeline.outdated_plans import correct_plans
 from clwl_spark.pipeline.snapshots.listing import UncheckedSnapshotError
 from clwl_spark.pipeline.state import has_large_state
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.message_exit import load_message_exit
+from clwl_spark.routing.choice.message_exit import load_message_exit
 from clwl_spark.routing.options import NO_OPERATOR, RouteOptions
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.rules.marking import Rule

@@ -23,8 +23,8 @@ from clwl_spark.pipeline.hops.dispositions import (
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.render.report.endings import RootCause, RoutedFlow
 from clwl_spark.render.report.repairs import Status, check_repair
-from clwl_spark.routing.class_counts import by_class
-from clwl_spark.routing.hops import OpenPaths
+from clwl_spark.routing.links.hops import OpenPaths
+from clwl_spark.routing.plans.class_counts import by_class
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables.timestamps import DAY
 

@@ -34,7 +34,7 @@ from clwl_spark.pipeline.ledger.runs import DONE, newest_run
 from clwl_spark.pipeline.ledger.staleness import stale_causes
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.render.lasting_failures import LOOK_BACK, lasting_failures
-from clwl_spark.routing.hops import paths_by_snapshot
+from clwl_spark.routing.links.hops import paths_by_snapshot
 from clwl_spark.settings import Settings, read_settings
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.parallel import run_parallel

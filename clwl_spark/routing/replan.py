@@ -15,17 +15,17 @@ from clwl_spark.mq.vocabulary import Reach, Via
 from clwl_spark.planning.facts import PLANNED_IN
 from clwl_spark.planning.name_classes import NameClasses
 from clwl_spark.planning.plan_ids import spark_hash
-from clwl_spark.routing.blocks import CLASS_ID, NAMES
-from clwl_spark.routing.classes import (
+from clwl_spark.routing.plans.classes import (
     MEMBER_SCHEMA,
     collect_puts,
     copy_for_members,
     new_members,
     requests_in,
 )
-from clwl_spark.routing.plan_maker import index_requests
+from clwl_spark.routing.plans.plan_maker import index_requests
+from clwl_spark.routing.plans.snapshot_paths import timeline_heads
 from clwl_spark.routing.router import Router
-from clwl_spark.routing.snapshot_paths import timeline_heads
+from clwl_spark.routing.transport.blocks import CLASS_ID, NAMES
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import ROUTE_PLANS
 from clwl_spark.tables import columns as c

@@ -32,21 +32,29 @@ from clwl_spark.paths.model import ANY_QUEUE
 from clwl_spark.planning.facts import FACTS
 from clwl_spark.planning.name_classes import NameClasses
 from clwl_spark.planning.plans import RuleSet, plan_id
-from clwl_spark.routing.ahead import list_possible_requests, list_possible_starts
-from clwl_spark.routing.answers import possible_answers
-from clwl_spark.routing.blocks import (
-    BIND_CODES,
-    CLASS_ID,
-    FOR_WALK,
-    KIND,
-    NAMES,
-    NOT_PLANNED,
-    OPTIONAL_KEYS,
-    PAYLOAD,
-    extra_payload_columns,
+from clwl_spark.routing.choice.message_exit import load_message_exit
+from clwl_spark.routing.intake.messages import (
+    PASSED,
+    UserFrame,
+    routable_requests,
+    select_block_columns,
+    tie_breakers,
 )
-from clwl_spark.routing.bypass import in_fixed_order, spread_blocks, with_digest
-from clwl_spark.routing.classes import (
+from clwl_spark.routing.intake.survey import survey_batch
+from clwl_spark.routing.links.ahead import list_possible_requests, list_possible_starts
+from clwl_spark.routing.links.hops import (
+    OPTIONS,
+    ExpectedLegs,
+    HopReader,
+    OpenPaths,
+    empty_bytes,
+    paths_by_snapshot,
+)
+from clwl_spark.routing.links.leg_cases import Possibilities
+from clwl_spark.routing.links.legs import BINDING
+from clwl_spark.routing.links.transitions import WalkPlan, plan_walk
+from clwl_spark.routing.options import RouteOptions
+from clwl_spark.routing.plans.classes import (
     COUNT,
     MEMBER_SCHEMA,
     OTHER_SENDER,
@@ -55,28 +63,11 @@ from clwl_spark.routing.classes import (
     collect_puts,
     counted_requests,
 )
-from clwl_spark.routing.hop_counts import HOP_COUNTS, count_hops
-from clwl_spark.routing.hop_rows import KIND_WALKED
-from clwl_spark.routing.hops import (
-    OPTIONS,
-    ExpectedLegs,
-    HopReader,
-    OpenPaths,
-    empty_bytes,
-    paths_by_snapshot,
-)
-from clwl_spark.routing.intake import (
-    PASSED,
-    UserFrame,
-    routable_requests,
-    select_block_columns,
-    tie_breakers,
-)
-from clwl_spark.routing.leg_cases import Possibilities
-from clwl_spark.routing.legs import BINDING
-from clwl_spark.routing.message_exit import load_message_exit
-from clwl_spark.routing.options import RouteOptions
-from clwl_spark.routing.output import (
+from clwl_spark.routing.plans.plan_cache import CachedPlans, InMemoryPlans
+from clwl_spark.routing.results.answers import possible_answers
+from clwl_spark.routing.results.hop_counts import HOP_COUNTS, count_hops
+from clwl_spark.routing.results.hop_rows import KIND_WALKED
+from clwl_spark.routing.results.output import (
     ANSWERS,
     DATA,
     GROUP,
@@ -87,10 +78,8 @@ from clwl_spark.routing.output import (
     result_blocks,
     results_schema,
 )
-from clwl_spark.routing.plan_cache import CachedPlans, InMemoryPlans
 from clwl_spark.routing.state import SENDER_STATE
 from clwl_spark.routing.state_frames import StateFrame
-from clwl_spark.routing.survey import survey_batch
 from clwl_spark.routing.transform import (
     FIGURES,
     BucketOptions,
@@ -98,7 +87,18 @@ from clwl_spark.routing.transform import (
     binding_rules,
     route_blocks,
 )
-from clwl_spark.routing.transitions import WalkPlan, plan_walk
+from clwl_spark.routing.transport.blocks import (
+    BIND_CODES,
+    CLASS_ID,
+    FOR_WALK,
+    KIND,
+    NAMES,
+    NOT_PLANNED,
+    OPTIONAL_KEYS,
+    PAYLOAD,
+    extra_payload_columns,
+)
+from clwl_spark.routing.transport.bypass import in_fixed_order, spread_blocks, with_digest
 from clwl_spark.rows import Row
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.rules.marking import Rule

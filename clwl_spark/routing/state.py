@@ -30,7 +30,7 @@ import xxhash
 from numpy.typing import NDArray
 
 from clwl_spark.errors import DamagedMemoryError, LakeStateError
-from clwl_spark.routing.blocks import BLOCK_BYTES, from_ipc, to_ipc
+from clwl_spark.routing.transport.blocks import BLOCK_BYTES, from_ipc, to_ipc
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import FIRST

@@ -9,8 +9,8 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError, UsageError
-from clwl_spark.routing.blocks import KIND
-from clwl_spark.routing.output import DATA, KIND_STATE
+from clwl_spark.routing.links.transitions import BOUND_ROUTES, bound_routes
+from clwl_spark.routing.results.output import DATA, KIND_STATE
 from clwl_spark.routing.state import (
     SENDER_STATE,
     SENDER_STATE_VERSION,
@@ -19,7 +19,7 @@ from clwl_spark.routing.state import (
     merge_hop_states,
     unpack_bucket_state,
 )
-from clwl_spark.routing.transitions import BOUND_ROUTES, bound_routes
+from clwl_spark.routing.transport.blocks import KIND
 from clwl_spark.spark.frames import frame_from_rows, rows_at_hand, to_arrow
 from clwl_spark.spark.materialize import checkpoint, is_known_unique
 from clwl_spark.tables import ROUTER_MEMORY

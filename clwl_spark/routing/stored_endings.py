@@ -24,13 +24,13 @@ from clwl_spark.mq.vocabulary import Bind, Disposition, Persistence, Reach, Via
 from clwl_spark.paths.network import Network
 from clwl_spark.planning.name_classes import NameClasses
 from clwl_spark.planning.plan_ids import spark_hash
-from clwl_spark.routing.blocks import NAMES
-from clwl_spark.routing.hops import HopReader
-from clwl_spark.routing.leg_cases import LegResults
-from clwl_spark.routing.legs import Leg, arrivals_over
-from clwl_spark.routing.plan_maker import index_requests
+from clwl_spark.routing.links.hops import HopReader
+from clwl_spark.routing.links.leg_cases import LegResults
+from clwl_spark.routing.links.legs import Leg, arrivals_over
+from clwl_spark.routing.plans.plan_maker import index_requests
+from clwl_spark.routing.plans.snapshot_paths import timeline_heads
 from clwl_spark.routing.router import Router
-from clwl_spark.routing.snapshot_paths import timeline_heads
+from clwl_spark.routing.transport.blocks import NAMES
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGE_CHANNELS

@@ -28,8 +28,20 @@ from pyspark.sql.types import StructType
 
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.planning.facts import parse_facts
-from clwl_spark.routing.bindings import BindingRules
-from clwl_spark.routing.blocks import (
+from clwl_spark.routing.choice.bindings import BindingRules
+from clwl_spark.routing.choice.bucket import Bucket
+from clwl_spark.routing.choice.duplicates import IS_LOOKED_UP
+from clwl_spark.routing.links.transitions import Transitions
+from clwl_spark.routing.options import TRANSFORM, RouteOptions
+from clwl_spark.routing.plans.classes import facts_for_other_sender
+from clwl_spark.routing.results.output import ANSWERS, DATA, KIND_HELD, KIND_STATE, RoutedBlock
+from clwl_spark.routing.state import (
+    STATE_SCHEMA,
+    in_bounded_groups,
+    pack_bucket_state,
+    unpack_bucket_state,
+)
+from clwl_spark.routing.transport.blocks import (
     BLOCK_SCHEMA,
     BUCKET,
     KIND,
@@ -49,21 +61,9 @@ from clwl_spark.routing.blocks import (
     padding_rows,
     to_ipc,
 )
-from clwl_spark.routing.bucket import Bucket
-from clwl_spark.routing.bypass import address_block
-from clwl_spark.routing.classes import facts_for_other_sender
-from clwl_spark.routing.duplicates import IS_LOOKED_UP
-from clwl_spark.routing.options import TRANSFORM, RouteOptions
-from clwl_spark.routing.output import ANSWERS, DATA, KIND_HELD, KIND_STATE, RoutedBlock
-from clwl_spark.routing.scratch import scratch_file
-from clwl_spark.routing.state import (
-    STATE_SCHEMA,
-    in_bounded_groups,
-    pack_bucket_state,
-    unpack_bucket_state,
-)
-from clwl_spark.routing.transitions import Transitions
-from clwl_spark.routing.walker import Walker
+from clwl_spark.routing.transport.bypass import address_block
+from clwl_spark.routing.transport.scratch import scratch_file
+from clwl_spark.routing.walk.walker import Walker
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.spark.conf import setting
 from clwl_spark.spark.frames import repartition_by_number

@@ -15,7 +15,7 @@ from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, cached_per_network
 from clwl_spark.paths.put_plans import PutPlan
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.hops import OpenPaths, paths_by_snapshot
+from clwl_spark.routing.links.hops import OpenPaths, paths_by_snapshot
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import (
     SnapshotRef,

@@ -29,7 +29,7 @@ from clwl_spark.render.diagrams import MAX_NODES, ending_state, path_diagram
 from clwl_spark.render.flow_map import FlowMap, Selection, all_flows, flows_of_cause, sample_puts
 from clwl_spark.render.report.history import MAX_ROUTED_NODES
 from clwl_spark.render.report.traffic import period_history
-from clwl_spark.routing.class_counts import merged_by_class
+from clwl_spark.routing.plans.class_counts import merged_by_class
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.views import check_qmgr
 from clwl_spark.tables import columns as c

@@ -5,7 +5,7 @@ import pytest
 import clwl_spark as cw
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.render.report.endings import read_endings
-from clwl_spark.routing import classes
+from clwl_spark.routing.plans import classes
 
 pytestmark = pytest.mark.full
 

@@ -11,7 +11,7 @@ from seed import SEED
 from worlds import World, frame, random_cases
 
 import clwl_spark as cw
-from clwl_spark.routing import ahead
+from clwl_spark.routing.links import ahead
 from clwl_spark.spark.materialize import inline
 
 pytestmark = pytest.mark.full

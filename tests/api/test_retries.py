@@ -13,7 +13,7 @@ from pyspark.sql import functions as F
 
 import clwl_spark as cw
 from clwl_spark.routing import transform
-from clwl_spark.routing.blocks import side_key
+from clwl_spark.routing.transport.blocks import side_key
 
 pytestmark = pytest.mark.full
 
@@ -98,7 +98,7 @@ def test_a_repeated_walk_gives_the_same_bytes_in_any_order_of_blocks(spark, topo
         return route(options, states, rows, form)
 
     monkeypatch.setattr(transform, "_route_rows", record)
-    monkeypatch.setattr("clwl_spark.routing.blocks.BLOCK_ROWS", 37)
+    monkeypatch.setattr("clwl_spark.routing.transport.blocks.BLOCK_ROWS", 37)
     monkeypatch.setattr("clwl_spark.spark.parallel._MESSAGES_PER_TASK", 100)
     messages = spark.range(301).selectExpr(
         "if(id % 5 = 0, 'ONE', 'APP') qmgr",

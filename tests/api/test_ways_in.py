@@ -13,7 +13,7 @@ from seed import SEED
 
 import clwl_spark as cw
 from clwl_spark.planning.name_classes import NameClasses
-from clwl_spark.routing import ahead
+from clwl_spark.routing.links import ahead
 
 pytestmark = pytest.mark.full
 

@@ -15,8 +15,10 @@ from clwl_spark.pipeline.intake import duplicates as routed_before
 from clwl_spark.pipeline.maintenance.restate import route_with_hops
 from clwl_spark.pipeline.route_lake import follow_lake
 from clwl_spark.pipeline.run import RouteOptions, route
-from clwl_spark.routing import bindings, duplicates, state, window
+from clwl_spark.routing import state
+from clwl_spark.routing.choice import bindings, duplicates
 from clwl_spark.routing.state import RoutingState, parse_state, serialize_state
+from clwl_spark.routing.transport import window
 from clwl_spark.settings import read_settings
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import TABLES

@@ -7,7 +7,7 @@ import pytest
 
 import clwl_spark as cw
 from clwl_spark.planning.plans import Planner
-from clwl_spark.routing import plan_maker
+from clwl_spark.routing.plans import plan_maker
 from clwl_spark.spark.conf import with_settings
 
 pytestmark = pytest.mark.full

@@ -28,7 +28,7 @@ from clwl_spark.mq.vocabulary import Duplicates
 from clwl_spark.pipeline.engines import tasks
 from clwl_spark.pipeline.maintenance.repair import repair
 from clwl_spark.pipeline.run import RouteOptions, RunSummary, route
-from clwl_spark.routing import blocks
+from clwl_spark.routing.transport import blocks
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGES, QUEUES, SNAPSHOTS, TABLES
 

@@ -14,7 +14,7 @@ from clwl_spark.mq.vocabulary import Algorithm, Edition, NullOpenId
 from clwl_spark.pipeline.engines.plans import FactsCache
 from clwl_spark.pipeline.ledger.run_record import Note, Run, count_own_opens, own_opens_notes
 from clwl_spark.pipeline.ledger.runs import imported_before, imported_semantics, mark_imported
-from clwl_spark.routing.plan_cache import PlanFacts
+from clwl_spark.routing.plans.plan_cache import PlanFacts
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.history_resets import read_resets
 from clwl_spark.store.lake import Lake

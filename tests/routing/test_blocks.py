@@ -3,8 +3,8 @@
 import pyarrow as pa
 import pytest
 
-from clwl_spark.routing import blocks
-from clwl_spark.routing.blocks import gather_tables
+from clwl_spark.routing.transport import blocks
+from clwl_spark.routing.transport.blocks import gather_tables
 
 
 def _tables(qmgrs: int, rows: int, number: int, plans: int = 1) -> list[pa.Table]:

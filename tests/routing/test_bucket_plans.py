@@ -18,11 +18,11 @@ from clwl_spark.pipeline.maintenance.replay import (
     replay_outcomes,
 )
 from clwl_spark.planning.facts import PLAN_COLUMNS, ROUTE_COLUMNS, parse_facts
-from clwl_spark.routing.answers import Answers
-from clwl_spark.routing.blocks import from_ipc
-from clwl_spark.routing.bucket_plans import BY_GROUP, BY_OPEN, NO_BINDING, read_facts
-from clwl_spark.routing.sender import Sender
+from clwl_spark.routing.choice.sender import Sender
+from clwl_spark.routing.plans.bucket_plans import BY_GROUP, BY_OPEN, NO_BINDING, read_facts
+from clwl_spark.routing.results.answers import Answers
 from clwl_spark.routing.state import RoutingState
+from clwl_spark.routing.transport.blocks import from_ipc
 from clwl_spark.tables import OUTCOMES
 
 SNAPSHOTS = ["S0", "S1", "S2"]

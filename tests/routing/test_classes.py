@@ -14,7 +14,7 @@ from clwl_spark.pipeline.hops.dispositions import sum_dispositions
 from clwl_spark.planning.name_classes import TopicClasses
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.planning.topic_strings import topic_matches
-from clwl_spark.routing import classes
+from clwl_spark.routing.plans import classes
 
 pytestmark = pytest.mark.full
 

@@ -8,9 +8,9 @@ import pyarrow.parquet as pq
 import pytest
 
 from clwl_spark.pipeline import output
-from clwl_spark.routing.answers import ANSWER_SCHEMA
-from clwl_spark.routing.blocks import to_ipc
-from clwl_spark.routing.output import GROUP, ROUTED_COLUMNS, ResultReader
+from clwl_spark.routing.results.answers import ANSWER_SCHEMA
+from clwl_spark.routing.results.output import GROUP, ROUTED_COLUMNS, ResultReader
+from clwl_spark.routing.transport.blocks import to_ipc
 from clwl_spark.tables import OUTCOMES
 
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)

@@ -35,8 +35,8 @@ from clwl_spark.planning.facts import (
     parse_facts,
 )
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.plan_cache import PlanScope, gather_facts
-from clwl_spark.routing.plan_maker import PlanMaker
+from clwl_spark.routing.plans.plan_cache import PlanScope, gather_facts
+from clwl_spark.routing.plans.plan_maker import PlanMaker
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import TABLES

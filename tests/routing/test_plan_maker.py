@@ -13,7 +13,7 @@ from worlds import World, comparable, put_rows
 
 from clwl_spark.pipeline.engines import embedded
 from clwl_spark.pipeline.run import RouteOptions, route
-from clwl_spark.routing import plan_maker
+from clwl_spark.routing.plans import plan_maker
 
 pytestmark = pytest.mark.full
 

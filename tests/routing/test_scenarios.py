@@ -15,11 +15,17 @@ from worlds import frame
 
 from clwl_spark.planning.facts import build_facts_from_frames
 from clwl_spark.planning.plans import Planner, RuleSet, plan_id
-from clwl_spark.routing.bindings import BindingRules
-from clwl_spark.routing.blocks import KIND_FACTS, KIND_MESSAGES, pack_blocks
-from clwl_spark.routing.bucket import Bucket
-from clwl_spark.routing.intake import routable_requests, select_block_columns
-from clwl_spark.routing.output import ANSWERS, DATA, KIND_OUTCOMES, ResultReader, RoutedBlock
+from clwl_spark.routing.choice.bindings import BindingRules
+from clwl_spark.routing.choice.bucket import Bucket
+from clwl_spark.routing.intake.messages import routable_requests, select_block_columns
+from clwl_spark.routing.results.output import (
+    ANSWERS,
+    DATA,
+    KIND_OUTCOMES,
+    ResultReader,
+    RoutedBlock,
+)
+from clwl_spark.routing.transport.blocks import KIND_FACTS, KIND_MESSAGES, pack_blocks
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.snapshots.views import read_topology

@@ -6,9 +6,9 @@ import numpy as np
 import pyarrow as pa
 import pytest
 
-from clwl_spark.routing import scratch
-from clwl_spark.routing.blocks import to_ipc
-from clwl_spark.routing.window import Spool
+from clwl_spark.routing.transport import scratch
+from clwl_spark.routing.transport.blocks import to_ipc
+from clwl_spark.routing.transport.window import Spool
 
 BLOCKS, ROWS = 8, 20_000
 """A block has 160 KB of keys and a payload of 200; of one MiB half is for blocks that wait."""

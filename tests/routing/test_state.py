@@ -9,7 +9,6 @@ import pytest
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.pipeline.ledger.run_record import Run
-from clwl_spark.routing.blocks import bucket_for_qmgr
 from clwl_spark.routing.state import (
     STATE_SCHEMA,
     RoutingState,
@@ -20,6 +19,7 @@ from clwl_spark.routing.state import (
     serialize_state,
     unpack_bucket_state,
 )
+from clwl_spark.routing.transport.blocks import bucket_for_qmgr
 
 FRESH = RoutingState()
 USED = RoutingState(

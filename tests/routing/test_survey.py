@@ -5,7 +5,7 @@ from api.test_plan_ahead import messages_of
 from api.test_transformation import write_scripts
 
 import clwl_spark as cw
-from clwl_spark.routing import survey
+from clwl_spark.routing.intake import survey
 
 pytestmark = pytest.mark.full
 

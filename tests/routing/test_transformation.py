@@ -18,10 +18,10 @@ from worlds import World, comparable, frame, random_cases
 import clwl_spark as cw
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.planning.name_classes import NameClasses
-from clwl_spark.routing.ahead import list_possible_requests
-from clwl_spark.routing.blocks import NOT_PLANNED
-from clwl_spark.routing.classes import ClassMap
-from clwl_spark.routing.plan_maker import index_requests
+from clwl_spark.routing.links.ahead import list_possible_requests
+from clwl_spark.routing.plans.classes import ClassMap
+from clwl_spark.routing.plans.plan_maker import index_requests
+from clwl_spark.routing.transport.blocks import NOT_PLANNED
 from clwl_spark.tables import HOP_RESULTS, TABLES
 
 pytestmark = pytest.mark.full

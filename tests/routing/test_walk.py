@@ -127,7 +127,7 @@ def test_one_batch_with_an_exit_that_agrees_takes_the_reference_paths(spark, wor
 
 
 def test_chained_batches_take_the_reference_paths(spark, world, monkeypatch):
-    monkeypatch.setattr("clwl_spark.routing.classes.FEW_NAMES", 0)
+    monkeypatch.setattr("clwl_spark.routing.plans.classes.FEW_NAMES", 0)
     topology, state, rows = cw.lake(world.lake.root, spark=spark).topology(), None, []
     for batch in map(world.batch, world.batches()):
         options = {"hops": HOPS, "null_open_id": "shared", "return_state": True}

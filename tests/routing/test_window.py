@@ -11,8 +11,15 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from clwl_spark.routing.blocks import WITH_IDS, to_ipc
-from clwl_spark.routing.window import Payloads, Slice, Spool, Window, is_ascending, sort_window
+from clwl_spark.routing.transport.blocks import WITH_IDS, to_ipc
+from clwl_spark.routing.transport.window import (
+    Payloads,
+    Slice,
+    Spool,
+    Window,
+    is_ascending,
+    sort_window,
+)
 
 
 class Message(NamedTuple):

@@ -34,8 +34,8 @@ from clwl_spark.mq.vocabulary import Bind, DefBind
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.hops import paths_by_snapshot
-from clwl_spark.routing.recorded import parse_record
+from clwl_spark.routing.choice.recorded import parse_record
+from clwl_spark.routing.links.hops import paths_by_snapshot
 from clwl_spark.routing.state import as_tuples
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog

@@ -36,8 +36,8 @@ from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.covered_period import covered_period
 from clwl_spark.pipeline.files import FILES_SNAPSHOT_ID
 from clwl_spark.pipeline.snapshots.ingest import snapshot_tables
-from clwl_spark.routing.class_counts import merged_by_class
 from clwl_spark.routing.options import route_options
+from clwl_spark.routing.plans.class_counts import merged_by_class
 from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.store.lake import Lake

@@ -65,7 +65,7 @@ from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.pipeline.counts.reading import Counts
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, sum_dispositions
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.hops import paths_by_snapshot
+from clwl_spark.routing.links.hops import paths_by_snapshot
 from clwl_spark.snapshots.catalog import MissingSnapshotError, SnapshotCatalog, snapshot_catalog
 from clwl_spark.snapshots.diff import compare_snapshots
 from clwl_spark.snapshots.snapshot import Snapshot, read_checked_topology

@@ -7,7 +7,7 @@ from typing import Final
 import pyarrow as pa
 from pyspark.sql import DataFrame
 
-from clwl_spark.routing.blocks import from_ipc, to_ipc
+from clwl_spark.routing.transport.blocks import from_ipc, to_ipc
 from clwl_spark.rows import Row
 from clwl_spark.spark.parallel import session_cores
 from clwl_spark.tables import Table

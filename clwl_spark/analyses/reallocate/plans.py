@@ -27,7 +27,7 @@ from clwl_spark.planning.plans import (
     patch_candidates,
 )
 from clwl_spark.planning.topics import direct_publications
-from clwl_spark.routing.hops import load_plans
+from clwl_spark.routing.links.hops import load_plans
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.snapshot import read_checked_topology
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource

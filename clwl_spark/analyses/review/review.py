@@ -33,7 +33,7 @@ from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, entry_points
 from clwl_spark.paths.verdicts import Verdict, describe_assumptions
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.class_counts import merged_by_class
+from clwl_spark.routing.plans.class_counts import merged_by_class
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES
 from clwl_spark.tables import columns as c
 from clwl_spark.text.lists import join_names

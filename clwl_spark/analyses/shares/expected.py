@@ -17,8 +17,8 @@ from clwl_spark.mq import jms
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.algorithm.shares import Route, long_run_shares
 from clwl_spark.mq.vocabulary import ObjectType, PlanKind, Reason, RejectError, Via
-from clwl_spark.routing.duplicates import KEY
-from clwl_spark.routing.intake import valid_messages
+from clwl_spark.routing.choice.duplicates import KEY
+from clwl_spark.routing.intake.messages import valid_messages
 from clwl_spark.rows import Row
 from clwl_spark.rules.marking import ROUTE_ORDER, in_play
 from clwl_spark.snapshots.catalog import SnapshotRef

@@ -32,14 +32,14 @@ from clwl_spark.mq.vocabulary import (
     ObjectType,
     RejectError,
 )
-from clwl_spark.routing.answers import decode_dictionaries, possible_answers
-from clwl_spark.routing.blocks import NAMES, NOT_PLANNED
-from clwl_spark.routing.intake import UserFrame
+from clwl_spark.routing.intake.messages import UserFrame
+from clwl_spark.routing.links.transitions import WalkPlan
 from clwl_spark.routing.replan import Replanned, plan_again, plan_rows, with_members
+from clwl_spark.routing.results.answers import decode_dictionaries, possible_answers
 from clwl_spark.routing.router import Router
 from clwl_spark.routing.state import NO_PUT_SEQ, as_tuples, parse_state
 from clwl_spark.routing.state_frames import StateFrame
-from clwl_spark.routing.transitions import WalkPlan
+from clwl_spark.routing.transport.blocks import NAMES, NOT_PLANNED
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.private_source import run_privately
 from clwl_spark.snapshots.table_source import MemoryTables

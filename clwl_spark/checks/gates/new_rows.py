@@ -16,7 +16,7 @@ from pyspark.sql import functions as F
 from clwl_spark.checks.gates.outcomes import Accounts, reconcile_lake
 from clwl_spark.errors import ClwlError
 from clwl_spark.pipeline.intake.pending import count_backlog
-from clwl_spark.routing.snapshot_paths import timeline_heads
+from clwl_spark.routing.plans.snapshot_paths import timeline_heads
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.spark.frames import distinct_rows, frame_from_rows, is_known_empty

@@ -34,7 +34,7 @@ from clwl_spark.pipeline.counts.recount import bucket_start
 from clwl_spark.pipeline.horizon import horizon
 from clwl_spark.pipeline.intake.pending import count_backlog
 from clwl_spark.pipeline.ledger.staleness import stale_causes
-from clwl_spark.routing.classes import RENAMED
+from clwl_spark.routing.plans.classes import RENAMED
 from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import with_clwlmruc

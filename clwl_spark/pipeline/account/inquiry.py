@@ -14,7 +14,7 @@ from clwl_spark.pipeline.hops.dispositions import (
     complete_hops,
     sum_completed,
 )
-from clwl_spark.routing.hops import paths_by_snapshot
+from clwl_spark.routing.links.hops import paths_by_snapshot
 from clwl_spark.rows import Row
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import STORED_DOUBTS

@@ -17,8 +17,8 @@ from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.events.gaps import GapKind
 from clwl_spark.pipeline.events.periods import snapshot_periods
 from clwl_spark.pipeline.hops.dispositions import sum_dispositions
-from clwl_spark.routing.class_counts import by_class
-from clwl_spark.routing.hops import paths_by_snapshot
+from clwl_spark.routing.links.hops import paths_by_snapshot
+from clwl_spark.routing.plans.class_counts import by_class
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.store.time_ranges import TimeRanges
 from clwl_spark.tables import HOPS, TIMELINE_GAPS

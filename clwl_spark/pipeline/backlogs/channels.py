@@ -16,7 +16,7 @@ from clwl_spark.paths.network import Network
 from clwl_spark.paths.queues import max_depth
 from clwl_spark.paths.root_causes import at_root
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.snapshot_paths import SENDER_STATUS, SnapshotPaths, Subject
+from clwl_spark.routing.plans.snapshot_paths import SENDER_STATUS, SnapshotPaths, Subject
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource

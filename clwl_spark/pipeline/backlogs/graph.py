@@ -39,9 +39,16 @@ from clwl_spark.pipeline.backlogs.other_routes import why_no_other_route
 from clwl_spark.pipeline.backlogs.period import PeriodPaths, request_of
 from clwl_spark.pipeline.backlogs.routes import RouteCatalog, ineligible_reason, moves_away
 from clwl_spark.pipeline.backlogs.rows import with_endings
-from clwl_spark.routing.hops import ending_rows, status_subjects
-from clwl_spark.routing.legs import SETTLED, Leg, LegEnding, LegResult, arrivals_over, evaluate_legs
-from clwl_spark.routing.snapshot_paths import ANY_STATUS
+from clwl_spark.routing.links.hops import ending_rows, status_subjects
+from clwl_spark.routing.links.legs import (
+    SETTLED,
+    Leg,
+    LegEnding,
+    LegResult,
+    arrivals_over,
+    evaluate_legs,
+)
+from clwl_spark.routing.plans.snapshot_paths import ANY_STATUS
 from clwl_spark.rows import Row
 from clwl_spark.tables import backlogs as b
 from clwl_spark.tables import columns as c

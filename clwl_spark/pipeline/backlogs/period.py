@@ -20,7 +20,7 @@ from clwl_spark.paths.channels import Link
 from clwl_spark.pipeline.backlogs.channels import DOWN, ChannelHistory, Crossings, captured_backlogs
 from clwl_spark.pipeline.backlogs.model import Backlog, Traits
 from clwl_spark.pipeline.backlogs.routes import RouteCatalog, moves_away
-from clwl_spark.routing.hops import HopReader
+from clwl_spark.routing.links.hops import HopReader
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import TableSource, select_rows
 from clwl_spark.tables import HOP_ENDINGS, MESSAGE_CHANNEL_STATUS, MESSAGE_CHANNELS

@@ -19,12 +19,12 @@ from clwl_spark.pipeline.backlogs.channels import ChannelHistory
 from clwl_spark.pipeline.backlogs.model import Rotation
 from clwl_spark.planning.facts import FACTS, parse_facts
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.answers import AnswerCodes, decode_dictionaries
-from clwl_spark.routing.bucket_plans import read_facts
-from clwl_spark.routing.hops import load_plans
-from clwl_spark.routing.plan_cache import InMemoryPlans
-from clwl_spark.routing.plan_maker import index_requests
-from clwl_spark.routing.snapshot_paths import timeline_heads
+from clwl_spark.routing.links.hops import load_plans
+from clwl_spark.routing.plans.bucket_plans import read_facts
+from clwl_spark.routing.plans.plan_cache import InMemoryPlans
+from clwl_spark.routing.plans.plan_maker import index_requests
+from clwl_spark.routing.plans.snapshot_paths import timeline_heads
+from clwl_spark.routing.results.answers import AnswerCodes, decode_dictionaries
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import without_timelines
 from clwl_spark.snapshots.private_source import run_privately

@@ -10,8 +10,8 @@ from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.pipeline.backlogs.model import ReleasePlan, Step
 from clwl_spark.pipeline.hops.dispositions import stored_ending
 from clwl_spark.planning.plan_ids import spark_hash
-from clwl_spark.routing.hops import ending_rows
-from clwl_spark.routing.legs import LegEnding
+from clwl_spark.routing.links.hops import ending_rows
+from clwl_spark.routing.links.legs import LegEnding
 from clwl_spark.rows import Row
 from clwl_spark.tables import backlogs as b
 from clwl_spark.tables import columns as c

@@ -15,7 +15,7 @@ from clwl_spark.paths.channels import Link
 from clwl_spark.pipeline.backlogs.balancing import turns
 from clwl_spark.pipeline.backlogs.model import Choice, ReleasePlan, Step
 from clwl_spark.pipeline.backlogs.rows import AT_PUT, Action, Event
-from clwl_spark.routing.recorded import parse_record, recorded_hosts
+from clwl_spark.routing.choice.recorded import parse_record, recorded_hosts
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j

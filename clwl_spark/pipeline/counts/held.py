@@ -17,7 +17,7 @@ from clwl_spark.pipeline.counts.recount import (
     whole_buckets,
 )
 from clwl_spark.pipeline.counts.stored import stored_counts
-from clwl_spark.routing.classes import RENAMED
+from clwl_spark.routing.plans.classes import RENAMED
 from clwl_spark.spark.frames import is_known_empty, rows_at_hand
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.spark.materialize import checkpoint

@@ -9,8 +9,8 @@ from pyspark.sql import functions as F
 from clwl_spark.mq.vocabulary import Bind, Disposition, ObjectType
 from clwl_spark.paths.model import HARMFUL
 from clwl_spark.pipeline.counts.path_ids import with_path_ids
-from clwl_spark.routing.blocks import NAMES
-from clwl_spark.routing.classes import RENAMED
+from clwl_spark.routing.plans.classes import RENAMED
+from clwl_spark.routing.transport.blocks import NAMES
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake

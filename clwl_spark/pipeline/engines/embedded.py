@@ -71,7 +71,16 @@ from clwl_spark.pipeline.output import describe_file
 from clwl_spark.pipeline.state import starting_states, state_rows
 from clwl_spark.planning.facts import FACTS
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.blocks import (
+from clwl_spark.routing.choice.bucket import SAVED_SCHEMA
+from clwl_spark.routing.links.starts import START_SCHEMA
+from clwl_spark.routing.links.transitions import WalkPlan, bound_routes
+from clwl_spark.routing.options import RouteOptions
+from clwl_spark.routing.plans.classes import MEMBER_SCHEMA, combine_puts, counted_requests
+from clwl_spark.routing.plans.plan_cache import PlanScope, gather_facts
+from clwl_spark.routing.plans.plan_maker import PlanMaker
+from clwl_spark.routing.results.output import DATA, ResultReader
+from clwl_spark.routing.transform import binding_rules
+from clwl_spark.routing.transport.blocks import (
     BLOCK_ROWS,
     GATHERED_ROWS,
     PAYLOAD,
@@ -80,15 +89,6 @@ from clwl_spark.routing.blocks import (
     extra_payload_columns,
     from_ipc,
 )
-from clwl_spark.routing.bucket import SAVED_SCHEMA
-from clwl_spark.routing.classes import MEMBER_SCHEMA, combine_puts, counted_requests
-from clwl_spark.routing.options import RouteOptions
-from clwl_spark.routing.output import DATA, ResultReader
-from clwl_spark.routing.plan_cache import PlanScope, gather_facts
-from clwl_spark.routing.plan_maker import PlanMaker
-from clwl_spark.routing.starts import START_SCHEMA
-from clwl_spark.routing.transform import binding_rules
-from clwl_spark.routing.transitions import WalkPlan, bound_routes
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.spark.parallel import runs_on_this_machine

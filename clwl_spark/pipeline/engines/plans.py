@@ -24,20 +24,20 @@ from clwl_spark.pipeline.ledger.run_record import Note, Run
 from clwl_spark.pipeline.state import history_rows, states_in
 from clwl_spark.planning.name_classes import NameClasses
 from clwl_spark.planning.plans import RuleSet, plan_id
-from clwl_spark.routing.blocks import FOR_WALK, OPTIONAL_KEYS
-from clwl_spark.routing.classes import (
+from clwl_spark.routing.intake.messages import valid_messages
+from clwl_spark.routing.links.starts import START_SCHEMA, count_starts
+from clwl_spark.routing.plans.classes import (
     ClassMap,
     DistinctPuts,
     collect_puts,
     combine_puts,
     counted_requests,
 )
-from clwl_spark.routing.intake import valid_messages
-from clwl_spark.routing.plan_cache import PlanFacts, PlanScope, gather_facts
-from clwl_spark.routing.plan_maker import (
+from clwl_spark.routing.plans.plan_cache import PlanFacts, PlanScope, gather_facts
+from clwl_spark.routing.plans.plan_maker import (
     PlanMaker,
 )
-from clwl_spark.routing.starts import START_SCHEMA, count_starts
+from clwl_spark.routing.transport.blocks import FOR_WALK, OPTIONAL_KEYS
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.spark.conf import INTERPRETED_REQUESTS, in_few_tasks, interpreting

@@ -47,21 +47,12 @@ from clwl_spark.pipeline.state import (
     unpack_state_batches,
 )
 from clwl_spark.planning.facts import FACTS
-from clwl_spark.routing.blocks import (
-    FOR_COUNTS,
-    FOR_WALK,
-    KIND,
-    KIND_REJECTS,
-    MESSAGES,
-    REJECT,
-    extra_payload_columns,
-)
-from clwl_spark.routing.blocks import PAYLOAD as BLOCK_PAYLOAD
-from clwl_spark.routing.classes import MEMBER_SCHEMA
-from clwl_spark.routing.hop_rows import KIND_WALKED
-from clwl_spark.routing.intake import JSON_OPTIONS, select_block_columns
+from clwl_spark.routing.intake.messages import JSON_OPTIONS, select_block_columns
+from clwl_spark.routing.links.transitions import WalkPlan, bound_routes
 from clwl_spark.routing.options import NO_OPERATOR, RouteOptions
-from clwl_spark.routing.output import (
+from clwl_spark.routing.plans.classes import MEMBER_SCHEMA
+from clwl_spark.routing.results.hop_rows import KIND_WALKED
+from clwl_spark.routing.results.output import (
     ANSWERS,
     CHANNELS,
     DATA,
@@ -89,7 +80,16 @@ from clwl_spark.routing.transform import (
     route_blocks,
     state_settings,
 )
-from clwl_spark.routing.transitions import WalkPlan, bound_routes
+from clwl_spark.routing.transport.blocks import (
+    FOR_COUNTS,
+    FOR_WALK,
+    KIND,
+    KIND_REJECTS,
+    MESSAGES,
+    REJECT,
+    extra_payload_columns,
+)
+from clwl_spark.routing.transport.blocks import PAYLOAD as BLOCK_PAYLOAD
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.files import escape_glob
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows

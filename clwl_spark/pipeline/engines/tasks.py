@@ -28,9 +28,28 @@ from clwl_spark.pipeline.intake.by_arrow import (
     split_rows,
 )
 from clwl_spark.pipeline.output import ordered_answers, write_file, write_walked
-from clwl_spark.routing.answers import dictionary_encode
-from clwl_spark.routing.bindings import BindingRules
-from clwl_spark.routing.blocks import (
+from clwl_spark.routing.choice.bindings import BindingRules
+from clwl_spark.routing.choice.bucket import Bucket
+from clwl_spark.routing.choice.duplicates import RoutedKeys, SpilledKeys
+from clwl_spark.routing.links.starts import StartMap, count_packed_starts
+from clwl_spark.routing.links.transitions import Transitions
+from clwl_spark.routing.plans.classes import counted_requests
+from clwl_spark.routing.results.answers import dictionary_encode
+from clwl_spark.routing.results.hop_rows import KIND_WALKED
+from clwl_spark.routing.results.output import (
+    ANSWER,
+    ANSWERS,
+    DATA,
+    KIND_HISTORY,
+    KIND_LOOKUP,
+    KIND_MISSING,
+    KIND_OUTCOMES,
+    KIND_SAVED,
+    ResultReader,
+    RoutedBlock,
+    missing_plan_ids,
+)
+from clwl_spark.routing.transport.blocks import (
     BUCKET,
     FOR_COUNTS,
     FOR_WALK,
@@ -54,26 +73,7 @@ from clwl_spark.routing.blocks import (
     split_off_rejects,
     to_ipc,
 )
-from clwl_spark.routing.bucket import Bucket
-from clwl_spark.routing.classes import counted_requests
-from clwl_spark.routing.duplicates import RoutedKeys, SpilledKeys
-from clwl_spark.routing.hop_rows import KIND_WALKED
-from clwl_spark.routing.output import (
-    ANSWER,
-    ANSWERS,
-    DATA,
-    KIND_HISTORY,
-    KIND_LOOKUP,
-    KIND_MISSING,
-    KIND_OUTCOMES,
-    KIND_SAVED,
-    ResultReader,
-    RoutedBlock,
-    missing_plan_ids,
-)
-from clwl_spark.routing.starts import StartMap, count_packed_starts
-from clwl_spark.routing.transitions import Transitions
-from clwl_spark.routing.walker import Walker
+from clwl_spark.routing.walk.walker import Walker
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.spark.machine import peak_mib
 from clwl_spark.store.commits import DataFile

@@ -10,10 +10,10 @@ import pyarrow as pa
 from clwl_spark.pipeline.ledger.run_record import Run
 from clwl_spark.planning.facts import FACTS
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.classes import DistinctPuts
-from clwl_spark.routing.hops import paths_by_snapshot
-from clwl_spark.routing.plan_cache import CachedPlans, InMemoryPlans
-from clwl_spark.routing.transitions import WalkPlan, plan_walk
+from clwl_spark.routing.links.hops import paths_by_snapshot
+from clwl_spark.routing.links.transitions import WalkPlan, plan_walk
+from clwl_spark.routing.plans.classes import DistinctPuts
+from clwl_spark.routing.plans.plan_cache import CachedPlans, InMemoryPlans
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.private_source import run_privately
 from clwl_spark.snapshots.table_source import TableSource

@@ -17,7 +17,7 @@ from clwl_spark.paths.put_plans import PutPlan, plan_requests
 from clwl_spark.pipeline.counts.reading import Counts
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.snapshot_paths import timeline_heads
+from clwl_spark.routing.plans.snapshot_paths import timeline_heads
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource

@@ -24,12 +24,18 @@ from clwl_spark.filesystem.files import parquet_file, parquet_source
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.vocabulary import ObjectType, Reach, RejectError
 from clwl_spark.planning.plan_ids import spark_hash
-from clwl_spark.routing.blocks import BIND_CODES, GATHERED_ROWS, REJECT, SPLIT_ROW, Numbering
-from clwl_spark.routing.reject_rules import (
+from clwl_spark.routing.intake.reject_rules import (
     MESSAGE_DEFAULTS,
     REJECT_RULES,
     RejectCondition,
     RejectRule,
+)
+from clwl_spark.routing.transport.blocks import (
+    BIND_CODES,
+    GATHERED_ROWS,
+    REJECT,
+    SPLIT_ROW,
+    Numbering,
 )
 from clwl_spark.snapshots.catalog import SnapshotRef, timeline_starts
 from clwl_spark.tables import MESSAGES

@@ -22,14 +22,14 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import EngineError, LakeStateError
 from clwl_spark.pipeline.intake.by_arrow import group_by_rows
 from clwl_spark.pipeline.ledger.run_record import Note, Run
-from clwl_spark.routing.blocks import WAS_ROUTED, from_ipc
-from clwl_spark.routing.duplicates import (
+from clwl_spark.routing.choice.duplicates import (
     IS_LOOKED_UP,
     IS_TWICE,
     KEY,
     SpilledKeys,
     routed_keys_by_qmgr,
 )
+from clwl_spark.routing.transport.blocks import WAS_ROUTED, from_ipc
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.spark.materialize import checkpoint

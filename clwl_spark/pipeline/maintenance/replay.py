@@ -28,9 +28,9 @@ from clwl_spark.mq.algorithm.choose import NOT_CHOSEN, Choices
 from clwl_spark.mq.algorithm.replay import FAILED, LOCAL, NONE_MADE, replay_choices
 from clwl_spark.mq.vocabulary import LARGEST_STEP
 from clwl_spark.pipeline.state import Position
-from clwl_spark.routing.blocks import rank_message_ids
-from clwl_spark.routing.bucket_plans import BucketPlans
+from clwl_spark.routing.plans.bucket_plans import BucketPlans
 from clwl_spark.routing.state import RoutingState, balance_array
+from clwl_spark.routing.transport.blocks import rank_message_ids
 from clwl_spark.store.delta_log import transactions_of_files
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_reads import read_selected

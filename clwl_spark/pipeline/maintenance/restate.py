@@ -53,7 +53,7 @@ from clwl_spark.pipeline.state import (
     last_before,
     state_chains,
 )
-from clwl_spark.routing.hops import check_hops
+from clwl_spark.routing.links.hops import check_hops
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.spark.embedded import queries_released

@@ -27,7 +27,7 @@ from clwl_spark.pipeline.views.definitions import (
     with_sources,
 )
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.hops import paths_by_snapshot
+from clwl_spark.routing.links.hops import paths_by_snapshot
 from clwl_spark.spark.frames import NamedFrames, named_frames
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.store.lake import Lake

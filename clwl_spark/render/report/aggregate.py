@@ -27,7 +27,7 @@ from clwl_spark.pipeline.counts.reading import Counts, read_counts
 from clwl_spark.pipeline.counts.stored import stored_counts
 from clwl_spark.pipeline.covered_period import CoveredPeriod, covered_period
 from clwl_spark.pipeline.views.frames import open_views
-from clwl_spark.routing.hops import OpenPaths
+from clwl_spark.routing.links.hops import OpenPaths
 from clwl_spark.snapshots.snapshot import read_checked_topology
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.materialize import Materialize, checkpoint, inline

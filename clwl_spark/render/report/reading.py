@@ -46,7 +46,7 @@ from clwl_spark.render.report.routes import (
     messages_routed,
     rule_funnel,
 )
-from clwl_spark.routing.hops import paths_by_snapshot
+from clwl_spark.routing.links.hops import paths_by_snapshot
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.rows import Row
 from clwl_spark.rules.exit import load_exit

@@ -15,7 +15,7 @@ from clwl_spark.analyses.reallocate.history import PriorHistory
 from clwl_spark.analyses.reallocate.redrive import Reallocator, Rerouting, rerouted_result
 from clwl_spark.analyses.reallocate.waiting import INELIGIBLE_REASONS
 from clwl_spark.pipeline.backlogs.model import Rotation
-from clwl_spark.routing.blocks import from_ipc
+from clwl_spark.routing.transport.blocks import from_ipc
 from clwl_spark.tables.waiting import WaitingBy
 
 CHANNELS = ("TO.A", "TO.B", "TO.C")

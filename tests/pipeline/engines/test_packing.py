@@ -13,8 +13,8 @@ from clwl_spark.pipeline.engines.tasks import PackTask, RoutedBuckets, pack
 from clwl_spark.pipeline.intake import by_arrow
 from clwl_spark.pipeline.intake.by_arrow import Split
 from clwl_spark.planning.plan_ids import spark_hash
-from clwl_spark.routing.blocks import SPLIT_ROW
-from clwl_spark.routing.classes import DistinctPuts, counted_requests
+from clwl_spark.routing.plans.classes import DistinctPuts, counted_requests
+from clwl_spark.routing.transport.blocks import SPLIT_ROW
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.tables import MESSAGES
 

@@ -15,10 +15,10 @@ from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.rules import NEWEST
 from clwl_spark.pipeline.intake.duplicates import DuplicateNotes, routed_before
 from clwl_spark.pipeline.ledger.run_record import Run
-from clwl_spark.routing.blocks import KIND_REJECTS, WITH_IDS, from_ipc, to_ipc
-from clwl_spark.routing.duplicates import KEY, LOOKUP_SCHEMA, DuplicateFilter
-from clwl_spark.routing.output import KIND_LOOKUP
-from clwl_spark.routing.window import Payloads, Spool, Window
+from clwl_spark.routing.choice.duplicates import KEY, LOOKUP_SCHEMA, DuplicateFilter
+from clwl_spark.routing.results.output import KIND_LOOKUP
+from clwl_spark.routing.transport.blocks import KIND_REJECTS, WITH_IDS, from_ipc, to_ipc
+from clwl_spark.routing.transport.window import Payloads, Spool, Window
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
 from clwl_spark.store.lake import Lake
 

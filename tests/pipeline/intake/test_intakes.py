@@ -26,8 +26,8 @@ from clwl_spark.pipeline.intake.by_arrow import (
     routable_request_numbers,
     routing_keys,
 )
-from clwl_spark.routing.intake import routable_requests, select_block_columns
-from clwl_spark.routing.reject_rules import REJECT_RULES, RejectCondition, RejectRule
+from clwl_spark.routing.intake.messages import routable_requests, select_block_columns
+from clwl_spark.routing.intake.reject_rules import REJECT_RULES, RejectCondition, RejectRule
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.store.commits import DataFile, commit_files, why_unreadable
 from clwl_spark.store.lake import Lake

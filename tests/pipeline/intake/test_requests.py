@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from clwl_spark.mq.vocabulary import RejectError
 from clwl_spark.pipeline.intake.by_arrow import ERRORS, Requests
 from clwl_spark.planning.plan_ids import spark_hash
-from clwl_spark.routing.blocks import Numbering
+from clwl_spark.routing.transport.blocks import Numbering
 
 WHOLE = st.integers(-(2**40), 2**40)
 COLUMNS = ("qmgr", "object_type", "object_name", "object_qmgr", "via", "scope")

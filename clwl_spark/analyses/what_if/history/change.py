@@ -17,7 +17,7 @@ from clwl_spark.paths.changes.restart import after_restart
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.pipeline.backlogs.channels import DOWN
-from clwl_spark.routing.snapshot_paths import StatusChange, with_changes
+from clwl_spark.routing.plans.snapshot_paths import StatusChange, with_changes
 from clwl_spark.snapshots.table_source import TableSource, select_rows
 from clwl_spark.store.time_ranges import END, TimeRanges
 from clwl_spark.tables import CHANNEL_STATUS, STATUS_TABLES

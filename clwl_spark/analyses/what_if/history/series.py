@@ -8,7 +8,7 @@ from typing import Self
 import pyarrow as pa
 
 from clwl_spark.pipeline.snapshots.write import RowChange, TimelineStep, change_rows
-from clwl_spark.routing.snapshot_paths import StatusChange, with_changes
+from clwl_spark.routing.plans.snapshot_paths import StatusChange, with_changes
 from clwl_spark.snapshots.catalog import SnapshotHead
 from clwl_spark.snapshots.comparison import CONTENT, stored_values
 from clwl_spark.snapshots.snapshot import Snapshot

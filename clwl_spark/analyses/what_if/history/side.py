@@ -32,10 +32,10 @@ from clwl_spark.pipeline.counts.reading import weighted_paths
 from clwl_spark.pipeline.counts.walked import COUNTED_SCHEMA, PathCounter
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, EndingCount, sum_hops
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.blocks import FOR_COUNTS
-from clwl_spark.routing.intake import UserFrame
+from clwl_spark.routing.intake.messages import UserFrame
 from clwl_spark.routing.options import RouteOptions
-from clwl_spark.routing.output import GROUP, ResultReader
+from clwl_spark.routing.results.output import GROUP, ResultReader
+from clwl_spark.routing.transport.blocks import FOR_COUNTS
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import MemoryTables, select_rows
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow, with_plain_strings

@@ -16,7 +16,7 @@ from clwl_spark.pipeline.backlogs.corrections.model import (
 from clwl_spark.pipeline.backlogs.corrections.rewriting import rewritten, with_recorded_copies
 from clwl_spark.pipeline.backlogs.corrections.sending import sent_by
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.hops import OpenPaths, paths_by_snapshot
+from clwl_spark.routing.links.hops import OpenPaths, paths_by_snapshot
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables.backlogs import IS_OVER_LIMIT, NOT_PREDICTED, Evidence, Mismatch
 from clwl_spark.tables.hops import AT_QMGR, HOP

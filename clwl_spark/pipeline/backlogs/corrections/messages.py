@@ -26,7 +26,7 @@ from clwl_spark.pipeline.backlogs.routes import plan_privately
 from clwl_spark.pipeline.backlogs.rows import ENDINGS, in_microseconds, numbered_rows
 from clwl_spark.pipeline.counts.recount import bucket_start, put_key
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.hops import HopReader, limits_exceeded, paths_by_snapshot
+from clwl_spark.routing.links.hops import HopReader, limits_exceeded, paths_by_snapshot
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import select_rows
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, to_arrow

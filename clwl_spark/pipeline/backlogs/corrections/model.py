@@ -9,7 +9,7 @@ from clwl_spark.mq.vocabulary import Disposition, End, ObjectType, Reason, Route
 from clwl_spark.paths.model import Ending
 from clwl_spark.pipeline.backlogs.rows import ENDINGS
 from clwl_spark.pipeline.hops.dispositions import stored_ending
-from clwl_spark.routing.legs import NO_STATUS
+from clwl_spark.routing.links.legs import NO_STATUS
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (

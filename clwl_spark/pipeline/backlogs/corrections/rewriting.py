@@ -21,8 +21,8 @@ from clwl_spark.paths.root_causes import at_root
 from clwl_spark.pipeline.backlogs.corrections.model import Group, Path, RecordedPut, Records
 from clwl_spark.pipeline.backlogs.rows import ENDINGS, with_endings
 from clwl_spark.pipeline.hops.dispositions import stored_ending
-from clwl_spark.routing.hops import OpenPaths, ending_rows
-from clwl_spark.routing.legs import LegEnding
+from clwl_spark.routing.links.hops import OpenPaths, ending_rows
+from clwl_spark.routing.links.legs import LegEnding
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (

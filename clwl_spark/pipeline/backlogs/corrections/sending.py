@@ -11,7 +11,7 @@ from clwl_spark.paths.root_causes import at_root
 from clwl_spark.pipeline.backlogs.corrections.model import Crossing, Path
 from clwl_spark.pipeline.backlogs.corrections.rewriting import ending_row, predicted_endings, put_of
 from clwl_spark.pipeline.backlogs.rows import ENDINGS, has_failure, with_endings
-from clwl_spark.routing.hops import OpenPaths
+from clwl_spark.routing.links.hops import OpenPaths
 from clwl_spark.rows import Row
 from clwl_spark.tables import SUBSCRIPTIONS
 from clwl_spark.tables import columns as c

@@ -1,0 +1,72 @@
+"""Temporary files for what a routing task does not keep in memory."""
+
+import mmap
+import os
+from contextlib import suppress
+from tempfile import TemporaryFile
+from typing import IO, Any
+
+import numpy as np
+import pyarrow as pa
+from numpy.typing import DTypeLike, NDArray
+
+from clwl_spark.routing.transport.blocks import from_ipc
+
+Extent = tuple[int, int]
+
+
+def scratch_file() -> IO[bytes]:
+    """Open a temporary file in one of Spark's local folders, or else in Python's.
+
+    On a cluster, Python's folder is often on a small root disk.
+    """
+    if folders := os.environ.get("SPARK_LOCAL_DIRS"):
+        choices = folders.split(",")
+        with suppress(OSError):
+            return TemporaryFile(dir=choices[os.getpid() % len(choices)])
+    return TemporaryFile()
+
+
+class TableFile:
+    """Arrow tables in a temporary file. A table takes memory only while its rows are in use."""
+
+    def __init__(self) -> None:
+        self._file = scratch_file()
+
+    def write(self, table: pa.Table) -> Extent:
+        start = self._file.seek(0, os.SEEK_END)
+        with pa.ipc.new_stream(self._file, table.schema) as writer:
+            writer.write_table(table.combine_chunks())
+        self._file.flush()
+        return start, self._file.tell()
+
+    def read(self, *extents: Extent) -> list[pa.Table]:
+        mapped = pa.py_buffer(mmap.mmap(self._file.fileno(), 0, access=mmap.ACCESS_READ))
+        return [from_ipc(mapped[start:end]) for start, end in extents]
+
+    def close(self) -> None:
+        self._file.close()
+
+
+class ArrayFile:
+    """A growing array in a temporary file, which the system can page out. New cells are 0."""
+
+    def __init__(self, dtype: DTypeLike) -> None:
+        self._file, self._dtype = scratch_file(), np.dtype(dtype)
+        self.cells: NDArray[Any] = np.empty(0, dtype)
+
+    def reserve(self, length: int) -> bool:
+        """Make room for this many rows, and return whether it grew. Its length is a power of 2."""
+        if length <= len(self.cells):
+            return False
+        size = self._dtype.itemsize << (length - 1).bit_length()
+        # With a sparse file, a full disk would kill the process instead of raising an error.
+        while missing := size - self._file.tell():
+            self._file.write(bytes(min(missing, 2**20)))
+        self._file.flush()
+        self.cells = np.frombuffer(mmap.mmap(self._file.fileno(), size), self._dtype)
+        return True
+
+    def close(self) -> None:
+        self.cells = np.empty(0, self._dtype)
+        self._file.close()
