@@ -5,6 +5,7 @@ of the puts matters, and so do bindings and the puts that a queue manager forwar
 """
 
 from dataclasses import dataclass
+from functools import partial
 from typing import Final
 
 import pyarrow as pa
@@ -12,6 +13,7 @@ import pyarrow.compute as pc
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses import route_counts
+from clwl_spark.analyses.recorded_bindings import Period, without_outdated_records
 from clwl_spark.analyses.replayer import Replayer
 from clwl_spark.analyses.route_counts import IS_FIRST, ROUTES, WAITS
 from clwl_spark.mq.vocabulary import (
@@ -21,6 +23,7 @@ from clwl_spark.mq.vocabulary import (
     ObjectType,
 )
 from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.network import open_network
 from clwl_spark.pipeline.hops.coverage import hop_limit
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, EndingCount, stored_ending
 from clwl_spark.routing.intake.messages import UserFrame
@@ -29,11 +32,12 @@ from clwl_spark.routing.plans.classes import COUNT
 from clwl_spark.routing.results.hop_counts import COUNTED
 from clwl_spark.routing.router import Snapshots
 from clwl_spark.routing.state import as_tuples
+from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.snapshot import Snapshot, is_in
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import CHANNEL_STATUS, MESSAGES
+from clwl_spark.tables import CHANNEL_STATUS, MESSAGES, QUEUES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
 
@@ -66,16 +70,35 @@ def replay_traffic(lake: Lake, paths: Paths, options: RouteOptions, sender: str 
     replayer = Replayer.on_snapshot(paths, options).like(lake)
     hops = max(_HOPS, hop_limit(lake))
     with releasing():
+        if paths.rule_set.semantics.follows_records:
+            queues = snapshot.names(QUEUES.name, c.QUEUE)
+            messages = without_outdated_records(messages, _real_periods(lake, paths), queues)
         counts = replayer.route(UserFrame.of(messages), hops, only_counts=True)
         sums = to_arrow(counts.groupBy(*COUNTED, c.ERROR).agg(F.sum(COUNT).alias(COUNT)))
+        total = messages.count()
     is_rejected = pc.field(c.ERROR).is_valid()
     routed = sums.filter(~is_rejected & pc.field(j.HAPPENS))
     rejected = pc.sum(sums.filter(is_rejected)[COUNT], min_count=0).as_py()
     return Replay(
-        float(messages.count() - rejected),
+        float(total - rejected),
         _as_routes(routed, snapshot),
         _dispositions(routed, replayer.router.snapshots),
     )
+
+
+def _real_periods(lake: Lake, replayed: Paths) -> list[Period]:
+    """Return the periods of the lake's captures, under which MQ made its recorded choices."""
+
+    def open_paths(snapshot_id: str) -> tuple[Paths, Paths]:
+        return Paths(open_network(lake, snapshot_id), replayed.rule_set), replayed
+
+    heads = snapshot_catalog(lake).valid if lake.exists(SNAPSHOTS.name) else ()
+    periods = [
+        Period(head.valid_from or 0, partial(open_paths, head.snapshot_id))
+        for head in heads
+        if head.changed_tables is None
+    ]
+    return periods or [Period(0, None)]
 
 
 def _as_routes(hops: pa.Table, snapshot: Snapshot) -> pa.Table:

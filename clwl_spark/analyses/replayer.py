@@ -1,4 +1,4 @@
-"""Route stored messages again, for an analysis. MQ's records are ignored, and nothing is stored."""
+"""Route stored messages again, for an analysis. Nothing is stored."""
 
 from dataclasses import dataclass, replace
 from typing import Self
@@ -38,8 +38,7 @@ class Replayer:
         """Apply one snapshot to every message, whenever it was put, and reuse its plans."""
         snapshot = paths.network.snapshot
         snapshots = Snapshots(snapshot, (SnapshotRef(snapshot.snapshot_id, 0),), is_complete=True)
-        semantics = paths.rule_set.semantics.simulated
-        router = Router(snapshots, options, semantics, open_paths=lambda _: paths)
+        router = Router(snapshots, options, paths.rule_set.semantics, open_paths=lambda _: paths)
 
         # As a first hop, a received publication has another plan (`RuleSet.is_onward`).
         known = [
@@ -61,7 +60,7 @@ class Replayer:
         """Route each message under the snapshot that was in force when it was put."""
         snapshots = Snapshots(source, snapshot_catalog(source).refs, is_complete=True)
         options = replace(options, exit_function=str(rule_set.exit_function or ""))
-        return cls(Router(snapshots, options, rule_set.semantics.simulated, rule_set.exit_function))
+        return cls(Router(snapshots, options, rule_set.semantics, rule_set.exit_function))
 
     def like(self, lake: Lake, midnight: int | None = None) -> Self:
         """Reject duplicates if a lake did, and start from the state that it saved at a midnight."""

@@ -153,10 +153,10 @@ def test_a_lake_keeps_the_setting_that_simulates(stored, lake):
     assert hosts(stored.read("hops").toArrow().to_pylist(), "HANDLE") == "BBBac"
 
 
-def test_a_what_if_simulates(stored):
+def test_a_replay_keeps_a_recorded_binding(stored):
     paths = Paths(open_network(stored, "S1"))
     routes = replay_traffic(stored, paths, RouteOptions(), "HANDLE").routes
-    assert {*routes["dest_qmgr"].to_pylist()} == {"A"}
+    assert {*routes["dest_qmgr"].to_pylist()} == {"B"}
 
 
 @pytest.mark.parametrize(

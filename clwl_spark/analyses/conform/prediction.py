@@ -108,7 +108,8 @@ def _simulate(
         period = replace(period, since=period.since // DAY * DAY)
     if ttl := run.get("binding_ttl"):
         options = replace(options, binding_ttl=parse_duration(ttl))
-    replayer = Replayer.over_time(lake, rule_set, options).like(lake, period.since)
+    simulated = replace(rule_set, semantics=rule_set.semantics.simulated)
+    replayer = Replayer.over_time(lake, simulated, options).like(lake, period.since)
     frame = UserFrame.of(messages.where(period.condition()), j.HOP_RESULTS)
     frame = replace(frame, names={x: y for x, y in frame.names.items() if y == _ROTATES})
     rows = replayer.route(frame, run.get(j.HOP_LIMIT) or 0)

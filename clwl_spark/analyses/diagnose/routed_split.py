@@ -139,7 +139,9 @@ def _recorded_ends(records: DataFrame, put: Put) -> Counter[str]:
 def _route(paths: Paths, messages: pa.Table, options: RouteOptions) -> list[Row]:
     """Route messages to their ends on one snapshot, from an empty history, and count the hops."""
     snapshot = paths.network.snapshot
-    frame = UserFrame.of(frame_from_arrow(snapshot.spark, messages), j.HOP_RESULTS)
+    # The result is compared with MQ's records, so it must not be copied from them.
+    unrecorded = frame_from_arrow(snapshot.spark, messages).drop(c.RECORDED_ROUTE)
+    frame = UserFrame.of(unrecorded, j.HOP_RESULTS)
     hops = Replayer.on_snapshot(paths, options).route(frame, DAILY_HOPS)
     keys = (_IS_OWN, *_PLACE, c.DEST_QMGR, c.CHANNEL, c.BOUND, j.DISPOSITION, FINAL_QMGR)
     return [x.asDict() for x in hops.where(F.isnull(c.ERROR)).groupBy(*keys).count().collect()]

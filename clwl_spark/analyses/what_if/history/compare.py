@@ -3,8 +3,12 @@
 import time
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
+from pyspark.sql import DataFrame
+
+from clwl_spark.analyses.recorded_bindings import Period, without_outdated_records
 from clwl_spark.analyses.review.inputs import read_script_files
 from clwl_spark.analyses.what_if.history.change import TimedChange
 from clwl_spark.analyses.what_if.history.depths import measure_queues, with_shifted_depths
@@ -17,6 +21,8 @@ from clwl_spark.analyses.what_if.simulate import Proposal
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.paths.changes.parser import parse_change
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.network import open_network
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.pipeline.account.doubt import by_urgency
 from clwl_spark.pipeline.context import Context
@@ -28,8 +34,9 @@ from clwl_spark.settings import parse_duration
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.store.sizing import sized_for
-from clwl_spark.tables import MESSAGES, RUNS
-from clwl_spark.tables.timestamps import to_epoch_micros
+from clwl_spark.tables import MESSAGES, QUEUES, RUNS
+from clwl_spark.tables.columns import QUEUE
+from clwl_spark.tables.timestamps import FIRST, to_epoch_micros
 from clwl_spark.time_options import TimeOption
 
 
@@ -86,7 +93,7 @@ def _compare(
     changed = change.applied_to(reality.lake, real, last_put)
 
     context.progress("routing", 0, 2)
-    before = Side(reality, real)
+    before = Side(reality, real, reality.messages)
     without_change = _outcome(reality, before, real, before)
     context.progress("routing", 1, 2)
     after = _replay_changed(reality, changed, before)
@@ -105,19 +112,44 @@ def _replay_changed(reality: Reality, stages: Sequence[Stage], before: Side) -> 
 
     A depth depends only on earlier puts, so each repetition settles at least one more capture.
     """
-    side = Side(reality, stages)
+    side = Side(reality, stages, _messages_under(reality, before.stages, stages))
     for _ in range(sum(stage.is_capture for stage in stages)):
         corrected = with_shifted_depths(stages, before.stays, side.stays)
         if corrected == side.stages:
             break
-        side = Side(reality, corrected)
+        side = Side(reality, corrected, side.messages)
     return side
+
+
+def _messages_under(reality: Reality, real: Sequence[Stage], changed: Sequence[Stage]) -> DataFrame:
+    """Return the messages with the recorded choices that the change leaves in place."""
+    if not reality.rule_set.semantics.follows_records:
+        return reality.messages
+
+    def paths_of(stage: Stage) -> Paths:
+        return Paths(open_network(stage.open(reality.lake), stage.name), reality.rule_set)
+
+    def open_paths(stage: Stage) -> tuple[Paths, Paths]:
+        started = [each for each in real if each.start <= stage.start]
+        return paths_of(started[-1]), paths_of(stage)
+
+    # A day can have hundreds of status events. Routing itself rejects what they rule out.
+    times = reality.extent.changed
+    stages = [
+        stage for stage in changed if stage.is_capture or stage.start in (times.start, times.end)
+    ]
+    periods = [Period(FIRST, None)]
+    for stage in stages:
+        paths = partial(open_paths, stage) if stage.start in times else None
+        periods.append(Period(stage.start, paths))
+    queues = {name for stage in stages for name in stage.tables[QUEUES.name][QUEUE].to_pylist()}
+    return without_outdated_records(reality.messages, periods, queues)
 
 
 def _outcome(reality: Reality, side: Side, stages: Sequence[Stage], before: Side) -> Outcome:
     # A queue that was captured full refuses messages before they can be counted as waiting.
     emptied = with_shifted_depths(stages, before.stays, {})
-    roomy = side if emptied == side.stages else Side(reality, emptied)
+    roomy = side if emptied == side.stages else Side(reality, emptied, side.messages)
     queues = measure_queues(
         side.channels, side.stays, roomy.unlimited_stays(), reality.extent.measured
     )

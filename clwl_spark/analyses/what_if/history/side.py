@@ -65,8 +65,7 @@ class Reality:
 
     @cached_property
     def messages(self) -> DataFrame:
-        rows = self.lake.read_times(MESSAGES.name, self.extent.replayed).select(*MESSAGES.names)
-        return rows.withColumn(c.RECORDED_ROUTE, F.lit(None).cast("string"))
+        return self.lake.read_times(MESSAGES.name, self.extent.replayed).select(*MESSAGES.names)
 
     @cached_property
     def channels(self) -> ChannelHistory:
@@ -87,8 +86,9 @@ class _Held(NamedTuple):
 class Side:
     """One replay. Its tables are named like a lake's, and only their counts reach the driver."""
 
-    def __init__(self, reality: Reality, stages: Sequence[Stage]) -> None:
+    def __init__(self, reality: Reality, stages: Sequence[Stage], messages: DataFrame) -> None:
         self.stages = stages
+        self.messages = messages
         self._reality = reality
         series = Series.of(reality.lake, stages)
         replayer = Replayer.over_time(series, reality.rule_set, reality.options)
@@ -143,7 +143,7 @@ class Side:
         return list_stays(self.channels, *self._release(self._planned._replace(plan=plan)))
 
     def _route(self, replayer: Replayer) -> None:
-        messages = self._reality.messages
+        messages = self.messages
         part = self._reality.extent.part
         self._refused: Sequence[Sequence[Any]] = []
         ended = sorted({qmgr for stage in self.stages for qmgr in stage.ended})

@@ -7,6 +7,7 @@ one. `hops` keeps the prediction.
 - `messages`: groups the messages by prediction and records, and applies each group's decision.
 - `model`: a group, its records, and a path that is compared with them.
 - `decisions`: chooses each group's path.
+- `shares`: moves other messages to the paths that recorded ones have left.
 - `rewriting`: builds the path if no predicted one fits.
 - `crossings`: finds the waits for a channel that another message has crossed.
 - `sending`: ends them.

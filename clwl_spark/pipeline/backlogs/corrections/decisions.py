@@ -3,26 +3,29 @@
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
-from clwl_spark.mq.vocabulary import Disposition, Reason
-from clwl_spark.pipeline.backlogs.corrections.model import (
-    Crossing,
-    Group,
-    Path,
-    RecordedPut,
-    Records,
+from clwl_spark.mq.vocabulary import Bind, Disposition, Reason
+from clwl_spark.paths.model import Ending
+from clwl_spark.pipeline.backlogs.corrections.model import Group, Path, RecordedPut, Records
+from clwl_spark.pipeline.backlogs.corrections.rewriting import (
+    put_of,
+    rewritten,
+    with_recorded_copies,
 )
-from clwl_spark.pipeline.backlogs.corrections.rewriting import rewritten, with_recorded_copies
 from clwl_spark.pipeline.backlogs.corrections.sending import sent_by
+from clwl_spark.pipeline.backlogs.corrections.shares import Exchange, keep_shares
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.links.hops import OpenPaths, paths_by_snapshot
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.tables.backlogs import IS_OVER_LIMIT, NOT_PREDICTED, Evidence, Mismatch
+from clwl_spark.tables.backlogs import (
+    IS_OVER_LIMIT,
+    NOT_PREDICTED,
+    ROUTED_UNDER,
+    Evidence,
+    Mismatch,
+)
 from clwl_spark.tables.hops import AT_QMGR, HOP
-
-_TOO_LONG: Final = (2030, 2031, 2218)
-"""The reason codes that depend on a message's length, and so say nothing about another message."""
 
 
 class Decision(NamedTuple):
@@ -33,15 +36,6 @@ class Decision(NamedTuple):
     evidence: Evidence
     shows_end: bool
     mismatch: Mismatch | None = None
-
-
-class Exchange(NamedTuple):
-    """Gives another path to a group's messages from position `start` up to `stop`."""
-
-    group_id: int
-    path: Path
-    start: int
-    stop: int
 
 
 def decide(
@@ -58,7 +52,7 @@ def decide(
             decisions += _decide_publication(group, paths_of)
 
     exchanges: list[Exchange] = []
-    for family in families.values():
+    for family in (part for whole in families.values() for part in _by_length(whole, paths_of)):
         usage: Counter[Path] = Counter()
         for group in family:
             usage[group.path] += group.messages
@@ -68,8 +62,28 @@ def decide(
             for group, path in chosen
             if group.records.puts or group.crossings
         ]
-        exchanges += _keep_shares(chosen, paths_of)
+        exchanges += keep_shares(chosen, paths_of)
     return decisions, exchanges
+
+
+def _by_length(groups: Sequence[Group], paths_of: OpenPaths) -> list[Sequence[Group]]:
+    """Separate the messages of one put whose lengths decide how they end on some route."""
+    lengths = {group.length for group in groups}
+    if len(lengths) == 1 or not any(group.records.puts for group in groups):
+        return [groups]
+
+    put = replace(put_of(groups[0].path.as_put[0]), bind=groups[0].bind or Bind.AS_Q_DEF.value)
+    snapshots = {hop[ROUTED_UNDER] for group in groups for hop in group.path.hops}
+    endings: dict[int, set[Ending]] = defaultdict(set)
+    for snapshot in sorted(snapshots):
+        flows = paths_of(snapshot).flows(replace(put, length=length) for length in lengths)
+        for flow in flows.values():
+            endings[flow.put.length].update(flow.endings, flow.eventual)
+
+    parts = defaultdict(list)
+    for group in groups:
+        parts[frozenset(endings[group.length])].append(group)
+    return list(parts.values())
 
 
 def _decide_publication(group: Group, paths_of: OpenPaths) -> Iterator[Decision]:
@@ -109,15 +123,10 @@ def _closest_path(group: Group, usage: Counter[Path]) -> Path:
             usage[path],
         )
 
-    candidates = [path for path in usage if _can_replace(path, own)]
+    candidates = list(usage)
     if own.waits and records.disposition:  # It may have been sent before it could be reallocated.
         candidates.append(own.without_waits())
     return max(candidates, key=closeness)
-
-
-def _can_replace(path: Path, own: Path) -> bool:
-    is_too_long = path.ending.reason in _TOO_LONG
-    return not is_too_long or own.ending.reason in _TOO_LONG
 
 
 def _decide(group: Group, closest: Path, paths_of: OpenPaths) -> Decision:
@@ -166,41 +175,3 @@ def _mismatch(own: Path, closest: Path, path: Path) -> Mismatch:
     if own.waits or path.is_delayed or predicted.reason == Reason.Q_FULL:
         return Mismatch.STATUS
     return Mismatch.DEFINITIONS
-
-
-def _keep_shares(chosen: Sequence[tuple[Group, Path]], paths_of: OpenPaths) -> Iterator[Exchange]:
-    """Give the routes that recorded messages have left to messages that no record contradicts.
-
-    If only a healthy host is traced, its arrivals would otherwise take messages away from a broken
-    host, and none would ever go the other way.
-    """
-    gained: Counter[tuple[str | None, ...]] = Counter()
-    vacated: Counter[tuple[Path, tuple[Crossing, ...]]] = Counter()
-    for group, path in chosen:
-        if path.destinations != group.path.destinations and not group.path.is_bound:
-            gained[path.destinations] += group.messages
-            gained[group.path.destinations] -= group.messages
-            prompt = tuple(crossing for crossing in group.crossings if not crossing.until)
-            vacated[group.path, prompt] += group.messages
-
-    for group, path in chosen:
-        records = group.records
-        if records.disposition or path.is_bound or path.ending.reason in _TOO_LONG:
-            continue
-        moved = 0
-        for (target, prompt), places in vacated.items():
-            surplus = min(gained[path.destinations], -gained[target.destinations])
-            count = min(group.messages - moved, places, surplus)
-            if count <= 0 or not _can_replace(target, path):
-                continue
-            if target.fits(records) and all(target.agreement(records)):
-                # Its own crossings decide its own channels. On others, it takes the vacated place.
-                inherited = [
-                    crossing for crossing in prompt if not any(map(crossing.ends, path.waits))
-                ]
-                sent = sent_by(target, [*group.crossings, *inherited], group.length, paths_of)
-                yield Exchange(group.group_id, sent, moved, moved + count)
-                moved += count
-                vacated[target, prompt] -= count
-                gained[path.destinations] -= count
-                gained[target.destinations] += count

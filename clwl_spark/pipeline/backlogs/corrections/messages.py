@@ -13,7 +13,7 @@ from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.pipeline.backlogs.corrections.crossings import CROSSED, CROSSED_AT, crossed_messages
-from clwl_spark.pipeline.backlogs.corrections.decisions import Decision, Exchange, decide
+from clwl_spark.pipeline.backlogs.corrections.decisions import Decision, decide
 from clwl_spark.pipeline.backlogs.corrections.model import MAX_SKEW, Crossing, Group, Path, Records
 from clwl_spark.pipeline.backlogs.corrections.records import (
     PUT_KEY,
@@ -21,6 +21,7 @@ from clwl_spark.pipeline.backlogs.corrections.records import (
     puts_with_records,
     recorded_days,
 )
+from clwl_spark.pipeline.backlogs.corrections.shares import Exchange
 from clwl_spark.pipeline.backlogs.messages import hop_hash
 from clwl_spark.pipeline.backlogs.routes import plan_privately
 from clwl_spark.pipeline.backlogs.rows import ENDINGS, in_microseconds, numbered_rows
@@ -232,6 +233,8 @@ def _read_groups(lake: Lake, messages: DataFrame, paths: pa.Table) -> list[Group
     counted = to_arrow(sums).sort_by(_GROUP).to_pylist()
     pairs = {(row[PATH_ID], row[PREDICTED_PATH_ID]) for row in counted}
     predicted = _read_paths(lake, paths, pairs) if pairs else {}
+    # One length stands for all that exceed the same limits, so that few must be told apart.
+    lengths = {row[_LIMITS_EXCEEDED]: row["longest"] for row in counted} | {0: 0}
     groups = []
     for row in counted:
         path = predicted[row[PATH_ID], row[PREDICTED_PATH_ID]]
@@ -239,7 +242,7 @@ def _read_groups(lake: Lake, messages: DataFrame, paths: pa.Table) -> list[Group
         family = (first[c.SNAPSHOT_ID], first[FIRST_PLAN_ID], row[c.BIND], row[c.PERSISTENT])
         records = Records.parse(row[RECORDS], row[_UNTIL], is_late=row[_IS_LATE])
         crossings = Crossing.parse(row[CROSSED] or "")
-        length = row["longest"] if row[_LIMITS_EXCEEDED] else 0
+        length = lengths[row[_LIMITS_EXCEEDED]]
         groups.append(
             Group(row[_GROUP], family, path, records, row[c.BIND], row["count"], crossings, length)
         )

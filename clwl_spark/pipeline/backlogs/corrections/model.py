@@ -259,8 +259,8 @@ class Group(NamedTuple):
     """Messages that have the same prediction and the same records.
 
     Attributes:
-        family: equal for the groups whose messages could have taken each other's routes.
-        length: that of the longest message. All exceed the same limits, and 0 stands for none.
+        family: equal for the groups whose puts are the same, except for their length.
+        length: a length that exceeds the same limits as all its messages; 0 if they exceed none.
     """
 
     group_id: int

@@ -1,0 +1,181 @@
+"""Decide which of MQ's recorded choices a replay keeps. Source: SEMANTICS P52.
+
+A record shows what an open chose under the real configuration. If every record with a valid route
+were kept, a new host or a greater weight would attract no handle. So if a change makes a route less
+likely, only the corresponding fraction of its opens keeps the record.
+"""
+
+from collections.abc import Callable, Collection, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from pyspark.sql import Column, DataFrame, Window
+from pyspark.sql import functions as F
+
+from clwl_spark.mq.vocabulary import Bind, ObjectType, Via
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.model import ANY_QUEUE, Hop, Put
+from clwl_spark.routing.choice.recorded import parse_record, recorded_hosts
+from clwl_spark.rows import Row
+from clwl_spark.spark.frames import frame_from_rows, to_arrow
+from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.tables import columns as c
+
+_KIND: Final = "recorded_kind"
+_PUT: Final = "recorded_put"
+_PERIOD: Final = "recorded_period"
+_OPEN: Final = "recorded_open"
+_OPENED: Final = "recorded_opened"
+_NUMBER: Final = "open_number"
+_KEPT_SHARE: Final = "kept_share"
+_REST: Final = "remaining_record"
+_NO_HOST: Final = "?"
+
+
+class Period(NamedTuple):
+    """The puts from `start` until the next period. `paths` opens the real and the replayed paths.
+
+    It is None if the two are the same.
+    """
+
+    start: int
+    paths: Callable[[], tuple[Paths, Paths]] | None
+
+
+class _Outdated(NamedTuple):
+    """Only `kept_share` of the opens of one kind keep their record. The others get `rest`."""
+
+    kind: int
+    period: int
+    kept_share: float
+    rest: str
+
+
+def without_outdated_records(
+    messages: DataFrame, periods: Sequence[Period], queues: Collection[str]
+) -> DataFrame:
+    """Return the messages without the recorded choices that a replay must make again.
+
+    Args:
+        periods: in order. The first also covers all earlier puts.
+        queues: the defined queue names. All others are resolved alike.
+    """
+    if c.RECORDED_ROUTE not in messages.columns:
+        return messages
+    has_record = F.isnotnull(c.RECORDED_ROUTE)
+    if messages.where(has_record).isEmpty():
+        return messages
+
+    rows = _with_kinds(messages, queues)
+    period = _period_of(F.col(c.PUT_TIME), periods)
+    is_queue = ~F.col(c.OBJECT_TYPE).eqNullSafe(ObjectType.TOPIC.value)
+    kinds = rows.where(has_record & is_queue).select(_KIND, period, c.RECORDED_ROUTE, f"{_PUT}.*")
+    outdated = list(_find_outdated(to_arrow(kinds.distinct()).to_pylist(), periods))
+    if not outdated:
+        return messages
+
+    rows = checkpoint(rows.drop(_PUT), on_disk=True)
+    is_affected = F.col(_KIND).isin(sorted({each.kind for each in outdated}))
+    opens = rows.where(is_affected).groupBy(_KIND, _OPEN).agg(F.min(c.PUT_TIME).alias(_OPENED))
+    rows = rows.join(_dropped_opens(opens, outdated, periods), [_KIND, _OPEN], "left")
+    rows = rows.withColumn(c.RECORDED_ROUTE, F.coalesce(_REST, c.RECORDED_ROUTE))
+    return checkpoint(rows.select(*messages.columns), on_disk=True)
+
+
+def _with_kinds(messages: DataFrame, queues: Collection[str]) -> DataFrame:
+    """Add the fields of each message's `Put`, a hash of those and its record, and its open."""
+
+    def text(column: str) -> Column:
+        return F.trim(F.coalesce(F.col(column), F.lit("")))
+
+    def one_of(column: str, default: str, values: list[str]) -> Column:
+        return F.when(F.col(column).isin(values), F.col(column)).otherwise(default)
+
+    # Dynamic queues have as many names as there are messages.
+    name = F.when(text(c.OBJECT_NAME).isin(sorted(queues)), text(c.OBJECT_NAME))
+    fields = {
+        "qmgr": text(c.QMGR),
+        "object_name": name.otherwise(ANY_QUEUE),
+        "object_qmgr": text(c.OBJECT_QMGR),
+        "via": one_of(c.VIA, Via.LOCAL.value, [Via.CLUSTER.value]),
+        "bind": one_of(c.BIND, Bind.AS_Q_DEF.value, [bind.value for bind in Bind]),
+    }
+    put = F.struct(*(value.alias(field) for field, value in fields.items()))
+    kind = F.xxhash64(*fields.values(), text(c.RECORDED_ROUTE))
+    is_own_open = F.isnull(c.OPEN_ID) & F.isnull(c.GROUP_ID)
+    own_open = F.xxhash64(c.OPEN_ID, c.GROUP_ID, F.when(is_own_open, F.col(c.PUT_SEQ)))
+    return messages.withColumns({_PUT: put, _KIND: kind, _OPEN: own_open})
+
+
+def _period_of(time: Column, periods: Sequence[Period]) -> Column:
+    position = F.when(time.isNull(), 0)
+    for earlier, period in enumerate(periods[1:]):
+        position = position.when(F.unix_micros(time) < period.start, earlier)
+    return position.otherwise(len(periods) - 1).alias(_PERIOD)
+
+
+def _find_outdated(kinds: Sequence[Row], periods: Sequence[Period]) -> Iterator[_Outdated]:
+    for position, period in enumerate(periods):
+        own = [kind for kind in kinds if kind[_PERIOD] == position]
+        if not (own and period.paths):
+            continue
+        real, replayed = period.paths()
+        own = [kind for kind in own if kind["qmgr"] in real.network.defined]
+        flows = real.flows(map(_put_of, own))
+        steps = replayed.steps_at({hop.place for flow in flows.values() for hop in flow.hops})
+        for kind in own:
+            hops = [(hop, steps[hop.place].hop) for hop in flows[_put_of(kind)].hops]
+            kept_share, rest = _compare_choices(kind[c.RECORDED_ROUTE], hops)
+            if kept_share < 1:
+                yield _Outdated(kind[_KIND], position, kept_share, rest)
+
+
+def _put_of(kind: Row) -> Put:
+    names = (kind["qmgr"], kind["object_name"], kind["object_qmgr"])
+    return Put(*names, via=kind["via"], bind=kind["bind"])
+
+
+def _compare_choices(text: str, hops: Sequence[tuple[Hop, Hop]]) -> tuple[float, str]:
+    """Return how much of its likelihood a record keeps, and its choices that lose none."""
+    record = parse_record(text)
+    ratios: dict[str, float] = {}
+    for real, replayed in hops:
+        hosts = recorded_hosts(record, real.place.qmgr)
+        before = _share_of(hosts, real)
+        ratio = round(_share_of(hosts, replayed) / before, 6) if before else 1
+        if ratio < ratios.get(real.place.qmgr, 1):
+            ratios[real.place.qmgr] = ratio
+
+    kept = [
+        f"{put.qmgr}>{put.dest_qmgr}:{put.channel}".removesuffix(":")
+        for put in record
+        if put.qmgr not in ratios
+    ]
+    # Without a put of its own, a queue manager would follow the recorded delivery.
+    unknown = [f"{qmgr}>{_NO_HOST}" for qmgr in ratios]
+    return min(ratios.values(), default=1), " ".join([*kept, *unknown])
+
+
+def _share_of(hosts: Collection[str], hop: Hop) -> float:
+    return sum(
+        branch.share
+        for branch in hop.branches
+        if (branch.route[c.DEST_QMGR] if branch.route else hop.place.qmgr) in hosts
+    )
+
+
+def _dropped_opens(
+    opens: DataFrame, outdated: Sequence[_Outdated], periods: Sequence[Period]
+) -> DataFrame:
+    """Return evenly spaced opens, with what remains of their records.
+
+    An open belongs to the period of its first put. A single one is kept from a share of 0.5 on.
+    """
+    schema = f"{_KIND} bigint, {_PERIOD} int, {_KEPT_SHARE} double, {_REST} string"
+    opens = opens.select("*", _period_of(F.col(_OPENED), periods))
+    opens = frame_from_rows(opens.sparkSession, outdated, schema).join(opens, [_KIND, _PERIOD])
+    order = Window.partitionBy(_KIND, _PERIOD).orderBy(_OPENED, _OPEN)
+    opens = checkpoint(opens.withColumn(_NUMBER, F.row_number().over(order)), on_disk=True)
+
+    kept_so_far = F.floor(F.col(_NUMBER) * F.col(_KEPT_SHARE) + 0.5)
+    kept_before = F.floor((F.col(_NUMBER) - 1) * F.col(_KEPT_SHARE) + 0.5)
+    return opens.where(kept_so_far == kept_before).select(_KIND, _OPEN, _REST)
