@@ -344,6 +344,24 @@ def _override(before: Any, key: str, value: Any) -> Any:  # noqa: ANN401  (whate
     return {**before, **(_spark_settings(value) if key == "spark" else value)}
 
 
+def with_rules(settings: Settings, exit_function: str | None, algorithm: str | None) -> Settings:
+    """Return the settings with another workload exit or algorithm; None keeps a setting.
+
+    Raises:
+        SettingsError: `allowed_modules` does not allow the exit's module.
+        UsageError: the algorithm is unknown.
+    """
+    if algorithm:
+        if algorithm not in tuple(Algorithm):
+            valid = ", ".join(Algorithm)
+            raise UsageError(f"unknown algorithm {algorithm!r}. Valid values: {valid}")
+        settings = settings.model_copy(update={"algorithm": str(algorithm)})
+    if exit_function is not None:
+        settings = settings.model_copy(update={"exit": exit_function})
+        require_allowed_module(settings, "exit", "exit_function")
+    return settings
+
+
 def require_allowed_module(settings: Settings, name: str, origin: str) -> None:
     """Raise `SettingsError` if a user exit's Python module is not in `allowed_modules`."""
     module = str(getattr(settings, name)).partition(":")[0]

@@ -27,11 +27,11 @@ if TYPE_CHECKING:
         RunningExplorer,
         TraceResult,
         TrafficShares,
-        ValidationResult,
         WhatIfHistoryResult,
         WhatIfResult,
     )
     from clwl_spark.api.transformation import Topology, check, route, topology
+    from clwl_spark.api.validation import ValidationResult
 
 __all__ = [
     "CheckResult",
@@ -66,24 +66,44 @@ __all__ = [
     "views",
 ]
 
-_MODULES: Final = (
-    "document",
-    "diagnosis",
-    "functions",
-    "results",
-    "open_lake",
-    "opening",
-    "transformation",
-)
-"""The modules that define the exports. The first two do not load PySpark."""
+_EXPORTS: Final = {
+    "diagnosis": ("diagnose",),
+    "document": ("CheckResult", "Result"),
+    "functions": (
+        "collect_files",
+        "collect_script",
+        "ddl",
+        "doctor",
+        "lint_rules",
+        "questions",
+        "refresh_cost",
+        "review",
+        "share_queue",
+        "simulate_repository",
+        "views",
+    ),
+    "open_lake": ("OpenLake",),
+    "opening": ("demo", "files", "lake"),
+    "results": (
+        "ExplainResult",
+        "IncidentResult",
+        "RunningExplorer",
+        "TraceResult",
+        "TrafficShares",
+        "WhatIfHistoryResult",
+        "WhatIfResult",
+    ),
+    "transformation": ("Topology", "check", "route", "topology"),
+    "validation": ("ValidationResult",),
+}
+"""The exports of each module. Using one of them imports only its module."""
 
 
 def __getattr__(name: str) -> Any:  # noqa: ANN401  (whatever is exported)
     """Import an export on first use."""
-    for module in _MODULES if name in __all__ else ():
-        found = getattr(import_module(f"{__name__}.{module}"), name, None)
-        if getattr(found, "__module__", None) == f"{__name__}.{module}":
-            return found
+    for module, names in _EXPORTS.items():
+        if name in names:
+            return getattr(import_module(f"{__name__}.{module}"), name)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 

@@ -12,7 +12,7 @@ from typing import Any, Final, ParamSpec, Protocol, TypedDict, TypeVar, Unpack, 
 
 from clwl_spark.errors import UsageError, did_you_mean
 from clwl_spark.filesystem.locations import Location, local_path, parse_location
-from clwl_spark.settings import Settings, read_settings
+from clwl_spark.settings import Settings, read_settings, with_rules
 
 Paths = str | Path | Sequence[str | Path]
 Names = str | Sequence[str]
@@ -385,3 +385,18 @@ def settings_for(
     assignments = [f"{x}={as_text(y)}" for x, y in (settings or {}).items() if y is not None]
     where = {"lake": str(place) if place else None, "catalog": catalog or None, "engine": engine}
     return read_settings(None if config is None else Path(config), assignments, where)
+
+
+def override_settings(settings: Settings, **overrides: Any) -> Settings:  # noqa: ANN401
+    """Return the settings with the overrides of one call; None keeps a setting."""
+    exit_function = overrides.pop("exit_function", None)
+    algorithm = overrides.pop("algorithm", None)
+    settings = with_rules(settings, exit_function, algorithm)
+
+    texts = {name: as_text(value) for name, value in overrides.items() if value is not None}
+    if not texts:
+        return settings
+    # Parse them as the command line would, so that the same checks apply.
+    allowed = f"allowed_modules={as_text(settings.allowed_modules)}"
+    parsed = read_settings(None, [allowed], texts)
+    return settings.model_copy(update={name: getattr(parsed, name) for name in texts})

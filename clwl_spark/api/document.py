@@ -2,34 +2,28 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from importlib import import_module
 from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar
 
 from rich.console import RenderableType
 
-from clwl_spark.commands.base.options import HasJson
+from clwl_spark.api.conversions import as_json, rows_to_pandas
+from clwl_spark.api.lazy import LazyModule
 from clwl_spark.errors import ClwlError, GateError, UsageError, did_you_mean
-from clwl_spark.render.notebook import as_json, preformatted, render_plain_text, rows_to_pandas
-from clwl_spark.render.terminal import document_parts, flatten_document
-
-
-class _LazyModule:
-    """Imports a module on first use, so that `typing.get_type_hints` can resolve its names."""
-
-    def __init__(self, name: str) -> None:
-        self._name = name
-
-    def __getattr__(self, member: str) -> object:
-        return getattr(import_module(self._name), member)
-
+from clwl_spark.rows import HasJson
 
 if TYPE_CHECKING:
     import pandas as pd
 
     from clwl_spark.pipeline import covered_period, skipped
-else:  # The diagnosis of a log needs neither pandas nor PySpark.
-    pd, skipped = _LazyModule("pandas"), _LazyModule("clwl_spark.pipeline.skipped")
-    covered_period = _LazyModule("clwl_spark.pipeline.covered_period")
+    from clwl_spark.render import notebook, terminal
+else:
+    # The diagnosis of a log needs neither pandas nor PySpark, and a job that only tests a result
+    # needs no screen.
+    pd = LazyModule("pandas")
+    notebook = LazyModule("clwl_spark.render.notebook")
+    terminal = LazyModule("clwl_spark.render.terminal")
+    skipped = LazyModule("clwl_spark.pipeline.skipped")
+    covered_period = LazyModule("clwl_spark.pipeline.covered_period")
 
 
 class LakeAnswer:
@@ -45,7 +39,7 @@ class LakeAnswer:
     def _plain_text(self, *parts: RenderableType) -> str:
         """Render a result's text, with its period after the verdict."""
         period = [self._period.text] if self._period else []
-        return render_plain_text(*parts[:1], *period, *parts[1:])
+        return notebook.render_plain_text(*parts[:1], *period, *parts[1:])
 
     def _json(self, document: object) -> Any:  # noqa: ANN401  (an object or a list)
         """Convert a result to plain JSON values, and add the quarantined snapshots it skipped."""
@@ -84,7 +78,7 @@ class Result(LakeAnswer, Generic[_Value]):
         """The document's lists as pandas DataFrames, by key. A top-level list is named `rows`."""
         return {
             x: _json_list_as_frame(y)
-            for x, y in flatten_document(self.to_json())
+            for x, y in terminal.flatten_document(self.to_json())
             if isinstance(y, list)
         }
 
@@ -113,12 +107,16 @@ class Result(LakeAnswer, Generic[_Value]):
         return sorted({*super().__dir__(), *self._keys()})
 
     def __repr__(self) -> str:
-        return self._plain_text(
-            *(document_parts(self.to_json()) if self._text is None else self._text)
-        )
+        return self._plain_text(*self._parts())
+
+    def _parts(self) -> Sequence[RenderableType]:
+        """Return the result's own text, or else one that is derived from its JSON document."""
+        if self._text is not None:
+            return self._text
+        return list(terminal.document_parts(self.to_json()))
 
     def _repr_html_(self) -> str:
-        return preformatted(repr(self))
+        return notebook.preformatted(repr(self))
 
     def _keys(self) -> list[str]:
         """Return the top-level keys of the JSON document; none if it is a list."""

@@ -8,13 +8,13 @@ from clwl_spark.analyses.lake_shares import SharesResult
 from clwl_spark.analyses.separation import Separation
 from clwl_spark.analyses.shares.expected import MESSAGE_COUNT, SHARE
 from clwl_spark.analyses.sweep import SweepResult
+from clwl_spark.api.conversions import rows_to_pandas
 from clwl_spark.api.results import ROUTE
 from clwl_spark.commands.assert_ import AssertResult
 from clwl_spark.commands.snapshots import SnapshotList
 from clwl_spark.commands.where import WhereResult
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.render.assertions import assertions_headline
-from clwl_spark.render.notebook import rows_to_pandas
 from clwl_spark.render.questions.asking import QueryAnswer
 from clwl_spark.snapshots.comparison import WRITABLE
 from clwl_spark.tables import columns as c

@@ -30,7 +30,6 @@ from clwl_spark.analyses.shared_queue.simulation import SharingResult
 from clwl_spark.analyses.shares.advice import Advice
 from clwl_spark.analyses.shares.expected import PutVolume
 from clwl_spark.analyses.topics import TopicDesign
-from clwl_spark.analyses.topologies import lake_snapshots
 from clwl_spark.api import frames
 from clwl_spark.api.arguments import (
     CollectOptions,
@@ -57,6 +56,7 @@ from clwl_spark.api.arguments import (
     is_pair,
     optional_path,
 )
+from clwl_spark.api.contexts import reports_skipped, with_overrides
 from clwl_spark.api.document import CheckResult, Result
 from clwl_spark.api.functions import collect_options, review_options, review_result, sharing_options
 from clwl_spark.api.results import (
@@ -66,13 +66,11 @@ from clwl_spark.api.results import (
     RunningExplorer,
     TraceResult,
     TrafficShares,
-    ValidationResult,
     WhatIfHistoryResult,
     WhatIfResult,
-    validation_result,
 )
-from clwl_spark.api.sessions import reports_skipped, with_overrides
-from clwl_spark.api.transformation import Topology
+from clwl_spark.api.transformation import Topology, stored_topology
+from clwl_spark.api.validation import ValidationResult, validation_result
 from clwl_spark.commands import (
     advise,
     ask,
@@ -116,7 +114,7 @@ from clwl_spark.commands import (
     xmitq,
 )
 from clwl_spark.commands.assert_ import AssertResult
-from clwl_spark.commands.base.options import HasJson, Options, TableAccess
+from clwl_spark.commands.base.options import Options, TableAccess
 from clwl_spark.commands.base.session import command_scope
 from clwl_spark.commands.collect import Collection
 from clwl_spark.commands.daily import DailyResult
@@ -155,16 +153,18 @@ from clwl_spark.render.metrics import prometheus_registry
 from clwl_spark.render.questions.asking import AnswerPage, open_view
 from clwl_spark.render.repository import render_repository_view
 from clwl_spark.render.terminal import MAX_DOCUMENT_ROWS
+from clwl_spark.rows import HasJson
 from clwl_spark.settings import Settings
 from clwl_spark.snapshots.comparison import SNAPSHOT_TABLES
 from clwl_spark.snapshots.diff import SnapshotDiff
 from clwl_spark.spark.conf import session_unchanged
 from clwl_spark.spark.embedded import queries_released
+from clwl_spark.spark.user_frames import Frame
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import LOADS, MESSAGES, REPEATED_PUTS, TABLES
 from clwl_spark.time_options import TimeOption, TimeSpan, parse_time_option
 from clwl_spark.traffic import dataframes
-from clwl_spark.traffic.dataframes import Frame, FrameIngestResult, FrameLoadResult
+from clwl_spark.traffic.dataframes import FrameIngestResult, FrameLoadResult
 from clwl_spark.traffic.summary import LoadSummary
 from clwl_spark.traffic.tabular.mapping import parse_map_options
 from clwl_spark.traffic.unload import UnloadSummary
@@ -814,7 +814,7 @@ class OpenLake:
             since: Leave out the snapshots that ended before this time, which saves planning.
         """
         start = None if since is None else parse_time_option("since", since)
-        return Topology(self._context, lake_snapshots(self._context.source, start))
+        return stored_topology(self._context.source, self._context.settings, start)
 
     @checked
     def restate(

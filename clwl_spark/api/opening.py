@@ -8,10 +8,10 @@ from typing import Any
 from pyspark.sql import SparkSession
 
 from clwl_spark.api.arguments import Paths, as_paths, checked, settings_for
+from clwl_spark.api.contexts import open_files_context, open_lake_context
 from clwl_spark.api.document import Result
 from clwl_spark.api.open_lake import OpenLake
-from clwl_spark.api.sessions import open_files_context, open_lake_context
-from clwl_spark.pipeline.files import Files
+from clwl_spark.snapshots.from_files import Files
 
 
 @checked

@@ -19,9 +19,9 @@ from clwl_spark.analyses.trace import Trace
 from clwl_spark.analyses.what_if.comparison import AFTER, BEFORE
 from clwl_spark.analyses.what_if.history.result import ReplayedHistory
 from clwl_spark.analyses.what_if.result import OUTAGE_HINT, WhatIf
-from clwl_spark.api.document import CheckResult, LakeAnswer
-from clwl_spark.checks.gates.evaluate import require_evaluated
-from clwl_spark.checks.gates.results import GateVerdict, ValidationReport, sort_by_urgency
+from clwl_spark.api.conversions import rows_to_pandas
+from clwl_spark.api.document import LakeAnswer
+from clwl_spark.api.validation import ValidationResult as ValidationResult  # noqa: PLC0414
 from clwl_spark.paths.findings import PUT_CAUSE_KEYS
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.paths.queues import Subscription
@@ -33,21 +33,13 @@ from clwl_spark.render.explain import (
     render_explanation,
     share_text,
 )
-from clwl_spark.render.gates import explain_failed_gates
-from clwl_spark.render.notebook import (
-    HtmlTable,
-    notebook_html,
-    preformatted,
-    render_plain_text,
-    rows_to_pandas,
-)
+from clwl_spark.render.notebook import HtmlTable, notebook_html, preformatted, render_plain_text
 from clwl_spark.render.shares import render_traffic
 from clwl_spark.render.what_if import what_if_parts
 from clwl_spark.render.what_if_history import history_parts
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 
-_FINDING: Final = ("gate", "severity", "verdict", "failing", "title", "remedy", "error", "rows")
 if TYPE_CHECKING:
     import uvicorn
 
@@ -602,30 +594,6 @@ class ConformityResult(Conformity, LakeAnswer):
     def to_json(self) -> Any:  # noqa: ANN401
         """Return the document of `clwl conform --json`."""
         return self._json(super().to_json())
-
-
-@dataclass(frozen=True, repr=False, kw_only=True)
-class ValidationResult(CheckResult[ValidationReport]):
-    """The result of `OpenLake.validate` and `OpenLake.lint`."""
-
-    @property
-    def findings(self) -> pd.DataFrame:
-        """One row per gate that did not pass, worst first. `rows` lists its failing rows."""
-        gates = (x for x in sort_by_urgency(self.value.results) if x.verdict != GateVerdict.PASSED)
-        return rows_to_pandas((x.to_json() for x in gates), _FINDING)
-
-    def raise_if_failed(self) -> Self:
-        """Raise `GateError` if a gate failed, or `InputError` if one could not be evaluated."""
-        if not self.value.failed:
-            require_evaluated(self.value.results)
-        return super().raise_if_failed()
-
-
-def validation_result(report: ValidationReport, *, failed: bool) -> ValidationResult:
-    """Wrap the quality gates' report as an API result. A gate that could not run fails it."""
-    return ValidationResult(
-        report, explain_failed_gates(report), failed=failed or bool(report.broken)
-    )
 
 
 class RunningExplorer:

@@ -2,13 +2,13 @@
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
+from datetime import datetime
 from pathlib import Path
 from types import EllipsisType, TracebackType
-from typing import TYPE_CHECKING, Any, Literal, Self, Unpack, overload
+from typing import TYPE_CHECKING, Literal, Self, Unpack, overload
 
 from pyspark.sql import DataFrame, SparkSession
 
-from clwl_spark.analyses import topologies
 from clwl_spark.api.arguments import (
     CheckOptions,
     GateSources,
@@ -18,33 +18,44 @@ from clwl_spark.api.arguments import (
     as_gates,
     as_paths,
     checked,
+    override_settings,
     settings_for,
 )
-from clwl_spark.api.results import ValidationResult, validation_result
-from clwl_spark.api.sessions import open_empty_context, with_overrides
-from clwl_spark.checks.gates.batch import Batch
+from clwl_spark.api.lazy import LazyModule
+from clwl_spark.api.sessions import open_topology_session
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import DAILY_HOPS
-from clwl_spark.pipeline.context import Context
-from clwl_spark.pipeline.files import Files
+from clwl_spark.routing import topology_tables
 from clwl_spark.routing.intake.messages import UserFrame
 from clwl_spark.routing.links.hops import check_hops
 from clwl_spark.routing.options import route_options
 from clwl_spark.routing.router import Ahead, Router, Snapshots
 from clwl_spark.routing.state_frames import StateFrame
 from clwl_spark.routing.stored_endings import endings_of
+from clwl_spark.settings import Settings
+from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
+from clwl_spark.snapshots.from_files import Files
+from clwl_spark.snapshots.in_memory import EarlierSnapshots, read_into_memory
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.conf import session_unchanged
+from clwl_spark.spark.engines import Engine, session_engine
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import releasing
-from clwl_spark.store.sessions import Engine, session_engine
+from clwl_spark.spark.user_frames import Frame, messages_frame
 from clwl_spark.tables import HOP_ENDINGS, HOP_RESULTS
 from clwl_spark.tables.routing import OUTCOME_RESULTS
+from clwl_spark.tables.timestamps import to_epoch_micros
 from clwl_spark.time_options import TimeOption, parse_time_option
-from clwl_spark.traffic.dataframes import Frame
-from clwl_spark.traffic.pandas_frames import messages_frame
 
 if TYPE_CHECKING:
-    from clwl_spark.checks.gates.validate import ValidationSettings
+    from clwl_spark.api import validation
+    from clwl_spark.checks.gates import batch as batch_gates
+    from clwl_spark.checks.gates import topology as topology_gates
+else:
+    # The gates need Great Expectations, which takes seconds to import. Routing does not.
+    validation = LazyModule("clwl_spark.api.validation")
+    batch_gates = LazyModule("clwl_spark.checks.gates.batch")
+    topology_gates = LazyModule("clwl_spark.checks.gates.topology")
 
 
 class Topology:
@@ -58,15 +69,17 @@ class Topology:
     """
 
     def __init__(
-        self, context: Context, snapshots: Snapshots, close: Callable[[], None] = lambda: None
+        self, settings: Settings, snapshots: Snapshots, close: Callable[[], None] = lambda: None
     ) -> None:
-        self._context, self._snapshots, self._close = context, snapshots, close
+        self._settings = settings
+        self._snapshots = snapshots
+        self._close = close
         self._latest: Router | None = None
 
     @property
     def spark(self) -> SparkSession:
         """The session. Create the messages' DataFrame in it."""
-        return self._context.source.spark
+        return self._snapshots.source.spark
 
     def __enter__(self) -> Self:
         return self
@@ -81,7 +94,8 @@ class Topology:
 
     def __repr__(self) -> str:
         *earlier, last = self._snapshots.refs
-        return f"<topology {last.snapshot_id}{f' and {len(earlier)} earlier' if earlier else ''}>"
+        others = f" and {len(earlier)} earlier" if earlier else ""
+        return f"<topology {last.snapshot_id}{others}>"
 
     def close(self) -> None:
         """Stop the session, if it was started for this topology."""
@@ -89,7 +103,7 @@ class Topology:
 
     def snapshots(self) -> DataFrame:
         """Return each `snapshot_id`, with its period from `valid_from` to `valid_until`."""
-        return topologies.snapshot_periods(self._snapshots)
+        return topology_tables.snapshot_periods(self.spark, self._snapshots.refs)
 
     @checked
     @session_unchanged()
@@ -100,7 +114,7 @@ class Topology:
         gates: GateSources = (),
         suite_table: str | None = None,
         **gx: Unpack[GxOptions],
-    ) -> ValidationResult:
+    ) -> "validation.ValidationResult":
         """Run the quality gates on the snapshots. No lake is changed.
 
         >>> topology.validate().raise_if_failed()
@@ -114,10 +128,9 @@ class Topology:
         Returns:
             The result of the first snapshot that fails, or else of the newest.
         """
-        report = topologies.validate_snapshots(
-            self._snapshots, snapshot, _gate_settings(gates, suite_table, gx)
-        )
-        return validation_result(report, failed=report.failed)
+        options = topology_gates.gate_settings(as_gates(gates), suite_table, gx)
+        report = topology_gates.validate_snapshots(self._snapshots, snapshot, options)
+        return validation.validation_result(report, failed=report.failed)
 
     @checked
     @session_unchanged()
@@ -131,7 +144,7 @@ class Topology:
             outcomes: Stored outcomes or hops of these snapshots, to plan for again. Without them,
                 you get the plans made so far or, before any routing, of every possible put.
         """
-        return topologies.plans_frame(self._router(), outcomes)
+        return topology_tables.plans_frame(self._router(), outcomes)
 
     @checked
     @session_unchanged()
@@ -143,7 +156,7 @@ class Topology:
         Args:
             outcomes: As for `plans`.
         """
-        return topologies.candidates_frame(self._router(), outcomes)
+        return topology_tables.candidates_frame(self._router(), outcomes)
 
     @checked
     @session_unchanged()
@@ -177,8 +190,25 @@ class Topology:
         """Return the object that routes messages; without settings, the one that was last used."""
         if self._latest is not None and not options:
             return self._latest
-        context = with_overrides(self._context, **options)
-        return Router(self._snapshots, route_options(context.settings), context.semantics())
+        settings = override_settings(self._settings, **options)
+        # A lake's topology follows the rules of the lake's last run, unless the settings differ.
+        semantics = settings.wanted.or_those(lake_semantics(self._snapshots.source))
+        return Router(self._snapshots, route_options(settings), semantics)
+
+
+def stored_topology(lake: TableSource, settings: Settings, since: datetime | None) -> Topology:
+    """Return a lake's valid snapshots, from the one that is in force at `since`."""
+    catalog = snapshot_catalog(lake)
+    catalog.chosen(None)  # Raises an error if the lake has no valid snapshot.
+    names = [ref.snapshot_id for ref in catalog.refs]
+    start = catalog.refs[0].valid_from
+    if since is not None:
+        start = to_epoch_micros(since)
+        first = catalog.in_force(start)
+        if first:
+            names = names[names.index(first) :]
+    catalog.note_skipped(start)
+    return Topology(settings, Snapshots(lake, catalog.refs_for(names)))
 
 
 @checked
@@ -219,22 +249,36 @@ def topology(  # noqa: PLR0913
         TopologyError: A DataFrame has an invalid value, or a key twice.
     """
     start = None if valid_from is None else parse_time_option("valid_from", valid_from)
+    inputs: Files | Mapping[str, Frame]
     if isinstance(source, Mapping):
-        given: Files | Mapping[str, Frame] = source
-        spark = spark or next(
-            (x.sparkSession for x in source.values() if isinstance(x, DataFrame)), None
-        )
+        inputs = source
+        spark = spark or _session_of(source)
     else:
         members = [member] if isinstance(member, str) else member
-        given = Files(as_paths(source), observer, encoding, members)
-    earlier = None if after is None else _require_topology(after)._snapshots  # noqa: SLF001
-    spark = spark or (None if after is None else after.spark)
-    context, close = open_empty_context(settings_for("", "", None, config, settings), spark)
+        inputs = Files(as_paths(source), observer, encoding, members)
+
+    earlier = None
+    if after is not None:
+        snapshots = _require_topology(after)._snapshots  # noqa: SLF001
+        earlier = EarlierSnapshots(snapshots.source, snapshots.refs)
+        spark = spark or after.spark
+
+    own_settings = settings_for("", "", None, config, settings)
+    session, close = open_topology_session(own_settings, spark)
     with ExitStack() as on_error:
         on_error.callback(close)
-        snapshots = topologies.read_snapshots(context.source.spark, given, name, start, earlier)
+        tables = read_into_memory(session, inputs, name, start, earlier)
+        snapshots = Snapshots(tables, snapshot_catalog(tables).refs)
         on_error.pop_all()
-    return Topology(Context(snapshots.source, context.settings), snapshots, close)
+    return Topology(own_settings, snapshots, close)
+
+
+def _session_of(tables: Mapping[str, Frame]) -> SparkSession | None:
+    """Return the session of the first Spark DataFrame; None if all are pandas DataFrames."""
+    for frame in tables.values():
+        if isinstance(frame, DataFrame):
+            return frame.sparkSession
+    return None
 
 
 @overload
@@ -340,32 +384,47 @@ def route(  # noqa: PLR0913
     given = UserFrame.of(messages, HOP_RESULTS if hops else OUTCOME_RESULTS)
     _check_same_engine(messages, topology)
     router = topology._router(algorithm=algorithm, exit_function=exit_function, **options)  # noqa: SLF001
-    is_live, rejects = messages.isStreaming, router.options.duplicates == "reject"
-    if is_live and (return_state or earlier is not None):
+    is_stream = messages.isStreaming
+    if is_stream and (return_state or earlier is not None):
         raise UsageError(
             "return_state and earlier apply only to a batch; a stream has a checkpoint"
         )
-    if not (is_live or plan_ahead) and (senders or plan_for is not None):
+    if not (is_stream or plan_ahead) and (senders or plan_for is not None):
         raise UsageError("senders and plan_for apply only to a stream, or with plan_ahead=True")
-    if not is_live and rejects != (earlier is not None) and (state is not None or not rejects):
-        raise UsageError(
-            "to reject the messages of earlier batches, pass both duplicates='reject' and their "
-            "outcomes as earlier=..."
-        )
-    frame = StateFrame(messages.sparkSession, state, is_returned=return_state)
+    if not is_stream:
+        _check_earlier_outcomes(router.options.duplicates, earlier, state)
+
+    state_frame = StateFrame(messages.sparkSession, state, is_returned=return_state)
     examples = []
     if plan_for is not None:
         sample = UserFrame.of(messages_frame(topology.spark, plan_for))
         examples = router.example_requests(sample.messages)
-    names = [senders] if isinstance(senders, str) else [*senders]
-    ahead = Ahead(given.columns, names, examples, is_live)
-    if is_live:
-        route_stream = router.walk_stream if whole_paths else router.route_stream
-        rows = route_stream(given, hops, frame, ahead)
+    sender_names = [senders] if isinstance(senders, str) else list(senders)
+    ahead = Ahead(given.columns, sender_names, examples, is_stream)
+
+    if not is_stream:
+        rows = router.route_batch(given, hops, state_frame, earlier, ahead if plan_ahead else None)
+    elif whole_paths:
+        rows = router.walk_stream(given, hops, state_frame, ahead)
     else:
-        rows = router.route_batch(given, hops, frame, earlier, ahead if plan_ahead else None)
+        rows = router.route_stream(given, hops, state_frame, ahead)
     topology._latest = router  # noqa: SLF001
-    return (rows, frame.after()) if return_state else rows
+    return (rows, state_frame.after()) if return_state else rows
+
+
+def _check_earlier_outcomes(
+    duplicates: str, earlier: DataFrame | None, state: DataFrame | None
+) -> None:
+    """Raise `UsageError` if earlier outcomes are needed but missing, or given but not used."""
+    rejects_duplicates = duplicates == "reject"
+    # A first batch, which has no state, has no earlier outcomes either.
+    are_missing = rejects_duplicates and earlier is None and state is not None
+    are_unused = not rejects_duplicates and earlier is not None
+    if are_missing or are_unused:
+        raise UsageError(
+            "to reject the messages of earlier batches, pass both duplicates='reject' and their "
+            "outcomes as earlier=..."
+        )
 
 
 @checked
@@ -383,7 +442,7 @@ def check(  # noqa: PLR0913
     algorithm: str | None = None,
     exit_function: str | None = None,
     **options: Unpack[CheckOptions],
-) -> ValidationResult:
+) -> "validation.ValidationResult":
     """Run the outcome gates, and your own, on a batch of outcomes or hops. No lake is changed.
 
     >>> hops = cw.route(messages, topology, hops=8)
@@ -409,26 +468,18 @@ def check(  # noqa: PLR0913
         an input.
     """
     overrides = {"algorithm": algorithm, "exit_function": exit_function, **options}
-    gx = {x: overrides.pop(x) for x in GxOptions.__annotations__ if x in overrides}
+    gx = {name: overrides.pop(name) for name in GxOptions.__annotations__ if name in overrides}
     router = _require_topology(topology)._router(**overrides)  # noqa: SLF001
-    latest = topology._latest if all(x is None for x in overrides.values()) else None  # noqa: SLF001
+    has_overrides = any(value is not None for value in overrides.values())
+    latest = None if has_overrides else topology._latest  # noqa: SLF001
     if hops:
         check_hops(hops)
-    messages = None if messages is None else messages_frame(topology.spark, messages)
-    batch = Batch(router, outcomes, messages, state, partial, hops)
-    report = topologies.check_outcomes(batch, latest, _gate_settings(gates, suite_table, gx))
-    return validation_result(report, failed=report.failed)
-
-
-def _gate_settings(
-    gates: GateSources, suite_table: str | None, gx: Mapping[str, Any]
-) -> "ValidationSettings":
-    # Great Expectations takes seconds to import.
-    from clwl_spark.checks.gates.gx_project import open_project  # noqa: PLC0415
-    from clwl_spark.checks.gates.validate import ValidationSettings  # noqa: PLC0415
-
-    project = open_project(as_gates(gates), **gx)
-    return ValidationSettings(project.suites, project=project, suite_table=suite_table)
+    if messages is not None:
+        messages = messages_frame(topology.spark, messages)
+    batch = batch_gates.Batch(router, outcomes, messages, state, partial, hops)
+    gate_options = topology_gates.gate_settings(as_gates(gates), suite_table, gx)
+    report = topology_gates.check_outcomes(batch, latest, gate_options)
+    return validation.validation_result(report, failed=report.failed)
 
 
 def _require_topology(value: object) -> Topology:

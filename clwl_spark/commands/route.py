@@ -143,7 +143,7 @@ def _estimated(context: Context, summary: RoutedRun) -> Account:
     """
     from clwl_spark.pipeline.hops.dispositions import MAX_EXPECTED_SNAPSHOTS
     from clwl_spark.pipeline.routed_run import account_of_run
-    from clwl_spark.store.sessions import Engine
+    from clwl_spark.spark.engines import Engine
     from clwl_spark.tables import OUTCOMES, ROUTE_PLANS, SNAPSHOTS
 
     # Each plan's later hops take about 3 ms to follow, which is more than it took to route it.

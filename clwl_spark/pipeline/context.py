@@ -10,11 +10,10 @@ import structlog
 from clwl_spark.errors import UsageError
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.algorithm.rules import NEWEST, Semantics
-from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.pipeline.ledger.runs import newest_run
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rules.exit import load_exit
-from clwl_spark.settings import Settings, require_allowed_module
+from clwl_spark.settings import Settings, with_rules
 from clwl_spark.snapshots.catalog import (
     lake_semantics,
     run_semantics,
@@ -23,10 +22,10 @@ from clwl_spark.snapshots.catalog import (
 )
 from clwl_spark.snapshots.snapshot import Memo
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
+from clwl_spark.spark.engines import Engine, session_engine
 from clwl_spark.store.history import States, table_states
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import TIMED_TABLES
-from clwl_spark.store.sessions import Engine, session_engine
 from clwl_spark.tables import (
     MESSAGES,
     RUNS,
@@ -133,16 +132,7 @@ class Context:
             SettingsError: `allowed_modules` does not allow the exit's module.
             UsageError: the algorithm is unknown.
         """
-        settings = self.settings
-        if algorithm:
-            if algorithm not in tuple(Algorithm):
-                valid = ", ".join(Algorithm)
-                raise UsageError(f"unknown algorithm {algorithm!r}. Valid values: {valid}")
-            settings = settings.model_copy(update={"algorithm": str(algorithm)})
-        if exit_function is not None:
-            settings = settings.model_copy(update={"exit": exit_function})
-            require_allowed_module(settings, "exit", "exit_function")
-        return replace(self, settings=settings)
+        return replace(self, settings=with_rules(self.settings, exit_function, algorithm))
 
     def snapshot(self, name: str | None = None, at: TimeOption | None = None) -> str:
         """Return the snapshot of that name, or in force at that time, or else the latest valid one.

@@ -1,21 +1,17 @@
-"""Convert results to DataFrames, JSON, plain text, and HTML for notebooks.
+"""Show results as plain text, and as HTML for notebooks.
 
 The HTML has no scripts and takes its colours from the page around it.
 """
 
-import json
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from html import escape
 from io import StringIO
-from typing import TYPE_CHECKING, Any, Final
+from typing import Final
 
 from rich.console import Console, RenderableType
 
 from clwl_spark.render.terminal import PIPED_WIDTH, SafeRenderable
-
-if TYPE_CHECKING:
-    import pandas as pd
 
 _STYLE: Final = """
 .clwl { color: inherit; margin: .25rem 0 .75rem; }
@@ -47,29 +43,6 @@ class HtmlTable:
     rows: Sequence[Sequence[str]]
     numbers: Collection[str] = ()
     strong: Collection[int] = ()
-
-
-def rows_to_pandas(rows: Iterable[Mapping[str, Any]], names: Sequence[str]) -> "pd.DataFrame":
-    """Return rows as a pandas DataFrame with these columns, even if there are no rows.
-
-    A column of integers with nulls gets the type Int64, so that they do not become floats.
-    """
-    import pandas as pd  # noqa: PLC0415  (showing a result as text does not need it)
-
-    records = list(rows)
-    columns: dict[str, Any] = {}
-    for name in names:
-        values = [row[name] for row in records]
-        present = [value for value in values if value is not None]
-        is_whole = bool(present) and all(type(value) is int for value in present)
-        gaps = is_whole and len(present) < len(values)
-        columns[name] = pd.array(values, dtype="Int64") if gaps else values
-    return pd.DataFrame(columns, columns=list(names))
-
-
-def as_json(document: object) -> Any:  # noqa: ANN401
-    """Return a copy of the document with only JSON's types, converted as `--json` does."""
-    return json.loads(json.dumps(document, default=str))
 
 
 def preformatted(text: str) -> str:

@@ -1,22 +1,29 @@
 """Choose the engine for work on a lake, and start its session: embedded, local Spark, or given."""
 
-import os
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from enum import StrEnum
 from typing import Final
 
 import pyspark
 from pyspark.sql import SparkSession
 
-from clwl_spark.errors import EngineError
 from clwl_spark.filesystem.access import spark_settings
 from clwl_spark.filesystem.locations import absolute, base_name, is_store, is_uri, join_path
 from clwl_spark.settings import SERVERLESS, Settings
 from clwl_spark.spark.conf import limit_to_serverless
-from clwl_spark.spark.embedded import embedded_session, is_embedded, why_no_embedded_engine
+from clwl_spark.spark.embedded import is_embedded
+from clwl_spark.spark.engines import (
+    Engine,
+    EngineChoice,
+    fall_back_to_spark,
+    imposed_engine,
+    is_session_given,
+    open_session,
+    running_session,
+    try_embedded_engine,
+)
 from clwl_spark.spark.libraries import warn_if_untested
 from clwl_spark.spark.stored_rows import store_rows_under
 from clwl_spark.store.creation import has_log
@@ -46,56 +53,15 @@ from clwl_spark.tables import (
 )
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
-_LAUNCHED: Final = ("PYSPARK_GATEWAY_PORT", "SPARK_REMOTE")
-"""Set where spark-submit, or a Connect server, has prepared a session."""
-_EMBEDDED: Final = "embedded"
 FEW_ROWS: Final = 100_000
 """Up to this many rows, Spark is started with the settings for small work."""
 _ROWS: Final = "rows"
 """The folder, next to the checkpoints, in which a serverless session keeps rows."""
 
 
-class Engine(StrEnum):
-    """The engine that runs the DataFrames."""
-
-    EMBEDDED = "embedded"
-    SPARK = "spark"
-
-
-@dataclass(frozen=True, slots=True)
-class EngineChoice:
-    """The chosen engine.
-
-    Attributes:
-        why: why it is not the embedded one; '' if it is.
-        rows: in the tables to be read, according to their logs; None = not counted.
-        is_lacking: the embedded engine would do, but is not installed properly.
-    """
-
-    engine: Engine
-    why: str = ""
-    rows: int | None = None
-    is_lacking: bool = False
-
-
 def reads_little(choice: EngineChoice) -> bool:
     """Return whether the tables that a command will read are known to total few rows."""
     return choice.rows is not None and choice.rows <= FEW_ROWS
-
-
-def running_session() -> SparkSession | None:
-    """Return the Spark session that is already active in this process, or None."""
-    return SparkSession.getActiveSession()
-
-
-def session_engine(spark: SparkSession) -> Engine:
-    """Return whether a session runs on Apache Spark or on the embedded engine, Sail."""
-    return Engine.EMBEDDED if is_embedded(spark) else Engine.SPARK
-
-
-def is_session_given() -> bool:
-    """Return whether a session is running, or spark-submit or a Connect server has prepared one."""
-    return not os.environ.keys().isdisjoint(_LAUNCHED) or running_session() is not None
 
 
 def is_left_to_spark(settings: Settings) -> bool:
@@ -107,7 +73,7 @@ def is_left_to_spark(settings: Settings) -> bool:
         return bool(_why_location_needs_spark(settings))
     if (running := running_session()) is not None:
         return not is_embedded(running)
-    return is_session_given() if settings.engine == "auto" else settings.engine != _EMBEDDED
+    return is_session_given() if settings.engine == "auto" else settings.engine != "embedded"
 
 
 def choose_engine(
@@ -131,24 +97,16 @@ def choose_engine(
     Raises:
         EngineError: `embedded` was requested and cannot do the work.
     """
-    name = settings.engine
-    if (running := running_session()) is not None:
-        return _choice_for_running(running, name, only_spark)
-    if name in ("spark", "arrow"):
-        return EngineChoice(
-            Engine.SPARK, f"engine {name} was requested", count_logged_rows(settings, tables)
-        )
-    if name == "auto" and is_session_given():
-        return EngineChoice(Engine.SPARK, "a Spark session was supplied")
-    embedded = _try_embedded(settings, tables, only_spark, span)
-    if not embedded.why and name != _EMBEDDED:
-        why = _why_cannot_write(settings, writes) or _why_cannot_scan(settings, [*scans])
-        embedded = replace(embedded, why=why)
-    if not embedded.why:
-        return embedded
-    if name == _EMBEDDED:
-        raise EngineError(f"the embedded engine cannot be used: {embedded.why}; use --engine spark")
-    return replace(embedded, engine=Engine.SPARK, rows=count_logged_rows(settings, tables))
+    choice = imposed_engine(settings, only_spark)
+    if choice is None:
+        embedded = _try_embedded(settings, tables, only_spark, span)
+        if not embedded.why and settings.engine != "embedded":
+            why = _why_cannot_write(settings, writes) or _why_cannot_scan(settings, [*scans])
+            embedded = replace(embedded, why=why)
+        choice = fall_back_to_spark(settings, embedded)
+    if choice.engine is Engine.EMBEDDED:
+        return choice
+    return replace(choice, rows=count_logged_rows(settings, tables))
 
 
 def _try_embedded(
@@ -161,8 +119,9 @@ def _try_embedded(
     reason = only_spark or _why_location_needs_spark(settings)
     if reason:
         return EngineChoice(Engine.EMBEDDED, reason)
-    if lacking := why_no_embedded_engine():
-        return EngineChoice(Engine.EMBEDDED, lacking, is_lacking=True)
+    installed = try_embedded_engine()
+    if installed.is_lacking:
+        return installed
     survey = _survey_tables(settings, tables or (), span)
     reason = survey.reason
     if not reason and survey.rows > settings.embedded_rows:
@@ -201,17 +160,13 @@ def session_for(
 
     `suited` has Spark settings for this work, which the user's settings override.
     """
-    if choice.engine is Engine.EMBEDDED and running_session() is None:
-        with embedded_session(settings.embedded_memory_mib) as session:
-            yield session
-        return
-    if not is_session_given():
-        require_permanent_catalog(settings.catalog, settings.spark)
-    # PySpark's JVM modules take 0.2 s to import, and the embedded engine does not need them.
-    from clwl_spark.spark.local import spark_session  # noqa: PLC0415
-
-    storage = spark_settings(settings.lake, is_prepared=is_session_given())
-    with spark_session({**suited, **storage, **settings.spark}, app_name) as session:
+    storage: dict[str, str] = {}
+    if choice.engine is Engine.SPARK or running_session() is not None:
+        is_prepared = is_session_given()
+        if not is_prepared:
+            require_permanent_catalog(settings.catalog, settings.spark)
+        storage = spark_settings(settings.lake, is_prepared=is_prepared)
+    with open_session(choice, settings, app_name, {**suited, **storage}) as session:
         yield session
 
 
@@ -236,23 +191,6 @@ class _TableSurvey:
 
     rows: int = 0
     reason: str = ""
-
-
-def _choice_for_running(running: SparkSession, name: str, only_spark: str) -> EngineChoice:
-    """Return the engine of a running session, or raise if the work needs the other one."""
-    if is_embedded(running):
-        if only_spark:
-            raise EngineError(
-                f"this command needs Apache Spark ({only_spark}), but this Python process already "
-                "has a session of the embedded engine. Close that session first"
-            )
-        return EngineChoice(Engine.EMBEDDED)
-    if name == _EMBEDDED:
-        raise EngineError(
-            "cannot start the embedded engine, because this Python process already has a Spark "
-            "session. Omit --engine embedded, or stop that session"
-        )
-    return EngineChoice(Engine.SPARK, "a Spark session was supplied")
 
 
 def _why_location_needs_spark(settings: Settings) -> str:

@@ -11,25 +11,24 @@ from datetime import UTC, datetime
 from itertools import compress
 from typing import Any, Final
 
-import pandas as pd
 import pyarrow as pa
 import structlog
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.errors import InputError, UsageError, did_you_mean
-from clwl_spark.mq.read.rows import EVERYONE
+from clwl_spark.errors import InputError, UsageError
 from clwl_spark.mq.vocabulary import SnapshotStatus
-from clwl_spark.pipeline.files import check_snapshot_name
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.ledger.runs import outcomes_of_run
 from clwl_spark.pipeline.snapshots.whole_capture import GapPolicy, store_tables
 from clwl_spark.pipeline.snapshots.write import SnapshotRow, commit_snapshots, snapshot_frame
-from clwl_spark.snapshots.comparison import CONTENT, Inspection, inspect_snapshots
-from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.comparison import CONTENT
+from clwl_spark.snapshots.from_frames import checked_frames
+from clwl_spark.snapshots.in_memory import check_snapshot_name
 from clwl_spark.spark.conf import ONE_TASK_ROWS, interpreting
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import checkpoint, releasing
+from clwl_spark.spark.user_frames import Frame, batch_frame
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import put_during
 from clwl_spark.tables import (
@@ -38,9 +37,6 @@ from clwl_spark.tables import (
     OUTCOMES,
     REPEATED_PUTS,
     SNAPSHOTS,
-    TABLES,
-    VIEWS,
-    Table,
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
@@ -67,10 +63,7 @@ from clwl_spark.traffic.ledger import (
 from clwl_spark.traffic.linking.link import link_loads
 from clwl_spark.traffic.numbering import mark_late
 from clwl_spark.traffic.overlap import IDENTITY
-from clwl_spark.traffic.pandas_frames import from_pandas
 from clwl_spark.traffic.writing import write_rows
-
-Frame = DataFrame | pd.DataFrame
 
 _EMPTY_LOAD: Final = "empty"
 
@@ -169,18 +162,6 @@ def ingest_frames(
     return FrameIngestResult(snapshot, {x: rows[x] for x in CONTENT if x in rows}, changed)
 
 
-def checked_frames(lake: TableSource, tables: Mapping[str, Frame], snapshot: str) -> Inspection:
-    """Validate topology DataFrames, and return how they differ from the stored snapshot's rows."""
-    frames = {name: _topology_frame(lake, name, x, snapshot) for name, x in tables.items()}
-    inspection = inspect_snapshots(lake, [snapshot], frames)
-    if not any(inspection.rows.values()):
-        raise InputError(
-            f"cannot create snapshot '{snapshot}', because no rows were supplied. Pass DataFrames "
-            "by table name, such as queue_managers, cluster_channels and queues"
-        )
-    return inspection
-
-
 @releasing()
 def load_frame(lake: Lake, messages: Frame, *, keep_repeated: bool = False) -> FrameLoadResult:
     """Append a DataFrame to the table `messages` in one commit, unless it was loaded before.
@@ -197,7 +178,7 @@ def load_frame(lake: Lake, messages: Frame, *, keep_repeated: bool = False) -> F
         MissingColumnsError: a required column is missing, or a column has the wrong type.
         InputError: a timestamp or number cannot be read, so that storing it would lose its value.
     """
-    data = _spark_frame(lake, MESSAGES, messages)
+    data = batch_frame(lake.spark, MESSAGES, messages)
     given = message_columns(data)
     unused = tuple(x for x in data.columns if x.lower() not in given)
     typed = cast_to_table(data, MESSAGES)
@@ -353,50 +334,6 @@ def filter_by_load(lake: Lake, routed: DataFrame, load_id: str) -> DataFrame:
     recent = routed.where(F.col(c.PUT_TIME) >= F.timestamp_micros(F.lit(first or 0)))
     shared = recent.join(repeats, [*IDENTITY], "left_semi").select(*key)
     return recent.join(loaded.union(shared), key, "left_semi").select(*routed.columns)
-
-
-def _topology_frame(lake: TableSource, name: str, data: Frame, snapshot: str) -> DataFrame:
-    """Check a user's DataFrame for a topology table, and add snapshot_id and missing columns."""
-    if name not in CONTENT:
-        raise InputError(
-            f"{name!r} is not one of the cluster configuration tables; "
-            f"{did_you_mean(str(name), CONTENT)}"
-        )
-    table = TABLES[name]
-    frame = _spark_frame(lake, table, data)
-    # If a misspelled attribute were ignored, it would silently get MQ's default.
-    for unknown in (x for x in frame.columns if x not in table.names):
-        raise InputError(
-            f"table '{name}' has no column {unknown!r}; {did_you_mean(unknown, table.names)}"
-        )
-    frame = checkpoint(frame)
-    if c.SNAPSHOT_ID in frame.columns and frame.select(c.SNAPSHOT_ID).distinct().count() > 1:
-        raise InputError(
-            f"the DataFrame for table '{name}' has rows of several snapshots; filter it by "
-            "snapshot_id"
-        )
-    absent = [x for x in table.columns if x.name not in frame.columns]
-    filled = {x.name: F.lit(None).cast(x.type) for x in absent if x.name not in table.keys}
-    if table is not VIEWS and any(x.name == c.OBSERVER for x in absent):
-        filled[c.OBSERVER] = F.lit(EVERYONE)
-    return frame.withColumns({**filled, c.SNAPSHOT_ID: F.lit(snapshot)})
-
-
-def _spark_frame(lake: TableSource, table: Table, data: Frame) -> DataFrame:
-    """Convert a user's pandas or Spark DataFrame to Spark, giving all-null columns their types."""
-    subject = f"the input for table '{table.name}'"
-    if not isinstance(data, DataFrame | pd.DataFrame):
-        raise UsageError(f"{subject} is a {type(data).__name__}; pass a Spark or pandas DataFrame")
-    names = [str(x).lower() for x in data.columns]
-    if repeated := sorted({x for x in names if names.count(x) > 1}):
-        raise InputError(f"{subject} has several columns named {repeated[0]!r}; keep only one")
-    if isinstance(data, pd.DataFrame):
-        return from_pandas(lake.spark, table, data)
-    if data.isStreaming:
-        raise UsageError(f"{subject} is a streaming DataFrame; pass each batch with foreachBatch")
-    untyped = {name.lower() for name, dtype in data.dtypes if dtype == "void"}
-    typed = {x.name: F.lit(None).cast(x.type) for x in table.columns if x.name in untyped}
-    return data.withColumns(typed) if typed else data
 
 
 def _reject_unreadable(frame: DataFrame, name: str) -> None:

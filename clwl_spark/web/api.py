@@ -21,7 +21,6 @@ from clwl_spark.analyses.diagnose.files import evidence_files
 from clwl_spark.analyses.diagnose.result import Diagnosis
 from clwl_spark.analyses.review.inputs import review_snapshots, review_text
 from clwl_spark.commands import diff, explain, trace, what_if, where
-from clwl_spark.commands.base.options import HasJson
 from clwl_spark.errors import ClwlError, InputError, UsageError
 from clwl_spark.filesystem.locations import without_secrets
 from clwl_spark.mq import commands
@@ -29,6 +28,7 @@ from clwl_spark.mq.vocabulary import REASON_TEXTS, STATUS_TIERS
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.skipped import skipped_json, watching_skipped
 from clwl_spark.render.report.traffic import whole_path_traffic
+from clwl_spark.rows import HasJson
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.time_options import TimeSpan

@@ -3,6 +3,7 @@
 import pyarrow as pa
 import pytest
 from deltalake import DeltaTable, TableFeatures, write_deltalake
+from pyspark.sql import SparkSession
 
 from clwl_spark.cli import main
 from clwl_spark.commands.base import session
@@ -10,8 +11,8 @@ from clwl_spark.commands.base.options import TableAccess
 from clwl_spark.commands.base.session import _session_settings
 from clwl_spark.errors import UsageError
 from clwl_spark.spark.conf import PLANNING_WORK, SMALL_WORK
+from clwl_spark.spark.engines import Engine, EngineChoice
 from clwl_spark.store import sessions
-from clwl_spark.store.sessions import Engine, EngineChoice
 from clwl_spark.tables import ROUTED, TOPOLOGY_TABLES
 
 pytestmark = pytest.mark.full
@@ -51,7 +52,7 @@ def suited(tmp_path, monkeypatch):
         main([*map(str, words), "--lake", str(tmp_path), "--engine", "spark"])
         return asked.pop()
 
-    monkeypatch.setattr(sessions, "running_session", lambda: None)
+    monkeypatch.setattr(SparkSession, "getActiveSession", lambda: None)
     monkeypatch.setattr(session, "session_for", session_for)
     return of
 
@@ -107,7 +108,7 @@ def test_messages_that_only_spark_reads_lead_to_spark(tmp_path, capsys, command)
     chosen = []
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(sessions, "is_session_given", lambda: False)
-        patch.setattr(session, "_log_engine_choice", chosen.append)
+        patch.setattr(session, "log_engine_choice", chosen.append)
         main(words)
         table = DeltaTable(tmp_path / "messages")
         table.alter.add_feature(
@@ -153,6 +154,6 @@ def test_many_messages_that_would_be_held_in_memory_lead_to_spark(tmp_path, by, 
     chosen = []
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(sessions, "is_session_given", lambda: False)
-        patch.setattr(session, "_log_engine_choice", chosen.append)
+        patch.setattr(session, "log_engine_choice", chosen.append)
         main(["lint", "--lake", str(tmp_path), "--engine", "auto", "--set", "embedded_rows=9"])
     assert [x.engine for x in chosen] == [engine]

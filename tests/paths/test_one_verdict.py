@@ -15,8 +15,9 @@ from clwl_spark.commands.assert_ import AssertOptions
 from clwl_spark.commands.base.session import without_lake
 from clwl_spark.commands.explain import ExplainOptions
 from clwl_spark.commands.trace import TraceOptions
-from clwl_spark.pipeline.files import Files, open_files
+from clwl_spark.pipeline.files import open_files
 from clwl_spark.settings import read_settings
+from clwl_spark.snapshots.from_files import Files
 from clwl_spark.web.flows import put_path
 
 pytestmark = pytest.mark.full

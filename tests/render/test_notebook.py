@@ -1,6 +1,7 @@
 """How answers are shown: frames that keep whole numbers whole, and HTML that is safe anywhere."""
 
-from clwl_spark.render.notebook import HtmlTable, notebook_html, rows_to_pandas
+from clwl_spark.api.conversions import rows_to_pandas
+from clwl_spark.render.notebook import HtmlTable, notebook_html
 
 
 def test_whole_numbers_with_gaps_stay_whole():

@@ -20,6 +20,7 @@ import pytest
 from deltalake import DeltaTable, Field
 from lakes import lake_with
 from pyspark.errors import PySparkException
+from pyspark.sql import SparkSession
 from pyspark.sql.connect.client.retries import Retrying
 from worlds import put_rows
 
@@ -28,9 +29,9 @@ from clwl_spark.errors import EngineError, MissingLakeError, PlanRefusedError
 from clwl_spark.settings import read_settings
 from clwl_spark.spark import embedded
 from clwl_spark.spark.embedded import SAIL, plain_path, why_no_embedded_engine
-from clwl_spark.store import sessions
+from clwl_spark.spark.engines import Engine
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.sessions import Engine, choose_engine
+from clwl_spark.store.sessions import choose_engine
 from clwl_spark.time_options import TimeSpan
 
 pytestmark = pytest.mark.full
@@ -50,7 +51,7 @@ def folder(spark, tmp_path):
 @pytest.fixture
 def alone(monkeypatch):
     """As in a process without a session."""
-    monkeypatch.setattr(sessions, "running_session", lambda: None)
+    monkeypatch.setattr(SparkSession, "getActiveSession", lambda: None)
     for name in ("SPARK_REMOTE", "PYSPARK_GATEWAY_PORT"):
         monkeypatch.delenv(name, raising=False)
 

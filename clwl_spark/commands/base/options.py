@@ -3,7 +3,7 @@
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from copy import copy
 from dataclasses import MISSING, dataclass, field, fields
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -130,13 +130,6 @@ class TableAccess:
                 own or other if isinstance(own, bool) else (*dict.fromkeys((*own, *other)),)
             )
         return TableAccess(needs=self.needs, **merged)
-
-
-class HasJson(Protocol):
-    """A command's result."""
-
-    def to_json(self) -> Any:  # noqa: ANN401  (an object or a list)
-        """Return the command's `--json` document."""
 
 
 class Options:

@@ -11,8 +11,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import HasJson, Options, TableAccess, flag, switch
+from clwl_spark.commands.base.options import Options, TableAccess, flag, switch
 from clwl_spark.errors import UsageError
+from clwl_spark.rows import HasJson
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -169,7 +170,7 @@ def open_lake(
         from clwl_spark.pipeline.engines.workers import start_fork_server
         from clwl_spark.spark.command_session import stopping_on_signal
         from clwl_spark.spark.embedded import without_panic_texts
-        from clwl_spark.store.sessions import Engine, is_session_given
+        from clwl_spark.spark.engines import Engine, is_session_given
 
         command, tables = options.command, tables or options.table_access()
     settings = load_settings(common, options)
@@ -298,8 +299,9 @@ def _read_files(context: Context, given: LakeOrFiles) -> tuple[Context, dict[str
     It returns the command's context, and the rejected records as JSON. The first of those are also
     printed as warnings.
     """
-    from clwl_spark.pipeline.files import Files, open_files
+    from clwl_spark.pipeline.files import open_files
     from clwl_spark.render.screen import note
+    from clwl_spark.snapshots.from_files import Files
 
     files = Files(given.files, given.observer, given.encoding, given.member)
     notes: list[str] = []

@@ -12,7 +12,6 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
-import structlog
 from pyspark.sql import SparkSession
 
 from clwl_spark.commands.base.options import TableAccess
@@ -24,17 +23,20 @@ from clwl_spark.render.lineage import reporting_lineage
 from clwl_spark.settings import Settings
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.spark.conf import PLANNING_WORK, SMALL_WORK
+from clwl_spark.spark.engines import (
+    Engine,
+    EngineChoice,
+    is_session_given,
+    log_engine_choice,
+    running_session,
+)
 from clwl_spark.spark.internals import without_call_sites
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.store.sessions import (
-    Engine,
-    EngineChoice,
     choose_engine,
     count_logged_rows,
-    is_session_given,
     lake_from_settings,
     reads_little,
-    running_session,
     session_for,
 )
 from clwl_spark.store.spark_tables import require_schema
@@ -77,7 +79,7 @@ class SessionPlan:
 
         A session that is started here stops when the `with` block ends.
         """
-        _log_engine_choice(self.choice)
+        log_engine_choice(self.choice)
         tuning = _session_settings(
             _count_traffic_rows(self.choice, self.settings, self.tables), self.tables
         )
@@ -191,19 +193,6 @@ def check_lake_location(settings: Settings, needs: str | None = None) -> None:
 def _is_local_folder(lake: str) -> bool:
     """Return whether a lake's path is on this machine: not a URI, nor on a supplied session."""
     return bool(lake) and not locations.is_uri(lake) and not is_session_given()
-
-
-def _log_engine_choice(choice: EngineChoice) -> None:
-    """Log whether Spark or the embedded engine was chosen; warn if the latter is not installed."""
-    logger = structlog.get_logger()
-    if choice.is_lacking:
-        why = (
-            f"clwl uses Apache Spark instead of its embedded engine: {choice.why}. Run "
-            "`clwl doctor` to check the installation"
-        )
-        logger.warning("engine", engine=str(choice.engine), why=why)
-    else:
-        logger.debug("engine", engine=str(choice.engine), why=choice.why, rows=choice.rows)
 
 
 def _count_traffic_rows(

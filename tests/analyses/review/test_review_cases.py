@@ -17,8 +17,9 @@ import clwl_spark as cw
 from clwl_spark import cli
 from clwl_spark.analyses.review.inputs import review_text
 from clwl_spark.commands.base.session import without_lake
-from clwl_spark.pipeline.files import Files, open_files
+from clwl_spark.pipeline.files import open_files
 from clwl_spark.settings import read_settings
+from clwl_spark.snapshots.from_files import Files
 
 pytestmark = pytest.mark.full
 

@@ -1,0 +1,130 @@
+"""Run the gates without a lake: on a topology's snapshots, or on a batch that it has routed."""
+
+from collections import deque
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Any
+
+import structlog
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.checks.gates.batch import Batch
+from clwl_spark.checks.gates.gx_project import open_project
+from clwl_spark.checks.gates.results import GateVerdict, ValidationReport
+from clwl_spark.checks.gates.validate import (
+    ValidationSettings,
+    run_gates_on_batch,
+    run_snapshot_gates,
+)
+from clwl_spark.errors import UsageError
+from clwl_spark.routing.router import Router, Snapshots
+from clwl_spark.spark.materialize import checkpoint, releasing
+from clwl_spark.tables import HOP_RESULTS, HOPS, MESSAGES, OUTCOMES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.hops import AT_QMGR
+from clwl_spark.tables.require import check_column_types
+from clwl_spark.tables.routing import OUTCOME_RESULTS
+
+
+def gate_settings(
+    gates: Sequence[Any], suite_table: str | None, gx_options: Mapping[str, Any]
+) -> ValidationSettings:
+    """Open the user's gates and Great Expectations project."""
+    project = open_project(gates, **gx_options)
+    return ValidationSettings(project.suites, project=project, suite_table=suite_table)
+
+
+def validate_snapshots(
+    snapshots: Snapshots, name: str | None, options: ValidationSettings
+) -> ValidationReport:
+    """Run the gates on one or all snapshots, and return the first failed or the last report."""
+    names = [ref.snapshot_id for ref in snapshots.refs] if name is None else [name]
+    reports = []
+    for snapshot_id in names:
+        with releasing():
+            report = run_snapshot_gates(snapshots.source, snapshot_id, options)
+        options.project.publish(report)
+        reports.append(report)
+        if report.failed or report.broken:
+            break
+    _log_unevaluated_gates(reports[-1], options)
+    return reports[-1]
+
+
+def check_outcomes(
+    batch: Batch, latest: Router | None, options: ValidationSettings
+) -> ValidationReport:
+    """Run the gates on a batch of outcomes or hops, and return the report.
+
+    Released programs rely on the options of the topology's `latest` routing, so a batch that fails
+    is checked again with those.
+    """
+    results = _typed_results(batch.results)
+    if batch.given is not None:
+        if batch.given.isStreaming:
+            raise UsageError("the messages are a stream; pass a batch, such as its source table")
+        check_column_types(dict(batch.given.dtypes), MESSAGES)
+
+    with releasing():
+        # The gates read the outcomes several times, and each read would route them again.
+        batch = replace(batch, results=checkpoint(results))
+        report = _run_gates(batch, batch.router, options)
+        if report.failed and latest is not None and latest.options != batch.router.options:
+            second_report = _run_gates(batch, latest, options)
+            if _failed_gates(second_report) < _failed_gates(report):
+                note = "The options of the latest cw.route were used. Pass them to cw.check too."
+                report = replace(second_report, notes=(*second_report.notes, note))
+    options.project.publish(report)
+    _log_unevaluated_gates(report, options)
+    return report
+
+
+def _run_gates(batch: Batch, router: Router, options: ValidationSettings) -> ValidationReport:
+    # The plans are shared, but the topology must not list the check's routing as its own.
+    snapshots = replace(router.snapshots, endings={}, members=deque())
+    private_router = replace(router, snapshots=snapshots)
+    return run_gates_on_batch(replace(batch, router=private_router), options)
+
+
+def _failed_gates(report: ValidationReport) -> set[str]:
+    return {result.gate for result in report.having(GateVerdict.FAILED)}
+
+
+def _typed_results(rows: object) -> DataFrame:
+    """Give stored outcomes or hops the columns and types that routing returns."""
+    if not isinstance(rows, DataFrame) or rows.isStreaming:
+        raise UsageError(
+            "check() takes a batch of outcomes or hops, as route() returns them. For a stream, "
+            "read its sink table"
+        )
+    given_types = dict(rows.dtypes)
+    has_hops = AT_QMGR in given_types
+    table = HOP_RESULTS if has_hops else OUTCOME_RESULTS
+    check_column_types(given_types, table)
+    missing = [name for name in table.names if name not in given_types]
+    if has_hops and missing:
+        raise UsageError(f"the hops have no column {missing[0]!r}; pass what route() returned")
+
+    types = {column.name: column.type for column in table.columns}
+    types |= {c.ERROR: "string", c.ROUTE_SOURCE: "string"}
+
+    # The gates read these rows as a lake's tables, which have more columns than routing returns.
+    # A column with such a name is the user's. It is kept, since it can tell two tied puts apart.
+    lake_columns = {*OUTCOMES.names, *HOPS.names} if has_hops else set(OUTCOMES.names)
+    reserved = lake_columns - types.keys()
+    names = [f"_own_{name}" if name.lower() in reserved else name for name in rows.columns]
+
+    typed_columns = {}
+    for name, column_type in types.items():
+        value = F.col(name) if name in given_types else F.lit(None)
+        typed_columns[name] = value.cast(column_type)
+    return rows.toDF(*names).withColumns(typed_columns)
+
+
+def _log_unevaluated_gates(report: ValidationReport, options: ValidationSettings) -> None:
+    """Log which gates lacked an input. It is a warning only if the user named gates."""
+    logger = structlog.get_logger()
+    log = logger.warning if options.gates else logger.info
+    for note in report.notes:
+        log("gates not evaluated", why=note)

@@ -1,0 +1,82 @@
+"""Read the files that a user names into the tables of a snapshot."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import NamedTuple
+
+import pyarrow as pa
+
+from clwl_spark.errors import IngestError
+from clwl_spark.mq.read.records import Reject
+from clwl_spark.mq.read.uniform import parse_members
+from clwl_spark.snapshots.input_files import Sources, find_definition_sources
+from clwl_spark.snapshots.reading import read_snapshot, reject_rows
+from clwl_spark.tables import INGEST_REJECTS
+
+
+@dataclass(frozen=True, slots=True)
+class Files:
+    """Files and folders, with the options of `clwl ingest` that say how to read them."""
+
+    paths: Sequence[Path]
+    observer: str | None = None
+    encoding: str | None = None
+    member: Sequence[str] = ()
+
+    def sources(self) -> Sources:
+        """List the MQ definition files under the paths. Raise `IngestError` if there are none."""
+        found = find_definition_sources(self.paths, self.observer, self.encoding)
+        return replace(found, members=parse_members(self.member))
+
+    @property
+    def arguments(self) -> list[str]:
+        """The `clwl` options, such as `--files`, that read these MQ files in the same way."""
+        values_by_option: dict[str, Sequence[str | None]] = {
+            "--files": [str(path) for path in self.paths],
+            "--observer": [self.observer],
+            "--encoding": [self.encoding],
+            "--member": self.member,
+        }
+        arguments = []
+        for option, values in values_by_option.items():
+            for value in values:
+                if value:
+                    arguments += [option, value]
+        return arguments
+
+
+class ParsedFiles(NamedTuple):
+    """A snapshot that was read from files.
+
+    Attributes:
+        tables: its rows by table name, including `ingest_rejects`.
+        notes: what was inferred, and which files were skipped.
+    """
+
+    tables: dict[str, pa.Table]
+    rejects: list[Reject]
+    notes: list[str]
+
+
+def parse_files(files: Files, snapshot_id: str) -> ParsedFiles:
+    """Parse MQSC files and dumps into a snapshot's tables.
+
+    Raises:
+        IngestError: the files cannot be read, or contain nothing usable.
+    """
+    sources = files.sources()
+    content = read_snapshot(sources, snapshot_id)
+    if not content.used:
+        why = ""
+        if content.rejects:
+            first = content.rejects[0]
+            why = f" ({first.file}:{first.line}: {first.reason})"
+        raise IngestError(
+            f"no MQ objects were found in {sources.named}{why}. Provide MQSC scripts, dmpmqcfg "
+            "dumps or output of DISPLAY commands"
+        )
+    tables = {**content.tables, INGEST_REJECTS.name: reject_rows(snapshot_id, content.rejects)}
+    notes = list(content.notes)
+    notes += [f"{skipped.file} was skipped: it is {skipped.why}" for skipped in sources.skipped]
+    return ParsedFiles(tables, content.rejects, notes)

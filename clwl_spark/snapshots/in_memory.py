@@ -1,0 +1,179 @@
+"""Build the snapshots of a topology in memory, from files or DataFrames."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime
+from typing import Final, NamedTuple
+
+import pyarrow as pa
+import pyarrow.compute as pc
+import structlog
+import xxhash
+from pyspark.sql import DataFrame, SparkSession
+from pyspark.sql import functions as F
+
+from clwl_spark.errors import UsageError
+from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.snapshots.catalog import SnapshotRef
+from clwl_spark.snapshots.comparison import CONTENT, WRITABLE
+from clwl_spark.snapshots.from_files import Files, parse_files
+from clwl_spark.snapshots.from_frames import checked_frames
+from clwl_spark.snapshots.snapshot import MAX_ROWS_IN_MEMORY
+from clwl_spark.snapshots.table_source import MemoryTables, TableSource
+from clwl_spark.spark.frames import frame_from_arrow, rows_at_hand, to_arrow
+from clwl_spark.spark.user_frames import Frame
+from clwl_spark.tables import SNAPSHOTS, TABLES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
+
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_UNNAMED: Final = "unnamed"
+"""The ID of a snapshot while it is read. Its default name is a hash of what was read."""
+
+Tables = dict[str, pa.Table | DataFrame]
+"""Rows by table name. Only a table that is too large for the driver is a DataFrame."""
+
+
+class EarlierSnapshots(NamedTuple):
+    """The snapshots that a new one follows, oldest first, and where their rows are."""
+
+    source: TableSource
+    refs: Sequence[SnapshotRef]
+
+
+def check_snapshot_name(name: str) -> None:
+    """Raise `UsageError` if the name is blank."""
+    if not name.strip():
+        raise UsageError("the snapshot name is blank; specify a name, such as monday")
+
+
+def read_into_memory(
+    spark: SparkSession,
+    inputs: Files | Mapping[str, Frame],
+    name: str | None,
+    valid_from: datetime | None,
+    earlier: EarlierSnapshots | None,
+) -> MemoryTables:
+    """Read MQ definitions into a new snapshot, and return it with the `earlier` ones."""
+    empty = MemoryTables(spark, {}, root="this topology")
+    tables = _read_files(inputs) if isinstance(inputs, Files) else _read_frames(empty, inputs)
+
+    if name is None:
+        name = _default_name(tables, valid_from, earlier)
+    check_snapshot_name(name)
+    tables = {table: _with_snapshot_id(rows, name) for table, rows in tables.items()}
+
+    snapshot_row = {
+        c.SNAPSHOT_ID: name,
+        c.VALID_FROM: valid_from or _EPOCH,
+        c.STATUS: SnapshotStatus.VALID.value,
+        c.LOADED_AT: datetime.now(UTC),
+    }
+    schema = empty.arrow_schema(SNAPSHOTS.name)
+    tables[SNAPSHOTS.name] = pa.Table.from_pylist([snapshot_row], schema)
+
+    if earlier is not None:
+        _check_follows(earlier, name, valid_from)
+        tables = _append_to_earlier(earlier, tables)
+    return replace(empty, tables=tables)
+
+
+def _read_files(files: Files) -> Tables:
+    parsed = parse_files(files, _UNNAMED)
+    logger = structlog.get_logger()
+    for reject in parsed.rejects:
+        logger.warning("skipped", file=reject.file, line=reject.line, why=reject.reason)
+    return {**parsed.tables}
+
+
+def _read_frames(empty: MemoryTables, frames: Mapping[str, Frame]) -> Tables:
+    """Check a user's DataFrames, and collect the small ones to the driver."""
+    inspection = checked_frames(empty, frames, _UNNAMED)
+    tables = Tables()
+    for table, frame in inspection.frames.items():
+        rows = rows_at_hand(frame)
+        if rows is None and inspection.rows[table] <= MAX_ROWS_IN_MEMORY:
+            rows = to_arrow(frame)
+        tables[table] = frame if rows is None else rows.cast(empty.arrow_schema(table))
+    return tables
+
+
+def _default_name(
+    tables: Tables, valid_from: datetime | None, earlier: EarlierSnapshots | None
+) -> str:
+    """Name a snapshot by its content, and also by its start if an earlier one has that content."""
+    name = _content_hash(tables)
+    is_taken = earlier is not None and any(ref.snapshot_id == name for ref in earlier.refs)
+    if valid_from is None or not is_taken:
+        return name
+    start = f"{valid_from.astimezone(UTC):%Y%m%dT%H%M%S.%f}".removesuffix(".000000")
+    return f"{name}-{start}"
+
+
+def _content_hash(tables: Tables) -> str:
+    """Hash a snapshot's rows, whatever their order and whichever files they came from."""
+    digest = xxhash.xxh64()
+    for table in CONTENT:
+        if table not in tables:
+            continue
+        rows = tables[table]
+        columns = [column for column in TABLES[table].names if column != c.SOURCE]
+        if isinstance(rows, DataFrame):
+            (hashed,) = rows.agg(F.bit_xor(F.xxhash64(*columns))).collect()
+            digest.update(str(hashed[0]).encode())
+        elif rows.num_rows:
+            digest.update("\n".join([table, *_sorted_lines(rows, columns)]).encode())
+    return digest.hexdigest()[:12]
+
+
+def _sorted_lines(rows: pa.Table, columns: Sequence[str]) -> list[str]:
+    """Return each row as a line of text, without its lists, which Arrow cannot cast to text."""
+    flat_columns = [column for column in columns if not rows[column].type.num_fields]
+    cells = [rows[column].cast(pa.string()) for column in flat_columns]
+    lines = pc.binary_join_element_wise(*cells, "\0", null_handling="replace")
+    return list(lines.sort().to_pylist())
+
+
+def _with_snapshot_id(rows: pa.Table | DataFrame, name: str) -> pa.Table | DataFrame:
+    if isinstance(rows, DataFrame):
+        return rows.withColumn(c.SNAPSHOT_ID, F.lit(name))
+    position = rows.column_names.index(c.SNAPSHOT_ID)
+    return rows.set_column(position, rows.field(position), pa.repeat(name, rows.num_rows))
+
+
+def _check_follows(earlier: EarlierSnapshots, name: str, valid_from: datetime | None) -> None:
+    """Raise `UsageError` unless a snapshot starts after the earlier ones, and has a new name."""
+    last_start = earlier.refs[-1].valid_from
+    if valid_from is None or to_epoch_micros(valid_from) <= last_start:
+        shown = format_timestamp(from_epoch_micros(last_start))
+        raise UsageError(f"with `after`, specify a valid_from later than {shown}")
+    if any(ref.snapshot_id == name for ref in earlier.refs):
+        raise UsageError(f"the earlier topology has a snapshot {name!r}; specify another name")
+
+
+def _append_to_earlier(earlier: EarlierSnapshots, tables: Tables) -> Tables:
+    """Return the tables of the earlier snapshots together with those of a later one."""
+    source = earlier.source
+    names = [ref.snapshot_id for ref in earlier.refs]
+    combined = Tables()
+    for table in (*WRITABLE, SNAPSHOTS.name):
+        new_rows = tables.get(table, source.arrow_schema(table).empty_table())
+        if table == SNAPSHOTS.name:
+            old_rows = _as_whole_snapshots(source.in_memory(table, c.SNAPSHOT_ID, names))
+        else:
+            old_rows = source.few_in_memory(table, c.SNAPSHOT_ID, names, MAX_ROWS_IN_MEMORY)
+
+        if old_rows is not None and not isinstance(new_rows, DataFrame):
+            combined[table] = pa.concat_tables([old_rows, new_rows], promote_options="permissive")
+            continue
+        if not isinstance(new_rows, DataFrame):
+            new_rows = frame_from_arrow(source.spark, new_rows)
+        combined[table] = source.read_or_empty(table, c.SNAPSHOT_ID, names).unionByName(new_rows)
+    return combined
+
+
+def _as_whole_snapshots(snapshots: pa.Table) -> pa.Table:
+    """Clear `changed_tables`: a lake may store only a snapshot's changes, but memory has it all."""
+    position = snapshots.column_names.index(c.CHANGED_TABLES)
+    field = snapshots.field(position)
+    return snapshots.set_column(position, field, pa.nulls(snapshots.num_rows, field.type))

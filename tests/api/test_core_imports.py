@@ -1,0 +1,42 @@
+"""A job that routes and checks a DataFrame loads only the core."""
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+TOPOLOGY = Path(__file__).parents[2] / "data/samples/tutorial/monday/dumps"
+JOB = """
+import json, sys
+import pandas as pd
+import clwl_spark as cw
+
+def loaded():
+    modules = [module for name, module in sys.modules.items() if name.startswith("clwl_spark.")]
+    return {module.__name__: sum(1 for _ in open(module.__file__, "rb")) for module in modules}
+
+put = dict(qmgr="SHOP1", put_seq=1, put_time="2026-09-14T09:00:00Z", object_name="PARCEL.IN")
+with cw.topology(sys.argv[1]) as topology:
+    hops = cw.route(pd.DataFrame([put]), topology, hops=8)
+    assert hops.where("disposition = 'delivered'").count() == 1
+    after_route = loaded()
+    cw.check(hops, topology).raise_if_failed()
+    print(json.dumps([after_route, loaded()]))
+"""
+TOOLS = {"analyses", "cli", "commands", "render", "web"}
+LAKE = {"pipeline", "store", "traffic"}
+
+
+def packages(modules):
+    return {name.split(".")[1] for name in modules}
+
+
+@pytest.mark.core
+def test_routing_and_checking_a_dataframe_load_no_tool():
+    printed = subprocess.check_output([sys.executable, "-c", JOB, TOPOLOGY], text=True)
+    after_route, after_check = json.loads(printed)
+    assert packages(after_route) & (TOOLS | LAKE) == set()
+    assert sum(after_route.values()) <= 60_000
+    assert packages(after_check) & TOOLS == set()
