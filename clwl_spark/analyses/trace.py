@@ -39,7 +39,8 @@ from clwl_spark.paths.verdicts import Assessment, assess
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import select_snapshot
-from clwl_spark.snapshots.snapshot import Snapshot, caveats_for
+from clwl_spark.snapshots.caveats import caveats_for
+from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import check_qmgr
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUE_MANAGERS

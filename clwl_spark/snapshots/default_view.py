@@ -12,15 +12,15 @@ from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, NamedTuple
 
 from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES, effective_value
 from clwl_spark.mq.read.records import BY_NAME, FILTERED
 from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER, QmType
 from clwl_spark.rows import Row
+from clwl_spark.snapshots.completeness import Inventories
 from clwl_spark.snapshots.qmgr_rows import (
-    Inventories,
-    Key,
+    RowKey,
     as_displayed,
     fill_from_definition,
     is_displayed,
@@ -47,7 +47,7 @@ NOT_PLACED: Final = ", cluster not shown"
 OUTSIDE_FILTER: Final = ", outside the filter"
 """Ends the source of a row of the default view that completes a filtered DISPLAY."""
 CACHED_MARK: Final = ", cached:"
-_CACHED: Final = re.compile(rf"{CACHED_MARK}((?: \w+)+)")
+_CACHED_COLUMNS: Final = re.compile(rf"{CACHED_MARK}((?: \w+)+)")
 """In a definition's source: the columns in which a repository's value replaced MQ's default."""
 
 _LOOKED_UP_BY: Final = {CLUSTER_CHANNELS.name: c.QMGR, QUEUES.name: c.QUEUE, TOPICS.name: ""}
@@ -79,30 +79,46 @@ def is_from_repository(source: str | None) -> bool:
 
 def cached_columns(row: Row) -> set[str]:
     """Return the columns that a DEFINE left at their defaults, and a full repository overrode."""
-    found = _CACHED.search(row.get(c.SOURCE) or "")
-    return {*found[1].split()} if found else set()
+    match = _CACHED_COLUMNS.search(row.get(c.SOURCE) or "")
+    return set(match[1].split()) if match else set()
 
 
 def with_cached_columns(source: str, columns: AbstractSet[str]) -> str:
     """Return a definition's source with these as its `cached_columns`."""
-    return _CACHED.sub("", source) + (f", cached: {' '.join(sorted(columns))}" if columns else "")
+    unmarked = _CACHED_COLUMNS.sub("", source)
+    if not columns:
+        return unmarked
+    return f"{unmarked}{CACHED_MARK} {' '.join(sorted(columns))}"
 
 
 def filter_mark(row: Row) -> str:
     """Return the suffix in a row's `source` that marks it as from a filtered DISPLAY, or ''."""
-    return next((x for x in (FILTERED, BY_NAME) if x in (row.get(c.SOURCE) or "")), "")
+    source = row.get(c.SOURCE) or ""
+    return next((mark for mark in (FILTERED, BY_NAME) if mark in source), "")
 
 
 def full_repositories(channels: Sequence[Row]) -> set[tuple[str, str]]:
     """Return (queue manager, cluster) of each full repository, according to its own channels."""
-    kinds = {
-        (x[c.QMGR], x[c.CLUSTER], x[c.CHANNEL]): x[c.QMTYPE]
-        for x in sorted(channels, key=is_displayed)
-        if x[c.OBSERVER] in (DEFAULT_OBSERVER, x[c.QMGR])
-        and x[c.QMTYPE] is not None
-        and x[c.CLUSTER]
+    qmtypes = {}
+    # Definitions come first, so that the owner's DISPLAY of a channel overrides them.
+    for row in sorted(channels, key=is_displayed):
+        is_from_owner = row[c.OBSERVER] in (DEFAULT_OBSERVER, row[c.QMGR])
+        if is_from_owner and row[c.QMTYPE] is not None and row[c.CLUSTER]:
+            qmtypes[row[c.QMGR], row[c.CLUSTER], row[c.CHANNEL]] = row[c.QMTYPE]
+    return {
+        (qmgr, cluster) for (qmgr, cluster, _), qmtype in qmtypes.items() if qmtype == QmType.REPOS
     }
-    return {key[:2] for key, kind in kinds.items() if kind == QmType.REPOS}
+
+
+class _Inquiry(NamedTuple):
+    """A table, and the name by which repositories are asked for its objects (SEMANTICS S2a)."""
+
+    table: str
+    name: str | None
+
+
+_RepositoryRecords = Mapping[RowKey, Sequence[RowKey]]
+"""The key of a cluster object's definition -> the keys of full repositories' rows about it."""
 
 
 @dataclass(slots=True)
@@ -120,194 +136,274 @@ class ViewMerge:
         conflicts: the objects that full repositories show differently.
     """
 
-    rows: dict[Key, Row]
-    stated: AbstractSet[Key]
+    rows: dict[RowKey, Row]
+    stated: AbstractSet[RowKey]
     merging: bool
     inventories: Inventories
-    whole: AbstractSet[Key] = frozenset()
+    whole: AbstractSet[tuple[str, ...]] = frozenset()
     completed: Counter[str] = field(default_factory=Counter)
     conflicts: list[RepositoryConflict] = field(default_factory=list)
 
     def run(self) -> None:
         """Fill gaps in MQ definitions from DISPLAY output, and the reverse, in place."""
-        was_filled = self._undo_earlier_merge()
+        filled_before = self._undo_earlier_merge()
         stale = self._drop_stale_objects()
-        if any(key[0] in CLUSTER_OBJECT_TABLES for key in self.stated):
-            shown = {x: y for x, y in self._repository_rows().items() if x[:4] not in stale}
-            self._take_from_repositories(shown)
-            self._take_own_suspensions(shown)
-        views = [key for key in self.rows if key[1] != DEFAULT_OBSERVER]
-        for key in sorted(views, key=lambda x: x[1] != x[2]):
-            row, default = self.rows[key], _with_observer(DEFAULT_OBSERVER, key)
-            is_affected = key in was_filled or key in self.stated or default in self.stated
-            # In a row that another program wrote, null is MQ's default (P1).
-            if is_self_display(row) or (row[c.SOURCE] and is_affected):
-                known = self.rows.get(default) or self.rows.get(_with_observer(key[2], key), {})
-                self.rows[key] = fill_from_definition(key[0], row, known)
+        if any(key.table in CLUSTER_OBJECT_TABLES for key in self.stated):
+            records = self._repository_records(stale)
+            self._take_from_repositories(records)
+            self._take_own_suspensions(records)
+        views = [key for key in self.rows if key.observer != DEFAULT_OBSERVER]
+        self._fill_views(views, filled_before)
         self._complete_filtered_views(views)
         self.conflicts.sort()
 
-    def _undo_earlier_merge(self) -> set[Key]:
+    def _undo_earlier_merge(self) -> set[RowKey]:
         """Remove the values that DISPLAY rows got from definitions; return those rows' keys."""
-        was_filled = set()
-        for key, row in [*self.rows.items()]:
+        filled_before = set()
+        for key, row in list(self.rows.items()):
             if (row[c.SOURCE] or "").endswith(OUTSIDE_FILTER):
                 del self.rows[key]
-            elif key[1] != DEFAULT_OBSERVER and (displayed := as_displayed(key[0], row)) is not row:
-                self.rows[key] = displayed
-                was_filled.add(key)
-        return was_filled
+            elif key.observer != DEFAULT_OBSERVER:
+                displayed = as_displayed(key.table, row)
+                if displayed is not row:
+                    self.rows[key] = displayed
+                    filled_before.add(key)
+        return filled_before
 
-    def _drop_stale_objects(self) -> set[Key]:
-        """Drop objects that cluster caches list but their host no longer has; return their keys.
+    def _drop_stale_objects(self) -> set[RowKey]:
+        """Drop objects that cluster caches list but their host no longer has.
 
         Other queue managers keep their entries, because they still send to the host.
+
+        Returns:
+            The objects' keys in the default view, without the cluster.
         """
-        cached = {
-            (x[0], DEFAULT_OBSERVER, *x[2:4]) for x in self.rows if x[0] in CLUSTER_OBJECT_TABLES
-        }
+        in_any_view = {_object_key(key) for key in self.rows if key.table in CLUSTER_OBJECT_TABLES}
+        undefined = in_any_view - self._defined_objects()
         stale = {
-            x for x in cached - self._defined_objects() if self.inventories.would_list(x[0], *x[2:])
+            key for key in undefined if self.inventories.would_list(key.table, key.qmgr, key.name)
         }
-        for key in [x for x in self.rows if stale and x[1] in (DEFAULT_OBSERVER, x[2])]:
-            if _with_observer(DEFAULT_OBSERVER, key)[:4] in stale:
-                del self.rows[key]
+        if stale:
+            for key in list(self.rows):
+                if key.observer in (DEFAULT_OBSERVER, key.qmgr) and _object_key(key) in stale:
+                    del self.rows[key]
         return stale
 
-    def _defined_objects(self) -> set[Key]:
+    def _defined_objects(self) -> set[RowKey]:
         """Return the keys, without the cluster, of the objects that have a real definition."""
         return {
-            x[:4]
-            for x, row in self.rows.items()
-            if x[1] == DEFAULT_OBSERVER and not is_from_repository(row[c.SOURCE])
+            key.without_cluster
+            for key, row in self.rows.items()
+            if key.observer == DEFAULT_OBSERVER and not is_from_repository(row[c.SOURCE])
         }
 
-    def _repository_rows(self) -> dict[Key, list[Key]]:
-        """Map each cluster object's key to its newest rows in full repositories' DISPLAYs."""
-        fulls = full_repositories(
-            [y for x, y in self.rows.items() if x[0] == CLUSTER_CHANNELS.name]
-        )
-        shown = defaultdict(list)
+    def _repository_records(self, stale: AbstractSet[RowKey]) -> _RepositoryRecords:
+        """Find full repositories' newest rows about other queue managers' cluster objects."""
+        channels = [row for key, row in self.rows.items() if key.table == CLUSTER_CHANNELS.name]
+        repositories = full_repositories(channels)
+        records = defaultdict(list)
         for key in self.rows:
-            if key[0] in CLUSTER_OBJECT_TABLES and key[1] != key[2] and (key[1], key[4]) in fulls:
-                shown[_with_observer(DEFAULT_OBSERVER, key)].append(key)
-        for keys in shown.values():
-            stamps = {x: self.rows[x][c.ALTERED] or "" for x in sorted(keys)}
-            current = dict.fromkeys((max(stamps.values()), ""))
-            keys[:] = [x for stamp in current for x in stamps if stamps[x] == stamp]
-        return shown
+            is_cached = key.table in CLUSTER_OBJECT_TABLES and key.observer != key.qmgr
+            if is_cached and (key.observer, key.cluster) in repositories:
+                records[key.seen_by(DEFAULT_OBSERVER)].append(key)
+        return {
+            key: self._newest(views)
+            for key, views in records.items()
+            if key.without_cluster not in stale
+        }
 
-    def _take_from_repositories(self, displayed: Mapping[Key, Sequence[Key]]) -> None:
+    def _newest(self, keys: Sequence[RowKey]) -> list[RowKey]:
+        """Keep the rows that were altered last, followed by those whose time is unknown."""
+        timestamps = {key: self.rows[key][c.ALTERED] or "" for key in sorted(keys)}
+        latest = max(timestamps.values())
+        newest = [key for key, timestamp in timestamps.items() if timestamp and timestamp == latest]
+        undated = [key for key, timestamp in timestamps.items() if not timestamp]
+        return newest + undated
+
+    def _take_from_repositories(self, records: _RepositoryRecords) -> None:
         """Add or complete the definitions of cluster objects from full repositories' DISPLAYs."""
         defined = self._defined_objects()
-        placed = self._assign_clusters(displayed)
-        for key, views in displayed.items():
-            old, is_news = self.rows.get(key), not self.stated.isdisjoint(views)
-            if old is None and (not is_news or key[:4] in defined):
+        assigned = self._assign_clusters(records)
+        for key, views in records.items():
+            old = self.rows.get(key)
+            is_newly_displayed = not self.stated.isdisjoint(views)
+            if old is None and (not is_newly_displayed or key.without_cluster in defined):
                 continue
-            best = self._merge_attributes(key, views)
-            if old is None or (is_news and is_from_repository(old[c.SOURCE])):
-                first = self.rows[views[0]]
-                location = (first[c.SOURCE] or "").removesuffix(filter_mark(first))
-                source = f"{location}, as {first[c.OBSERVER]}{SHOWS_IT}"
-                origin = {c.OBSERVER: DEFAULT_OBSERVER, c.SOURCE: source, c.ALTERED: None}
-                self.rows[key] = first | best | origin
-                self.completed[key[0]] += 1
+            displayed = self._merge_attributes(key, views)
+            if old is None or (is_newly_displayed and is_from_repository(old[c.SOURCE])):
+                self.rows[key] = _as_definition(self.rows[views[0]], displayed)
+                self.completed[key.table] += 1
                 continue
-            new = {x: y for x, y in best.items() if old[x] is None and (self.merging or is_news)}
-            # No definition states SUSPEND, so the latest display counts.
-            if best.get(c.SUSPENDED) is not None and (
-                is_news or (key in self.stated and old[c.SUSPENDED] is None)
-            ):
-                new[c.SUSPENDED] = best[c.SUSPENDED]
-            self.rows[key] = old | new
-            if self.rows[key] != old or key in placed:
-                self.completed[key[0]] += 1
+
+            taken = self._values_to_take(key, displayed, is_newly_displayed=is_newly_displayed)
+            self.rows[key] = old | taken
+            if self.rows[key] != old or key in assigned:
+                self.completed[key.table] += 1
             # In a later change, a display without its definition is the newer of the two.
-            self._mark_cached(key, new if self.merging or key in self.stated else {})
+            self._mark_cached(key, taken if self.merging or key in self.stated else {})
 
-    def _mark_cached(self, key: Key, taken: Row) -> None:
-        """Note in a whole definition's source which of its values only repositories vouch for."""
-        table, _, qmgr, name, _ = key
-        row, own = self.rows[key], self.rows.get(_with_observer(qmgr, key), {})
-        if row[c.SOURCE] and (qmgr, OBJECT_TABLES[table].kind, name) in self.whole:
-            columns = {
-                x
-                for x in cached_columns(row) | (taken.keys() & {*COMPARED[table]} - {c.SUSPENDED})
-                if row[x] not in (own.get(x), effective_value(table, x, None))
+    def _values_to_take(self, key: RowKey, displayed: Row, *, is_newly_displayed: bool) -> Row:
+        """Select the values that full repositories display and that an object's definition gets."""
+        definition = self.rows[key]
+        taken = {}
+        if self.merging or is_newly_displayed:
+            taken = {
+                column: value for column, value in displayed.items() if definition[column] is None
             }
-            self.rows[key] = row | {c.SOURCE: with_cached_columns(row[c.SOURCE], columns)}
+        # No definition states SUSPEND, so the latest display counts.
+        if displayed.get(c.SUSPENDED) is not None:
+            was_reset = key in self.stated and definition[c.SUSPENDED] is None
+            if is_newly_displayed or was_reset:
+                taken[c.SUSPENDED] = displayed[c.SUSPENDED]
+        return taken
 
-    def _assign_clusters(self, shown: Mapping[Key, Sequence[Key]]) -> set[Key]:
+    def _mark_cached(self, key: RowKey, taken: Row) -> None:
+        """Note in a complete definition's source which values come only from repositories."""
+        row = self.rows[key]
+        kind = OBJECT_TABLES[key.table].kind
+        if not row[c.SOURCE] or (key.qmgr, kind, key.name) not in self.whole:
+            return
+        own_display = self.rows.get(key.seen_by(key.qmgr), {})
+        newly_cached = (taken.keys() & COMPARED[key.table]) - {c.SUSPENDED}
+        # A value needs no mark if the owner displays it too, or if it is MQ's default.
+        columns = {
+            column
+            for column in cached_columns(row) | newly_cached
+            if row[column]
+            not in (own_display.get(column), effective_value(key.table, column, None))
+        }
+        self.rows[key] = row | {c.SOURCE: with_cached_columns(row[c.SOURCE], columns)}
+
+    def _assign_clusters(self, records: _RepositoryRecords) -> set[RowKey]:
         """Set objects' unknown CLUSTER from full repositories' DISPLAYs; return their keys."""
-        placed = set()
-        for key in shown:
-            row = self.rows.get((*key[:4], ""), {})
-            if (source := row.get(c.SOURCE) or "").endswith(NOT_PLACED):
-                moved = {c.CLUSTER: key[4], c.SOURCE: source.removesuffix(NOT_PLACED)}
+        assigned = set()
+        for key in records:
+            row = self.rows.get(key.in_cluster(""), {})
+            source = row.get(c.SOURCE) or ""
+            if source.endswith(NOT_PLACED):
+                moved = {c.CLUSTER: key.cluster, c.SOURCE: source.removesuffix(NOT_PLACED)}
                 self.rows[key] = row | moved
-                placed.add(key)
-        for key in placed:
-            self.rows.pop((*key[:4], ""), None)
-        return placed
+                assigned.add(key)
+        # Only now, because an object can be in several clusters.
+        for key in assigned:
+            self.rows.pop(key.in_cluster(""), None)
+        return assigned
 
-    def _merge_attributes(self, key: Key, views: Sequence[Key]) -> Row:
+    def _merge_attributes(self, key: RowKey, views: Sequence[RowKey]) -> Row:
         """Merge full repositories' rows of an object (first non-null wins), noting conflicts."""
-        rows = [self.rows[x] for x in views]
-        displayed = {x: [row[x] for row in rows if row[x] is not None] for x in ATTRIBUTES[key[0]]}
-        if differing := tuple(x for x, values in displayed.items() if len(set(values)) > 1):
-            table, _, qmgr, name, cluster = key
-            observers = tuple(sorted(x[1] for x in views))
+        rows = [self.rows[view] for view in views]
+        merged = {}
+        differing = []
+        for column in ATTRIBUTES[key.table]:
+            values = [row[column] for row in rows if row[column] is not None]
+            if values:
+                merged[column] = any(values) if column == c.SUSPENDED else values[0]
+            if len(set(values)) > 1:
+                differing.append(column)
+        if differing:
+            observers = tuple(sorted(view.observer for view in views))
             self.conflicts.append(
-                RepositoryConflict(table, qmgr, name, cluster, differing, observers)
+                RepositoryConflict(
+                    key.table, key.qmgr, key.name, key.cluster, tuple(differing), observers
+                )
             )
-        return {x: max(y) if x == c.SUSPENDED else y[0] for x, y in displayed.items() if y}
+        return merged
 
-    def _take_own_suspensions(self, shown: Mapping[Key, Sequence[Key]]) -> None:
+    def _take_own_suspensions(self, records: _RepositoryRecords) -> None:
         """Copy a queue manager's displayed SUSPEND to its CLUSRCVRs, unless a repository has it."""
         for key, row in self.rows.items():
-            default = _with_observer(DEFAULT_OBSERVER, key)
-            if key[1] != key[2] or row.get(c.SUSPENDED) is None or default not in self.rows:
+            suspended = row.get(c.SUSPENDED)
+            if suspended is None or key.observer != key.qmgr:
                 continue
-            before = self.rows[default][c.SUSPENDED]
-            is_news = key in self.stated and not any(
-                self.rows[x][c.SUSPENDED] is not None and (self.merging or x in self.stated)
-                for x in shown.get(default, ())
+            definition_key = key.seen_by(DEFAULT_OBSERVER)
+            if definition_key not in self.rows:
+                continue
+            before = self.rows[definition_key][c.SUSPENDED]
+            repository_decides = self._shows_suspend(records.get(definition_key, ()))
+            is_newly_displayed = key in self.stated and not repository_decides
+            was_reset = before is None and definition_key in self.stated
+            if (is_newly_displayed or was_reset) and suspended != bool(before):
+                self.rows[definition_key] = self.rows[definition_key] | {c.SUSPENDED: suspended}
+
+    def _shows_suspend(self, views: Sequence[RowKey]) -> bool:
+        """Return whether one of these rows has SUSPEND, and is as recent as the new files."""
+        recent = (key for key in views if self.merging or key in self.stated)
+        return any(self.rows[key][c.SUSPENDED] is not None for key in recent)
+
+    def _fill_views(self, views: Sequence[RowKey], filled_before: AbstractSet[RowKey]) -> None:
+        """Fill the attributes that DISPLAY output left out, from the objects' definitions."""
+        # Owners' displays come first, because they stand in for a missing definition.
+        for key in sorted(views, key=lambda key: key.observer != key.qmgr):
+            row = self.rows[key]
+            definition_key = key.seen_by(DEFAULT_OBSERVER)
+            is_affected = (
+                key in filled_before or key in self.stated or definition_key in self.stated
             )
-            applies = is_news or (before is None and default in self.stated)
-            if applies and row[c.SUSPENDED] != bool(before):
-                self.rows[default] = self.rows[default] | {c.SUSPENDED: row[c.SUSPENDED]}
+            # A row that another program wrote has no source, and its nulls are MQ's defaults (P1).
+            if is_self_display(row) or (row[c.SOURCE] and is_affected):
+                known = self.rows.get(definition_key) or self.rows.get(key.seen_by(key.qmgr), {})
+                self.rows[key] = fill_from_definition(key.table, row, known)
 
-    def _complete_filtered_views(self, views: Sequence[Key]) -> None:
+    def _complete_filtered_views(self, views: Sequence[RowKey]) -> None:
         """Add the cluster objects that a WHERE or similar filter left out of DISPLAY output."""
-        marks: dict[Key, dict[str, str]] = defaultdict(dict)
-        for key in (x for x in views if x[0] in CLUSTER_OBJECT_TABLES and x[1] != x[2]):
-            for group in (marks[self._lookup_key(key)], marks[key[:1]]):
-                group[key[1]] = min(group.get(key[1], FILTERED), filter_mark(self.rows[key]))
-        members = {(x[2], x[4]) for x in self.rows if x[0] == CLUSTER_CHANNELS.name}
-        with_topics = {x[4] for x in self.rows if x[0] == TOPICS.name}
-        publishing = {qmgr for qmgr, cluster in members if cluster in with_topics}
-        for key in [
-            x for x in self.rows if x[0] in CLUSTER_OBJECT_TABLES and x[1] == DEFAULT_OBSERVER
-        ]:
-            showing = marks.get(self._lookup_key(key), {})
-            observers = [x for x, mark in showing.items() if mark == FILTERED]
-            if key[0] == CLUSTER_CHANNELS.name and key[2] in publishing:
+        marks, channel_marks = self._filter_marks(views)
+        members = {
+            (key.qmgr, key.cluster) for key in self.rows if key.table == CLUSTER_CHANNELS.name
+        }
+        clusters_with_topics = {key.cluster for key in self.rows if key.table == TOPICS.name}
+        publishing = {qmgr for qmgr, cluster in members if cluster in clusters_with_topics}
+        for key in list(self.rows):
+            if key.table not in CLUSTER_OBJECT_TABLES or key.observer != DEFAULT_OBSERVER:
+                continue
+            showing = marks.get(self._inquiry(key), {})
+            observers = [observer for observer, mark in showing.items() if mark == FILTERED]
+            if key.table == CLUSTER_CHANNELS.name and key.qmgr in publishing:
                 # A publication has no first open that would find the other members (P37).
-                observers += [x for x, mark in marks[key[:1]].items() if mark and x not in showing]
-            for observer in (x for x in observers if x != key[2] and (x, key[4]) in members):
-                source = f"{self.rows[key][c.SOURCE] or ''}{OUTSIDE_FILTER}"
-                origin = {c.OBSERVER: observer, c.SOURCE: source, c.ALTERED: None}
-                self.rows.setdefault(_with_observer(observer, key), self.rows[key] | origin)
+                observers += [
+                    observer
+                    for observer, mark in channel_marks.items()
+                    if mark and observer not in showing
+                ]
+            for observer in observers:
+                if observer != key.qmgr and (observer, key.cluster) in members:
+                    self._copy_into_view(key, observer)
 
-    def _lookup_key(self, key: Key) -> Key:
-        """Return a cluster object's table, and the name by which repositories are asked for it.
+    def _filter_marks(
+        self, views: Sequence[RowKey]
+    ) -> tuple[dict[_Inquiry, dict[str, str]], dict[str, str]]:
+        """Find each observer's weakest `filter_mark`: per inquiry, and among all its channels."""
+        by_inquiry: dict[_Inquiry, dict[str, str]] = defaultdict(dict)
+        of_channels: dict[str, str] = {}
+        for key in views:
+            if key.table not in CLUSTER_OBJECT_TABLES or key.observer == key.qmgr:
+                continue
+            # In alphabetical order, the mark that leaves out less comes first.
+            mark = filter_mark(self.rows[key])
+            marks = by_inquiry[self._inquiry(key)]
+            marks[key.observer] = min(marks.get(key.observer, FILTERED), mark)
+            if key.table == CLUSTER_CHANNELS.name:
+                of_channels[key.observer] = min(of_channels.get(key.observer, FILTERED), mark)
+        return by_inquiry, of_channels
 
-        Source: SEMANTICS S2a.
-        """
-        return key[0], self.rows[key].get(_LOOKED_UP_BY[key[0]])
+    def _copy_into_view(self, key: RowKey, observer: str) -> None:
+        """Add a definition to a queue manager's view, unless the view has the object."""
+        definition = self.rows[key]
+        source = f"{definition[c.SOURCE] or ''}{OUTSIDE_FILTER}"
+        origin = {c.OBSERVER: observer, c.SOURCE: source, c.ALTERED: None}
+        self.rows.setdefault(key.seen_by(observer), definition | origin)
+
+    def _inquiry(self, key: RowKey) -> _Inquiry:
+        """Return the inquiry that a full repository would answer with this cluster object."""
+        return _Inquiry(key.table, self.rows[key].get(_LOOKED_UP_BY[key.table]))
 
 
-def _with_observer(observer: str, key: Key) -> Key:
-    """Return the key of the same object's row as another queue manager (or `*`) sees it."""
-    return key[0], observer, *key[2:]
+def _object_key(key: RowKey) -> RowKey:
+    """Return the key that an object's rows in all views and clusters have in common."""
+    return key.seen_by(DEFAULT_OBSERVER).without_cluster
+
+
+def _as_definition(record: Row, attributes: Row) -> Row:
+    """Turn a full repository's row about an object into a row of the default view."""
+    location = (record[c.SOURCE] or "").removesuffix(filter_mark(record))
+    source = f"{location}, as {record[c.OBSERVER]}{SHOWS_IT}"
+    return record | attributes | {c.OBSERVER: DEFAULT_OBSERVER, c.SOURCE: source, c.ALTERED: None}

@@ -1,18 +1,16 @@
-"""Rebuild MQSC definitions from a snapshot's rows, and the script between two snapshots."""
+"""Rebuild a queue manager's MQSC definitions from its rows in a snapshot."""
 
 import json
 import re
 import zlib
-from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
 from clwl_spark.mq import commands, syntax
-from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES, TABLE_OF, Attribute, Role, Text
+from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES, TABLE_OF, Attribute, Text
 from clwl_spark.mq.read import values
 from clwl_spark.mq.read.rows import EVERYONE
-from clwl_spark.mq.read.security import rule_command
 from clwl_spark.mq.syntax import quote_value, unquote_list, unquote_value
 from clwl_spark.mq.vocabulary import CHLAUTH
 from clwl_spark.rows import Row
@@ -46,7 +44,8 @@ def omission_for(table: str, row: Mapping[str, Any], column: str, why: str) -> O
 def timestamp_attributes(row: Mapping[str, Any], prefix: str) -> list[tuple[str, str]]:
     """Return when a row was altered as (keyword, value) pairs, such as ALTDATE and ALTTIME."""
     date, _, time = str(row.get(c.ALTERED) or "").partition(" ")
-    return [(f"{prefix}{x}", value) for x, value in (("DATE", date), ("TIME", time)) if value]
+    attributes = [(f"{prefix}DATE", date), (f"{prefix}TIME", time)]
+    return [(keyword, value) for keyword, value in attributes if value]
 
 
 def row_label(table: str, row: Mapping[str, Any]) -> str:
@@ -61,12 +60,14 @@ def display_value(column: str, value: object) -> str:
     Ingest strips the quotes that some tools add, so a value that is itself quoted gets more.
     """
     text = values.to_mqsc_value(column, value)
-    return f"'{text}'" if text[:1] == text[-1:] == "'" else text or " "
+    if text.startswith("'") and text.endswith("'"):
+        return f"'{text}'"
+    return text or " "
 
 
 Tables = Mapping[str, Sequence[Row]]
 
-_ORDER: Final = ("namelist", "process", "queue", "qmgr", "listener", "channel", "topic", "sub")
+KIND_ORDER: Final = ("namelist", "process", "queue", "qmgr", "listener", "channel", "topic", "sub")
 """Objects come before those that refer to them."""
 _NOT_SETTABLE: Final = values.DISPLAY_ONLY | {"", "QSGNAME", "SUBTYPE"}
 _NOT_OF_DEFINITION: Final = {c.SOURCE, c.SNAPSHOT_ID, c.SUSPENDED, c.QMTYPE, c.CLUSTER}
@@ -79,7 +80,7 @@ class ObjectDefinition:
     """One object, as MQSC defines it.
 
     Attributes:
-        kind: one of `_ORDER`.
+        kind: one of `KIND_ORDER`.
         subtype: the type of a queue or channel.
         name: the object's name.
         values: keyword -> value in MQSC syntax, or a Boolean for a flag such as SHARE.
@@ -114,7 +115,9 @@ class ObjectDefinition:
             attributes = {**attributes, "QSGDISP": self.values["QSGDISP"]}
         name = None if self.kind == "qmgr" else self.name
         chltype = self.subtype if self.kind == "channel" and verb != "DELETE" else None
-        parameters = (commands.stored_parameter(*x) for x in attributes.items())
+        parameters = (
+            commands.stored_parameter(keyword, value) for keyword, value in attributes.items()
+        )
         return commands.command(verb, self.object_type, name, *parameters, *flags, CHLTYPE=chltype)
 
 
@@ -124,17 +127,20 @@ def value_text(attribute: Attribute, value: object) -> str | bool:
         return bool(value)
     if attribute.values is Text.LIST:
         return ",".join(map(quote_value, str(value).split(",")))
-    return next((x for x, meant in attribute.words.items() if meant == value), quote_value(value))
+    for word, meaning in attribute.words.items():
+        if meaning == value:
+            return word
+    return quote_value(value)
 
 
 def authority_command(verb: str, row: Row, **authorities: object) -> str:
     """Build SET or DELETE AUTHREC for a row of `authorities`."""
-    about = {
+    identity = {
         "PROFILE": row[c.PROFILE] or None,
         "OBJTYPE": row[c.OBJTYPE] or None,
         row[c.ENTITY_TYPE]: row[c.ENTITY] or None,
     }
-    return commands.command(verb, "AUTHREC", None, **about, **authorities)
+    return commands.command(verb, "AUTHREC", None, **identity, **authorities)
 
 
 class QmgrDefinitions:
@@ -154,142 +160,194 @@ class QmgrDefinitions:
         self.objects: list[ObjectDefinition] = []
         self.left_out: list[Omission] = []
         self.authorities = _definition_rows(tables, "authorities")
+        # The table `definitions` has, as MQSC, the attributes that no other table has columns for.
         self._stored = {
-            (x[c.KIND], x[c.OBJECT]): x for x in _definition_rows(tables, "definitions")
+            (row[c.KIND], row[c.OBJECT]): row for row in _definition_rows(tables, "definitions")
         }
-        self.rules = {name: x for (kind, name), x in self._stored.items() if kind == CHLAUTH}
-        self._topics = {
-            x[c.TOPIC]: x.get(c.TOPICSTR) or "" for x in _definition_rows(tables, "topics")
+        self.rules = {name: row for (kind, name), row in self._stored.items() if kind == CHLAUTH}
+        self._topic_strings = {
+            row[c.TOPIC]: row.get(c.TOPICSTR) or "" for row in _definition_rows(tables, "topics")
         }
         self._namelists: dict[str, set[str]] = {}
-        for (kind, name), row in self._stored.items():
-            if kind == "namelist":
-                names = self._add_object(kind, "", name, row).values.get("NAMES", "")
-                self._namelists[name] = set(unquote_list(str(names)))
-            elif kind == "process":
-                self._add_object(kind, "", name, row)
+
+        self._add_namelists_and_processes()
         for table in OBJECT_TABLES:
             for rows in _group_by_definition(table, _definition_rows(tables, table)):
                 self._add_rows(table, rows)
-        channels = {x.name for x in self.objects if x.kind == "channel"}
+        self._add_remaining_channels()
+        receivers = _definition_rows(tables, "cluster_channels")
+        self._set_repositories(qmgr, receivers)
+        self.suspended = self._read_suspensions(receivers)
+        self.objects.sort(key=lambda definition: KIND_ORDER.index(definition.kind))
+
+    def _add_namelists_and_processes(self) -> None:
         for (kind, name), row in self._stored.items():
-            if kind == "channel" and name not in channels and (subtype := row.get(c.SUBTYPE)):
+            if kind == "namelist":
+                namelist = self._add_object(kind, "", name, row)
+                members = unquote_list(str(namelist.values.get("NAMES", "")))
+                self._namelists[name] = set(members)
+            elif kind == "process":
+                self._add_object(kind, "", name, row)
+
+    def _add_remaining_channels(self) -> None:
+        """Add the channels that have a row only in `definitions`."""
+        added = {definition.name for definition in self.objects if definition.kind == "channel"}
+        for (kind, name), row in self._stored.items():
+            chltype = row.get(c.SUBTYPE)
+            if kind == "channel" and chltype and name not in added:
+                channel = self._add_object(kind, chltype, name, row)
                 # A cluster channel in no cluster has no row with its CONNAME and SSLCIPH.
-                self._add_object(kind, subtype, name, row).is_whole &= (
-                    kind,
-                    subtype,
-                ) not in TABLE_OF
-        self.suspended = self._read_memberships(qmgr, _definition_rows(tables, "cluster_channels"))
-        self.objects.sort(key=lambda x: _ORDER.index(x.kind))
+                if (kind, chltype) in TABLE_OF:
+                    channel.is_whole = False
 
     def _add_object(self, kind: str, subtype: str, name: str, row: Row) -> ObjectDefinition:
         """Start an MQ object's definition from its raw MQSC attributes; add it and return it."""
         stored = self._stored.get((kind, name), {})
         if stored.get(c.SUBTYPE) not in (None, "", subtype):
-            stored = {}
-        kept = json.loads(stored.get(c.ATTRIBUTES) or "{}")
-        kept = {x: kept[x] for x in kept if x not in syntax.read_only(kind, subtype)}
-        stated = {x: value for x, value in kept.items() if value is not None}
-        secrets, is_whole = tuple(sorted(kept.keys() - stated)), bool(stored.get(c.WHOLE))
-        self.objects.append(ObjectDefinition(kind, subtype, name, stated, secrets, is_whole, row))
-        return self.objects[-1]
+            stored = {}  # That is another object of the same name.
+        definition = ObjectDefinition(
+            kind, subtype, name, is_whole=bool(stored.get(c.WHOLE)), row=row
+        )
+        secrets = []
+        for keyword, value in json.loads(stored.get(c.ATTRIBUTES) or "{}").items():
+            if keyword in syntax.read_only(kind, subtype):
+                continue
+            if value is None:
+                secrets.append(keyword)
+            else:
+                definition.values[keyword] = value
+        definition.secrets = tuple(sorted(secrets))
+        self.objects.append(definition)
+        return definition
 
     def _add_rows(self, table: str, rows: Sequence[Row]) -> None:
-        """Rebuild an MQ object's MQSC definition from its snapshot rows, and add it to the list."""
-        row, objects = rows[0], OBJECT_TABLES[table]
-        kind, name = objects.kind, row[objects.name]
+        """Rebuild and add an MQ object's definition from its rows, one for each of its clusters."""
+        row = rows[0]
+        object_table = OBJECT_TABLES[table]
+        kind = object_table.kind
+        name = row[object_table.name]
         if table == "cluster_channels" and not row[c.CLUSTER]:
             self._record_omissions(table, rows, "", "the CLUSRCVR channel is not in a cluster")
             return
         if not self._is_administered(kind, name, row):
             return
-        subtype = row.get(c.QTYPE) or row.get(c.CHLTYPE) or objects.subtypes[0]
+
+        subtype = row.get(c.QTYPE) or row.get(c.CHLTYPE) or object_table.subtypes[0]
         definition = self._add_object(kind, subtype, name, row)
-        keywords = syntax.keywords(kind, "DEFINE ALTER", subtype)
+        self._set_attributes(definition, table, rows)
+        clusters = {row[c.CLUSTER] for row in rows if row.get(c.CLUSTER)}
+        self._set_clusters(definition, "CLUSTER", "CLUSNL", clusters)
+        _add_implied_attributes(definition)
+        if kind == "sub":
+            self._split_topic_string(definition)
+
+    def _set_attributes(
+        self, definition: ObjectDefinition, table: str, rows: Sequence[Row]
+    ) -> None:
+        """Copy an object's columns into its definition, and record those that MQSC cannot set."""
+        settable = syntax.keywords(definition.kind, "DEFINE ALTER", definition.subtype)
         for column, attribute in ATTRIBUTES[table].items():
-            keyword, value = attribute.keyword, row.get(column)
+            keyword = attribute.keyword
+            value = rows[0].get(column)
             if keyword == "CLSTATE" and value:
                 self._record_omissions(table, rows, column, f"no MQSC command sets {keyword}")
             if value is None or keyword in _NOT_SETTABLE:
                 continue
-            if keyword in keywords:
+            if keyword in settable:
                 # MCAST(DISABLED) is kept, and so is a value that a listener does not yet run with.
-                if (value != "" and kind != "listener") or keyword not in definition.values:
+                keeps_stored = value == "" or definition.kind == "listener"
+                if not (keeps_stored and keyword in definition.values):
                     definition.values[keyword] = value_text(attribute, value)
             elif value != attribute.default:
-                self._record_omissions(table, rows, column, f"a {subtype} has no {keyword}")
-        self._set_clusters(
-            definition, "CLUSTER", "CLUSNL", {x.get(c.CLUSTER) or "" for x in rows} - {""}
-        )
-        _add_implied_attributes(definition)
-        if kind == "sub":
-            self._split_topic_string(definition)
+                why = f"a {definition.subtype} has no {keyword}"
+                self._record_omissions(table, rows, column, why)
 
     def _is_administered(self, kind: str, name: str, row: Row) -> bool:
         """Return False for listeners and subscriptions that exist without having been defined."""
         if kind not in ("listener", "sub"):
             return True
-        is_automatic = row.get(c.SUBTYPE) == "PROXY" or any(
-            map(_OF_APPLICATION.match, (name, row.get(c.DEST) or ""))
-        )
-        return bool(name) and (kind, name) in self._stored and not is_automatic
+        destination = row.get(c.DEST) or ""
+        is_of_application = _OF_APPLICATION.match(name) or _OF_APPLICATION.match(destination)
+        if is_of_application or row.get(c.SUBTYPE) == "PROXY":
+            return False
+        return bool(name) and (kind, name) in self._stored
 
-    def _split_topic_string(self, sub: ObjectDefinition) -> None:
+    def _split_topic_string(self, subscription: ObjectDefinition) -> None:
         """Remove the part of the stored topic string that the subscription's TOPICOBJ supplies."""
-        topic = unquote_value(str(sub.values.get("TOPICOBJ", "")))
-        prefix, string = self._topics.get(topic), sub.row.get(c.TOPICSTR) or ""
-        if prefix and f"{string}/".startswith(f"{prefix}/"):
-            sub.values["TOPICSTR"] = quote_value(string[len(prefix) + 1 :])
-        elif topic and prefix != "":
-            del sub.values["TOPICOBJ"]
-            sub.is_whole = False
+        topic_object = unquote_value(str(subscription.values.get("TOPICOBJ", "")))
+        prefix = self._topic_strings.get(topic_object)
+        topic_string = subscription.row.get(c.TOPICSTR) or ""
+        if prefix and f"{topic_string}/".startswith(f"{prefix}/"):
+            subscription.values["TOPICSTR"] = quote_value(topic_string[len(prefix) + 1 :])
+        elif topic_object and prefix != "":
+            # The topic object is unknown or has changed, so subscribe to the full string instead.
+            del subscription.values["TOPICOBJ"]
+            subscription.is_whole = False
 
     def _set_clusters(
-        self, owner: ObjectDefinition, single: str, plural: str, clusters: set[str]
+        self,
+        definition: ObjectDefinition,
+        cluster_keyword: str,
+        namelist_keyword: str,
+        clusters: set[str],
     ) -> None:
         """Set CLUSTER or CLUSNL (or REPOS or REPOSNL), keeping the real namelist if it is known."""
-        namelist = unquote_value(str(owner.values.get(plural, "")))
+        namelist = unquote_value(str(definition.values.get(namelist_keyword, "")))
         members = self._namelists.get(namelist)
         # REPOSNL can also list clusters in which the queue manager has no CLUSRCVR yet.
-        if members == clusters or (owner.kind == "qmgr" and members and members > clusters):
+        if members == clusters or (definition.kind == "qmgr" and members and members > clusters):
             return
         if namelist:
-            del owner.values[plural]
-        names = ",".join(map(quote_value, sorted(clusters)))
+            del definition.values[namelist_keyword]
         if len(clusters) == 1:
-            owner.values[single] = names
+            definition.values[cluster_keyword] = quote_value(min(clusters))
         elif clusters:
-            owner.values[plural] = namelist = f"CLUSTERS.{zlib.crc32(names.encode()):08X}"
-            if namelist not in self._namelists:
-                self._namelists[namelist] = clusters
-                self.objects.append(
-                    ObjectDefinition("namelist", "", namelist, {"NAMES": names}, is_whole=True)
-                )
+            definition.values[namelist_keyword] = self._substitute_namelist(clusters)
 
-    def _read_memberships(self, qmgr: str, channels: Sequence[Row]) -> dict[str, bool]:
-        """Set the QMGR's REPOS from its CLUSRCVR rows, and return SUSPEND by cluster."""
-        repositories = {x[c.CLUSTER] for x in channels if x.get(c.QMTYPE) == "REPOS"}
-        if repositories:
-            definition = next((x for x in self.objects if x.kind == "qmgr"), None)
-            self._set_clusters(
-                definition or self._add_object("qmgr", "", qmgr, {}),
-                "REPOS",
-                "REPOSNL",
-                repositories,
+    def _substitute_namelist(self, clusters: set[str]) -> str:
+        """Add a namelist of these clusters in place of an unknown one, and return its name."""
+        members = ",".join(map(quote_value, sorted(clusters)))
+        name = f"CLUSTERS.{zlib.crc32(members.encode()):08X}"
+        if name not in self._namelists:
+            self._namelists[name] = clusters
+            self.objects.append(
+                ObjectDefinition("namelist", "", name, {"NAMES": members}, is_whole=True)
             )
+        return name
+
+    def _set_repositories(self, qmgr: str, receivers: Sequence[Row]) -> None:
+        """Set the queue manager's REPOS or REPOSNL from the QMTYPE of its CLUSRCVRs."""
+        clusters = _repository_clusters(receivers)
+        if not clusters:
+            return
+        existing = next(
+            (definition for definition in self.objects if definition.kind == "qmgr"), None
+        )
+        definition = existing or self._add_object("qmgr", "", qmgr, {})
+        self._set_clusters(definition, "REPOS", "REPOSNL", clusters)
+
+    def _read_suspensions(self, receivers: Sequence[Row]) -> dict[str, bool]:
+        """Return SUSPEND by cluster, and record the CLUSRCVRs that disagree with their cluster."""
+        repository_for = _repository_clusters(receivers)
         suspended: dict[str, bool | None] = {}
         why = "MQSC sets one value for all of a queue manager's channels in a cluster"
-        for row in channels:
-            first = suspended.setdefault(row[c.CLUSTER], row.get(c.SUSPENDED))
-            if bool(row.get(c.SUSPENDED)) != bool(first):
+        for row in receivers:
+            of_first_channel = suspended.setdefault(row[c.CLUSTER], row.get(c.SUSPENDED))
+            if bool(row.get(c.SUSPENDED)) != bool(of_first_channel):
                 self._record_omissions("cluster_channels", [row], c.SUSPENDED, why)
-            if row[c.CLUSTER] in repositories and row.get(c.QMTYPE) != "REPOS":
+            if row[c.CLUSTER] in repository_for and row.get(c.QMTYPE) != "REPOS":
                 self._record_omissions("cluster_channels", [row], c.QMTYPE, why)
-        return {x: value for x, value in suspended.items() if x and value is not None}
+        return {
+            cluster: value for cluster, value in suspended.items() if cluster and value is not None
+        }
 
     def _record_omissions(self, table: str, rows: Iterable[Row], column: str, why: str) -> None:
         """Record that MQSC cannot express these rows, or one column of them."""
-        self.left_out += [omission_for(table, x, column, why) for x in rows]
+        self.left_out += [omission_for(table, row, column, why) for row in rows]
+
+
+def _repository_clusters(receivers: Sequence[Row]) -> set[str]:
+    return {row[c.CLUSTER] for row in receivers if row.get(c.QMTYPE) == "REPOS"}
 
 
 def _add_implied_attributes(definition: ObjectDefinition) -> None:
@@ -302,7 +360,7 @@ def _add_implied_attributes(definition: ObjectDefinition) -> None:
 
 def _definition_rows(tables: Tables, table: str) -> list[Row]:
     """Return a table's rows that are definitions, not a cluster cache's DISPLAY, in key order."""
-    defined = (x for x in tables.get(table, ()) if x.get(c.OBSERVER, EVERYONE) == EVERYONE)
+    defined = (row for row in tables.get(table, ()) if row.get(c.OBSERVER, EVERYONE) == EVERYONE)
     return sorted(defined, key=lambda row: row_label(table, row))
 
 
@@ -311,7 +369,9 @@ def _group_by_definition(table: str, rows: Iterable[Row]) -> Iterable[list[Row]]
     groups: dict[object, list[Row]] = {}
     for row in rows:
         stated = frozenset(
-            x for x in row.items() if x[1] is not None and x[0] not in _NOT_OF_DEFINITION
+            (column, value)
+            for column, value in row.items()
+            if value is not None and column not in _NOT_OF_DEFINITION
         )
         cluster = row[c.CLUSTER] if table == "topics" else bool(row.get(c.CLUSTER))
         groups.setdefault((cluster, stated), []).append(row)
@@ -319,236 +379,4 @@ def _group_by_definition(table: str, rows: Iterable[Row]) -> Iterable[list[Row]]
 
 
 DEFINING_TABLES: Final = (*OBJECT_TABLES, "definitions", "authorities")
-"""The tables that `change_scripts` reads."""
-
-_SHARING: Final = {x: "' '" for pair in syntax.EXCLUSIVE for x in pair}
-_Key = tuple[str, str]
-_AUTHORITY: Final = (c.PROFILE, c.OBJTYPE, c.ENTITY_TYPE, c.ENTITY)
-
-
-@dataclass(slots=True)
-class ChangeScript:
-    """The changes for one queue manager.
-
-    Attributes:
-        commands: one-line commands, in the order in which to run them.
-        limits: a sentence for each thing that the commands do not restore.
-        notes: other things that whoever runs them must know.
-    """
-
-    commands: list[str] = field(default_factory=list)
-    limits: list[str] = field(default_factory=list)
-    notes: list[str] = field(default_factory=list)
-
-    def text(self) -> str:
-        """Return the script for runmqsc, with its limits and warnings as comments."""
-        comments = (f"* {x}" for x in (*self.limits, *self.notes))
-        return commands.script([*comments, *self.commands]) + "\n"
-
-
-def change_scripts(current: Tables, target: Tables) -> dict[str, ChangeScript]:
-    """Return MQSC scripts, by queue manager, that turn the `current` definitions into `target`.
-
-    The scripts use ALTER where they can, so secrets and attributes that were not captured stay as
-    they are. They do not cover channel status, the values of secrets, or objects that snapshots do
-    not store, such as AUTHINFO.
-    """
-    old, new = _definitions_by_qmgr(current), _definitions_by_qmgr(target)
-    scripts = {}
-    for qmgr in sorted(old.keys() | new.keys()):
-        if qmgr not in new:
-            limit = f"Nothing is known about the wanted state of {qmgr}, so it is left as it is."
-            scripts[qmgr] = ChangeScript(limits=[limit])
-        elif old.get(qmgr) != new[qmgr]:
-            scripts[qmgr] = _build_script(
-                *(QmgrDefinitions(qmgr, x.get(qmgr, {})) for x in (old, new))
-            )
-    return {qmgr: x for qmgr, x in scripts.items() if x.commands or x.limits}
-
-
-def _definitions_by_qmgr(tables: Tables) -> dict[str, dict[str, list[Row]]]:
-    """Group definition rows by queue manager and table, without their snapshot and source."""
-    found: dict[str, dict[str, list[Row]]] = defaultdict(lambda: defaultdict(list))
-    for table in DEFINING_TABLES:
-        for row in tables.get(table, ()):
-            if row.get(c.OBSERVER, EVERYONE) == EVERYONE:
-                found[row[c.QMGR]][table].append({**row, c.SNAPSHOT_ID: None, c.SOURCE: None})
-    return found
-
-
-def _build_script(current: QmgrDefinitions, target: QmgrDefinitions) -> ChangeScript:
-    """Build the MQSC script that turns one queue manager's `current` definitions into `target`."""
-    script = ChangeScript()
-    old, new = (
-        {(x.kind, x.name): x for x in side.objects if x.row or x.kind == "qmgr"}
-        for side in (current, target)
-    )
-    created = set()
-    # A missing queue is defined before other queues are pointed at it.
-    in_order = sorted(
-        new.items(),
-        key=lambda x: (_ORDER.index(x[1].kind), x[0] in old or x[1].subtype != "QLOCAL"),
-    )
-    for key, definition in in_order:
-        # Two topic objects cannot have the same topic string, not even for a moment.
-        for rival in (
-            _topics_with_same_string(definition, old) if definition.kind == "topic" else ()
-        ):
-            script.commands.append(old.pop(rival).command("DELETE", {}))
-        if _add_object_commands(script, old.get(key), definition):
-            created.add((definition.kind.upper(), definition.name))
-        old[key] = definition
-    script.commands[:0] = [
-        x.command("DEFINE", x.values, "REPLACE")
-        for x in target.objects
-        if (x.kind, x.name) not in new and any(x.name in text for text in script.commands)
-    ]
-    for cluster in sorted(current.suspended.keys() | target.suspended.keys()):
-        if (suspend := target.suspended.get(cluster, False)) != current.suspended.get(
-            cluster, False
-        ):
-            script.commands.append((commands.suspend if suspend else commands.resume)(cluster))
-    script.commands += _authority_commands(current, target, created)
-    script.commands += _chlauth_commands(current, target)
-    for definition in reversed([x for key, x in old.items() if key not in new]):
-        if definition.kind == "qmgr" or definition.name.startswith("SYSTEM."):
-            script.limits.append(f"The wanted attributes of {_label(definition)} are unknown.")
-        else:
-            script.commands.append(definition.command("DELETE", {}))
-    return script
-
-
-def _topics_with_same_string(
-    topic: ObjectDefinition, objects: Mapping[_Key, ObjectDefinition]
-) -> list[_Key]:
-    """Return the other topic objects that have a topic's string."""
-    string = topic.row.get(c.TOPICSTR)
-    same = (x for x, y in objects.items() if x[0] == "topic" and y.row.get(c.TOPICSTR) == string)
-    return [x for x in same if string and x[1] != topic.name]
-
-
-def _add_object_commands(
-    script: ChangeScript, old: ObjectDefinition | None, new: ObjectDefinition
-) -> bool:
-    """Append the MQSC that turns an object from `old` into `new`; return whether it is created."""
-    if old is None and _is_built_in(new):
-        old = ObjectDefinition(new.kind, new.subtype, new.name)
-    changed = _changed_keywords(old, new) if old else set()
-    fixed = {x for x, rule in syntax.parameters("DEFINE", new.kind).items() if rule.is_fixed}
-    if old and old.subtype == new.subtype and changed.isdisjoint(fixed):
-        if "CLROUTE" in changed and unquote_value(str(old.values.get("CLUSTER", ""))):
-            # MQ changes CLROUTE only while the topic is in no cluster.
-            script.commands.append(new.command("ALTER", {"CLUSTER": "' '"}))
-            changed.add("CLUSTER")
-        _add_alter_commands(script, new, changed, set(old.secrets) - set(new.secrets))
-        script.limits += (_secret_warning(new, x) for x in new.secrets if x not in old.secrets)
-        return False
-    script.commands += [old.command("DELETE", {})] if old else []
-    script.commands.append(new.command("DEFINE", new.values))
-    script.limits += (_secret_warning(new, x) for x in new.secrets)
-    if new.subtype == "QLOCAL":
-        script.notes.append(f"{_label(new)} is created empty: no messages are restored.")
-    if not new.is_whole:
-        script.limits.append(f"{_label(new)} gets defaults for attributes that were not captured.")
-    return True
-
-
-def _add_alter_commands(
-    script: ChangeScript, new: ObjectDefinition, changed: set[str], unset: set[str]
-) -> None:
-    """Append the MQSC that sets an object's changed attributes and clears its `unset` secrets."""
-    is_blank = new.is_whole and new.kind != "qmgr"
-    settable = dict.fromkeys(unset if is_blank else (), "' '") | _assumed_values(new) | new.values
-    changed = changed | unset
-    unknown = changed - settable.keys()
-    attributes = {x: settable[x] for x in sorted(changed - unknown)}
-    forced = syntax.needs_force(new.kind, attributes)
-    replaces = unknown and new.can_replace
-    # REPLACE has no FORCE, so the attributes that need it are altered first.
-    if attributes and (forced or not replaces):
-        script.commands.append(new.command("ALTER", attributes, *["FORCE"] * bool(forced)))
-    if replaces:
-        script.commands.append(new.command("DEFINE", new.values, "REPLACE"))
-        return
-    if not new.is_whole or new.kind == "qmgr":
-        unknown = changed - new.values.keys() - _SHARING.keys()
-    for keyword in sorted(unknown):
-        result = "it gets MQ's default" if keyword in settable else "it is left as it is"
-        script.limits.append(f"The wanted {keyword} of {_label(new)} is unknown, so {result}.")
-
-
-def _changed_keywords(old: ObjectDefinition, new: ObjectDefinition) -> set[str]:
-    """Return the MQSC attributes in which two definitions differ, ignoring quotes and secrets."""
-    before, after = (_assumed_values(x) | x.values for x in (old, new))
-    return {
-        x
-        for x in old.values.keys() | new.values.keys()
-        if x not in new.secrets
-        and unquote_list(str(before.get(x, ""))) != unquote_list(str(after.get(x, "")))
-    }
-
-
-def _assumed_values(definition: ObjectDefinition) -> dict[str, str | bool]:
-    """Return the values to assume for MQSC attributes that an object's definition omits.
-
-    A partial capture's SSLCIPH, for example, is not assumed to be blank.
-    """
-    declared = ATTRIBUTES.get(TABLE_OF.get((definition.kind, definition.subtype), ""), {})
-    return _SHARING | {
-        x.keyword: value_text(x, x.null_equals)
-        for x in declared.values()
-        if definition.is_whole or x.role not in (Role.DELIVERY, Role.CAVEAT)
-    }
-
-
-def _authority_commands(
-    current: QmgrDefinitions, target: QmgrDefinitions, created: Collection[_Key]
-) -> Iterator[str]:
-    """Yield the SET and DELETE AUTHREC commands that turn `current` authorities into `target`.
-
-    Deleting an object deletes its records too, so those of `created` objects are set again.
-    """
-    emptied = {x for x in created if x[0] in ("QUEUE", "TOPIC")}
-    old, new = (
-        {tuple(row[x] for x in _AUTHORITY): row for row in side.authorities}
-        for side in (current, target)
-    )
-    old = {x: row for x, row in old.items() if (row[c.OBJTYPE], row[c.PROFILE]) not in emptied}
-    yield from (authority_command("DELETE", row) for key, row in old.items() if key not in new)
-    for key, row in new.items():
-        had, has = (set(unquote_list(x.get(c.AUTHORITIES) or "")) for x in (old.get(key, {}), row))
-        if had - has:
-            yield authority_command("SET", row, AUTHRMV=sorted(had - has))
-        if has - had or key not in old or (row[c.OBJTYPE], row[c.PROFILE]) in created:
-            yield authority_command("SET", row, AUTHADD=sorted(has) or "NONE")
-
-
-def _chlauth_commands(current: QmgrDefinitions, target: QmgrDefinitions) -> Iterator[str]:
-    """Yield the SET CHLAUTH commands that reach `target`; restrictions last, to block nobody."""
-    old, new = current.rules, target.rules
-    changed = (
-        x for name, x in new.items() if x[c.ATTRIBUTES] != old.get(name, {}).get(c.ATTRIBUTES)
-    )
-    steps = [*((x, "REPLACE") for x in changed), *((old[x], "REMOVE") for x in old if x not in new)]
-
-    def restricts(step: tuple[Row, str]) -> bool:
-        blocks = step[0][c.SUBTYPE].startswith("BLOCK") or "NOACCESS" in step[0][c.ATTRIBUTES]
-        return blocks == (step[1] == "REPLACE")
-
-    return (rule_command(*x) for x in sorted(steps, key=restricts))
-
-
-def _is_built_in(definition: ObjectDefinition) -> bool:
-    """Return whether an object exists without a DEFINE: the QMGR, or a partly known SYSTEM one."""
-    is_system = definition.name.startswith("SYSTEM.") and not definition.is_whole
-    return definition.kind == "qmgr" or is_system
-
-
-def _label(definition: ObjectDefinition) -> str:
-    """Name an object as MQSC does, such as QLOCAL(APP.Q)."""
-    return commands.parameter(definition.object_type, definition.name)
-
-
-def _secret_warning(definition: ObjectDefinition, keyword: str) -> str:
-    """Return the warning that a secret attribute, such as a password, must be set by hand."""
-    return f"Set {keyword} of {_label(definition)} yourself: secrets are not stored."
+"""The tables from which definitions are rebuilt."""

@@ -2,11 +2,11 @@
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
 import pandas as pd
@@ -34,8 +34,23 @@ from clwl_spark.snapshots.views import TOPOLOGY_DEFAULTS
 
 SUFFIX: Final = ".mqsc"
 _FILES_SCHEMA: Final = (
-    "text_of string, texts array<string>, rows int, left_out array<array<string>>"
+    f"{OWNER_COLUMN} string, contents array<string>, rows int, left_out array<array<string>>"
 )
+
+
+class _QmgrExport(NamedTuple):
+    """One queue manager's export, as a row of `_FILES_SCHEMA`.
+
+    Attributes:
+        contents: the text of each file.
+        rows: how many rows were exported.
+        left_out: the fields of each `Omission`.
+    """
+
+    qmgr: str
+    contents: list[str]
+    rows: int
+    left_out: list[list[str]]
 
 
 @dataclass(slots=True)
@@ -74,15 +89,14 @@ def export_snapshot(
         _make_empty_folder(folder)
     exported = ExportSummary()
     with _emptying_on_error(folder):
-        for row in (
-            _file_contents(source, snapshot_id, qmgr).orderBy(OWNER_COLUMN).toLocalIterator()
-        ):
+        exports = _file_contents(source, snapshot_id, qmgr).orderBy(OWNER_COLUMN)
+        for row in exports.toLocalIterator():
             exported.rows += row["rows"]
             exported.left_out += [Omission(*omission) for omission in row["left_out"]]
             if folder is None:
-                _add_first_file(exported, row[OWNER_COLUMN], row["texts"])
+                _add_first_file(exported, row[OWNER_COLUMN], row["contents"])
             else:
-                exported.files += _write_files(folder, row[OWNER_COLUMN], row["texts"])
+                exported.files += _write_files(folder, row[OWNER_COLUMN], row["contents"])
     if not exported.files and not exported.texts:
         of_whom = f" for {qmgr}" if qmgr else ""
         raise InputError(
@@ -98,8 +112,9 @@ def _emptying_on_error(folder: Path | None) -> Iterator[None]:
     try:
         yield
     except BaseException:
-        for file in folder.iterdir() if folder is not None else ():
-            file.unlink()
+        if folder is not None:
+            for file in folder.iterdir():
+                file.unlink()
         raise
 
 
@@ -121,17 +136,17 @@ def _generate_files(batches: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
             _generate_qmgr_files(qmgr, rows)
             for qmgr, rows in zip(batch[OWNER_COLUMN], batch["rows"], strict=True)
         ]
-        yield pd.DataFrame(records, columns=[OWNER_COLUMN, "texts", "rows", "left_out"])
+        yield pd.DataFrame(records, columns=[OWNER_COLUMN, "contents", "rows", "left_out"])
 
 
-def _generate_qmgr_files(qmgr: str, rows: Any) -> tuple[str, list[str], int, list[list[str]]]:  # noqa: ANN401
-    """Return (name, MQSC file contents, row count, omissions) for one queue manager's export."""
+def _generate_qmgr_files(qmgr: str, rows: Collection[Mapping[str, str]]) -> _QmgrExport:
+    """Generate one queue manager's export from its `rows_as_json`."""
     tables = group_by_table([(row[TABLE_COLUMN], json.loads(row[JSON_COLUMN])) for row in rows])
     _fill_defaults(qmgr, tables)
-    texts, left_out = qmgr_file_contents(qmgr, tables)
-    omitted = sum(1 for x in left_out if not x.column)
-    omissions = [[x.row, x.column, x.why] for x in left_out]
-    return qmgr, texts, len(rows) - omitted, omissions
+    contents, left_out = qmgr_file_contents(qmgr, tables)
+    omitted_rows = sum(1 for omission in left_out if not omission.column)
+    omissions = [[omission.row, omission.column, omission.why] for omission in left_out]
+    return _QmgrExport(qmgr, contents, len(rows) - omitted_rows, omissions)
 
 
 def _fill_defaults(qmgr: str, tables: dict[str, list[dict[str, Any]]]) -> None:
@@ -142,7 +157,9 @@ def _fill_defaults(qmgr: str, tables: dict[str, list[dict[str, Any]]]) -> None:
     for table in TABLES_WITH_VIEWS:
         rows = tables.get(table, ())
         defined = {
-            self_display_key(row_key(table, x), qmgr): x for x in rows if not is_displayed(x)
+            self_display_key(row_key(table, row), qmgr): row
+            for row in rows
+            if not is_displayed(row)
         }
         for row in filter(is_self_display, rows):
             definition = defined.get(row_key(table, row), {})
@@ -164,14 +181,14 @@ def _make_empty_folder(folder: Path) -> None:
         raise UsageError(f"--out {folder} is not empty; specify a new folder")
 
 
-def _write_files(folder: Path, qmgr: str, texts: list[str]) -> list[Path]:
+def _write_files(folder: Path, qmgr: str, contents: list[str]) -> list[Path]:
     """Write one queue manager's files, escaping `/` and `%` in their names.
 
     A leading dot is escaped too, because `ingest` skips hidden files.
     """
     name = re.sub(r"^\.", "%2E", quote(qmgr, safe=""))
     paths = []
-    for number, text in enumerate(texts, 1):
+    for number, text in enumerate(contents, 1):
         part = f"~{number}" if number > 1 else ""
         path = folder / f"{name}{part}{SUFFIX}"
         path.write_text(text, encoding="utf-8")
@@ -179,9 +196,9 @@ def _write_files(folder: Path, qmgr: str, texts: list[str]) -> list[Path]:
     return paths
 
 
-def _add_first_file(exported: ExportSummary, qmgr: str, texts: list[str]) -> None:
+def _add_first_file(exported: ExportSummary, qmgr: str, contents: list[str]) -> None:
     """Add only a queue manager's first MQSC file to an export, since a second would undo it."""
-    exported.texts += texts[:1]
-    if texts[1:]:
-        why = f"{len(texts) - 1} more file(s) with different definitions of the same objects"
+    exported.texts += contents[:1]
+    if len(contents) > 1:
+        why = f"{len(contents) - 1} more file(s) with different definitions of the same objects"
         exported.left_out.append(Omission(qmgr, "", f"{why}; use --out FOLDER to export them"))

@@ -5,6 +5,7 @@ Source: SEMANTICS S4.
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from typing import Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -26,14 +27,18 @@ from clwl_spark.snapshots.sharing_groups import (
     COPY,
     GROUP,
     GROUP_TABLES,
+    MemberObject,
     Membership,
     SharingGroups,
     listing_key,
 )
+from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.tables import CAPTURES, DEFINITIONS, QUEUE_MANAGERS, QUEUE_STATUS, QUEUES, TABLES
 from clwl_spark.tables import columns as c
 
 Tables = Mapping[str, pa.Table]
+
+_DEFINITION_TABLES: Final = [table for table in GROUP_TABLES if table != QUEUE_STATUS.name]
 
 
 def for_all_members(states: Sequence[FileState], base: Tables) -> Iterator[FileState]:
@@ -42,48 +47,84 @@ def for_all_members(states: Sequence[FileState], base: Tables) -> Iterator[FileS
     In `base`, every member must have its group's objects.
     """
     groups = Membership.of(base[QUEUE_MANAGERS.name])
-    shared = _shared_queues(base) if groups else set()
-    private = _private_queues(base) if groups else set()
-    last: list[FileState] = []
+    if not groups:
+        yield from states
+        return
+    shared = _shared_queues(base)
+    private = _private_queues(base)
+    postponed: list[FileState] = []
     for state in states:
         yield state
-        for member in (x for x in groups.members(state.qmgr) if x != state.qmgr):
-            queues = {("queue", name) for qmgr, name in shared if qmgr == state.qmgr}
-            own = [x for x in states if x.qmgr == member]
-            echo = _echo(state, member, own, queues)
-            # A member keeps its private queue of the same name, until its own files delete that.
-            kept = {("queue", name) for qmgr, name in private if qmgr == member}
-            echo.open[:] = [
-                x for x, y in _deferred_commands(echo.open) if (y.kind, y.name) not in kept
-            ]
-            echo.pending.difference_update(kept)
-            for key in sorted(echo.objects.keys() & kept):
-                definition = echo.objects.pop(key)
-                commands = (y for x in own for _, y in _deferred_commands(x.open))
-                if any((x.verb, x.kind, x.name) == ("DELETE", *key) for x in commands):
-                    last.append(FileState(member, state.source, objects={key: definition}))
-            if echo.objects or echo.open or echo.views:
-                yield echo
-    yield from last
+        for member in groups.members(state.qmgr):
+            if member == state.qmgr:
+                continue
+            own_states = [other for other in states if other.qmgr == member]
+            effect = _effect_on_member(state, member, own_states, _queues_of(state.qmgr, shared))
+            postponed += _spare_private_queues(effect, _queues_of(member, private), own_states)
+            if effect.objects or effect.open or effect.views:
+                yield effect
+    yield from postponed
+
+
+def _queues_of(qmgr: str, queues: Iterable[tuple[str, str]]) -> set[Key]:
+    """Select one queue manager's queues from (queue manager, name) pairs, as keys of objects."""
+    return {("queue", name) for owner, name in queues if owner == qmgr}
+
+
+def _spare_private_queues(
+    effect: FileState, private: set[Key], own_states: Sequence[FileState]
+) -> list[FileState]:
+    """Remove from a change's effect on a member whatever has the name of a private queue of it.
+
+    Returns:
+        The removed definitions that apply after all, because its own files delete that queue.
+    """
+    effect.open[:] = [
+        script
+        for script, command in _deferred_commands(effect.open)
+        if (command.kind, command.name) not in private
+    ]
+    effect.pending.difference_update(private)
+    postponed = []
+    for key in sorted(effect.objects.keys() & private):
+        definition = effect.objects.pop(key)
+        if any(_deletes(state, key) for state in own_states):
+            postponed.append(FileState(effect.qmgr, effect.source, objects={key: definition}))
+    return postponed
+
+
+def _deletes(state: FileState, key: Key) -> bool:
+    """Return whether a file deletes an object that it does not define."""
+    return any(
+        command.verb == "DELETE" and (command.kind, command.name) == key
+        for _, command in _deferred_commands(state.open)
+    )
 
 
 def captures_with_deleted_copies(before: Tables, after: Tables) -> pa.Table:
     """Return `captures` with a row for each deleted copy, which its group would otherwise imply."""
     captures = after[CAPTURES.name]
-    if not (groups := Membership.of(before[QUEUE_MANAGERS.name])):
+    groups = Membership.of(before[QUEUE_MANAGERS.name])
+    if not groups:
         return captures
-    old, new = (
-        {(qmgr, copy_subject(*key)) for qmgr, *key in _groups_of(x).copies} for x in (before, after)
-    )
-    old |= {(x[c.QMGR], x[c.SUBJECT]) for x in captures.filter(_is_deleted_copy()).to_pylist()}
+    already_deleted = column_tuples(captures.filter(_is_deleted_copy()), c.QMGR, c.SUBJECT)
+    existing = _copy_subjects(after)
+    missing = (_copy_subjects(before) | set(already_deleted)) - existing
+
+    # If no member has the object any more, the group's definition itself was deleted.
     snapshot_id = before[QUEUE_MANAGERS.name][c.SNAPSHOT_ID][0].as_py()
     rows = [
         {c.SNAPSHOT_ID: snapshot_id, c.QMGR: qmgr, c.SUBJECT: subject, c.WHOLE: True}
-        for qmgr, subject in sorted(old - new)
-        if any((x, subject) in new for x in groups.members(qmgr))
+        for qmgr, subject in sorted(missing)
+        if any((member, subject) in existing for member in groups.members(qmgr))
     ]
     deleted = pa.Table.from_pylist(rows, captures.schema)
     return pa.concat_tables([captures.filter(~_is_deleted_copy()), deleted])
+
+
+def _copy_subjects(tables: Tables) -> set[tuple[str, str]]:
+    """Return (member, subject in `captures`) for each copy of a group's definition."""
+    return {(copy.qmgr, copy_subject(copy.kind, copy.name)) for copy in _groups_of(tables).copies}
 
 
 def with_refreshed_copies(base: Tables, states: Sequence[FileState]) -> Tables:
@@ -94,13 +135,13 @@ def with_refreshed_copies(base: Tables, states: Sequence[FileState]) -> Tables:
     groups = Membership.of(base[QUEUE_MANAGERS.name])
     for state in states:
         is_member = pc.field(c.QMGR).isin(groups.members(state.qmgr))
-        for _, x in _deferred_commands(state.open):
-            if _is_of_group({**x.attributes, **x.kept}):
-                is_named = pc.field(c.SUBJECT) == copy_subject(x.kind, x.name)
+        for _, command in _deferred_commands(state.open):
+            if _is_of_group({**command.attributes, **command.kept}):
+                is_named = pc.field(c.SUBJECT) == copy_subject(command.kind, command.name)
                 captures = captures.filter(~(is_member & is_named))
     tables = {**base, CAPTURES.name: captures}
     refreshed = _groups_of(tables)
-    return {x: refreshed.applied(x, rows) for x, rows in tables.items()}
+    return {table: refreshed.applied(table, rows) for table, rows in tables.items()}
 
 
 def _is_deleted_copy() -> pc.Expression:
@@ -111,32 +152,40 @@ def _groups_of(tables: Tables) -> SharingGroups:
     return SharingGroups(tables[QUEUE_MANAGERS.name], tables.__getitem__)
 
 
-def _echo(
-    state: FileState, member: str, own: Sequence[FileState], shared: Collection[Key]
+def _effect_on_member(
+    state: FileState, member: str, own_states: Sequence[FileState], shared: Collection[Key]
 ) -> FileState:
-    """Select what a file states about group objects, unless a member's `own` files state it."""
-    echo = FileState(member, state.source)
-    for key, x in state.objects.items():
-        if _is_of_group(x.attributes, is_shown=x.shown) and all(key not in y.objects for y in own):
-            echo.objects[key] = x
+    """Select what a file states about group objects, unless the member's own files state it."""
+    effect = FileState(member, state.source)
+    for key, definition in state.objects.items():
+        is_of_group = _is_of_group(definition.attributes, is_shown=definition.shown)
+        if is_of_group and not any(key in own.objects for own in own_states):
+            effect.objects[key] = definition
+
     for script, command in _deferred_commands(state.open):
         key = (command.kind, command.name)
         if key in shared or _is_of_group({**command.attributes, **command.kept}):
-            echo.open.append(script)
-            echo.pending.update({key} & state.pending)
-    displayed = {name for x in own for name, _ in _depths(x)}
-    echo.views.extend(x for y, x in _depths(state) if ("queue", y) in shared and y not in displayed)
-    return echo
+            effect.open.append(script)
+            if key in state.pending:
+                effect.pending.add(key)
+
+    with_own_depth = {queue for own in own_states for queue, _ in _depths(own)}
+    for queue, status in _depths(state):
+        if ("queue", queue) in shared and queue not in with_own_depth:
+            effect.views.append(status)
+    return effect
 
 
 def _is_of_group(attributes: Attributes, *, is_shown: bool = False) -> bool:
     """Return whether a statement affects all members. Displaying a group definition does not."""
-    value = (attributes.get("QSGDISP") or attributes.get(f"{PREFIX}QSGDISP", "")).strip("'").upper()
+    stated = attributes.get("QSGDISP") or attributes.get(f"{PREFIX}QSGDISP", "")
+    qsgdisp = stated.strip("'").upper()
     is_copied = not is_shown and attributes.get("CHLTYPE") != ChannelType.CLUSRCVR
-    return value == SHARED or (value == GROUP and is_copied)
+    return qsgdisp == SHARED or (qsgdisp == GROUP and is_copied)
 
 
 def _deferred_commands(scripts: Iterable[ScriptCommand]) -> Iterator[tuple[ScriptCommand, Command]]:
+    """Yield each command that can be parsed, as it was written and in its parsed form."""
     for script in scripts:
         try:
             yield script, parse_command(script.text, lenient=True)
@@ -146,15 +195,17 @@ def _deferred_commands(scripts: Iterable[ScriptCommand]) -> Iterator[tuple[Scrip
 
 def _depths(state: FileState) -> Iterator[tuple[str, DisplayObject]]:
     """Yield each queue whose CURDEPTH a file shows, with a status that has only that."""
-    for x in state.views:
-        if x.kind == "qstatus" and (depth := x.attributes.get("CURDEPTH")):
-            name = x.attributes.get("QUEUE") or x.attributes.get("QSTATUS", "")
-            yield name, replace(x, attributes={"QUEUE": name, "CURDEPTH": depth})
+    for status in state.views:
+        depth = status.attributes.get("CURDEPTH")
+        if status.kind == "qstatus" and depth:
+            name = status.attributes.get("QUEUE") or status.attributes.get("QSTATUS", "")
+            yield name, replace(status, attributes={"QUEUE": name, "CURDEPTH": depth})
 
 
 def _shared_queues(tables: Tables) -> set[tuple[str, str]]:
-    rows = tables[QUEUES.name].filter(pc.field(c.QSGDISP) == SHARED).select([c.QMGR, c.QUEUE])
-    return {(x[c.QMGR], x[c.QUEUE]) for x in rows.to_pylist()}
+    """Return (queue manager, name) of the queues with QSGDISP(SHARED)."""
+    rows = tables[QUEUES.name].filter(pc.field(c.QSGDISP) == SHARED)
+    return set(column_tuples(rows, c.QMGR, c.QUEUE))
 
 
 def _private_queues(tables: Tables) -> set[tuple[str, str]]:
@@ -162,11 +213,9 @@ def _private_queues(tables: Tables) -> set[tuple[str, str]]:
     is_private = ~pc.field(c.QSGDISP).isin([SHARED, GROUP, COPY])
     queues = tables[QUEUES.name].filter(is_private & (pc.field(c.OBSERVER) == DEFAULT_OBSERVER))
     whole = tables[DEFINITIONS.name].filter(pc.field(c.WHOLE) & (pc.field(c.KIND) == "queue"))
-    found, known = (
-        {*zip(x[c.QMGR].to_pylist(), x[name].to_pylist(), strict=True)}
-        for x, name in ((queues, c.QUEUE), (whole, c.OBJECT))
-    )
-    return found & known
+    private = set(column_tuples(queues, c.QMGR, c.QUEUE))
+    fully_defined = set(column_tuples(whole, c.QMGR, c.OBJECT))
+    return private & fully_defined
 
 
 def without_superseded_listings(before: Tables, after: Tables) -> Tables:
@@ -175,29 +224,51 @@ def without_superseded_listings(before: Tables, after: Tables) -> Tables:
     `before` and `after` are two versions of the same files. The member then gets the new rows, or
     loses the object if it has disappeared from the other member's dump.
     """
-    if not before or not (groups := Membership.of(after[QUEUE_MANAGERS.name])):
+    if not before:
         return after
-    old, new = (_groups_of(x).listed for x in (before, after))
+    groups = Membership.of(after[QUEUE_MANAGERS.name])
+    if not groups:
+        return after
+    superseded = _superseded_listings(before, after, groups)
+    if not superseded:
+        return after
+
+    tables = dict(after)
+    for table in _DEFINITION_TABLES:
+        is_of_member = _is_defined_on(table, groups)
+        of_members = after[table].filter(is_of_member)
+        is_current = [listing_key(table, row) not in superseded for row in of_members.to_pylist()]
+        current = of_members.filter(pa.array(is_current, pa.bool_()))
+        tables[table] = pa.concat_tables([after[table].filter(~is_of_member), current])
+    return tables
+
+
+def _superseded_listings(before: Tables, after: Tables, groups: Membership) -> set[MemberObject]:
+    """Find the group objects that a member lists as before, but another changed or dropped."""
+    listed = _groups_of(after).listed
     is_dump = (pc.field(c.SUBJECT) == DUMP) & pc.field(c.WHOLE)
-    dumped = {*after[CAPTURES.name].filter(is_dump)[c.QMGR].to_pylist()}
-    changed = {x for x in old - new if x[0] in dumped}
-    tables = [x for x in GROUP_TABLES if x != QUEUE_STATUS.name]
-    for table in tables:
-        sides = (x[table].filter(_is_defined_on(table, groups)) for x in (before, after))
-        rows = effective_values(table).unmatched(*sides)[1]
-        changed |= new & {listing_key(table, x) for x in rows.to_pylist()}
-    stale = new & {(y, *x[1:]) for x in changed for y in groups.members(x[0])} - changed
-    result = {**after}
-    for table in tables if stale else ():
-        is_own = _is_defined_on(table, groups)
-        own = after[table].filter(is_own)
-        kept = pa.array([listing_key(table, x) not in stale for x in own.to_pylist()], pa.bool_())
-        result[table] = pa.concat_tables([after[table].filter(~is_own), own.filter(kept)])
-    return result
+    with_dump = set(after[CAPTURES.name].filter(is_dump)[c.QMGR].to_pylist())
+    changed = {
+        dropped for dropped in _groups_of(before).listed - listed if dropped.qmgr in with_dump
+    }
+    for table in _DEFINITION_TABLES:
+        is_of_member = _is_defined_on(table, groups)
+        old_rows = before[table].filter(is_of_member)
+        new_rows = after[table].filter(is_of_member)
+        _, altered = effective_values(table).unmatched(old_rows, new_rows)
+        changed |= listed & {listing_key(table, row) for row in altered.to_pylist()}
+
+    on_all_members = {
+        listing._replace(qmgr=member)
+        for listing in changed
+        for member in groups.members(listing.qmgr)
+    }
+    return listed & (on_all_members - changed)
 
 
 def _is_defined_on(table: str, qmgrs: Iterable[str]) -> pc.Expression:
     """Select these queue managers' definitions, without the records of cluster caches."""
-    is_own = pc.field(c.QMGR).isin([*qmgrs])
-    has_views = c.OBSERVER in TABLES[table].names
-    return is_own & (pc.field(c.OBSERVER) == DEFAULT_OBSERVER) if has_views else is_own
+    is_own = pc.field(c.QMGR).isin(list(qmgrs))
+    if c.OBSERVER not in TABLES[table].names:
+        return is_own
+    return is_own & (pc.field(c.OBSERVER) == DEFAULT_OBSERVER)

@@ -14,7 +14,7 @@ from clwl_spark.mq.read.values import attributes_json
 from clwl_spark.mq.syntax import unquote_value
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.definitions import value_text
-from clwl_spark.snapshots.qmgr_rows import Key
+from clwl_spark.snapshots.qmgr_rows import RowKey, make_key
 from clwl_spark.tables import DEFINITIONS, LISTENERS
 from clwl_spark.tables import columns as c
 
@@ -25,36 +25,57 @@ _DEFAULTS: Final = (0, 1414, "", "*")
 
 def as_defined(listeners: Sequence[Row], definitions: Iterable[Row]) -> list[Row]:
     """Return rows of `listeners` with the values of their definitions."""
-    stored = {(x[c.QMGR], x[c.OBJECT]): x for x in definitions if x[c.KIND] == "listener"}
+    stored = {
+        (row[c.QMGR], row[c.OBJECT]): row.get(c.ATTRIBUTES)
+        for row in definitions
+        if row[c.KIND] == "listener"
+    }
     rows = []
-    for row in listeners:
-        kept = json.loads(stored.get((row[c.QMGR], row[c.LISTENER]), {}).get(c.ATTRIBUTES) or "{}")
-        texts = {y: unquote_value(kept[x]) for x, y in DEFINED_COLUMNS.items() if kept.get(x)}
-        rows.append(row | {x: int(y) if x == c.PORT else y for x, y in texts.items()})
+    for listener in listeners:
+        attributes = json.loads(stored.get((listener[c.QMGR], listener[c.LISTENER])) or "{}")
+        row = dict(listener)
+        for keyword, column in DEFINED_COLUMNS.items():
+            if attributes.get(keyword):
+                text = unquote_value(attributes[keyword])
+                row[column] = int(text) if column == c.PORT else text
+        rows.append(row)
     return rows
 
 
-def record_definitions(rows: Mapping[Key, Row], stated: Iterable[SourcedRow]) -> None:
+def record_definitions(rows: Mapping[RowKey, Row], stated: Iterable[SourcedRow]) -> None:
     """Store the defined values that a status hides, in place. `stated` is oldest first."""
-    defined: dict[Key, Row] = {}
-    for x in stated:
-        if x.table == LISTENERS.name and not x.knows(c.STATUS):
-            values = defined.setdefault((x.values[c.QMGR], x.values[c.LISTENER]), {})
-            values.update({y: x.values[y] for y in DEFINED_COLUMNS.values() if x.knows(y)})
-    for (qmgr, name), values in defined.items():
-        running = rows.get((LISTENERS.name, qmgr, name))
-        if not (running and (stored := rows.get((DEFINITIONS.name, qmgr, "listener", name)))):
+    for (qmgr, name), defined in _defined_values(stated).items():
+        listener = rows.get(make_key(LISTENERS.name, qmgr, name))
+        definition = rows.get(make_key(DEFINITIONS.name, qmgr, "listener", name))
+        if listener and definition:
+            _record_definition(listener, definition, defined)
+
+
+def _defined_values(stated: Iterable[SourcedRow]) -> dict[tuple[str, str], Row]:
+    """Return the latest defined PORT, IPADDR and CONTROL, by queue manager and listener."""
+    listeners: dict[tuple[str, str], Row] = {}
+    for row in stated:
+        if row.table == LISTENERS.name and not row.knows(c.STATUS):
+            key = (str(row.values[c.QMGR]), str(row.values[c.LISTENER]))
+            defined = listeners.setdefault(key, {})
+            for column in filter(row.knows, DEFINED_COLUMNS.values()):
+                defined[column] = row.values[column]
+    return listeners
+
+
+def _record_definition(listener: Row, definition: Row, defined: Row) -> None:
+    """Keep in a listener's row of `definitions` the defined values that it does not run with."""
+    attributes = json.loads(definition[c.ATTRIBUTES] or "{}")
+    for keyword, column in DEFINED_COLUMNS.items():
+        was_hidden = attributes.pop(keyword, None)
+        current = effective_value(LISTENERS.name, column, listener.get(column))
+        at_next_start = effective_value(LISTENERS.name, column, defined.get(column))
+        is_known = definition[c.WHOLE] or defined.get(column) is not None
+        are_defaults = current in _DEFAULTS and at_next_start in _DEFAULTS
+        if not is_known or current == at_next_start or are_defaults:
             continue
-        kept = json.loads(stored[c.ATTRIBUTES] or "{}")
-        for keyword, column in DEFINED_COLUMNS.items():
-            was_hidden = kept.pop(keyword, None)
-            now, later = (
-                effective_value(LISTENERS.name, column, x.get(column)) for x in (running, values)
-            )
-            is_known = stored[c.WHOLE] or values.get(column) is not None
-            if is_known and now != later and not (now in _DEFAULTS and later in _DEFAULTS):
-                if running[c.STATUS]:
-                    kept[keyword] = value_text(ATTRIBUTES[LISTENERS.name][column], later)
-                elif was_hidden:  # The listener has stopped since.
-                    running[column] = later
-        stored[c.ATTRIBUTES] = attributes_json(kept)
+        if listener[c.STATUS]:
+            attributes[keyword] = value_text(ATTRIBUTES[LISTENERS.name][column], at_next_start)
+        elif was_hidden:  # The listener has stopped since.
+            listener[column] = at_next_start
+    definition[c.ATTRIBUTES] = attributes_json(attributes)

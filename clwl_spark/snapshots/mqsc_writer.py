@@ -9,7 +9,7 @@ import re
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
-from typing import Final
+from typing import Final, NamedTuple
 
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import KEYWORDS, column_default
@@ -36,6 +36,15 @@ from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.tables import columns as c
 
 Pairs = list[tuple[str, str]]
+"""The keywords and values of one displayed object, in order."""
+
+
+class _Record(NamedTuple):
+    """One object in DISPLAY output. `table` selects the header line and the echoed command."""
+
+    table: str
+    pairs: Pairs
+
 
 _MARGIN: Final = "   "
 _COMMANDS: Final = {
@@ -71,44 +80,57 @@ def display_output(qmgr: str, rows: Mapping[str, Sequence[Row]]) -> tuple[str, l
     visible = {
         table: _rows_to_display(table, table_rows, qmgr) for table, table_rows in rows.items()
     }
-    left_out: list[Omission] = []
-    objects: list[tuple[str, Pairs]] = []
-    defined = [x for x in rows.get("queue_managers", ()) if x.get(c.OBSERVER) == DEFAULT_OBSERVER]
-    objects += _clusqmgr_records(qmgr, visible, defined[0] if defined else {}, left_out)
-    for table in ("queues", "topics"):
-        for row in visible.get(table, []):
-            unnamed = row.get(c.QTYPE) == "QREMOTE" and row.get(c.RNAME) is None
-            if unnamed and row[c.CLUSTER]:
-                why = "DISPLAY does not show RNAME, so ingest will use the queue's name"
-                left_out.append(omission_for(table, row, c.RNAME, why))
-            if row[c.CLUSTER]:
-                objects.append((table, _cluster_object_record(table, row)))
-            else:
-                left_out.append(
-                    omission_for(table, row, "", "DISPLAY output includes only cluster objects")
-                )
+    qmgr_rows = rows.get("queue_managers", ())
+    definition = next((row for row in qmgr_rows if row.get(c.OBSERVER) == DEFAULT_OBSERVER), {})
 
+    left_out: list[Omission] = []
+    records = [_cluster_channel_record(qmgr, row) for row in visible.get("cluster_channels", [])]
+    records += _qmid_records(qmgr, visible.get("queue_managers", []), definition, left_out)
+    for table in ("queues", "topics"):
+        records += _cluster_object_records(table, visible.get(table, []), left_out)
+    records += _status_records(visible)
+
+    displayed_tables = {record.table for record in records}
+    echoes = _echoed_commands(visible.get("views", []), displayed_tables, left_out)
+    parts: list[str] = []
+    for record in records:
+        parts.append(echoes.pop(record.table, ""))  # Only before a table's first record.
+        parts.append(f"{_HEADER_LINES[record.table]}\n{_format_two_columns(record.pairs)}")
+    return "".join(parts), left_out
+
+
+def _cluster_object_records(
+    table: str, rows: Sequence[Row], left_out: list[Omission]
+) -> list[_Record]:
+    """Build the records of cluster queues or topics; append what they omit to `left_out`."""
+    records = []
+    for row in rows:
+        if not row[c.CLUSTER]:
+            why = "DISPLAY output includes only cluster objects"
+            left_out.append(omission_for(table, row, "", why))
+            continue
+        if row.get(c.QTYPE) == "QREMOTE" and row.get(c.RNAME) is None:
+            why = "DISPLAY does not show RNAME, so ingest will use the queue's name"
+            left_out.append(omission_for(table, row, c.RNAME, why))
+        records.append(_Record(table, _cluster_object_record(table, row)))
+    return records
+
+
+def _status_records(visible: Mapping[str, Sequence[Row]]) -> Iterator[_Record]:
+    """Yield the status of channels, listeners, queues and applications, and the subscriptions."""
     for table in ("channel_status", "message_channel_status"):
-        objects += [
-            ("channel_status", _chstatus_record(table, row)) for row in visible.get(table, [])
-        ]
-    objects += [
-        ("listeners", [("LISTENER", x[c.LISTENER]), *_display_attributes(x, KEYWORDS["listeners"])])
-        for x in visible.get("listeners", [])
-        if x.get(c.STATUS)
-    ]
-    objects += [("queue_status", _qstatus_record(row)) for row in visible.get("queue_status", [])]
-    objects += [
-        ("application_status", _apstatus_record(x)) for x in visible.get("application_status", [])
-    ]
-    objects += [
-        ("subscriptions", _subscription_record(row)) for row in visible.get("subscriptions", [])
-    ]
-    commands = _echoed_commands(visible.get("views", []), {table for table, _ in objects}, left_out)
-    lines: list[str] = []
-    for table, pairs in objects:
-        lines += [commands.pop(table, ""), f"{_HEADER_LINES[table]}\n{_format_two_columns(pairs)}"]
-    return "".join(lines), left_out
+        for row in visible.get(table, []):
+            yield _Record("channel_status", _chstatus_record(table, row))
+    for row in visible.get("listeners", []):
+        if row.get(c.STATUS):
+            attributes = _display_attributes(row, KEYWORDS["listeners"])
+            yield _Record("listeners", [("LISTENER", row[c.LISTENER]), *attributes])
+    for row in visible.get("queue_status", []):
+        yield _Record("queue_status", _qstatus_record(row))
+    for row in visible.get("application_status", []):
+        yield _Record("application_status", _apstatus_record(row))
+    for row in visible.get("subscriptions", []):
+        yield _Record("subscriptions", _subscription_record(row))
 
 
 def _echoed_commands(
@@ -134,7 +156,9 @@ def _rows_to_display(table: str, rows: Sequence[Row], qmgr: str) -> list[Row]:
     is_display_only = table in _DISPLAY_ONLY_TABLES
     visible = [row for row in rows if is_display_only or row.get(c.OBSERVER) == qmgr]
     if not is_display_only and table in KEYS:
-        defined = {_object_key(table, x): x for x in rows if x.get(c.OBSERVER) == DEFAULT_OBSERVER}
+        defined = {
+            _object_key(table, row): row for row in rows if row.get(c.OBSERVER) == DEFAULT_OBSERVER
+        }
         visible = [
             _with_defaults(table, row, defined.get(_object_key(table, row), {})) for row in visible
         ]
@@ -143,53 +167,57 @@ def _rows_to_display(table: str, rows: Sequence[Row], qmgr: str) -> list[Row]:
 
 def _object_key(table: str, row: Row) -> tuple[object, ...]:
     """Return a row's key without the queue manager that displayed it."""
-    return tuple(row.get(x) for x in KEYS[table] if x != c.OBSERVER)
+    return tuple(row.get(column) for column in KEYS[table] if column != c.OBSERVER)
 
 
 def _with_defaults(table: str, row: Row, defined: Row) -> Row:
     """Replace a displayed row's nulls with MQ's defaults where ingest would use the definition."""
-    return {
-        x: column_default(table, x) if value is None and defined.get(x) is not None else value
-        for x, value in row.items()
+    return row | {
+        column: column_default(table, column)
+        for column, value in row.items()
+        if value is None and defined.get(column) is not None
     }
 
 
-def _clusqmgr_records(
-    qmgr: str, visible: Mapping[str, Sequence[Row]], definition: Row, left_out: list[Omission]
-) -> list[tuple[str, Pairs]]:
-    """Build the DISPLAY CLUSQMGR records for the channels and QMIDs that a queue manager sees.
+def _cluster_channel_record(qmgr: str, row: Row) -> _Record:
+    """Build the DISPLAY CLUSQMGR record of a cluster channel that a queue manager sees."""
+    deftype = "CLUSRCVR" if row[c.QMGR] == qmgr else "CLUSSDRA"
+    pairs = [
+        *_clusqmgr_header(row[c.QMGR], row[c.CHANNEL], row[c.CLUSTER], deftype),
+        *_display_attributes(row, KEYWORDS["cluster_channels"]),
+        *timestamp_attributes(row, "CLUS"),
+    ]
+    return _Record("cluster_channels", pairs)
 
-    Ingest takes what they omit from the queue manager's own definition, or from MQ's defaults.
+
+def _qmid_records(
+    qmgr: str, rows: Sequence[Row], definition: Row, left_out: list[Omission]
+) -> list[_Record]:
+    """Build a DISPLAY CLUSQMGR record for each QMID that a queue manager sees.
+
+    Ingest takes the other attributes from the queue manager's own `definition`, or from MQ's
+    defaults. Those that differ are appended to `left_out`.
     """
-    table = "cluster_channels"
-    records: list[tuple[str, Pairs]] = []
-    for row in visible.get(table, []):
-        deftype = "CLUSRCVR" if row[c.QMGR] == qmgr else "CLUSSDRA"
-        head = _clusqmgr_header(row[c.QMGR], row[c.CHANNEL], row[c.CLUSTER], deftype)
-        pairs = [
-            *head,
-            *_display_attributes(row, KEYWORDS["cluster_channels"]),
-            *timestamp_attributes(row, "CLUS"),
-        ]
-        records.append((table, pairs))
-    for row in visible.get("queue_managers", []):
+    records = []
+    for row in rows:
         if not row.get(c.QMID):
             left_out.append(
                 omission_for("queue_managers", row, "", "DISPLAY CLUSQMGR shows the QMID")
             )
             continue
-        read = definition if row[c.QMGR] == qmgr else {}
+        read_back = definition if row[c.QMGR] == qmgr else {}
         left_out += [
-            omission_for("queue_managers", row, name, "DISPLAY CLUSQMGR does not show it")
-            for name in KEYWORDS["queue_managers"]
-            if name != c.QMID and _value_or_default(row, name) != _value_or_default(read, name)
+            omission_for("queue_managers", row, column, "DISPLAY CLUSQMGR does not show it")
+            for column in KEYWORDS["queue_managers"]
+            if column != c.QMID
+            and _value_or_default(row, column) != _value_or_default(read_back, column)
         ]
         # Shown as a manually defined CLUSSDR, since such a one gives no other row.
-        head = _clusqmgr_header(row[c.QMGR], "TO.IT", "CLUSTER", "CLUSSDR")
-        qmids = filter(None, [row[c.QMID], *(row.get(c.OTHER_QMIDS) or "").split(",")])
-        records += [
-            (table, [*head, ("QMID", x), *timestamp_attributes(row, "CLUS")]) for x in qmids
-        ]
+        header = _clusqmgr_header(row[c.QMGR], "TO.IT", "CLUSTER", "CLUSSDR")
+        other_qmids = (row.get(c.OTHER_QMIDS) or "").split(",")
+        for qmid in filter(None, [row[c.QMID], *other_qmids]):
+            pairs = [*header, ("QMID", qmid), *timestamp_attributes(row, "CLUS")]
+            records.append(_Record("cluster_channels", pairs))
     return records
 
 
@@ -208,12 +236,12 @@ def _cluster_object_record(table: str, row: Row) -> Pairs:
     """Build the DISPLAY QCLUSTER or TCLUSTER attributes of a cluster queue or topic."""
     if table == "topics":
         head = [("TOPIC", row[c.TOPIC]), ("TYPE", "CLUSTER")]
-        mapping = KEYWORDS["topics"]
+        keywords = KEYWORDS["topics"]
     else:
         head = [("QUEUE", row[c.QUEUE]), *_cluster_type(row)]
-        mapping = KEYWORDS["queues"]
+        keywords = KEYWORDS["queues"]
     host = [("CLUSQMGR", row[c.QMGR]), ("CLUSTER", row[c.CLUSTER])]
-    return [*head, *host, *_display_attributes(row, mapping), *timestamp_attributes(row, "CLUS")]
+    return [*head, *host, *_display_attributes(row, keywords), *timestamp_attributes(row, "CLUS")]
 
 
 def _cluster_type(row: Row) -> Pairs:
@@ -254,11 +282,11 @@ def _subscription_record(row: Row) -> Pairs:
     return [*pairs, *timestamp_attributes(row, "ALT")]
 
 
-def _display_attributes(row: Row, mapping: Mapping[str, str]) -> Pairs:
+def _display_attributes(row: Row, keywords: Mapping[str, str]) -> Pairs:
     """Return a row's non-null attributes as (keyword, value), given the keyword of each column."""
     return [
         (keyword, display_value(column, row[column]))
-        for column, keyword in mapping.items()
+        for column, keyword in keywords.items()
         if row.get(column) is not None
     ]
 
@@ -266,20 +294,17 @@ def _display_attributes(row: Row, mapping: Mapping[str, str]) -> Pairs:
 def _format_two_columns(pairs: Sequence[tuple[str, str]]) -> str:
     """Lay attributes out in two columns, as runmqsc does. A long one gets its own line."""
     lines: list[str] = []
-    waiting = ""
+    is_second_column_free = False
     for keyword, value in pairs:
         text = f"{keyword}({value or ' '})"
-        if waiting and len(text) < SECOND_COLUMN:
-            lines.append(f"{_MARGIN}{waiting:<{SECOND_COLUMN}}{text}")
-            waiting = ""
-            continue
-        if waiting:
-            lines.append(f"{_MARGIN}{waiting}")
-        waiting = text
-        if len(text) >= SECOND_COLUMN:
-            lines.append(f"{_MARGIN}{text}")
-            waiting = ""
-    return "".join(f"{line}\n" for line in [*lines, *([f"{_MARGIN}{waiting}"] if waiting else [])])
+        is_short = len(text) < SECOND_COLUMN
+        if is_short and is_second_column_free:
+            lines[-1] = lines[-1].ljust(SECOND_COLUMN) + text
+            is_second_column_free = False
+        else:
+            lines.append(text)
+            is_second_column_free = is_short
+    return "".join(f"{_MARGIN}{line}\n" for line in lines)
 
 
 _NAME: Final = re.compile(r"[A-Za-z0-9._/%]{1,48}")
@@ -300,35 +325,57 @@ def qmgr_file_contents(qmgr: str, rows: Tables) -> tuple[list[str], list[Omissio
     """
     if not _NAME.fullmatch(qmgr):
         why = f"'{qmgr}' is not a valid queue manager name in MQSC"
-        return [], [
-            omission_for(table, x, "", why)
-            for table, table_rows in rows.items()
-            for x in table_rows
-        ]
+        return [], [omission_for(table, row, "", why) for table in rows for row in rows[table]]
     defined = QmgrDefinitions(qmgr, rows)
-    files: dict[int, list[str]] = defaultdict(list)
-    files[0] = sorted(
-        f"* Captured: {'' if x.get(c.WHOLE) else '!'}{x[c.SUBJECT]}"
-        for x in rows.get("captures", ())
-    )
-    seen: Counter[tuple[str, str]] = Counter()
-    for definition in defined.objects:
-        if number := seen[definition.kind, definition.name]:
-            files[number].append(f"* {BESIDE}(an earlier definition of it)")
-        files[number] += _definition_lines(definition)
-        seen[definition.kind, definition.name] += 1
+    first_definitions, *further_files = _definitions_by_file(defined.objects)
+
+    # Subscriptions that no command defines are written as DISPLAY output.
+    defined_subscriptions = {
+        definition.name for definition in defined.objects if definition.kind == "sub"
+    }
+    other_subscriptions = [
+        row for row in rows.get("subscriptions", ()) if row[c.SUB_NAME] not in defined_subscriptions
+    ]
+    output, left_out = display_output(qmgr, {**rows, "subscriptions": other_subscriptions})
+
+    first_file = sorted(_capture_comment(row) for row in rows.get("captures", ()))
+    first_file += first_definitions
+    first_file += _suspension_and_security_commands(defined)
+    if output:
+        first_file.append(output.rstrip("\n"))
+    header = [f"* Queue manager name: {qmgr}", _WARNING]
+    contents = ["\n".join([*header, *lines, ""]) for lines in (first_file, *further_files) if lines]
+    return contents, [*defined.left_out, *left_out]
+
+
+def _capture_comment(capture: Row) -> str:
+    """Return the comment that records whether all objects of a kind were listed; `!` = not."""
+    negation = "" if capture.get(c.WHOLE) else "!"
+    return f"* Captured: {negation}{capture[c.SUBJECT]}"
+
+
+def _definitions_by_file(definitions: Sequence[ObjectDefinition]) -> list[list[str]]:
+    """Return each file's lines. An object's second definition goes to the second file, etc."""
+    files: dict[int, list[str]] = defaultdict(list, {0: []})
+    times_defined: Counter[tuple[str, str]] = Counter()
+    for definition in definitions:
+        file_number = times_defined[definition.kind, definition.name]
+        if file_number > 0:
+            files[file_number].append(f"* {BESIDE}(an earlier definition of it)")
+        files[file_number] += _definition_lines(definition)
+        times_defined[definition.kind, definition.name] += 1
+    return list(files.values())
+
+
+def _suspension_and_security_commands(defined: QmgrDefinitions) -> Iterator[str]:
+    """Yield a queue manager's SUSPEND, RESUME, SET AUTHREC and SET CHLAUTH commands."""
     for cluster, is_suspended in defined.suspended.items():
-        files[0].append(commands.suspend(cluster) if is_suspended else commands.resume(cluster))
-    for row in defined.authorities:
-        granted = (row.get(c.AUTHORITIES) or "NONE").split(",")
-        files[0].append(commands.wrap_command(authority_command("SET", row, AUTHADD=granted)))
-    files[0] += (commands.wrap_command(rule_command(x, "REPLACE")) for x in defined.rules.values())
-    others = [x for x in rows.get("subscriptions", ()) if ("sub", x[c.SUB_NAME]) not in seen]
-    output, left_out = display_output(qmgr, {**rows, "subscriptions": others})
-    files[0] += [output.rstrip("\n")] if output else []
-    head = [f"* Queue manager name: {qmgr}", _WARNING]
-    texts = ["\n".join([*head, *lines, ""]) for lines in files.values() if lines]
-    return texts, [*defined.left_out, *left_out]
+        yield commands.suspend(cluster) if is_suspended else commands.resume(cluster)
+    for record in defined.authorities:
+        granted = (record.get(c.AUTHORITIES) or "NONE").split(",")
+        yield commands.wrap_command(authority_command("SET", record, AUTHADD=granted))
+    for rule in defined.rules.values():
+        yield commands.wrap_command(rule_command(rule, "REPLACE"))
 
 
 def _definition_lines(definition: ObjectDefinition) -> Iterator[str]:
@@ -336,12 +383,15 @@ def _definition_lines(definition: ObjectDefinition) -> Iterator[str]:
     row = definition.row
     if stamp := timestamp_attributes(row, "ALT"):
         yield "* " + " ".join(f"{keyword}({value})" for keyword, value in stamp)
-    yield from (f"* {keyword}({row[x]})" for x, keyword in _READ_ONLY.items() if row.get(x))
+    for column, keyword in _READ_ONLY.items():
+        if row.get(column):
+            yield f"* {keyword}({row[column]})"
     if row.get(c.QUEUES_COMPLETE) is False:
         yield f"* {PARTIAL}(its queues come from a filtered DISPLAY)"
     if not definition.is_whole:
         yield f"* {INCOMPLETE}(not all of its attributes were captured)"
-    yield from (f"* {x}('********') is a secret, and was left out" for x in definition.secrets)
+    for keyword in definition.secrets:
+        yield f"* {keyword}('********') is a secret, and was left out"
     verb = "ALTER" if definition.kind == "qmgr" else "DEFINE"
     flags = ["REPLACE"] if definition.can_replace else []
     text = definition.command(verb, definition.values, *flags)

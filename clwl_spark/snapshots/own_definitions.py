@@ -24,25 +24,27 @@ def with_own_definitions(table: str, rows: pa.Table) -> pa.Table:
     """Add or correct the owner's view of each object whose definition has cached values."""
     if table not in COMPARED:
         return rows
-    name = OBJECT_TABLES[table].name
     marked = rows.filter(pc.match_substring(rows[c.SOURCE], CACHED_MARK))
     if not marked.num_rows:
         return rows
-    instance = itemgetter(c.SNAPSHOT_ID, c.QMGR, name, c.CLUSTER)
-    is_own = pc.field(c.OBSERVER) == pc.field(c.QMGR)
-    is_affected = is_own & pc.field(name).isin(marked[name].unique())
-    own = {instance(row): row for row in rows.filter(is_affected).to_pylist()}
+
+    name_column = OBJECT_TABLES[table].name
+    instance_key = itemgetter(c.SNAPSHOT_ID, c.QMGR, name_column, c.CLUSTER)
+    is_owners_view = pc.field(c.OBSERVER) == pc.field(c.QMGR)
+    is_affected = is_owners_view & pc.field(name_column).isin(marked[name_column].unique())
+    owner_rows = {instance_key(row): row for row in rows.filter(is_affected).to_pylist()}
     for definition in marked.filter(pc.field(c.OBSERVER) == DEFAULT_OBSERVER).to_pylist():
-        row = own.get(instance(definition), definition)
-        shown = as_displayed(table, row) if is_self_display(row) else {}
-        stated = {column: shown.get(column) for column in cached_columns(definition)}
-        own[instance(row)] = row | stated | {c.OBSERVER: row[c.QMGR]}
-    corrected = pa.Table.from_pylist(list(own.values()), rows.schema)
+        row = owner_rows.get(instance_key(definition), definition)
+        # A cached value gives way to what the owner displayed, or else to null: MQ's default.
+        displayed = as_displayed(table, row) if is_self_display(row) else {}
+        own_values = {column: displayed.get(column) for column in cached_columns(definition)}
+        owner_rows[instance_key(row)] = row | own_values | {c.OBSERVER: row[c.QMGR]}
+    corrected = pa.Table.from_pylist(list(owner_rows.values()), rows.schema)
     return pa.concat_tables([rows.filter(~is_affected), corrected])
 
 
 def frame_with_own_definitions(table: str, rows: DataFrame) -> DataFrame:
-    """Do the same for a table that is too large for the driver. Such objects are few."""
+    """Apply `with_own_definitions` to a large table, collecting only the few affected rows."""
     if table not in COMPARED:
         return rows
     name = OBJECT_TABLES[table].name

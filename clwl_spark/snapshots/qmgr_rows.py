@@ -1,4 +1,4 @@
-"""The rows that belong to each queue manager, and whether they are complete.
+"""The rows that belong to each queue manager, and their keys.
 
 A queue manager's DISPLAY of its own objects takes precedence over their definitions (SEMANTICS S2),
 but often shows only a few attributes. The rest are filled in from the definition. The row's source
@@ -8,9 +8,7 @@ Source: CONTRACT, "What MQ's texts become", 1.
 """
 
 from collections.abc import Mapping, Sequence
-from collections.abc import Set as AbstractSet
-from dataclasses import dataclass
-from functools import cached_property, reduce
+from functools import reduce
 from itertools import repeat
 from typing import Any, Final
 
@@ -20,15 +18,12 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.attributes import ATTRIBUTES, Role, columns_with_role
-from clwl_spark.mq.read.captures import DUMP, QUEUE_TYPES, SCRIPT
 from clwl_spark.mq.read.merge import KEYS
-from clwl_spark.mq.read.records import PARTIAL, FileState
 from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER, QueueType
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import (
-    CAPTURES,
     CLUSTER_CHANNELS,
     QUEUE_MANAGERS,
     QUEUES,
@@ -53,8 +48,11 @@ def row_owner(row: Mapping[str, Any]) -> str:
 
 def row_owners(rows: pa.Table) -> pa.ChunkedArray:
     """Return, for each Arrow row, the queue manager that displayed it or else defines it."""
-    first, *second = (rows[x] for x in (c.OBSERVER, c.QMGR) if x in rows.column_names)
-    return pc.if_else(pc.equal(first, DEFAULT_OBSERVER), second[0], first) if second else first
+    if c.OBSERVER not in rows.column_names:
+        return rows[c.QMGR]
+    if c.QMGR not in rows.column_names:
+        return rows[c.OBSERVER]
+    return pc.if_else(pc.equal(rows[c.OBSERVER], DEFAULT_OBSERVER), rows[c.QMGR], rows[c.OBSERVER])
 
 
 def owner_column(table: Table) -> Column:
@@ -89,7 +87,54 @@ def group_by_table(rows: Sequence[tuple[str, Row]]) -> dict[str, list[Row]]:
     return tables
 
 
-Key = tuple[Any, ...]
+class RowKey(tuple[str, ...]):
+    """A row's table name, followed by the values of its key columns (see `KEYS`).
+
+    The key of a queue, topic or cluster channel is (table, observer, qmgr, name, cluster), and that
+    of a queue manager ends after `qmgr`. The properties name those parts.
+    """
+
+    __slots__ = ()
+
+    @property
+    def table(self) -> str:
+        return self[0]
+
+    @property
+    def observer(self) -> str:
+        return self[1]
+
+    @property
+    def qmgr(self) -> str:
+        return self[2]
+
+    @property
+    def name(self) -> str:
+        return self[3]
+
+    @property
+    def cluster(self) -> str:
+        return self[4]
+
+    @property
+    def without_cluster(self) -> "RowKey":
+        """The key that an object's rows in all of its clusters have in common."""
+        return RowKey(self[:4])
+
+    def in_cluster(self, cluster: str) -> "RowKey":
+        """Return the key of the same object's row in another cluster."""
+        return RowKey((*self[:4], cluster))
+
+    def seen_by(self, observer: str) -> "RowKey":
+        """Return the key of the same object's row as another queue manager, or `*`, sees it."""
+        return RowKey((self[0], observer, *self[2:]))
+
+
+def make_key(table: str, *values: str) -> RowKey:
+    """Build a row's key from the values of its table's key columns, in order."""
+    return RowKey((table, *values))
+
+
 Tables = Mapping[str, Sequence[Row]]
 
 TABLES_WITH_VIEWS: Final = (QUEUE_MANAGERS.name, CLUSTER_CHANNELS.name, QUEUES.name, TOPICS.name)
@@ -104,23 +149,31 @@ _UNDEFINED: Final = frozenset({c.SUSPENDED, c.QMTYPE})
 _ORIGIN_COLUMNS: Final = frozenset({c.SOURCE, c.ALTERED})
 _ADVERTISED: Final = {
     QUEUES.name: [c.QTYPE, c.PUT_ENABLED, c.CLWLRANK, c.CLWLPRTY, c.DEFBIND],
-    **{
-        x.name: columns_with_role(x.name, Role.RULE, Role.SETTING)
-        for x in (CLUSTER_CHANNELS, TOPICS)
-    },
+    CLUSTER_CHANNELS.name: columns_with_role(CLUSTER_CHANNELS.name, Role.RULE, Role.SETTING),
+    TOPICS.name: columns_with_role(TOPICS.name, Role.RULE, Role.SETTING),
 }
 """The attributes that other queue managers learn, and route by."""
 
 
-def row_key(table: str, row: Mapping[str, Any]) -> Key:
-    """Return a row's table name followed by its key values; a missing column counts as `*`."""
-    return (table, *map(row.get, KEYS[table], repeat(DEFAULT_OBSERVER)))
+def row_key(table: str, row: Mapping[str, Any]) -> RowKey:
+    """Return a row's key. A missing key column counts as `*`."""
+    return RowKey((table, *map(row.get, KEYS[table], repeat(DEFAULT_OBSERVER))))
 
 
-def self_display_key(key: Key, qmgr: str) -> Key:
-    """Return the row key of `qmgr`'s DISPLAY of an object it defines; () for another's object."""
-    of_both = KEYS[key[0]][:2] == (c.OBSERVER, c.QMGR)
-    return (key[0], qmgr, *key[2:]) if of_both and key[1:3] == (DEFAULT_OBSERVER, qmgr) else ()
+def self_display_key(key: RowKey, qmgr: str) -> RowKey | None:
+    """Given the key of one of `qmgr`'s definitions, return that of its own DISPLAY of the object.
+
+    Return None for any other key, and for a table that has no separate rows for DISPLAY output.
+    """
+    has_views = KEYS[key.table][:2] == (c.OBSERVER, c.QMGR)
+    if has_views and key.observer == DEFAULT_OBSERVER and key.qmgr == qmgr:
+        return key.seen_by(qmgr)
+    return None
+
+
+def is_newer(row: Mapping[str, Any], timestamp: str) -> bool:
+    """Return whether a row was altered after a timestamp. False if either time is unknown."""
+    return bool(timestamp) and (row.get(c.ALTERED) or "") > timestamp
 
 
 def is_displayed(row: Mapping[str, Any]) -> bool:
@@ -135,10 +188,12 @@ def is_self_display(row: Mapping[str, Any]) -> bool:
 
 def as_displayed(table: str, row: Row) -> Row:
     """Return a row with only what DISPLAY showed, without values filled in from its definition."""
-    location, is_filled, columns = str(row.get(c.SOURCE) or "").partition(_FILLED)
-    if not is_filled:
+    source = str(row.get(c.SOURCE) or "")
+    if _FILLED not in source:
         return row
-    displayed = {**row, **dict.fromkeys(columns.split(", ")), c.SOURCE: location}
+    location, _, filled_columns = source.partition(_FILLED)
+    nulls = dict.fromkeys(filled_columns.split(", "))
+    displayed = {**row, **nulls, c.SOURCE: location}
     is_remote = table == QUEUES.name and displayed[c.QTYPE] == QueueType.QREMOTE
     if is_remote and displayed[c.RNAME] is None:
         # DISPLAY QCLUSTER never shows RNAME, so the queue's own name stands in for it.
@@ -159,28 +214,32 @@ def self_display_as_definitions(tables: Tables, qmgr: str) -> dict[str, list[Row
     return {table: rows for table, rows in by_table.items() if rows}
 
 
-def supersede_display(rows: dict[Key, Row], key: Key, stated: Row, display_key: Key) -> None:
+def supersede_display(
+    rows: dict[RowKey, Row], key: RowKey, stated: Row, display_key: RowKey
+) -> None:
     """Let the attributes that a later file states override an earlier DISPLAY of the object.
 
     Args:
-        rows: a queue manager's rows by `row_key`; changed in place.
+        rows: a queue manager's rows; changed in place.
         key: the definition's key.
+        stated: the values that the file gives the definition.
         display_key: the displayed row's key. Nothing happens if there is no such row.
     """
     if display_key not in rows:
         return
-    left = {*KEYS[display_key[0]], *_ORIGIN_COLUMNS} | {
-        x for x in _UNDEFINED if stated.get(x) is None
-    }
-    new = {x: value for x, value in stated.items() if x not in left}
     displayed = rows[display_key]
+    untouched = {*KEYS[display_key.table], *_ORIGIN_COLUMNS}
+    untouched |= {column for column in _UNDEFINED if stated.get(column) is None}
+    overriding = {column: value for column, value in stated.items() if column not in untouched}
     if key not in rows:
-        rows[display_key] = {**displayed, **new}
+        rows[display_key] = {**displayed, **overriding}
         return
-    if c.QTYPE in new and _has_no_rname(displayed):
-        new[c.RNAME] = None
-    # From now on, the definition supplies these values.
-    rows[display_key] = {**displayed, **dict.fromkeys(new)}
+
+    # Clear the displayed values, so that the definition supplies them from now on.
+    cleared: Row = dict.fromkeys(overriding)
+    if c.QTYPE in overriding and _has_no_rname(displayed):
+        cleared[c.RNAME] = None
+    rows[display_key] = {**displayed, **cleared}
 
 
 def _has_no_rname(displayed: Row) -> bool:
@@ -191,156 +250,20 @@ def _has_no_rname(displayed: Row) -> bool:
 
 def fill_from_definition(table: str, row: Row, definition: Row) -> Row:
     """Fill a DISPLAY row's nulls from the object's definition, and list those in its `source`."""
-    columns = ATTRIBUTES[table] if is_self_display(row) else _ADVERTISED.get(table, ())
-    lacks_rname = is_self_display(row) and _has_no_rname(row)
-    taken = {
-        x: definition[x]
-        for x in columns
-        if definition.get(x) is not None and (row.get(x) is None or (x == c.RNAME and lacks_rname))
-    }
-    if taken.get(c.QTYPE) == QueueType.QREMOTE and definition.get(c.RNAME) is not None:
-        taken[c.RNAME] = definition[c.RNAME]  # It distinguishes a queue manager alias.
-    if not taken:
+    is_own = is_self_display(row)
+    columns = ATTRIBUTES[table] if is_own else _ADVERTISED.get(table, ())
+    lacks_rname = is_own and _has_no_rname(row)
+    filled = {}
+    for column in columns:
+        is_unknown = row.get(column) is None or (lacks_rname and column == c.RNAME)
+        if is_unknown and definition.get(column) is not None:
+            filled[column] = definition[column]
+    if filled.get(c.QTYPE) == QueueType.QREMOTE and definition.get(c.RNAME) is not None:
+        filled[c.RNAME] = definition[c.RNAME]  # It distinguishes a queue manager alias.
+    if not filled:
         return row
-    source = row.get(c.SOURCE) and f"{row[c.SOURCE]}{_FILLED}{', '.join(taken)}"
-    return row | taken | {c.SOURCE: source}
 
-
-_LISTED_BY: Final = {QUEUES.name: ("QUEUE", c.QUEUE), TOPICS.name: ("TOPIC", c.TOPIC)}
-"""Table -> the subject of the capture that lists all its objects, and the column of their names."""
-
-
-@dataclass(frozen=True)
-class Inventories:
-    """The complete lists of their own objects that queue managers gave in a dump or a DISPLAY.
-
-    Attributes:
-        captures: that table, after the new files.
-        earlier: the snapshot's tables before the new files.
-        stated: the keys of the rows that the new files state.
-        merging: the files add to the snapshot's input; otherwise they are a change to a base.
-    """
-
-    captures: pa.Table
-    earlier: Mapping[str, pa.Table]
-    stated: AbstractSet[Key]
-    merging: bool
-
-    def would_list(self, table: str, qmgr: str, name: str) -> bool:
-        """Return whether a host's complete dump or DISPLAY would list an object if it existed."""
-        if (
-            table not in _LISTED_BY
-            or (capture := (qmgr, _LISTED_BY[table][0])) not in self._complete_captures
-        ):
-            return False
-        if (CAPTURES.name, *capture) in self.stated:
-            return True
-        # An object that a cache first shows in a later snapshot was created after the list.
-        observers = self._earlier_observers.get((table, qmgr, name), set())
-        return observers.isdisjoint((DEFAULT_OBSERVER, qmgr)) and (self.merging or bool(observers))
-
-    @cached_property
-    def _complete_captures(self) -> set[tuple[str, str]]:
-        """The (queue manager, object type) for which a dump or DISPLAY lists all objects."""
-        return {(x[c.QMGR], x[c.SUBJECT]) for x in self.captures.to_pylist() if x[c.WHOLE]}
-
-    @cached_property
-    def _earlier_observers(self) -> dict[Key, set[str]]:
-        """Map each queue and topic to the queue managers that had displayed it; `*` = defined."""
-        found: dict[Key, set[str]] = {}
-        for table, (_, name) in _LISTED_BY.items():
-            for row in self.earlier[table].select([c.OBSERVER, c.QMGR, name]).to_pylist():
-                found.setdefault((table, row[c.QMGR], row[name]), set()).add(row[c.OBSERVER])
-        return found
-
-
-def note_completeness(
-    rows: dict[Key, Row], states: Sequence[FileState], earlier: Tables, *, merging: bool
-) -> bool:
-    """Record whether all of a queue manager's queues are known, adding its row if it is missing.
-
-    MQ needs no ALTER QMGR, so a script without one describes a queue manager with defaults.
-
-    Args:
-        rows: (table, key) -> row of the queue manager; changed in place.
-        states: its input files.
-        earlier: its rows before these files, by table.
-        merging: the files add to the snapshot's input; otherwise they are a change to a base.
-
-    Returns:
-        Whether these files give the row without stating it.
-    """
-    qmgr = states[0].qmgr
-    key = (QUEUE_MANAGERS.name, DEFAULT_OBSERVER, qmgr)
-    objects = [(state.source, x) for state in states for x in state.objects.values()]
-    objects = [x for x in objects if x[1].kind != "process"]
-    scripted = [(file, x) for file, x in objects if not x.shown and not x.implied]
-    first = scripted or [(file, x) for file, x in objects if x.shown and x.kind == "queue"]
-    source = next((f"{file}:{x.line}" for file, x in first), None)
-    if key not in rows:
-        if source is None:
-            return False
-        blank = dict.fromkeys(x for x in QUEUE_MANAGERS.names if x != c.SNAPSHOT_ID)
-        rows[key] = {**blank, c.OBSERVER: DEFAULT_OBSERVER, c.QMGR: qmgr, c.SOURCE: source}
-    rows[key][c.QUEUES_COMPLETE] = _are_queues_complete(states, earlier, merging=merging)
-    is_script = scripted and not any(DUMP in x.captured or x.rejects for x in states)
-    if (
-        is_script
-        and (merging or not any(earlier.values()))
-        and _scripts_define_all_queues(states, earlier)
-    ):
-        capture = {
-            c.QMGR: qmgr,
-            c.SUBJECT: SCRIPT,
-            c.WHOLE: True,
-            c.SOURCE: source,
-            c.ALTERED: None,
-        }
-        rows.setdefault((CAPTURES.name, qmgr, SCRIPT), capture)
-    is_implied = not any(x.kind == "qmgr" for _, x in objects)
-    return is_implied and source is not None and rows[key].get(c.SOURCE) == source
-
-
-def _are_queues_complete(
-    states: Sequence[FileState], earlier: Tables, *, merging: bool
-) -> bool | None:
-    """Return whether all of a queue manager's queues are known. Earlier releases left it None."""
-    objects = [x for state in states for x in state.objects.values() if not x.implied]
-    scripted = [x for x in objects if not x.shown]
-    if any(PARTIAL in x.attributes for x in scripted):
-        return False
-    is_dump = any(x.kind == "qmgr" and not x.is_change for x in scripted)
-    if is_dump or _display_lists_all_queues(states):
-        return True
-    heads, queues = (
-        [x for x in earlier.get(table.name, ()) if x[c.OBSERVER] == DEFAULT_OBSERVER]
-        for table in (QUEUE_MANAGERS, QUEUES)
-    )
-    before: bool | None = heads[0].get(c.QUEUES_COMPLETE) if heads else None
-    if not (heads or queues):
-        before = False
-    # A script lists all queues unless it is a change to a base, or other queues are known.
-    is_first = merging or not any(earlier.values())
-    return (is_first and _scripts_define_all_queues(states, earlier)) or before
-
-
-def _scripts_define_all_queues(states: Sequence[FileState], earlier: Tables) -> bool:
-    """Return whether scripts define every known queue, apart from MQ's own."""
-    objects = [x for state in states for x in state.objects.values() if not x.implied]
-    scripted = [x for x in objects if not x.shown]
-    queues = {x.name for x in objects if x.kind == "queue"}
-    queues |= {
-        x[c.QUEUE] for x in earlier.get(QUEUES.name, ()) if x[c.OBSERVER] == DEFAULT_OBSERVER
-    }
-    others = queues - {x.name for x in scripted if x.kind == "queue"}
-    is_partial = any(PARTIAL in x.attributes for x in scripted)
-    return bool(scripted) and not is_partial and all(x.startswith("SYSTEM.") for x in others)
-
-
-def _display_lists_all_queues(states: Sequence[FileState]) -> bool:
-    """Return whether DISPLAY listed all queues, with the USAGE that marks transmission queues."""
-    usable = [x for x in states if "queue" not in x.unread and QUEUES.name not in x.refused]
-    local = [x for state in usable for x in state.objects.values() if x.subtype == "QLOCAL"]
-    with_usage = {x.name for x in local if "USAGE" in x.attributes}
-    listed = {qtype for state in usable for qtype in state.listed}
-    return bool(local) and listed == QUEUE_TYPES and with_usage == {x.name for x in local}
+    source = row.get(c.SOURCE)
+    if source:
+        source = f"{source}{_FILLED}{', '.join(filled)}"
+    return row | filled | {c.SOURCE: source}

@@ -12,21 +12,19 @@ later change.
 Source: CONTRACT, "What MQ's texts become", 1, 2, 4, 6, 8, 9 and 10.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, field, replace
-from typing import Any, Final
+from typing import Final, NamedTuple
 
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from clwl_spark.mq.attributes import MESSAGE_CHANNEL_TYPES, OBJECT_TABLES
+from clwl_spark.mq.attributes import OBJECT_TABLES
 from clwl_spark.mq.read.assemble import (
     assemble_rows,
-    build_context,
     cluster_topics,
     fill_remote_qmgrs,
-    reconcile_files,
 )
 from clwl_spark.mq.read.base import restore_definitions
 from clwl_spark.mq.read.deployments import with_repository_names
@@ -34,41 +32,42 @@ from clwl_spark.mq.read.merge import KEYS, merge_rows_by_key
 from clwl_spark.mq.read.mqsc import defined_name, parse_command
 from clwl_spark.mq.read.records import (
     IN_PART,
-    Definition,
     FileState,
     Reject,
-    ScriptCommand,
     SourcedRow,
     StatementError,
 )
 from clwl_spark.mq.read.values import (
     DEFINITIONS_TABLE,
-    INCOMPLETE,
-    PREFIX,
-    alteration_time,
     overlay_definition_rows,
 )
-from clwl_spark.mq.syntax import unquote_list
-from clwl_spark.mq.vocabulary import DEFAULT_STATUS, QmType
+from clwl_spark.mq.vocabulary import DEFAULT_STATUS
 from clwl_spark.rows import Row
+from clwl_spark.snapshots.cluster_moves import (
+    drop_redefined_channels,
+    fill_memberships,
+    move_between_clusters,
+    new_repository_keys,
+)
+from clwl_spark.snapshots.completeness import note_completeness
 from clwl_spark.snapshots.default_view import (
-    CLUSTER_OBJECT_TABLES,
     NOT_PLACED,
     OUTSIDE_FILTER,
     cached_columns,
     filter_mark,
-    full_repositories,
     is_from_repository,
     with_cached_columns,
 )
 from clwl_spark.snapshots.listeners import as_defined, record_definitions
+from clwl_spark.snapshots.namelists import reject_unlinked_namelists
 from clwl_spark.snapshots.qmgr_rows import (
-    Key,
+    RowKey,
     Tables,
     as_displayed,
     is_displayed,
+    is_newer,
     is_self_display,
-    note_completeness,
+    make_key,
     row_key,
     self_display_as_definitions,
     self_display_key,
@@ -78,234 +77,18 @@ from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.tables import CLUSTER_CHANNELS
 from clwl_spark.tables import columns as c
 
-_CHANNELS: Final = {
-    "cluster_channels": ("CLUSRCVR",),
-    "cluster_senders": ("CLUSSDR",),
-    "message_channels": MESSAGE_CHANNEL_TYPES,
-}
-"""Table -> the types of its channels."""
-
-
-def move_between_clusters(
-    rows: dict[Key, Row], qmgr: str, merged: Sequence[SourcedRow], *, merging: bool
-) -> None:
-    """Update snapshot rows in place for MQ objects whose cluster the ingested files change.
-
-    A partly stated row takes its other attributes along to its new cluster. So does an earlier
-    DISPLAY of an object that a later file moves.
-    """
-    if not rows:
-        return
-    objects: dict[Key, list[SourcedRow]] = {}
-    for row in merged:
-        if row.values.get(c.OBSERVER) == DEFAULT_OBSERVER and row.values.get(c.CLUSTER) is not None:
-            objects.setdefault(row_key(row.table, row.values)[:-1], []).append(row)
-    earlier: dict[Key, list[Key]] = {}
-    for key in rows:
-        earlier.setdefault(key[:-1], []).append(key)
-    for name, new_rows in objects.items():
-        clusters = {row.values[c.CLUSTER] for row in new_rows}
-        old_keys = earlier.get(name, [])
-        if not merging:
-            old_keys = [*old_keys, *earlier.get(self_display_key(name, qmgr), [])]
-        elsewhere = [key for key in old_keys if key[-1] not in clusters]
-        if not all(row.knows(c.CLUSTER) for row in new_rows):
-            continue
-        _leave_clusters(rows, elsewhere, new_rows)
-        _join_clusters(rows, [key for key in earlier.get(name, []) if key in rows], new_rows)
-
-
-def _leave_clusters(
-    rows: dict[Key, Row], elsewhere: Sequence[Key], new_rows: Sequence[SourcedRow]
-) -> None:
-    """Drop an object's rows in its former clusters, unless they are newer than the new rows."""
-    newest = max(row.stamp for row in new_rows)
-    for key in elsewhere:
-        if is_newer(rows[key], newest):
-            continue
-        old = rows.pop(key)
-        for row in new_rows:
-            if row.partial:
-                cluster = row.values[c.CLUSTER]
-                rows.setdefault((*key[:-1], cluster), {**old, c.CLUSTER: cluster})
-
-
-def _join_clusters(
-    rows: dict[Key, Row], old_keys: Sequence[Key], new_rows: Sequence[SourcedRow]
-) -> None:
-    """Copy an object's attributes from a cluster that it stays in to each one that it joins."""
-    for key in sorted(old_keys):
-        for row in new_rows:
-            if row.partial and not is_newer(rows[key], row.stamp):
-                cluster = row.values[c.CLUSTER]
-                rows.setdefault((*key[:-1], cluster), {**rows[key], c.CLUSTER: cluster})
-
-
-def drop_redefined_channels(
-    rows: dict[Key, Row], states: Sequence[FileState], *, merging: bool
-) -> bool:
-    """Drop the rows of channels that left all clusters or changed type; return whether any did."""
-    qmgr = states[0].qmgr
-    observers = (DEFAULT_OBSERVER,) if merging else (DEFAULT_OBSERVER, qmgr)
-    channels = _final_channels(states) if rows else {}
-    gone = [
-        key
-        for key, row in rows.items()
-        if key[0] in _CHANNELS
-        and row[c.QMGR] == qmgr
-        and row.get(c.OBSERVER, DEFAULT_OBSERVER) in observers
-        and _no_longer_belongs(key[0], row, channels.get(row[c.CHANNEL]))
-    ]
-    for key in gone:
-        del rows[key]
-    return bool(gone)
-
-
-def _final_channels(states: Sequence[FileState]) -> dict[str, Definition]:
-    """Return each channel's definition after all input files are applied, by name."""
-    definitions = (x for state in reconcile_files(states) for x in state.objects.values())
-    return {x.name: x for x in definitions if x.kind == "channel"}
-
-
-def _no_longer_belongs(table: str, row: Row, new: Definition | None) -> bool:
-    """Return whether a channel's newer definition changes its type or leaves all clusters."""
-    if new is None or new.implied or is_newer(row, alteration_time(new.attributes, "ALT")):
-        return False
-    if new.subtype not in _CHANNELS[table]:
-        return bool(new.subtype)
-    unsaid = None if new.shown else ""
-    return c.CLUSTER in row and all(
-        new.attributes.get(x, unsaid) == "" for x in ("CLUSTER", "CLUSNL")
-    )
-
-
-def is_newer(old: Mapping[str, Any], timestamp: str) -> bool:
-    """Return whether a row was altered after a timestamp. False if either time is unknown."""
-    return bool(timestamp) and (old.get(c.ALTERED) or "") > timestamp
-
-
-def fill_memberships(rows: Mapping[Key, Row], states: Sequence[FileState]) -> None:
-    """Fill in QMTYPE and SUSPEND on a queue manager's CLUSRCVRs that only DISPLAY shows."""
-    displayed = [
-        row
-        for key, row in rows.items()
-        if key[0] == CLUSTER_CHANNELS.name
-        and is_self_display(row)
-        and (key[0], DEFAULT_OBSERVER, *key[2:]) not in rows
-    ]
-    if not displayed:
-        return
-    around, _ = build_context(reconcile_files(states))
-    for row in displayed:
-        if row[c.QMTYPE] is None and around.repositories is not None:
-            is_full = row[c.CLUSTER] in around.repositories
-            row[c.QMTYPE] = (QmType.REPOS if is_full else QmType.NORMAL).value
-        if row[c.SUSPENDED] is None:
-            row[c.SUSPENDED] = around.suspended.get(row[c.CLUSTER])
-
-
-def new_repository_keys(rows: Mapping[Key, Row], earlier: Tables, qmgr: str) -> set[Key]:
-    """Return the keys of a queue manager's cached objects in clusters where it became a repository.
-
-    They are then merged as if just ingested, so that the order of files does not matter. This is
-    not done for a later change (`--base`), where old output must not override newer definitions.
-    """
-    before = _repository_clusters(earlier.get(CLUSTER_CHANNELS.name, ()), qmgr)
-    channels = [row for key, row in rows.items() if key[0] == CLUSTER_CHANNELS.name]
-    added = _repository_clusters(channels, qmgr) - before
-    return {
-        key
-        for key, row in rows.items()
-        if key[0] in CLUSTER_OBJECT_TABLES and key[1] == qmgr != key[2] and row[c.CLUSTER] in added
-    }
-
-
-def _repository_clusters(channels: Sequence[Row], qmgr: str) -> set[str]:
-    """Return the clusters of which a queue manager is a full repository, by its channels' rows."""
-    return {cluster for name, cluster in full_repositories(channels) if name == qmgr}
-
-
-_LISTS: Final = ("CLUSNL", "REPOSNL")
-_SHARED: Final = ("CLUSTER", "REPOS", *_LISTS)
-
-
-def reject_unlinked_namelists(base: FileState, states: Sequence[FileState]) -> Iterator[Reject]:
-    """Reject the namelists that files define while objects in the snapshot may depend on them.
-
-    Snapshots of earlier releases do not store which objects use a namelist, so such a definition
-    could move nothing. `base` has the queue manager's earlier definitions.
-    """
-    redefined = {key for state in states for key, x in state.objects.items() if not x.implied}
-    # A script's ALTER QMGR is never whole, but any REPOSNL in it was stored.
-    is_current = any(
-        INCOMPLETE not in x.attributes for x in base.objects.values() if x.kind == "channel"
-    )
-    unknown = (
-        x
-        for key, x in base.objects.items()
-        if key not in redefined
-        and INCOMPLETE in x.attributes
-        and not (x.kind == "qmgr" and is_current)
-        and not any(PREFIX + name in x.attributes for name in _LISTS)
-    )
-    clusters = [set(_object_clusters(x, base)) for x in unknown]
-    used = {name for kind, name in base.objects if kind == "namelist"}
-    used |= {x for state in states for x in _namelists_in_file(state)}
-    used |= {x for state in states for script in state.open for x in _namelists_in_command(script)}
-    for state in states:
-        for namelist in state.objects.values():
-            names = _namelist_members(namelist)
-            if names and namelist.name not in used and any(x and x != names for x in clusters):
-                reason = (
-                    f"the snapshot has no namelists, so changing {namelist.name} has no effect. "
-                    f"Set CLUSNL({namelist.name}) or REPOSNL({namelist.name}) again on each "
-                    "object that uses it."
-                )
-                yield Reject(state.source, namelist.line, f"NAMELIST({namelist.name})", reason)
-
-
-def _namelist_members(definition: Definition) -> set[str]:
-    """Return the names in a namelist that is defined, not only displayed; else nothing."""
-    if definition.kind != "namelist" or definition.shown:
-        return set()
-    return set(unquote_list(definition.attributes.get("NAMES", ""))) - {""}
-
-
-def _object_clusters(definition: Definition, base: FileState) -> list[str]:
-    """Return the clusters that an object names, directly or through a namelist in `base`."""
-    clusters: list[str] = []
-    for keyword in _SHARED:
-        value = definition.attributes.get(keyword, "")
-        namelist = base.objects.get(("namelist", value)) if keyword in _LISTS else None
-        clusters += (
-            unquote_list(namelist.attributes["NAMES"]) if namelist else [value] if value else []
-        )
-    return clusters
-
-
-def _namelists_in_file(state: FileState) -> Iterator[str]:
-    """Yield the namelists that a file's definitions, SUSPEND and RESUME commands refer to."""
-    for definition in state.objects.values():
-        yield from (definition.attributes[x] for x in _LISTS if x in definition.attributes)
-    yield from (name for keyword, name in state.suspensions if keyword in _LISTS)
-
-
-def _namelists_in_command(script: ScriptCommand) -> Iterator[str]:
-    """Yield the namelists that one command refers to; none if it cannot be parsed."""
-    try:
-        attributes = parse_command(script.text, lenient=True).attributes
-    except StatementError:
-        return
-    yield from (attributes[x] for x in _LISTS if x in attributes)
-
-
-_EARLIER: Final = "\0earlier"
+_FROM_SNAPSHOT: Final = "\0earlier"
 """The source of definitions that are rebuilt from the snapshot. No file can have this name."""
 
-_IDENTITY: Final = frozenset({c.QMID, c.QSGNAME, c.UNIFORM_CLUSTER})
-_KINDS: Final = {table: x.kind for table, x in OBJECT_TABLES.items()}
+_READ_ONLY_NAMES: Final = frozenset({c.QMID, c.QSGNAME, c.UNIFORM_CLUSTER})
+_KINDS: Final = {table: objects.kind for table, objects in OBJECT_TABLES.items()}
+_INSTANCE_TABLES: Final = ("application_status", "message_channel_status")
+"""Tables in which the last key column distinguishes the instances of an application or channel."""
 UNCOUNTED: Final = ("captures", DEFINITIONS_TABLE)
 """Tables that only add detail to other rows, and that summaries leave out."""
+
+_Locations = Mapping[tuple[str, ...], str]
+"""An object's kind and name -> the `file:line` of the command that changes it."""
 
 
 @dataclass(slots=True)
@@ -319,11 +102,11 @@ class UpdatedRows:
         stated_keys: the keys of the rows that the files state, wholly or in part.
     """
 
-    rows: dict[Key, Row]
+    rows: dict[RowKey, Row]
     given: dict[str, int] = field(default_factory=dict)
     rejects: list[Reject] = field(default_factory=list)
     used: bool = False
-    stated_keys: set[Key] = field(default_factory=set)
+    stated_keys: set[RowKey] = field(default_factory=set)
 
     def count(self, table: str) -> None:
         """Add one to the number of rows that the input files supplied for a table."""
@@ -347,21 +130,30 @@ class Neighbours:
     @classmethod
     def of(cls, base: Mapping[str, pa.Table], states: Iterable[FileState]) -> "Neighbours":
         """Collect all CLUSRCVRs and cluster topics from a snapshot and the new input files."""
-        found = cls()
-        for row in base["topics"].to_pylist() if "topics" in base else ():
-            if row[c.CLUSTER] and row[c.TOPICSTR] is not None:
-                found.topics[row[c.CLUSTER], row[c.TOPIC]] = row[c.TOPICSTR]
-        if "cluster_channels" in base:
-            defined = base["cluster_channels"].filter(pc.field(c.OBSERVER) == DEFAULT_OBSERVER)
-            for row in defined.select([c.CHANNEL, c.QMGR, c.CONNAME]).to_pylist():
-                found.receivers.setdefault(row[c.CHANNEL], {})[row[c.QMGR]] = row[c.CONNAME] or ""
+        neighbours = cls()
+        neighbours._add_snapshot(base)
         for state in states:
-            found.topics.update(cluster_topics(state))
-            for receiver in (x for x in state.objects.values() if x.subtype == "CLUSRCVR"):
-                found.receivers.setdefault(receiver.name, {})[state.qmgr] = receiver.attributes.get(
-                    "CONNAME"
-                ) or found.receivers.get(receiver.name, {}).get(state.qmgr, "")
-        return found
+            neighbours._add_file(state)
+        return neighbours
+
+    def _add_snapshot(self, tables: Mapping[str, pa.Table]) -> None:
+        if "topics" in tables:
+            for row in tables["topics"].to_pylist():
+                if row[c.CLUSTER] and row[c.TOPICSTR] is not None:
+                    self.topics[row[c.CLUSTER], row[c.TOPIC]] = row[c.TOPICSTR]
+        if "cluster_channels" in tables:
+            defined = tables["cluster_channels"].filter(pc.field(c.OBSERVER) == DEFAULT_OBSERVER)
+            for row in defined.select([c.CHANNEL, c.QMGR, c.CONNAME]).to_pylist():
+                connames = self.receivers.setdefault(row[c.CHANNEL], {})
+                connames[row[c.QMGR]] = row[c.CONNAME] or ""
+
+    def _add_file(self, state: FileState) -> None:
+        self.topics.update(cluster_topics(state))
+        for channel in state.objects.values():
+            if channel.subtype == "CLUSRCVR":
+                connames = self.receivers.setdefault(channel.name, {})
+                earlier_conname = connames.get(state.qmgr, "")
+                connames[state.qmgr] = channel.attributes.get("CONNAME") or earlier_conname
 
 
 def apply_qmgr_files(
@@ -373,50 +165,72 @@ def apply_qmgr_files(
     merging: bool,
 ) -> UpdatedRows:
     """Apply a queue manager's parsed MQSC and DISPLAY files to its `earlier` snapshot rows."""
-    earlier = {
-        t: [as_displayed(t, row) if is_self_display(row) else row for row in rows]
-        for t, rows in earlier.items()
-    }
-    updated = UpdatedRows({row_key(t, row): {**row} for t, rows in earlier.items() for row in rows})
+    earlier = _without_filled_values(earlier)
+    copies = {row_key(table, row): dict(row) for table, rows in earlier.items() for row in rows}
+    updated = UpdatedRows(copies)
     base = _earlier_definitions(earlier, qmgr)
-    states = [with_repository_names(x, neighbours.receivers) for x in states]
     base.cluster_topics.update(neighbours.topics)
-    fresh, after, rejects = _run_files_on_base(base, states)
-    _apply_commands(updated, _base_rows(base), after, _command_locations(states))
+    states = [with_repository_names(state, neighbours.receivers) for state in states]
+
+    # First the commands that change what the snapshot has, such as ALTER and DELETE.
+    run = _run_files_on_base(base, states)
+    _apply_commands(updated, _base_rows(base), run.existing_rows, _command_locations(states))
+    rejects = run.rejects
     if not merging:
-        displayed = restore_definitions(self_display_as_definitions(earlier, qmgr), qmgr, _EARLIER)
+        displayed = restore_definitions(
+            self_display_as_definitions(earlier, qmgr), qmgr, _FROM_SNAPSHOT
+        )
         rejects = _apply_commands_to_display(updated, displayed, states, rejects)
     rejects += reject_unlinked_namelists(base, states)
-    merged, conflicts = merge_rows_by_key(_with_remote_qmgrs(fresh, updated, neighbours.receivers))
-    updated.rejects += [*rejects, *conflicts]
+
+    # Then the rows that the files define or display, after dropping those that they replace.
+    new_rows = _with_remote_qmgrs(run.new_rows, updated, neighbours.receivers)
+    merged, conflicts = merge_rows_by_key(new_rows)
     updated.used |= drop_redefined_channels(updated.rows, states, merging=merging)
     move_between_clusters(updated.rows, qmgr, merged, merging=merging)
     _drop_replaced_status(updated, qmgr, merged)
     if not merging:
         _drop_unlisted_status(updated, merged)
     _apply_rows(updated, qmgr, merged, merging=merging)
-    record_definitions(updated.rows, (*after.values(), *fresh))
+
+    # Last, whatever follows from all rows together.
+    record_definitions(updated.rows, (*run.existing_rows.values(), *run.new_rows))
     fill_memberships(updated.rows, states)
     if note_completeness(updated.rows, states, earlier, merging=merging):
         updated.count("queue_managers")
     if merging:
         updated.stated_keys |= new_repository_keys(updated.rows, earlier, qmgr)
-    refused = {(x.file, x.line) for x in rejects}
-    updated.used = updated.used or any(
-        state.suspensions
-        or state.rules
-        or any((state.source, x.line) not in refused for x in state.open)
-        for state in states
-    )
-    existing = {(_KINDS[key[0]], _object_name(key)) for key in updated.rows if key[0] in _KINDS}
-    updated.rejects = [_with_consequence(x, existing) for x in updated.rejects]
+    updated.used = updated.used or _has_accepted_command(states, rejects)
+    existing = {
+        (_KINDS[key.table], _object_name(key)) for key in updated.rows if key.table in _KINDS
+    }
+    updated.rejects = [_with_consequence(reject, existing) for reject in (*rejects, *conflicts)]
     return updated
+
+
+def _without_filled_values(tables: Tables) -> Tables:
+    """Reduce a queue manager's display of its own objects to what DISPLAY showed."""
+    return {
+        table: [as_displayed(table, row) if is_self_display(row) else row for row in rows]
+        for table, rows in tables.items()
+    }
+
+
+def _has_accepted_command(states: Sequence[FileState], rejects: Sequence[Reject]) -> bool:
+    """Return whether the files have a usable command of a kind that need not give a row."""
+    rejected = {(reject.file, reject.line) for reject in rejects}
+    for state in states:
+        if state.suspensions or state.rules:
+            return True
+        if any((state.source, command.line) not in rejected for command in state.open):
+            return True
+    return False
 
 
 def _earlier_definitions(earlier: Tables, qmgr: str) -> FileState:
     """Rebuild a queue manager's definitions from its rows, without its listeners' status."""
     listeners = as_defined(earlier.get("listeners", ()), earlier.get(DEFINITIONS_TABLE, ()))
-    return restore_definitions({**earlier, "listeners": listeners}, qmgr, _EARLIER)
+    return restore_definitions({**earlier, "listeners": listeners}, qmgr, _FROM_SNAPSHOT)
 
 
 def _apply_rows(
@@ -427,14 +241,15 @@ def _apply_rows(
     In a change to an existing snapshot, definitions also override earlier DISPLAY output.
     """
     # Definitions go first, because DISPLAY output in the same files is at least as new.
-    for row in sorted(rows, key=lambda x: is_displayed(x.values)):
+    for row in sorted(rows, key=lambda row: is_displayed(row.values)):
         updated.count(row.table)
-        for key, targeted in _target_keys(updated, row):
-            stated = _apply_row(updated, row, key, targeted)
-            if not (
-                merging or is_newer(updated.rows.get(self_display_key(key, qmgr), {}), row.stamp)
-            ):
-                supersede_display(updated.rows, key, stated, self_display_key(key, qmgr))
+        for key, values in _target_keys(updated, row):
+            stated = _apply_row(updated, row, key, values)
+            if merging:
+                continue
+            display_key = self_display_key(key, qmgr)
+            if display_key and not is_newer(updated.rows.get(display_key, {}), row.stamp):
+                supersede_display(updated.rows, key, stated, display_key)
 
 
 def _drop_replaced_status(updated: UpdatedRows, qmgr: str, rows: Sequence[SourcedRow]) -> None:
@@ -443,41 +258,48 @@ def _drop_replaced_status(updated: UpdatedRows, qmgr: str, rows: Sequence[Source
     These are notes of a refused DISPLAY, and application and channel instances.
     """
     for table in {row.table for row in rows if row.partial}:
-        if updated.rows.get(("views", qmgr, table), {}).get(c.WHOLE) is False:
-            del updated.rows["views", qmgr, table]
+        view_key = make_key("views", qmgr, table)
+        was_refused = updated.rows.get(view_key, {}).get(c.WHOLE) is False
+        if was_refused:
+            del updated.rows[view_key]
+
     # Instances come and go, so those of an application or a channel are replaced together.
-    tables = ("application_status", "message_channel_status")
-    displayed = {row_key(x.table, x.values) for x in rows if x.table in tables}
-    types = {key[:-1] for key in displayed}
-    for key in [x for x in updated.rows if x[:-1] in types and x not in displayed]:
-        del updated.rows[key]
+    instances = {row_key(row.table, row.values) for row in rows if row.table in _INSTANCE_TABLES}
+    applications_and_channels = {key[:-1] for key in instances}
+    for key in list(updated.rows):
+        if key[:-1] in applications_and_channels and key not in instances:
+            del updated.rows[key]
 
 
 def _drop_unlisted_status(updated: UpdatedRows, rows: Sequence[SourcedRow]) -> None:
     """Drop the earlier status of whatever a later, complete DISPLAY no longer lists."""
-    complete = {x.values[c.SUBJECT] for x in rows if x.table == "captures" and x.values[c.WHOLE]}
+    captures = [row.values for row in rows if row.table == "captures"]
+    complete = {capture[c.SUBJECT] for capture in captures if capture[c.WHOLE]}
     if not complete:
         return
-    listed = {row_key(x.table, x.values) for x in rows}
-    for key, row in [*updated.rows.items()]:
-        if key[0].endswith("channel_status") and "CHSTATUS" in complete and key not in listed:
+    listed = {row_key(row.table, row.values) for row in rows}
+    for key, stored in list(updated.rows.items()):
+        if key.table.endswith("channel_status") and "CHSTATUS" in complete and key not in listed:
             # DISPLAY CHSTATUS never lists inactive channels; those rows are from CLUSQMGR.
-            if row[c.STATUS] != DEFAULT_STATUS:
+            if stored[c.STATUS] != DEFAULT_STATUS:
                 del updated.rows[key]
                 updated.used = True
-        elif key[0] == "listeners" and "LSSTATUS" in complete:
-            row[c.STATUS] = None
-        elif key[0] == "queue_managers" and "CLUSQMGR" in complete:
-            row[c.OTHER_QMIDS] = None
+        elif key.table == "listeners" and "LSSTATUS" in complete:
+            stored[c.STATUS] = None
+        elif key.table == "queue_managers" and "CLUSQMGR" in complete:
+            stored[c.OTHER_QMIDS] = None
 
 
 def _with_consequence(reject: Reject, existing: AbstractSet[tuple[str, str]]) -> Reject:
     """Add to a rejected DEFINE's reason whether the object keeps its definition or is missing."""
-    about = _rejected_object(reject)
-    if about is None or about[0] not in _KINDS.values() or reject.reason.endswith(IN_PART):
+    rejected = _rejected_object(reject)
+    if rejected is None or reject.reason.endswith(IN_PART):
         return reject
-    means = "keeps its previous definition" if about in existing else "was not created"
-    return replace(reject, reason=f"{reject.reason}; {about[0]} {about[1]} {means}")
+    kind, name = rejected
+    if kind not in _KINDS.values():
+        return reject
+    consequence = "keeps its previous definition" if rejected in existing else "was not created"
+    return replace(reject, reason=f"{reject.reason}; {kind} {name} {consequence}")
 
 
 def _rejected_object(reject: Reject) -> tuple[str, str] | None:
@@ -485,32 +307,48 @@ def _rejected_object(reject: Reject) -> tuple[str, str] | None:
     return defined_name(reject.text) or defined_name(f"DEFINE {reject.text}")
 
 
-def _object_name(key: Key) -> str:
-    """Extract the MQ object's name from a (table, *key columns) tuple."""
-    return str(key[1 + KEYS[key[0]].index(OBJECT_TABLES[key[0]].name)])
+def _object_name(key: RowKey) -> str:
+    """Return the name of the MQ object that a row is about."""
+    position = KEYS[key.table].index(OBJECT_TABLES[key.table].name)
+    return str(key[1 + position])  # The table's name precedes the key columns.
 
 
-def _run_files_on_base(
-    base: FileState, states: Sequence[FileState]
-) -> tuple[list[SourcedRow], dict[Key, SourcedRow], list[Reject]]:
-    """Apply MQSC files to existing definitions; return (new rows, existing rows, rejects)."""
+class _CommandRun(NamedTuple):
+    """The result of running files' commands on existing definitions.
+
+    Attributes:
+        new_rows: what the files define or display.
+        existing_rows: the existing definitions, after the commands.
+    """
+
+    new_rows: list[SourcedRow]
+    existing_rows: dict[RowKey, SourcedRow]
+    rejects: list[Reject]
+
+
+def _run_files_on_base(base: FileState, states: Sequence[FileState]) -> _CommandRun:
+    """Run the commands in MQSC files on a queue manager's existing definitions."""
     rows, rejects = assemble_rows([base, *states])
-    fresh = [row for row in rows if row.file != _EARLIER]
-    after = {row_key(x.table, x.values): x for x in rows if x.file == _EARLIER}
-    return fresh, after, [x for x in rejects if x.file != _EARLIER]
+    return _CommandRun(
+        new_rows=[row for row in rows if row.file != _FROM_SNAPSHOT],
+        existing_rows={
+            row_key(row.table, row.values): row for row in rows if row.file == _FROM_SNAPSHOT
+        },
+        rejects=[reject for reject in rejects if reject.file != _FROM_SNAPSHOT],
+    )
 
 
-def _base_rows(base: FileState) -> dict[Key, SourcedRow]:
+def _base_rows(base: FileState) -> dict[RowKey, SourcedRow]:
     """Convert a queue manager's existing definitions into table rows by key."""
     rows, _ = assemble_rows([base])
     return {row_key(row.table, row.values): row for row in rows}
 
 
-def _command_locations(states: Sequence[FileState]) -> dict[tuple[str, str], str]:
+def _command_locations(states: Sequence[FileState]) -> _Locations:
     """Map each (kind, name) that MQSC files change but do not define to its `file:line`."""
-    locations: dict[tuple[str, str], str] = {}
+    locations: dict[tuple[str, ...], str] = {}
     for state in states:
-        for (_, name), (_, line) in state.suspensions.items():
+        for (_keyword, name), (_is_suspended, line) in state.suspensions.items():
             locations["cluster", name] = f"{state.source}:{line}"
         for script in state.open:
             try:
@@ -523,26 +361,34 @@ def _command_locations(states: Sequence[FileState]) -> dict[tuple[str, str], str
 
 def _apply_commands(
     updated: UpdatedRows,
-    before: Mapping[Key, SourcedRow],
-    after: Mapping[Key, SourcedRow],
-    locations: Mapping[tuple[str, str], str],
+    before: Mapping[RowKey, SourcedRow],
+    after: Mapping[RowKey, SourcedRow],
+    locations: _Locations,
 ) -> None:
     """Apply the effects of MQSC commands, such as ALTER and DELETE, to snapshot rows in place."""
-    earlier = {key[:4]: updated.rows[key] for key in before if key in updated.rows}
+    in_any_cluster = {
+        key.without_cluster: updated.rows[key] for key in before if key in updated.rows
+    }
     for key in before.keys() - after.keys():
         updated.rows.pop(key, None)
         updated.used = True
     for key, row in after.items():
-        new = _changed_values(before.get(key), row)
-        if not new:
+        changed = _changed_values(before.get(key), row)
+        if not changed:
             continue
         existing = updated.rows.get(key, {})
         source = _command_location(row, key, locations) or existing.get(c.SOURCE)
-        # A change of CLUSTER gives the object a new row, but a cached value is still not its own.
-        old = existing or earlier.get(key[:4], {})
-        cached = {name for name in cached_columns(old) if new.get(name, old[name]) == old[name]}
-        source = source and with_cached_columns(source, cached)
-        updated.rows[key] = {**(existing or row.values), **new, c.SOURCE: source, c.ALTERED: None}
+        if source:
+            # A change of CLUSTER gives the object a new row, but a cached value stays marked.
+            old = existing or in_any_cluster.get(key.without_cluster, {})
+            still_cached = {
+                column
+                for column in cached_columns(old)
+                if column not in changed or changed[column] == old[column]
+            }
+            source = with_cached_columns(source, still_cached)
+        values = existing or row.values
+        updated.rows[key] = {**values, **changed, c.SOURCE: source, c.ALTERED: None}
         updated.stated_keys.add(key)
         updated.count(row.table)
 
@@ -561,80 +407,103 @@ def _apply_commands_to_display(
         display has too few attributes to copy from.
     """
     if not base.objects:
-        return [*rejects]
-    _, after, refused = _run_files_on_base(base, states)
+        return list(rejects)
+    run = _run_files_on_base(base, states)
     before = _base_rows(base)
-    for key in before.keys() - after.keys():
-        updated.rows.pop(self_display_key(key, base.qmgr), None)
+    for key in before.keys() - run.existing_rows.keys():
+        if deleted_key := self_display_key(key, base.qmgr):
+            updated.rows.pop(deleted_key, None)
+
     locations = _command_locations(states)
-    for key, row in after.items():
-        new, display_key = _changed_values(before.get(key), row), self_display_key(key, base.qmgr)
-        supersede_display(updated.rows, key, new, display_key)
-        if new and display_key and key not in updated.rows:
+    for key, row in run.existing_rows.items():
+        display_key = self_display_key(key, base.qmgr)
+        if display_key is None:
+            continue
+        changed = _changed_values(before.get(key), row)
+        supersede_display(updated.rows, key, changed, display_key)
+        if changed and key not in updated.rows:
             # The object has no definition, so its displayed row must record the change.
-            existing = updated.rows.get(display_key, {**new, c.OBSERVER: base.qmgr})
+            existing = updated.rows.get(display_key, {**changed, c.OBSERVER: base.qmgr})
             source = _command_location(row, key, locations) or existing.get(c.SOURCE)
             updated.rows[display_key] = {**existing, c.SOURCE: source, c.ALTERED: None}
             updated.count(row.table)
-    still = {(x.file, x.line) for x in refused}
-    return [x for x in rejects if (x.file, x.line) in still or _rejected_object(x)]
+
+    rejected_again = {(reject.file, reject.line) for reject in run.rejects}
+    return [
+        reject
+        for reject in rejects
+        if (reject.file, reject.line) in rejected_again or _rejected_object(reject)
+    ]
 
 
 def _changed_values(before: SourcedRow | None, after: SourcedRow) -> Row:
     """Return the columns of `after` that differ from `before`; all if there was no row."""
     old = {} if before is None else before.values
-    return {x: value for x, value in after.values.items() if x not in old or old[x] != value}
+    return {
+        column: value
+        for column, value in after.values.items()
+        if column not in old or old[column] != value
+    }
 
 
-def _command_location(
-    row: SourcedRow, key: Key, locations: Mapping[tuple[str, str], str]
-) -> str | None:
+def _command_location(row: SourcedRow, key: RowKey, locations: _Locations) -> str | None:
     """Return the `file:line` of the command that changed a row, or None."""
     if row.table not in _KINDS:
-        return locations.get(key[2:])
-    kind, name = _KINDS[row.table], _object_name(key)
-    return locations.get((kind, name)) or locations.get(("cluster", str(row.values.get(c.CLUSTER))))
+        return locations.get(key[2:])  # A key of `definitions` ends with the kind and name.
+    of_object = locations.get((_KINDS[row.table], _object_name(key)))
+    # SUSPEND and RESUME name the cluster, and change its channels.
+    return of_object or locations.get(("cluster", str(row.values.get(c.CLUSTER))))
 
 
 def _with_remote_qmgrs(
-    fresh: Sequence[SourcedRow], updated: UpdatedRows, owners: Mapping[str, Iterable[str]]
+    rows: Sequence[SourcedRow], updated: UpdatedRows, receiver_owners: Mapping[str, Iterable[str]]
 ) -> list[SourcedRow]:
     """Fill in the remote queue manager of CLUSSDR statuses that lack it, from known CLUSRCVRs."""
-    blank = {
+    channels = {
         str(row.values[c.CHANNEL])
-        for row in fresh
+        for row in rows
         if row.table == "channel_status" and not row.values[c.REMOTE_QMGR]
     }
-    if not blank:
-        return list(fresh)
-    table = "cluster_channels"
-    receivers = [x for key, x in updated.rows.items() if key[0] == table and x[c.CHANNEL] in blank]
+    if not channels:
+        return list(rows)
+    receivers = [
+        row
+        for key, row in updated.rows.items()
+        if key.table == CLUSTER_CHANNELS.name and row[c.CHANNEL] in channels
+    ]
     receivers += [
         {c.OBSERVER: DEFAULT_OBSERVER, c.CHANNEL: channel, c.QMGR: qmgr}
-        for channel in sorted(blank & owners.keys())
-        for qmgr in owners[channel]
+        for channel in sorted(channels & receiver_owners.keys())
+        for qmgr in receiver_owners[channel]
     ]
-    helpers = [SourcedRow(table, dict(values), _EARLIER, 0) for values in receivers]
-    return list(fill_remote_qmgrs([*fresh, *helpers]))[: len(fresh)]
+    # `fill_remote_qmgrs` looks for receivers among its rows, so add them and cut them off again.
+    receiver_rows = [
+        SourcedRow(CLUSTER_CHANNELS.name, dict(values), _FROM_SNAPSHOT, 0) for values in receivers
+    ]
+    filled = list(fill_remote_qmgrs([*rows, *receiver_rows]))
+    return filled[: len(rows)]
 
 
-def _target_keys(updated: UpdatedRows, row: SourcedRow) -> list[tuple[Key, Row]]:
+def _target_keys(updated: UpdatedRows, row: SourcedRow) -> list[tuple[RowKey, Row]]:
     """Return the keys of the snapshot rows that an ingested row updates, each with its values.
 
     A row that omits its cluster applies to the object in all of its clusters.
     """
     key = row_key(row.table, row.values)
     if row.values.get(c.CLUSTER) == "" and not row.knows(c.CLUSTER):
-        keys = [x for x in updated.rows if x[:-1] == key[:-1]]
-        if keys:
-            return [(x, {**row.values, c.CLUSTER: x[-1]}) for x in keys]
+        object_key = key.without_cluster
+        # The cluster is the key's last part. Slicing is faster than `without_cluster`.
+        targets = [stored for stored in updated.rows if stored[:-1] == object_key]
+        if targets:
+            return [(target, {**row.values, c.CLUSTER: target.cluster}) for target in targets]
     if row.values.get(c.CHLTYPE) == "CLUSSDR" and row.values[c.REMOTE_QMGR]:
         # This replaces the row in which the remote queue manager was unknown.
-        updated.rows.pop((*key[:-1], ""), None)
+        unknown_partner = row_key(row.table, {**row.values, c.REMOTE_QMGR: ""})
+        updated.rows.pop(unknown_partner, None)
     return [(key, row.values)]
 
 
-def _apply_row(updated: UpdatedRows, row: SourcedRow, key: Key, values: Row) -> Row:
+def _apply_row(updated: UpdatedRows, row: SourcedRow, key: RowKey, values: Row) -> Row:
     """Store or merge an ingested row, unless the old one is newer; return the values it set."""
     old = updated.rows.get(key)
     if old is not None:
@@ -646,7 +515,9 @@ def _apply_row(updated: UpdatedRows, row: SourcedRow, key: Key, values: Row) -> 
     if row.table == DEFINITIONS_TABLE and old and row.partial:
         values = overlay_definition_rows(old, values)
     columns = _stated_columns(row, values)
-    stated = values if columns is None else {x: values[x] for x in values if x in columns}
+    stated = values
+    if columns is not None:
+        stated = {column: value for column, value in values.items() if column in columns}
     location = _new_source(row, values)
     if old is None:
         updated.rows[key] = {
@@ -655,12 +526,14 @@ def _apply_row(updated: UpdatedRows, row: SourcedRow, key: Key, values: Row) -> 
             c.ALTERED: row.stamp or None,
         }
         return stated
+
+    # A row that states all columns replaces the old one. Any other is laid over it.
     retained = {} if columns is None else old
     altered = row.stamp or retained.get(c.ALTERED)
-    mark = filter_mark(old)
-    source = (_unchanged_source(old, stated) or location).removesuffix(mark) + min(
-        mark, row.filtered
-    )
+    source = _unchanged_source(old, stated) or location
+    # Of two filter marks, the alphabetically first leaves out less, and so describes both displays.
+    old_mark = filter_mark(old)
+    source = source.removesuffix(old_mark) + min(old_mark, row.filtered)
     source = with_cached_columns(source, cached_columns(retained) - stated.keys())
     updated.rows[key] = {**retained, **stated, c.SOURCE: source, c.ALTERED: altered}
     return stated
@@ -668,16 +541,19 @@ def _apply_row(updated: UpdatedRows, row: SourcedRow, key: Key, values: Row) -> 
 
 def _new_source(row: SourcedRow, values: Row) -> str:
     """Return an ingested row's `file:line`, with a suffix if its object's cluster is unknown."""
-    is_placed = row.knows(c.CLUSTER) or values.get(c.CLUSTER) != ""
-    return f"{row.file}:{row.line}" + ("" if is_placed else NOT_PLACED)
+    location = f"{row.file}:{row.line}"
+    is_cluster_known = row.knows(c.CLUSTER) or values.get(c.CLUSTER) != ""
+    return location if is_cluster_known else location + NOT_PLACED
 
 
 def _unchanged_source(old: Row, stated: Row) -> str | None:
     """Return a row's existing `file:line` if newly ingested values add nothing; else None."""
-    same = all(old.get(column) == value for column, value in stated.items())
     source: str | None = old.get(c.SOURCE)
-    is_open = c.CLUSTER in stated and (source or "").endswith(NOT_PLACED)
-    return source if same and not is_from_repository(source) and not is_open else None
+    changes_values = any(old.get(column) != value for column, value in stated.items())
+    reveals_cluster = c.CLUSTER in stated and (source or "").endswith(NOT_PLACED)
+    if changes_values or reveals_cluster or is_from_repository(source):
+        return None
+    return source
 
 
 def _stated_columns(row: SourcedRow, values: Row) -> frozenset[str] | None:
@@ -689,4 +565,7 @@ def _stated_columns(row: SourcedRow, values: Row) -> frozenset[str] | None:
     if row.table != "queue_managers":
         return row.known()
     stated = frozenset(column for column, value in values.items() if value is not None)
-    return stated | (values.keys() - _IDENTITY) if row.known() is None else stated
+    is_dump = row.known() is None
+    if is_dump:
+        return stated | (values.keys() - _READ_ONLY_NAMES)
+    return stated

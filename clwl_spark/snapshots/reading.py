@@ -22,6 +22,7 @@ from clwl_spark.mq.read.records import FileState, PassedOver, Reject
 from clwl_spark.mq.read.texts import FileReading
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.comparison import CONTENT, effective_values
+from clwl_spark.snapshots.completeness import Inventories
 from clwl_spark.snapshots.default_view import (
     CLUSTER_OBJECT_TABLES,
     OUTSIDE_FILTER,
@@ -35,19 +36,21 @@ from clwl_spark.snapshots.group_changes import (
     with_refreshed_copies,
 )
 from clwl_spark.snapshots.input_files import Sources, find_sources, list_skipped, read_with_notes
-from clwl_spark.snapshots.qmgr_rows import TABLES_WITH_VIEWS, Inventories, Key, row_key, row_owners
-from clwl_spark.snapshots.qmgr_update import UNCOUNTED, Neighbours, apply_qmgr_files
-from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.qmgr_rows import TABLES_WITH_VIEWS, RowKey, row_key, row_owners
+from clwl_spark.snapshots.qmgr_update import UNCOUNTED, Neighbours, UpdatedRows, apply_qmgr_files
+from clwl_spark.snapshots.table_source import TableSource, column_tuples
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.tables import ADMINISTRATION, CAPTURES, DEFINITIONS, INGEST_REJECTS, TABLES
 from clwl_spark.tables import columns as c
 
 Tables = Mapping[str, pa.Table]
 
-ON_DEMAND: Final = frozenset(x.name for x in ADMINISTRATION)
+ON_DEMAND: Final = frozenset(table.name for table in ADMINISTRATION)
 """Tables that are created and reported only once a file gives them a row."""
-_COUNTED: Final = [x for x in CONTENT if x not in UNCOUNTED]
-_BATCH: Final = 20
+_COUNTED: Final = [table for table in CONTENT if table not in UNCOUNTED]
+_LINE_AND_NOTES: Final = re.compile(r":\d+(?:, .*)?$")
+"""What follows the file's name in a row's source."""
+_QMGRS_PER_BATCH: Final = 20
 """Queue managers whose rows are Python objects at the same time."""
 
 
@@ -110,59 +113,44 @@ def read_snapshot(
         IngestError: a file cannot be read, or its queue manager is unknown.
     """
     readings, notes = _parse_input(files, on_progress)
+    states = [state for reading in readings for state in reading.states]
     merging = merging or base is None
-    stored = {x: _in_snapshot(x, (base or {}).get(x), snapshot_id) for x in CONTENT}
-    states: dict[str, list[FileState]] = defaultdict(list)
-    parsed = [y for x in readings for y in x.states]
-    earlier = stored if merging else with_refreshed_copies(stored, parsed)
-    for state in parsed if merging else for_all_members(parsed, earlier):
-        states[state.qmgr].append(state)
-    neighbours = Neighbours.of(earlier, parsed)
-    names = [*states]
-    batches = (names[at : at + _BATCH] for at in range(0, len(names), _BATCH))
-    owners = {name: row_owners(rows) for name, rows in earlier.items()}
+    stored = {table: _in_snapshot(table, (base or {}).get(table), snapshot_id) for table in CONTENT}
+    earlier = stored if merging else with_refreshed_copies(stored, states)
 
-    def rows_of(qmgrs: Collection[str], *, wanted: bool = True) -> Tables:
-        """Select the earlier rows that belong to these queue managers, or else to all others."""
-        among = pa.array(qmgrs, pa.string())
-        return {
-            x: y.filter(pc.equal(pc.is_in(owners[x], among), wanted)) for x, y in earlier.items()
-        }
-
-    parts = [
-        _update_batch({x: states[x] for x in batch}, rows_of(batch), neighbours, merging=merging)
-        for batch in batches
-    ]
-    tables = {
-        name: pa.concat_tables(
-            [rows, *(_in_snapshot(name, x.tables.get(name), snapshot_id) for x in parts)]
-        )
-        for name, rows in rows_of(names, wanted=False).items()
-    }
+    tables, effects = _apply_files(states, earlier, snapshot_id, merging=merging)
     tables[CAPTURES.name] = captures_with_deleted_copies(earlier, tables)
-    merge = _merge_views(tables, earlier, {y for x in parts for y in x.stated}, merging=merging)
-    given = {qmgr: counts for x in parts for qmgr, counts in x.given.items()}
-    rejects = [*(y for x in readings for y in x.rejects), *(y for x in parts for y in x.rejects)]
-    is_separable = merging and not (notes or any(x.ini for x in readings))
+    merge = _merge_views(tables, earlier, effects.stated, merging=merging)
+
+    rejects = [reject for reading in readings for reject in reading.rejects]
+    rejects += effects.rejects
+    given = sum(map(Counter, effects.given.values()), Counter[str]())
+    is_separable = merging and not notes and not any(reading.ini for reading in readings)
     return SnapshotContent(
-        tables={name: rows.combine_chunks() for name, rows in tables.items()},
-        given=reported_counts(sum(map(Counter, given.values()), Counter[str]())),
+        tables={table: rows.combine_chunks() for table, rows in tables.items()},
+        given=reported_counts(given),
         rejects=rejects,
-        used=any(x.used for x in parts),
+        used=effects.used,
         passed=list_skipped(readings),
         changes={} if base is None else count_changes(stored, tables),
-        shown={x: merge.completed[x] for x in CLUSTER_OBJECT_TABLES if merge.completed[x]},
+        shown={
+            table: merge.completed[table]
+            for table in CLUSTER_OBJECT_TABLES
+            if merge.completed[table]
+        },
         disagreements=tuple(merge.conflicts),
-        qmgrs=frozenset(names),
+        qmgrs=frozenset(effects.given),
         notes=tuple(notes),
         is_separable=is_separable,
-        repeatable=_repeatable_files(readings, given, rejects, merge) if is_separable else {},
+        repeatable=_repeatable_files(readings, effects.given, rejects, merge)
+        if is_separable
+        else {},
     )
 
 
 def reported_counts(given: Counter[str]) -> dict[str, int]:
     """Select the row counts per table that an ingest summary shows."""
-    return {x: given[x] for x in _COUNTED if given[x] or x not in ON_DEMAND}
+    return {table: given[table] for table in _COUNTED if given[table] or table not in ON_DEMAND}
 
 
 def _repeatable_files(
@@ -172,16 +160,25 @@ def _repeatable_files(
     merge: ViewMerge,
 ) -> dict[str, QmgrFiles]:
     """Return the input files, by queue manager, that a later ingest may skip if unchanged."""
-    files = defaultdict(list)
-    noisy = {x.file for x in rejects} | {x.file for x in list_skipped(readings)}
+    with_warnings = {reject.file for reject in rejects}
+    with_warnings |= {skipped.file for skipped in list_skipped(readings)}
+
     # What a view shows is merged into definitions, so neither can be skipped without the other.
-    excluded = {name for key in merge.rows if key[1] != DEFAULT_OBSERVER for name in key[1:3]}
+    excluded: set[str] = set()
+    for key in merge.rows:
+        if key.observer != DEFAULT_OBSERVER:
+            excluded.update((key.observer, key.qmgr))
+
+    files = defaultdict(list)
     for reading in readings:
+        has_several_qmgrs = len(reading.states) > 1
         for state in reading.states:
             files[state.qmgr].append(reading.source)
-            if state.open or reading.states[1:] or reading.source in noisy:
+            if state.open or has_several_qmgrs or reading.source in with_warnings:
                 excluded.add(state.qmgr)
-    return {x: QmgrFiles(names, given[x]) for x, names in files.items() if x not in excluded}
+    return {
+        qmgr: QmgrFiles(names, given[qmgr]) for qmgr, names in files.items() if qmgr not in excluded
+    }
 
 
 def _parse_input(
@@ -190,9 +187,9 @@ def _parse_input(
     """Parse input files unless they are parsed already; also return notes on what was inferred."""
     if isinstance(files, Sources):
         return read_with_notes(files, on_progress)
-    if paths := [x for x in files if not isinstance(x, FileReading)]:
+    if paths := [file for file in files if not isinstance(file, FileReading)]:
         return read_with_notes(find_sources(paths), on_progress)
-    readings = [x for x in files if isinstance(x, FileReading)]
+    readings = [file for file in files if isinstance(file, FileReading)]
     for reading in readings:
         if reading.error:
             raise IngestError(reading.error)
@@ -200,72 +197,108 @@ def _parse_input(
 
 
 @dataclass(slots=True)
-class _UpdatedBatch:
-    """The rows of a batch of queue managers after their files; see `UpdatedRows`."""
+class _Effects:
+    """What the files did, apart from the rows that they gave.
 
-    tables: Tables = field(default_factory=dict)
-    stated: set[Key] = field(default_factory=set)
+    Attributes:
+        stated: the keys of the cluster objects and captures that they state.
+        given: queue manager -> table -> how many rows they supplied or changed.
+        used: whether any part of them could be used.
+    """
+
+    stated: set[RowKey] = field(default_factory=set)
     given: dict[str, dict[str, int]] = field(default_factory=dict)
     rejects: list[Reject] = field(default_factory=list)
     used: bool = False
 
+    def add(self, qmgr: str, updated: UpdatedRows) -> None:
+        """Add the effects of one queue manager's files."""
+        tables = (*CLUSTER_OBJECT_TABLES, CAPTURES.name)
+        self.stated |= {key for key in updated.stated_keys if key.table in tables}
+        self.given[qmgr] = updated.given
+        self.rejects += updated.rejects
+        self.used |= updated.used
 
-def _update_batch(
-    states: Mapping[str, Sequence[FileState]],
-    base: Tables,
-    neighbours: Neighbours,
-    *,
-    merging: bool,
-) -> _UpdatedBatch:
-    """Apply the parsed input files of some queue managers to their snapshot rows in `base`."""
-    earlier: dict[str, dict[str, list[Row]]] = {x: defaultdict(list) for x in states}
-    for name, table in base.items():
-        old = table.drop_columns(c.SNAPSHOT_ID).to_pylist()
-        for qmgr, row in zip(row_owners(table).to_pylist(), old, strict=True):
-            earlier[qmgr][name].append(row)
-    part, rows = _UpdatedBatch(), dict[Key, Row]()
-    for qmgr, files in states.items():
-        updated = apply_qmgr_files(qmgr, files, earlier[qmgr], neighbours, merging=merging)
-        rows |= updated.rows
-        part.stated |= {
-            x for x in updated.stated_keys if x[0] in (*CLUSTER_OBJECT_TABLES, CAPTURES.name)
-        }
-        part.given[qmgr] = updated.given
-        part.rejects += updated.rejects
-        part.used |= updated.used
-    part.tables = _as_tables(rows)
-    return part
+
+def _apply_files(
+    states: Sequence[FileState], earlier: Tables, snapshot_id: str, *, merging: bool
+) -> tuple[dict[str, pa.Table], _Effects]:
+    """Apply each queue manager's parsed files to its `earlier` rows, and return the new tables."""
+    states_by_qmgr: dict[str, list[FileState]] = defaultdict(list)
+    for state in states if merging else for_all_members(states, earlier):
+        states_by_qmgr[state.qmgr].append(state)
+    qmgrs = list(states_by_qmgr)
+    neighbours = Neighbours.of(earlier, states)
+    owners = {table: row_owners(rows) for table, rows in earlier.items()}
+
+    def is_owned(table: str, by: Collection[str]) -> pa.ChunkedArray:
+        return pc.is_in(owners[table], pa.array(by, pa.string()))
+
+    # The rows of queue managers without files stay as they are.
+    chunks = {
+        table: [rows.filter(pc.invert(is_owned(table, qmgrs)))] for table, rows in earlier.items()
+    }
+    effects = _Effects()
+    for start in range(0, len(qmgrs), _QMGRS_PER_BATCH):
+        batch = qmgrs[start : start + _QMGRS_PER_BATCH]
+        old_rows = _rows_by_owner(
+            {table: rows.filter(is_owned(table, batch)) for table, rows in earlier.items()}
+        )
+        new_rows: dict[RowKey, Row] = {}
+        for qmgr in batch:
+            updated = apply_qmgr_files(
+                qmgr, states_by_qmgr[qmgr], old_rows[qmgr], neighbours, merging=merging
+            )
+            new_rows |= updated.rows
+            effects.add(qmgr, updated)
+        for table, rows in _as_tables(new_rows).items():
+            chunks[table].append(_in_snapshot(table, rows, snapshot_id))
+    return {table: pa.concat_tables(rows) for table, rows in chunks.items()}, effects
+
+
+def _rows_by_owner(tables: Tables) -> dict[str, dict[str, list[Row]]]:
+    """Convert Arrow tables to dicts without `snapshot_id`, by queue manager and then by table."""
+    by_owner: dict[str, dict[str, list[Row]]] = defaultdict(lambda: defaultdict(list))
+    for name, table in tables.items():
+        rows = table.drop_columns(c.SNAPSHOT_ID).to_pylist()
+        for qmgr, row in zip(row_owners(table).to_pylist(), rows, strict=True):
+            by_owner[qmgr][name].append(row)
+    return by_owner
 
 
 def _merge_views(
-    tables: dict[str, pa.Table], earlier: Tables, stated: set[Key], *, merging: bool
+    tables: dict[str, pa.Table], earlier: Tables, stated: set[RowKey], *, merging: bool
 ) -> ViewMerge:
     """Fill gaps in a snapshot's definitions from its DISPLAY output, and the reverse, in place."""
     inventories = Inventories(tables[CAPTURES.name], earlier, stated, merging)
     merge = ViewMerge({}, stated, merging, inventories)
-    if any(
-        pc.any(pc.not_equal(tables[x][c.OBSERVER], DEFAULT_OBSERVER)).as_py()
-        for x in TABLES_WITH_VIEWS
-    ):
-        merge.rows = {
-            row_key(x, row): row for x in TABLES_WITH_VIEWS for row in tables[x].to_pylist()
-        }
-        whole = tables[DEFINITIONS.name].filter(pc.field(c.WHOLE))
-        merge.whole = {
-            *zip(*(whole[x].to_pylist() for x in (c.QMGR, c.KIND, c.OBJECT)), strict=True)
-        }
-        merge.run()
-        tables.update(_as_tables(merge.rows))
+    if not any(_has_displayed_rows(tables[table]) for table in TABLES_WITH_VIEWS):
+        return merge
+    merge.rows = {
+        row_key(table, row): row for table in TABLES_WITH_VIEWS for row in tables[table].to_pylist()
+    }
+    complete_definitions = tables[DEFINITIONS.name].filter(pc.field(c.WHOLE))
+    merge.whole = set(column_tuples(complete_definitions, c.QMGR, c.KIND, c.OBJECT))
+    merge.run()
+    tables.update(_as_tables(merge.rows))
     return merge
+
+
+def _has_displayed_rows(rows: pa.Table) -> bool:
+    return bool(pc.any(pc.not_equal(rows[c.OBSERVER], DEFAULT_OBSERVER)).as_py())
 
 
 def count_changes(before: Tables, after: Tables) -> dict[str, dict[str, int]]:
     """Count the rows added, removed and changed in each table that differs between snapshots."""
     changes = {}
-    for name in (x for x in _COUNTED if x in after):
-        if pairs := effective_values(name, counts=True).pairs(before[name], after[name]):
-            added, removed = (sum(x[side] is None for x in pairs) for side in (0, 1))
-            changes[name] = {
+    for table in _COUNTED:
+        if table not in after:
+            continue
+        pairs = effective_values(table, counts=True).pairs(before[table], after[table])
+        if pairs:
+            added = sum(old is None for old, _ in pairs)
+            removed = sum(new is None for _, new in pairs)
+            changes[table] = {
                 "added": added,
                 "removed": removed,
                 "changed": len(pairs) - added - removed,
@@ -278,17 +311,18 @@ def _arrow_schema(table: str) -> pa.Schema:
     return TABLES[table].arrow(TABLES[table].names)
 
 
-def _as_tables(rows: Mapping[Key, Row]) -> Tables:
+def _as_tables(rows: Mapping[RowKey, Row]) -> Tables:
     """Convert rows by key into an Arrow table for each table name."""
     by_table = defaultdict(list)
     for key, row in rows.items():
-        by_table[key[0]].append(row)
-    return {x: as_table(x, table_rows) for x, table_rows in by_table.items()}
+        by_table[key.table].append(row)
+    return {table: as_table(table, table_rows) for table, table_rows in by_table.items()}
 
 
 def as_table(table: str, rows: Iterable[Row]) -> pa.Table:
     """Convert dicts to an Arrow table with the named lake table's schema; missing means null."""
-    return pa.Table.from_struct_array(pa.array([*rows], pa.struct(_arrow_schema(table))))
+    structs = pa.array(list(rows), pa.struct(_arrow_schema(table)))
+    return pa.Table.from_struct_array(structs)
 
 
 def _in_snapshot(table: str, rows: pa.Table | None, snapshot_id: str) -> pa.Table:
@@ -297,14 +331,14 @@ def _in_snapshot(table: str, rows: pa.Table | None, snapshot_id: str) -> pa.Tabl
     if rows is None or not rows.num_rows:
         return schema.empty_table()
     ids = pa.repeat(snapshot_id, rows.num_rows)
-    return pa.table([ids if x == c.SNAPSHOT_ID else rows[x] for x in schema.names], schema=schema)
+    columns = [ids if name == c.SNAPSHOT_ID else rows[name] for name in schema.names]
+    return pa.table(columns, schema=schema)
 
 
 def reject_rows(snapshot_id: str, rejects: Iterable[Reject]) -> pa.Table:
     """Convert the input records that ingest could not use into rows of `ingest_rejects`."""
-    return as_table(
-        INGEST_REJECTS.name, ({**asdict(x), c.SNAPSHOT_ID: snapshot_id} for x in rejects)
-    )
+    rows = [{**asdict(reject), c.SNAPSHOT_ID: snapshot_id} for reject in rejects]
+    return as_table(INGEST_REJECTS.name, rows)
 
 
 def remaining_rejects(
@@ -321,20 +355,28 @@ def remaining_rejects(
         outcome: the snapshot after the merge.
         before: its tables before the merge.
     """
-    again = {*map(source_name, sources.files), *(x.file for x in outcome.rejects)}
+    read_again = {source_name(file) for file in sources.files}
+    read_again |= {reject.file for reject in outcome.rejects}
     rows = lake.in_memory(INGEST_REJECTS.name, c.SNAPSHOT_ID, [snapshot_id])
-    stored = rows.select([x.name for x in fields(Reject)]).to_pylist()
-    earlier = [Reject(**x) for x in stored if x["file"] not in again]
+    stored = rows.select([column.name for column in fields(Reject)]).to_pylist()
+    earlier = [Reject(**row) for row in stored if row["file"] not in read_again]
     if not earlier:
         return []
-    file_owners = {
-        (re.sub(r":\d+(?:, .*)?$", "", source), qmgr)
-        for table in before.values()
-        if c.SOURCE in table.column_names
-        for source, qmgr in zip(
-            table[c.SOURCE].to_pylist(), row_owners(table).to_pylist(), strict=True
-        )
-        if source and not source.endswith((SHOWS_IT, OUTSIDE_FILTER))
+    unaffected_files = {
+        file for file, qmgrs in _qmgrs_by_file(before).items() if qmgrs.isdisjoint(outcome.qmgrs)
     }
-    standing = {x for x, _ in file_owners} - {x for x, qmgr in file_owners if qmgr in outcome.qmgrs}
-    return [x for x in earlier if x.file in standing]
+    return [reject for reject in earlier if reject.file in unaffected_files]
+
+
+def _qmgrs_by_file(tables: Tables) -> dict[str, set[str]]:
+    """Map each input file of a snapshot to the queue managers whose rows came from it."""
+    qmgrs = defaultdict(set)
+    for rows in tables.values():
+        if c.SOURCE not in rows.column_names:
+            continue
+        sources = rows[c.SOURCE].to_pylist()
+        for source, qmgr in zip(sources, row_owners(rows).to_pylist(), strict=True):
+            # A row that was copied between views cites another queue manager's file.
+            if source and not source.endswith((SHOWS_IT, OUTSIDE_FILTER)):
+                qmgrs[_LINE_AND_NOTES.sub("", source)].add(qmgr)
+    return qmgrs

@@ -28,11 +28,12 @@ from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.tables import CAPTURES, DEFINITIONS, QUEUE_MANAGERS, QUEUE_STATUS, QUEUES, TABLES
 from clwl_spark.tables import columns as c
 
-GROUP, COPY = "GROUP", "COPY"
+GROUP: Final = "GROUP"
+COPY: Final = "COPY"
 _NAMED_BY: Final = {
     **{
-        x: OBJECT_TABLES[x].name
-        for x in ("queues", "topics", "message_channels", "cluster_senders")
+        table: OBJECT_TABLES[table].name
+        for table in ("queues", "topics", "message_channels", "cluster_senders")
     },
     DEFINITIONS.name: c.OBJECT,
     QUEUE_STATUS.name: c.QUEUE,
@@ -50,12 +51,14 @@ class Membership(dict[str, str]):
         """Read it from one snapshot's rows of `queue_managers`."""
         if not pc.any(pc.not_equal(queue_managers[c.QSGNAME], "")).as_py():
             return cls()
-        rows = sorted(queue_managers.filter(_is_own(pc.field)).to_pylist(), key=is_displayed)
-        return cls(x for x in sorted({y[c.QMGR]: y[c.QSGNAME] for y in rows}.items()) if x[1])
+        own_rows = queue_managers.filter(_is_own(pc.field)).to_pylist()
+        # Definitions come first, so that a queue manager's own DISPLAY overrides them.
+        groups = {row[c.QMGR]: row[c.QSGNAME] for row in sorted(own_rows, key=is_displayed)}
+        return cls((qmgr, group) for qmgr, group in sorted(groups.items()) if group)
 
     def named(self, group: str | None) -> tuple[str, ...]:
         """Return the sorted members of a group; none if there is no group of that name."""
-        return tuple(x for x, name in self.items() if name == group)
+        return tuple(qmgr for qmgr, its_group in self.items() if its_group == group)
 
     def members(self, qmgr: str) -> tuple[str, ...]:
         """Return the sorted members of a queue manager's group, or only itself if it has none."""
@@ -70,13 +73,26 @@ def disposition(queue: Row | None) -> dict[str, str]:
 
 def disputed_columns(rows: Sequence[Row]) -> list[str]:
     """Return the attributes in which the members' rows of one shared queue differ."""
-    differing = effective_values(QUEUES.name).differing
-    found = {x for row in rows[1:] for x in differing(rows[0], row)}
-    # A DEFINE that omits a limit leaves it unknown on z/OS.
-    unknown = {x for x in (c.MAXDEPTH, c.MAXMSGL) if len({y[x] for y in rows} - {None}) <= 1}
-    return sorted(
-        found - unknown | ({c.CLUSTER} if len({x[c.CLUSTER] for x in rows}) > 1 else set())
-    )
+    comparison = effective_values(QUEUES.name)
+    disputed: set[str] = set()
+    for row in rows[1:]:
+        disputed.update(comparison.differing(rows[0], row))
+    # A DEFINE that omits a limit leaves it unknown on z/OS, so only stated limits can differ.
+    for limit in (c.MAXDEPTH, c.MAXMSGL):
+        stated = {row[limit] for row in rows} - {None}
+        if len(stated) <= 1:
+            disputed.discard(limit)
+    if len({row[c.CLUSTER] for row in rows}) > 1:
+        disputed.add(c.CLUSTER)
+    return sorted(disputed)
+
+
+class MemberObject(NamedTuple):
+    """An object on one member of a group."""
+
+    qmgr: str
+    kind: str
+    name: str
 
 
 class _Listing(NamedTuple):
@@ -87,8 +103,12 @@ class _Listing(NamedTuple):
     altered: str
     is_whole: bool
 
+    def reliability(self) -> tuple[bool, bool, str]:
+        """Rank the group's definition above a copy, then a complete one, then the newest."""
+        return self.disposition != COPY, self.is_whole, self.altered
 
-class _Object(NamedTuple):
+
+class _GroupObject(NamedTuple):
     snapshot_id: str
     group: str
     kind: str
@@ -100,12 +120,14 @@ class SharingGroups:
 
     def __init__(self, queue_managers: pa.Table, read: Callable[[str], pa.Table]) -> None:
         """Take the snapshots' rows of `queue_managers`, and a function that reads other tables."""
-        ids = queue_managers.filter(pc.field(c.QSGNAME) != "")[c.SNAPSHOT_ID].unique().to_pylist()
-        self._groups = {
-            x: Membership.of(queue_managers.filter(pc.field(c.SNAPSHOT_ID) == x)) for x in ids
-        }
-        self._qmgrs = sorted({y for x in self._groups.values() for y in x})
-        self._read, self._stored = read, dict[str, pa.Table]()
+        self._read = read
+        self._stored: dict[str, pa.Table] = {}
+        self._groups: dict[str, Membership] = {}
+        in_groups = queue_managers.filter(pc.field(c.QSGNAME) != "")
+        for snapshot_id in in_groups[c.SNAPSHOT_ID].unique().to_pylist():
+            of_snapshot = queue_managers.filter(pc.field(c.SNAPSHOT_ID) == snapshot_id)
+            self._groups[snapshot_id] = Membership.of(of_snapshot)
+        self._qmgrs = sorted({qmgr for members in self._groups.values() for qmgr in members})
 
     @classmethod
     def of(cls, source: TableSource, snapshot_ids: Sequence[str]) -> "SharingGroups":
@@ -120,141 +142,214 @@ class SharingGroups:
         return bool(self._qmgrs)
 
     @property
-    def listed(self) -> set[tuple[str, str, str]]:
-        """(member, kind, name) of the shared queues and group definitions that each one lists."""
-        listings = self._listings.items() if self else ()
-        return {
-            (y.qmgr, x.kind, x.name) for x, own in listings for y in own if y.disposition != COPY
-        }
+    def listed(self) -> set[MemberObject]:
+        """The shared queues and group definitions that each member lists."""
+        return self._listed_as(SHARED, GROUP)
 
     @property
-    def copies(self) -> set[tuple[str, str, str]]:
-        """(member, kind, name) of the group definitions, and their copies, that each one lists."""
-        listings = self._listings.items() if self else ()
-        return {
-            (y.qmgr, x.kind, x.name) for x, own in listings for y in own if y.disposition != SHARED
-        }
+    def copies(self) -> set[MemberObject]:
+        """The group definitions, and their copies, that each member lists."""
+        return self._listed_as(GROUP, COPY)
 
     def unlisted(self, table: str) -> list[Row]:
         """Return the definitions that one snapshot's members have only through their groups."""
-        if table == QUEUE_STATUS.name or not (names := self._names(table)):
+        if table == QUEUE_STATUS.name:
             return []
-        stored = self._rows(table).filter(self._selects(table, names, pc.field)).to_pylist()
-        keys = {row_key(table, x) for x in stored}
-        return [x for x in self._settled(table, names) if row_key(table, x) not in keys]
+        names = self._object_names(table)
+        if not names:
+            return []
+        stored_keys = {row_key(table, row) for row in self._stored_rows_named(table, names)}
+        rows = self._rows_for_all_members(table, names)
+        return [row for row in rows if row_key(table, row) not in stored_keys]
 
     def applied(self, table: str, rows: pa.Table) -> pa.Table:
         """Return a table's stored rows with the groups' objects on all of their members."""
-        if not (names := self._names(table)):
+        names = self._object_names(table)
+        if not names:
             return rows
-        others = rows.filter(~self._selects(table, names, pc.field))
-        settled = pa.Table.from_pylist([*self._settled(table, names)], rows.schema)
-        return pa.concat_tables([others, settled]).combine_chunks()
+        others = rows.filter(~self._is_named_on_member(table, names, pc.field))
+        of_groups = pa.Table.from_pylist(self._rows_for_all_members(table, names), rows.schema)
+        return pa.concat_tables([others, of_groups]).combine_chunks()
 
     def applied_to_frame(self, table: str, rows: DataFrame) -> DataFrame:
-        """Do the same for a table that is too large for memory."""
-        if not (names := self._names(table)):
+        """Put the groups' objects on all of their members, in a table too large for memory."""
+        names = self._object_names(table)
+        if not names:
             return rows
         schema = TABLES[table].arrow(TABLES[table].names)
-        settled = pa.Table.from_pylist([*self._settled(table, names)], schema)
-        others = rows.where(~self._selects(table, names, F.col)).select(*schema.names)
-        return others.unionByName(frame_from_arrow(rows.sparkSession, settled))
+        of_groups = pa.Table.from_pylist(self._rows_for_all_members(table, names), schema)
+        others = rows.where(~self._is_named_on_member(table, names, F.col)).select(*schema.names)
+        return others.unionByName(frame_from_arrow(rows.sparkSession, of_groups))
 
-    def _names(self, table: str) -> list[str]:
-        if not (self and table in _NAMED_BY):
+    def _listed_as(self, *dispositions: str) -> set[MemberObject]:
+        """Return the objects that members list with one of these values of QSGDISP."""
+        if not self:
+            return set()
+        return {
+            MemberObject(listing.qmgr, group_object.kind, group_object.name)
+            for group_object, listings in self._listings.items()
+            for listing in listings
+            if listing.disposition in dispositions
+        }
+
+    def _object_names(self, table: str) -> list[str]:
+        """Return the names of the groups' objects of the kinds that a table has."""
+        if not self or table not in _NAMED_BY:
             return []
-        return sorted({x.name for x in self._listings if x.kind == _kind(table, x.kind)})
+        return sorted({key.name for key in self._listings if key.kind == _kind(table, key.kind)})
 
-    def _selects(self, table: str, names: Collection[str], col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-        selected = col(c.QMGR).isin(self._qmgrs) & col(_NAMED_BY[table]).isin([*names])
-        return selected & _is_own(col) if c.OBSERVER in TABLES[table].names else selected
+    def _is_named_on_member(
+        self, table: str, names: Collection[str], col: Callable[[str], Any]
+    ) -> Any:  # noqa: ANN401
+        """Match members' own rows that have one of the names, with Spark's or Arrow's columns."""
+        is_named = col(c.QMGR).isin(self._qmgrs) & col(_NAMED_BY[table]).isin(list(names))
+        return is_named & _is_own(col) if c.OBSERVER in TABLES[table].names else is_named
 
-    def _rows(self, table: str) -> pa.Table:
+    def _member_rows(self, table: str) -> pa.Table:
         """Return the members' stored rows."""
         if table not in self._stored:
             self._stored[table] = self._read(table).filter(pc.field(c.QMGR).isin(self._qmgrs))
         return self._stored[table]
 
-    def _object(self, table: str, row: Row) -> _Object:
-        group = self._groups.get(row[c.SNAPSHOT_ID], Membership()).get(row[c.QMGR], "")
-        return _Object(row[c.SNAPSHOT_ID], group, *listing_key(table, row)[1:])
+    def _stored_rows_named(self, table: str, names: Collection[str]) -> list[Row]:
+        is_named = self._is_named_on_member(table, names, pc.field)
+        rows: list[Row] = self._member_rows(table).filter(is_named).to_pylist()
+        return rows
+
+    def _group_object(self, table: str, row: Row) -> _GroupObject:
+        """Identify a row's object within its queue manager's group, which is '' if it has none."""
+        snapshot_id = row[c.SNAPSHOT_ID]
+        qmgr, kind, name = listing_key(table, row)
+        group = self._groups.get(snapshot_id, Membership()).get(qmgr, "")
+        return _GroupObject(snapshot_id, group, kind, name)
 
     @cached_property
-    def _listings(self) -> Mapping[_Object, Sequence[_Listing]]:
+    def _listings(self) -> Mapping[_GroupObject, Sequence[_Listing]]:
         """The groups' objects, each with the members that list it. The most reliable is first."""
-        definitions = self._rows(DEFINITIONS.name)
-        partial = {
-            (self._object(DEFINITIONS.name, x), x[c.QMGR])
-            for x in definitions.filter(~pc.field(c.WHOLE)).to_pylist()
+        incomplete_rows = self._member_rows(DEFINITIONS.name).filter(~pc.field(c.WHOLE))
+        incomplete = {
+            (self._group_object(DEFINITIONS.name, row), row[c.QMGR])
+            for row in incomplete_rows.to_pylist()
         }
-        stated = pc.struct_field(pc.extract_regex(definitions[c.ATTRIBUTES], _DISPOSITION), 0)
-        tables = {
-            QUEUES.name: self._rows(QUEUES.name).filter(_is_own(pc.field)),
-            DEFINITIONS.name: definitions.append_column(c.QSGDISP, pc.utf8_upper(stated)),
-        }
-        found: dict[_Object, set[_Listing]] = defaultdict(set)
-        for table, rows in tables.items():
-            for x in rows.filter(pc.field(c.QSGDISP).isin([SHARED, GROUP, COPY])).to_pylist():
-                key = self._object(table, x)
-                if key.group and _is_definition(x) and _can_be_of_group(x):
-                    is_whole = (key, x[c.QMGR]) not in partial
-                    found[key].add(_Listing(x[c.QMGR], x[c.QSGDISP], x[c.ALTERED] or "", is_whole))
+        listings: dict[_GroupObject, set[_Listing]] = defaultdict(set)
+        for table, row in self._rows_with_group_disposition():
+            key = self._group_object(table, row)
+            if key.group and _is_definition(row) and _can_be_of_group(row):
+                is_whole = (key, row[c.QMGR]) not in incomplete
+                listings[key].add(
+                    _Listing(row[c.QMGR], row[c.QSGDISP], row[c.ALTERED] or "", is_whole)
+                )
+        # Sorting by name first breaks ties.
         return {
-            key: sorted(
-                sorted(own),
-                key=lambda x: (x.disposition != COPY, x.is_whole, x.altered),
-                reverse=True,
-            )
-            for key, own in found.items()
+            key: sorted(sorted(of_members), key=_Listing.reliability, reverse=True)
+            for key, of_members in listings.items()
         }
+
+    def _rows_with_group_disposition(self) -> Iterator[tuple[str, Row]]:
+        """Yield (table, row) for the members' objects whose QSGDISP is SHARED, GROUP or COPY."""
+        # Only queues have a column for QSGDISP. Other objects have it among their MQSC attributes.
+        definitions = self._member_rows(DEFINITIONS.name)
+        qsgdisp = pc.struct_field(pc.extract_regex(definitions[c.ATTRIBUTES], _DISPOSITION), 0)
+        tables = {
+            QUEUES.name: self._member_rows(QUEUES.name).filter(_is_own(pc.field)),
+            DEFINITIONS.name: definitions.append_column(c.QSGDISP, pc.utf8_upper(qsgdisp)),
+        }
+        for table, rows in tables.items():
+            for row in rows.filter(pc.field(c.QSGDISP).isin([SHARED, GROUP, COPY])).to_pylist():
+                yield table, row
 
     @cached_property
-    def _captured(self) -> set[tuple[str, str, str]]:
-        rows = self._rows(CAPTURES.name).to_pylist()
-        return {(x[c.SNAPSHOT_ID], x[c.QMGR], x[c.SUBJECT]) for x in rows if x[c.WHOLE]}
+    def _complete_captures(self) -> set[tuple[str, str, str]]:
+        """The (snapshot, member, subject) of each complete capture."""
+        rows = self._member_rows(CAPTURES.name).to_pylist()
+        return {(row[c.SNAPSHOT_ID], row[c.QMGR], row[c.SUBJECT]) for row in rows if row[c.WHOLE]}
 
-    def _settled(self, table: str, names: Collection[str]) -> Iterator[Row]:
-        """Yield the rows that replace those which `_selects` matches."""
-        objects: dict[_Object, dict[str, list[Row]]] = defaultdict(lambda: defaultdict(list))
-        for row in self._rows(table).filter(self._selects(table, names, pc.field)).to_pylist():
-            objects[self._object(table, row)][row[c.QMGR]].append(row)
-        for key, rows in objects.items():
-            listings, changed = self._listings.get(key), dict[str, list[Row]]()
+    def _rows_for_all_members(self, table: str, names: Collection[str]) -> list[Row]:
+        """Return the members' rows with these names, after each has got its group's objects."""
+        objects: dict[_GroupObject, dict[str, list[Row]]] = defaultdict(lambda: defaultdict(list))
+        for row in self._stored_rows_named(table, names):
+            objects[self._group_object(table, row)][row[c.QMGR]].append(row)
+
+        rows: list[Row] = []
+        for key, by_member in objects.items():
+            listings = self._listings.get(key)
+            replaced: dict[str, list[Row]] = {}
             if listings and table != QUEUE_STATUS.name:
-                changed = dict(self._definitions(table, key, rows))
+                replaced = self._definitions_from_group(table, key, by_member)
             elif listings and listings[0].disposition == SHARED:
-                changed = dict(_with_one_depth(self._groups[key[0]].named(key.group), rows))
-            yield from (x for own in (rows | changed).values() for x in own)
+                members = self._groups[key.snapshot_id].named(key.group)
+                replaced = _with_one_depth(members, by_member)
+            for member_rows in (by_member | replaced).values():
+                rows += member_rows
+        return rows
 
-    def _definitions(
-        self, table: str, key: _Object, rows: Mapping[str, list[Row]]
-    ) -> Iterator[tuple[str, list[Row]]]:
-        """Yield the members that take an object's rows from their group, with those rows."""
-        best, listings = self._listings[key][0], {x.qmgr: x for x in self._listings[key]}
-        master = [*filter(_is_definition, rows.get(best.qmgr, ()))]
-        sharing = [x for x in listings.values() if x.disposition == best.disposition == SHARED]
-        outdated = {x.qmgr for x in sharing if "" < x.altered < best.altered}
-        partial = {x.qmgr for x in sharing if not x.is_whole} - outdated
-        shown = (y for x in sorted(partial) for y in rows.get(x, ()) if _is_definition(y))
-        for row in shown:
-            stated = {x: row[x] for x in ATTRIBUTES.get(table, ()) if row[x] is not None}
-            master = [x | stated for x in master]
-        for member in self._groups[key.snapshot_id].named(key.group) if master else ():
-            own = rows.get(member, [])
+    def _definitions_from_group(
+        self, table: str, key: _GroupObject, by_member: Mapping[str, list[Row]]
+    ) -> dict[str, list[Row]]:
+        """Return the new rows of each member that takes an object's definition from its group."""
+        best = self._listings[key][0]
+        outdated, partial = _outdated_and_partial(self._listings[key])
+        definition = _group_definition(table, by_member, best.qmgr, partial)
+        if not definition:
+            return {}
+        # What partial listings add to the definition applies to the best one's member too.
+        to_replace = outdated | partial
+        if partial:
+            to_replace.add(best.qmgr)
+
+        new_rows = {}
+        for member in self._groups[key.snapshot_id].named(key.group):
+            own = by_member.get(member, [])
+            has_deleted_copy = self._has_deleted_copy(member, key, best)
+            is_unlisted = not any(map(_is_definition, own)) and not has_deleted_copy
+            if is_unlisted or member in to_replace:
+                new_rows[member] = _copied(table, definition, member, own)
+        return new_rows
+
+    def _has_deleted_copy(self, member: str, key: _GroupObject, best: _Listing) -> bool:
+        """Return whether a member that does not list an object is known to have no copy of it."""
+        subjects = [copy_subject(key.kind, key.name)]
+        if best.disposition == COPY:
             # A member can delete its copy, so its own complete list counts.
-            lists = (key.kind.upper(), "DUMP") if best.disposition == COPY else ()
-            lacks_copy = any(
-                (key.snapshot_id, member, x) in self._captured
-                for x in (copy_subject(key.kind, key.name), *lists)
-            )
-            is_unlisted = not (any(map(_is_definition, own)) or lacks_copy)
-            if is_unlisted or member in outdated | partial or (partial and member == best.qmgr):
-                yield member, _copied(table, master, member, own)
+            subjects += [key.kind.upper(), "DUMP"]
+        return any(
+            (key.snapshot_id, member, subject) in self._complete_captures for subject in subjects
+        )
 
 
-def listing_key(table: str, row: Row) -> tuple[str, str, str]:
-    """Return the queue manager, kind and name of the object in a row of one of GROUP_TABLES."""
-    return row[c.QMGR], _kind(table, row.get(c.KIND, "")), row[_NAMED_BY[table]]
+def _outdated_and_partial(listings: Sequence[_Listing]) -> tuple[set[str], set[str]]:
+    """Return the members whose listing of a shared queue is older than the best, or incomplete."""
+    best = listings[0]
+    if best.disposition != SHARED:
+        return set(), set()
+    by_member = {listing.qmgr: listing for listing in listings}
+    sharing = [listing for listing in by_member.values() if listing.disposition == SHARED]
+    outdated = {
+        listing.qmgr for listing in sharing if listing.altered and listing.altered < best.altered
+    }
+    partial = {listing.qmgr for listing in sharing if not listing.is_whole}
+    return outdated, partial - outdated
+
+
+def _group_definition(
+    table: str, by_member: Mapping[str, list[Row]], best_member: str, partial: Collection[str]
+) -> list[Row]:
+    """Return the most reliable member's rows of an object, with what `partial` members state."""
+    definition = [row for row in by_member.get(best_member, ()) if _is_definition(row)]
+    for member in sorted(partial):
+        for row in filter(_is_definition, by_member.get(member, ())):
+            stated = {
+                column: row[column]
+                for column in ATTRIBUTES.get(table, ())
+                if row[column] is not None
+            }
+            definition = [in_cluster | stated for in_cluster in definition]
+    return definition
+
+
+def listing_key(table: str, row: Row) -> MemberObject:
+    """Identify the object in a row of one of GROUP_TABLES."""
+    return MemberObject(row[c.QMGR], _kind(table, row.get(c.KIND, "")), row[_NAMED_BY[table]])
 
 
 def _kind(table: str, stored: str) -> str:
@@ -263,12 +358,15 @@ def _kind(table: str, stored: str) -> str:
 
 
 def _is_own(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
+    """Match definitions and owners' displays of their objects, with Spark's or Arrow's columns."""
     return (col(c.OBSERVER) == DEFAULT_OBSERVER) | (col(c.OBSERVER) == col(c.QMGR))
 
 
 def _is_definition(row: Row) -> bool:
     """Return False for a row that was read from a cluster cache, which has few attributes."""
-    return not (row[c.SOURCE] and (is_displayed(row) or is_from_repository(row[c.SOURCE])))
+    if not row[c.SOURCE]:
+        return True  # Another program wrote it.
+    return not is_displayed(row) and not is_from_repository(row[c.SOURCE])
 
 
 def _can_be_of_group(row: Row) -> bool:
@@ -278,21 +376,30 @@ def _can_be_of_group(row: Row) -> bool:
     return row.get(c.SUBTYPE) != ChannelType.CLUSRCVR
 
 
-def _copied(table: str, master: Sequence[Row], member: str, own: Iterable[Row]) -> list[Row]:
+def _copied(table: str, definition: Sequence[Row], member: str, own: Iterable[Row]) -> list[Row]:
     """Return a member's rows of a group's definition, with its own cluster record of it."""
-    copies = [
-        x | {c.QMGR: member} | ({c.OBSERVER: member} if is_displayed(x) else {}) for x in master
-    ]
-    cached = (x | {c.QSGDISP: None} for x in own if is_displayed(x) and not _is_definition(x))
-    return [*copies, *(fill_from_definition(table, x, copies[0]) for x in cached)]
+    rows = []
+    for row in definition:
+        copy = row | {c.QMGR: member}
+        if is_displayed(row):
+            copy[c.OBSERVER] = member
+        rows.append(copy)
+    cached = [row for row in own if is_displayed(row) and not _is_definition(row)]
+    filled = [fill_from_definition(table, row | {c.QSGDISP: None}, rows[0]) for row in cached]
+    return rows + filled
 
 
 def _with_one_depth(
-    members: Iterable[str], rows: Mapping[str, list[Row]]
-) -> Iterator[tuple[str, list[Row]]]:
+    members: Iterable[str], statuses: Mapping[str, list[Row]]
+) -> dict[str, list[Row]]:
     """Give each member the greatest CURDEPTH that one displayed. Handles remain its own."""
-    shown = (x for own in rows.values() for x in own if x[c.CURDEPTH] is not None)
-    if deepest := max(shown, key=lambda x: x[c.CURDEPTH], default=None):
-        for member in members:
-            own = rows.get(member) or [deepest | {c.QMGR: member, c.IPPROCS: None, c.OPPROCS: None}]
-            yield member, [x | {c.CURDEPTH: deepest[c.CURDEPTH]} for x in own]
+    with_depth = [row for rows in statuses.values() for row in rows if row[c.CURDEPTH] is not None]
+    if not with_depth:
+        return {}
+    deepest = max(with_depth, key=lambda row: row[c.CURDEPTH])
+    new_statuses = {}
+    for member in members:
+        without_handles = deepest | {c.QMGR: member, c.IPPROCS: None, c.OPPROCS: None}
+        rows = statuses.get(member) or [without_handles]
+        new_statuses[member] = [row | {c.CURDEPTH: deepest[c.CURDEPTH]} for row in rows]
+    return new_statuses

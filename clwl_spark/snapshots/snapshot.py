@@ -1,14 +1,11 @@
-"""One snapshot of the configuration: its rows, lookups by name, and edits that write nothing.
-
-This module also derives a snapshot's caveats and the far ends of its sender channels.
-"""
+"""One snapshot of the configuration: its rows, lookups by name, and edits that write nothing."""
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial, reduce
 from itertools import groupby
-from operator import or_
+from operator import attrgetter, or_
 from threading import Lock
 from typing import Any, Final, NamedTuple, Self, TypeVar
 
@@ -17,24 +14,23 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
-from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES, Role, columns_with_role
 from clwl_spark.mq.syntax import addresses_without_default_port
 from clwl_spark.mq.vocabulary import SHARED, ChannelType, ObjectType, QmType, TargetType
 from clwl_spark.rows import Row
+from clwl_spark.snapshots.caveats import Caveat, read_caveats
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.sharing_groups import GROUP_TABLES, Membership, SharingGroups
-from clwl_spark.snapshots.table_source import TableSource, Values, select_rows
+from clwl_spark.snapshots.table_source import TableSource, Values, column_tuples, select_rows
+from clwl_spark.snapshots.unique_keys import check_unique_keys
 from clwl_spark.snapshots.views import (
     DEFAULT_OBSERVER,
     FILLED_DEFAULTS,
-    TOPOLOGY_DEFAULTS,
     TopologyFrames,
     read_topology,
 )
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
-from clwl_spark.spark.materialize import Materialize, is_known_unique, keep_lazy
+from clwl_spark.spark.materialize import Materialize, keep_lazy
 from clwl_spark.tables import (
     CLUSTER_CHANNELS,
     MESSAGE_CHANNEL_STATUS,
@@ -43,222 +39,18 @@ from clwl_spark.tables import (
     QUEUES,
     STATUS_TABLES,
     TABLES,
-    VIEWS,
     Table,
 )
 from clwl_spark.tables import columns as c
 
-_MAX_KEYS_IN_ERROR: Final = 3
+AnyColumn = Any
+"""A Spark column or an Arrow expression. Both have the operators that row filters use."""
 
+ColumnByName = Callable[[str], AnyColumn]
+"""`F.col` or `pc.field`."""
 
-def read_checked_topology(
-    source: TableSource, snapshot_ids: Sequence[str], materialize: Materialize = keep_lazy
-) -> TopologyFrames:
-    """Read snapshots' configuration tables; raise `LakeStateError` on a duplicate key.
-
-    Only other programs write such rows. Source: CONTRACT, "Topology" (nulls and ranges).
-    """
-    topology = read_topology(source, snapshot_ids, materialize)
-    _check_unique_keys(topology)
-    return topology
-
-
-def _check_unique_keys(topology: TopologyFrames) -> None:
-    """Raise `LakeStateError` if any topology table has a key twice."""
-    unchecked = [
-        name
-        for name in TOPOLOGY_DEFAULTS
-        if not is_known_unique(getattr(topology, name), TABLES[name].keys)
-    ]
-    names = _tables_with_repeated_hashes(topology, unchecked)
-    if not names:
-        return
-    duplicates = reduce(DataFrame.unionAll, (_duplicate_keys(topology, name) for name in names))
-    rows = duplicates.limit(_MAX_KEYS_IN_ERROR + 1).collect()
-    if not rows:
-        return
-    keys = [
-        f"{row['table']} ({row['row']}) {row['count']} times" for row in rows[:_MAX_KEYS_IN_ERROR]
-    ]
-    more = " and more" if rows[_MAX_KEYS_IN_ERROR:] else ""
-    raise LakeStateError(
-        "cannot calculate routes, because the stored cluster configuration has duplicate keys: "
-        f"{'; '.join(keys)}{more}. Keep one row per key, or ingest the files into a new snapshot."
-    )
-
-
-def _tables_with_repeated_hashes(topology: TopologyFrames, names: Sequence[str]) -> list[str]:
-    """Return the tables in which two keys have the same hash, and so may be duplicates.
-
-    Grouping many statuses by a hash takes a twentieth of the time that their keys take.
-    """
-    if not names:
-        return []
-    collisions = reduce(
-        DataFrame.unionAll, (_name_if_hash_repeats(topology, name) for name in names)
-    )
-    return [row["table"] for row in collisions.collect()]
-
-
-def _name_if_hash_repeats(topology: TopologyFrames, name: str) -> DataFrame:
-    """Return one row with the table's name if two of its keys have the same hash, else no row."""
-    frame: DataFrame = getattr(topology, name)
-    hashes = frame.select(F.xxhash64(*TABLES[name].keys).alias("hash"))
-    counts = hashes.groupBy("hash").agg(F.count(F.lit(1)).alias("rows"))
-    largest = counts.agg(F.max("rows").alias("rows")).where(F.col("rows") > 1)
-    return largest.select(F.lit(name).alias("table"))
-
-
-def _duplicate_keys(topology: TopologyFrames, name: str) -> DataFrame:
-    """Return (table, row = the key as text, count) for each key that a table has more than once."""
-    frame: DataFrame = getattr(topology, name)
-    keys = TABLES[name].keys
-    text = F.concat_ws(", ", *(F.coalesce(F.col(x).cast("string"), F.lit("null")) for x in keys))
-    counted = frame.groupBy(*keys).count().where(F.col("count") > 1)
-    return counted.select(F.lit(name).alias("table"), text.alias("row"), "count")
-
-
-_MAX_CAVEAT_ROWS: Final = 100_000
-_ONLY_PUBLICATIONS: Final = frozenset({c.PSMODE, c.PSCLUS, c.PARENT})
-_OBJECTS: Final = [x for x in OBJECT_TABLES if columns_with_role(x, Role.CAVEAT)]
-
-
-@dataclass(frozen=True, slots=True)
-class Caveat:
-    """Something that routing does not model, and that can change the answers about an object.
-
-    Attributes:
-        qmgr: the queue manager that owns the object.
-        kind: QMGR, QUEUE, TOPIC, SUB or CHANNEL.
-        name: the object's name; for QMGR, the queue manager's.
-        attribute: the MQSC keyword, or DISPLAY for a command that MQ refused.
-        value: the attribute's value; for DISPLAY, the tables that the commands would have filled.
-        applies_to: TOPIC if it affects only publications, else None.
-        text: a sentence for the user.
-    """
-
-    qmgr: str
-    kind: str
-    name: str
-    attribute: str
-    value: str
-    applies_to: ObjectType | None
-    text: str
-
-
-def read_caveats(source: TableSource, snapshot_id: str) -> list[Caveat]:
-    """List a snapshot's warnings about unmodelled attributes and refused DISPLAY commands."""
-    caveats = {x for table in _OBJECTS for x in _attribute_caveats(source, snapshot_id, table)}
-    return sorted(
-        {*caveats, *_refusal_caveats(source, snapshot_id)}, key=lambda x: (x.qmgr, x.text)
-    )
-
-
-def caveats_for(
-    caveats: Iterable[Caveat], objects: Collection[tuple[str, str, str]], object_type: str
-) -> list[str]:
-    """Return the warnings about unmodelled attributes of the objects on a message's path.
-
-    Args:
-        objects: (qmgr, kind, name) of each object, as in `Caveat`.
-        object_type: QUEUE for a put, TOPIC for a publication.
-    """
-    relevant = (x for x in caveats if x.applies_to in (None, object_type))
-    return [x.text for x in relevant if (x.qmgr, x.kind, x.name) in objects]
-
-
-def _attribute_caveats(source: TableSource, snapshot_id: str, table: str) -> Iterator[Caveat]:
-    """Yield a caveat for each unmodelled attribute that an object in a table sets."""
-    kind, name_column = OBJECT_TABLES[table].kind.upper(), OBJECT_TABLES[table].name
-    columns = columns_with_role(table, Role.CAVEAT)
-    names = [*dict.fromkeys((c.QMGR, name_column)), *columns]
-    rows = source.few_in_memory(table, c.SNAPSHOT_ID, [snapshot_id], _MAX_CAVEAT_ROWS, names=names)
-    if rows is None:
-        every = source.read_or_empty(table, c.SNAPSHOT_ID, [snapshot_id]).select(*names)
-        flagged = every.where(F.concat_ws("", *columns) != "").distinct().collect()
-        rows = pa.Table.from_pylist([x.asDict() for x in flagged], TABLES[table].arrow(names))
-    for column in columns:
-        attribute = ATTRIBUTES[table][column]
-        applies_to = ObjectType.TOPIC if column in _ONLY_PUBLICATIONS else None
-        for row in rows.filter(pc.field(column) != "").to_pylist():
-            qmgr, name, value = row[c.QMGR], row[name_column], row[column]
-            subject = qmgr if kind == "QMGR" else f"{kind}({name}) on {qmgr}"
-            text = f"{subject} has {attribute.keyword}({value}): {attribute.effect}."
-            yield Caveat(qmgr, kind, name, attribute.keyword, value, applies_to, text)
-
-
-def _refusal_caveats(source: TableSource, snapshot_id: str) -> Iterator[Caveat]:
-    """Yield a caveat for each queue manager that refused a DISPLAY or did not answer."""
-    unknown: dict[tuple[str, ObjectType | None], list[str]] = {}
-    for row in source.in_memory(VIEWS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist():
-        if row[c.WHOLE] is False:
-            applies_to = ObjectType.TOPIC if row[c.TABLE] in ("topics", "subscriptions") else None
-            unknown.setdefault((row[c.OBSERVER], applies_to), []).append(row[c.TABLE])
-    for (qmgr, applies_to), tables in unknown.items():
-        names = ", ".join(sorted(tables))
-        text = (
-            f"{qmgr} refused a DISPLAY or did not answer, so clwl does not know which "
-            f"{names.replace('_', ' ')} it sees. Repeat the command with authority to display "
-            "them, and ingest the output."
-        )
-        yield Caveat(qmgr, "QMGR", qmgr, "DISPLAY", names, applies_to, text)
-
-
-_RECEIVING: Final = ("RCVR", "RQSTR")
-
-
-def channel_links(source: TableSource, snapshot_id: str) -> dict[tuple[str, str], str]:
-    """Map (queue manager, transmission queue) to the queue manager or group at the other end.
-
-    The RQMNAME in the sender's status decides. Without it, if several queue managers have a
-    receiver of the sender's name, the one whose CLUSRCVR has the sender's CONNAME is taken. A
-    transmission queue that remains ambiguous is left out.
-    """
-    snapshot = Snapshot.of(source, snapshot_id)
-    rows = snapshot.select(MESSAGE_CHANNELS.name).to_pylist()
-    receivers: dict[str, set[str]] = defaultdict(set)
-    for row in rows:
-        if row[c.CHLTYPE] in _RECEIVING:
-            receivers[row[c.CHANNEL]].add(row[c.QMGR])
-    senders = [(x, receivers[x[c.CHANNEL]] - {x[c.QMGR]}) for x in rows if x[c.XMITQ]]
-    rivals = {name for _, names in senders if len(names) > 1 for name in names}
-    addresses = _receiver_addresses(source, snapshot_id, rivals)
-    partners: dict[tuple[str, str], set[str]] = defaultdict(set)
-    for sender, names in senders:
-        conname = addresses_without_default_port(sender[c.CONNAME])
-        matching = {x for x in names if addresses[x] & conname}
-        for host in snapshot.hosts(sender[c.QMGR], sender[c.XMITQ]):
-            partners[host, sender[c.XMITQ]] |= matching or names
-    for (qmgr, xmitq), names in partners.items():
-        if len(names) > 1 and xmitq not in names:
-            partners[qmgr, xmitq] = {snapshot.groups.get(x, x) for x in names}
-    xmitqs = {(x[c.QMGR], x[c.CHANNEL]): x[c.XMITQ] for x, _ in senders}
-    for row in source.in_memory(
-        MESSAGE_CHANNEL_STATUS.name, c.SNAPSHOT_ID, [snapshot_id]
-    ).to_pylist():
-        xmitq = xmitqs.get((row[c.QMGR], row[c.CHANNEL]), row[c.XMITQ])
-        if xmitq and row[c.REMOTE_QMGR]:
-            partners |= {
-                (x, xmitq): {row[c.REMOTE_QMGR]} for x in snapshot.hosts(row[c.QMGR], xmitq)
-            }
-    return {xmitq: min(names) for xmitq, names in partners.items() if len(names) == 1}
-
-
-def _receiver_addresses(
-    source: TableSource, snapshot_id: str, qmgrs: set[str]
-) -> dict[str, set[str]]:
-    """Return the addresses in the CLUSRCVR connection names of some queue managers."""
-    addresses: dict[str, set[str]] = defaultdict(set)
-    if qmgrs:
-        channels = source.read_or_empty(CLUSTER_CHANNELS.name, c.SNAPSHOT_ID, [snapshot_id])
-        connames = channels.where(channels[c.QMGR].isin(*qmgrs)).select(c.QMGR, c.CONNAME)
-        for qmgr, conname in connames.distinct().collect():
-            addresses[qmgr] |= addresses_without_default_port(conname)
-    return addresses
-
-
-Condition = Callable[[Callable[[str], Any]], Any]
-"""Builds a row filter from a function that returns a column, either Spark's or Arrow's."""
+Condition = Callable[[ColumnByName], AnyColumn]
+"""A row filter that works with Spark and with Arrow, such as `lambda col: col("qmgr") == "QM1"`."""
 
 _Value = TypeVar("_Value")
 
@@ -275,12 +67,12 @@ LEADS_TO: Final = (c.TARGET, c.RNAME, c.RQMNAME, c.XMITQ, c.STREAMQ)
 """Columns in which a queue definition names another object."""
 
 
-def every_row(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
+def every_row(col: ColumnByName) -> AnyColumn:
     """Build a filter that matches all rows, with Spark's or Arrow's columns."""
     return col(c.SNAPSHOT_ID) == col(c.SNAPSHOT_ID)
 
 
-def is_in(column: Any, values: Iterable[str]) -> Any:  # noqa: ANN401
+def is_in(column: AnyColumn, values: Iterable[str]) -> AnyColumn:
     """Test whether a Spark or Arrow column has one of the values."""
     # Arrow cannot infer the type of an empty list. No MQ name contains a NUL character.
     return column.isin(sorted(values) or ["\0"])
@@ -288,7 +80,14 @@ def is_in(column: Any, values: Iterable[str]) -> Any:  # noqa: ANN401
 
 def any_of(conditions: Iterable[Condition]) -> Condition:
     """Combine one or more row filters with OR."""
-    return lambda col: reduce(or_, (x(col) for x in conditions))
+    return lambda col: reduce(or_, (condition(col) for condition in conditions))
+
+
+@dataclass(slots=True)
+class _MemoEntry:
+    lock: Lock = field(default_factory=Lock)
+    is_computed: bool = False
+    value: Any = None
 
 
 class Memo:
@@ -298,18 +97,21 @@ class Memo:
         """Keep all values, or only the `max_size` most recently used ones."""
         self._max_size = max_size
         self._lock = Lock()
-        self._entries: dict[Hashable, tuple[Lock, list[Any]]] = {}
+        self._entries: dict[Hashable, _MemoEntry] = {}
 
     def get(self, key: Hashable, compute: Callable[[], _Value]) -> _Value:
         """Return a key's value, computing it once. Only threads that need the same key wait."""
         with self._lock:
-            lock, box = self._entries[key] = self._entries.pop(key, (Lock(), []))
+            # Inserting the entry again moves it to the end, so the least recently used is first.
+            entry = self._entries.pop(key, None) or _MemoEntry()
+            self._entries[key] = entry
             if self._max_size is not None and len(self._entries) > self._max_size:
                 del self._entries[next(iter(self._entries))]
-        with lock:
-            if not box:
-                box.append(compute())
-        value: _Value = box[0]
+        with entry.lock:
+            if not entry.is_computed:
+                entry.value = compute()
+                entry.is_computed = True
+        value: _Value = entry.value
         return value
 
     def clear(self) -> None:
@@ -327,6 +129,8 @@ class RowEdit:
 
 
 class _Lookup(NamedTuple):
+    """The arguments of `Snapshot.lookup`, apart from the values. Each has its own cache."""
+
     table: str
     column: str
     observer: str | None
@@ -371,18 +175,27 @@ class Snapshot(TableSource):
         return self.source.unedited if isinstance(self.source, Snapshot) else self
 
     def last_to_edit(self, *tables: str) -> "Snapshot":
-        """Return the snapshot before any edits of other tables, to share its caches of these."""
-        found: Snapshot = self
-        while found.edit and found.edit.table not in tables and isinstance(found.source, Snapshot):
-            found = found.source
-        is_shared = found.unedited is found and {*tables}.isdisjoint(STATUS_TABLES)
-        return (is_shared and found.head) or found
+        """Return the earliest snapshot that has the same rows in these tables, to share its caches.
+
+        That is the one before any edits of other tables, or else the `head`.
+        """
+        snapshot: Snapshot = self
+        while (
+            snapshot.edit
+            and snapshot.edit.table not in tables
+            and isinstance(snapshot.source, Snapshot)
+        ):
+            snapshot = snapshot.source
+        is_unedited = snapshot.unedited is snapshot
+        if snapshot.head and is_unedited and set(tables).isdisjoint(STATUS_TABLES):
+            return snapshot.head
+        return snapshot
 
     def replacing(self, table: str, condition: Condition, rows: pa.Table | Iterable[Row]) -> Self:
         """Return a copy of the snapshot in which `rows` replace a table's matching rows."""
         schema = self.arrow_schema(table)
         if not isinstance(rows, pa.Table):
-            with_id = [{**x, c.SNAPSHOT_ID: self.snapshot_id} for x in rows]
+            with_id = [{**row, c.SNAPSHOT_ID: self.snapshot_id} for row in rows]
             rows = pa.Table.from_pylist(with_id, schema)
         edit = RowEdit(table, condition, rows.select(schema.names))
         return replace(self, source=self, edit=edit, memo=Memo())
@@ -404,27 +217,33 @@ class Snapshot(TableSource):
 
     def _load_table(self, table: str) -> pa.Table | None:
         """Read a table into Arrow, and apply any simulated change; None if it is too large."""
-        source, edit, ids = self.source, self.edit, [self.snapshot_id]
-        if self.head and source is self.head.source and table not in STATUS_TABLES:
-            if (rows := self.head.held(table)) is None:
-                return None
-            at = rows.column_names.index(c.SNAPSHOT_ID)
-            return rows.set_column(at, c.SNAPSHOT_ID, pa.repeat(self.snapshot_id, rows.num_rows))
-        if not isinstance(source, Snapshot):
-            limit = MAX_ROWS_IN_MEMORY if source.is_local else _MAX_ROWS_IN_FRAME
-            rows = source.few_in_memory(table, c.SNAPSHOT_ID, ids, limit)
-            if rows is None and not source.reads_directly(table, c.SNAPSHOT_ID, ids):
-                frame = source.read_or_empty(table, c.SNAPSHOT_ID, ids)
-                rows = to_arrow(frame.select(*TABLES[table].names).limit(limit + 1))
-            if rows is None or rows.num_rows > limit:
-                return None
-            rows = rows.combine_chunks()
-            return self._stored_groups.applied(table, rows) if table in GROUP_TABLES else rows
-        rows = source.held(table)
-        if rows is None or edit is None or edit.table != table:
+        if self.head and self.source is self.head.source and table not in STATUS_TABLES:
+            rows = self.head.held(table)
+            return None if rows is None else _with_snapshot_id(rows, self.snapshot_id)
+        if not isinstance(self.source, Snapshot):
+            return self._read_stored_table(table)
+
+        rows = self.source.held(table)
+        if rows is None or self.edit is None or self.edit.table != table:
             return rows
-        kept = rows.filter(~edit.condition(pc.field))
-        return pa.concat_tables([kept, edit.rows], promote_options="permissive").combine_chunks()
+        kept = rows.filter(~self.edit.condition(pc.field))
+        edited = pa.concat_tables([kept, self.edit.rows], promote_options="permissive")
+        return edited.combine_chunks()
+
+    def _read_stored_table(self, table: str) -> pa.Table | None:
+        """Read a table from the source, with its groups' objects; None if it is too large."""
+        source = self.source
+        snapshot_ids = [self.snapshot_id]
+        limit = MAX_ROWS_IN_MEMORY if source.is_local else _MAX_ROWS_IN_FRAME
+        rows = source.few_in_memory(table, c.SNAPSHOT_ID, snapshot_ids, limit)
+        if rows is None and not source.reads_directly(table, c.SNAPSHOT_ID, snapshot_ids):
+            # The table may still be small, but only a query can read it.
+            frame = source.read_or_empty(table, c.SNAPSHOT_ID, snapshot_ids)
+            rows = to_arrow(frame.select(*TABLES[table].names).limit(limit + 1))
+        if rows is None or rows.num_rows > limit:
+            return None
+        rows = rows.combine_chunks()
+        return self._stored_groups.applied(table, rows) if table in GROUP_TABLES else rows
 
     @cached_property
     def _stored_groups(self) -> SharingGroups:
@@ -433,21 +252,24 @@ class Snapshot(TableSource):
 
     @property
     def has_group_objects(self) -> bool:
-        """True, because they are added when a table is read."""
+        """True: a queue-sharing group's objects are added to its members as tables are read."""
         return True
 
     @cached_property
     def groups(self) -> Membership:
         """The queue-sharing group of each queue manager that is in one."""
         earlier = self.last_to_edit(QUEUE_MANAGERS.name)
-        return (
-            Membership.of(self.select(QUEUE_MANAGERS.name)) if earlier is self else earlier.groups
-        )
+        if earlier is not self:
+            return earlier.groups
+        return Membership.of(self.select(QUEUE_MANAGERS.name))
 
     def hosts(self, qmgr: str, queue: str) -> tuple[str, ...]:
         """Return the queue managers on which a name is this same queue: several if it is shared."""
-        is_shared = qmgr in self.groups and (self.queue(qmgr, queue) or {}).get(c.QSGDISP) == SHARED
-        return self.groups.members(qmgr) if is_shared else (qmgr,)
+        if qmgr in self.groups:
+            definition = self.queue(qmgr, queue) or {}
+            if definition.get(c.QSGDISP) == SHARED:
+                return self.groups.members(qmgr)
+        return (qmgr,)
 
     def select(self, table: str, condition: Condition = every_row) -> pa.Table:
         """Return the rows of a table that meet a condition."""
@@ -459,23 +281,25 @@ class Snapshot(TableSource):
     def distinct(self, table: str, columns: Sequence[str], condition: Condition = every_row) -> Any:  # noqa: ANN401
         """Return the distinct values of some columns, as a list of tuples."""
         if self.held(table) is None:
-            rows = to_arrow(
-                self.read_or_empty(table).where(condition(F.col)).select(*columns).distinct()
-            )
+            matching = self.read_or_empty(table).where(condition(F.col))
+            rows = to_arrow(matching.select(*columns).distinct())
         else:
-            rows = self.select(table, condition).group_by([*columns]).aggregate([])
-        return [*zip(*(rows[x].to_pylist() for x in columns), strict=True)]
+            rows = self.select(table, condition).group_by(list(columns)).aggregate([])
+        return column_tuples(rows, *columns)
 
     def names(self, table: str, column: str, condition: Condition = every_row) -> set[str]:
         """Return the distinct values of a text column, without blanks and nulls."""
-        return {x for x in pc.unique(self.select(table, condition)[column]).to_pylist() if x}
+        values = pc.unique(self.select(table, condition)[column])
+        return {value for value in values.to_pylist() if value}
 
     def qmgrs(self) -> frozenset[str]:
         """Return the queue managers that have attributes, CLUSRCVRs or queues in the snapshot."""
-        tables = ("queue_managers", "cluster_channels", "queues")
-        return self.memo.get(
-            "qmgrs", lambda: frozenset().union(*(self.names(x, c.QMGR) for x in tables))
-        )
+
+        def read_names() -> frozenset[str]:
+            tables = ("queue_managers", "cluster_channels", "queues")
+            return frozenset().union(*(self.names(table, c.QMGR) for table in tables))
+
+        return self.memo.get("qmgrs", read_names)
 
     @cached_property
     def _lookup_cache(self) -> dict[_Lookup, dict[str, list[Row]]]:
@@ -503,32 +327,35 @@ class Snapshot(TableSource):
             observer: whose view; None = objects as their owners define them.
         """
         lookup = _Lookup(table.name, column, observer, any_case)
-        fold: Callable[[str], str] = str.upper if any_case else str
-        keys = dict.fromkeys(map(fold, values))
-        found = self._lookup_cache.setdefault(lookup, {})
-        missing: dict[str, list[Row]] = {x: [] for x in keys if x not in found}
+        normalize: Callable[[str], str] = str.upper if any_case else str
+        wanted = dict.fromkeys(map(normalize, values))
+        cached = self._lookup_cache.setdefault(lookup, {})
+        missing: dict[str, list[Row]] = {value: [] for value in wanted if value not in cached}
         if missing:
-            if (earlier := self.last_to_edit(table.name)) is self:
-                rows = _one_row_per_object(table, self._fetch(lookup, [*missing]).to_pylist())
+            earlier = self.last_to_edit(table.name)
+            if earlier is self:
+                rows = _one_row_per_object(table, self._fetch(lookup, list(missing)).to_pylist())
             else:
                 rows = earlier.lookup(table, column, missing, observer=observer, any_case=any_case)
             for row in rows:
-                missing.setdefault(fold(row[column]), []).append(row)
-            found |= missing
-            if len(found) > _MAX_CACHED_LOOKUPS:
+                missing.setdefault(normalize(row[column]), []).append(row)
+            cached |= missing
+            if len(cached) > _MAX_CACHED_LOOKUPS:
                 self._lookup_cache[lookup] = {}
-        return [row for value in keys for row in found[value]]
+        return [row for value in wanted for row in cached[value]]
 
     def grouped(self, table: Table, qmgr: str, column: str) -> dict[str, list[Row]]:
         """Group a table's rows about one queue manager's own objects by a column; cached."""
         key = (table.name, qmgr, column)
-        if (groups := self._group_cache.get(key)) is None:
-            if self.head and self.last_to_edit(table.name) is self.head:
-                return self._group_cache.setdefault(key, self.head.grouped(table, qmgr, column))
-            groups = {}
-            for row in self.lookup(table, c.QMGR, [qmgr]):
-                groups.setdefault(row[column], []).append(row)
-            self._group_cache[key] = groups
+        groups = self._group_cache.get(key)
+        if groups is not None:
+            return groups
+        if self.head and self.last_to_edit(table.name) is self.head:
+            return self._group_cache.setdefault(key, self.head.grouped(table, qmgr, column))
+        groups = {}
+        for row in self.lookup(table, c.QMGR, [qmgr]):
+            groups.setdefault(row[column], []).append(row)
+        self._group_cache[key] = groups
         return groups
 
     @cached_property
@@ -537,42 +364,31 @@ class Snapshot(TableSource):
         if self.head and self.unedited is self:
             return self.head.caveats
         caveats = read_caveats(self, self.snapshot_id)
-        return {qmgr: [*own] for qmgr, own in groupby(caveats, key=lambda x: x.qmgr)}
+        return {qmgr: list(own) for qmgr, own in groupby(caveats, key=attrgetter("qmgr"))}
 
     def qmgr(self, name: str) -> Row:
         """Return a queue manager's attributes; empty if the snapshot has none."""
-        return next(iter(self.grouped(QUEUE_MANAGERS, name, c.QMGR).get(name, ())), {})
+        rows = self.grouped(QUEUE_MANAGERS, name, c.QMGR).get(name)
+        return rows[0] if rows else {}
 
     def clusters(self, qmgr: str) -> set[str]:
         """Return the clusters in which a queue manager has a CLUSRCVR."""
-        return {x[c.CLUSTER] for x in self.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr])} - {""}
+        receivers = self.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr])
+        return {receiver[c.CLUSTER] for receiver in receivers} - {""}
 
     def queue(self, qmgr: str, name: str) -> Row | None:
         """Return a queue manager's definition of a queue, if it has one."""
         if cached := self._group_cache.get((QUEUES.name, qmgr, c.QUEUE), {}).get(name):
             return cached[0]
         rows = self.lookup(QUEUES, c.QUEUE, [name], any_case=True)
-        return next((x for x in rows if (x[c.QMGR], x[c.QUEUE]) == (qmgr, name)), None)
+        return next((row for row in rows if row[c.QMGR] == qmgr and row[c.QUEUE] == name), None)
 
     def _fetch(self, lookup: _Lookup, values: list[str]) -> pa.Table:
         """Read the rows whose column has one of `values`, from memory or else with a query."""
-        table, column, observer, any_case = lookup
-        in_memory, has_views = self.held(table), c.OBSERVER in TABLES[table].names
-        if in_memory is None:
-            name = F.upper(column) if any_case else F.col(column)
-            frame = self.read_or_empty(table)
-            frame = frame.where(name.isin(*values))
-            if has_views:
-                owners = (F.lit(DEFAULT_OBSERVER), F.col(c.QMGR))
-                frame = frame.where(F.col(c.OBSERVER).isin(*([observer] if observer else owners)))
-            return to_arrow(frame)
-        cells = pc.utf8_upper(in_memory[column]) if any_case else in_memory[column]
-        rows = in_memory.filter(pc.is_in(cells, pa.array(values, cells.type)))
-        if has_views:
-            by = rows[c.OBSERVER]
-            is_owners = pc.or_(pc.equal(by, DEFAULT_OBSERVER), pc.equal(by, rows[c.QMGR]))
-            rows = rows.filter(pc.equal(by, observer) if observer else is_owners)
-        return rows
+        rows = self.held(lookup.table)
+        if rows is None:
+            return to_arrow(_look_up_in_frame(self.read_or_empty(lookup.table), lookup, values))
+        return _look_up_in_arrow(rows, lookup, values)
 
     def check(self) -> None:
         """Raise LakeStateError if a table has the same key twice."""
@@ -588,56 +404,37 @@ class Snapshot(TableSource):
         features that no row uses.
         """
         tables = Memo()
-        for name, condition in self.planning_filters(requests).items():
-            tables.get(name, lambda: self.select(name, condition))  # noqa: B023  (called at once)
-        return read_topology(replace(self, source=self, edit=None, memo=tables), [self.snapshot_id])
+        for table, condition in self.planning_filters(requests).items():
+            tables.get(table, partial(self.select, table, condition))
+        # This copy finds the filtered tables in its memo, and reads the others from this snapshot.
+        filtered = replace(self, source=self, edit=None, memo=tables)
+        return read_topology(filtered, [self.snapshot_id])
 
     def planning_filters(self, requests: Collection[Request]) -> Mapping[str, Condition]:
         """Return a row filter per configuration table that keeps what can affect these puts.
 
         Source: SEMANTICS 1-3, 9.
         """
-        senders = {x.qmgr for x in requests}
+        senders = _SenderFilters({request.qmgr for request in requests})
 
-        def own(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-            return is_in(col(c.QMGR), senders)
+        # A put can resolve to the names that it specifies, or that its sender's definitions do.
+        names = {request.object_name for request in requests}
+        names |= {request.object_qmgr for request in requests}
+        names |= self.names("queue_managers", c.DEFXMITQ, senders.own)
+        definitions = self.distinct("queues", (c.TARGTYPE, *LEADS_TO), senders.define)
+        names |= {name for _, *referenced in definitions for name in referenced if name}
 
-        def seen(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-            return is_in(col(c.OBSERVER), {DEFAULT_OBSERVER, *senders})
+        def queues(col: ColumnByName) -> AnyColumn:
+            is_named = senders.see(col) & is_in(col(c.QUEUE), names)
+            return senders.define(col) | senders.display(col) | is_named
 
-        # A sender's own view stays whole: whether it has any row decides what the sender sees.
-        def viewed(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-            return is_in(col(c.OBSERVER), senders)
-
-        def defined(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-            return own(col) & seen(col)
-
-        names = {name for x in requests for name in (x.object_name, x.object_qmgr)}
-        names |= self.names("queue_managers", c.DEFXMITQ, own)
-        definitions = self.distinct("queues", (c.TARGTYPE, *LEADS_TO), defined)
-        names |= {name for _, *named in definitions for name in named if name}
-        queues = any_of([defined, viewed, lambda col: seen(col) & is_in(col(c.QUEUE), names)])
-        tables: dict[str, Condition] = {"queues": queues, "views": viewed}
-        is_alias = any(x[0] == TargetType.TOPIC for x in definitions)
-        if is_alias or any(x.object_type == ObjectType.TOPIC for x in requests):
+        filters: dict[str, Condition] = {"queues": queues, "views": senders.display}
+        has_topic_alias = any(targtype == TargetType.TOPIC for targtype, *_ in definitions)
+        if has_topic_alias or any(request.object_type == ObjectType.TOPIC for request in requests):
             # How far a subscription reaches depends on what other queue managers see.
-            return {**tables, "queue_managers": every_row, "channel_status": own}
-        hosts = senders | names | self.names("queues", c.QMGR, queues)
-        return {
-            **tables,
-            # A workload exit reads the QMID of each destination.
-            "queue_managers": lambda col: is_in(col(c.QMGR), hosts) | (col(c.QSGNAME) != ""),
-            "cluster_channels": lambda col: (
-                viewed(col)
-                | seen(col) & (is_in(col(c.QMGR), hosts) | (col(c.QMTYPE) == QmType.REPOS.value))
-            ),
-            "channel_status": lambda col: (
-                own(col)
-                & (is_in(col(c.REMOTE_QMGR), hosts) | (col(c.CHLTYPE) != ChannelType.CLUSSDR.value))
-            ),
-            "topics": viewed,
-            "subscriptions": lambda col: ~every_row(col),
-        }
+            return {**filters, "queue_managers": every_row, "channel_status": senders.own}
+        hosts = senders.qmgrs | names | self.names("queues", c.QMGR, queues)
+        return {**filters, **_filters_without_topics(senders, hosts)}
 
     def exists(self, table: str) -> bool:
         """Return whether the table exists in the source, or a simulated change created it."""
@@ -658,7 +455,8 @@ class Snapshot(TableSource):
         rows = self.held(table)
         if rows is None:
             return None
-        if column and (column, [*values]) != (c.SNAPSHOT_ID, [self.snapshot_id]):
+        selects_all = column == c.SNAPSHOT_ID and list(values) == [self.snapshot_id]
+        if column and not selects_all:
             rows = select_rows(rows, column, values)
         if most is not None and rows.num_rows > most:
             return None
@@ -696,13 +494,184 @@ class Snapshot(TableSource):
         return self.source.is_local
 
 
-def _one_row_per_object(table: Table, rows: Iterable[Row]) -> list[Row]:
-    """Keep one row per MQ object, with defaults; its owner's DISPLAY beats its definition (S2)."""
-    keys = [x for x in table.keys if x != c.OBSERVER]
-    defaults = FILLED_DEFAULTS.get(table.name, {})
-    by_key = {
-        tuple(row[x] or "" for x in keys): row
-        | {x: y for x, y in defaults.items() if row[x] is None}
-        for row in sorted(rows, key=lambda x: x.get(c.OBSERVER) != DEFAULT_OBSERVER)
+@dataclass(frozen=True, slots=True)
+class _SenderFilters:
+    """Row filters for what the queue managers that put the messages own and see."""
+
+    qmgrs: set[str]
+
+    def own(self, col: ColumnByName) -> AnyColumn:
+        """Match the rows about their objects, whoever displayed them."""
+        return is_in(col(c.QMGR), self.qmgrs)
+
+    def see(self, col: ColumnByName) -> AnyColumn:
+        """Match the default view, and their DISPLAY output."""
+        return is_in(col(c.OBSERVER), {DEFAULT_OBSERVER, *self.qmgrs})
+
+    def display(self, col: ColumnByName) -> AnyColumn:
+        """Match their DISPLAY output. Keep all of it, because any row makes it a sender's view."""
+        return is_in(col(c.OBSERVER), self.qmgrs)
+
+    def define(self, col: ColumnByName) -> AnyColumn:
+        """Match their own objects, as they see them."""
+        return self.own(col) & self.see(col)
+
+
+def _filters_without_topics(senders: _SenderFilters, hosts: set[str]) -> dict[str, Condition]:
+    """Return the row filters for puts that publish nothing, and can reach only these hosts."""
+
+    def queue_managers(col: ColumnByName) -> AnyColumn:
+        # A workload exit reads the QMID of each destination.
+        return is_in(col(c.QMGR), hosts) | (col(c.QSGNAME) != "")
+
+    def cluster_channels(col: ColumnByName) -> AnyColumn:
+        is_needed = is_in(col(c.QMGR), hosts) | (col(c.QMTYPE) == QmType.REPOS.value)
+        return senders.display(col) | (senders.see(col) & is_needed)
+
+    def channel_status(col: ColumnByName) -> AnyColumn:
+        is_receiver = col(c.CHLTYPE) != ChannelType.CLUSSDR.value
+        return senders.own(col) & (is_in(col(c.REMOTE_QMGR), hosts) | is_receiver)
+
+    return {
+        "queue_managers": queue_managers,
+        "cluster_channels": cluster_channels,
+        "channel_status": channel_status,
+        "topics": senders.display,
+        "subscriptions": lambda col: ~every_row(col),
     }
+
+
+def _with_snapshot_id(rows: pa.Table, snapshot_id: str) -> pa.Table:
+    position = rows.column_names.index(c.SNAPSHOT_ID)
+    return rows.set_column(position, c.SNAPSHOT_ID, pa.repeat(snapshot_id, rows.num_rows))
+
+
+def _look_up_in_frame(rows: DataFrame, lookup: _Lookup, values: list[str]) -> DataFrame:
+    """Select the rows that have one of the values, in the view that the lookup asks for."""
+    column = F.upper(lookup.column) if lookup.any_case else F.col(lookup.column)
+    matching = rows.where(column.isin(*values))
+    if c.OBSERVER not in TABLES[lookup.table].names:
+        return matching
+    observer = F.col(c.OBSERVER)
+    if lookup.observer:
+        return matching.where(observer.isin(lookup.observer))
+    return matching.where(observer.isin(F.lit(DEFAULT_OBSERVER), F.col(c.QMGR)))
+
+
+def _look_up_in_arrow(rows: pa.Table, lookup: _Lookup, values: list[str]) -> pa.Table:
+    """Select the rows that have one of the values, in the view that the lookup asks for."""
+    column = pc.utf8_upper(rows[lookup.column]) if lookup.any_case else rows[lookup.column]
+    matching = rows.filter(pc.is_in(column, pa.array(values, column.type)))
+    if c.OBSERVER not in TABLES[lookup.table].names:
+        return matching
+    observer = matching[c.OBSERVER]
+    if lookup.observer:
+        return matching.filter(pc.equal(observer, lookup.observer))
+    is_definition = pc.equal(observer, DEFAULT_OBSERVER)
+    return matching.filter(pc.or_(is_definition, pc.equal(observer, matching[c.QMGR])))
+
+
+def _one_row_per_object(table: Table, rows: Iterable[Row]) -> list[Row]:
+    """Keep one row per MQ object, in key order and with MQ's defaults in place of nulls."""
+    key_columns = [column for column in table.keys if column != c.OBSERVER]
+    defaults = FILLED_DEFAULTS.get(table.name, {})
+    by_key = {}
+    # Definitions come first, so that the owner's DISPLAY of an object replaces them (S2).
+    for row in sorted(rows, key=lambda row: row.get(c.OBSERVER) != DEFAULT_OBSERVER):
+        key = tuple(row[column] or "" for column in key_columns)
+        filled = {column: default for column, default in defaults.items() if row[column] is None}
+        by_key[key] = row | filled
     return [by_key[key] for key in sorted(by_key)]
+
+
+def read_checked_topology(
+    source: TableSource, snapshot_ids: Sequence[str], materialize: Materialize = keep_lazy
+) -> TopologyFrames:
+    """Read snapshots' configuration tables; raise `LakeStateError` on a duplicate key.
+
+    Only other programs write such rows. Source: CONTRACT, "Topology" (nulls and ranges).
+    """
+    topology = read_topology(source, snapshot_ids, materialize)
+    check_unique_keys(topology)
+    return topology
+
+
+_RECEIVING: Final = ("RCVR", "RQSTR")
+_Xmitq = tuple[str, str]
+"""A queue manager, and the name of one of its transmission queues."""
+
+
+def channel_links(source: TableSource, snapshot_id: str) -> dict[_Xmitq, str]:
+    """Map (queue manager, transmission queue) to the queue manager or group at the other end.
+
+    The RQMNAME in the sender's status decides. Without it, if several queue managers have a
+    receiver of the sender's name, the one whose CLUSRCVR has the sender's CONNAME is taken. A
+    transmission queue that remains ambiguous is left out.
+    """
+    snapshot = Snapshot.of(source, snapshot_id)
+    channels = snapshot.select(MESSAGE_CHANNELS.name).to_pylist()
+    partners = _partners_by_definition(source, snapshot, channels)
+    partners |= _partners_by_status(source, snapshot, channels)
+    return {xmitq: min(qmgrs) for xmitq, qmgrs in partners.items() if len(qmgrs) == 1}
+
+
+def _partners_by_definition(
+    source: TableSource, snapshot: Snapshot, channels: Sequence[Row]
+) -> dict[_Xmitq, set[str]]:
+    """Map transmission queues to the queue managers with a receiver that matches their sender."""
+    senders = _senders_with_receivers(channels)
+    ambiguous = {qmgr for _, receivers in senders if len(receivers) > 1 for qmgr in receivers}
+    addresses = _receiver_addresses(source, snapshot.snapshot_id, ambiguous)
+
+    partners: dict[_Xmitq, set[str]] = defaultdict(set)
+    for sender, receivers in senders:
+        conname = addresses_without_default_port(sender[c.CONNAME])
+        at_conname = {qmgr for qmgr in receivers if addresses[qmgr] & conname}
+        for host in snapshot.hosts(sender[c.QMGR], sender[c.XMITQ]):
+            partners[host, sender[c.XMITQ]] |= at_conname or receivers
+
+    # Several members of one queue-sharing group are one partner: the group.
+    for (host, xmitq), qmgrs in partners.items():
+        if len(qmgrs) > 1 and xmitq not in qmgrs:
+            partners[host, xmitq] = {snapshot.groups.get(qmgr, qmgr) for qmgr in qmgrs}
+    return partners
+
+
+def _senders_with_receivers(channels: Sequence[Row]) -> list[tuple[Row, set[str]]]:
+    """Pair each sender channel with the other queue managers that have a receiver of its name."""
+    receivers: dict[str, set[str]] = defaultdict(set)
+    for channel in channels:
+        if channel[c.CHLTYPE] in _RECEIVING:
+            receivers[channel[c.CHANNEL]].add(channel[c.QMGR])
+    senders = [channel for channel in channels if channel[c.XMITQ]]
+    return [(sender, receivers[sender[c.CHANNEL]] - {sender[c.QMGR]}) for sender in senders]
+
+
+def _partners_by_status(
+    source: TableSource, snapshot: Snapshot, channels: Sequence[Row]
+) -> dict[_Xmitq, set[str]]:
+    """Map transmission queues to the RQMNAME in the status of their sender channels."""
+    defined_xmitqs = {
+        (row[c.QMGR], row[c.CHANNEL]): row[c.XMITQ] for row in channels if row[c.XMITQ]
+    }
+    statuses = source.in_memory(MESSAGE_CHANNEL_STATUS.name, c.SNAPSHOT_ID, [snapshot.snapshot_id])
+    partners = {}
+    for status in statuses.to_pylist():
+        xmitq = defined_xmitqs.get((status[c.QMGR], status[c.CHANNEL]), status[c.XMITQ])
+        if xmitq and status[c.REMOTE_QMGR]:
+            for host in snapshot.hosts(status[c.QMGR], xmitq):
+                partners[host, xmitq] = {status[c.REMOTE_QMGR]}
+    return partners
+
+
+def _receiver_addresses(
+    source: TableSource, snapshot_id: str, qmgrs: set[str]
+) -> dict[str, set[str]]:
+    """Return the addresses in the CLUSRCVR connection names of some queue managers."""
+    addresses: dict[str, set[str]] = defaultdict(set)
+    if qmgrs:
+        channels = source.read_or_empty(CLUSTER_CHANNELS.name, c.SNAPSHOT_ID, [snapshot_id])
+        connames = channels.where(channels[c.QMGR].isin(*qmgrs)).select(c.QMGR, c.CONNAME)
+        for qmgr, conname in connames.distinct().collect():
+            addresses[qmgr] |= addresses_without_default_port(conname)
+    return addresses

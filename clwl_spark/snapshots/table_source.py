@@ -78,7 +78,7 @@ class TableSource(ABC):
     def arrow_schema(self, table: str, names: Sequence[str] = ()) -> pa.Schema:
         """Return the table's columns, or those in `names`, with Arrow's types."""
         schema = _arrow_schema(table)
-        return pa.schema([x for x in schema if x.name in names]) if names else schema
+        return pa.schema([column for column in schema if column.name in names]) if names else schema
 
     def read(self, table: str, column: str = "", values: Values = ()) -> DataFrame:
         """Return a table's rows as a DataFrame. Only a lake raises an error if it is missing."""
@@ -94,10 +94,11 @@ class TableSource(ABC):
         or_empty: bool = True,
     ) -> pa.Table:
         """Read a table into Arrow, with a query if necessary; `or_empty` allows a missing one."""
-        is_missed = not or_empty and self._is_absent(table)
-        rows = None if is_missed else self.few_in_memory(table, column, values, names=names)
-        if rows is not None:
-            return rows
+        # A required table that is missing is left to `read`, which raises the error.
+        if or_empty or not self._is_absent(table):
+            rows = self.few_in_memory(table, column, values, names=names)
+            if rows is not None:
+                return rows
         schema = self.arrow_schema(table, names)
         read = self.read_or_empty if or_empty else self.read
         return to_arrow(read(table, column, values).select(*schema.names)).cast(schema)
@@ -110,10 +111,12 @@ class TableSource(ABC):
     def greatest(self, table: str, column: str) -> list[dict[str, Any]]:
         """Return the rows that have the greatest value in a numeric column, as dicts."""
         frame = self.read(table)
-        if (rows := rows_at_hand(frame)) is not None:
+        rows = rows_at_hand(frame)
+        if rows is not None:
             rows = rows.filter(pc.equal(rows[column], pc.max(rows[column])))
         else:
-            rows = frame.where(F.col(column) == frame.agg(F.max(column)).collect()[0][0]).toArrow()
+            maximum = frame.agg(F.max(column)).collect()[0][0]
+            rows = frame.where(F.col(column) == maximum).toArrow()
         return cast("list[dict[str, Any]]", rows.cast(self.arrow_schema(table)).to_pylist())
 
     def count(self, table: str) -> int:
@@ -186,7 +189,9 @@ class MemoryTables(WritableSource):
 
     def exists(self, table: str) -> bool:
         """Return whether the table is held here or exists in the underlying source."""
-        return other.exists(table) if (other := self._delegate(table)) else table in self.tables
+        if other := self._delegate(table):
+            return other.exists(table)
+        return table in self.tables
 
     def reads_directly(self, table: str, column: str = "", values: Values = ()) -> bool:
         """Return whether the table can be read without a Spark query."""
@@ -226,7 +231,14 @@ def select_rows(rows: pa.Table, column: str, values: Values, names: Sequence[str
     """Select the rows that have one of the values in a column, and the columns in `names`."""
     if column:
         rows = rows.filter(pc.is_in(rows[column], pa.array(values, rows[column].type)))
-    return rows.select([x for x in rows.column_names if x in names]) if names else rows
+    if names:
+        rows = rows.select([name for name in rows.column_names if name in names])
+    return rows
+
+
+def column_tuples(rows: pa.Table, *columns: str) -> list[tuple[Any, ...]]:
+    """Return each row's values in some columns, as a tuple."""
+    return list(zip(*(rows[column].to_pylist() for column in columns), strict=True))
 
 
 @cache

@@ -4,12 +4,12 @@ import pytest
 
 from clwl_spark.mq.read.records import SourcedRow
 from clwl_spark.mq.read.texts import parse_file
-from clwl_spark.snapshots.qmgr_rows import row_key
-from clwl_spark.snapshots.qmgr_update import (
+from clwl_spark.snapshots.cluster_moves import (
     fill_memberships,
     move_between_clusters,
     new_repository_keys,
 )
+from clwl_spark.snapshots.qmgr_rows import row_key
 from clwl_spark.snapshots.reading import as_table, count_changes
 
 MONDAY, TUESDAY = "2026-09-14 08.00.00", "2026-09-15 08.00.00"

@@ -8,7 +8,8 @@ from readings import read_text
 
 from clwl_spark.mq.attributes import effective_value
 from clwl_spark.mq.syntax import unquote_list
-from clwl_spark.snapshots.definitions import DEFINING_TABLES, change_scripts
+from clwl_spark.snapshots.change_script import change_scripts
+from clwl_spark.snapshots.definitions import DEFINING_TABLES
 from clwl_spark.snapshots.mqsc_writer import qmgr_file_contents
 
 START = """ALTER QMGR REPOS(K) DEADQ(DLQ) CHLAUTH(ENABLED)

@@ -46,7 +46,7 @@ from clwl_spark.planning.put_authority import PutPermission, put_permissions
 from clwl_spark.planning.topic_tree import REACH, STRING, scopes_with_origin
 from clwl_spark.planning.topics import matching_topics, select_publications
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.snapshot import Caveat, caveats_for
+from clwl_spark.snapshots.caveats import Caveat, caveats_for
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import (
     DEFAULT_OBSERVER,

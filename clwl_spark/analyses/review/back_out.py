@@ -23,7 +23,8 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.verdicts import Verdict
-from clwl_spark.snapshots.definitions import DEFINING_TABLES, ChangeScript, change_scripts
+from clwl_spark.snapshots.change_script import ChangeScript, change_scripts
+from clwl_spark.snapshots.definitions import DEFINING_TABLES
 from clwl_spark.snapshots.snapshot import Snapshot, is_in
 from clwl_spark.tables import columns as c
 

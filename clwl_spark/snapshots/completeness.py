@@ -1,0 +1,200 @@
+"""Decide whether a snapshot has all of a queue manager's objects, so that absence means deletion.
+
+Source: CONTRACT, "What MQ's texts become", 1.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Set as AbstractSet
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final
+
+import pyarrow as pa
+
+from clwl_spark.mq.attributes import OBJECT_TABLES
+from clwl_spark.mq.read.captures import DUMP, QUEUE_TYPES, SCRIPT
+from clwl_spark.mq.read.records import PARTIAL, Definition, FileState
+from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.qmgr_rows import RowKey, Tables, make_key
+from clwl_spark.snapshots.table_source import column_tuples
+from clwl_spark.tables import (
+    CAPTURES,
+    QUEUE_MANAGERS,
+    QUEUES,
+    TOPICS,
+    Table,
+)
+from clwl_spark.tables import columns as c
+
+_CAPTURE_SUBJECTS: Final = {QUEUES.name: "QUEUE", TOPICS.name: "TOPIC"}
+"""Table -> the subject of the capture that lists all its objects."""
+
+
+@dataclass(frozen=True)
+class Inventories:
+    """The complete lists of their own objects that queue managers gave in a dump or a DISPLAY.
+
+    Attributes:
+        captures: that table, after the new files.
+        earlier: the snapshot's tables before the new files.
+        stated: the keys of the rows that the new files state.
+        merging: the files add to the snapshot's input; otherwise they are a change to a base.
+    """
+
+    captures: pa.Table
+    earlier: Mapping[str, pa.Table]
+    stated: AbstractSet[RowKey]
+    merging: bool
+
+    def would_list(self, table: str, qmgr: str, name: str) -> bool:
+        """Return whether a host's complete dump or DISPLAY would list an object if it existed."""
+        subject = _CAPTURE_SUBJECTS.get(table)
+        if subject is None or (qmgr, subject) not in self._complete_captures:
+            return False
+        if make_key(CAPTURES.name, qmgr, subject) in self.stated:
+            return True
+
+        # The list is older than the new files, so the object may have been created since.
+        observers = self._earlier_observers.get((table, qmgr, name), set())
+        if DEFAULT_OBSERVER in observers or qmgr in observers:
+            return False
+        # An object that a cache first shows in a later snapshot was created after the list.
+        return self.merging or bool(observers)
+
+    @cached_property
+    def _complete_captures(self) -> set[tuple[str, str]]:
+        """The (queue manager, object type) for which a dump or DISPLAY lists all objects."""
+        captures = self.captures.to_pylist()
+        return {(capture[c.QMGR], capture[c.SUBJECT]) for capture in captures if capture[c.WHOLE]}
+
+    @cached_property
+    def _earlier_observers(self) -> dict[tuple[str, str, str], set[str]]:
+        """Map (table, host, name) to the queue managers that had displayed it; `*` = defined."""
+        observers: dict[tuple[str, str, str], set[str]] = {}
+        for table in _CAPTURE_SUBJECTS:
+            rows = column_tuples(self.earlier[table], c.OBSERVER, c.QMGR, OBJECT_TABLES[table].name)
+            for observer, qmgr, name in rows:
+                observers.setdefault((table, qmgr, name), set()).add(observer)
+        return observers
+
+
+def note_completeness(
+    rows: dict[RowKey, Row], states: Sequence[FileState], earlier: Tables, *, merging: bool
+) -> bool:
+    """Record whether all of a queue manager's queues are known, adding its row if it is missing.
+
+    MQ needs no ALTER QMGR, so a script without one describes a queue manager with defaults.
+
+    Args:
+        rows: the queue manager's rows; changed in place.
+        states: its input files.
+        earlier: its rows before these files, by table.
+        merging: the files add to the snapshot's input; otherwise they are a change to a base.
+
+    Returns:
+        Whether these files give the queue manager's row without stating it.
+    """
+    qmgr = states[0].qmgr
+    key = make_key(QUEUE_MANAGERS.name, DEFAULT_OBSERVER, qmgr)
+    scripted_at = _first_location(states, _is_scripted)
+    source = scripted_at or _first_location(states, _is_displayed_queue)
+    if key not in rows:
+        if source is None:
+            return False
+        nulls = dict.fromkeys(column for column in QUEUE_MANAGERS.names if column != c.SNAPSHOT_ID)
+        rows[key] = {**nulls, c.OBSERVER: DEFAULT_OBSERVER, c.QMGR: qmgr, c.SOURCE: source}
+    rows[key][c.QUEUES_COMPLETE] = _are_queues_complete(states, earlier, merging=merging)
+
+    has_dump_or_rejects = any(DUMP in state.captured or state.rejects for state in states)
+    is_script = scripted_at and not has_dump_or_rejects
+    if is_script and _scripts_define_all_queues(states, earlier, merging=merging):
+        capture = {
+            c.QMGR: qmgr,
+            c.SUBJECT: SCRIPT,
+            c.WHOLE: True,
+            c.SOURCE: source,
+            c.ALTERED: None,
+        }
+        rows.setdefault(make_key(CAPTURES.name, qmgr, SCRIPT), capture)
+
+    is_stated = any(definition.kind == "qmgr" for definition in _definitions(states))
+    return not is_stated and source is not None and rows[key].get(c.SOURCE) == source
+
+
+def _definitions(states: Sequence[FileState]) -> list[Definition]:
+    return [definition for state in states for definition in state.objects.values()]
+
+
+def _is_scripted(definition: Definition) -> bool:
+    """Return whether a command defines an object, which DISPLAY output and MQ itself do not."""
+    return not definition.shown and not definition.implied
+
+
+def _is_displayed_queue(definition: Definition) -> bool:
+    return definition.shown and definition.kind == "queue"
+
+
+def _first_location(
+    states: Sequence[FileState], matches: Callable[[Definition], bool]
+) -> str | None:
+    """Return the `file:line` of the first matching object that is not a PROCESS, or None."""
+    for state in states:
+        for definition in state.objects.values():
+            if definition.kind != "process" and matches(definition):
+                return f"{state.source}:{definition.line}"
+    return None
+
+
+def _defined_rows(earlier: Tables, table: Table) -> list[Row]:
+    return [row for row in earlier.get(table.name, ()) if row[c.OBSERVER] == DEFAULT_OBSERVER]
+
+
+def _are_queues_complete(
+    states: Sequence[FileState], earlier: Tables, *, merging: bool
+) -> bool | None:
+    """Return whether all of a queue manager's queues are known. Earlier releases left it None."""
+    scripted = list(filter(_is_scripted, _definitions(states)))
+    if any(PARTIAL in definition.attributes for definition in scripted):
+        return False
+    is_dump = any(definition.kind == "qmgr" and not definition.is_change for definition in scripted)
+    if is_dump or _display_lists_all_queues(states):
+        return True
+    if _scripts_define_all_queues(states, earlier, merging=merging):
+        return True
+
+    # The files do not decide it, so it stays as it was.
+    if qmgr_rows := _defined_rows(earlier, QUEUE_MANAGERS):
+        were_complete: bool | None = qmgr_rows[0].get(c.QUEUES_COMPLETE)
+        return were_complete
+    return None if _defined_rows(earlier, QUEUES) else False
+
+
+def _scripts_define_all_queues(
+    states: Sequence[FileState], earlier: Tables, *, merging: bool
+) -> bool:
+    """Return whether scripts define every known queue, apart from MQ's own."""
+    if not merging and any(earlier.values()):
+        return False  # A change to a base has only what changes.
+    objects = [definition for definition in _definitions(states) if not definition.implied]
+    scripted = [definition for definition in objects if not definition.shown]
+    if not scripted or any(PARTIAL in definition.attributes for definition in scripted):
+        return False
+    known = {definition.name for definition in objects if definition.kind == "queue"}
+    known |= {row[c.QUEUE] for row in _defined_rows(earlier, QUEUES)}
+    in_scripts = {definition.name for definition in scripted if definition.kind == "queue"}
+    return all(name.startswith("SYSTEM.") for name in known - in_scripts)
+
+
+def _display_lists_all_queues(states: Sequence[FileState]) -> bool:
+    """Return whether DISPLAY listed all queues, with the USAGE that marks transmission queues."""
+    usable = [
+        state
+        for state in states
+        if "queue" not in state.unread and QUEUES.name not in state.refused
+    ]
+    listed_types = {qtype for state in usable for qtype in state.listed}
+    local_queues = [queue for queue in _definitions(usable) if queue.subtype == "QLOCAL"]
+    names = {queue.name for queue in local_queues}
+    with_usage = {queue.name for queue in local_queues if "USAGE" in queue.attributes}
+    return bool(names) and listed_types == QUEUE_TYPES and with_usage == names
