@@ -31,7 +31,7 @@ from clwl_spark.pipeline.output import PARQUET_SETTINGS
 from clwl_spark.pipeline.state import history_rows, starting_states, state_rows
 from clwl_spark.routing.links.transitions import WalkPlan
 from clwl_spark.routing.plans.classes import copy_for_members, distinct_members
-from clwl_spark.routing.results.output import TIMES, parse_figures
+from clwl_spark.routing.results.output import TIMES, parse_statistics
 from clwl_spark.routing.state import NO_PUT_SEQ, read_state_position
 from clwl_spark.routing.transport.blocks import CLASS_ID
 from clwl_spark.routing.walk.walker import CUT_OFF, ENDINGS
@@ -221,11 +221,11 @@ def write_endings(lake: Lake, rows: Sequence[Row]) -> None:
         lake.replace(table, added, ENDING_ID, {x for x, _ in new})
 
 
-def used_endings(walk: WalkPlan | None, figures_of_blocks: Iterable[str]) -> list[Row]:
+def used_endings(walk: WalkPlan | None, statistics_of_blocks: Iterable[str]) -> list[Row]:
     """Return those of a walk's possible endings that any message has."""
     if walk is None:
         return []
-    used = {y for x in figures_of_blocks for y in parse_figures(x).get(ENDINGS, ())}
+    used = {y for x in statistics_of_blocks for y in parse_statistics(x).get(ENDINGS, ())}
     return [x for x in walk.endings if x[ENDING_ID] in used]
 
 
@@ -312,13 +312,13 @@ def _rewind(lake: Lake, run: Run, period: Period, states: Mapping[str, bytes]) -
     return replace(run, newest_put_time=max([run.newest_put_time, *kept]), stale_from=LAST)
 
 
-def summarize_blocks(run: Run, figures_of_blocks: Iterable[str]) -> RunSummary:
+def summarize_blocks(run: Run, statistics_of_blocks: Iterable[str]) -> RunSummary:
     """Total a routing run's message counts, given as one JSON text per group of messages."""
     reasons: Counter[str] = Counter()
     totals: Counter[str] = Counter()
     peak = 0.0
-    for text in figures_of_blocks:
-        counts = parse_figures(text)
+    for text in statistics_of_blocks:
+        counts = parse_statistics(text)
         reasons.update(counts.get("by_reason", {}))
         totals["outcomes"] += counts.get("outcomes", 0)
         totals["out_of_order"] += counts.get("out_of_order", 0)
@@ -336,15 +336,15 @@ def summarize_blocks(run: Run, figures_of_blocks: Iterable[str]) -> RunSummary:
     )
 
 
-def with_put_times(run: Run, figures_of_blocks: Iterable[str]) -> Run:
+def with_put_times(run: Run, statistics_of_blocks: Iterable[str]) -> Run:
     """Return a copy of a routing run with its messages' oldest and newest put times.
 
     Its `stale_from` is the earliest put time of the messages that arrived late. This also
     counts its `cut_off` paths.
     """
-    figures = [*map(parse_figures, figures_of_blocks)]
-    run = replace(run, cut_off=sum(x.get(CUT_OFF, 0) for x in figures))
-    times = [x[TIMES] for x in figures if TIMES in x]
+    statistics = [*map(parse_statistics, statistics_of_blocks)]
+    run = replace(run, cut_off=sum(x.get(CUT_OFF, 0) for x in statistics))
+    times = [x[TIMES] for x in statistics if TIMES in x]
     if not times:
         return run
     newest, overtaken, oldest = zip(*times, strict=True)

@@ -1,27 +1,27 @@
 """The transformation: messages and routing state in; outcomes, hops and new state out.
 
-It needs no lake. Start with `router`, which routes a user's DataFrame. `pipeline` does the same for
-a lake. A message passes through these modules in order:
+It needs no lake. Start with `router`, which routes a user's DataFrame, and then read `transform`,
+which runs the stages on Spark. `pipeline` calls the same stages for a lake.
 
-1. `intake` rejects it (`reject_rules`) or gives it a plan ID.
-2. `plan_maker` creates missing plans, and `plan_cache` collects them as each sender's *facts*.
-3. `blocks` packs it into a *block* with others of its *bucket*, a group of senders that share a
-   task. `transform` brings each bucket's blocks, facts and state together on Spark.
-4. `bucket` routes them. It sorts them one `window` at a time, drops `duplicates` and looks up
-   `bindings`. Then `sender` runs MQ's choice on the arrays of `bucket_plans`, and asks the
-   `message_exit` if there is one.
-5. `answers` encodes the result, and `output` unpacks it into a row of `outcomes`.
+Each folder is a stage that a message passes through:
 
-With hops, a gateway's choices depend on the messages of all senders, so steps 4 and 5 differ:
+1. `intake` validates the message, and either rejects it or gives it a plan ID.
+2. `plans` creates the missing plans, and collects each sender's plans as its *facts*.
+3. `links` is needed only with hops. It joins the plans into a transition table, in which each route
+   either ends or leads to a plan on the next queue manager.
+4. `transport` packs the message into a *block* with others of its *bucket*, a group of senders that
+   share a task. That task sorts its blocks one *window* of messages at a time.
+5. `choice` drops duplicates, looks up bindings and runs MQ's choice for each sender. With hops,
+   `walk` extends it: a gateway's choices depend on the messages of all senders, so one task merges
+   them by time and follows each to its end. Both produce only integers.
+6. `results` turns those integers into rows of `outcomes` and `hops`, in any number of tasks.
 
-- `starts` lists the batch's distinct first puts. `transitions` compiles their routes into a table,
-  for which `legs` and `hops` work out where each route ends or continues.
-- `turns` merges the senders' messages by time, and the `walker` follows each one to its end. This
-  runs in one task, and emits only integers.
-- `hop_rows` turns those into rows of `outcomes` and `hops`, in any number of tasks.
+The other modules:
 
-`state` is what a sender keeps between batches, and `state_frames` is its form as a DataFrame.
+- `options` has the options of a run.
+- `state` is what a sender keeps between batches, and `state_frames` is its form as a DataFrame.
+- `replan` and `stored_endings` recover the plans and explanations behind results that were stored.
 
-A docstring such as "(messages,)" gives the shape of an array. "Index" means a position in the
-arrays of `BucketPlans`.
+In docstrings, "(messages,)" gives the shape of an array. An *index* of a sender, plan or route is
+its position in the arrays of `plans.bucket_plans.BucketPlans`.
 """

@@ -53,7 +53,8 @@ class RouteOptions:
 
 def with_lake_semantics(options: RouteOptions, lake: TableSource) -> RouteOptions:
     """Fill unset algorithm options, such as its version, with those of the lake's last run."""
-    return replace(options, wanted=options.wanted.or_those(lake_semantics(lake)).wanted)
+    semantics = options.wanted.or_those(lake_semantics(lake))
+    return replace(options, wanted=semantics.wanted)
 
 
 def route_options(settings: Settings) -> RouteOptions:

@@ -45,24 +45,31 @@ def plan_again(router: Router, results: DataFrame) -> Replanned:
     used = _used_requests(router, results)
     counted = used.groupBy(*REQUEST, PLANNED_IN, HOP).count()
     puts = collect_puts(counted, router.snapshots.source, router.plans().rule_set)
-    made = {}
-    for hop in (1, 2):
-        rows = puts.rows.filter(puts.rows[HOP].to_numpy() == hop)
-        # Planning a timeline's head also plans most of its steps, and much faster.
-        heads = index_requests(requests_in(rows))
-        made[hop] = heads | index_requests(_in_own_snapshot(requests_in(rows), rows))
-        for requests in (heads, made[hop]):
-            new = router.plans(hop).unplanned(requests.values())
-            router.make_plans(hop, index_requests(new))
-    return Replanned(made[1], _members(used, puts.classes) if puts.classes else None)
+    first_requests = _plan_hop(router, puts.rows, hop=1)
+    _plan_hop(router, puts.rows, hop=2)
+    members = _members(used, puts.classes) if puts.classes else None
+    return Replanned(first_requests, members)
+
+
+def _plan_hop(router: Router, puts: pa.Table, hop: int) -> dict[int, Request]:
+    """Create the missing plans for one hop's puts, and return all its requests by plan ID."""
+    rows = puts.filter(puts[HOP].to_numpy() == hop)
+    in_heads = index_requests(requests_in(rows))
+    all_requests = in_heads | index_requests(_in_own_snapshot(requests_in(rows), rows))
+    # Planning a timeline's head also plans most of its steps, and much faster. So it goes first.
+    for requests in (in_heads, all_requests):
+        unplanned = router.plans(hop).unplanned(requests.values())
+        router.make_plans(hop, index_requests(unplanned))
+    return all_requests
 
 
 def plan_rows(router: Router, table: str) -> pa.Table:
     """Return the cached rows of `route_plans` or `route_candidates`, of all hops."""
-    first, onward = router.plans(), router.plans(hop=2)
-    ids = first.tables.in_memory(ROUTE_PLANS.name)[c.PLAN_ID].combine_chunks()
-    later = onward.tables.in_memory(table).filter(~pc.field(c.PLAN_ID).isin(ids))
-    return pa.concat_tables([first.tables.in_memory(table), later])
+    first_hop = router.plans(hop=1).tables
+    later_hops = router.plans(hop=2).tables
+    first_ids = first_hop.in_memory(ROUTE_PLANS.name)[c.PLAN_ID].combine_chunks()
+    only_later = later_hops.in_memory(table).filter(~pc.field(c.PLAN_ID).isin(first_ids))
+    return pa.concat_tables([first_hop.in_memory(table), only_later])
 
 
 def with_members(rows: DataFrame, plans: DataFrame, members: DataFrame | None) -> DataFrame:
@@ -78,33 +85,50 @@ def _used_requests(router: Router, results: DataFrame) -> DataFrame:
     The results lack `via`, `scope` and the step of the timeline that they were PLANNED_IN, so each
     combination is tried, and the one whose hash is the `plan_id` is kept.
     """
-    put = [c.PLAN_ID, c.SNAPSHOT_ID, c.QMGR, c.OBJECT_TYPE, *NAMES]
-    if missing := [x for x in put if x not in results.columns]:
+    put_columns = [c.PLAN_ID, c.SNAPSHOT_ID, c.QMGR, c.OBJECT_TYPE, *NAMES]
+    missing = [name for name in put_columns if name not in results.columns]
+    if missing:
         raise UsageError(f"the outcomes have no column {missing[0]!r}; pass what route() returned")
     if results.isStreaming:
         raise UsageError("the outcomes are a stream; pass a batch, such as the stream's sink table")
-    hop, spark, heads = F.lit(1), results.sparkSession, timeline_heads(router.refs)
-    if AT_QMGR in results.columns:
-        hop, results = F.least(F.col(HOP), F.lit(2)), results.withColumn(c.QMGR, F.col(AT_QMGR))
+
+    hop = F.lit(1)
+    if AT_QMGR in results.columns:  # These are hops. All after the first share their plans.
+        hop = F.least(F.col(HOP), F.lit(2))
+        results = results.withColumn(c.QMGR, F.col(AT_QMGR))
+
+    # Replace each put's snapshot by the head of its timeline.
+    spark = results.sparkSession
+    heads = timeline_heads(router.refs)
     schema = f"{PLANNED_IN} string, {c.SNAPSHOT_ID} string"
-    used = results.select(hop.alias(HOP), *put).withColumnRenamed(c.SNAPSHOT_ID, PLANNED_IN)
+    used = results.select(hop.alias(HOP), *put_columns).withColumnRenamed(c.SNAPSHOT_ID, PLANNED_IN)
     used = used.join(F.broadcast(frame_from_rows(spark, heads.items(), schema)), PLANNED_IN)
-    cells = [(*x, y.value, z) for x, y, z in product(heads.items(), Via, (None, Reach.QMGR.value))]
-    options = frame_from_rows(spark, cells, f"{schema}, {c.VIA} string, {c.SCOPE} string")
-    tried = used.drop(PLANNED_IN).distinct().join(F.broadcast(options), c.SNAPSHOT_ID)
+    used = used.drop(PLANNED_IN).distinct()
+
+    combinations = [
+        (step, head, via.value, scope)
+        for (step, head), via, scope in product(heads.items(), Via, (None, Reach.QMGR.value))
+    ]
+    candidates = frame_from_rows(spark, combinations, f"{schema}, {c.VIA} string, {c.SCOPE} string")
+    tried = used.join(F.broadcast(candidates), c.SNAPSHOT_ID)
     return tried.where(F.xxhash64(PLANNED_IN, *REQUEST[1:]) == F.col(c.PLAN_ID))
 
 
 def _in_own_snapshot(requests: Iterable[Request], rows: pa.Table) -> Iterator[Request]:
-    pairs = zip(requests, rows[PLANNED_IN].to_pylist(), strict=True)
-    return (x._replace(snapshot_id=y) for x, y in pairs)
+    """Move the request of each row from its timeline's head to the snapshot it was planned in."""
+    for request, snapshot_id in zip(requests, rows[PLANNED_IN].to_pylist(), strict=True):
+        yield request._replace(snapshot_id=snapshot_id)
 
 
 def _members(used: DataFrame, classes: NameClasses) -> DataFrame:
+    """Return each used request with the plan ID of its class, as rows of MEMBER_SCHEMA."""
+
     def classify(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-        for rows in map(pa.table, batches):
-            common = _in_own_snapshot(map(classes.of, requests_in(rows)), rows)
-            members = rows.append_column(CLASS_ID, pa.array(map(spark_hash, common), pa.int64()))
+        for batch in batches:
+            rows = pa.table(batch)
+            class_requests = _in_own_snapshot(map(classes.of, requests_in(rows)), rows)
+            class_ids = pa.array(map(spark_hash, class_requests), pa.int64())
+            members = rows.append_column(CLASS_ID, class_ids)
             yield from members.select(MEMBER_SCHEMA.names).cast(MEMBER_SCHEMA).to_batches()
 
     return used.mapInArrow(classify, from_arrow_schema(MEMBER_SCHEMA))

@@ -1,4 +1,9 @@
-"""Route a user's DataFrame, batch or stream, without a lake."""
+"""Route a user's DataFrame, batch or stream, without a lake.
+
+`Router` has an entry point for each case: `route_batch`, `walk_stream` and `route_stream`. Each one
+plans the puts on the driver, hands the messages and the plans to `transform.route_blocks`, and
+unpacks the routed blocks into rows.
+"""
 
 from collections import deque
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -10,31 +15,25 @@ from typing import Final, NamedTuple, TypeVar, cast
 import pyarrow as pa
 import pyarrow.compute as pc
 import structlog
-from pyspark.sql import Column, DataFrame, SparkSession, Window
+from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 from pyspark.sql.pandas.types import from_arrow_schema
-from pyspark.sql.types import StructField, StructType
+from pyspark.sql.types import StructField
 
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import (
-    Bind,
-    DefBind,
-    Disposition,
     Duplicates,
-    End,
     ObjectType,
-    RejectError,
     Via,
 )
-from clwl_spark.paths.model import ANY_QUEUE
 from clwl_spark.planning.facts import FACTS
 from clwl_spark.planning.name_classes import NameClasses
-from clwl_spark.planning.plans import RuleSet, plan_id
+from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.choice.message_exit import load_message_exit
+from clwl_spark.routing.intake.duplicates import mark_duplicates
 from clwl_spark.routing.intake.messages import (
-    PASSED,
     UserFrame,
     routable_requests,
     select_block_columns,
@@ -47,11 +46,9 @@ from clwl_spark.routing.links.hops import (
     ExpectedLegs,
     HopReader,
     OpenPaths,
-    empty_bytes,
     paths_by_snapshot,
 )
 from clwl_spark.routing.links.leg_cases import Possibilities
-from clwl_spark.routing.links.legs import BINDING
 from clwl_spark.routing.links.transitions import WalkPlan, plan_walk
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.plans.classes import (
@@ -64,7 +61,7 @@ from clwl_spark.routing.plans.classes import (
     counted_requests,
 )
 from clwl_spark.routing.plans.plan_cache import CachedPlans, InMemoryPlans
-from clwl_spark.routing.results.answers import possible_answers
+from clwl_spark.routing.results import expected_hops
 from clwl_spark.routing.results.hop_counts import HOP_COUNTS, count_hops
 from clwl_spark.routing.results.hop_rows import KIND_WALKED
 from clwl_spark.routing.results.output import (
@@ -73,7 +70,6 @@ from clwl_spark.routing.results.output import (
     GROUP,
     KIND_HISTORY,
     KIND_STATE,
-    REJECTED,
     group_results,
     result_blocks,
     results_schema,
@@ -81,19 +77,15 @@ from clwl_spark.routing.results.output import (
 from clwl_spark.routing.state import SENDER_STATE
 from clwl_spark.routing.state_frames import StateFrame
 from clwl_spark.routing.transform import (
-    FIGURES,
+    STATISTICS,
     BucketOptions,
-    Unpack,
+    Unpacker,
     binding_rules,
     route_blocks,
 )
 from clwl_spark.routing.transport.blocks import (
-    BIND_CODES,
-    CLASS_ID,
     FOR_WALK,
     KIND,
-    NAMES,
-    NOT_PLANNED,
     OPTIONAL_KEYS,
     PAYLOAD,
     extra_payload_columns,
@@ -111,14 +103,13 @@ from clwl_spark.spark.frames import frame_from_arrow, with_plain_strings
 from clwl_spark.spark.internals import has_jvm
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.spark.parallel import session_cores, task_count
-from clwl_spark.tables import HOP_RESULTS, MESSAGES, OUTCOMES, ROUTE_PLANS
+from clwl_spark.tables import HOP_RESULTS, ROUTE_PLANS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables import hops as j
+from clwl_spark.tables import hops as hop_columns
 from clwl_spark.tables.routing import OUTCOME_RESULTS
 
 _Result = TypeVar("_Result")
 _PARTITIONS: Final = "spark.sql.shuffle.partitions"
-_WAS_BOUND: Final = "was_bound"
 _STREAM_BUCKETS: Final = 64
 """A stream's state is keyed by bucket, so changing this would lose the state in checkpoints."""
 _WALK_STATE: Final = "version bigint, payload binary"
@@ -132,11 +123,6 @@ _FIRST_HOPS_ONLY: Final = (
 _MAX_WORKER_MIB: Final = 128
 """Caps `worker_memory_mib`. Using more is no faster, and lets a worker grow with the batch."""
 _BATCHES_WITH_MEMBERS: Final = 8
-_DESTINATION: Final = {c.DEST_OBJECT: c.OBJECT_NAME, c.DEST_QMGR: c.OBJECT_QMGR}
-_PLANNED: Final = {x: f"planned_{x}" for x in NAMES}
-_REAL: Final = {x: f"real_{x}" for x in (c.PLAN_ID, *_DESTINATION)}
-"""A stream's outcomes have the plan and placeholders of their class while they are followed."""
-_MESSAGE_TYPES: Final = {x.name: x.type for x in MESSAGES.columns}
 
 
 @dataclass(frozen=True)
@@ -176,16 +162,44 @@ class Ahead(NamedTuple):
     is_stream: bool = False
 
     def examples_in(self, refs: Sequence[SnapshotRef]) -> list[Request]:
-        selected = (x for x in self.examples if not self.senders or x.qmgr in self.senders)
-        return [x._replace(snapshot_id=y.snapshot_id) for x in selected for y in refs]
+        """Return the examples of the selected senders, once for each snapshot."""
+        selected = [put for put in self.examples if not self.senders or put.qmgr in self.senders]
+        return [put._replace(snapshot_id=ref.snapshot_id) for put in selected for ref in refs]
+
+
+class _BatchPlan(NamedTuple):
+    """The result of planning a batch, or a stream with whole paths.
+
+    Attributes:
+        facts: each sender's plans, by queue manager.
+        class_map: finds each message's plan, if names are planned by class.
+        walk: the plan of all hops; None without hops.
+    """
+
+    facts: pa.Table
+    class_map: ClassMap | None
+    walk: WalkPlan | None
+
+
+class _StreamPlan(NamedTuple):
+    """The result of planning a stream's first hops. It has `legs` if their endings are wanted."""
+
+    facts: pa.Table
+    class_map: ClassMap
+    legs: ExpectedLegs | None
 
 
 class _PreparedBatch(NamedTuple):
-    """A planned batch, with the arguments of `route_blocks`."""
+    """A planned batch, with the arguments of `route_blocks`.
+
+    Attributes:
+        rows: the messages, with the columns that go into blocks.
+        senders: each sender's facts and starting state.
+    """
 
     frame: UserFrame
     rows: DataFrame
-    inputs: DataFrame
+    senders: DataFrame
     options: BucketOptions
     class_map: ClassMap | None
     walk: WalkPlan | None
@@ -207,55 +221,8 @@ class Router:
     open_paths: OpenPaths | None = None
 
     def __post_init__(self) -> None:
-        load_message_exit(self.options.message_exit)  # fails here, and not later in a worker
-
-    @cached_property
-    def refs(self) -> tuple[SnapshotRef, ...]:
-        """The snapshots to route with, in order; with a workload exit, none shares routes."""
-        refs = self.snapshots.refs
-        return without_timelines(refs) if self.options.exit_function else refs
-
-    def plans(self, hop: int = 1) -> InMemoryPlans:
-        """Return the cache of puts' possible routes for a hop. All later hops share one."""
-        name, source = self.options.exit_function, self.snapshots.source
-        return self.snapshots.plans.get(
-            (self.semantics, name, hop > 1),
-            lambda: InMemoryPlans(
-                source, RuleSet(self.semantics, self.loaded_exit or load_exit(name), hop > 1)
-            ),
-        )
-
-    @property
-    def may_embed(self) -> bool:
-        """Whether the options allow small queries to run on the embedded engine."""
-        return self.options.engine not in ("spark", "arrow")
-
-    def privately(self, work: Callable[["Router"], _Result]) -> _Result:
-        """Call a picklable function that plans, if possible outside the user's session."""
-        known, caches = self.snapshots, (self.plans(), self.plans(2))
-        # An exit is the user's code, and may read the session's tables and views.
-        if self.options.exit_function or not must_stay_unchanged(known.source.spark):
-            return work(self)
-        with known.lock:
-            job = partial(
-                _plan_on_copy,
-                work,
-                partial(Snapshots, refs=known.refs, is_complete=known.is_complete),
-                self.semantics,
-                [x.export() for x in caches],
-            )
-            result, extended = run_privately(job, known.source, may_embed=self.may_embed)
-            for cache, contents in zip(caches, extended, strict=True):
-                cache.restore(contents)
-        return result
-
-    def make_plans(self, hop: int, requests: Mapping[int, Request]) -> None:
-        """Add the plans of some puts to `plans(hop)`."""
-        if requests:
-            self.privately(partial(Router._make_plans, hop=hop, requests=requests))
-
-    def _make_plans(self, hop: int, requests: Mapping[int, Request]) -> None:
-        self.plans(hop).make(requests, self.refs)
+        # An exit that cannot be loaded should fail here, and not later in a worker.
+        load_message_exit(self.options.message_exit)
 
     def route_batch(  # noqa: PLR0913
         self,
@@ -270,53 +237,186 @@ class Router:
     ) -> DataFrame:
         """Route a batch DataFrame of messages, and return a row per message, or per hop if `hops`.
 
-        This updates `state`. `earlier` has the results of previous batches, for rejecting
-        duplicates. With `ahead`, the messages are not read for planning. `on_walk` receives the
-        plan of all possible hops. With `hops` and `only_counts`, the rows are HOP_COUNTS.
+        Args:
+            state: the routing state to start from. It receives the new one.
+            earlier: the results of previous batches, for rejecting duplicates.
+            ahead: plan all possible puts, instead of reading the messages to find theirs.
+            on_walk: receives the plan of all possible hops.
+            only_counts: with `hops`, return rows of HOP_COUNTS instead.
         """
-        frame, rows, inputs, options, class_map, walk = self._prepare_batch(
-            frame, hops, state, earlier, ahead
+        batch = self._prepare_batch(frame, hops, state, earlier, ahead)
+        if batch.walk:
+            on_walk(batch.walk)
+
+        legs = batch.walk.legs if batch.walk else None
+        unpacker = _result_unpacker(
+            batch.frame.messages, batch.frame.passed, legs, only_counts=only_counts
         )
-        messages = frame.messages
-        tasks = options.buckets
-        if walk:
-            on_walk(walk)
-            rows, options = _for_walk(
-                rows, replace(options, transitions=walk.transitions), frame.own
-            )
-        route = partial(
-            route_blocks, rows, inputs, options, add_keys=walk.starts if walk else class_map
-        )
-        unpack = _result_unpacker(
-            messages, frame.passed, walk.legs if walk else None, only_counts=only_counts
-        )
-        if state.is_returned or options.bypass:
-            blocks = route()
-            if state.is_returned:
-                state.update(blocks := checkpoint(blocks, on_disk=True))
-            if options.bypass:
-                blocks = spread_blocks(result_blocks(blocks), tasks)
-            results = blocks.mapInArrow(*unpack)
-        else:
-            results = route(unpack)
+        results = _route_and_unpack(batch, state, unpacker)
         if only_counts:
             return results
-        if class_map:
+
+        if batch.class_map:
             self.snapshots.members.append(results.select(*MEMBER_SCHEMA.names))
         results = _explode_outcomes(results)
         if ahead and hops:
-            results = _with_unrouted(results)
-        return frame.result(results, HOP_RESULTS if hops else OUTCOME_RESULTS)
+            results = expected_hops.with_unrouted_dispositions(results)
+        return batch.frame.result(results, HOP_RESULTS if hops else OUTCOME_RESULTS)
 
     def walk_blocks(
         self, frame: UserFrame, hops: int, state: StateFrame
     ) -> tuple[DataFrame, WalkPlan]:
         """Return the walk of a batch's valid messages as blocks, like those of a lake's run."""
-        batch = self._prepare_batch(frame, hops, state, None, None)
+        batch = self._prepare_batch(frame, hops, state, earlier=None, ahead=None)
         walk = cast("WalkPlan", batch.walk)
         options = replace(batch.options, buckets=1, transitions=walk.transitions)
-        blocks = route_blocks(batch.rows, batch.inputs, options, add_keys=walk.starts)
+        blocks = route_blocks(batch.rows, batch.senders, options, add_keys=walk.starts)
         return blocks.where(F.col(KIND) == KIND_WALKED).select(DATA, ANSWERS, PAYLOAD), walk
+
+    def walk_stream(
+        self, frame: UserFrame, hops: int, state: StateFrame, ahead: Ahead
+    ) -> DataFrame:
+        """Return a stream of the hops that `route_batch` would return for each micro-batch."""
+        spark = frame.messages.sparkSession
+        self._check_stream(spark)
+        bound = state.bound_routes()
+        plan = self.privately(
+            partial(Router._plan_batch, puts=ahead, hops=hops, bound=bound, has_state=True)
+        )
+        walk = cast("WalkPlan", plan.walk)
+        self._store_endings(walk.endings)
+
+        # Every micro-batch needs the facts of all queue managers, so they travel in the options.
+        options = replace(
+            self._bucket_options(self.refs, 1, plan.facts),
+            operator=self.options.operator,
+            transitions=walk.transitions,
+            passed_qmgrs={row[c.QMGR]: row[FACTS] for row in plan.facts.to_pylist()},
+            state_schema=_WALK_STATE,
+        )
+        no_facts = frame_from_arrow(spark, plan.facts[:0])
+        senders = _with_states(no_facts, state.sender_states())
+        rows = self._block_columns(frame, earlier=None, has_hops=True, has_classes=True)
+        rows, options = _in_one_bucket(rows, options, frame.unbounded_columns)
+        blocks = route_blocks(rows, senders, options, add_keys=walk.starts)
+
+        # All partitions build rows. The blocks that only count messages have no data, so they
+        # reach the same partition, where their counts are checked.
+        blocks = blocks.where(~F.col(KIND).isin(KIND_STATE, KIND_HISTORY)).drop(STATISTICS)
+        unpacker = _result_unpacker(frame.messages, frame.passed, walk.legs)
+        results = blocks.repartition(DATA).mapInArrow(unpacker.function, unpacker.schema)
+        results = expected_hops.with_unrouted_dispositions(_explode_outcomes(results))
+        return frame.result(results, HOP_RESULTS)
+
+    def route_stream(
+        self, frame: UserFrame, hops: int, state: StateFrame, ahead: Ahead
+    ) -> DataFrame:
+        """Route a streaming DataFrame of messages, and return a stream of their destinations.
+
+        Args:
+            hops: 0 for outcomes. Otherwise each row is a first hop, with its expected ending.
+            state: the routing state of the senders that the checkpoint does not know.
+        """
+        spark = frame.messages.sparkSession
+        refs = without_timelines(self.refs)
+        self._check_stream(spark)
+        if hops:
+            structlog.get_logger().warning("only first hops are routed", why=_FIRST_HOPS_ONLY)
+        plan = self.privately(partial(Router._plan_stream, ahead=ahead, hops=hops))
+
+        # An ending depends on the message's options, so these must survive routing.
+        message_options = [name for name in OPTIONS if hops and name in frame.columns]
+        messages, copies = expected_hops.copy_options(frame.messages, message_options)
+        passed = [*frame.passed, *copies]
+        carried = self._payload_columns(passed)
+        rows = select_block_columns(messages, refs, carried=carried, has_classes=True)
+
+        # The blocks are joined with the senders, so each sender must have only one row.
+        senders = _with_states(frame_from_arrow(spark, plan.facts), state.sender_states())
+        senders = senders.groupBy(c.QMGR).agg(
+            F.max(FACTS).alias(FACTS), F.max(SENDER_STATE).alias(SENDER_STATE)
+        )
+
+        options = self._bucket_options(refs, _STREAM_BUCKETS, plan.facts)
+        options = replace(options, operator=self.options.operator)
+        unpacker = _result_unpacker(messages, passed)
+        outcomes = _explode_outcomes(route_blocks(rows, senders, options, unpacker, plan.class_map))
+        if plan.legs is None:
+            return frame.result(outcomes, OUTCOME_RESULTS)
+
+        self._store_endings(plan.legs.endings)
+        defaults = self._bind_defaults(spark, plan.class_map)
+        results = expected_hops.with_expected_endings(outcomes, frame.passed, defaults, plan.legs)
+        return frame.result(results, HOP_RESULTS)
+
+    @cached_property
+    def refs(self) -> tuple[SnapshotRef, ...]:
+        """The snapshots to route with, in order. With a workload exit, they share no plans."""
+        refs = self.snapshots.refs
+        return without_timelines(refs) if self.options.exit_function else refs
+
+    @property
+    def may_embed(self) -> bool:
+        """Whether the options allow small queries to run on the embedded engine."""
+        return self.options.engine not in ("spark", "arrow")
+
+    def plans(self, hop: int = 1) -> InMemoryPlans:
+        """Return the cache of plans for a hop. All hops after the first share one."""
+        exit_function = self.options.exit_function
+        is_onward = hop > 1
+
+        def create_cache() -> InMemoryPlans:
+            workload_exit = self.loaded_exit or load_exit(exit_function)
+            rule_set = RuleSet(self.semantics, workload_exit, is_onward)
+            return InMemoryPlans(self.snapshots.source, rule_set)
+
+        return self.snapshots.plans.get((self.semantics, exit_function, is_onward), create_cache)
+
+    def make_plans(self, hop: int, requests: Mapping[int, Request]) -> None:
+        """Add the plans of some puts to `plans(hop)`."""
+        if requests:
+            self.privately(partial(Router._make_plans, hop=hop, requests=requests))
+
+    def privately(self, work: Callable[["Router"], _Result]) -> _Result:
+        """Call a picklable function that plans, if possible outside the user's Spark session.
+
+        There it gets a copy of this router. The plans that it creates are copied back.
+        """
+        snapshots = self.snapshots
+        caches = (self.plans(hop=1), self.plans(hop=2))
+        # An exit is the user's code, and may read the session's tables and views.
+        if self.options.exit_function or not must_stay_unchanged(snapshots.source.spark):
+            return work(self)
+
+        with snapshots.lock:
+            snapshots_of = partial(
+                Snapshots, refs=snapshots.refs, is_complete=snapshots.is_complete
+            )
+            cached = [cache.export() for cache in caches]
+            job = partial(_plan_on_copy, work, snapshots_of, self.semantics, cached)
+            result, extended = run_privately(job, snapshots.source, may_embed=self.may_embed)
+            for cache, contents in zip(caches, extended, strict=True):
+                cache.restore(contents)
+        return result
+
+    def name_classes(self) -> NameClasses | None:
+        """Read which names can share a plan. None can with a workload exit, which sees the name."""
+        if self.options.exit_function:
+            return None
+        snapshot_ids = [ref.snapshot_id for ref in timeline_starts(self.refs)]
+        prefixes = self.semantics.dynamic_prefixes
+        return NameClasses.read(self.snapshots.source, snapshot_ids, prefixes)
+
+    def paths_of(self) -> OpenPaths:
+        """Return a function from a snapshot's name to an object that traces puts through it."""
+        return self.open_paths or paths_by_snapshot(self.snapshots.source, self.plans().rule_set)
+
+    def example_requests(self, examples: DataFrame) -> list[Request]:
+        """List the distinct puts of some messages, whatever their put_time."""
+        always_valid = self.refs[-1]._replace(valid_from=-(2**63), continues=False)
+        counted = routable_requests(examples, [always_valid]).groupBy(*REQUEST).count()
+        puts = collect_puts(counted, self.snapshots.source, self.plans().rule_set)
+        return list(puts.requests.values())
 
     def _prepare_batch(
         self,
@@ -326,195 +426,91 @@ class Router:
         earlier: DataFrame | None,
         ahead: Ahead | None,
     ) -> _PreparedBatch:
-        source, rules = self.snapshots.source, self.plans().rule_set
-        frame, puts = (
-            (frame, ahead) if ahead else survey_batch(frame, self.refs, source, rules, hops)
-        )
+        """Plan a batch's puts, and build the inputs of `route_blocks`."""
+        rule_set = self.plans().rule_set
+        puts: DistinctPuts | Ahead
+        if ahead:
+            puts = ahead
+        else:
+            frame, puts = survey_batch(frame, self.refs, self.snapshots.source, rule_set, hops)
         spark = frame.messages.sparkSession
         tasks = self._task_count(spark, puts)
+
         bound = state.bound_routes() if hops else None
-        facts, class_map, walk = self.privately(
+        plan = self.privately(
             partial(Router._plan_batch, puts=puts, hops=hops, bound=bound, has_state=state.is_used)
         )
-        self._store_endings(walk.endings if walk else ())
-        inputs = _with_states(frame_from_arrow(spark, facts), state.sender_states())
-        rows = self._block_columns(frame, earlier, has_hops=bool(hops), has_classes=bool(class_map))
-        options = self._bucket_options(self.refs, tasks, facts)
-        return _PreparedBatch(frame, rows, inputs, options, class_map, walk)
+        if plan.walk:
+            self._store_endings(plan.walk.endings)
+
+        senders = _with_states(frame_from_arrow(spark, plan.facts), state.sender_states())
+        rows = self._block_columns(
+            frame, earlier, has_hops=bool(hops), has_classes=bool(plan.class_map)
+        )
+        options = self._bucket_options(self.refs, tasks, plan.facts)
+        return _PreparedBatch(frame, rows, senders, options, plan.class_map, plan.walk)
 
     def _task_count(self, spark: SparkSession, puts: DistinctPuts | Ahead) -> int:
         """Choose the number of tasks that route a batch."""
-        usual = self.options.state_partitions
-        if isinstance(puts, Ahead):  # Over Connect, counting the cores takes a job.
-            return max(usual, session_cores(spark)) if has_jvm(spark) else usual
-        return task_count(spark, pc.sum(puts.rows[COUNT]).as_py() or 0, usual)
-
-    def _plan_batch(
-        self, puts: DistinctPuts | Ahead, hops: int, bound: pa.Table | None, *, has_state: bool
-    ) -> tuple[pa.Table, ClassMap | None, WalkPlan | None]:
-        """Return the senders' facts, what finds each message's plan, and the walk if any."""
-        possible = None
-        if isinstance(puts, Ahead) and hops:
-            puts, possible = self._possible_starts(puts)
-        elif isinstance(puts, Ahead):
-            puts = self._possible_puts(puts, timeline_starts(self.refs))
-        walk = self._plan_walk(puts, hops, bound, possible) if hops else None
-        facts = self.plans(2 if walk else 1).facts(
-            walk.requests if walk else puts.requests,
-            self.refs,
-            has_state=has_state,
-            is_complete=self.snapshots.is_complete,
-        )
-        return facts, walk.starts.class_map if walk else puts.class_map(), walk
-
-    def name_classes(self) -> NameClasses | None:
-        if self.options.exit_function:  # An exit sees the name.
-            return None
-        names = [x.snapshot_id for x in timeline_starts(self.refs)]
-        return NameClasses.read(self.snapshots.source, names, self.semantics.dynamic_prefixes)
-
-    def _possible_puts(
-        self, ahead: Ahead, refs: Sequence[SnapshotRef], *, follows_replies: bool = False
-    ) -> DistinctPuts:
-        source, classes = self.snapshots.source, self.name_classes()
-        possible = list_possible_requests(
-            source, refs, ahead.columns, ahead.senders, classes, follows_replies=follows_replies
-        )
-        rows = counted_requests([*possible, *ahead.examples_in(refs)])
-        return DistinctPuts(rows, classes, is_ahead=True)
-
-    def _possible_starts(self, ahead: Ahead) -> tuple[DistinctPuts, Possibilities]:
-        source, classes, heads = (
-            self.snapshots.source,
-            self.name_classes(),
-            timeline_starts(self.refs),
-        )
-        limits = []
-        if c.MSG_LENGTH in ahead.columns:
-            limits = HopReader(source, self.paths_of()).length_limits(
-                [x.snapshot_id for x in heads]
-            )
-        examples = ahead.examples_in(heads)
-        rows, possible = list_possible_starts(
-            source,
-            self.refs,
-            ahead.columns,
-            ahead.senders,
-            classes,
-            limits=sorted({max(x, 0) for x in limits}),
-            examples=examples,
-        )
-        possible = replace(possible, hides_bindings=ahead.is_stream)
-        return DistinctPuts(rows, classes, is_ahead=True), possible
+        configured = self.options.state_partitions
+        if isinstance(puts, DistinctPuts):
+            messages = pc.sum(puts.rows[COUNT]).as_py() or 0
+            return task_count(spark, messages, configured)
+        if not has_jvm(spark):  # Over Connect, counting the cores takes a job.
+            return configured
+        return max(configured, session_cores(spark))
 
     def _block_columns(
         self, frame: UserFrame, earlier: DataFrame | None, *, has_hops: bool, has_classes: bool
     ) -> DataFrame:
-        """Select what a batch's messages take to the tasks that pack them."""
-        rejects = self.options.duplicates == Duplicates.REJECT
-        amend = partial(_mark_duplicates, earlier) if rejects else None
-        options = {y: F.col(x) for x, y in FOR_WALK.items() if has_hops and x in frame.columns}
-        messages = frame.messages.withColumns(options) if options else frame.messages
-        carried = [*self._payload_columns(frame.passed), *options]
-        rows = select_block_columns(
-            messages, self.refs, None, carried, amend, has_classes=has_classes
-        )
-        unused = [] if frame.has_records and self.semantics.follows_records else [c.RECORDED_ROUTE]
-        return rows.drop(*(OPTIONAL_KEYS.keys() - frame.columns), *unused)
-
-    def _plan_walk(
-        self, puts: DistinctPuts, hops: int, bound: pa.Table, ahead: Possibilities | None
-    ) -> WalkPlan:
-        """Plan all hops together, because each planning pass has a high fixed cost."""
-        first, onward = self.plans(), self.plans(2)
-        # Only in these does a first put differ from a later one (`RuleSet.is_onward`).
-        received = {
-            x: y
-            for x, y in puts.requests.items()
-            if y.object_type == ObjectType.TOPIC and y.via == Via.CLUSTER and y.object_qmgr
+        """Validate the messages, and select the columns that are packed into blocks."""
+        messages = frame.messages
+        walk_options = {
+            copy: F.col(name)
+            for name, copy in FOR_WALK.items()
+            if has_hops and name in frame.columns
         }
-        if received:
-            first.make(received, self.refs)
-            onward.adopt(first.tables, received)
-        with releasing():
-            return plan_walk(puts, onward, self.refs, self.paths_of(), hops, bound, ahead=ahead)
+        if walk_options:
+            messages = messages.withColumns(walk_options)
 
-    def walk_stream(
-        self, frame: UserFrame, hops: int, state: StateFrame, ahead: Ahead
-    ) -> DataFrame:
-        """Return a stream of the hops that `route_batch` would return for each micro-batch."""
-        spark = frame.messages.sparkSession
-        self._check_stream(spark)
-        plan = partial(
-            Router._plan_batch, puts=ahead, hops=hops, bound=state.bound_routes(), has_state=True
-        )
-        facts, _, planned = self.privately(plan)
-        walk = cast("WalkPlan", planned)
-        self._store_endings(walk.endings)
-        options = replace(
-            self._bucket_options(self.refs, 1, facts),
-            operator=self.options.operator,
-            transitions=walk.transitions,
-            passed_qmgrs={x[c.QMGR]: x[FACTS] for x in facts.to_pylist()},
-            state_schema=_WALK_STATE,
-        )
-        rows = self._block_columns(frame, None, has_hops=True, has_classes=True)
-        rows, options = _for_walk(rows, options, frame.own)
-        states = _with_states(frame_from_arrow(spark, facts[:0]), state.sender_states())
-        blocks = route_blocks(rows, states, options, add_keys=walk.starts)
-        # All partitions build rows. The blocks that only count messages have no data, and so meet.
-        blocks = blocks.where(~F.col(KIND).isin(KIND_STATE, KIND_HISTORY)).drop(FIGURES)
-        unpack = _result_unpacker(frame.messages, frame.passed, walk.legs)
-        results = _explode_outcomes(blocks.repartition(DATA).mapInArrow(*unpack))
-        return frame.result(_with_unrouted(results), HOP_RESULTS)
-
-    def route_stream(
-        self, frame: UserFrame, hops: int, state: StateFrame, ahead: Ahead
-    ) -> DataFrame:
-        """Route a streaming DataFrame of messages, and return a stream of their destinations.
-
-        With `hops`, each row is a first hop, together with how the message is expected to end.
-
-        Args:
-            hops: 0 for outcomes.
-            state: to start from, for senders that the checkpoint does not know.
-        """
-        spark, refs = frame.messages.sparkSession, without_timelines(self.refs)
-        self._check_stream(spark)
-        if hops:
-            structlog.get_logger().warning("only first hops are routed", why=_FIRST_HOPS_ONLY)
-        facts, class_map, legs = self.privately(
-            partial(Router._plan_stream, ahead=ahead, hops=hops)
-        )
-        options = [x for x in OPTIONS if hops and x in frame.columns]
-        messages, passed = _with_options(frame.messages, options, frame.passed)
+        rejects_duplicates = self.options.duplicates == Duplicates.REJECT
         rows = select_block_columns(
-            messages, refs, None, self._payload_columns(passed), has_classes=True
+            messages,
+            self.refs,
+            carried=[*self._payload_columns(frame.passed), *walk_options],
+            amend=partial(mark_duplicates, earlier) if rejects_duplicates else None,
+            has_classes=has_classes,
         )
-        inputs = _with_states(frame_from_arrow(spark, facts), state.sender_states())
-        inputs = inputs.groupBy(c.QMGR).agg(*(F.max(x).alias(x) for x in (FACTS, SENDER_STATE)))
-        settings = self._bucket_options(refs, _STREAM_BUCKETS, facts)
-        settings = replace(settings, operator=self.options.operator)
-        outcomes = _explode_outcomes(
-            route_blocks(rows, inputs, settings, _result_unpacker(messages, passed), class_map)
-        )
-        if legs is None:
-            return frame.result(outcomes, OUTCOME_RESULTS)
-        return frame.result(self._expected_hops(outcomes, frame, class_map, legs), HOP_RESULTS)
 
-    def _plan_stream(
-        self, ahead: Ahead, hops: int
-    ) -> tuple[pa.Table, ClassMap, ExpectedLegs | None]:
-        """Return the senders' facts, what finds each message's plan, and with hops the endings."""
-        refs = without_timelines(self.refs)
-        puts = self._possible_puts(ahead, refs, follows_replies=bool(hops))
-        requests = puts.requests
-        facts = self.plans().facts(requests, refs, has_state=True)
-        class_map = ClassMap.of(puts.classes, requests, is_ahead=True)
-        legs = self._expected_legs(ahead.columns, facts, class_map) if hops else None
-        return facts, class_map, legs
+        # The JVM takes as long to send a null as a value, so columns of nulls are left out.
+        unused = list(OPTIONAL_KEYS.keys() - frame.columns)
+        if not (frame.has_records and self.semantics.follows_records):
+            unused.append(c.RECORDED_ROUTE)
+        return rows.drop(*unused)
+
+    def _payload_columns(self, passed: Sequence[str]) -> list[str]:
+        """List the extra columns that messages keep during routing: an exit's, and `passed`."""
+        for_exit = extra_payload_columns(self.options.message_exit, rejects_duplicates=False)
+        return [*for_exit, *passed]
+
+    def _bucket_options(
+        self, refs: Sequence[SnapshotRef], buckets: int, facts: pa.Table
+    ) -> BucketOptions:
+        """Build the options of the Spark workers that route, capping their memory."""
+        # There is at most one such row, with the facts of any sender that was not planned.
+        other_sender = facts.filter(pc.field(c.QMGR) == OTHER_SENDER)[FACTS].to_pylist()
+        return BucketOptions(
+            refs=refs,
+            binding=binding_rules(self.options, self.semantics),
+            buckets=buckets,
+            memory_mib=min(self.options.worker_memory_mib, _MAX_WORKER_MIB),
+            message_exit=self.options.message_exit,
+            other_sender="".join(other_sender),
+            saves_days=False,
+        )
 
     def _check_stream(self, spark: SparkSession) -> None:
+        """Reject options that a stream cannot honour, and warn of a slow configuration."""
         if self.options.duplicates == Duplicates.REJECT:
             raise UsageError(
                 "a stream cannot look up which messages were routed before. To use "
@@ -524,101 +520,126 @@ class Router:
             )
         _warn_of_many_partitions(spark)
 
-    def example_requests(self, examples: DataFrame) -> list[Request]:
-        """List the distinct puts of some messages, whenever they were made."""
-        at_any_time = [self.refs[-1]._replace(valid_from=-(2**63), continues=False)]
-        counted = routable_requests(examples, at_any_time).groupBy(*REQUEST).count()
-        puts = collect_puts(counted, self.snapshots.source, self.plans().rule_set)
-        return [*puts.requests.values()]
+    def _store_endings(self, rows: Sequence[Row]) -> None:
+        """Keep the explanations of how messages end in memory, for the table `hop_endings`."""
+        by_key = {(row[hop_columns.ENDING_ID], row[hop_columns.ORDINAL]): row for row in rows}
+        self.snapshots.endings.update(by_key)
+
+    # The methods below plan. They are called through `privately`, perhaps on a copy of the router.
+
+    def _make_plans(self, hop: int, requests: Mapping[int, Request]) -> None:
+        self.plans(hop).make(requests, self.refs)
+
+    def _plan_batch(
+        self, puts: DistinctPuts | Ahead, hops: int, bound: pa.Table | None, *, has_state: bool
+    ) -> _BatchPlan:
+        """Plan some puts, or all possible ones. `bound` has the routes of the stored bindings."""
+        possibilities = None
+        if isinstance(puts, Ahead) and hops:
+            puts, possibilities = self._possible_starts(puts)
+        elif isinstance(puts, Ahead):
+            puts = self._possible_puts(puts, timeline_starts(self.refs))
+
+        is_complete = self.snapshots.is_complete
+        if not hops:
+            facts = self.plans().facts(
+                puts.requests, self.refs, has_state=has_state, is_complete=is_complete
+            )
+            return _BatchPlan(facts, puts.class_map(), walk=None)
+
+        walk = self._plan_walk(puts, hops, bound, possibilities)
+        facts = self.plans(hop=2).facts(
+            walk.requests, self.refs, has_state=has_state, is_complete=is_complete
+        )
+        return _BatchPlan(facts, walk.starts.class_map, walk)
+
+    def _plan_walk(
+        self, puts: DistinctPuts, hops: int, bound: pa.Table, ahead: Possibilities | None
+    ) -> WalkPlan:
+        """Plan all hops together, because each planning pass has a high fixed cost."""
+        first_hop = self.plans(hop=1)
+        onward = self.plans(hop=2)
+        # A first put is planned like a later one, except for a publication that a channel has
+        # delivered (`RuleSet.is_onward`). So only those need the first hop's rules.
+        received_publications = {
+            plan_id: put
+            for plan_id, put in puts.requests.items()
+            if put.object_type == ObjectType.TOPIC and put.via == Via.CLUSTER and put.object_qmgr
+        }
+        if received_publications:
+            first_hop.make(received_publications, self.refs)
+            onward.adopt(first_hop.tables, received_publications)
+        with releasing():
+            return plan_walk(puts, onward, self.refs, self.paths_of(), hops, bound, ahead=ahead)
+
+    def _plan_stream(self, ahead: Ahead, hops: int) -> _StreamPlan:
+        """Plan all first puts that a stream can make, and with `hops` their endings."""
+        refs = without_timelines(self.refs)
+        puts = self._possible_puts(ahead, refs, follows_replies=bool(hops))
+        requests = puts.requests
+        facts = self.plans().facts(requests, refs, has_state=True)
+        class_map = ClassMap.of(puts.classes, requests, is_ahead=True)
+        legs = self._expected_legs(ahead.columns, facts, class_map) if hops else None
+        return _StreamPlan(facts, class_map, legs)
+
+    def _possible_puts(
+        self, ahead: Ahead, refs: Sequence[SnapshotRef], *, follows_replies: bool = False
+    ) -> DistinctPuts:
+        """List every put that messages with these columns can make, and the examples."""
+        classes = self.name_classes()
+        possible = list_possible_requests(
+            self.snapshots.source,
+            refs,
+            ahead.columns,
+            ahead.senders,
+            classes,
+            follows_replies=follows_replies,
+        )
+        rows = counted_requests([*possible, *ahead.examples_in(refs)])
+        return DistinctPuts(rows, classes, is_ahead=True)
+
+    def _possible_starts(self, ahead: Ahead) -> tuple[DistinctPuts, Possibilities]:
+        """List every first put of a walk, and the options that its messages can have."""
+        source = self.snapshots.source
+        classes = self.name_classes()
+        heads = timeline_starts(self.refs)
+        length_limits = []
+        if c.MSG_LENGTH in ahead.columns:
+            reader = HopReader(source, self.paths_of())
+            length_limits = reader.length_limits([head.snapshot_id for head in heads])
+
+        rows, possibilities = list_possible_starts(
+            source,
+            self.refs,
+            ahead.columns,
+            ahead.senders,
+            classes,
+            limits=sorted({max(limit, 0) for limit in length_limits}),
+            examples=ahead.examples_in(heads),
+        )
+        # A stream's bindings are in its checkpoint, where planning cannot see them.
+        possibilities = replace(possibilities, hides_bindings=ahead.is_stream)
+        return DistinctPuts(rows, classes, is_ahead=True), possibilities
 
     def _expected_legs(
         self, columns: frozenset[str], facts: pa.Table, class_map: ClassMap
     ) -> ExpectedLegs:
         """Work out how each possible first hop of a stream is expected to end."""
-        spark, names = self.snapshots.source.spark, [x.snapshot_id for x in self.refs]
-        reader = HopReader(self.plans().tables, self.paths_of(), expected=names)
-        is_certain = (pc.field(c.OBJECT_NAME) != ANY_QUEUE) | (pc.field(c.REASON) != 0)
-        answers = possible_answers(facts, names).filter(is_certain)
-        possible = _restore_options(
-            _with_missing_columns(frame_from_arrow(spark, answers), OUTCOMES.schema)
-        )
-        limits = reader.length_limits(names) if c.MSG_LENGTH in columns else []
-        if limits:  # one length of each class
-            lengths = F.array(*map(F.lit, [*limits, limits[-1] + 1]))
-            possible = possible.withColumn(c.MSG_LENGTH, F.explode(lengths))
-        if columns & {c.BIND, c.GROUP_ID}:
-            binds = F.array(F.lit(Bind.ON_OPEN.value), F.lit(Bind.NOT_FIXED.value))
-            possible = possible.withColumn(c.BIND, F.explode(binds))
-        if c.PERSISTENT in columns:
-            flags = F.array(*(F.lit(x).cast("boolean") for x in (True, False, None)))
-            possible = possible.withColumn(c.PERSISTENT, F.explode(flags))
-        defaults = self._bind_defaults(spark, class_map)
-        return reader.expected_legs(_resolve_bind(possible, defaults), limits)
+        spark = self.snapshots.source.spark
+        snapshot_ids = [ref.snapshot_id for ref in self.refs]
+        reader = HopReader(self.plans().tables, self.paths_of(), expected=snapshot_ids)
+
+        outcomes = expected_hops.possible_outcomes(spark, facts, snapshot_ids)
+        length_limits = reader.length_limits(snapshot_ids) if c.MSG_LENGTH in columns else []
+        outcomes = expected_hops.with_possible_options(outcomes, columns, length_limits)
+        outcomes = expected_hops.resolve_bind(outcomes, self._bind_defaults(spark, class_map))
+        return reader.expected_legs(outcomes, length_limits)
 
     def _bind_defaults(self, spark: SparkSession, class_map: ClassMap) -> DataFrame:
         """Return the DEFBIND and the names of each plan that a stream can use."""
-        ids = class_map.planned.tolist()
-        plans = self.plans().tables.in_memory(ROUTE_PLANS.name, c.PLAN_ID, ids)
-        rows = plans.select([c.PLAN_ID, c.BIND_DEFAULT, *NAMES]).rename_columns(_PLANNED)
-        return F.broadcast(frame_from_arrow(spark, rows))
-
-    def _expected_hops(
-        self, outcomes: DataFrame, frame: UserFrame, class_map: ClassMap, legs: ExpectedLegs
-    ) -> DataFrame:
-        """Add to a stream of routed messages how each is expected to end after its later hops."""
-        defaults = self._bind_defaults(outcomes.sparkSession, class_map)
-        live = _restore_options(outcomes).withColumns({y: F.col(x) for x, y in _REAL.items()})
-        live = _resolve_bind(live.withColumn(c.PLAN_ID, F.coalesce(CLASS_ID, c.PLAN_ID)), defaults)
-        live = live.withColumns({x: _renamed(x, {y: _PLANNED[y]}) for x, y in _DESTINATION.items()})
-        kept = [*frame.passed, c.ERROR, _WAS_BOUND, *_REAL.values(), *_PLANNED.values()]
-        kept.append(c.ROUTE_SOURCE)
-        to_real = {y: x for x, y in _PLANNED.items()}
-        self._store_endings(legs.endings)
-        is_routed, is_known = F.col(c.ERROR).isNull(), F.col(j.ENDING_ID).isNotNull()
-        return legs.joined(live, kept).withColumns(
-            {
-                j.ENDS: F.when(is_routed, F.coalesce(j.ENDS, F.lit(End.MORE_HOPS.value))),
-                j.DISPOSITION: F.coalesce(j.DISPOSITION, _unrouted_disposition()),
-                **{x: F.col(y) for x, y in _REAL.items()},
-                **{
-                    j.ENDING_COLUMNS[x]: _renamed(j.ENDING_COLUMNS[x], to_real)
-                    for x in ("qmgr", "object")
-                },
-                j.FIRST_PLAN_ID: F.col(_REAL[c.PLAN_ID]),
-                c.BOUND: F.col(_WAS_BOUND),
-                j.DECIDING_RULE: F.when(F.col(_WAS_BOUND), BINDING).otherwise(
-                    F.col(j.DECIDING_RULE)
-                ),
-                j.CAUSE: F.when(is_routed & ~is_known, "NOT_FOLLOWED").otherwise(F.col(j.CAUSE)),
-            }
-        )
-
-    def paths_of(self) -> OpenPaths:
-        """Return a function from a snapshot's name to an object that traces puts through it."""
-        return self.open_paths or paths_by_snapshot(self.snapshots.source, self.plans().rule_set)
-
-    def _store_endings(self, rows: Sequence[Row]) -> None:
-        """Keep the explanations of how messages end in memory, for the table `hop_endings`."""
-        self.snapshots.endings.update({(x[j.ENDING_ID], x[j.ORDINAL]): x for x in rows})
-
-    def _payload_columns(self, passed: Sequence[str]) -> list[str]:
-        """List the extra columns that messages keep during routing: an exit's, and `passed`."""
-        return [
-            *extra_payload_columns(self.options.message_exit, rejects_duplicates=False),
-            *passed,
-        ]
-
-    def _bucket_options(
-        self, refs: Sequence[SnapshotRef], buckets: int, facts: pa.Table
-    ) -> BucketOptions:
-        """Build the options of the Spark workers that route, capping their memory."""
-        options = self.options
-        memory_mib = min(options.worker_memory_mib, _MAX_WORKER_MIB)
-        settings = BucketOptions(refs, binding_rules(options, self.semantics), buckets, memory_mib)
-        other = "".join(facts.filter(pc.field(c.QMGR) == OTHER_SENDER)[FACTS].to_pylist())
-        return replace(
-            settings, message_exit=options.message_exit, other_sender=other, saves_days=False
-        )
+        plan_ids = class_map.planned.tolist()
+        plans = self.plans().tables.in_memory(ROUTE_PLANS.name, c.PLAN_ID, plan_ids)
+        return expected_hops.bind_defaults(spark, plans)
 
 
 def _plan_on_copy(
@@ -630,10 +651,79 @@ def _plan_on_copy(
 ) -> tuple[_Result, list[CachedPlans]]:
     """Call `work` with a router on another source; return its result and the plans after it."""
     router = Router(snapshots_of(source), RouteOptions(), semantics)
-    caches = router.plans(), router.plans(2)
+    caches = (router.plans(hop=1), router.plans(hop=2))
     for cache, contents in zip(caches, cached, strict=True):
         cache.restore(contents)
-    return work(router), [x.export() for x in caches]
+    result = work(router)
+    return result, [cache.export() for cache in caches]
+
+
+def _route_and_unpack(batch: _PreparedBatch, state: StateFrame, unpacker: Unpacker) -> DataFrame:
+    """Route a prepared batch, record the new state if it is wanted, and unpack the results."""
+    rows = batch.rows
+    options = batch.options
+    if batch.walk:
+        options = replace(options, transitions=batch.walk.transitions)
+        rows, options = _in_one_bucket(rows, options, batch.frame.unbounded_columns)
+    add_keys = batch.walk.starts if batch.walk else batch.class_map
+
+    if not state.is_returned and not options.bypass_tasks:
+        # Nothing else needs the blocks, so the worker that routes them also unpacks them.
+        return route_blocks(rows, batch.senders, options, unpacker, add_keys)
+
+    blocks = route_blocks(rows, batch.senders, options, add_keys=add_keys)
+    if state.is_returned:
+        # The state and the results must come from the same run.
+        blocks = checkpoint(blocks, on_disk=True)
+        state.update(blocks)
+    if options.bypass_tasks:
+        blocks = spread_blocks(result_blocks(blocks), options.bypass_tasks)
+    return blocks.mapInArrow(unpacker.function, unpacker.schema)
+
+
+def _in_one_bucket(
+    rows: DataFrame, options: BucketOptions, user_columns: Sequence[str]
+) -> tuple[DataFrame, BucketOptions]:
+    """Prepare for a walk, which needs all senders in one bucket.
+
+    The tasks that the other buckets would have had take the user's columns past it: see `bypass`.
+    """
+    if user_columns:
+        rows = with_digest(rows, tie_breakers(rows.select(*user_columns)))
+    if options.buckets == 1:
+        return rows, options
+    options = replace(options, buckets=1, bypass_tasks=options.buckets, user_columns=user_columns)
+    return in_fixed_order(rows, user_columns), options
+
+
+def _result_unpacker(
+    messages: DataFrame,
+    passed: Sequence[str],
+    legs: pa.Table | None = None,
+    *,
+    only_counts: bool = False,
+) -> Unpacker:
+    """Return what turns routed blocks into outcomes, or with `legs` into hops or their counts."""
+    spark = messages.sparkSession
+    if only_counts:
+        schema = from_arrow_schema(HOP_COUNTS)
+        return Unpacker(partial(count_hops, legs), with_plain_strings(spark, schema))
+    passed_fields = [StructField(name, messages.schema[name].dataType) for name in passed]
+    schema = results_schema(passed_fields, has_hops=legs is not None)
+    unpack = partial(group_results, list(passed), legs=legs)
+    return Unpacker(unpack, with_plain_strings(spark, schema))
+
+
+def _explode_outcomes(results: DataFrame) -> DataFrame:
+    """Explode routing results that each have a list of messages into one row per message."""
+    return results.select("*", F.inline(GROUP)).drop(GROUP)
+
+
+def _with_states(facts: DataFrame, states: DataFrame | None) -> DataFrame:
+    """Append the senders' stored routing states, if any, to their facts as further rows."""
+    if states is None:
+        return facts.withColumn(SENDER_STATE, F.lit(None).cast("binary"))
+    return facts.unionByName(states, allowMissingColumns=True)
 
 
 def _warn_of_many_partitions(spark: SparkSession) -> None:
@@ -646,128 +736,3 @@ def _warn_of_many_partitions(spark: SparkSession) -> None:
             "you start the query for the first time, because the checkpoint then fixes it"
         )
         structlog.get_logger().warning("too many state partitions", why=why)
-
-
-def _for_walk(
-    rows: DataFrame, options: BucketOptions, own: Sequence[str]
-) -> tuple[DataFrame, BucketOptions]:
-    """Route in one bucket. The tasks of the others take the user's `own` columns past it."""
-    if own:
-        rows = with_digest(rows, tie_breakers(rows.select(*own)))
-    if options.buckets == 1:
-        return rows, options
-    return in_fixed_order(rows, own), replace(options, buckets=1, bypass=options.buckets, cargo=own)
-
-
-def _result_unpacker(
-    messages: DataFrame,
-    passed: Sequence[str],
-    legs: pa.Table | None = None,
-    *,
-    only_counts: bool = False,
-) -> Unpack:
-    """Return the `mapInArrow` function and schema that unpack serialized routing results."""
-    if only_counts:
-        schema = with_plain_strings(messages.sparkSession, from_arrow_schema(HOP_COUNTS))
-        return partial(count_hops, legs), schema
-    fields = [StructField(x, messages.schema[x].dataType) for x in passed]
-    schema = results_schema(fields, has_hops=legs is not None)
-    unpack = partial(group_results, [*passed], legs=legs)
-    return unpack, with_plain_strings(messages.sparkSession, schema)
-
-
-def _explode_outcomes(results: DataFrame) -> DataFrame:
-    """Explode routing results that each have a list of messages into one row per message."""
-    return results.select("*", F.inline(GROUP)).drop(GROUP)
-
-
-def _with_states(facts: DataFrame, states: DataFrame | None) -> DataFrame:
-    """Append queue managers' stored balancing states to the DataFrame of their possible routes."""
-    if states is None:
-        return facts.withColumn(SENDER_STATE, F.lit(None).cast("binary"))
-    return facts.unionByName(states, allowMissingColumns=True)
-
-
-def _with_options(
-    messages: DataFrame, options: Sequence[str], passed: Sequence[str]
-) -> tuple[DataFrame, list[str]]:
-    """Copy message options, such as bind, to columns that survive routing; also list those.
-
-    The list begins with `passed`.
-    """
-    copies = {PASSED + x: F.col(x) for x in options}
-    return messages.withColumns(copies) if copies else messages, [*passed, *copies]
-
-
-def _restore_options(outcomes: DataFrame) -> DataFrame:
-    """Restore routed messages' options, such as bind, from their copies; null if there is none."""
-
-    def option(name: str) -> Column:
-        is_passed = PASSED + name in outcomes.columns
-        return F.col(PASSED + name) if is_passed else F.lit(None).cast(_MESSAGE_TYPES[name])
-
-    return outcomes.withColumns({x: option(x) for x in OPTIONS})
-
-
-def _with_missing_columns(rows: DataFrame, schema: StructType) -> DataFrame:
-    """Add the schema's columns that the rows lack, as nulls."""
-    absent = (x for x in schema if x.name not in rows.columns)
-    return rows.withColumns({x.name: F.lit(None).cast(x.dataType) for x in absent})
-
-
-def _resolve_bind(outcomes: DataFrame, defaults: DataFrame) -> DataFrame:
-    """Reduce the bind options to ON_OPEN and NOT_FIXED, so that few routes need evaluating."""
-    requested, default = F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value)), F.col(c.BIND_DEFAULT)
-
-    def binds(option: Bind, by_default: DefBind) -> Column:
-        return (requested == option.value) | (requested == Bind.AS_Q_DEF.value) & (
-            default == by_default.value
-        )
-
-    by_group = binds(Bind.ON_GROUP, DefBind.GROUP) & F.col(c.GROUP_ID).isNotNull()
-    is_fixed = F.col(c.BOUND) | binds(Bind.ON_OPEN, DefBind.OPEN) | by_group
-    return outcomes.join(defaults, c.PLAN_ID, "left").withColumns(
-        {
-            c.BIND: F.when(is_fixed, Bind.ON_OPEN.value).otherwise(Bind.NOT_FIXED.value),
-            _WAS_BOUND: F.col(c.BOUND),
-            c.BOUND: F.lit(False),
-            c.GROUP_ID: F.lit(None).cast("binary"),
-        }
-    )
-
-
-def _renamed(column: str, names: Mapping[str, str]) -> Column:
-    """Where a column has the value of one of some columns, give it that of the matching one."""
-    return F.coalesce(
-        *(F.when(F.col(column) == F.col(x), F.col(y)) for x, y in names.items()), column
-    )
-
-
-def _with_unrouted(hops: DataFrame) -> DataFrame:
-    routed = F.when(F.col(c.ERROR).isNull(), F.col(j.DISPOSITION))
-    return hops.withColumn(j.DISPOSITION, routed.otherwise(_unrouted_disposition()))
-
-
-def _unrouted_disposition() -> Column:
-    """Return the disposition of a message with an `error`: rejected, or unknown if not planned."""
-    is_invalid = F.col(c.ERROR) != NOT_PLANNED
-    return F.when(is_invalid, REJECTED).otherwise(Disposition.UNKNOWN.value)
-
-
-def _mark_duplicates(earlier: DataFrame | None, requests: DataFrame) -> DataFrame:
-    """Reject each message whose key was routed before, earlier in this batch or in `earlier`."""
-    key = (c.QMGR, c.PUT_SEQ, "own_id")
-    own_id = F.coalesce(F.col(c.MESSAGE_ID), empty_bytes())
-    rows, was_routed = requests.withColumn("own_id", own_id), F.lit(False)
-    if earlier is not None:
-        routed = earlier.where(F.col(c.ERROR).isNull()) if c.ERROR in earlier.columns else earlier
-        keys = routed.withColumn("own_id", own_id).select(*key).distinct()
-        rows = rows.join(keys.withColumn("was_routed", F.lit(True)), [*key], "left")
-        was_routed = F.col("was_routed").isNotNull()
-    bind = F.coalesce(*(F.when(F.col(c.BIND) == x, code) for x, code in BIND_CODES.items()))
-    # Valid messages first, then the order of routing (SEMANTICS P25).
-    order = (F.col(c.ERROR).isNotNull(), c.PUT_TIME, plan_id(), bind, c.OPEN_ID, c.GROUP_ID)
-    of_key = Window.partitionBy(*key).orderBy(*order, *tie_breakers(requests))
-    is_repeated = F.row_number().over(of_key) > 1
-    duplicate = F.when(was_routed | is_repeated, RejectError.DUPLICATE.value)
-    return rows.withColumn(c.ERROR, F.coalesce(c.ERROR, duplicate))

@@ -57,8 +57,12 @@ BINDINGS: Final = pa.schema(
     ]
 )
 CODED_BINDINGS: Final = pa.schema(
-    x.with_type(pa.dictionary(pa.int32(), x.type)) if x.type == pa.string() else x for x in BINDINGS
+    column.with_type(pa.dictionary(pa.int32(), column.type))
+    if column.type == pa.string()
+    else column
+    for column in BINDINGS
 )
+"""BINDINGS with dictionary-encoded strings."""
 PART_ROWS: Final = 2**16
 PLAIN_ROWS: Final = 1_000
 """Up to this many bindings are one uncompressed Arrow stream, as earlier releases stored all."""
@@ -78,10 +82,14 @@ class BindingsPart:
         """Copy rows into a form that depends only on their values, and compress it if large."""
         # A slice keeps its whole table in memory, and serializes its neighbours.
         rows = coded_bindings(rows.take(np.arange(rows.num_rows)).columns)
-        return cls(rows if rows.num_rows <= PLAIN_ROWS else _compress_bindings(rows), rows.num_rows)
+        data = rows if rows.num_rows <= PLAIN_ROWS else _compress_bindings(rows)
+        return cls(data, rows.num_rows)
 
     def rows(self) -> pa.Table:
         return self.data if isinstance(self.data, pa.Table) else from_ipc(self.data)
+
+    def compressed(self) -> pa.Buffer:
+        return self.data if isinstance(self.data, pa.Buffer) else _compress_bindings(self.data)
 
 
 class StoredBindings(Mapping[BindingKey, tuple[Route, int]]):
@@ -98,12 +106,15 @@ class StoredBindings(Mapping[BindingKey, tuple[Route, int]]):
         """Convert a mapping of open or group -> (route, time) to this class, unless it is one."""
         if isinstance(bindings, StoredBindings):
             return bindings
-        cells = (
-            (None if by_group else key_id, key_id if by_group else None, name, qmgr, *route, at)
-            for (by_group, key_id, name, qmgr), (route, at) in bindings.items()
-        )
-        rows = [dict(zip(BINDINGS.names, x, strict=True)) for x in cells]
-        return cls(cut_into_parts([pa.Table.from_pylist(rows, CODED_BINDINGS)] if rows else []))
+        if not bindings:
+            return cls()
+        rows = []
+        for (by_group, key_id, object_name, object_qmgr), (route, put_time) in bindings.items():
+            open_id = None if by_group else key_id
+            group_id = key_id if by_group else None
+            cells = (open_id, group_id, object_name, object_qmgr, *route, put_time)
+            rows.append(dict(zip(BINDINGS.names, cells, strict=True)))
+        return cls(cut_into_parts([pa.Table.from_pylist(rows, CODED_BINDINGS)]))
 
     @classmethod
     def from_bytes(cls, data: pa.Buffer) -> "StoredBindings":
@@ -120,30 +131,36 @@ class StoredBindings(Mapping[BindingKey, tuple[Route, int]]):
         return cls(parts)
 
     def to_bytes(self) -> bytes:
-        """Serialize the routes that MQOPENs and groups are bound to, compressed if many."""
+        """Serialize the bindings.
+
+        A few are one Arrow stream. Many are `_IN_PARTS`, followed by the length and the compressed
+        stream of each part.
+        """
         if len(self) <= PLAIN_ROWS:
-            return b"".join(to_ipc(x.rows().cast(BINDINGS)) for x in self.parts)
-        packed = (
-            x.data if isinstance(x.data, pa.Buffer) else _compress_bindings(x.data)
-            for x in self.parts
-        )
-        framed = (y for x in packed for y in (x.size.to_bytes(_LENGTH_BYTES, "little"), x))
-        return b"".join([_IN_PARTS, *framed])
+            return b"".join(to_ipc(part.rows().cast(BINDINGS)) for part in self.parts)
+        pieces = [_IN_PARTS]
+        for part in self.parts:
+            stream = part.compressed()
+            pieces += [stream.size.to_bytes(_LENGTH_BYTES, "little"), stream]
+        return b"".join(pieces)
 
     def routes(self) -> list[Route]:
         """Return the distinct routes that opens and message groups are bound to."""
-        routes = (
-            y for x in self.parts for y in as_tuples(factorize_rows(x.rows().select(ROUTE))[1])
-        )
-        return [*dict.fromkeys(routes)]
+        routes: dict[Route, None] = {}
+        for part in self.parts:
+            _, distinct = factorize_rows(part.rows().select(ROUTE))
+            routes |= dict.fromkeys(as_tuples(distinct))
+        return list(routes)
 
     def time_range(self) -> tuple[int, int] | None:
         """Return the oldest and the newest put_time; None if there are no bindings."""
-        times = [y.as_py() for x in self.parts for y in pc.min_max(x.rows()[c.PUT_TIME]).values()]
-        return (min(times), max(times)) if times else None
+        if not self.parts:
+            return None
+        ranges = [pc.min_max(part.rows()[c.PUT_TIME]).as_py() for part in self.parts]
+        return min(times["min"] for times in ranges), max(times["max"] for times in ranges)
 
     def __len__(self) -> int:
-        return sum(x.count for x in self.parts)
+        return sum(part.count for part in self.parts)
 
     def __iter__(self) -> Iterator[BindingKey]:
         return iter(self._by_key)
@@ -154,15 +171,18 @@ class StoredBindings(Mapping[BindingKey, tuple[Route, int]]):
     @cached_property
     def _by_key(self) -> dict[BindingKey, tuple[Route, int]]:
         """Each bound open or message group -> its route and last put time."""
-        rows = (y for x in self.parts for y in as_tuples(x.rows().cast(BINDINGS)))
-        return {
-            (group is not None, open_id if group is None else group, name, qmgr): (tuple(route), at)
-            for open_id, group, name, qmgr, *route, at in rows
-        }
+        by_key: dict[BindingKey, tuple[Route, int]] = {}
+        for part in self.parts:
+            for row in as_tuples(part.rows().cast(BINDINGS)):
+                open_id, group_id, object_name, object_qmgr, *route, put_time = row
+                by_group = group_id is not None
+                key_id = group_id if by_group else open_id
+                by_key[by_group, key_id, object_name, object_qmgr] = (tuple(route), put_time)
+        return by_key
 
 
 def cut_into_parts(tables: Iterable[pa.Table]) -> Iterator[BindingsPart]:
-    """Yield the routes that MQOPENs and groups are bound to, in compressed fixed-size chunks.
+    """Cut tables of CODED_BINDINGS into parts of PART_ROWS rows; the last may have fewer.
 
     Equal rows then serialize alike, however the input tables were cut.
     """
@@ -178,9 +198,11 @@ def cut_into_parts(tables: Iterable[pa.Table]) -> Iterator[BindingsPart]:
 
 def coded_bindings(columns: Sequence[pa.ChunkedArray]) -> pa.Table:
     """Build a table of CODED_BINDINGS whose dictionaries have only the values in use."""
-    arrays = (x.cast(y.type).combine_chunks() for x, y in zip(columns, CODED_BINDINGS, strict=True))
-    compact = [compact_dictionary(x) if pa.types.is_dictionary(x.type) else x for x in arrays]
-    return pa.table(compact, schema=CODED_BINDINGS)
+    arrays = []
+    for column, data_type in zip(columns, CODED_BINDINGS.types, strict=True):
+        array = column.cast(data_type).combine_chunks()
+        arrays.append(compact_dictionary(array) if pa.types.is_dictionary(data_type) else array)
+    return pa.table(arrays, schema=CODED_BINDINGS)
 
 
 def compact_dictionary(column: pa.DictionaryArray) -> pa.DictionaryArray:
@@ -193,23 +215,31 @@ def compact_dictionary(column: pa.DictionaryArray) -> pa.DictionaryArray:
 
 def factorize_rows(rows: pa.Table) -> tuple[NDArray[np.int64], pa.Table]:
     """Return the index of each row among the distinct rows, and those without dictionaries."""
-    codes, size = np.zeros(rows.num_rows, dtype=np.int64), 1
+    # Each column adds a digit to a row's code. Its base is its number of values, including null.
+    codes = np.zeros(rows.num_rows, dtype=np.int64)
+    code_limit = 1
     for column in rows.columns:
         values = column.combine_chunks().dictionary_encode()
-        count = len(values.dictionary) + 1
-        if size * count > np.iinfo(np.int64).max:
-            codes, size = pd.factorize(codes)[0], rows.num_rows
-        codes, size = codes * count + values.indices.fill_null(count - 1).to_numpy(), size * count
-    codes, distinct = pd.factorize(codes)
-    example = np.empty(len(distinct), np.int64)
-    example[codes] = np.arange(len(codes))
-    plain = pa.schema(x.with_type(getattr(x.type, "value_type", x.type)) for x in rows.schema)
-    return codes, rows.take(example).cast(plain)
+        null_digit = len(values.dictionary)
+        base = null_digit + 1
+        if code_limit * base > np.iinfo(np.int64).max:  # Renumber the codes before they overflow.
+            codes, _ = pd.factorize(codes)
+            code_limit = rows.num_rows
+        codes = codes * base + values.indices.fill_null(null_digit).to_numpy()
+        code_limit *= base
+
+    index, distinct_codes = pd.factorize(codes)
+    example_row = np.empty(len(distinct_codes), np.int64)
+    example_row[index] = np.arange(len(index))
+    plain_fields = [
+        column.with_type(getattr(column.type, "value_type", column.type)) for column in rows.schema
+    ]
+    return index, rows.take(example_row).cast(pa.schema(plain_fields))
 
 
 def as_tuples(rows: pa.Table) -> Iterator[tuple[Any, ...]]:
     """Iterate over an Arrow table's rows as Python tuples."""
-    return zip(*(x.to_pylist() for x in rows.columns), strict=True)
+    return zip(*(column.to_pylist() for column in rows.columns), strict=True)
 
 
 def _compress_bindings(rows: pa.Table) -> pa.Buffer:
@@ -268,6 +298,10 @@ class Span(NamedTuple):
     after: int = NO_PUT_SEQ
     oldest: int = FIRST
     newest: int = FIRST
+
+    def including(self, oldest: int, newest: int) -> "Span":
+        """Return the span widened to include a range of times."""
+        return Span(self.after, min(self.oldest, oldest), max(self.newest, newest))
 
 
 class Forwarded(NamedTuple):
@@ -339,6 +373,10 @@ class RoutingState:
         self.forwarded = self.forwarded._replace(own_newest=self.own_newest)
         self.span = Span(self.highest_put_seq, turn, turn)
 
+    def reset_factors(self) -> None:
+        """Set every DestSeqFactor to 0, as MQ does when its available channels change."""
+        self.balance = {channel: (number, 0) for channel, (number, _) in self.balance.items()}
+
 
 def merge_hop_states(qmgr: str, by_hop: Mapping[int, bytes]) -> bytes:
     """Merge the states that releases up to 1.2 kept for each hop on one queue manager.
@@ -347,48 +385,83 @@ def merge_hop_states(qmgr: str, by_hop: Mapping[int, bytes]) -> bytes:
     start again from 0, as after a reset: their sums would starve that channel until the others had
     caught up with all past traffic.
     """
-    if {*by_hop} == {1}:
+    if by_hop.keys() == {1}:
         return by_hop[1]
     merged = parse_state(by_hop[1], qmgr) if 1 in by_hop else RoutingState()
-    own, overlaps, bindings = merged.own_newest, False, {**merged.bindings}
-    for later in (parse_state(x, qmgr) for hop, x in sorted(by_hop.items()) if hop > 1):
-        # Resets matter only to a history that has factors.
-        if (bool(later.balance), later.span.newest) > (bool(merged.balance), merged.span.newest):
-            merged.brought, merged.available = later.brought, later.available
-        overlaps |= not merged.balance.keys().isdisjoint(later.balance)
-        merged.balance |= {x: (merged.counter + y[0], y[1]) for x, y in later.balance.items()}
-        merged.counter += later.counter
-        bindings |= {x: y for x, y in later.bindings.items() if y[1] >= bindings.get(x, y)[1]}
-        before, newest = merged.forwarded, max(merged.forwarded.newest, later.span.newest)
-        chosen = max(before.last_choice, later.span.newest if later.balance else FIRST)
-        arrivals = max(before.arrivals, later.highest_put_seq)
-        oldest = merged.span.oldest if merged.is_used else later.span.oldest
-        merged.forwarded = Forwarded(arrivals, newest, chosen, newest, own)
-        merged.span = Span(merged.span.after, oldest, max(own, newest))
-    if overlaps:
-        merged.balance = {x: (number, 0) for x, (number, _) in merged.balance.items()}
+    own_newest = merged.own_newest
+    bindings = dict(merged.bindings)
+    shares_channels = False
+
+    for hop in sorted(hop for hop in by_hop if hop > 1):
+        later = parse_state(by_hop[hop], qmgr)
+        shares_channels |= not merged.balance.keys().isdisjoint(later.balance)
+        _append_history(merged, later)
+        _count_as_forwarded(merged, later, own_newest)
+        for key, (route, put_time) in later.bindings.items():
+            _, known_time = bindings.get(key, (route, put_time))
+            if put_time >= known_time:
+                bindings[key] = (route, put_time)
+
+    if shares_channels:
+        merged.reset_factors()
     merged.bindings = bindings
     return serialize_state(merged)
 
 
+def _append_history(merged: RoutingState, later: RoutingState) -> None:
+    """Add a later hop's choices to a balancing history, as its most recent ones."""
+    # Resets matter only to a history that has factors. Among equals, the newer state decides.
+    if (bool(later.balance), later.span.newest) > (bool(merged.balance), merged.span.newest):
+        merged.brought = later.brought
+        merged.available = later.available
+    for channel, (number, factor) in later.balance.items():
+        merged.balance[channel] = (merged.counter + number, factor)
+    merged.counter += later.counter
+
+
+def _count_as_forwarded(merged: RoutingState, later: RoutingState, own_newest: int) -> None:
+    """Record the puts of a later hop's state as puts that channels have made."""
+    before = merged.forwarded
+    newest = max(before.newest, later.span.newest)
+    last_choice = later.span.newest if later.balance else FIRST
+    oldest = merged.span.oldest if merged.is_used else later.span.oldest
+    merged.forwarded = Forwarded(
+        arrivals=max(before.arrivals, later.highest_put_seq),
+        last_turn=newest,
+        last_choice=max(before.last_choice, last_choice),
+        newest=newest,
+        own_newest=own_newest,
+    )
+    merged.span = Span(merged.span.after, oldest, max(own_newest, newest))
+
+
 def in_bounded_groups(rows: Iterable[tuple[Any, ...]]) -> Iterator[list[tuple[Any, ...]]]:
     """Group rows that end with a serialized state, so that no cell has to hold all of them."""
-    group, size = list[tuple[Any, ...]](), 0
+    group: list[tuple[Any, ...]] = []
+    group_bytes = 0
     for row in rows:
-        if group and size + len(row[-1]) > BLOCK_BYTES:
+        state_bytes = len(row[-1])
+        if group and group_bytes + state_bytes > BLOCK_BYTES:
             yield group
-            group, size = [], 0
+            group = []
+            group_bytes = 0
         group.append(row)
-        size += len(row[-1])
+        group_bytes += state_bytes
     if group:
         yield group
 
 
-def pack_bucket_state(states: Mapping[str, bytes]) -> tuple[int, bytes]:
+class BucketState(NamedTuple):
+    """A row of Spark's state store, with the columns of STATE_SCHEMA."""
+
+    version: int
+    payload: bytes
+
+
+def pack_bucket_state(states: Mapping[str, bytes]) -> BucketState:
     """Pack queue managers' serialized routing states into one row of Spark's state store."""
-    columns = [list(states), list(states.values())]
-    arrays = [pa.array(x, type=f.type) for x, f in zip(columns, _STATE, strict=True)]
-    return VERSION, to_ipc(pa.Table.from_arrays(arrays, schema=_STATE))
+    table = table_from_tuples(list(states.items()), _STATE)
+    return BucketState(VERSION, to_ipc(table))
 
 
 def unpack_bucket_state(bucket: str, version: int, payload: bytes) -> dict[str, bytes]:
@@ -404,33 +477,39 @@ def unpack_bucket_state(bucket: str, version: int, payload: bytes) -> dict[str, 
             f"the lake's saved routing state is in format version {version}, but this release of "
             f"clwl uses version {VERSION}. Use the clwl release that routed the lake"
         )
-    qmgrs, states = (column.to_pylist() for column in from_ipc(payload))
-    return dict(zip(qmgrs, states, strict=True))
+    return dict(as_tuples(from_ipc(payload)))
 
 
 def serialize_state(state: RoutingState, chosen: pa.Table | None = None) -> bytes:
-    """Serialize a sender's balancing history and bindings, followed by a checksum.
+    """Serialize a sender's state: the history's length, the history, the bindings and a checksum.
 
     Pass its `chosen_channels` if you have them.
     """
-    meta: dict[str, Any] = {"counter": state.counter, "highest_put_seq": state.highest_put_seq}
-    if state.span != Span():
-        meta["span"] = state.span
-    if state.forwarded != Forwarded():
-        meta["forwarded"] = state.forwarded
-    if state.channel_handles:
-        meta["channel_handles"] = state.channel_handles
-    packed = {} if state.available is None else {_AVAILABLE: state.available}
-    if len(state.brought) <= _MAX_LISTED_SNAPSHOTS:
-        meta["brought"] = sorted(state.brought)
-    else:
-        packed[_BROUGHT] = _compress_names(frozenset(state.brought))
-    table = chosen_channels(state) if chosen is None else chosen
-    history = table.replace_schema_metadata({_META: json.dumps(meta), **packed})
-    first = to_ipc(history)
-    second = StoredBindings.of(state.bindings).to_bytes()
-    body = len(first).to_bytes(_LENGTH_BYTES, "little") + first + second
+    channels = chosen_channels(state) if chosen is None else chosen
+    history = to_ipc(channels.replace_schema_metadata(_history_metadata(state)))
+    bindings = StoredBindings.of(state.bindings).to_bytes()
+    body = len(history).to_bytes(_LENGTH_BYTES, "little") + history + bindings
     return body + _seal(body)
+
+
+def _history_metadata(state: RoutingState) -> dict[bytes, str | bytes]:
+    """Return the parts of a state that are stored as Arrow metadata. Defaults are left out."""
+    scalars: dict[str, Any] = {"counter": state.counter, "highest_put_seq": state.highest_put_seq}
+    if state.span != Span():
+        scalars["span"] = state.span
+    if state.forwarded != Forwarded():
+        scalars["forwarded"] = state.forwarded
+    if state.channel_handles:
+        scalars["channel_handles"] = state.channel_handles
+
+    binary: dict[bytes, str | bytes] = {}
+    if state.available is not None:
+        binary[_AVAILABLE] = state.available
+    if len(state.brought) <= _MAX_LISTED_SNAPSHOTS:
+        scalars["brought"] = sorted(state.brought)
+    else:
+        binary[_BROUGHT] = _compress_names(frozenset(state.brought))
+    return {_META: json.dumps(scalars), **binary}
 
 
 # Most queue managers have passed the same snapshots, so they share this work and its result.
@@ -453,7 +532,8 @@ def _seal(body: bytes) -> bytes:
 
 def _strip_seal(payload: bytes) -> bytes:
     """Remove a serialized state's checksum, if it has one. Raise `ValueError` if it is wrong."""
-    body, seal = payload[:-_SEAL_BYTES], payload[-_SEAL_BYTES:]
+    body = payload[:-_SEAL_BYTES]
+    seal = payload[-_SEAL_BYTES:]
     if not seal.startswith(_SEAL):
         return payload
     if seal != _seal(body):
@@ -484,9 +564,10 @@ def without_bindings(payload: bytes | None, qmgr: str) -> bytes:
 def read_state_position(payload: bytes | None, qmgr: str = "") -> tuple[int, Span]:
     """Read a serialized routing state's highest put_seq and time range, but not its bindings."""
     with _reporting_damage(qmgr):
-        schema = pa.ipc.open_stream(_strip_seal(payload or b"")[_LENGTH_BYTES:]).schema
-        meta = json.loads(schema.metadata[_META])
-        return meta["highest_put_seq"], Span(*meta.get("span", ()))
+        body = _strip_seal(payload or b"")
+        history_schema = pa.ipc.open_stream(body[_LENGTH_BYTES:]).schema
+        scalars = json.loads(history_schema.metadata[_META])
+        return scalars["highest_put_seq"], Span(*scalars.get("span", ()))
 
 
 @contextmanager
@@ -513,24 +594,36 @@ def _reporting_damage(qmgr: str) -> Iterator[None]:
 
 def _parse_unsealed(payload: bytes) -> RoutingState:
     """Parse a serialized routing state whose checksum was already removed."""
-    end = _LENGTH_BYTES + int.from_bytes(payload[:_LENGTH_BYTES], "little")
-    history = from_ipc(payload[_LENGTH_BYTES:end])
+    history_end = _LENGTH_BYTES + int.from_bytes(payload[:_LENGTH_BYTES], "little")
+    history = from_ipc(payload[_LENGTH_BYTES:history_end])
     history.validate(full=True)
-    meta: dict[str, Any] = json.loads(history.schema.metadata[_META])
-    packed = history.schema.metadata.get(_BROUGHT)
-    rows = zip(*(column.to_pylist() for column in history), strict=True)
+    bindings = pa.py_buffer(payload).slice(min(history_end, len(payload)))
+
+    metadata = history.schema.metadata
+    scalars: dict[str, Any] = json.loads(metadata[_META])
+    if _BROUGHT in metadata:
+        brought = _decompress_names(metadata[_BROUGHT])
+    else:
+        brought = frozenset(scalars["brought"])
+    balance = {
+        (dest_qmgr, channel): (number, factor)
+        for dest_qmgr, channel, number, factor in as_tuples(history)
+    }
+    # JSON has turned each handle and its route into lists.
+    channel_handles = tuple(
+        ChannelHandle._make((*other_fields, tuple(route)))
+        for *other_fields, route in scalars.get("channel_handles", ())
+    )
     return RoutingState(
-        counter=meta["counter"],
-        highest_put_seq=meta["highest_put_seq"],
-        brought=frozenset(meta["brought"]) if packed is None else _decompress_names(packed),
-        balance={(to, channel): (number, factor) for to, channel, number, factor in rows},
-        bindings=StoredBindings.from_bytes(pa.py_buffer(payload).slice(min(end, len(payload)))),
-        span=Span(*meta.get("span", ())),
-        available=history.schema.metadata.get(_AVAILABLE),
-        forwarded=Forwarded(*meta.get("forwarded", ())),
-        channel_handles=tuple(
-            ChannelHandle._make((*x, tuple(route))) for *x, route in meta.get("channel_handles", ())
-        ),
+        counter=scalars["counter"],
+        highest_put_seq=scalars["highest_put_seq"],
+        brought=brought,
+        balance=balance,
+        bindings=StoredBindings.from_bytes(bindings),
+        span=Span(*scalars.get("span", ())),
+        available=metadata.get(_AVAILABLE),
+        forwarded=Forwarded(*scalars.get("forwarded", ())),
+        channel_handles=channel_handles,
     )
 
 
@@ -541,7 +634,11 @@ def history_table(qmgr: str, chosen: pa.Table) -> pa.Table:
 
 def chosen_channels(state: RoutingState) -> pa.Table:
     """Return the DestSeqNumber and DestSeqFactor of each channel that a sender has ever chosen."""
-    chosen = [(*key, *value) for key, value in sorted(state.balance.items()) if value[0] > 0]
+    chosen = [
+        (dest_qmgr, channel, number, factor)
+        for (dest_qmgr, channel), (number, factor) in sorted(state.balance.items())
+        if number > 0
+    ]
     return table_from_tuples(chosen, _HISTORY)
 
 
@@ -554,20 +651,26 @@ def balance_array(state: RoutingState, channels: list[tuple[str, str]]) -> NDArr
 def table_from_tuples(rows: Sequence[tuple[Any, ...]], schema: pa.Schema) -> pa.Table:
     """Build an Arrow table from zero or more tuples."""
     columns = zip(*rows, strict=True) if rows else ((),) * len(schema)
-    arrays = [pa.array(x, type=f.type) for x, f in zip(columns, schema, strict=True)]
+    arrays = [
+        pa.array(cells, type=data_type)
+        for cells, data_type in zip(columns, schema.types, strict=True)
+    ]
     return pa.Table.from_arrays(arrays, schema=schema)
 
 
-_HASH = "<i8"
+_HASH: Final = "<i8"
+"""The NumPy type of a stored hash of a channel."""
 
 
 def encode_availability(by_snapshot: Iterable[Sequence[int]]) -> Iterator[tuple[int, str]]:
     """Yield (snapshot index, base64 of channel hashes) each time the available channels change."""
-    last = None
+    previous = None
     for position, hashes in enumerate(by_snapshot):
-        text = b64encode(np.unique(np.array(hashes, _HASH)).tobytes()).decode()
-        if text != last:
-            yield position, (last := text)
+        distinct = np.unique(np.array(hashes, _HASH))
+        text = b64encode(distinct.tobytes()).decode()
+        if text != previous:
+            yield position, text
+        previous = text
 
 
 @dataclass(frozen=True, slots=True)
@@ -590,12 +693,11 @@ class Availability:
         if not self.changes or state.available is None:
             return
         position = self._snapshot_index(state)
-        state.brought = frozenset(x.snapshot_id for x in self.refs[: position + 1])
-        now, before = (
-            np.frombuffer(x, _HASH) for x in (self._hashes_at(position), state.available)
-        )
-        if not np.isin(now, before).all():
-            state.balance = {x: (number, 0) for x, (number, _) in state.balance.items()}
+        state.brought = frozenset(ref.snapshot_id for ref in self.refs[: position + 1])
+        available_now = np.frombuffer(self._hashes_at(position), _HASH)
+        available_before = np.frombuffer(state.available, _HASH)
+        if not np.isin(available_now, available_before).all():
+            state.reset_factors()
 
     def record(self, state: RoutingState) -> None:
         """Record in a routing state which channels were available at its latest put."""
@@ -604,9 +706,10 @@ class Availability:
     def _snapshot_index(self, state: RoutingState) -> int:
         """Return the index of the snapshot in force at the state's latest put."""
         newest = max(state.own_newest, state.forwarded.newest)
-        return max(0, bisect_right(self.refs, newest, key=lambda x: x.valid_from) - 1)
+        return max(0, bisect_right(self.refs, newest, key=lambda ref: ref.valid_from) - 1)
 
     def _hashes_at(self, position: int) -> bytes:
         """Return the packed hashes of the channels that are available in a snapshot."""
-        at = bisect_right(self.changes, position, key=lambda x: x[0]) - 1
-        return b64decode(self.changes[at][1])
+        latest_change = bisect_right(self.changes, position, key=lambda change: change[0]) - 1
+        _, hashes = self.changes[latest_change]
+        return b64decode(hashes)

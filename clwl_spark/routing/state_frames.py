@@ -59,7 +59,9 @@ class StateFrame:
     @cached_property
     def batch_id(self) -> int:
         """The number of the batch being routed: one more than in the stored state, or 0."""
-        last = None if self._before is None else self._before.agg(F.max(BATCH_ID)).collect()[0][0]
+        if self._before is None:
+            return 0
+        last = self._before.agg(F.max(BATCH_ID)).collect()[0][0]
         return 0 if last is None else int(last) + 1
 
     def sender_states(self) -> DataFrame | None:
@@ -71,11 +73,14 @@ class StateFrame:
 
     def bound_routes(self) -> pa.Table:
         """Collect the distinct routes of the stored bindings."""
-        if (states := self.sender_states()) is None:
+        states = self.sender_states()
+        if self._before is None or states is None:
             return BOUND_ROUTES.empty_table()
-        if self._before is not None and (rows := rows_at_hand(self._before)) is not None:
-            return bound_routes((x[c.QMGR], x[_PAYLOAD] or b"") for x in rows.to_pylist())
-        return collect_bound_routes(states)
+        rows = rows_at_hand(self._before)
+        if rows is None:
+            return collect_bound_routes(states)
+        # A small state is already on the driver, which saves a job.
+        return bound_routes((row[c.QMGR], row[_PAYLOAD] or b"") for row in rows.to_pylist())
 
     def update(self, blocks: DataFrame) -> None:
         """Keep the queue managers' new balancing states from a batch's routed blocks."""
@@ -85,48 +90,52 @@ class StateFrame:
 
     def after(self) -> DataFrame:
         """Return all senders' routing states after the batch, as a checkpointed DataFrame."""
-        rows = frame_from_rows(self._spark, [], _SCHEMA)
+        unchanged = frame_from_rows(self._spark, [], _SCHEMA)
         changed = reduce(DataFrame.union, self._changes).withColumns(
             {BATCH_ID: F.lit(self.batch_id).cast("bigint"), _VERSION: F.lit(SENDER_STATE_VERSION)}
         )
         if self._before is not None:
-            rows = self._before.join(changed, _KEY, "left_anti")
+            unchanged = self._before.join(changed, _KEY, "left_anti")
         # Spark deletes a Parquet table before it evaluates the rows that overwrite it.
-        return checkpoint(rows.unionByName(changed), detached=True)
+        return checkpoint(unchanged.unionByName(changed), detached=True)
 
 
 def collect_bound_routes(states: DataFrame) -> pa.Table:
     """Return the `bound_routes` of rows of (qmgr, serialized state), which tasks parse."""
 
     def read(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-        yield from bound_routes(y for x in batches for y in as_tuples(x)).to_batches()
+        rows = (row for batch in batches for row in as_tuples(batch))
+        yield from bound_routes(rows).to_batches()
 
     return to_arrow(states.mapInArrow(read, from_arrow_schema(BOUND_ROUTES)))
 
 
 def _merge_hops(rows: DataFrame) -> DataFrame:
     """Give each queue manager of an earlier release's state one row instead of one per hop."""
-
-    def merge(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-        for batch in batches:
-            cells = as_tuples(batch.select([c.QMGR, _PAYLOAD]))
-            states = [merge_hop_states(x, {z[HOP]: z[_PAYLOAD] for z in y}) for x, y in cells]
-            yield batch.drop_columns(_PAYLOAD).append_column(
-                _PAYLOAD, pa.array(states, pa.binary())
-            )
-
-    newest = (F.max(x).alias(x) for x in (BATCH_ID, _VERSION))
     by_qmgr = rows.groupBy(c.QMGR).agg(
-        *newest, F.collect_list(F.struct(HOP, _PAYLOAD)).alias(_PAYLOAD)
+        F.max(BATCH_ID).alias(BATCH_ID),
+        F.max(_VERSION).alias(_VERSION),
+        F.collect_list(F.struct(HOP, _PAYLOAD)).alias(_PAYLOAD),
     )
-    return by_qmgr.select(F.lit(1).alias(HOP), "*").mapInArrow(merge, _SCHEMA)
+    return by_qmgr.select(F.lit(1).alias(HOP), "*").mapInArrow(_merge_payloads, _SCHEMA)
+
+
+def _merge_payloads(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+    """Replace each row's list of (hop, payload) by the merged state; runs in `mapInArrow`."""
+    for batch in batches:
+        merged = []
+        for qmgr, hop_states in as_tuples(batch.select([c.QMGR, _PAYLOAD])):
+            by_hop = {state[HOP]: state[_PAYLOAD] for state in hop_states}
+            merged.append(merge_hop_states(qmgr, by_hop))
+        yield batch.drop_columns(_PAYLOAD).append_column(_PAYLOAD, pa.array(merged, pa.binary()))
 
 
 def _unpack_state_blocks(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
     """Split packed routing states into a (qmgr, payload) row per sender; runs in `mapInArrow`."""
-    for data in (x for batch in batches for x in batch.column(0).to_pylist()):
-        states = unpack_bucket_state("", VERSION, data)
-        yield pa.record_batch({c.QMGR: [*states], _PAYLOAD: [*states.values()]})
+    for batch in batches:
+        for data in batch.column(0).to_pylist():
+            states = unpack_bucket_state("", VERSION, data)
+            yield pa.record_batch({c.QMGR: list(states), _PAYLOAD: list(states.values())})
 
 
 def _validate_state(state: object) -> DataFrame:
@@ -137,21 +146,31 @@ def _validate_state(state: object) -> DataFrame:
     rows = conform_to_table(state.withColumn(HOP, hop), ROUTER_MEMORY, [HOP])
     # The caller may overwrite the stored state before Spark evaluates the outcomes.
     rows = checkpoint(rows.select(*_KEY, BATCH_ID, _VERSION, _PAYLOAD), detached=True)
-    if (few := rows_at_hand(rows)) is not None and is_known_unique(rows, _KEY):
-        kinds = {(x[HOP], x[_VERSION]) for x in few.select([HOP, _VERSION]).to_pylist()}
-        if kinds <= {(1, SENDER_STATE_VERSION)}:
-            return rows
+    if _is_known_valid(rows):
+        return rows
+
     is_other = F.max(~F.col(_VERSION).eqNullSafe(SENDER_STATE_VERSION)).alias("is_other")
     by_key = rows.groupBy(*_KEY).agg(F.count(F.lit(1)).alias("rows"), is_other)
     unusual = by_key.where(f"rows > 1 OR is_other OR {HOP} > 1").collect()
-    for row in (x for x in unusual if x["rows"] > 1 or x["is_other"]):
+    for row in unusual:
         if row["is_other"]:
             raise InputError(
                 f"the state of {row[c.QMGR]} is not in format version {SENDER_STATE_VERSION}. Use "
                 "the clwl release that returned it"
             )
-        raise InputError(
-            f"the state has {row['rows']} rows for {row[c.QMGR]}. Each returned state is complete, "
-            "so store it in place of the previous one instead of appending it"
-        )
+        if row["rows"] > 1:
+            raise InputError(
+                f"the state has {row['rows']} rows for {row[c.QMGR]}. Each returned state is "
+                "complete, so store it in place of the previous one instead of appending it"
+            )
+    # Any unusual rows that are left are those of later hops.
     return _merge_hops(rows) if unusual else rows
+
+
+def _is_known_valid(state: DataFrame) -> bool:
+    """Return whether a state is seen to be valid and in today's form, without running a job."""
+    rows = rows_at_hand(state)
+    if rows is None or not is_known_unique(state, _KEY):
+        return False
+    hops_and_versions = set(as_tuples(rows.select([HOP, _VERSION])))
+    return hops_and_versions <= {(1, SENDER_STATE_VERSION)}

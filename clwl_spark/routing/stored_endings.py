@@ -6,9 +6,8 @@ can quote the length of another message. If none has it, one with the same dispo
 used.
 """
 
-from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import islice, product
 from typing import Final
@@ -35,71 +34,139 @@ from clwl_spark.rows import Row
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGE_CHANNELS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables import hops as j
+from clwl_spark.tables import hops as hop_columns
 
-_ROUTE: Final = Leg._fields[2:11]
-_NEEDED: Final = (c.SNAPSHOT_ID, c.PLAN_ID, j.HOP, c.OBJECT_TYPE, *NAMES, *_ROUTE, j.ENDS, *j.FINAL)
+_ROUTE: Final = (
+    hop_columns.AT_QMGR, c.REASON, c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.XMITQ,
+    c.IS_LOCAL, c.BOUND,
+)  # fmt: skip
+"""The columns of `hops` that are also fields of a `Leg`."""
+_NEEDED: Final = (
+    c.SNAPSHOT_ID, c.PLAN_ID, hop_columns.HOP, c.OBJECT_TYPE, *NAMES, *_ROUTE, hop_columns.ENDS,
+    *hop_columns.FINAL,
+)  # fmt: skip
+_IS_KNOWN: Final = "is_known"
 _TRIED_AT_ONCE: Final = 8
 
 
 def endings_of(router: Router, hops: DataFrame) -> list[Row]:
     """Return the rows of `hop_endings` for stored hops, or for any selection of them."""
-    if missing := [x for x in (j.ENDING_ID, *_NEEDED) if x not in hops.columns]:
+    missing = [name for name in (hop_columns.ENDING_ID, *_NEEDED) if name not in hops.columns]
+    if missing:
         raise UsageError(f"the hops have no column {missing[0]!r}; pass what route() returned")
     if hops.isStreaming:
         raise UsageError("the hops are a stream; pass a batch, such as the stream's sink table")
-    length = F.col(c.MSG_LENGTH) if c.MSG_LENGTH in hops.columns else F.lit(None)
-    is_known = F.col(c.SNAPSHOT_ID).isin([x.snapshot_id for x in router.refs]).alias("is_known")
-    example = F.struct(is_known, length.try_cast("int").alias(c.MSG_LENGTH), *_NEEDED)
-    by_id = hops.dropna(subset=j.ENDING_ID).groupBy(j.ENDING_ID).agg(F.max(example).alias("hop"))
-    examples = to_arrow(by_id.select(j.ENDING_ID, "hop.*"))
-    rows = router.privately(partial(_explain, examples.filter(examples["is_known"])))
-    if lacking := examples.num_rows - len({x[j.ENDING_ID] for x in rows}):
+
+    examples = _one_hop_per_ending(hops, [ref.snapshot_id for ref in router.refs])
+    rows = router.privately(partial(_explain, examples.filter(examples[_IS_KNOWN])))
+    not_found = examples.num_rows - len({row[hop_columns.ENDING_ID] for row in rows})
+    if not_found:
         why = "their hops were routed under another topology, or with other options"
-        structlog.get_logger().warning("endings not found", endings=lacking, why=why)
+        structlog.get_logger().warning("endings not found", endings=not_found, why=why)
     return rows
 
 
+def _one_hop_per_ending(hops: DataFrame, known_snapshots: list[str]) -> pa.Table:
+    """Collect one hop of each ending, preferring one whose snapshot `_IS_KNOWN`."""
+    is_known = F.col(c.SNAPSHOT_ID).isin(known_snapshots).alias(_IS_KNOWN)
+    length = F.col(c.MSG_LENGTH) if c.MSG_LENGTH in hops.columns else F.lit(None)
+    hop = F.struct(is_known, length.try_cast("int").alias(c.MSG_LENGTH), *_NEEDED)
+    with_ending = hops.dropna(subset=hop_columns.ENDING_ID)
+    by_ending = with_ending.groupBy(hop_columns.ENDING_ID).agg(F.max(hop).alias("hop"))
+    return to_arrow(by_ending.select(hop_columns.ENDING_ID, "hop.*"))
+
+
+@dataclass
+class _Matches:
+    """The explanations found so far for the example `hops`. All are by ending ID."""
+
+    hops: Mapping[int, Row]
+    exact: dict[int, Sequence[Row]] = field(default_factory=dict)
+    similar: dict[int, Sequence[Row]] = field(default_factory=dict)
+
+    def search(self, results: LegResults, candidates: Mapping[int, Iterator[Leg]]) -> None:
+        """Evaluate each ending's possible legs, a few at a time, until one matches exactly."""
+        while True:
+            tried = [
+                (ending_id, leg)
+                for ending_id, legs in candidates.items()
+                if ending_id not in self.exact
+                for leg in islice(legs, _TRIED_AT_ONCE)
+            ]
+            if not tried:
+                return
+            results.add(leg for _, leg in tried)
+            for ending_id, leg in tried:
+                self._compare(ending_id, results.endings(leg))
+
+    def _compare(self, ending_id: int, endings: Sequence[Row]) -> None:
+        """Keep a leg's endings if they have the wanted ID, or else end as the stored hop does."""
+        if not endings:
+            return
+        first = endings[0]
+        if first[hop_columns.ENDING_ID] == ending_id:
+            self.exact[ending_id] = endings
+            return
+        worst = first if first[hop_columns.COPIES] else {}  # A doubt has no copies.
+        stored = self.hops[ending_id]
+        if all(worst.get(name) == stored[name] for name in hop_columns.FINAL):
+            self.similar.setdefault(ending_id, endings)
+
+    def rows(self) -> list[Row]:
+        """Return the best explanation of each ending, under its stored ID."""
+        best = self.similar | self.exact
+        return [
+            row | {hop_columns.ENDING_ID: ending_id}
+            for ending_id in self.hops
+            for row in best.get(ending_id, ())
+        ]
+
+
 def _explain(examples: pa.Table, router: Router) -> list[Row]:
+    """Plan the example hops again, and return the rows of `hop_endings` that match them."""
     if not examples.num_rows:
         return []
-    heads, plans = timeline_heads(router.refs), router.plans(2)
-    hops = {x[j.ENDING_ID]: x for x in examples.sort_by(c.SNAPSHOT_ID).to_pylist()}
+    heads = timeline_heads(router.refs)
+    hops = {hop[hop_columns.ENDING_ID]: hop for hop in examples.sort_by(c.SNAPSHOT_ID).to_pylist()}
     classes = router.name_classes()
-    requests = {x: _requests(y, heads, classes) for x, y in hops.items()}
-    plans.make(index_requests({y for x in requests.values() for y in x}), router.refs)
+    requests = {ending_id: _requests(hop, heads, classes) for ending_id, hop in hops.items()}
+
+    plans = router.plans(hop=2)
+    all_requests = {put for puts in requests.values() for put in puts}
+    plans.make(index_requests(all_requests), router.refs)
     reader = HopReader(plans.tables, router.paths_of())
-    limits = reader.length_limits(sorted({heads[x[c.SNAPSHOT_ID]] for x in hops.values()}))
-    # A path that is cut off has met the hop limit, or is from a stream without whole paths.
-    whole = [LegResults(reader, is_last=x) for x in (False, True)]
-    expected = LegResults(replace(reader, expected=heads), is_last=False)
-    exact: dict[int, Sequence[Row]] = {}
-    similar: dict[int, Sequence[Row]] = defaultdict(tuple)
-    for results in (*whole, expected):
-        waiting = {
-            x: _possible_legs(y, requests[x], limits, reader.paths_of(y[c.SNAPSHOT_ID]).network)
-            for x, y in hops.items()
-        }
-        while tried := [
-            (x, z) for x, y in waiting.items() if x not in exact for z in islice(y, _TRIED_AT_ONCE)
-        ]:
-            results.add(x for _, x in tried)
-            for ending_id, rows in ((x, z) for x, y in tried if (z := results.endings(y))):
-                worst = rows[0] if rows[0][j.COPIES] else {}
-                if rows[0][j.ENDING_ID] == ending_id:
-                    exact[ending_id] = rows
-                elif all(worst.get(x) == hops[ending_id][x] for x in j.FINAL):
-                    similar.setdefault(ending_id, rows)
-    return [y | {j.ENDING_ID: x} for x in hops for y in exact.get(x, similar[x])]
+    limits = reader.length_limits(sorted({heads[hop[c.SNAPSHOT_ID]] for hop in hops.values()}))
+
+    # A hop may be an ordinary one, the last before the hop limit, or a stream's first hop with
+    # its expected ending. Each is evaluated differently.
+    evaluations = (
+        LegResults(reader, is_last=False),
+        LegResults(reader, is_last=True),
+        LegResults(replace(reader, expected=heads), is_last=False),
+    )
+    matches = _Matches(hops)
+    for results in evaluations:
+        candidates = {}
+        for ending_id, hop in hops.items():
+            network = reader.paths_of(hop[c.SNAPSHOT_ID]).network
+            candidates[ending_id] = _possible_legs(hop, requests[ending_id], limits, network)
+        matches.search(results, candidates)
+    return matches.rows()
 
 
 def _requests(hop: Row, heads: Mapping[str, str], classes: NameClasses | None) -> list[Request]:
-    """Return a hop's put, and that of its class. The plan's ID shows the fields that it lacks."""
-    steps = (x for x, y in heads.items() if y == heads[hop[c.SNAPSHOT_ID]])
-    names = [hop[x] for x in (j.AT_QMGR, c.OBJECT_TYPE, *NAMES)]
-    for step, via, scope in product(steps, Via, (None, Reach.QMGR.value)):
-        if spark_hash(put := Request._make((step, *names, via.value, scope))) == hop[c.PLAN_ID]:
-            return [*dict.fromkeys([put, classes.of(put) if classes else put])]
+    """Return a hop's put and that of its class, or nothing if no put has the hop's plan ID.
+
+    A hop lacks `via`, `scope` and the snapshot that it was planned in, so all values are tried.
+    """
+    own_head = heads[hop[c.SNAPSHOT_ID]]
+    timeline = [snapshot_id for snapshot_id, head in heads.items() if head == own_head]
+    names = [hop[name] for name in (hop_columns.AT_QMGR, c.OBJECT_TYPE, *NAMES)]
+    for snapshot_id, via, scope in product(timeline, Via, (None, Reach.QMGR.value)):
+        put = Request._make((snapshot_id, *names, via.value, scope))
+        if spark_hash(put) == hop[c.PLAN_ID]:
+            class_put = classes.of(put) if classes else put
+            return [put] if class_put == put else [put, class_put]
     return []
 
 
@@ -107,18 +174,36 @@ def _possible_legs(
     hop: Row, requests: Sequence[Request], limits: Sequence[int], network: Network
 ) -> Iterator[Leg]:
     """Yield the legs that a hop can have been, the most likely ones first."""
-    arrivals = [""]
-    if hop[j.HOP] > 1 and requests:
-        table = CLUSTER_CHANNELS if requests[0].via == Via.CLUSTER else MESSAGE_CHANNELS
-        own = network.snapshot.lookup(table, c.QMGR, [hop[j.AT_QMGR]])
-        arrivals = arrivals_over([*sorted({x[c.CHANNEL] for x in own if not x.get(c.XMITQ)}), ""])
-    lengths = dict.fromkeys([hop[c.MSG_LENGTH], None, *(x + 1 for x in limits if x >= 0)])
-    is_lost = hop[j.DISPOSITION] == Disposition.DISCARDED
-    persistence = Persistence.NO if is_lost else Persistence.UNKNOWN
-    binds = [Bind.NOT_FIXED.value, *[Bind.ON_OPEN.value] * (hop[j.ENDS] in j.CUT_OFF)]
+    arrivals = _possible_arrivals(hop, requests, network)
+    just_too_long = [limit + 1 for limit in limits if limit >= 0]
+    lengths = dict.fromkeys([hop[c.MSG_LENGTH], None, *just_too_long])
+    was_discarded = hop[hop_columns.DISPOSITION] == Disposition.DISCARDED
+    persistence = Persistence.NO if was_discarded else Persistence.UNKNOWN
+    binds = [Bind.NOT_FIXED.value]
+    if hop[hop_columns.ENDS] in hop_columns.CUT_OFF:
+        binds.append(Bind.ON_OPEN.value)
+
     for length, arrival, put, bind in product(lengths, arrivals, requests, binds):
-        route = {x: hop[x] for x in _ROUTE}
-        if route[c.DEST_OBJECT] == hop[c.OBJECT_NAME]:
+        route = {name: hop[name] for name in _ROUTE}
+        if route[c.DEST_OBJECT] == hop[c.OBJECT_NAME]:  # A class's put has a placeholder there.
             route[c.DEST_OBJECT] = put.object_name
-        options = (bind, False, persistence, arrival, length)
-        yield Leg._make((hop[c.SNAPSHOT_ID], spark_hash(put), *route.values(), *options))
+        yield Leg(
+            snapshot_id=hop[c.SNAPSHOT_ID],
+            plan_id=spark_hash(put),
+            **route,
+            bind=bind,
+            in_group=False,
+            persistence=persistence,
+            arrival=arrival,
+            msg_length=length,
+        )
+
+
+def _possible_arrivals(hop: Row, requests: Sequence[Request], network: Network) -> Sequence[str]:
+    """List the values of `Leg.arrival` for the channels that can have brought a hop's message."""
+    if hop[hop_columns.HOP] <= 1 or not requests:
+        return [""]
+    table = CLUSTER_CHANNELS if requests[0].via == Via.CLUSTER else MESSAGE_CHANNELS
+    channels = network.snapshot.lookup(table, c.QMGR, [hop[hop_columns.AT_QMGR]])
+    receivers = sorted({channel[c.CHANNEL] for channel in channels if not channel.get(c.XMITQ)})
+    return arrivals_over([*receivers, ""])

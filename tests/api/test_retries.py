@@ -13,7 +13,7 @@ from pyspark.sql import functions as F
 
 import clwl_spark as cw
 from clwl_spark.routing import transform
-from clwl_spark.routing.transport.blocks import side_key
+from clwl_spark.routing.transport.side_groups import side_key
 
 pytestmark = pytest.mark.full
 

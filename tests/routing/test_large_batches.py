@@ -11,7 +11,7 @@ from worlds import World, comparable
 from clwl_spark.errors import EngineError
 from clwl_spark.routing import transform
 from clwl_spark.routing.transport import blocks
-from clwl_spark.routing.transport.blocks import bucket_of_side_key, side_key
+from clwl_spark.routing.transport.side_groups import bucket_of_side_key, side_key
 from clwl_spark.spark.frames import frame_from_rows
 
 BUCKETS = [*map(str, range(256)), "QM.A", "QM/LONDON 1", "Zürich", "é"]

@@ -90,7 +90,7 @@ def test_what_it_chooses_counts_in_the_history(spark, tmp_path, weight):
 def test_parts_make_no_difference(spark, tmp_path, monkeypatch):
     rows = world(clwlwght=20)
     whole = routed(spark, tmp_path / "whole", rows, f"{EXIT}every_fifth:QM3")
-    monkeypatch.setattr("clwl_spark.routing.choice.sender.EXIT_CHUNK_MESSAGES", 7)
+    monkeypatch.setattr("clwl_spark.routing.choice.exit_rounds.EXIT_CHUNK_MESSAGES", 7)
     assert routed(spark, tmp_path / "parts", rows, f"{EXIT}every_fifth:QM3") == whole
 
 

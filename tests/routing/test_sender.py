@@ -11,13 +11,13 @@ from hypothesis import strategies as st
 
 from clwl_spark.errors import ExitFunctionError
 from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices, History, Puts
-from clwl_spark.routing.choice.message_exit import MessageExit
-from clwl_spark.routing.choice.sender import (
+from clwl_spark.routing.choice.exit_rounds import (
     EXIT_CHUNK_MESSAGES,
     Balancing,
     ChoiceRows,
     choose_with_exit,
 )
+from clwl_spark.routing.choice.message_exit import MessageExit
 
 CHANNEL, WEIGHT = [0, 1, 2, 0, 0, 1, 2], [20, 50, 99, 20, 20, 50, 99]
 PLANS = [[[0, 1, 2]], [[3, 4], [5, 6]], [[]]]

@@ -298,8 +298,8 @@ class EmbeddedEngine:
         pending = combine_small_files(pending, self.workers)
         batch = _EmbeddedBatch(self, lake, run, options, started)
         result = batch.route(pending, rule_set, on_progress)
-        figures = (x for one in result.routed for x in one.figures)
-        run = with_put_times(run, figures)
+        statistics = (x for one in result.routed for x in one.statistics)
+        run = with_put_times(run, statistics)
         # By key, a resumed batch may have more messages than it had when it was killed.
         may_grow = run.resumed and pending.before.version == UNKNOWN
         return commit_batch(lake, run, result, may_grow=may_grow)
@@ -376,7 +376,7 @@ class EmbeddedResult:
         return frame_from_arrow(lake.spark, pq.read_table(file))  # Executors cannot read the file.
 
     def endings(self) -> Sequence[Row]:
-        return used_endings(self.walk, (x for one in self.routed for x in one.figures))
+        return used_endings(self.walk, (x for one in self.routed for x in one.statistics))
 
     def counted(self, counter: PathCounter) -> pa.Table:
         blocks = (z.as_row() for x in self.routed for y in x.blocks.values() for z in y)
@@ -596,7 +596,7 @@ class _EmbeddedBatch:
         duplicates = (x for one in routed for x in one.duplicates.values())
         rejected = unfit + sum(x.num_rows for tables in duplicates for x in tables)
         messages = sum(x.messages for one in packed for x in one.blocks)
-        summary = summarize_blocks(self.run, [x for one in routed for x in one.figures])
+        summary = summarize_blocks(self.run, [x for one in routed for x in one.statistics])
         return replace(
             summary,
             messages=messages + unfit,

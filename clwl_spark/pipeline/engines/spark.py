@@ -67,19 +67,13 @@ from clwl_spark.routing.results.output import (
     ResultReader,
     check_none_stranded,
     missing_plan_ids,
-    parse_figures,
+    parse_statistics,
     unpack_rejects,
     unpack_rows,
 )
 from clwl_spark.routing.state import SENDER_STATE, unpack_bucket_state
 from clwl_spark.routing.state_frames import collect_bound_routes
-from clwl_spark.routing.transform import (
-    FIGURES,
-    BucketOptions,
-    binding_rules,
-    route_blocks,
-    state_settings,
-)
+from clwl_spark.routing.transform import STATISTICS, BucketOptions, binding_rules, route_blocks
 from clwl_spark.routing.transport.blocks import (
     FOR_COUNTS,
     FOR_WALK,
@@ -90,6 +84,7 @@ from clwl_spark.routing.transport.blocks import (
     extra_payload_columns,
 )
 from clwl_spark.routing.transport.blocks import PAYLOAD as BLOCK_PAYLOAD
+from clwl_spark.routing.transport.stateful_operators import state_settings
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.files import escape_glob
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
@@ -398,7 +393,7 @@ class _MicroBatch:
             is_brief = F.col(KIND).isin(*_STATE_KINDS) & (F.length(DATA) <= _BRIEF_BYTES)
             data = F.when((F.col(KIND) == KIND_MISSING) | is_brief, F.col(DATA)).alias(DATA)
             rows = cached.select(
-                KIND, MESSAGES, FIGURES, data, F.length(DATA).alias(_SIZE)
+                KIND, MESSAGES, STATISTICS, data, F.length(DATA).alias(_SIZE)
             ).collect()
             check_none_stranded(sum(x[MESSAGES] for x in rows if x[KIND] == KIND_HELD))
             missing = (bytes(x[DATA]) for x in rows if x[KIND] == KIND_MISSING)
@@ -410,7 +405,7 @@ class _MicroBatch:
                 raise self._checkpoint_behind_error(run.batch_id)
             if self.run.written is None and self.run.upto != run.upto:
                 write_end(self.lake, run)
-            timed = with_put_times(run, (x[FIGURES] for x in rows))
+            timed = with_put_times(run, (x[STATISTICS] for x in rows))
             tasks = task_count(blocks.sparkSession, summary.outcomes, self.engine.partitions)
             return write_batch(self.lake, timed, _SparkResult(self, cached, rows, summary, tasks))
 
@@ -512,7 +507,7 @@ class _SparkResult:
         return self._routed_blocks().mapInArrow(reader.members, from_arrow_schema(MEMBER_SCHEMA))
 
     def endings(self) -> Sequence[dict[str, Any]]:
-        return used_endings(self.batch.walk, (x[FIGURES] for x in self.headers))
+        return used_endings(self.batch.walk, (x[STATISTICS] for x in self.headers))
 
     @property
     def walk(self) -> WalkPlan | None:
@@ -572,7 +567,7 @@ class _SparkResult:
     @property
     def _fits_on_driver(self) -> bool:
         """Whether the batch's routing state has few enough channels and bindings to collect it."""
-        buckets = (parse_figures(x[FIGURES]) for x in self.headers if x[KIND] == KIND_HISTORY)
+        buckets = (parse_statistics(x[STATISTICS]) for x in self.headers if x[KIND] == KIND_HISTORY)
         size = sum(x[_SIZE] for x in self.headers if x[KIND] in (KIND_SAVED, KIND_STATE))
         return fits_on_driver(size) and sum(int(x[CHANNELS]) for x in buckets) <= DRIVER_ROWS
 
@@ -603,7 +598,7 @@ class _SparkResult:
 
 def _summarize(run: Run, rows: Sequence[Any]) -> RunSummary:
     """Build a run's summary from the message counts in the routing query's output rows."""
-    summary = summarize_blocks(run, [row[FIGURES] for row in rows])
+    summary = summarize_blocks(run, [row[STATISTICS] for row in rows])
     rejected = sum(row[MESSAGES] for row in rows if row[KIND] == KIND_REJECTS)
     messages = sum(row[MESSAGES] for row in rows)
     return replace(summary, messages=messages, rejected=rejected)

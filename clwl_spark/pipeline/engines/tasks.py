@@ -340,7 +340,7 @@ class RoutedBuckets:
 
     Attributes:
         blocks: the routed blocks, by split.
-        figures: each block's counts, as JSON.
+        statistics: each block's counts, as JSON.
         history: rows of `balance_history`.
         saved: rows of `saved_states`.
         sender_states: the routing state of each sender after the batch.
@@ -349,7 +349,7 @@ class RoutedBuckets:
     """
 
     blocks: dict[str, list[BytesFile]] = field(default_factory=dict)
-    figures: list[str] = field(default_factory=list)
+    statistics: list[str] = field(default_factory=list)
     saved: list[BytesFile] = field(default_factory=list)
     history: list[pa.Table] = field(default_factory=list)
     sender_states: dict[str, bytes] = field(default_factory=dict)
@@ -362,7 +362,7 @@ class RoutedBuckets:
         for mine, its in ((self.blocks, other.blocks), (self.duplicates, other.duplicates)):
             for split, parts in its.items():
                 mine.setdefault(split, []).extend(parts)
-        self.figures += other.figures
+        self.statistics += other.statistics
         self.saved += other.saved
         self.history += other.history
         self.sender_states |= other.sender_states
@@ -422,12 +422,12 @@ def _collect_block(
     if block.kind in (KIND_OUTCOMES, KIND_WALKED):
         parts = {DATA: block.data, ANSWERS: block.answers, PAYLOAD: block.payload}
         routed.blocks.setdefault(block.split, []).append(_store_bytes(file, name, parts))
-        routed.figures.append(block.figures)
+        routed.statistics.append(block.statistics)
     elif block.kind == KIND_REJECTS:
         routed.duplicates.setdefault(block.split, []).append(from_ipc(block.payload))
     elif block.kind == KIND_HISTORY:
         routed.history.append(from_ipc(block.data))
-        routed.figures.append(block.figures)
+        routed.statistics.append(block.statistics)
     elif block.kind == KIND_SAVED:
         routed.saved.append(_store_bytes(file, name, {DATA: block.data}))
 

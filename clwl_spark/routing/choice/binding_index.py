@@ -30,7 +30,9 @@ class BindingIndex:
     """The route, the latest put_time and the row in `Bindings`' log of each key in a batch."""
 
     def __init__(self) -> None:
-        self._table, self._digests = ArrayFile(np.int32), ArrayFile((np.int64, 2))
+        # Each key has a *slot*: its position in the digests and in the entries.
+        self._table = ArrayFile(np.int32)
+        self._digests = ArrayFile((np.int64, 2))
         self._entries = ArrayFile(_ENTRY)
         self._count = 0
 
@@ -41,16 +43,26 @@ class BindingIndex:
 
     def slots(self, digests: Longs) -> Ints:
         """Return the slot of each of some `key_digests`. A new key gets one without a route."""
-        before, most = self._count, self._count + len(digests)
-        self._digests.reserve(most)
-        self._entries.reserve(most)
-        known, slots = self._digests.cells, np.empty(len(digests), np.int32)
-        if self._table.reserve(2 * most):
-            self._table.cells[:] = 0
-            _find_or_add(known[:before], np.empty(before, np.int32), self._table.cells, known, 0)
-        self._count = _find_or_add(digests, slots, self._table.cells, known, before)
-        self.entries[before : self._count] = NOT_CHOSEN, 0, NO_ROW
+        old_count = self._count
+        self._reserve(old_count + len(digests))
+        slots = np.empty(len(digests), np.int32)
+        self._count = _find_or_add(
+            digests, slots, self._table.cells, self._digests.cells, old_count
+        )
+        self.entries[old_count : self._count] = (NOT_CHOSEN, 0, NO_ROW)
         return slots
+
+    def _reserve(self, keys: int) -> None:
+        """Make room for this many keys, with a hash table that is at most half full."""
+        self._digests.reserve(keys)
+        self._entries.reserve(keys)
+        has_grown = self._table.reserve(2 * keys)
+        if has_grown:
+            # A key's cell depends on the table's size. Added in order, keys keep their slots.
+            known = self._digests.cells
+            unused_slots = np.empty(self._count, np.int32)
+            self._table.cells[:] = 0
+            _find_or_add(known[: self._count], unused_slots, self._table.cells, known, 0)
 
     def close(self) -> None:
         for array in (self._table, self._digests, self._entries):
@@ -59,27 +71,43 @@ class BindingIndex:
 
 @compiled_unless_small(lambda digests, *_: _STEPS_PER_KEY * len(digests))
 def _find_or_add(digests: Longs, slots: Ints, table: Ints, known: Longs, count: int) -> int:
-    """Fill `slots` by linear probing, and return the new count. `table` has slot + 1, or 0."""
+    """Look up digests by linear probing, add the new ones, and return the new count of keys.
+
+    Args:
+        slots: receives the slot of each digest.
+        table: a cell has its key's slot + 1, or 0 if it is free. The length is a power of 2.
+        known: (slots, 2) the digest in each of the first `count` slots.
+    """
     mask = table.shape[0] - 1
-    for at in range(digests.shape[0]):
-        high, low = digests[at, 0], digests[at, 1]
+    for row in range(digests.shape[0]):
+        high = digests[row, 0]
+        low = digests[row, 1]
         cell = high & mask
-        while table[cell] and (known[table[cell] - 1, 0], known[table[cell] - 1, 1]) != (high, low):
+        while table[cell]:
+            slot = table[cell] - 1
+            if known[slot, 0] == high and known[slot, 1] == low:
+                break
             cell = (cell + 1) & mask
         if not table[cell]:
-            known[count, 0], known[count, 1] = high, low
+            known[count, 0] = high
+            known[count, 1] = low
             count += 1
             table[cell] = count
-        slots[at] = table[cell] - 1
+        slots[row] = table[cell] - 1
     return count
 
 
 def key_digests(sender: NDArray[np.int32], keys: pa.Table) -> Longs:
-    """Hash rows with NAMES and at most one of open_id and group_id into two columns."""
-    low = _open_ids(keys) ^ _hashed(keys[c.GROUP_ID])
-    high = (2 * sender + keys[c.OPEN_ID].is_valid().to_numpy()).astype(np.uint64)
-    for words in (*(_hashed(keys[x], 1) for x in (*NAMES, c.GROUP_ID)), low):
-        high = pd.util.hash_array(high ^ words)
+    """Hash rows with NAMES and at most one of open_id and group_id into an array (rows, 2).
+
+    The second column has only the ID. The first mixes all parts of the key.
+    """
+    low = _id_words(keys)
+    has_open_id = keys[c.OPEN_ID].is_valid().to_numpy()  # This tells open_id 0 from null.
+    high = (2 * sender + has_open_id).astype(np.uint64)
+    for name in (*NAMES, c.GROUP_ID):
+        high = pd.util.hash_array(high ^ _hashed(keys[name], seed=1))
+    high = pd.util.hash_array(high ^ low)
     return np.column_stack([high, low]).view(np.int64)
 
 
@@ -87,19 +115,30 @@ class IdFilter:
     """A Bloom filter of a batch's open and group IDs. It keeps unused bindings out of the index."""
 
     def __init__(self, blocks: Iterable[pa.Table], messages: int) -> None:
-        self._seen = np.zeros(min(8 << messages.bit_length(), _LARGEST_FILTER), np.bool_)
+        """Add the IDs in the keys of some blocks, which have this many messages together."""
+        size = min(8 << messages.bit_length(), _LARGEST_FILTER)  # a power of 2
+        self._seen = np.zeros(size, np.bool_)
+        no_id = np.zeros(1, np.uint64)  # Messages without an open_id may share a binding.
         for keys in blocks:
-            for words in (_open_ids(keys), _hashed(keys[c.GROUP_ID]), np.zeros(1, np.uint64)):
+            for words in (_open_ids(keys), _hashed(keys[c.GROUP_ID]), no_id):
                 self._seen[self._cells(words)] = True
 
     def may_use(self, bindings: pa.Table) -> NDArray[np.bool_]:
-        return self._seen[self._cells(_open_ids(bindings) ^ _hashed(bindings[c.GROUP_ID]))]
+        """Flag the bindings whose ID a message may have. No message has any of the others."""
+        return self._seen[self._cells(_id_words(bindings))]
 
     def _cells(self, words: _Words) -> Longs:
+        """Return the filter's cell for each ID."""
         return pd.util.hash_array(words).view(np.int64) & (len(self._seen) - 1)
 
 
+def _id_words(keys: pa.Table) -> _Words:
+    """Return each row's open_id or the hash of its group_id. At least one of the two is null."""
+    return _open_ids(keys) ^ _hashed(keys[c.GROUP_ID])
+
+
 def _open_ids(keys: pa.Table) -> _Words:
+    """Return the open_ids as unsigned numbers. A null gives 0."""
     return np.asarray(keys[c.OPEN_ID].cast(pa.int64()).fill_null(0)).view(np.uint64)
 
 

@@ -12,7 +12,6 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from functools import cached_property, partial
-from itertools import pairwise
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -38,18 +37,44 @@ from clwl_spark.routing.state import (
     cut_into_parts,
     factorize_rows,
 )
-from clwl_spark.routing.transport.blocks import NAMES
+from clwl_spark.routing.transport.blocks import BIND_CODES, NAMES, equal_runs
 from clwl_spark.routing.transport.scratch import ArrayFile, Extent, TableFile
 from clwl_spark.routing.transport.window import Spool
 from clwl_spark.tables import columns as c
 
 EFFECTIVE_BINDING = np.array([NO_BINDING, BY_OPEN, NO_BINDING, BY_GROUP], dtype=np.int8)
+"""How each of the BIND_CODES binds a message. AS_Q_DEF leaves that to the queue's DEFBIND."""
+_ID_COLUMNS: Final = {BY_OPEN: c.OPEN_ID, BY_GROUP: c.GROUP_ID}
 _SENDER: Final = "sender"
 _ROUTE: Final = "route"
 _KEY: Final = (*IDS, c.OBJECT_NAME, c.OBJECT_QMGR)
-_KEYS: Final = pa.schema([(_SENDER, pa.int32()), *(CODED_BINDINGS.field(x) for x in _KEY)])
-BoundTo = tuple[NDArray[np.int64], NDArray[np.int64]]
-"""The route of each key, or NOT_CHOSEN, and its greatest put_time in microseconds."""
+_KEYS: Final = pa.schema([(_SENDER, pa.int32()), *map(CODED_BINDINGS.field, _KEY)])
+
+
+class BoundTo(NamedTuple):
+    """The route of each key, or NOT_CHOSEN, and its greatest put_time in microseconds."""
+
+    route: NDArray[np.int64]
+    time: NDArray[np.int64]
+
+
+class BindingKinds(NamedTuple):
+    """How some messages are bound.
+
+    Attributes:
+        kind: (messages,) NO_BINDING, BY_OPEN or BY_GROUP.
+        separate_opens: how many are put ON_OPEN without an open_id, and have several routes.
+    """
+
+    kind: NDArray[np.int8]
+    separate_opens: int
+
+
+class _Targets(NamedTuple):
+    """The `distinct` senders and names that some puts open, and each put's row among them."""
+
+    row: NDArray[np.int64]
+    distinct: pa.Table
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +97,8 @@ def requested_binding(
     plans: BucketPlans, bind: NDArray[np.int8], plan: NDArray[np.int32]
 ) -> NDArray[np.int8]:
     """Return NO_BINDING, BY_OPEN or BY_GROUP for each put, whether or not it has the ID."""
-    kind = np.where(bind == 0, plans.bind_default.take(plan), EFFECTIVE_BINDING.take(bind))
+    uses_default = bind == BIND_CODES["AS_Q_DEF"]
+    kind = np.where(uses_default, plans.bind_default.take(plan), EFFECTIVE_BINDING.take(bind))
     kind[plans.is_publication.take(plan)] = NO_BINDING
     return kind
 
@@ -85,7 +111,11 @@ class _LogPart(NamedTuple):
 
 
 class Bindings:
-    """The bindings of a bucket's queue managers during a batch."""
+    """The bindings of a bucket's queue managers during a batch.
+
+    Call `match_stored` once. Then, for each window, call `number_keys` and `lend_to_kernel`.
+    `remaining` returns what is to be stored.
+    """
 
     def __init__(
         self,
@@ -98,36 +128,52 @@ class Bindings:
         """Start with each sender's `stored` bindings, and their routes as given to `read_facts`."""
         self._plans = plans
         self._shares_null_opens = shares_null_opens
-        self._files, self._rows = ExitStack(), 0
-        self._logs = [[self._log_part(y.count, y.rows) for y in x.parts] for x in stored]
-        self._has_several = np.diff(plans.first_route[plans.first_choice]) > 1
-        self._keys = _KEYS.empty_table()
+        self._has_several_routes = np.diff(plans.first_route[plans.first_choice]) > 1
+        self._files = ExitStack()
+        self._window_keys = _KEYS.empty_table()
+        """The keys that the latest `number_keys` found. A key's number is its row."""
+
+        self._log_rows = 0
+        self._logs = [
+            [self._new_log_part(part.count, part.rows) for part in bindings.parts]
+            for bindings in stored
+        ]
+
         # The kernel numbers a sender's routes: first those of its plans, then the restored ones.
-        planned = np.diff(plans.first_planned_route).tolist()
-        self._numbers = [
-            {route: number for number, route in enumerate(restored[qmgr], first)}
-            for qmgr, first in zip(plans.qmgrs, planned, strict=True)
+        planned_counts = np.diff(plans.first_planned_route).tolist()
+        self._restored_numbers = [
+            {route: number for number, route in enumerate(restored[qmgr], start=planned_count)}
+            for qmgr, planned_count in zip(plans.qmgrs, planned_counts, strict=True)
         ]
 
     def match_stored(self, batch: Spool) -> None:
-        """Index the stored bindings that a batch's messages may use. Call this first."""
-        if not self._rows:
+        """Index the stored bindings that a batch's messages may use."""
+        if not self._log_rows:
             return
-        blocks = map(batch.read_keys, range(len(batch.blocks)))
-        ids = IdFilter(blocks, sum(x.messages for x in batch.blocks))
-        for sender, part in ((at, y) for at, x in enumerate(self._logs) for y in x):
-            rows = part.read()
-            if not len(used := np.flatnonzero(ids.may_use(rows))):
-                continue
-            rows = rows.take(used)
-            codes, routes = factorize_rows(rows.select(ROUTE))
-            numbers = np.array([self._numbers[sender][x] for x in as_tuples(routes)])
-            slots = self._index.slots(key_digests(np.full(len(used), sender, np.int32), rows))
-            entries, time = self._index.entries, rows[c.PUT_TIME].to_numpy()
-            entries["route"][slots], entries["time"][slots] = numbers[codes], time
-            entries["row"][slots] = part.first_row + used
+        keys_by_block = map(batch.read_keys, range(len(batch.blocks)))
+        ids = IdFilter(keys_by_block, sum(block.messages for block in batch.blocks))
+        for sender, log in enumerate(self._logs):
+            for part in log:
+                self._index_stored(sender, part, ids)
+
+    def _index_stored(self, sender: int, part: _LogPart, ids: IdFilter) -> None:
+        """Add the bindings of a stored part that pass the filter to the index."""
+        rows = part.read()
+        used = np.flatnonzero(ids.may_use(rows))
+        if not len(used):
+            return
+        rows = rows.take(used)
+        route_code, routes = factorize_rows(rows.select(ROUTE))
+        numbers = np.array([self._restored_numbers[sender][route] for route in as_tuples(routes)])
+
+        slots = self._index.slots(key_digests(np.full(len(used), sender, np.int32), rows))
+        entries = self._index.entries
+        entries["route"][slots] = numbers[route_code]
+        entries["time"][slots] = rows[c.PUT_TIME].to_numpy()
+        entries["row"][slots] = part.first_row + used
 
     def close(self) -> None:
+        """Delete the temporary files."""
         self._logs.clear()
         self._files.close()
 
@@ -136,126 +182,146 @@ class Bindings:
     ) -> tuple[NDArray[np.int32], list[int]]:
         """Give each message the number of the MQOPEN or message group that binds it to one route.
 
+        Args:
+            slices: the keys of a window's messages, by block.
+            plans: their plans, by block.
+
         Returns:
-            (messages,) the index of each message's key, or NO_KEY if it always chooses. And for
-            each slice, how many messages with several routes are put ON_OPEN without an open_id
-            and are therefore separate opens.
+            (messages,) the number of each message's key, or NO_KEY if it always chooses. And each
+            slice's `BindingKinds.separate_opens`.
         """
-        kinds, separate_opens = zip(*map(self.binding_kinds, slices, plans), strict=True)
-        kind = np.concatenate(kinds)
-        result = np.full(len(kind), NO_KEY, dtype=np.int32)
-        self._keys = _KEYS.empty_table()
-        for by, name in ((BY_OPEN, c.OPEN_ID), (BY_GROUP, c.GROUP_ID)):
-            bound = kind == by
-            if bound.any():
-                id_type = _KEYS.field(name).type
-                ids = pa.concat_arrays(
-                    [
-                        x[name].combine_chunks().filter(y == by).cast(id_type)
-                        for x, y in zip(slices, kinds, strict=True)
-                    ]
-                )
-                result[bound] = self._add_keys(name, ids, *self._opened(slices, plans, bound))
-        return result, [*separate_opens]
+        by_slice = [
+            self.binding_kinds(keys, plan) for keys, plan in zip(slices, plans, strict=True)
+        ]
+        kind = np.concatenate([kinds.kind for kinds in by_slice])
+        key = np.full(len(kind), NO_KEY, dtype=np.int32)
+        self._window_keys = _KEYS.empty_table()
+
+        for bound_by, id_column in _ID_COLUMNS.items():
+            is_bound = kind == bound_by
+            if not is_bound.any():
+                continue
+            id_type = _KEYS.field(id_column).type
+            ids = [
+                keys[id_column].combine_chunks().filter(kinds.kind == bound_by).cast(id_type)
+                for keys, kinds in zip(slices, by_slice, strict=True)
+            ]
+            targets = self._targets(slices, plans, is_bound)
+            key[is_bound] = self._add_keys(id_column, pa.concat_arrays(ids), targets)
+        return key, [kinds.separate_opens for kinds in by_slice]
 
     @contextmanager
     def lend_to_kernel(self, key: NDArray[np.int32]) -> Iterator[BoundTo]:
-        """Lend out the routes that MQOPENs and message groups are bound to, for a `with` block.
+        """Provide the bindings of the window's keys as arrays, and store their changes afterwards.
 
-        The block gets arrays of routes and last put times, and its changes are stored afterwards.
-        `key` has each message's open or group, in routing order.
+        `key` has the number of each message's key, in routing order.
         """
-        route = np.full(self._keys.num_rows, NOT_CHOSEN, dtype=np.int64)
-        time = np.zeros(self._keys.num_rows, dtype=np.int64)
-        # In order of last use, which does not depend on where windows and batches end.
-        used = pd.unique(key[key != NO_KEY][::-1])[::-1] if len(route) else key[:0]
+        key_count = self._window_keys.num_rows
+        bound = BoundTo(np.full(key_count, NOT_CHOSEN, np.int64), np.zeros(key_count, np.int64))
+        used = _in_order_of_last_use(key) if key_count else key[:0]
         if not len(used):
-            yield route, time
+            yield bound
             return
-        keys = self._keys.take(used)
+
+        keys = self._window_keys.take(used)
         slots = self._index.slots(key_digests(keys[_SENDER].to_numpy(), keys))
         entries = self._index.entries.take(slots)
-        route[used], time[used] = entries["route"], entries["time"]
-        yield route, time
-        self._is_replaced.cells[entries["row"][entries["row"] != NO_ROW]] = True
-        entries["route"], entries["time"] = route[used], time[used]
-        is_bound = entries["route"] != NOT_CHOSEN
-        entries["row"] = np.where(is_bound, self._rows + np.cumsum(is_bound) - 1, NO_ROW)
+        bound.route[used] = entries["route"]
+        bound.time[used] = entries["time"]
+
+        yield bound
+
+        # Each used key leaves its row of the log. If it is now bound, it gets one at the end.
+        old_rows = entries["row"]
+        self._is_replaced.cells[old_rows[old_rows != NO_ROW]] = True
+        route = bound.route[used]
+        time = bound.time[used]
+        is_bound = route != NOT_CHOSEN
+        entries["route"] = route
+        entries["time"] = time
+        entries["row"] = np.where(is_bound, self._log_rows + np.cumsum(is_bound) - 1, NO_ROW)
         self._index.entries.put(slots, entries)
         if is_bound.any():
-            self._append(keys.filter(is_bound), route[used[is_bound]], time[used[is_bound]])
+            self._append(keys.filter(is_bound), route[is_bound], time[is_bound])
 
     def remaining(self, sender: int, oldest: int) -> StoredBindings:
         """Return a queue manager's bindings, except those whose last put is before `oldest`."""
-        parts, self._logs[sender] = self._logs[sender], []
+        if not self._logs[sender]:
+            return StoredBindings()
+        oldest = max(oldest, np.iinfo(np.int64).min)
+        return StoredBindings(cut_into_parts(self._current_rows(sender, oldest)))
 
-        def current_rows() -> Iterator[pa.Table]:
-            for part in parts:
-                rows = part.read()
-                is_kept = rows[c.PUT_TIME].to_numpy() >= max(oldest, np.iinfo(np.int64).min)
-                is_kept &= ~self._is_replaced.cells[part.first_row :][: rows.num_rows]
-                if is_kept.any():
-                    self._logs[sender].append(part)
-                    yield rows if is_kept.all() else rows.filter(is_kept)
+    def _current_rows(self, sender: int, oldest: int) -> Iterator[pa.Table]:
+        """Yield the rows of a log that are neither replaced nor expired. Drop its dead parts."""
+        live_parts = []
+        for part in self._logs[sender]:
+            rows = part.read()
+            is_replaced = self._is_replaced.cells[part.first_row : part.first_row + rows.num_rows]
+            is_kept = (rows[c.PUT_TIME].to_numpy() >= oldest) & ~is_replaced
+            if is_kept.any():
+                live_parts.append(part)
+                yield rows if is_kept.all() else rows.filter(is_kept)
+        self._logs[sender] = live_parts
 
-        return StoredBindings(cut_into_parts(current_rows()) if parts else ())
+    def binding_kinds(self, keys: pa.Table, plan: NDArray[np.int32]) -> BindingKinds:
+        """Return whether each message is bound by its MQOPEN, by its group or not at all.
 
-    def binding_kinds(
-        self, keys: pa.Table, plan: NDArray[np.int32]
-    ) -> tuple[NDArray[np.int8], int]:
-        """Return whether each message is bound by its MQOPEN, its group or not at all.
-
-        Also count the BIND_ON_OPEN messages with several routes that have no open_id.
+        A message that lacks the ID for its bind option is not bound.
         """
         kind = requested_binding(self._plans, keys[c.BIND].to_numpy(), plan)
-        separate_opens = 0
-        for by, name in ((BY_OPEN, c.OPEN_ID), (BY_GROUP, c.GROUP_ID)):
-            if not keys[name].null_count or (by == BY_OPEN and self._shares_null_opens):
-                continue
-            lacks_id = kind == by
-            if keys[name].null_count < len(plan):
-                lacks_id &= keys[name].is_null().to_numpy(zero_copy_only=False)
-            if by == BY_OPEN:
-                separate_opens = int(np.count_nonzero(self._has_several.take(plan[lacks_id])))
-            kind[lacks_id] = NO_BINDING
-        return kind, separate_opens
 
-    def _opened(
+        separate_opens = 0
+        if keys[c.OPEN_ID].null_count and not self._shares_null_opens:
+            lacks_open_id = _where_null(keys[c.OPEN_ID], among=kind == BY_OPEN)
+            has_choice = self._has_several_routes.take(plan[lacks_open_id])
+            separate_opens = int(np.count_nonzero(has_choice))
+            kind[lacks_open_id] = NO_BINDING
+        if keys[c.GROUP_ID].null_count:
+            kind[_where_null(keys[c.GROUP_ID], among=kind == BY_GROUP)] = NO_BINDING
+        return BindingKinds(kind, separate_opens)
+
+    def _targets(
         self,
         slices: Sequence[pa.Table],
         plans: Sequence[NDArray[np.int32]],
-        bound: NDArray[np.bool_],
-    ) -> tuple[NDArray[np.int64], pa.Table]:
-        """Return each bound put's index among the distinct (names, sender), and those rows."""
-        plan = np.concatenate(plans)[bound]
-        request, requests = self._requests
+        is_bound: NDArray[np.bool_],
+    ) -> _Targets:
+        """Return the senders and names that a window's bound messages open."""
+        plan = np.concatenate(plans)[is_bound]
+        of_plans = self._plan_targets
         if c.OBJECT_NAME not in slices[0].column_names:
-            return request[plan], requests
-        names = pa.concat_tables(x.select(NAMES) for x in slices).filter(bound)
-        rows = names.append_column(_SENDER, pa.array(self._plans.sender[plan]))
-        codes, distinct = factorize_rows(rows)
-        return codes, distinct.cast(requests.schema)
+            return _Targets(of_plans.row[plan], of_plans.distinct)
 
-    def _add_keys(
-        self, name: str, ids: pa.Array, request: NDArray[np.int64], requests: pa.Table
-    ) -> NDArray[np.int64]:
-        """Number the distinct MQOPENs or message groups of some messages; return each message's."""
-        values = ids.dictionary_encode(null_encoding="encode")
-        combined = values.indices.to_numpy().astype(np.int64) * requests.num_rows + request
-        codes, unique = pd.factorize(combined)
-        of_id, of_request = np.divmod(unique, requests.num_rows)
-        keys = requests.take(of_request).append_column(name, values.dictionary.take(of_id))
-        first = self._keys.num_rows
-        self._keys = pa.concat_tables([self._keys, keys], promote_options="default")
-        return np.asarray(first + codes, dtype=np.int64)
+        # The plans are for classes of names, so only the messages have the real ones.
+        names = pa.concat_tables(keys.select(NAMES) for keys in slices).filter(is_bound)
+        targets = names.append_column(_SENDER, pa.array(self._plans.sender[plan]))
+        row, distinct = factorize_rows(targets)
+        return _Targets(row, distinct.cast(of_plans.distinct.schema))
 
     @cached_property
-    def _requests(self) -> tuple[NDArray[np.int64], pa.Table]:
-        """Each put's index among the distinct (queue manager, opened names), and those rows."""
+    def _plan_targets(self) -> _Targets:
+        """The sender and the names of each plan."""
         names = self._plans.plans.select([c.OBJECT_NAME, c.OBJECT_QMGR])
-        rows = names.append_column(_SENDER, pa.array(self._plans.sender, pa.int32()))
-        codes, first = factorize_rows(rows)
-        return codes, first.cast(pa.schema(map(_KEYS.field, first.column_names)))
+        targets = names.append_column(_SENDER, pa.array(self._plans.sender, pa.int32()))
+        row, distinct = factorize_rows(targets)
+        schema = pa.schema(map(_KEYS.field, distinct.column_names))
+        return _Targets(row, distinct.cast(schema))
+
+    def _add_keys(self, id_column: str, ids: pa.Array, targets: _Targets) -> NDArray[np.int64]:
+        """Add a key for each distinct pair of ID and target, and return each message's number."""
+        coded_ids = ids.dictionary_encode(null_encoding="encode")
+        target_count = targets.distinct.num_rows
+        pairs = coded_ids.indices.to_numpy().astype(np.int64) * target_count + targets.row
+        pair_number, distinct_pairs = pd.factorize(pairs)
+
+        id_row, target_row = np.divmod(distinct_pairs, target_count)
+        keys = targets.distinct.take(target_row)
+        keys = keys.append_column(id_column, coded_ids.dictionary.take(id_row))
+        first_number = self._window_keys.num_rows
+        self._window_keys = pa.concat_tables([self._window_keys, keys], promote_options="default")
+        return np.asarray(first_number + pair_number, dtype=np.int64)
+
+    # Most batches have no bindings, so the files are created only when they are needed.
 
     @cached_property
     def _index(self) -> BindingIndex:
@@ -268,36 +334,59 @@ class Bindings:
 
     @cached_property
     def _appended(self) -> TableFile:
+        """The rows that this batch has added to the logs."""
         return self._files.enter_context(closing(TableFile()))
 
-    def _log_part(self, count: int, read: Callable[[], pa.Table]) -> _LogPart:
-        self._rows += count
-        self._is_replaced.reserve(self._rows)
-        return _LogPart(self._rows - count, read)
+    def _new_log_part(self, count: int, read: Callable[[], pa.Table]) -> _LogPart:
+        """Give the next row numbers to `count` bindings, which `read` returns."""
+        first_row = self._log_rows
+        self._log_rows += count
+        self._is_replaced.reserve(self._log_rows)
+        return _LogPart(first_row, read)
 
     def _append(self, keys: pa.Table, route: NDArray[np.int64], time: NDArray[np.int64]) -> None:
         """Add bindings, which are ordered by sender, to the logs."""
         sender = keys[_SENDER].to_numpy()
-        rows = {x: keys[x] for x in _KEY}
-        rows |= {_ROUTE: self._plans.route_indexes(sender, route), c.PUT_TIME: time}
-        extent = self._appended.write(pa.table(rows))
-        ends = np.flatnonzero(sender[1:] != sender[:-1]) + 1
-        for start, end in pairwise([0, *ends.tolist(), len(sender)]):
-            read = partial(self._read_appended, extent, slice(start, end))
-            self._logs[sender[start]].append(self._log_part(end - start, read))
+        columns = {name: keys[name] for name in _KEY}
+        columns[_ROUTE] = self._plans.route_indexes(sender, route)
+        columns[c.PUT_TIME] = time
+        extent = self._appended.write(pa.table(columns))
+        for rows in equal_runs(sender):
+            read = partial(self._read_appended, extent, rows)
+            part = self._new_log_part(rows.stop - rows.start, read)
+            self._logs[sender[rows.start]].append(part)
 
-    def _read_appended(self, extent: Extent, own: slice) -> pa.Table:
-        rows = self._appended.read(extent)[0][own]
-        all_routes, is_of_class = self._routes
-        routes = all_routes.take(rows[_ROUTE]).columns
-        if is_of_class[rows[_ROUTE].to_numpy()].any():
-            at = ROUTE.index(c.DEST_OBJECT)
-            routes[at] = without_placeholders(routes[at], rows[c.OBJECT_NAME])
+    def _read_appended(self, extent: Extent, selected: slice) -> pa.Table:
+        """Read rows that `_append` wrote as CODED_BINDINGS, with names for their route indexes."""
+        (table,) = self._appended.read(extent)
+        rows = table[selected]
+        routes = self._coded_routes.take(rows[_ROUTE]).columns
+        if self._has_placeholder[rows[_ROUTE].to_numpy()].any():
+            position = ROUTE.index(c.DEST_OBJECT)
+            routes[position] = without_placeholders(routes[position], rows[c.OBJECT_NAME])
         return coded_bindings([*rows.select(_KEY).columns, *routes, rows[c.PUT_TIME]])
 
     @cached_property
-    def _routes(self) -> tuple[pa.Table, NDArray[np.bool_]]:
-        """All routes, and whether each has a placeholder as its destination object."""
-        routes = self._plans.routes
-        is_of_class = pc.match_substring_regex(routes[c.DEST_OBJECT], QUEUE_PLACEHOLDER)
-        return dictionary_encode(routes), np.array(is_of_class, np.bool_)
+    def _coded_routes(self) -> pa.Table:
+        """All routes of the bucket, dictionary-encoded."""
+        return dictionary_encode(self._plans.routes)
+
+    @cached_property
+    def _has_placeholder(self) -> NDArray[np.bool_]:
+        """Whether each route's destination object is the placeholder of a class of names."""
+        matches = pc.match_substring_regex(self._plans.routes[c.DEST_OBJECT], QUEUE_PLACEHOLDER)
+        return np.array(matches, np.bool_)
+
+
+def _in_order_of_last_use(key: NDArray[np.int32]) -> NDArray[np.int32]:
+    """Return the distinct keys in an order that does not depend on where windows end."""
+    latest_first: NDArray[np.int32] = pd.unique(key[key != NO_KEY][::-1])
+    return latest_first[::-1]
+
+
+def _where_null(column: pa.ChunkedArray, among: NDArray[np.bool_]) -> NDArray[np.bool_]:
+    """Narrow some flags to the rows where a column is null."""
+    if column.null_count == len(column):  # This is common, and needs no work.
+        return among
+    is_null: NDArray[np.bool_] = column.is_null().to_numpy(zero_copy_only=False)
+    return among & is_null

@@ -10,8 +10,9 @@ import json
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing
+from dataclasses import dataclass
 from itertools import pairwise
-from typing import Any, Final
+from typing import Any, Final, NamedTuple, Self
 
 import numpy as np
 import pyarrow as pa
@@ -35,6 +36,7 @@ from clwl_spark.routing.results.output import (
     KIND_SAVED,
     TIMES,
     OutcomeCollector,
+    Outcomes,
     RoutedBlock,
 )
 from clwl_spark.routing.state import (
@@ -49,7 +51,14 @@ from clwl_spark.routing.state import (
     serialize_state,
     table_from_tuples,
 )
-from clwl_spark.routing.transport.blocks import START, WITH_IDS, BlockForm, plan_ids, to_ipc
+from clwl_spark.routing.transport.blocks import (
+    START,
+    WITH_IDS,
+    BlockForm,
+    equal_runs,
+    plan_ids,
+    to_ipc,
+)
 from clwl_spark.routing.transport.window import Payloads, Slice, Spool, Window, sort_window
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.tables import SAVED_STATES
@@ -61,6 +70,44 @@ BINDINGS_KEPT_FOR: Final = 3
 """A binding is kept in the state until its queue manager's newest put_time is this many times
 `binding_ttl` ahead, so that messages that come late by less still find it (docs/semantics.md, 12,
 choice 18)."""
+
+
+@dataclass(frozen=True, slots=True)
+class BucketInput:
+    """Everything with which a bucket's batch is routed, apart from its messages.
+
+    Attributes:
+        facts: each sender's parsed document of `planning.facts`, in order of name.
+        states: each sender's routing state, in the same order. Routing changes them in place.
+    """
+
+    facts: Mapping[str, Mapping[str, Any]]
+    states: Mapping[str, RoutingState]
+    refs: Sequence[SnapshotRef]
+    binding: BindingRules
+    form: BlockForm
+    message_exit: MessageExit | None
+
+
+class SavedState(NamedTuple):
+    """A row of `saved_states`: a queue manager's routing state before a day's first put."""
+
+    qmgr: str
+    highest_put_seq: int
+    newest_put_time: int | None
+    after_put_seq: int
+    oldest_put_time: int | None
+    next_put_time: int
+    payload: bytes
+
+    @classmethod
+    def of(
+        cls, qmgr: str, highest_put_seq: int, span: Span, next_put_time: int, payload: bytes
+    ) -> Self:
+        """Build the row, with nulls for the times that the span does not know."""
+        newest = None if span.newest == FIRST else span.newest
+        oldest = None if span.oldest == FIRST else span.oldest
+        return cls(qmgr, highest_put_seq, newest, span.after, oldest, next_put_time, payload)
 
 
 class Bucket:
@@ -98,106 +145,121 @@ class Bucket:
         self.routed: frozenset[str] = frozenset()
 
     def add(self, keys: bytes, payload: bytes, split: str = "") -> None:
-        """Store a chunk of serialized messages, in memory or on disk, until they are routed."""
+        """Store a block, in memory or on disk, and note which plans its messages need."""
         table = self._spool.add(keys, payload, split)
         self._plan_ids.update(plan_ids(table).dictionary.to_pylist())
         if START in table.column_names:
-            self._without_start.update(
-                table[c.PLAN_ID].filter(table[START].to_numpy() == NO_NODE).unique().to_pylist()
-            )
+            lacks_start = table[START].to_numpy() == NO_NODE
+            self._without_start.update(table[c.PLAN_ID].filter(lacks_start).unique().to_pylist())
 
     def route(
         self,
         facts: Mapping[str, str | Mapping[str, Any]],
         earlier: RoutedKeys | None = None,
-        walker: "Callable[..., BucketBatch] | None" = None,
+        walker: "Callable[[BucketInput], BucketBatch] | None" = None,
     ) -> Iterator[RoutedBlock]:
-        """Route the messages of a group of queue managers, and yield the serialized results.
+        """Route the stored blocks, yield the results, and update the senders' routing states.
 
-        This updates their routing states. If a put's routes are missing, or possible duplicates
-        must first be looked up, it yields only a report of that, and the states stay unchanged.
+        If a plan is missing, or possible duplicates must first be looked up, this yields only a
+        report of that, and the states stay unchanged.
 
         Args:
             facts: each sender's document of `planning.facts`, as text or parsed.
             earlier: the keys that earlier batches routed; None = duplicates are kept.
             walker: creates a `Walker`, to follow all hops.
         """
-        try:
+        with closing(self._spool):
             if not self._spool.blocks:
                 return
             documents = {
-                qmgr: parse_facts(x) if isinstance(x, str) else x
-                for qmgr, x in sorted(facts.items())
+                qmgr: parse_facts(document) if isinstance(document, str) else document
+                for qmgr, document in sorted(facts.items())
             }
-            missing = self._plan_ids.difference(*(x[PLANS][c.PLAN_ID] for x in documents.values()))
-            if missing := missing | self._without_start:
-                ids = pa.table({c.PLAN_ID: pa.array(sorted(missing), pa.int64())})
+            missing = self._missing_plan_ids(documents)
+            if missing:
+                ids = pa.table({c.PLAN_ID: pa.array(missing, pa.int64())})
                 yield RoutedBlock(KIND_MISSING, data=to_ipc(ids))
                 return
-            stored = self._states
-            states = {
-                x: parse_state(stored[x], x) if x in stored else RoutingState() for x in documents
-            }
-            batch = (walker or BucketBatch)(
+
+            states = {qmgr: self._starting_state(qmgr) for qmgr in documents}
+            inputs = BucketInput(
                 documents, states, self._refs, self._binding, self._form, self._exit
             )
+            batch = walker(inputs) if walker else BucketBatch(inputs)
             if earlier is not None:
                 batch.reject_duplicates(earlier)
             yield from batch.route(self._spool)
-            stored |= {x: serialize_state(states[x], chosen) for x, chosen in batch.chosen.items()}
+
+            self._states |= {
+                qmgr: serialize_state(states[qmgr], channels)
+                for qmgr, channels in batch.chosen.items()
+            }
             self.routed = frozenset(batch.chosen)
-        finally:
-            self._spool.close()
+
+    def _missing_plan_ids(self, documents: Mapping[str, Mapping[str, Any]]) -> list[int]:
+        """List the plans that messages need, but that the facts or the transition table lack."""
+        planned = (document[PLANS][c.PLAN_ID] for document in documents.values())
+        return sorted(self._plan_ids.difference(*planned) | self._without_start)
+
+    def _starting_state(self, qmgr: str) -> RoutingState:
+        if qmgr not in self._states:
+            return RoutingState()
+        return parse_state(self._states[qmgr], qmgr)
 
 
 class BucketBatch:
-    """The arrays with which a bucket routes one batch, window by window.
+    """Routes the first hops of a bucket's batch, window by window.
 
     Attributes:
         chosen: after `route`, the `chosen_channels` of each sender that had messages.
     """
 
-    def __init__(
-        self,
-        documents: Mapping[str, Mapping[str, Any]],
-        states: Mapping[str, RoutingState],
-        refs: Sequence[SnapshotRef],
-        binding: BindingRules,
-        form: BlockForm,
-        message_exit: MessageExit | None,
-    ) -> None:
-        snapshots = [x.snapshot_id for x in refs]
-        self._available = [Availability(refs, x.get(AVAILABLE) or ()) for x in documents.values()]
-        for qmgr, available in zip(documents, self._available, strict=True):
-            available.resume(states[qmgr])
-        stored = {x: StoredBindings.of(states[x].bindings) for x in documents}
-        restored = {qmgr: x.routes() for qmgr, x in stored.items()}
-        plans = self._plans = read_facts(documents, snapshots, restored)
-        self._exit = message_exit
-        self._form = form
-        self._states = states
-        self._ttl, self._follows_records = binding.ttl, binding.follows_records
-        self._records: RecordReader | None = None
-        self.chosen: dict[str, pa.Table] = {}
+    def __init__(self, bucket: BucketInput) -> None:
+        self._states = bucket.states
+        self._form = bucket.form
+        self._exit = bucket.message_exit
+        self._ttl = bucket.binding.ttl
+        self._follows_records = bucket.binding.follows_records
+        self._schedule = snapshot_schedule(bucket.refs)
+
+        # A stored state may have been built under other snapshots.
+        self._availability = []
+        for qmgr, document in bucket.facts.items():
+            availability = Availability(bucket.refs, document.get(AVAILABLE) or ())
+            availability.resume(bucket.states[qmgr])
+            self._availability.append(availability)
+
+        # A stored binding may have a route that no plan has, so those are added to the plans.
+        stored = {qmgr: StoredBindings.of(bucket.states[qmgr].bindings) for qmgr in bucket.facts}
+        bound_routes = {qmgr: bindings.routes() for qmgr, bindings in stored.items()}
+        snapshot_ids = [ref.snapshot_id for ref in bucket.refs]
+        self._plans = read_facts(bucket.facts, snapshot_ids, bound_routes)
         self._bindings = Bindings(
-            plans, [*stored.values()], restored, shares_null_opens=binding.shares_null_opens
+            self._plans,
+            list(stored.values()),
+            bound_routes,
+            shares_null_opens=bucket.binding.shares_null_opens,
         )
-        self._schedule = snapshot_schedule(refs)
         self._senders = [
-            Sender(plans, at, states[x], snapshots) for at, x in enumerate(plans.qmgrs)
+            Sender(self._plans, index, bucket.states[qmgr], snapshot_ids)
+            for index, qmgr in enumerate(self._plans.qmgrs)
         ]
-        self._answers = Answers(plans)
-        self._outcomes = OutcomeCollector(self._answers, form, self._schedule)
+
+        self._answers = Answers(self._plans)
+        self._outcomes = OutcomeCollector(self._answers, bucket.form, self._schedule)
+        self._duplicates = DuplicateFilter(qmgrs=(), highest=(), earlier=None)
+        self._records: RecordReader | None = None
         self._separate_opens: Counter[int] = Counter()
-        self._duplicates = DuplicateFilter((), (), None)
+        """By block, the messages that were put ON_OPEN without an open_id."""
+        self.chosen: dict[str, pa.Table] = {}
 
     def reject_duplicates(self, earlier: RoutedKeys) -> None:
-        """Turn on the rejection of duplicate messages, given those of earlier batches."""
-        highest = [self._states[x].highest_put_seq for x in self._plans.qmgrs]
+        """Turn on the rejection of duplicate messages, given the keys of earlier batches."""
+        highest = [self._states[qmgr].highest_put_seq for qmgr in self._plans.qmgrs]
         self._duplicates = DuplicateFilter(self._plans.qmgrs, highest, earlier)
 
     def route(self, spool: Spool) -> Iterator[RoutedBlock]:
-        """Route a batch's messages; yield the serialized results, then the balancing history."""
+        """Route a batch's messages. Yield the routed blocks, and then the balancing history."""
         if self._follows_records and spool.with_records:
             self._records = RecordReader(self._plans, spool)
         with closing(self._bindings):
@@ -206,107 +268,135 @@ class BucketBatch:
             if self._duplicates.is_asking:
                 return
             self._update_states()
-        history = [history_table(*x) for x in self.chosen.items()]
-        if history:
-            rows = pa.concat_tables(history).combine_chunks()
-            times = (
-                max(x.reached for x in self._senders),
-                min(x.overtaken_from for x in self._senders),
-                min(x.oldest for x in self._senders),
-            )
-            figures = json.dumps({CHANNELS: rows.num_rows, TIMES: times})
-            yield RoutedBlock(KIND_HISTORY, data=to_ipc(rows), figures=figures)
+        if self.chosen:
+            yield self._history_block()
+
+    def _history_block(self) -> RoutedBlock:
+        """Pack the rows of `balance_history`, with the times that the bucket has reached."""
+        tables = [history_table(qmgr, channels) for qmgr, channels in self.chosen.items()]
+        rows = pa.concat_tables(tables).combine_chunks()
+        reached = max(sender.reached for sender in self._senders)
+        overtaken_from = min(sender.overtaken_from for sender in self._senders)
+        oldest = min(sender.oldest for sender in self._senders)
+        statistics = {CHANNELS: rows.num_rows, TIMES: (reached, overtaken_from, oldest)}
+        return RoutedBlock(KIND_HISTORY, data=to_ipc(rows), statistics=json.dumps(statistics))
 
     def _route_messages(self, spool: Spool) -> Iterator[RoutedBlock]:
+        """Route each window, and yield a block's results as soon as they are complete."""
         for slices in spool.windows():
             yield from self._route_window(slices, Payloads(spool, self._form))
             yield from self._duplicates.drain()
             if not self._duplicates.is_asking:
-                for at in [x.block for x in slices]:
-                    yield from self._result_if_complete(at, spool)
+                for part in slices:
+                    yield from self._result_if_complete(part.block, spool)
 
-    def _result_if_complete(self, at: int, spool: Spool) -> Iterator[RoutedBlock]:
-        """Yield the serialized routing results of a chunk of messages, if all of it is routed."""
-        block = spool.blocks[at]
-        messages = block.messages - self._duplicates.rows[at]
-        if messages and block.taken == block.messages:
-            yield self._outcomes.routed(at, messages, spool, self._separate_opens.pop(at, 0))
+    def _result_if_complete(self, index: int, spool: Spool) -> Iterator[RoutedBlock]:
+        """Yield a block's outcomes if all its messages are routed, and not all are duplicates."""
+        block = spool.blocks[index]
+        routed_messages = block.messages - self._duplicates.rows[index]
+        if routed_messages and block.taken == block.messages:
+            separate_opens = self._separate_opens.pop(index, 0)
+            yield self._outcomes.routed(index, routed_messages, spool, separate_opens)
 
     def _route_window(self, slices: list[Slice], payloads: Payloads) -> Iterator[RoutedBlock]:
-        """Sort, deduplicate and route the messages in one put_seq range, collecting the results.
+        """Sort, deduplicate and route the messages in one put_seq range, collecting the outcomes.
 
-        It yields only the routing states that are saved when a queue manager's puts reach a new
-        day.
+        This yields only the routing states that are saved when a sender reaches a new day.
         """
         exit_input = None if self._exit is None else ExitInput(slices, payloads)
         window = sort_window(self._build_window(slices), slices, payloads)
         window = self._duplicates.remove_from(window, payloads)
         if self._duplicates.is_asking or not len(window.plan):
             return
-        for starts, part in self._split_by_day(window):
-            yield from self._save_states(starts)
-            self._route_part(part, exit_input)
+        for day_starts, messages in self._split_by_day(window):
+            yield from saved_blocks(self._begin_days(day_starts))
+            self._route_part(messages, exit_input)
+
+    def _build_window(self, slices: list[Slice]) -> Window:
+        """Combine slices of blocks into unsorted arrays, with each message's plan and key."""
+        keys = [part.keys for part in slices]
+        plans = [self._plan_indexes(table) for table in keys]
+        binding_key, separate_opens = self._bindings.number_keys(keys, plans)
+        for part, count in zip(slices, separate_opens, strict=True):
+            self._separate_opens[part.block] += count
+        plan = np.concatenate(plans)
+        return Window.of(slices, self._plans.sender[plan], plan, binding_key)
+
+    def _plan_indexes(self, keys: pa.Table) -> NDArray[np.int32]:
+        """Return the index of the plan that is in force for each message at its put_time."""
+        ids = plan_ids(keys)
+        distinct = [self._plans.index[plan_id] for plan_id in ids.dictionary.to_pylist()]
+        requested = np.array(distinct, dtype=np.int32).take(ids.indices.to_numpy())
+        return self._plans.steps.at(requested, keys[c.PUT_TIME].to_numpy())
 
     def _split_by_day(self, window: Window) -> Iterator[tuple[Window, Window]]:
-        """Split sorted messages into rounds, each with one day of puts per queue manager.
+        """Split sorted messages into rounds: every sender's first day, then its second, and so on.
 
         Yields:
             For each round, the messages that begin a new day, and all of its messages.
         """
-        starts: dict[int, list[int]] = defaultdict(list)
-        parts: dict[int, list[tuple[int, int]]] = defaultdict(list)
-        for at, span in by_sender(window):
-            days = self._senders[at].day_starts(window.put_seq[span], window.put_time[span])
-            cuts = {span.start + x for x in days}
-            for number, bounds in enumerate(pairwise(sorted({span.start, *cuts, span.stop}))):
-                parts[number].append(bounds)
-                starts[number] += cuts.intersection(bounds[:1])
-        for number, ranges in parts.items():
-            is_single = len(parts) == 1
-            rows = slice(None) if is_single else np.concatenate([np.arange(*x) for x in ranges])
-            yield window.taken(np.array(starts[number], np.int64)), window.taken(rows)
+        starts_by_round: dict[int, list[int]] = defaultdict(list)
+        ranges_by_round: dict[int, list[tuple[int, int]]] = defaultdict(list)
+        for sender, rows in by_sender(window):
+            offsets = self._senders[sender].day_starts(window.put_seq[rows], window.put_time[rows])
+            day_starts = {rows.start + offset for offset in offsets}
+            cuts = sorted({rows.start, *day_starts, rows.stop})
+            for number, (start, end) in enumerate(pairwise(cuts)):
+                ranges_by_round[number].append((start, end))
+                if start in day_starts:
+                    starts_by_round[number].append(start)
 
-    def _save_states(self, starts: Window) -> Iterator[RoutedBlock]:
-        """Yield each queue manager's serialized balancing state from before a day's first put."""
-        rows = []
-        for at, put_time in zip(starts.sender.tolist(), starts.put_time.tolist(), strict=True):
-            qmgr = self._plans.qmgrs[at]
+        for number, ranges in ranges_by_round.items():
+            starts = window.taken(np.array(starts_by_round[number], np.int64))
+            if len(ranges_by_round) == 1:  # The usual case needs no copy.
+                yield starts, window
+            else:
+                selected = np.concatenate([np.arange(start, end) for start, end in ranges])
+                yield starts, window.taken(selected)
+
+    def _begin_days(self, first_puts: Window) -> list[SavedState]:
+        """Start a new day for the senders of these puts. Return their states from before it."""
+        saved = []
+        senders = first_puts.sender.tolist()
+        for index, put_time in zip(senders, first_puts.put_time.tolist(), strict=True):
+            qmgr = self._plans.qmgrs[index]
             state = self._states[qmgr]
-            put_seq, span = state.highest_put_seq, state.span
+            put_seq = state.highest_put_seq
             if state.is_used and self._form.saves_days:
-                self._update_state(at, state)
-                oldest, newest = (None if x == FIRST else x for x in (span.oldest, span.newest))
-                rows.append(
-                    (qmgr, put_seq, newest, span.after, oldest, put_time, serialize_state(state))
-                )
-            state.span = Span(put_seq, put_time, put_time)
-        yield from saved_blocks(rows)
+                self._update_state(index, state)
+                payload = serialize_state(state)
+                saved.append(SavedState.of(qmgr, put_seq, state.span, put_time, payload))
+            state.span = Span(after=put_seq, oldest=put_time, newest=put_time)
+        return saved
 
     def _route_part(self, window: Window, exit_input: ExitInput | None) -> None:
-        """Choose a route for each of some sorted messages, and buffer the results for output."""
+        """Choose a route for each of some sorted messages, and collect the outcomes."""
         copies = self._plans.copies[window.plan]
+        is_late = self._advance_times(window)
         with self._bindings.lend_to_kernel(window.key) as bound_to:
-            late, code = self._choose(window, copies, bound_to, exit_input)
-        block = window.block
-        outcomes: list[NDArray[Any]] = [window.put_seq, window.put_time, window.row, late]
-        if code.shape != window.plan.shape:
-            block, *outcomes = (np.repeat(x, copies) for x in (block, *outcomes))
-        self._outcomes.add(block, code, outcomes)
+            code = self._choose(window, copies, bound_to, exit_input)
 
-    def _build_window(self, slices: list[Slice]) -> Window:
-        """Combine slices of messages into unsorted arrays, ready for sorting and routing.
+        def per_outcome(cells: NDArray[Any]) -> NDArray[Any]:
+            """Repeat a publication's cell for each of its copies."""
+            return cells if len(code) == len(cells) else np.repeat(cells, copies)
 
-        Each message gets the index of its possible routes, and of the MQOPEN or group that binds
-        it.
-        """
-        keys = [x.keys for x in slices]
-        plans = [self._plan_indexes(x) for x in keys]
-        key, separate_opens = self._bindings.number_keys(keys, plans)
-        self._separate_opens.update(
-            {x.block: count for x, count in zip(slices, separate_opens, strict=True)}
+        outcomes = Outcomes(
+            put_seq=per_outcome(window.put_seq),
+            put_time=per_outcome(window.put_time),
+            row=per_outcome(window.row),
+            is_late=per_outcome(is_late),
+            code=code,
         )
-        plan = np.concatenate(plans)
-        return Window.of(slices, self._plans.sender[plan], plan, key)
+        self._outcomes.add(per_outcome(window.block), outcomes)
+
+    def _advance_times(self, window: Window) -> NDArray[np.bool_]:
+        """Advance each sender's times and put_seq. Return whether each message is out of order."""
+        is_late = np.empty(len(window.plan), dtype=np.bool_)
+        for index, rows in by_sender(window):
+            sender = self._senders[index]
+            sender.note_times(window.put_seq[rows], window.put_time[rows])
+            is_late[rows] = sender.late(window.put_seq[rows])
+        return is_late
 
     def _choose(
         self,
@@ -314,80 +404,87 @@ class BucketBatch:
         copies: NDArray[np.int32],
         bound_to: BoundTo,
         exit_input: ExitInput | None,
-    ) -> tuple[NDArray[np.bool_], NDArray[np.int64]]:
-        """Run MQ's workload balancing on one or more sorted messages, and return the choices.
+    ) -> NDArray[np.int64]:
+        """Run MQ's workload balancing on sorted messages, and return each outcome's answer code.
 
         Args:
-            copies: (messages,) the number of choices that each makes.
+            copies: (messages,) the number of outcomes that each has.
             bound_to: the bindings of their keys, changed in place.
-
-        Returns:
-            (messages,) whether each is out of order, and (outcomes,) the answer codes.
         """
-        plan = window.plan
-        first = np.cumsum(copies, dtype=np.int64)
-        first -= copies
-        total = int(first[-1] + copies[-1])
-        chosen = np.full(total, NOT_CHOSEN, dtype=np.int64)
-        bound = np.zeros(total, dtype=np.bool_)
-        snapshot = self._plans.snapshot[plan]
-        if self._schedule is not None:
-            snapshot = self._schedule.indexes_at(window.put_time)
-        late = np.empty(len(plan), dtype=np.bool_)
-        records = own = self._records.by_outcome(window) if self._records else NO_RECORDS
-        recorded = np.zeros(len(records.record), np.bool_)
-        for at, rows in by_sender(window):
-            sender = self._senders[at]
-            sender.note_times(window.put_seq[rows], window.put_time[rows])
-            late[rows] = sender.late(window.put_seq[rows])
-            local_plan = plan[rows] - np.int32(self._plans.first_plan[at])
-            cells = (snapshot[rows], window.key[rows], window.put_time[rows], first[rows])
+        first_outcome = np.cumsum(copies, dtype=np.int64)
+        first_outcome -= copies
+        outcome_count = int(first_outcome[-1] + copies[-1])
+        snapshot = self._snapshot_indexes(window)
+        records = self._records.by_outcome(window) if self._records else NO_RECORDS
+
+        # Each sender's kernel fills its part of these.
+        chosen = np.full(outcome_count, NOT_CHOSEN, dtype=np.int64)
+        is_bound = np.zeros(outcome_count, dtype=np.bool_)
+        is_recorded = np.zeros(len(records.record), np.bool_)
+
+        for index, rows in by_sender(window):
+            puts = Puts(
+                plan=window.plan[rows] - np.int32(self._plans.first_plan[index]),
+                snapshot=snapshot[rows],
+                key=window.key[rows],
+                put_time=window.put_time[rows],
+                first=first_outcome[rows],
+            )
             chooser = None
             if self._exit is not None and exit_input is not None:
-                chooser = self._exit.of(self._plans, at, exit_input.of(window.taken(rows)))
-            if self._records and len(recorded):
-                own = self._records.of_sender(records, at)
-            arguments = (Puts(local_plan, *cells), bound_to, self._ttl, chosen, bound, chooser)
-            sender.choose(*arguments, records=own, recorded=recorded)
+                chooser = self._exit.of(self._plans, index, exit_input.of(window.taken(rows)))
+            sender_records = records
+            if self._records and len(is_recorded):
+                sender_records = self._records.of_sender(records, index)
+            self._senders[index].choose(
+                puts,
+                bound_to,
+                self._ttl,
+                chosen,
+                is_bound,
+                chooser,
+                records=sender_records,
+                recorded=is_recorded,
+            )
+
+        plan = window.plan
         copy = None
-        if total != len(plan):
-            plan, copy = np.repeat(plan, copies), np.arange(total) - np.repeat(first, copies)
-        codes = self._answers.codes(plan, copy, chosen, bound)
-        return late, self._answers.with_recorded(codes, recorded) if len(recorded) else codes
+        if outcome_count != len(plan):  # Some publications have several copies.
+            plan = np.repeat(plan, copies)
+            copy = np.arange(outcome_count) - np.repeat(first_outcome, copies)
+        codes = self._answers.codes(plan, copy, chosen, is_bound)
+        return self._answers.with_recorded(codes, is_recorded) if len(is_recorded) else codes
+
+    def _snapshot_indexes(self, window: Window) -> NDArray[np.int32]:
+        """Return each message's snapshot: by its put_time if snapshots share plans."""
+        if self._schedule is None:
+            return self._plans.snapshot[window.plan]
+        return self._schedule.indexes_at(window.put_time)
 
     def _update_states(self) -> None:
-        """Copy balancing history and bound routes into each active queue manager's state."""
-        for at, (qmgr, state) in enumerate(self._states.items()):
-            if self._senders[at].has_routed:
-                self._update_state(at, state)
+        """Update the routing state of each queue manager that has routed a message."""
+        for index, (qmgr, state) in enumerate(self._states.items()):
+            if self._senders[index].has_routed:
+                self._update_state(index, state)
                 self.chosen[qmgr] = chosen_channels(state)
 
-    def _update_state(self, at: int, state: RoutingState) -> None:
+    def _update_state(self, index: int, state: RoutingState) -> None:
         """Save one sender's balancing history and unexpired bindings in its routing state."""
-        sender = self._senders[at]
+        sender = self._senders[index]
         if sender.has_routed:
             sender.write_back_history()
-            self._available[at].record(state)
-            oldest = sender.reached - BINDINGS_KEPT_FOR * self._ttl
-            state.bindings = self._bindings.remaining(at, oldest)
-
-    def _plan_indexes(self, keys: pa.Table) -> NDArray[np.int32]:
-        """Return the index of each message's set of possible routes, as of its put_time."""
-        ids = plan_ids(keys)
-        index = [self._plans.index[x] for x in ids.dictionary.to_pylist()]
-        requested: NDArray[np.int32] = np.array(index, dtype=np.int32).take(ids.indices.to_numpy())
-        return self._plans.steps.at(requested, keys[c.PUT_TIME].to_numpy())
+            self._availability[index].record(state)
+            oldest_kept = sender.reached - BINDINGS_KEPT_FOR * self._ttl
+            state.bindings = self._bindings.remaining(index, oldest_kept)
 
 
-def saved_blocks(rows: Sequence[tuple[Any, ...]]) -> Iterator[RoutedBlock]:
-    """Serialize rows of `saved_states`."""
+def saved_blocks(rows: Sequence[SavedState]) -> Iterator[RoutedBlock]:
+    """Pack rows of `saved_states` into blocks of bounded size."""
     for group in in_bounded_groups(rows):
         yield RoutedBlock(KIND_SAVED, data=to_ipc(table_from_tuples(group, SAVED_SCHEMA)))
 
 
 def by_sender(window: Window) -> Iterator[tuple[int, slice]]:
     """Yield each sender's index and the slice of its messages, which are sorted by sender."""
-    sender = window.sender
-    ends = np.flatnonzero(sender[1:] != sender[:-1]) + 1
-    for start, end in pairwise([0, *ends.tolist(), len(sender)]):
-        yield int(sender[start]), slice(start, end)
+    for rows in equal_runs(window.sender):
+        yield int(window.sender[rows.start]), rows

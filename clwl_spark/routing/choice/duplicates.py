@@ -38,12 +38,13 @@ LOOKUP_SCHEMA: Final = pa.schema(
         (IS_TWICE, pa.bool_()),
     ]
 )
-"""Keys that a bucket needs looked up: were they routed before? With `IS_TWICE`, they are certain
+"""Keys that a bucket needs looked up in earlier batches.
 
-duplicates, and the bucket needs their whole messages to reject them.
+Those with `IS_TWICE` are certain duplicates, and the bucket needs their whole messages to reject
+them.
 """
 _KEY_WITHIN_QMGR: Final = (c.PUT_SEQ, c.MESSAGE_ID)
-_AT: Final = "at"
+_INDEX: Final = "index"
 _ROUTED: Final = pa.schema(
     [("sender", pa.int32()), (c.PUT_SEQ, pa.int64()), (c.MESSAGE_ID, pa.binary())]
 )
@@ -70,9 +71,17 @@ class SpilledKeys:
     @classmethod
     def write(cls, keys: bytes, file: BinaryIO) -> "SpilledKeys":
         """Append a non-empty Arrow stream of message keys to a file, and return its location."""
-        put_seq, at = from_ipc(keys)[c.PUT_SEQ].to_numpy(), file.tell()
+        put_seq = from_ipc(keys)[c.PUT_SEQ].to_numpy()
+        offset = file.tell()
         file.write(keys)
-        return cls(file.name, at, len(keys), len(put_seq), int(put_seq.min()), int(put_seq.max()))
+        return cls(
+            file=file.name,
+            at=offset,
+            size=len(keys),
+            rows=len(put_seq),
+            low=int(put_seq.min()),
+            high=int(put_seq.max()),
+        )
 
     def read(self) -> pa.Table:
         """Read the (put_seq, message_id) keys back from their temporary file."""
@@ -92,15 +101,29 @@ def routed_keys_by_qmgr(suspects: pa.Table, routed: pa.Table) -> dict[str, bytes
         suspects: rows of LOOKUP_SCHEMA.
         routed: the KEY of those that earlier batches have routed.
     """
-    names = pc.unique(suspects[c.QMGR]).sort()
-    codes = pc.index_in(routed[c.QMGR], names).to_numpy()
-    rows = routed.select(_KEY_WITHIN_QMGR).take(pa.array(np.argsort(codes, kind="stable")))
-    ends = np.cumsum(np.bincount(codes, minlength=len(names)))
-    starts = [0, *ends.tolist()]
+    qmgrs = pc.unique(suspects[c.QMGR]).sort()
+    qmgr_index = pc.index_in(routed[c.QMGR], qmgrs).to_numpy()
+    by_qmgr = np.argsort(qmgr_index, kind="stable")
+    keys = routed.select(_KEY_WITHIN_QMGR).take(pa.array(by_qmgr))
+
+    # A queue manager without duplicates gets an empty table, which shows that it was looked up.
+    ends = np.cumsum(np.bincount(qmgr_index, minlength=len(qmgrs)))
+    ranges = pairwise([0, *ends.tolist()])
     return {
-        name: to_ipc(rows.slice(start, end - start).combine_chunks())
-        for name, (start, end) in zip(names.to_pylist(), pairwise(starts), strict=True)
+        qmgr: to_ipc(keys.slice(start, end - start).combine_chunks())
+        for qmgr, (start, end) in zip(qmgrs.to_pylist(), ranges, strict=True)
     }
+
+
+@dataclass(frozen=True, slots=True)
+class _Suspects:
+    """Messages that may be duplicates, in routing order, with their message IDs."""
+
+    messages: Window
+    ids: pa.Array
+
+    def where(self, flags: NDArray[np.bool_]) -> "_Suspects":
+        return _Suspects(self.messages.taken(flags), self.ids.filter(pa.array(flags)))
 
 
 class DuplicateFilter:
@@ -125,86 +148,99 @@ class DuplicateFilter:
         self.rows: Counter[int] = Counter()
         self._qmgrs = pa.array(qmgrs, pa.string())
         self._highest = np.array(highest, dtype=np.int64)
-        self._is_looked_up = np.array([x in earlier for x in qmgrs], dtype=np.bool_)
-        self._earlier = {at: earlier[x] for at, x in enumerate(qmgrs) if x in earlier}
+        self._is_looked_up = np.array([qmgr in earlier for qmgr in qmgrs], dtype=np.bool_)
+        self._earlier = {
+            sender: earlier[qmgr] for sender, qmgr in enumerate(qmgrs) if qmgr in earlier
+        }
         self._pending: list[RoutedBlock] = []
 
     def remove_from(self, window: Window, payloads: Payloads) -> Window:
-        """Return sorted messages without the duplicates, which are set aside as rejects.
+        """Return sorted messages without the duplicates, which are rejected.
 
         A late message causes a request to look it up in earlier batches, if that is not yet done.
         """
         if not self._is_rejecting:
             return window
-        late = window.put_seq <= self._highest[window.sender]
-        suspects = late | has_tied_neighbour(window)
-        if not suspects.any():
+
+        # Only these can be duplicates, so only their IDs are read.
+        is_late = window.put_seq <= self._highest[window.sender]
+        indexes = np.flatnonzero(is_late | has_tied_neighbour(window))
+        if not len(indexes):
             return window
-        at = np.flatnonzero(suspects)
-        suspected, late = window.taken(at), late[at]
-        ids = payloads.lookup_message_ids(suspected)
-        asking = late & ~self._is_looked_up[suspected.sender]
-        if asking.any():
-            self._request_lookup(
-                suspected.taken(asking), ids.filter(pa.array(asking)), is_twice=False
-            )
-        is_duplicate = _is_repeated(suspected, ids)
-        if None in self._earlier.values():
-            marks = payloads.lookup_columns(suspected, [c.MESSAGE_ID, WAS_ROUTED])
-            is_duplicate |= late & marks[WAS_ROUTED].to_numpy()
-        is_duplicate[late] |= self._were_routed(suspected.taken(late), ids.filter(pa.array(late)))
-        self._reject(suspected.taken(is_duplicate), ids.filter(pa.array(is_duplicate)), payloads)
-        is_left = np.ones(len(window.put_seq), dtype=np.bool_)
-        is_left[at[is_duplicate]] = False
-        return window.taken(is_left)
+        messages = window.taken(indexes)
+        suspects = _Suspects(messages, payloads.lookup_message_ids(messages))
+
+        is_duplicate = self._find_duplicates(suspects, is_late[indexes], payloads)
+        self._reject(suspects.where(is_duplicate), payloads)
+        is_kept = np.ones(len(window.put_seq), dtype=np.bool_)
+        is_kept[indexes[is_duplicate]] = False
+        return window.taken(is_kept)
 
     def drain(self) -> list[RoutedBlock]:
-        """Return and clear the pending output of the duplicate check: rejected messages.
+        """Return and clear the blocks of rejected duplicates, or only the lookups if any is due."""
+        blocks = self._pending
+        self._pending = []
+        if self.is_asking:
+            return [block for block in blocks if block.kind == KIND_LOOKUP]
+        return blocks
 
-        If some messages must first be looked up in earlier batches, only those requests are
-        returned.
-        """
-        blocks, self._pending = self._pending, []
-        return [x for x in blocks if x.kind == KIND_LOOKUP or not self.is_asking]
+    def _find_duplicates(
+        self, suspects: _Suspects, is_late: NDArray[np.bool_], payloads: Payloads
+    ) -> NDArray[np.bool_]:
+        """Flag the suspects that repeat a message of this batch, or of an earlier one."""
+        needs_lookup = is_late & ~self._is_looked_up[suspects.messages.sender]
+        if needs_lookup.any():
+            self._request_lookup(suspects.where(needs_lookup), is_twice=False)
 
-    def _were_routed(self, window: Window, ids: pa.Array) -> NDArray[np.bool_]:
-        """Return whether an earlier batch has routed each message."""
-        was_routed = np.zeros(len(ids), dtype=np.bool_)
-        routed = self._load_routed_keys(window) if len(ids) else _ROUTED.empty_table()
-        if routed.num_rows:
-            cells = [pa.array(window.sender), pa.array(window.put_seq), ids]
-            keys = pa.Table.from_arrays(cells, schema=_ROUTED)
-            numbered = keys.append_column(_AT, pa.array(np.arange(len(ids))))
-            both = numbered.join(routed, _ROUTED.names, join_type="left semi", use_threads=False)
-            was_routed[both[_AT].to_numpy()] = True
+        is_duplicate = _is_repeated(suspects)
+        if None in self._earlier.values():  # Spark has joined the lookup's result to the messages.
+            marks = payloads.lookup_columns(suspects.messages, [c.MESSAGE_ID, WAS_ROUTED])
+            is_duplicate |= is_late & marks[WAS_ROUTED].to_numpy()
+        is_duplicate[is_late] |= self._were_routed(suspects.where(is_late))
+        return is_duplicate
+
+    def _were_routed(self, suspects: _Suspects) -> NDArray[np.bool_]:
+        """Return whether each message is among the spilled keys of earlier batches."""
+        count = len(suspects.ids)
+        was_routed = np.zeros(count, dtype=np.bool_)
+        if not count:
+            return was_routed
+        messages = suspects.messages
+        routed = self._load_routed_keys(messages)
+        if not routed.num_rows:
+            return was_routed
+
+        columns = [pa.array(messages.sender), pa.array(messages.put_seq), suspects.ids]
+        keys = pa.Table.from_arrays(columns, schema=_ROUTED)
+        keys = keys.append_column(_INDEX, pa.array(np.arange(count)))
+        matches = keys.join(routed, _ROUTED.names, join_type="left semi", use_threads=False)
+        was_routed[matches[_INDEX].to_numpy()] = True
         return was_routed
 
     def _load_routed_keys(self, window: Window) -> pa.Table:
-        """Load the message IDs that earlier batches routed, to check these for duplicates.
-
-        Only the same queue managers and put_seq range are read.
-        """
-        low, high = int(window.put_seq.min()), int(window.put_seq.max())
+        """Read the keys that earlier batches routed, for a window's senders and put_seq range."""
+        low = int(window.put_seq.min())
+        high = int(window.put_seq.max())
         tables = [_ROUTED.empty_table()]
         for sender in np.unique(window.sender).tolist():
-            spilled = self._earlier.get(sender) or ()
-            for part in (x.read() for x in spilled if x.low <= high and low <= x.high):
-                put_seq = part[c.PUT_SEQ].to_numpy()
-                tables.append(
-                    _with_sender_index(sender, part.filter((put_seq >= low) & (put_seq <= high)))
-                )
+            for spilled in self._earlier.get(sender) or ():
+                if spilled.high < low or high < spilled.low:
+                    continue
+                keys = spilled.read()
+                put_seq = keys[c.PUT_SEQ].to_numpy()
+                in_range = keys.filter((low <= put_seq) & (put_seq <= high))
+                tables.append(_with_sender_index(sender, in_range))
         return pa.concat_tables(tables)
 
-    def _reject(self, window: Window, ids: pa.Array, payloads: Payloads) -> None:
-        """Set duplicate messages aside as rejects; if their contents are missing, request them."""
-        for block in np.unique(window.block).tolist():
-            of_block = window.block == block
-            rows = window.row[of_block]
+    def _reject(self, duplicates: _Suspects, payloads: Payloads) -> None:
+        """Build reject blocks for duplicates. If their contents are not at hand, request them."""
+        messages = duplicates.messages
+        for block in np.unique(messages.block).tolist():
+            is_in_block = messages.block == block
+            rows = messages.row[is_in_block]
             rejects = payloads.reject_payload(block, rows)
             if rejects is None:
-                self._request_lookup(
-                    window.taken(of_block), ids.filter(pa.array(of_block)), is_twice=True
-                )
+                self._request_lookup(duplicates.where(is_in_block), is_twice=True)
                 continue
             self.rows[block] += len(rows)
             split = payloads.spool.blocks[block].split
@@ -212,18 +248,17 @@ class DuplicateFilter:
                 RoutedBlock(KIND_REJECTS, len(rows), payload=to_ipc(rejects), split=split)
             )
 
-    def _request_lookup(self, window: Window, ids: pa.Array, *, is_twice: bool) -> None:
-        """Record a request to look up suspected duplicate messages before they are routed."""
+    def _request_lookup(self, suspects: _Suspects, *, is_twice: bool) -> None:
+        """Ask the engine to look up some messages. The bucket is routed again after that."""
         self.is_asking = True
-        count = len(ids)
-        cells = [
-            self._qmgrs.take(pa.array(window.sender)),
-            pa.array(window.put_seq),
-            ids,
-            pa.repeat(pa.scalar(is_twice), count),
+        columns = [
+            self._qmgrs.take(pa.array(suspects.messages.sender)),
+            pa.array(suspects.messages.put_seq),
+            suspects.ids,
+            pa.repeat(pa.scalar(is_twice), len(suspects.ids)),
         ]
-        suspects = pa.Table.from_arrays(cells, schema=LOOKUP_SCHEMA)
-        self._pending.append(RoutedBlock(KIND_LOOKUP, data=to_ipc(suspects)))
+        keys = pa.Table.from_arrays(columns, schema=LOOKUP_SCHEMA)
+        self._pending.append(RoutedBlock(KIND_LOOKUP, data=to_ipc(keys)))
 
 
 def _with_sender_index(sender: int, keys: pa.Table) -> pa.Table:
@@ -232,11 +267,12 @@ def _with_sender_index(sender: int, keys: pa.Table) -> pa.Table:
     return pa.Table.from_arrays([senders, *keys.columns], schema=_ROUTED)
 
 
-def _is_repeated(window: Window, ids: pa.Array) -> NDArray[np.bool_]:
+def _is_repeated(suspects: _Suspects) -> NDArray[np.bool_]:
     """Return whether each sorted message has the sender, put_seq and ID of the one before it."""
-    code = ids.dictionary_encode().indices.to_numpy()
-    again = np.zeros(len(code), dtype=np.bool_)
-    again[1:] = code[1:] == code[:-1]
-    again[1:] &= window.put_seq[1:] == window.put_seq[:-1]
-    again[1:] &= window.sender[1:] == window.sender[:-1]
-    return again
+    messages = suspects.messages
+    id_code = suspects.ids.dictionary_encode().indices.to_numpy()
+    is_repeated = np.zeros(len(id_code), dtype=np.bool_)
+    is_repeated[1:] = id_code[1:] == id_code[:-1]
+    is_repeated[1:] &= messages.put_seq[1:] == messages.put_seq[:-1]
+    is_repeated[1:] &= messages.sender[1:] == messages.sender[:-1]
+    return is_repeated

@@ -17,11 +17,11 @@ import pyarrow.compute as pc
 from numpy.typing import NDArray
 
 from clwl_spark.errors import ExitFunctionError
-from clwl_spark.routing.choice.sender import ChoiceRows
+from clwl_spark.routing.choice.exit_rounds import ChoiceRows
 from clwl_spark.routing.plans.bucket_plans import BucketPlans
 from clwl_spark.routing.plans.classes import with_real_names
 from clwl_spark.routing.transport.blocks import BIND_CODES, EXIT_ONLY_COLUMNS, NAMES
-from clwl_spark.routing.transport.window import Payloads, Slice, Window
+from clwl_spark.routing.transport.window import Payloads, Slice, Window, in_window_order
 from clwl_spark.rules.function_references import USER_ERRORS, import_function
 from clwl_spark.tables import columns as c
 
@@ -60,7 +60,7 @@ DESTINATIONS: Final = pa.schema(
 )
 """An exit's input: a row per destination of a choice. Choices count from 0 in each table."""
 
-_PLAN: Final = "place of the plan"
+_PLAN: Final = "plan_index"
 _OF_MESSAGE: Final = (
     c.PUT_SEQ,
     c.PUT_TIME,
@@ -76,56 +76,70 @@ _OF_KEYS: Final = (
 _OF_PLAN: Final = (c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.SNAPSHOT_ID, c.PLAN_ID)
 _OF_ROUTE: Final = (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CHANNEL_CLUSTER, c.IS_LOCAL)
 _NO_COLUMN: Final = re.compile(r'Field "(.*)" does not exist in schema')
-_BIND_NAMES: Final = {code: word for word, code in BIND_CODES.items()}
+_BIND_NAMES: Final = sorted(BIND_CODES, key=BIND_CODES.__getitem__)
+"""The name of each bind option, at the position of its code."""
 
 
 class ExitInput:
     """Looks up the columns of a window's messages for a message exit."""
 
     def __init__(self, slices: Sequence[Slice], payloads: Payloads) -> None:
-        self._slices = {x.block: x for x in slices}
+        self._slices = {part.block: part for part in slices}
         self._payloads = payloads
 
     def of(self, window: Window) -> pa.Table:
-        """Return an Arrow table of messages, with the columns that a user's message exit needs."""
-        order = np.argsort(window.block, kind="stable")
-        starts = np.flatnonzero(np.diff(window.block[order], prepend=-1))
-        parts = [self._bind_columns(window, rows) for rows in np.split(order, starts[1:])]
-        back = np.empty(len(order), dtype=np.int64)
-        back[order] = np.arange(len(order))
-        keys = pa.concat_tables(parts).take(pa.array(back))
-        passed = self._payloads.lookup_columns(window, [c.MESSAGE_ID, *EXIT_ONLY_COLUMNS])
-        times = pa.array(window.put_time).cast(pa.timestamp("us", "UTC"))
-        put_seq = pa.array(window.put_seq)
-        names = [c.PUT_SEQ, c.PUT_TIME, _PLAN, *passed.column_names, *keys.column_names]
-        plan = pa.array(window.plan)
-        return pa.table([put_seq, times, plan, *passed.columns, *keys.columns], names=names)
+        """Return a row per message, with the columns that a message exit needs."""
+        groups = window.indexes_by_block()
+        keys = in_window_order([self._bind_columns(window, group) for group in groups], groups)
+        carried = self._payloads.lookup_columns(window, [c.MESSAGE_ID, *EXIT_ONLY_COLUMNS])
+        return pa.table(
+            {
+                c.PUT_SEQ: pa.array(window.put_seq),
+                c.PUT_TIME: pa.array(window.put_time).cast(pa.timestamp("us", "UTC")),
+                _PLAN: pa.array(window.plan),
+                **{name: carried[name] for name in carried.column_names},
+                **{name: keys[name] for name in keys.column_names},
+            }
+        )
 
-    def _bind_columns(self, window: Window, rows: NDArray[np.int64]) -> pa.Table:
+    def _bind_columns(self, window: Window, indexes: NDArray[np.int64]) -> pa.Table:
         """Read the bind keys, and any real names, of some messages that are in one block."""
-        block = self._slices[int(window.block[rows[0]])]
-        schema = pa.schema([x for x in _OF_KEYS if x.name in block.keys.column_names])
-        keys = block.keys.select(schema.names).take(pa.array(window.row[rows] - block.start))
-        return keys.cast(schema)
+        part = self._slices[int(window.block[indexes[0]])]
+        schema = pa.schema([field for field in _OF_KEYS if field.name in part.keys.column_names])
+        rows = window.row[indexes] - part.start
+        return part.keys.select(schema.names).take(pa.array(rows)).cast(schema)
 
 
 def at_later_hops(
     messages: pa.Table, plans: BucketPlans, plan: NDArray[np.int64], at_seq: NDArray[np.int64]
 ) -> pa.Table:
-    """Turn rows of `ExitInput` into the puts that channels make for them, where `at_seq` > 0."""
-    first, later = plans.plans.take(messages[_PLAN]), plans.plans.take(plan)
-    columns = {x: messages[x] for x in messages.column_names}
-    of_channel = {
+    """Turn rows of `ExitInput` into the puts that channels make for those messages.
+
+    Args:
+        plan: the plan of each row's put.
+        at_seq: the number of its arrival; 0 for a first put, whose row stays as it is.
+    """
+    first_plans = plans.plans.take(messages[_PLAN])
+    later_plans = plans.plans.take(plan)
+    columns = {name: messages[name] for name in messages.column_names}
+    columns[_PLAN] = plan
+
+    channel_put = {
         c.PUT_SEQ: at_seq,
         c.BIND: BIND_CODES["AS_Q_DEF"],
         c.OPEN_ID: None,
-        c.VIA: later[c.VIA],
+        c.VIA: later_plans[c.VIA],
         c.SCOPE: None,
     }
-    columns |= {x: pc.if_else(at_seq == 0, columns[x], y) for x, y in of_channel.items()}
-    for name in (x for x in NAMES if x in columns):
-        columns[name] = pc.if_else(pc.equal(first[name], later[name]), columns[name], later[name])
-    return pa.table({**columns, _PLAN: plan})
+    for name, value in channel_put.items():
+        columns[name] = pc.if_else(at_seq == 0, columns[name], value)
+
+    # A name that has not changed since the first put may be a placeholder for the real one.
+    for name in NAMES:
+        if name in columns:
+            is_unchanged = pc.equal(first_plans[name], later_plans[name])
+            columns[name] = pc.if_else(is_unchanged, columns[name], later_plans[name])
+    return pa.table(columns)
 
 
 class MessageExit:
@@ -148,14 +162,9 @@ class MessageExit:
         try:
             returned = self._function(destinations)
         except USER_ERRORS as error:
-            what = f"raised {type(error).__name__}: {error}"
-            if isinstance(error, KeyError) and (missing := _NO_COLUMN.search(str(error))):
-                what = (
-                    f"asks for column '{missing[1]}': the available columns are "
-                    f"{destinations.column_names}"
-                )
+            problem = _describe_failure(error, destinations)
             raise ExitFunctionError(
-                f"your message exit '{self._reference}' {what}. Correct the function, then run "
+                f"your message exit '{self._reference}' {problem}. Correct the function, then run "
                 "`clwl route` again"
             ) from error
         if returned is None:
@@ -178,10 +187,10 @@ class MessageExit:
         choice = destinations[CHOICE].to_numpy()
         counts = np.bincount(choice[taken], minlength=int(choice[-1]) + 1)
         if (counts != 1).any():
-            at = int(np.flatnonzero(counts != 1)[0])
+            wrong_choice = int(np.flatnonzero(counts != 1)[0])
             raise self._invalid_result_error(
-                f"selected {int(counts[at])} destinations instead of one for a message (choice = "
-                f"{at})"
+                f"selected {int(counts[wrong_choice])} destinations instead of one for a message "
+                f"(choice = {wrong_choice})"
             )
         return taken
 
@@ -194,13 +203,21 @@ class MessageExit:
         )
 
 
+def _describe_failure(error: BaseException, destinations: pa.Table) -> str:
+    """Describe an exit's exception. If it used an unknown column, list the existing ones."""
+    missing = _NO_COLUMN.search(str(error)) if isinstance(error, KeyError) else None
+    if not missing:
+        return f"raised {type(error).__name__}: {error}"
+    return f"asks for column '{missing[1]}': the available columns are {destinations.column_names}"
+
+
 class _ExitChooser:
-    """A `sender.Chooser` that asks a message exit about one sender's messages."""
+    """A `Chooser` that asks a message exit about one sender's messages."""
 
     def __init__(
-        self, exit_: MessageExit, plans: BucketPlans, sender: int, messages: pa.Table
+        self, message_exit: MessageExit, plans: BucketPlans, sender: int, messages: pa.Table
     ) -> None:
-        self._exit = exit_
+        self._exit = message_exit
         self._plans = plans
         self._sender = sender
         self._messages = messages
@@ -210,37 +227,38 @@ class _ExitChooser:
         return self._exit.answer(self._build_input(offered))
 
     def _build_input(self, offered: ChoiceRows) -> pa.Table:
-        """Build the message exit's input table: a row per message and possible destination."""
+        """Build the message exit's input table: a row per choice and possible destination."""
         plans = self._plans
         messages = self._messages.take(pa.array(offered.message))
-        of_plan = plans.plans.take(messages[_PLAN].combine_chunks())
-        index = offered.route + int(plans.first_planned_route[self._sender])
-        routes = plans.routes.take(pa.array(index))
-        begins = (np.diff(offered.message, prepend=-1) != 0) | (
-            np.diff(offered.copy, prepend=-1) != 0
-        )
-        binds = pa.array([_BIND_NAMES.get(x) for x in range(max(_BIND_NAMES) + 1)])
+        message_plans = plans.plans.take(messages[_PLAN].combine_chunks())
+        route_index = offered.route + int(plans.first_planned_route[self._sender])
+        routes = plans.routes.take(pa.array(route_index))
+
+        begins_message = np.diff(offered.message, prepend=-1) != 0
+        begins_copy = np.diff(offered.copy, prepend=-1) != 0
         columns = {
-            CHOICE: pa.array(np.cumsum(begins) - 1),
-            c.QMGR: pa.repeat(plans.qmgrs[self._sender], len(index)),
-            **{x: messages[x] for x in _OF_MESSAGE},
-            c.BIND: binds.take(messages[c.BIND].combine_chunks()),
-            **{x: of_plan[x] for x in _OF_PLAN},
-            **{x: routes[x] for x in _OF_ROUTE},
-            c.CLWLWGHT: pa.array(plans.weight[index]),
+            CHOICE: pa.array(np.cumsum(begins_message | begins_copy) - 1),
+            c.QMGR: pa.repeat(plans.qmgrs[self._sender], len(route_index)),
+            c.BIND: pa.array(_BIND_NAMES).take(messages[c.BIND].combine_chunks()),
+            **{name: messages[name] for name in _OF_MESSAGE},
+            **{name: message_plans[name] for name in _OF_PLAN},
+            **{name: routes[name] for name in _OF_ROUTE},
+            c.CLWLWGHT: pa.array(plans.weight[route_index]),
             c.DEST_SEQ_NUMBER: pa.array(offered.number),
             c.DEST_SEQ_FACTOR: pa.array(offered.factor),
             IS_DEFAULT: pa.array(offered.is_default),
         }
-        if c.OBJECT_NAME in messages.column_names:
-            planned = plans.with_requests(
-                pa.table({x: columns[x] for x in (c.QMGR, *_OF_PLAN, *_OF_ROUTE)})
-            )
-            named = with_real_names(planned, planned, messages)
-            columns |= {x: named[x] for x in (*_OF_PLAN, *_OF_ROUTE)}
-        return pa.table([columns[x] for x in DESTINATIONS.names], names=DESTINATIONS.names).cast(
-            DESTINATIONS
-        )
+        if c.OBJECT_NAME in messages.column_names:  # The plans are for classes of names.
+            columns |= self._real_names(columns, messages)
+        return pa.table({name: columns[name] for name in DESTINATIONS.names}).cast(DESTINATIONS)
+
+    def _real_names(self, columns: dict[str, pa.Array], messages: pa.Table) -> dict[str, pa.Array]:
+        """Return the plans' and routes' columns with the messages' names for their placeholders."""
+        names = (*_OF_PLAN, *_OF_ROUTE)
+        planned = pa.table({name: columns[name] for name in (c.QMGR, *names)})
+        planned = self._plans.with_requests(planned)
+        real = with_real_names(planned, planned, messages)
+        return {name: real[name] for name in names}
 
 
 def load_message_exit(reference: str) -> MessageExit | None:

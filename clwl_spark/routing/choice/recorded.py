@@ -22,7 +22,9 @@ from clwl_spark.routing.transport.window import Spool, Window
 from clwl_spark.tables import columns as c
 
 _PUT: Final = re.compile(r"(?<!\S)([^\s>:]+)>([^\s>:]+)(?::(\S+))?")
-_ROUTE: Final = (c.QMGR, c.DEST_QMGR, c.CHANNEL)
+"""Matches `QMGR>DEST_QMGR`, with an optional `:CHANNEL`."""
+_UNRECORDED_NAME: Final = -1
+"""The number of a name that no record has."""
 
 
 class RecordedPut(NamedTuple):
@@ -34,73 +36,115 @@ class RecordedPut(NamedTuple):
 
 
 def parse_record(record: str) -> list[RecordedPut]:
-    return [*map(RecordedPut._make, _PUT.findall(record))]
+    """Return the puts in a value of `recorded_route`. Text of any other form is skipped."""
+    return [RecordedPut._make(names) for names in _PUT.findall(record)]
 
 
 def recorded_hosts(record: Sequence[RecordedPut], qmgr: str) -> set[str]:
     """Return where a queue manager sent a message; if that is not recorded, where it arrived."""
-    own = {x.dest_qmgr for x in record if x.qmgr == qmgr}
-    return own or {x.qmgr for x in record if x.qmgr == x.dest_qmgr}
+    sent_to = {put.dest_qmgr for put in record if put.qmgr == qmgr}
+    return sent_to or {put.qmgr for put in record if put.qmgr == put.dest_qmgr}
+
+
+class _MessageRecords(NamedTuple):
+    """The distinct records of some messages, with each message's index into them and its bind."""
+
+    texts: list[bytes]
+    record: NDArray[np.int64]
+    bind: NDArray[np.int8]
 
 
 class RecordReader:
     """Builds the kernels' `Records` from the blocks of a bucket."""
 
     def __init__(self, plans: BucketPlans, spool: Spool) -> None:
-        self._plans, self._spool = plans, spool
+        self._plans = plans
+        self._spool = spool
 
     def of(self, window: Window, other_routes: Sequence[RecordedPut] = ()) -> Records:
         """Return some messages' records. The `other_routes` follow those of the bucket."""
-        plans, numbers = self._plans, dict[bytes, int]()
-        record, bind = np.full(len(window.row), NO_RECORD), np.zeros(len(window.row), np.int8)
-        for block in self._spool.with_records.intersection(np.unique(window.block).tolist()):
-            own = np.flatnonzero(window.block == block)
-            keys = (
-                self._spool.read_keys(block)
-                .select([c.RECORDED_ROUTE, c.BIND])
-                .take(window.row[own])
-            )
-            texts = keys[c.RECORDED_ROUTE].combine_chunks()
-            distinct = texts.dictionary.cast(pa.binary()).to_pylist()
-            known = np.array([*(numbers.setdefault(x, len(numbers)) for x in distinct), NO_RECORD])
-            record[own], bind[own] = known[texts.indices.fill_null(-1)], keys[c.BIND]
-        if not numbers:
+        found = self._read(window)
+        if not found.texts:
             return NO_RECORDS
-        records, names = [parse_record(x.decode(errors="replace")) for x in numbers], {"": BLANK}
-        puts = [[names.setdefault(z, len(names)) for z in y] for x in records for y in x]
-        routes = [pc.index_in(x, pa.array([*names])).fill_null(-1) for x in self._routes]
-        others = np.array([names.get(y, -1) for x in other_routes for y in x], np.int64)
+        records = [parse_record(text.decode(errors="replace")) for text in found.texts]
+
+        # The kernels compare numbers in place of names.
+        name_numbers = {"": BLANK}
+        puts = [
+            [name_numbers.setdefault(name, len(name_numbers)) for name in put]
+            for record in records
+            for put in record
+        ]
         return Records(
-            record,
-            requested_binding(plans, bind, window.plan) == BY_OPEN,
-            np.cumsum([0, *map(len, records)]),
-            np.array(puts, np.int64).reshape(-1, len(_ROUTE)),
-            np.concatenate([np.stack(routes, axis=1), others.reshape(-1, len(_ROUTE))]),
-            plans.put_reason == 0,
+            record=found.record,
+            is_open=requested_binding(self._plans, found.bind, window.plan) == BY_OPEN,
+            first_put=np.cumsum([0, *map(len, records)]),
+            puts=_as_rows(puts),
+            routes=self._number_routes(name_numbers, other_routes),
+            succeeds=self._plans.put_reason == 0,
         )
 
     def by_outcome(self, window: Window) -> Records:
-        """Return the same with an item for each copy of a publication."""
-        if (found := self.of(window)) is NO_RECORDS:
-            return found
+        """Return some messages' records, with an item for each copy of a publication."""
+        records = self.of(window)
+        if records is NO_RECORDS:
+            return records
         copies = self._plans.copies[window.plan]
-        return found._replace(
-            record=found.record.repeat(copies), is_open=found.is_open.repeat(copies)
+        return records._replace(
+            record=records.record.repeat(copies), is_open=records.is_open.repeat(copies)
         )
 
     def of_sender(self, records: Records, sender: int) -> Records:
-        """Number the routes as the kernel for one sender does."""
-        planned, restored = (np.arange(*x[sender : sender + 2]) for x in self._offsets)
+        """Keep only one sender's routes, so that they have the numbers that its kernel uses."""
+        first_planned = self._plans.first_planned_route
+        first_restored = self._plans.first_restored
+        planned = np.arange(first_planned[sender], first_planned[sender + 1])
+        restored = np.arange(first_restored[sender], first_restored[sender + 1])
         routes = records.routes[np.concatenate([planned, restored])]
         return records._replace(routes=routes, succeeds=records.succeeds[planned])
 
-    @property
-    def _offsets(self) -> list[NDArray[np.int64]]:
-        return [self._plans.first_planned_route, self._plans.first_restored]
+    def _read(self, window: Window) -> _MessageRecords:
+        """Read `recorded_route` and `bind` from those of the window's blocks that have records."""
+        text_numbers: dict[bytes, int] = {}
+        record = np.full(len(window.row), NO_RECORD)
+        bind = np.zeros(len(window.row), np.int8)
+        for block in self._spool.with_records.intersection(np.unique(window.block).tolist()):
+            messages = np.flatnonzero(window.block == block)
+            keys = self._spool.read_keys(block).select([c.RECORDED_ROUTE, c.BIND])
+            keys = keys.take(window.row[messages])
+            texts = keys[c.RECORDED_ROUTE].combine_chunks()
+
+            # Each block has its own dictionary. A null selects the last item, NO_RECORD.
+            dictionary = texts.dictionary.cast(pa.binary()).to_pylist()
+            numbers = [text_numbers.setdefault(text, len(text_numbers)) for text in dictionary]
+            record[messages] = np.array([*numbers, NO_RECORD])[texts.indices.fill_null(-1)]
+            bind[messages] = keys[c.BIND]
+        return _MessageRecords(list(text_numbers), record, bind)
+
+    def _number_routes(
+        self, name_numbers: dict[str, int], other_routes: Sequence[RecordedPut]
+    ) -> NDArray[np.int64]:
+        """Return the bucket's routes and `other_routes`, with numbers in place of their names."""
+        names = pa.array(list(name_numbers))
+        columns = [
+            pc.index_in(column, names).fill_null(_UNRECORDED_NAME) for column in self._route_names
+        ]
+        others = [
+            [name_numbers.get(name, _UNRECORDED_NAME) for name in route] for route in other_routes
+        ]
+        return np.concatenate([np.stack(columns, axis=1), _as_rows(others)])
 
     @cached_property
-    def _routes(self) -> list[pa.Array]:
-        qmgrs = self._plans.qmgrs
-        senders = [np.repeat(np.arange(len(qmgrs)), np.diff(x)) for x in self._offsets]
-        others = self._plans.routes.select(_ROUTE[1:]).columns
-        return [pa.array(qmgrs).take(np.concatenate(senders)), *others]
+    def _route_names(self) -> list[pa.Array]:
+        """The queue manager, destination and channel of all the bucket's routes, as columns."""
+        plans = self._plans
+        senders = np.arange(len(plans.qmgrs))
+        of_planned = np.repeat(senders, np.diff(plans.first_planned_route))
+        of_restored = np.repeat(senders, np.diff(plans.first_restored))
+        qmgr = pa.array(plans.qmgrs).take(np.concatenate([of_planned, of_restored]))
+        return [qmgr, plans.routes[c.DEST_QMGR], plans.routes[c.CHANNEL]]
+
+
+def _as_rows(puts: list[list[int]]) -> NDArray[np.int64]:
+    """Convert numbered puts to an array of shape (puts, 3), even if there are none."""
+    return np.array(puts, np.int64).reshape(-1, len(RecordedPut._fields))

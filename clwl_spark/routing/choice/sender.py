@@ -1,252 +1,27 @@
-"""Choose routes for one queue manager's messages, in order.
-
-A message exit can override choices. Each choice depends on all earlier ones, and the exit's answer
-may depend on the balancing factors. So a chunk of messages is routed, the exit is asked about all
-its choices at once, and the chunk is routed again until the answers stay the same. Each round fixes
-everything before the first changed answer, so this ends.
-
-An exit that agrees with the algorithm is called once. Another may be called more than twice, even
-if it ignores numbers and factors: a choice that it accepted goes to the algorithm again, which may
-then choose differently.
+"""One queue manager during a batch: its balancing history, its put times and its choices.
 
 Source: SEMANTICS 5, 6, C1, P15, P21.
 """
 
 import time
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field, replace
-from itertools import pairwise
-from typing import Final, NamedTuple, Protocol
+from collections.abc import Sequence
+from typing import Final
 
 import numpy as np
 from numpy.typing import NDArray
 
-from clwl_spark.errors import ExitFunctionError
 from clwl_spark.mq.algorithm.choose import (
-    NO_KEY,
-    NOT_CHOSEN,
-    Choices,
     History,
     Longs,
     Puts,
     Routed,
-    apply_resets,
     choose_with_overrides,
 )
 from clwl_spark.mq.algorithm.records import NO_RECORDS, Records
-from clwl_spark.mq.vocabulary import LARGEST_STEP
+from clwl_spark.routing.choice.exit_rounds import Balancing, Chooser, choose_with_exit
 from clwl_spark.routing.plans.bucket_plans import BucketPlans
-from clwl_spark.routing.state import Forwarded, RoutingState, Span, balance_array
+from clwl_spark.routing.state import Forwarded, RoutingState, balance_array
 from clwl_spark.tables.timestamps import DAY, FIRST, LAST, SECOND, WRONG_CLOCK
-
-EXIT_CHUNK_MESSAGES: Final = 4096
-"""The most messages that an exit is asked about in one call."""
-
-NOT_DETERMINISTIC: Final = (
-    "your message exit (the Python function given with --message-exit) gave different answers "
-    "for the same messages. Change it so that its result depends only on its argument"
-)
-
-
-class ChoiceRows(NamedTuple):
-    """The destinations on offer: one row for each, by choice and in route order.
-
-    Attributes:
-        message: the message's index among its sender's.
-        copy: which of the message's choices.
-        route: the sender's route number.
-        number: dest_seq_number of its channel before the choice; 0 = never chosen.
-        factor: dest_seq_factor of its channel before the choice.
-        is_default: the algorithm chose it.
-    """
-
-    message: Longs
-    copy: Longs
-    route: Longs
-    number: Longs
-    factor: Longs
-    is_default: NDArray[np.bool_]
-
-
-class Chooser(Protocol):
-    """Overrides the algorithm's choices, as a message exit does."""
-
-    def __call__(self, offered: ChoiceRows) -> NDArray[np.bool_]:
-        """Return whether each destination is taken; exactly one of each choice."""
-
-
-@dataclass(frozen=True, slots=True)
-class Balancing:
-    """A sender's arguments of the kernel. The history and `recorded` are changed in place."""
-
-    choices: Choices
-    history: History
-    ttl: int
-    records: Records = NO_RECORDS
-    recorded: NDArray[np.bool_] = field(default_factory=lambda: np.empty(0, np.bool_))
-
-
-def choose_with_exit(
-    puts: Puts, balancing: Balancing, chooser: Chooser, chosen: Longs, bound: NDArray[np.bool_]
-) -> None:
-    """Route one sender's messages in order, letting a message exit override each choice.
-
-    The results are written to `chosen` and `bound`, as in `choose_in_order`.
-
-    Raises:
-        ExitFunctionError: the chooser gives different answers for the same rows.
-    """
-    copies = np.diff(balancing.choices.choice_start)[puts.plan]
-    for part in _chunk_slices(puts):
-        first = int(puts.first[part.start])
-        end = int(puts.first[part.stop - 1] + copies[part.stop - 1])
-        chunk = Puts(
-            puts.plan[part],
-            puts.snapshot[part],
-            puts.key[part],
-            puts.put_time[part],
-            puts.first[part] - first,
-        )
-        results = chosen[first:end], bound[first:end]
-        records = balancing.records
-        records = records._replace(record=records.record[first:], is_open=records.is_open[first:])
-        own = replace(balancing, records=records, recorded=balancing.recorded[first:end])
-        _route_until_stable(_MessageChunk(chunk, part.start, copies[part], own), chooser, *results)
-
-
-def _chunk_slices(puts: Puts) -> Iterator[slice]:
-    """Yield the index ranges of messages to give a message exit at once, cut at new snapshots."""
-    begins = np.flatnonzero(np.diff(np.maximum.accumulate(puts.snapshot))) + 1
-    bounds = [0, *begins.tolist(), len(puts.plan)]
-    for start, end in pairwise(bounds):
-        for at in range(start, end, EXIT_CHUNK_MESSAGES):
-            yield slice(at, min(at + EXIT_CHUNK_MESSAGES, end))
-
-
-@dataclass(frozen=True, slots=True)
-class _MessageChunk:
-    """Messages that an exit is asked about in one call.
-
-    Attributes:
-        puts: their outcomes count from 0.
-        first_message: the first one's index among its sender's messages.
-        copies: (messages,) the number of choices that each makes.
-    """
-
-    puts: Puts
-    first_message: int
-    copies: NDArray[np.int32]
-    balancing: Balancing
-
-
-def _route_until_stable(
-    part: _MessageChunk, chooser: Chooser, chosen: Longs, bound: NDArray[np.bool_]
-) -> None:
-    """Route messages repeatedly until the user's exit accepts every route; fills `chosen`."""
-    history = part.balancing.history
-    _apply_pending_resets(part)
-    before = _SavedHistory(history, part.puts.key)
-    overrides = np.full(len(chosen), NOT_CHOSEN, dtype=np.int64)
-    for _ in range(len(chosen) + 2):
-        default = np.full(len(chosen), NOT_CHOSEN, dtype=np.int64)
-        bound[:] = False
-        chosen[:] = NOT_CHOSEN
-        balancing = part.balancing
-        routed = Routed(chosen, bound, overrides, default, balancing.records, balancing.recorded)
-        choose_with_overrides(part.puts, balancing.choices, history, balancing.ttl, routed)
-        offered = np.flatnonzero(default != NOT_CHOSEN)
-        if not len(offered):
-            return
-        rows, choice = _offered_routes(part, before, offered, chosen, default)
-        taken = chooser(rows)
-        answers = np.full(len(chosen), NOT_CHOSEN, dtype=np.int64)
-        answers[offered[choice[taken]]] = rows.route[taken]
-        recorded = np.flatnonzero(balancing.recorded)  # MQ's own exit has already decided these.
-        answers[recorded] = chosen[recorded]
-        if np.array_equal(answers[offered], chosen[offered]):
-            return
-        # A choice that the exit accepted goes to the algorithm again in the next round.
-        overrides = np.where(answers == default, NOT_CHOSEN, answers)
-        before.restore(history)
-    raise ExitFunctionError(NOT_DETERMINISTIC)
-
-
-def _apply_pending_resets(part: _MessageChunk) -> None:
-    """Reset the workload balancing history as the snapshots up to these messages' first require."""
-    history, snapshot = part.balancing.history, part.puts.snapshot[0]
-    if snapshot > history.brought[0]:
-        apply_resets(history.brought[0], snapshot, history.pending, history.balance)
-        history.brought[0] = snapshot
-
-
-class _SavedHistory:
-    """A copy of the parts of a sender's history that some messages can change."""
-
-    def __init__(self, history: History, keys: NDArray[np.int32]) -> None:
-        self.counter = int(history.counter[0])
-        self.balance = history.balance.copy()
-        self._keys = np.unique(keys[keys != NO_KEY])
-        self._bound = history.key_route[self._keys], history.key_time[self._keys]
-
-    def restore(self, history: History) -> None:
-        """Roll a sender's balancing history and bindings back to this copy."""
-        history.counter[0] = self.counter
-        history.balance[:] = self.balance
-        history.key_route[self._keys], history.key_time[self._keys] = self._bound
-
-
-def _offered_routes(
-    part: _MessageChunk, before: _SavedHistory, offered: Longs, chosen: Longs, default: Longs
-) -> tuple[ChoiceRows, Longs]:
-    """Return the rows that a message exit chooses from: one per message and possible route.
-
-    Also return, for each row, the index of the decision that it belongs to.
-    """
-    choices = part.balancing.choices
-    message = np.repeat(np.arange(len(part.copies)), part.copies)[offered]
-    copy = offered - part.puts.first[message]
-    at = choices.choice_start[part.puts.plan[message]] + copy
-    begins, sizes = choices.route_start[at], np.diff(choices.route_start)[at]
-    choice = np.repeat(np.arange(len(offered)), sizes)
-    within = np.arange(len(choice)) - np.repeat(np.cumsum(sizes) - sizes, sizes)
-    route = begins[choice] + within
-    number, factor = _balance_before(choices, before, chosen[offered], choice, route)
-    rows = ChoiceRows(
-        message=part.first_message + message[choice],
-        copy=copy[choice],
-        route=route,
-        number=number,
-        factor=factor,
-        is_default=route == default[offered][choice],
-    )
-    return rows, choice
-
-
-def _balance_before(
-    choices: Choices, before: _SavedHistory, chosen: Longs, choice: Longs, route: Longs
-) -> tuple[Longs, Longs]:
-    """Return each offered channel's DestSeqNumber and DestSeqFactor before a message's choice.
-
-    Args:
-        before: the history before the first choice.
-        chosen: (choices,) the routes that were taken.
-        choice: (rows,) each row's choice.
-        route: (rows,) each row's route.
-    """
-    taken_channel = choices.channel[chosen]
-    steps = LARGEST_STEP // choices.weight[chosen]
-    row_channel = choices.channel[route]
-    number, factor = (before.balance[row_channel, x].copy() for x in (0, 1))
-    for channel in np.unique(row_channel):
-        uses = np.flatnonzero(taken_channel == channel)
-        rows = np.flatnonzero(row_channel == channel)
-        done = np.searchsorted(uses, choice[rows])
-        added = np.concatenate([[0], np.cumsum(steps[uses])])
-        factor[rows] += added[done]
-        has = done > 0
-        number[rows[has]] = before.counter + uses[done[has] - 1] + 1
-    return number, factor
-
 
 _BEFORE_ALL: Final = -(2**63)
 
@@ -263,23 +38,33 @@ class Sender:
     """
 
     def __init__(
-        self, plans: BucketPlans, at: int, state: RoutingState, snapshots: Sequence[str]
+        self, plans: BucketPlans, index: int, state: RoutingState, snapshots: Sequence[str]
     ) -> None:
-        """Start sender number `at` of a bucket from its state. `snapshots` are all valid ones."""
-        self.newest, self.reached = _BEFORE_ALL, FIRST
-        self._credible_until: int | None = None
-        self.oldest = self.overtaken_from = LAST
-        self._before = (state.highest_put_seq, state.own_newest, state.forwarded)
-        self._choices = plans.choices_of(at)
+        """Start a bucket's sender from its state. `snapshots` are the IDs of all valid ones."""
         self._state = state
         self._snapshots = snapshots
-        self._channels = list(dict.fromkeys([*plans.channels_of(at), *state.balance]))
+        self._choices = plans.choices_of(index)
+
+        self.oldest = LAST
+        self.newest = _BEFORE_ALL
+        self.reached = FIRST
+        self.overtaken_from = LAST
+        self._credible_until: int | None = None
+
+        # How far earlier batches got. The state itself changes during this one.
+        self._earlier_put_seq = state.highest_put_seq
+        self._earlier_turn = state.own_newest
+        self._earlier_forwarded = state.forwarded
+
+        # The kernel's `History`. Channels that only the state knows follow those of the plans.
+        self._channels = list(dict.fromkeys([*plans.channels_of(index), *state.balance]))
         self._counter = np.array([state.counter], dtype=np.int64)
         self._balance = balance_array(state, self._channels)
-        self._brought = np.array([-1], dtype=np.int64)
-        self._pending = np.zeros(len(snapshots), dtype=np.bool_)
-        due = plans.resets[at] - state.brought
-        self._pending[[plans.position[x] for x in due if x in plans.position]] = True
+        self._resets_applied_up_to = np.array([-1], dtype=np.int64)
+        self._is_reset_pending = np.zeros(len(snapshots), dtype=np.bool_)
+        for snapshot_id in plans.resets[index] - state.brought:
+            if snapshot_id in plans.position:
+                self._is_reset_pending[plans.position[snapshot_id]] = True
 
     @property
     def has_routed(self) -> bool:
@@ -288,43 +73,66 @@ class Sender:
 
     @property
     def history(self) -> History:
-        """The arrays of its history, without any bindings."""
-        none = np.empty(0, np.int64)
-        return History(self._counter, self._balance, self._brought, self._pending, none, none)
+        """The arrays of its balancing history, without any bindings. They are not copies."""
+        no_bindings = np.empty(0, np.int64)
+        return History(
+            counter=self._counter,
+            balance=self._balance,
+            brought=self._resets_applied_up_to,
+            pending=self._is_reset_pending,
+            key_route=no_bindings,
+            key_time=no_bindings,
+        )
 
     def turns(self, put_seq: Longs, put_time: Longs) -> Longs:
-        """Return the greatest put_time that sorted messages reach with each put_seq."""
+        """Return, for each of some sorted messages, the greatest put_time up to its put_seq."""
         reached: Longs = np.maximum.accumulate(self._credible_times(put_time))
-        if np.any(put_seq[1:] == put_seq[:-1]):
-            reached = reached[np.searchsorted(put_seq, put_seq, side="right") - 1]
+        has_ties = np.any(put_seq[1:] == put_seq[:-1])
+        if has_ties:
+            last_with_same_seq = np.searchsorted(put_seq, put_seq, side="right") - 1
+            reached = reached[last_with_same_seq]
         return reached
 
     def note_arrivals(
-        self, first: int, last: int, first_choice: int, last_choice: int, newest: int
+        self, first_turn: int, last_turn: int, first_choice: int, last_choice: int, newest: int
     ) -> None:
         """Track the times of forwarded puts. The arguments are a row of `Histories.turns`."""
-        state, (_, own_before, before) = self._state, self._before
-        now, span = state.forwarded, state.span
-        latest = map(max, (last, last_choice, newest), (now.last_turn, now.last_choice, now.newest))
-        state.forwarded = Forwarded._make((now.arrivals, *latest, state.own_newest))
-        state.span = Span(span.after, min(span.oldest, first), max(span.newest, last))
-        self.newest, self.reached = max(self.newest, last), max(self.reached, last)
-        for turn, passed in ((first, before.last_turn), (first_choice, own_before)):
-            if FIRST < turn < passed:
-                self.overtaken_from = min(self.overtaken_from, turn)
+        state = self._state
+        forwarded = state.forwarded
+        state.forwarded = Forwarded(
+            arrivals=forwarded.arrivals,
+            last_turn=max(last_turn, forwarded.last_turn),
+            last_choice=max(last_choice, forwarded.last_choice),
+            newest=max(newest, forwarded.newest),
+            own_newest=state.own_newest,
+        )
+        state.span = state.span.including(first_turn, last_turn)
+        self.newest = max(self.newest, last_turn)
+        self.reached = max(self.reached, last_turn)
+
+        # An arrival is overtaken if an earlier batch had a later one. If it made a choice, the
+        # queue manager's own later puts overtake it too.
+        if FIRST < first_turn < self._earlier_forwarded.last_turn:
+            self.overtaken_from = min(self.overtaken_from, first_turn)
+        if FIRST < first_choice < self._earlier_turn:
+            self.overtaken_from = min(self.overtaken_from, first_choice)
 
     def day_starts(self, put_seq: Longs, put_time: Longs) -> list[int]:
         """Return the indexes of the next messages that are the first to reach a new UTC day."""
-        state, put_time = self._state, self._credible_times(put_time)
-        if put_time.max() // DAY <= state.span.newest // DAY:
+        put_time = self._credible_times(put_time)
+        newest = self._state.span.newest
+        if put_time.max() // DAY <= newest // DAY:
             return []
-        reached = np.maximum.accumulate(np.append(state.span.newest, put_time) // DAY)
-        # A restatement finds the messages after a state by put_seq, so a tie is never split.
-        return [
-            at
-            for at in np.flatnonzero(np.diff(reached)).tolist()
-            if put_seq[at] > state.highest_put_seq and (not at or put_seq[at] > put_seq[at - 1])
-        ]
+
+        day_reached = np.maximum.accumulate(np.append(newest, put_time) // DAY)
+        starts = []
+        for row in np.flatnonzero(np.diff(day_reached)).tolist():
+            # A restatement finds the messages after a state by put_seq, so a tie is never split.
+            follows_state = put_seq[row] > self._state.highest_put_seq
+            follows_previous = row == 0 or put_seq[row] > put_seq[row - 1]
+            if follows_state and follows_previous:
+                starts.append(row)
+        return starts
 
     def _credible_times(self, put_time: Longs) -> Longs:
         """Return put times with those from a clock that seems far ahead set to the lowest value.
@@ -335,30 +143,46 @@ class Sender:
         if self._credible_until is None:
             newest = self._state.span.newest
             usual = newest if newest > FIRST else np.quantile(put_time, 0.5, method="lower")
-            self._credible_until = max(int(usual), int(time.time()) * SECOND) + WRONG_CLOCK
+            now = int(time.time()) * SECOND
+            self._credible_until = max(int(usual), now) + WRONG_CLOCK
         if put_time.max() <= self._credible_until:
             return put_time
-        # A simulation's puts may go on for years, but without such a gap between them.
-        for ahead in np.unique(put_time[put_time > self._credible_until - WRONG_CLOCK]).tolist():
-            if ahead <= self._credible_until:
-                self._credible_until = ahead + WRONG_CLOCK
+
+        # A simulation's puts may go on for years, but without such a gap between them. So each
+        # credible time moves the limit on.
+        future_times = np.unique(put_time[put_time > self._credible_until - WRONG_CLOCK])
+        for future_time in future_times.tolist():
+            if future_time <= self._credible_until:
+                self._credible_until = future_time + WRONG_CLOCK
         return np.where(put_time > self._credible_until, FIRST, put_time)
 
     def note_times(self, put_seq: Longs, put_time: Longs) -> None:
-        """Track a queue manager's oldest, newest and out-of-order put times as messages arrive."""
-        (after, oldest, newest), first = self._state.span, int(put_time.min())
-        last = int(self._credible_times(put_time).max())
-        self._state.span = Span(after, min(oldest, first), max(newest, last))
-        self.reached = max(self.reached, last if last > FIRST else newest)
-        self.oldest = min(self.oldest, first)
+        """Track the oldest, newest and overtaken put times, given the next sorted messages."""
+        state = self._state
+        newest_before = state.span.newest
+        oldest = int(put_time.min())
+        newest_credible = int(self._credible_times(put_time).max())  # FIRST if none is credible
+
+        state.span = state.span.including(oldest, newest_credible)
+        if state.forwarded.own_newest is not None:
+            own_newest = max(state.forwarded.own_newest, newest_credible)
+            state.forwarded = state.forwarded._replace(own_newest=own_newest)
+
+        self.oldest = min(self.oldest, oldest)
         self.newest = max(self.newest, int(put_time.max()))
-        if (own := self._state.forwarded.own_newest) is not None:
-            self._state.forwarded = self._state.forwarded._replace(own_newest=max(own, last))
-        passed_seq, passed_time, forwarded = self._before
-        overtaken = put_time[: np.searchsorted(put_seq, passed_seq, side="right")]
-        self.overtaken_from = int(overtaken.min(initial=self.overtaken_from))
-        if (turn := max(passed_time, int(put_time[0]))) < forwarded.last_choice:
-            self.overtaken_from = min(self.overtaken_from, turn)
+        reached = newest_credible if newest_credible > FIRST else newest_before
+        self.reached = max(self.reached, reached)
+        self._note_overtaken(put_seq, put_time)
+
+    def _note_overtaken(self, put_seq: Longs, put_time: Longs) -> None:
+        """Track the earliest of these puts that belongs before one of an earlier batch."""
+        late_count = np.searchsorted(put_seq, self._earlier_put_seq, side="right")
+        self.overtaken_from = int(put_time[:late_count].min(initial=self.overtaken_from))
+
+        # A forwarded put with a later turn may already have used the balancing history.
+        first_turn = max(self._earlier_turn, int(put_time[0]))
+        if first_turn < self._earlier_forwarded.last_choice:
+            self.overtaken_from = min(self.overtaken_from, first_turn)
 
     def late(self, put_seq: Longs) -> NDArray[np.bool_]:
         """Return which sorted messages are out of order, as a higher put_seq was already routed.
@@ -388,26 +212,30 @@ class Sender:
             bound_to: the route and time of each binding key, changed in place.
             ttl: `binding_ttl`, in microseconds.
             chooser: may override the algorithm's choices.
-            records: as in `Routed`, and so is `recorded`.
+            records: the routes that MQ recorded for the messages.
+            recorded: receives whether each outcome has its recorded route.
         """
         self.newest = max(self.newest, int(puts.put_time.max()))
-        history = History(self._counter, self._balance, self._brought, self._pending, *bound_to)
+        key_route, key_time = bound_to
+        history = self.history._replace(key_route=key_route, key_time=key_time)
         if chooser is None:
-            routed = Routed(chosen, bound, chosen[:0], chosen[:0], records, recorded)
+            no_overrides = chosen[:0]
+            routed = Routed(chosen, bound, no_overrides, no_overrides, records, recorded)
             choose_with_overrides(puts, self._choices, history, ttl, routed)
         else:
             balancing = Balancing(self._choices, history, ttl, records, recorded)
             choose_with_exit(puts, balancing, chooser, chosen, bound)
 
     def write_back_history(self) -> None:
-        """Copy channels' DestSeqNumber and DestSeqFactor into the queue manager's routing state."""
-        self._state.counter = int(self._counter[0])
-        self._state.balance = {
-            channel: (number, factor)
-            for channel, (number, factor) in zip(
-                self._channels, self._balance.tolist(), strict=True
-            )
-        }
-        passed = self._snapshots[: int(self._brought[0]) + 1]
-        brought = frozenset(self._state.brought)
-        self._state.brought = brought if brought.issuperset(passed) else brought.union(passed)
+        """Copy the kernel's arrays back into the queue manager's routing state."""
+        state = self._state
+        state.counter = int(self._counter[0])
+        by_channel = zip(self._channels, self._balance.tolist(), strict=True)
+        state.balance = {channel: (number, factor) for channel, (number, factor) in by_channel}
+
+        passed_snapshots = self._snapshots[: int(self._resets_applied_up_to[0]) + 1]
+        applied = frozenset(state.brought)
+        # Queue managers share one set as long as it is unchanged, so avoid a needless copy.
+        if not applied.issuperset(passed_snapshots):
+            applied = applied.union(passed_snapshots)
+        state.brought = applied

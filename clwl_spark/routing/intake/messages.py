@@ -44,7 +44,10 @@ JSON_OPTIONS: Final = {
 }
 
 
-_STRING_COLUMNS: Final = frozenset(x.name for x in MESSAGES.columns if x.type == "string")
+_STRING_COLUMNS: Final = frozenset(
+    column.name for column in MESSAGES.columns if column.type == "string"
+)
+_COLUMN_TYPES: Final = {column.name: column.type for column in MESSAGES.columns}
 _NORMALIZED_COLUMNS: Final = (*MESSAGE_DEFAULTS, c.SCOPE)
 """Columns whose value in a request can differ from that in the input."""
 
@@ -66,15 +69,17 @@ def with_requests(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataFrame
     snapshot = snapshot_at(messages.sparkSession, F.unix_micros(c.PUT_TIME), timeline_starts(refs))
     defaulted = messages.withColumns(defaults).withColumn(c.SNAPSHOT_ID, snapshot)
     checked = defaulted.withColumn(c.ERROR, _first_error(messages))
+
+    # Only this scope changes a route. Any other becomes null, so that equal puts share a plan.
     is_topic = F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value
-    is_kept = is_topic & (F.col(c.SCOPE) == Reach.QMGR.value)
-    return checked.withColumn(c.SCOPE, F.when(is_kept, Reach.QMGR.value))
+    stays_on_qmgr = is_topic & (F.col(c.SCOPE) == Reach.QMGR.value)
+    return checked.withColumn(c.SCOPE, F.when(stays_on_qmgr, Reach.QMGR.value))
 
 
 def select_block_columns(
     messages: DataFrame,
     refs: Sequence[SnapshotRef],
-    set_aside: DataFrame | None = None,
+    suspects: DataFrame | None = None,
     carried: Sequence[str] = (),
     amend: Callable[[DataFrame], DataFrame] | None = None,
     *,
@@ -86,46 +91,62 @@ def select_block_columns(
     Python nor JSON could take them.
 
     Args:
-        set_aside: the keys of possible duplicates. Their messages get WAS_ROUTED, and the DOCUMENT
+        suspects: the keys of possible duplicates. Their messages get WAS_ROUTED, and the DOCUMENT
             that is stored if they are rejected.
         carried: columns to pass through unchanged, in addition to message_id.
         amend: takes the result of `with_requests`, and can reject more of it by setting `error`.
         has_classes: add the REQUESTED columns.
     """
     messages = _in_new_method(messages)
-    originals = (F.col(name).alias(f"given_{name}") for name in _NORMALIZED_COLUMNS)
+    originals = [F.col(name).alias(_original_name(name)) for name in _NORMALIZED_COLUMNS]
     rows = with_requests(messages.select("*", *originals), refs)
-    rows = _in_new_method(rows if amend is None else amend(rows))
+    if amend is not None:
+        rows = amend(rows)
+    rows = _in_new_method(rows)
+
     put_time = F.when(_is_valid_time(), F.col(c.PUT_TIME))
-    fields = [_reject_cell(x, put_time).alias(x) for x in MESSAGES.names]
-    reject = F.to_json(F.struct(*fields, c.ERROR), JSON_OPTIONS)
-    documents = []
-    if set_aside is not None:
-        rows, is_suspect = _join_suspects(rows, set_aside)
-        error = F.lit(RejectError.DUPLICATE.value).alias(c.ERROR)
-        document = F.to_json(F.struct(*fields, error), JSON_OPTIONS)
-        documents = [F.when(is_suspect & F.col(c.ERROR).isNull(), document).alias(DOCUMENT)]
-        documents.append(F.coalesce(_SUSPECT_PREFIX + WAS_ROUTED, F.lit(False)).alias(WAS_ROUTED))
-    codes = (F.when(F.col(c.BIND) == option, code) for option, code in BIND_CODES.items())
-    bind, along = F.coalesce(*codes), dict.fromkeys((c.MESSAGE_ID, *carried))
-    return rows.select(
-        c.QMGR if HAS_VALID_TEXT in messages.columns else F.make_valid_utf8(c.QMGR).alias(c.QMGR),
+    reject_cells = [_reject_cell(name, put_time).alias(name) for name in MESSAGES.names]
+    reject = F.to_json(F.struct(*reject_cells, c.ERROR), JSON_OPTIONS)
+    has_valid_text = HAS_VALID_TEXT in messages.columns
+    columns: list[Column | str] = [
+        c.QMGR if has_valid_text else F.make_valid_utf8(c.QMGR).alias(c.QMGR),
         c.PUT_SEQ,
         F.unix_micros(put_time).alias(c.PUT_TIME),
         plan_id().alias(c.PLAN_ID),
-        bind.cast("tinyint").alias(c.BIND),
+        bind_code().cast("tinyint").alias(c.BIND),
         c.OPEN_ID,
         c.GROUP_ID,
         c.RECORDED_ROUTE,
         F.when(F.col(c.ERROR).isNotNull(), reject).alias(REJECT),
-        *documents,
-        *(
-            F.when(F.col(c.ERROR).isNull(), F.col(x)).alias(y)
-            for x, y in REQUESTED.items()
-            if has_classes and x != y
-        ),
-        *(F.col(f"given_{x}" if x in _NORMALIZED_COLUMNS else x).alias(x) for x in along),
-    )
+    ]
+    if suspects is not None:
+        rows = _join_suspects(rows, suspects)
+        columns += _suspect_columns(reject_cells)
+    if has_classes:
+        columns += _requested_columns()
+    payload_names = dict.fromkeys((c.MESSAGE_ID, *carried))
+    columns += [F.col(_original_name(name)).alias(name) for name in payload_names]
+    return rows.select(*columns)
+
+
+def bind_code() -> Column:
+    """Return the number in BIND_CODES of each message's bind option."""
+    cases = [F.when(F.col(c.BIND) == option, code) for option, code in BIND_CODES.items()]
+    return F.coalesce(*cases)
+
+
+def _original_name(column: str) -> str:
+    """Return the column in which a message's value is kept as it was before `with_requests`."""
+    return f"given_{column}" if column in _NORMALIZED_COLUMNS else column
+
+
+def _requested_columns() -> list[Column]:
+    """Return the REQUESTED columns, null for invalid messages. Every block already has qmgr."""
+    return [
+        F.when(F.col(c.ERROR).isNull(), F.col(name)).alias(copy)
+        for name, copy in REQUESTED.items()
+        if name != c.QMGR
+    ]
 
 
 def _in_new_method(messages: DataFrame) -> DataFrame:
@@ -138,23 +159,33 @@ def _in_new_method(messages: DataFrame) -> DataFrame:
     return messages.select(F.inline(F.array(F.struct(*messages.columns))))
 
 
-def _join_suspects(messages: DataFrame, keys: DataFrame) -> tuple[DataFrame, Column]:
-    """Left-join messages with suspected duplicates; also return a Boolean column for a match."""
-    prefixed = keys.select(*(F.col(x).alias(_SUSPECT_PREFIX + x) for x in keys.columns))
+def _join_suspects(messages: DataFrame, keys: DataFrame) -> DataFrame:
+    """Left-join messages with the keys of suspected duplicates, whose columns get a prefix."""
+    prefixed = keys.select(*(F.col(name).alias(_SUSPECT_PREFIX + name) for name in keys.columns))
     is_match = (
         (F.col(c.QMGR) == F.col(_SUSPECT_PREFIX + c.QMGR))
         & (F.col(c.PUT_SEQ) == F.col(_SUSPECT_PREFIX + c.PUT_SEQ))
         & (F.coalesce(c.MESSAGE_ID, F.lit(b"")) == F.col(_SUSPECT_PREFIX + c.MESSAGE_ID))
     )
-    both = messages.join(prefixed, is_match, "left")
-    return both, F.col(_SUSPECT_PREFIX + c.QMGR).isNotNull()
+    return messages.join(prefixed, is_match, "left")
+
+
+def _suspect_columns(reject_cells: Sequence[Column]) -> list[Column]:
+    """Return the columns DOCUMENT and WAS_ROUTED for the result of `_join_suspects`."""
+    is_suspect = F.col(_SUSPECT_PREFIX + c.QMGR).isNotNull()
+    error = F.lit(RejectError.DUPLICATE.value).alias(c.ERROR)
+    document = F.to_json(F.struct(*reject_cells, error), JSON_OPTIONS)
+    return [
+        F.when(is_suspect & F.col(c.ERROR).isNull(), document).alias(DOCUMENT),
+        F.coalesce(_SUSPECT_PREFIX + WAS_ROUTED, F.lit(False)).alias(WAS_ROUTED),
+    ]
 
 
 def _reject_cell(column: str, put_time: Column) -> Column:
     """Return a rejected message's column as the user supplied it, made safe to store as JSON."""
     if column == c.PUT_TIME:
         return put_time
-    cells = F.col(f"given_{column}" if column in _NORMALIZED_COLUMNS else column)
+    cells = F.col(_original_name(column))
     return F.make_valid_utf8(cells) if column in _STRING_COLUMNS else cells
 
 
@@ -174,25 +205,34 @@ def valid_messages(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataFram
 
 def _first_error(messages: DataFrame) -> Column:
     """Return the first reason why a message cannot be routed, or null."""
-    valid = _STRING_COLUMNS if HAS_VALID_TEXT in messages.columns else frozenset()
-    rules = (
-        x
-        for x in REJECT_RULES
-        if x.condition is RejectCondition.EMPTY or not valid.issuperset(x.columns)
-    )
-    return F.coalesce(*(F.when(_violates(messages, x), F.lit(x.error.value)) for x in rules))
+    known_valid = _STRING_COLUMNS if HAS_VALID_TEXT in messages.columns else frozenset()
+    errors = [
+        F.when(_violates(messages, rule), F.lit(rule.error.value))
+        for rule in REJECT_RULES
+        if rule.condition is RejectCondition.EMPTY or not known_valid.issuperset(rule.columns)
+    ]
+    return F.coalesce(*errors)
 
 
 def _violates(messages: DataFrame, rule: RejectRule) -> Column:
     """True where a message meets a reject rule's condition in any of the rule's columns."""
-    forms: dict[RejectCondition, Callable[[str], Column]] = {
-        RejectCondition.EMPTY: lambda x: F.coalesce(x, F.lit("")) == "",
-        RejectCondition.ABSENT: lambda x: F.col(x).isNull() & ~unread(messages, x),
-        RejectCondition.UNKNOWN: lambda x: ~F.col(x).isin(sorted(map(str, rule.words))),
-        RejectCondition.UNREAD: lambda x: _is_unreadable(messages, x),
-        RejectCondition.INVALID: is_invalid,
-    }
-    return reduce(or_, map(forms[rule.condition], rule.columns))
+    return reduce(or_, (_meets_condition(messages, rule, column) for column in rule.columns))
+
+
+def _meets_condition(messages: DataFrame, rule: RejectRule, column: str) -> Column:
+    """True where one column of a message meets a reject rule's condition."""
+    match rule.condition:
+        case RejectCondition.EMPTY:
+            return F.coalesce(column, F.lit("")) == ""
+        case RejectCondition.ABSENT:
+            # An unreadable value is null too, but it has a rule of its own.
+            return F.col(column).isNull() & ~unread(messages, column)
+        case RejectCondition.UNKNOWN:
+            return ~F.col(column).isin(sorted(map(str, rule.words)))
+        case RejectCondition.UNREAD:
+            return _is_unreadable(messages, column)
+        case RejectCondition.INVALID:
+            return is_invalid(column)
 
 
 def _is_unreadable(messages: DataFrame, column: str) -> Column:
@@ -200,7 +240,9 @@ def _is_unreadable(messages: DataFrame, column: str) -> Column:
     if column in _STRING_COLUMNS:
         return ~F.is_valid_utf8(column)
     is_unread = unread(messages, column)
-    return is_unread | ~_is_valid_time() if column == c.PUT_TIME else is_unread
+    if column == c.PUT_TIME:
+        return is_unread | ~_is_valid_time()
+    return is_unread
 
 
 def _is_valid_time() -> Column:
@@ -209,7 +251,7 @@ def _is_valid_time() -> Column:
 
 
 def snapshot_at(spark: SparkSession, at: Column, refs: Sequence[SnapshotRef]) -> Column:
-    """Return the snapshot in force at a microsecond, without a join."""
+    """Return the snapshot in force `at` a time in microseconds, without a join."""
     older = refs[:-_COMPARED_SNAPSHOTS]
     if not older or not capabilities(spark).runs_jobs:
         return _compare_starts(at, refs)
@@ -218,6 +260,7 @@ def snapshot_at(spark: SparkSession, at: Column, refs: Sequence[SnapshotRef]) ->
 
 
 def _compare_starts(at: Column, refs: Sequence[SnapshotRef]) -> Column:
+    """Build a binary search for the snapshot in force. It is null before the first one."""
     if not refs:
         return F.lit(None).cast("string")
     if len(refs) == 1:
@@ -237,7 +280,7 @@ def _look_up_start(at: Column, refs: Sequence[SnapshotRef]) -> Column:
 
 
 def _constant_array(values: Sequence[object], element_type: str) -> Column:
-    """`lit` would call the JVM for each value."""
+    """Build an array literal from JSON, because `lit` would call the JVM for each value."""
     return F.from_json(F.lit(json.dumps(values)), f"array<{element_type}>")
 
 
@@ -256,12 +299,14 @@ _NO_ORDER: Final = (
 
 def tie_breakers(rows: DataFrame) -> list[Column]:
     """Return sort keys for messages that differ only in the user's own columns (SEMANTICS P25)."""
-    unordered = (ArrayType, MapType, StructType, UserDefinedType, VariantType)
-    return [
-        F.col(x.name).cast("string") if isinstance(x.dataType, unordered) else F.col(x.name)
-        for x in rows.schema
-        if x.name.startswith(PASSED)
-    ]
+    nested_types = (ArrayType, MapType, StructType, UserDefinedType, VariantType)
+    sort_keys = []
+    for field in rows.schema:
+        if field.name.startswith(PASSED):
+            column = F.col(field.name)
+            is_nested = isinstance(field.dataType, nested_types)
+            sort_keys.append(column.cast("string") if is_nested else column)
+    return sort_keys
 
 
 @dataclass(frozen=True)
@@ -294,24 +339,23 @@ class UserFrame:
         if not isinstance(frame, DataFrame):
             kind = type(frame).__name__
             raise UsageError(f"the messages are a {kind}; pass a Spark or pandas DataFrame")
-        folded = [x.lower() for x in frame.columns]
-        if c.PUT_SEQ not in folded:
-            raise UsageError(_NO_ORDER)
-        if repeated := sorted(x for x in {*folded} if folded.count(x) > 1):
-            raise InputError(f"the messages have several columns named {repeated[0]!r}; keep one")
-        others = [x for x in frame.columns if x.lower() not in _REPLACED] if result else []
-        if result and (added := [x for x in others if x.lower() in (*result.names, c.ERROR)]):
-            raise InputError(
-                f"the messages have the column {added[0]!r}, which routing adds. Rename or drop it"
-            )
-        names = {f"{PASSED}{at}": x for at, x in enumerate(others)}
+        _check_column_names(frame.columns)
+        names = _alias_passed_columns(frame.columns, result) if result else {}
+
         given = message_columns(frame)
-        contract = [x for x in frame.columns if x.lower() in given]
-        typed = (_typed_column(frame, x).alias(x.lower()) for x in contract)
-        rows = frame.select(*typed, *(_typed_column(frame, y).alias(x) for x, y in names.items()))
-        rows = cast_to_table(rows, MESSAGES, [*names])
-        columns = {c.BIND if x == spellings.OPERATION else x for x in given}
-        return cls(rows, frozenset(given), frozenset(columns), names)
+        contract_columns = [
+            _typed_column(frame, name).alias(name.lower())
+            for name in frame.columns
+            if name.lower() in given
+        ]
+        passed_columns = [_typed_column(frame, name).alias(alias) for alias, name in names.items()]
+        rows = frame.select(*contract_columns, *passed_columns)
+        return cls(
+            typed=cast_to_table(rows, MESSAGES, list(names)),
+            unnormalized=frozenset(given),
+            columns=frozenset(c.BIND if name == spellings.OPERATION else name for name in given),
+            names=names,
+        )
 
     @cached_property
     def messages(self) -> DataFrame:
@@ -321,18 +365,19 @@ class UserFrame:
 
     @property
     def has_records(self) -> bool:
+        """Whether the messages come with the routes that MQ recorded for them."""
         return c.RECORDED_ROUTE in self.columns
 
     @property
     def passed(self) -> list[str]:
         """The internal aliases of the user's extra columns, which routing carries along."""
-        return [*self.names]
+        return list(self.names)
 
     @property
-    def own(self) -> list[str]:
-        """Those of `passed` that are not columns of the contract, and so can have any size."""
-        bounded = {*MESSAGES.names} - {*ANNOTATIONS}
-        return [x for x, y in self.names.items() if y.lower() not in bounded]
+    def unbounded_columns(self) -> list[str]:
+        """The `passed` columns that can have any size: annotations, and the user's own."""
+        bounded = set(MESSAGES.names) - set(ANNOTATIONS)
+        return [alias for alias, name in self.names.items() if name.lower() not in bounded]
 
     def result(self, rows: DataFrame, table: Table) -> DataFrame:
         """Select the columns of routed messages to return to the user, with their own extra ones.
@@ -340,15 +385,40 @@ class UserFrame:
         They are those of `table` (null if absent), then `error`, then the user's. Only messages
         with a recorded route get `route_source`, so that others keep the schema of their sinks.
         """
-        present = {*rows.columns}
-        columns = (
-            F.col(x.name) if x.name in present else F.lit(None).cast(x.type).alias(x.name)
-            for x in table.columns
-        )
-        own = [F.col(x).alias(y) for x, y in self.names.items()]
-        if self.has_records and c.ROUTE_SOURCE not in map(str.lower, self.names.values()):
-            own.append(F.col(c.ROUTE_SOURCE))
-        return rows.select(*columns, c.ERROR, *own)
+        present = set(rows.columns)
+        table_columns = []
+        for column in table.columns:
+            if column.name in present:
+                table_columns.append(F.col(column.name))
+            else:
+                table_columns.append(F.lit(None).cast(column.type).alias(column.name))
+
+        extra_columns = [F.col(alias).alias(name) for alias, name in self.names.items()]
+        user_names = {name.lower() for name in self.names.values()}
+        if self.has_records and c.ROUTE_SOURCE not in user_names:
+            extra_columns.append(F.col(c.ROUTE_SOURCE))
+        return rows.select(*table_columns, c.ERROR, *extra_columns)
+
+
+def _check_column_names(columns: Sequence[str]) -> None:
+    """Require put_seq, and reject names that differ only in case, as Spark ignores case."""
+    lower_names = [name.lower() for name in columns]
+    if c.PUT_SEQ not in lower_names:
+        raise UsageError(_NO_ORDER)
+    repeated = [name for name in lower_names if lower_names.count(name) > 1]
+    if repeated:
+        raise InputError(f"the messages have several columns named {min(repeated)!r}; keep one")
+
+
+def _alias_passed_columns(columns: Sequence[str], result: Table) -> dict[str, str]:
+    """Give a safe alias to each column that is returned unchanged. Return alias -> name."""
+    passed = [name for name in columns if name.lower() not in _REPLACED]
+    for name in passed:
+        if name.lower() in (*result.names, c.ERROR):
+            raise InputError(
+                f"the messages have the column {name!r}, which routing adds. Rename or drop it"
+            )
+    return {f"{PASSED}{position}": name for position, name in enumerate(passed)}
 
 
 def _typed_column(frame: DataFrame, name: str) -> Column:
@@ -356,4 +426,4 @@ def _typed_column(frame: DataFrame, name: str) -> Column:
     column = F.col("`" + name.replace("`", "``") + "`")
     if not isinstance(frame.schema[name].dataType, NullType):
         return column
-    return column.cast(next((x.type for x in MESSAGES.columns if x.name == name.lower()), "string"))
+    return column.cast(_COLUMN_TYPES.get(name.lower(), "string"))

@@ -61,7 +61,9 @@ class RejectRule:
         """Return whether this rule rejects a message's string value as empty, null or unknown."""
         if self.condition is RejectCondition.UNKNOWN:
             return value not in self.words
-        return value is None if self.condition is RejectCondition.ABSENT else not value
+        if self.condition is RejectCondition.ABSENT:
+            return value is None
+        return not value
 
 
 REJECT_RULES: Final = (

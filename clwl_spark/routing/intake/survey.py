@@ -8,6 +8,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Final
 
+import pyarrow as pa
 import pyarrow.compute as pc
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
@@ -31,35 +32,65 @@ from clwl_spark.tables.normalize.by_spark import is_clean
 
 _UNCLEAN: Final = "unclean"
 """The sum of the `_BITS` of the columns whose value is not normalized or not valid."""
-_BITS: Final = {x: 1 << at for at, x in enumerate(sorted(TEXT_COLUMNS))}
+_BITS: Final = {name: 1 << position for position, name in enumerate(sorted(TEXT_COLUMNS))}
 
 
 def survey_batch(
     frame: UserFrame, refs: Sequence[SnapshotRef], source: TableSource, rules: RuleSet, hops: int
 ) -> tuple[UserFrame, DistinctPuts]:
     """Return the batch with its `clean` columns, and the puts of its valid messages."""
+    assumed_clean = replace(frame, clean=TEXT_COLUMNS)
+    puts = _count_as_written(assumed_clean, refs, hops)
+    unclean_masks = puts[_UNCLEAN].unique().to_pylist()
+    is_complete = puts.num_rows < ROWS_AT_ONCE
 
-    def counted(requests: DataFrame, *also: str) -> DataFrame:
-        if hops:
-            return count_starts(requests, refs, frame.columns, also)
-        return requests.groupBy(*REQUEST, *also).count()
+    if is_complete and not any(unclean_masks):
+        valid = puts.filter(pc.field(c.SNAPSHOT_ID).is_valid()).drop_columns(_UNCLEAN)
+        return assumed_clean, combine_puts(lambda: [valid], source, rules)
 
-    hopeful, unclean = replace(frame, clean=TEXT_COLUMNS), F.col(_UNCLEAN)
-    rows = with_requests(hopeful.messages.withColumn(_UNCLEAN, _bits(spellings.OPTIONS)), refs)
-    rows = rows.withColumn(c.SNAPSHOT_ID, F.when(F.col(c.ERROR).isNull(), F.col(c.SNAPSHOT_ID)))
-    rows = counted(rows, _UNCLEAN).withColumn(_UNCLEAN, unclean + _bits(spellings.NAMES))
-    # Text that is not UTF-8 must not reach Python.
-    rows = rows.withColumns({x: F.when(unclean == 0, F.col(x)) for x in REQUEST})
-    found = to_arrow(rows.orderBy(unclean.desc()).limit(ROWS_AT_ONCE))
-    sums, is_whole = found[_UNCLEAN].unique().to_pylist(), found.num_rows < ROWS_AT_ONCE
-    if is_whole and not any(sums):
-        valid = found.filter(pc.field(c.SNAPSHOT_ID).is_valid()).drop_columns(_UNCLEAN)
-        return hopeful, combine_puts(lambda: [valid], source, rules)
-    if is_whole or 0 in sums:  # No unclean put was cut off.
-        clean = (x for x, bit in _BITS.items() if not any(y & bit for y in sums))
+    # Unclean puts come first. So if a clean one is among the rows, no unclean one was cut off.
+    if is_complete or 0 in unclean_masks:
+        clean = [
+            name for name, bit in _BITS.items() if not any(mask & bit for mask in unclean_masks)
+        ]
         frame = replace(frame, clean=frozenset(clean))
-    return frame, collect_puts(counted(valid_messages(frame.messages, refs)), source, rules)
+    counted = _count_puts(valid_messages(frame.messages, refs), frame, refs, hops)
+    return frame, collect_puts(counted, source, rules)
 
 
-def _bits(names: Iterable[str]) -> Column:
-    return sum((F.when(~is_clean(x), _BITS[x]).otherwise(0) for x in names), F.lit(0))
+def _count_as_written(frame: UserFrame, refs: Sequence[SnapshotRef], hops: int) -> pa.Table:
+    """Collect up to ROWS_AT_ONCE distinct puts without normalizing them, the unclean ones first.
+
+    The puts of invalid messages have no snapshot_id, and unclean ones have no request at all.
+    """
+    unclean = F.col(_UNCLEAN)
+    messages = frame.messages.withColumn(_UNCLEAN, _unclean_mask(spellings.OPTIONS))
+    requests = with_requests(messages, refs)
+    snapshot_if_valid = F.when(F.col(c.ERROR).isNull(), F.col(c.SNAPSHOT_ID))
+    requests = requests.withColumn(c.SNAPSHOT_ID, snapshot_if_valid)
+
+    # Names survive the grouping, so each distinct one is tested only once.
+    puts = _count_puts(requests, frame, refs, hops, also_by=(_UNCLEAN,))
+    puts = puts.withColumn(_UNCLEAN, unclean + _unclean_mask(spellings.NAMES))
+    # Text that is not UTF-8 must not reach Python.
+    puts = puts.withColumns({name: F.when(unclean == 0, F.col(name)) for name in REQUEST})
+    return to_arrow(puts.orderBy(unclean.desc()).limit(ROWS_AT_ONCE))
+
+
+def _count_puts(
+    requests: DataFrame,
+    frame: UserFrame,
+    refs: Sequence[SnapshotRef],
+    hops: int,
+    also_by: tuple[str, ...] = (),
+) -> DataFrame:
+    """Count the messages of each distinct put, or with `hops` of each distinct start of a walk."""
+    if hops:
+        return count_starts(requests, refs, frame.columns, also_by)
+    return requests.groupBy(*REQUEST, *also_by).count()
+
+
+def _unclean_mask(names: Iterable[str]) -> Column:
+    """Return the sum of the `_BITS` of those of these columns whose value is not clean."""
+    bits = (F.when(~is_clean(name), _BITS[name]).otherwise(0) for name in names)
+    return sum(bits, F.lit(0))

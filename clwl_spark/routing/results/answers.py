@@ -11,7 +11,7 @@ Source: SEMANTICS R5, 7, P14, P16, P24, P46.
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 import pandas as pd
@@ -50,8 +50,9 @@ ANSWER_SCHEMA: Final = pa.schema(
         (CLASS_ID, pa.int64()),
     ]
 )
-_REQUEST_COLUMNS: Final = ANSWER_SCHEMA.names[:6]
-_DESTINATION_COLUMNS: Final = ANSWER_SCHEMA.names[6:13]
+_REQUEST_COLUMNS: Final = [
+    c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.SNAPSHOT_ID, c.PLAN_ID,
+]  # fmt: skip
 _MAX_SURPLUS: Final = 2
 """A block carries the bucket's whole answer table if that is at most this many times its need."""
 
@@ -71,17 +72,32 @@ class CodedAnswers:
     answers: bytes
 
 
+class _Decoded(NamedTuple):
+    """The parts of some answer codes, as parallel arrays. See `AnswerCodes.codes`."""
+
+    plan: NDArray[np.int64]
+    copy: NDArray[np.int64]
+    chosen: NDArray[np.int64]
+    is_bound: NDArray[np.bool_]
+    is_recorded: NDArray[np.bool_]
+
+
 class AnswerCodes:
-    """Converts between a bucket's (plan, copy, route, bound) and integer answer codes."""
+    """Converts between a bucket's (plan, copy, route, bound) and integer answer codes.
+
+    Each plan has a range of codes. Within it, a code is `2 * (copy * results + route + 1) + bound`,
+    where `results` counts all routes of the plan's sender, and one more for NOT_CHOSEN. The codes
+    of recorded routes repeat all those ranges, after the last one.
+    """
 
     def __init__(self, plans: BucketPlans) -> None:
         self._plans = plans
-        planned, restored = np.diff(plans.first_planned_route), np.diff(plans.first_restored)
-        self._ends = (planned + restored + 1)[plans.sender]
-        sizes = 2 * plans.copies * self._ends
-        self._code = np.cumsum(sizes) - sizes
-        self._first = self._code - 2 * NOT_CHOSEN
-        self._count = max(int(sizes.sum()), 1)
+        routes_by_sender = np.diff(plans.first_planned_route) + np.diff(plans.first_restored)
+        self._results = (routes_by_sender + 1)[plans.sender]
+        range_sizes = 2 * plans.copies * self._results
+        self._range_start = np.cumsum(range_sizes) - range_sizes
+        self._code_of_route_zero = self._range_start - 2 * NOT_CHOSEN
+        self._code_count = max(int(range_sizes.sum()), 1)
 
     def codes(
         self,
@@ -98,70 +114,82 @@ class AnswerCodes:
             chosen: the sender's route number, or NOT_CHOSEN.
             bound: whether an earlier message's choice was followed.
         """
-        end = chosen if copy is None else chosen + copy * self._ends[plan]
-        codes: NDArray[np.int64] = self._first[plan]
-        for part in (end, end, bound):  # in place, since a new array costs as much as three sums
-            codes += part
+        result = chosen if copy is None else chosen + copy * self._results[plan]
+        codes: NDArray[np.int64] = self._code_of_route_zero[plan]
+        # This adds `2 * result + bound` in place, since a new array costs as much as three sums.
+        codes += result
+        codes += result
+        codes += bound
         return codes
 
     def with_recorded(
         self, codes: NDArray[np.int64], recorded: NDArray[np.bool_]
     ) -> NDArray[np.int64]:
         """Mark the codes whose route is the one that MQ recorded."""
-        return codes + self._count * recorded
+        return codes + self._code_count * recorded
 
     def answers(self, codes: NDArray[np.int64]) -> pa.Table:
-        """Decode integer routing results into rows with the put, destination and reason."""
-        recorded, codes = np.divmod(codes, self._count)
-        plan = np.searchsorted(self._code, codes, side="right") - 1
-        rest, bound = np.divmod(codes - self._code[plan], 2)
-        copy, route = np.divmod(rest, self._ends[plan])
-        choice = self._plans.first_choice[plan] + copy
-        route -= 1
-        is_route = route != NOT_CHOSEN
-        sender = self._plans.sender[plan]
-        routes = self._plans.routes.num_rows
-        at = np.where(is_route, self._plans.route_indexes(sender, route), routes + choice)
+        """Decode answer codes into rows of ANSWER_SCHEMA."""
+        plans = self._plans
+        plan, copy, chosen, is_bound, is_recorded = self._decode(codes)
+
+        # The rows of `_destinations` are first the routes, and then one for each choice.
+        has_route = chosen != NOT_CHOSEN
+        row_of_route = plans.route_indexes(plans.sender[plan], chosen)
+        row_of_choice = plans.routes.num_rows + plans.first_choice[plan] + copy
+        row = np.where(has_route, row_of_route, row_of_choice)
+
+        # A put that fails on its route has no destination.
+        put_reason = self._put_reasons(plan, row, has_route)
+        put_reason[self._bound_to_disabled(plan, row, is_bound)] = Reason.PUT_INHIBITED
+        fails = put_reason != 0
+        destinations = self._destinations.take(pa.array(row, mask=fails))
+        is_local = pc.fill_null(destinations[c.IS_LOCAL], False)
+
+        is_remote = has_route & ~fails & ~np.array(is_local, dtype=np.bool_)
+        remote_route = np.where(is_remote, row, NOT_CHOSEN)
+        other_xmitqs = destinations[c.XMITQ].combine_chunks()
+
         requests = self._requests.take(pa.array(plan))
-        reason = self._put_reasons(plan, at, is_route)
-        reason[self._bound_to_disabled(plan, at, bound != 0)] = Reason.PUT_INHIBITED
-        fails = reason != 0
-        ends = self._destinations.take(pa.array(at, mask=fails))
-        columns = {x: requests[x] for x in _REQUEST_COLUMNS} | {
-            x: ends[x] for x in _DESTINATION_COLUMNS
+        columns = {
+            **{name: requests[name] for name in _REQUEST_COLUMNS},
+            c.REASON: pc.coalesce(destinations[c.REASON], pa.array(put_reason)),
+            c.DEST_QMGR: destinations[c.DEST_QMGR],
+            c.DEST_OBJECT: _dest_objects(destinations, requests, is_bound),
+            c.CHANNEL: destinations[c.CHANNEL],
+            c.CLUSTER: destinations[c.CLUSTER],
+            c.XMITQ: self._transmission_queues(other_xmitqs, plan, remote_route),
+            c.IS_LOCAL: is_local,
+            c.BOUND: pa.array(is_bound),
+            c.ROUTE_SOURCE: route_sources(is_recorded),
+            CLASS_ID: pa.nulls(len(codes), pa.int64()),
         }
-        columns[c.REASON] = pc.coalesce(ends[c.REASON], pa.array(reason))
-        columns[c.IS_LOCAL] = pc.fill_null(ends[c.IS_LOCAL], False)
-        remote = is_route & ~fails & ~np.array(columns[c.IS_LOCAL], dtype=np.bool_)
-        remote_at = np.where(remote, at, NOT_CHOSEN)
-        columns[c.XMITQ] = self._transmission_queues(
-            ends[c.XMITQ].combine_chunks(), plan, remote_at
-        )
-        columns[c.BOUND] = pa.array(bound.astype(np.bool_))
-        columns[c.ROUTE_SOURCE] = route_sources(recorded != 0)
-        columns[CLASS_ID] = pa.nulls(len(codes), pa.int64())
-        if bound.any():  # The route may be that of a class, from another snapshot's plan.
-            named = without_placeholders(columns[c.DEST_OBJECT], columns[c.OBJECT_NAME])
-            columns[c.DEST_OBJECT] = pc.if_else(
-                columns[c.BOUND], *(x.cast(pa.string()) for x in (named, columns[c.DEST_OBJECT]))
-            ).dictionary_encode()
-        return pa.table([columns[x] for x in ANSWER_SCHEMA.names], schema=ANSWER_SCHEMA)
+        return pa.table([columns[name] for name in ANSWER_SCHEMA.names], schema=ANSWER_SCHEMA)
+
+    def _decode(self, codes: NDArray[np.int64]) -> _Decoded:
+        """Undo `with_recorded` and `codes`."""
+        recorded, codes = np.divmod(codes, self._code_count)
+        plan = np.searchsorted(self._range_start, codes, side="right") - 1
+        within_plan, bound = np.divmod(codes - self._range_start[plan], 2)
+        copy, result = np.divmod(within_plan, self._results[plan])
+        return _Decoded(plan, copy, result - 1, is_bound=bound != 0, is_recorded=recorded != 0)
 
     def _put_reasons(
-        self, plan: NDArray[np.int64], route: NDArray[np.int64], is_route: NDArray[np.bool_]
+        self, plan: NDArray[np.int64], route: NDArray[np.int64], has_route: NDArray[np.bool_]
     ) -> NDArray[np.int32]:
         """Return the MQ reason code with which each put fails on its chosen route, or 0.
 
         A bound route may be another plan's, so it is looked up by its channel.
         """
-        reasons, failing = np.zeros(len(plan), np.int32), self._plans.failing
-        if failing:
-            taken = self._plans.routes.take(pa.array(route[is_route]))
-            channel = pc.if_else(taken[c.IS_LOCAL], "", taken[c.CHANNEL])
-            names = (x.to_pylist() for x in (taken[c.DEST_QMGR], channel))
-            keys = zip(plan[is_route].tolist(), *names, strict=True)
-            reasons[is_route] = [failing.get(key, 0) for key in keys]
-        reasons[is_route & self._plans.is_inhibited[plan]] = Reason.PUT_INHIBITED
+        plans = self._plans
+        reasons = np.zeros(len(plan), np.int32)
+        if plans.failing:
+            routes = plans.routes.take(pa.array(route[has_route]))
+            channels = pc.if_else(routes[c.IS_LOCAL], "", routes[c.CHANNEL]).to_pylist()
+            dest_qmgrs = routes[c.DEST_QMGR].to_pylist()
+            keys = zip(plan[has_route].tolist(), dest_qmgrs, channels, strict=True)
+            reasons[has_route] = [plans.failing.get(key, 0) for key in keys]
+        reasons[has_route & plans.is_inhibited[plan]] = Reason.PUT_INHIBITED
         return reasons
 
     def _bound_to_disabled(
@@ -169,46 +197,55 @@ class AnswerCodes:
     ) -> NDArray[np.int64]:
         """Return the indexes of the bound puts whose route is put-disabled in their snapshot."""
         plans = self._plans
-        has_disabled = np.array([any(x.values()) for x in plans.disabled], np.bool_)
-        at = np.flatnonzero(bound & has_disabled[plans.sender[plan]])
-        fails = map(
-            plans.is_disabled,
-            plans.sender[plan[at]].tolist(),
-            plans.plans[c.SNAPSHOT_ID].take(plan[at]).to_pylist(),
-            as_tuples(plans.routes.take(route[at])),
+        has_disabled_queues = np.array(
+            [any(by_snapshot.values()) for by_snapshot in plans.disabled], np.bool_
         )
-        return at[np.fromiter(fails, np.bool_)]
+        candidates = np.flatnonzero(bound & has_disabled_queues[plans.sender[plan]])
+
+        senders = plans.sender[plan[candidates]].tolist()
+        snapshot_ids = plans.plans[c.SNAPSHOT_ID].take(plan[candidates]).to_pylist()
+        routes = as_tuples(plans.routes.take(route[candidates]))
+        is_disabled = map(plans.is_disabled, senders, snapshot_ids, routes)
+        return candidates[np.fromiter(is_disabled, np.bool_)]
 
     def _transmission_queues(
         self, others: pa.Array, plan: NDArray[np.int64], route: NDArray[np.int64]
     ) -> pa.Array:
-        """Return the transmission queue name of each routed put, according to its snapshot.
+        """Return the transmission queue of each answer, according to its snapshot.
 
         Args:
             others: (answers,) the queue of answers without a remote route.
             route: (answers,) the index of a remote route, else NOT_CHOSEN.
         """
         plans = self._plans
-        leaves = route != NOT_CHOSEN
-        by, at = plan[leaves], route[leaves]
-        channels = int(plans.channel.max(initial=0)) + 1
-        pair_codes = plans.snapshot[by].astype(np.int64) * channels + plans.channel[at]
-        _, first, of_route = np.unique(pair_codes, return_index=True, return_inverse=True)
-        by, at = by[first], at[first]
-        names = [
-            current_xmitq(channel, dest_qmgr, plans.queues[sender][snapshot_id])
-            for channel, dest_qmgr, sender, snapshot_id in zip(
-                plans.routes[c.CHANNEL].take(pa.array(at)).to_pylist(),
-                plans.routes[c.DEST_QMGR].take(pa.array(at)).to_pylist(),
-                plans.sender[by].tolist(),
-                plans.plans[c.SNAPSHOT_ID].take(pa.array(by)).to_pylist(),
-                strict=True,
-            )
-        ]
-        row = np.arange(len(plan)) + len(names)
-        row[leaves] = of_route
+        is_remote = route != NOT_CHOSEN
+        remote_plan = plan[is_remote]
+        remote_route = route[is_remote]
+
+        # The queue depends only on the snapshot and the channel, so each pair is looked up once.
+        channel_count = int(plans.channel.max(initial=0)) + 1
+        snapshot = plans.snapshot[remote_plan].astype(np.int64)
+        pairs = snapshot * channel_count + plans.channel[remote_route]
+        _, example, pair_index = np.unique(pairs, return_index=True, return_inverse=True)
+        names = self._look_up_xmitqs(remote_plan[example], remote_route[example])
+
         queues = pa.concat_arrays([pa.array(names, pa.string()), others.cast(pa.string())])
+        row = len(names) + np.arange(len(plan))  # each answer's row of `others`
+        row[is_remote] = pair_index
         return queues.take(pa.array(row)).dictionary_encode()
+
+    def _look_up_xmitqs(self, plan: NDArray[np.int64], route: NDArray[np.int64]) -> list[str]:
+        """Return the transmission queue of each remote route, in the snapshot of its plan."""
+        plans = self._plans
+        channels = plans.routes[c.CHANNEL].take(pa.array(route)).to_pylist()
+        dest_qmgrs = plans.routes[c.DEST_QMGR].take(pa.array(route)).to_pylist()
+        senders = plans.sender[plan].tolist()
+        snapshot_ids = plans.plans[c.SNAPSHOT_ID].take(pa.array(plan)).to_pylist()
+        puts = zip(channels, dest_qmgrs, senders, snapshot_ids, strict=True)
+        return [
+            current_xmitq(channel, dest_qmgr, plans.queues[sender][snapshot_id])
+            for channel, dest_qmgr, sender, snapshot_id in puts
+        ]
 
     @cached_property
     def _requests(self) -> pa.Table:
@@ -242,37 +279,61 @@ class AnswerCodes:
         return pa.table(columns)
 
     def _destinations_without_route(self) -> pa.Table:
-        """Build the results of puts that take no cluster route: local queue, XMITQ or error."""
-        of_choice = np.repeat(np.arange(len(self._plans.copies)), self._plans.copies)
-        plans = self._plans.plans.take(pa.array(of_choice)).combine_chunks()
-        plan = {name: plans[name].combine_chunks() for name in plans.column_names}
-        qmgrs = pa.array(self._plans.qmgrs, pa.string())
-        sender = qmgrs.take(pa.array(self._plans.sender[of_choice]))
-        takes = self._plans.takes
+        """Build each choice's destination columns for when no cluster route is chosen.
+
+        The message then goes to a local queue, or to a transmission queue, or its put fails.
+        """
+        plans = self._plans
+        plan_of_choice = np.repeat(np.arange(len(plans.copies)), plans.copies)
+        rows = plans.plans.take(pa.array(plan_of_choice))
+        plan = {name: rows[name].combine_chunks() for name in rows.column_names}
+        sender = pa.array(plans.qmgrs, pa.string()).take(pa.array(plans.sender[plan_of_choice]))
+
+        local_queue = plans.takes
+        is_local = local_queue.is_valid()
         is_resolved = pc.equal(plan[c.REASON], 0)
-        sends = pc.and_(pc.equal(plan[c.KIND], PlanKind.XMITQ.value), is_resolved)
-        nothing = pa.nulls(len(takes), pa.string())
-        reason, fails = plan[c.REASON].to_numpy(), self._plans.fails
-        # Each copy of a publication has its own reason; the plan has only the lowest.
-        has_own = (reason == 0) | (self._plans.copies[of_choice] > 1)
-        reason = np.where(has_own, Reason.NO_DESTINATIONS_AVAILABLE.value, reason)
-        why = pa.array(np.where(fails != 0, fails, reason), pa.int32())
-        ends = pc.or_(takes.is_valid(), sends)
+        is_sent = pc.and_(pc.equal(plan[c.KIND], PlanKind.XMITQ.value), is_resolved)
+        null = pa.nulls(len(local_queue), pa.string())
 
-        def end(where_taken: pa.Array, where_sent: pa.Array) -> pa.Array:
-            sent = pc.if_else(sends, where_sent, nothing)
-            return pc.if_else(takes.is_valid(), where_taken, sent)
+        def by_case(if_local: pa.Array, if_sent: pa.Array) -> pa.Array:
+            return pc.if_else(is_local, if_local, pc.if_else(is_sent, if_sent, null))
 
+        no_reason = pa.scalar(Reason.NONE.value, pa.int32())
+        failure = self._failure_reasons(plan[c.REASON].to_numpy(), plans.copies[plan_of_choice])
         columns = {
-            c.REASON: pc.if_else(ends, pa.scalar(Reason.NONE.value, pa.int32()), why),
-            c.DEST_QMGR: end(sender, plan[c.RESOLVED_QMGR]),
-            c.DEST_OBJECT: end(takes, plan[c.RESOLVED_OBJECT]),
-            c.CHANNEL: nothing,
-            c.CLUSTER: nothing,
-            c.XMITQ: end(nothing, plan[c.XMITQ]),
-            c.IS_LOCAL: takes.is_valid(),
+            c.REASON: pc.if_else(pc.or_(is_local, is_sent), no_reason, failure),
+            c.DEST_QMGR: by_case(sender, plan[c.RESOLVED_QMGR]),
+            c.DEST_OBJECT: by_case(local_queue, plan[c.RESOLVED_OBJECT]),
+            c.CHANNEL: null,
+            c.CLUSTER: null,
+            c.XMITQ: by_case(null, plan[c.XMITQ]),
+            c.IS_LOCAL: is_local,
         }
         return pa.table(columns)
+
+    def _failure_reasons(
+        self, plan_reason: NDArray[np.int32], copies: NDArray[np.int32]
+    ) -> pa.Array:
+        """Return the reason code of each choice if its put fails, given those of its plan."""
+        # Each copy of a publication has its own reason; the plan has only the lowest.
+        uses_plan_reason = (plan_reason != 0) & (copies <= 1)
+        reason = np.where(uses_plan_reason, plan_reason, Reason.NO_DESTINATIONS_AVAILABLE.value)
+        reason_of_routes = self._plans.fails  # not 0 if all the choice's routes fail
+        return pa.array(np.where(reason_of_routes != 0, reason_of_routes, reason), pa.int32())
+
+
+def _dest_objects(
+    destinations: pa.Table, requests: pa.Table, is_bound: NDArray[np.bool_]
+) -> pa.ChunkedArray:
+    """Return the destination objects, with the put's name for a bound route's placeholder.
+
+    A bound route may be that of a class of names, from another snapshot's plan.
+    """
+    planned = destinations[c.DEST_OBJECT]
+    if not is_bound.any():
+        return planned
+    named = without_placeholders(planned, requests[c.OBJECT_NAME]).cast(pa.string())
+    return pc.if_else(pa.array(is_bound), named, planned.cast(pa.string())).dictionary_encode()
 
 
 class Answers:
@@ -284,20 +345,23 @@ class Answers:
     def __init__(self, plans: BucketPlans) -> None:
         self._plans = plans
         self._coder = AnswerCodes(plans)
-        self.codes, self.with_recorded = self._coder.codes, self._coder.with_recorded
+        self.codes = self._coder.codes
+        self.with_recorded = self._coder.with_recorded
         self._rows = Numbering()
         self._table = ANSWER_SCHEMA.empty_table()
-        self._all: CodedAnswers | None = None
+        self._serialized: CodedAnswers | None = None
+        """The whole table, until it next grows."""
 
     def table_for_codes(self, codes: NDArray[np.int64]) -> CodedAnswers:
-        """Return as Arrow IPC the puts and destinations that some integer codes stand for.
+        """Return a serialized table with the answers of some distinct codes.
 
         If the codes cover enough of the cache, the whole cache is returned with their row numbers.
         """
         rows = self.decode_new(codes)
         if self._table.num_rows <= _MAX_SURPLUS * len(codes):
-            self._all = self._all or _serialize_answers(self._table, rows)
-            return replace(self._all, row=rows)
+            if self._serialized is None:
+                self._serialized = _serialize_answers(self._table, rows)
+            return replace(self._serialized, row=rows)
         table = _compact_dictionaries(self._table.take(pa.array(rows)))
         return _serialize_answers(table, np.arange(len(codes), dtype=np.int32))
 
@@ -305,20 +369,21 @@ class Answers:
         self, code: NDArray[np.int64], keys: pa.Table, row: NDArray[np.int32]
     ) -> CodedAnswers:
         """Return the answer of each outcome, with the real names in its `row` of a block's keys."""
-        distinct, codes = pd.factorize(code)
-        answer, old, names = split_by_name(self.decode_new(codes)[distinct], keys, row)
-        rows = self._plans.with_requests(self._table).take(old)
-        named = with_real_names(rows, rows, names).select(ANSWER_SCHEMA.names)
-        return _serialize_answers(_compact_dictionaries(named), answer)
+        code_index, distinct_codes = pd.factorize(code)
+        cache_row = self.decode_new(distinct_codes)[code_index]
+        answer_row, class_answer, names = split_by_name(cache_row, keys, row)
+        of_classes = self._plans.with_requests(self._table).take(class_answer)
+        named = with_real_names(of_classes, of_classes, names).select(ANSWER_SCHEMA.names)
+        return _serialize_answers(_compact_dictionaries(named), answer_row)
 
     def decode_new(self, codes: NDArray[np.int64]) -> NDArray[np.int32]:
-        """Return the cache row of each integer that encodes a put and its route; add new ones."""
+        """Return the cache's row for each of some distinct codes, and decode those that are new."""
         rows = self._rows.of(codes).astype(np.int32)
-        new = np.sort(codes[rows >= self._table.num_rows])
-        if len(new):
-            tables = pa.concat_tables([self._table, self._coder.answers(new)])
-            self._table = tables.unify_dictionaries().combine_chunks()
-            self._all = None
+        new_codes = np.sort(codes[rows >= self._table.num_rows])  # `Numbering` sorts them too.
+        if len(new_codes):
+            extended = pa.concat_tables([self._table, self._coder.answers(new_codes)])
+            self._table = extended.unify_dictionaries().combine_chunks()
+            self._serialized = None
         return rows
 
 
@@ -329,28 +394,37 @@ def route_sources(is_recorded: NDArray[np.bool_]) -> pa.DictionaryArray:
 
 
 def possible_answers(facts: pa.Table, snapshots: Sequence[str]) -> pa.Table:
-    """Return an Arrow table of every destination or error that some puts could be routed to."""
-    documents = {x[c.QMGR]: parse_facts(x[FACTS]) for x in facts.to_pylist()}
+    """Return every destination or error that the plans in `facts` can give an unbound message."""
+    documents = {row[c.QMGR]: parse_facts(row[FACTS]) for row in facts.to_pylist()}
     if not documents:
         return decode_dictionaries(ANSWER_SCHEMA.empty_table())
     plans = read_facts(documents, snapshots)
-    routes = np.diff(plans.first_route)
-    choice = np.repeat(np.arange(len(routes)), np.maximum(routes, 1))
-    plan = np.repeat(np.arange(len(plans.copies), dtype=np.int32), plans.copies)[choice]
-    chosen, has_route = np.full(len(choice), NOT_CHOSEN), routes[choice] > 0
-    first = plans.first_planned_route[plans.sender[plan[has_route]]]
-    chosen[has_route] = np.arange(len(first)) - first
-    coder, is_bound = AnswerCodes(plans), np.zeros(len(plan), np.bool_)
-    codes = coder.codes(plan, choice - plans.first_choice[plan], chosen, is_bound)
+
+    # There is an answer for each route of a choice, or one if the choice has no routes.
+    route_counts = np.diff(plans.first_route)
+    choice = np.repeat(np.arange(len(route_counts)), np.maximum(route_counts, 1))
+    plan_of_choice = np.repeat(np.arange(len(plans.copies), dtype=np.int32), plans.copies)
+    plan = plan_of_choice[choice]
+    copy = choice - plans.first_choice[plan]
+
+    # The answers with a route go through all planned routes in order. Each sender counts from 0.
+    has_route = route_counts[choice] > 0
+    first_of_sender = plans.first_planned_route[plans.sender[plan[has_route]]]
+    chosen = np.full(len(choice), NOT_CHOSEN)
+    chosen[has_route] = np.arange(len(first_of_sender)) - first_of_sender
+
+    coder = AnswerCodes(plans)
+    codes = coder.codes(plan, copy, chosen, bound=np.zeros(len(plan), np.bool_))
     return decode_dictionaries(coder.answers(codes))
 
 
 def decode_dictionaries(answers: pa.Table) -> pa.Table:
-    """Cast an Arrow table's dictionary-encoded routing result columns to plain strings."""
-    schema = pa.schema(
-        [x.with_type(pa.string()) if x.type == _DICTIONARY else x for x in answers.schema]
-    )
-    return answers.cast(schema)
+    """Cast a table's dictionary-encoded string columns to plain strings."""
+    fields = [
+        field.with_type(pa.string()) if field.type == _DICTIONARY else field
+        for field in answers.schema
+    ]
+    return answers.cast(pa.schema(fields))
 
 
 def _serialize_answers(table: pa.Table, row: NDArray[np.int32]) -> CodedAnswers:
@@ -361,18 +435,16 @@ def _serialize_answers(table: pa.Table, row: NDArray[np.int32]) -> CodedAnswers:
 def _compact_dictionaries(answers: pa.Table) -> pa.Table:
     """Remove the unused values from all dictionary columns of an Arrow table."""
     columns = [
-        compact_dictionary(x.combine_chunks()) if x.type == _DICTIONARY else x
-        for x in answers.columns
+        compact_dictionary(column.combine_chunks()) if column.type == _DICTIONARY else column
+        for column in answers.columns
     ]
     return pa.table(columns, schema=answers.schema)
 
 
 def dictionary_encode(rows: pa.Table) -> pa.Table:
     """Dictionary-encode a table's string columns."""
-    return pa.table(
-        [
-            x.combine_chunks().dictionary_encode() if pa.types.is_string(x.type) else x
-            for x in rows.columns
-        ],
-        names=rows.column_names,
-    )
+    columns = [
+        column.combine_chunks().dictionary_encode() if pa.types.is_string(column.type) else column
+        for column in rows.columns
+    ]
+    return pa.table(columns, names=rows.column_names)

@@ -10,14 +10,19 @@ from clwl_spark.routing.plans.classes import COUNT
 from clwl_spark.routing.results.output import GROUP, group_results
 from clwl_spark.tables import HOPS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables import hops as j
+from clwl_spark.tables import hops as hop_columns
 
 COUNTED: Final = (
-    j.HOP, j.AT_QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA, c.REASON, c.DEST_QMGR,
-    c.DEST_OBJECT, c.CHANNEL, c.IS_LOCAL, j.HAPPENS, j.ENDING_ID,
+    hop_columns.HOP, hop_columns.AT_QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA,
+    c.REASON, c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.IS_LOCAL, hop_columns.HAPPENS,
+    hop_columns.ENDING_ID,
 )  # fmt: skip
 HOP_COUNTS: Final = pa.schema(
-    [*((x.name, x.type) for x in HOPS.arrow(COUNTED)), (c.ERROR, pa.string()), (COUNT, pa.int64())]
+    [
+        *((field.name, field.type) for field in HOPS.arrow(COUNTED)),
+        (c.ERROR, pa.string()),
+        (COUNT, pa.int64()),
+    ]
 )
 """Hops that are alike, or messages that were rejected with the same `error`."""
 
@@ -27,5 +32,6 @@ def count_hops(legs: pa.Table, blocks: Iterable[pa.RecordBatch]) -> Iterator[pa.
     for rows in group_results((), blocks, legs, COUNTED):
         columns = dict(zip(rows.column_names, rows.columns, strict=True))
         columns[COUNT] = pc.list_value_length(rows[GROUP])
-        cells = [columns.get(x.name, pa.nulls(len(rows))).cast(x.type) for x in HOP_COUNTS]
+        absent = pa.nulls(len(rows))
+        cells = [columns.get(field.name, absent).cast(field.type) for field in HOP_COUNTS]
         yield pa.record_batch(cells, schema=HOP_COUNTS)

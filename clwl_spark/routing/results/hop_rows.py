@@ -16,15 +16,21 @@ from clwl_spark.routing.results.answers import ANSWER_SCHEMA, route_sources
 from clwl_spark.routing.transport.blocks import CLASS_ID, FOR_COUNTS, ROW, from_ipc
 from clwl_spark.tables import HOP_RESULTS, HOPS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables import hops as j
+from clwl_spark.tables import hops as hop_columns
 
 KIND_WALKED: Final = "WALKED"
 CODE: Final = "code"
 STEPS: Final = "steps"
-PER_HOP: Final = (c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME, j.AT_SEQ)
+PER_HOP: Final = (c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME, hop_columns.AT_SEQ)
 """The columns of `hops` that differ between the messages on one leg."""
-HOP_ANSWERS: Final = (*(x for x in HOP_RESULTS.names if x not in PER_HOP), CLASS_ID, c.ROUTE_SOURCE)
-STORED_ANSWERS: Final = tuple(x for x in HOPS.names if x not in (*PER_HOP, c.RUN_ID))
+HOP_ANSWERS: Final = (
+    *(name for name in HOP_RESULTS.names if name not in PER_HOP),
+    CLASS_ID,
+    c.ROUTE_SOURCE,
+)
+"""The columns that those messages share, in the results of `cw.route`."""
+STORED_ANSWERS: Final = tuple(name for name in HOPS.names if name not in (*PER_HOP, c.RUN_ID))
+"""The same in a lake's table."""
 
 
 class CodedRows(NamedTuple):
@@ -36,10 +42,29 @@ class CodedRows(NamedTuple):
 
     def expanded(self, names: Sequence[str]) -> pa.Table:
         """Return whole rows. Strings stay dictionary-encoded."""
-        own, codes = self.messages.column_names, pa.array(self.codes)
-        return pa.table(
-            {x: self.messages[x] if x in own else self.answers[x].take(codes) for x in names}
-        )
+        codes = pa.array(self.codes)
+        message_columns = set(self.messages.column_names)
+        columns = {}
+        for name in names:
+            if name in message_columns:
+                columns[name] = self.messages[name]
+            else:
+                columns[name] = self.answers[name].take(codes)
+        return pa.table(columns)
+
+
+class WalkedPaths(NamedTuple):
+    """The paths that a block's messages took.
+
+    Attributes:
+        codes: the distinct sequences of step codes, as the bytes of int32 arrays.
+        path: each message's index into them.
+        messages: their put_time in microseconds, out_of_order, msg_length and application.
+    """
+
+    codes: list[bytes]
+    path: NDArray[np.intp]
+    messages: pa.Table
 
 
 class WalkedBlock:
@@ -53,83 +78,105 @@ class WalkedBlock:
         """Take `WalkPlan.legs`, and those fields of the `RoutedBlock`."""
         self._legs = legs
         streams = pa.BufferReader(data)
-        self._messages, self._steps = from_ipc(streams), from_ipc(streams)
-        self._keys, self._payload = from_ipc(answers), from_ipc(payload)
-        self._row, self._code = self._per_step(ROW), self._steps[CODE].to_numpy()
-        self._is_first = self._steps[j.AT_SEQ].to_numpy() == 0
+        self._messages = from_ipc(streams)
+        self._steps = from_ipc(streams)
+        self._keys = from_ipc(answers)
+        self._payload = from_ipc(payload)
+        self._has_classes = c.OBJECT_NAME in self._keys.column_names
+
+        # These have an item per step.
+        self._row = self._per_step(ROW)
+        self._code = self._steps[CODE].to_numpy()
+        self._is_first = self._steps[hop_columns.AT_SEQ].to_numpy() == 0
 
     def outcomes(self) -> CodedRows:
         """Return the first hops, with the answers of ANSWER_SCHEMA."""
         row = self._row[self._is_first]
-        codes, steps = pd.factorize(self._code[self._is_first])
-        answers = legs_of(self._legs, steps)
-        if c.OBJECT_NAME in self._keys.column_names:
-            codes, old, names = split_by_name(codes, self._keys, row)
-            answers = with_real_names(of_class := answers.take(old), of_class, names)
-        late = self._per_step(c.OUT_OF_ORDER)[self._is_first]
-        messages = pa.table({**self._message_columns(row), c.OUT_OF_ORDER: late})
-        return CodedRows(answers.select(ANSWER_SCHEMA.names), codes, messages)
+        answer_index, step_codes = pd.factorize(self._code[self._is_first])
+        answers = legs_of(self._legs, step_codes)
+        if self._has_classes:
+            answer_index, class_answer, names = split_by_name(answer_index, self._keys, row)
+            of_classes = answers.take(class_answer)
+            answers = with_real_names(of_classes, of_classes, names)
+
+        messages = self._message_columns(row)
+        messages[c.OUT_OF_ORDER] = self._per_step(c.OUT_OF_ORDER)[self._is_first]
+        return CodedRows(answers.select(ANSWER_SCHEMA.names), answer_index, pa.table(messages))
 
     def hops(
         self,
         passed: Sequence[str] = (),
-        cargo: bytes | None = None,
+        user_columns: bytes | None = None,
         shared: Sequence[str] = HOP_ANSWERS,
     ) -> CodedRows:
-        """Return all hops, with `shared`, then PER_HOP and `passed` of the payload or cargo."""
-        tables = (self._payload, from_ipc(cargo)) if cargo else (self._payload,)
-        carried = {y: x[y] for x in tables for y in x.column_names}
+        """Return all hops.
+
+        Args:
+            passed: the columns of the payload or of `user_columns` to add to PER_HOP.
+            user_columns: the Arrow stream that bypassed the walk, if any.
+            shared: the columns of the answers.
+        """
+        answer_index, answers = self._hop_answers(shared)
+
+        messages = self._message_columns(self._row)
+        at_seq = self._steps[hop_columns.AT_SEQ]
+        messages[hop_columns.AT_SEQ] = pc.if_else(self._is_first, messages[c.PUT_SEQ], at_seq)
+        bypassed = from_ipc(user_columns) if user_columns else pa.table({})
+        for name in passed:
+            source = bypassed if name in bypassed.column_names else self._payload
+            messages[name] = source[name].take(self._row)
+        return CodedRows(answers, answer_index, pa.table(messages))
+
+    def _hop_answers(self, shared: Sequence[str]) -> tuple[NDArray[np.integer[Any]], pa.Table]:
+        """Return each step's index into the distinct answers, and those answers."""
+        # A hop also names its message's first put. So an answer is a pair of a first leg and a
+        # step's code, which is packed as `first leg * code_count + code`.
         first_leg = np.empty(self._keys.num_rows, np.int64)
         first_leg[self._row[self._is_first]] = self._code[self._is_first] // CODES_PER_LEG
-        size = CODES_PER_LEG * self._legs.num_rows
-        codes, pairs = pd.factorize(first_leg[self._row] * size + self._code)
+        code_count = CODES_PER_LEG * self._legs.num_rows
+        answer_index, pairs = pd.factorize(first_leg[self._row] * code_count + self._code)
+
         names = None
-        if c.OBJECT_NAME in self._keys.column_names:
-            codes, old, names = split_by_name(codes, self._keys, self._row)
-            pairs = pairs[old]
-        first, legs = self._legs.take(pairs // size), legs_of(self._legs, pairs % size)
+        if self._has_classes:
+            answer_index, class_answer, names = split_by_name(answer_index, self._keys, self._row)
+            pairs = pairs[class_answer]
+        step_codes = pairs % code_count
+        first_legs = self._legs.take(pairs // code_count)
+        legs = legs_of(self._legs, step_codes)
         if names is not None:
-            legs = with_real_names(legs, placeholders_of(legs, first), names)
-            _, at, back = np.unique(_one_row_each(codes, self._row), True, True)
-            first = with_real_names(first.take(at), first.take(at), names.take(at)).take(back)
-        came_back, ends = pa.array(pairs & CAME_BACK != 0), legs[j.ENDS].cast(pa.string())
-        is_loop = pc.and_(came_back, pc.equal(ends, End.MORE_HOPS.value))
-        columns = {
-            c.QMGR: first[c.QMGR],
-            j.FIRST_PLAN_ID: first[c.PLAN_ID],
-            j.AT_QMGR: legs[c.QMGR],
-            j.CAME_BACK: came_back,
-            j.ENDS: pc.if_else(is_loop, End.LOOP.value, ends).dictionary_encode(),
-        }
-        answers = pa.table({x: columns[x] if x in columns else legs[x] for x in shared})
-        own = self._message_columns(self._row)
-        own[j.AT_SEQ] = pc.if_else(self._is_first, own[c.PUT_SEQ], self._steps[j.AT_SEQ])
-        own |= {x: carried[x].take(self._row) for x in passed}
-        return CodedRows(answers, codes, pa.table(own))
+            legs = with_real_names(legs, placeholders_of(legs, first_legs), names)
+            first_legs = _name_first_legs(first_legs, names, _one_row_each(answer_index, self._row))
+        return answer_index, _hop_columns(first_legs, legs, step_codes, shared)
 
-    def paths(self) -> tuple[list[bytes], NDArray[np.intp], pa.Table]:
-        """Return the distinct sequences of codes, each message's index into them, and the messages.
-
-        The messages have put_time in microseconds, out_of_order, msg_length and application.
-        """
+    def paths(self) -> WalkedPaths:
+        """Group the messages by their sequence of steps."""
         starts = np.flatnonzero(np.diff(self._row, prepend=-1))
         ends = np.append(starts[1:], len(self._row))
-        # A code implies its hop, so a hash of the codes need not depend on their order.
-        hashes = pd.util.hash_array(np.arange(1, CODES_PER_LEG * self._legs.num_rows + 1))
-        path, _ = pd.factorize(np.add.reduceat(hashes[self._code], starts))
+
+        # A code implies its hop, so the sum of their hashes identifies a sequence of codes.
+        code_count = CODES_PER_LEG * self._legs.num_rows
+        hash_by_code = pd.util.hash_array(np.arange(1, code_count + 1))
+        path, _ = pd.factorize(np.add.reduceat(hash_by_code[self._code], starts))
         examples = _one_row_each(path, np.arange(len(path), dtype=np.int32))
-        codes = [self._code[starts[x] : ends[x]].astype(np.int32).tobytes() for x in examples]
+        codes = [
+            self._code[starts[message] : ends[message]].astype(np.int32).tobytes()
+            for message in examples
+        ]
+
+        row = self._row[starts]
         messages = {
-            c.PUT_TIME: self._keys[c.PUT_TIME].take(self._row[starts]),
+            c.PUT_TIME: self._keys[c.PUT_TIME].take(row),
             c.OUT_OF_ORDER: self._messages[c.OUT_OF_ORDER],
-            **{x: self._payload[y].take(self._row[starts]) for x, y in FOR_COUNTS.items()},
+            **{name: self._payload[copy].take(row) for name, copy in FOR_COUNTS.items()},
         }
-        return codes, path, pa.table(messages)
+        return WalkedPaths(codes, path, pa.table(messages))
 
     def _per_step(self, name: str) -> NDArray[Any]:
+        """Repeat a column of the messages for each of their steps."""
         return np.repeat(self._messages[name].to_numpy(), self._messages[STEPS].to_numpy())
 
     def _message_columns(self, row: NDArray[np.int32]) -> dict[str, pa.ChunkedArray]:
+        """Return the columns that identify a message, for some rows of the block."""
         return {
             c.PUT_SEQ: self._keys[c.PUT_SEQ].take(row),
             c.MESSAGE_ID: self._payload[c.MESSAGE_ID].take(row),
@@ -139,12 +186,39 @@ class WalkedBlock:
 
 def legs_of(legs: pa.Table, codes: NDArray[Any]) -> pa.Table:
     """Return the rows of `WalkPlan.legs` for the codes of some steps, with their route_source."""
-    at, sources = legs.column_names.index(c.ROUTE_SOURCE), route_sources(codes & WAS_RECORDED != 0)
-    return legs.take(codes // CODES_PER_LEG).set_column(at, c.ROUTE_SOURCE, sources)
+    # A code is `leg * CODES_PER_LEG`, plus the flags CAME_BACK and WAS_RECORDED.
+    rows = legs.take(codes // CODES_PER_LEG)
+    sources = route_sources((codes & WAS_RECORDED) != 0)
+    return rows.set_column(legs.column_names.index(c.ROUTE_SOURCE), c.ROUTE_SOURCE, sources)
+
+
+def _name_first_legs(first_legs: pa.Table, names: pa.Table, message: NDArray[np.int32]) -> pa.Table:
+    """Put real names into first legs. Rows with the same `message` are equal and share the work."""
+    _, distinct_rows, distinct_index = np.unique(message, return_index=True, return_inverse=True)
+    of_classes = first_legs.take(distinct_rows)
+    named = with_real_names(of_classes, of_classes, names.take(distinct_rows))
+    return named.take(distinct_index)
+
+
+def _hop_columns(
+    first_legs: pa.Table, legs: pa.Table, step_codes: NDArray[Any], names: Sequence[str]
+) -> pa.Table:
+    """Build columns of `hops` from each answer's leg, its message's first leg and its code."""
+    came_back = pa.array((step_codes & CAME_BACK) != 0)
+    ends = legs[hop_columns.ENDS].cast(pa.string())
+    is_loop = pc.and_(came_back, pc.equal(ends, End.MORE_HOPS.value))
+    derived = {
+        c.QMGR: first_legs[c.QMGR],
+        hop_columns.FIRST_PLAN_ID: first_legs[c.PLAN_ID],
+        hop_columns.AT_QMGR: legs[c.QMGR],
+        hop_columns.CAME_BACK: came_back,
+        hop_columns.ENDS: pc.if_else(is_loop, End.LOOP.value, ends).dictionary_encode(),
+    }
+    return pa.table({name: derived[name] if name in derived else legs[name] for name in names})
 
 
 def _one_row_each(codes: NDArray[Any], row: NDArray[np.int32]) -> NDArray[np.int32]:
-    """Return a message that has each code."""
+    """Return, for each code from 0 up, one of the rows that have it."""
     rows = np.empty(int(codes.max()) + 1, np.int32)
     rows[codes] = row
     return rows

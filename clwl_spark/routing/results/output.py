@@ -6,7 +6,7 @@ The unpacking functions run in `mapInArrow`.
 import json
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import numpy as np
 import pandas as pd
@@ -19,7 +19,12 @@ from pyspark.sql.types import ArrayType, StringType, StructField, StructType
 from clwl_spark.errors import EngineError, InputError
 from clwl_spark.routing.plans.bucket_plans import SnapshotSchedule
 from clwl_spark.routing.plans.classes import class_members
-from clwl_spark.routing.results.answers import ANSWER_SCHEMA, Answers, decode_dictionaries
+from clwl_spark.routing.results.answers import (
+    ANSWER_SCHEMA,
+    Answers,
+    CodedAnswers,
+    decode_dictionaries,
+)
 from clwl_spark.routing.results.hop_rows import (
     HOP_ANSWERS,
     KIND_WALKED,
@@ -31,23 +36,24 @@ from clwl_spark.routing.results.hop_rows import (
 from clwl_spark.routing.transport.blocks import (
     CLASS_ID,
     KIND,
-    KIND_CARGO,
     KIND_REJECTS,
+    KIND_USER_COLUMNS,
     MESSAGES,
     PAYLOAD,
     REJECT,
     ROW,
     SPLIT,
     BlockForm,
+    equal_runs,
     from_ipc,
     to_ipc,
 )
-from clwl_spark.routing.transport.bypass import with_cargo
+from clwl_spark.routing.transport.bypass import with_user_columns
 from clwl_spark.routing.transport.window import Spool
 from clwl_spark.spark.machine import peak_mib
 from clwl_spark.tables import HOPS, OUTCOMES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables import hops as j
+from clwl_spark.tables import hops as hop_columns
 from clwl_spark.tables.declare import from_arrow_schema
 
 KIND_OUTCOMES: Final = "OUTCOMES"
@@ -83,8 +89,8 @@ class RoutedBlock:
     Attributes:
         data: an Arrow stream of outcomes, history rows, states or plan IDs, depending on `kind`.
         answers: an Arrow stream of the answers that the outcomes refer to.
-        payload: from the input block, unread, as is `split`.
-        figures: JSON with counts of what the block contains.
+        payload: that of the input block, unread. `split` is the input block's too.
+        statistics: JSON with counts of what the block contains.
     """
 
     kind: str
@@ -92,8 +98,33 @@ class RoutedBlock:
     data: bytes = b""
     answers: bytes = b""
     payload: bytes = b""
-    figures: str = "{}"
+    statistics: str = "{}"
     split: str = ""
+
+
+class Outcomes(NamedTuple):
+    """Routing results as parallel arrays. A publication has an item for each of its copies.
+
+    Attributes:
+        row: the message's row in its block.
+        is_late: the message is out of order.
+        code: its plan and route, from `AnswerCodes`.
+    """
+
+    put_seq: NDArray[np.int64]
+    put_time: NDArray[np.int64]
+    row: NDArray[np.int32]
+    is_late: NDArray[np.bool_]
+    code: NDArray[np.int64]
+
+    def taken(self, indexes: NDArray[np.int64]) -> "Outcomes":
+        return Outcomes._make(column[indexes] for column in self)
+
+    @staticmethod
+    def concatenate(parts: Sequence["Outcomes"]) -> "Outcomes":
+        if len(parts) == 1:
+            return parts[0]
+        return Outcomes._make(np.concatenate(columns) for columns in zip(*parts, strict=True))
 
 
 class OutcomeCollector:
@@ -106,81 +137,86 @@ class OutcomeCollector:
         self._schedule = schedule
         self._answers = answers
         self._form = form
-        self._by_block: dict[int, list[tuple[NDArray[Any], ...]]] = {}
+        self._by_block: dict[int, list[Outcomes]] = {}
 
-    def add(
-        self, block: NDArray[np.int32], code: NDArray[np.int64], outcomes: Sequence[NDArray[Any]]
-    ) -> None:
-        """Buffer routed messages' results by the input chunk they came from, until it is output.
-
-        All arrays have one entry per result. `code` encodes the put and its route, and `outcomes`
-        are put_seq, put_time, the row in its chunk, and out_of_order.
-        """
-        if block[0] == block[-1] and bool(np.all(block == block[0])):
-            self._by_block.setdefault(int(block[0]), []).append((*outcomes, code))
+    def add(self, block: NDArray[np.int32], outcomes: Outcomes) -> None:
+        """Keep some outcomes, each with the others of its message's `block`."""
+        is_one_block = block[0] == block[-1] and bool(np.all(block == block[0]))
+        if is_one_block:
+            self._by_block.setdefault(int(block[0]), []).append(outcomes)
             return
-        self._answers.decode_new(pd.unique(code))  # once for all of the window's blocks
-        by_block = np.argsort(block, kind="stable")
-        in_order = block[by_block]
-        for part in np.split(by_block, np.flatnonzero(in_order[1:] != in_order[:-1]) + 1):
-            parts = self._by_block.setdefault(int(block[part[0]]), [])
-            parts.append((*(x[part] for x in outcomes), code[part]))
 
-    def routed(self, at: int, messages: int, spool: Spool, separate_opens: int = 0) -> RoutedBlock:
-        """Return the serialized results of a fully routed chunk of messages, and free its buffer.
+        # Decoding has a high fixed cost, so it is done once for all of the window's blocks.
+        self._answers.decode_new(pd.unique(outcomes.code))
+        by_block = np.argsort(block, kind="stable")
+        sorted_block = block[by_block]
+        for rows in equal_runs(sorted_block):
+            parts = self._by_block.setdefault(int(sorted_block[rows.start]), [])
+            parts.append(outcomes.taken(by_block[rows]))
+
+    def routed(
+        self, block: int, messages: int, spool: Spool, separate_opens: int = 0
+    ) -> RoutedBlock:
+        """Pack and forget the outcomes of a block whose messages are all routed.
 
         Args:
             messages: how many of its messages were routed; at least one.
             separate_opens: how many were put ON_OPEN without an open_id.
         """
-        parts = self._by_block.pop(at)
-        put_seq, put_time, row, late, code = (
-            parts[0] if len(parts) == 1 else (np.concatenate(x) for x in zip(*parts, strict=True))
-        )
-        if CLASS_ID in (keys := spool.keys(at)).column_names:
-            coded = self._answers.table_with_names(code, keys, row)
-            answer = coded.row
-        else:
-            distinct, codes = pd.factorize(code)
-            coded = self._answers.table_for_codes(codes)
-            answer = coded.row[distinct]
-        figures = {
-            "outcomes": len(answer),
-            "out_of_order": int(late.sum()),
+        outcomes = Outcomes.concatenate(self._by_block.pop(block))
+        answers, answer_row = self._answers_for(outcomes, spool.keys(block))
+        statistics = {
+            "outcomes": len(answer_row),
+            "out_of_order": int(outcomes.is_late.sum()),
             "own_opens": separate_opens,
-            "by_reason": count_by_reason(coded.reason, answer),
+            "by_reason": count_by_reason(answers.reason, answer_row),
             "peak_mib": peak_mib(),
         }
-        data = pa.Table.from_arrays(
-            [pa.array(x) for x in (put_seq, put_time, row, answer, late)], schema=_OUTCOME_SCHEMA
-        )
-        data = data.select(self._form.wanted_columns or data.column_names)
-        if self._schedule is not None:
-            data = data.append_column(c.SNAPSHOT_ID, self._schedule.names_at(put_time))
         return RoutedBlock(
-            KIND_OUTCOMES,
-            messages,
-            to_ipc(data, compress=self._form.compresses),
-            coded.answers,
-            spool.payload(at),
-            json.dumps(figures),
-            spool.blocks[at].split,
+            kind=KIND_OUTCOMES,
+            messages=messages,
+            data=to_ipc(self._as_table(outcomes, answer_row), compress=self._form.compresses),
+            answers=answers.answers,
+            payload=spool.payload(block),
+            statistics=json.dumps(statistics),
+            split=spool.blocks[block].split,
         )
+
+    def _answers_for(
+        self, outcomes: Outcomes, keys: pa.Table
+    ) -> tuple[CodedAnswers, NDArray[np.int32]]:
+        """Return the answer table of a block with these keys, and each outcome's row in it."""
+        if CLASS_ID in keys.column_names:
+            answers = self._answers.table_with_names(outcomes.code, keys, outcomes.row)
+            return answers, answers.row
+        code_index, distinct_codes = pd.factorize(outcomes.code)
+        answers = self._answers.table_for_codes(distinct_codes)
+        return answers, answers.row[code_index]
+
+    def _as_table(self, outcomes: Outcomes, answer_row: NDArray[np.int32]) -> pa.Table:
+        """Return the columns of outcomes that the engine wants back."""
+        columns = (outcomes.put_seq, outcomes.put_time, outcomes.row, answer_row, outcomes.is_late)
+        table = pa.Table.from_arrays(list(map(pa.array, columns)), schema=_OUTCOME_SCHEMA)
+        table = table.select(self._form.wanted_columns or table.column_names)
+        if self._schedule is None:
+            return table
+        return table.append_column(c.SNAPSHOT_ID, self._schedule.names_at(outcomes.put_time))
 
 
 def count_by_reason(reason: NDArray[np.int32], answer: NDArray[np.int32]) -> dict[str, int]:
     """Count messages by MQ reason code, given the codes and each message's index into them."""
     counts = np.bincount(answer, minlength=len(reason))
     reasons = np.unique(reason[counts > 0])
-    return {str(x): int(counts[reason == x].sum()) for x in reasons}
+    return {str(code): int(counts[reason == code].sum()) for code in reasons}
 
 
 DATA: Final = "data"
 ANSWERS: Final = "answers"
 _TIMESTAMP: Final = pa.timestamp("us", tz="UTC")
 _PER_MESSAGE: Final = (c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME, c.OUT_OF_ORDER)
-ROUTED_COLUMNS: Final = [x for x in OUTCOMES.names if x != c.RUN_ID]
+ROUTED_COLUMNS: Final = [name for name in OUTCOMES.names if name != c.RUN_ID]
 GROUP: Final = "grouped"
+"""The column with the list of the messages that share an answer."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,7 +228,10 @@ class ResultReader:
 
     @property
     def names(self) -> Sequence[str]:
-        return [x for x in HOPS.names if x != c.RUN_ID] if self.has_hops else ROUTED_COLUMNS
+        """The columns that `rows` yields: those of the table, without run_id."""
+        if self.has_hops:
+            return [name for name in HOPS.names if name != c.RUN_ID]
+        return ROUTED_COLUMNS
 
     @property
     def grouped_schema(self) -> StructType:
@@ -206,18 +245,21 @@ class ResultReader:
     def coded(
         self, batches: Iterable[pa.RecordBatch], passed: Sequence[str] = ()
     ) -> Iterator[CodedRows]:
-        if self.legs is None:
-            yield from map(CodedRows._make, _read_outcome_blocks(iter(batches), passed))
-            return
+        """Yield each block's distinct answers and its messages, with their `passed` columns."""
         for batch in batches:
-            for cells in zip(batch[DATA], batch[ANSWERS], batch[PAYLOAD], strict=True):
-                block = WalkedBlock(self.legs, *(x.as_buffer() for x in cells))
-                yield (
-                    block.hops(passed, None, STORED_ANSWERS) if self.has_hops else block.outcomes()
-                )
+            for row in range(batch.num_rows):
+                streams = _BlockStreams.of(batch, row)
+                if self.legs is None:
+                    yield _read_outcome_block(streams, passed)
+                elif self.has_hops:
+                    yield WalkedBlock(self.legs, *streams).hops(passed, shared=STORED_ANSWERS)
+                else:
+                    yield WalkedBlock(self.legs, *streams).outcomes()
 
     def rows(self, batches: Iterable[pa.RecordBatch]) -> Iterator[pa.Table]:
-        return (x.expanded(self.names) for x in self.coded(batches))
+        """Yield each block as a table with a row per outcome or hop."""
+        for coded in self.coded(batches):
+            yield coded.expanded(self.names)
 
     def grouped(
         self, batches: Iterable[pa.RecordBatch], passed: Sequence[str] = ()
@@ -232,34 +274,54 @@ class ResultReader:
     def members(self, batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
         """Yield the first puts that were routed by class of names."""
         if self.legs is None:
-            answers = (from_ipc(y.as_buffer()) for x in batches for y in x[ANSWERS])
+            # These blocks have their answers ready, so their outcomes need not be read.
+            tables = (from_ipc(cell.as_buffer()) for batch in batches for cell in batch[ANSWERS])
         else:
-            answers = (x.answers for x in self.coded(batches))
-        return (y for x in answers for y in class_members(x).to_batches())
+            tables = (coded.answers for coded in self.coded(batches))
+        for answers in tables:
+            yield from class_members(answers).to_batches()
+
+
+class _BlockStreams(NamedTuple):
+    """The Arrow streams of a `RoutedBlock` with outcomes or steps."""
+
+    data: pa.Buffer
+    answers: pa.Buffer
+    payload: pa.Buffer
+
+    @classmethod
+    def of(cls, blocks: pa.RecordBatch, row: int) -> "_BlockStreams":
+        return cls._make(blocks[name][row].as_buffer() for name in (DATA, ANSWERS, PAYLOAD))
 
 
 def results_schema(passed: Sequence[StructField], *, has_hops: bool = False) -> StructType:
     """Return the Spark schema of routing results that each have a list of their messages."""
-    answer, per_message = map(from_arrow_schema, _result_columns(has_hops=has_hops))
-    group = StructField(GROUP, ArrayType(StructType([*per_message, *passed])))
-    return StructType([*answer, group, StructField(c.ERROR, StringType())])
+    answer_schema, message_schema = _result_columns(has_hops=has_hops)
+    message = StructType([*from_arrow_schema(message_schema), *passed])
+    group = StructField(GROUP, ArrayType(message))
+    error = StructField(c.ERROR, StringType())
+    return StructType([*from_arrow_schema(answer_schema), group, error])
 
 
 def _result_columns(*, has_hops: bool) -> tuple[pa.Schema, pa.Schema]:
     """Return the columns of outcomes or hops that an answer has, and those of each message."""
     table = HOPS if has_hops else OUTCOMES
-    types = {x.name: x.type for x in table.arrow(table.names)} | {CLASS_ID: pa.int64()}
-    answer, own = (HOP_ANSWERS, PER_HOP) if has_hops else (ANSWER_SCHEMA.names, _PER_MESSAGE)
-    return pa.schema({x: types[x] for x in answer}), pa.schema({x: types[x] for x in own})
+    types = {field.name: field.type for field in table.arrow(table.names)}
+    types[CLASS_ID] = pa.int64()
+    answer_names = HOP_ANSWERS if has_hops else ANSWER_SCHEMA.names
+    message_names = PER_HOP if has_hops else _PER_MESSAGE
+    answer_schema = pa.schema({name: types[name] for name in answer_names})
+    message_schema = pa.schema({name: types[name] for name in message_names})
+    return answer_schema, message_schema
 
 
 def result_blocks(blocks: DataFrame) -> DataFrame:
     """Keep only what `group_results` needs of a walk, which is the same in a repeated task.
 
     Spark compares the checksums of shuffled rows, and fails a write if they have changed. The
-    figures would, because they include the memory used.
+    statistics would, because they include the memory used.
     """
-    kinds = (KIND_WALKED, KIND_CARGO, KIND_REJECTS, KIND_MISSING)
+    kinds = (KIND_WALKED, KIND_USER_COLUMNS, KIND_REJECTS, KIND_MISSING)
     return blocks.where(F.col(KIND).isin(*kinds)).select(KIND, DATA, ANSWERS, PAYLOAD, SPLIT)
 
 
@@ -278,17 +340,18 @@ def group_results(
         EngineError: a block did not reach its bucket.
     """
     stranded = 0
-    for block, cargo in with_cargo(x.slice(at, 1) for x in batches for at in range(x.num_rows)):
+    blocks = (batch.slice(row, 1) for batch in batches for row in range(batch.num_rows))
+    for block, user_columns in with_user_columns(blocks):
         kind = block[KIND][0].as_py()
         if kind == KIND_WALKED:
-            walked = WalkedBlock(legs, *(block[x][0].as_buffer() for x in (DATA, ANSWERS, PAYLOAD)))
-            yield from _grouped_rows(walked.hops(passed, cargo, shared))
+            walked = WalkedBlock(legs, *_BlockStreams.of(block, 0))
+            yield from _grouped_rows(walked.hops(passed, user_columns, shared))
         elif kind == KIND_OUTCOMES:
             yield from ResultReader().grouped([block], passed)
         elif kind == KIND_REJECTS:
-            yield from _unpack_reject_block(
-                from_ipc(block[PAYLOAD][0].as_buffer()), passed, has_hops=legs is not None
-            ).to_batches()
+            payload = from_ipc(block[PAYLOAD][0].as_buffer())
+            rejects = _unpack_reject_block(payload, passed, has_hops=legs is not None)
+            yield from rejects.to_batches()
         elif kind == KIND_HELD:
             stranded += block[MESSAGES][0].as_py()
         elif kind == KIND_MISSING:
@@ -311,49 +374,49 @@ def check_none_stranded(held: int) -> None:
 
 
 def _grouped_rows(coded: CodedRows) -> Iterator[pa.RecordBatch]:
-    rows = _group_by_answer(*coded)
+    """Yield routed messages as rows of `results_schema`. Their `error` is null."""
+    rows = _group_by_answer(coded)
     yield from rows.append_column(c.ERROR, pa.nulls(len(rows), pa.string())).to_batches()
 
 
-def _group_by_answer(answers: pa.Table, codes: NDArray[np.integer], messages: pa.Table) -> pa.Table:
-    """Return a row per distinct put and destination, with a list column of its messages."""
-    ends = np.cumsum(np.bincount(codes, minlength=answers.num_rows))
+def _group_by_answer(coded: CodedRows) -> pa.Table:
+    """Return a row per answer, with a list column of its messages."""
+    answer_count = coded.answers.num_rows
     # NumPy sorts 16-bit numbers by radix, which is several times faster.
-    keys = codes.astype(np.uint16) if answers.num_rows <= 1 << 16 else codes
-    in_order = messages.take(pa.array(np.argsort(keys, kind="stable")))
-    groups = pa.ListArray.from_arrays(
-        pa.array(np.append(0, ends), pa.int32()), in_order.to_struct_array().combine_chunks()
-    )
-    return decode_dictionaries(answers).append_column(GROUP, groups)
+    sort_keys = coded.codes.astype(np.uint16) if answer_count <= 1 << 16 else coded.codes
+    messages = coded.messages.take(pa.array(np.argsort(sort_keys, kind="stable")))
+
+    ends = np.cumsum(np.bincount(coded.codes, minlength=answer_count))
+    offsets = pa.array(np.append(0, ends), pa.int32())
+    groups = pa.ListArray.from_arrays(offsets, messages.to_struct_array().combine_chunks())
+    return decode_dictionaries(coded.answers).append_column(GROUP, groups)
 
 
 def _unpack_reject_block(payload: pa.Table, passed: Sequence[str], *, has_hops: bool) -> pa.Table:
     """Convert rejected messages from JSON to rows in the schema of routed ones, with an `error`."""
-    documents = [json.loads(x) for x in payload[REJECT].to_pylist()]
+    documents = [json.loads(text) for text in payload[REJECT].to_pylist()]
+    if has_hops:  # A rejected message has one hop, on its sender.
+        for document in documents:
+            document[hop_columns.AT_QMGR] = document.get(c.QMGR)
+            document[hop_columns.AT_SEQ] = document.get(c.PUT_SEQ)
+            document[hop_columns.HOP] = 1
+            document[hop_columns.DISPOSITION] = REJECTED
 
-    def column(name: str, kind: pa.DataType) -> pa.Array:
-        return pa.array([x.get(name) for x in documents], kind)
+    def column(name: str, data_type: pa.DataType) -> pa.Array:
+        return pa.array([document.get(name) for document in documents], data_type)
 
-    for x in documents if has_hops else ():
-        x.update(
-            {
-                j.AT_QMGR: x.get(c.QMGR),
-                j.AT_SEQ: x.get(c.PUT_SEQ),
-                j.HOP: 1,
-                j.DISPOSITION: REJECTED,
-            }
-        )
-    schema, per_message = _result_columns(has_hops=has_hops)
-    last = per_message[-1]
+    answer_schema, message_schema = _result_columns(has_hops=has_hops)
+    order_field = message_schema.field(hop_columns.AT_SEQ if has_hops else c.OUT_OF_ORDER)
     messages = {
         c.PUT_SEQ: column(c.PUT_SEQ, pa.int64()),
         c.MESSAGE_ID: payload[c.MESSAGE_ID],
         c.PUT_TIME: column(c.PUT_TIME, pa.string()).cast(_TIMESTAMP),
-        last.name: column(last.name, last.type),
-        **{x: payload[x] for x in passed},
+        order_field.name: column(order_field.name, order_field.type),
+        **{name: payload[name] for name in passed},
     }
-    answers = pa.table({x.name: column(x.name, x.type) for x in schema})
-    rows = _group_by_answer(answers, np.arange(len(documents)), pa.table(messages))
+    answers = pa.table({field.name: column(field.name, field.type) for field in answer_schema})
+    one_answer_each = np.arange(len(documents))
+    rows = _group_by_answer(CodedRows(answers, one_answer_each, pa.table(messages)))
     return rows.append_column(c.ERROR, column(c.ERROR, pa.string()))
 
 
@@ -372,54 +435,50 @@ def unpack_rejects(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch
 
 
 def missing_plan_ids(data: bytes) -> list[int]:
-    """Read from Arrow IPC bytes the IDs of the puts for which a Spark worker had no routes."""
+    """Read the plan IDs in the data of a KIND_MISSING block."""
     ids: list[int] = from_ipc(data)[c.PLAN_ID].to_pylist()
     return ids
 
 
-def parse_figures(text: str) -> dict[str, Any]:
+def parse_statistics(text: str) -> dict[str, Any]:
     """Parse the JSON statistics, such as outcome counts, that a routing worker reports."""
     counts: dict[str, Any] = json.loads(text)
     return counts
 
 
-def _read_outcome_blocks(
-    batches: Iterator[pa.RecordBatch], passed: Sequence[str] = ()
-) -> Iterator[tuple[pa.Table, NDArray[np.integer], pa.Table]]:
-    """Deserialize the output of routing, yielding three values for each chunk of messages.
+def _read_outcome_block(streams: _BlockStreams, passed: Sequence[str]) -> CodedRows:
+    """Parse a KIND_OUTCOMES block, and give each outcome its message's ID and `passed` columns."""
+    outcomes = from_ipc(streams.data)
+    answers = from_ipc(streams.answers)
+    payload = from_ipc(streams.payload)
 
-    They are its distinct puts and destinations, each message's index into those, and the messages.
-    """
-    for batch in batches:
-        for at in range(batch.num_rows):
-            data, answers, payload = (
-                from_ipc(batch.column(name)[at].as_buffer()) for name in (DATA, ANSWERS, PAYLOAD)
-            )
-            codes = data[ANSWER].to_numpy()
-            if c.SNAPSHOT_ID in data.column_names:
-                answers, codes = _split_answers_by_snapshot(
-                    answers, codes, data[c.SNAPSHOT_ID].combine_chunks()
-                )
-            messages = {
-                c.PUT_SEQ: data[c.PUT_SEQ],
-                c.MESSAGE_ID: payload[c.MESSAGE_ID].take(data[ROW]),
-                c.PUT_TIME: data[c.PUT_TIME].cast(_TIMESTAMP),
-                c.OUT_OF_ORDER: data[c.OUT_OF_ORDER],
-                **{x: payload[x].take(data[ROW]) for x in passed},
-            }
-            yield answers, codes, pa.table(messages)
+    answer_row = outcomes[ANSWER].to_numpy()
+    if c.SNAPSHOT_ID in outcomes.column_names:  # Several snapshots share a plan.
+        snapshots = outcomes[c.SNAPSHOT_ID].combine_chunks()
+        answers, answer_row = _split_answers_by_snapshot(answers, answer_row, snapshots)
+
+    messages = {
+        c.PUT_SEQ: outcomes[c.PUT_SEQ],
+        c.MESSAGE_ID: payload[c.MESSAGE_ID].take(outcomes[ROW]),
+        c.PUT_TIME: outcomes[c.PUT_TIME].cast(_TIMESTAMP),
+        c.OUT_OF_ORDER: outcomes[c.OUT_OF_ORDER],
+        **{name: payload[name].take(outcomes[ROW]) for name in passed},
+    }
+    return CodedRows(answers, answer_row, pa.table(messages))
 
 
 def _split_answers_by_snapshot(
-    answers: pa.Table, codes: NDArray[np.integer], snapshots: pa.DictionaryArray
+    answers: pa.Table, answer_row: NDArray[np.integer], snapshots: pa.DictionaryArray
 ) -> tuple[pa.Table, NDArray[np.integer]]:
-    """Give each distinct put and destination a row per snapshot in which its messages were put.
+    """Repeat each answer for every snapshot in which its messages were put.
 
-    Also return each message's new index into those rows.
+    `answer_row` and `snapshots` have an item per outcome. Also return each outcome's new row.
     """
-    count = len(snapshots.dictionary)
-    codes, pairs = pd.factorize(codes.astype(np.int64) * count + snapshots.indices.to_numpy())
-    answer, snapshot = np.divmod(pairs, count)
+    snapshot_count = len(snapshots.dictionary)
+    pairs = answer_row.astype(np.int64) * snapshot_count + snapshots.indices.to_numpy()
+    new_row, distinct_pairs = pd.factorize(pairs)
+    old_row, snapshot = np.divmod(distinct_pairs, snapshot_count)
+
     names = pa.DictionaryArray.from_arrays(pa.array(snapshot, pa.int32()), snapshots.dictionary)
-    at = answers.schema.get_field_index(c.SNAPSHOT_ID)
-    return answers.take(pa.array(answer)).set_column(at, c.SNAPSHOT_ID, names), codes
+    position = answers.schema.get_field_index(c.SNAPSHOT_ID)
+    return answers.take(pa.array(old_row)).set_column(position, c.SNAPSHOT_ID, names), new_row

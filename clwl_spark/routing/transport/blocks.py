@@ -7,21 +7,12 @@ message in a task adds a row that requests its facts.
 
 A *bucket* is a group of senders that share one state. Each block costs about 0.5 ms whatever its
 size, and each state has a cost too, so thousands of senders share a few buckets.
-
-`applyInPandasWithState` copies a whole group into one buffer of at most 2 GiB. So each large block
-travels in a *side group*, whose key has the same hash as its bucket's and sorts before it. Spark
-sends both to one task, side groups first, whatever the number of partitions. The task keeps their
-blocks on disk until the bucket's own group arrives with the state. Spark cannot change the hash
-(Murmur3 with seed 42) without breaking all streaming checkpoints. Even so, a batch is committed
-only if every block has reached its bucket.
 """
 
 import json
-import struct
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from functools import lru_cache
 from itertools import pairwise
 from typing import Any, Final
 
@@ -32,92 +23,18 @@ import pyarrow.compute as pc
 from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.resolution import REQUEST
+from clwl_spark.routing.transport.side_groups import side_key
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema
 from clwl_spark.tables.timestamps import from_epoch_micros
-
-_MARK: Final = "\x01"
-_MASK: Final = 2**32 - 1
-_SEED: Final = 42
-_C1, _C2, _C3 = 0xCC9E2D51, 0x1B873593, 0xE6546B64
-
-
-@lru_cache(maxsize=4096)
-def side_key(bucket: str, part: int) -> str:
-    """Return a key that Spark sends to the same partition as `bucket`, but sorts before it."""
-    target = _murmur_state(bucket.encode()) ^ len(bucket.encode())
-    attempt = 0
-    while True:  # One ending in 16 is ASCII.
-        start = f"{_MARK}{part}.{attempt} {bucket}{_MARK}".encode()
-        start += b" " * (-len(start) % 4)
-        ending = _murmur_preimage(_murmur_state(start), target ^ (len(start) + 4))
-        if ending.isascii():
-            return (start + ending).decode()
-        attempt += 1
-
-
-def bucket_of_side_key(key: str) -> str | None:
-    """Return the Spark grouping key behind a key crafted to share its hash; None if not crafted."""
-    return key[:-4].partition(" ")[2].rpartition(_MARK)[0] if key.startswith(_MARK) else None
-
-
-def _murmur_state(data: bytes) -> int:
-    """Return Murmur3's state before its last step. Spark takes each trailing byte as a word."""
-    state = _SEED
-    for word in struct.unpack(f"<{len(data) // 4}i{len(data) % 4}b", data):
-        state = (
-            _rotate_left_32(state ^ _rotate_left_32(word * _C1, 15) * _C2, 13) * 5 + _C3
-        ) & _MASK
-    return state
-
-
-def _murmur_preimage(before: int, after: int) -> bytes:
-    """Return the four bytes that take Murmur3 from one state to another."""
-    scrambled = _rotate_left_32(_divide_mod_32(after - _C3, 5), 32 - 13) ^ before
-    return _divide_mod_32(_rotate_left_32(_divide_mod_32(scrambled, _C2), 32 - 15), _C1).to_bytes(
-        4, "little"
-    )
-
-
-def _rotate_left_32(word: int, bits: int) -> int:
-    word &= _MASK
-    return (word << bits | word >> (32 - bits)) & _MASK
-
-
-def _divide_mod_32(word: int, odd: int) -> int:
-    """Undo the multiplication of a 32-bit word by an odd number."""
-    return word * pow(odd, -1, _MASK + 1) & _MASK
-
-
-class Numbering:
-    """Gives distinct integers consecutive numbers from 0, over several calls.
-
-    Values that first appear in the same call are numbered in ascending order.
-    """
-
-    def __init__(self) -> None:
-        self._values = pd.Index([], dtype=np.int64)
-
-    def __len__(self) -> int:
-        return len(self._values)
-
-    def of(self, values: NDArray[np.int64]) -> NDArray[np.int64]:
-        """Map integers to consecutive numbers from 0, giving unseen ones the next numbers."""
-        numbers: NDArray[np.int64] = self._values.get_indexer(pd.Index(values))
-        is_new = numbers < 0
-        if is_new.any():
-            at, new = pd.factorize(values[is_new], sort=True)
-            numbers[is_new] = len(self._values) + at
-            self._values = pd.Index(np.concatenate([self._values, new]))
-        return numbers
-
 
 BUCKET: Final = "bucket"
 KIND: Final = "kind"
 MESSAGES: Final = "messages"
 KEYS: Final = "keys"
 PAYLOAD: Final = "payload"
-CARGO: Final = "cargo"
+USER_COLUMNS: Final = "cargo"
+"""The user's own columns of a block, if they `bypass` the walk."""
 SPLIT: Final = "split"
 SPLIT_ROW: Final = "split_row"
 REJECT: Final = "reject"
@@ -132,18 +49,18 @@ BIND_CODES: Final = {"AS_Q_DEF": 0, "ON_OPEN": 1, "NOT_FIXED": 2, "ON_GROUP": 3}
 KIND_MESSAGES: Final = "MESSAGES"
 KIND_REJECTS: Final = "REJECTS"
 KIND_FACTS: Final = "FACTS"
-KIND_CARGO: Final = "CARGO"
+KIND_USER_COLUMNS: Final = "CARGO"
 
 NOT_PLANNED: Final = "NOT_PLANNED"
 """The `error` of a stream's put that was not planned ahead."""
-REQUESTED: Final = {x: x if x == c.QMGR else f"requested_{x}" for x in REQUEST}
+REQUESTED: Final = {name: name if name == c.QMGR else f"requested_{name}" for name in REQUEST}
 """The columns in which a message's request reaches a `ClassMap`."""
 CLASS_ID: Final = "class_id"
 NAMES: Final = (c.OBJECT_NAME, c.OBJECT_QMGR)
 """If a batch has classes of names, these and CLASS_ID are among its keys."""
-FOR_WALK: Final = {x: f"walked_{x}" for x in (c.MSG_LENGTH, c.PERSISTENT)}
+FOR_WALK: Final = {name: f"walked_{name}" for name in (c.MSG_LENGTH, c.PERSISTENT)}
 """The columns in which these options reach a `StartMap`, if messages have them."""
-FOR_COUNTS: Final = {x: f"counted_{x}" for x in (c.MSG_LENGTH, c.APPLICATION)}
+FOR_COUNTS: Final = {name: f"counted_{name}" for name in (c.MSG_LENGTH, c.APPLICATION)}
 """The copies that a lake's walk carries for `path_counts`. They break no ties."""
 
 START: Final = "start"
@@ -153,6 +70,8 @@ TRAITS: Final = "traits"
 ROW: Final = "row"
 AddKeys = Callable[[pa.Table], pa.Table]
 """Adds key columns to valid messages before they are packed."""
+BlockRow = dict[str, Any]
+"""A row of BLOCK_SCHEMA, as Arrow takes it. Its KIND decides which columns it has."""
 
 
 GATHERED_ROWS: Final = 400_000
@@ -222,8 +141,8 @@ def columns_from_payload(_split: str, payload: pa.Table, names: Sequence[str]) -
     return payload.select([*names])
 
 
-def reject_documents_from_payload(payload: bytes, rows: NDArray[np.int32]) -> pa.Table | None:
-    """Read rejected messages' contents as JSON from Arrow IPC bytes; None if any is missing."""
+def rejects_from_payload(payload: bytes, rows: NDArray[np.int32]) -> pa.Table | None:
+    """Return the DOCUMENT of some rows of a block as their REJECT; None if any is missing."""
     table = from_ipc(payload)
     if DOCUMENT not in table.column_names:
         return None
@@ -237,15 +156,15 @@ class BlockForm:
 
     Attributes:
         wanted_columns: the outcome columns that the engine needs; empty = all.
-        passed: looks up message columns, given a split and rows of its payloads.
-        set_aside: builds the reject payload for rows of a block; None if the block lacks the data.
+        read_columns: looks up message columns, given a split and rows of its payloads.
+        read_rejects: builds the reject payload for rows of a block; None if it lacks the data.
         compresses: whether outcomes are compressed.
         saves_days: whether the states at the end of each day are wanted, as in a lake.
     """
 
     wanted_columns: tuple[str, ...] = ()
-    passed: Callable[[str, pa.Table, Sequence[str]], pa.Table] = columns_from_payload
-    set_aside: Callable[[bytes, NDArray[np.int32]], pa.Table | None] = reject_documents_from_payload
+    read_columns: Callable[[str, pa.Table, Sequence[str]], pa.Table] = columns_from_payload
+    read_rejects: Callable[[bytes, NDArray[np.int32]], pa.Table | None] = rejects_from_payload
     compresses: bool = False
     saves_days: bool = True
 
@@ -255,7 +174,7 @@ WITH_IDS: Final = BlockForm(compresses=True)
 
 
 def bucket_for_qmgr(qmgr: str, buckets: int) -> str:
-    """Hash a queue manager to one of `buckets` routing groups. With 0, each has its own."""
+    """Hash a queue manager to one of `buckets` buckets. With 0, each has its own."""
     return str(zlib.crc32(qmgr.encode()) % buckets) if buckets else qmgr
 
 
@@ -266,41 +185,47 @@ def pack_blocks(  # noqa: PLR0913
     add_keys: AddKeys | None = None,
     *,
     has_side_groups: bool = True,
-    cargo: Sequence[str] = (),
-    address: Callable[[dict[str, Any]], Iterable[dict[str, Any]]] | None = None,
+    user_columns: Sequence[str] = (),
+    address: Callable[[BlockRow], Iterable[BlockRow]] | None = None,
     passed_qmgrs: Sequence[str] = (),
 ) -> Iterator[pa.RecordBatch]:
-    """Pack many messages into each Spark row as Arrow IPC, with padding; runs in `mapInArrow`.
+    """Pack messages into blocks, followed by padding rows; runs in `mapInArrow`.
 
-    A row has either valid or rejected messages. Valid ones are of one group of senders (a bucket),
-    in put_seq order.
+    A block has either rejected messages, or valid ones of one bucket in order of put_seq.
 
     Args:
-        cargo: columns to pack separately, as a block's CARGO.
+        user_columns: packed separately from the payload, as a block's USER_COLUMNS.
         address: turns each block into the rows to send.
         passed_qmgrs: their facts are requested even if they have no messages.
     """
     seen_qmgrs: set[str] = set()
     # A shuffle compresses anyway. Only blocks that Spark copies more often gain from it.
     compress = has_side_groups or address is not None
-    for table in gather_tables((pa.Table.from_batches([batch]) for batch in batches), buckets):
-        routable, rejected = split_off_rejects(_with_all_keys(table))
-        carried = [x for x in table.column_names if x not in _NOT_CARRIED]
-        if add_keys is not None and routable.num_rows:
-            routable, unplanned = split_off_rejects(_reject_unplanned(add_keys(routable)))
+    tables = (pa.Table.from_batches([batch]) for batch in batches)
+    for table in gather_tables(tables, buckets):
+        carried = [name for name in table.column_names if name not in _NOT_CARRIED]
+        valid, rejected = split_off_rejects(_with_all_keys(table))
+        if add_keys is not None and valid.num_rows:
+            valid, unplanned = split_off_rejects(_reject_unplanned(add_keys(valid)))
             rejected = pa.concat_tables([rejected, unplanned.select(rejected.column_names)])
-        blocks = [
-            *_fact_requests(passed_qmgrs, buckets, seen_qmgrs),
-            *message_blocks(routable, buckets, seen_qmgrs, carried, compress=compress, cargo=cargo),
-        ]
-        if rejected.num_rows:
-            qmgr = rejected[c.QMGR][0].as_py() or ""
-            bucket = bucket_for_qmgr(qmgr, buckets)
-            parts = bounded_parts(rejected.select([REJECT, *carried]))
-            blocks += [reject_block(bucket, x, compress=True) for x in parts]
+
+        blocks = list(_fact_requests(passed_qmgrs, buckets, seen_qmgrs))
+        blocks += message_blocks(
+            valid, buckets, seen_qmgrs, carried, compress=compress, user_columns=user_columns
+        )
+        blocks += _reject_blocks(rejected, buckets, carried)
         if address:
-            blocks = [y for x in blocks for y in address(x)]
+            blocks = [row for block in blocks for row in address(block)]
         yield from block_rows(blocks, rows_per_byte, has_side_groups=has_side_groups)
+
+
+def _reject_blocks(rejected: pa.Table, buckets: int, carried: Sequence[str]) -> Iterator[BlockRow]:
+    """Pack rejected messages. Any bucket can pass them on, so all go to that of the first."""
+    if not rejected.num_rows:
+        return
+    bucket = bucket_for_qmgr(rejected[c.QMGR][0].as_py() or "", buckets)
+    for part in bounded_parts(rejected.select([REJECT, *carried])):
+        yield reject_block(bucket, part, compress=True)
 
 
 def _with_all_keys(messages: pa.Table) -> pa.Table:
@@ -312,21 +237,26 @@ def _with_all_keys(messages: pa.Table) -> pa.Table:
 
 
 def _reject_unplanned(messages: pa.Table) -> pa.Table:
-    """Reject the messages for which a `ClassMap` found no plan."""
+    """Set the REJECT of the messages for which a `ClassMap` found no plan."""
     if CLASS_ID not in messages.column_names or not messages[CLASS_ID].null_count:
         return messages
-    lacks = messages[CLASS_ID].is_null()
-    names = [*REQUEST[1:], c.PUT_SEQ, c.PUT_TIME]
-    rows = messages.select([REQUESTED.get(x, x) for x in names]).rename_columns(names).filter(lacks)
+
+    is_unplanned = messages[CLASS_ID].is_null()
+    names = [name for name in (*REQUEST, c.PUT_SEQ, c.PUT_TIME) if name != c.SNAPSHOT_ID]
+    puts = messages.select([REQUESTED.get(name, name) for name in names]).rename_columns(names)
     documents = np.full(messages.num_rows, None)
-    documents[lacks.to_numpy()] = [
-        json.dumps(
-            x | {c.PUT_TIME: from_epoch_micros(x[c.PUT_TIME]).isoformat(), c.ERROR: NOT_PLANNED}
-        )
-        for x in rows.to_pylist()
+    documents[is_unplanned.to_numpy()] = [
+        _unplanned_document(put) for put in puts.filter(is_unplanned).to_pylist()
     ]
-    at = messages.schema.get_field_index(REJECT)
-    return messages.set_column(at, messages.field(at), pa.array(documents, messages.field(at).type))
+
+    position = messages.schema.get_field_index(REJECT)
+    field = messages.field(position)
+    return messages.set_column(position, field, pa.array(documents, field.type))
+
+
+def _unplanned_document(put: dict[str, Any]) -> str:
+    put_time = from_epoch_micros(put[c.PUT_TIME]).isoformat()
+    return json.dumps(put | {c.PUT_TIME: put_time, c.ERROR: NOT_PLANNED})
 
 
 def plan_ids(keys: pa.Table) -> pa.DictionaryArray:
@@ -335,25 +265,36 @@ def plan_ids(keys: pa.Table) -> pa.DictionaryArray:
 
 
 def gather_tables(tables: Iterable[pa.Table], buckets: int) -> Iterator[pa.Table]:
-    """Yield consecutive Arrow tables of messages merged into ones large enough to serialize.
+    """Merge consecutive tables of messages into ones that are large enough to pack."""
+    waiting: list[pa.Table] = []
+    rows = 0
+    size = 0
+    wanted_rows = GATHERED_ROWS
+    for table in tables:
+        waiting.append(table)
+        rows += table.num_rows
+        size += table.nbytes
+        wanted_rows = max(wanted_rows, _rows_for_large_blocks(table, buckets))
+        if rows >= min(wanted_rows, MAX_GATHERED_ROWS) or size >= _GATHERED_BYTES:
+            yield pa.concat_tables(waiting).unify_dictionaries()
+            waiting = []
+            rows = 0
+            size = 0
+    if waiting:
+        yield pa.concat_tables(waiting).unify_dictionaries()
+
+
+def _rows_for_large_blocks(sample: pa.Table, buckets: int) -> int:
+    """Estimate how many messages like these must be packed together for blocks to pay off.
 
     Many distinct puts need more rows: with 29,500 puts of eight routes each, GATHERED_ROWS gave as
     many distinct results as messages.
     """
-    waiting: list[pa.Table] = []
-    rows = size = needed = 0
-    for table in tables:
-        waiting.append(table)
-        rows, size = rows + table.num_rows, size + table.nbytes
-        qmgrs = max(map(_count_distinct, table[c.QMGR].chunks), default=0)
-        has_classes = REQUESTED[c.OBJECT_NAME] in table.column_names
-        plans = 0 if has_classes else pc.count_distinct(table[c.PLAN_ID]).as_py()
-        needed = max(needed, _ROWS_PER_BLOCK * min(qmgrs, buckets or qmgrs), _ROWS_PER_PLAN * plans)
-        if rows >= min(MAX_GATHERED_ROWS, max(GATHERED_ROWS, needed)) or size >= _GATHERED_BYTES:
-            yield pa.concat_tables(waiting).unify_dictionaries()
-            waiting, rows, size = [], 0, 0
-    if waiting:
-        yield pa.concat_tables(waiting).unify_dictionaries()
+    qmgrs = max(map(_count_distinct, sample[c.QMGR].chunks), default=0)
+    used_buckets = min(qmgrs, buckets) if buckets else qmgrs
+    has_classes = REQUESTED[c.OBJECT_NAME] in sample.column_names
+    plans = 0 if has_classes else pc.count_distinct(sample[c.PLAN_ID]).as_py()
+    return max(_ROWS_PER_BLOCK * used_buckets, _ROWS_PER_PLAN * plans)
 
 
 def _count_distinct(column: pa.Array) -> int:
@@ -372,19 +313,20 @@ def split_off_rejects(table: pa.Table) -> tuple[pa.Table, pa.Table]:
 
 
 def block_rows(
-    blocks: Sequence[dict[str, object]], rows_per_byte: float, *, has_side_groups: bool = True
+    blocks: Sequence[BlockRow], rows_per_byte: float, *, has_side_groups: bool = True
 ) -> Iterator[pa.RecordBatch]:
-    """Yield serialized chunks of messages as an Arrow batch, with empty rows after large ones.
+    """Yield blocks as one Arrow batch, each followed by its `padding_rows`.
 
-    The empty rows limit the bytes in Spark's batches. With `has_side_groups`, a large chunk gets a
-    `side_key` in place of its grouping key.
+    With `has_side_groups`, a large block gets a `side_key` in place of its bucket.
     """
-    rows: list[dict[str, object]] = []
+    rows: list[BlockRow] = []
     for block in blocks:
-        data = [x for x in block.values() if isinstance(x, bytes)]
-        group, size = str(block[BUCKET]), sum(map(len, data))
+        streams = [cell for cell in block.values() if isinstance(cell, bytes)]
+        size = sum(map(len, streams))
+        group = str(block[BUCKET])
         if has_side_groups and size > _SIDE_BYTES:
-            group = side_key(group, sum(map(zlib.crc32, data)) % _SIDE_GROUPS)
+            checksum = sum(map(zlib.crc32, streams))
+            group = side_key(group, checksum % _SIDE_GROUPS)
         rows.append({**block, BUCKET: group})
         rows.extend({BUCKET: group} for _ in range(padding_rows(size, rows_per_byte)))
     if rows:
@@ -402,7 +344,8 @@ def padding_rows(size: int, rows_per_byte: float) -> int:
 
 def to_ipc(table: pa.Table, *, compress: bool = False) -> bytes:
     """Serialize a table as an Arrow IPC stream."""
-    sink, options = pa.BufferOutputStream(), _COMPRESSED if compress else _UNCOMPRESSED
+    sink = pa.BufferOutputStream()
+    options = _COMPRESSED if compress else _UNCOMPRESSED
     with pa.ipc.new_stream(sink, table.schema, options=options) as writer:
         writer.write_table(table)
     return bytes(sink.getvalue())
@@ -421,59 +364,75 @@ def message_blocks(  # noqa: PLR0913
     split: str = "",
     *,
     compress: bool = False,
-    cargo: Sequence[str] = (),
-) -> Iterator[dict[str, object]]:
-    """Yield valid messages as Arrow IPC chunks, each of one group of queue managers, by put_seq.
+    user_columns: Sequence[str] = (),
+) -> Iterator[BlockRow]:
+    """Yield a request for each new sender's facts, and then the blocks of some valid messages.
 
     Args:
         seen_qmgrs: the senders whose facts were already requested. New ones are added.
         payload: the columns that are passed along unread.
         split: where the messages are stored, if the payload has only their row numbers.
-        cargo: the columns of `payload` that are packed separately.
+        user_columns: the columns of `payload` that are packed separately.
     """
     if table.num_rows == 0:
         return
     qmgrs = table[c.QMGR].combine_chunks()
     if not pa.types.is_dictionary(qmgrs.type):
         qmgrs = qmgrs.dictionary_encode()
-    qmgr_buckets = [bucket_for_qmgr(x, buckets) for x in qmgrs.dictionary.to_pylist()]
     yield from _fact_requests(qmgrs.unique().to_pylist(), buckets, seen_qmgrs)
-    qmgr_codes, names = pd.factorize(np.array(qmgr_buckets, dtype=object))
-    codes = qmgr_codes.astype(np.int32)[qmgrs.indices.to_numpy()]
-    order = _block_order(codes, table)
-    keys = [*_KEY_COLUMNS, *(x for x in _ADDED_KEYS if x in table.column_names)]
-    if (
-        c.RECORDED_ROUTE in table.column_names
-        and table[c.RECORDED_ROUTE].null_count < table.num_rows
-    ):
+
+    def serialize(columns: pa.Table) -> bytes:
+        return to_ipc(columns.combine_chunks(), compress=compress)
+
+    keys = _key_columns(table)
+    own_payload = [name for name in payload if name not in user_columns]
+    for bucket, messages in _by_bucket(table.select([*keys, *payload]), qmgrs, buckets):
+        for part in bounded_parts(messages):
+            block = {
+                BUCKET: bucket,
+                KIND: KIND_MESSAGES,
+                MESSAGES: part.num_rows,
+                KEYS: to_ipc(_encode_keys(part.select(keys)), compress=compress),
+                PAYLOAD: serialize(part.select(own_payload)),
+                SPLIT: split,
+            }
+            if user_columns:
+                block[USER_COLUMNS] = serialize(part.select(user_columns))
+            yield block
+
+
+def _key_columns(messages: pa.Table) -> list[str]:
+    """List the columns that go into the keys of these messages' blocks."""
+    present = messages.column_names
+    keys = [*_KEY_COLUMNS, *(name for name in _ADDED_KEYS if name in present)]
+    if c.RECORDED_ROUTE in present and messages[c.RECORDED_ROUTE].null_count < messages.num_rows:
         keys.append(c.RECORDED_ROUTE)
-    table = table.select([*keys, *payload])
-    if order is not None:
-        table, codes = table.take(pa.array(order)), codes[order]
-    starts = [0, *(np.nonzero(np.diff(codes))[0] + 1).tolist(), len(codes)]
-    parts = ((at, x) for at, end in pairwise(starts) for x in bounded_parts(table[at:end]))
-    unread = {PAYLOAD: [x for x in payload if x not in cargo], **({CARGO: cargo} if cargo else {})}
-    for start, part in parts:
-        yield {
-            BUCKET: names[codes[start]],
-            KIND: KIND_MESSAGES,
-            MESSAGES: part.num_rows,
-            KEYS: to_ipc(_encode_keys(part.select(keys)), compress=compress),
-            **{
-                x: to_ipc(part.select(y).combine_chunks(), compress=compress)
-                for x, y in unread.items()
-            },
-            SPLIT: split,
-        }
+    return keys
 
 
-def _fact_requests(
-    qmgrs: Iterable[str], buckets: int, seen: set[str]
-) -> Iterator[dict[str, object]]:
-    """Yield a row that requests a queue manager's routes, when it first appears."""
-    for qmgr in (x for x in qmgrs if x not in seen):
-        seen.add(qmgr)
-        yield {BUCKET: bucket_for_qmgr(qmgr, buckets), c.QMGR: qmgr, KIND: KIND_FACTS}
+def _by_bucket(
+    messages: pa.Table, qmgrs: pa.DictionaryArray, buckets: int
+) -> Iterator[tuple[str, pa.Table]]:
+    """Yield each bucket with its messages in order of put_seq. `qmgrs` has their senders."""
+    bucket_by_qmgr = [bucket_for_qmgr(qmgr, buckets) for qmgr in qmgrs.dictionary.to_pylist()]
+    code_by_qmgr, bucket_by_code = pd.factorize(np.array(bucket_by_qmgr, dtype=object))
+    codes = code_by_qmgr.astype(np.int32)[qmgrs.indices.to_numpy()]
+
+    put_seq = messages[c.PUT_SEQ].to_numpy()
+    if not is_sorted_by_group(codes, put_seq):
+        order = argsort_by_group(codes, put_seq)
+        messages = messages.take(pa.array(order))
+        codes = codes[order]
+    for rows in equal_runs(codes):
+        yield bucket_by_code[codes[rows.start]], messages[rows]
+
+
+def _fact_requests(qmgrs: Iterable[str], buckets: int, seen: set[str]) -> Iterator[BlockRow]:
+    """Yield a row that requests the facts of each queue manager that is not yet in `seen`."""
+    for qmgr in qmgrs:
+        if qmgr not in seen:
+            seen.add(qmgr)
+            yield {BUCKET: bucket_for_qmgr(qmgr, buckets), c.QMGR: qmgr, KIND: KIND_FACTS}
 
 
 def bounded_parts(table: pa.Table) -> Iterator[pa.Table]:
@@ -481,8 +440,10 @@ def bounded_parts(table: pa.Table) -> Iterator[pa.Table]:
     for start in range(0, table.num_rows, BLOCK_ROWS):
         part = table.slice(start, BLOCK_ROWS)
         # A slice shares its column's whole dictionary, so cutting would not make that smaller.
-        size = sum(x.nbytes for x in part.columns if not pa.types.is_dictionary(x.type))
-        if size > BLOCK_BYTES and (half := part.num_rows // 2):
+        plain = [column for column in part.columns if not pa.types.is_dictionary(column.type)]
+        size = sum(column.nbytes for column in plain)
+        if size > BLOCK_BYTES and part.num_rows > 1:
+            half = part.num_rows // 2
             yield from bounded_parts(part[:half])
             yield from bounded_parts(part[half:])
         else:
@@ -490,16 +451,16 @@ def bounded_parts(table: pa.Table) -> Iterator[pa.Table]:
 
 
 def _encode_keys(keys: pa.Table) -> pa.Table:
-    """Dictionary-encode the repetitive ones of the columns that decide a route."""
+    """Dictionary-encode the key columns that have few distinct values."""
     keys = keys.combine_chunks()
-    for name in (x for x in _DICTIONARIES if x in keys.column_names):
-        at = keys.schema.get_field_index(name)
-        keys = keys.set_column(at, name, pc.dictionary_encode(keys[name]))
+    for position, name in enumerate(keys.column_names):
+        if name in _DICTIONARIES:
+            keys = keys.set_column(position, name, pc.dictionary_encode(keys[name]))
     return keys
 
 
-def reject_block(bucket: str, rejected: pa.Table, *, compress: bool = False) -> dict[str, object]:
-    """Serialize rejected messages into one Spark row, which any routing task may receive."""
+def reject_block(bucket: str, rejected: pa.Table, *, compress: bool = False) -> BlockRow:
+    """Pack rejected messages into one block, which has a payload but no keys."""
     return {
         BUCKET: bucket,
         KIND: KIND_REJECTS,
@@ -510,13 +471,18 @@ def reject_block(bucket: str, rejected: pa.Table, *, compress: bool = False) -> 
     }
 
 
-def _block_order(codes: NDArray[np.int32], table: pa.Table) -> NDArray[np.int64] | None:
-    """Return the indexes that sort messages by group code and put_seq; None if already sorted."""
-    put_seq = table[c.PUT_SEQ].to_numpy()
-    same = codes[1:] == codes[:-1]
-    if bool(np.all((codes[1:] > codes[:-1]) | (same & (put_seq[1:] > put_seq[:-1])))):
-        return None
-    return argsort_by_group(codes, put_seq)
+def is_sorted_by_group(codes: NDArray[Any], put_seq: NDArray[np.int64]) -> bool:
+    """Return whether rows are strictly ordered by group code, and within a group by put_seq."""
+    starts_next_group = codes[1:] > codes[:-1]
+    ascends_in_group = (codes[1:] == codes[:-1]) & (put_seq[1:] > put_seq[:-1])
+    return bool(np.all(starts_next_group | ascends_in_group))
+
+
+def equal_runs(values: NDArray[Any]) -> Iterator[slice]:
+    """Yield the slice of each run of equal neighbours in an array that is not empty."""
+    changes = np.flatnonzero(values[1:] != values[:-1]) + 1
+    for start, end in pairwise([0, *changes.tolist(), len(values)]):
+        yield slice(start, end)
 
 
 def argsort_by_group(codes: NDArray[Any], put_seq: NDArray[np.int64]) -> NDArray[np.int64]:
@@ -529,10 +495,35 @@ def argsort_by_group(codes: NDArray[Any], put_seq: NDArray[np.int64]) -> NDArray
     if bool(np.all(put_seq[1:] >= put_seq[:-1])):
         return np.argsort(narrow, kind="stable")
     order = np.argsort(put_seq, kind="stable")
-    return order[np.argsort(narrow[order], kind="stable")] if narrow.any() else order
+    if not narrow.any():  # There is only one group.
+        return order
+    return order[np.argsort(narrow[order], kind="stable")]
 
 
 def rank_message_ids(message_ids: pa.Array | pa.ChunkedArray) -> NDArray[np.int64]:
     """Rank message IDs by their bytes. A null ranks first, as an empty ID (SEMANTICS P25)."""
     ranks = pc.rank(message_ids.fill_null(b""), tiebreaker="dense")
     return np.array(ranks, dtype=np.int64)
+
+
+class Numbering:
+    """Gives distinct integers consecutive numbers from 0, over several calls.
+
+    Values that first appear in the same call are numbered in ascending order.
+    """
+
+    def __init__(self) -> None:
+        self._values = pd.Index([], dtype=np.int64)
+
+    def __len__(self) -> int:
+        return len(self._values)
+
+    def of(self, values: NDArray[np.int64]) -> NDArray[np.int64]:
+        """Map integers to consecutive numbers from 0, giving unseen ones the next numbers."""
+        numbers: NDArray[np.int64] = self._values.get_indexer(pd.Index(values))
+        is_new = numbers < 0
+        if is_new.any():
+            new_number, new_values = pd.factorize(values[is_new], sort=True)
+            numbers[is_new] = len(self._values) + new_number
+            self._values = pd.Index(np.concatenate([self._values, new_values]))
+        return numbers

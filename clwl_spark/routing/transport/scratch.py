@@ -4,7 +4,7 @@ import mmap
 import os
 from contextlib import suppress
 from tempfile import TemporaryFile
-from typing import IO, Any
+from typing import IO, Any, Final, NamedTuple
 
 import numpy as np
 import pyarrow as pa
@@ -12,7 +12,14 @@ from numpy.typing import DTypeLike, NDArray
 
 from clwl_spark.routing.transport.blocks import from_ipc
 
-Extent = tuple[int, int]
+_WRITE_BYTES: Final = 2**20
+
+
+class Extent(NamedTuple):
+    """A range of bytes in a file."""
+
+    start: int
+    end: int
 
 
 def scratch_file() -> IO[bytes]:
@@ -20,10 +27,12 @@ def scratch_file() -> IO[bytes]:
 
     On a cluster, Python's folder is often on a small root disk.
     """
-    if folders := os.environ.get("SPARK_LOCAL_DIRS"):
-        choices = folders.split(",")
+    spark_folders = os.environ.get("SPARK_LOCAL_DIRS")
+    if spark_folders:
+        folders = spark_folders.split(",")
+        folder = folders[os.getpid() % len(folders)]  # Spread the workers over the disks.
         with suppress(OSError):
-            return TemporaryFile(dir=choices[os.getpid() % len(choices)])
+            return TemporaryFile(dir=folder)
     return TemporaryFile()
 
 
@@ -34,13 +43,15 @@ class TableFile:
         self._file = scratch_file()
 
     def write(self, table: pa.Table) -> Extent:
+        """Append a table, and return where it is."""
         start = self._file.seek(0, os.SEEK_END)
         with pa.ipc.new_stream(self._file, table.schema) as writer:
             writer.write_table(table.combine_chunks())
         self._file.flush()
-        return start, self._file.tell()
+        return Extent(start, self._file.tell())
 
     def read(self, *extents: Extent) -> list[pa.Table]:
+        """Map some tables into memory, without copying them."""
         mapped = pa.py_buffer(mmap.mmap(self._file.fileno(), 0, access=mmap.ACCESS_READ))
         return [from_ipc(mapped[start:end]) for start, end in extents]
 
@@ -52,17 +63,19 @@ class ArrayFile:
     """A growing array in a temporary file, which the system can page out. New cells are 0."""
 
     def __init__(self, dtype: DTypeLike) -> None:
-        self._file, self._dtype = scratch_file(), np.dtype(dtype)
+        self._file = scratch_file()
+        self._dtype = np.dtype(dtype)
         self.cells: NDArray[Any] = np.empty(0, dtype)
 
     def reserve(self, length: int) -> bool:
         """Make room for this many rows, and return whether it grew. Its length is a power of 2."""
         if length <= len(self.cells):
             return False
-        size = self._dtype.itemsize << (length - 1).bit_length()
+        capacity = 1 << (length - 1).bit_length()
+        size = capacity * self._dtype.itemsize
         # With a sparse file, a full disk would kill the process instead of raising an error.
-        while missing := size - self._file.tell():
-            self._file.write(bytes(min(missing, 2**20)))
+        for offset in range(self._file.tell(), size, _WRITE_BYTES):
+            self._file.write(bytes(min(size - offset, _WRITE_BYTES)))
         self._file.flush()
         self.cells = np.frombuffer(mmap.mmap(self._file.fileno(), size), self._dtype)
         return True

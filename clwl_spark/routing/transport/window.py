@@ -27,9 +27,10 @@ from clwl_spark.routing.transport.blocks import (
     BlockForm,
     argsort_by_group,
     from_ipc,
+    is_sorted_by_group,
     rank_message_ids,
 )
-from clwl_spark.routing.transport.scratch import scratch_file
+from clwl_spark.routing.transport.scratch import Extent, scratch_file
 from clwl_spark.tables import columns as c
 
 BYTES_PER_MESSAGE: Final = 400
@@ -47,14 +48,14 @@ class Block:
 
     Attributes:
         split: the input split that it was read from.
-        keys: its bytes, or their start and end in the spool's file; as is `payload`.
+        keys: its bytes, or where they are in the spool's file. The same goes for `payload`.
         taken: how many of its messages have gone into windows.
     """
 
     messages: int
     split: str
-    keys: bytes | tuple[int, int]
-    payload: bytes | tuple[int, int]
+    keys: bytes | Extent
+    payload: bytes | Extent
     taken: int = 0
 
 
@@ -68,51 +69,62 @@ class Slice:
 
 
 class Spool:
-    """All blocks of one bucket in one batch."""
+    """All blocks of one bucket in one batch, in memory or on disk.
+
+    Attributes:
+        window: about how many messages a window has.
+        with_records: the blocks that have `recorded_route`. Only `read_keys` returns that column.
+    """
 
     def __init__(self, memory_mib: int) -> None:
         """Hold at most half of `memory_mib` in memory; windows get the other half."""
-        self._file = scratch_file()
-        half = memory_mib * 2**20 // 2
-        self._max_bytes = min(half, _MAX_BYTES_IN_MEMORY)
-        self.window = min(max(half // BYTES_PER_MESSAGE, SAMPLE_EVERY), _FASTEST_WINDOW)
-        self._samples: list[NDArray[np.int64]] = []
-        self._next: dict[int, int] = {}
-        """The next put_seq of each block that has messages left."""
-        self._bytes_in_memory = 0
-        self._on_disk = 0
-        self._mapped: pa.Buffer | None = None
+        half_bytes = memory_mib * 2**20 // 2
+        fitting_messages = half_bytes // BYTES_PER_MESSAGE
+        self.window = min(max(fitting_messages, SAMPLE_EVERY), _FASTEST_WINDOW)
         self.blocks: list[Block] = []
         self.with_records: set[int] = set()
-        """The blocks that have `recorded_route`. Only `read_keys` returns that column."""
+
+        self._samples: list[NDArray[np.int64]] = []
+        self._next_put_seq: dict[int, int] = {}
+        """By block. A block whose messages have all gone into windows has no entry."""
+
+        self._file = scratch_file()
+        self._mapped: pa.Buffer | None = None
+        self._max_bytes_in_memory = min(half_bytes, _MAX_BYTES_IN_MEMORY)
+        self._bytes_in_memory = 0
+        self._blocks_on_disk = 0
 
     def add(self, keys: bytes, payload: bytes, split: str = "") -> pa.Table:
-        """Buffer a serialized chunk of messages, spilling to disk; return its routing columns."""
+        """Store a block whose messages are in order of put_seq, and return its parsed keys."""
         table = from_ipc(keys)
         put_seq = table[c.PUT_SEQ].to_numpy()
-        self._next[len(self.blocks)] = int(put_seq[0])
-        if c.RECORDED_ROUTE in table.column_names:
-            self.with_records.add(len(self.blocks))
+        index = len(self.blocks)
         self.blocks.append(Block(len(put_seq), split, keys, payload))
+        self._next_put_seq[index] = int(put_seq[0])
         self._samples.append(np.append(put_seq[SAMPLE_EVERY - 1 :: SAMPLE_EVERY], put_seq[-1]))
+        if c.RECORDED_ROUTE in table.column_names:
+            self.with_records.add(index)
+
         self._bytes_in_memory += len(keys) + len(payload)
-        if self._bytes_in_memory > self._max_bytes:
+        if self._bytes_in_memory > self._max_bytes_in_memory:
             self._spill()
         return table
 
     def windows(self) -> Iterator[list[Slice]]:
-        """Yield buffered messages in put_seq ranges that fit in memory; ties stay together.
+        """Yield the messages in put_seq ranges that fit in memory. Ties stay together.
 
         Each range is a list of slices, ordered by their first message, so those that do not overlap
-        need no sorting. A chunk is read only for the ranges that it has messages in.
+        need no sorting. A block is read only for the ranges that it has messages in.
         """
-        for up_to in self._window_bounds():
-            due = sorted((first, at) for at, first in self._next.items() if first <= up_to)
+        for last_put_seq in self._window_bounds():
+            next_put_seq = self._next_put_seq
+            due = [block for block, put_seq in next_put_seq.items() if put_seq <= last_put_seq]
+            due.sort(key=next_put_seq.__getitem__)
             self._mapped = None  # so that a window holds only the pages that it uses
-            yield [self._take_slice(at, up_to) for _, at in due]
+            yield [self._take_slice(block, last_put_seq) for block in due]
 
     def payload(self, block: int) -> bytes:
-        """Return the serialized pass-through columns, such as IDs, of a chunk of messages."""
+        """Return a block's serialized payload."""
         return self._read_bytes(self.blocks[block].payload)
 
     def read_keys(self, block: int) -> pa.Table:
@@ -120,63 +132,69 @@ class Spool:
         return from_ipc(self._read_bytes(self.blocks[block].keys))
 
     def keys(self, block: int) -> pa.Table:
-        """Return the routing columns of a chunk of messages, memory-mapped if on disk."""
+        """Return a block's keys without `recorded_route`, memory-mapped if they are on disk."""
         keys = self._mapped_keys(block)
         return keys.drop_columns(c.RECORDED_ROUTE) if block in self.with_records else keys
-
-    def _mapped_keys(self, block: int) -> pa.Table:
-        keys = self.blocks[block].keys
-        if not isinstance(keys, tuple):
-            return from_ipc(keys)
-        if self._mapped is None or self._mapped.size < keys[1]:
-            self._file.flush()
-            self._mapped = pa.py_buffer(mmap.mmap(self._file.fileno(), 0, access=mmap.ACCESS_READ))
-        return from_ipc(self._mapped[keys[0] : keys[1]])
 
     def close(self) -> None:
         """Release the memory map and delete the temporary file."""
         self._mapped = None
         self._file.close()
 
-    def _window_bounds(self) -> list[int]:
-        """Estimate from samples the put_seq bounds that cut messages into memory-sized ranges."""
-        samples = np.sort(np.concatenate(self._samples))
-        every = max(self.window // SAMPLE_EVERY, 1)
-        bounds = np.unique(np.append(samples[every - 1 :: every], samples[-1]))
-        return [int(x) for x in bounds]
+    def _mapped_keys(self, block: int) -> pa.Table:
+        """Parse a block's keys in place, mapping the file again if it has grown past the map."""
+        keys = self.blocks[block].keys
+        if not isinstance(keys, Extent):
+            return from_ipc(keys)
+        if self._mapped is None or self._mapped.size < keys.end:
+            self._file.flush()
+            self._mapped = pa.py_buffer(mmap.mmap(self._file.fileno(), 0, access=mmap.ACCESS_READ))
+        return from_ipc(self._mapped[keys.start : keys.end])
 
-    def _take_slice(self, at: int, up_to: int) -> Slice:
-        """Return a buffered chunk's unread messages up to a put_seq, and mark them as read."""
-        block, keys = self.blocks[at], self.keys(at)
+    def _window_bounds(self) -> list[int]:
+        """Estimate from the samples the last put_seq of each window."""
+        samples = np.sort(np.concatenate(self._samples))
+        samples_per_window = max(self.window // SAMPLE_EVERY, 1)
+        bounds = np.append(samples[samples_per_window - 1 :: samples_per_window], samples[-1])
+        return [int(bound) for bound in np.unique(bounds)]
+
+    def _take_slice(self, index: int, last_put_seq: int) -> Slice:
+        """Return a block's unread messages up to a put_seq, and mark them as read."""
+        block = self.blocks[index]
+        keys = self.keys(index)
         put_seq = keys[c.PUT_SEQ].to_numpy()
-        start, block.taken = block.taken, int(np.searchsorted(put_seq, up_to, side="right"))
-        if block.taken == block.messages:
-            del self._next[at]
+        start = block.taken
+        end = int(np.searchsorted(put_seq, last_put_seq, side="right"))
+
+        block.taken = end
+        if end == block.messages:
+            del self._next_put_seq[index]
         else:
-            self._next[at] = int(put_seq[block.taken])
-        return Slice(at, start, keys.slice(start, block.taken - start))
+            self._next_put_seq[index] = int(put_seq[end])
+        return Slice(index, start, keys.slice(start, end - start))
 
     def _spill(self) -> None:
-        """Move all chunks of messages that are in memory to the temporary file."""
-        for block in self.blocks[self._on_disk :]:
-            block.keys, block.payload = map(self._write_bytes, (block.keys, block.payload))
-        self._bytes_in_memory, self._on_disk = 0, len(self.blocks)
+        """Move all blocks that are in memory to the temporary file."""
+        for block in self.blocks[self._blocks_on_disk :]:
+            block.keys = self._write_bytes(block.keys)
+            block.payload = self._write_bytes(block.payload)
+        self._blocks_on_disk = len(self.blocks)
+        self._bytes_in_memory = 0
 
-    def _write_bytes(self, data: bytes | tuple[int, int]) -> bytes | tuple[int, int]:
-        """Append bytes to the spill file unless they are in it; return their start and end."""
-        if isinstance(data, tuple):
+    def _write_bytes(self, data: bytes | Extent) -> Extent:
+        """Append bytes to the file unless they are in it, and return where they are."""
+        if isinstance(data, Extent):
             return data
         start = self._file.seek(0, os.SEEK_END)
         self._file.write(data)
-        return start, start + len(data)
+        return Extent(start, start + len(data))
 
-    def _read_bytes(self, data: bytes | tuple[int, int]) -> bytes:
-        """Return bytes that are in memory, or read them from their range in the file."""
-        if not isinstance(data, tuple):
+    def _read_bytes(self, data: bytes | Extent) -> bytes:
+        """Return bytes that are in memory, or read them from the file."""
+        if not isinstance(data, Extent):
             return data
-        start, end = data
-        self._file.seek(start)
-        return self._file.read(end - start)
+        self._file.seek(data.start)
+        return self._file.read(data.end - data.start)
 
 
 _NO_ID: Final = -(2**63)
@@ -211,22 +229,38 @@ class Window:
         plan: NDArray[np.int32],
         key: NDArray[np.int32],
     ) -> "Window":
-        """Concatenate Arrow slices of messages into the parallel NumPy arrays that routing uses."""
-        keys = [x.keys for x in slices]
-        rows = (np.arange(x.start, x.start + x.keys.num_rows, dtype=np.int32) for x in slices)
+        """Concatenate slices of blocks. The arrays have an item for each of their messages."""
+        blocks = [np.full(len(part.keys), part.block, np.int32) for part in slices]
+        rows = [
+            np.arange(part.start, part.start + len(part.keys), dtype=np.int32) for part in slices
+        ]
         return cls(
-            sender,
-            np.concatenate([x[c.PUT_SEQ].to_numpy() for x in keys]),
-            np.concatenate([x[c.PUT_TIME].to_numpy() for x in keys]),
-            plan,
-            key,
-            np.concatenate([np.full(x.keys.num_rows, x.block, np.int32) for x in slices]),
-            np.concatenate([*rows]),
+            sender=sender,
+            put_seq=np.concatenate([part.keys[c.PUT_SEQ].to_numpy() for part in slices]),
+            put_time=np.concatenate([part.keys[c.PUT_TIME].to_numpy() for part in slices]),
+            plan=plan,
+            key=key,
+            block=np.concatenate(blocks),
+            row=np.concatenate(rows),
         )
 
     def taken(self, which: NDArray[Any] | slice) -> "Window":
         """Select messages by indexes, a Boolean mask or a slice."""
-        return Window(*(getattr(self, x.name)[which] for x in fields(self)))
+        return Window(*(getattr(self, field.name)[which] for field in fields(self)))
+
+    def indexes_by_block(self) -> list[NDArray[np.int64]]:
+        """Group the messages' indexes by the block that they came in."""
+        order = np.argsort(self.block, kind="stable")
+        block_starts = np.flatnonzero(np.diff(self.block[order])) + 1
+        return np.split(order, block_starts)
+
+
+def in_window_order(tables: Sequence[pa.Table], groups: Sequence[NDArray[np.int64]]) -> pa.Table:
+    """Combine rows that were looked up for groups of message indexes into a row per message."""
+    message_of_row = np.concatenate(groups)
+    row_of_message = np.empty(len(message_of_row), dtype=np.int64)
+    row_of_message[message_of_row] = np.arange(len(message_of_row))
+    return pa.concat_tables(tables).take(pa.array(row_of_message))
 
 
 @dataclass(frozen=True, slots=True)
@@ -239,39 +273,42 @@ class Payloads:
     def carried_names(self, block: int) -> list[str]:
         """List the columns that travel with a block's messages, other than IDs and bookkeeping."""
         names = pa.ipc.open_stream(self.spool.payload(block)).schema.names
-        own = (c.MESSAGE_ID, SPLIT_ROW, DOCUMENT, WAS_ROUTED, *FOR_COUNTS.values())
-        return [x for x in names if x not in own]
+        internal = (c.MESSAGE_ID, SPLIT_ROW, DOCUMENT, WAS_ROUTED, *FOR_COUNTS.values())
+        return [name for name in names if name not in internal]
 
     def lookup_message_ids(self, window: Window) -> pa.Array:
         """Read the IDs of some spooled messages. A null ID becomes an empty one (P25)."""
         return self.lookup_columns(window, [c.MESSAGE_ID])[c.MESSAGE_ID].combine_chunks()
 
     def lookup_columns(self, window: Window, names: Sequence[str]) -> pa.Table:
-        """Read columns of some spooled messages, including message_id, which is never null."""
-        order = np.argsort(window.block, kind="stable")
-        starts = np.flatnonzero(np.diff(window.block[order], prepend=-1))
-        by_split: dict[str, list[NDArray[np.int64]]] = defaultdict(list)
-        for indexes in np.split(order, starts[1:]):
-            by_split[self.spool.blocks[window.block[indexes[0]]].split].append(indexes)
-        tables = [
-            self.form.passed(x, self._payload_rows(window, y), names) for x, y in by_split.items()
-        ]
-        back = np.empty(len(order), dtype=np.int64)
-        back[np.concatenate([y for x in by_split.values() for y in x])] = np.arange(len(order))
-        table = pa.concat_tables(tables).take(pa.array(back))
-        at = table.schema.get_field_index(c.MESSAGE_ID)
-        return table.set_column(at, c.MESSAGE_ID, pc.fill_null(table[c.MESSAGE_ID], b""))
+        """Read columns of some messages. `names` must include message_id, which is never null."""
+        # The columns may be in the input files, so each split is read only once.
+        groups_by_split: dict[str, list[NDArray[np.int64]]] = defaultdict(list)
+        for indexes in window.indexes_by_block():
+            block = self.spool.blocks[window.block[indexes[0]]]
+            groups_by_split[block.split].append(indexes)
 
-    def _payload_rows(self, window: Window, by_block: Sequence[NDArray[np.int64]]) -> pa.Table:
-        """Read the columns that routing only carries along, such as IDs, of buffered messages."""
-        return pa.concat_tables(
-            from_ipc(self.spool.payload(int(window.block[x[0]]))).take(pa.array(window.row[x]))
-            for x in by_block
-        )
+        tables = []
+        all_groups = []
+        for split, groups in groups_by_split.items():
+            tables.append(self.form.read_columns(split, self._payload_rows(window, groups), names))
+            all_groups += groups
+        table = in_window_order(tables, all_groups)
+
+        position = table.schema.get_field_index(c.MESSAGE_ID)
+        return table.set_column(position, c.MESSAGE_ID, pc.fill_null(table[c.MESSAGE_ID], b""))
+
+    def _payload_rows(self, window: Window, groups: Sequence[NDArray[np.int64]]) -> pa.Table:
+        """Read the payload rows of some groups of messages. Each group is from one block."""
+        tables = []
+        for indexes in groups:
+            payload = from_ipc(self.spool.payload(int(window.block[indexes[0]])))
+            tables.append(payload.take(pa.array(window.row[indexes])))
+        return pa.concat_tables(tables)
 
     def reject_payload(self, block: int, rows: NDArray[np.int32]) -> pa.Table | None:
-        """Return what to store for some rejected messages of a chunk; None if it is not at hand."""
-        return self.form.set_aside(self.spool.payload(block), rows)
+        """Return what to store for some rejected messages of a block; None if it is not at hand."""
+        return self.form.read_rejects(self.spool.payload(block), rows)
 
 
 def sort_window(window: Window, slices: Sequence[Slice], payloads: Payloads) -> Window:
@@ -287,26 +324,49 @@ def sort_window(window: Window, slices: Sequence[Slice], payloads: Payloads) -> 
     if is_ascending(ordered):
         return ordered
     is_tied = has_tied_neighbour(ordered)
-    at, keys = order[is_tied], [x.keys for x in slices]
-    tied = window.taken(at)
-    groups = pa.chunked_array([pc.cast(x[c.GROUP_ID].combine_chunks(), pa.binary()) for x in keys])
-    by = [
-        rank_message_ids(groups.take(pa.array(at))),
-        *(_int_column(keys, x)[at] for x in (c.OPEN_ID, c.BIND, c.PLAN_ID)),
-        tied.put_time,
-        rank_message_ids(payloads.lookup_message_ids(tied)),
-        tied.put_seq,
-        tied.sender.astype(np.int64),
-    ]
-    among = np.lexsort(by)
-    if names := payloads.carried_names(int(tied.block[0])):
-        is_equal = np.logical_and.reduce([np.diff(x[among]) == 0 for x in by])
-        if is_equal.any():
-            carried = payloads.lookup_columns(tied, [c.MESSAGE_ID, *names])
-            runs = np.append(0, np.cumsum(~is_equal))
-            among = among[np.lexsort([*(_rank(carried[x])[among] for x in names[::-1]), runs])]
-    order[is_tied] = at[among]
+    order[is_tied] = _break_ties(window, order[is_tied], slices, payloads)
     return window.taken(order)
+
+
+def _break_ties(
+    window: Window, indexes: NDArray[np.int64], slices: Sequence[Slice], payloads: Payloads
+) -> NDArray[np.int64]:
+    """Sort the indexes of the messages that share their sender and put_seq with another."""
+    tied = window.taken(indexes)
+    keys = [part.keys for part in slices]
+    group_ids = pa.chunked_array(
+        [pc.cast(table[c.GROUP_ID].combine_chunks(), pa.binary()) for table in keys]
+    )
+    sort_keys = [
+        tied.sender.astype(np.int64),
+        tied.put_seq,
+        rank_message_ids(payloads.lookup_message_ids(tied)),
+        tied.put_time,
+        _int_column(keys, c.PLAN_ID)[indexes],
+        _int_column(keys, c.BIND)[indexes],
+        _int_column(keys, c.OPEN_ID)[indexes],
+        rank_message_ids(group_ids.take(pa.array(indexes))),
+    ]
+    order = _argsort_by(sort_keys)
+
+    carried_names = payloads.carried_names(int(tied.block[0]))
+    if not carried_names:
+        return indexes[order]
+    equals_next = np.logical_and.reduce([np.diff(key[order]) == 0 for key in sort_keys])
+    if not equals_next.any():
+        return indexes[order]
+
+    # Sort each run of messages that are still equal by the columns that they carry.
+    run = np.append(0, np.cumsum(~equals_next))
+    carried = payloads.lookup_columns(tied, [c.MESSAGE_ID, *carried_names])
+    carried_ranks = [_rank(carried[name])[order] for name in carried_names]
+    order = order[_argsort_by([run, *carried_ranks])]
+    return indexes[order]
+
+
+def _argsort_by(keys: list[NDArray[np.int64]]) -> NDArray[np.int64]:
+    """Return the indexes that sort rows by several keys, the most significant first."""
+    return np.lexsort(keys[::-1])
 
 
 def _rank(column: pa.ChunkedArray) -> NDArray[np.int64]:
@@ -328,15 +388,14 @@ def has_tied_neighbour(window: Window) -> NDArray[np.bool_]:
 
 def is_ascending(window: Window) -> bool:
     """Return whether messages are strictly ordered by sender and put_seq."""
-    sender, put_seq = window.sender, window.put_seq
-    later = put_seq[1:] > put_seq[:-1]
-    if sender[0] == sender[-1]:
-        return bool(np.all(later)) and bool(np.all(sender == sender[0]))
-    next_one = sender[1:] > sender[:-1]
-    return bool(np.all(next_one | (later & (sender[1:] == sender[:-1]))))
+    sender = window.sender
+    put_seq = window.put_seq
+    if sender[0] == sender[-1]:  # If they are ordered, there is only one sender: a cheaper test.
+        return bool(np.all(put_seq[1:] > put_seq[:-1])) and bool(np.all(sender == sender[0]))
+    return is_sorted_by_group(sender, put_seq)
 
 
 def _int_column(keys: Sequence[pa.Table], name: str) -> NDArray[np.int64]:
     """Concatenate an integer column of several tables, with the lowest int64 in place of null."""
-    columns = (pc.cast(x[name].combine_chunks(), pa.int64()) for x in keys)
-    return np.concatenate([x.fill_null(_NO_ID).to_numpy() for x in columns])
+    columns = (pc.cast(table[name].combine_chunks(), pa.int64()) for table in keys)
+    return np.concatenate([column.fill_null(_NO_ID).to_numpy() for column in columns])

@@ -1,0 +1,40 @@
+"""Reject the duplicates in a user's batch, before it is routed.
+
+A lake finds its duplicates while it routes: see `routing.choice.duplicates`.
+"""
+
+from typing import Final
+
+from pyspark.sql import DataFrame, Window
+from pyspark.sql import functions as F
+
+from clwl_spark.mq.vocabulary import RejectError
+from clwl_spark.planning.plans import plan_id
+from clwl_spark.routing.intake.messages import bind_code, tie_breakers
+from clwl_spark.routing.links.hops import empty_bytes
+from clwl_spark.tables import columns as c
+
+_ID_OR_EMPTY: Final = "own_id"
+_WAS_ROUTED: Final = "was_routed"
+_KEY: Final = (c.QMGR, c.PUT_SEQ, _ID_OR_EMPTY)
+
+
+def mark_duplicates(earlier: DataFrame | None, requests: DataFrame) -> DataFrame:
+    """Set the `error` of each message whose key was routed before, in this batch or `earlier`."""
+    id_or_empty = F.coalesce(F.col(c.MESSAGE_ID), empty_bytes())
+    rows = requests.withColumn(_ID_OR_EMPTY, id_or_empty)
+
+    was_routed = F.lit(False)
+    if earlier is not None:
+        routed = earlier.where(F.col(c.ERROR).isNull()) if c.ERROR in earlier.columns else earlier
+        routed_keys = routed.withColumn(_ID_OR_EMPTY, id_or_empty).select(*_KEY).distinct()
+        rows = rows.join(routed_keys.withColumn(_WAS_ROUTED, F.lit(True)), list(_KEY), "left")
+        was_routed = F.col(_WAS_ROUTED).isNotNull()
+
+    # Valid messages first, then the order of routing (SEMANTICS P25).
+    order = (F.col(c.ERROR).isNotNull(), c.PUT_TIME, plan_id(), bind_code(), c.OPEN_ID, c.GROUP_ID)
+    same_key = Window.partitionBy(*_KEY).orderBy(*order, *tie_breakers(requests))
+    is_repeated = F.row_number().over(same_key) > 1
+
+    duplicate = F.when(was_routed | is_repeated, RejectError.DUPLICATE.value)
+    return rows.withColumn(c.ERROR, F.coalesce(c.ERROR, duplicate))
