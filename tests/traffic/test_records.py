@@ -115,16 +115,6 @@ def test_a_span_of_a_put_is_a_message_and_where_it_went():
     assert (table, row["reason"]) == ("observed_routes", 2085)
 
 
-def test_a_channel_event_of_another_reason_is_refused():
-    found = parse_mq_records(json.dumps(channel_event(9999)))
-    assert [why for _, _, why in found.refused] == [
-        (
-            "the MQ channel event has the unknown reason code 9999, so clwl cannot determine the "
-            "channel's new status"
-        )
-    ]
-
-
 def test_fields_of_configuration_events_are_what_amqsevt_makes_of_mq_s_constants():
     def field_of(constant):
         _, *words = constant.replace("_Q_", "_QUEUE_", 1).split("_")

@@ -66,8 +66,6 @@ _STOPPED_BY_USER: Final = 2279
 _STOPPED: Final = frozenset({_CHANNEL_STOPPED, _STOPPED_BY_USER})
 _STARTED: Final[Mapping[int, str]] = {2282: "RUNNING", 2295: "STARTING", 2296: "STARTING"}
 """Reason of a channel event -> status. A channel that waits for an active slot is STARTING."""
-_NO_STATUS: Final = frozenset({2233, 2234, 2284, 2371, 2552, 2577, 2578})
-"""Events that change no status: auto-definition, conversion and TLS errors, and blocking."""
 _STATUSES: Final[Mapping[str, str]] = {
     "CHANNEL STOPPED OK": "INACTIVE",
     "CHANNEL STOPPED ERROR": "INACTIVE",
@@ -159,12 +157,11 @@ def _channel_event(document: Document, data: Document) -> Iterator[Record]:
         status = _STARTED[reason]
     elif reason in _STOPPED:
         status = _STATUSES.get(qualifier.upper(), "STOPPED")
-    elif reason in _NO_STATUS:
-        return
+    elif reason:
+        return  # The other events, such as a blocked or refused connection, change no status.
     else:
         raise RecordError(
-            f"the MQ channel event has the unknown reason code {reason}, so clwl cannot determine "
-            "the channel's new status"
+            "the MQ channel event's eventReason has no numeric value, which is required"
         )
     yield Record(
         "status_events",

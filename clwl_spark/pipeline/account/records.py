@@ -50,6 +50,16 @@ from clwl_spark.time_options import TimeSpan
 
 _OF_ANY_OPEN: Final = (2001, 2057, 2082, 2085, 2087, 2184, 2189)
 """The reason codes of events that an MQOPEN for input or inquiry can cause too."""
+_ADMIN_PREFIX: Final = "SYSTEM.ADMIN."
+"""These queues hold MQ's own records, and no application's messages."""
+_EVIDENCE_QUEUES: Final = (
+    "SYSTEM.ADMIN.CHANNEL.EVENT",
+    "SYSTEM.ADMIN.CONFIG.EVENT",
+    "SYSTEM.ADMIN.PERFM.EVENT",
+    "SYSTEM.ADMIN.QMGR.EVENT",
+    "SYSTEM.ADMIN.TRACE.ACTIVITY.QUEUE",
+)
+"""The queues whose records can change a message's result."""
 _TARGET: Final = [c.QMGR, c.OBJECT_NAME]
 
 
@@ -69,14 +79,10 @@ def recorded_failures(inquiry: Inquiry) -> Iterator[Doubt]:
     records = _records(inquiry)
     hourly = [] if records is None else _undecided_failures(inquiry.whole_lake, records)
     for spell in _spells(_uncounted(inquiry, hourly) if hourly else []):
-        first = from_epoch_micros(spell.first)
         doubt = Doubt(
             DoubtKind.RECORDED_FAILURES,
-            f"MQ recorded failures ({spell.records:,}) for {spell.queue} on {spell.qmgr} that the "
-            f"counts do not have, from {format_timestamp(first, 'seconds')} on. They are in the "
-            "table observed_routes",
-            f"Pass the records and the dead letters of {spell.qmgr} to `clwl diagnose` as files",
-            first,
+            *_detail_and_remedy(spell),
+            from_epoch_micros(spell.first),
             from_epoch_micros(spell.last + 1),
             spell.qmgr,
             spell.queue,
@@ -85,6 +91,19 @@ def recorded_failures(inquiry: Inquiry) -> Iterator[Doubt]:
         is_earlier = not doubt.span.overlaps(TimeSpan(inquiry.span.since))
         if not (is_earlier and _was_known_before_runs(doubt, inquiry)):
             yield doubt
+
+
+def _detail_and_remedy(spell: _Failures) -> tuple[str, str]:
+    first = format_timestamp(from_epoch_micros(spell.first), "seconds")
+    if spell.queue in _EVIDENCE_QUEUES:
+        detail = f"{spell.queue} on {spell.qmgr} was full at {first}, so MQ's records are missing"
+        return detail, "Keep a reader of that queue running, or raise its MAXDEPTH"
+    detail = (
+        f"MQ recorded failures ({spell.records:,}) for {spell.queue} on {spell.qmgr} that the "
+        f"counts do not have, from {first} on. They are in the table observed_routes"
+    )
+    remedy = f"Pass the records and the dead letters of {spell.qmgr} to `clwl diagnose` as files"
+    return detail, remedy
 
 
 def _was_known_before_runs(doubt: Doubt, inquiry: Inquiry) -> bool:
@@ -162,7 +181,12 @@ def _is_failure(lake: Lake) -> Column:
     """Tools probe for SYSTEM objects, so those count only if they are full."""
     is_dead = is_on_dead_letter_queue(lake) & F.isnotnull(c.INBOUND_CHANNEL) & ~_has_failed()
     is_probe = F.col(c.OBJECT_NAME).startswith("SYSTEM.") & (F.col(c.REASON) != Reason.Q_FULL.value)
-    return is_dead | (_has_failed() & ~is_probe)
+    is_admin = F.col(c.OBJECT_NAME).startswith(_ADMIN_PREFIX)
+    return is_dead | (_has_failed() & ~is_probe & ~is_admin)
+
+
+def _loses_evidence() -> Column:
+    return F.col(c.OBJECT_NAME).isin(*_EVIDENCE_QUEUES) & (F.col(c.REASON) == Reason.Q_FULL.value)
 
 
 def _may_be_probe() -> Column:
@@ -173,7 +197,7 @@ def _may_be_probe() -> Column:
 
 def _undecided_failures(lake: Lake, records: DataFrame) -> list[_Failures]:
     """Count the records of failures that have not decided a message, by queue and hour."""
-    failures = records.where(_is_failure(lake))
+    failures = records.where(_is_failure(lake) | _loses_evidence())
     time = F.coalesce(F.unix_micros(c.PUT_TIME), F.lit(0))
     ((first,),) = failures.agg(F.min(time)).collect()
     if first is None:
@@ -220,7 +244,7 @@ def _uncounted(inquiry: Inquiry, hourly: Sequence[_Failures]) -> Iterator[_Failu
         if failures.may_be_probe and (failures.qmgr, failures.queue) in unused:
             continue
         key = (failures.qmgr, failures.first // HOUR * HOUR)
-        explained = min(counted[key], failures.records)
+        explained = 0 if failures.queue in _EVIDENCE_QUEUES else min(counted[key], failures.records)
         counted[key] -= explained
         if explained < failures.records:
             yield failures._replace(records=failures.records - explained)

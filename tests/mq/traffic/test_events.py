@@ -66,7 +66,7 @@ def test_what_an_events_data_leave_blank_is_taken_from_its_head_or_is_null():
             "eventCreation.epoch is missing or invalid",
         ),
         ({"eventCreation": {"epoch": 10**30}}, "eventCreation.epoch is missing or invalid"),
-        ({"eventReason": "Channel Started"}, "channel event has the unknown reason code 0"),
+        ({"eventReason": "Channel Started"}, "eventReason has no numeric value"),
     ],
 )
 def test_an_event_without_its_whose_when_or_why_is_refused(outer, why):
@@ -76,8 +76,16 @@ def test_an_event_without_its_whose_when_or_why_is_refused(outer, why):
 
 @pytest.mark.parametrize(
     ("kind", "reason"),
-    [(44, 2016), (44, 2411), (45, 2224), (46, 2234), (46, 2371), (99, 2412)],
-    ids=["get inhibited", "logger", "depth high", "auto-definition", "TLS", "command"],
+    [(44, 2016), (44, 2411), (45, 2224), (46, 2234), (46, 2371), (46, 2537), (99, 2412)],
+    ids=[
+        "get inhibited",
+        "logger",
+        "depth high",
+        "auto-definition",
+        "TLS",
+        "client limit",
+        "command",
+    ],
 )
 def test_an_event_of_neither_a_failed_put_nor_a_status_gives_no_row(kind, reason):
     assert rows(kind, reason, {"queueName": "A", "channelName": "C"}) == []
