@@ -11,11 +11,12 @@ WITH unfollowed AS (
   FROM counted_hops
   WHERE hop = 1
   UNION ALL
-  -- A killed run or an earlier release leaves waits that nothing has followed yet.
+  -- A killed run or an earlier release leaves waits that nothing has followed yet. A message that
+  -- was followed has a held path, even if MQ's records show that it did not wait.
   SELECT
     h.snapshot_id, h.at_qmgr, h.channel, h.dest_qmgr, h.xmitq, h.bound, h.put_time, h.last_put,
     h.messages
-  FROM (SELECT DISTINCT snapshot_id FROM waits) AS w
+  FROM (SELECT DISTINCT snapshot_id FROM held_paths) AS w
   RIGHT JOIN counted_hops AS h ON h.snapshot_id = w.snapshot_id
   WHERE h.disposition = 'waiting' AND w.snapshot_id IS NULL
 ),
