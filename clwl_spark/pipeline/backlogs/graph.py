@@ -21,11 +21,11 @@ from clwl_spark.mq.vocabulary import (
 )
 from clwl_spark.paths.channels import Link
 from clwl_spark.paths.flows import Transfer
-from clwl_spark.paths.model import MAX_HOPS, Ending
+from clwl_spark.paths.model import MAX_HOPS, Ending, unknown_ending
 from clwl_spark.paths.put_plans import PutPlan
 from clwl_spark.paths.queues import Fallback, as_nonpersistent, channel_fallback, overflow_ending
 from clwl_spark.paths.root_causes import at_root
-from clwl_spark.pipeline.backlogs.channels import DOWN, ChannelHistory
+from clwl_spark.pipeline.backlogs.channels import DOWN, CapturedDepth, ChannelHistory
 from clwl_spark.pipeline.backlogs.model import (
     Backlog,
     Choice,
@@ -38,7 +38,7 @@ from clwl_spark.pipeline.backlogs.model import (
 from clwl_spark.pipeline.backlogs.other_routes import why_no_other_route
 from clwl_spark.pipeline.backlogs.period import PeriodPaths, request_of
 from clwl_spark.pipeline.backlogs.routes import RouteCatalog, ineligible_reason, moves_away
-from clwl_spark.pipeline.backlogs.rows import with_endings
+from clwl_spark.pipeline.backlogs.rows import ENDINGS, ending_alike, with_endings
 from clwl_spark.routing.links.hops import ending_rows, status_subjects
 from clwl_spark.routing.links.legs import (
     SETTLED,
@@ -81,6 +81,10 @@ class _Put(NamedTuple):
     def bind(self) -> str:
         return Bind.AS_Q_DEF.value if self.arrival else self.traits.bind
 
+    def reaches(self, hop_limit: int) -> bool:
+        """Return whether the hop limit ends its path. As in `hops`, copies have their own."""
+        return bool(self.row[j.HOP] >= hop_limit + (MAX_HOPS if self.copy else 0))
+
 
 class StepPlanner:
     """Builds the steps again and again, until it finds no new plan, block or full queue."""
@@ -109,15 +113,14 @@ class StepPlanner:
         self._rotations: dict[Rotation, int] = {}
         self._unplanned_waits: list[tuple[Step, Link, _Put]] = []
         self._unsent: dict[tuple[Link, int], tuple[int, set[int]]] = {}
+        self._depths: dict[int, dict[CapturedDepth, int]] = defaultdict(dict)
 
     def plan(self) -> ReleasePlan:
         history, period = self._history, self._period
         while True:
             known = len(self._blockable), len(self._fillable)
             self._clear()
-            queues = {
-                (x.qmgr, x.channel or x.xmitq, y) for x, y in self._blockable
-            } | self._fillable
+            queues = holding_places(self._blockable, self._fillable)
             starts = {
                 path: {x: self._stored_steps(path, [*rows], None, x) for x in period.traits(path)}
                 for path, rows in period.touching(queues).items()
@@ -142,6 +145,7 @@ class StepPlanner:
             if x[:2] == (qmgr, xmitq) and history.state(x, at).wait
         }
         captures = [*map(history.capture_of, range(len(history.times)))]
+        restart_at = self._first_outdated_put(starts)
         return ReleasePlan(
             self._steps,
             [*self._rotations],
@@ -152,7 +156,57 @@ class StepPlanner:
             self._unsent,
             self._earlier,
             lasted_until,
+            dict(self._depths),
+            restart_at,
         )
+
+    def _first_outdated_put(
+        self, starts: Mapping[int, Mapping[Traits, Sequence[int]]]
+    ) -> int | None:
+        """Return the first earlier put that a captured depth may have no room for."""
+        first_puts = []
+        for link in {backlog.link for backlog in self._earlier}:
+            for name in self._period.captures:
+                position = self._history.positions[name]
+                for depth in self._limiting_depths(link, position):
+                    earlier = [backlog for backlog in self._earlier if depth.covers(backlog.link)]
+                    messages = sum(backlog.messages for backlog in earlier)
+                    if messages + self._most_waiting(starts, depth, position) > depth.messages:
+                        first_puts += [backlog.first_put for backlog in earlier]
+        return min(first_puts, default=None)
+
+    def _most_waiting(
+        self,
+        starts: Mapping[int, Mapping[Traits, Sequence[int]]],
+        depth: CapturedDepth,
+        position: int,
+    ) -> int:
+        """Count the period's messages and copies that a captured depth can include."""
+        messages = 0
+        for path, by_traits in starts.items():
+            first_steps = [number for numbers in by_traits.values() for number in numbers]
+            places = {
+                (step.link, step.row.get(j.SUBSCRIPTION))
+                for step in self._reachable(first_steps)
+                if step.link and step.wait and position in step.wait.departs
+            }
+            messages += self._period.messages[path] * sum(depth.covers(link) for link, _ in places)
+        return messages
+
+    def _limiting_depths(self, link: Link, position: int) -> dict[CapturedDepth, int]:
+        """Return the depths that can limit a link's backlog, each with when it was taken."""
+        history = self._history
+        times = self._period.captures.get(history.names[position])
+        if times is None:
+            return {}
+        # MAXDEPTH already limits the backlog on a full queue.
+        limit = history.capacity(link.qmgr, link.xmitq, position).limit
+        taken_at = times.status_time(link.qmgr, self._channel_name(link, position))
+        return {
+            depth: taken_at or history.times[position]
+            for depth in history.captured_depths(link, position)
+            if depth.messages < limit
+        }
 
     def _stored_steps(
         self, path: int, rows: list[Row], before: Step | None, traits: Traits
@@ -260,8 +314,7 @@ class StepPlanner:
         return number
 
     def _is_last(self, put: _Put) -> bool:
-        """Return whether the hop limit ends a path. As in `hops`, copies have their own."""
-        return bool(put.row[j.HOP] >= self._period.hop_limit + (MAX_HOPS if put.copy else 0))
+        return put.reaches(self._period.hop_limit)
 
     def _result_cells(self, put: _Put, result: LegResult) -> Row:
         cut_off = "MORE_HOPS" if self._is_last(put) else None
@@ -526,6 +579,31 @@ class StepPlanner:
             if has_left:
                 wait.latest_end = at
                 return
+            depths = self._limiting_depths(link, at)
+            if found and depths:
+                self._depths[at] |= depths
+                wait.departs[at] = self._departed_step(step, put, found.plan, link, at)
+
+    def _departed_step(
+        self, waiting: Step, put: _Put, plan: PutPlan, link: Link, position: int
+    ) -> int:
+        """Add the step of a message that has left its queue, although the channel is down (P68)."""
+        number = len(self._steps)
+        step = Step(put.row, position, [], is_forced=True)
+        self._steps.append(step)
+        result, _ = self._evaluate(put, plan, position, is_queued=True)
+        channel = self._channel_name(link, position)
+        if waiting.blocks:
+            step.endings = [waiting.blocks]
+        elif result.to and not result.end and not self._is_last(put):
+            arrival = arrivals_over([channel])[bool(waiting.local)]
+            step.following = self._onward(put, position, result._replace(arrival=arrival))
+        else:
+            text = f"the depth of {link.xmitq} on {link.qmgr} shows that the messages have left it"
+            remedy = f"load the channel events of {link.qmgr}"
+            ending = unknown_ending(link.qmgr, "NOT_FOLLOWED", link.xmitq, text, remedy)
+            step.endings = ending_alike(put.row, waiting, _ending_row(ending))[ENDINGS]
+        return number
 
     def _resumed_step(self, put: _Put, plan: PutPlan, link: Link, position: int) -> int:
         """Add the step with which a waiting message crosses its channel."""
@@ -576,11 +654,22 @@ class StepPlanner:
             yield (step := self._steps[numbers.pop()])
             new = {y for x in (*step.following, *step.local_puts) for y in x.steps}
             if step.wait:
+                new.update(step.wait.departs.values())
                 new.update(
                     step.wait.sends.values(), *(x.steps for x, _ in step.wait.moves.values())
                 )
             numbers += new - seen
             seen |= new
+
+
+def holding_places(
+    blockable: set[tuple[Link, int]], fillable: set[tuple[str, str, int]]
+) -> set[tuple[str, str, int]]:
+    """Return where a block or a full queue can stop a message: (queue manager, name, position).
+
+    A block holds only its own cluster channel's messages. A hop names no other kind of channel.
+    """
+    return {(link.qmgr, link.channel or link.xmitq, at) for link, at in blockable} | fillable
 
 
 def _accepts_move(step: Step, old: Link) -> bool:

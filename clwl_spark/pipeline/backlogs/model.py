@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from clwl_spark.paths.channels import Link
-from clwl_spark.pipeline.backlogs.channels import Capacity
+from clwl_spark.pipeline.backlogs.channels import Capacity, CapturedDepth
 from clwl_spark.rows import Row
 
 
@@ -53,12 +53,14 @@ class Wait:
         cells: of its row in `held_paths`.
         sends: by position, the step with which it crosses the channel.
         moves: by position, its new choice, and how many messages are in doubt.
+        departs: by position, the step with which it leaves if a captured depth has no room for it.
         latest_end: the position by which it has certainly left; None = it may stay.
     """
 
     cells: Row
     sends: dict[int, int] = field(default_factory=dict)
     moves: dict[int, tuple[Choice, int]] = field(default_factory=dict)
+    departs: dict[int, int] = field(default_factory=dict)
     latest_end: int | None = None
 
 
@@ -114,6 +116,7 @@ class Backlog(NamedTuple):
     messages: int
     capture: int
     ending: Row
+    first_put: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,6 +130,9 @@ class ReleasePlan:
         limits: the `length_limits`.
         unsent: by link and capture, its XQMSGSA and the paths that cross the link before it.
         lasted_until: that of an `Outage`, by link and position, where its queue can fill.
+        depths: by position, the captured depths that can limit a backlog, with when each was taken.
+        restart_at: the first of the `earlier` puts for which a depth may have no room. The plan is
+            then of no use, because they have to be followed too.
     """
 
     steps: Sequence[Step]
@@ -138,3 +144,5 @@ class ReleasePlan:
     unsent: Mapping[tuple[Link, int], tuple[int, set[int]]]
     earlier: Sequence[Backlog]
     lasted_until: Mapping[tuple[Link, int], int]
+    depths: Mapping[int, Mapping[CapturedDepth, int]] = field(default_factory=dict)
+    restart_at: int | None = None

@@ -6,7 +6,7 @@ channel that stays down does not make each run slower.
 
 from bisect import bisect_left
 from collections import Counter, defaultdict
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from functools import cached_property
 from itertools import product
 from typing import Final, NamedTuple
@@ -20,6 +20,7 @@ from clwl_spark.paths.channels import Link
 from clwl_spark.pipeline.backlogs.channels import DOWN, ChannelHistory, Crossings, captured_backlogs
 from clwl_spark.pipeline.backlogs.model import Backlog, Traits
 from clwl_spark.pipeline.backlogs.routes import RouteCatalog, moves_away
+from clwl_spark.pipeline.snapshots.fact_times import FactTimes
 from clwl_spark.routing.links.hops import HopReader
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import TableSource, select_rows
@@ -159,7 +160,8 @@ class EarlierWaits:
         for x in sorted(waits, key=lambda x: x[b.REACHED_AT] or x[k.FIRST_PUT]):
             link, joined = self._link(x), history.in_force(x[b.REACHED_AT] or x[k.FIRST_PUT])
             ending = endings[x[j.ENDING_ID]][0] | {y: x[y] for y in _OF_OUTAGE}
-            backlogs.append(Backlog(link, x[k.WEIGHT], history.capture_of(joined), ending))
+            capture = history.capture_of(joined)
+            backlogs.append(Backlog(link, x[k.WEIGHT], capture, ending, x[k.FIRST_PUT]))
         return backlogs
 
     def _link(self, wait: Row) -> Link:
@@ -168,7 +170,12 @@ class EarlierWaits:
 
 
 class Traffic(NamedTuple):
-    """The puts from `since` on: their hops in `paths`, and their counts by path and kind."""
+    """The puts from `since` on: their hops in `paths`, and their counts by path and kind.
+
+    Attributes:
+        captures: the later ones whose depths limit its backlogs. A replay has none, because other
+            messages wait in it than really did.
+    """
 
     since: int
     paths: pa.Table
@@ -176,6 +183,7 @@ class Traffic(NamedTuple):
     has_groups: bool
     hop_limit: int
     crossings: Crossings
+    captures: Mapping[str, FactTimes] = {}
 
 
 class PeriodPaths:
@@ -192,6 +200,7 @@ class PeriodPaths:
         self._history, self._traffic, self._paths = history, traffic, traffic.paths
         self.first, self.hop_limit = history.in_force(traffic.since), traffic.hop_limit
         self.crossings = traffic.crossings
+        self.captures = traffic.captures
         self.plan_ids = self._paths[c.PLAN_ID].unique().drop_null().to_pylist()
         self.endings = _read_endings(
             history.source, self._paths[j.ENDING_ID].unique().drop_null().to_pylist()

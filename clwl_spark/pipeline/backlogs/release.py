@@ -53,6 +53,7 @@ from clwl_spark.pipeline.counts.writing import refresh_counts, replace_counts
 from clwl_spark.pipeline.hops.coverage import hop_limit
 from clwl_spark.pipeline.ledger.lock import one_runner
 from clwl_spark.pipeline.ledger.runs import is_running, newest_run
+from clwl_spark.pipeline.snapshots.fact_times import FactTimes
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.state import as_tuples
 from clwl_spark.rows import Row
@@ -342,7 +343,11 @@ def _replace_from(
         if has_stored:  # The messages that are followed again must not also count as a backlog.
             waits = unsettled_waits(lake, since, put_before=since)
         traffic = read_traffic(lake, paths, since, hop_limit(lake), recorded_crossings(lake, since))
-        held = _follow(lake, rule_set, waits, traffic)
+        traffic = traffic._replace(captures=_captures_after(lake, catalog, since))
+        planned = plan_release(lake, rule_set, waits, traffic)
+        if planned.plan.restart_at is not None:
+            return _release_from(lake, rule_set, planned.plan.restart_at, announce)
+        held = _follow(lake, planned, traffic)
 
     held, results, path_rows = correct_messages(lake, rule_set, since, paths, held)
     _store_paths(lake, path_rows)
@@ -401,6 +406,14 @@ def _capture_before(catalog: SnapshotCatalog, time: int) -> int:
     return FIRST
 
 
+def _captures_after(lake: Lake, catalog: SnapshotCatalog, time: int) -> dict[str, FactTimes]:
+    return {
+        snapshot.snapshot_id: FactTimes.read(lake, snapshot.snapshot_id)
+        for snapshot in catalog.valid
+        if snapshot.changed_tables is None and (snapshot.valid_from or 0) > time
+    }
+
+
 def unsettled_waits(lake: Lake, time: int, put_before: int) -> pa.Table:
     """Return the waits that, or whose outages, last beyond a time, with their messages' counts."""
     is_open = F.isnull(WAIT_END) | (F.isnotnull(DOWN_SINCE) & F.isnull(DOWN_UNTIL))
@@ -442,9 +455,8 @@ def read_traffic(
     return Traffic(since, used_paths, sums, has_groups, hops, crossings)
 
 
-def _follow(lake: Lake, rule_set: RuleSet, waits: pa.Table, traffic: Traffic) -> DataFrame | None:
+def _follow(lake: Lake, planned: PlannedRelease, traffic: Traffic) -> DataFrame | None:
     """Return the held messages among some traffic, and store their paths; None if it has none."""
-    planned = plan_release(lake, rule_set, waits, traffic)
     if not planned.plan.starts:
         return None
     held, rows = follow_planned(lake, planned, traffic)

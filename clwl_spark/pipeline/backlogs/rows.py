@@ -136,7 +136,7 @@ def _event_rows(plan: ReleasePlan, event: Event, causes: Sequence[Row]) -> Itera
     elif action == Action.PASSES:
         yield with_endings(row, step.endings)
     elif action == Action.OVERFLOWS and step.overflow:
-        refused = _ending_alike(row, step, step.overflow[1])
+        refused = ending_alike(row, step, step.overflow[1])
         yield refused
         outage = causes[event.cause]
         cells = {
@@ -158,7 +158,7 @@ def _wait_rows(plan: ReleasePlan, event: Event, row: Row, cause: Row) -> Iterato
         place = {"final_qmgr": row[j.AT_QMGR], "final_queue": row[c.XMITQ], "final_reason": 0}
         cause = cause | place | {j.DISPOSITION: Disposition.WAITING.value, "detail": detail}
         cells = cells | {b.DOWN_SINCE: None, b.DOWN_UNTIL: None}
-    waiting = _ending_alike(row, step, cause)
+    waiting = ending_alike(row, step, cause)
     if event.action == Action.STAYS:
         yield waiting
     end = {Action.IS_SENT: b.WaitEnd.SENT, Action.IS_MOVED: b.WaitEnd.MOVED}.get(event.action)
@@ -172,7 +172,7 @@ def _wait_cells(end: b.WaitEnd | None, *, fails: bool) -> Row:
     return {b.PART: b.Part.WAIT.value, b.WAIT_END: end and end.value, b.FAILS_NEXT: fails}
 
 
-def _ending_alike(row: Row, step: Step, ending: Row) -> Row:
+def ending_alike(row: Row, step: Step, ending: Row) -> Row:
     """Give one ending to a step's message, or to each of its subscribers' copies."""
     own = [*step.endings, *step.copies]
     copies = [(x[j.SUBSCRIPTION], x[j.COPIES]) for x in own if x[j.COPIES]] or [

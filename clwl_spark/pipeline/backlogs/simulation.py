@@ -13,6 +13,7 @@ from numpy.typing import NDArray
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.channels import Link
 from clwl_spark.pipeline.backlogs.balancing import turns
+from clwl_spark.pipeline.backlogs.channels import CapturedDepth
 from clwl_spark.pipeline.backlogs.model import Choice, ReleasePlan, Step
 from clwl_spark.pipeline.backlogs.rows import AT_PUT, Action, Event
 from clwl_spark.routing.choice.recorded import parse_record, recorded_hosts
@@ -91,6 +92,7 @@ class Simulation:
         self._hashes, self._samples = hashes, dict[int, list[int]]()
         self._bound: dict[Hashable, int] = {}
         self._now, self._position = FIRST, AT_PUT
+        self._put_times: Sequence[int] = ()
         for x in plan.earlier:
             backlog = self._backlogs[x.link]
             backlog.earlier += x.messages
@@ -100,13 +102,14 @@ class Simulation:
                 backlog.block = _Block(backlog.reason[0])
         for link, wait in ((x.link, x.wait) for x in plan.steps if x.link and x.wait):
             self._backlogs.setdefault(link, _Backlog())
-            for position in (*wait.sends, *wait.moves):
+            for position in (*wait.sends, *wait.moves, *wait.departs):
                 self._due[position].add(link)
         for link in sorted(self._backlogs):
             self._sharing[link[:2]].append(link)
 
     def run(self, times: Sequence[int], starts: Sequence[Sequence[int]]) -> None:
         """Put each message at its time with its first steps, and release backlogs in between."""
+        self._put_times = times
         due = [(LAST + 1, 0), *((self._plan.times[x], x) for x in sorted(self._due, reverse=True))]
         for message, (time, steps) in enumerate(zip(times, starts, strict=True)):
             while due[-1][0] <= time:
@@ -278,7 +281,30 @@ class Simulation:
             self._drain(link)
         for link in links:
             self._reallocate(self._backlogs[link])
+        depths = self._plan.depths.get(position, {})
+        # A channel's own depth goes first, since it shows which messages of a shared queue left.
+        for depth in sorted(depths, key=lambda depth: (depth.channel is None, depth)):
+            self._limit(depth, depths[depth])
         self._position = AT_PUT
+
+    def _limit(self, depth: CapturedDepth, taken_at: int) -> None:
+        """Send the oldest waiting messages that a captured depth has no room for (P68)."""
+        links = filter(depth.covers, self._sharing[depth.qmgr, depth.xmitq])
+        backlogs = [self._backlogs[link] for link in links]
+        counted = sorted(
+            (entry, departs[self._position])
+            for backlog in backlogs
+            for entry in backlog.entries
+            for departs in [self._steps[entry[1]].wait.departs]  # type: ignore[union-attr]
+            if self._position in departs and self._put_times[entry[0]] < taken_at
+        )
+        leaving = counted[: max(len(counted) - depth.messages, 0)]
+        identities = {id(entry) for entry, _ in leaving}
+        for backlog in backlogs:
+            staying = (entry for entry in backlog.entries if id(entry) not in identities)
+            backlog.entries = deque(staying)
+        for entry, number in leaving:
+            self._cross(entry[0], number, entry[2], entry)
 
     def _drain(self, link: Link) -> None:
         """Send a link's backlog if that is due, before any other message uses its queue."""

@@ -115,12 +115,13 @@ def count_evidence(results: DataFrame) -> DataFrame:
     return rows.agg(F.min(FIRST_PUT).alias(FIRST_PUT), *totals).select(*RECORDED_COUNTS.names)
 
 
-def undecided_hops(counts: Counts) -> DataFrame:
-    """Return the weighted hops of the messages whose end no record shows."""
+def undecided_hops(counts: Counts, *, after_waits: bool = False) -> DataFrame:
+    """Return the weighted hops, as of the put or current, of messages whose end no record shows."""
     if not _count_results(counts):
-        return counts.hops
+        return counts.current if after_waits else counts.hops
     decided = counts.lake.read(RECORDED_RESULTS.name).where(SHOWS_END)
-    hops = Counts.of_detail(counts.lake, counts.condition).hops.withColumn(PUT_KEY, put_key())
+    detail = Counts.of_detail(counts.lake, counts.condition)
+    hops = (detail.current if after_waits else detail.hops).withColumn(PUT_KEY, put_key())
     return hops.join(decided.select(put_key().alias(PUT_KEY)), PUT_KEY, "left_anti")
 
 

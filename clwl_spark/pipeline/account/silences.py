@@ -1,0 +1,230 @@
+"""Find the messages that count as sent, although the evidence shows no channel that sent them.
+
+Source: SEMANTICS S7 and P68.
+"""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
+
+import pyarrow as pa
+from pyspark.sql import Column, DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.mq.vocabulary import RouteSource
+from clwl_spark.paths.model import HARMFUL
+from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
+from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.backlogs.corrections.trust import undecided_hops
+from clwl_spark.pipeline.counts.reading import read_counts
+from clwl_spark.pipeline.events.silences import Silence, find_silences
+from clwl_spark.rows import Row
+from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.store.time_ranges import TimeRanges
+from clwl_spark.tables import HOPS, ROUTE_CANDIDATES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import (
+    DELAYED_UNTIL,
+    DOWN_SINCE,
+    DOWN_UNTIL,
+    HELD_COUNTS,
+    HELD_PATH_ID,
+    HELD_PATHS,
+    LEFT_AT,
+    WAIT_END,
+    WaitEnd,
+)
+from clwl_spark.tables.counts import BUCKET, FIRST_PUT, LAST_PUT, WEIGHT
+from clwl_spark.tables.hops import AT_QMGR, CLASS_ID, DISPOSITION, HAPPENS, HOP
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
+from clwl_spark.time_options import TimeSpan
+
+_MANY_CHOICES: Final = 10
+"""A simulated round robin can be some turns off. It cannot choose an unused channel this often."""
+_NUMBER: Final = "silence"
+
+
+class Use(NamedTuple):
+    """The messages of one plan that meet a silence. Times are in microseconds.
+
+    Attributes:
+        sent_at: when the first of them leaves in that silence.
+        choices: how many chose their route then, and were not bound to an earlier choice.
+        is_recorded: MQ recorded that one of them took this route.
+    """
+
+    plan_id: int
+    first_put: int
+    last_put: int
+    sent_at: int
+    messages: int
+    choices: int
+    is_recorded: bool
+
+
+def unreported_sending(inquiry: Inquiry) -> Iterator[Doubt]:
+    """Yield a doubt for each channel or queue whose messages rest on an unreported start."""
+    yield from _met_silences(inquiry)
+    yield from _shrunken_backlogs(inquiry)
+
+
+def needing_uses(
+    silence: Silence,
+    uses: Sequence[Use],
+    routes: Mapping[int, Collection[str | None]],
+    silences: Sequence[Silence],
+) -> list[Use]:
+    """Select the messages that needed a silent channel, and were not merely simulated over it.
+
+    Args:
+        routes: by plan, the channels among which it chooses; None stands for a local queue.
+    """
+    if not silence.channel or sum(use.choices for use in uses) >= _MANY_CHOICES:
+        return list(uses)
+    needing = []
+    for use in uses:
+        time = from_epoch_micros(use.sent_at)
+        idle = {
+            other.hop_name
+            for other in silences
+            if other.qmgr == silence.qmgr and other.since <= time < other.until
+        }
+        if use.is_recorded or idle.issuperset(routes.get(use.plan_id, ())):
+            needing.append(use)
+    return needing
+
+
+def _met_silences(inquiry: Inquiry) -> list[Doubt]:
+    if not (inquiry.context.settings.apply_events and inquiry.lake.exists(HOPS.name)):
+        return []
+    silences = find_silences(inquiry.whole_lake, inquiry.span)
+    if not silences:
+        return []
+    counts = read_counts(inquiry.lake, grain=BUCKET)
+    doubts = _doubts(inquiry, silences, counts.current)
+    # Leaving out the messages that records decide needs the detail, so a healthy day skips it.
+    undecided = undecided_hops(counts, after_waits=True) if doubts else counts.current
+    return doubts if undecided is counts.current else _doubts(inquiry, silences, undecided)
+
+
+def _doubts(inquiry: Inquiry, silences: Sequence[Silence], hops: DataFrame) -> list[Doubt]:
+    uses_of = _uses(inquiry, silences, hops)
+    plan_ids = list({use.plan_id for uses in uses_of.values() for use in uses})
+    candidates = []
+    if plan_ids:
+        candidates = inquiry.lake.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, plan_ids).to_pylist()
+
+    by_subject: dict[tuple[str, str], list[tuple[Silence, Use]]] = defaultdict(list)
+    for silence, uses in uses_of.items():
+        routes = _routes(candidates, silence.hop_name)
+        for use in needing_uses(silence, uses, routes, silences):
+            by_subject[silence.qmgr, silence.channel].append((silence, use))
+    return [_describe(met) for met in by_subject.values()]
+
+
+def _routes(candidates: Sequence[Row], channel: str) -> dict[int, set[str | None]]:
+    """Return each plan's channels. Each copy of a publication is a choice of its own."""
+    own_choice = {row[c.PLAN_ID]: row[c.CHOICE] for row in candidates if row[c.CHANNEL] == channel}
+    routes = defaultdict(set)
+    for row in candidates:
+        if row[c.ELIMINATED_BY] is None and row[c.CHOICE] == own_choice.get(row[c.PLAN_ID]):
+            routes[row[c.PLAN_ID]].add(None if row[c.IS_LOCAL] else row[c.CHANNEL])
+    return routes
+
+
+def _uses(
+    inquiry: Inquiry, silences: Sequence[Silence], hops: DataFrame
+) -> dict[Silence, list[Use]]:
+    times = pa.table(
+        {
+            _NUMBER: range(len(silences)),
+            AT_QMGR: [silence.qmgr for silence in silences],
+            "hop_name": [silence.hop_name for silence in silences],
+            "since": [to_epoch_micros(silence.since) for silence in silences],
+            "until": [to_epoch_micros(silence.until) for silence in silences],
+        }
+    )
+    rows = hops.where(HAPPENS).join(
+        F.broadcast(frame_from_arrow(inquiry.lake.spark, times)), AT_QMGR
+    )
+
+    # A message that waits, or fails, on the queue manager does not count as sent.
+    is_harm = F.coalesce(DISPOSITION, F.lit("")).isin([harm.value for harm in HARMFUL])
+    stays = is_harm & (F.col("final_qmgr") == F.col(AT_QMGR))
+    is_sent = ~F.col(c.IS_LOCAL) & ~stays
+    uses_channel = is_sent & (F.coalesce(c.CHANNEL, c.XMITQ) == F.col("hop_name"))
+    is_used = F.when(F.col("hop_name") == "", is_sent | (F.col(HOP) > 1)).otherwise(uses_channel)
+
+    # A row has the messages of ten minutes, and only its first and last time are certain.
+    first = F.unix_micros(F.coalesce(DELAYED_UNTIL, c.PUT_TIME))
+    last = F.unix_micros(F.coalesce(DELAYED_UNTIL, LAST_PUT))
+    is_choice = _is_silent(first) & _is_silent(last) & ~F.coalesce(c.BOUND, F.lit(False))
+    met = rows.where(is_used & (_is_silent(first) | _is_silent(last)))
+    sums = met.groupBy(_NUMBER, F.coalesce(CLASS_ID, c.PLAN_ID).alias("plan")).agg(
+        F.min(F.unix_micros(c.PUT_TIME)),
+        F.max(F.unix_micros(LAST_PUT)),
+        F.min(F.when(_is_silent(first), first).otherwise(last)),
+        F.sum(WEIGHT),
+        F.sum(F.when(is_choice, F.col(WEIGHT)).otherwise(0)),
+        F.max(F.coalesce(c.ROUTE_SOURCE, F.lit("")) == RouteSource.RECORDED.value),
+    )
+    uses = defaultdict(list)
+    for number, *values in sums.collect():
+        uses[silences[number]].append(Use(*values))
+    return uses
+
+
+def _is_silent(time: Column) -> Column:
+    return (time >= F.col("since")) & (time < F.col("until"))
+
+
+def _describe(met: Sequence[tuple[Silence, Use]]) -> Doubt:
+    qmgr, channel, _, event_time, *_ = min(silence for silence, _ in met)
+    time = format_timestamp(event_time, "seconds")
+    messages = sum(use.messages for _, use in met)
+    if channel:
+        detail = (
+            f"channel {channel} on {qmgr} ended at {time}, and no event shows that it started for "
+            f"the next messages ({messages:,}). They count as sent, but may have waited"
+        )
+        remedy = f"Look for the channel in the error log of {qmgr}, and load all of its events"
+    else:
+        detail = (
+            f"{qmgr} became active at {time}, but no event shows its end. The restart may have "
+            f"erased events that concern its earlier messages ({messages:,})"
+        )
+        remedy = f"Look for outages in the error log of {qmgr}, and make its events persistent"
+    since = from_epoch_micros(min(use.first_put for _, use in met))
+    until = from_epoch_micros(max(use.last_put for _, use in met) + 1)
+    return Doubt(DoubtKind.UNPROVEN_OUTAGE, detail, remedy, since, until, qmgr, channel, messages)
+
+
+def _shrunken_backlogs(inquiry: Inquiry) -> Iterator[Doubt]:
+    """Yield a doubt for each transmission queue that messages left while its channel was down."""
+    lake = inquiry.lake
+    if not (lake.exists(HELD_COUNTS.name) and lake.count(HELD_COUNTS.name)):
+        return
+    if not inquiry.counts.has_held:
+        return
+    is_sent = (F.col(WAIT_END) == WaitEnd.SENT.value) & F.isnotnull(DOWN_SINCE)
+    is_early = F.isnull(DOWN_UNTIL) | (F.col(LEFT_AT) < F.col(DOWN_UNTIL))
+    waits = inquiry.whole_lake.read(HELD_PATHS.name).where(is_sent & is_early)
+    waits = waits.select(HELD_PATH_ID, AT_QMGR, c.XMITQ).distinct()
+    counts = lake.read_times(HELD_COUNTS.name, TimeRanges.during(lake.span).rounded(BUCKET))
+    queues = counts.join(waits, HELD_PATH_ID).groupBy(AT_QMGR, c.XMITQ)
+    times = (F.min(F.unix_micros(FIRST_PUT)), F.max(F.unix_micros(LAST_PUT)))
+    for qmgr, xmitq, first, last, messages in queues.agg(*times, F.sum(WEIGHT)).collect():
+        span = TimeSpan(from_epoch_micros(first), from_epoch_micros(last + 1))
+        if span.overlaps(inquiry.span):
+            yield Doubt(
+                DoubtKind.UNPROVEN_OUTAGE,
+                f"a captured depth shows that messages ({messages:,}) have left {xmitq} on {qmgr}, "
+                "but nothing shows that their channel ran. They count as sent, but may have "
+                "expired or been removed",
+                f"Load the channel events of {qmgr}",
+                span.since,
+                span.until,
+                qmgr,
+                xmitq,
+                messages,
+            )

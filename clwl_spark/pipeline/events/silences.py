@@ -1,0 +1,213 @@
+"""Find the times in which the events show no running channel, or may have been lost (S7).
+
+The timeline counts an idle channel as able to send. These times matter only if messages need it.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from datetime import datetime, timedelta
+from typing import Final, NamedTuple
+
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from clwl_spark.mq.traffic.events import Origin
+from clwl_spark.mq.vocabulary import DEFAULT_STATUS
+from clwl_spark.paths.network import Network
+from clwl_spark.pipeline.events.periods import Period, snapshot_periods
+from clwl_spark.pipeline.events.start_commands import resolve_starts
+from clwl_spark.pipeline.snapshots.fact_times import FactTimes
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import CLUSTER_CHANNELS, STATUS_EVENTS, STATUS_TABLES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.loading import AT, ORIGIN
+from clwl_spark.tables.timestamps import from_epoch_micros
+from clwl_spark.time_options import TimeSpan
+
+_RUNNING: Final = "RUNNING"
+_MARGIN: Final = timedelta(minutes=5)
+"""For the difference between clocks, and the time that a channel takes to start."""
+_FETCH_INTERVAL: Final = timedelta(days=1)
+"""A site that collects events is assumed to fetch them at least this often."""
+
+
+class Sender(NamedTuple):
+    """The sending end of a channel.
+
+    Attributes:
+        hop_name: its name if it is a cluster channel, and otherwise its transmission queue.
+        qmgrs: those that put to that queue: several if it is shared.
+        reports_starts: its queue manager has CHLEV(ENABLED).
+    """
+
+    hop_name: str
+    qmgrs: tuple[str, ...]
+    partner: str = ""
+    reports_starts: bool = False
+
+
+class Silence(NamedTuple):
+    """A time in which a channel did not run, or in which a queue manager's events may be lost.
+
+    Attributes:
+        channel: blank = it concerns the queue manager.
+        event_time: when the channel stopped, or the queue manager became active.
+    """
+
+    qmgr: str
+    channel: str
+    hop_name: str
+    event_time: datetime
+    since: datetime
+    until: datetime
+
+
+def idle_times(
+    sender: Sender, events: Sequence[Row], others: Sequence[datetime], last_event: datetime
+) -> Iterator[Silence]:
+    """Yield the times from each normal stop of a sender until it is known to have run again.
+
+    Args:
+        events: its events, by time.
+        others: when it can have started without an event: a capture shows that it is not idle, or
+            its partner has become active.
+        last_event: the latest one of its queue manager. Later events may not be loaded.
+    """
+    for stop, following in zip(events, [*events[1:], None], strict=True):
+        if stop[c.STATUS] != DEFAULT_STATUS:
+            continue
+        end = following[AT] if following else last_event + _FETCH_INTERVAL
+        is_start = following is not None and following[c.STATUS] == _RUNNING
+        end = min([end, *(time for time in others if time > stop[AT])])
+        since = stop[AT] + _MARGIN
+        until = end - _MARGIN
+        if since < until and (is_start or sender.reports_starts):
+            for qmgr in sender.qmgrs:
+                yield Silence(qmgr, stop[c.CHANNEL], sender.hop_name, stop[AT], since, until)
+
+
+def times_of_lost_events(events: Sequence[Row]) -> Iterator[Silence]:
+    """Yield the time before each start of a queue manager whose end has no event.
+
+    A restart erases the nonpersistent events that were not fetched, including that of the end.
+
+    Args:
+        events: those of one queue manager and its channels, by time.
+    """
+    has_ended = False
+    for event in (event for event in events if not event[c.CHANNEL]):
+        is_active = event[c.STATUS] == _RUNNING
+        if is_active and not has_ended:
+            # Its channels can start just before it reports that it is active.
+            fetched = [earlier[AT] for earlier in events if earlier[AT] < event[AT] - _MARGIN]
+            since = max([event[AT] - _FETCH_INTERVAL, *fetched])
+            yield Silence(event[c.QMGR], "", "", event[AT], since, event[AT] - _MARGIN)
+        has_ended = not is_active
+
+
+def find_silences(lake: Lake, span: TimeSpan) -> list[Silence]:
+    """Return the silences that overlap a period."""
+    events = lake.in_memory(STATUS_EVENTS.name)
+    is_normal_stop = pc.field(c.STATUS) == DEFAULT_STATUS
+    if not events.filter(is_normal_stop | (pc.field(c.CHANNEL) == "")).num_rows:
+        return []
+    captures = [period for period in snapshot_periods(lake).values() if _overlaps(period, span)]
+    if not captures:
+        return []
+
+    by_qmgr: dict[str, list[Row]] = defaultdict(list)
+    for event in _events_around(resolve_starts(events), span):
+        by_qmgr[event[c.QMGR]].append(event)
+    silences = [silence for own in by_qmgr.values() for silence in times_of_lost_events(own)]
+    silences += _idle_senders(lake, captures, by_qmgr)
+    return [each for each in silences if span.overlaps(TimeSpan(each.since, each.until))]
+
+
+def _overlaps(period: Period, span: TimeSpan) -> bool:
+    is_before = span.since and period.next and from_epoch_micros(period.end) <= span.since
+    is_after = span.until and from_epoch_micros(period.start) >= span.until
+    return bool(period.end and not (is_before or is_after))
+
+
+def _events_around(events: pa.Table, span: TimeSpan) -> list[Row]:
+    """Return a period's events by time, with each channel's last before it and first after it."""
+    # START CHANNEL only enables a channel.
+    is_command = (pc.field(ORIGIN) == Origin.COMMAND.value) & (pc.field(c.STATUS) == _RUNNING)
+    events = events.filter(pc.field(ORIGIN).is_null() | ~is_command).sort_by(AT)
+    rows = events.select([c.QMGR, c.CHANNEL, AT]).to_pandas()
+    times = rows.groupby([c.QMGR, c.CHANNEL])[AT]
+    is_needed = rows[AT].notna()
+    if span.since:
+        is_needed &= ~(times.shift(-1) < span.since)
+    if span.until:
+        is_needed &= ~(times.shift(1) > span.until)
+    return list(events.filter(pa.array(is_needed)).to_pylist())
+
+
+def _idle_senders(
+    lake: Lake, captures: Sequence[Period], by_qmgr: dict[str, list[Row]]
+) -> Iterator[Silence]:
+    network = Network(Snapshot.of(lake, captures[-1].head.snapshot_id), {})
+    # Any channel that serves a transmission queue empties it, on any member that shares it.
+    by_sender: dict[Sender, list[Row]] = defaultdict(list)
+    senders: dict[tuple[str, str], Sender | None] = {}
+    for qmgr, events in by_qmgr.items():
+        for event in events:
+            channel = (qmgr, event[c.CHANNEL])
+            if channel not in senders:
+                senders[channel] = _sender(network, *channel)
+            sender = senders[channel]
+            if sender:
+                by_sender[sender].append(event)
+
+    captured = _times_not_idle(lake, captures)
+    for sender, events in by_sender.items():
+        channels = {(event[c.QMGR], event[c.CHANNEL]) for event in events}
+        others = [time for channel in channels for time in captured[channel]]
+        events.sort(key=lambda event: event[AT])
+        if not any(event[c.STATUS] == _RUNNING for event in events):
+            partner_events = by_qmgr.get(sender.partner, ())
+            others += [event[AT] for event in partner_events if not event[c.CHANNEL]]
+        last_event = max(by_qmgr[qmgr][-1][AT] for qmgr, _ in channels)
+        yield from idle_times(sender, events, others, last_event)
+
+
+def _sender(network: Network, qmgr: str, channel: str) -> Sender | None:
+    """Describe a sending channel; None for any other, or if it has an instance for each partner."""
+    definition = network.channel(qmgr, channel)
+    if definition.get(c.CHLTYPE) in ("SDR", "SVR"):
+        hop_name = definition.get(c.XMITQ) or ""
+        qmgrs = tuple(sorted(network.snapshot.hosts(qmgr, hop_name)))
+        partner = network.other_end(qmgr, hop_name, "") or ""
+    else:
+        receivers = network.snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [channel])
+        owners = {receiver[c.QMGR] for receiver in receivers}
+        if len(owners) != 1 or qmgr in owners:
+            return None
+        hop_name = channel
+        qmgrs = (qmgr,)
+        partner = owners.pop()
+    settings = {network.attribute(member, "qmgr", member, "CHLEV") for member in qmgrs}
+    return Sender(hop_name, qmgrs, partner, settings == {"ENABLED"}) if hop_name else None
+
+
+def _times_not_idle(
+    lake: Lake, captures: Sequence[Period]
+) -> dict[tuple[str, str], list[datetime]]:
+    """Return when these captures, and the next one, show each channel in another status."""
+    starts = {period.head.snapshot_id: period.start for period in captures}
+    if captures[-1].next:
+        starts[captures[-1].next.snapshot_id] = captures[-1].end
+    fact_times = {name: FactTimes.read(lake, name) for name in starts}
+    names = [c.SNAPSHOT_ID, c.QMGR, c.CHANNEL, c.STATUS]
+    times = defaultdict(list)
+    for table in STATUS_TABLES:
+        statuses = lake.in_memory(table, c.SNAPSHOT_ID, list(starts), names=names)
+        for row in statuses.filter(pc.field(c.STATUS) != DEFAULT_STATUS).to_pylist():
+            capture = row[c.SNAPSHOT_ID]
+            channel = (row[c.QMGR], row[c.CHANNEL])
+            taken_at = fact_times[capture].status_time(*channel) or starts[capture]
+            times[channel].append(from_epoch_micros(taken_at))
+    return times
