@@ -26,7 +26,7 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.network import open_network
 from clwl_spark.pipeline.hops.coverage import hop_limit
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, EndingCount, stored_ending
-from clwl_spark.routing.intake.messages import UserFrame
+from clwl_spark.routing.intake.user_frame import UserFrame
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.plans.classes import COUNT
 from clwl_spark.routing.results.hop_counts import COUNTED

@@ -11,7 +11,7 @@ from clwl_spark.analyses.shares.expected import rejected_duplicates
 from clwl_spark.mq.vocabulary import Duplicates, ObjectType
 from clwl_spark.paths.engine import Paths
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.intake.messages import UserFrame
+from clwl_spark.routing.intake.user_frame import UserFrame
 from clwl_spark.routing.links.transitions import WalkPlan
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.router import Router, Snapshots

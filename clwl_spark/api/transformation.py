@@ -26,7 +26,7 @@ from clwl_spark.api.sessions import open_topology_session
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.routing import topology_tables
-from clwl_spark.routing.intake.messages import UserFrame
+from clwl_spark.routing.intake.user_frame import UserFrame
 from clwl_spark.routing.links.hops import check_hops
 from clwl_spark.routing.options import route_options
 from clwl_spark.routing.router import Ahead, Router, Snapshots

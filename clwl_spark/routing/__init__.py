@@ -20,6 +20,7 @@ The other modules:
 
 - `options` has the options of a run.
 - `state` is what a sender keeps between batches, and `state_frames` is its form as a DataFrame.
+- `topology_tables` builds the DataFrames of a topology's snapshots, plans and candidates.
 - `replan` and `stored_endings` recover the plans and explanations behind results that were stored.
 
 In docstrings, "(messages,)" gives the shape of an array. An *index* of a sender, plan or route is

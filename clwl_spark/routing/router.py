@@ -33,13 +33,9 @@ from clwl_spark.planning.name_classes import NameClasses
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.choice.message_exit import load_message_exit
 from clwl_spark.routing.intake.duplicates import mark_duplicates
-from clwl_spark.routing.intake.messages import (
-    UserFrame,
-    routable_requests,
-    select_block_columns,
-    tie_breakers,
-)
+from clwl_spark.routing.intake.messages import routable_requests, select_block_columns
 from clwl_spark.routing.intake.survey import survey_batch
+from clwl_spark.routing.intake.user_frame import UserFrame, tie_breakers
 from clwl_spark.routing.links.ahead import list_possible_requests, list_possible_starts
 from clwl_spark.routing.links.hops import (
     OPTIONS,

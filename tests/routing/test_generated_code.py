@@ -8,12 +8,8 @@ from pyspark.sql import functions as F
 
 from clwl_spark.checks.gates.outcomes import _rows_by_message
 from clwl_spark.mq.algorithm.rules import NEWEST
-from clwl_spark.routing.intake.messages import (
-    HAS_VALID_TEXT,
-    select_block_columns,
-    snapshot_at,
-    valid_messages,
-)
+from clwl_spark.routing.intake.messages import HAS_VALID_TEXT, select_block_columns, valid_messages
+from clwl_spark.routing.intake.snapshot_lookup import snapshot_at
 from clwl_spark.routing.links.starts import count_starts
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.table_source import MemoryTables

@@ -13,7 +13,7 @@ from clwl_spark.analyses.conform.match import ROUTE_FIELDS, STORED_REASON, Recor
 from clwl_spark.analyses.replayer import Replayer
 from clwl_spark.mq.vocabulary import Bind, RouteSource
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.intake.messages import UserFrame
+from clwl_spark.routing.intake.user_frame import UserFrame
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.rows import Row
 from clwl_spark.settings import parse_duration

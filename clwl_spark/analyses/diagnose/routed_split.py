@@ -35,7 +35,7 @@ from clwl_spark.paths.findings import Depth, Finding, Impact
 from clwl_spark.paths.model import ARRIVED, Hop, Put
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
-from clwl_spark.routing.intake.messages import UserFrame
+from clwl_spark.routing.intake.user_frame import UserFrame
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow

@@ -32,7 +32,7 @@ from clwl_spark.mq.vocabulary import (
     ObjectType,
     RejectError,
 )
-from clwl_spark.routing.intake.messages import UserFrame
+from clwl_spark.routing.intake.user_frame import UserFrame
 from clwl_spark.routing.links.transitions import WalkPlan
 from clwl_spark.routing.replan import Replanned, plan_again, plan_rows, with_members
 from clwl_spark.routing.results.answers import decode_dictionaries, possible_answers

@@ -10,7 +10,8 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import RejectError
 from clwl_spark.planning.plans import plan_id
-from clwl_spark.routing.intake.messages import bind_code, tie_breakers
+from clwl_spark.routing.intake.messages import bind_code
+from clwl_spark.routing.intake.user_frame import tie_breakers
 from clwl_spark.routing.links.hops import empty_bytes
 from clwl_spark.tables import columns as c
 

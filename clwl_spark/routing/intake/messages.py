@@ -1,22 +1,18 @@
 """Validate incoming messages, and attach their plan IDs.
 
-`reject_rules` lists the reasons for rejection. `UserFrame` carries a user's other columns through.
+`reject_rules` lists the reasons for rejection.
 
 Source: SEMANTICS S1, P1.
 """
 
-import json
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
-from functools import cached_property, reduce
+from collections.abc import Callable, Sequence
+from functools import reduce
 from operator import or_
-from typing import Final, Self
+from typing import Final
 
-from pyspark.sql import Column, DataFrame, SparkSession
+from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
-from pyspark.sql.types import ArrayType, MapType, NullType, StructType, UserDefinedType, VariantType
 
-from clwl_spark.errors import InputError, UsageError
 from clwl_spark.mq.algorithm.resolution import REQUEST
 from clwl_spark.mq.vocabulary import ObjectType, Reach, RejectError
 from clwl_spark.planning.plans import plan_id
@@ -26,15 +22,13 @@ from clwl_spark.routing.intake.reject_rules import (
     RejectCondition,
     RejectRule,
 )
+from clwl_spark.routing.intake.snapshot_lookup import snapshot_at
 from clwl_spark.routing.transport.blocks import BIND_CODES, DOCUMENT, REJECT, REQUESTED, WAS_ROUTED
 from clwl_spark.snapshots.catalog import SnapshotRef, timeline_starts
-from clwl_spark.spark.conf import capabilities
-from clwl_spark.tables import MESSAGES, OUTCOMES, Table
+from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.normalize import spellings
-from clwl_spark.tables.normalize.by_spark import is_invalid, normalize
-from clwl_spark.tables.require import cast_to_table, message_columns, unread
-from clwl_spark.tables.routing import ANNOTATIONS
+from clwl_spark.tables.normalize.by_spark import is_invalid
+from clwl_spark.tables.require import unread
 from clwl_spark.tables.timestamps import FIRST, LAST
 
 JSON_OPTIONS: Final = {
@@ -47,16 +41,12 @@ JSON_OPTIONS: Final = {
 _STRING_COLUMNS: Final = frozenset(
     column.name for column in MESSAGES.columns if column.type == "string"
 )
-_COLUMN_TYPES: Final = {column.name: column.type for column in MESSAGES.columns}
 _NORMALIZED_COLUMNS: Final = (*MESSAGE_DEFAULTS, c.SCOPE)
 """Columns whose value in a request can differ from that in the input."""
 
-TEXT_COLUMNS: Final = frozenset((*spellings.NAMES, *spellings.OPTIONS))
 HAS_VALID_TEXT: Final = "has_valid_text"
 """A column whose presence means that the names and options need no validation, unless empty."""
 _SUSPECT_PREFIX: Final = "set_aside_"
-_COMPARED_SNAPSHOTS: Final = 2
-"""Nearly all of a day's puts belong to the newest snapshots, so those are tried first."""
 
 
 def with_requests(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataFrame:
@@ -248,182 +238,3 @@ def _is_unreadable(messages: DataFrame, column: str) -> Column:
 def _is_valid_time() -> Column:
     """True where put_time is in the years 1 to 9999. Input files can have others."""
     return F.unix_micros(c.PUT_TIME).between(FIRST, LAST)
-
-
-def snapshot_at(spark: SparkSession, at: Column, refs: Sequence[SnapshotRef]) -> Column:
-    """Return the snapshot in force `at` a time in microseconds, without a join."""
-    older = refs[:-_COMPARED_SNAPSHOTS]
-    if not older or not capabilities(spark).runs_jobs:
-        return _compare_starts(at, refs)
-    # Spark generates code for each comparison, and Java compiles no method over 8,000 bytes.
-    return F.coalesce(_compare_starts(at, refs[len(older) :]), _look_up_start(at, older))
-
-
-def _compare_starts(at: Column, refs: Sequence[SnapshotRef]) -> Column:
-    """Build a binary search for the snapshot in force. It is null before the first one."""
-    if not refs:
-        return F.lit(None).cast("string")
-    if len(refs) == 1:
-        return F.when(at >= refs[0].valid_from, F.lit(refs[0].snapshot_id))
-    middle = len(refs) // 2
-    later = F.when(at >= refs[middle].valid_from, _compare_starts(at, refs[middle:]))
-    return later.otherwise(_compare_starts(at, refs[:middle]))
-
-
-def _look_up_start(at: Column, refs: Sequence[SnapshotRef]) -> Column:
-    """Sort a time in among the starts, newest first. Its position is then its snapshot's."""
-    newest_first = refs[::-1]
-    starts = _constant_array([ref.valid_from for ref in newest_first], "bigint")
-    names = _constant_array([ref.snapshot_id for ref in newest_first], "string")
-    position = F.array_position(F.sort_array(F.array_append(starts, at), asc=False), at)
-    return F.try_element_at(names, position.cast("int"))
-
-
-def _constant_array(values: Sequence[object], element_type: str) -> Column:
-    """Build an array literal from JSON, because `lit` would call the JVM for each value."""
-    return F.from_json(F.lit(json.dumps(values)), f"array<{element_type}>")
-
-
-PASSED: Final = "passed_"
-"""The prefix of columns that routing carries without reading them."""
-_REPLACED: Final = frozenset(MESSAGES.names) & frozenset(OUTCOMES.names)
-"""Input columns that the results have too, with the contract's types and defaults."""
-_NO_ORDER: Final = (
-    "the messages have no column put_seq. MQ's round-robin depends on the order of each queue "
-    "manager's puts, and a DataFrame has no order of its own. Add an integer that increases with "
-    "each put on a queue manager, such as a sequence number or the offset of a Kafka topic that is "
-    "keyed by qmgr. If put_time is precise enough, use .withColumn('put_seq', "
-    "F.unix_micros('put_time'))"
-)
-
-
-def tie_breakers(rows: DataFrame) -> list[Column]:
-    """Return sort keys for messages that differ only in the user's own columns (SEMANTICS P25)."""
-    nested_types = (ArrayType, MapType, StructType, UserDefinedType, VariantType)
-    sort_keys = []
-    for field in rows.schema:
-        if field.name.startswith(PASSED):
-            column = F.col(field.name)
-            is_nested = isinstance(field.dataType, nested_types)
-            sort_keys.append(column.cast("string") if is_nested else column)
-    return sort_keys
-
-
-@dataclass(frozen=True)
-class UserFrame:
-    """Messages with the contract's columns, followed by the user's columns under safe names.
-
-    Attributes:
-        typed: the messages before normalization.
-        unnormalized: the columns of `typed` that are as the user wrote them.
-        columns: the contract's columns that the input has. `operation` counts as `bind`.
-        names: the user's name for each column that passes through.
-        clean: the TEXT_COLUMNS whose values are known to be normalized and valid already.
-    """
-
-    typed: DataFrame
-    unnormalized: frozenset[str]
-    columns: frozenset[str]
-    names: Mapping[str, str]
-    clean: frozenset[str] = frozenset()
-
-    @classmethod
-    def of(cls, frame: DataFrame, result: Table | None = None) -> Self:
-        """Validate a user's DataFrame of messages; keep extra columns only if `result` is set.
-
-        Raises:
-            UsageError: it is not a DataFrame, or has no put_seq.
-            MissingColumnsError: another required column is missing, or has the wrong type.
-            InputError: a column's name is ambiguous, or is one that the result needs.
-        """
-        if not isinstance(frame, DataFrame):
-            kind = type(frame).__name__
-            raise UsageError(f"the messages are a {kind}; pass a Spark or pandas DataFrame")
-        _check_column_names(frame.columns)
-        names = _alias_passed_columns(frame.columns, result) if result else {}
-
-        given = message_columns(frame)
-        contract_columns = [
-            _typed_column(frame, name).alias(name.lower())
-            for name in frame.columns
-            if name.lower() in given
-        ]
-        passed_columns = [_typed_column(frame, name).alias(alias) for alias, name in names.items()]
-        rows = frame.select(*contract_columns, *passed_columns)
-        return cls(
-            typed=cast_to_table(rows, MESSAGES, list(names)),
-            unnormalized=frozenset(given),
-            columns=frozenset(c.BIND if name == spellings.OPERATION else name for name in given),
-            names=names,
-        )
-
-    @cached_property
-    def messages(self) -> DataFrame:
-        """The normalized messages."""
-        rows = normalize(self.typed, self.unnormalized - self.clean)
-        return rows.withColumn(HAS_VALID_TEXT, F.lit(True)) if self.clean == TEXT_COLUMNS else rows
-
-    @property
-    def has_records(self) -> bool:
-        """Whether the messages come with the routes that MQ recorded for them."""
-        return c.RECORDED_ROUTE in self.columns
-
-    @property
-    def passed(self) -> list[str]:
-        """The internal aliases of the user's extra columns, which routing carries along."""
-        return list(self.names)
-
-    @property
-    def unbounded_columns(self) -> list[str]:
-        """The `passed` columns that can have any size: annotations, and the user's own."""
-        bounded = set(MESSAGES.names) - set(ANNOTATIONS)
-        return [alias for alias, name in self.names.items() if name.lower() not in bounded]
-
-    def result(self, rows: DataFrame, table: Table) -> DataFrame:
-        """Select the columns of routed messages to return to the user, with their own extra ones.
-
-        They are those of `table` (null if absent), then `error`, then the user's. Only messages
-        with a recorded route get `route_source`, so that others keep the schema of their sinks.
-        """
-        present = set(rows.columns)
-        table_columns = []
-        for column in table.columns:
-            if column.name in present:
-                table_columns.append(F.col(column.name))
-            else:
-                table_columns.append(F.lit(None).cast(column.type).alias(column.name))
-
-        extra_columns = [F.col(alias).alias(name) for alias, name in self.names.items()]
-        user_names = {name.lower() for name in self.names.values()}
-        if self.has_records and c.ROUTE_SOURCE not in user_names:
-            extra_columns.append(F.col(c.ROUTE_SOURCE))
-        return rows.select(*table_columns, c.ERROR, *extra_columns)
-
-
-def _check_column_names(columns: Sequence[str]) -> None:
-    """Require put_seq, and reject names that differ only in case, as Spark ignores case."""
-    lower_names = [name.lower() for name in columns]
-    if c.PUT_SEQ not in lower_names:
-        raise UsageError(_NO_ORDER)
-    repeated = [name for name in lower_names if lower_names.count(name) > 1]
-    if repeated:
-        raise InputError(f"the messages have several columns named {min(repeated)!r}; keep one")
-
-
-def _alias_passed_columns(columns: Sequence[str], result: Table) -> dict[str, str]:
-    """Give a safe alias to each column that is returned unchanged. Return alias -> name."""
-    passed = [name for name in columns if name.lower() not in _REPLACED]
-    for name in passed:
-        if name.lower() in (*result.names, c.ERROR):
-            raise InputError(
-                f"the messages have the column {name!r}, which routing adds. Rename or drop it"
-            )
-    return {f"{PASSED}{position}": name for position, name in enumerate(passed)}
-
-
-def _typed_column(frame: DataFrame, name: str) -> Column:
-    """Select a message column, casting type void to its declared type or else to string."""
-    column = F.col("`" + name.replace("`", "``") + "`")
-    if not isinstance(frame.schema[name].dataType, NullType):
-        return column
-    return column.cast(_COLUMN_TYPES.get(name.lower(), "string"))

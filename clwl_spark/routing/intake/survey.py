@@ -15,12 +15,8 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.resolution import REQUEST
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.intake.messages import (
-    TEXT_COLUMNS,
-    UserFrame,
-    valid_messages,
-    with_requests,
-)
+from clwl_spark.routing.intake.messages import valid_messages, with_requests
+from clwl_spark.routing.intake.user_frame import TEXT_COLUMNS, UserFrame
 from clwl_spark.routing.links.starts import count_starts
 from clwl_spark.routing.plans.classes import ROWS_AT_ONCE, DistinctPuts, collect_puts, combine_puts
 from clwl_spark.snapshots.catalog import SnapshotRef

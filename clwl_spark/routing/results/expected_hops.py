@@ -15,7 +15,7 @@ from pyspark.sql.types import StructType
 
 from clwl_spark.mq.vocabulary import Bind, DefBind, Disposition, End
 from clwl_spark.paths.model import ANY_QUEUE
-from clwl_spark.routing.intake.messages import PASSED
+from clwl_spark.routing.intake.user_frame import PASSED
 from clwl_spark.routing.links.hops import OPTIONS, ExpectedLegs
 from clwl_spark.routing.links.legs import BINDING
 from clwl_spark.routing.results.answers import possible_answers

@@ -32,7 +32,7 @@ from clwl_spark.pipeline.counts.reading import weighted_paths
 from clwl_spark.pipeline.counts.walked import COUNTED_SCHEMA, PathCounter
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, EndingCount, sum_hops
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.intake.messages import UserFrame
+from clwl_spark.routing.intake.user_frame import UserFrame
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.results.output import GROUP, ResultReader
 from clwl_spark.routing.transport.blocks import FOR_COUNTS
