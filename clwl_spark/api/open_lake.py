@@ -691,6 +691,7 @@ class OpenLake:
         step: Duration = "1m",
         keep_repeated: bool = False,
         table: Names = (),
+        replace: bool = False,
     ) -> LoadSummary:
         """Load puts and MQ's traffic records from files, skipping content that is already loaded.
 
@@ -714,6 +715,7 @@ class OpenLake:
             step: With `timeline`, the interval whose events are combined into one snapshot.
             keep_repeated: Also load the rows of a table that repeat an earlier load's puts.
             table: Delta tables of puts in a catalog. This needs Apache Spark.
+            replace: Let a table of puts replace any similar one that was loaded under its name.
 
         Returns:
             A summary of what was loaded and rejected.
@@ -728,7 +730,7 @@ class OpenLake:
             time_format=time_format, since=since, until=until, redact=redact,
             synthesize=seed is not None, seed=seed or 0, timeline=timeline, step=as_text(step),
             dry_run=dry_run, strict=strict, keep_repeated=keep_repeated,
-            table=as_names("table", table),
+            table=as_names("table", table), replace=replace,
         )  # fmt: skip
         result = self._run(load.run, options)
         if result.save_map_error:
@@ -762,7 +764,7 @@ class OpenLake:
         """Remove the messages of loads, except those that another load also supplied.
 
         Args:
-            loads: Files or folders that were loaded, or load IDs.
+            loads: Files or folders that were loaded, load IDs, or IDs of problems to dismiss.
             dry_run: Count the messages, but change nothing.
 
         Returns:

@@ -108,7 +108,14 @@ class LoadOptions(Options):
     keep_repeated: bool = switch(
         "--keep-repeated",
         "Also load the rows of a table that repeat an earlier load's queue manager, time, object "
-        "and message ID. By default, they are reported and skipped.",
+        "and message ID. By default, they are reported and skipped. For a file that is already "
+        "loaded, dismiss the doubt that it repeats another.",
+    )
+    replace: bool = switch(
+        "--replace",
+        "Take a table of puts for a new version of any similar one that was loaded under its name. "
+        "It replaces the loads whose period it covers, even if puts are lost. By default, an "
+        "unclear match keeps both, with a doubt.",
     )
     dry_run: bool = switch("--dry-run", "Show what would be loaded, without writing to the lake.")
     strict: bool = switch(
@@ -119,6 +126,8 @@ class LoadOptions(Options):
 
     def __post_init__(self) -> None:
         self.reading()
+        if self.replace and self.keep_repeated:
+            raise UsageError("--replace and --keep-repeated contradict each other; specify one")
         if not (self.paths or self.table) and self.timeline is None and not self.synthesize:
             raise UsageError(
                 "nothing to load; specify a PATH to files or folders of puts, traces, events or "
@@ -140,6 +149,7 @@ class LoadOptions(Options):
             self.seed if self.synthesize else None,
             self.keep_repeated,
             tuple(self.table),
+            replace=self.replace,
         )
 
     def table_access(self) -> TableAccess:
@@ -242,8 +252,9 @@ def main(common: Common, options: LoadOptions) -> int:
 
     Loading the same content twice changes nothing, even under another file name. If a file has
     grown, only its new lines are loaded. Invalid records go to the load_rejects table with their
-    file, line and reason, and the rest is loaded. A table of puts that is corrected under the same
-    name replaces its earlier version.
+    file, line and reason, and the rest is loaded. If a table of puts is written again with some
+    rows added or repaired, each put counts once. If it may have other puts instead, both versions
+    are kept, with a doubt.
 
     A message that several queue managers recorded is loaded once. The puts of their receiving
     channels go to the sightings table.

@@ -19,7 +19,8 @@ if TYPE_CHECKING:
 class UnloadOptions(Options):
     loads: Sequence[str] = flag(
         "FILE_OR_ID",
-        "Files or folders that were loaded, or load IDs from the table loads.",
+        "Files or folders that were loaded, or load IDs from the table loads. The ID of a "
+        "problem, which a doubt names, dismisses that problem and removes no put.",
         default=REQUIRED,
         kind=list[str],
     )

@@ -83,10 +83,14 @@ def find_file(uri: str) -> StoreFile | None:
         return None
 
 
-def find_files(uri: str) -> list[StoreFile]:
+def find_files(uri: str, *, skip_old_empty: bool = False) -> list[StoreFile]:
     """Return a file itself, or all files below a folder except hidden files and markers.
 
     A store does not distinguish a missing folder from an empty one.
+
+    Args:
+        skip_old_empty: leave out the empty objects that are older than another file. It takes a
+            request to find out whether one is a file or a folder.
 
     Raises:
         StorageError: the store does not answer or denies access, or the bucket does not exist.
@@ -98,14 +102,16 @@ def find_files(uri: str) -> list[StoreFile]:
 
     # Consoles and Hadoop represent a folder as an empty object, listed without its final slash.
     folders = {parent for name in listed for parent in name.parents}
-    files = []
+    candidates = []
     for name, file in sorted(listed.items()):
         is_hidden = any(part.startswith(".") for part in name.parts)
-        if is_hidden or is_marker_of_size(name, file.size):
-            continue
-        if file.size or (name not in folders and find_file(file.uri)):
-            files.append(file)
-    return files
+        is_folder = not file.size and name in folders
+        if not (is_hidden or is_folder or is_marker_of_size(name, file.size)):
+            candidates.append(file)
+    if skip_old_empty and candidates:
+        newest = max(file.modified for file in candidates)
+        candidates = [file for file in candidates if file.size or file.modified == newest]
+    return [file for file in candidates if file.size or find_file(file.uri)]
 
 
 def _list_below(uri: str) -> list[StoreFile]:

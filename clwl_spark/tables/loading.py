@@ -15,6 +15,7 @@ from clwl_spark.tables.routing import INBOUND_CHANNEL, LOAD, MESSAGES
 CONTENT: Final = "content"
 BYTES: Final = "bytes"
 FILE: Final = "file"
+PATH: Final = "path"
 LINE: Final = "line"
 TEXT: Final = "text"
 ROWS: Final = "rows"
@@ -57,6 +58,8 @@ class LoadProblem(StrEnum):
     UNUSABLE = "UNUSABLE"
     FAILED = "FAILED"
     REPEATED = "REPEATED"
+    DROPPED = "DROPPED"
+    REPLACING = "REPLACING"
 
 
 _RECORD_TIMES: Final = (
@@ -97,6 +100,7 @@ LOADS: Final = Table(
         boolean(NUMBERED, "True if clwl generated put_seq", optional=True),
         Column(UNLOADED_AT, "timestamp", "When it was unloaded; null = it was not", optional=True),
         *_RECORD_TIMES,
+        text(PATH, "`file`, resolved from the working directory; null = unknown", optional=True),
     ),
 )
 LOAD_PROBLEMS: Final = Table(
@@ -107,7 +111,9 @@ LOAD_PROBLEMS: Final = Table(
         text(
             c.KIND,
             "INVALID = some records were rejected; INCOMPLETE = the last one is cut off; UNUSABLE "
-            "= none is valid; FAILED = nor was any other of its load; REPEATED = puts count twice",
+            "= none is valid; FAILED = nor was any other of its load; REPEATED = puts may count "
+            "twice; DROPPED = it lacks puts of its earlier version, which were kept; REPLACING = "
+            "its load was interrupted while it replaced that version",
         ),
         text(FILE, "File name, as given"),
         text(CONTENT, "As in loads"),
@@ -115,7 +121,7 @@ LOAD_PROBLEMS: Final = Table(
         text(c.QMGR, "Queue manager of its puts; blank = no single one"),
         Column(ROWS, "bigint", "Number of rejected or repeated records; 0 = the file is empty"),
         text(c.REASON, "Most frequent reason for a rejection, or the file that is repeated"),
-        text(REPEATS, "If REPEATED: the load that has the same puts"),
+        text(REPEATS, "If REPEATED, DROPPED or REPLACING: the earlier load"),
         Column(SINCE, "timestamp", "Start of the period that is in doubt; null = unknown"),
         Column(UNTIL, "timestamp", "Its end, exclusive; null = unknown"),
         *_RECORD_TIMES,

@@ -70,6 +70,8 @@ def read_new_content(
         file = _read_put_table(source.name, data, original, loaded, options)
         file.rejects = [x if x.line else _add_encoding_hint(x, head) for x in file.rejects]
     file.is_blank = len(original) == len(head) and not head.removeprefix(BOM_UTF8).strip()
+    if file.is_blank:  # Tools such as amqsevt print nothing on a quiet day.
+        file.rejects = []
     file.is_cut = file.size < len(data)
     return file
 

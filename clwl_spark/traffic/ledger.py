@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from clwl_spark.filesystem.locations import absolute
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.protocol import Transaction
 from clwl_spark.tables import (
@@ -27,6 +28,7 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
 from clwl_spark.traffic.records.counters import FROM, TO
+from clwl_spark.traffic.tabular.file_table import replace_surrogates
 
 _PERIOD_COLUMNS: Final = {
     PENDING_PUTS.name: (c.PUT_TIME, c.PUT_TIME),
@@ -71,6 +73,11 @@ class RecordTimes(NamedTuple):
 
     def overlaps(self, other: "RecordTimes") -> bool:
         return self.first <= other.last and other.first <= self.last
+
+
+def absolute_name(name: str) -> str:
+    """Return a name for a file that means the same in every working directory."""
+    return name if name == STANDARD_INPUT_NAME else replace_surrogates(absolute(name))
 
 
 def is_same_file(name: str, other: str) -> bool:

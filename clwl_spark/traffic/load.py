@@ -6,6 +6,7 @@ Source: CONTRACT, `clwl load`.
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -33,6 +34,7 @@ from clwl_spark.traffic.frames import NewPuts, prepare_new_puts, shared_numbers,
 from clwl_spark.traffic.ledger import (
     LoadedContents,
     NewPart,
+    is_same_file,
     read_loaded_contents,
 )
 from clwl_spark.traffic.linking.handles import store_opens
@@ -144,30 +146,62 @@ def load(
     sources = find_record_sources(paths) if paths or needs_files else RecordSources()
     with tempfile.TemporaryDirectory(prefix="clwl-load-") as scratch:
         folder = Path(scratch)
-        reading = _read_and_check(lake, sources, folder, options, on_progress, timeline)
+        read = partial(_read_and_check, lake, sources, folder, options, on_progress, timeline)
+        reading = read(may_replace=True)
         if options.dry_run:
             return _store(lake, reading, options, on_progress, timeline)
 
-        rewritten = [file for file in reading.inputs.files if file.replaces]
-        replaced = {file.name: unload(lake, file.replaces).removed for file in rewritten}
+        if options.replace and _take_back_doubted(lake, reading):
+            reading = read(may_replace=True)
+        replaced = _unload_earlier_versions(lake, reading)
         if replaced:  # The files were compared with rows that are gone now.
-            reading = _read_and_check(lake, sources, folder, options, on_progress, timeline)
+            reading = read(may_replace=False)
     reading.problems.add(reading.inputs.files, has_known_files=bool(reading.inputs.known))
     summary = _store(lake, reading, options, on_progress, timeline)
     if reading.loaded.has_unfinished:
         finish_killed_loads(lake)
     reading.problems.settle(reading.versions)
+    if options.keep_repeated:
+        for file in reading.inputs.unchanged:
+            reading.problems.delete(reading.problems.overlaps_of(file))
     reading.fetched.write()
-    return replace(summary, replaced=replaced)
+    return replace(summary, replaced=replaced, empty_folders=sources.empty_folders)
 
 
-def _read_and_check(
+def _take_back_doubted(lake: Lake, reading: _Reading) -> bool:
+    """Unload the files that were kept next to an earlier version, so that they can replace it."""
+    has_unloaded = False
+    for file in reading.inputs.unchanged:
+        overlaps = reading.problems.overlaps_of(file)
+        doubted = {row[t.LOAD_ID] for row in overlaps if is_same_file(row[c.REASON], file.name)}
+        # If the file has grown since, its later loads would keep the rows.
+        own = file.part.earlier_loads
+        if doubted:
+            unload(lake, own[min(map(own.index, doubted)) :])
+            has_unloaded = True
+    return has_unloaded
+
+
+def _unload_earlier_versions(lake: Lake, reading: _Reading) -> dict[str, int]:
+    """Unload the loads that the files replace, and return the number of removed puts by file."""
+    removed = {}
+    for file in reading.inputs.files:
+        file.replaces = sorted({*file.replaces, *reading.problems.unfinished_replacements(file)})
+        if file.replaces:
+            reading.problems.note_replacing(file)
+            removed[file.name] = unload(lake, file.replaces).removed
+    return removed
+
+
+def _read_and_check(  # noqa: PLR0913
     lake: Lake,
     sources: RecordSources,
     folder: Path,
     options: FileOptions,
     on_progress: OnProgress,
     timeline: Timeline | None,
+    *,
+    may_replace: bool,
 ) -> _Reading:
     """Read what is new in the files and tables, and raise unless it can be loaded."""
     loaded = read_loaded_contents(lake)
@@ -178,7 +212,7 @@ def _read_and_check(
     inputs = reader.inputs
     parsed = _parse_records(lake, inputs, options, on_progress)
     reader.move_to_driver_if_needed()
-    records = _deduplicate(lake, inputs.in_memory, options, *parsed)
+    records = _deduplicate(lake, inputs.in_memory, options, *parsed, may_replace=may_replace)
     versions = problems.loaded_versions(inputs.unchanged)
     assign_load_ids(inputs.large)
     for table in inputs.large:
@@ -201,7 +235,7 @@ def _read_and_check(
         inputs.files = []
     if options.strict:
         _check_strictly(inputs)
-    versions += [FileVersion(file.name, file.part, file.times) for file in usable]
+    versions += [FileVersion.of(file) for file in usable]
     return _Reading(loaded, inputs, records, problems, versions, fetched)
 
 
@@ -225,7 +259,7 @@ def _store(
         _write_rows_and_snapshots(lake, new, rejects, timeline, on_progress)
     times = pa.compute.min_max(new.messages.rows[c.PUT_TIME]).as_py()
     summary = LoadSummary(
-        files=len(inputs.files),
+        files=sum(not file.is_blank for file in inputs.files),
         known=len(skipped),
         set_aside=_count_earlier_rejects(lake, skipped),
         rows={x: new.tables[x].num_rows for x in _COUNTED if x in new.tables},
@@ -473,11 +507,14 @@ def _deduplicate(
     options: FileOptions,
     notes: TraceNotes,
     opens: pa.Table | None,
+    *,
+    may_replace: bool = False,
 ) -> _Records:
     """Skip repeated puts, link the puts of channels, and give each file its load ID."""
     repeats = 0
     if not options.keep_repeated:
-        repeats = compare_with_loads(lake, files, options) + skip_repeats(lake, files)
+        repeats = compare_with_loads(lake, files, options, may_replace=may_replace)
+        repeats += skip_repeats(lake, files)
     links, corrections = link_files(lake, files)
     for file in files:
         file.drop_written_tables()

@@ -26,7 +26,7 @@ from clwl_spark.tables import (
     UNIT_ENDS,
 )
 from clwl_spark.tables.columns import OPEN_ID, PUT_SEQ, PUT_TIME, QMGR
-from clwl_spark.tables.loading import COPIES
+from clwl_spark.tables.loading import COPIES, LoadProblem
 from clwl_spark.tables.normalize.spellings import OPERATION
 from clwl_spark.tables.timestamps import from_epoch_micros
 from clwl_spark.traffic.ledger import NewPart, RecordTimes, TimeBounds, derive_load_id
@@ -65,8 +65,8 @@ class FileOptions:
         seed: synthesize puts from counts with this random seed; None = do not.
         keep_repeated: also load the rows of tables that repeat an earlier load's puts.
         tables: catalog tables that are loaded along with the files.
-        is_daily: the files are a nightly feed. A file with the name and times of an earlier one
-            corrects it, and unusable files are recorded even if the load fails.
+        is_daily: the files are a nightly feed, so unusable ones are recorded if the load fails.
+        replace: a table is a new version of any similar one with the same name.
     """
 
     fields: Mapping[str, str] = field(default_factory=dict)
@@ -79,6 +79,7 @@ class FileOptions:
     keep_repeated: bool = False
     tables: Sequence[str] = ()
     is_daily: bool = False
+    replace: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,11 +100,20 @@ class LoadWarning:
 
 
 class Overlap(NamedTuple):
-    """An earlier load, and how many of its puts a file seems to repeat."""
+    """Puts that may count twice (REPEATED), or that a new version no longer has (DROPPED).
 
-    load_id: str
+    Attributes:
+        load_ids: the earlier loads that have them.
+        file: the name of those loads.
+        first: the time of the first such put, in microseconds.
+    """
+
+    kind: LoadProblem
+    load_ids: Sequence[str]
     file: str
     puts: int
+    first: int
+    last: int
 
 
 class CountedFrame(NamedTuple):
@@ -150,7 +160,7 @@ class LoadFile:
         has_put_seq: some puts in `frames` have a given put_seq.
         times: of its valid records, including repeated ones; None = unknown.
         replaces: the loads of its earlier versions, which it corrects.
-        overlap: the puts that are loaded although they seem to be repeats.
+        overlaps: the puts that are kept although they may be repeats, or may have been removed.
         is_blank: it has only white space.
         is_cut: its last record is incomplete.
         remote: set if it is a file whose puts are on the executors.
@@ -181,7 +191,7 @@ class LoadFile:
     has_put_seq: bool = False
     times: RecordTimes | None = None
     replaces: Sequence[str] = ()
-    overlap: Overlap | None = None
+    overlaps: Sequence[Overlap] = ()
     is_blank: bool = False
     is_cut: bool = False
     remote: RemotePuts | None = None
@@ -222,7 +232,7 @@ class LoadFile:
     @property
     def is_empty(self) -> bool:
         """Whether it has at most a header, like the export of a quiet day."""
-        return not self.is_usable and (self.is_blank or not self.rejects)
+        return not self.is_usable and not self.rejects
 
     @property
     def counts(self) -> dict[str, int]:

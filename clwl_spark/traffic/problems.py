@@ -3,7 +3,7 @@
 import hashlib
 import re
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Final, NamedTuple
@@ -12,7 +12,7 @@ import pyarrow as pa
 
 from clwl_spark.rows import Row
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import LOAD_PROBLEMS, RUNS
+from clwl_spark.tables import LOAD_PROBLEMS, MESSAGES, REPEATED_PUTS, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import (
     CONTENT,
@@ -28,6 +28,7 @@ from clwl_spark.tables.loading import (
     LoadProblem,
 )
 from clwl_spark.tables.runs import NEWEST_PUT_TIME
+from clwl_spark.tables.timestamps import from_epoch_micros
 from clwl_spark.time_options import TimeSpan
 from clwl_spark.traffic.ledger import (
     NewPart,
@@ -40,15 +41,26 @@ from clwl_spark.traffic.model import WHEN_WHOLE, LoadFile
 from clwl_spark.traffic.tabular.file_table import LoadReject
 
 _WITHOUT_LOAD: Final = (LoadProblem.UNUSABLE, LoadProblem.FAILED)
+_OVERLAPS: Final = (LoadProblem.REPEATED, LoadProblem.DROPPED)
 _DESCRIPTION: Final = re.compile(r"(^|[/\\])_?(readme|manifest)(\.\w+)?$", re.IGNORECASE)
 
 
 class FileVersion(NamedTuple):
-    """The usable content that a file has now."""
+    """The usable content that a file has now.
+
+    Attributes:
+        has_repeats: it has puts that an earlier load had supplied.
+    """
 
     name: str
     part: NewPart
     times: RecordTimes | None
+    has_repeats: bool
+
+    @classmethod
+    def of(cls, file: LoadFile) -> "FileVersion":
+        has_repeats = REPEATED_PUTS.name in {*file.rows, *file.part.written}
+        return cls(file.name, file.part, file.times, has_repeats)
 
 
 @dataclass(frozen=True)
@@ -81,8 +93,11 @@ class Problems:
         names = {row[FILE] for row in self.stored if row[ROWS]}
         loads = current_loads(self.lake) if names else []
         times = {load[CONTENT]: RecordTimes.of(load) for load in loads}
+        repeating = {load[CONTENT] for load in loads if load[c.TABLE] == REPEATED_PUTS.name}
         return [
-            FileVersion(file.name, file.part, times[file.part.content])
+            FileVersion(
+                file.name, file.part, times[file.part.content], file.part.content in repeating
+            )
             for file in files
             if file.part.content in times and any(is_same_file(file.name, name) for name in names)
         ]
@@ -101,7 +116,49 @@ class Problems:
                 kind = LoadProblem.FAILED if has_failed else LoadProblem.UNUSABLE
                 found = [_rejection(kind, [] if _has_lost_nothing(file) else file.rejects)]
             rows += [_row(file, self._period(file, of_load), problem) for problem in found]
+            rows += _overlap_rows(file)
+        self._store(rows)
 
+    def note_replacing(self, file: LoadFile) -> None:
+        """Record the loads that a file is about to replace. `settle` deletes the record.
+
+        If the load is killed, its retry completes the unloading. Until then, there is a doubt.
+        """
+        first, last = file.times or (None, None)
+        problem = {c.KIND: LoadProblem.REPLACING.value, ROWS: 1, c.REASON: file.name}
+        period = TimeSpan.including(first, last)
+        self._store([_row(file, period, problem | {REPEATS: old}) for old in file.replaces])
+
+    def unfinished_replacements(self, file: LoadFile) -> list[str]:
+        """Return the loads that a killed load of this content had not finished unloading."""
+        own = [row for row in self._of_content(file) if row[c.KIND] == LoadProblem.REPLACING]
+        current = {load[LOAD_ID] for load in current_loads(self.lake)} if own else set()
+        return [row[REPEATS] for row in own if row[REPEATS] in current]
+
+    def rejected_by_load(self) -> dict[str, int]:
+        """Return the number of invalid records of each load that has some."""
+        invalid = (row for row in self.stored if row[c.KIND] == LoadProblem.INVALID)
+        return {row[LOAD_ID]: row[ROWS] for row in invalid}
+
+    def overlaps_of(self, file: LoadFile) -> list[Row]:
+        """Return the overlaps that were found when a file, or its start, was loaded."""
+        overlaps = (row for row in self.stored if row[c.KIND] in _OVERLAPS)
+        return [row for row in overlaps if row[LOAD_ID] in file.part.earlier_loads]
+
+    def pass_on(self, successors: Mapping[str, Sequence[str]]) -> None:
+        """Copy the overlaps of leaving loads to the loads that take over their puts."""
+        rows = []
+        for row in self.stored:
+            if row[c.KIND] not in _OVERLAPS:
+                continue
+            for load_id in successors.get(row[LOAD_ID], [row[LOAD_ID]]):
+                for repeats in successors.get(row[REPEATS], [row[REPEATS]]):
+                    pair = {LOAD_ID: load_id, REPEATS: repeats}
+                    if load_id != repeats and row | pair != row:
+                        rows.append(row | pair | {PROBLEM_ID: _problem_id(row[PROBLEM_ID], pair)})
+        self._store(rows)
+
+    def _store(self, rows: Sequence[Row]) -> None:
         known = {row[PROBLEM_ID] for row in self.stored}
         rows = [row for row in rows if row[PROBLEM_ID] not in known]
         if rows:
@@ -111,19 +168,34 @@ class Problems:
 
     def settle(self, versions: Sequence[FileVersion]) -> None:
         """Delete the problems that these files correct."""
+        corrected = [
+            (row, version) for row in self.stored for version in versions if _corrects(version, row)
+        ]
+        loads = current_loads(self.lake) if corrected else []
+        of_puts = {load[LOAD_ID] for load in loads if load[c.TABLE] == MESSAGES.name}
         self.delete(
-            [row for row in self.stored if any(_corrects(version, row) for version in versions)]
+            [row for row, version in corrected if not _is_other_export(version, row, of_puts)]
         )
 
-    def of_unusable(self, target: str) -> list[Row]:
-        """Return the problems of an unusable file, by its name or the problem's ID."""
+    def dismissible(self, target: str) -> list[Row]:
+        """Return the problems that an ID, or the name of an unusable file, stands for."""
         unusable = [row for row in self.stored if row[c.KIND] in _WITHOUT_LOAD]
-        return [
-            row for row in unusable if target == row[PROBLEM_ID] or is_same_file(target, row[FILE])
-        ]
+        found = [row for row in unusable if is_same_file(target, row[FILE])]
+        for named in self.stored:
+            if named[PROBLEM_ID] != target:
+                continue
+            if named[c.KIND] in _WITHOUT_LOAD:
+                found.append(named)
+            elif named[REPEATS]:
+                # One doubt has a row for each earlier load.
+                same = (c.KIND, CONTENT, c.REASON, SINCE, UNTIL)
+                found += [row for row in self.stored if all(row[key] == named[key] for key in same)]
+        return found
 
     def of_loads(self, load_ids: Sequence[str]) -> list[Row]:
-        return [row for row in self.stored if row[LOAD_ID] in load_ids or row[REPEATS] in load_ids]
+        """Return the problems that end when these loads are unloaded."""
+        rows = (row for row in self.stored if row[c.KIND] != LoadProblem.REPLACING)
+        return [row for row in rows if row[LOAD_ID] in load_ids or row[REPEATS] in load_ids]
 
     def delete(self, rows: Sequence[Row]) -> None:
         if rows:
@@ -173,13 +245,14 @@ def _problems_of_usable(file: LoadFile) -> Iterator[Row]:
         yield _rejection(LoadProblem.INCOMPLETE, cut)
     if invalid:
         yield _rejection(LoadProblem.INVALID, invalid)
-    if file.overlap:
-        yield {
-            c.KIND: LoadProblem.REPEATED.value,
-            ROWS: file.overlap.puts,
-            c.REASON: file.overlap.file,
-            REPEATS: file.overlap.load_id,
-        }
+
+
+def _overlap_rows(file: LoadFile) -> Iterator[Row]:
+    for overlap in file.overlaps:
+        period = TimeSpan.including(*map(from_epoch_micros, (overlap.first, overlap.last)))
+        problem = {c.KIND: overlap.kind.value, ROWS: overlap.puts, c.REASON: overlap.file}
+        for load_id in overlap.load_ids:
+            yield _row(file, period, problem | {REPEATS: load_id})
 
 
 def _rejection(kind: LoadProblem, rejects: Sequence[LoadReject]) -> Row:
@@ -188,12 +261,18 @@ def _rejection(kind: LoadProblem, rejects: Sequence[LoadReject]) -> Row:
     return {c.KIND: kind.value, ROWS: len(rejects), c.REASON: reason}
 
 
+def _problem_id(*identity: object) -> str:
+    return derive_load_id(hashlib.sha256(repr(identity).encode()).hexdigest())
+
+
 def _row(file: LoadFile, period: TimeSpan, problem: Row) -> Row:
     senders = file.senders
-    identity = repr((file.name, file.part.content, problem[c.KIND], str(period.since)))
+    identity = [file.name, file.part.content, problem[c.KIND], str(period.since)]
+    if REPEATS in problem:
+        identity.append(problem[REPEATS])
     return {
         **problem,
-        PROBLEM_ID: derive_load_id(hashlib.sha256(identity.encode()).hexdigest()),
+        PROBLEM_ID: _problem_id(*identity),
         FILE: file.name,
         CONTENT: file.part.content,
         LOAD_ID: file.load_id if file.is_usable else None,
@@ -208,17 +287,23 @@ def _row(file: LoadFile, period: TimeSpan, problem: Row) -> Row:
 def _corrects(version: FileVersion, problem: Row) -> bool:
     """Return whether a file has what a problem lacks, and not just another day under its name."""
     kind = problem[c.KIND]
-    if kind == LoadProblem.REPEATED:
-        return False
     if problem[CONTENT] == version.part.content:
-        return kind in _WITHOUT_LOAD  # Other options have made it readable.
+        # Other options have made it readable, or its interrupted load is now complete.
+        return kind in (*_WITHOUT_LOAD, LoadProblem.REPLACING)
     if problem[LOAD_ID] in version.part.earlier_loads:
-        return bool(kind == LoadProblem.INCOMPLETE)
-    if not is_same_file(problem[FILE], version.name):
+        return kind in (LoadProblem.INCOMPLETE, LoadProblem.REPLACING)
+    if problem[REPEATS] or not is_same_file(problem[FILE], version.name):
         return False
     if kind == LoadProblem.FAILED or not problem[UNTIL]:
         return True  # Its day is unknown. If that stays missing, the volumes show it.
     return version.times is not None and _is_same_period(version.times, problem)
+
+
+def _is_other_export(version: FileVersion, problem: Row, loads_of_puts: set[str]) -> bool:
+    """Return whether a file has the name and period of a damaged one, but none of its puts."""
+    if problem[c.KIND] == LoadProblem.REPLACING or problem[LOAD_ID] in version.part.earlier_loads:
+        return False
+    return problem[LOAD_ID] in loads_of_puts and not version.has_repeats
 
 
 def _is_same_period(times: RecordTimes, problem: Row) -> bool:

@@ -38,12 +38,14 @@ class RecordSources:
     Attributes:
         text: standard input, if it is read.
         passed: files that cannot be read, such as pipes.
+        empty_folders: folders in a store without files. A misspelled one looks the same.
     """
 
     files: Sequence[SourceFile] = ()
     delta_tables: Sequence[Location] = ()
     text: bytes | None = field(default=None, repr=False)
     passed: Sequence[PassedOver] = ()
+    empty_folders: Sequence[str] = ()
 
     @property
     def objects(self) -> list[StoreFile]:
@@ -59,20 +61,28 @@ def find_record_sources(locations: Sequence[Location]) -> RecordSources:
     local = _find_local([path for path in locations if isinstance(path, Path)])
     files = list(local.files)
     tables = list(local.delta_tables)
-    passed = list(local.passed)
+    empty_folders = []
     for location in locations:
         if isinstance(location, StorePath):
             found = _find_in_store(location.uri)
             files += found.files
             tables += found.delta_tables
-            passed += found.passed
+            if not (found.files or found.delta_tables):
+                empty_folders.append(location.uri)
     if not (files or tables) and local.text is None:
         raise NoRecordFilesError(
             f"no files in {', '.join(map(str, locations))}: the folder is empty, or has only "
             "hidden, marker or temporary files. Check the export of the puts or MQ's records"
         )
     by_name = {str(file): file for file in files}
-    return RecordSources(list(by_name.values()), list(dict.fromkeys(tables)), local.text, passed)
+    skipped = [PassedOver(uri, "it does not exist, or has no input files") for uri in empty_folders]
+    return RecordSources(
+        list(by_name.values()),
+        list(dict.fromkeys(tables)),
+        local.text,
+        [*local.passed, *skipped],
+        empty_folders,
+    )
 
 
 def _find_local(paths: Sequence[Path]) -> RecordSources:
@@ -90,9 +100,7 @@ def _find_in_store(uri: str) -> RecordSources:
     if above != uri and list_files(above + _DELTA_LOG):
         return RecordSources(delta_tables=[StorePath(above)])
 
-    files = find_files(uri)
-    if not files:
-        return RecordSources(passed=[PassedOver(uri, "it does not exist, or has no input files")])
+    files = find_files(uri, skip_old_empty=True)
     roots = sorted({file.uri.partition(_DELTA_LOG)[0] for file in files if _DELTA_LOG in file.uri})
     prefixes = tuple(f"{root}/" for root in roots)
     return RecordSources(

@@ -45,6 +45,7 @@ class LoadSummary:
         links: what became of the puts of receiving channels.
         not_synthesized: why no messages were generated from counts, if that was requested.
         replaced: by rewritten file, the messages of its earlier version that were unloaded.
+        empty_folders: folders in a store that have no files, which may be misspelled.
     """
 
     files: int
@@ -75,6 +76,7 @@ class LoadSummary:
     links: LinkCounts = field(default_factory=LinkCounts)
     not_synthesized: str = ""
     replaced: Mapping[str, int] = field(default_factory=dict)
+    empty_folders: Sequence[str] = ()
 
     def to_json(self) -> dict[str, Any]:
         """Return the load's summary as the JSON object that `clwl load --json` prints."""

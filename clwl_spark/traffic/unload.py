@@ -89,7 +89,8 @@ class UnloadSummary:
 def unload(lake: Lake, targets: Sequence[str], *, dry_run: bool = False) -> UnloadSummary:
     """Delete the messages and traced destinations loaded from these files, folders or load IDs.
 
-    Puts that another load also supplied stay, and so do counts and events.
+    Puts that another load also supplied stay, and so do counts and events. The ID of a problem
+    dismisses that problem, and removes no put.
 
     Raises:
         UsageError: a target matches no load, or cannot be separated from another load.
@@ -98,21 +99,22 @@ def unload(lake: Lake, targets: Sequence[str], *, dry_run: bool = False) -> Unlo
     current = current_loads(lake)
     problems = Problems.read(lake)
     chosen: list[Row] = []
-    unusable: list[Row] = []
+    dismissed: list[Row] = []
     for target in targets:
         try:
             chosen += _find_loads(target, current)
         except UsageError:
-            if not problems.of_unusable(target):
+            if not problems.dismissible(target):
                 raise
-            unusable += problems.of_unusable(target)
+            dismissed += problems.dismissible(target)
 
     summary = UnloadSummary({}, 0, 0, (), needs_restate=False, written=not dry_run)
     if chosen:
         summary = _unload_rows(lake, chosen, current, problems, dry_run=dry_run)
     if not dry_run:
-        problems.delete(unusable)
-    forgotten = {problem[t.PROBLEM_ID]: problem[t.FILE] for problem in unusable}
+        problems.delete(dismissed)
+    named = [row for row in dismissed if row[t.PROBLEM_ID] in targets or not row[t.REPEATS]]
+    forgotten = {problem[t.PROBLEM_ID]: problem[t.FILE] for problem in named}
     return replace(summary, loads={**summary.loads, **forgotten})
 
 
@@ -136,6 +138,8 @@ def _unload_rows(
     loads = {x[t.LOAD_ID]: x[t.FILE] for x in rows}
     if not dry_run:
         lake.check_writable([*WITH_LOAD_ID, LOADS.name, LOAD_REJECTS.name], deletes=True)
+        if any(problem[t.REPEATS] for problem in problems.of_loads(ids)):
+            problems.pass_on(_successors(ids, heirs, staying))
         reason = f"{first_names(sorted({y or x for x, y in loads.items()}))} was unloaded"
         with (
             nullcontext()
@@ -152,6 +156,16 @@ def _unload_rows(
         needs_restate = needs_restate or bool(unapplied_records(lake))
     unchanged = sorted({x[c.TABLE] for x in rows if x[t.ROWS]} - {*WITH_LOAD_ID})
     return UnloadSummary(loads, count - kept, kept, unchanged, needs_restate, not dry_run)
+
+
+def _successors(
+    ids: Sequence[str], heirs: Mapping[str, str], staying: DataFrame | None
+) -> dict[str, list[str]]:
+    """Return, for each leaving load, the loads that take over some of its puts."""
+    pairs = list(heirs.items())
+    if staying is not None:
+        pairs += staying.select(_OLD[t.LOAD_ID], t.LOAD_ID).distinct().collect()
+    return {load_id: [new for old, new in pairs if old == load_id] for load_id in ids}
 
 
 def _find_loads(target: str, loads: Sequence[Row]) -> list[Row]:

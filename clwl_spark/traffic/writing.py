@@ -39,6 +39,7 @@ from clwl_spark.traffic.backouts import apply_backouts
 from clwl_spark.traffic.earlier_closes import store_closes
 from clwl_spark.traffic.ledger import (
     LoadedContents,
+    absolute_name,
     current_loads,
     derive_load_id,
     load_transaction,
@@ -337,6 +338,7 @@ def _load_rows(files: Sequence[LoadFile], synthetic: SyntheticPuts) -> Iterator[
             t.CONTENT: file.part.content,
             t.BYTES: file.size,
             t.FILE: file.name,
+            t.PATH: absolute_name(file.name),
             c.LOADED_AT: now + timedelta(microseconds=at),  # `unload` needs the files' order.
             t.LOAD_ID: file.load_id,
             t.WHOLE: file.part.whole if file.between.name else None,

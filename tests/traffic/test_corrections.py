@@ -1,13 +1,20 @@
 """Files that are damaged, corrected, written again or late."""
 
+import re
+import shutil
+from itertools import count
 from pathlib import Path
+from types import SimpleNamespace
 
 import pandas as pd
 import pytest
+from killed_loads import killed_after
 from nightly import at, write_dumps
 
 import clwl_spark as cw
 from clwl_spark.cli import main
+from clwl_spark.pipeline.account.loads import repeated_puts
+from clwl_spark.time_options import ALL_TIME
 
 core = pytest.mark.core
 full = pytest.mark.full
@@ -47,11 +54,9 @@ def problems(lake):
     ("first", "second", "expected"),
     [
         pytest.param([1, 3, 3], [1, 2, 3, 3, 3], [1, 2, 3, 3, 3], id="late rows", marks=core),
-        pytest.param([1, 2, 3], [3, 4, 5], [1, 2, 3, 3, 4, 5], id="next export", marks=core),
         pytest.param(range(20), range(1, 21), range(21), id="moving window", marks=full),
         pytest.param([2, 1], [3, 2, 1], [1, 2, 3], id="newest first", marks=full),
         pytest.param(range(9), range(4), range(9), id="cut short", marks=full),
-        pytest.param([5, *range(12)], range(12), range(12), id="row removed", marks=full),
         pytest.param([2, 4], [1, 3, 5], range(1, 6), id="other puts", marks=full),
     ],
 )
@@ -59,6 +64,106 @@ def test_a_file_that_is_written_again_counts_each_put_once(lake, first, second, 
     load(lake, puts(first))
     load(lake, puts(second))
     assert (hours(lake), problems(lake)) == (list(expected), [])
+
+
+def doubts(lake):
+    return list(repeated_puts(SimpleNamespace(lake=lake.tables, span=ALL_TIME)))
+
+
+def unload_as_advised(lake, position):
+    (doubt,) = doubts(lake)
+    lake.unload(*re.findall(r"`clwl unload (.*?)`", doubt.remedy)[position].split())
+
+
+QUIET = [2, 4, 6]
+BUSY = sorted([*range(8)] * 2)
+
+
+@pytest.mark.parametrize(
+    ("settle", "expected"),
+    [
+        pytest.param(lambda lake: unload_as_advised(lake, 0), BUSY, id="replaces", marks=core),
+        pytest.param(
+            lambda lake: unload_as_advised(lake, 1), QUIET + BUSY, id="both real", marks=core
+        ),
+        pytest.param(lambda lake: lake.load("records", replace=True), BUSY, id="again", marks=full),
+        pytest.param(
+            lambda lake: lake.load("records", keep_repeated=True), QUIET + BUSY, marks=full
+        ),
+    ],
+)
+def test_two_exports_in_turn_are_both_kept_until_the_doubt_is_settled(lake, settle, expected):
+    load(lake, puts(QUIET[:2]))
+    load(lake, puts(QUIET))
+    load(lake, puts(BUSY))
+    assert hours(lake) == sorted(QUIET + BUSY)
+    settle(lake)
+    lake.load("records")
+    assert (hours(lake), problems(lake)) == (sorted(expected), [])
+
+
+@full
+def test_a_removed_row_stays_until_the_earlier_version_is_unloaded(lake):
+    load(lake, puts([5, *range(12)]))
+    load(lake, puts(range(12)))
+    assert (hours(lake), problems(lake)) == (sorted([5, *range(12)]), ["DROPPED"])
+    unload_as_advised(lake, 0)
+    assert (hours(lake), problems(lake)) == (list(range(12)), [])
+
+
+@full
+def test_a_doubt_follows_the_puts_that_another_load_takes_over(lake):
+    load(lake, puts(range(6)))
+    load(lake, puts(range(2, 9)))
+    load(lake, puts([2, 3, 4] * 3))
+    unload_as_advised(lake, 0)
+    assert problems(lake) == ["REPEATED"]
+    unload_as_advised(lake, 0)
+    assert (hours(lake), problems(lake)) == (sorted([2, 3, 4] * 3), [])
+
+
+@full
+def test_an_equal_relative_path_in_another_folder_is_another_file(lake, monkeypatch):
+    load(lake, puts(range(6)))
+    Path("other/records").mkdir(parents=True)
+    monkeypatch.chdir("other")
+    load(lake, puts(range(1, 7)))
+    assert (len(hours(lake)), problems(lake)) == (12, ["REPEATED"])
+
+
+@full
+def test_files_of_one_load_that_repeat_each_other_are_a_problem(lake):
+    Path("records/first.csv").write_text(HEADER + puts(range(8)))
+    load(lake, puts(range(4, 12)))
+    assert problems(lake) == ["REPEATED"]
+    unload_as_advised(lake, 0)
+    assert (hours(lake), problems(lake)) == (list(range(4, 12)), [])
+
+
+@full
+def test_another_application_does_not_correct_a_damaged_export(lake):
+    load(lake, puts([2, 4], "REFUNDS") + INVALID)
+    load(lake, puts(range(8)))
+    lake.load("records")
+    assert (len(hours(lake)), problems(lake)) == (10, ["INVALID"])
+
+
+@full
+def test_a_killed_repair_leaves_a_doubt_and_its_retry_completes_it(lake, spark):
+    load(lake, puts([1], "TYPO") + puts([2, 3, 4]))
+    Path("records/puts.csv").write_text(HEADER + puts([1, 2, 3, 4]))
+    for writes in count():
+        with cw.lake(shutil.copytree("lake", f"copy-{writes}"), spark=spark) as copy:
+            try:
+                with killed_after(writes):
+                    copy.load("records")
+                break
+            except KeyboardInterrupt:
+                assert len(hours(copy)) == 4 or problems(copy) == ["REPLACING"]
+            copy.load("records")
+            queues = copy.tables.in_memory("messages")["object_name"].to_pylist()
+            assert (queues, problems(copy)) == (["ORDERS"] * 4, [])
+    assert writes
 
 
 @full
@@ -128,7 +233,8 @@ def test_markers_and_empty_exports_are_no_problem_even_in_a_retry(lake):
     for name, text in (("quiet.csv", HEADER), ("events.json", ""), ("list.json", "[]\n")):
         Path("records", name).write_text(text)
     for _ in ("first run", "retry"):
-        load(lake, puts([1]))
+        rejected = {reject.file for reject in load(lake, puts([1])).rejects}
+        assert "records/events.json" not in rejected
         assert (hours(lake), problems(lake)) == ([1], [])
 
 
@@ -141,6 +247,7 @@ def test_the_job_routes_despite_an_empty_folder_and_applies_a_correction(lake, c
     assert lake.table("outcomes").count() == 2
 
     Path("records/puts.csv").write_text(HEADER + puts([1, 2]))
+    lake.load("records", replace=True)
     assert (lake.daily(records="records").verdict, hours(lake)) == ("ok", [1, 2])
 
 

@@ -8,6 +8,7 @@ from clwl_spark.rows import Row
 from clwl_spark.tables import LOAD_PROBLEMS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import (
+    CONTENT,
     FILE,
     LOAD_ID,
     PROBLEM_ID,
@@ -25,8 +26,14 @@ def rejected_records(inquiry: Inquiry) -> Iterator[Doubt]:
     for problem in _problems(inquiry):
         size = None
         match problem[c.KIND]:
-            case LoadProblem.REPEATED:
+            case LoadProblem.REPEATED | LoadProblem.DROPPED:
                 continue
+            case LoadProblem.REPLACING:
+                detail = f"{_source(problem)} was interrupted while it replaced its earlier version"
+                remedy = (
+                    "Load it again. If it is gone, load the puts of its period, and run "
+                    f"`clwl unload {problem[PROBLEM_ID]}`"
+                )
             case LoadProblem.INCOMPLETE:
                 detail = f"{_source(problem)} ends in the middle of a record"
                 remedy = "Load it again when it is complete"
@@ -48,18 +55,31 @@ def rejected_records(inquiry: Inquiry) -> Iterator[Doubt]:
 
 
 def repeated_puts(inquiry: Inquiry) -> Iterator[Doubt]:
-    """Yield a doubt for each file that seems to repeat the puts of another load."""
+    """Yield a doubt for each file that may replace an earlier one, whose puts were kept."""
+    # A doubt has a row for each of the earlier file's loads.
+    by_doubt: dict[tuple[object, ...], list[Row]] = {}
     for problem in _problems(inquiry):
-        if problem[c.KIND] == LoadProblem.REPEATED:
-            detail = (
-                f"{problem[ROWS]:,} puts of {_source(problem)} seem to repeat those of "
-                f"{problem[c.REASON]}, and count twice"
-            )
-            remedy = (
-                "If it replaces the earlier file, remove that one and run "
-                f"`clwl unload {problem[REPEATS]}`"
-            )
-            yield _doubt(DoubtKind.REPEATED_PUTS, problem, detail, remedy, problem[ROWS])
+        if problem[c.KIND] in (LoadProblem.REPEATED, LoadProblem.DROPPED):
+            key = tuple(problem[name] for name in (c.KIND, CONTENT, c.REASON, SINCE, UNTIL))
+            by_doubt.setdefault(key, []).append(problem)
+
+    for problems in by_doubt.values():
+        problem = min(problems, key=lambda row: row[PROBLEM_ID])
+        puts = "1 put" if problem[ROWS] == 1 else f"{problem[ROWS]:,} puts"
+        is_new_version = problem[c.REASON] == problem[FILE]
+        earlier = "its earlier version" if is_new_version else problem[c.REASON]
+        if problem[c.KIND] == LoadProblem.DROPPED:
+            detail = f"{_source(problem)} lacks {puts} of {earlier}, which the lake has kept"
+        else:
+            detail = f"{puts} of {_source(problem)} may repeat {earlier}, and count twice"
+        unload = f"run `clwl unload {' '.join(sorted({row[REPEATS] for row in problems}))}`"
+        if not is_new_version:
+            unload = f"remove that one and {unload}"
+        remedy = (
+            f"If it replaces the earlier file, {unload}. If the puts of both are real, run "
+            f"`clwl unload {problem[PROBLEM_ID]}`, which only dismisses this doubt"
+        )
+        yield _doubt(DoubtKind.REPEATED_PUTS, problem, detail, remedy, problem[ROWS])
 
 
 def _problems(inquiry: Inquiry) -> Iterator[Row]:

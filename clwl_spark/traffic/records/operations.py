@@ -107,7 +107,9 @@ def operations_table(
     }
     columns[TIME], columns[IS_EXACT] = _operation_times(raw, columns["putoptions"], zone, errors)
     columns[OPENED_AT] = _opened_at(raw)
-    columns["reasoncode"] = _clear_warning_reasons(columns["reasoncode"], raw["compcode"])
+    columns["reasoncode"] = _clear_warning_reasons(
+        columns["reasoncode"], raw["compcode"], columns[KIND]
+    )
     columns[TIME] = _date_other_calls(operations, raw, columns, zone)
     _reject_undated_failures(columns, errors)
     columns |= _event_columns(operations.events, columns[EVENT])
@@ -131,10 +133,15 @@ def operations_table(
     return table.filter(pa.array(usable)), rejects
 
 
-def _clear_warning_reasons(reasons: pa.Array, codes: Sequence[Any]) -> pa.Array:
-    """Set the reason code to 0 for calls that completed with a warning, because they succeeded."""
+def _clear_warning_reasons(reasons: pa.Array, codes: Sequence[Any], kinds: pa.Array) -> pa.Array:
+    """Set the reason code to 0 for calls that completed with a warning, because they succeeded.
+
+    A commit keeps its reason: MQCMIT and MQDISC report a backout as a warning, with 2003.
+    """
+    has_reason = reasons.fill_null(0).to_numpy() != 0
+    is_commit = kinds.to_numpy() == OperationKind.COMMIT
     is_done = np.zeros(len(reasons), dtype=np.bool_)
-    for at in np.flatnonzero(reasons.fill_null(0).to_numpy()).tolist():
+    for at in np.flatnonzero(has_reason & ~is_commit).tolist():
         is_done[at] = bool(_WARNING.search(str(codes[at])))
     return pc.if_else(pa.array(is_done), pa.scalar(0, reasons.type), reasons)
 

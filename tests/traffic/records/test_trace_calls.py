@@ -86,7 +86,17 @@ def test_a_handle_that_is_reopened_within_a_second_keeps_its_puts_apart():
     assert trace.opens["open_id"].to_pylist() == [second]
 
 
-@pytest.mark.parametrize("end", [call("Back"), call("Xarollback"), call("Cmit", reasonCode=2003)])
+@pytest.mark.parametrize(
+    "end",
+    [
+        call("Back"),
+        call("Back", compCode=1, reasonCode=2124),
+        call("Xarollback"),
+        call("Cmit", reasonCode=2003),
+        call("Cmit", compCode=1, reasonCode=2003),
+        call("Disc", compCode=1, reasonCode=2003),
+    ],
+)
 def test_a_backout_removes_only_the_puts_of_its_unit_of_work(end):
     text = event(put(1), call("Cmit"), put(2), put(3, options=0x4), put(4))
     text += event(put(5), process=2)
