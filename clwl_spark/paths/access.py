@@ -36,6 +36,7 @@ _ADMINISTRATORS: Final = frozenset({"mqm", "root", "Administrators", "QMQMADM"})
 _NOBODY: Final = frozenset({"nobody", "NOBODY", "*NOACCESS"})
 """Users that by convention do not exist, or have no authority."""
 _IP_ADDRESS: Final = re.compile(r"[\d.*-]+")
+_OCTET_RANGE: Final = re.compile(r"\d+-\d+")
 
 
 class Entrance(NamedTuple):
@@ -48,7 +49,14 @@ class Entrance(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class _Rule:
-    """A rule that may decide a connection. `conditions` are those that the files cannot settle."""
+    """A CHLAUTH rule that may decide a connection.
+
+    Attributes:
+        conditions: (keyword, pattern) of the conditions that the files cannot settle.
+        user: the user that the channel then runs as.
+        password_check: its CHCKCLNT.
+        row: its definition; empty for the stand-in that applies if no rule matches.
+    """
 
     conditions: tuple[tuple[str, str], ...] = ()
     blocks: bool = False
@@ -57,9 +65,36 @@ class _Rule:
     row: Row = field(default_factory=dict, compare=False)
 
 
+class _RuleDefinition(NamedTuple):
+    """A CHLAUTH rule's row of `definitions`, and its MQSC attributes, which are still quoted."""
+
+    row: Row
+    attributes: dict[str, str]
+
+    @property
+    def type(self) -> str:
+        """The rule's TYPE, such as ADDRESSMAP."""
+        return str(self.row[c.SUBTYPE])
+
+    @property
+    def profile(self) -> str:
+        """The pattern of the channel names that the rule applies to."""
+        return unquote_value(self.attributes["CHLAUTH"])
+
+
+class _RuleChange(NamedTuple):
+    """A rule that may decide a connection now, and the rule that admitted it before a change.
+
+    `old` is None if there is no change, or if no rule admitted the connection.
+    """
+
+    old: _Rule | None
+    new: _Rule
+
+
 def has_qmgrmap_rules(network: Network, qmgr: str) -> bool:
     """Return whether a queue manager's CHLAUTH rules can treat senders differently by name."""
-    return any(x[c.SUBTYPE] == "QMGRMAP" for x in network.definitions(qmgr, CHLAUTH).values())
+    return any(rule[c.SUBTYPE] == "QMGRMAP" for rule in network.definitions(qmgr, CHLAUTH).values())
 
 
 def has_all_chlauth_rules(network: Network, qmgr: str) -> bool:
@@ -77,53 +112,95 @@ def matches_pattern(pattern: str, text: str) -> bool:
     return fnmatchcase(text, pattern.replace("[", "[[]").replace("?", "[?]"))
 
 
-def _rules_for_channel(
-    network: Network, qmgr: str, channel: str
-) -> list[tuple[Row, dict[str, str]]]:
+def _is_client_channel(network: Network, qmgr: str, channel: str) -> bool:
+    return network.channel(qmgr, channel).get(c.CHLTYPE) in CLIENT_CHANNELS
+
+
+def _rules_for_channel(network: Network, qmgr: str, channel: str) -> list[_RuleDefinition]:
     """Return the enforced CHLAUTH rules that match a channel's name, in MQ's precedence."""
     rows = network.definitions(qmgr, CHLAUTH).values()
-    if not (rows and _is_chlauth_enabled(network, qmgr)):
+    if not rows or not _is_chlauth_enabled(network, qmgr):
         return []
+    rules = (_RuleDefinition(row, json.loads(row[c.ATTRIBUTES])) for row in rows)
+    enforced = [
+        rule
+        for rule in rules
+        if matches_pattern(rule.profile, channel) and rule.attributes.get("WARN") != "YES"
+    ]
+    return sorted(enforced, key=_rule_precedence)
 
-    def precedence(rule: tuple[Row, dict[str, str]]) -> tuple[object, ...]:
-        kind, values = rule[0][c.SUBTYPE], rule[1]
-        profile = unquote_value(values["CHLAUTH"])
-        patterns = (unquote_value(values.get(x, "*")) for x in RULE_CONDITIONS)
-        narrowest = [(x == "*", -x.count("="), "*" in x, profile_generality(x)) for x in patterns]
-        order = ("*" in profile, profile_generality(profile), RULE_TYPES.index(kind), narrowest)
-        return kind != "BLOCKADDR", *order
 
-    rules = ((x, json.loads(x[c.ATTRIBUTES])) for x in rows)
-    matching = (x for x in rules if matches_pattern(unquote_value(x[1]["CHLAUTH"]), channel))
-    return sorted((x for x in matching if x[1].get("WARN") != "YES"), key=precedence)
+def _rule_precedence(rule: _RuleDefinition) -> tuple[object, ...]:
+    """Return the key that sorts CHLAUTH rules in the order in which MQ tries them."""
+    # The listener applies BLOCKADDR before it knows the channel's name.
+    is_after_listener = rule.type != "BLOCKADDR"
+    name_generality = ("*" in rule.profile, profile_generality(rule.profile))
+    patterns = (unquote_value(rule.attributes.get(keyword, "*")) for keyword in RULE_CONDITIONS)
+    condition_generality = [_pattern_generality(pattern) for pattern in patterns]
+    return is_after_listener, name_generality, RULE_TYPES.index(rule.type), condition_generality
+
+
+def _pattern_generality(pattern: str) -> tuple[object, ...]:
+    """Return the key that sorts the patterns of one condition, the most specific first."""
+    distinguished_name_parts = pattern.count("=")
+    return pattern == "*", -distinguished_name_parts, "*" in pattern, profile_generality(pattern)
 
 
 @cached_per_network
 def _possible_rules(network: Network, entrance: Entrance) -> list[_Rule]:
     """Return the CHLAUTH rules that may decide a connection, in order. The last always matches."""
     qmgr, channel, remote = entrance
-    definition = network.channel(qmgr, channel)
-    user = network.attribute(qmgr, "channel", channel, "MCAUSER") or ""
-    is_client = definition.get(c.CHLTYPE) in CLIENT_CHANNELS
-    skipped = {"BLOCKUSER", "QMGRMAP" if is_client else "USERMAP"}
-    skipped |= {"SSLPEERMAP"} if network.cipher(definition) == "" else set()
-    found = []
-    for row, values in _rules_for_channel(network, qmgr, channel):
-        if row[c.SUBTYPE] == "BLOCKADDR":
-            conditions = [{"ADDRESS": x} for x in unquote_list(values.get("ADDRLIST", ""))]
-        else:
-            conditions = [{x: unquote_value(values[x]) for x in RULE_CONDITIONS if x in values}]
-        for one in conditions if row[c.SUBTYPE] not in skipped else ():
-            if remote and not matches_pattern(one.pop("QMNAME", "*"), remote):
+    channel_user = network.attribute(qmgr, "channel", channel, "MCAUSER") or ""
+    skipped_types = _inapplicable_rule_types(network, qmgr, channel)
+    rules = []
+    for definition in _rules_for_channel(network, qmgr, channel):
+        if definition.type in skipped_types:
+            continue
+        for conditions in _alternative_conditions(definition):
+            # The partner's name is the only condition that the files can settle.
+            if remote and not matches_pattern(conditions.pop("QMNAME", "*"), remote):
                 continue
-            source = "NOACCESS" if row[c.SUBTYPE] == "BLOCKADDR" else values.get("USERSRC", "MAP")
-            mapped = unquote_value(values.get("MCAUSER", "")) if source == "MAP" else user
-            unsettled = tuple(x for x in one.items() if x[1] != "*")
-            check = values.get("CHCKCLNT", "")
-            found.append(_Rule(unsettled, source == "NOACCESS", mapped, check, row))
-            if not unsettled:
-                return found
-    return [*found, _Rule(user=user)]
+            rule = _build_rule(definition, conditions, channel_user)
+            rules.append(rule)
+            if not rule.conditions:
+                return rules
+    return [*rules, _Rule(user=channel_user)]
+
+
+def _inapplicable_rule_types(network: Network, qmgr: str, channel: str) -> set[str]:
+    """Return the types of CHLAUTH rule that cannot decide how a channel is admitted."""
+    types = {"BLOCKUSER"}  # MQ applies these later, to the resulting user.
+    types.add("QMGRMAP" if _is_client_channel(network, qmgr, channel) else "USERMAP")
+    if network.cipher(network.channel(qmgr, channel)) == "":
+        types.add("SSLPEERMAP")
+    return types
+
+
+def _alternative_conditions(definition: _RuleDefinition) -> list[dict[str, str]]:
+    """Return each set of patterns, by keyword, under which a rule applies."""
+    attributes = definition.attributes
+    if definition.type == "BLOCKADDR":
+        return [{"ADDRESS": address} for address in unquote_list(attributes.get("ADDRLIST", ""))]
+    keywords = [keyword for keyword in RULE_CONDITIONS if keyword in attributes]
+    return [{keyword: unquote_value(attributes[keyword]) for keyword in keywords}]
+
+
+def _build_rule(
+    definition: _RuleDefinition, conditions: dict[str, str], channel_user: str
+) -> _Rule:
+    """Return what a rule does to a connection that meets `conditions`."""
+    attributes = definition.attributes
+    user_source = "NOACCESS" if definition.type == "BLOCKADDR" else attributes.get("USERSRC", "MAP")
+    user = unquote_value(attributes.get("MCAUSER", "")) if user_source == "MAP" else channel_user
+    return _Rule(
+        conditions=tuple(
+            (keyword, pattern) for keyword, pattern in conditions.items() if pattern != "*"
+        ),
+        blocks=user_source == "NOACCESS",
+        user=user,
+        password_check=attributes.get("CHCKCLNT", ""),
+        row=definition.row,
+    )
 
 
 def chlauth_key(network: Network, entrance: Entrance) -> Hashable:
@@ -133,93 +210,129 @@ def chlauth_key(network: Network, entrance: Entrance) -> Hashable:
 
 def _rule_patterns(rule: _Rule) -> dict[str, str]:
     """Return a CHLAUTH rule's match patterns by keyword, with distinguished names split up."""
-    parts: dict[str, str] = {}
+    patterns: dict[str, str] = {}
     for keyword, pattern in rule.conditions:
-        if keyword.startswith("SSL"):
-            pairs = (x.partition("=") for x in re.split("[,;]", pattern.upper()))
-            parts |= {f"{keyword} {name.strip()}": value.strip() for name, _, value in pairs}
-        else:
-            parts[keyword] = pattern
-    return parts
+        if not keyword.startswith("SSL"):
+            patterns[keyword] = pattern
+            continue
+        for part in re.split("[,;]", pattern.upper()):
+            name, _, value = part.partition("=")
+            patterns[f"{keyword} {name.strip()}"] = value.strip()
+    return patterns
 
 
-def _covers(one: _Rule, other: _Rule) -> bool:
+def _covers(wider: _Rule, narrower: _Rule) -> bool:
     """Return whether one CHLAUTH rule matches every connection that another one matches."""
-    theirs = _rule_patterns(other)
+    narrower_patterns = _rule_patterns(narrower)
     return all(
-        x in theirs and matches_pattern(y, theirs[x]) for x, y in _rule_patterns(one).items()
+        keyword in narrower_patterns and matches_pattern(pattern, narrower_patterns[keyword])
+        for keyword, pattern in _rule_patterns(wider).items()
     )
 
 
 def _may_overlap(one: _Rule, other: _Rule) -> bool:
     """Return whether some connection could match both CHLAUTH rules."""
-    ours, theirs = _rule_patterns(one), _rule_patterns(other)
-    for keyword in ours.keys() & theirs.keys():
-        a, b = ours[keyword], theirs[keyword]
-        if keyword == "ADDRESS":
-            # A host name can stand for any address. A range is taken to be the whole octet.
-            if not (_IP_ADDRESS.fullmatch(a) and _IP_ADDRESS.fullmatch(b)):
-                continue
-            a, b = (re.sub(r"\d+-\d+", "*", x) for x in (a, b))
-        short, long = sorted((x.partition("*")[0] for x in (a, b)), key=len)
-        if not (long.startswith(short) if "*" in a + b else a == b):
+    patterns = _rule_patterns(one)
+    other_patterns = _rule_patterns(other)
+    for keyword in patterns.keys() & other_patterns.keys():
+        overlap = _addresses_may_overlap if keyword == "ADDRESS" else _patterns_may_overlap
+        if not overlap(patterns[keyword], other_patterns[keyword]):
             return False
     return True
 
 
-@cached_per_network
-def _rules_before_and_after(
-    network: Network, entrance: Entrance
-) -> list[tuple[_Rule | None, _Rule]]:
-    """Pair the CHLAUTH rules that may apply to a connection before and after a simulated change.
+def _addresses_may_overlap(one: str, other: str) -> bool:
+    """Return whether some address could match two ADDRESS patterns."""
+    if not _IP_ADDRESS.fullmatch(one) or not _IP_ADDRESS.fullmatch(other):
+        return True  # A host name can stand for any address.
+    # A range is taken to be the whole octet.
+    return _patterns_may_overlap(_OCTET_RANGE.sub("*", one), _OCTET_RANGE.sub("*", other))
 
-    In each (old, new), the old rule admitted the connection. It is None if no such rule existed.
-    """
-    before, now = network.before, _possible_rules(network, entrance)
-    old = _possible_rules(before, entrance) if before and before.channel(*entrance[:2]) else []
-    pairs: list[tuple[_Rule | None, _Rule]] = []
-    for at, was in enumerate(old):
-        for rule in () if was.blocks else now:
-            if _covers(rule, was):
-                pairs.append((was, rule))
-                break
-            if _may_overlap(rule, was) and not any(_covers(x, rule) for x in old[:at]):
-                pairs.append((was, rule))
-    return pairs or [(None, x) for x in now]
+
+def _patterns_may_overlap(one: str, other: str) -> bool:
+    """Return whether some text could match two patterns, going by what precedes their first *."""
+    if "*" not in one and "*" not in other:
+        return one == other
+    prefix = one.partition("*")[0]
+    other_prefix = other.partition("*")[0]
+    return prefix.startswith(other_prefix) or other_prefix.startswith(prefix)
+
+
+@cached_per_network
+def _rule_changes(network: Network, entrance: Entrance) -> list[_RuleChange]:
+    """Pair each rule that admitted a connection before a change with those that may take over."""
+    new_rules = _possible_rules(network, entrance)
+    old_rules = []
+    if network.before and network.before.channel(entrance.qmgr, entrance.channel):
+        old_rules = _possible_rules(network.before, entrance)
+
+    changes = []
+    for position, old in enumerate(old_rules):
+        if old.blocks:
+            continue
+        tried_before_old = old_rules[:position]
+        for new in new_rules:
+            if _covers(new, old):
+                changes.append(_RuleChange(old, new))
+                break  # No connection of the old rule gets as far as a later one.
+            # A connection that an earlier rule decided never reached the old rule.
+            if _may_overlap(new, old) and not any(_covers(rule, new) for rule in tried_before_old):
+                changes.append(_RuleChange(old, new))
+    return changes or [_RuleChange(old=None, new=rule) for rule in new_rules]
 
 
 def check_chlauth(network: Network, entrance: Entrance) -> ChannelCheck:
     """Return whether CHLAUTH rules block a channel, or may do so, with the rule and the fix."""
-    qmgr, channel, remote = entrance
-    pairs = _rules_before_and_after(network, entrance)
-    is_blocked = all(x.blocks for _, x in pairs)
-    rule = next((x for was, x in pairs if x.blocks and (was or is_blocked)), None)
-    if rule is None:
-        has_blocks = any(x.blocks for x in _possible_rules(network, entrance))
+    qmgr = entrance.qmgr
+    changes = _rule_changes(network, entrance)
+    # A blocking rule counts if no rule can admit the channel, or if it replaces one that did.
+    all_block = all(change.new.blocks for change in changes)
+    blocking = [change.new for change in changes if change.new.blocks and (change.old or all_block)]
+    if not blocking:
+        could_block = any(rule.blocks for rule in _possible_rules(network, entrance))
         doubts = [*_unseen_rule_doubts(network, qmgr), *_blocked_user_doubts(network, entrance)]
-        return ChannelCheck(doubts, is_assumed=has_blocks)
-    is_enabled = network.attribute(qmgr, "qmgr", qmgr, "CHLAUTH") or network.is_scripted(qmgr)
-    answer = (
-        ChannelAnswer.NO
-        if is_blocked and is_enabled and has_all_chlauth_rules(network, qmgr)
-        else ChannelAnswer.UNKNOWN
-    )
-    name, origin = rule.row[c.OBJECT], f" from {remote}" if remote else ""
-    verb = "blocks" if answer == ChannelAnswer.NO else "may block"
+        return ChannelCheck(doubts, is_assumed=could_block)
+
+    is_known_enabled = network.attribute(qmgr, "qmgr", qmgr, "CHLAUTH") or network.is_scripted(qmgr)
+    is_certain = bool(all_block and is_known_enabled and has_all_chlauth_rules(network, qmgr))
+    return ChannelCheck([_blocked_obstacle(network, entrance, blocking[0], is_certain=is_certain)])
+
+
+def _blocked_obstacle(
+    network: Network, entrance: Entrance, rule: _Rule, *, is_certain: bool
+) -> Obstacle:
+    """Build the report that a CHLAUTH rule blocks a channel, or may do so."""
+    qmgr, channel, remote = entrance
+    name = rule.row[c.OBJECT]
+    verb = "blocks" if is_certain else "may block"
+    origin = f" from {remote}" if remote else ""
     text = f"CHLAUTH rule {name} on {qmgr} {verb} channel {channel}{origin}"
-    is_client = network.channel(qmgr, channel).get(c.CHLTYPE) in CLIENT_CHANNELS
+
+    # In a command, `...` stands for a value that the reader must fill in.
+    is_client = _is_client_channel(network, qmgr, channel)
     caller = {"CLNTUSER": ...} if is_client else {"QMNAME": remote or ...}
-    check = commands.display("CHLAUTH", channel, MATCH="RUNCHECK", ADDRESS=..., **caller)
-    fix = run = f"run {check} on {qmgr}"
-    if answer == ChannelAnswer.NO:
-        allow = {"TYPE": "QMGRMAP", "QMNAME": remote or ..., "USERSRC": "CHANNEL"}
-        command = commands.command("SET", "CHLAUTH", channel, **allow, ACTION="REPLACE")
-        fix = f"remove the rule, or let the sender in with {command} on {qmgr}"
-        if rule.row[c.SUBTYPE] in ("BLOCKADDR", "SSLPEERMAP") or is_client:
-            fix = f"remove the rule or add one that lets the senders in, and then {run}"
+    runcheck = commands.display("CHLAUTH", channel, MATCH="RUNCHECK", ADDRESS=..., **caller)
+    confirm = f"{runcheck} on {qmgr}"
+    if not is_certain:
+        fix = f"run {confirm}"
+    elif is_client or rule.row[c.SUBTYPE] in ("BLOCKADDR", "SSLPEERMAP"):
+        # A QMGRMAP rule would not apply, or would not take precedence.
+        fix = f"remove the rule or add one that lets the senders in, and then run {confirm}"
+    else:
+        allow = commands.command(
+            "SET",
+            "CHLAUTH",
+            channel,
+            TYPE="QMGRMAP",
+            QMNAME=remote or ...,
+            USERSRC="CHANNEL",
+            ACTION="REPLACE",
+        )
+        fix = f"remove the rule, or let the sender in with {allow} on {qmgr}"
+
+    answer = ChannelAnswer.NO if is_certain else ChannelAnswer.UNKNOWN
     evidence = ((rule.row, f"CHLAUTH rule {name}"),)
-    about = (qmgr, channel, text, fix, f"{check} on {qmgr}", evidence)
-    return ChannelCheck([Obstacle(answer, "CHLAUTH", *about)])
+    return Obstacle(answer, "CHLAUTH", qmgr, channel, text, fix, confirm, evidence)
 
 
 def _unseen_rule_doubts(network: Network, qmgr: str) -> Iterator[Obstacle]:
@@ -241,51 +354,66 @@ def _blocked_user_doubts(network: Network, entrance: Entrance) -> Iterator[Obsta
     """Yield a warning if a change makes a BLOCKUSER rule block a user that clients may run as."""
     qmgr, channel, _ = entrance
     before = network.before
-    if not before or before.channel(qmgr, channel).get(c.CHLTYPE) not in CLIENT_CHANNELS:
+    if not before or not _is_client_channel(before, qmgr, channel):
         return
-
-    def blocked(side: Network) -> set[str]:
-        if not _is_chlauth_enabled(side, qmgr):
-            return set()
-        lists = (
-            y for x, y in _rules_for_channel(side, qmgr, channel) if x[c.SUBTYPE] == "BLOCKUSER"
-        )
-        # Scripts leave out MQ's default rule.
-        default = "" if side.captured(qmgr, "DUMP") else "*MQADMIN"
-        return {*unquote_list(next((x["USERLIST"] for x in lists), default))} - _NOBODY
-
-    added, users = blocked(network) - blocked(before), _possible_users(network, entrance)
-    if added and ("" in users or "*MQADMIN" in added or not added.isdisjoint(users)):
-        users_text = join_names(map(quote_value, added))
-        text = f"a CHLAUTH rule on {qmgr} now blocks {users_text} on channel {channel}"
+    newly_blocked = _blocked_users(network, qmgr, channel) - _blocked_users(before, qmgr, channel)
+    if not newly_blocked:
+        return
+    # With a blank user, a client runs as whoever it names. Any user may be an administrator.
+    users = _possible_users(network, entrance)
+    if "" in users or "*MQADMIN" in newly_blocked or newly_blocked & users:
+        names = join_names(map(quote_value, newly_blocked))
+        text = f"a CHLAUTH rule on {qmgr} now blocks {names} on channel {channel}"
         check = f"{commands.display('CHSTATUS', channel, 'MCAUSER')} on {qmgr}"
         yield Obstacle(ChannelAnswer.UNKNOWN, "CHLAUTH", qmgr, channel, text, f"run {check}", check)
 
 
+def _blocked_users(network: Network, qmgr: str, channel: str) -> set[str]:
+    """Return the real users that the deciding BLOCKUSER rule of a channel lists."""
+    if not _is_chlauth_enabled(network, qmgr):
+        return set()
+    for rule in _rules_for_channel(network, qmgr, channel):
+        if rule.type == "BLOCKUSER":
+            return set(unquote_list(rule.attributes["USERLIST"])) - _NOBODY
+    # Scripts leave out MQ's default rule.
+    default = "" if network.captured(qmgr, "DUMP") else "*MQADMIN"
+    return set(unquote_list(default))
+
+
+def _admitting_changes(network: Network, entrance: Entrance) -> list[_RuleChange]:
+    """Return the rules that may admit a connection now, each with the one that did before."""
+    return [change for change in _rule_changes(network, entrance) if not change.new.blocks]
+
+
 def _possible_users(network: Network, entrance: Entrance) -> set[str]:
     """Return the MCAUSER values that a channel may run as, given its CHLAUTH rules."""
-    return {x.user for _, x in _rules_before_and_after(network, entrance) if not x.blocks}
+    return {change.new.user for change in _admitting_changes(network, entrance)}
 
 
 def changed_user_doubts(network: Network, entrance: Entrance) -> Iterator[Obstacle]:
     """Yield a warning if a change alters an inbound channel's user, CHCKCLNT or PUTAUT."""
     qmgr, channel, _ = entrance
-    is_client = network.channel(qmgr, channel).get(c.CHLTYPE) in CLIENT_CHANNELS
-    texts = []
-    for was, rule in _rules_before_and_after(network, entrance):
-        if was is None or rule.blocks:
-            continue
-        if was.user != rule.user and (is_client or rule.user not in _PRIVILEGED):
-            texts.append(f"run as {quote_value(rule.user)} instead of {quote_value(was.user)}")
-        elif is_client and rule.password_check not in ("", was.password_check):
-            texts.append(f"need a password, because of CHCKCLNT({rule.password_check})")
-    if _now_uses_context(network, entrance):
-        texts.append("put as the user of each message, because of PUTAUT")
-    if texts:
-        text = f"channel {channel} on {qmgr} may now {texts[0]}"
+    if effect := _describe_user_change(network, entrance):
+        text = f"channel {channel} on {qmgr} may now {effect}"
         check = f"{commands.display('CHSTATUS', channel, 'MCAUSER')} on {qmgr}"
         fix = f"run {check}, and check that the new user can do all that its senders need"
         yield Obstacle(ChannelAnswer.UNKNOWN, "AUTHORITY", qmgr, channel, text, fix, check)
+
+
+def _describe_user_change(network: Network, entrance: Entrance) -> str:
+    """Return the words that complete "the channel may now ...", or '' if its user is the same."""
+    is_client = _is_client_channel(network, entrance.qmgr, entrance.channel)
+    for old, new in _admitting_changes(network, entrance):
+        if old is None:
+            continue
+        # A privileged user can do everything, but MQ blocks it on a client channel by default.
+        if old.user != new.user and (is_client or new.user not in _PRIVILEGED):
+            return f"run as {quote_value(new.user)} instead of {quote_value(old.user)}"
+        if is_client and new.password_check not in ("", old.password_check):
+            return f"need a password, because of CHCKCLNT({new.password_check})"
+    if _now_uses_context(network, entrance):
+        return "put as the user of each message, because of PUTAUT"
+    return ""
 
 
 def _uses_context(network: Network, entrance: Entrance) -> bool:
@@ -302,18 +430,61 @@ def _now_uses_context(network: Network, entrance: Entrance) -> bool:
     return _uses_context(network, entrance) and not _uses_context(before, entrance)
 
 
+class _GroupPermission(NamedTuple):
+    """A permission, such as PUT, that a group has."""
+
+    group: str
+    permission: str
+
+
 class _Grant(NamedTuple):
-    """What a user's own records lack, the groups that could supply it, and whether none can."""
+    """How far the authority records give a user the permissions that a channel needs.
+
+    Attributes:
+        missing: the needed permissions that the user's own records lack.
+        groups: the needed permissions that groups have. The user may or may not be a member.
+        looks_refused: it seems to be an ordinary user, and no group supplies what is missing.
+        rows: the user's own records.
+    """
 
     missing: frozenset[str] = frozenset()
-    groups: frozenset[tuple[str, str]] = frozenset()
+    groups: frozenset[_GroupPermission] = frozenset()
     looks_refused: bool = False
     rows: tuple[Row, ...] = ()
 
+    @property
+    def group_permissions(self) -> set[str]:
+        """The needed permissions that at least one group has."""
+        return {granted.permission for granted in self.groups}
+
     def is_less_than(self, old: "_Grant") -> bool:
         """Return whether a user has lost authority since `old`, directly or through a group."""
-        kept = {x for x in old.groups if x[1] in self.missing}
-        return not (self.missing <= old.missing and kept <= self.groups)
+        relied_on = {granted for granted in old.groups if granted.permission in self.missing}
+        return bool(self.missing - old.missing or relied_on - self.groups)
+
+
+def _authority_records(
+    network: Network, qmgr: str, objtype: str
+) -> dict[tuple[str, str], dict[str, Row]]:
+    """Return the authority records by (PRINCIPAL or GROUP, name without domain) and profile."""
+    records: dict[tuple[str, str], dict[str, Row]] = {}
+    for row in network.rows(AUTHORITIES, qmgr, c.OBJTYPE, objtype):
+        if row[c.PROFILE].lower() != "@class":  # That profile only permits creating objects.
+            entity = (row[c.ENTITY_TYPE], _without_domain(row[c.ENTITY]))
+            records.setdefault(entity, {})[row[c.PROFILE]] = row
+    return records
+
+
+def _without_domain(name: str) -> str:
+    return name.partition("@")[0]
+
+
+def _deciding_records(by_profile: dict[str, Row], queues: Sequence[str]) -> list[Row]:
+    """Return an entity's most specific record for each queue, or all of them without queues."""
+    if not queues:
+        return list(by_profile.values())
+    profiles = {most_specific_profile(by_profile, queue) for queue in queues}
+    return [by_profile[profile] for profile in profiles if profile is not None]
 
 
 @cached_per_network
@@ -321,29 +492,29 @@ def _look_up_authority(network: Network, qmgr: str, user: str, queues: tuple[str
     """Look up which authorities a user lacks to put to one of `queues`, or to connect if none."""
     if user in _PRIVILEGED:
         return _Grant()
-    objtype, needed = ("QUEUE", {"PUT", "SETALL"}) if queues else ("QMGR", {"CONNECT", "SETALL"})
-    records: dict[tuple[str, str], dict[str, Row]] = {}
-    for row in network.rows(AUTHORITIES, qmgr, c.OBJTYPE, objtype):
-        if row[c.PROFILE].lower() != "@class":
-            whose = (row[c.ENTITY_TYPE], row[c.ENTITY].partition("@")[0])
-            records.setdefault(whose, {})[row[c.PROFILE]] = row
-    name, granted, groups, rows = user.partition("@")[0], set[str](), set(), []
-    for (kind, entity), profiles in records.items():
-        chosen = {most_specific_profile(profiles, x) for x in queues} if queues else profiles
-        for row in (profiles[x] for x in chosen if x is not None):
-            permissions = (
-                expanded_authorities(objtype, (row[c.AUTHORITIES] or "").split(",")) & needed
-            )
-            if (kind, entity) == ("PRINCIPAL", name):
-                granted |= permissions
-                rows.append(row)
-            elif kind == "GROUP" and entity not in _ADMINISTRATORS:
-                groups |= {(entity, x) for x in permissions}
-    missing = frozenset(needed - granted)
+    objtype = "QUEUE" if queues else "QMGR"
+    needed = {"PUT", "SETALL"} if queues else {"CONNECT", "SETALL"}
+    name = _without_domain(user)
+    records = _authority_records(network, qmgr, objtype)
+
+    missing = set(needed)
+    groups = set()
+    own_rows = []
+    for (entity_type, entity), by_profile in records.items():
+        for row in _deciding_records(by_profile, queues):
+            authorities = (row[c.AUTHORITIES] or "").split(",")
+            permissions = expanded_authorities(objtype, authorities) & needed
+            if entity_type == "PRINCIPAL" and entity == name:
+                missing -= permissions
+                own_rows.append(row)
+            elif entity_type == "GROUP" and entity not in _ADMINISTRATORS:
+                groups |= {_GroupPermission(entity, permission) for permission in permissions}
+
     # An administrator needs no records, so a user that has some is probably not one.
-    is_ordinary = user in _NOBODY or any(x == name for _, x in records)
-    looks_refused = is_ordinary and not missing <= {x for _, x in groups}
-    return _Grant(missing, frozenset(groups), looks_refused, tuple(rows))
+    is_ordinary = user in _NOBODY or any(entity == name for _, entity in records)
+    out_of_reach = missing - {granted.permission for granted in groups}
+    looks_refused = is_ordinary and bool(out_of_reach)
+    return _Grant(frozenset(missing), frozenset(groups), looks_refused, tuple(own_rows))
 
 
 def check_authority(
@@ -353,54 +524,92 @@ def check_authority(
 
     The answer is never no, because the user may belong to a group that has the authority.
     """
-    qmgr, before = entrance.qmgr, network.before
     if queues and _uses_context(network, entrance):
-        doubts = (
-            changed_user_doubts(network, entrance) if _now_uses_context(network, entrance) else ()
-        )
-        return ChannelCheck([*doubts], is_assumed=True)
-    pairs = [x for x in _rules_before_and_after(network, entrance) if not x[1].blocks]
-    grants = {x.user: _look_up_authority(network, qmgr, x.user, queues) for _, x in pairs}
-    # Without a change, the sender is taken to match a rule whose user has the authority.
-    suspects = [*grants] if all(x.looks_refused for x in grants.values()) else []
-    is_new = (
-        before and queues and network.queue(qmgr, queues[0]) and not before.queue(qmgr, queues[0])
-    )
-    for was, rule in pairs if not is_new else ():
-        if before and was:
-            old, new = _look_up_authority(before, qmgr, was.user, queues), grants[rule.user]
-            if new.missing and (was.user != rule.user or new.is_less_than(old)):
-                suspects.insert(0, rule.user)
-            elif rule.user in suspects and not old.looks_refused:
-                suspects.remove(rule.user)  # The change only grants something.
-    is_ungranted = queues and all(_groups_fall_short(network, qmgr, *x) for x in grants.items())
-    if not suspects and is_ungranted and _is_newly_reached(network, qmgr, queues[0]):
-        suspects = [*grants]
+        # The user is that of each message, so there is nobody to look up.
+        is_changed = _now_uses_context(network, entrance)
+        doubts = list(changed_user_doubts(network, entrance)) if is_changed else []
+        return ChannelCheck(doubts, is_assumed=True)
+
+    grants = {
+        change.new.user: _look_up_authority(network, entrance.qmgr, change.new.user, queues)
+        for change in _admitting_changes(network, entrance)
+    }
+    suspects = _users_at_risk(network, entrance, queues, grants)
+    if (
+        not suspects
+        and queues
+        and _is_new_path_without_grant(network, entrance.qmgr, queues[0], grants)
+    ):
+        suspects = list(grants)
     if not suspects:
-        return ChannelCheck(is_assumed=any(x.missing for x in grants.values()))
-    return ChannelCheck([_authority_obstacle(entrance, suspects[0], grants[suspects[0]], queues)])
+        return ChannelCheck(is_assumed=any(grant.missing for grant in grants.values()))
+    user = suspects[0]
+    return ChannelCheck([_authority_obstacle(entrance, user, grants[user], queues)])
+
+
+def _users_at_risk(
+    network: Network, entrance: Entrance, queues: tuple[str, ...], grants: dict[str, _Grant]
+) -> list[str]:
+    """Return the users of a channel that seem to lack authority, those who lose some first."""
+    # Without a change, the sender is taken to match a rule whose user has the authority.
+    suspects = list(grants) if all(grant.looks_refused for grant in grants.values()) else []
+    qmgr = entrance.qmgr
+    before = network.before
+    if not before:
+        return suspects
+    if queues and network.queue(qmgr, queues[0]) and not before.queue(qmgr, queues[0]):
+        return suspects  # The queue is new, so there is no earlier authority to compare with.
+
+    for old_rule, new_rule in _admitting_changes(network, entrance):
+        if old_rule is None:
+            continue
+        user = new_rule.user
+        old_grant = _look_up_authority(before, qmgr, old_rule.user, queues)
+        grant = grants[user]
+        if grant.missing and (user != old_rule.user or grant.is_less_than(old_grant)):
+            suspects.insert(0, user)
+        elif user in suspects and not old_grant.looks_refused:
+            suspects.remove(user)  # The change only grants something.
+    return suspects
+
+
+def _is_new_path_without_grant(
+    network: Network, qmgr: str, queue: str, grants: dict[str, _Grant]
+) -> bool:
+    """Return whether a change leads messages to a queue that no user's group may put to."""
+    all_fall_short = all(
+        _groups_fall_short(network, qmgr, user, grant) for user, grant in grants.items()
+    )
+    return all_fall_short and _is_newly_reached(network, qmgr, queue)
 
 
 def _groups_fall_short(network: Network, qmgr: str, user: str, grant: _Grant) -> bool:
     """Return whether a group has a channel's authority to connect, but none has that to put."""
-    if grant.missing <= {x for _, x in grant.groups}:
+    if grant.missing <= grant.group_permissions:
         return False
-    return any(x == "SETALL" for _, x in _look_up_authority(network, qmgr, user, ()).groups)
+    connect_grant = _look_up_authority(network, qmgr, user, ())
+    return "SETALL" in connect_grant.group_permissions
 
 
 def _is_newly_reached(network: Network, qmgr: str, name: str) -> bool:
     """Return whether a change creates a queue, clusters it, or points a definition at it."""
 
-    def entries(side: Network) -> set[tuple[str, ...]]:
-        found: set[tuple[str, ...]] = {
-            (x[c.CLUSTER],) for x in side.rows(QUEUES, qmgr, c.QUEUE, name)
-        }
-        for table, column in ((QUEUES, c.RNAME), (QUEUES, c.TARGET), (SUBSCRIPTIONS, c.DEST)):
-            rows = side.snapshot.lookup(table, column, [name])
-            found |= {(x[c.QMGR], x.get(c.RQMNAME, "")) for x in rows if x[c.QMGR] != qmgr}
-        return found
+    def clusters(side: Network) -> set[str]:
+        # A queue that is in no cluster has a blank one.
+        return {row[c.CLUSTER] for row in side.rows(QUEUES, qmgr, c.QUEUE, name)}
 
-    return network.before is not None and bool(entries(network) - entries(network.before))
+    def referrers(side: Network) -> set[tuple[str, str]]:
+        return {
+            (row[c.QMGR], row.get(c.RQMNAME, ""))
+            for table, column in ((QUEUES, c.RNAME), (QUEUES, c.TARGET), (SUBSCRIPTIONS, c.DEST))
+            for row in side.snapshot.lookup(table, column, [name])
+            if row[c.QMGR] != qmgr
+        }
+
+    before = network.before
+    if before is None:
+        return False
+    return bool(clusters(network) - clusters(before) or referrers(network) - referrers(before))
 
 
 def cluster_command_obstacles(network: Network, entrance: Entrance) -> Sequence[Obstacle]:
@@ -410,7 +619,7 @@ def cluster_command_obstacles(network: Network, entrance: Entrance) -> Sequence[
     # A user that may not even connect is one fault, which flows report under the same key.
     connecting = check_authority(network, entrance).obstacles
     putting = check_authority(network, entrance, ("SYSTEM.CLUSTER.COMMAND.QUEUE",)).obstacles
-    return putting and (connecting or putting)
+    return connecting if connecting and putting else putting
 
 
 def _authority_obstacle(
@@ -418,16 +627,19 @@ def _authority_obstacle(
 ) -> Obstacle:
     """Build the warning that a channel's user may lack authority, with the SET AUTHREC to run."""
     qmgr, channel, _ = entrance
-    subject, permissions = queues[0] if queues else "the queue manager", sorted(grant.missing)
+    queue = queues[0] if queues else None
+    subject = "the queue manager" if queue is None else queue
+    permissions = sorted(grant.missing)
     text = (
         f"channel {channel} on {qmgr} runs as {quote_value(user)}, who has no authority record "
         f"with {join_names(permissions)} for {subject}. Unless a group grants that, it fails with "
         "2035"
     )
-    about = {"OBJTYPE": "QUEUE" if queues else "QMGR", "PRINCIPAL": user}
-    name = queues[0] if queues else None
-    check = f"{commands.command('DISPLAY', 'ENTAUTH', None, OBJNAME=name, **about)} on {qmgr}"
-    add = commands.command("SET", "AUTHREC", None, PROFILE=name, **about, AUTHADD=permissions)
+    selection = {"OBJTYPE": "QUEUE" if queues else "QMGR", "PRINCIPAL": user}
+    check = f"{commands.command('DISPLAY', 'ENTAUTH', None, OBJNAME=queue, **selection)} on {qmgr}"
+    add = commands.command("SET", "AUTHREC", None, PROFILE=queue, **selection, AUTHADD=permissions)
     fix = f"run {check}. If the authority is missing, run {add}"
-    evidence = tuple((x, f"{user} has {x[c.AUTHORITIES] or 'no authority'}") for x in grant.rows)
+    evidence = tuple(
+        (row, f"{user} has {row[c.AUTHORITIES] or 'no authority'}") for row in grant.rows
+    )
     return Obstacle(ChannelAnswer.UNKNOWN, "AUTHORITY", qmgr, channel, text, fix, check, evidence)

@@ -61,36 +61,51 @@ def excluded_instances(put: PlannedPut, name: str) -> list[Exclusion]:
 
     The instances that come closest to being eligible are first.
     """
-    is_chosen = put.plan[c.KIND] == PlanKind.QUEUE and name == put.name
-    used = {x[c.DEST_QMGR] for x in put.candidates} if is_chosen else set()
-    # The target of an alias may be a second alias, which name resolution skips.
-    if not (is_chosen and put.candidates):
-        used.update(put.index.hosts(put.qmgr, name))
     clusters = put.index.clusters(put.qmgr)
-    by_host: dict[str, Row] = {}
-    rows = (x for x in queues_named(put, name) if x[c.QUEUE] == name and x[c.QMGR] not in used)
-    for row in sorted(rows, key=lambda x: (x[c.CLUSTER] not in clusters, not x[c.CLUSTER])):
-        by_host.setdefault(row[c.QMGR], row)
-    put.index.lookup(CLUSTER_CHANNELS, c.QMGR, by_host)
-    hosts: dict[tuple[str, str], list[str]] = defaultdict(list)
-    for host, row in by_host.items():
-        hosts[next(_exclusion_reasons(put, row, clusters))].append(host)
-    return [
-        Exclusion(
-            names,
-            why,
-            fix.replace(") on the host", f") on {join_names(names)}"),
-            fix == _LEAVE_BLANK,
-        )
-        for (why, fix), names in hosts.items()
+    instances = _unconsidered_instances(put, name, clusters)
+    # Each lookup scans a table, so fill the cache for all hosts at once.
+    put.index.lookup(CLUSTER_CHANNELS, c.QMGR, instances)
+    hosts_by_reason: dict[DetailAndFix, list[str]] = defaultdict(list)
+    for host, queue in instances.items():
+        first_reason = next(_exclusion_reasons(put, queue, clusters))
+        hosts_by_reason[first_reason].append(host)
+
+    exclusions = []
+    for (why, fix), hosts in hosts_by_reason.items():
+        # A command says "on the host" until here, so that the hosts can be grouped by it.
+        fix_with_hosts = fix.replace(") on the host", f") on {join_names(hosts)}")
+        exclusions.append(Exclusion(hosts, why, fix_with_hosts, is_by_name=fix == _LEAVE_BLANK))
+    return exclusions
+
+
+def _unconsidered_instances(put: PlannedPut, name: str, clusters: set[str]) -> dict[str, Row]:
+    """Return the instances of a queue that are not candidates of a put, by host.
+
+    Those in the sender's `clusters` come first, then those in other clusters, then the rest.
+    """
+    considered = set()
+    if put.plan[c.KIND] == PlanKind.QUEUE and name == put.name:
+        considered = {candidate[c.DEST_QMGR] for candidate in put.candidates}
+    # The target of an alias may be a second alias, which name resolution skips.
+    if not considered:
+        considered = set(put.index.hosts(put.qmgr, name))
+    queues = [
+        queue
+        for queue in queues_named(put, name)
+        if queue[c.QUEUE] == name and queue[c.QMGR] not in considered
     ]
+    queues.sort(key=lambda queue: (queue[c.CLUSTER] not in clusters, not queue[c.CLUSTER]))
+    by_host: dict[str, Row] = {}
+    for queue in queues:
+        by_host.setdefault(queue[c.QMGR], queue)
+    return by_host
 
 
-def _exclusion_reasons(
-    put: PlannedPut, queue: Row, clusters: set[str]
-) -> Iterator[tuple[str, str]]:
+def _exclusion_reasons(put: PlannedPut, queue: Row, clusters: set[str]) -> Iterator[DetailAndFix]:
     """Yield (why, fix) for each reason that a put cannot use a queue instance, basic ones first."""
-    qmgr, name, cluster = put.qmgr, queue[c.QUEUE], queue[c.CLUSTER]
+    qmgr = put.qmgr
+    name = queue[c.QUEUE]
+    cluster = queue[c.CLUSTER]
     if queue[c.QMGR] == qmgr:
         yield (
             f"it is a {queue[c.QTYPE]}, and an alias cannot resolve to another local alias",
@@ -106,15 +121,11 @@ def _exclusion_reasons(
             f"{qmgr} has no CLUSRCVR channel, so it is in no cluster",
             f"join {qmgr} to the cluster, or define a QREMOTE on it",
         )
-    share = f"advertise an alias for it on a gateway, or join its host to a cluster of {qmgr}"
-    if common := clusters & put.index.clusters(queue[c.QMGR]):
-        has_list = Network(put.index).attribute(queue[c.QMGR], "queue", name, "CLUSNL")
-        shared = {"CLUSTER": min(common), "CLUSNL": "" if has_list else None}
-        share = f"{alter_queue(queue, **shared)} on the host"
+    sharing_fix = _sharing_fix(put, queue, clusters)
     if not cluster:
-        yield "it is not shared in a cluster", share
+        yield "it is not shared in a cluster", sharing_fix
     if cluster not in clusters:
-        yield _explain_other_cluster(put, cluster, clusters, share)
+        yield _explain_other_cluster(put, cluster, clusters, sharing_fix)
     yield from _resolution_obstacles(put, name)
     if cluster not in put.index.clusters(queue[c.QMGR]):
         yield (
@@ -127,28 +138,43 @@ def _exclusion_reasons(
     )
 
 
+def _sharing_fix(put: PlannedPut, queue: Row, sender_clusters: set[str]) -> str:
+    """Return how to make a queue instance visible in one of the sender's clusters."""
+    host = queue[c.QMGR]
+    common = sender_clusters & put.index.clusters(host)
+    if not common:
+        return (
+            f"advertise an alias for it on a gateway, or join its host to a cluster of {put.qmgr}"
+        )
+    # MQ does not allow both CLUSTER and CLUSNL, so a namelist must be cleared.
+    has_namelist = Network(put.index).attribute(host, "queue", queue[c.QUEUE], "CLUSNL")
+    command = alter_queue(queue, CLUSTER=min(common), CLUSNL="" if has_namelist else None)
+    return f"{command} on the host"
+
+
 def _explain_other_cluster(
-    put: PlannedPut, cluster: str, sender_clusters: set[str], share: str
-) -> tuple[str, str]:
+    put: PlannedPut, cluster: str, sender_clusters: set[str], sharing_fix: str
+) -> DetailAndFix:
     """Return (why, fix) for a queue instance shared in a cluster that the sender is not in."""
     why = f"it is shared in cluster {cluster}, while {put.qmgr} is in {join_names(sender_clusters)}"
-    if cluster.upper() in {x.upper() for x in sender_clusters}:
-        return f"{why} (names are case-sensitive)", share
+    if cluster.upper() in {name.upper() for name in sender_clusters}:
+        return f"{why} (names are case-sensitive)", sharing_fix
     return why, f"share it in a cluster of {put.qmgr}, or advertise an alias for it on a gateway"
 
 
-def _resolution_obstacles(put: PlannedPut, name: str) -> Iterator[tuple[str, str]]:
+def _resolution_obstacles(put: PlannedPut, name: str) -> Iterator[DetailAndFix]:
     """Yield (why, fix) if name resolution never looks for a queue in the cluster."""
-    qmgr = next((qmgr for at, qmgr in reversed(put.path) if at == name), put.named_qmgr)
+    qmgrs_named_with_it = [step.object_qmgr for step in put.path if step.object_name == name]
+    object_qmgr = qmgrs_named_with_it[-1] if qmgrs_named_with_it else put.named_qmgr
     local = put.own(name)
-    if qmgr:
-        yield f"the put names queue manager {qmgr}", _LEAVE_BLANK
-    elif local is not None and (name != put.name or not put.candidates):
-        shared = ", which is not shared in a cluster," if local[c.QTYPE] == QueueType.QLOCAL else ""
-        yield (
-            f"{describe_queue(local)} on {put.qmgr}{shared} takes precedence",
-            "delete or rename the local definition",
-        )
+    is_balanced = name == put.name and put.candidates
+    if object_qmgr:
+        yield f"the put names queue manager {object_qmgr}", _LEAVE_BLANK
+    elif local is not None and not is_balanced:
+        subject = f"{describe_queue(local)} on {put.qmgr}"
+        if local[c.QTYPE] == QueueType.QLOCAL:
+            subject += ", which is not shared in a cluster,"
+        yield f"{subject} takes precedence", "delete or rename the local definition"
 
 
 _RANK_RULES: Final = (3, 4)
@@ -159,8 +185,18 @@ _RQMNAME_FIX: Final = (
 
 def fault_owner(put: PlannedPut, step: str) -> str:
     """Return the queue manager on which to fix the object that a put fails at."""
-    disabled = (x[c.DEST_QMGR] for x in put.candidates if x[c.ELIMINATED_BY] == PUT_ENABLED)
-    return str(min(disabled, default=put.qmgr)) if step == FailedStep.CHOICE else put.qmgr
+    if step == FailedStep.CHOICE:
+        return min(_put_disabled_hosts(put), default=put.qmgr)
+    return put.qmgr
+
+
+def _put_disabled_hosts(put: PlannedPut) -> set[str]:
+    """Return the hosts of the candidates that were eliminated for PUT(DISABLED)."""
+    return {
+        candidate[c.DEST_QMGR]
+        for candidate in put.candidates
+        if candidate[c.ELIMINATED_BY] == PUT_ENABLED
+    }
 
 
 def explain_failed_step(put: PlannedPut, step: str, name: str) -> DetailAndFix:
@@ -181,44 +217,58 @@ def _alter_local_queue(put: PlannedPut, name: str, **attributes: object) -> str:
 
 def _explain_put_disabled(put: PlannedPut, name: str, role: str = "") -> DetailAndFix:
     """Return (problem, fix) for a put that fails because a queue has PUT(DISABLED)."""
-    queue = _describe_local_queue(put, name)
+    subject = f"{_describe_local_queue(put, name)} on {put.qmgr}"
+    if role:
+        subject += f", {role},"
     return (
-        f"{queue} on {put.qmgr}{f', {role},' if role else ''} has PUT(DISABLED)",
+        f"{subject} has PUT(DISABLED)",
         f"{_alter_local_queue(put, name, PUT=True)} on {put.qmgr}",
     )
 
 
 def _referring_qremote(put: PlannedPut) -> Row | None:
     """Return the QREMOTE whose RQMNAME gave a put its resolved queue manager name, if any."""
-    remotes = [x for x in put.definitions if x[c.QTYPE] == QueueType.QREMOTE]
-    return next((x for x in reversed(remotes) if x[c.RQMNAME] == put.named_qmgr), None)
+    for queue in reversed(put.definitions):
+        if queue[c.QTYPE] == QueueType.QREMOTE and queue[c.RQMNAME] == put.named_qmgr:
+            return queue
+    return None
 
 
 def _explain_missing_queue(put: PlannedPut, name: str) -> DetailAndFix:
     """Explain a queue name that resolves to nothing, whether opened or the target of an alias."""
     missing = f"{put.qmgr} has no queue {name}"
-    if name.startswith("SYSTEM.") and not any(x[c.CLUSTER] for x in queues_named(put, name)):
+    if name.startswith("SYSTEM.") and not any(
+        queue[c.CLUSTER] for queue in queues_named(put, name)
+    ):
         return (
             f"the snapshot shows no queue {name} on {put.qmgr}, though MQ may have created it",
             f"ingest the output of dmpmqcfg -a for {put.qmgr}, which includes SYSTEM queues",
         )
-    deleted = deleted_objects(Network(put.index), "queue")
-    if caches := {x.holder for x in deleted if (x.host, x.name) == (put.qmgr, name)}:
+
+    holders = {
+        record.holder
+        for record in deleted_objects(Network(put.index), "queue")
+        if record.host == put.qmgr and record.name == name
+    }
+    if holders:
         return (
-            f"{missing}, but DISPLAY QCLUSTER on {join_names(caches)} still lists it there",
+            f"{missing}, but DISPLAY QCLUSTER on {join_names(holders)} still lists it there",
             (
                 "capture both again, in case one is outdated; if they still differ, define the "
                 f"queue or check the channels from {put.qmgr} to the full repositories"
             ),
         )
-    if found := excluded_instances(put, name):
-        hosts, why, fix, is_by_name = found[0]
+
+    if exclusions := excluded_instances(put, name):
+        hosts, why, fix, is_by_name = exclusions[0]
         if is_by_name:
             why, fix = _explain_local_qmgr_name(put)
         return f"{missing}; it exists on {join_names(hosts)}, but {why}", fix
-    if similar := {x[c.QUEUE] for x in queues_named(put, name)} - {name}:
-        return missing, f"use the exact name, {join_names(map(quote_name, similar))}"
-    if any(x[c.TOPIC] == name for x in put.index.lookup(TOPICS, c.TOPIC, [name])):
+
+    in_other_case = {queue[c.QUEUE] for queue in queues_named(put, name)} - {name}
+    if in_other_case:
+        return missing, f"use the exact name, {join_names(map(quote_name, in_other_case))}"
+    if any(topic[c.TOPIC] == name for topic in put.index.lookup(TOPICS, c.TOPIC, [name])):
         return f"{missing}; that is a topic object", "use a QALIAS with TARGTYPE(TOPIC) to publish"
     return (
         f"{missing}, and neither has any other queue manager in the snapshot",
@@ -227,28 +277,38 @@ def _explain_missing_queue(put: PlannedPut, name: str) -> DetailAndFix:
 
 
 def _explain_local_qmgr_name(put: PlannedPut) -> DetailAndFix:
-    """Return (why, fix) for a put that names its own queue manager and so misses cluster queues."""
-    only = f"names queue manager {put.named_qmgr}, so only local definitions count"
-    if (remote := _referring_qremote(put)) is not None:
-        fix = _alter_local_queue(put, remote[c.QUEUE], RQMNAME="")
-        return f"{describe_queue(remote)} {only}", _RQMNAME_FIX if remote[c.RNAME] else fix
+    """Return (why, fix) for a put that names its own queue manager and so misses cluster queues.
+
+    The name can come from a QREMOTE, from the application, or from the transmission header.
+    """
+    names_qmgr = f"names queue manager {put.named_qmgr}, so only local definitions count"
+    remote = _referring_qremote(put)
+    if remote is not None:
+        blank_it = _alter_local_queue(put, remote[c.QUEUE], RQMNAME="")
+        fix = _RQMNAME_FIX if remote[c.RNAME] else blank_it
+        return f"{describe_queue(remote)} {names_qmgr}", fix
     if not put.has_arrived:
-        return f"the open {only}", "leave the object queue manager name blank"
-    first = put.own(put.plan[c.OBJECT_NAME])
-    if first is not None and first[c.CLUSTER] and put.is_from_cluster and not put.is_addressed:
+        return f"the open {names_qmgr}", "leave the object queue manager name blank"
+
+    opened = put.own(put.plan[c.OBJECT_NAME])
+    if opened is not None and opened[c.CLUSTER] and put.is_from_cluster and not put.is_addressed:
         fix = "open with MQOO_BIND_NOT_FIXED, or set DEFBIND(NOTFIXED) on the queue that is opened"
-        if first[c.DEFBIND] != DefBind.NOTFIXED:
-            fix += f": {_alter_local_queue(put, first[c.QUEUE], DEFBIND='NOTFIXED')} on {put.qmgr}"
-        return f"the message is bound to {put.qmgr}: its header {only}", fix
+        if opened[c.DEFBIND] != DefBind.NOTFIXED:
+            fix += f": {_alter_local_queue(put, opened[c.QUEUE], DEFBIND='NOTFIXED')} on {put.qmgr}"
+        return f"the message is bound to {put.qmgr}: its header {names_qmgr}", fix
     return (
-        f"the message's header {only}",
+        f"the message's header {names_qmgr}",
         f"define a queue manager alias with a blank RQMNAME on {put.qmgr}, and send to that name",
     )
 
 
 def _explain_alias_target(put: PlannedPut, name: str) -> DetailAndFix:
     """Explain an alias whose TARGET is missing or of the wrong type."""
-    aliases = [x for x in put.definitions if (x[c.QTYPE], x[c.TARGET]) == (QueueType.QALIAS, name)]
+    aliases = [
+        queue
+        for queue in put.definitions
+        if queue[c.QTYPE] == QueueType.QALIAS and queue[c.TARGET] == name
+    ]
     alias = describe_queue(aliases[0]) if aliases else "the alias"
     if put.plan[c.KIND] == PlanKind.TOPIC:
         return (
@@ -324,23 +384,30 @@ def _explain_qmgr_name(put: PlannedPut, name: str) -> DetailAndFix:
 
 def _explain_unknown_qmgr(put: PlannedPut, name: str, subject: str) -> DetailAndFix:
     """Explain why the sender knows no cluster member, alias or transmission queue of this name."""
-    theirs, ours = put.index.clusters(name), put.index.clusters(put.qmgr)
+    its_clusters = put.index.clusters(name)
+    common_clusters = its_clusters & put.index.clusters(put.qmgr)
     no_route = "no transmission queue or queue manager alias of that name, and no DEFXMITQ"
     define = (
         f"define a transmission queue or a queue manager alias {quote_name(name)} on {put.qmgr}"
     )
-    if theirs & ours:
+    if common_clusters:
         return (
             (
-                f"{subject} is in cluster {join_names(theirs & ours)}, but DISPLAY CLUSQMGR on "
+                f"{subject} is in cluster {join_names(common_clusters)}, but DISPLAY CLUSQMGR on "
                 f"{put.qmgr} does not list it"
             ),
             f"check the channels from {name} and from {put.qmgr} to the full repositories",
         )
-    aliases = [x for x in queues_named(put, name) if x[c.QUEUE] == name and x[c.QMGR] != put.qmgr]
-    aliases = [x for x in aliases if x[c.QTYPE] == QueueType.QREMOTE and not x[c.RNAME]]
-    if aliases:
-        hosts = join_names(x[c.QMGR] for x in aliases)
+    alias_hosts = [
+        queue[c.QMGR]
+        for queue in queues_named(put, name)
+        if queue[c.QUEUE] == name
+        and queue[c.QMGR] != put.qmgr
+        and queue[c.QTYPE] == QueueType.QREMOTE
+        and not queue[c.RNAME]
+    ]
+    if alias_hosts:
+        hosts = join_names(alias_hosts)
         return (
             f"{subject} is a queue manager alias on {hosts}, which {put.qmgr} does not see",
             (
@@ -348,9 +415,9 @@ def _explain_unknown_qmgr(put: PlannedPut, name: str, subject: str) -> DetailAnd
                 "are both in"
             ),
         )
-    if theirs:
+    if its_clusters:
         return (
-            f"{subject} is in {join_names(theirs)}; {put.qmgr} is not, and has {no_route}",
+            f"{subject} is in {join_names(its_clusters)}; {put.qmgr} is not, and has {no_route}",
             f"advertise a queue manager alias {quote_name(name)} on a gateway, or {define}",
         )
     return (
@@ -380,7 +447,7 @@ def _explain_transmission_queue(put: PlannedPut, name: str, role: str) -> Detail
 
 def _explain_named_xmitq(put: PlannedPut, name: str) -> DetailAndFix:
     """Explain why the XMITQ that a remote queue definition names cannot be used."""
-    remotes = [x for x in put.definitions if x[c.XMITQ] == name]
+    remotes = [queue for queue in put.definitions if queue[c.XMITQ] == name]
     role = f"the XMITQ of {describe_queue(remotes[-1])}" if remotes else "the transmission queue"
     return _explain_transmission_queue(put, name, role)
 
@@ -398,7 +465,7 @@ def _explain_default_xmitq(put: PlannedPut, name: str) -> DetailAndFix:
 
 def _explain_resolution_loop(put: PlannedPut, _name: str) -> DetailAndFix:
     """Return (problem, fix) for a put whose aliases and remote queues resolve in a circle."""
-    names = join_names(describe_queue(x) for x in put.definitions)
+    names = join_names(describe_queue(queue) for queue in put.definitions)
     return (
         (
             f"name resolution loops, or exceeds {MAX_RESOLUTION_STEPS} steps, through {names} on "
@@ -408,21 +475,33 @@ def _explain_resolution_loop(put: PlannedPut, _name: str) -> DetailAndFix:
     )
 
 
+def _disabled_topics(put: PlannedPut, name: str) -> list[Row]:
+    """Return the topic objects of this name that have PUB(DISABLED), on any queue manager."""
+    topics = put.index.lookup(TOPICS, c.TOPIC, [name])
+    return [topic for topic in topics if topic[c.PUB_ENABLED] is False]
+
+
 def disabled_topic_hosts(put: PlannedPut, name: str) -> set[str]:
     """Return the queue managers whose PUB(DISABLED) on a topic object applies to a publisher."""
-    rows = [x for x in put.index.lookup(TOPICS, c.TOPIC, [name]) if x[c.PUB_ENABLED] is False]
-    return {x[c.QMGR] for x in rows} & {put.qmgr} or {x[c.QMGR] for x in rows if x[c.CLUSTER]}
+    topics = _disabled_topics(put, name)
+    # The publisher's own definition overrides those in the cluster.
+    if any(topic[c.QMGR] == put.qmgr for topic in topics):
+        return {put.qmgr}
+    return {topic[c.QMGR] for topic in topics if topic[c.CLUSTER]}
 
 
 def _explain_publish_disabled(put: PlannedPut, name: str) -> DetailAndFix:
     """Return (problem, fix) for a publication that fails because a topic has PUB(DISABLED)."""
-    rows = [x for x in put.index.lookup(TOPICS, c.TOPIC, [name]) if x[c.PUB_ENABLED] is False]
     hosts = join_names(disabled_topic_hosts(put, name)) or "its host"
-    strings = (x[c.TOPICSTR] for x in rows if x[c.QMGR] == put.qmgr and not x[c.CLUSTER])
-    overrides = any(x[c.CLUSTER] for x in put.index.lookup(TOPICS, c.TOPICSTR, strings))
-    local = ", and a local definition overrides the cluster's" if overrides else ""
-    topic, fix = commands.parameter("TOPIC", name), commands.alter("TOPIC", name, PUB=True)
-    return f"{topic} on {hosts} has PUB(DISABLED){local}", f"{fix} on {hosts}"
+    text = f"{commands.parameter('TOPIC', name)} on {hosts} has PUB(DISABLED)"
+    local_strings = [
+        topic[c.TOPICSTR]
+        for topic in _disabled_topics(put, name)
+        if topic[c.QMGR] == put.qmgr and not topic[c.CLUSTER]
+    ]
+    if any(topic[c.CLUSTER] for topic in put.index.lookup(TOPICS, c.TOPICSTR, local_strings)):
+        text += ", and a local definition overrides the cluster's"
+    return text, f"{commands.alter('TOPIC', name, PUB=True)} on {hosts}"
 
 
 def _chosen_name(put: PlannedPut) -> str:
@@ -434,16 +513,21 @@ def _explain_no_destination(put: PlannedPut, _name: str) -> DetailAndFix:
     """Return (problem, fix) for a put that the cluster workload algorithm finds no route for."""
     if put.reason == Reason.CLUSTER_PUT_INHIBITED:
         return _explain_all_put_disabled(put)
-    if any(x[c.ELIMINATED_BY] == EXIT for x in put.candidates):
+    if any(candidate[c.ELIMINATED_BY] == EXIT for candidate in put.candidates):
         return (
             "the cluster workload exit eliminated every destination",
             "change the exit to keep at least one candidate",
         )
     name = _chosen_name(put)
-    rows = [x for x in queues_named(put, name) if x[c.QUEUE] == name]
+    instances = [queue for queue in queues_named(put, name) if queue[c.QUEUE] == name]
     clusters = put.index.clusters(put.qmgr)
-    hosts = join_names(x[c.QMGR] for x in rows if x[c.CLUSTER] in clusters) or "its hosts"
-    shared = join_names(clusters.intersection(x[c.CLUSTER] for x in rows)) or "the cluster"
+    hosts = (
+        join_names(queue[c.QMGR] for queue in instances if queue[c.CLUSTER] in clusters)
+        or "its hosts"
+    )
+    shared = (
+        join_names(clusters.intersection(queue[c.CLUSTER] for queue in instances)) or "the cluster"
+    )
     return (
         f"{put.qmgr} knows no CLUSRCVR channel of {hosts} in {shared}, where {name} is shared",
         f"define a CLUSRCVR in {shared} on {hosts}, or ingest it if it exists",
@@ -452,35 +536,47 @@ def _explain_no_destination(put: PlannedPut, _name: str) -> DetailAndFix:
 
 def _explain_all_put_disabled(put: PlannedPut) -> DetailAndFix:
     """Explain a put whose remaining cluster instances are all put-disabled."""
-    disabled = {x[c.DEST_QMGR] for x in put.candidates if x[c.ELIMINATED_BY] == PUT_ENABLED}
-    word = "PUB" if put.is_publication else "PUT"
+    disabled_hosts = _put_disabled_hosts(put)
+    keyword = "PUB" if put.is_publication else "PUT"
     name = _chosen_name(put)
-    enabled = [x for x in put.candidates if x[c.PUT_ENABLED] and x[c.DEST_QMGR] not in disabled]
-    text = f"{name} has {word}(DISABLED) on {join_names(disabled)}"
-    fix = f"set {word}(ENABLED) on one of these instances"
-    host = min(disabled, default="")
-    if not put.is_publication and (queue := put.index.queue(host, name)):
-        fix = f"{alter_queue(queue, PUT=True)} on {host}"
-        fix += " (or on another of these hosts)" if len(disabled) > 1 else ""
+    text = f"{name} has {keyword}(DISABLED) on {join_names(disabled_hosts)}"
+
+    first_host = min(disabled_hosts, default="")
+    queue = None if put.is_publication else put.index.queue(first_host, name)
+    if queue:
+        fix = f"{alter_queue(queue, PUT=True)} on {first_host}"
+        if len(disabled_hosts) > 1:
+            fix += " (or on another of these hosts)"
+    else:
+        fix = f"set {keyword}(ENABLED) on one of these instances"
+
+    enabled = [
+        candidate
+        for candidate in put.candidates
+        if candidate[c.PUT_ENABLED] and candidate[c.DEST_QMGR] not in disabled_hosts
+    ]
     if not enabled:
         return f"{text}, and there is no other candidate", fix
-    others = join_names(x[c.DEST_QMGR] for x in enabled)
-    if any(x[c.ELIMINATED_BY] in _RANK_RULES for x in enabled):
+    enabled_hosts = join_names(candidate[c.DEST_QMGR] for candidate in enabled)
+    if any(candidate[c.ELIMINATED_BY] in _RANK_RULES for candidate in enabled):
         return (
-            f"{text}; it is enabled on {others}, but CLWLRANK is applied first",
+            f"{text}; it is enabled on {enabled_hosts}, but CLWLRANK is applied first",
             f"{fix}, or use CLWLPRTY instead of CLWLRANK for a standby",
         )
-    return f"{text}; it is enabled on {others}, which an earlier rule eliminated", fix
+    return f"{text}; it is enabled on {enabled_hosts}, which an earlier rule eliminated", fix
 
 
 def _explain_streamq(put: PlannedPut, name: str) -> DetailAndFix:
     """Explain a put that fails because its STRMQOS(MUSTDUP) copy cannot be put."""
-    queue, copy = _describe_local_queue(put, put.name), put.own(name)
-    detail, fix = "the copy cannot be put", f"explain a put to {name} on {put.qmgr} to see why"
-    if copy is not None and not copy[c.PUT_ENABLED]:
+    queue = _describe_local_queue(put, put.name)
+    stream_queue = put.own(name)
+    if stream_queue is not None and not stream_queue[c.PUT_ENABLED]:
         detail, fix = _explain_put_disabled(put, name)
-    elif copy is None and put.reason == Reason.UNKNOWN_OBJECT_NAME:
+    elif stream_queue is None and put.reason == Reason.UNKNOWN_OBJECT_NAME:
         detail, fix = _explain_missing_queue(put, name)
+    else:
+        detail = "the copy cannot be put"
+        fix = f"explain a put to {name} on {put.qmgr} to see why"
     return (
         (
             f"{queue} on {put.qmgr} has STREAMQ({quote_name(name)}) with STRMQOS(MUSTDUP), and "

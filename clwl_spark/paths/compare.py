@@ -37,15 +37,11 @@ class FlowChange:
 
     @property
     def _ending_pairs(self) -> list[tuple[Endings, Endings]]:
-        """A put's delivery results (before, after) a simulated change, in three pairs.
-
-        They are for its STREAMQ copies, for its messages after any wait, and for its messages now.
-        """
-        old, new = self.before, self.after
+        """The endings before and after: of STREAMQ copies, after any wait, and as they are now."""
         return [
-            (old.streamed, new.streamed),
-            (old.eventual, new.eventual),
-            (old.endings, new.endings),
+            (self.before.streamed, self.after.streamed),
+            (self.before.eventual, self.after.eventual),
+            (self.before.endings, self.after.endings),
         ]
 
     @cached_property
@@ -54,22 +50,21 @@ class FlowChange:
         if self.before is self.after:
             return False
         pairs = [*self._ending_pairs, (self.before.problems, self.after.problems)]
-        return any(_gains(old, new) or _gains(new, old) for old, new in pairs)
+        return any(_gains(old, new) or _losses(old, new) for old, new in pairs)
 
     @cached_property
     def is_touched(self) -> bool:
-        """Whether a simulated MQ change alters a put's path, even if its messages end as before."""
-        old, new = self.before, self.after
-        return (
-            self.is_exposed
-            or self.is_changed
-            or (old is not new and _path_key(old) != _path_key(new))
-        )
+        """Whether the change alters the put's path, even if its messages end as before."""
+        if self.is_exposed or self.is_changed:
+            return True
+        return self.before is not self.after and _path_key(self.before) != _path_key(self.after)
 
     @property
     def is_new(self) -> bool:
         """Whether the put's target or queue manager did not exist before the change."""
-        return self.is_changed and all(_is_unknown_name(self.put, x) for x in self.before.endings)
+        return self.is_changed and all(
+            _is_unknown_name(self.put, ending) for ending in self.before.endings
+        )
 
     @cached_property
     def new_harm(self) -> dict[Ending, float]:
@@ -78,111 +73,180 @@ class FlowChange:
         Messages that already failed are not harmed by failing elsewhere, unless they now block a
         channel. Waiting messages are harmed if they would no longer arrive after the wait.
         """
-        found: dict[Ending, float] = {}
-        for old, new in self._ending_pairs if self.is_changed else ():
-            gains = {x: y for x, y in _gains(old, new).items() if x.is_harm}
-            is_worse = self.is_new or _harmful_share(new) > _harmful_share(old) + SHARE_TOLERANCE
-            # One subscriber's gain does not make up for another's loss.
-            is_worse |= self.after.is_publication and any(x.has_arrived for x in _gains(new, old))
-            blocks = _blocking_share(new) > _blocking_share(old) + SHARE_TOLERANCE
-            found |= gains if is_worse or blocks else {}
-        return found | self._lost_copies(found) if self.is_changed else {}
+        if not self.is_changed:
+            return {}
+        failures: dict[Ending, float] = {}
+        for old, new in self._ending_pairs:
+            if self._is_worse(old, new):
+                failures |= _harmful(_gains(old, new))
+        lost_copies = self._lost_subscriber_copies(has_failures=bool(failures))
+        if not failures:
+            lost_copies |= self._lost_stream_copies()
+        return failures | lost_copies
 
-    def _lost_copies(self, failures: Endings) -> dict[Ending, float]:
-        """Return a failure for each destination that the change silently deprives of its copy."""
-        old, new, lost = self.before, self.after, {}
-        if old.is_publication:
-            fix = "restore the subscription, or the topic's CLUSTER, PUBSCOPE and SUBSCOPE"
-            was, now = (
-                sum(y for x, y in z.eventual.items() if x.disposition != Disposition.NO_SUBSCRIBER)
-                for z in (old, new)
-            )
-            is_fewer = now < was - SHARE_TOLERANCE
-            # If a new destination takes over, the copies are diverted and not lost.
-            is_merged = new.eventual.keys() < old.eventual.keys()
-            is_merged &= subscriptions(old) != subscriptions(new)
+    def _is_worse(self, old: Endings, new: Endings) -> bool:
+        """Return whether more messages fail or block with the `new` endings than with the `old`."""
+        fails_more = _harmful_share(new) > _harmful_share(old) + SHARE_TOLERANCE
+        blocks_more = _blocking_share(new) > _blocking_share(old) + SHARE_TOLERANCE
+        # One subscriber's gain does not make up for another's loss.
+        subscriber_loses = self.after.is_publication and any(
+            ending.has_arrived for ending in _losses(old, new)
+        )
+        return self.is_new or fails_more or blocks_more or subscriber_loses
+
+    def _lost_subscriber_copies(self, *, has_failures: bool) -> dict[Ending, float]:
+        """Return a failure for each subscriber that the change silently deprives of its copy."""
+        old = self.before
+        new = self.after
+        if not old.is_publication:
+            return {}
+        # If a new destination takes over, the copies are diverted and not lost.
+        has_fewer_copies = _copy_count(new) < _copy_count(old) - SHARE_TOLERANCE
+        has_fewer_destinations = new.eventual.keys() < old.eventual.keys() and subscriptions(
+            old
+        ) != subscriptions(new)
+        if not has_fewer_copies and not has_fewer_destinations:
+            return {}
+
+        reached = {hop.place.qmgr for hop in new.hops if not hop.plan[c.REASON]}
+        unsubscribed = {
+            (subscription.qmgr, subscription.dest)
+            for subscription in subscriptions(old) - subscriptions(new)
+        }
+        fix = "restore the subscription, or the topic's CLUSTER, PUBSCOPE and SUBSCOPE"
+        lost = {}
+        for ending, share in _losses(old.eventual, new.eventual).items():
             # A failure can hide the subscribers behind it, but not those next to it.
-            visited = {x.place.qmgr for x in new.hops if not x.plan[c.REASON]}
-            gone = {(x.qmgr, x.dest) for x in subscriptions(old) - subscriptions(new)}
-            for x, share in _gains(new.eventual, old.eventual).items():
-                is_seen = not failures or (x.qmgr in visited and (x.qmgr, x.queue) in gone)
-                if (is_fewer or is_merged) and is_seen and not x.is_harm:
-                    lost[_no_copy(x, "SUBSCRIPTION", fix)] = share
-        is_same = not failures and old.endings.keys() <= new.endings.keys()
-        if is_same and sum(new.streamed.values()) < sum(old.streamed.values()) - SHARE_TOLERANCE:
-            for x, share in old.streamed.items():
-                if x.has_arrived and x not in new.streamed:
-                    lost[_no_copy(x, "STREAMQ", "restore STREAMQ")] = share
+            is_visibly_gone = ending.qmgr in reached and (ending.qmgr, ending.queue) in unsubscribed
+            if not ending.is_harm and (is_visibly_gone or not has_failures):
+                lost[_no_copy(ending, "SUBSCRIPTION", fix)] = share
         return lost
+
+    def _lost_stream_copies(self) -> dict[Ending, float]:
+        """Return a failure for each STREAMQ that loses its copies while the originals arrive."""
+        old = self.before
+        new = self.after
+        keeps_endings = old.endings.keys() <= new.endings.keys()
+        has_fewer_copies = sum(new.streamed.values()) < sum(old.streamed.values()) - SHARE_TOLERANCE
+        if not keeps_endings or not has_fewer_copies:
+            return {}
+        return {
+            _no_copy(ending, "STREAMQ", "restore STREAMQ"): share
+            for ending, share in old.streamed.items()
+            if ending.has_arrived and ending not in new.streamed
+        }
 
     @property
     def unknowns(self) -> dict[Ending, float]:
         """The reasons why the put's delivery is uncertain after the change, with their shares."""
-        return {x: y for x, y in self.after.problems.items() if x.is_unknown}
+        return {ending: share for ending, share in self.after.problems.items() if ending.is_unknown}
 
     @property
     def old_problems(self) -> dict[Ending, float]:
         """The put's delivery failures that remain after the change, but are not caused by it."""
-        problems = self.after.problems.items()
-        return {x: y for x, y in problems if x.is_harm and x not in self.new_harm}
+        failures = _harmful(self.after.problems)
+        return {ending: share for ending, share in failures.items() if ending not in self.new_harm}
 
     @property
     def repaired(self) -> dict[Ending, float]:
         """The put's delivery failures that the change fixes, with the share that each loses."""
-        old, new = self.before, self.after
-        if (
-            old is new
-            or self.is_new
-            or _readable_share(new.endings) < _readable_share(old.endings) + SHARE_TOLERANCE
-        ):
+        if self.before is self.after or self.is_new:
             return {}
-        return {x: y for x, y in _gains(new.endings, old.endings).items() if x.is_harm}
+        old = self.before.endings
+        new = self.after.endings
+        if _readable_share(new) < _readable_share(old) + SHARE_TOLERANCE:
+            return {}  # No more messages arrive, so they only fail differently.
+        return _harmful(_losses(old, new))
 
     @property
     def newly_unread(self) -> dict[Ending, float]:
         """The queues without a reader that get more of the put's messages after the change."""
-        gains = _gains(self.before.endings, self.after.endings)
-        unread = (x for x in gains if x.disposition == Disposition.NO_READER and not x.is_harm)
-        return {x: gains[x] for x in unread}
+        return {
+            ending: share
+            for ending, share in _gains(self.before.endings, self.after.endings).items()
+            if ending.disposition == Disposition.NO_READER and not ending.is_harm
+        }
 
 
 def subscriptions(flow: Flow) -> set[Subscription]:
     """Return the subscriptions that get a copy of a flow's messages."""
-    return {y.subscription for x in flow.steps for y in x.transfers if y.subscription}
+    return {
+        transfer.subscription
+        for step in flow.steps
+        for transfer in step.transfers
+        if transfer.subscription
+    }
+
+
+def _copy_count(flow: Flow) -> float:
+    """Return how many copies of a publication are meant for subscribers, arriving or not."""
+    return sum(
+        share
+        for ending, share in flow.eventual.items()
+        if ending.disposition != Disposition.NO_SUBSCRIBER
+    )
 
 
 def _no_copy(earlier: Ending, cause: str, fix: str) -> Ending:
     """Build the ending for a destination that no longer gets a copy."""
-    qmgr, queue = earlier.qmgr, earlier.queue
-    why = (f"{queue or 'a subscriber'} on {qmgr} no longer gets a copy", fix)
-    return Ending(Disposition.NO_SUBSCRIBER, qmgr, queue, 0, cause, queue, qmgr, diagnosis=why)
+    qmgr = earlier.qmgr
+    queue = earlier.queue
+    text = f"{queue or 'a subscriber'} on {qmgr} no longer gets a copy"
+    return Ending(
+        Disposition.NO_SUBSCRIBER,
+        qmgr,
+        queue,
+        cause=cause,
+        object=queue,
+        owner=qmgr,
+        diagnosis=(text, fix),
+    )
 
 
 def _path_key(flow: Flow) -> list[object]:
     """Return a put's resolved names, routes and channels, in a form comparable across snapshots."""
-    rows = (x for hop in flow.hops for x in (hop.plan, *hop.candidates))
-    links = (x.link for x in flow.crossings)
-    return [*(x | {c.SNAPSHOT_ID: "", c.PLAN_ID: 0} for x in rows), *links]
+    blank_ids = {c.SNAPSHOT_ID: "", c.PLAN_ID: 0}
+    rows = [row | blank_ids for hop in flow.hops for row in (hop.plan, *hop.candidates)]
+    links = [crossing.link for crossing in flow.crossings]
+    return [*rows, *links]
 
 
 def _gains(old: Endings, new: Endings) -> dict[Ending, float]:
-    """Return the delivery results whose share of messages is larger in `new`, with the increase."""
-    return {x: gain for x, y in new.items() if (gain := y - old.get(x, 0.0)) > SHARE_TOLERANCE}
+    """Return the endings whose share of messages is larger in `new`, with the increase."""
+    gains = {}
+    for ending, share in new.items():
+        increase = share - old.get(ending, 0.0)
+        if increase > SHARE_TOLERANCE:
+            gains[ending] = increase
+    return gains
+
+
+def _losses(old: Endings, new: Endings) -> dict[Ending, float]:
+    """Return the endings whose share of messages is smaller in `new`, with the decrease."""
+    return _gains(new, old)
+
+
+def _harmful(endings: Endings) -> dict[Ending, float]:
+    return {ending: share for ending, share in endings.items() if ending.is_harm}
 
 
 def _harmful_share(endings: Endings) -> float:
     """Return the share of a put's messages that are known not to reach their reader."""
-    return sum(y for x, y in endings.items() if x.is_harm)
+    return sum(share for ending, share in endings.items() if ending.is_harm)
 
 
 def _readable_share(endings: Endings) -> float:
     """Return the share of the messages that arrive where an application can get them."""
-    return sum(y for x, y in endings.items() if x.has_arrived and not x.is_harm)
+    return sum(
+        share for ending, share in endings.items() if ending.has_arrived and not ending.is_harm
+    )
 
 
 def _blocking_share(endings: Endings) -> float:
     """Return the share of the messages that block a channel."""
-    return sum(y for x, y in endings.items() if x.disposition == Disposition.BLOCKING)
+    return sum(
+        share for ending, share in endings.items() if ending.disposition == Disposition.BLOCKING
+    )
 
 
 def _is_unknown_name(put: Put, ending: Ending) -> bool:
@@ -203,25 +267,28 @@ class EndingImpact:
     messages: float = 0.0
 
     def to_json(self) -> Row:
-        """Return one delivery result for JSON output, with its message count and its puts."""
-        puts = [x.put.to_json() for x in self.changes]
+        """Return the ending for JSON output, with its message count and its puts."""
+        puts = [change.put.to_json() for change in self.changes]
         return {**self.ending.to_json(), "messages": round(self.messages, 6), "puts": puts}
 
 
 def impacts_by_ending(
     changes: Iterable[FlowChange], part: Callable[[FlowChange], Endings]
 ) -> list[EndingImpact]:
-    """Group the puts that a change affects by delivery result, with the most messages first.
+    """Group the puts that a change affects by ending, with the most messages first.
 
-    `part` picks the results to count for each put, such as its new failures.
+    `part` picks the endings to count for each put, such as its new failures.
     """
-    groups: dict[Ending, EndingImpact] = {}
+    impacts: dict[Ending, EndingImpact] = {}
     for change in changes:
         for ending, share in part(change).items():
-            group = groups.setdefault(ending, EndingImpact(ending))
-            group.changes.append(change)
-            group.messages += share * change.messages
-    return sorted(groups.values(), key=lambda x: (-x.messages, x.ending.qmgr, x.ending.object))
+            impact = impacts.setdefault(ending, EndingImpact(ending))
+            impact.changes.append(change)
+            impact.messages += share * change.messages
+    return sorted(
+        impacts.values(),
+        key=lambda impact: (-impact.messages, impact.ending.qmgr, impact.ending.object),
+    )
 
 
 @dataclass(frozen=True)
@@ -237,7 +304,7 @@ class FlowComparison:
     @cached_property
     def new_harm(self) -> list[EndingImpact]:
         """The delivery failures that the change causes, with the most messages first."""
-        return impacts_by_ending(self.changes, lambda x: x.new_harm)
+        return impacts_by_ending(self.changes, lambda change: change.new_harm)
 
     @cached_property
     def unknowns(self) -> list[EndingImpact]:
@@ -245,64 +312,94 @@ class FlowComparison:
 
         Puts that the change does not touch are left out, unless `all_matter` is set.
         """
-        uncertain = (x for x in self.changes if x.unknowns and (self.all_matter or x.is_touched))
-        return impacts_by_ending(uncertain, lambda x: x.unknowns)
+        uncertain = (
+            change
+            for change in self.changes
+            if change.unknowns and (self.all_matter or change.is_touched)
+        )
+        return impacts_by_ending(uncertain, lambda change: change.unknowns)
 
     @cached_property
     def old_problems(self) -> list[EndingImpact]:
         """The delivery failures that existed before the change and remain after it."""
-        return impacts_by_ending(self.changes, lambda x: x.old_problems)
+        return impacts_by_ending(self.changes, lambda change: change.old_problems)
 
     @cached_property
     def repaired(self) -> list[EndingImpact]:
         """The delivery failures that the change fixes, with the most messages first."""
-        return impacts_by_ending(self.changes, lambda x: x.repaired)
+        return impacts_by_ending(self.changes, lambda change: change.repaired)
 
     @cached_property
     def assessment(self) -> Assessment:
         """The verdict (harm, unknown or ok) on whether the change stops messages, and why."""
-        if groups := self.new_harm or self.unknowns:
-            ending, put = groups[0].ending, groups[0].changes[0].put
-            count = len({x.put for group in groups for x in group.changes})
-            flows = f"messages from {put.qmgr} to {put.target}"
-            more = f" ({count:,} flows are affected)" if count > 1 else ""
-            if self.new_harm:
-                return Assessment(
-                    Verdict.HARM, f"{flows} are {ending.phrase}: {ending.detail}{more}."
-                )
-            text = f"cannot confirm that {flows} arrive: {ending.detail}{more}."
-            return Assessment(Verdict.UNKNOWN, text)
-        text = "no messages stop arriving"
-        if unread := join_names(
-            f"{y.queue} on {y.qmgr}" for x in self.changes for y in x.newly_unread
-        ):
-            text += f", but nothing reads {unread}"
-        if count := len({x.ending.root_cause for x in self.old_problems}):
-            text += f"; {count:,} earlier {'problem remains' if count == 1 else 'problems remain'}"
+        if self.new_harm:
+            return Assessment(Verdict.HARM, _describe_worst_impact(self.new_harm))
+        if self.unknowns:
+            return Assessment(Verdict.UNKNOWN, _describe_worst_impact(self.unknowns))
         # A simulated STOP CHANNEL adds one status, which says nothing about the other channels.
-        both = (y for x in self.changes for y in (x.before, x.after))
-        return Assessment(Verdict.OK, f"{text}.", describe_assumptions(both))
+        # So the assumptions from before the change count too.
+        flows = (flow for change in self.changes for flow in (change.before, change.after))
+        return Assessment(Verdict.OK, self._describe_harmless(), describe_assumptions(flows))
+
+    def _describe_harmless(self) -> str:
+        """Return the summary of a change that stops no messages."""
+        text = "no messages stop arriving"
+        unread = [
+            f"{ending.queue} on {ending.qmgr}"
+            for change in self.changes
+            for ending in change.newly_unread
+        ]
+        if unread:
+            text += f", but nothing reads {join_names(unread)}"
+        count = len({impact.ending.root_cause for impact in self.old_problems})
+        if count:
+            text += f"; {count:,} earlier {'problem remains' if count == 1 else 'problems remain'}"
+        return f"{text}."
 
     def totals(self) -> dict[Disposition, tuple[float, float]]:
         """Count the messages delivered, refused and so on, as (before, after) the change."""
-        counts: dict[Disposition, list[float]] = defaultdict(lambda: [0.0, 0.0])
-        for change in self.changes:
-            for side, flow in enumerate((change.before, change.after)):
-                for ending, share in flow.endings.items():
-                    counts[ending.disposition][side] += share * change.messages
-        return {x: (round(y[0], 6), round(y[1], 6)) for x in Disposition if (y := counts.get(x))}
+        before = _count_messages((change.before, change.messages) for change in self.changes)
+        after = _count_messages((change.after, change.messages) for change in self.changes)
+        return {
+            disposition: (before.get(disposition, 0.0), after.get(disposition, 0.0))
+            for disposition in Disposition
+            if disposition in before or disposition in after
+        }
 
     def to_json(self) -> Row:
         """Return the change's verdict, totals, and new, unknown, old and fixed problems."""
-        lists = ("new_harm", "unknowns", "old_problems", "repaired")
         return {
             **self.assessment.to_json(),
             "dispositions": [
-                {"disposition": x.value, "before": before, "after": after}
-                for x, (before, after) in self.totals().items()
+                {"disposition": disposition.value, "before": before, "after": after}
+                for disposition, (before, after) in self.totals().items()
             ],
-            **{name: [x.to_json() for x in getattr(self, name)] for name in lists},
+            "new_harm": [impact.to_json() for impact in self.new_harm],
+            "unknowns": [impact.to_json() for impact in self.unknowns],
+            "old_problems": [impact.to_json() for impact in self.old_problems],
+            "repaired": [impact.to_json() for impact in self.repaired],
         }
+
+
+def _describe_worst_impact(impacts: Sequence[EndingImpact]) -> str:
+    """Describe the first of some ranked failures or doubts, and how many flows they all affect."""
+    ending = impacts[0].ending
+    put = impacts[0].changes[0].put
+    messages = f"messages from {put.qmgr} to {put.target}"
+    count = len({change.put for impact in impacts for change in impact.changes})
+    extent = f" ({count:,} flows are affected)" if count > 1 else ""
+    if ending.is_unknown:
+        return f"cannot confirm that {messages} arrive: {ending.detail}{extent}."
+    return f"{messages} are {ending.phrase}: {ending.detail}{extent}."
+
+
+def _count_messages(flows: Iterable[tuple[Flow, float]]) -> dict[Disposition, float]:
+    """Count messages by disposition, given flows and the number of messages in each."""
+    counts: dict[Disposition, float] = defaultdict(float)
+    for flow, messages in flows:
+        for ending, share in flow.endings.items():
+            counts[ending.disposition] += share * messages
+    return {disposition: round(count, 6) for disposition, count in counts.items()}
 
 
 def compare_flows(
@@ -314,5 +411,5 @@ def compare_flows(
 ) -> FlowComparison:
     """Compare where puts' messages end before and after a change; by default one message each."""
     counts = messages or {}
-    changes = [FlowChange(before[put], x, counts.get(put, 1.0)) for put, x in after.items()]
+    changes = [FlowChange(before[put], flow, counts.get(put, 1.0)) for put, flow in after.items()]
     return FlowComparison(changes, all_matter)

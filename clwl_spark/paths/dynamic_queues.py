@@ -1,4 +1,4 @@
-"""Whether a dynamic queue takes a persistent message, judging by its possible model queues.
+"""Whether a dynamic queue takes a persistent message, based on its possible model queues.
 
 Source: SEMANTICS P49.
 """
@@ -20,10 +20,11 @@ _FIX: Final = "send nonpersistent messages, or create the queue from a model wit
 @cached_per_network
 def persistence_problem(network: Network, qmgr: str) -> Ending | None:
     """Return the refusal, or the doubt, for a persistent message to one of its dynamic queues."""
-    names = (x[c.QUEUE] for x in network.rows(QUEUES, qmgr, c.QTYPE, QueueType.QMODEL.value))
-    models = [x for x in names if x.startswith(_FOR_APPLICATIONS) or not x.startswith("SYSTEM.")]
+    models = _application_models(network, qmgr)
     temporary = [
-        x for x in models if network.attribute(qmgr, "queue", x, "DEFTYPE", "TEMPDYN") == "TEMPDYN"
+        model
+        for model in models
+        if network.attribute(qmgr, "queue", model, "DEFTYPE", default="TEMPDYN") == "TEMPDYN"
     ]
     if not temporary:
         return None
@@ -31,8 +32,20 @@ def persistence_problem(network: Network, qmgr: str) -> Ending | None:
         f"dynamic queues from {join_names(temporary)} on {qmgr} have DEFTYPE(TEMPDYN), and take no "
         "persistent messages"
     )
-    cause = ("TEMPORARY_QUEUE", temporary[0])
+    cause = "TEMPORARY_QUEUE"
     if temporary == models and network.has_all_queues(qmgr):
-        return refused_ending(qmgr, Reason.PERSISTENT_NOT_ALLOWED, *cause, (text, _FIX))
+        return refused_ending(
+            qmgr, Reason.PERSISTENT_NOT_ALLOWED, cause, temporary[0], (text, _FIX)
+        )
     text += ", but the application may use another model"
-    return unknown_ending(qmgr, *cause, text, f"unless it does, {_FIX}")
+    return unknown_ending(qmgr, cause, temporary[0], text, f"unless it does, {_FIX}")
+
+
+def _application_models(network: Network, qmgr: str) -> list[str]:
+    """Return the names of the model queues from which applications can create dynamic queues."""
+    names = (row[c.QUEUE] for row in network.rows(QUEUES, qmgr, c.QTYPE, QueueType.QMODEL.value))
+    return [
+        name
+        for name in names
+        if name.startswith(_FOR_APPLICATIONS) or not name.startswith("SYSTEM.")
+    ]

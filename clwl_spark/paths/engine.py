@@ -12,93 +12,28 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from clwl_spark.mq.algorithm.resolution import Request, dynamic_pattern, header_qmgr
+from clwl_spark.mq.algorithm.resolution import Request, dynamic_pattern
 from clwl_spark.mq.vocabulary import (
-    ClusterRoute,
     Disposition,
-    End,
     ObjectType,
     Persistence,
     PlanKind,
     QueueType,
     SubType,
-    Via,
 )
 from clwl_spark.paths.dynamic_queues import persistence_problem
 from clwl_spark.paths.flows import Flow, Step, build_flow, evaluate_hop, publication_arrivals
-from clwl_spark.paths.model import MAX_HOPS, Branch, Ending, Hop, Put, RouteEnd
+from clwl_spark.paths.hops import build_hop as build_hop  # noqa: PLC0414
+from clwl_spark.paths.model import MAX_HOPS, Ending, Hop, Put
 from clwl_spark.paths.network import Network, with_later_hops
 from clwl_spark.paths.opens import not_ingested_ending
-from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan, plan_requests, topic_string
+from clwl_spark.paths.put_plans import PutPlan, plan_requests, topic_string
 from clwl_spark.paths.queues import Arrival, Subscription, channel_fallback, find_subscribers
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.rows import Row
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import keep_lazy
 from clwl_spark.tables import SUBSCRIPTIONS
 from clwl_spark.tables import columns as c
-
-
-def build_hop(
-    put: Put, plan: Row, routes: Sequence[Row], network: Network, candidates: Sequence[Row] = ()
-) -> Hop:
-    """Build one hop of a put's path from its routes: where each leads, and with what share."""
-    if plan[c.REASON] != 0:
-        branches = [Branch(1.0, end=_dead_end(put, plan[c.REASON]))]
-    elif plan[c.KIND] == PlanKind.LOCAL:
-        branches = [Branch(1.0, end=RouteEnd(_end_kind(plan), put.qmgr, plan[c.RESOLVED_OBJECT]))]
-    elif plan[c.KIND] == PlanKind.XMITQ:
-        branches = [_point_to_point_branch(put, plan, network)]
-    else:
-        branches = [_cluster_branch(put, plan, x, network) for x in routes if x[EXPECTED_SHARE] > 0]
-    return Hop(put, plan, routes, branches, candidates)
-
-
-def _point_to_point_branch(put: Put, plan: Row, network: Network) -> Branch:
-    """Return the next put of a message sent over a SDR or SVR, or that it leaves the snapshot."""
-    name, for_qmgr, xmitq = plan[c.RESOLVED_OBJECT], plan[c.RESOLVED_QMGR], plan[c.XMITQ]
-    other = network.other_end(put.qmgr, xmitq, for_qmgr)
-    if other is None:
-        return Branch(1.0, end=RouteEnd(End.LEAVES, put.qmgr, name, for_qmgr, xmitq=xmitq))
-    # Its `via` is LOCAL, because only cluster channels prefer the local instance (rule 6).
-    return Branch(1.0, to=put.forwarded(other, name, for_qmgr))
-
-
-def _cluster_branch(put: Put, plan: Row, route: Row, network: Network) -> Branch:
-    """Return where one cluster route takes a put's messages: to a further put, or a final place."""
-    dest, name, share = route[c.DEST_QMGR], route[c.DEST_OBJECT], route[EXPECTED_SHARE]
-    end = RouteEnd(_end_kind(plan), dest, name)
-    is_copy = end.end == End.TOPIC and plan[c.CLROUTE] != ClusterRoute.TOPICHOST
-    if route.get(c.PUT_REASON):
-        end = _dead_end(put, route[c.PUT_REASON])
-    elif not (route[c.IS_LOCAL] or is_copy):
-        if dest in network.defined:
-            return Branch(share, route, _next_put(put, plan, dest))
-        if plan[c.KIND] == PlanKind.QMGR:
-            end = RouteEnd(End.LEAVES, put.qmgr, name, plan[c.RESOLVED_QMGR], xmitq=route[c.XMITQ])
-    return Branch(share, route, end=end)
-
-
-def _next_put(put: Put, plan: Row, dest: str) -> Put:
-    """Return the put that a cluster channel makes at its receiving end."""
-    string, via = topic_string(plan), Via.CLUSTER.value
-    if string is not None:
-        return Put(dest, string, put.qmgr, via, ObjectType.TOPIC.value, length=put.length)
-    object_qmgr = header_qmgr(
-        plan[c.KIND], plan[c.RESOLVED_QMGR], dest, put.bind, plan[c.BIND_DEFAULT]
-    )
-    return put.forwarded(dest, plan[c.RESOLVED_OBJECT], object_qmgr, via)
-
-
-def _dead_end(put: Put, reason: int) -> RouteEnd:
-    """Build the marker for a route that goes no further, because its put fails with `reason`."""
-    return RouteEnd(End.DEAD_END, put.qmgr, put.object_name, put.object_qmgr, reason)
-
-
-def _end_kind(plan: Row) -> End:
-    """Return whether a put resolves to a queue or to a topic."""
-    return End.QUEUE if topic_string(plan) is None else End.TOPIC
-
 
 PlanShortcut = Callable[[Collection[Request]], Mapping[Request, PutPlan]]
 """Returns the plans that it can supply more cheaply than a planning pass, such as cached ones."""
@@ -111,8 +46,12 @@ _FLOWS_AT_ONCE: Final = 2_500
 class Paths:
     """The paths through one network. Each put is planned once, however many flows share it.
 
-    `shortcut` is asked for plans first. `plans`, `steps` and `subscribers` are caches. `head` has
-    a snapshot with the same subscriptions, and matches them instead.
+    Attributes:
+        shortcut: is asked for plans before a planning pass is run.
+        plans: the cache of `plans_of`.
+        steps: the cache of `steps_at`.
+        subscribers: the cache of `match_subscriptions`.
+        head: the paths of a snapshot with the same subscriptions, which matches them instead.
     """
 
     network: Network
@@ -130,28 +69,42 @@ class Paths:
     def flows(self, puts: Iterable[Put], most_hops: int = MAX_HOPS) -> dict[Put, Flow]:
         """Trace where each put's messages and STREAMQ copies end, across all queue managers."""
         flows = self._flows_without_streams(puts, most_hops)
-        streams = {put: found for put, flow in flows.items() if (found := self.streams(flow))}
-        # Copies are not copied again.
-        copies = self._flows_without_streams((x for y in streams.values() for x, _ in y), most_hops)
-        for put, found in streams.items():
-            endings: dict[Ending, float] = defaultdict(float)
-            for copy, share in found:
-                for ending, part in copies[copy].endings.items():
-                    is_dropped = ending.disposition == Disposition.REFUSED
-                    dropped = is_dropped and replace(ending, disposition=Disposition.DISCARDED)
-                    endings[dropped or ending] += share * part
-            flows[put] = replace(flows[put], streamed={**endings})
+        streams = {put: copies for put, flow in flows.items() if (copies := self.streams(flow))}
+
+        # MQ does not stream a copy again, so one more round is enough.
+        copy_puts = (copy for copies in streams.values() for copy, _ in copies)
+        copy_flows = self._flows_without_streams(copy_puts, most_hops)
+        for put, copies in streams.items():
+            flows[put] = replace(flows[put], streamed=_endings_of_copies(copies, copy_flows))
         return flows
 
+    def _flows_without_streams(self, puts: Iterable[Put], most_hops: int) -> dict[Put, Flow]:
+        """Trace where each put's messages end, ignoring the copies that STREAMQ makes."""
+        distinct = dict.fromkeys(puts)
+        self.explore(distinct, most_hops)
+        return {put: build_flow(put, self.steps, self.network, most_hops) for put in distinct}
+
+    def streams(self, flow: Flow) -> list[tuple[Put, float]]:
+        """Return the puts to STREAMQs that a put's delivered messages cause, with shares."""
+        copies = []
+        for ending, share in flow.endings.items():
+            if not ending.has_arrived:
+                continue
+            stream_queue = self.network.queue(ending.qmgr, ending.queue).get(c.STREAMQ)
+            if stream_queue:
+                copies.append((Put(ending.qmgr, stream_queue, length=flow.put.length), share))
+        return copies
+
     def each_flow(self, puts: Iterable[Put]) -> Iterator[Flow]:
-        """Yield the traced paths of many puts, in batches that are not cached, to bound memory."""
-        # Puts to the same name share their later hops.
-        ordered = sorted({*puts}, key=lambda x: (x.object_name, x))
+        """Yield the flows of many puts, in batches that are not cached, to bound memory."""
+        # Puts to the same name share their later hops, so keep them in one batch.
+        ordered = sorted(set(puts), key=lambda put: (put.object_name, put))
         for start in range(0, len(ordered), _FLOWS_AT_ONCE):
-            network = replace(self.network)  # with an empty cache
-            part = Paths(network, self.rule_set, self.shortcut, {**self.plans}, {**self.steps})
+            network = replace(self.network)  # The copy has an empty cache.
+            paths = Paths(network, self.rule_set, self.shortcut, dict(self.plans), dict(self.steps))
             with queries_released(network.snapshot.spark):
-                flows = iter(part.flows(ordered[start : start + _FLOWS_AT_ONCE]).values())
+                # An iterator lets go of the flows once they have all been yielded.
+                flows = iter(paths.flows(ordered[start : start + _FLOWS_AT_ONCE]).values())
             yield from flows
 
     def merged_by_persistence(
@@ -162,26 +115,19 @@ class Paths:
         It matters for a dynamic queue, and if a channel cannot dead-letter a message, here or in
         `changed`.
         """
+        networks = (self.network, *changed)
+        without_persistence = {
+            put: replace(put, persistence=Persistence.UNKNOWN) for put in traffic if put.persistence
+        }
+        flows = self.flows(without_persistence.values())
 
-        def can_block(flow: Flow) -> bool:
-            links = {x.link for x in flow.crossings}
-            return any(
-                channel_fallback(network, x.dest, x.channel, 0).consequence
-                for network in (self.network, *changed)
-                for x in links
-            ) or any(x.disposition == Disposition.BLOCKING for x in flow.eventual)
-
-        def matters(put: Put, flow: Flow) -> bool:
-            if put.persistence == Persistence.NO:
-                return can_block(flow)
-            return any(x.is_on_dynamic_queue for x in flow.eventual)
-
-        twins = {x: replace(x, persistence=Persistence.UNKNOWN) for x in traffic if x.persistence}
-        flows = self.flows(twins.values())
         merged: dict[Put, float] = {}
         for put, count in traffic.items():
-            key = twins[put] if put in twins and not matters(put, flows[twins[put]]) else put
-            merged[key] = merged.get(key, 0) + count
+            plain_put = without_persistence.get(put)
+            counted_as = put
+            if plain_put and not _persistence_matters(put, flows[plain_put], networks):
+                counted_as = plain_put
+            merged[counted_as] = merged.get(counted_as, 0) + count
         return merged
 
     def replies(
@@ -192,121 +138,179 @@ class Paths:
         `queue` and `qmgr` are the request's ReplyToQ and ReplyToQMgr, which MQ fills in if blank.
         """
         shares = self.reply_puts(flow, queue, qmgr)
-        return [(x, shares[put]) for put, x in self.flows(sorted(shares), most_hops).items()]
+        reply_flows = self.flows(sorted(shares), most_hops)
+        return [(reply_flow, shares[put]) for put, reply_flow in reply_flows.items()]
 
     def reply_puts(self, flow: Flow, queue: str, qmgr: str = "") -> dict[Put, float]:
         """Return the reply put of each queue manager that gets a request, with its share."""
+        # A QREMOTE with the name of the ReplyToQ is a reply-to queue alias.
         alias = self.network.queue(flow.put.qmgr, queue)
         if not qmgr and alias.get(c.QTYPE) == QueueType.QREMOTE and alias[c.RNAME]:
-            queue, qmgr = alias[c.RNAME], alias[c.RQMNAME]
+            queue = alias[c.RNAME]
+            qmgr = alias[c.RQMNAME]
         shares: dict[Put, float] = defaultdict(float)
         for ending, share in flow.eventual.items():
             if ending.has_arrived:
                 shares[Put(ending.qmgr, queue, qmgr or flow.put.qmgr)] += share
-        return {**shares}
+        return dict(shares)
 
     def explore(self, puts: Iterable[Put], most_hops: int = MAX_HOPS) -> None:
-        """Compute and cache the routes of these puts, and of every later hop that they reach."""
-        level = dict.fromkeys(puts, 1)
-        seen = {**level}
-        while level:
-            following: dict[Put, int] = {}
-            for put, step in self.steps_at(level).items():
-                for to in step.next_puts:
-                    number = level[put] + (to.qmgr != put.qmgr)
-                    if number < seen.get(to, most_hops + 1):
-                        seen[to] = following[to] = number
-            level = following
+        """Compute and cache the steps of these puts, and of every later hop that they reach.
+
+        The search is breadth-first, so that all puts of one round share a planning pass.
+        """
+        hop_numbers = dict.fromkeys(puts, 1)
+        lowest_numbers = dict(hop_numbers)
+        while hop_numbers:
+            next_round: dict[Put, int] = {}
+            for put, step in self.steps_at(hop_numbers).items():
+                for next_put in step.next_puts:
+                    # A put on the same queue manager is not a further hop.
+                    number = hop_numbers[put] + int(next_put.qmgr != put.qmgr)
+                    if number < lowest_numbers.get(next_put, most_hops + 1):
+                        lowest_numbers[next_put] = number
+                        next_round[next_put] = number
+            hop_numbers = next_round
 
     def steps_at(self, puts: Collection[Put]) -> dict[Put, Step]:
         """Return what becomes of each put's messages on their first hop only; cached."""
-        network, name = self.network, self.network.snapshot_id
-        if new := {x: x.request(name) for x in puts if x not in self.steps}:
-            plans = self.plans_of(new.values())
-            hops = [
-                build_hop(put, plans[x].plan, plans[x].routes, network, plans[x].candidates)
-                for put, x in new.items()
-            ]
-            self.steps.update(zip(new, self.steps_of(hops), strict=True))
-        return {x: self.steps[x] for x in puts}
+        snapshot_id = self.network.snapshot_id
+        uncached = {put: put.request(snapshot_id) for put in puts if put not in self.steps}
+        if uncached:
+            plans = self.plans_of(uncached.values())
+            hops = []
+            for put, request in uncached.items():
+                planned = plans[request]
+                hops.append(
+                    build_hop(put, planned.plan, planned.routes, self.network, planned.candidates)
+                )
+            self.steps.update(zip(uncached, self.steps_of(hops), strict=True))
+        return {put: self.steps[put] for put in puts}
 
     def steps_of(self, hops: Collection[Hop]) -> list[Step]:
         """Work out what becomes of the messages at each of these hops, given their routes."""
-        network, has_exit = self.network, self.rule_set.exit_function is not None
-        hosts = {x[c.DEST_QMGR] for hop in hops for x in hop.routes}
-        network.prefetch(hosts | {x.place.qmgr for x in hops})
+        network = self.network
+        # Fetch the rows and subscribers of all hops at once, because each fetch is a scan.
+        senders = {hop.place.qmgr for hop in hops}
+        destinations = {route[c.DEST_QMGR] for hop in hops for route in hop.routes}
+        network.prefetch(destinations | senders)
         self.match_subscriptions(
-            {x for hop in hops for x in publication_arrivals(hop, network.snapshot_id)}
+            {arrival for hop in hops for arrival in publication_arrivals(hop, network.snapshot_id)}
         )
-        steps = (evaluate_hop(network, x, self.subscribers, has_exit=has_exit) for x in hops)
-        return [*map(self._with_dynamic_queue, steps)]
+
+        has_exit = self.rule_set.exit_function is not None
+        steps = (evaluate_hop(network, hop, self.subscribers, has_exit=has_exit) for hop in hops)
+        return [self._with_dynamic_queue(step) for step in steps]
 
     def _with_dynamic_queue(self, step: Step) -> Step:
         """Report a delivery to an assumed dynamic queue under its pattern, such as `AMQ.*`."""
-        plan, qmgr = step.hop.plan, step.hop.place.qmgr
+        put = step.hop.place
+        plan = step.hop.plan
         if plan[c.KIND] != PlanKind.LOCAL or topic_string(plan) is not None:
             return step
-        name, ending = plan[c.RESOLVED_OBJECT], step.transfers[0].ending
-        pattern = dynamic_pattern(name, self.rule_set.semantics.dynamic_prefixes)
-        is_delivered = ending is not None and ending.disposition == Disposition.DELIVERED
-        if not (pattern and is_delivered) or self.network.queue(qmgr, name):
+        queue = plan[c.RESOLVED_OBJECT]
+        transfer = step.transfers[0]  # A local put has only one.
+        pattern = dynamic_pattern(queue, self.rule_set.semantics.dynamic_prefixes)
+        is_delivered = transfer.ending and transfer.ending.disposition == Disposition.DELIVERED
+        if not pattern or not is_delivered or self.network.queue(put.qmgr, queue):
             return step
-        ending, doubts = Ending(Disposition.DELIVERED, qmgr, pattern), step.doubts
-        is_persistent = step.hop.place.persistence == Persistence.YES
-        if not self.network.is_ingested(qmgr):
-            ending = not_ingested_ending(qmgr, qmgr)
-        elif is_persistent and (problem := persistence_problem(self.network, qmgr)):
-            ending, doubts = (problem, doubts) if problem.is_harm else (ending, [*doubts, problem])
-        return Step(step.hop, [step.transfers[0]._replace(ending=ending)], doubts)
+
+        ending = Ending(Disposition.DELIVERED, put.qmgr, pattern)
+        doubts = step.doubts
+        if not self.network.is_ingested(put.qmgr):
+            ending = not_ingested_ending(put.qmgr, put.qmgr)
+        elif put.persistence == Persistence.YES:
+            problem = persistence_problem(self.network, put.qmgr)
+            if problem and problem.is_harm:
+                ending = problem
+            elif problem:
+                doubts = [*doubts, problem]
+        return Step(step.hop, [transfer._replace(ending=ending)], doubts)
 
     def plans_of(self, requests: Collection[Request]) -> dict[Request, PutPlan]:
         """Return each put's possible routes, running the workload rules for uncached ones."""
-        new = self.unplanned(requests)
+        unplanned = self.unplanned(requests)
         rules = replace(self.rule_set, is_onward=True)
-        for start in range(0, len(new), _MAX_REQUESTS_PER_PASS):
-            batch = new[start : start + _MAX_REQUESTS_PER_PASS]
-            self.plans.update(
-                plan_requests(batch, self.network.snapshot.topology_for(batch), rules)
-            )
-        return {x: self.plans[x] for x in requests}
+        for start in range(0, len(unplanned), _MAX_REQUESTS_PER_PASS):
+            batch = unplanned[start : start + _MAX_REQUESTS_PER_PASS]
+            topology = self.network.snapshot.topology_for(batch)
+            self.plans.update(plan_requests(batch, topology, rules))
+        return {request: self.plans[request] for request in requests}
 
     def unplanned(self, requests: Collection[Request]) -> list[Request]:
         """Return the requests that need a planning pass, with their probable later hops."""
-        new = [x for x in dict.fromkeys(requests) if x not in self.plans]
-        if new and self.shortcut:
-            self.plans.update(self.shortcut(new))
-            new = [x for x in new if x not in self.plans]
-        if not self.rule_set.exit_function:  # An exit sees only the puts that are really made.
-            new = [x for x in with_later_hops(self.network, new) if x not in self.plans]
-        return new
+        missing = self._without_plan(dict.fromkeys(requests))
+        if missing and self.shortcut:
+            self.plans.update(self.shortcut(missing))
+            missing = self._without_plan(missing)
+        if self.rule_set.exit_function:
+            return missing  # An exit must see only the puts that are really made.
+        return self._without_plan(with_later_hops(self.network, missing))
+
+    def _without_plan(self, requests: Iterable[Request]) -> list[Request]:
+        return [request for request in requests if request not in self.plans]
 
     def match_subscriptions(self, arrivals: Collection[Arrival]) -> None:
         """Find and cache the subscriptions that get each publication."""
-        if head := self.head:
-            same = {x: replace(x, snapshot_id=head.network.snapshot_id) for x in arrivals}
-            head.match_subscriptions(same.values())
-            self.subscribers.update({x: head.subscribers[y] for x, y in same.items()})
+        if self.head:
+            self._copy_subscribers(self.head, arrivals)
             return
-        for x in arrivals:  # The query is slow, and most publishers have no local subscriber.
-            if {*self.network.snapshot.grouped(SUBSCRIPTIONS, x.qmgr, c.SUBTYPE)} <= {
-                SubType.PROXY
-            }:
-                self.subscribers[x] = []
-        if new := [x for x in arrivals if x not in self.subscribers]:
-            puts = [Request(x.snapshot_id, x.qmgr, ObjectType.TOPIC.value, x.topic) for x in new]
-            found = find_subscribers(new, self.network.snapshot.topology_for(puts), keep_lazy)
-            self.subscribers.update({x: found.get(x, []) for x in new})
 
-    def _flows_without_streams(self, puts: Iterable[Put], most_hops: int) -> dict[Put, Flow]:
-        """Trace where each put's messages end, ignoring the copies that STREAMQ makes."""
-        distinct = dict.fromkeys(puts)
-        self.explore(distinct, most_hops)
-        return {x: build_flow(x, self.steps, self.network, most_hops) for x in distinct}
+        # The query is slow, and most publishers have no local subscriber.
+        snapshot = self.network.snapshot
+        for arrival in arrivals:
+            subscription_types = set(snapshot.grouped(SUBSCRIPTIONS, arrival.qmgr, c.SUBTYPE))
+            if subscription_types <= {SubType.PROXY}:
+                self.subscribers[arrival] = []
 
-    def streams(self, flow: Flow) -> list[tuple[Put, float]]:
-        """Return the puts to STREAMQs that a put's delivered messages cause, with shares."""
-        return [
-            (Put(x.qmgr, name, length=flow.put.length), share)
-            for x, share in flow.endings.items()
-            if x.has_arrived and (name := self.network.queue(x.qmgr, x.queue).get(c.STREAMQ))
+        unmatched = [arrival for arrival in arrivals if arrival not in self.subscribers]
+        if not unmatched:
+            return
+        requests = [
+            Request(arrival.snapshot_id, arrival.qmgr, ObjectType.TOPIC.value, arrival.topic)
+            for arrival in unmatched
         ]
+        matched = find_subscribers(unmatched, snapshot.topology_for(requests), keep_lazy)
+        for arrival in unmatched:
+            self.subscribers[arrival] = matched.get(arrival, [])
+
+    def _copy_subscribers(self, source: "Paths", arrivals: Collection[Arrival]) -> None:
+        """Match publications in a snapshot with the same subscriptions, and cache them here."""
+        snapshot_id = source.network.snapshot_id
+        in_source = {arrival: replace(arrival, snapshot_id=snapshot_id) for arrival in arrivals}
+        source.match_subscriptions(in_source.values())
+        for arrival, source_arrival in in_source.items():
+            self.subscribers[arrival] = source.subscribers[source_arrival]
+
+
+def _endings_of_copies(
+    copies: Iterable[tuple[Put, float]], flows: Mapping[Put, Flow]
+) -> dict[Ending, float]:
+    """Add up the endings of puts to STREAMQs, each weighted by its share of the messages."""
+    totals: dict[Ending, float] = defaultdict(float)
+    for copy, copied_share in copies:
+        for ending, share in flows[copy].endings.items():
+            final = ending
+            if ending.disposition == Disposition.REFUSED:
+                # The original was delivered, so no application sees that its copy failed.
+                final = replace(ending, disposition=Disposition.DISCARDED)
+            totals[final] += copied_share * share
+    return dict(totals)
+
+
+def _persistence_matters(put: Put, flow: Flow, networks: Sequence[Network]) -> bool:
+    """Return whether a put can end otherwise than `flow`, which is that of unknown persistence."""
+    if put.persistence != Persistence.NO:
+        # A temporary dynamic queue rejects persistent messages.
+        return any(ending.is_on_dynamic_queue for ending in flow.eventual)
+
+    # A nonpersistent message is discarded where a persistent one blocks its channel.
+    links = {crossing.link for crossing in flow.crossings}
+    cannot_dead_letter = any(
+        channel_fallback(network, link.dest, link.channel, 0).consequence
+        for network in networks
+        for link in links
+    )
+    return cannot_dead_letter or any(
+        ending.disposition == Disposition.BLOCKING for ending in flow.eventual
+    )

@@ -1,6 +1,7 @@
 """The findings for a planned put that fails, with what a channel then does with its message."""
 
-from typing import Final
+from dataclasses import replace
+from typing import Final, NamedTuple
 
 from clwl_spark.mq.vocabulary import (
     Disposition,
@@ -20,44 +21,73 @@ _STOPS: Final = (
 )
 
 
+class _Failure(NamedTuple):
+    """The MQRC of a put or of one of its routes, and the step and the object that it fails at."""
+
+    reason: int
+    step: str
+    object: str
+
+
 def put_failures(put: PlannedPut) -> list[Finding]:
     """Explain why a put fails, or else each distinct reason why some of its routes fail.
 
     The list is empty for a plan from an earlier release, which did not store the failed step.
     """
-    failures = [(put.reason, put.plan[c.FAILED_STEP], put.plan[c.FAILED_OBJECT])]
-    if not put.reason:
-        failures = [
-            (
-                x[c.PUT_REASON],
-                FailedStep.STREAMQ if x[c.IS_LOCAL] else FailedStep.CLUSTER_XMITQ,
-                x[c.FAILED_OBJECT],
-            )
-            for x in put.candidates
-            if x[c.PUT_REASON] and x[c.ELIMINATED_BY] is None
-        ]
-    return [Finding.of(_failure_ending(put, *x)) for x in dict.fromkeys(failures) if x[1]]
+    if put.reason:
+        failures = [_Failure(put.reason, put.plan[c.FAILED_STEP], put.plan[c.FAILED_OBJECT])]
+    else:
+        failures = _route_failures(put)
+    return [
+        Finding.of(_failure_ending(put, failure))
+        for failure in dict.fromkeys(failures)
+        if failure.step
+    ]
 
 
-def _failure_ending(put: PlannedPut, reason: int, step: str, name: str) -> Ending:
+def _route_failures(put: PlannedPut) -> list[_Failure]:
+    """Return the failure of each route that the workload rules keep, but whose put fails."""
+    failures = []
+    for candidate in put.candidates:
+        if candidate[c.PUT_REASON] and candidate[c.ELIMINATED_BY] is None:
+            step = FailedStep.STREAMQ if candidate[c.IS_LOCAL] else FailedStep.CLUSTER_XMITQ
+            failures.append(_Failure(candidate[c.PUT_REASON], step, candidate[c.FAILED_OBJECT]))
+    return failures
+
+
+def _failure_ending(put: PlannedPut, failure: _Failure) -> Ending:
     """Return how the messages end if a put fails at one step."""
-    queue, consequence = _dead_letter_outcome(put)
-    by_channel = Disposition.DEAD_LETTERED if queue else Disposition.BLOCKING
-    where = (by_channel if put.has_arrived else Disposition.REFUSED, put.qmgr, queue or "")
-    diagnosis = explain_failed_step(put, step, name)
-    return Ending(
-        *where, reason, str(step), name, fault_owner(put, step), "", consequence, diagnosis
+    refusal = Ending(
+        Disposition.REFUSED,
+        put.qmgr,
+        reason=failure.reason,
+        cause=str(failure.step),
+        object=failure.object,
+        owner=fault_owner(put, failure.step),
+        diagnosis=explain_failed_step(put, failure.step, failure.object),
     )
+    return _as_failure_of_channel(put, refusal) if put.has_arrived else refusal
 
 
-def _dead_letter_outcome(put: PlannedPut) -> tuple[str | None, str]:
-    """Return where a channel dead-letters a message it cannot put: (queue or None, explanation)."""
-    if not put.has_arrived:
-        return None, ""
+def _as_failure_of_channel(put: PlannedPut, refusal: Ending) -> Ending:
+    """Return what a receiving channel does after its put fails: dead-letter it, or block."""
     network = Network(put.index)
-    fallbacks = (channel_fallback(network, put.qmgr, x, 0) for x in put.channels or [""])
-    _, queue, _, why, _ = min(fallbacks, key=lambda x: x.queue)
-    if queue:
-        return queue, f"the message goes to {queue}, the dead-letter queue of {put.qmgr}"
-    is_unknown = put.index.qmgr(put.qmgr).get(c.DEADQ) is None
-    return None, f"{why}{'; unless it has one,' if is_unknown else ', so'} {_STOPS}"
+    fallbacks = (
+        channel_fallback(network, put.qmgr, channel, 0) for channel in put.channels or [""]
+    )
+    # A blank queue sorts first, so one channel that cannot dead-letter decides.
+    worst = min(fallbacks, key=lambda fallback: fallback.queue)
+    if worst.queue:
+        consequence = f"the message goes to {worst.queue}, the dead-letter queue of {put.qmgr}"
+        return replace(
+            refusal,
+            disposition=Disposition.DEAD_LETTERED,
+            queue=worst.queue,
+            consequence=consequence,
+        )
+
+    if put.index.qmgr(put.qmgr).get(c.DEADQ) is None:
+        consequence = f"{worst.consequence}; unless it has one, {_STOPS}"
+    else:
+        consequence = f"{worst.consequence}, so {_STOPS}"
+    return replace(refusal, disposition=Disposition.BLOCKING, consequence=consequence)

@@ -70,6 +70,15 @@ class Depth(IntEnum):
     CONFIRMED = 4  # It is known, and explains a failure that was observed.
 
 
+class PutNames(NamedTuple):
+    """A put's sender and target, without its options. Findings count flows by these."""
+
+    qmgr: str
+    object_name: str
+    object_qmgr: str
+    object_type: str
+
+
 class AffectedFlow(NamedTuple):
     """A put, the share of its messages that a finding affects, and their number if it is known.
 
@@ -85,14 +94,19 @@ class AffectedFlow(NamedTuple):
     estimated: float = 0.0
 
     @property
+    def names(self) -> PutNames:
+        """The affected put's sender and target."""
+        return PutNames(self.qmgr, self.object_name, self.object_qmgr, self.object_type)
+
+    @property
     def put(self) -> Put:
         """The affected put's queue manager and target, as a `Put` with default options."""
         return Put(self.qmgr, self.object_name, self.object_qmgr, object_type=self.object_type)
 
 
-def put_names(put: Put) -> tuple[str, str, str, str]:
-    """Return a put's (queue manager, object name, object queue manager, object type)."""
-    return put.qmgr, put.object_name, put.object_qmgr, put.object_type
+def put_names(put: Put) -> PutNames:
+    """Return a put's sender and target."""
+    return PutNames(put.qmgr, put.object_name, put.object_qmgr, put.object_type)
 
 
 def affected_flows(puts: Iterable[tuple[Put, float, float]]) -> tuple[AffectedFlow, ...]:
@@ -101,25 +115,37 @@ def affected_flows(puts: Iterable[tuple[Put, float, float]]) -> tuple[AffectedFl
     Each item of `puts` is (put, affected share, the put's message count).
     """
     shares: dict[Put, float] = defaultdict(float)
-    recorded = {}
+    message_counts = {}
     for put, share, messages in puts:
-        shares[put], recorded[put] = shares[put] + share, messages
-    flows: dict[tuple[str, str, str, str], tuple[float, float]] = {}
+        shares[put] += share
+        message_counts[put] = messages
+
+    # Puts that differ only in their options make one flow.
+    largest_shares: dict[PutNames, float] = defaultdict(float)
+    affected_messages: dict[PutNames, float] = defaultdict(float)
     for put, share in shares.items():
         names = put_names(put)
-        largest, messages = flows.get(names, (0.0, 0.0))
-        flows[names] = (max(largest, share), messages + share * recorded[put])
-    return tuple(AffectedFlow(*names, *sizes) for names, sizes in flows.items())
+        largest_shares[names] = max(largest_shares[names], share)
+        affected_messages[names] += share * message_counts[put]
+    return tuple(
+        AffectedFlow(*names, share, affected_messages[names])
+        for names, share in largest_shares.items()
+    )
 
 
 def summed_flows(flows: Iterable[AffectedFlow]) -> tuple[AffectedFlow, ...]:
     """Add up, per sender and target, flows that describe different messages."""
-    sums: dict[tuple[str, str, str, str], AffectedFlow] = {}
-    for x in flows:
-        y = sums.get(x[:4]) or AffectedFlow(*x[:4], 0.0, 0.0)
-        sizes = (min(x.share + y.share, 1.0), x.messages + y.messages, x.estimated + y.estimated)
-        sums[x[:4]] = AffectedFlow(*x[:4], *sizes)
-    return tuple(sums.values())
+    totals: dict[PutNames, AffectedFlow] = {}
+    for flow in flows:
+        names = flow.names
+        total = totals.get(names) or AffectedFlow(*names, share=0.0, messages=0.0)
+        totals[names] = AffectedFlow(
+            *names,
+            share=min(flow.share + total.share, 1.0),
+            messages=flow.messages + total.messages,
+            estimated=flow.estimated + total.estimated,
+        )
+    return tuple(totals.values())
 
 
 class Cause(NamedTuple):
@@ -224,12 +250,22 @@ class Finding:
 
     @classmethod
     def of(cls, ending: Ending) -> "Finding":
-        """Return the root cause of an ending."""
-        fault, impact = ending.fault, Impact.UNCLEAR if ending.is_unknown else Impact.UNREAD
+        """Build the finding for the cause of an ending."""
+        if ending.is_harm:
+            impact = Impact.HARM
+        elif ending.is_unknown:
+            impact = Impact.UNCLEAR
+        else:
+            impact = Impact.UNREAD
+        fault = ending.fault
+        summary, fix = ending.detail_and_fix()
         return cls(
-            *fault[:3],
-            *ending.detail_and_fix(),
-            Impact.HARM if ending.is_harm else impact,
+            fault.kind,
+            fault.qmgr,
+            fault.object,
+            summary,
+            fix,
+            impact,
             established=not ending.is_unknown,
             fault=fault,
             ending=ending,
@@ -263,7 +299,8 @@ class Finding:
     @property
     def advice(self) -> list[str]:
         """The lines to print under the cause of a failed put."""
-        return [*filter(None, [self.consequence]), f"fix: {self.fix}"]
+        fix = f"fix: {self.fix}"
+        return [self.consequence, fix] if self.consequence else [fix]
 
     @property
     def verdict(self) -> Verdict:
@@ -273,7 +310,7 @@ class Finding:
     @property
     def senders(self) -> list[str]:
         """The queue managers on which the affected puts are made."""
-        return sorted({x.qmgr for x in self.flows})
+        return sorted({flow.qmgr for flow in self.flows})
 
     @property
     def name(self) -> str:
@@ -282,17 +319,25 @@ class Finding:
 
     @property
     def counts(self) -> dict[str, int]:
-        """A dict of how many messages, sender-target pairs and log entries this fault affects."""
-        flows = self.counted or self.flows
-        recorded = self.recorded or round(sum(x.messages for x in flows))
-        estimated = round(sum(x.estimated for x in flows))
-        sizes = (recorded, estimated, self.held, len(self.flows), self.entries)
-        return dict(zip(_UNITS, sizes, strict=True))
+        """How many messages, flows and log entries this fault affects, by the keys of `_UNITS`."""
+        counted = self.counted or self.flows
+        return {
+            "recorded_messages": self.recorded or round(sum(flow.messages for flow in counted)),
+            "estimated_messages": round(sum(flow.estimated for flow in counted)),
+            "undelivered_messages": self.held,
+            "flows": len(self.flows),
+            "log_entries": self.entries,
+        }
 
     @property
     def sizes(self) -> list[str]:
         """How much this fault affects, as phrases for display such as "3 log entries"."""
-        return [f"{n:,} {_UNITS[unit][n != 1]}" for unit, n in self.counts.items() if n]
+        phrases = []
+        for unit, count in self.counts.items():
+            singular, plural = _UNITS[unit]
+            if count:
+                phrases.append(f"{count:,} {singular if count == 1 else plural}")
+        return phrases
 
     @property
     def messages(self) -> int:
@@ -308,7 +353,7 @@ class Finding:
     def concerns(self, put: Put) -> bool:
         """Return whether this fault affects puts with the same sender and target as `put`."""
         names = put_names(put)
-        return any(x[:4] == names for x in self.flows)
+        return any(flow.names == names for flow in self.flows)
 
     def to_json(self) -> dict[str, Any]:
         """Return the finding as an item of `causes` in the JSON of a diagnosis or validation."""
@@ -325,19 +370,30 @@ class Finding:
             "may_be_deliberate": self.may_be_deliberate,
             "retry": self.retry,
             "messages": self.messages,
-            "root_causes": [x._asdict() for x in sorted(self.root_causes)],
-            "applications": [*self.applications[:MAX_LISTED]],
+            "root_causes": [cause._asdict() for cause in sorted(self.root_causes)],
+            "applications": list(self.applications[:MAX_LISTED]),
             "flow_count": len(self.flows),
             "counts": self.counts,
-            "flows": [x._asdict() for x in self.flows[:MAX_LISTED]],
-            "evidence": [x._asdict() for x in self.evidence[:MAX_LISTED]],
+            "flows": [flow._asdict() for flow in self.flows[:MAX_LISTED]],
+            "evidence": [passage._asdict() for passage in self.evidence[:MAX_LISTED]],
         }
 
     def to_put_json(self) -> dict[str, Any]:
-        """Return the finding as an item of `causes` in the JSON of `explain` and `trace`."""
-        step, queue = (self.ending.cause, self.ending.queue) if self.ending else ("", "")
-        values = (self.reason, step, self.object, self.summary, self.fix, queue or None)
-        return dict(zip(PUT_CAUSE_KEYS, (*values, self.consequence, self.key), strict=True))
+        """Return the finding as an item of `causes` in the JSON of `explain` and `trace`.
+
+        Its keys are `PUT_CAUSE_KEYS`.
+        """
+        dead_letter_queue = self.ending.queue if self.ending else ""
+        return {
+            "reason": self.reason,
+            "step": self.ending.cause if self.ending else "",
+            "object": self.object,
+            "text": self.summary,
+            "fix": self.fix,
+            "dead_letter_queue": dead_letter_queue or None,
+            "consequence": self.consequence,
+            "key": self.key,
+        }
 
     def to_change_json(self) -> dict[str, Any]:
         """Return the finding as an item of `findings` in the JSON of `review` and `what-if`."""
@@ -346,93 +402,160 @@ class Finding:
             "key": self.key,
             "verdict": self.verdict.value,
             "accepted": self.accepted,
-            "accept": [*self.accept],
+            "accept": list(self.accept),
             "text": self.summary,
             "qmgr": self.qmgr,
             "object": self.object,
-            "causes": [x._asdict() for x in self.causes],
+            "causes": [cause._asdict() for cause in self.causes],
             "senders": self.senders,
             "messages": self.messages,
             "counts": self.counts,
-            "path": [*self.path],
+            "path": list(self.path),
             "fix": self.fix,
             "confirm": self.confirm,
-            "safe_order": [x._asdict() for x in self.safe_order],
-            "flows": [x.put.to_json() for x in self.flows],
+            "safe_order": [cause._asdict() for cause in self.safe_order],
+            "flows": [flow.put.to_json() for flow in self.flows],
         }
 
 
-def finding_sort_key(x: Finding) -> tuple[Any, ...]:
+def finding_sort_key(finding: Finding) -> tuple[Any, ...]:
     """Return the key that ranks findings by impact, then size, with accepted ones last."""
-    counts = x.counts
-    messages = max(x.held, counts["recorded_messages"] + counts["estimated_messages"])
-    size, names = (-messages, -len(x.flows)), (x.qmgr, x.object, x.kind)
-    return x.accepted, x.impact, size, -x.depth, not x.established, -x.entries, names
+    counts = finding.counts
+    messages = max(finding.held, counts["recorded_messages"] + counts["estimated_messages"])
+    largest_first = (-messages, -len(finding.flows))
+    return (
+        finding.accepted,
+        finding.impact,
+        largest_first,
+        -finding.depth,
+        not finding.established,
+        -finding.entries,
+        (finding.qmgr, finding.object, finding.kind),
+    )
 
 
 def worst_verdict(findings: Iterable[Finding]) -> Verdict:
     """Return the worst verdict among findings: harm, then unknown, then ok."""
-    return min((x.verdict for x in findings), key=[*Verdict].index, default=Verdict.OK)
+    worst_first = list(Verdict)
+    return min((finding.verdict for finding in findings), key=worst_first.index, default=Verdict.OK)
 
 
 def merge_and_rank(findings: Iterable[Finding]) -> list[Finding]:
     """Merge findings that are symptoms into the finding of their cause, and sort by impact."""
-    groups: list[list[Finding]] = []
-    by_subject: dict[tuple[str, ...], list[list[Finding]]] = defaultdict(list)
-    for finding in sorted(findings, key=lambda x: (-x.depth, finding_sort_key(x))):
+    merged = [_merge_group(group) for group in _group_by_cause(findings)]
+    return sorted(merged, key=finding_sort_key)
+
+
+_Group = list[Finding]
+"""The finding of a cause, followed by the findings that it absorbs."""
+
+
+def _group_by_cause(findings: Iterable[Finding]) -> list[_Group]:
+    """Group each finding under a deeper one, or one of its own kind, that shares a subject."""
+    groups: list[_Group] = []
+    by_subject: dict[tuple[str, ...], list[_Group]] = defaultdict(list)
+    deepest_first = sorted(
+        findings, key=lambda finding: (-finding.depth, finding_sort_key(finding))
+    )
+    for finding in deepest_first:
         related = (group for subject in finding.subjects for group in by_subject[subject])
-        group = next(
-            (x for x in related if x[0].depth > finding.depth or x[0].kind == finding.kind), []
-        )
-        if not group:
+        group = next((group for group in related if _absorbs(group[0], finding)), None)
+        if group is None:
+            group = []
             groups.append(group)
         group.append(finding)
+        # A subject keeps only its first group of each kind.
         for subject in (*finding.subjects, *finding.explains):
-            if all(x[0].kind != group[0].kind for x in by_subject[subject]):
+            if all(other[0].kind != group[0].kind for other in by_subject[subject]):
                 by_subject[subject].append(group)
-    return sorted(map(_merge_group, groups), key=finding_sort_key)
+    return groups
+
+
+def _absorbs(cause: Finding, other: Finding) -> bool:
+    return cause.depth > other.depth or cause.kind == other.kind
 
 
 def _combined_flows(
-    findings: Iterable[Finding], exact: Iterable[AffectedFlow] = ()
+    findings: Iterable[Finding], exact: Iterable[AffectedFlow]
 ) -> list[AffectedFlow]:
-    """List the distinct sender-target pairs that some faults affect, most messages first."""
+    """List the distinct flows that some findings affect, most messages first.
+
+    The flows in `exact` replace those of the findings with the same sender and target.
+    """
     # Several findings can describe the same messages, so a put keeps only its largest share.
-    every = sorted((flow for x in findings for flow in x.flows), key=lambda x: x.share)
-    distinct = {x[:4]: x for x in (*every, *exact)}.values()
-    return sorted(distinct, key=lambda x: (-x.messages - x.estimated, -x.share, x))
+    flows = [flow for finding in findings for flow in finding.flows]
+    flows.sort(key=lambda flow: flow.share)
+    last_by_names = {flow.names: flow for flow in (*flows, *exact)}
+    return sorted(
+        last_by_names.values(),
+        key=lambda flow: (-flow.messages - flow.estimated, -flow.share, flow),
+    )
 
 
-def _merge_group(group: list[Finding]) -> Finding:
+def _merge_group(group: _Group) -> Finding:
     """Merge related findings into the first, with the worst impact and all their evidence."""
-    impact = min(x.impact for x in group)
+    cause, *absorbed = group
+    impact = min(finding.impact for finding in group)
+
     # A message ends only once, so the findings about endings add up.
-    ended = summed_flows(y for x in group if x.root_causes and x.impact == impact for y in x.flows)
+    about_endings = [
+        finding for finding in group if finding.root_causes and finding.impact == impact
+    ]
+    ended = summed_flows(flow for finding in about_endings for flow in finding.flows)
     flows = _combined_flows(group, ended)
-    first = group[0]
-    others = join_names({x.name for x in group if x.kind == first.kind} - {first.name})
-    lasting = dict.fromkeys(x.lasting for x in group if x.lasting not in first.fix)
-    summary = f"{first.summary} This also concerns {others}." if others else first.summary
     # Messages that only take another route do not count among those that do not arrive.
-    failing = _combined_flows((x for x in group if x.impact != Impact.DIVERTED), ended)
-    lost, every = (round(sum(x.messages for x in part)) for part in (failing, flows))
-    if impact == Impact.HARM and 0 < lost < every:
-        summary += f" It also diverts {every - lost:,} of the recorded messages to other instances."
+    failing = _combined_flows(
+        (finding for finding in group if finding.impact != Impact.DIVERTED), ended
+    )
+
+    summary = cause.summary + _describe_other_objects(group)
+    counted = ended
+    if impact == Impact.HARM:
+        summary += _describe_diverted(flows, failing)
+        counted = ended or tuple(failing)
+    lasting_fixes = dict.fromkeys(
+        finding.lasting for finding in group if finding.lasting not in cause.fix
+    )
+    also_on = {finding.qmgr for finding in absorbed if finding.kind == cause.kind}
+    also_on.update(qmgr for finding in group for qmgr in finding.also_on)
     return replace(
-        first,
-        fix=" ".join([first.fix, *lasting]),
+        cause,
+        fix=" ".join([cause.fix, *lasting_fixes]),
         summary=summary,
         impact=impact,
-        counted=ended or tuple(failing if impact == Impact.HARM else ()),
-        root_causes=frozenset(y for x in group for y in x.root_causes),
-        evidence=tuple(dict.fromkeys(line for x in group for line in x.evidence)),
+        counted=counted,
+        root_causes=frozenset(stored for finding in group for stored in finding.root_causes),
+        evidence=tuple(dict.fromkeys(line for finding in group for line in finding.evidence)),
         flows=tuple(flows),
-        held=max(sum(x.held for x in group if x.kind == y) for y in {x.kind for x in group}),
-        entries=sum(x.entries for x in group),
-        also_on=frozenset(x.qmgr for x in group[1:] if x.kind == first.kind).union(
-            *(x.also_on for x in group)
-        ),
+        held=_held_messages(group),
+        entries=sum(finding.entries for finding in group),
+        also_on=frozenset(also_on),
     )
+
+
+def _describe_other_objects(group: _Group) -> str:
+    """Return a further sentence on the other objects with the cause's kind of fault, or ''."""
+    cause = group[0]
+    names = {finding.name for finding in group if finding.kind == cause.kind} - {cause.name}
+    others = join_names(names)
+    return f" This also concerns {others}." if others else ""
+
+
+def _describe_diverted(flows: Iterable[AffectedFlow], failing: Iterable[AffectedFlow]) -> str:
+    """Return a further sentence if some of the affected messages only take other routes, or ''."""
+    affected = round(sum(flow.messages for flow in flows))
+    lost = round(sum(flow.messages for flow in failing))
+    if 0 < lost < affected:
+        return f" It also diverts {affected - lost:,} of the recorded messages to other instances."
+    return ""
+
+
+def _held_messages(group: _Group) -> int:
+    """Count the messages seen undelivered. Findings of different kinds may see the same ones."""
+    by_kind: Counter[str] = Counter()
+    for finding in group:
+        by_kind[finding.kind] += finding.held
+    return max(by_kind.values())
 
 
 def evidence_in(row: Mapping[str, Any], text: str) -> tuple[Evidence, ...]:
@@ -440,16 +563,22 @@ def evidence_in(row: Mapping[str, Any], text: str) -> tuple[Evidence, ...]:
 
     The tuple has one item, which quotes `text`, or none if the row is empty.
     """
+    if not row:
+        return ()
     source = row.get("source") or ""
-    if found := re.fullmatch(r"(.*):(\d+)(?:,.*)?", source):
-        return (Evidence(found[1], int(found[2]), text),)
-    return (Evidence(source, 0, text),) if row else ()
+    # A source is usually `file:line`, which a remark can follow after a comma.
+    if match := re.fullmatch(r"(.*):(\d+)(?:,.*)?", source):
+        file, line = match.groups()
+        return (Evidence(file, int(line), text),)
+    return (Evidence(source, 0, text),)
 
 
 def as_sentence(text: str) -> str:
     """Add a period to a clause, and capitalize it unless it may start with an MQ name."""
-    first = text.partition(" ")[0]
-    return (text[0].upper() + text[1:] if first in _OPENERS else text).removesuffix(".") + "."
+    first_word = text.partition(" ")[0]
+    if first_word in _OPENERS:
+        text = text[0].upper() + text[1:]
+    return text.removesuffix(".") + "."
 
 
 @dataclass(frozen=True, slots=True)
@@ -460,5 +589,7 @@ class Applications:
 
     def meeting(self, causes: Iterable[tuple[str, ...]]) -> tuple[str, ...]:
         """Return the applications whose messages met any of the causes, most affected first."""
-        counts = sum((self.by_cause[x] for x in self.by_cause.keys() & causes), Counter[str]())
-        return tuple(sorted(counts, key=lambda x: (-counts[x], x)))
+        counts: Counter[str] = Counter()
+        for cause in self.by_cause.keys() & causes:
+            counts += self.by_cause[cause]
+        return tuple(sorted(counts, key=lambda application: (-counts[application], application)))

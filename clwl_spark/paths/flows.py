@@ -1,8 +1,7 @@
-"""Flows: all paths of one put, and the share of its messages with each disposition.
+"""Flows: all paths of one put, and the share of its messages with each ending.
 
-A `Step` says what becomes of the messages on each route of one hop, and a `Flow` adds up the steps
-of a put. The hops form a Markov chain: each passes fixed shares on, and the rest ends there. Where
-messages can return to a hop, one system of linear equations per loop sums all rounds exactly.
+A `Step` says what becomes of the messages at one hop. A `Flow` adds up the steps of a put, each
+weighted by how often a message gets there.
 
 Source: SEMANTICS 11.
 """
@@ -10,7 +9,7 @@ Source: SEMANTICS 11.
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import accumulate
+from itertools import accumulate, chain
 from math import isfinite
 from typing import NamedTuple
 
@@ -93,40 +92,43 @@ class ExpectedVisits:
 
 
 def expected_visits(transitions: Transitions) -> ExpectedVisits:
-    """Return how often a message passes each hop of its possible paths on average, and any loops.
-
-    The hops form a Markov chain, and every message starts at hop 0.
-    """
-    if all(to > at for at, shares in enumerate(transitions) for to in shares):
+    """Return how often a message passes each hop on average, and any loops. It starts at hop 0."""
+    if all(next_hop > hop for hop, shares in enumerate(transitions) for next_hop in shares):
         return _visits_without_loops(transitions)
+
     inflow = np.zeros(len(transitions))
     inflow[0] = 1.0
     visits = np.zeros(len(transitions))
     loops = []
+    # A group's inflow is complete once all earlier groups have passed their messages on.
     for group in _strongly_connected_groups(transitions):
+        is_loop = len(group) > 1 or group[0] in transitions[group[0]]
+        if not is_loop:
+            visits[group] = inflow[group]
+            _add_outflow(transitions, group, visits, inflow)
+            continue
+
         entering = round(float(inflow[group].sum()), SHARE_DECIMALS)
-        goes_round = len(group) > 1 or group[0] in transitions[group[0]]
-        is_closed = goes_round and _is_closed_loop(transitions, group)
-        if goes_round and entering > 0:
+        is_closed = _is_closed_loop(transitions, group)
+        if entering > 0:
             loops.append(Loop(_shortest_cycle(transitions, min(group)), entering, is_closed))
         if is_closed:
             visits[group] = np.inf if entering > 0 else 0.0
-            continue
-        visits[group] = (
-            _solve_loop(transitions, group, inflow[group]) if goes_round else inflow[group]
-        )
-        _add_outflow(transitions, group, visits, inflow)
+        else:
+            visits[group] = _solve_loop(transitions, group, inflow[group])
+            _add_outflow(transitions, group, visits, inflow)
+
     loops.sort(key=lambda loop: loop.places)
-    return ExpectedVisits([round(float(x), SHARE_DECIMALS) for x in visits], loops)
+    return ExpectedVisits([round(float(count), SHARE_DECIMALS) for count in visits], loops)
 
 
 def _visits_without_loops(transitions: Transitions) -> ExpectedVisits:
     """Return how often a message visits each hop on average, if hops lead only to later ones."""
     visits = [1.0] + [0.0] * (len(transitions) - 1)
-    for at, shares in enumerate(transitions):
-        for to, share in shares.items():
-            visits[to] += visits[at] * share
-    return ExpectedVisits([round(x, SHARE_DECIMALS) for x in visits])
+    for hop, shares in enumerate(transitions):
+        for next_hop, share in shares.items():
+            visits[next_hop] += visits[hop] * share
+    return ExpectedVisits([round(count, SHARE_DECIMALS) for count in visits])
 
 
 def _add_outflow(
@@ -138,32 +140,34 @@ def _add_outflow(
     """Add the messages that leave a group of hops to the inflow of the hops that they go to."""
     inside = set(group)
     for hop in group:
-        for other, share in transitions[hop].items():
-            if other not in inside:
-                inflow[other] += visits[hop] * share
+        for next_hop, share in transitions[hop].items():
+            if next_hop not in inside:
+                inflow[next_hop] += visits[hop] * share
 
 
 def _solve_loop(
     transitions: Transitions, group: list[int], inflow: NDArray[np.float64]
 ) -> NDArray[np.float64]:
     """Return the expected visits to the hops of a loop that messages can leave, over all rounds."""
+    # visits = inflow + matrix @ visits, solved for visits.
     matrix = _transition_matrix(transitions, group)
     return np.linalg.solve(np.eye(len(group)) - matrix, inflow).astype(np.float64)
 
 
 def _transition_matrix(transitions: Transitions, group: list[int]) -> NDArray[np.float64]:
     """Return the matrix of the shares of messages that pass between the hops of a routing loop."""
-    at = {hop: position for position, hop in enumerate(group)}
+    positions = {hop: position for position, hop in enumerate(group)}
     matrix = np.zeros((len(group), len(group)))
     for hop in group:
-        for other, share in transitions[hop].items():
-            if other in at:
-                matrix[at[other], at[hop]] += share
+        for next_hop, share in transitions[hop].items():
+            if next_hop in positions:
+                matrix[positions[next_hop], positions[hop]] += share
     return matrix
 
 
 def _is_closed_loop(transitions: Transitions, group: list[int]) -> bool:
     """Return whether messages circle in a routing loop forever, or even multiply as copies."""
+    # The largest eigenvalue is the factor by which each further hop multiplies the messages.
     eigenvalues = np.linalg.eigvals(_transition_matrix(transitions, group))
     return bool(1 - np.abs(eigenvalues).max() < _NOTHING_LEFT)
 
@@ -175,7 +179,7 @@ def _strongly_connected_groups(transitions: Transitions) -> list[list[int]]:
     placed: set[int] = set()
     for hop in range(len(transitions)):
         if hop not in placed:
-            group = sorted(x for x in reached[hop] if hop in reached[x]) or [hop]
+            group = sorted(other for other in reached[hop] if hop in reached[other]) or [hop]
             groups.append(group)
             placed.update(group)
     # A group reaches all that a later one reaches, and itself.
@@ -201,12 +205,12 @@ def _shortest_cycle(transitions: Transitions, start: int) -> tuple[int, ...]:
     seen: set[int] = set()
     while waiting:
         path = waiting.popleft()
-        for other in sorted(transitions[path[-1]]):
-            if other == start:
+        for next_hop in sorted(transitions[path[-1]]):
+            if next_hop == start:
                 return path
-            if other not in seen:
-                seen.add(other)
-                waiting.append((*path, other))
+            if next_hop not in seen:
+                seen.add(next_hop)
+                waiting.append((*path, next_hop))
     return (start,)
 
 
@@ -258,65 +262,98 @@ class Step:
     @property
     def crossings(self) -> list[Crossing]:
         """The predicted result of each channel that carries a put's messages away from this hop."""
-        return [x.crossing for x in self.transfers if x.crossing]
+        return [transfer.crossing for transfer in self.transfers if transfer.crossing]
 
     @property
     def next_puts(self) -> list[Put]:
         """The puts that channels and subscriptions make after this hop, even if now blocked."""
-        return [*self.next_hops, *(x.to for x in self.transfers if x.to and x.subscription)]
+        copies = [
+            transfer.to for transfer in self.transfers if transfer.to and transfer.subscription
+        ]
+        return self.next_hops + copies
 
     @property
     def next_hops(self) -> list[Put]:
         """The puts that the hop's routes lead to, whether or not its messages get there."""
-        routed = (x.to for x in self.hop.branches)
-        return [*filter(None, dict.fromkeys((*routed, *(x.next_hop for x in self.transfers))))]
+        puts = [branch.to for branch in self.hop.branches]
+        puts += [transfer.next_hop for transfer in self.transfers]
+        return [put for put in dict.fromkeys(puts) if put]
 
 
 def publication_arrivals(hop: Hop, snapshot_id: str) -> list[Arrival]:
     """Return the queue managers where a publication is matched to subscriptions, local first."""
-    string, put = topic_string(hop.plan), hop.place
-    if string is None or hop.plan[c.REASON]:
+    put = hop.place
+    topic = topic_string(hop.plan)
+    if topic is None or hop.plan[c.REASON]:
         return []
     # A put to an alias of a topic is published wherever the alias is.
-    is_origin = put.via != Via.CLUSTER or put.object_type != ObjectType.TOPIC
-    others = {x.qmgr for x, _ in hop.endings if x.end == End.TOPIC} - {put.qmgr}
-    local = Arrival(snapshot_id, put.qmgr, string, is_origin)
-    return [local, *(Arrival(snapshot_id, x, string, is_local=False) for x in sorted(others))]
+    is_published_here = put.via != Via.CLUSTER or put.object_type != ObjectType.TOPIC
+    arrivals = [Arrival(snapshot_id, put.qmgr, topic, is_local=is_published_here)]
+    receivers = {end.qmgr for end, _ in hop.endings if end.end == End.TOPIC} - {put.qmgr}
+    arrivals += [Arrival(snapshot_id, qmgr, topic, is_local=False) for qmgr in sorted(receivers)]
+    return arrivals
 
 
 def evaluate_hop(network: Network, hop: Hop, subscribers: Subscribers, *, has_exit: bool) -> Step:
     """Work out what becomes of a hop's messages, from channel status, limits and subscriptions."""
-    lookup = None if hop.is_queued else repository_lookup_problem(network, hop)
-    if lookup and lookup.is_harm:
-        return Step(hop, [Transfer(x.share, x, ending=lookup) for x in hop.branches])
-    doubts = [*filter(None, [lookup]), *routing_doubts(network, hop, has_exit=has_exit)]
-    arrivals = {x.qmgr: x for x in publication_arrivals(hop, network.snapshot_id)}
+    lookup_problem = None if hop.is_queued else repository_lookup_problem(network, hop)
+    if lookup_problem and lookup_problem.is_harm:
+        # The MQOPEN fails, so no route is taken.
+        return Step(
+            hop, [Transfer(branch.share, branch, ending=lookup_problem) for branch in hop.branches]
+        )
+
+    doubts = [lookup_problem] if lookup_problem else []
+    doubts += routing_doubts(network, hop, has_exit=has_exit)
+    arrivals = {arrival.qmgr: arrival for arrival in publication_arrivals(hop, network.snapshot_id)}
     for qmgr in arrivals:
         doubts += publication_doubts(network, qmgr, is_clustered=bool(hop.routes))
+
     transfers: list[Transfer] = []
-    local = arrivals.get(hop.place.qmgr)
-    if local and not hop.is_queued and (local.is_local or hop.place.object_qmgr != local.qmgr):
-        transfers += _fan_out(network, hop, Transfer(1.0, None), local, subscribers.get(local, ()))
-        transfers += _forward_from_topic_host(network, hop, local)
-    statuses = {(x[c.DEST_QMGR], x[c.CHANNEL]): x[c.STATUS] for x in hop.candidates}
-    for branch in hop.branches:
-        transfer = _follow_branch(
-            network, hop, branch, _branch_crossing(network, hop, branch, statuses)
-        )
-        if transfer.ending or transfer.to:
-            transfers.append(transfer)
-        elif transfer.crossing:
-            arrival = arrivals[transfer.crossing.link.dest]
-            transfers += _fan_out(network, hop, transfer, arrival, subscribers.get(arrival, ()))
-    doubts += (x for y in transfers if y.crossing for x in y.crossing.doubts)
+    if hop.place.qmgr in arrivals:
+        transfers += _publish_locally(network, hop, arrivals[hop.place.qmgr], subscribers)
+    transfers += _follow_branches(network, hop, arrivals, subscribers)
+    for transfer in transfers:
+        if transfer.crossing:
+            doubts += transfer.crossing.doubts
     return Step(hop, transfers, doubts)
+
+
+def _publish_locally(
+    network: Network, hop: Hop, arrival: Arrival, subscribers: Subscribers
+) -> Iterator[Transfer]:
+    """Yield what becomes of a publication on the hop's own queue manager."""
+    # In both cases, the local subscribers got their copies when it was first put.
+    is_forwarded_by_publisher = not arrival.is_local and hop.place.object_qmgr == arrival.qmgr
+    if hop.is_queued or is_forwarded_by_publisher:
+        return
+    every_message = Transfer(share=1.0, branch=None)
+    yield from _fan_out(network, hop, every_message, arrival, subscribers.get(arrival, ()))
+    yield from _forward_from_topic_host(network, hop, arrival)
+
+
+def _follow_branches(
+    network: Network, hop: Hop, arrivals: Mapping[str, Arrival], subscribers: Subscribers
+) -> Iterator[Transfer]:
+    """Yield what becomes of the messages on each route of a hop. `arrivals` is by queue manager."""
+    statuses = {(row[c.DEST_QMGR], row[c.CHANNEL]): row[c.STATUS] for row in hop.candidates}
+    for branch in hop.branches:
+        crossing = _branch_crossing(network, hop, branch, statuses)
+        transfer = _follow_branch(network, hop, branch, crossing)
+        if transfer.ending or transfer.to:
+            yield transfer
+        elif transfer.crossing:
+            # The route carries a publication to the subscribers of another queue manager.
+            arrival = arrivals[transfer.crossing.link.dest]
+            yield from _fan_out(network, hop, transfer, arrival, subscribers.get(arrival, ()))
 
 
 def _branch_crossing(
     network: Network, hop: Hop, branch: Branch, statuses: Mapping[tuple[str, str], str]
 ) -> Crossing | None:
     """Return what happens on a route's channel; None if the route is local or its put fails."""
-    put, route = hop.place, branch.route
+    put = hop.place
+    route = branch.route
     if branch.end and branch.end.reason:
         return None
     if hop.plan[c.KIND] == PlanKind.XMITQ:
@@ -334,40 +371,52 @@ def _branch_crossing(
 def _follow_branch(
     network: Network, hop: Hop, branch: Branch, crossing: Crossing | None
 ) -> Transfer:
-    """Work out what becomes of the messages on one route of a put: a result, or a further put.
+    """Work out what becomes of the messages on one route of a put: an ending, or a further put.
 
     There is neither if the route ends at a topic, whose subscribers are handled separately.
     """
-    share = branch.share * (hop.plan["choices"] if branch.route else 1)
+    # A branch's share is divided among a publication's copies, while a transfer counts each copy.
+    copies = hop.plan["choices"] if branch.route else 1
+    share = branch.share * copies
     if crossing and crossing.failure:
-        return Transfer(share, branch, crossing, crossing.failure)
+        return Transfer(share, branch, crossing, ending=crossing.failure)
     if crossing and branch.to:
-        fallback = channel_fallback(
-            network, branch.to.qmgr, crossing.link.channel, hop.place.length
-        )
+        channel = crossing.link.channel
+        fallback = channel_fallback(network, branch.to.qmgr, channel, hop.place.length)
         crossing = crossing.with_put_authority(network, branch.to)
-        return Transfer(share, branch, crossing, None, branch.to, fallback)
-    end, ending = branch.end, None
-    if end and end.reason:
-        ending = failed_put_ending(network, hop, branch.route)
-    elif end and end.end != End.TOPIC:
-        ending = (
-            _ending_outside_snapshot(network, end, crossing.link)
-            if crossing
-            else delivery_ending(network, end.qmgr, end.object_name, hop.place.length)
-        )
-    return Transfer(share, branch, crossing, ending)
+        return Transfer(share, branch, crossing, to=branch.to, fallback=fallback)
+    return Transfer(share, branch, crossing, ending=_branch_ending(network, hop, branch, crossing))
+
+
+def _branch_ending(
+    network: Network, hop: Hop, branch: Branch, crossing: Crossing | None
+) -> Ending | None:
+    """Return how messages end on a route that leads to no further put; None at a topic."""
+    end = branch.end
+    if end is None:
+        return None
+    if end.reason:
+        return failed_put_ending(network, hop, branch.route)
+    if end.end == End.TOPIC:
+        return None
+    if crossing:
+        return _ending_outside_snapshot(network, end, crossing.link)
+    return delivery_ending(network, end.qmgr, end.object_name, hop.place.length)
 
 
 def _ending_outside_snapshot(network: Network, end: RouteEnd, link: Link) -> Ending:
-    """Return the result for messages sent to a queue manager that was not ingested.
+    """Return the ending of messages sent to a queue manager that was not ingested.
 
     It is unknown, unless the sender's cluster cache shows a local queue there.
     """
-    seen = network.snapshot.lookup(QUEUES, c.QUEUE, [end.object_name], observer=link.qmgr)
-    is_final = any((x[c.QMGR], x[c.QTYPE]) == (link.dest, QueueType.QLOCAL) for x in seen)
-    if end.end == End.QUEUE and is_final:
+    cached = network.snapshot.lookup(QUEUES, c.QUEUE, [end.object_name], observer=link.qmgr)
+    is_local_queue = any(
+        row[c.QMGR] == link.dest and row[c.QTYPE] == QueueType.QLOCAL for row in cached
+    )
+    if end.end == End.QUEUE and is_local_queue:
         return Ending(Disposition.DELIVERED, end.qmgr, end.object_name)
+
+    # Use the best name that there is for the other end.
     dest = link.dest or network.links.get((link.qmgr, link.xmitq)) or end.object_qmgr or link.xmitq
     text = f"the path leaves {link.qmgr} through {link.xmitq} for {dest}, which was not ingested"
     return replace(not_ingested_ending(dest, dest, text), queue=end.object_name)
@@ -380,70 +429,96 @@ def _fan_out(
     arrival: Arrival,
     subscriptions: Sequence[Subscription],
 ) -> Iterator[Transfer]:
-    """Yield where each subscriber's copy of a publication goes on one queue manager."""
-    qmgr, length = arrival.qmgr, hop.place.length
+    """Yield where each subscriber's copy of a publication goes on one queue manager.
+
+    `transfer` is how the publication gets to that queue manager.
+    """
     if transfer.crossing and not subscriptions:
-        ending = Ending(Disposition.NO_SUBSCRIBER, qmgr)
-        if not network.captured(qmgr, "SUB"):
-            text = f"the snapshot does not show which subscription on {qmgr} gets its copy"
-            ending = unknown_ending(
-                qmgr, "SUBSCRIPTION", arrival.topic, text, capture_advice("SUB", qmgr)
-            )
-        yield transfer._replace(ending=ending)
+        yield transfer._replace(ending=no_subscriber_ending(network, arrival))
+    length = hop.place.length
     channel = transfer.crossing.link.channel if transfer.crossing else ""
     for subscription in subscriptions:
         copy = transfer._replace(subscription=subscription)
-        # MQ creates the queue of a managed subscription, and dumps leave it out.
-        is_managed = (subscription.dest or "").startswith(("SYSTEM.MANAGED.", "AMQ."))
-        if not subscription.dest or (is_managed and not network.queue(qmgr, subscription.dest)):
-            ending = Ending(Disposition.DELIVERED, qmgr, subscription.dest or "")
-            if length and (refusal := _model_rejection(network, arrival, subscription, length)):
-                ending = _publication_fallback(network, arrival, channel, length).applied_to(
-                    refusal
-                )
-            yield copy._replace(ending=ending)
+        if subscription.dest and not is_unlisted_managed_queue(
+            network, arrival.qmgr, subscription.dest
+        ):
+            put = Put(arrival.qmgr, subscription.dest, subscription.dest_qmgr or "", length=length)
+            fallback = publication_fallback(network, arrival, channel, length)
+            yield copy._replace(to=put, fallback=fallback)
         else:
-            put = Put(qmgr, subscription.dest, subscription.dest_qmgr or "", length=length)
-            yield copy._replace(
-                to=put, fallback=_publication_fallback(network, arrival, channel, length)
-            )
+            ending = managed_queue_ending(network, arrival, subscription, channel, length)
+            yield copy._replace(ending=ending)
+
+
+def no_subscriber_ending(network: Network, arrival: Arrival) -> Ending:
+    """Return the ending of a publication that is sent to a queue manager without a subscriber."""
+    qmgr = arrival.qmgr
+    if network.captured(qmgr, "SUB"):
+        return Ending(Disposition.NO_SUBSCRIBER, qmgr)
+    text = f"the snapshot does not show which subscription on {qmgr} gets its copy"
+    return unknown_ending(qmgr, "SUBSCRIPTION", arrival.topic, text, capture_advice("SUB", qmgr))
+
+
+def is_unlisted_managed_queue(network: Network, qmgr: str, queue: str) -> bool:
+    """Return whether MQ has created a queue for a subscription, and the dump leaves it out."""
+    return queue.startswith(("SYSTEM.MANAGED.", "AMQ.")) and not network.queue(qmgr, queue)
+
+
+def managed_queue_ending(
+    network: Network, arrival: Arrival, subscription: Subscription, channel: str, length: int
+) -> Ending:
+    """Return how a copy ends if the snapshot has no definition of the subscriber's queue."""
+    refusal = _model_rejection(network, arrival, subscription, length) if length else None
+    if refusal:
+        return publication_fallback(network, arrival, channel, length).applied_to(refusal)
+    return Ending(Disposition.DELIVERED, arrival.qmgr, subscription.dest or "")
 
 
 def _model_rejection(
     network: Network, arrival: Arrival, subscription: Subscription, length: int
 ) -> Ending | None:
     """Return why a managed durable subscription's queue, a copy of its model, refuses a message."""
-    qmgr, dest = arrival.qmgr, subscription.dest or ""
-    is_managed = network.attribute(qmgr, "sub", subscription.sub_name, "DESTCLAS") == "MANAGED"
-    if not (dest.startswith("SYSTEM.MANAGED.DURABLE.") if dest else is_managed):
+    destination_class = network.attribute(arrival.qmgr, "sub", subscription.sub_name, "DESTCLAS")
+    if subscription.dest:
+        is_managed = subscription.dest.startswith("SYSTEM.MANAGED.DURABLE.")
+    else:
+        is_managed = destination_class == "MANAGED"
+    if not is_managed:
         return None
-    topics = topics_above(network, replace(arrival, topic=subscription.topicstr))
-    models = (network.attribute(x[c.QMGR], "topic", x[c.TOPIC], "MDURMDL") for x in topics)
-    model = next(filter(None, models), "SYSTEM.DURABLE.MODEL.QUEUE")
-    return queue_rejection(network, qmgr, model, length)
+    model = _durable_model_queue(network, replace(arrival, topic=subscription.topicstr))
+    return queue_rejection(network, arrival.qmgr, model, length)
+
+
+def _durable_model_queue(network: Network, arrival: Arrival) -> str:
+    """Return the MDURMDL that a topic string inherits."""
+    for topic in topics_above(network, arrival):
+        if model := network.attribute(topic[c.QMGR], "topic", topic[c.TOPIC], "MDURMDL"):
+            return model
+    return "SYSTEM.DURABLE.MODEL.QUEUE"
 
 
 def topics_above(network: Network, arrival: Arrival) -> list[Row]:
     """Return the topic objects that a publication inherits from, the nearest first."""
-    strings = ["", *accumulate(arrival.topic.split("/"), "{}/{}".format)]
+
+    def precedence(topic: Row) -> tuple[object, ...]:
+        is_remote = topic[c.QMGR] != arrival.qmgr
+        tie_breakers = (topic[c.TOPIC], topic[c.CLUSTER] or "", topic[c.QMGR])
+        return -len(topic[c.TOPICSTR]), is_remote, tie_breakers
+
+    # For "a/b", these are "", "a" and "a/b".
+    prefixes = ["", *accumulate(arrival.topic.split("/"), "{}/{}".format)]
     clusters = network.snapshot.clusters(arrival.qmgr)
-    topics = network.snapshot.lookup(TOPICS, c.TOPICSTR, strings)
-    seen = (x for x in topics if x[c.QMGR] == arrival.qmgr or x[c.CLUSTER] in clusters)
-    return sorted(
-        seen,
-        key=lambda x: (
-            -len(x[c.TOPICSTR]),
-            x[c.QMGR] != arrival.qmgr,
-            x[c.TOPIC],
-            x[c.CLUSTER] or "",
-            x[c.QMGR],
-        ),
-    )
+    visible = [
+        topic
+        for topic in network.snapshot.lookup(TOPICS, c.TOPICSTR, prefixes)
+        if topic[c.QMGR] == arrival.qmgr or topic[c.CLUSTER] in clusters
+    ]
+    return sorted(visible, key=precedence)
 
 
 def _inherited_topic_value(topics: Sequence[Row], column: str) -> str | None:
     """Return an attribute's value on the nearest topic object that sets it."""
-    return next((x[column] for x in topics if x[column]), None)
+    return next((topic[column] for topic in topics if topic[column]), None)
 
 
 def _forward_from_topic_host(network: Network, hop: Hop, arrival: Arrival) -> Iterator[Transfer]:
@@ -451,39 +526,55 @@ def _forward_from_topic_host(network: Network, hop: Hop, arrival: Arrival) -> It
 
     The application's own put is local, so the copies are routed as if the host had received it.
     """
-    topics, qmgr = topics_above(network, arrival), arrival.qmgr
-    shared = [x for x in topics if x[c.CLUSTER] in network.snapshot.clusters(qmgr)]
-    nearest = (x for x in shared if x[c.TOPIC] == hop.plan[c.RESOLVED_OBJECT])
-    hosts = {x[c.QMGR] for x in nearest if x[c.CLROUTE] == ClusterRoute.TOPICHOST}
-    inherited = _inherited_topic_value([x for x in topics if x[c.TOPICSTR]], c.PUB_SCOPE)
-    is_kept = Reach.QMGR in (hop.place.scope, inherited)
-    if arrival.is_local and hop.plan[c.KIND] == PlanKind.LOCAL and qmgr in hosts and not is_kept:
-        received = (Via.CLUSTER.value, ObjectType.TOPIC.value)
-        yield Transfer(
-            1.0, None, to=Put(qmgr, arrival.topic, qmgr, *received, length=hop.place.length)
+    if is_forwarded_by_own_host(network, hop, arrival):
+        qmgr = arrival.qmgr
+        put = Put(
+            qmgr,
+            arrival.topic,
+            qmgr,
+            Via.CLUSTER.value,
+            ObjectType.TOPIC.value,
+            length=hop.place.length,
         )
+        yield Transfer(share=1.0, branch=None, to=put)
 
 
-def _publication_fallback(
-    network: Network, arrival: Arrival, channel: str, length: int
-) -> Fallback:
-    """Return what becomes of a persistent publication that a subscriber's queue does not take."""
-    qmgr = arrival.qmgr
+def is_forwarded_by_own_host(network: Network, hop: Hop, arrival: Arrival) -> bool:
+    """Return whether a publication is made on a topic host, which sends it on to the cluster."""
+    if not arrival.is_local or hop.plan[c.KIND] != PlanKind.LOCAL:
+        return False
     topics = topics_above(network, arrival)
-    fallback = channel_fallback(network, qmgr, "", length)
-    why = (
-        "the topic has USEDLQ(NO)"
-        if _inherited_topic_value(topics, c.USEDLQ) == "NO"
-        else fallback.consequence
+    clusters = network.snapshot.clusters(arrival.qmgr)
+    is_topic_host = any(
+        topic[c.QMGR] == arrival.qmgr
+        and topic[c.TOPIC] == hop.plan[c.RESOLVED_OBJECT]
+        and topic[c.CLUSTER] in clusters
+        and topic[c.CLROUTE] == ClusterRoute.TOPICHOST
+        for topic in topics
     )
-    if not why:
-        return fallback
+    below_root = [topic for topic in topics if topic[c.TOPICSTR]]
+    inherited_scope = _inherited_topic_value(below_root, c.PUB_SCOPE)
+    return is_topic_host and Reach.QMGR not in (hop.place.scope, inherited_scope)
+
+
+def publication_fallback(network: Network, arrival: Arrival, channel: str, length: int) -> Fallback:
+    """Return what becomes of a persistent publication that a subscriber's queue does not take."""
+    topics = topics_above(network, arrival)
+    dead_lettering = channel_fallback(network, arrival.qmgr, "", length)
+    if _inherited_topic_value(topics, c.USEDLQ) == "NO":
+        why = "the topic has USEDLQ(NO)"
+    elif dead_lettering.consequence:
+        why = dead_lettering.consequence
+    else:
+        return dead_lettering
+
+    # The copy cannot be dead-lettered, so PMSGDLV decides whether the whole publication fails.
     if _inherited_topic_value(topics, c.PMSGDLV) == "ALLAVAIL":
         return Fallback(Disposition.DISCARDED, consequence=why)
     why += ", so the publication fails with 2502, also for other subscribers"
     if arrival.is_local:
         return Fallback(Disposition.REFUSED, consequence=why)
-    return channel_fallback(network, qmgr, channel, length)._replace(consequence=why)
+    return channel_fallback(network, arrival.qmgr, channel, length)._replace(consequence=why)
 
 
 Endings = Mapping[Ending, float]
@@ -512,22 +603,22 @@ class Flow:
     @property
     def hops(self) -> list[Hop]:
         """The hops on all paths of a put, each with the routes that it chooses from."""
-        return [x.hop for x in self.steps]
+        return [step.hop for step in self.steps]
 
     @property
     def crossings(self) -> list[Crossing]:
         """The predicted result of each channel that a put's messages cross, on all their paths."""
-        return [x for step in self.steps for x in step.crossings]
+        return [crossing for step in self.steps for crossing in step.crossings]
 
     @property
     def is_publication(self) -> bool:
         """Whether the put reaches a topic at some hop, so that shares count subscribers' copies."""
-        return any(topic_string(x.hop.plan) is not None for x in self.steps)
+        return any(topic_string(step.hop.plan) is not None for step in self.steps)
 
     @property
     def problems(self) -> dict[Ending, float]:
-        """The ways that the put's messages or STREAMQ copies fail or may fail, with shares."""
-        found = {
+        """The endings in which the messages or STREAMQ copies fail or may fail, with shares."""
+        problems = {
             ending: share
             for endings in (self.streamed, self.endings)
             for ending, share in endings.items()
@@ -535,90 +626,114 @@ class Flow:
         }
         for step, visits in zip(self.steps, self.visits, strict=True):
             for doubt in step.doubts:
-                found.setdefault(doubt, min(visits, 1.0))
-        return found
+                problems.setdefault(doubt, min(visits, 1.0))
+        return problems
 
     @property
     def assumed(self) -> set[str]:
         """The queue managers whose channels are assumed to run, for lack of their status."""
-        return {x.link.qmgr for x in self.crossings if x.is_assumed}
+        return {crossing.link.qmgr for crossing in self.crossings if crossing.is_assumed}
 
     @property
     def trusted(self) -> set[str]:
         """The queue managers whose CHLAUTH rules or groups are assumed to admit the channels."""
-        return {x.link.dest for x in self.crossings if x.check.is_assumed}
+        return {crossing.link.dest for crossing in self.crossings if crossing.check.is_assumed}
 
     def share(self, *dispositions: Disposition) -> float:
         """Return the share of a put's messages with these dispositions, such as REFUSED.
 
         For a publication, it is the number of subscribers' copies.
         """
-        return sum((y for x, y in self.endings.items() if x.disposition in dispositions), 0.0)
+        return sum(
+            (share for ending, share in self.endings.items() if ending.disposition in dispositions),
+            0.0,
+        )
 
     def path_to(self, ending: Ending) -> list[Hop]:
-        """Return the hops of a shortest path from the put to where some of its messages end."""
-        paths: dict[Put, list[Hop]] = {self.put: []}
-        nearest: list[Hop] = []
+        """Return the hops of a shortest path from the put to where some of its messages end.
+
+        If no step has the ending, as for a loop, the path leads to the ending's queue manager.
+        """
+        hops_before: dict[Put, list[Hop]] = {self.put: []}
+        best_guess: list[Hop] = []
         for step in self.steps:
-            path = [*paths[step.hop.place], step.hop]
-            met = (*step.doubts, *(y for x in step.transfers for y in (x.wait, x.ending)))
-            if any(
-                x == ending or (x and x.reason and fault_key(x) == fault_key(ending)) for x in met
-            ):
+            path = [*hops_before[step.hop.place], step.hop]
+            if _is_origin_of(step, ending):
                 return path
-            if not nearest or step.hop.place.qmgr == ending.qmgr:
-                nearest = path
+            if not best_guess or step.hop.place.qmgr == ending.qmgr:
+                best_guess = path
             for transfer in step.transfers:
                 if transfer.to and not transfer.wait:
-                    paths.setdefault(transfer.to, path)
-        return nearest
+                    hops_before.setdefault(transfer.to, path)
+        return best_guess
 
     def ranked(self) -> list[tuple[Ending, float]]:
-        """Return each way that the put's messages end, with its share, problems first."""
+        """Return each ending of the put's messages, with its share, problems first."""
         return rank_endings(self.endings)
 
     def to_json(self) -> Row:
         """Return how the put's messages end, and what is uncertain about that, for JSON output."""
-        doubts = (x for x in self.problems if x.is_unknown and x not in self.endings)
+        doubts = [
+            ending for ending in self.problems if ending.is_unknown and ending not in self.endings
+        ]
         return {
-            "dispositions": [{**x.to_json(), "share": share} for x, share in self.ranked()],
-            "doubts": [x.to_json() for x in doubts],
+            "dispositions": [
+                {**ending.to_json(), "share": share} for ending, share in self.ranked()
+            ],
+            "doubts": [doubt.to_json() for doubt in doubts],
         }
+
+
+def _is_origin_of(step: Step, ending: Ending) -> bool:
+    """Return whether an ending arises at a step, or results from a put that fails there."""
+    own_endings = list(step.doubts)
+    for transfer in step.transfers:
+        own_endings += filter(None, (transfer.wait, transfer.ending))
+    # A step has a refusal where the flow has what the channel then does, such as dead-lettering.
+    return any(
+        own == ending or (own.reason and fault_key(own) == fault_key(ending)) for own in own_endings
+    )
 
 
 def walk_hops(
     start: Put, onward: Callable[[Put], Iterable[tuple[Put, float]]], max_hops: int
 ) -> tuple[dict[Put, int], ExpectedVisits]:
-    """Follow a put from hop to hop; return each put reached with its hop number, and visits.
+    """Follow a put from hop to hop, breadth-first.
 
-    The visits are how often a message passes each of these puts on average.
+    Args:
+        onward: returns the puts that follow a put, each with its share of the messages.
+
+    Returns:
+        Each put reached with its hop number, and in the same order how often a message passes it.
     """
-    levels, positions, queue = {start: 1}, {start: 0}, [start]
+    hop_numbers = {start: 1}
+    positions = {start: 0}
+    reached = [start]
     transitions = []
-    for put in queue:
+    for put in reached:  # The list grows as further puts are found.
         shares: dict[int, float] = {}
-        level = levels[put]
-        for to, share in onward(put):
-            if (at := positions.get(to)) is None:
+        for next_put, share in onward(put):
+            position = positions.get(next_put)
+            if position is None:
                 # A subscriber's queue on the same queue manager is not a further hop.
-                is_hop = to.qmgr != put.qmgr
-                if level + is_hop > max_hops:
+                number = hop_numbers[put] + int(next_put.qmgr != put.qmgr)
+                if number > max_hops:
                     continue
-                at = positions[to] = len(queue)
-                levels[to] = level + is_hop
-                queue.append(to)
-            shares[at] = shares.get(at, 0.0) + share
+                position = len(reached)
+                positions[next_put] = position
+                hop_numbers[next_put] = number
+                reached.append(next_put)
+            shares[position] = shares.get(position, 0.0) + share
         transitions.append(shares)
-    return levels, expected_visits(transitions)
+    return hop_numbers, expected_visits(transitions)
 
 
 def flow_of_stopped_sender(put: Put) -> Flow:
-    """Return the result for a put whose own queue manager is down: all messages are refused."""
+    """Return the flow of a put whose own queue manager is down: all messages are refused."""
     qmgr = put.qmgr
-    endings = {
-        refused_ending(qmgr, 0, "QMGR_DOWN", qmgr, (f"{qmgr} is down", f"start {qmgr}")): 1.0
-    }
-    return Flow(put, (), (), endings, endings)
+    refusal = refused_ending(qmgr, 0, "QMGR_DOWN", qmgr, (f"{qmgr} is down", f"start {qmgr}"))
+    endings = {refusal: 1.0}
+    return Flow(put, steps=(), visits=(), endings=endings, eventual=endings)
 
 
 def build_flow(
@@ -632,34 +747,78 @@ def build_flow(
         return flow_of_stopped_sender(put)
 
     def onward(source: Put) -> list[tuple[Put, float]]:
-        return [(x.to, x.share) for x in steps[source].transfers if x.to and not (waits and x.wait)]
+        return [
+            (transfer.to, transfer.share)
+            for transfer in steps[source].transfers
+            if transfer.to and not (waits and transfer.wait)
+        ]
 
-    levels, expected = walk_hops(put, onward, max_hops)
-    reached = {x: steps[x] for x in levels}
+    hop_numbers, expected = walk_hops(put, onward, max_hops)
+    reached = {hop_put: steps[hop_put] for hop_put in hop_numbers}
+    shares = chain(
+        _first_put_refusals(network, put, steps[put]),
+        _endings_on_routes(reached, expected.visits, waits=waits),
+        _endings_in_loops(list(reached), expected.loops),
+    )
+    endings = _total_endings(network, put, shares)
+
+    eventual: Endings = endings
+    if any(ending.disposition == Disposition.WAITING for ending in endings):
+        eventual = build_flow(put, steps, network, max_hops, waits=False).endings
+    return Flow(put, list(reached.values()), expected.visits, endings, eventual)
+
+
+def _first_put_refusals(network: Network, put: Put, step: Step) -> list[tuple[Ending, float]]:
+    """Return the failures of a flow's first put, with shares.
+
+    An application gets a reason code, while a channel dead-letters the message or blocks.
+    """
+    refusals = _refusals(step)
+    if not refusals or put.via != Via.CLUSTER:
+        return refusals
+    fallback = channel_fallback(network, put.qmgr, "", put.length)
+    return [(fallback.applied_to(refusal), share) for refusal, share in refusals]
+
+
+def _endings_on_routes(
+    reached: Mapping[Put, Step], visits: Sequence[float], *, waits: bool
+) -> Iterator[tuple[Ending, float]]:
+    """Yield the endings on the routes of all steps, each with its share of the flow's messages."""
+    for step, visit_count in zip(reached.values(), visits, strict=True):
+        if not isfinite(visit_count):
+            continue  # The step is in a closed loop, whose messages never end.
+        for transfer in step.transfers:
+            transfer_share = visit_count * transfer.share
+            if waits and transfer.wait:
+                yield transfer.wait, transfer_share
+                continue
+            for ending, share in _transfer_endings(transfer, reached):
+                yield ending, transfer_share * share
+
+
+def _endings_in_loops(puts: Sequence[Put], loops: Iterable[Loop]) -> Iterator[tuple[Ending, float]]:
+    """Yield an ending for each loop that messages never leave, with the share that enters it."""
+    for loop in loops:
+        if loop.is_closed:
+            yield _loop_ending([puts[position] for position in loop.places]), loop.share
+
+
+def _total_endings(network: Network, put: Put, shares: Iterable[tuple[Ending, float]]) -> Endings:
+    """Add up the shares of equal endings, and adjust them to the put's persistence."""
     totals: dict[Ending, float] = defaultdict(float)
-    # A refusal belongs to whoever made the put: the application here, and otherwise a channel.
-    for refusal, share in _refusals(steps[put]):
-        by_channel = put.via == Via.CLUSTER and channel_fallback(network, put.qmgr, "", put.length)
-        totals[by_channel.applied_to(refusal) if by_channel else refusal] += share
-    for step, visits in zip(reached.values(), expected.visits, strict=True):
-        for transfer in step.transfers if isfinite(visits) else ():
-            wait = waits and transfer.wait
-            for ending, share in [(wait, 1.0)] if wait else _transfer_endings(transfer, reached):
-                totals[ending] += visits * transfer.share * share
-    for loop in (x for x in expected.loops if x.is_closed):
-        totals[_loop_ending([[*levels][x] for x in loop.places])] += loop.share
+    for ending, share in shares:
+        totals[ending] += share
     if put.persistence == Persistence.NO:
         totals = _nonpersistent_endings(network, totals)
-    endings = {x: round(share, SHARE_DECIMALS) for x, share in totals.items() if share > 0}
-    endings = endings or {Ending(Disposition.NO_SUBSCRIBER, put.qmgr): 1.0}
-    eventual: Endings = endings
-    if any(x.disposition == Disposition.WAITING for x in endings):
-        eventual = build_flow(put, steps, network, max_hops, waits=False).endings
-    return Flow(put, [*reached.values()], expected.visits, endings, eventual)
+    endings = {
+        ending: round(share, SHARE_DECIMALS) for ending, share in totals.items() if share > 0
+    }
+    # Only a publication without subscribers has no ending at all.
+    return endings or {Ending(Disposition.NO_SUBSCRIBER, put.qmgr): 1.0}
 
 
 def _nonpersistent_endings(network: Network, endings: Endings) -> dict[Ending, float]:
-    """Convert a put's delivery results to those that nonpersistent messages would have."""
+    """Convert a put's endings to those that nonpersistent messages would have."""
     totals: dict[Ending, float] = defaultdict(float)
     for ending, share in endings.items():
         totals[as_nonpersistent(network, ending)] += share
@@ -667,32 +826,50 @@ def _nonpersistent_endings(network: Network, endings: Endings) -> dict[Ending, f
 
 
 def _refusals(step: Step) -> list[tuple[Ending, float]]:
-    """Return the ways in which the MQPUT at one hop fails, each with its share of the messages."""
+    """Return the failures of the MQPUT at one hop, each with its share of the messages."""
     return [
-        (x.ending, x.share)
-        for x in step.transfers
-        if x.ending and x.ending.disposition == Disposition.REFUSED
+        (transfer.ending, transfer.share)
+        for transfer in step.transfers
+        if transfer.ending and transfer.ending.disposition == Disposition.REFUSED
     ]
 
 
 def _transfer_endings(
     transfer: Transfer, reached: Mapping[Put, Step]
 ) -> list[tuple[Ending, float]]:
-    """Return (delivery result, share) for messages that end on one route or fail at its far end."""
-    ending, to = transfer.ending, transfer.to
-    if to is None:
-        return [(ending, 1.0)] if ending and ending.disposition != Disposition.REFUSED else []
-    if step := reached.get(to):
-        return [(transfer.fallback.applied_to(x), share) for x, share in _refusals(step)]
-    text = f"the hop limit is reached before {to.qmgr}"
-    return [(unknown_ending(to.qmgr, "HOP_LIMIT", to.object_name, text, "increase --hops"), 1.0)]
+    """Return the endings, with shares, of messages that end on a route or fail at its far end."""
+    next_put = transfer.to
+    if next_put is None:
+        # A refusal is counted for whoever made the put: the previous hop, or the application.
+        if transfer.ending is None or transfer.ending.disposition == Disposition.REFUSED:
+            return []
+        return [(transfer.ending, 1.0)]
+
+    next_step = reached.get(next_put)
+    if next_step is None:
+        text = f"the hop limit is reached before {next_put.qmgr}"
+        ending = unknown_ending(
+            next_put.qmgr, "HOP_LIMIT", next_put.object_name, text, "increase --hops"
+        )
+        return [(ending, 1.0)]
+    return [
+        (transfer.fallback.applied_to(refusal), share) for refusal, share in _refusals(next_step)
+    ]
 
 
 def _loop_ending(puts: Sequence[Put]) -> Ending:
-    """Build the "looping" result for messages that circle through these puts forever."""
+    """Build the ending of messages that circle through these puts forever."""
+    # The smallest put stands for the loop, so that it is the same wherever messages enter it.
     first = min(puts)
     name = first.object_name if first.object_qmgr in ("", first.qmgr) else first.object_qmgr
-    text = f"the path {' > '.join(x.qmgr for x in (*puts, puts[0]))} has no way out"
+    round_trip = " > ".join(put.qmgr for put in (*puts, puts[0]))
+    text = f"the path {round_trip} has no way out"
     fix = f"correct the definitions that resolve {name} on one of these queue managers"
-    fault = ("LOOP", name, first.qmgr)
-    return Ending(Disposition.LOOPING, first.qmgr, "", 0, *fault, diagnosis=(text, fix))
+    return Ending(
+        Disposition.LOOPING,
+        first.qmgr,
+        cause="LOOP",
+        object=name,
+        owner=first.qmgr,
+        diagnosis=(text, fix),
+    )

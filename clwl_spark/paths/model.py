@@ -1,4 +1,8 @@
-"""The types of the path engine: puts, hops, channel obstacles, and the endings of messages."""
+"""The types of the path engine: puts, hops, channel obstacles, and the endings of messages.
+
+A `Put` is made on one queue manager. Its `Hop` lists the routes that it can take, as `Branch`es.
+An `Ending` says where some of the messages end up and why, and a `Fault` identifies that cause.
+"""
 
 import hashlib
 import re
@@ -62,21 +66,39 @@ class Put:
     @classmethod
     def of(cls, request: Request, bind: str = Bind.AS_Q_DEF.value, length: int = 0) -> "Put":
         """Build a put from a routing request's queue manager and target, plus bind and length."""
-        names = (request.qmgr, request.object_name, request.object_qmgr)
-        return cls(*names, request.via, request.object_type, bind, length, request.scope or "")
+        return cls(
+            qmgr=request.qmgr,
+            object_name=request.object_name,
+            object_qmgr=request.object_qmgr,
+            via=request.via,
+            object_type=request.object_type,
+            bind=bind,
+            length=length,
+            scope=request.scope or "",
+        )
 
     def request(self, snapshot_id: str) -> Request:
         """Return the put as a routing request: only the fields that decide its possible routes."""
-        names = (self.object_type, self.object_name, self.object_qmgr)
-        return Request(snapshot_id, self.qmgr, *names, self.via, self.scope or None)
+        return Request(
+            snapshot_id,
+            self.qmgr,
+            self.object_type,
+            self.object_name,
+            self.object_qmgr,
+            self.via,
+            self.scope or None,
+        )
 
     def forwarded(
         self, qmgr: str, name: str, object_qmgr: str, via: str = Via.LOCAL.value
     ) -> "Put":
         """Return the put of the same message to a queue at the other end of a channel."""
-        # A flow's endings are converted for nonpersistent messages, so these share later hops.
-        kept = Persistence.UNKNOWN if self.persistence == Persistence.NO else self.persistence
-        return Put(qmgr, name, object_qmgr, via, length=self.length, persistence=kept)
+        # `build_flow` adjusts the endings of a nonpersistent message afterwards. Its later hops
+        # can therefore be shared with the messages whose persistence is unknown.
+        persistence = (
+            Persistence.UNKNOWN if self.persistence == Persistence.NO else self.persistence
+        )
+        return Put(qmgr, name, object_qmgr, via, length=self.length, persistence=persistence)
 
     @property
     def target(self) -> str:
@@ -86,8 +108,12 @@ class Put:
 
     def to_json(self) -> Row:
         """Return the put's queue manager and target for JSON output, without its options."""
-        names = ("qmgr", "object_type", "object_name", "object_qmgr")
-        return {x: getattr(self, x) for x in names}
+        return {
+            "qmgr": self.qmgr,
+            "object_type": self.object_type,
+            "object_name": self.object_name,
+            "object_qmgr": self.object_qmgr,
+        }
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,12 +170,12 @@ class Hop:
         for branch in self.branches:
             if branch.to:
                 shares[branch.to] = shares.get(branch.to, 0.0) + branch.share
-        return [*shares.items()]
+        return list(shares.items())
 
     @property
     def endings(self) -> list[tuple[RouteEnd, float]]:
         """The routes on which messages go no further than this hop, each with its share."""
-        return [(x.end, x.share) for x in self.branches if x.end]
+        return [(branch.end, branch.share) for branch in self.branches if branch.end]
 
 
 @dataclass(frozen=True, slots=True)
@@ -178,6 +204,7 @@ _LONGEST_VALUE: Final = 48
 _SETTING: Final = re.compile(
     r"\b(?!CURDEPTH|XQMSGSA)[A-Z]+\((?:'[^']*'|[^()])*\)|(?<!\w)'[^']*'|\bport \d+"
 )
+"""Matches `KEYWORD(value)`, a quoted value or a port, but not a depth, which keeps changing."""
 
 
 class Fault(NamedTuple):
@@ -191,7 +218,9 @@ class Fault(NamedTuple):
     @classmethod
     def of(cls, cause: str, qmgr: str, name: str, text: str) -> "Fault":
         """Build a fault whose value is the settings that `text` cites, such as MAXDEPTH(10)."""
-        return cls(cause.lower().replace("_", "-"), qmgr, name, " ".join(_SETTING.findall(text)))
+        kind = cause.lower().replace("_", "-")
+        settings = " ".join(_SETTING.findall(text))
+        return cls(kind, qmgr, name, settings)
 
     def with_values(self, *values: str) -> "Fault":
         """Return a narrower fault, which also has these values."""
@@ -199,14 +228,21 @@ class Fault(NamedTuple):
 
     @property
     def key(self) -> str:
-        """`kind:OBJECT@QMGR:value`, which needs no quotes. A long value ends with its hash."""
-        plain = re.sub(r"[')]", "", self.value).replace("(", "=")
-        value = "+".join(quote(x, "/=@:") for x in plain.split())
-        if len(value) > _LONGEST_VALUE:
-            start = value[:_LONGEST_VALUE].split("+")[:-1]
-            value = "+".join([*start, hashlib.sha256(value.encode()).hexdigest()[:10]])
-        name = "@".join(quote(x, errors="replace") for x in (self.object, self.qmgr) if x)
-        return f"{self.kind}:{name}:{value}".removesuffix(":")
+        """The fault as `kind:OBJECT@QMGR:value`, which needs no quotes in a shell."""
+        names = (quote(name, errors="replace") for name in (self.object, self.qmgr) if name)
+        subject = "@".join(names)
+        return f"{self.kind}:{subject}:{_value_in_key(self.value)}".removesuffix(":")
+
+
+def _value_in_key(value: str) -> str:
+    """Turn `MAXDEPTH(10) 2053` into `MAXDEPTH=10+2053`. A long value ends with its hash."""
+    without_brackets = re.sub(r"[')]", "", value).replace("(", "=")
+    encoded = "+".join(quote(word, safe="/=@:") for word in without_brackets.split())
+    if len(encoded) <= _LONGEST_VALUE:
+        return encoded
+    whole_words = encoded[:_LONGEST_VALUE].split("+")[:-1]
+    digest = hashlib.sha256(encoded.encode()).hexdigest()[:10]
+    return "+".join([*whole_words, digest])
 
 
 class StoredCause(NamedTuple):
@@ -250,12 +286,12 @@ class Obstacle:
     @property
     def is_gap(self) -> bool:
         """Whether it only means that the files lack the channel's other end."""
-        return (self.cause, self.answer) == ("NO_RECEIVER", ChannelAnswer.UNKNOWN)
+        return self.cause == "NO_RECEIVER" and self.answer == ChannelAnswer.UNKNOWN
 
     def is_established(self, *, is_retrying: bool) -> bool:
         """Return whether it is certain, or confirmed by a channel that cannot connect."""
-        is_of_address = self.cause in ADDRESS_CAUSES
-        return self.answer == ChannelAnswer.NO or (is_retrying and is_of_address)
+        is_address_fault = self.cause in ADDRESS_CAUSES
+        return self.answer == ChannelAnswer.NO or (is_retrying and is_address_fault)
 
     @property
     def fault(self) -> Fault:
@@ -354,25 +390,31 @@ class Ending:
     @property
     def fault(self) -> Fault:
         """What is wrong, whether the messages are then refused, dead-lettered or blocked."""
-        text = "" if self.reason or callable(self.diagnosis) else self.diagnosis[0]
-        fault = Fault.of(self.cause, self.owner or self.qmgr, self.object, text)
-        return fault.with_values(str(int(self.reason) or ""))
+        # A reason code identifies the fault. Without one, the settings that the detail cites do.
+        detail = ""
+        if not self.reason and not callable(self.diagnosis):
+            detail, _ = self.diagnosis
+        fault = Fault.of(self.cause, self.owner or self.qmgr, self.object, detail)
+        return fault.with_values(str(int(self.reason))) if self.reason else fault
 
     @property
     def root_cause(self) -> Fault:
         """The same as `fault`, except that a channel's fault is equal on all of its senders."""
-        is_of_channel = self.channel and self.object in ("", self.channel)
-        return self.fault._replace(qmgr="", object=self.channel) if is_of_channel else self.fault
+        if self.channel and self.object in ("", self.channel):
+            return self.fault._replace(qmgr="", object=self.channel)
+        return self.fault
 
     @property
     def detail(self) -> str:
         """Why the messages do not arrive, or what the snapshot lacks to show that they do."""
-        return "; ".join(filter(None, (self.detail_and_fix()[0], self.consequence)))
+        problem, _ = self.detail_and_fix()
+        return "; ".join(clause for clause in (problem, self.consequence) if clause)
 
     @property
     def fix(self) -> str:
         """How to fix the delivery problem, or the command that captures the missing data."""
-        return self.detail_and_fix()[1]
+        _, fix = self.detail_and_fix()
+        return fix
 
     def detail_and_fix(self) -> DetailAndFix:
         """The explanation of a delivery problem, and how to fix it."""
@@ -381,7 +423,7 @@ class Ending:
     @property
     def phrase(self) -> str:
         """Text that completes "messages are ...", such as "refused on QM1" with a reason code."""
-        if (self.disposition, self.cause) == (Disposition.NO_SUBSCRIBER, "STREAMQ"):
+        if self.disposition == Disposition.NO_SUBSCRIBER and self.cause == "STREAMQ":
             return "no longer streamed"
         channel = f"channel {self.channel}" if self.channel else "their channel"
         queue = "any queue" if self.queue == ANY_QUEUE else self.queue or "a subscriber's queue"
@@ -390,33 +432,62 @@ class Ending:
 
     def to_json(self) -> Row:
         """Return where and why these messages end, and the fix, for JSON output."""
-        names = ("qmgr", "queue", "reason", "cause", "object", "owner", "channel", "detail", "fix")
         return {
             "disposition": self.disposition.value,
-            **{x: getattr(self, x) for x in names},
+            "qmgr": self.qmgr,
+            "queue": self.queue,
+            "reason": self.reason,
+            "cause": self.cause,
+            "object": self.object,
+            "owner": self.owner,
+            "channel": self.channel,
+            "detail": self.detail,
+            "fix": self.fix,
             "text": self.phrase,
         }
 
 
 def unknown_ending(qmgr: str, cause: str, name: str, missing: str, capture: str) -> Ending:
-    """Build the "unknown" result for messages that cannot be traced for lack of information."""
-    diagnosis = (missing, capture)
-    return Ending(Disposition.UNKNOWN, qmgr, "", 0, cause, name, qmgr, diagnosis=diagnosis)
+    """Build the ending of messages that cannot be traced for lack of information.
+
+    Args:
+        name: the object that the doubt is about.
+        missing: what the snapshot does not show.
+        capture: how to find it out.
+    """
+    return Ending(
+        Disposition.UNKNOWN,
+        qmgr,
+        cause=cause,
+        object=name,
+        owner=qmgr,
+        diagnosis=(missing, capture),
+    )
 
 
 def refused_ending(
     qmgr: str, reason: int, cause: str, name: str, diagnosis: DetailAndFix
 ) -> Ending:
-    """Build the "refused" result for a put that fails because of an object on its queue manager."""
-    return Ending(Disposition.REFUSED, qmgr, "", int(reason), cause, name, qmgr, "", "", diagnosis)
+    """Build the ending of a put that fails because of the object `name` on its queue manager."""
+    return Ending(
+        Disposition.REFUSED,
+        qmgr,
+        reason=int(reason),
+        cause=cause,
+        object=name,
+        owner=qmgr,
+        diagnosis=diagnosis,
+    )
 
 
 def rank_endings(endings: Mapping[Ending, float]) -> list[tuple[Ending, float]]:
-    """Sort (delivery result, amount) pairs: failures, then unknown ones, each largest first."""
-    return sorted(
-        endings.items(),
-        key=lambda x: (not x[0].is_harm, not x[0].is_unknown, -x[1], fault_key(x[0]), x[0].queue),
-    )
+    """Sort endings with their amounts: failures, then unknown ones, each largest first."""
+
+    def rank(ending: Ending) -> tuple[object, ...]:
+        severity = (not ending.is_harm, not ending.is_unknown)
+        return severity, -endings[ending], fault_key(ending), ending.queue
+
+    return [(ending, endings[ending]) for ending in sorted(endings, key=rank)]
 
 
 def fault_key(ending: Ending) -> tuple[str, int, str, str]:

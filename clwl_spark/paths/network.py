@@ -1,13 +1,12 @@
-"""A snapshot as the path engine reads it: objects by name, channel links and entry points."""
+"""A snapshot as the path engine reads it: objects by name, and the links between queue managers."""
 
 import json
 import re
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import cached_property, reduce, wraps
-from operator import or_
-from typing import Any, Concatenate, Final, ParamSpec, TypeVar
+from functools import cached_property, wraps
+from typing import Any, Concatenate, Final, NamedTuple, ParamSpec, TypeVar
 
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.resolution import Request
@@ -51,6 +50,9 @@ from clwl_spark.tables import columns as c
 
 Links = Mapping[tuple[str, str], str]
 """(queue manager, transmission queue) -> the queue manager at the other end of its channel."""
+
+_PRELOADED_KINDS: Final = ("channel", CHLAUTH, "qmgr")
+"""The kinds of raw definition that are read all at once. Others are looked up by name."""
 
 _Arguments = ParamSpec("_Arguments")
 _Result = TypeVar("_Result")
@@ -107,10 +109,11 @@ class Network:
 
     @cached_property
     def before(self) -> "Network | None":
-        """The MQ network before the simulated change; None if there is no change."""
+        """The network before the simulated change; None if there is no change."""
+        if self.baseline:
+            return self.baseline
         unedited = self.snapshot.unedited
-        is_edited = unedited is not self.snapshot
-        return self.baseline or (Network(unedited, self.stated) if is_edited else None)
+        return None if unedited is self.snapshot else Network(unedited, self.stated)
 
     @property
     def topology(self) -> TopologyFrames:
@@ -124,71 +127,114 @@ class Network:
         def is_own(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
             return (col(c.OBSERVER) == DEFAULT_OBSERVER) | (col(c.OBSERVER) == col(c.QMGR))
 
-        tables = (QUEUE_MANAGERS, CLUSTER_CHANNELS, QUEUES)
-        names = (self.snapshot.names(x.name, c.QMGR, is_own) for x in tables)
-        memo = self.snapshot.last_to_edit(*(x.name for x in tables)).memo
-        return memo.get("defined", lambda: frozenset().union(*names))
+        tables = (QUEUE_MANAGERS.name, CLUSTER_CHANNELS.name, QUEUES.name)
+
+        def find() -> frozenset[str]:
+            names_by_table = [self.snapshot.names(table, c.QMGR, is_own) for table in tables]
+            return frozenset().union(*names_by_table)
+
+        # Edited copies of a snapshot share the result, unless they edit one of these tables.
+        return self.snapshot.last_to_edit(*tables).memo.get("defined", find)
 
     @cached_property
     def links(self) -> Links:
         """The queue manager that each transmission queue leads to, where that is known."""
-        tables = (MESSAGE_CHANNELS, MESSAGE_CHANNEL_STATUS, CLUSTER_CHANNELS)
-        shared = [QUEUES.name] if self.snapshot.groups else []
-        snapshot = self.snapshot.last_to_edit(*(x.name for x in tables), *shared)
-        found = snapshot.memo.get("links", lambda: channel_links(snapshot, snapshot.snapshot_id))
-        return {**found, **self.stated}
+        tables = [MESSAGE_CHANNELS.name, MESSAGE_CHANNEL_STATUS.name, CLUSTER_CHANNELS.name]
+        if self.snapshot.groups:
+            tables.append(QUEUES.name)  # A transmission queue may be shared.
+        snapshot = self.snapshot.last_to_edit(*tables)
+        derived = snapshot.memo.get("links", lambda: channel_links(snapshot, snapshot.snapshot_id))
+        return {**derived, **self.stated}
 
     def other_end(self, qmgr: str, xmitq: str, meant_for: str) -> str | None:
         """Return the queue manager that a transmission queue leads to, if the snapshot has it."""
         return next(iter(self.other_ends(qmgr, xmitq, meant_for)), None)
 
     def other_ends(self, qmgr: str, xmitq: str, meant_for: str) -> Sequence[str]:
-        """Return that queue manager, or the members of a group that can accept the channel."""
+        """Return the queue managers that a transmission queue can lead to, the likeliest first.
+
+        There are several only if it leads to a queue-sharing group. `meant_for` is the queue
+        manager name in the message.
+        """
         linked = self.links.get((qmgr, xmitq))
-        for name in [x for x in (xmitq, meant_for) if x != qmgr] if linked is None else [linked]:
+        if linked is not None:
+            names = [linked]
+        else:
+            # By convention, a transmission queue is named after its destination.
+            names = [name for name in (xmitq, meant_for) if name != qmgr]
+        for name in names:
             if name in self.defined:
                 return [name]
-            if members := [x for x in self.snapshot.groups.named(name) if x != qmgr]:
-                channels = [x[c.CHANNEL] for x in self.senders(qmgr, xmitq)]
-                able = [x for x in members if any(self.channel(x, y) for y in channels)] or members
-                running = [x for x in able if x not in self.down] or able
-                return sorted(running, key=lambda x: (x != meant_for, not self.has_all_queues(x)))
+            members = [member for member in self.snapshot.groups.named(name) if member != qmgr]
+            if members:
+                return self._accepting_members(members, self.senders(qmgr, xmitq), meant_for)
         return []
 
+    def _accepting_members(
+        self, members: list[str], senders: list[Row], meant_for: str
+    ) -> list[str]:
+        """Narrow a group's members to those that have a receiver and are running, if any do."""
+        with_receiver = [
+            member
+            for member in members
+            if any(self.channel(member, sender[c.CHANNEL]) for sender in senders)
+        ]
+        candidates = with_receiver or members
+        running = [member for member in candidates if member not in self.down]
+        return sorted(
+            running or candidates,
+            key=lambda member: (member != meant_for, not self.has_all_queues(member)),
+        )
+
     def senders(self, qmgr: str, xmitq: str) -> list[Row]:
-        """Return the channels that serve a transmission queue; a shared one where it runs."""
+        """Return the definitions of the channels that serve a transmission queue.
+
+        A shared channel is returned once, as it is defined on the member where it runs.
+        """
+
+        def rank(sender: Row) -> tuple[object, ...]:
+            member = sender[c.QMGR]
+            return member in self.down, self._status_precedence(member, sender[c.CHANNEL])
+
         hosts = self.snapshot.hosts(qmgr, xmitq)
-        rows = [x for host in hosts for x in self.rows(MESSAGE_CHANNELS, host, c.XMITQ, xmitq)]
-        if not hosts[1:]:
+        rows = [row for host in hosts for row in self.rows(MESSAGE_CHANNELS, host, c.XMITQ, xmitq)]
+        if len(hosts) <= 1:
             return rows
-        rows.sort(key=lambda x: (x[c.QMGR] in self.down, self._claim(x[c.QMGR], x[c.CHANNEL])))
-        return [*{x[c.CHANNEL]: x for x in reversed(rows)}.values()]
+        rows.sort(key=rank)
+        best_by_name = {row[c.CHANNEL]: row for row in reversed(rows)}
+        return list(best_by_name.values())
 
     def channel_statuses(self, qmgr: str, channel: str) -> list[Row]:
         """Return the status rows of a channel outside clusters, on whichever member it runs."""
         if qmgr in self.snapshot.groups:
-            hosts = self.snapshot.hosts(qmgr, self.channel(qmgr, channel).get(c.XMITQ) or "")
-            qmgr = min(hosts, key=lambda x: self._claim(x, channel))
+            xmitq = self.channel(qmgr, channel).get(c.XMITQ) or ""
+            members = self.snapshot.hosts(qmgr, xmitq)
+            qmgr = min(members, key=lambda member: self._status_precedence(member, channel))
         return self.rows(MESSAGE_CHANNEL_STATUS, qmgr, c.CHANNEL, channel)
 
-    def _claim(self, member: str, channel: str) -> tuple[bool, bool, int]:
-        """Order members by whose status of a shared channel counts: a simulated or the worst."""
-        now, captured = (
-            {
-                y[c.STATUS]
-                for y in x.grouped(MESSAGE_CHANNEL_STATUS, member, c.CHANNEL).get(channel, ())
-            }
-            for x in (self.snapshot, self.snapshot.unedited)
-        )
-        worst = max((STATUS_TIERS[x] for x in now - {None, DEFAULT_STATUS}), default=0)
-        return (member, channel) not in self.stopped, now == captured, -worst
+    def _status_precedence(self, member: str, channel: str) -> tuple[bool, bool, int]:
+        """Return a key that sorts first the member whose status of a shared channel counts.
+
+        A simulated outage comes first, then a simulated status, then the worst captured status.
+        """
+
+        def statuses_in(snapshot: Snapshot) -> set[Any]:
+            rows = snapshot.grouped(MESSAGE_CHANNEL_STATUS, member, c.CHANNEL).get(channel, ())
+            return {row[c.STATUS] for row in rows}
+
+        statuses = statuses_in(self.snapshot)
+        is_stopped = (member, channel) in self.stopped
+        is_simulated = statuses != statuses_in(self.snapshot.unedited)
+        tiers = (STATUS_TIERS[status] for status in statuses - {None, DEFAULT_STATUS})
+        return not is_stopped, not is_simulated, -max(tiers, default=0)
 
     def prefetch(self, qmgrs: Iterable[str]) -> None:
         """Cache the snapshot rows of several queue managers at once, to speed up later lookups."""
-        names = {*qmgrs}
+        names = set(qmgrs)
         definitions = (QUEUE_MANAGERS, QUEUES, CLUSTER_CHANNELS, MESSAGE_CHANNELS, CAPTURES)
         for table in (*definitions, QUEUE_STATUS, CLUSTER_SENDERS, LISTENERS):
             self.snapshot.lookup(table, c.QMGR, names)
+        # The captured channel status is read as well as the simulated one.
         for table in (CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS):
             self.snapshot.lookup(table, c.QMGR, names)
             self.snapshot.unedited.lookup(table, c.QMGR, names)
@@ -212,49 +258,52 @@ class Network:
         for table, chltype in ((CLUSTER_CHANNELS, "CLUSRCVR"), (CLUSTER_SENDERS, "CLUSSDR")):
             if row := self.row(table, qmgr, c.CHANNEL, name):
                 return row | {c.CHLTYPE: chltype}
-        stored = self.definitions(qmgr, "channel").get(name, {})
-        return stored and stored | {c.CHANNEL: name, c.CHLTYPE: stored[c.SUBTYPE]}
+        # Other channels, such as a SVRCONN, have only their raw definition.
+        if raw := self.definitions(qmgr, "channel").get(name):
+            return raw | {c.CHANNEL: name, c.CHLTYPE: raw[c.SUBTYPE]}
+        return {}
 
     def cipher(self, channel: Row) -> str | None:
-        """Return a channel's SSLCIPH; None if it was not captured."""
+        """Return a channel's SSLCIPH in upper case; blank without TLS, None if not captured."""
         if not channel:
             return None
-        qmgr, name, value = channel[c.QMGR], channel[c.CHANNEL], channel.get(c.SSLCIPH)
+        qmgr = channel[c.QMGR]
+        name = channel[c.CHANNEL]
+        cipher = channel.get(c.SSLCIPH)
         if c.SSLCIPH not in channel:
-            value = self.attribute(qmgr, "channel", name, "SSLCIPH")
-        elif value is None and (self.is_scripted(qmgr) or self.is_whole(qmgr, "channel", name)):
-            value = ""
-        return value and value.upper()
+            cipher = self.attribute(qmgr, "channel", name, "SSLCIPH")
+        elif cipher is None and (self.is_scripted(qmgr) or self.is_whole(qmgr, "channel", name)):
+            cipher = ""  # A complete definition that omits SSLCIPH has no TLS.
+        return None if cipher is None else cipher.upper()
 
     def definitions(self, qmgr: str, kind: str) -> Mapping[str, Row]:
         """Return a queue manager's raw MQSC definitions of one kind, by object name.
 
         It has only channels, CHLAUTH rules, the queue manager and transmission queues.
         """
-
-        def read() -> dict[tuple[str, str], dict[str, Row]]:
-            xmitqs = self.snapshot.names(MESSAGE_CHANNELS.name, c.XMITQ)
-            rows = self.snapshot.select(
-                DEFINITIONS.name,
-                lambda col: (
-                    is_in(col(c.KIND), ("channel", CHLAUTH, "qmgr")) | is_in(col(c.OBJECT), xmitqs)
-                ),
-            )
-            found: dict[tuple[str, str], dict[str, Row]] = {}
-            for row in rows.to_pylist():
-                found.setdefault((row[c.QMGR], row[c.KIND]), {})[row[c.OBJECT]] = row
-            return found
-
         memo = self.snapshot.last_to_edit(DEFINITIONS.name, MESSAGE_CHANNELS.name).memo
-        return memo.get("channel definitions", read).get((qmgr, kind), {})
+        return memo.get("channel definitions", self._read_definitions).get((qmgr, kind), {})
+
+    def _read_definitions(self) -> dict[tuple[str, str], dict[str, Row]]:
+        """Read the raw definitions that channels depend on, by (queue manager, kind) and name."""
+        xmitqs = self.snapshot.names(MESSAGE_CHANNELS.name, c.XMITQ)
+        rows = self.snapshot.select(
+            DEFINITIONS.name,
+            lambda col: is_in(col(c.KIND), _PRELOADED_KINDS) | is_in(col(c.OBJECT), xmitqs),
+        )
+        definitions: dict[tuple[str, str], dict[str, Row]] = {}
+        for row in rows.to_pylist():
+            by_name = definitions.setdefault((row[c.QMGR], row[c.KIND]), {})
+            by_name[row[c.OBJECT]] = row
+        return definitions
 
     def _find_definition(self, qmgr: str, kind: str, name: str) -> Row:
         """Return an MQ object's raw MQSC attributes from the table `definitions`, or {}."""
-        found = self.definitions(qmgr, kind).get(name)
-        if found or kind in ("channel", CHLAUTH, "qmgr"):
-            return found or {}
+        preloaded = self.definitions(qmgr, kind).get(name)
+        if preloaded or kind in _PRELOADED_KINDS:
+            return preloaded or {}
         rows = self.snapshot.lookup(DEFINITIONS, c.OBJECT, [name])
-        return next((x for x in rows if (x[c.QMGR], x[c.KIND]) == (qmgr, kind)), {})
+        return next((row for row in rows if row[c.QMGR] == qmgr and row[c.KIND] == kind), {})
 
     def is_whole(self, qmgr: str, kind: str, name: str) -> bool:
         """Return whether an MQ definition is complete, so that omitted attributes have defaults."""
@@ -272,8 +321,8 @@ class Network:
 
     def is_secret(self, qmgr: str, kind: str, name: str, keyword: str) -> bool:
         """Return whether an object's attribute has a value that ingest left out."""
-        stored = self._find_definition(qmgr, kind, name).get(c.ATTRIBUTES) or "{}"
-        return json.loads(stored).get(keyword, "") is None
+        attributes = json.loads(self._find_definition(qmgr, kind, name).get(c.ATTRIBUTES) or "{}")
+        return keyword in attributes and attributes[keyword] is None
 
     def captured(self, qmgr: str, subject: str) -> bool | None:
         """Return whether a DISPLAY ran completely (True), failed (False) or was not ingested."""
@@ -283,17 +332,19 @@ class Network:
         """Return whether a queue manager's channel status was ingested, and not just simulated."""
         tables = (CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS)
         return bool(self.captured(qmgr, "CHSTATUS")) or any(
-            self.snapshot.unedited.grouped(x, qmgr, c.CHANNEL) for x in tables
+            self.snapshot.unedited.grouped(table, qmgr, c.CHANNEL) for table in tables
         )
 
     def is_ingested(self, qmgr: str) -> bool:
         """Return whether a queue manager's own files were ingested, not just a repository's."""
         if self.snapshot.qmgr(qmgr):
             return True
-        rows = (
-            x for y in (CLUSTER_CHANNELS, QUEUES) for x in self.snapshot.lookup(y, c.QMGR, [qmgr])
+        sources = (
+            row[c.SOURCE] or ""
+            for table in (CLUSTER_CHANNELS, QUEUES)
+            for row in self.snapshot.lookup(table, c.QMGR, [qmgr])
         )
-        return any(not (x[c.SOURCE] or "").endswith(SHOWS_IT) for x in rows)
+        return any(not source.endswith(SHOWS_IT) for source in sources)
 
     def has_all_queues(self, qmgr: str) -> bool:
         """Return whether the snapshot has every queue of a queue manager."""
@@ -317,10 +368,15 @@ def capture_advice(subject: str, qmgr: str) -> str:
 
 def definition_affects_paths(old: Row | None, new: Row | None) -> bool:
     """Return whether a change to an object's raw MQSC attributes can affect message delivery."""
-    if not (old and new) or new[c.KIND] == CHLAUTH:
-        return (old or new or {}).get(c.KIND) in (CHLAUTH, "qmgr", "process")
-    before, after = (json.loads(x[c.ATTRIBUTES] or "{}") for x in (old, new))
-    return old[c.WHOLE] != new[c.WHOLE] or any(before.get(x) != after.get(x) for x in READ_BY_PATHS)
+    if not old or not new:
+        # The other kinds of object have tables of their own, which show that one came or went.
+        added_or_removed = old or new or {}
+        return added_or_removed.get(c.KIND) in (CHLAUTH, "qmgr", "process")
+    if new[c.KIND] == CHLAUTH or old[c.WHOLE] != new[c.WHOLE]:
+        return True
+    before = json.loads(old[c.ATTRIBUTES] or "{}")
+    after = json.loads(new[c.ATTRIBUTES] or "{}")
+    return any(before.get(keyword) != after.get(keyword) for keyword in READ_BY_PATHS)
 
 
 def open_network(lake: TableSource, snapshot_id: str, links: Links | None = None) -> Network:
@@ -333,7 +389,7 @@ def open_network(lake: TableSource, snapshot_id: str, links: Links | None = None
     snapshot = Snapshot.of(lake, snapshot_id)
     snapshot.check()
     rows = lake.in_memory(XMITQ_LINKS.name).to_pylist()
-    stored = {(x[c.QMGR], x[c.XMITQ]): x[c.REMOTE_QMGR] for x in rows}
+    stored = {(row[c.QMGR], row[c.XMITQ]): row[c.REMOTE_QMGR] for row in rows}
     network = Network(snapshot, {**stored, **(links or {})})
     for (qmgr, _), other in (links or {}).items():
         check_qmgr(qmgr, network.defined, snapshot_id)
@@ -343,8 +399,18 @@ def open_network(lake: TableSource, snapshot_id: str, links: Links | None = None
 
 _INTERNAL: Final = ("SYSTEM.", "AMQ.", "$SYS")
 _WILDCARDS: Final = ("#", "+")
-_Name = tuple[str, str, str, str, str]
-"""Owner, cluster, object type, object name and object queue manager."""
+
+
+class OpenableName(NamedTuple):
+    """A target of puts, which is known on `owner` and to the members of `cluster`."""
+
+    owner: str
+    cluster: str
+    object_type: str
+    object_name: str
+    object_qmgr: str = ""
+
+
 Selection = Callable[[str, str, str, Iterable[str]], Iterable[str]]
 """Takes an object type, name and queue manager and their senders, and returns some senders."""
 
@@ -368,88 +434,117 @@ def entry_points(
         near: (names, senders). Puts to other queues from other senders may be left out, which is
             much faster in a large estate.
     """
+    # Each lookup scans a table, so fill the cache for all queue managers at once.
     for table in (QUEUE_MANAGERS, CLUSTER_CHANNELS):
         network.snapshot.lookup(table, c.QMGR, network.defined)
-    senders = {x for x in network.defined - network.down if network.is_ingested(x)}
+    senders = {qmgr for qmgr in network.defined - network.down if network.is_ingested(qmgr)}
     members: dict[str, set[str]] = defaultdict(set)
     for qmgr in senders:
         for cluster in network.snapshot.clusters(qmgr):
             members[cluster].add(qmgr)
     names = _openable_near(network, *near) if near else openable_names(network)
-    puts = {
-        (sender, name, qmgr, kind)
-        for owner, cluster, kind, name, qmgr in names
-        if addressed or not qmgr
-        for known_to in [(owner, *members[cluster])]
-        for sender in (select(kind, name, qmgr, known_to) if select else known_to)
-        if sender in senders and sender != qmgr
-    }
-    return [Put(*x[:3], object_type=x[3]) for x in sorted(puts)]
+
+    # There can be millions of puts, and tuples sort much faster than `Put`s.
+    puts = set()
+    for owner, cluster, object_type, name, object_qmgr in names:
+        if object_qmgr and not addressed:
+            continue
+        known_to: Iterable[str] = (owner, *members[cluster])
+        if select:
+            known_to = select(object_type, name, object_qmgr, known_to)
+        for sender in known_to:
+            if sender in senders and sender != object_qmgr:
+                puts.add((sender, name, object_qmgr, object_type))
+    return [
+        Put(sender, name, object_qmgr, object_type=object_type)
+        for sender, name, object_qmgr, object_type in sorted(puts)
+    ]
 
 
 @cached_per_network
-def openable_names(network: Network) -> set[_Name]:
+def openable_names(network: Network) -> set[OpenableName]:
     """Return each name that applications can put to, with its owner and its cluster."""
     return _openable(network, every_row)
 
 
 def _openable_near(
     network: Network, names: Collection[str], senders: Collection[str]
-) -> set[_Name]:
+) -> set[OpenableName]:
     """Return the openable names, without the queues that are neither named nor seen by a sender."""
-    clusters = {x[c.CLUSTER] for x in network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, senders)}
-    wanted = {c.QUEUE: names, c.QMGR: senders, c.OBSERVER: senders, c.CLUSTER: clusters - {""}}
+    receivers = network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, senders)
+    clusters = {receiver[c.CLUSTER] for receiver in receivers} - {""}
     return _openable(
-        network, lambda col: reduce(or_, (is_in(col(x), y) for x, y in wanted.items()))
+        network,
+        lambda col: (
+            is_in(col(c.QUEUE), names)
+            | is_in(col(c.QMGR), senders)
+            | is_in(col(c.OBSERVER), senders)
+            | is_in(col(c.CLUSTER), clusters)
+        ),
     )
 
 
-def _openable(network: Network, queues: Condition) -> set[_Name]:
+def _openable(network: Network, queues: Condition) -> set[OpenableName]:
+    """Return the names of the selected queues and of all topics, without MQ's own."""
     names = (*_queue_names(network, queues), *_topic_strings(network))
-    return {x for x in names if not (x[4] or x[3]).startswith(_INTERNAL)}
+    return {
+        name for name in names if not (name.object_qmgr or name.object_name).startswith(_INTERNAL)
+    }
 
 
-def _queue_names(network: Network, queues: Condition) -> Iterator[_Name]:
+def _queue_names(network: Network, queues: Condition) -> Iterator[OpenableName]:
     """Yield the queues, queue manager aliases and cluster members that a put can name."""
-    kind, snapshot = ObjectType.QUEUE.value, network.snapshot
+    snapshot = network.snapshot
+    object_type = ObjectType.QUEUE.value
+    qmgrs_and_groups = network.defined.union(snapshot.groups.values())
     columns = (c.OBSERVER, c.QMGR, c.CLUSTER, c.QUEUE, c.QTYPE, c.RNAME, c.USAGE)
-    addresses = network.defined.union(snapshot.groups.values())
-    for observer, host, *row in snapshot.distinct(QUEUES.name, columns, queues):
-        cluster, name, qtype, rname, usage = row
-        known_to = (host, cluster) if observer in (DEFAULT_OBSERVER, host) else (observer, "")
+    rows = snapshot.distinct(QUEUES.name, columns, queues)
+    for observer, host, cluster, name, qtype, rname, usage in rows:
+        # A row from a cluster cache shows only that the cache's own queue manager knows the name.
+        is_cached = observer not in (DEFAULT_OBSERVER, host)
+        owner = observer if is_cached else host
+        shared_in = "" if is_cached else cluster
         is_xmitq = usage == Usage.XMITQ
-        if (qtype == QueueType.QREMOTE and not rname) or (is_xmitq and name in addresses):
-            yield *known_to, kind, ANY_QUEUE, name
+        is_qmgr_alias = qtype == QueueType.QREMOTE and not rname
+        if is_qmgr_alias or (is_xmitq and name in qmgrs_and_groups):
+            yield OpenableName(owner, shared_in, object_type, ANY_QUEUE, object_qmgr=name)
         elif not is_xmitq and qtype != QueueType.QMODEL:
-            yield *known_to, kind, name, ""
-    for host, cluster in snapshot.distinct(CLUSTER_CHANNELS.name, (c.QMGR, c.CLUSTER)):
-        if host in network.defined:
-            yield host, cluster, kind, ANY_QUEUE, host
+            yield OpenableName(owner, shared_in, object_type, name)
+    for member, cluster in snapshot.distinct(CLUSTER_CHANNELS.name, (c.QMGR, c.CLUSTER)):
+        if member in network.defined:
+            yield OpenableName(member, cluster, object_type, ANY_QUEUE, object_qmgr=member)
 
 
-def _topic_strings(network: Network) -> Iterator[_Name]:
+def _topic_strings(network: Network) -> Iterator[OpenableName]:
     """Yield each topic object's string, and a string that matches each subscription."""
-    kind, snapshot = ObjectType.TOPIC.value, network.snapshot
-    topics = snapshot.distinct(TOPICS.name, (c.QMGR, c.CLUSTER, c.TOPICSTR, c.TOPIC))
-    topics = [x[:3] for x in topics if x[2] and not x[3].startswith(_INTERNAL)]
-    yield from ((host, cluster, kind, string, "") for host, cluster, string in topics)
-    shared = {(cluster, string) for _, cluster, string in topics if cluster}
-    columns = (c.QMGR, c.TOPICSTR, c.SUB_NAME)
-    for host, pattern, name in snapshot.distinct(SUBSCRIPTIONS.name, columns):
+    object_type = ObjectType.TOPIC.value
+    cluster_topics = set()
+    topics = network.snapshot.distinct(TOPICS.name, (c.QMGR, c.CLUSTER, c.TOPICSTR, c.TOPIC))
+    for host, cluster, string, name in topics:
+        if string and not name.startswith(_INTERNAL):
+            yield OpenableName(host, cluster, object_type, string)
+            if cluster:
+                cluster_topics.add((cluster, string))
+
+    subscriptions = network.snapshot.distinct(SUBSCRIPTIONS.name, (c.QMGR, c.TOPICSTR, c.SUB_NAME))
+    for host, pattern, name in subscriptions:
         if not pattern or name.startswith(_INTERNAL):
             continue
         levels = pattern.split("/")
-        yield host, "", kind, _example_topic_string(levels, []), ""
-        for cluster, root in shared:
+        yield OpenableName(host, "", object_type, _example_topic_string(levels, []))
+        # Other members reach the subscription with a string below one of their cluster's topics.
+        for cluster, root in cluster_topics:
             string = _example_topic_string(levels, root.split("/"))
             if f"{string}/".startswith(f"{root}/"):
-                yield host, cluster, kind, string, ""
+                yield OpenableName(host, cluster, object_type, string)
 
 
 def _example_topic_string(pattern: list[str], root: list[str]) -> str:
     """Return a topic string that matches a subscription, filling wildcards from `root` or "any"."""
-    fillers = [*root, *["any"] * len(pattern)]
-    return "/".join(fillers[at] if x in _WILDCARDS else x for at, x in enumerate(pattern))
+    fillers = root + ["any"] * len(pattern)
+    return "/".join(
+        fillers[depth] if level in _WILDCARDS else level for depth, level in enumerate(pattern)
+    )
 
 
 _MAX_GUESSES: Final = 100
@@ -457,69 +552,96 @@ _FEW_REQUESTS: Final = 1_000
 
 
 def with_later_hops(network: Network, requests: Sequence[Request]) -> list[Request]:
-    """Return a small batch of puts plus the puts that they probably cause on later hops.
+    """Return a small batch of requests, plus those that they probably cause on later hops."""
+    batch = list(requests)
+    if len(batch) > _FEW_REQUESTS:
+        return batch
+    # Each lookup scans a table, so fill the cache for all requests at once.
+    network.snapshot.lookup(QUEUES, c.QMGR, {request.qmgr for request in batch})
+    network.snapshot.lookup(
+        QUEUES, c.QUEUE, {request.object_qmgr or request.object_name for request in batch}
+    )
 
-    Working out all their routes together saves Spark passes. A planning pass has a high fixed cost,
-    and a few more requests add almost nothing to it. A wrong guess is never used, and a request
-    that was not guessed is planned in the next pass.
-    """
-    found, seen = [*requests], {*requests}
-    if len(found) > _FEW_REQUESTS:
-        return found
-    network.snapshot.lookup(QUEUES, c.QMGR, {x.qmgr for x in found})
-    network.snapshot.lookup(QUEUES, c.QUEUE, {x.object_qmgr or x.object_name for x in found})
-    for request in found:
-        if len(found) >= _MAX_GUESSES + 2 * len(requests):
+    seen = set(requests)
+    size_limit = _MAX_GUESSES + 2 * len(requests)
+    for request in batch:  # The list grows, so that a guess leads to further guesses.
+        if len(batch) >= size_limit:
             break
-        guess = _guess_queue_hops if request.object_type == ObjectType.QUEUE else _guess_topic_hops
-        new = [x for x in dict.fromkeys(guess(network, request)) if x not in seen][:_MAX_GUESSES]
-        found += new
-        seen.update(new)
-    return found
+        if request.object_type == ObjectType.QUEUE:
+            guesses = _guess_queue_hops(network, request)
+        else:
+            guesses = _guess_topic_hops(network, request)
+        unseen = [guess for guess in dict.fromkeys(guesses) if guess not in seen][:_MAX_GUESSES]
+        batch += unseen
+        seen.update(unseen)
+    return batch
 
 
 def _guess_topic_hops(network: Network, request: Request) -> Iterator[Request]:
     """Yield the routing requests that a publication probably causes on hosts and subscribers."""
-    if request.via != Via.CLUSTER:
-        to_queue = request._replace(object_type=ObjectType.QUEUE.value, scope=None)
-        for prefix, qmgr, name, object_qmgr in _subscribed_queues(network):
-            if request.object_name.startswith(prefix):
-                yield to_queue._replace(qmgr=qmgr, object_name=name, object_qmgr=object_qmgr)
-        onward = request._replace(object_qmgr=request.qmgr, via=Via.CLUSTER.value)
-        for row in network.snapshot.lookup(TOPICS, c.CLROUTE, [ClusterRoute.TOPICHOST.value]):
-            if request.object_name.startswith(row[c.TOPICSTR] or ""):
-                yield onward._replace(qmgr=row[c.QMGR])
+    if request.via == Via.CLUSTER:
+        return
+    topic = request.object_name
+    to_queue = request._replace(object_type=ObjectType.QUEUE.value, scope=None)
+    for subscriber in _subscriber_queues(network):
+        if topic.startswith(subscriber.topic_prefix):
+            yield to_queue._replace(
+                qmgr=subscriber.qmgr,
+                object_name=subscriber.queue,
+                object_qmgr=subscriber.object_qmgr,
+            )
+    to_host = request._replace(object_qmgr=request.qmgr, via=Via.CLUSTER.value)
+    for hosted in network.snapshot.lookup(TOPICS, c.CLROUTE, [ClusterRoute.TOPICHOST.value]):
+        if topic.startswith(hosted[c.TOPICSTR] or ""):
+            yield to_host._replace(qmgr=hosted[c.QMGR])
+
+
+class _SubscriberQueue(NamedTuple):
+    """Where a subscription puts its copies. `topic_prefix` is its string up to any wildcard."""
+
+    topic_prefix: str
+    qmgr: str
+    queue: str
+    object_qmgr: str
 
 
 @cached_per_network
-def _subscribed_queues(network: Network) -> list[tuple[str, str, str, str]]:
-    """Return a few subscriptions: the topic string before any wildcard, and the put of a copy."""
-    names = (c.TOPICSTR, c.QMGR, c.DEST, c.DEST_QMGR)
+def _subscriber_queues(network: Network) -> list[_SubscriberQueue]:
+    """Return the destinations of the first few subscriptions that are not proxies."""
     rows = network.snapshot.distinct(
-        "subscriptions",
-        names,
+        SUBSCRIPTIONS.name,
+        (c.TOPICSTR, c.QMGR, c.DEST, c.DEST_QMGR),
         lambda col: (col(c.DEST) != "") & (col(c.SUBTYPE) != SubType.PROXY.value),
     )
-    return [
-        (re.split(r"/?[#+*?]", x or "")[0], y, z, at or "") for x, y, z, at in rows[:_MAX_GUESSES]
-    ]
+    queues = []
+    for pattern, qmgr, dest, dest_qmgr in rows[:_MAX_GUESSES]:
+        before_wildcard = re.split(r"/?[#+*?]", pattern or "")[0]
+        queues.append(_SubscriberQueue(before_wildcard, qmgr, dest, dest_qmgr or ""))
+    return queues
 
 
 def _guess_queue_hops(network: Network, request: Request) -> Iterator[Request]:
     """Yield the routing requests that a put to a queue probably causes at the next hop."""
-    qmgr, name = request.qmgr, request.object_name
+    # Resolve the names through one local alias or remote queue, which is the usual case.
+    qmgr = request.qmgr
     object_qmgr = "" if request.object_qmgr == qmgr else request.object_qmgr
-    queue = network.queue(qmgr, object_qmgr or name)
-    name = queue.get(c.TARGET) or queue.get(c.RNAME) or name
-    object_qmgr = queue[c.RQMNAME] if queue.get(c.QTYPE) == QueueType.QREMOTE else object_qmgr
+    definition = network.queue(qmgr, object_qmgr or request.object_name)
+    name = definition.get(c.TARGET) or definition.get(c.RNAME) or request.object_name
+    if definition.get(c.QTYPE) == QueueType.QREMOTE:
+        object_qmgr = definition[c.RQMNAME]
     onward = request._replace(object_name=name, object_qmgr=object_qmgr, via=Via.CLUSTER.value)
-    if other := network.links.get((qmgr, queue.get(c.XMITQ) or object_qmgr)):
-        other = min(network.snapshot.groups.named(other), default=other)
-        yield onward._replace(qmgr=other, via=Via.LOCAL.value)
+
+    # The message may take a sender channel, or a cluster channel to the named queue manager.
+    linked = network.links.get((qmgr, definition.get(c.XMITQ) or object_qmgr))
+    if linked:
+        receiver = min(network.snapshot.groups.named(linked), default=linked)
+        yield onward._replace(qmgr=receiver, via=Via.LOCAL.value)
     elif object_qmgr in network.defined:
         yield onward._replace(qmgr=object_qmgr)
-    for row in network.snapshot.lookup(QUEUES, c.QUEUE, [object_qmgr or name]):
-        if row[c.CLUSTER] and (host := row[c.QMGR]) != qmgr:
-            yield from (
-                onward._replace(qmgr=host, object_qmgr=object_qmgr or x) for x in ("", host)
-            )
+
+    # It may also go to any host of a cluster object of that name, either unbound or bound.
+    for instance in network.snapshot.lookup(QUEUES, c.QUEUE, [object_qmgr or name]):
+        host = instance[c.QMGR]
+        if instance[c.CLUSTER] and host != qmgr:
+            yield onward._replace(qmgr=host)
+            yield onward._replace(qmgr=host, object_qmgr=object_qmgr or host)

@@ -1,12 +1,9 @@
-"""How far the result of an MQOPEN can be trusted, given what a snapshot shows and lacks.
-
-Plans assume that the full repositories answer. A member that never reached one knows no cluster
-queue, and no other member knows its queues.
+"""The ending of a put that fails, unless definitions that were not ingested may explain it.
 
 Source: SEMANTICS 11.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
@@ -35,7 +32,6 @@ from clwl_spark.paths.model import (
     DetailAndFix,
     Ending,
     Hop,
-    StatusOverride,
     StatusOverrides,
     refused_ending,
     unknown_ending,
@@ -81,49 +77,76 @@ def repository_receivers(snapshot: Snapshot) -> list[Row]:
 
 
 def repository_problem(
-    snapshot: Snapshot, qmgr: str, cluster: str, hits: StatusOverrides | None = None
+    snapshot: Snapshot, qmgr: str, cluster: str, overrides: StatusOverrides | None = None
 ) -> RepositoryProblem | None:
     """Return the evidence that a member cannot reach a cluster's full repositories, if any."""
-    membership = [
-        x for x in snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr]) if x[c.CLUSTER] == cluster
-    ]
-    if not membership or any(x[c.QMTYPE] == QmType.REPOS for x in membership):
-        return None
-    cached = snapshot.lookup(CLUSTER_CHANNELS, c.QMTYPE, [QmType.REPOS.value], observer=qmgr)
-    cached = [x for x in cached if x[c.CLUSTER] == cluster]
-    defined = repository_receivers(snapshot)
-    receivers = {x[c.CHANNEL] for x in (*cached, *defined) if x[c.CLUSTER] == cluster}
+
+    def in_cluster(rows: Iterable[Row]) -> list[Row]:
+        return [row for row in rows if row[c.CLUSTER] == cluster]
+
+    own_receivers = in_cluster(snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr]))
+    if not own_receivers or any(row[c.QMTYPE] == QmType.REPOS for row in own_receivers):
+        return None  # It is not a member, or it is a full repository itself.
+
+    cached = in_cluster(
+        snapshot.lookup(CLUSTER_CHANNELS, c.QMTYPE, [QmType.REPOS.value], observer=qmgr)
+    )
+    repositories = cached + in_cluster(repository_receivers(snapshot))
+    repository_channels = {row[c.CHANNEL] for row in repositories}
     senders = snapshot.lookup(CLUSTER_SENDERS, c.QMGR, [qmgr])
-    manual = {x[c.CHANNEL] for x in senders if x[c.CLUSTER] == cluster}
-    elsewhere = {x[c.CHANNEL] for x in senders} - manual
-    statuses = [
-        x
-        for x in snapshot.lookup(CHANNEL_STATUS, c.QMGR, [qmgr])
-        if x[c.CHLTYPE] == ChannelType.CLUSSDR
-        # A status has no cluster: the manual CLUSSDRs show which one a temporary name is in.
-        and (x[c.CHANNEL] in receivers or (_is_temporary(x) and x[c.CHANNEL] not in elsewhere))
-    ]
-    if hits:
-        ends = {(x[c.QMGR], x[c.CHANNEL]) for x in (*cached, *defined) if x[c.CLUSTER] == cluster}
-        own_hits = (x for end in ends for x in hits.get(end, ()) if x.on in ("", qmgr))
-        statuses = _apply_status_overrides(statuses, own_hits)
+    manual_senders = {row[c.CHANNEL] for row in in_cluster(senders)}
+    other_senders = {row[c.CHANNEL] for row in senders} - manual_senders
+
+    statuses = _statuses_to_repositories(snapshot, qmgr, repository_channels, other_senders)
+    if overrides:
+        statuses = _with_overrides(statuses, qmgr, repositories, overrides)
     if statuses:
-        untried = receivers - {x[c.CHANNEL] for x in statuses}
+        untried = repository_channels - {row[c.CHANNEL] for row in statuses}
         return _problem_from_statuses(statuses, untried, has_joined=bool(cached))
-    is_scripted = not any((x[c.SOURCE] or "").endswith(SHOWS_IT) for x in membership)
-    if cached or manual & receivers or not is_scripted:
+
+    # Without a status, only the member's own definitions can show a problem.
+    is_known_to_repository = any((row[c.SOURCE] or "").endswith(SHOWS_IT) for row in own_receivers)
+    if cached or manual_senders & repository_channels or is_known_to_repository:
         return None
-    return _problem_from_definitions(snapshot, qmgr, manual, receivers)
+    return _problem_from_definitions(snapshot, qmgr, manual_senders, repository_channels)
 
 
-def _apply_status_overrides(statuses: list[Row], hits: Iterable[StatusOverride]) -> list[Row]:
-    """Return channel status rows, with a simulated outage's statuses wherever those are worse."""
-    rows = {(x[c.CHANNEL], x[c.REMOTE_QMGR]): x for x in statuses}
-    for hit in hits:
-        key = (hit.channel, hit.dest_qmgr)
-        if key not in rows or STATUS_TIERS.get(rows[key][c.STATUS], 1) < hit.tier:
-            rows[key] = {c.CHANNEL: hit.channel, c.REMOTE_QMGR: hit.dest_qmgr, c.STATUS: hit.status}
-    return [*rows.values()]
+def _statuses_to_repositories(
+    snapshot: Snapshot, qmgr: str, repository_channels: set[str], other_senders: set[str]
+) -> list[Row]:
+    """Return the statuses of a member's CLUSSDRs to the full repositories of one cluster.
+
+    A channel that has never connected also counts. A status has no cluster, so only the names of
+    the manual CLUSSDRs of other clusters (`other_senders`) can rule such a channel out.
+    """
+    statuses = []
+    for status in snapshot.lookup(CHANNEL_STATUS, c.QMGR, [qmgr]):
+        if status[c.CHLTYPE] != ChannelType.CLUSSDR:
+            continue
+        channel = status[c.CHANNEL]
+        if channel in repository_channels or (
+            _is_temporary(status) and channel not in other_senders
+        ):
+            statuses.append(status)
+    return statuses
+
+
+def _with_overrides(
+    statuses: list[Row], qmgr: str, receivers: Iterable[Row], overrides: StatusOverrides
+) -> list[Row]:
+    """Return a member's statuses of the channels to `receivers`, as an outage worsens them."""
+    by_channel = {(status[c.CHANNEL], status[c.REMOTE_QMGR]): status for status in statuses}
+    for dest, channel in {(receiver[c.QMGR], receiver[c.CHANNEL]) for receiver in receivers}:
+        for override in overrides.get((dest, channel), ()):
+            current = by_channel.get((channel, dest))
+            is_worse = current is None or STATUS_TIERS.get(current[c.STATUS], 1) < override.tier
+            if override.on in ("", qmgr) and is_worse:
+                by_channel[channel, dest] = {
+                    c.CHANNEL: channel,
+                    c.REMOTE_QMGR: dest,
+                    c.STATUS: override.status,
+                }
+    return list(by_channel.values())
 
 
 def _is_temporary(status: Row) -> bool:
@@ -134,12 +157,13 @@ def _is_temporary(status: Row) -> bool:
 def _problem_from_statuses(
     statuses: list[Row], untried: set[str], *, has_joined: bool
 ) -> RepositoryProblem | None:
-    """Return why a member reaches no full repository, judging by its CLUSSDR statuses; or None."""
-    temporary = [x for x in statuses if _is_temporary(x)]
-    unanswered = {x[c.CHANNEL] for x in temporary}
-    if any(STATUS_TIERS.get(x[c.STATUS]) == 1 and x[c.CHANNEL] not in unanswered for x in statuses):
+    """Return why a member's CLUSSDR statuses show that it reaches no full repository, or None."""
+    temporary = [status for status in statuses if _is_temporary(status)]
+    unanswered = {status[c.CHANNEL] for status in temporary}
+    healthy = {status[c.CHANNEL] for status in statuses if STATUS_TIERS.get(status[c.STATUS]) == 1}
+    if healthy - unanswered:
         return None
-    evidence = join_names(f"{x[c.CHANNEL]} is {x[c.STATUS]}" for x in statuses)
+    evidence = join_names(f"{status[c.CHANNEL]} is {status[c.STATUS]}" for status in statuses)
     if temporary and not has_joined:
         name = temporary[0][c.REMOTE_QMGR]
         return RepositoryProblem(
@@ -149,25 +173,27 @@ def _problem_from_statuses(
 
 
 def _problem_from_definitions(
-    snapshot: Snapshot, qmgr: str, manual: set[str], receivers: set[str]
+    snapshot: Snapshot, qmgr: str, manual_senders: set[str], repository_channels: set[str]
 ) -> RepositoryProblem | None:
     """Return why a member reaches no full repository, if its manual CLUSSDR is wrong or missing."""
-    if manual:
-        # Without any known repository, the other end was probably just not ingested.
-        ends = snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, manual)
-        if not ends and _without_dump(snapshot):
-            return None
-        is_wrong = receivers or any(x[c.QMTYPE] == QmType.NORMAL for x in ends)
-        evidence = f"CLUSSDR {join_names(manual)} matches no CLUSRCVR of a full repository"
-        return RepositoryProblem(evidence) if is_wrong else None
-    # Only a snapshot that holds manual CLUSSDRs at all can show that one is missing.
-    if snapshot.lookup(CLUSTER_SENDERS, c.CHANNEL, receivers):
-        return RepositoryProblem(f"the snapshot has no CLUSSDR of {qmgr} in this cluster")
-    return None
+    if not manual_senders:
+        # Only a snapshot that holds manual CLUSSDRs at all can show that one is missing.
+        if snapshot.lookup(CLUSTER_SENDERS, c.CHANNEL, repository_channels):
+            return RepositoryProblem(f"the snapshot has no CLUSSDR of {qmgr} in this cluster")
+        return None
+
+    partners = snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, manual_senders)
+    if not partners and qmgrs_without_dump(snapshot):
+        return None  # The other end may be on a queue manager whose capture failed.
+    leads_to_partial_repository = any(partner[c.QMTYPE] == QmType.NORMAL for partner in partners)
+    if not repository_channels and not leads_to_partial_repository:
+        return None  # Without any known repository, the other end was probably just not ingested.
+    names = join_names(manual_senders)
+    return RepositoryProblem(f"CLUSSDR {names} matches no CLUSRCVR of a full repository")
 
 
 def not_ingested_ending(qmgr: str, name: str, text: str = "") -> Ending:
-    """Build the "unknown" result for messages whose path needs definitions that are missing."""
+    """Build the unknown ending of messages whose path needs definitions that are missing."""
     text = text or f"the definitions of {qmgr} were not ingested"
     return unknown_ending(
         qmgr, "NOT_INGESTED", name, text, f"ingest the output of dmpmqcfg -m {qmgr} -a"
@@ -175,30 +201,39 @@ def not_ingested_ending(qmgr: str, name: str, text: str = "") -> Ending:
 
 
 def failed_put_ending(network: Network, hop: Hop, route: Row | None) -> Ending:
-    """Build the result for a put, or one of its routes, that fails: usually refused, with a cause.
+    """Build the ending of a put, or one of its routes, that fails: usually refused, with a cause.
 
     It is unknown if missing definitions may explain it. A put to `ANY_QUEUE` counts as delivered.
     """
     put = PlannedPut(network.snapshot, hop.plan, hop.candidates, hop.routes)
-    reason, step, name = put.reason, hop.plan[c.FAILED_STEP], hop.plan[c.FAILED_OBJECT]
+    if route is not None and route[c.IS_LOCAL]:
+        stream_queue = network.queue(put.qmgr, put.name)[c.STREAMQ]
+        return _refusal(put, route[c.PUT_REASON], FailedStep.STREAMQ.value, stream_queue or "")
     if route is not None:
-        reason, step, name = route[c.PUT_REASON], FailedStep.CLUSTER_XMITQ, route[c.XMITQ]
-        if route[c.IS_LOCAL]:
-            step, name = FailedStep.STREAMQ, network.queue(put.qmgr, put.name)[c.STREAMQ]
-    elif (step, name) == (FailedStep.OBJECT_NAME, ANY_QUEUE):
+        return _refusal(
+            put, route[c.PUT_REASON], FailedStep.CLUSTER_XMITQ.value, route[c.XMITQ] or ""
+        )
+
+    step = str(hop.plan[c.FAILED_STEP] or "")
+    name = hop.plan[c.FAILED_OBJECT] or ""
+    if step == FailedStep.OBJECT_NAME and name == ANY_QUEUE:
         return Ending(Disposition.DELIVERED, put.qmgr, ANY_QUEUE)
-    elif gap := _missing_definitions(network, put, name or ""):
-        return gap
-    fault = (reason, str(step or ""), name or "", fault_owner(put, step))
-    stale = stale_inhibition(put, *fault[1:3])
+    return _missing_definitions(network, put, name) or _refusal(put, put.reason, step, name)
+
+
+def _refusal(put: PlannedPut, reason: int, step: str, name: str) -> Ending:
+    """Build the ending of a put that fails at an object. It is explained only when asked for."""
+    stale = stale_inhibition(put, step, name)
     return Ending(
         Disposition.REFUSED,
         put.qmgr,
-        "",
-        *fault,
+        reason=reason,
+        cause=step,
+        object=name,
+        owner=fault_owner(put, step),
         diagnosis=partial(_explain_failed_put, put),
         root=stale.obstacle if stale else None,
-        plan=hop.plan,
+        plan=put.plan,
     )
 
 
@@ -211,15 +246,18 @@ def _explain_failed_put(put: PlannedPut, ending: Ending) -> DetailAndFix:
 
 
 def _missing_definitions(network: Network, put: PlannedPut, name: str) -> Ending | None:
-    """Return an "unknown" result if a put may fail only because definitions were not ingested."""
+    """Return an unknown ending if a put may fail only because definitions were not ingested."""
     qmgr = put.qmgr
     if put.reason in (Reason.PUT_INHIBITED, Reason.CLUSTER_PUT_INHIBITED):
         return None
     if not network.is_ingested(qmgr):
         return not_ingested_ending(qmgr, qmgr)
-    # A put-disabled object on the way fails the put even if the name does exist.
-    if put.reason not in UNKNOWN_NAME_REASONS or not all(x[c.PUT_ENABLED] for x in put.definitions):
+    if put.reason not in UNKNOWN_NAME_REASONS:
         return None
+    # A put-disabled definition on the path fails the put even if the name does exist.
+    if not all(queue[c.PUT_ENABLED] for queue in put.definitions):
+        return None
+    # Only a dump lists the queues that MQ itself creates.
     is_omitted = name.startswith("SYSTEM.") and not network.captured(qmgr, "DUMP")
     if is_omitted or not network.has_all_queues(qmgr):
         text = f"the snapshot has only some queues of {qmgr}, and does not show {name or 'TARGET'}"
@@ -228,56 +266,61 @@ def _missing_definitions(network: Network, put: PlannedPut, name: str) -> Ending
 
 
 def _missing_from_cluster(network: Network, qmgr: str, name: str) -> Ending | None:
-    """Return an "unknown" result if a member that was not ingested may advertise a name."""
-    host = _possible_host(network, qmgr)
+    """Return an unknown ending if a member that was not ingested may advertise a name."""
+    host = possible_host(network, qmgr)
     if host:
         text = f"{name} is not in the snapshot, which lacks the dump of {host}"
         fix = f"ingest the output of dmpmqcfg -m {host} -a"
         return unknown_ending(qmgr, "NOT_INGESTED", name, text, fix)
-    cluster = _unseen_cluster(network, qmgr)
+    cluster = unseen_cluster(network, qmgr)
     if cluster and not network.snapshot.lookup(QUEUES, c.QUEUE, [name], any_case=True):
         text = f"{name} is not in the snapshot, which has no full repository of {cluster}"
-        displays = " and ".join(commands.display(x, "*", "ALL") for x in ("QCLUSTER", "CLUSQMGR"))
+        displays = " and ".join(
+            commands.display(subject, "*", "ALL") for subject in ("QCLUSTER", "CLUSQMGR")
+        )
         return unknown_ending(
             qmgr, "NOT_INGESTED", name, text, f"ingest {displays} from a full repository"
         )
     return None
 
 
-def _without_dump(snapshot: Snapshot) -> list[str]:
+def qmgrs_without_dump(snapshot: Snapshot) -> list[str]:
     """Return the queue managers whose capture failed, and that have no earlier definitions."""
     dumps = snapshot.lookup(CAPTURES, c.SUBJECT, ["DUMP"])
     return [row[c.QMGR] for row in dumps if row[c.WHOLE] is False]
 
 
 @cached_per_network
-def _possible_host(network: Network, qmgr: str) -> str:
+def possible_host(network: Network, qmgr: str) -> str:
     """Return a queue manager without a dump that may advertise more queues to this one."""
-    missing = _without_dump(network.snapshot)
+    missing = qmgrs_without_dump(network.snapshot)
     if not missing:
         return ""
     repositories = repository_receivers(network.snapshot)
-    listed = {row[c.CLUSTER] for row in repositories if network.captured(row[c.QMGR], "QCLUSTER")}
-    return min(missing) if network.snapshot.clusters(qmgr) - listed else ""
+    fully_listed_clusters = {
+        row[c.CLUSTER] for row in repositories if network.captured(row[c.QMGR], "QCLUSTER")
+    }
+    return min(missing) if network.snapshot.clusters(qmgr) - fully_listed_clusters else ""
 
 
 @cached_per_network
-def _unseen_cluster(network: Network, qmgr: str) -> str:
+def unseen_cluster(network: Network, qmgr: str) -> str:
     """Return a cluster of the queue manager whose full repositories were not ingested, if any."""
     snapshot = network.snapshot
-    repositories = repository_receivers(snapshot)
-    unseen = snapshot.clusters(qmgr) - {x[c.CLUSTER] for x in repositories}
-    senders = (
-        x for x in snapshot.lookup(CLUSTER_SENDERS, c.QMGR, [qmgr]) if x[c.CLUSTER] in unseen
-    )
-    outward = (
-        x for x in senders if not snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [x[c.CHANNEL]])
-    )
-    return min((x[c.CLUSTER] for x in outward), default="")
+    with_repository = {receiver[c.CLUSTER] for receiver in repository_receivers(snapshot)}
+    without_repository = snapshot.clusters(qmgr) - with_repository
+    # A manual CLUSSDR without a known receiver shows that the repository is outside the snapshot.
+    unseen = [
+        sender[c.CLUSTER]
+        for sender in snapshot.lookup(CLUSTER_SENDERS, c.QMGR, [qmgr])
+        if sender[c.CLUSTER] in without_repository
+        and not snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [sender[c.CHANNEL]])
+    ]
+    return min(unseen, default="")
 
 
 @cached_per_network
-def _find_isolation(network: Network, qmgr: str, cluster: str) -> RepositoryProblem | None:
+def find_isolation(network: Network, qmgr: str, cluster: str) -> RepositoryProblem | None:
     """Return why a member reaches no full repository of a cluster; None if it may reach one."""
     problem = repository_problem(network.snapshot, qmgr, cluster, network.hits)
     return problem if problem and not problem.has_untried else None
@@ -296,37 +339,38 @@ def isolated_by_outage(network: Network) -> set[str]:
     )
     clusters = {cluster for qmgr, name, cluster in repositories if (qmgr, name) in network.hits}
     members = network.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, clusters)
-    return {x[c.QMGR] for x in members if is_isolated(network, x[c.QMGR])}
+    return {member[c.QMGR] for member in members if is_isolated(network, member[c.QMGR])}
 
 
 @cached_per_network
 def is_isolated(network: Network, qmgr: str) -> bool:
     """Return whether a queue manager reaches no full repository in one of its clusters."""
-    return any(_find_isolation(network, qmgr, x) for x in network.snapshot.clusters(qmgr))
+    return any(
+        find_isolation(network, qmgr, cluster) for cluster in network.snapshot.clusters(qmgr)
+    )
 
 
 def repository_access_key(network: Network, qmgr: str) -> tuple[object, ...]:
     """Summarize a member's access to its full repositories, for comparing two snapshots."""
     clusters = sorted(network.snapshot.clusters(qmgr))
-    unseen = _unseen_cluster(network, qmgr) or _possible_host(network, qmgr)
-    return unseen, *(_find_isolation(network, qmgr, x) for x in clusters)
+    unseen = unseen_cluster(network, qmgr) or possible_host(network, qmgr)
+    return unseen, *(find_isolation(network, qmgr, cluster) for cluster in clusters)
 
 
 def repository_lookup_problem(network: Network, hop: Hop) -> Ending | None:
     """Return a certain or possible 2189 failure if an MQOPEN needs an unreachable repository."""
-    qmgr, plan = hop.place.qmgr, hop.plan
-    if plan[c.KIND] == PlanKind.TOPIC or any(x[c.IS_LOCAL] for x in hop.candidates):
+    qmgr = hop.place.qmgr
+    plan = hop.plan
+    if plan[c.KIND] == PlanKind.TOPIC or any(candidate[c.IS_LOCAL] for candidate in hop.candidates):
         return None
-    problems = [
-        _find_isolation(network, qmgr, x) for x in sorted({y[c.CLUSTER] or "" for y in hop.routes})
-    ]
-    if not all(problems) or not (problem := next(iter(problems), None)):
+    problem = _isolation_in_all(network, qmgr, {route[c.CLUSTER] or "" for route in hop.routes})
+    if problem is None:
         return None
     is_queue = plan[c.KIND] == PlanKind.QUEUE
-    name = plan[c.RESOLVED_OBJECT if is_queue else c.RESOLVED_QMGR]
-    caches = ((QUEUES, c.QUEUE), (CLUSTER_CHANNELS, c.QMGR))
-    if any(_cached_rows(network, qmgr, *x, [name]) for x in caches):
+    name = plan[c.RESOLVED_OBJECT] if is_queue else plan[c.RESOLVED_QMGR]
+    if _has_cached(network, qmgr, name):
         return None
+
     text = f"{qmgr} cannot reach a full repository ({problem.evidence})"
     if plan[c.FIRST_OPEN] or problem.is_unanswered:
         fix = f"restore a cluster-sender channel from {qmgr} to a full repository"
@@ -335,11 +379,25 @@ def repository_lookup_problem(network: Network, hop: Hop) -> Ending | None:
             qmgr, Reason.CLUSTER_RESOLUTION_ERROR, "REPOSITORIES", name, diagnosis
         )
     # A running channel to a destination shows that the cluster cache is in use.
-    if any(x[c.STATUS] == "RUNNING" for x in hop.candidates):
+    if any(candidate[c.STATUS] == "RUNNING" for candidate in hop.candidates):
         return None
     capture = capture_advice("QCLUSTER" if is_queue else "CLUSQMGR", qmgr)
     text = f"{text}, so a name that it has not cached fails with 2189"
     return unknown_ending(qmgr, "REPOSITORIES", qmgr, text, capture)
+
+
+def _isolation_in_all(network: Network, qmgr: str, clusters: set[str]) -> RepositoryProblem | None:
+    """Return why a member reaches no full repository in any of the clusters; None if it may."""
+    problems = [find_isolation(network, qmgr, cluster) for cluster in sorted(clusters)]
+    return problems[0] if problems and all(problems) else None
+
+
+def _has_cached(network: Network, qmgr: str, name: str) -> bool:
+    """Return whether a member's cluster cache shows a queue or queue manager of this name."""
+    return bool(
+        cached_rows(network, qmgr, QUEUES, c.QUEUE, [name])
+        or cached_rows(network, qmgr, CLUSTER_CHANNELS, c.QMGR, [name])
+    )
 
 
 def routing_doubts(network: Network, hop: Hop, *, has_exit: bool) -> Iterator[Ending]:
@@ -347,20 +405,8 @@ def routing_doubts(network: Network, hop: Hop, *, has_exit: bool) -> Iterator[En
 
     `has_exit` means that clwl runs a model of the workload exit.
     """
-    qmgr = hop.place.qmgr
-    is_choice = any(not x[c.IS_LOCAL] for x in hop.candidates)
-    for caveat in network.snapshot.caveats.get(qmgr, ()):
-        text = caveat.text.removesuffix(".")
-        if caveat.attribute == "CLWLEXIT" and is_choice and not has_exit:
-            yield unknown_ending(qmgr, "EXIT", qmgr, text, "supply a model of the exit with --exit")
-        elif caveat.attribute == "DISPLAY" and not caveat.applies_to and is_choice:
-            yield not_ingested_ending(qmgr, qmgr, text)
-    for route in hop.routes if topic_string(hop.plan) is None else ():
-        host = route[c.DEST_QMGR]
-        problem = None if route[c.IS_LOCAL] else _find_isolation(network, host, route[c.CLUSTER])
-        if problem and not problem.may_have_joined and not _sender_knows_host(network, hop, host):
-            text = f"{host} may never have reached a full repository: {problem.evidence}"
-            yield unknown_ending(host, "REPOSITORIES", host, text, capture_advice("CLUSQMGR", qmgr))
+    yield from _caveat_doubts(network, hop, has_exit=has_exit)
+    yield from _unjoined_host_doubts(network, hop)
     yield from _stale_cache_doubts(network, hop)
     yield from _local_qremote_doubts(network, hop)
     if network.snapshot.groups:
@@ -368,17 +414,48 @@ def routing_doubts(network: Network, hop: Hop, *, has_exit: bool) -> Iterator[En
         yield from _receiving_member_doubts(network, hop)
 
 
+def _caveat_doubts(network: Network, hop: Hop, *, has_exit: bool) -> Iterator[Ending]:
+    """Yield a warning if an exit or an incomplete DISPLAY can affect a choice of remote routes."""
+    qmgr = hop.place.qmgr
+    if all(candidate[c.IS_LOCAL] for candidate in hop.candidates):
+        return
+    for caveat in network.snapshot.caveats.get(qmgr, ()):
+        text = caveat.text.removesuffix(".")
+        if caveat.attribute == "CLWLEXIT" and not has_exit:
+            yield unknown_ending(qmgr, "EXIT", qmgr, text, "supply a model of the exit with --exit")
+        elif caveat.attribute == "DISPLAY" and not caveat.applies_to:
+            yield not_ingested_ending(qmgr, qmgr, text)
+
+
+def _unjoined_host_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
+    """Yield a warning for each destination that may never have advertised its queue."""
+    if topic_string(hop.plan) is not None:
+        return
+    for route in hop.routes:
+        if route[c.IS_LOCAL]:
+            continue
+        host = route[c.DEST_QMGR]
+        problem = find_isolation(network, host, route[c.CLUSTER])
+        if problem and not problem.may_have_joined and not _sender_knows_host(network, hop, host):
+            text = f"{host} may never have reached a full repository: {problem.evidence}"
+            capture = capture_advice("CLUSQMGR", hop.place.qmgr)
+            yield unknown_ending(host, "REPOSITORIES", host, text, capture)
+
+
 def _disputed_queue_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
     """Yield a warning if the members' files disagree about a shared queue that a put uses."""
     name = hop.plan[c.XMITQ] or hop.plan[c.RESOLVED_OBJECT] or ""
     hosts = network.snapshot.hosts(hop.place.qmgr, name)
-    if columns := disputed_columns([row for x in hosts if (row := network.queue(x, name))]):
-        keywords = join_names(KEYWORDS[QUEUES.name].get(x, x.upper()) for x in columns)
-        text = (
-            f"the files of {join_names(hosts)} disagree about {keywords} of the shared queue "
-            f"{name}, and no ALTDATE shows which is newer"
-        )
-        yield unknown_ending(hosts[0], "SHARED_QUEUE", name, text, "capture these members again")
+    definitions = [network.queue(host, name) for host in hosts]
+    columns = disputed_columns([definition for definition in definitions if definition])
+    if not columns:
+        return
+    keywords = join_names(KEYWORDS[QUEUES.name].get(column, column.upper()) for column in columns)
+    text = (
+        f"the files of {join_names(hosts)} disagree about {keywords} of the shared queue "
+        f"{name}, and no ALTDATE shows which is newer"
+    )
+    yield unknown_ending(hosts[0], "SHARED_QUEUE", name, text, "capture these members again")
 
 
 def _receiving_member_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
@@ -386,103 +463,148 @@ def _receiving_member_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
     plan = hop.plan
     if plan[c.KIND] != PlanKind.XMITQ or plan[c.REASON]:
         return
-    members = network.other_ends(hop.place.qmgr, plan[c.XMITQ], plan[c.RESOLVED_QMGR])
-    group = network.snapshot.groups.get(members[0]) if members else None
-    name = plan[c.RESOLVED_OBJECT if plan[c.RESOLVED_QMGR] == group else c.RESOLVED_QMGR]
+    object_qmgr = plan[c.RESOLVED_QMGR]
+    members = network.other_ends(hop.place.qmgr, plan[c.XMITQ], object_qmgr)
+    if not members:
+        return
+    traced_member, *other_members = members
+    group = network.snapshot.groups.get(traced_member)
+    # The receiving member resolves the queue manager name, unless that is its group's.
+    name = plan[c.RESOLVED_OBJECT] if object_qmgr == group else object_qmgr
     if name in members:
         return
-
-    def resolution(member: str) -> list[object]:
-        first = network.queue(member, name)
-        second = network.queue(member, first.get(c.TARGET) or plan[c.RESOLVED_OBJECT])
-        return [
-            x
-            and (
-                x[c.PUT_ENABLED],
-                x[c.RNAME],
-                x[c.RQMNAME] in ("", member) or x[c.RQMNAME],
-                delivery_ending(network, member, x[c.QUEUE], hop.place.length).is_harm,
+    for member in other_members:
+        if _handling_on(network, hop, member, name) != _handling_on(
+            network, hop, traced_member, name
+        ):
+            text = (
+                f"any member of {group} can receive these messages, but {member} does not handle "
+                f"{name} as {traced_member} does"
             )
-            for x in (first, second)
-        ]
+            fix = f"check {name} on {member}, or define it with QSGDISP(SHARED) or QSGDISP(GROUP)"
+            yield unknown_ending(member, "GROUP_MEMBER", name, text, fix)
 
-    for member in (x for x in members[1:] if resolution(x) != resolution(members[0])):
-        text = (
-            f"any member of {group} can receive these messages, but {member} does not handle "
-            f"{name} as {members[0]} does"
-        )
-        fix = f"check {name} on {member}, or define it with QSGDISP(SHARED) or QSGDISP(GROUP)"
-        yield unknown_ending(member, "GROUP_MEMBER", name, text, fix)
+
+class _Handling(NamedTuple):
+    """What a definition does with a message, in a form that is comparable between members."""
+
+    is_put_enabled: bool
+    remote_name: str
+    remote_qmgr: str
+    is_harmful: bool
+
+
+def _handling_on(network: Network, hop: Hop, member: str, name: str) -> list[_Handling | None]:
+    """Return what a member's definition of a name, and the next one, do; None if it is missing."""
+
+    def handling(queue: Row) -> _Handling | None:
+        if not queue:
+            return None
+        remote_qmgr = "" if queue[c.RQMNAME] == member else queue[c.RQMNAME]
+        ending = delivery_ending(network, member, queue[c.QUEUE], hop.place.length)
+        return _Handling(queue[c.PUT_ENABLED], queue[c.RNAME], remote_qmgr, ending.is_harm)
+
+    first = network.queue(member, name)
+    second = network.queue(member, first.get(c.TARGET) or hop.plan[c.RESOLVED_OBJECT])
+    return [handling(first), handling(second)]
 
 
 def _local_qremote_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
     """Yield a warning for a QREMOTE whose RQMNAME is blank or local. IBM documents 2087 for it."""
-    qmgr, plan = hop.place.qmgr, hop.plan
-    if plan[c.REASON] or (len(plan[c.RESOLUTION_PATH] or ()) <= 1 and not plan[c.XMITQ]):
+    qmgr = hop.place.qmgr
+    plan = hop.plan
+    may_use_qremote = len(plan[c.RESOLUTION_PATH] or ()) > 1 or plan[c.XMITQ]
+    if plan[c.REASON] or not may_use_qremote:
         return
-    for row in PlannedPut(network.snapshot, plan).definitions:
-        if row[c.QTYPE] == QueueType.QREMOTE and row[c.RNAME] and row[c.RQMNAME] in ("", qmgr):
-            name, value = row[c.QUEUE], commands.parameter("RQMNAME", row[c.RQMNAME])
-            text = f"QREMOTE {name} on {qmgr} has {value}, which MQ may reject with 2087"
+    for queue in PlannedPut(network.snapshot, plan).definitions:
+        is_remote_queue = queue[c.QTYPE] == QueueType.QREMOTE and queue[c.RNAME]
+        if is_remote_queue and queue[c.RQMNAME] in ("", qmgr):
+            name = queue[c.QUEUE]
+            setting = commands.parameter("RQMNAME", queue[c.RQMNAME])
+            text = f"QREMOTE {name} on {qmgr} has {setting}, which MQ may reject with 2087"
             fix = f"test it with amqsput {name} {qmgr}, or replace it by a QALIAS"
             yield unknown_ending(qmgr, "RQMNAME", name, text, fix)
 
 
-def _cached_rows(
+def cached_rows(
     network: Network, qmgr: str, table: Table, column: str, values: Iterable[str]
 ) -> list[Row]:
     """Return the matching rows that a queue manager's cluster cache really showed in a DISPLAY."""
     rows = network.snapshot.lookup(table, column, values, observer=qmgr)
-    return [x for x in rows if not (x[c.SOURCE] or "").endswith(OUTSIDE_FILTER)]
+    return [row for row in rows if not (row[c.SOURCE] or "").endswith(OUTSIDE_FILTER)]
 
 
-def _stale_entries_to_learn(network: Network, hop: Hop) -> tuple[str, Sequence[StaleRecord]]:
-    """Return the deleted cluster queues or topics that a repository may still offer to a put.
+def _deleted_topics_to_learn(network: Network, qmgr: str, topic: str) -> list[StaleRecord]:
+    """Return the records of deleted cluster topics that a publisher may still be given."""
+    records = [record for record in deleted_objects(network, "topic") if record.covers(topic)]
+    if not records:
+        return []
+    cached = cached_rows(network, qmgr, TOPICS, c.CLUSTER, network.snapshot.clusters(qmgr))
+    return _not_ruled_out(records, qmgr, cached, c.TOPIC)
 
-    They follow the keyword that displays them: QCLUSTER or TCLUSTER.
-    """
-    qmgr, plan = hop.place.qmgr, hop.plan
-    if (string := topic_string(plan)) is not None:
-        keyword, column = "TCLUSTER", c.TOPIC
-        entries = [x for x in deleted_objects(network, "topic") if x.covers(string)]
-        lookup = (TOPICS, c.CLUSTER, network.snapshot.clusters(qmgr) if entries else set())
-    else:
-        name = plan[c.RESOLVED_OBJECT if plan[c.KIND] == PlanKind.QUEUE else c.RESOLVED_QMGR]
-        is_remote = any(not x[c.IS_LOCAL] for x in hop.routes)
-        entries = [x for x in deleted_objects(network, "queue") if is_remote and x.name == name]
-        keyword, column, lookup = "QCLUSTER", c.QUEUE, (QUEUES, c.QUEUE, {name})
-    cached = _cached_rows(network, qmgr, *lookup) if entries else []
+
+def _deleted_queues_to_learn(network: Network, hop: Hop) -> list[StaleRecord]:
+    """Return the records of deleted cluster queues that a put's sender may still be given."""
+    qmgr = hop.place.qmgr
+    is_queue = hop.plan[c.KIND] == PlanKind.QUEUE
+    name = hop.plan[c.RESOLVED_OBJECT] if is_queue else hop.plan[c.RESOLVED_QMGR]
+    records = [record for record in deleted_objects(network, "queue") if record.name == name]
+    if not records or all(route[c.IS_LOCAL] for route in hop.routes):
+        return []
+    cached = cached_rows(network, qmgr, QUEUES, c.QUEUE, [name])
+    return _not_ruled_out(records, qmgr, cached, c.QUEUE)
+
+
+def _not_ruled_out(
+    records: list[StaleRecord], qmgr: str, cached: list[Row], name_column: str
+) -> list[StaleRecord]:
+    """Return the records about which the sender's own DISPLAY (`cached`) shows nothing."""
     # The sender's own instances do not record whether their DISPLAY had a filter.
-    if any(x[c.QMGR] != qmgr and not filter_mark(x) for x in cached):
-        return keyword, ()
-    displayed = {(x[c.QMGR], x[column]) for x in cached}
-    return keyword, [x for x in entries if (x.host, x.name) not in displayed]
+    is_complete = any(row[c.QMGR] != qmgr and not filter_mark(row) for row in cached)
+    if is_complete:
+        return []
+    displayed = {(row[c.QMGR], row[name_column]) for row in cached}
+    return [record for record in records if (record.host, record.name) not in displayed]
 
 
 def _stale_cache_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
     """Yield a warning if a full repository still lists a deleted instance that a put may use."""
-    snapshot, qmgr = network.snapshot, hop.place.qmgr
-    keyword, entries = _stale_entries_to_learn(network, hop)
-    if not entries:
+    qmgr = hop.place.qmgr
+    topic = topic_string(hop.plan)
+    if topic is None:
+        keyword = "QCLUSTER"
+        records = _deleted_queues_to_learn(network, hop)
+    else:
+        keyword = "TCLUSTER"
+        records = _deleted_topics_to_learn(network, qmgr, topic)
+    if not records:
         return
-    full = {(x[c.QMGR], x[c.CLUSTER]) for x in repository_receivers(snapshot)}
-    for x in entries:
-        observer, host, cluster, name = x.holder, x.host, x.cached[c.CLUSTER], x.name
-        if host != qmgr and (observer, cluster) in full and cluster in snapshot.clusters(qmgr):
+
+    repositories = {(row[c.QMGR], row[c.CLUSTER]) for row in repository_receivers(network.snapshot)}
+    for record in records:
+        cluster = record.cached[c.CLUSTER]
+        is_offered = (
+            record.holder,
+            cluster,
+        ) in repositories and cluster in network.snapshot.clusters(qmgr)
+        if is_offered and record.host != qmgr:
             text = (
-                f"full repository {observer} still lists {name} on {host}, which does not define it"
+                f"full repository {record.holder} still lists {record.name} on {record.host}, "
+                "which does not define it"
             )
             display = commands.display(keyword, "*", "ALL")
-            capture = f"ingest a new {display} from {observer}, and a new dump of {host}"
-            yield unknown_ending(host, STALE_CACHE, name, text, capture)
+            capture = (
+                f"ingest a new {display} from {record.holder}, and a new dump of {record.host}"
+            )
+            yield unknown_ending(record.host, STALE_CACHE, record.name, text, capture)
             return
 
 
 def _sender_knows_host(network: Network, hop: Hop, host: str) -> bool:
     """Return whether a running channel or its cluster cache shows that a sender knows a host."""
-    if any((x[c.DEST_QMGR], x[c.STATUS]) == (host, "RUNNING") for x in hop.candidates):
+    if any(row[c.DEST_QMGR] == host and row[c.STATUS] == "RUNNING" for row in hop.candidates):
         return True
-    return bool(_cached_rows(network, hop.place.qmgr, CLUSTER_CHANNELS, c.QMGR, [host]))
+    return bool(cached_rows(network, hop.place.qmgr, CLUSTER_CHANNELS, c.QMGR, [host]))
 
 
 def publication_doubts(network: Network, qmgr: str, *, is_clustered: bool) -> Iterator[Ending]:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from fractions import Fraction
 from functools import lru_cache
 from itertools import groupby
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from pyspark.sql import DataFrame
 
@@ -35,12 +35,19 @@ from clwl_spark.snapshots.sharing_groups import disposition
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.views import VIEWER, TopologyFrames, describe_viewers
 from clwl_spark.spark.frames import frame_from_rows, rows_at_hand, typed_rows
-from clwl_spark.spark.materialize import materializer_for
+from clwl_spark.spark.materialize import Materialize, materializer_for
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 
 UNKNOWN_NAME_REASONS: Final = frozenset({2082, 2085, 2087})
 """Reasons of puts to a name that the queue manager does not know."""
+
+
+class ResolutionStep(NamedTuple):
+    """The names of a put at one step of name resolution."""
+
+    object_name: str
+    object_qmgr: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,8 +102,9 @@ class PlannedPut:
     @property
     def is_delivery(self) -> bool:
         """Whether this put is a cluster channel's final delivery to a local queue."""
-        stays = self.plan[c.KIND] != PlanKind.XMITQ and all(x[c.IS_LOCAL] for x in self.routes)
-        return self.is_from_cluster and self.reason == 0 and stays
+        has_remote_route = any(not route[c.IS_LOCAL] for route in self.routes)
+        is_forwarded = self.plan[c.KIND] == PlanKind.XMITQ or has_remote_route
+        return self.is_from_cluster and self.reason == 0 and not is_forwarded
 
     @property
     def misses_in_cluster(self) -> bool:
@@ -104,23 +112,30 @@ class PlannedPut:
         step = self.plan[c.FAILED_STEP]
         if step in (FailedStep.OBJECT_NAME, FailedStep.ALIAS_TARGET):
             return self.reason in UNKNOWN_NAME_REASONS and not self.named_qmgr
-        is_unknown = self.reason in UNKNOWN_NAME_REASONS and step == FailedStep.QMGR_NAME
-        return bool(is_unknown or step == FailedStep.DEFXMITQ)
+        if step == FailedStep.QMGR_NAME:
+            return self.reason in UNKNOWN_NAME_REASONS
+        # MQ tries DEFXMITQ only after it has failed to find the queue manager.
+        return bool(step == FailedStep.DEFXMITQ)
 
     @property
-    def path(self) -> list[tuple[str, str]]:
-        """The (object, object queue manager) pairs that name resolution went through."""
+    def path(self) -> list[ResolutionStep]:
+        """The names that name resolution went through, in order."""
         if self.plan[c.OBJECT_TYPE] == ObjectType.TOPIC:
             return []
-        parts = (x.partition("@") for x in self.plan[c.RESOLUTION_PATH] or ())
-        return [(name, qmgr) for name, _, qmgr in parts]
+        steps = []
+        for entry in self.plan[c.RESOLUTION_PATH] or ():
+            name, _, qmgr = entry.partition("@")
+            steps.append(ResolutionStep(name, qmgr))
+        return steps
 
     @property
     def definitions(self) -> list[Row]:
         """The local definitions that name resolution used, in order."""
-        local = ("", self.qmgr, self.index.qmgr(self.qmgr).get(c.QSGNAME))
-        names = (name if qmgr in local else qmgr for name, qmgr in self.path)
-        return [x for x in map(self.own, dict.fromkeys(names)) if x is not None]
+        # MQ looks up the object queue manager instead of the object, unless it is the local one.
+        local_names = ("", self.qmgr, self.index.qmgr(self.qmgr).get(c.QSGNAME))
+        looked_up = (name if qmgr in local_names else qmgr for name, qmgr in self.path)
+        queues = (self.own(name) for name in dict.fromkeys(looked_up))
+        return [queue for queue in queues if queue is not None]
 
     def own(self, name: str) -> Row | None:
         """Return the definition of a queue on the putting queue manager, if it has one."""
@@ -174,11 +189,12 @@ def plan_requests(
         return {}
     spark = topology.queues.sparkSession
     planner = Planner(topology, rules, topology.keep(len(requests)))
-    rows = frame_from_rows(spark, ((spark_hash(x), *x) for x in requests), REQUESTS)
+    with_plan_ids = ((spark_hash(request), *request) for request in requests)
+    rows = frame_from_rows(spark, with_plan_ids, REQUESTS)
     types = {request.object_type for request in requests}
     with topology.planning(len(requests)):
         draft = planner.draft(rows, types)
-        return {_request_for_plan(x): x for x in _apply_rules(planner, draft)}
+        return {_request_for_plan(planned): planned for planned in _apply_rules(planner, draft)}
 
 
 def replan_with_statuses(
@@ -187,37 +203,46 @@ def replan_with_statuses(
     """Recompute the routes of some puts, each with different statuses for some channels."""
     if not variants:
         return []
-    spark, keep = snapshot.spark, materializer_for(len(variants))
-    bases = {_request_for_plan(x): x for x, _ in variants}
-    # A plan with candidates has resolved its name, so any failure came from the rules.
-    resolved = {c.REASON: 0, c.FAILED_STEP: None, c.FAILED_OBJECT: ""}
-    plans = (x.plan | resolved | {c.PLAN_ID: at} for at, (x, _) in enumerate(variants))
-    rows = (x for base in bases.values() for x in base.candidates)
-    ids = ((x.candidates[0][c.PLAN_ID], at) for at, (x, _) in enumerate(variants))
-    edits = (
-        (at, *x, status)
-        for at, (_, statuses) in enumerate(variants)
-        for x, status in statuses.items()
-    )
-    candidates = patch_candidates(
-        frame_from_rows(spark, rows, ROUTE_CANDIDATES.schema),
-        frame_from_rows(spark, ids, VARIANTS),
-        frame_from_rows(spark, edits, STATUS_EDITS),
-    )
-    names = {(x.snapshot_id, x.qmgr) for x in bases}
-    senders = frame_from_rows(spark, names, f"{c.SNAPSHOT_ID} string, {VIEWER} string")
-    topology = snapshot.topology_for(bases)
-    drafts = frame_from_rows(spark, plans, ROUTE_PLANS.schema).drop("choices")
-    draft = DraftPlans(
-        drafts, keep(candidates), keep(describe_viewers(senders, topology)), topology
-    )
-    replanned = sorted(
-        _apply_rules(Planner(topology, rules, keep), draft), key=lambda x: x.plan[c.PLAN_ID]
-    )
-    for new, (old, _) in zip(replanned, variants, strict=True):
-        for row in (new.plan, *new.candidates):
-            row[c.PLAN_ID] = old.plan[c.PLAN_ID]
+    keep = materializer_for(len(variants))
+    draft = _draft_variants(variants, snapshot, keep)
+    replanned = list(_apply_rules(Planner(draft.topology, rules, keep), draft))
+
+    # The drafts had their position as their ID. Restore the order, and then the real IDs.
+    replanned.sort(key=lambda planned: planned.plan[c.PLAN_ID])
+    for planned, (original, _) in zip(replanned, variants, strict=True):
+        for row in (planned.plan, *planned.candidates):
+            row[c.PLAN_ID] = original.plan[c.PLAN_ID]
     return replanned
+
+
+def _draft_variants(
+    variants: Sequence[tuple[PutPlan, Statuses]], snapshot: Snapshot, keep: Materialize
+) -> DraftPlans:
+    """Build a draft plan for each variant. One put can have several, so IDs are their positions."""
+    # A plan with candidates has resolved its name, so any failure came from the rules.
+    without_failure = {c.REASON: 0, c.FAILED_STEP: None, c.FAILED_OBJECT: ""}
+    plans = []
+    id_pairs = []
+    status_edits = []
+    for position, (original, statuses) in enumerate(variants):
+        plans.append(original.plan | without_failure | {c.PLAN_ID: position})
+        id_pairs.append((original.candidates[0][c.PLAN_ID], position))
+        for (dest_qmgr, channel), status in statuses.items():
+            status_edits.append((position, dest_qmgr, channel, status))
+
+    spark = snapshot.spark
+    originals = {_request_for_plan(original): original for original, _ in variants}
+    original_candidates = (row for original in originals.values() for row in original.candidates)
+    candidates = patch_candidates(
+        frame_from_rows(spark, original_candidates, ROUTE_CANDIDATES.schema),
+        frame_from_rows(spark, id_pairs, VARIANTS),
+        frame_from_rows(spark, status_edits, STATUS_EDITS),
+    )
+    sender_names = {(request.snapshot_id, request.qmgr) for request in originals}
+    senders = frame_from_rows(spark, sender_names, f"{c.SNAPSHOT_ID} string, {VIEWER} string")
+    topology = snapshot.topology_for(originals)
+    drafts = frame_from_rows(spark, plans, ROUTE_PLANS.schema).drop("choices")
+    return DraftPlans(drafts, keep(candidates), keep(describe_viewers(senders, topology)), topology)
 
 
 def _request_for_plan(put: PutPlan) -> Request:
@@ -237,14 +262,16 @@ def _apply_rules(planner: Planner, draft: DraftPlans) -> Iterator[PutPlan]:
         rows = sorted(candidates[plan[c.PLAN_ID]], key=candidate_order)
         sender = senders.get((plan[c.SNAPSHOT_ID], plan[c.QMGR]), {})
         routes = _surviving_routes(rows, sender) if plan[c.REASON] == 0 else []
-        limit = sender.get(c.CLWLMRUC) if rows else None
-        yield PutPlan(plan, rows, routes, limit)
+        clwlmruc = sender.get(c.CLWLMRUC) if rows else None
+        yield PutPlan(plan, rows, routes, clwlmruc)
 
 
 def _collect_rows(frame: DataFrame) -> list[Row]:
     """Collect a frame through Arrow, which is several times faster than `collect`."""
     table = rows_at_hand(frame)
-    rows: list[Row] = (typed_rows(frame)[0] if table is None else table).to_pylist()
+    if table is None:
+        table = typed_rows(frame)[0]
+    rows: list[Row] = table.to_pylist()
     return rows
 
 
@@ -263,10 +290,11 @@ def _surviving_routes(candidates: Sequence[Row], sender: Row) -> list[Row]:
     """Return the routes that the workload rules leave for a put, with XMITQ and long-run share."""
     queues = transmission_queues(sender)
     copies = shares_by_choice(candidates, sender.get(c.CLWLMRUC, 1))
+    # The copies of a publication divide its messages among themselves.
     return [
-        _route_json(row, queues, float(x / len(copies)))
+        _route_json(candidate, queues, float(share / len(copies)))
         for survivors in copies.values()
-        for row, x in survivors
+        for candidate, share in survivors
     ]
 
 
@@ -275,26 +303,33 @@ def shares_by_choice(candidates: Sequence[Row], mruc: int) -> dict[int, list[tup
 
     Eliminated routes are left out. A put to a queue has only one copy.
     """
-    found = {}
+    shares = {}
     surviving = (row for row in candidates if row[c.ELIMINATED_BY] is None)
     for choice, group in groupby(surviving, key=lambda row: row[c.CHOICE]):
-        rows = [*group]
-        seen = tuple((r[c.DEST_QMGR], r[c.CHANNEL], r[c.IS_LOCAL], r[c.CLWLWGHT]) for r in rows)
-        found[choice] = [*zip(rows, _cached_shares(seen, mruc), strict=True)]
-    return found
+        rows = list(group)
+        routes = tuple(
+            (row[c.DEST_QMGR], row[c.CHANNEL], row[c.IS_LOCAL], row[c.CLWLWGHT]) for row in rows
+        )
+        shares[choice] = list(zip(rows, _cached_shares(routes, mruc), strict=True))
+    return shares
 
 
 @lru_cache(maxsize=1024)
 def _cached_shares(routes: tuple[tuple[str, str, bool, int], ...], mruc: int) -> list[Fraction]:
-    """Return each route's long-run share of messages, cached because senders often share routes."""
-    return [*long_run_shares([Route(*x) for x in routes], mruc)]
+    """Return each route's long-run share of messages, cached because senders often share routes.
+
+    Each route is given as the fields of a `Route`.
+    """
+    return list(long_run_shares([Route(*fields) for fields in routes], mruc))
 
 
 def _route_json(row: Row, queues: TransmissionQueues, share: float) -> Row:
     """Format a candidate route as an element of `routes` in `clwl explain --json`."""
     is_local = row[c.IS_LOCAL]
     return {
-        **{name: row[name] for name in (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL)},
+        c.DEST_QMGR: row[c.DEST_QMGR],
+        c.DEST_OBJECT: row[c.DEST_OBJECT],
+        c.CHANNEL: row[c.CHANNEL],
         c.CLUSTER: row[c.CHANNEL_CLUSTER],
         c.XMITQ: None if is_local else current_xmitq(row[c.CHANNEL], row[c.DEST_QMGR], queues),
         c.IS_LOCAL: is_local,

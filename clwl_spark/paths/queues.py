@@ -1,8 +1,6 @@
-"""What happens at a queue or topic: whether it accepts a message, and who reads it.
+"""Whether a queue accepts a message, and what a channel does with one that it cannot put.
 
-MQ ignores readers when it chooses a route, so they do not affect routing.
-
-Source: SEMANTICS 9 and 11, P19, P39; Hughson's deck, "Cluster Topic Hosts".
+Source: SEMANTICS 11.
 """
 
 import math
@@ -89,10 +87,12 @@ def readers_for_put(put: PlannedPut) -> list[InstanceReaders]:
         return []
     if put.plan[c.KIND] == PlanKind.LOCAL:
         return readers_at(put.index, [(put.qmgr, put.name, 1.0)])
-    routes = (x for x in put.routes if not x.get(c.PUT_REASON))
-    return readers_at(
-        put.index, ((x[c.DEST_QMGR], x[c.DEST_OBJECT], x[EXPECTED_SHARE]) for x in routes)
-    )
+    destinations = [
+        (route[c.DEST_QMGR], route[c.DEST_OBJECT], route[EXPECTED_SHARE])
+        for route in put.routes
+        if not route.get(c.PUT_REASON)
+    ]
+    return readers_at(put.index, destinations)
 
 
 def readers_at(
@@ -102,6 +102,23 @@ def readers_at(
 
     Transmission queues and SYSTEM queues are left out, because MQ itself reads them.
     """
+    shares = _shares_by_base_queue(snapshot, destinations)
+    # Each lookup scans a table, so fill the cache for all queues at once.
+    names = {name for _, name in shares}
+    snapshot.lookup(QUEUES, c.QUEUE, names, any_case=True)
+    snapshot.lookup(QUEUE_STATUS, c.QUEUE, names)
+    instances = (
+        _instance_readers(snapshot, qmgr, name, share)
+        for (qmgr, name), share in sorted(shares.items())
+        if share > 0
+    )
+    return [instance for instance in instances if instance is not None]
+
+
+def _shares_by_base_queue(
+    snapshot: Snapshot, destinations: Iterable[tuple[str, str, float]]
+) -> dict[tuple[str, str], float]:
+    """Add up the shares by (queue manager, queue), with each alias replaced by its target."""
     shares: dict[tuple[str, str], float] = defaultdict(float)
     for qmgr, name, share in destinations:
         shares[qmgr, name] += share
@@ -111,15 +128,7 @@ def readers_at(
     resolved: dict[tuple[str, str], float] = defaultdict(float)
     for (qmgr, name), share in shares.items():
         resolved[qmgr, _base_queue(snapshot, qmgr, name)] += share
-    names = {name for _, name in resolved}
-    snapshot.lookup(QUEUES, c.QUEUE, names, any_case=True)
-    snapshot.lookup(QUEUE_STATUS, c.QUEUE, names)
-    found = (
-        _instance_readers(snapshot, *key, share)
-        for key, share in sorted(resolved.items())
-        if share > 0
-    )
-    return [x for x in found if x is not None]
+    return resolved
 
 
 def _base_queue(snapshot: Snapshot, qmgr: str, name: str) -> str:
@@ -134,46 +143,54 @@ def _instance_readers(
     snapshot: Snapshot, qmgr: str, name: str, share: float
 ) -> InstanceReaders | None:
     """Return whether a queue instance has a reader; None for a queue that MQ itself reads."""
-    statuses = {x[c.QMGR]: x for x in snapshot.lookup(QUEUE_STATUS, c.QUEUE, [name])}
+    statuses = {row[c.QMGR]: row for row in snapshot.lookup(QUEUE_STATUS, c.QUEUE, [name])}
     queue: Row = snapshot.queue(qmgr, name) or {}
     if name.startswith("SYSTEM.") or queue.get(c.USAGE) == Usage.XMITQ:
         return None
-    depth, ipprocs = statuses.get(qmgr, {}).get(c.CURDEPTH), input_handles(snapshot, qmgr, name)
-    if ipprocs:
-        return InstanceReaders(qmgr, name, share, ReaderState.READ, ipprocs, depth)
+    depth = statuses.get(qmgr, {}).get(c.CURDEPTH)
+    ipprocs = input_handles(snapshot, qmgr, name)
     if ipprocs is None:
-        return InstanceReaders(qmgr, name, share, ReaderState.UNKNOWN, None, depth)
-    is_idle = queue.get(c.TRIGGERED) and not depth
-    state = ReaderState.TRIGGERED if is_idle else ReaderState.NO_READER
-    return InstanceReaders(qmgr, name, share, state, 0, depth)
+        state = ReaderState.UNKNOWN
+    elif ipprocs:
+        state = ReaderState.READ
+    elif queue.get(c.TRIGGERED) and not depth:
+        state = ReaderState.TRIGGERED
+    else:
+        state = ReaderState.NO_READER
+    return InstanceReaders(qmgr, name, share, state, ipprocs, depth)
 
 
 def input_handles(snapshot: Snapshot, qmgr: str, name: str) -> int | None:
     """Return a queue's IPPROCS; None if it is unknown. Each member of a group counts its own."""
-    shown = {x[c.QMGR]: x[c.IPPROCS] for x in snapshot.lookup(QUEUE_STATUS, c.QUEUE, [name])}
-    handles = [shown.get(x) for x in snapshot.hosts(qmgr, name)]
-    return sum(filter(None, handles)) or (None if None in handles else 0)
+    statuses = snapshot.lookup(QUEUE_STATUS, c.QUEUE, [name])
+    handles_by_qmgr = {row[c.QMGR]: row[c.IPPROCS] for row in statuses}
+    counts = [handles_by_qmgr.get(host) for host in snapshot.hosts(qmgr, name)]
+    total: int = sum(count or 0 for count in counts)
+    if total == 0 and None in counts:
+        return None  # A member without a status may have the only reader.
+    return total
 
 
 def share_with(state: ReaderState, readers: Iterable[InstanceReaders]) -> float:
     """Return the share of messages that go to queue instances in a state such as NO_READER."""
-    return min(1.0, sum((x.share for x in readers if x.state == state), 0.0))
+    return min(1.0, sum((instance.share for instance in readers if instance.state == state), 0.0))
 
 
 def unread_share(readers: Sequence[InstanceReaders]) -> float | None:
     """Return the share of messages that go to queues without a reader; None if none is known."""
-    if all(x.state == ReaderState.UNKNOWN for x in readers):
+    if all(instance.state == ReaderState.UNKNOWN for instance in readers):
         return None
     return share_with(ReaderState.NO_READER, readers)
 
 
 def instances_text(state: ReaderState, readers: Iterable[InstanceReaders]) -> str:
     """Format the queue instances in a reader state as `Q on QM`, with any nonzero CURDEPTH."""
-    return join_names(
-        f"{x.queue} on {x.qmgr}" + (f" (CURDEPTH {x.curdepth:,})" if x.curdepth else "")
-        for x in readers
-        if x.state == state
-    )
+    names = []
+    for instance in readers:
+        if instance.state == state:
+            depth = f" (CURDEPTH {instance.curdepth:,})" if instance.curdepth else ""
+            names.append(f"{instance.queue} on {instance.qmgr}{depth}")
+    return join_names(names)
 
 
 def reader_warnings(readers: Sequence[InstanceReaders], puts: str = "these puts") -> list[str]:
@@ -195,7 +212,8 @@ def reader_notes(snapshot: Snapshot, readers: Sequence[InstanceReaders]) -> list
     if triggered := instances_text(ReaderState.TRIGGERED, readers):
         notes.append(f"nothing reads {triggered} now, but a message triggers a reader")
     findings = suspect_applications(snapshot, readers)[:_MAX_APPLICATIONS]
-    return [*notes, *(f"application {x.applname}: {x.detail}" for x in findings)]
+    notes += [f"application {finding.applname}: {finding.detail}" for finding in findings]
+    return notes
 
 
 def suspect_applications(
@@ -205,19 +223,21 @@ def suspect_applications(
 
     DISPLAY APSTATUS does not show which queues an application opens, so these are only suspects.
     """
-    hosts = {x.qmgr for x in readers if x.state == ReaderState.NO_READER}
-    types = ("APPL", "QMGR", "LOCAL") if hosts else ()
-    statuses = snapshot.lookup(APPLICATION_STATUS, c.STATUS_TYPE, types)
+    hosts = {instance.qmgr for instance in readers if instance.state == ReaderState.NO_READER}
+    if not hosts:
+        return []
+    statuses = snapshot.lookup(APPLICATION_STATUS, c.STATUS_TYPE, ("APPL", "QMGR", "LOCAL"))
     if not statuses:
         return []
-    clusters = {x[c.CLUSTER] for x in snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, hosts)}
-    channels = snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, clusters)
-    members = hosts | {x[c.QMGR] for x in channels}
+
+    # Applications are balanced over a whole cluster, so all of its members count.
+    clusters = {row[c.CLUSTER] for row in snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, hosts)}
+    receivers = snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, clusters)
+    members = hosts | {row[c.QMGR] for row in receivers}
+    member_statuses = [row for row in statuses if row[c.QMGR] in members]
     qmgrs = snapshot.lookup(QUEUE_MANAGERS, c.QMGR, members)
-    findings = find_unbalanced_applications(
-        [x for x in statuses if x[c.QMGR] in members], channels, qmgrs
-    )
-    return [x for x in findings if x.cluster in clusters or not x.cluster]
+    findings = find_unbalanced_applications(member_statuses, receivers, qmgrs)
+    return [finding for finding in findings if finding.cluster in clusters or not finding.cluster]
 
 
 XQH_LENGTH: Final = 428
@@ -230,27 +250,44 @@ _LONG_RETRY_MS: Final = 3_600_000
 """A channel that retries a put for this long is taken to be blocked. MQ's default is 10 s."""
 
 
+class LongRetry(NamedTuple):
+    """A channel that retries a put to a full or put-disabled queue for so long that it blocks."""
+
+    channel: str
+    explanation: str
+
+
 class Fallback(NamedTuple):
     """What MQ does with a message when its own put fails; the fields are those of `Ending`.
 
-    `retry` says why the channel keeps a message for a full or put-disabled queue instead.
+    `retry` is set if the channel keeps a message for a full or put-disabled queue instead.
     """
 
     disposition: Disposition
     queue: str = ""
     channel: str = ""
     consequence: str = ""
-    retry: tuple[str, str] | None = None
+    retry: LongRetry | None = None
 
     def applied_to(self, refusal: Ending) -> Ending:
         """Return what MQ does after a put of its own fails, such as dead-letter the message."""
-        disposition, queue, channel, why, retry = self
-        if retry and refusal.reason in _RETRIED:
-            disposition, queue, (channel, why) = Disposition.BLOCKING, "", retry
-        elif disposition == Disposition.BLOCKING:
-            why += _IF_FAST
+        if self.retry and refusal.reason in _RETRIED:
+            return replace(
+                refusal,
+                disposition=Disposition.BLOCKING,
+                queue="",
+                channel=self.retry.channel,
+                consequence=self.retry.explanation,
+            )
+        consequence = self.consequence
+        if self.disposition == Disposition.BLOCKING:
+            consequence += _IF_FAST
         return replace(
-            refusal, disposition=disposition, queue=queue, channel=channel, consequence=why
+            refusal,
+            disposition=self.disposition,
+            queue=self.queue,
+            channel=self.channel,
+            consequence=consequence,
         )
 
 
@@ -259,56 +296,95 @@ def length_limits(values: Iterable[int | None]) -> list[int]:
 
     Each value gives three: without a header, with an MQDLH and with an MQXQH.
     """
-    limits = {int(column_default(QUEUES.name, c.MAXMSGL)) if x is None else x for x in values}
-    return sorted({x - header for x in limits for header in (0, DLH_LENGTH, XQH_LENGTH)})
+    default = int(column_default(QUEUES.name, c.MAXMSGL))
+    limits = {default if value is None else value for value in values}
+    return sorted({limit - header for limit in limits for header in (0, DLH_LENGTH, XQH_LENGTH)})
 
 
 def exceeded_limit(network: Network, row: Row, column: str, amount: int) -> str:
     """Return an object's MAXDEPTH or MAXMSGL as text if an amount exceeds it, otherwise ''."""
-    if (limit := row.get(column)) is not None:
+    limit = row.get(column)
+    if limit is not None:
         return f"{column.upper()}({limit})" if amount > limit else ""
     default = int(column_default(QUEUES.name, column))
-    if not row or amount <= default:
-        return ""
-    qmgr, kind = row[c.QMGR], next((x for x in (c.QUEUE, c.CHANNEL) if x in row), None)
-    is_whole = network.is_whole(qmgr, kind, row[kind]) if kind else network.is_scripted(qmgr)
-    is_zos = qmgr in network.snapshot.groups  # It has other defaults.
-    return f"the default {column.upper()}({default})" if is_whole and not is_zos else ""
+    if row and amount > default and _has_default_limits(network, row):
+        return f"the default {column.upper()}({default})"
+    return ""
+
+
+def _has_default_limits(network: Network, row: Row) -> bool:
+    """Return whether a limit that a queue, channel or queue manager omits has MQ's usual value."""
+    qmgr = row[c.QMGR]
+    if c.QUEUE in row:
+        is_complete = network.is_whole(qmgr, "queue", row[c.QUEUE])
+    elif c.CHANNEL in row:
+        is_complete = network.is_whole(qmgr, "channel", row[c.CHANNEL])
+    else:
+        is_complete = network.is_scripted(qmgr)
+    # The members of queue-sharing groups run on z/OS, which has other defaults.
+    return is_complete and qmgr not in network.snapshot.groups
 
 
 def queue_or_model(network: Network, qmgr: str, name: str) -> Row:
     """Return a queue's definition or, for one that MQ creates when needed, that of its model."""
-    if (queue := network.queue(qmgr, name)) or name == SCTQ:
-        return queue
-    is_created = name.startswith(f"{SYSTEM_CLUSTER_TRANSMIT}.")
-    return network.queue(qmgr, f"{SYSTEM_CLUSTER_TRANSMIT}.MODEL.QUEUE") if is_created else {}
+    queue = network.queue(qmgr, name)
+    is_created_on_demand = name != SCTQ and name.startswith(f"{SYSTEM_CLUSTER_TRANSMIT}.")
+    if not queue and is_created_on_demand:
+        return network.queue(qmgr, f"{SYSTEM_CLUSTER_TRANSMIT}.MODEL.QUEUE")
+    return queue
 
 
 @cached_per_network
 def queue_rejection(network: Network, qmgr: str, name: str, length: int) -> Ending | None:
     """Return the failure of a put to a local queue that is full, or too small for the message."""
     queue = queue_or_model(network, qmgr, name)
-    limits = (
-        (network.snapshot.qmgr(qmgr), Reason.MSG_TOO_BIG_FOR_Q_MGR, "QMGR", None),
-        (queue, Reason.MSG_TOO_BIG_FOR_Q, queue.get(c.QTYPE, ""), queue.get(c.QUEUE)),
+    return (
+        _too_big_ending(network, qmgr, network.snapshot.qmgr(qmgr), length)
+        or _too_big_ending(network, qmgr, queue, length)
+        or _queue_full_ending(network, qmgr, name, queue)
     )
-    for row, reason, kind, subject in limits:
-        if limit := exceeded_limit(network, row, c.MAXMSGL, length):
-            owner = f"{subject} on {qmgr}" if subject else qmgr
-            text = f"{owner} has {limit}, and the message needs {length:,} bytes"
-            fix = f"{commands.alter(kind, subject, **disposition(row), MAXMSGL=length)} on {qmgr}"
-            if length > LONGEST_MESSAGE:
-                fix = f"split the message: MQ allows at most {LONGEST_MESSAGE:,} bytes"
-            return refused_ending(qmgr, reason, "MAXMSGL", subject or qmgr, (text, fix))
+
+
+def _too_big_ending(network: Network, qmgr: str, definition: Row, length: int) -> Ending | None:
+    """Return the failure of a message that exceeds the MAXMSGL of a queue or queue manager."""
+    limit = exceeded_limit(network, definition, c.MAXMSGL, length)
+    if not limit:
+        return None
+    queue = definition.get(c.QUEUE)
+    if queue:
+        reason = Reason.MSG_TOO_BIG_FOR_Q
+        object_type = definition[c.QTYPE]
+        subject = f"{queue} on {qmgr}"
+    else:
+        reason = Reason.MSG_TOO_BIG_FOR_Q_MGR
+        object_type = "QMGR"
+        subject = qmgr
+    text = f"{subject} has {limit}, and the message needs {length:,} bytes"
+    fix = (
+        f"{commands.alter(object_type, queue, **disposition(definition), MAXMSGL=length)} on {qmgr}"
+    )
+    if length > LONGEST_MESSAGE:
+        fix = f"split the message: MQ allows at most {LONGEST_MESSAGE:,} bytes"
+    return refused_ending(qmgr, reason, "MAXMSGL", queue or qmgr, (text, fix))
+
+
+def _queue_full_ending(network: Network, qmgr: str, name: str, queue: Row) -> Ending | None:
+    """Return the failure of a put to a queue whose CURDEPTH has reached its MAXDEPTH."""
     depth = network.row(QUEUE_STATUS, qmgr, c.QUEUE, name).get(c.CURDEPTH) or 0
-    if not (limit := exceeded_limit(network, queue, c.MAXDEPTH, depth + 1)):
+    limit = exceeded_limit(network, queue, c.MAXDEPTH, depth + 1)
+    if not limit:
         return None
     text = f"{name} on {qmgr} is full, with CURDEPTH({depth}) and {limit}"
-    larger = commands.alter(
-        "QLOCAL", name, **disposition(queue), MAXDEPTH=min(2 * depth or 5000, 999_999_999)
+    fix = (
+        f"find out why it is not being emptied, or {_enlarge_command(name, queue, depth)} on {qmgr}"
     )
-    fix = f"find out why it is not being emptied, or {larger} on {qmgr}"
     return refused_ending(qmgr, Reason.Q_FULL, "QUEUE_FULL", name, (text, fix))
+
+
+def _enlarge_command(name: str, queue: Row, depth: int) -> str:
+    """Return the command that lets a queue hold twice `depth`, within MQ's largest MAXDEPTH."""
+    maxdepth = min(2 * depth or 5000, 999_999_999)
+    return commands.alter("QLOCAL", name, **disposition(queue), MAXDEPTH=maxdepth)
 
 
 @cached_per_network
@@ -316,58 +392,75 @@ def delivery_ending(network: Network, qmgr: str, name: str, length: int) -> Endi
     """Return whether a put to a local queue is delivered, left unread or refused, and why."""
     queue = network.queue(qmgr, name)
     failure = queue_rejection(network, qmgr, name, length)
-    if queue.get(c.STREAMQ) and queue[c.STRMQOS] == StreamQuality.MUSTDUP:
-        failure = failure or queue_rejection(network, qmgr, queue[c.STREAMQ], length)
+    if not failure and queue.get(c.STREAMQ) and queue[c.STRMQOS] == StreamQuality.MUSTDUP:
+        # With MUSTDUP, the put fails if its copy does.
+        failure = queue_rejection(network, qmgr, queue[c.STREAMQ], length)
     if failure:
         return failure
     if queue.get(c.USAGE) == Usage.XMITQ:
         text = f"{name} on {qmgr} has USAGE(XMITQ), so each message must carry its own MQXQH"
-        return unknown_ending(
-            qmgr, "USAGE", name, text, "put to a remote queue, or set USAGE(NORMAL)"
+        fix = "put to a remote queue, or set USAGE(NORMAL)"
+        return unknown_ending(qmgr, "USAGE", name, text, fix)
+    return _unread_ending(network, qmgr, name) or Ending(Disposition.DELIVERED, qmgr, name)
+
+
+def _unread_ending(network: Network, qmgr: str, name: str) -> Ending | None:
+    """Return the ending of messages on a queue that nothing reads; None if it may have a reader."""
+
+    def unread(cause: str, why: str, fix: str) -> Ending:
+        text = f"{name} on {qmgr} has {why}"
+        return Ending(
+            Disposition.NO_READER,
+            qmgr,
+            name,
+            cause=cause,
+            object=name,
+            owner=qmgr,
+            diagnosis=(text, fix),
         )
+
+    queue = network.queue(qmgr, name)
+    if queue.get(c.QGET):  # The column is set only for GET(DISABLED).
+        enable = commands.alter("QLOCAL", name, **disposition(queue), GET=True)
+        return unread("GET_DISABLED", "GET(DISABLED)", f"{enable} on {qmgr}")
+
     handles = network.row(QUEUE_STATUS, qmgr, c.QUEUE, name).get(c.IPPROCS)
-    cause = "NO_READER"
-    if queue.get(c.QGET):
-        cause = "GET_DISABLED"
-        why, fix = (
-            "GET(DISABLED)",
-            f"{commands.alter('QLOCAL', name, **disposition(queue), GET=True)} on {qmgr}",
-        )
-    elif handles == 0 and unread_share(readers_at(network.snapshot, [(qmgr, name, 1.0)])):
-        why, fix = "IPPROCS(0)", "start the application that reads it"
-        if not queue.get(c.TRIGGERED) and (hidden := shadowed_instances(network, queue)):
-            cause, hosts = "STRAY_QUEUE", join_names(x[c.QMGR] for x in hidden)
-            why += f", and captures messages for the cluster queue on {hosts}"
-            delete = commands.with_warning(commands.command("DELETE", "QLOCAL", name))
-            fix = f"unless an application is meant to read it, move its messages and run {delete}"
-    else:
-        return Ending(Disposition.DELIVERED, qmgr, name)
-    text = f"{name} on {qmgr} has {why}"
-    return Ending(Disposition.NO_READER, qmgr, name, 0, cause, name, qmgr, diagnosis=(text, fix))
+    if handles != 0 or not unread_share(readers_at(network.snapshot, [(qmgr, name, 1.0)])):
+        return None
+    hidden = [] if queue.get(c.TRIGGERED) else shadowed_instances(network, queue)
+    if not hidden:
+        return unread("NO_READER", "IPPROCS(0)", "start the application that reads it")
+
+    hosts = join_names(instance[c.QMGR] for instance in hidden)
+    why = f"IPPROCS(0), and captures messages for the cluster queue on {hosts}"
+    delete = commands.with_warning(commands.command("DELETE", "QLOCAL", name))
+    fix = f"unless an application is meant to read it, move its messages and run {delete}"
+    return unread("STRAY_QUEUE", why, fix)
 
 
 def shadowed_instances(network: Network, queue: Row) -> list[Row]:
     """Return the cluster queue instances that a non-clustered queue of the same name hides."""
     if not queue:
         return []
-    clusters = network.snapshot.clusters
-    rows = network.snapshot.lookup(QUEUES, c.QUEUE, [queue[c.QUEUE]])
-    host_clusters = clusters(queue[c.QMGR])
-    shared = [
-        x for x in rows if x[c.CLUSTER] in host_clusters and x[c.CLUSTER] in clusters(x[c.QMGR])
+    snapshot = network.snapshot
+    own_clusters = snapshot.clusters(queue[c.QMGR])
+    instances = [
+        row
+        for row in snapshot.lookup(QUEUES, c.QUEUE, [queue[c.QUEUE]])
+        if row[c.CLUSTER] in own_clusters and row[c.CLUSTER] in snapshot.clusters(row[c.QMGR])
     ]
-    return [] if any(x[c.QMGR] == queue[c.QMGR] for x in shared) else shared
+    is_clustered = any(instance[c.QMGR] == queue[c.QMGR] for instance in instances)
+    return [] if is_clustered else instances
 
 
 def max_depth(network: Network, qmgr: str, name: str) -> float:
     """Return a queue's MAXDEPTH, which is infinite if the snapshot does not show it."""
-    queue, default = (
-        queue_or_model(network, qmgr, name),
-        int(column_default(QUEUES.name, c.MAXDEPTH)),
-    )
+    queue = queue_or_model(network, qmgr, name)
     if queue.get(c.MAXDEPTH) is not None:
         return int(queue[c.MAXDEPTH])
-    return default if exceeded_limit(network, queue, c.MAXDEPTH, default + 1) else math.inf
+    if queue and _has_default_limits(network, queue):
+        return int(column_default(QUEUES.name, c.MAXDEPTH))
+    return math.inf
 
 
 FILLED_BY_BACKLOG = "waiting messages have filled"
@@ -378,89 +471,104 @@ def overflow_ending(network: Network, qmgr: str, xmitq: str) -> Ending:
     """Return the failure of a put to a transmission queue that a backlog has filled."""
     limit = int(max_depth(network, qmgr, xmitq))
     text = f"{FILLED_BY_BACKLOG} {xmitq} on {qmgr}, which has MAXDEPTH({limit})"
-    larger = commands.alter(
-        "QLOCAL",
-        xmitq,
-        **disposition(network.queue(qmgr, xmitq)),
-        MAXDEPTH=min(2 * limit or 5000, 999_999_999),
-    )
-    fix = f"restore its channels if they are still down, or {larger} on {qmgr}"
+    enlarge = _enlarge_command(xmitq, network.queue(qmgr, xmitq), limit)
+    fix = f"restore its channels if they are still down, or {enlarge} on {qmgr}"
     return refused_ending(qmgr, Reason.Q_FULL, "QUEUE_FULL", xmitq, (text, fix))
 
 
 def xmitq_rejection(network: Network, qmgr: str, xmitq: str, length: int) -> Ending | None:
     """Return why a transmission queue refuses a message (full, MAXMSGL or USAGE), or None."""
-    step, model = FailedStep.CLUSTER_XMITQ.value, queue_or_model(network, qmgr, xmitq)
-    if model.get(c.QTYPE) == QueueType.QMODEL and not model[c.PUT_ENABLED]:
-        text = f"{xmitq} on {qmgr} is created from {model[c.QUEUE]}, which has PUT(DISABLED)"
-        fix = f"{commands.alter('QMODEL', model[c.QUEUE], PUT=True)} on {qmgr}"
-        return refused_ending(qmgr, Reason.PUT_INHIBITED, step, model[c.QUEUE], (text, fix))
-    if network.queue(qmgr, xmitq).get(c.USAGE) != Usage.NORMAL:
-        return queue_rejection(network, qmgr, xmitq, length and length + XQH_LENGTH)
-    text = f"transmission queue {xmitq} on {qmgr} has USAGE(NORMAL)"
-    fix = f"{alter_queue(model, USAGE='XMITQ')} on {qmgr}"
-    return refused_ending(qmgr, Reason.XMIT_Q_USAGE_ERROR, step, xmitq, (text, fix))
+    cause = FailedStep.CLUSTER_XMITQ.value
+    definition = queue_or_model(network, qmgr, xmitq)
+    if definition.get(c.QTYPE) == QueueType.QMODEL and not definition[c.PUT_ENABLED]:
+        model = definition[c.QUEUE]
+        text = f"{xmitq} on {qmgr} is created from {model}, which has PUT(DISABLED)"
+        fix = f"{commands.alter('QMODEL', model, PUT=True)} on {qmgr}"
+        return refused_ending(qmgr, Reason.PUT_INHIBITED, cause, model, (text, fix))
+    if network.queue(qmgr, xmitq).get(c.USAGE) == Usage.NORMAL:
+        text = f"transmission queue {xmitq} on {qmgr} has USAGE(NORMAL)"
+        fix = f"{alter_queue(definition, USAGE='XMITQ')} on {qmgr}"
+        return refused_ending(qmgr, Reason.XMIT_Q_USAGE_ERROR, cause, xmitq, (text, fix))
+    return queue_rejection(network, qmgr, xmitq, _with_header(length, XQH_LENGTH))
+
+
+def _with_header(length: int, header_length: int) -> int:
+    """Return a message's length once MQ has added a header. An unknown length stays 0."""
+    return length + header_length if length else 0
 
 
 @cached_per_network
 def channel_fallback(network: Network, qmgr: str, channel: str, length: int) -> Fallback:
     """Return whether a channel dead-letters a message that it cannot put, or blocks on it."""
-    name = network.snapshot.qmgr(qmgr).get(c.DEADQ)
-    caveats = network.snapshot.caveats.get(qmgr, ())
-    if any((x.attribute, x.kind, x.name) == ("USEDLQ", "CHANNEL", channel) for x in caveats):
-        why = f"channel {channel} on {qmgr} has USEDLQ(NO)"
-    elif name is None:
-        why = f"the snapshot shows no DEADQ for {qmgr}"
-    elif not name:
-        why = f"{qmgr} has no dead-letter queue (DEADQ)"
-    elif not (why := _dead_letter_queue_problem(network, qmgr, name, length)):
-        return Fallback(Disposition.DEAD_LETTERED, name, retry=_long_retry(network, qmgr, channel))
-    return Fallback(Disposition.BLOCKING, "", channel, why)
-
-
-def _long_retry(network: Network, qmgr: str, channel: str) -> tuple[str, str] | None:
-    """Return (channel, explanation) if MRRTY and MRTMR retry a failed put for an hour or more."""
-    count, pause = (
-        network.attribute(qmgr, "channel", channel, *x) or ""
-        for x in (("MRRTY", "10"), ("MRTMR", "1000"))
+    deadq = network.snapshot.qmgr(qmgr).get(c.DEADQ)
+    has_usedlq_no = any(
+        caveat.attribute == "USEDLQ" and caveat.kind == "CHANNEL" and caveat.name == channel
+        for caveat in network.snapshot.caveats.get(qmgr, ())
     )
-    if not (count.isdecimal() and pause.isdecimal()) or int(count) * int(pause) < _LONG_RETRY_MS:
+    if has_usedlq_no:
+        problem = f"channel {channel} on {qmgr} has USEDLQ(NO)"
+    elif deadq is None:
+        problem = f"the snapshot shows no DEADQ for {qmgr}"
+    elif not deadq:
+        problem = f"{qmgr} has no dead-letter queue (DEADQ)"
+    else:
+        problem = _dead_letter_queue_problem(network, qmgr, deadq, length)
+        if not problem:
+            retry = _long_retry(network, qmgr, channel)
+            return Fallback(Disposition.DEAD_LETTERED, queue=deadq, retry=retry)
+    return Fallback(Disposition.BLOCKING, channel=channel, consequence=problem)
+
+
+def _long_retry(network: Network, qmgr: str, channel: str) -> LongRetry | None:
+    """Explain it if a channel's MRRTY and MRTMR retry a failed put for an hour or more."""
+    count = network.attribute(qmgr, "channel", channel, "MRRTY", default="10") or ""
+    pause_ms = network.attribute(qmgr, "channel", channel, "MRTMR", default="1000") or ""
+    if not (count.isdecimal() and pause_ms.isdecimal()):
         return None
-    return channel, f"{_RETRIES} with MRRTY({count}) MRTMR({pause}) before it dead-letters it"
+    if int(count) * int(pause_ms) < _LONG_RETRY_MS:
+        return None
+    settings = f"MRRTY({count}) MRTMR({pause_ms})"
+    return LongRetry(channel, f"{_RETRIES} with {settings} before it dead-letters it")
 
 
 def as_nonpersistent(network: Network, ending: Ending) -> Ending:
     """Turn "blocks the channel" into "discarded" for a nonpersistent message on a fast channel."""
     if ending.disposition != Disposition.BLOCKING or ending.consequence.startswith(_RETRIES):
         return ending
-    tables = (MESSAGE_CHANNELS, CLUSTER_CHANNELS)
-    for row in (x for y in tables for x in network.snapshot.lookup(y, c.CHANNEL, [ending.channel])):
-        # Receivers on several queue managers often have the same name.
-        is_end = row[c.QMGR] == ending.qmgr or row.get(c.CHLTYPE) != "RCVR"
-        speed = network.attribute(row[c.QMGR], "channel", ending.channel, "NPMSPEED")
-        if is_end and speed == "NORMAL":
-            return ending
+    if _has_normal_speed(network, ending.qmgr, ending.channel):
+        return ending
     why = f"{ending.consequence.removesuffix(_IF_FAST)}, and the message is not persistent"
     return replace(ending, disposition=Disposition.DISCARDED, consequence=why)
+
+
+def _has_normal_speed(network: Network, qmgr: str, channel: str) -> bool:
+    """Return whether either end of a channel on this queue manager has NPMSPEED(NORMAL)."""
+    for table in (MESSAGE_CHANNELS, CLUSTER_CHANNELS):
+        for row in network.snapshot.lookup(table, c.CHANNEL, [channel]):
+            # Receivers on several queue managers often have the same name.
+            is_own_end = row[c.QMGR] == qmgr or row.get(c.CHLTYPE) != "RCVR"
+            speed = network.attribute(row[c.QMGR], "channel", channel, "NPMSPEED")
+            if is_own_end and speed == "NORMAL":
+                return True
+    return False
 
 
 def _dead_letter_queue_problem(network: Network, qmgr: str, name: str, length: int) -> str:
     """Return why a dead-letter queue cannot take a message, or an empty string."""
     queue = network.queue(qmgr, name)
     if not queue:
-        is_known = network.snapshot.qmgr(qmgr)[c.QUEUES_COMPLETE] and not exists(
-            network, qmgr, "queue", name
-        )
-        return f"DEADQ({name}) is not defined on {qmgr}" if is_known else ""
+        has_all_queues = network.snapshot.qmgr(qmgr)[c.QUEUES_COMPLETE]
+        is_missing = has_all_queues and not exists(network, qmgr, "queue", name)
+        return f"DEADQ({name}) is not defined on {qmgr}" if is_missing else ""
     if not queue[c.PUT_ENABLED]:
         return f"DEADQ({name}) on {qmgr} has PUT(DISABLED)"
     if queue[c.QTYPE] != QueueType.QLOCAL:
         return f"DEADQ({name}) on {qmgr} is not a local queue"
-    failure = queue_rejection(network, qmgr, name, length and length + DLH_LENGTH)
+    failure = queue_rejection(network, qmgr, name, _with_header(length, DLH_LENGTH))
     return f"the dead-letter queue cannot take it: {failure.detail}" if failure else ""
 
 
-_ARRIVED: Final = (
+_ARRIVAL_SCHEMA: Final = (
     f"{c.SNAPSHOT_ID} string, {c.QMGR} string, {c.OBJECT_NAME} string, {c.IS_LOCAL} boolean"
 )
 
@@ -500,11 +608,13 @@ def find_subscribers(
     A publication without a subscriber has no key.
     """
     session = topology.subscriptions.sparkSession
-    arrived = frame_from_rows(session, map(astuple, arrivals), _ARRIVED)
-    rows = receiving_subscriptions(arrived, topology, keep).toPandas().to_dict("records")
+    publications = frame_from_rows(session, map(astuple, arrivals), _ARRIVAL_SCHEMA)
+    rows = receiving_subscriptions(publications, topology, keep).toPandas().to_dict("records")
     by_arrival: dict[Arrival, list[Subscription]] = {}
     for row in sorted(rows, key=itemgetter(c.SUB_NAME, c.TOPICSTR)):
-        at = Arrival(*(row[x] for x in (c.SNAPSHOT_ID, c.QMGR, c.OBJECT_NAME, c.IS_LOCAL)))
-        fields = (row[x] for x in (c.QMGR, c.SUB_NAME, c.TOPICSTR, c.DEST, c.DEST_QMGR))
-        by_arrival.setdefault(at, []).append(Subscription(*fields))
+        arrival = Arrival(row[c.SNAPSHOT_ID], row[c.QMGR], row[c.OBJECT_NAME], row[c.IS_LOCAL])
+        subscription = Subscription(
+            row[c.QMGR], row[c.SUB_NAME], row[c.TOPICSTR], row[c.DEST], row[c.DEST_QMGR]
+        )
+        by_arrival.setdefault(arrival, []).append(subscription)
     return by_arrival

@@ -23,11 +23,15 @@ _OFTEN_TYPED: Final = ("CHANNEL.INITQ", "DEAD.LETTER.QUEUE", "DEFAULT.INITIATION
 
 def is_built_in(name: str) -> bool:
     """Return whether MQ, or IBM's container for developers, may create an object by itself."""
-    rest = name.removeprefix("SYSTEM.")
-    is_misspelled = rest not in (name, *_OFTEN_TYPED) and get_close_matches(
-        rest, _OFTEN_TYPED, 1, 0.88
-    )
-    return bool(_BUILT_IN.match(name)) and not is_misspelled
+    return bool(_BUILT_IN.match(name)) and not _is_misspelled_system_name(name)
+
+
+def _is_misspelled_system_name(name: str) -> bool:
+    """Return whether a name is nearly, but not exactly, one that administrators often type."""
+    suffix = name.removeprefix("SYSTEM.")
+    if suffix == name or suffix in _OFTEN_TYPED:
+        return False
+    return bool(get_close_matches(suffix, _OFTEN_TYPED, n=1, cutoff=0.88))
 
 
 def exists(network: Network, qmgr: str, kind: str, name: str) -> bool | None:
@@ -35,20 +39,25 @@ def exists(network: Network, qmgr: str, kind: str, name: str) -> bool | None:
 
     It has a cluster if it is a member, and a channel also if MQ defines that automatically.
     """
-    if kind == "queue":
-        if network.queue(qmgr, name):
-            return True
-    elif kind == "cluster":
-        if name in network.snapshot.clusters(qmgr):
-            return True
-    elif (qmgr, name) in _defined(network, kind):
+    if _is_in_snapshot(network, qmgr, kind, name):
         return True
-    elif kind == "channel" and (is_automatic := _is_automatic(network, qmgr, name)) is not False:
-        return is_automatic
-    # A dump would show the container's objects.
-    if is_built_in(name) and not (name.startswith("DEV.") and network.captured(qmgr, "DUMP")):
+    if kind == "channel":
+        is_automatic = _is_automatic(network, qmgr, name)
+        if is_automatic is not False:
+            return is_automatic
+    # Files often omit built-in objects, but a dump would show those of the container.
+    would_be_listed = name.startswith("DEV.") and network.captured(qmgr, "DUMP")
+    if is_built_in(name) and not would_be_listed:
         return True
     return False if lists_all(network, qmgr, kind) else None
+
+
+def _is_in_snapshot(network: Network, qmgr: str, kind: str, name: str) -> bool:
+    if kind == "queue":
+        return bool(network.queue(qmgr, name))
+    if kind == "cluster":
+        return name in network.snapshot.clusters(qmgr)
+    return (qmgr, name) in _defined(network, kind)
 
 
 def lists_all(network: Network, qmgr: str, kind: str) -> bool:
@@ -67,32 +76,40 @@ def lists_all(network: Network, qmgr: str, kind: str) -> bool:
 
 def _defined(network: Network, kind: str) -> set[tuple[str, str]]:
     """Return (queue manager, name) of all objects of one kind."""
-    snapshot, columns = network.snapshot, (c.QMGR, c.OBJECT)
-    return snapshot.memo.get(
-        ("objects", kind),
-        lambda: {*snapshot.distinct(DEFINITIONS.name, columns, lambda col: col(c.KIND) == kind)},
-    )
+
+    def read() -> set[tuple[str, str]]:
+        columns = (c.QMGR, c.OBJECT)
+        return set(
+            network.snapshot.distinct(DEFINITIONS.name, columns, lambda col: col(c.KIND) == kind)
+        )
+
+    return network.snapshot.memo.get(("objects", kind), read)
 
 
 def _is_automatic(network: Network, qmgr: str, channel: str) -> bool | None:
     """Return whether MQ defines a channel by itself; None if it can, for an unknown partner."""
-    snapshot, clusters = network.snapshot, network.snapshot.clusters(qmgr)
+    snapshot = network.snapshot
+    clusters = snapshot.clusters(qmgr)
     receivers = snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [channel])
     receivers += snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [channel], observer=qmgr)
     is_seen = network.channel(qmgr, channel) or network.row(
         CHANNEL_STATUS, qmgr, c.CHANNEL, channel
     )
-    if is_seen or any(x[c.CLUSTER] in clusters for x in receivers):
+    # MQ defines a CLUSSDR for each CLUSRCVR in the queue manager's clusters.
+    if is_seen or any(receiver[c.CLUSTER] in clusters for receiver in receivers):
         return True
-    is_open = any(lacks_members(network, x) for x in clusters)
-    return None if is_open or snapshot.qmgr(qmgr).get(c.CHAD) else False
+    has_unknown_members = any(lacks_members(network, cluster) for cluster in clusters)
+    return None if has_unknown_members or snapshot.qmgr(qmgr).get(c.CHAD) else False
 
 
 @cached_per_network
 def lacks_members(network: Network, cluster: str) -> bool:
     """Return whether a cluster seems to have members that the snapshot does not show at all."""
-    receivers, senders = (
-        {x[c.CHANNEL] for x in network.snapshot.lookup(table, c.CLUSTER, [cluster])}
-        for table in (CLUSTER_CHANNELS, CLUSTER_SENDERS)
-    )
-    return len(receivers) <= 1 or not senders <= receivers
+    receivers = {
+        row[c.CHANNEL] for row in network.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [cluster])
+    }
+    senders = {
+        row[c.CHANNEL] for row in network.snapshot.lookup(CLUSTER_SENDERS, c.CLUSTER, [cluster])
+    }
+    has_sender_without_receiver = bool(senders - receivers)
+    return len(receivers) <= 1 or has_sender_without_receiver

@@ -23,55 +23,84 @@ from clwl_spark.text.lists import join_names
 def at_root(network: Network, ending: Ending) -> Ending:
     """Return an ending with the cause, owner, object and fix of its root cause."""
     if root := ending.root:
-        named = replace(ending, cause=root.cause, owner=root.owner, object=root.object)
-        return replace(named, diagnosis=(root.text, root.fix))
+        return replace(
+            ending,
+            cause=root.cause,
+            owner=root.owner,
+            object=root.object,
+            diagnosis=(root.text, root.fix),
+        )
     if ending.cause == "REPOSITORIES":  # Every name that is not cached fails alike.
         return replace(ending, object=ending.owner)
     if ending.plan and ending.object:
         ending = _failed_put_at_root(network, PlannedPut(network.snapshot, ending.plan), ending)
-    first = _first_member(network, ending.owner, ending.object)
-    return ending if first == ending.owner else replace(ending, owner=first)
+    owner = _first_member(network, ending.owner, ending.object)
+    return ending if owner == ending.owner else replace(ending, owner=owner)
 
 
 def _first_member(network: Network, qmgr: str, name: str) -> str:
     """Return the member that stands for a shared queue, or for equal copies of a group's alias."""
-    row = network.queue(qmgr, name) if qmgr in network.snapshot.groups else {}
-    if row.get(c.QSGDISP) not in (GROUP, COPY) or row[c.QTYPE] == QueueType.QLOCAL:
+    groups = network.snapshot.groups
+    queue = network.queue(qmgr, name) if qmgr in groups else {}
+    if not _is_group_copy(queue) or queue[c.QTYPE] == QueueType.QLOCAL:
         return network.snapshot.hosts(qmgr, name)[0]
-    copies = (network.queue(x, name) for x in network.snapshot.groups.members(qmgr))
+    copies = (network.queue(member, name) for member in groups.members(qmgr))
     return next(
-        str(x[c.QMGR])
-        for x in copies
-        if x.get(c.QSGDISP) in (GROUP, COPY)
-        and all(x[y] == row[y] for y in (c.PUT_ENABLED, *LEADS_TO))
-        and all(_has_queue(network, x, y) == _has_queue(network, row, y) for y in LEADS_TO)
+        str(copy[c.QMGR])
+        for copy in copies
+        if _is_group_copy(copy) and _resolve_alike(network, copy, queue)
     )
 
 
-def _has_queue(network: Network, row: Row, column: str) -> bool:
-    return bool(network.queue(row[c.QMGR], row[column] or ""))
+def _is_group_copy(queue: Row) -> bool:
+    """Return whether a queue is one member's copy of a definition of its queue-sharing group."""
+    return queue.get(c.QSGDISP) in (GROUP, COPY)
+
+
+def _resolve_alike(network: Network, one: Row, other: Row) -> bool:
+    """Return whether two definitions lead to the same names, which exist for both or neither."""
+
+    def target_exists(queue: Row, column: str) -> bool:
+        return bool(network.queue(queue[c.QMGR], queue[column] or ""))
+
+    if not _agree_on(one, other, (c.PUT_ENABLED, *LEADS_TO)):
+        return False
+    return all(target_exists(one, column) == target_exists(other, column) for column in LEADS_TO)
+
+
+def _agree_on(one: Row, other: Row, columns: Sequence[str]) -> bool:
+    return all(one[column] == other[column] for column in columns)
 
 
 def _failed_put_at_root(network: Network, put: PlannedPut, ending: Ending) -> Ending:
+    """Blame the definition that makes a put fail, which may be on another queue manager."""
     if ending.cause == FailedStep.TOPIC:
-        return replace(ending, owner=min(disabled_topic_hosts(put, ending.object) or [put.qmgr]))
+        hosts = disabled_topic_hosts(put, ending.object)
+        return replace(ending, owner=min(hosts, default=put.qmgr))
     if network.queue(ending.owner, ending.object):
         return ending
-    if referrers := _local_referrers(network, put, ending) or _remote_referrers(network, ending):
-        return _at_definitions(ending, referrers)
+
+    # The object does not exist, so the fault is in whatever refers to it, or fails to share it.
+    referrers = _local_referrers(network, put, ending) or _remote_referrers(network, ending)
+    if referrers:
+        return _blame_definitions(ending, referrers)
     return replace(ending, owner=_unshared_host(network, put, ending) or ending.owner)
 
 
 def _local_referrers(network: Network, put: PlannedPut, ending: Ending) -> list[Row]:
-    """Return the definition that leads a put to a missing name, with its twins in the cluster."""
-    name = ending.object
-    row = next((x for x in reversed(put.definitions) if name in (x[y] for y in LEADS_TO)), None)
-    if row is None or row[c.QMGR] != ending.owner:
+    """Return the definition that leads a put to a missing name, and equal ones in the cluster."""
+    missing = ending.object
+    referrers = [
+        queue for queue in put.definitions if any(queue[column] == missing for column in LEADS_TO)
+    ]
+    if not referrers or referrers[-1][c.QMGR] != ending.owner:
         return []
-    if not row[c.CLUSTER] or _exists_anywhere(network, name):
-        return [row]
-    namesakes = network.snapshot.lookup(QUEUES, c.QUEUE, [row[c.QUEUE]])
-    return [row, *(x for x in namesakes if all(x[y] == row[y] for y in (c.CLUSTER, *LEADS_TO)))]
+    referrer = referrers[-1]
+    if not referrer[c.CLUSTER] or _exists_anywhere(network, missing):
+        return [referrer]
+    namesakes = network.snapshot.lookup(QUEUES, c.QUEUE, [referrer[c.QUEUE]])
+    equal = [queue for queue in namesakes if _agree_on(queue, referrer, (c.CLUSTER, *LEADS_TO))]
+    return [referrer, *equal]
 
 
 def _remote_referrers(network: Network, ending: Ending) -> list[Row]:
@@ -79,23 +108,26 @@ def _remote_referrers(network: Network, ending: Ending) -> list[Row]:
 
     A name that resembles no other is more likely a queue that is missing at the destination.
     """
-    qmgr, name = ending.qmgr, ending.object
     columns: dict[str, str] = {FailedStep.OBJECT_NAME: c.RNAME, FailedStep.QMGR_NAME: c.RQMNAME}
     if ending.disposition == Disposition.REFUSED or ending.cause not in columns:
         return []
-    rows = network.snapshot.lookup(QUEUES, columns[ending.cause], [name])
-    rows = [x for x in rows if x[c.QMGR] != qmgr]
-    is_one = len({(x[c.QUEUE], x[c.CLUSTER] or x[c.QMGR]) for x in rows}) == 1
-    is_typo = is_one and not _exists_anywhere(network, name) and similar_name(network, qmgr, name)
-    return rows if is_typo else []
+    missing = ending.object
+    referrers = network.snapshot.lookup(QUEUES, columns[ending.cause], [missing])
+    remotes = [queue for queue in referrers if queue[c.QMGR] != ending.qmgr]
+    # The instances of a clustered QREMOTE count as one definition.
+    definitions = {(queue[c.QUEUE], queue[c.CLUSTER] or queue[c.QMGR]) for queue in remotes}
+    if len(definitions) != 1 or _exists_anywhere(network, missing):
+        return []
+    return remotes if similar_name(network, ending.qmgr, missing) else []
 
 
-def _at_definitions(ending: Ending, rows: Sequence[Row]) -> Ending:
+def _blame_definitions(ending: Ending, queues: Sequence[Row]) -> Ending:
     """Blame equal definitions as one cause, on the first of their queue managers."""
-    hosts, (detail, fix) = {x[c.QMGR] for x in rows}, ending.detail_and_fix()
+    hosts = {queue[c.QMGR] for queue in queues}
+    detail, fix = ending.detail_and_fix()
     if hosts != {ending.owner}:
-        fix += f". The name is in {describe_queue(rows[0])} on {join_names(hosts)}"
-    name = rows[0][c.QUEUE]
+        fix += f". The name is in {describe_queue(queues[0])} on {join_names(hosts)}"
+    name = queues[0][c.QUEUE]
     return replace(ending, owner=min(hosts), object=name, diagnosis=(detail, fix), plan=None)
 
 
@@ -103,12 +135,18 @@ def _unshared_host(network: Network, put: PlannedPut, ending: Ending) -> str:
     """Return the cluster member that has the queue of a failed open but does not share it."""
     if ending.cause != FailedStep.OBJECT_NAME or put.named_qmgr:
         return ""
-    clusters = network.snapshot.clusters
-    hosts = (x for found in excluded_instances(put, ending.object)[:1] for x in found.hosts)
-    rows = (network.queue(x, ending.object) for x in hosts if clusters(x) & clusters(put.qmgr))
-    return min(
-        (x[c.QMGR] for x in rows if x and x[c.CLUSTER] not in clusters(x[c.QMGR])), default=""
-    )
+    exclusions = excluded_instances(put, ending.object)
+    if not exclusions:
+        return ""
+    sender_clusters = network.snapshot.clusters(put.qmgr)
+    for host in sorted(exclusions[0].hosts):
+        host_clusters = network.snapshot.clusters(host)
+        if host_clusters.isdisjoint(sender_clusters):
+            continue
+        queue = network.queue(host, ending.object)
+        if queue and queue[c.CLUSTER] not in host_clusters:
+            return host
+    return ""
 
 
 def _exists_anywhere(network: Network, name: str) -> bool:
@@ -117,9 +155,15 @@ def _exists_anywhere(network: Network, name: str) -> bool:
 
 @cached_per_network
 def similar_name(network: Network, qmgr: str, name: str) -> str:
-    """Return the queue or queue manager that a missing name may be a misspelling of."""
-    shared = network.snapshot.lookup(QUEUES, c.CLUSTER, network.snapshot.clusters(qmgr))
-    rows = (*network.snapshot.lookup(QUEUES, c.QMGR, [qmgr]), *shared)
-    names = {x[c.QUEUE] for x in rows if name not in (x[c.TARGET], x[c.RQMNAME])} | network.defined
-    near = [x for x in names if abs(len(x) - len(name)) <= 1]
-    return "" if name in names else "".join(get_close_matches(name, near, 1, 0.85))
+    """Return the queue or queue manager that a missing name may be a misspelling of, or ''."""
+    snapshot = network.snapshot
+    cluster_queues = snapshot.lookup(QUEUES, c.CLUSTER, snapshot.clusters(qmgr))
+    visible = (*snapshot.lookup(QUEUES, c.QMGR, [qmgr]), *cluster_queues)
+    # A definition that refers to the missing name cannot be what it was meant to name.
+    known = {queue[c.QUEUE] for queue in visible if name not in (queue[c.TARGET], queue[c.RQMNAME])}
+    known |= network.defined
+    if name in known:
+        return ""
+    of_similar_length = [other for other in known if abs(len(other) - len(name)) <= 1]
+    matches = get_close_matches(name, of_similar_length, n=1, cutoff=0.85)
+    return matches[0] if matches else ""

@@ -3,7 +3,6 @@
 Source: SEMANTICS 9, P38, P39.
 """
 
-from collections.abc import Iterator
 from dataclasses import asdict, dataclass, replace
 
 from clwl_spark.mq import commands
@@ -43,46 +42,85 @@ class ExcludedSubscription:
 
 def excluded_subscriptions(paths: Paths, flow: Flow) -> list[ExcludedSubscription]:
     """Return the subscriptions in a publication's clusters that PUBSCOPE or SUBSCOPE excludes."""
-    network, snapshot = paths.network, paths.network.snapshot
-    scopes = ((TOPICS, c.PUB_SCOPE), (TOPICS, c.SUB_SCOPE), (SUBSCRIPTIONS, c.SUB_SCOPE))
-    if not (flow.is_publication and any(snapshot.lookup(*x, [Reach.QMGR.value]) for x in scopes)):
+    network = paths.network
+    if not flow.is_publication or not _uses_qmgr_scope(network):
         return []
-    served = {x.subscription for step in flow.steps for x in step.transfers}
-    arrivals = (x for hop in flow.hops for x in publication_arrivals(hop, network.snapshot_id))
-    subscribing = snapshot.names(SUBSCRIPTIONS.name, c.QMGR)
-    found: dict[Subscription, ExcludedSubscription] = {}
-    for origin in dict.fromkeys(x for x in arrivals if x.is_local):
-        clusters = {x[c.CLUSTER] for x in topics_above(network, origin)} - {""}
-        members = {x[c.QMGR] for x in snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, clusters)}
-        # No scope keeps a local publication from a subscription, so these match all of them.
-        local = [replace(origin, qmgr=x) for x in sorted(members & subscribing - {origin.qmgr})]
-        paths.match_subscriptions(local)
-        for x in (y for at in local for y in paths.subscribers[at] if y not in served):
-            if exclusion := next(_exclusions(network, origin, x), None):
-                found.setdefault(x, exclusion)
-    return [*found.values()]
+    served = {transfer.subscription for step in flow.steps for transfer in step.transfers}
+    origins = dict.fromkeys(
+        arrival
+        for hop in flow.hops
+        for arrival in publication_arrivals(hop, network.snapshot_id)
+        if arrival.is_local
+    )
+    subscribing_qmgrs = network.snapshot.names(SUBSCRIPTIONS.name, c.QMGR)
+    excluded: dict[Subscription, ExcludedSubscription] = {}
+    for origin in origins:
+        for subscription in _remote_matches(paths, origin, subscribing_qmgrs):
+            if subscription in served:
+                continue
+            if exclusion := _find_exclusion(network, origin, subscription):
+                excluded.setdefault(subscription, exclusion)
+    return list(excluded.values())
 
 
-def _exclusions(
-    network: Network, origin: Arrival, sub: Subscription
-) -> Iterator[ExcludedSubscription]:
-    """Yield each scope that keeps a publication from a subscription on another queue manager."""
-    own = network.row(SUBSCRIPTIONS, sub.qmgr, c.SUB_NAME, sub.sub_name)
-    if own[c.SUB_SCOPE] == Reach.QMGR:
-        why = f"{commands.parameter('SUB', sub.sub_name)} on {sub.qmgr} has SUBSCOPE(QMGR)"
-        yield ExcludedSubscription(
-            sub, own, why, "create the subscription again with SUBSCOPE(ALL)"
-        )
-    inherited = [("PUBSCOPE", c.PUB_SCOPE, origin)]
-    if not own[c.SUB_SCOPE]:
-        inherited.append(
-            ("SUBSCOPE", c.SUB_SCOPE, replace(origin, qmgr=sub.qmgr, topic=sub.topicstr))
-        )
-    for keyword, column, place in inherited:
-        topic = next((x for x in topics_above(network, place) if x[column] and x[c.TOPICSTR]), None)
-        if topic and topic[column] == Reach.QMGR:
-            name, host = topic[c.TOPIC], topic[c.QMGR]
-            why = f"{commands.parameter('TOPIC', name)} on {host} has {keyword}(QMGR)"
-            fix = f"run {commands.alter('TOPIC', name, **{keyword: 'ALL'})} on {host}"
-            fix += ", then create the subscription again" * (column == c.SUB_SCOPE)
-            yield ExcludedSubscription(sub, topic, why, fix)
+def _uses_qmgr_scope(network: Network) -> bool:
+    """Return whether any topic or subscription of the snapshot has a scope of QMGR."""
+    scopes = ((TOPICS, c.PUB_SCOPE), (TOPICS, c.SUB_SCOPE), (SUBSCRIPTIONS, c.SUB_SCOPE))
+    return any(
+        network.snapshot.lookup(table, column, [Reach.QMGR.value]) for table, column in scopes
+    )
+
+
+def _remote_matches(paths: Paths, origin: Arrival, qmgrs: set[str]) -> list[Subscription]:
+    """Return the subscriptions of other cluster members that match a topic, whatever the scope."""
+    network = paths.network
+    clusters = {topic[c.CLUSTER] for topic in topics_above(network, origin)} - {""}
+    members = {
+        row[c.QMGR] for row in network.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, clusters)
+    }
+    # No scope keeps a local publication from a subscription, so pretend to publish on each member.
+    arrivals = [replace(origin, qmgr=qmgr) for qmgr in sorted((members & qmgrs) - {origin.qmgr})]
+    paths.match_subscriptions(arrivals)
+    return [subscription for arrival in arrivals for subscription in paths.subscribers[arrival]]
+
+
+def _find_exclusion(
+    network: Network, origin: Arrival, subscription: Subscription
+) -> ExcludedSubscription | None:
+    """Return the scope that keeps a publication from a subscription on another queue manager."""
+    qmgr = subscription.qmgr
+    definition = network.row(SUBSCRIPTIONS, qmgr, c.SUB_NAME, subscription.sub_name)
+    if definition[c.SUB_SCOPE] == Reach.QMGR:
+        why = f"{commands.parameter('SUB', subscription.sub_name)} on {qmgr} has SUBSCOPE(QMGR)"
+        fix = "create the subscription again with SUBSCOPE(ALL)"
+        return ExcludedSubscription(subscription, definition, why, fix)
+
+    if topic := _topic_with_qmgr_scope(network, origin, c.PUB_SCOPE):
+        return _excluded_by_topic(subscription, topic, "PUBSCOPE")
+    if definition[c.SUB_SCOPE]:
+        return None  # Its own SUBSCOPE overrides that of the topics.
+    subscribed = replace(origin, qmgr=qmgr, topic=subscription.topicstr)
+    if topic := _topic_with_qmgr_scope(network, subscribed, c.SUB_SCOPE):
+        return _excluded_by_topic(subscription, topic, "SUBSCOPE")
+    return None
+
+
+def _topic_with_qmgr_scope(network: Network, arrival: Arrival, column: str) -> Row | None:
+    """Return the nearest topic object that sets a scope, if it sets it to QMGR."""
+    for topic in topics_above(network, arrival):
+        if topic[column] and topic[c.TOPICSTR]:
+            return topic if topic[column] == Reach.QMGR else None
+    return None
+
+
+def _excluded_by_topic(
+    subscription: Subscription, topic: Row, keyword: str
+) -> ExcludedSubscription:
+    """Explain that a topic's PUBSCOPE or SUBSCOPE (`keyword`) excludes a subscription."""
+    name = topic[c.TOPIC]
+    host = topic[c.QMGR]
+    why = f"{commands.parameter('TOPIC', name)} on {host} has {keyword}(QMGR)"
+    fix = f"run {commands.alter('TOPIC', name, **{keyword: 'ALL'})} on {host}"
+    if keyword == "SUBSCOPE":
+        fix += ", then create the subscription again"
+    return ExcludedSubscription(subscription, topic, why, fix)

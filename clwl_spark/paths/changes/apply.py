@@ -1,9 +1,6 @@
 """Apply a change to a snapshot in memory. The result is what ingesting the change would give.
 
-Full repositories forward an owner's change at once to every member that has asked for the object's
-name. So the rows of other queue managers' cluster caches (their views) follow the definitions.
-
-Source: SEMANTICS P1, S2; Hughson's deck.
+Source: SEMANTICS P1, S2.
 """
 
 from collections import defaultdict
@@ -11,7 +8,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import reduce
 from operator import or_
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -24,8 +21,11 @@ from clwl_spark.mq.read.records import FileState, Reject
 from clwl_spark.mq.read.texts import FileReading, parse_file
 from clwl_spark.mq.vocabulary import ChannelType, QmType
 from clwl_spark.paths.changes.mqsc import (
+    ChangeTexts,
     NothingHitError,
     Operation,
+    SenderKey,
+    SenderStatus,
     SnapshotOutline,
     apply_status_changes,
     build_change_texts,
@@ -74,17 +74,23 @@ def with_defaults_filled(tables: SnapshotFrames) -> SnapshotFrames:
 
     Grain: one row per row of the table.
     """
-    beside = {x: _displays_with_definitions(x, tables[x]) for x in TABLES_WITH_VIEWS}
-    probes = [
-        rows.select(F.lit(x).alias(c.TABLE)).limit(1)
-        for x in TABLES_WITH_VIEWS
-        for rows in (
-            beside[x].where(reduce(or_, map(_is_missing_from_display, TOPOLOGY_DEFAULTS[x]))),
-            _sourceless_definitions_with_views(x, tables[x]),
-        )
-    ]
-    names = {row[c.TABLE] for row in reduce(DataFrame.unionAll, probes).collect()}
-    return {x: checkpoint(_fill_defaults(x, tables[x], beside[x])) for x in sorted(names)}
+    displays = {
+        table: _displays_with_definitions(table, tables[table]) for table in TABLES_WITH_VIEWS
+    }
+
+    # One query finds the tables that have such rows: each probe yields its table's name, if so.
+    probes = []
+    for table in TABLES_WITH_VIEWS:
+        lacks_value = reduce(or_, map(_is_missing_from_display, TOPOLOGY_DEFAULTS[table]))
+        incomplete_displays = displays[table].where(lacks_value)
+        incomplete_definitions = _sourceless_definitions_with_views(table, tables[table])
+        for rows in (incomplete_displays, incomplete_definitions):
+            probes.append(rows.select(F.lit(table).alias(c.TABLE)).limit(1))  # noqa: PERF401
+    affected = {row[c.TABLE] for row in reduce(DataFrame.unionAll, probes).collect()}
+    return {
+        table: checkpoint(_fill_defaults(table, tables[table], displays[table]))
+        for table in sorted(affected)
+    }
 
 
 def _displays_with_definitions(table: str, rows: DataFrame) -> DataFrame:
@@ -92,8 +98,10 @@ def _displays_with_definitions(table: str, rows: DataFrame) -> DataFrame:
 
     Grain: one row per such DISPLAY row.
     """
-    keys = [x for x in TABLES[table].keys if x != c.OBSERVER]
-    attributes = (F.col(x).alias(_definition_column(x)) for x in TOPOLOGY_DEFAULTS[table])
+    keys = [column for column in TABLES[table].keys if column != c.OBSERVER]
+    attributes = (
+        F.col(column).alias(_definition_column(column)) for column in TOPOLOGY_DEFAULTS[table]
+    )
     defined = rows.where(F.col(c.OBSERVER) == DEFAULT_OBSERVER).select(*keys, *attributes)
     return rows.where(_is_own_display()).join(defined, keys, "left")
 
@@ -103,9 +111,9 @@ def _sourceless_definitions_with_views(table: str, rows: DataFrame) -> DataFrame
 
     Only definitions that have no source file are selected.
     """
-    keys = [x for x in TABLES[table].keys if x != c.OBSERVER]
+    keys = [column for column in TABLES[table].keys if column != c.OBSERVER]
     views = rows.where((F.col(c.OBSERVER) != DEFAULT_OBSERVER) & ~_is_own_display()).select(*keys)
-    has_null = reduce(or_, (F.col(x).isNull() for x in TOPOLOGY_DEFAULTS[table]))
+    has_null = reduce(or_, (F.col(column).isNull() for column in TOPOLOGY_DEFAULTS[table]))
     return rows.where(_is_sourceless_definition() & has_null).join(views, keys, "left_semi")
 
 
@@ -115,16 +123,17 @@ def _fill_defaults(table: str, rows: DataFrame, displays: DataFrame) -> DataFram
     These are the nulls of definitions that have no source file, and those in a queue manager's
     DISPLAY of its own object where the definition sets the attribute.
     """
-    defaults = {x: F.lit(default) for x, default in TOPOLOGY_DEFAULTS[table].items()}
-    in_displays = {
-        x: F.when(_is_missing_from_display(x), y).otherwise(F.col(x)) for x, y in defaults.items()
-    }
-    sourceless = {
-        x: F.when(_is_sourceless_definition(), F.coalesce(x, y)).otherwise(F.col(x))
-        for x, y in defaults.items()
-    }
-    displayed = displays.withColumns(in_displays).select(*rows.columns)
-    return rows.where(~_is_own_display()).withColumns(sourceless).unionAll(displayed)
+    in_displays = {}
+    in_definitions = {}
+    for column, value in TOPOLOGY_DEFAULTS[table].items():
+        default = F.lit(value)
+        unchanged = F.col(column)
+        in_displays[column] = F.when(_is_missing_from_display(column), default).otherwise(unchanged)
+        filled = F.coalesce(column, default)
+        in_definitions[column] = F.when(_is_sourceless_definition(), filled).otherwise(unchanged)
+    own_displays = displays.withColumns(in_displays).select(*rows.columns)
+    other_rows = rows.where(~_is_own_display()).withColumns(in_definitions)
+    return other_rows.unionAll(own_displays)
 
 
 def _is_missing_from_display(column: str) -> Column:
@@ -156,13 +165,22 @@ _NOT_DEFINED: Final = frozenset({c.SUSPENDED, c.QMTYPE})
 """Attributes that a channel's definition does not state, so a view keeps its own values."""
 
 _Key = tuple[Any, ...]
+_Definitions = dict[_Key, Row]
+"""The definitions in one table, by `_object_key`."""
 _Members = dict[tuple[str, str], bool]
 """(queue manager, cluster) -> whether it is a full repository of the cluster."""
 
 
+class _Membership(NamedTuple):
+    """The members of all clusters after a change, and the (queue manager, cluster) that it adds."""
+
+    members: _Members
+    joined: set[tuple[str, str]]
+
+
 def tables_with_views(snapshot: Snapshot) -> list[str]:
     """Return the names of a snapshot's channel, queue and topic tables that have DISPLAY rows."""
-    return [x for x in _ASKED_FOR if snapshot.names(x, c.OBSERVER) - {DEFAULT_OBSERVER}]
+    return [table for table in _ASKED_FOR if snapshot.names(table, c.OBSERVER) - {DEFAULT_OBSERVER}]
 
 
 def with_current_views(
@@ -178,30 +196,56 @@ def with_current_views(
             Otherwise it is deleted only if its owner was captured completely.
     """
     after = with_restarted_listeners(before, after)
-    network, hosts = Network(after), set[str]()
+    network = Network(after)
+    hosts: set[str] = set()
     for table in tables_with_views(after):
-        comparison, rows = effective_values(table), []
-        old, new = [x[table] for x in stated] or [
-            _owner_definitions(x, table) for x in (before, after)
-        ]
-        pairs = {
-            _object_key(table, row): (was, now)
-            for was, now in comparison.pairs(old, new)
-            if (row := was or now)
-            and (now or stated or _has_all_objects(network, table, row[c.QMGR]))
-        }
-        owners = {x[c.QMGR] for pair in pairs.values() for x in pair if x}
-        hosts |= owners
-
-        def owned(col: Callable[[str], Any], owners: set[str] = owners) -> Any:  # noqa: ANN401
-            return is_in(col(c.QMGR), owners) & ~_is_view(col)
-
-        for row in after.select(table, owned).to_pylist():
-            was, now = pairs.get(_object_key(table, row), (row, row))
-            if now:
-                rows.append(row | {x: now[x] for x in comparison.differing(was or now, now)})
-        after = after.replacing(table, owned, rows) if owners else after
+        changes = _changed_definitions(table, before, network, stated)
+        owners = {change.versions[0][c.QMGR] for change in changes}
+        if owners:
+            after = _with_owners_rows_updated(after, table, changes, owners)
+            hosts |= owners
     return propagate_to_views(before, after, hosts) if hosts else after
+
+
+def _changed_definitions(
+    table: str, before: Snapshot, after: Network, stated: Sequence[Mapping[str, pa.Table]]
+) -> list[ChangedRow]:
+    """Return the definitions that differ, without those that may only be missing from the files."""
+    if stated:
+        old_rows, new_rows = (side[table] for side in stated)
+    else:
+        old_rows = _owner_definitions(before, table)
+        new_rows = _owner_definitions(after.snapshot, table)
+    changes = (
+        ChangedRow(table, old, new)
+        for old, new in effective_values(table).pairs(old_rows, new_rows)
+    )
+    return [
+        change
+        for change in changes
+        if change.after or stated or _has_all_objects(after, table, change.versions[0][c.QMGR])
+    ]
+
+
+def _with_owners_rows_updated(
+    snapshot: Snapshot, table: str, changes: Sequence[ChangedRow], owners: set[str]
+) -> Snapshot:
+    """Apply changed definitions to the owners' own rows, which an older DISPLAY may contradict."""
+
+    def is_owners_row(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
+        return is_in(col(c.QMGR), owners) & ~_is_view(col)
+
+    comparison = effective_values(table)
+    by_key = {_object_key(table, change.versions[0]): change for change in changes}
+    rows = []
+    for row in snapshot.select(table, is_owners_row).to_pylist():
+        change = by_key.get(_object_key(table, row))
+        if change is None:
+            rows.append(row)
+        elif change.after:  # Otherwise the object was deleted.
+            altered = comparison.differing(change.before or change.after, change.after)
+            rows.append(row | {column: change.after[column] for column in altered})
+    return snapshot.replacing(table, is_owners_row, rows)
 
 
 def _owner_definitions(snapshot: Snapshot, table: str) -> pa.Table:
@@ -225,61 +269,87 @@ def propagate_to_views(
 
     `hosts` names the queue managers whose objects changed. By default they are found by comparison.
     """
-    tables = [x for x in _VIEWED if _observers(before, x) or (hosts and _observers(after, x))]
+    tables = [
+        table
+        for table in _VIEWED
+        if _observers(before, table) or (hosts and _observers(after, table))
+    ]
     if not tables:
         return after
     members = _cluster_members(after)
-    joined = members.keys() - _cluster_members(before).keys()
-    clusters = {cluster for _, cluster in joined}
+    membership = _Membership(members, joined=members.keys() - _cluster_members(before).keys())
+    # With `hosts`, `after` has caches of its own, which show who has asked for which names.
+    with_caches = after if hosts else before
+
     updated = after
     for table in tables:
-        changes = changed_rows(before, after, [table])
-        owners = {*(hosts or (x.versions[0][c.QMGR] for x in changes))}
-        # A new member learns the cluster's objects, and the cluster learns the member's.
-        if joined and table in _ASKED_FOR:
-            owners |= after.names(table, c.QMGR, lambda col: is_in(col(c.CLUSTER), clusters))
+        owners = _owners_to_propagate(table, before, after, hosts, membership)
         if not owners:
             continue
-
-        def owned(col: Callable[[str], Any], owners: set[str] = owners) -> Any:  # noqa: ANN401
-            return is_in(col(c.QMGR), owners)
-
-        rows = after.select(table, owned).to_pylist()
-        old = _definitions_by_key(table, before.select(table, owned).to_pylist())
+        of_owners = _hosted_on(owners)
+        rows = after.select(table, of_owners).to_pylist()
+        old = _definitions_by_key(table, before.select(table, of_owners).to_pylist())
         new = _definitions_by_key(table, rows)
-        views = {(x[c.OBSERVER], _object_key(table, x)) for x in rows}
-        rows = [*_update_view_rows(table, rows, old, new)]
+        updated_rows = list(_update_view_rows(table, rows, old, new))
         if table in _ASKED_FOR:
-            news = _new_view_rows(table, after if hosts else before, (old, new), members, joined)
-            rows += [x for x in news if (x[c.OBSERVER], _object_key(table, x)) not in views]
-        updated = updated.replacing(table, owned, rows)
+            present = {_view_key(table, row) for row in rows}
+            learned = _new_view_rows(table, with_caches, old, new, membership)
+            updated_rows += [row for row in learned if _view_key(table, row) not in present]
+        updated = updated.replacing(table, of_owners, updated_rows)
     return updated
 
 
+def _owners_to_propagate(
+    table: str, before: Snapshot, after: Snapshot, hosts: set[str] | None, membership: _Membership
+) -> set[str]:
+    """Return the queue managers whose objects in a table the other members must learn again."""
+    if hosts:
+        owners = set(hosts)
+    else:
+        owners = {change.versions[0][c.QMGR] for change in changed_rows(before, after, [table])}
+    # A new member learns the cluster's objects, and the cluster learns the member's.
+    if membership.joined and table in _ASKED_FOR:
+        clusters = {cluster for _, cluster in membership.joined}
+        owners |= after.names(table, c.QMGR, lambda col: is_in(col(c.CLUSTER), clusters))
+    return owners
+
+
+def _hosted_on(qmgrs: set[str]) -> Condition:
+    """Return a filter for the rows about these queue managers' objects, in any view."""
+    return lambda col: is_in(col(c.QMGR), qmgrs)
+
+
 def _update_view_rows(
-    table: str, rows: list[Row], old: dict[_Key, Row], new: dict[_Key, Row]
+    table: str, rows: list[Row], old: _Definitions, new: _Definitions
 ) -> Iterator[Row]:
     """Yield rows with cluster cache entries updated to the `new` definitions, or else dropped."""
-    attributes = [
-        x for x in TABLES[table].names if x not in (*TABLES[table].keys, c.SOURCE, c.ALTERED)
-    ]
+    not_attributes = (*TABLES[table].keys, c.SOURCE, c.ALTERED)
+    attributes = [column for column in TABLES[table].names if column not in not_attributes]
     for row in rows:
         key = _object_key(table, row)
-        if row[c.OBSERVER] in (DEFAULT_OBSERVER, row[c.QMGR]) or key not in old:
+        is_cache_entry = row[c.OBSERVER] not in (DEFAULT_OBSERVER, row[c.QMGR])
+        if not is_cache_entry or key not in old:
             yield row
         elif key in new:
-            changed = {x: new[key][x] for x in attributes if new[key][x] != old[key][x]}
-            # An update carries the whole definition, as far as it is known.
-            stated = (x for x in attributes if new[key][x] is not None and x not in _NOT_DEFINED)
-            yield row | {x: new[key][x] for x in stated} | changed if changed else row
+            yield row | _cluster_update(old[key], new[key], attributes)
+
+
+def _cluster_update(old: Row, new: Row, attributes: Sequence[str]) -> Row:
+    """Return the values that the repositories send out for a definition; none if it is the same."""
+    changed = {column: new[column] for column in attributes if new[column] != old[column]}
+    if not changed:
+        return {}
+    # An update carries the whole definition, as far as it is known.
+    stated = {
+        column: new[column]
+        for column in attributes
+        if new[column] is not None and column not in _NOT_DEFINED
+    }
+    return stated | changed
 
 
 def _new_view_rows(
-    table: str,
-    before: Snapshot,
-    definitions: tuple[dict[_Key, Row], dict[_Key, Row]],
-    members: _Members,
-    joined: set[tuple[str, str]],
+    table: str, with_caches: Snapshot, old: _Definitions, new: _Definitions, membership: _Membership
 ) -> Iterator[Row]:
     """Yield the cluster cache entries that queue managers would gain from a simulated change.
 
@@ -287,33 +357,51 @@ def _new_view_rows(
     the name. An object needs a row if it did not exist, or if its owner or the observer has just
     joined the cluster.
     """
-    (old, new), asked_for = definitions, _ASKED_FOR[table]
-    observers = defaultdict(list)
-    for (qmgr, cluster), is_full in members.items():
-        if qmgr in _observers(before, table):
-            observers[cluster].append((qmgr, is_full))
-    asked = set()
-    if asked_for is not None:
-        names = {x[asked_for] for x in new.values()}
-        columns = (c.OBSERVER, asked_for)
-        asked = set(
-            before.distinct(
-                table, columns, lambda col: _is_view(col) & is_in(col(asked_for), names)
-            )
+    observers_by_cluster = defaultdict(list)
+    for qmgr, cluster in membership.members:
+        if qmgr in _observers(with_caches, table):
+            observers_by_cluster[cluster].append(qmgr)
+    name_column = _ASKED_FOR[table]
+    asked = _names_asked_for(with_caches, table, new)
+
+    for key, definition in new.items():
+        owner = definition[c.QMGR]
+        cluster = definition[c.CLUSTER]
+        is_new = key not in old or (owner, cluster) in membership.joined
+        for observer in observers_by_cluster[cluster]:
+            is_full_repository = membership.members[observer, cluster]
+            is_interested = name_column is None or (observer, definition[name_column]) in asked
+            is_unknown_to_it = is_new or (observer, cluster) in membership.joined
+            if observer != owner and (is_full_repository or is_interested) and is_unknown_to_it:
+                yield definition | {c.OBSERVER: observer}
+
+
+def _names_asked_for(
+    snapshot: Snapshot, table: str, definitions: _Definitions
+) -> set[tuple[str, str]]:
+    """Return (observer, name) for each name of these definitions that a cluster cache holds."""
+    name_column = _ASKED_FOR[table]
+    if name_column is None:
+        return set()
+    names = {definition[name_column] for definition in definitions.values()}
+    columns = (c.OBSERVER, name_column)
+    return set(
+        snapshot.distinct(
+            table, columns, lambda col: _is_view(col) & is_in(col(name_column), names)
         )
-    for key, row in new.items():
-        cluster = row[c.CLUSTER]
-        is_new = key not in old or (row[c.QMGR], cluster) in joined
-        for observer, is_full in observers[cluster]:
-            wants = is_full or asked_for is None or (observer, row[asked_for]) in asked
-            if wants and observer != row[c.QMGR] and (is_new or (observer, cluster) in joined):
-                yield {**row, c.OBSERVER: observer}
+    )
 
 
-def _definitions_by_key(table: str, rows: list[Row]) -> dict[_Key, Row]:
+def _definitions_by_key(table: str, rows: list[Row]) -> _Definitions:
     """Map each MQ object's key to its definition, or else to its owner's DISPLAY row."""
-    displayed = {_object_key(table, x): x for x in rows if x[c.OBSERVER] == x[c.QMGR]}
-    return displayed | {_object_key(table, x): x for x in rows if x[c.OBSERVER] == DEFAULT_OBSERVER}
+    displayed = {_object_key(table, row): row for row in rows if row[c.OBSERVER] == row[c.QMGR]}
+    defined = {_object_key(table, row): row for row in rows if row[c.OBSERVER] == DEFAULT_OBSERVER}
+    return displayed | defined
+
+
+def _view_key(table: str, row: Row) -> tuple[str, _Key]:
+    """Return whose view a row is in, and the key of its object."""
+    return row[c.OBSERVER], _object_key(table, row)
 
 
 def _cluster_members(snapshot: Snapshot) -> _Members:
@@ -339,7 +427,9 @@ def _is_view(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
 
 def _object_key(table: str, row: Row) -> _Key:
     """Return the key of the MQ object in a row, whichever snapshot or DISPLAY it comes from."""
-    return tuple(row[x] for x in TABLES[table].keys if x not in (c.SNAPSHOT_ID, c.OBSERVER))
+    return tuple(
+        row[column] for column in TABLES[table].keys if column not in (c.SNAPSHOT_ID, c.OBSERVER)
+    )
 
 
 _KIND_AND_NAME_COLUMN: Final = {
@@ -389,8 +479,10 @@ def apply_readings(
     snapshot: Snapshot, readings: Sequence[FileReading]
 ) -> tuple[Snapshot, list[Reject]]:
     """Apply parsed MQSC to a snapshot in memory; also return the commands that cannot be read."""
-    start, qmgrs = _snapshot_with_defaults(snapshot), {y for x in readings for y in x.qmgrs}
-    changed, rejects = _merge_readings(start, readings, {x: _owned_by(x, qmgrs) for x in CONTENT})
+    start = _snapshot_with_defaults(snapshot)
+    qmgrs = _qmgrs_in(readings)
+    scope = {table: _owned_by(table, qmgrs) for table in CONTENT}
+    changed, rejects = _merge_readings(start, readings, scope)
     return propagate_to_views(start, changed), rejects
 
 
@@ -398,8 +490,9 @@ def apply_displays(snapshot: Snapshot, readings: Sequence[FileReading]) -> Snaps
     """Return a snapshot after parsed DISPLAY output is added to it."""
     start = _snapshot_with_defaults(snapshot)
     changed, rejects = _ingest_readings(start, readings)
-    for x in rejects:
-        raise InputError(f"{x.file}:{x.line} cannot be read: {x.reason}")
+    if rejects:
+        first = rejects[0]
+        raise InputError(f"{first.file}:{first.line} cannot be read: {first.reason}")
     return propagate_to_views(start, changed)
 
 
@@ -412,17 +505,26 @@ def apply_operations(
     """
     texts = build_change_texts(operations, outline_of(snapshot, operations), skips_unknown=True)
     if texts.of_qmgr:
-        # Stopping a channel has a text for every sender; these need only that channel's status.
-        scope = {x: _owned_by(x, texts.defining) for x in CONTENT if texts.defining}
-        scope[_STATUS] = lambda col: (
-            is_in(col(c.QMGR), texts.defining)
-            | is_in(col(c.QMGR), texts.of_qmgr) & is_in(col(c.CHANNEL), texts.channels)
-        )
         reading = parse_file("".join(texts.of_qmgr.values()), "what-if")
-        snapshot, _ = _merge_readings(snapshot, [reading], scope)
-    stopped = {(x.qmgr, x.channel) for x in texts.operations if x.status != "RUNNING"}
+        snapshot, _ = _merge_readings(snapshot, [reading], _scope_of_texts(texts))
     changed = apply_status_changes(snapshot, texts.operations).ending(texts.down)
+    stopped = {
+        (change.qmgr, change.channel) for change in texts.operations if change.status != "RUNNING"
+    }
     return changed, stopped | texts.started
+
+
+def _scope_of_texts(texts: ChangeTexts) -> dict[str, Condition]:
+    """Return, by table, a filter for the rows that ingesting some stops and starts can alter."""
+    scope = {}
+    if texts.defining:
+        scope = {table: _owned_by(table, texts.defining) for table in CONTENT}
+    # Stopping a channel has a text for every sender; these need only that channel's status.
+    scope[_STATUS] = lambda col: (
+        is_in(col(c.QMGR), texts.defining)
+        | (is_in(col(c.QMGR), texts.of_qmgr) & is_in(col(c.CHANNEL), texts.channels))
+    )
+    return scope
 
 
 def sides_from_snapshots(lake: TableSource, snapshot_id: str, other_id: str) -> Sides:
@@ -455,30 +557,45 @@ def configuration_tables(lake: TableSource, snapshot_id: str) -> SnapshotFrames:
 def _snapshot_with_defaults(snapshot: Snapshot) -> Snapshot:
     """Return a snapshot with MQ's defaults in the nulls that applying a change would overwrite."""
 
-    def tables() -> dict[str, pa.Table]:
-        if all(snapshot.names(x, c.OBSERVER) <= {DEFAULT_OBSERVER} for x in TABLES_WITH_VIEWS):
+    def filled_tables() -> dict[str, pa.Table]:
+        if all(
+            snapshot.names(table, c.OBSERVER) <= {DEFAULT_OBSERVER} for table in TABLES_WITH_VIEWS
+        ):
             return {}
-        frames = with_defaults_filled({x: snapshot.read_or_empty(x) for x in TABLES_WITH_VIEWS})
+        frames = with_defaults_filled(
+            {table: snapshot.read_or_empty(table) for table in TABLES_WITH_VIEWS}
+        )
         return {name: to_arrow(frame) for name, frame in frames.items()}
 
-    for name, rows in snapshot.memo.get("defaults", tables).items():
+    for name, rows in snapshot.memo.get("defaults", filled_tables).items():
         snapshot = snapshot.replacing(name, every_row, rows)
     return snapshot
+
+
+def _qmgrs_in(readings: Sequence[FileReading]) -> set[str]:
+    return {qmgr for reading in readings for qmgr in reading.qmgrs}
 
 
 def _ingest_readings(
     snapshot: Snapshot, readings: Sequence[FileReading]
 ) -> tuple[Snapshot, list[Reject]]:
     """Apply parsed MQSC files to a snapshot in memory, as `clwl ingest --base` would."""
-    qmgrs = {y for x in readings for name in x.qmgrs for y in snapshot.groups.members(name)}
+    qmgrs = {member for qmgr in _qmgrs_in(readings) for member in snapshot.groups.members(qmgr)}
     # What a full repository displays can change the definitions of other queue managers.
-    scope = {x: every_row if x in TABLES_WITH_VIEWS else _owned_by(x, qmgrs) for x in CONTENT}
-    base = {table: snapshot.select(table, rows) for table, rows in scope.items()}
+    scope = {
+        table: every_row if table in TABLES_WITH_VIEWS else _owned_by(table, qmgrs)
+        for table in CONTENT
+    }
+    base = {table: snapshot.select(table, condition) for table, condition in scope.items()}
     content = read_snapshot(readings, snapshot.snapshot_id, base)
-    for table, rows in scope.items():
+    for table, condition in scope.items():
         if not base[table].equals(content.tables[table]):
-            snapshot = snapshot.replacing(table, rows, content.tables[table])
+            snapshot = snapshot.replacing(table, condition, content.tables[table])
     return snapshot, content.rejects
+
+
+_RowsByTable = dict[str, dict[Any, Row]]
+"""Rows by their table, and then by their `row_key`."""
 
 
 def _merge_readings(
@@ -488,30 +605,15 @@ def _merge_readings(
 
     That usually needs only ingest's step for one queue manager, which takes milliseconds.
     """
-    if "queues" in scope and any(y in snapshot.groups for x in readings for y in x.qmgrs):
+    if "queues" in scope and any(qmgr in snapshot.groups for qmgr in _qmgrs_in(readings)):
         return _ingest_readings(snapshot, readings)  # It reaches the group's other members.
-    states: dict[str, list[FileState]] = defaultdict(list)
-    for state in (y for x in readings for y in x.states):
-        states[state.qmgr].append(state)
-    earlier: dict[str, dict[str, list[Row]]] = defaultdict(lambda: defaultdict(list))
-    before: dict[str, dict[Any, Row]] = defaultdict(dict)
-    for table, condition in scope.items():
-        for row in snapshot.select(table, condition).drop_columns(c.SNAPSHOT_ID).to_pylist():
-            earlier[row_owner(row)][table].append(row)
-            before[table][row_key(table, row)] = (
-                as_displayed(table, row) if is_self_display(row) else row
-            )
-    after: dict[str, dict[Any, Row]] = defaultdict(dict)
-    rejects = [y for x in readings for y in x.rejects]
-    neighbours = Neighbours.of(
-        {x: snapshot.select(x) for x in ("topics", _CHANNELS) if x in scope},
-        (y for x in readings for y in x.states),
-    )
-    for qmgr, qmgr_states in states.items():
-        settled = apply_qmgr_files(qmgr, qmgr_states, earlier[qmgr], neighbours, merging=False)
-        rejects += settled.rejects
-        for key, row in settled.rows.items():
-            after[key[0]][key] = row
+
+    rows_in_scope = {
+        table: snapshot.select(table, condition).drop_columns(c.SNAPSHOT_ID).to_pylist()
+        for table, condition in scope.items()
+    }
+    before = _as_ingested(rows_in_scope)
+    after, rejects = _apply_to_each_qmgr(snapshot, readings, rows_in_scope)
     if _needs_repositories(snapshot, before[_CHANNELS], after[_CHANNELS]):
         return _ingest_readings(snapshot, readings)
     for table, condition in scope.items():
@@ -521,60 +623,104 @@ def _merge_readings(
     return snapshot, rejects
 
 
+def _as_ingested(tables: Mapping[str, list[Row]]) -> _RowsByTable:
+    """Return stored rows as ingest's step gives them, before it completes an owner's DISPLAY."""
+    by_table: _RowsByTable = defaultdict(dict)
+    for table, rows in tables.items():
+        for row in rows:
+            displayed = as_displayed(table, row) if is_self_display(row) else row
+            by_table[table][row_key(table, row)] = displayed
+    return by_table
+
+
+def _apply_to_each_qmgr(
+    snapshot: Snapshot, readings: Sequence[FileReading], tables: Mapping[str, list[Row]]
+) -> tuple[_RowsByTable, list[Reject]]:
+    """Run ingest's step for each queue manager in `readings`, on its rows in `tables`."""
+    rows_by_owner: dict[str, dict[str, list[Row]]] = defaultdict(lambda: defaultdict(list))
+    for table, rows in tables.items():
+        for row in rows:
+            rows_by_owner[row_owner(row)][table].append(row)
+    states = [state for reading in readings for state in reading.states]
+    states_by_qmgr: dict[str, list[FileState]] = defaultdict(list)
+    for state in states:
+        states_by_qmgr[state.qmgr].append(state)
+    cluster_tables = {
+        table: snapshot.select(table) for table in ("topics", _CHANNELS) if table in tables
+    }
+    neighbours = Neighbours.of(cluster_tables, states)
+
+    by_table: _RowsByTable = defaultdict(dict)
+    rejects = [reject for reading in readings for reject in reading.rejects]
+    for qmgr, own_states in states_by_qmgr.items():
+        result = apply_qmgr_files(qmgr, own_states, rows_by_owner[qmgr], neighbours, merging=False)
+        rejects += result.rejects
+        for key, row in result.rows.items():
+            table = key[0]
+            by_table[table][key] = row
+    return by_table, rejects
+
+
 def _needs_repositories(
     snapshot: Snapshot, before: Mapping[Any, Row], after: Mapping[Any, Row]
 ) -> bool:
     """Return whether a redefined CLUSRCVR loses its SUSPEND value, which a DISPLAY may supply."""
-    is_redefined = any(
-        row.get(c.SUSPENDED) is None and (key not in before or before[key][c.SUSPENDED] is not None)
-        for key, row in after.items()
-        if not is_displayed(row)
-    )
-    return is_redefined and snapshot.names("cluster_channels", c.OBSERVER) != {DEFAULT_OBSERVER}
+    for key, row in after.items():
+        if is_displayed(row) or row.get(c.SUSPENDED) is not None:
+            continue
+        is_redefined = key not in before or before[key][c.SUSPENDED] is not None
+        if is_redefined:
+            return snapshot.names(_CHANNELS, c.OBSERVER) != {DEFAULT_OBSERVER}
+    return False
 
 
 def _with_displays_filled(table: str, rows: Mapping[Any, Row]) -> list[Row]:
     """Return rows with gaps in owners' DISPLAY output filled from the objects' definitions."""
-    return [
-        fill_from_definition(table, row, rows.get((table, DEFAULT_OBSERVER, *key[2:]), {}))
-        if is_self_display(row)
-        else row
-        for key, row in rows.items()
-    ]
+    filled = []
+    for key, row in rows.items():
+        if is_self_display(row):
+            _table, _observer, *object_key = key
+            definition = rows.get((table, DEFAULT_OBSERVER, *object_key), {})
+            filled.append(fill_from_definition(table, row, definition))
+        else:
+            filled.append(row)
+    return filled
 
 
 def _owned_by(table: str, qmgrs: Collection[str]) -> Condition:
     """Return a filter for a snapshot table's rows that were ingested from these queue managers."""
-    columns = [x for x in (c.OBSERVER, c.QMGR) if x in TABLES[table].names]
-    if len(columns) == 1:
-        return lambda col: is_in(col(columns[0]), qmgrs)
+    columns = TABLES[table].names
+    if c.OBSERVER not in columns:
+        return lambda col: is_in(col(c.QMGR), qmgrs)
+    if c.QMGR not in columns:
+        return lambda col: is_in(col(c.OBSERVER), qmgrs)
     return lambda col: (
         is_in(col(c.OBSERVER), qmgrs)
-        | (col(c.OBSERVER) == DEFAULT_OBSERVER) & is_in(col(c.QMGR), qmgrs)
+        | ((col(c.OBSERVER) == DEFAULT_OBSERVER) & is_in(col(c.QMGR), qmgrs))
     )
 
 
 def outline_of(snapshot: Snapshot, changes: Sequence[Change]) -> SnapshotOutline:
     """Collect a snapshot's object names, and the status of the channels in `changes`."""
     outline = snapshot.memo.get("outline", lambda: _outline_objects(snapshot))
-    channels = {x.channel for x in changes if isinstance(x, ChannelCommand)}
-    if down := {x.qmgr for x in changes if isinstance(x, QmgrDown | QmgrUp)}:
-        channels |= snapshot.names(
-            "cluster_channels", c.CHANNEL, lambda col: is_in(col(c.QMGR), down)
-        )
-    senders: dict[tuple[str, str, str], tuple[str, str]] = {}
+    channels = {change.channel for change in changes if isinstance(change, ChannelCommand)}
+    qmgrs = {change.qmgr for change in changes if isinstance(change, QmgrDown | QmgrUp)}
+    if qmgrs:
+        channels |= snapshot.names(_CHANNELS, c.CHANNEL, lambda col: is_in(col(c.QMGR), qmgrs))
+
+    senders: dict[SenderKey, SenderStatus] = {}
     receiving: dict[tuple[str, str], set[str]] = defaultdict(set)
     columns = (c.QMGR, c.CHANNEL, c.REMOTE_QMGR, c.STATUS, c.XMITQ, c.CHLTYPE)
     statuses = snapshot.distinct(_STATUS, columns, lambda col: is_in(col(c.CHANNEL), channels))
-    for qmgr, channel, other, status, xmitq, chltype in statuses:
+    for qmgr, channel, partner, status, xmitq, chltype in statuses:
         if chltype == ChannelType.CLUSSDR:
-            senders[qmgr, channel, other] = (status or "", xmitq or "")
+            senders[SenderKey(qmgr, channel, partner)] = SenderStatus(status or "", xmitq or "")
         else:
-            receiving[qmgr, channel].add(other or "")
+            receiving[qmgr, channel].add(partner or "")
     return replace(
         outline,
         senders=senders,
-        receiving={key: frozenset(names) for key, names in receiving.items()},
+        receiving={key: frozenset(partners) for key, partners in receiving.items()},
     )
 
 
@@ -585,26 +731,26 @@ def _outline_objects(snapshot: Snapshot) -> SnapshotOutline:
         for qmgr, name in snapshot.distinct(table, (c.QMGR, column)):
             owners[kind, name].add(qmgr)
     clusters: dict[str, set[str]] = defaultdict(set)
-    for qmgr, cluster in snapshot.distinct("cluster_channels", (c.QMGR, c.CLUSTER)):
+    for qmgr, cluster in snapshot.distinct(_CHANNELS, (c.QMGR, c.CLUSTER)):
         if cluster:
             clusters[qmgr].add(cluster)
+    ends = channel_ends(snapshot)
+    get_disabled = snapshot.distinct("queues", (c.QMGR, c.QUEUE), lambda col: col(c.QGET) != "")
     return SnapshotOutline(
-        snapshot.qmgrs()
-        | snapshot.names("topics", c.QMGR)
-        | {x for x, _ in channel_ends(snapshot)},
-        {key: frozenset(names) for key, names in owners.items()},
-        {qmgr: frozenset(names) for qmgr, names in clusters.items()},
-        ends=channel_ends(snapshot),
-        unreadable=frozenset(
-            snapshot.distinct("queues", (c.QMGR, c.QUEUE), lambda col: col(c.QGET) != "")
-        ),
+        qmgrs=snapshot.qmgrs() | snapshot.names("topics", c.QMGR) | {qmgr for qmgr, _ in ends},
+        owners={key: frozenset(names) for key, names in owners.items()},
+        clusters={qmgr: frozenset(names) for qmgr, names in clusters.items()},
+        ends=ends,
+        unreadable=frozenset(get_disabled),
     )
 
 
 def sides_differ(sides: Sides) -> bool:
     """Return whether a change ends a queue manager or alters a row of the snapshot."""
+    if sides.down:
+        return True
     rows = changed_rows(sides.original, sides.changed, (*COMPARED_TABLES, DEFINITIONS.name))
-    return bool(sides.down) or not all(_is_fluctuation(x, sides.changed) for x in rows)
+    return any(not _is_fluctuation(row, sides.changed) for row in rows)
 
 
 def _is_fluctuation(row: ChangedRow, snapshot: Snapshot) -> bool:
@@ -614,11 +760,11 @@ def _is_fluctuation(row: ChangedRow, snapshot: Snapshot) -> bool:
     """
     if row.table != QUEUE_STATUS.name or not (row.before and row.after) or c.IPPROCS in row.columns:
         return False
-    qmgr, queue = row.after[c.QMGR], row.after[c.QUEUE]
+    qmgr = row.after[c.QMGR]
+    queue = row.after[c.QUEUE]
     limits = snapshot.distinct(
         "queues", (c.MAXDEPTH,), lambda col: (col(c.QMGR) == qmgr) & (col(c.QUEUE) == queue)
     )
-    limit = min(
-        (x for (x,) in limits if x is not None), default=column_default("queues", c.MAXDEPTH)
-    )
-    return all(0 < (x[c.CURDEPTH] or 0) < int(limit) for x in row.versions)
+    stated = [limit for (limit,) in limits if limit is not None]
+    max_depth = int(min(stated, default=column_default("queues", c.MAXDEPTH)))
+    return all(0 < (status[c.CURDEPTH] or 0) < max_depth for status in row.versions)

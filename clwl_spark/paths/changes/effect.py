@@ -1,4 +1,4 @@
-"""The effect of a change on flows, and on senders that no flow shows, such as clients.
+"""The effect of a change on flows.
 
 `Effect.comparison` covers the traffic that it is given, or else every put that the change can
 affect.
@@ -7,7 +7,7 @@ Source: SEMANTICS 11.
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Final
@@ -45,9 +45,8 @@ from clwl_spark.paths.network import (
 from clwl_spark.paths.put_plans import PutPlan, plan_requests
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.rows import Row
 from clwl_spark.snapshots.comparison import CONFIGURATION_TABLES
-from clwl_spark.snapshots.snapshot import Memo, every_row
+from clwl_spark.snapshots.snapshot import Memo, Snapshot, every_row
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.snapshots.views import TOPOLOGY_DEFAULTS, read_topology
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGE_CHANNELS, QUEUE_MANAGERS, TOPOLOGY_TABLES
@@ -71,14 +70,18 @@ _MAX_CHANGES: Final = 8
 
 def unchanged_paths(network: Network, rule_set: RuleSet) -> tuple[Paths, Memo]:
     """Return the paths that all changes of a snapshot share, and a cache for those changes."""
-    fresh = Paths(network, rule_set), Memo(_MAX_CHANGES)
-    # An exit may answer differently each time.
+
+    def create() -> tuple[Paths, Memo]:
+        return Paths(network, rule_set), Memo(_MAX_CHANGES)
+
     if rule_set.exit_function is not None:
-        return fresh
+        return create()  # An exit may answer differently each time, so nothing is shared.
+    # Each snapshot keeps only the paths of the latest rules and links.
     latest = network.snapshot.memo.get("unchanged paths", lambda: Memo(1))
-    paths, cache = latest.get((rule_set, *network.stated.items()), lambda: fresh)
-    # Another key evicts paths that have grown too large.
-    return (paths, cache) if len(paths.plans) < _MAX_PLANS else latest.get(object(), lambda: fresh)
+    paths, changes = latest.get((rule_set, *network.stated.items()), create)
+    if len(paths.plans) >= _MAX_PLANS:
+        return latest.get(object(), create)  # A new key evicts the paths that grew too large.
+    return paths, changes
 
 
 @dataclass(frozen=True)
@@ -97,18 +100,21 @@ class Effect:
     def differences(self) -> list[ChangedRow]:
         """The rows of configuration and status that the change adds, removes or alters."""
         tables = dict.fromkeys((*CONFIGURATION_TABLES, *READ_BY_PATHS))
-        return [*changed_rows(self.before.network.snapshot, self.changed.snapshot, tables)]
+        return list(changed_rows(self.before.network.snapshot, self.changed.snapshot, tables))
 
     @cached_property
     def rows(self) -> list[ChangedRow]:
         """The snapshot rows that the change alters in a way that can affect message paths."""
-        rows = (
-            x
-            for x in self.differences
-            if x.table in READ_BY_PATHS and _differs_except(x, _UNUSED_COLUMNS)
+        rows = [
+            row
+            for row in self.differences
+            if row.table in READ_BY_PATHS and _differs_except(row, _UNUSED_COLUMNS)
+        ]
+        definitions = changed_rows(
+            self.before.network.snapshot, self.changed.snapshot, ["definitions"]
         )
-        others = changed_rows(self.before.network.snapshot, self.changed.snapshot, ["definitions"])
-        return [*rows, *(x for x in others if definition_affects_paths(x.before, x.after))]
+        rows += [row for row in definitions if definition_affects_paths(row.before, row.after)]
+        return rows
 
     @cached_property
     def scope(self) -> PutScope:
@@ -121,17 +127,20 @@ class Effect:
 
     @cached_property
     def after(self) -> Paths:
-        """The object that traces where puts go after the simulated MQ change."""
+        """The paths after the change. They reuse the plans and subscribers that it cannot alter."""
         shortcut = None if self._has_exit else self._reusable_plans
-        with_topics = self.changed.snapshot.names("topics", c.CLUSTER)
-        is_other = any(
-            x.table in ("topics", "subscriptions")
-            or (x.table == "cluster_channels" and x.versions[0][c.CLUSTER] in with_topics)
-            for x in self.rows
-        )
-        matched = {} if is_other else self.before.subscribers.copy()
+        subscribers = {} if self._can_change_subscribers() else self.before.subscribers.copy()
         network = replace(self.changed, baseline=self.before.network)
-        return Paths(network, self.before.rule_set, shortcut, subscribers=matched)
+        return Paths(network, self.before.rule_set, shortcut, subscribers=subscribers)
+
+    def _can_change_subscribers(self) -> bool:
+        """Return whether a topic, a subscription, or a member of a topic's cluster changes."""
+        topic_clusters = self.changed.snapshot.names("topics", c.CLUSTER)
+        return any(
+            row.table in ("topics", "subscriptions")
+            or (row.table == "cluster_channels" and row.versions[0][c.CLUSTER] in topic_clusters)
+            for row in self.rows
+        )
 
     def possible_puts(self, *, members: bool = False) -> list[Put]:
         """Return each put that an application could make, and that the change can affect.
@@ -141,16 +150,18 @@ class Effect:
                 traffic that shows such puts, they make every stopped channel look harmful.
         """
         sides = (self.before.network, self.changed)
-        queue_names = {""}.union(*(x.snapshot.names("queues", c.QUEUE) for x in sides))
+        queue_names = {name for side in sides for name in side.snapshot.names("queues", c.QUEUE)}
 
         def select(kind: str, name: str, qmgr: str, senders: Iterable[str]) -> Iterable[str]:
-            if not members and qmgr not in queue_names:
+            # A queue manager name that is also a queue's is an alias or a transmission queue.
+            names_member = qmgr != "" and qmgr not in queue_names
+            if names_member and not members:
                 return ()
             return senders if self._has_exit else self.scope.senders_to(kind, name, qmgr, senders)
 
         near = None if self._has_exit else self.scope.near
-        puts = {x: None for side in sides for x in entry_points(side, select=select, near=near)}
-        return [x for x in puts if x.qmgr not in self.changed.down]
+        puts = (put for side in sides for put in entry_points(side, select=select, near=near))
+        return [put for put in dict.fromkeys(puts) if put.qmgr not in self.changed.down]
 
     def comparison(
         self,
@@ -167,21 +178,27 @@ class Effect:
             known: the flows before the change, if the caller has them.
         """
         counts = dict.fromkeys(self.possible_puts(), 1.0) if messages is None else messages
-        old, down = known or self.before.flows(counts), self.changed.down
-        affected = [x for x in counts if self.affects(x) and x.qmgr not in down]
-        self.after.plans_of(self.likely_requests(old[x] for x in affected))
-        new = self.after.flows(affected)
-        new |= {x: flow_of_stopped_sender(x) for x in counts if x.qmgr in down}
-        changes = [
-            FlowChange(old[put], new.get(put, old[put]), counts[put], self._may_return(old[put]))
-            for put in counts
-        ]
+        old_flows = known or self.before.flows(counts)
+        down = self.changed.down
+        affected = [put for put in counts if self.affects(put) and put.qmgr not in down]
+        # Plan all hops in one pass, instead of one pass for each hop.
+        self.after.plans_of(self.likely_requests(old_flows[put] for put in affected))
+        new_flows = self.after.flows(affected)
+        new_flows |= {put: flow_of_stopped_sender(put) for put in counts if put.qmgr in down}
+
+        changes = []
+        for put, count in counts.items():
+            old = old_flows[put]
+            new = new_flows.get(put, old)
+            changes.append(FlowChange(old, new, count, is_exposed=self._may_return(old)))
         return FlowComparison(changes, all_matter)
 
     def likely_requests(self, earlier: Iterable[Flow]) -> list[Request]:
         """Return the hops of flows before the change. Most remain, so one pass can plan them."""
-        puts = () if self._has_exit else {y.hop.place for x in earlier for y in x.steps}
-        return [x.request(self.changed.snapshot_id) for x in puts]
+        if self._has_exit:
+            return []  # An exit must see only the puts that are really made.
+        puts = {step.hop.place for flow in earlier for step in flow.steps}
+        return [put.request(self.changed.snapshot_id) for put in puts]
 
     @property
     def _has_exit(self) -> bool:
@@ -191,48 +208,60 @@ class Effect:
     @cached_property
     def _changed_queues(self) -> set[str]:
         """The names of the queues that the simulated MQ change adds, removes or alters."""
-        return {x.versions[0][c.QUEUE] for x in self.rows if x.table == "queues"}
+        return {row.versions[0][c.QUEUE] for row in self.rows if row.table == "queues"}
 
     def _may_return(self, flow: Flow) -> bool:
         """Return whether a put has an untraceable path to a queue name that a what-if changes."""
-        return any(x.is_unknown and x.queue in self._changed_queues for x in flow.endings)
+        return any(
+            ending.is_unknown and ending.queue in self._changed_queues for ending in flow.endings
+        )
 
     @cached_property
     def _replan_scope(self) -> PutScope:
         """The puts whose choice of routes the change can alter, and not only their delivery."""
-        rows = [x for x in self.rows if x.table in TOPOLOGY_TABLES]
-        rows = [x for x in rows if _differs_except(x, columns_with_role(x.table, Role.DELIVERY))]
-        is_all = len(rows) == len(self.rows)
-        return self.scope if is_all else affected_puts(rows, self.before.network, self.changed)
+        routing_rows = [
+            row
+            for row in self.rows
+            if row.table in TOPOLOGY_TABLES
+            and _differs_except(row, columns_with_role(row.table, Role.DELIVERY))
+        ]
+        if len(routing_rows) == len(self.rows):
+            return self.scope
+        return affected_puts(routing_rows, self.before.network, self.changed)
 
     def _reusable_plans(self, requests: Collection[Request]) -> dict[Request, PutPlan]:
         """Return the routes already computed for these puts, where the change cannot alter them."""
-        name, plans = self.before.network.snapshot_id, self.before.plans
-        return {
-            x: plan if x.snapshot_id == name else _relabel_plan(plan, x)
-            for x in requests
-            if (plan := plans.get(x._replace(snapshot_id=name)))
-            and (
-                x not in self._replan_scope
-                or (x.object_type == ObjectType.TOPIC and self._keeps_topic_plans)
-            )
-        }
+        old_id = self.before.network.snapshot_id
+        reusable = {}
+        for request in requests:
+            plan = self.before.plans.get(request._replace(snapshot_id=old_id))
+            if plan and self._keeps_plan(request):
+                is_same_snapshot = request.snapshot_id == old_id
+                reusable[request] = plan if is_same_snapshot else _relabel_plan(plan, request)
+        return reusable
+
+    def _keeps_plan(self, request: Request) -> bool:
+        """Return whether a put is certain to have the same routes after the change."""
+        if request not in self._replan_scope:
+            return True
+        return request.object_type == ObjectType.TOPIC and self._keeps_topic_plans
 
     @cached_property
     def _keeps_topic_plans(self) -> bool:
         """Whether only ordinary queues change, which publications meet after they are routed."""
-        sides = (self.before.network, self.changed)
-        return (
-            sides[0].defined == sides[1].defined
-            and sides[0].down == sides[1].down
-            and all(
-                x.table == "queues"
-                and not any(
-                    is_implicit_queue(y, z[c.QMGR], z[c.QUEUE]) for y in sides for z in x.versions
-                )
-                for x in self.rows
-                if x.table in TOPOLOGY_TABLES
-            )
+        before = self.before.network
+        if before.defined != self.changed.defined or before.down != self.changed.down:
+            return False
+        return all(
+            self._is_ordinary_queue(row) for row in self.rows if row.table in TOPOLOGY_TABLES
+        )
+
+    def _is_ordinary_queue(self, row: ChangedRow) -> bool:
+        """Return whether a changed row is that of a queue which MQ itself does not put to."""
+        return row.table == "queues" and not any(
+            is_implicit_queue(side, queue[c.QMGR], queue[c.QUEUE])
+            for side in (self.before.network, self.changed)
+            for queue in row.versions
         )
 
 
@@ -242,36 +271,56 @@ def plan_together(effects: Sequence[tuple[Effect, Collection[Put]]]) -> None:
     The changes must share their rules. For the pass, each changed snapshot gets a name of its own.
     """
     parts: dict[str, list[pa.Table]] = defaultdict(list)
-    owners: dict[Request, tuple[Paths, Request]] = {}
-    for at, (effect, puts) in enumerate(effects):
-        paths, snapshot, name = effect.after, effect.changed.snapshot, str(at)
-        if requests := paths.unplanned(effect.likely_requests(effect.before.flows(puts).values())):
-            owners |= {x._replace(snapshot_id=name): (paths, x) for x in requests}
-            filters = snapshot.planning_filters(requests)
-            for table in TOPOLOGY_DEFAULTS:
-                rows = snapshot.select(table, filters.get(table, every_row))
-                ids, column = pa.repeat(name, len(rows)), rows.column_names.index(c.SNAPSHOT_ID)
-                parts[table].append(rows.set_column(column, c.SNAPSHOT_ID, ids))
-    if not owners:
+    # Each request under its temporary name -> the paths that need its plan, and the real request.
+    origins: dict[Request, tuple[Paths, Request]] = {}
+    for position, (effect, puts) in enumerate(effects):
+        paths = effect.after
+        requests = paths.unplanned(effect.likely_requests(effect.before.flows(puts).values()))
+        if not requests:
+            continue
+        temporary_id = str(position)
+        for request in requests:
+            origins[request._replace(snapshot_id=temporary_id)] = (paths, request)
+        for table, rows in _planning_rows(effect.changed.snapshot, requests, temporary_id).items():
+            parts[table].append(rows)
+    if not origins:
         return
-    start = effects[0][0].before
-    tables = {x: pa.concat_tables(y, promote_options="permissive") for x, y in parts.items()}
-    source = MemoryTables(start.network.snapshot.spark, tables)
-    topology = read_topology(source, sorted({x.snapshot_id for x in owners}))
-    for x, plan in plan_requests(owners, topology, replace(start.rule_set, is_onward=True)).items():
-        paths, request = owners[x]
+
+    first_effect, _ = effects[0]
+    before = first_effect.before
+    tables = {
+        table: pa.concat_tables(rows, promote_options="permissive") for table, rows in parts.items()
+    }
+    source = MemoryTables(before.network.snapshot.spark, tables)
+    topology = read_topology(source, sorted({request.snapshot_id for request in origins}))
+    rules = replace(before.rule_set, is_onward=True)
+    for temporary_request, plan in plan_requests(origins, topology, rules).items():
+        paths, request = origins[temporary_request]
         paths.plans[request] = _relabel_plan(plan, request)
+
+
+def _planning_rows(
+    snapshot: Snapshot, requests: Sequence[Request], snapshot_id: str
+) -> dict[str, pa.Table]:
+    """Return, by table, the rows that planning some requests reads, under another snapshot ID."""
+    filters = snapshot.planning_filters(requests)
+    tables = {}
+    for table in TOPOLOGY_DEFAULTS:
+        rows = snapshot.select(table, filters.get(table, every_row))
+        position = rows.column_names.index(c.SNAPSHOT_ID)
+        tables[table] = rows.set_column(position, c.SNAPSHOT_ID, pa.repeat(snapshot_id, len(rows)))
+    return tables
 
 
 def _differs_except(row: ChangedRow, ignored: Collection[str]) -> bool:
     """Return whether a row is added, removed, or altered in a column that is not ignored."""
-    return len(row.versions) == 1 or any(x not in ignored for x in row.columns)
+    return len(row.versions) == 1 or any(column not in ignored for column in row.columns)
 
 
 def _relabel_plan(plan: PutPlan, request: Request) -> PutPlan:
     """Copy a put's possible routes for reuse in another snapshot, replacing their IDs."""
-    names = {c.SNAPSHOT_ID: request.snapshot_id, c.PLAN_ID: spark_hash(request)}
-    return replace(plan, plan=plan.plan | names)
+    ids = {c.SNAPSHOT_ID: request.snapshot_id, c.PLAN_ID: spark_hash(request)}
+    return replace(plan, plan=plan.plan | ids)
 
 
 def new_obstacles(network: Network, qmgrs: Collection[str]) -> list[Obstacle]:
@@ -280,39 +329,73 @@ def new_obstacles(network: Network, qmgrs: Collection[str]) -> list[Obstacle]:
     This covers the channels that no flow shows, such as those of clients and manual CLUSSDRs.
     Whether they are in use is not known, so no answer is worse than unknown.
     """
-    if (before := network.before) is None or not qmgrs:
+    before = network.before
+    if before is None or not qmgrs:
         return []
-    found = []
-    for connection in dict.fromkeys(y for x in (before, network) for y in _connections(x, qmgrs)):
-        qmgr, channel, dest, _ = connection
-        if {qmgr, dest} & network.down or not network.is_ingested(qmgr or dest):
+    obstacles = []
+    for connection in dict.fromkeys(_connections(before, qmgrs) + _connections(network, qmgrs)):
+        if not _can_be_checked(network, connection):
             continue
-        was, now = (x.channel(qmgr or dest, channel) for x in (before, network))
-        if qmgr and not (now and (not dest or dest in network.defined)):
-            continue  # A member that has joined its cluster no longer needs its CLUSSDR.
-        stops = (
-            not qmgr and _is_stopped(network, connection) and not _is_stopped(before, connection)
-        )
-        if was and not qmgr and (now.get(c.CHLTYPE) != was[c.CHLTYPE] or stops):
-            state = "is stopped" if now.get(c.CHLTYPE) == was[c.CHLTYPE] else "no longer exists"
-            senders = "clients" if was[c.CHLTYPE] in CLIENT_CHANNELS else "other queue managers"
-            text = f"{was[c.CHLTYPE]} {channel} on {dest} {state}, and {senders} may still use it"
-            check = f"{commands.display('CHSTATUS', channel, 'ALL')} on {dest}"
-            found.append(
-                Obstacle(ChannelAnswer.UNKNOWN, "SOURCE", dest, channel, text, f"run {check}")
-            )
-        elif obstacles := can_start(network, connection).obstacles:
-            old = {x.fault for x in can_start(before, connection).obstacles} if was else set()
-            new = (x for x in obstacles if x.fault not in old and not _is_expected(x, was))
-            found += (replace(x, answer=ChannelAnswer.UNKNOWN) for x in new)
-    return [*dict.fromkeys(found)]
+        if closed := _closed_entrance(before, network, connection):
+            obstacles.append(closed)
+        else:
+            obstacles += _added_obstacles(before, network, connection)
+    return list(dict.fromkeys(obstacles))
 
 
-def _is_expected(obstacle: Obstacle, earlier: Row) -> bool:
+def _can_be_checked(network: Network, connection: Connection) -> bool:
+    """Return whether a connection's queue managers run, and the files show enough of its ends."""
+    qmgr, channel, dest, _ = connection
+    if {qmgr, dest} & network.down or not network.is_ingested(qmgr or dest):
+        return False
+    if not qmgr:
+        return True
+    # A deleted sender is skipped: a member that has joined its cluster needs no CLUSSDR.
+    return bool(network.channel(qmgr, channel)) and (not dest or dest in network.defined)
+
+
+def _closed_entrance(before: Network, after: Network, connection: Connection) -> Obstacle | None:
+    """Return a warning if a change deletes or stops a channel that unknown senders may use."""
+    qmgr, channel, dest, _ = connection
+    if qmgr:
+        return None
+    old = before.channel(dest, channel)
+    if not old:
+        return None
+    chltype = old[c.CHLTYPE]
+    if after.channel(dest, channel).get(c.CHLTYPE) != chltype:
+        state = "no longer exists"
+    elif _is_stopped(after, connection) and not _is_stopped(before, connection):
+        state = "is stopped"
+    else:
+        return None
+    senders = "clients" if chltype in CLIENT_CHANNELS else "other queue managers"
+    text = f"{chltype} {channel} on {dest} {state}, and {senders} may still use it"
+    fix = f"run {commands.display('CHSTATUS', channel, 'ALL')} on {dest}"
+    return Obstacle(ChannelAnswer.UNKNOWN, "SOURCE", dest, channel, text, fix)
+
+
+def _added_obstacles(before: Network, after: Network, connection: Connection) -> list[Obstacle]:
+    """Return the obstacles that a change adds to a connection, each as a possible one."""
+    obstacles = can_start(after, connection).obstacles
+    if not obstacles:
+        return []
+    is_new_channel = not before.channel(connection.qmgr or connection.dest, connection.channel)
+    old_obstacles = () if is_new_channel else can_start(before, connection).obstacles
+    old_faults = {obstacle.fault for obstacle in old_obstacles}
+    return [
+        replace(obstacle, answer=ChannelAnswer.UNKNOWN)
+        for obstacle in obstacles
+        if obstacle.fault not in old_faults
+        and not _is_expected(obstacle, is_new_channel=is_new_channel)
+    ]
+
+
+def _is_expected(obstacle: Obstacle, *, is_new_channel: bool) -> bool:
     """Return whether a channel is only idle, lacks its partner's files, or is created closed."""
-    is_closed = not earlier and obstacle.text.startswith(f"CHLAUTH rule {obstacle.object} ")
-    is_gap = (obstacle.cause, obstacle.answer) == ("NO_RECEIVER", ChannelAnswer.UNKNOWN)
-    return is_closed or is_gap or obstacle.cause == "CHANNEL_DOWN"
+    is_blocked_by_own_rule = obstacle.text.startswith(f"CHLAUTH rule {obstacle.object} ")
+    is_created_closed = is_new_channel and is_blocked_by_own_rule
+    return is_created_closed or obstacle.is_gap or obstacle.cause == "CHANNEL_DOWN"
 
 
 def _is_stopped(network: Network, connection: Connection) -> bool:
@@ -325,28 +408,39 @@ def _connections(network: Network, qmgrs: Collection[str]) -> list[Connection]:
 
     Automatic cluster channels between ingested members are left out, because flows cross them all.
     """
-    snapshot, found, paired = network.snapshot, [], set()
-    for x in list_connections(network, qmgrs):
-        if not x.is_automatic:
-            found.append(x)
-            paired.add((x.dest, x.channel))
-        elif _has_outside_members(network, network.channel(x.dest, x.channel)[c.CLUSTER]):
-            found.append(x)
+    connections = []
+    with_known_sender = set()
+    for connection in list_connections(network, qmgrs):
+        if connection.is_automatic:
+            cluster = network.channel(connection.dest, connection.channel)[c.CLUSTER]
+            if _has_outside_members(network, cluster):
+                connections.append(connection)
+        else:
+            connections.append(connection)
+            with_known_sender.add((connection.dest, connection.channel))
     for qmgr in sorted(qmgrs):
-        channels = snapshot.grouped(MESSAGE_CHANNELS, qmgr, c.CHANNEL)
-        for name in sorted({*channels, *network.definitions(qmgr, "channel")}):
-            chltype = network.channel(qmgr, name).get(c.CHLTYPE)
-            is_inbound = chltype in (*RECEIVERS, *CLIENT_CHANNELS)
-            is_template = name.startswith(("SYSTEM.DEF.", "SYSTEM.AUTO."))
-            if is_inbound and not is_template and (qmgr, name) not in paired:
-                found.append(Connection("", name, qmgr))
-    return found
+        connections += [
+            Connection(qmgr="", channel=channel, dest=qmgr)
+            for channel in _inbound_channels(network, qmgr)
+            if (qmgr, channel) not in with_known_sender
+        ]
+    return connections
+
+
+def _inbound_channels(network: Network, qmgr: str) -> Iterator[str]:
+    """Yield the names of a queue manager's receiver and client channels, without MQ's templates."""
+    message_channels = network.snapshot.grouped(MESSAGE_CHANNELS, qmgr, c.CHANNEL)
+    for name in sorted({*message_channels, *network.definitions(qmgr, "channel")}):
+        is_inbound = network.channel(qmgr, name).get(c.CHLTYPE) in (*RECEIVERS, *CLIENT_CHANNELS)
+        if is_inbound and not name.startswith(("SYSTEM.DEF.", "SYSTEM.AUTO.")):
+            yield name
 
 
 @cached_per_network
 def _has_outside_members(network: Network, cluster: str) -> bool:
     """Return whether a cluster has, or probably has, members that were not ingested."""
     rows = network.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [cluster])
-    members = {x[c.QMGR] for x in rows}
+    members = {row[c.QMGR] for row in rows}
+    # Each lookup scans a table, so fill the cache for all members at once.
     network.snapshot.lookup(QUEUE_MANAGERS, c.QMGR, members)
     return len(members) == 1 or not all(map(network.is_ingested, members))

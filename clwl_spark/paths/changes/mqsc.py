@@ -5,7 +5,7 @@ would show.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
@@ -31,8 +31,16 @@ _SENDER_STATUS: Final = {
 }
 """(new status of the receiving side, tier of the sender's status) -> the sender's new status."""
 
-ChannelEnds = dict[tuple[str, str], tuple[str, str]]
-"""(queue manager, channel) -> its CHLTYPE and XMITQ."""
+
+class ChannelEnd(NamedTuple):
+    """The CHLTYPE and XMITQ of a channel outside clusters. A receiver's XMITQ is blank."""
+
+    chltype: str
+    xmitq: str
+
+
+ChannelEnds = dict[tuple[str, str], ChannelEnd]
+"""The channels outside clusters, by (queue manager, channel)."""
 
 
 class StatusChange(NamedTuple):
@@ -51,47 +59,86 @@ def channel_ends(snapshot: Snapshot) -> ChannelEnds:
     """Return the type and XMITQ of each non-cluster channel that has a definition or a status."""
     columns = (c.QMGR, c.CHANNEL, c.CHLTYPE, c.XMITQ)
     return {
-        (qmgr, channel): (kind, xmitq or "")
+        (qmgr, channel): ChannelEnd(chltype, xmitq or "")
         for table in (MESSAGE_CHANNEL_STATUS, MESSAGE_CHANNELS)
-        for qmgr, channel, kind, xmitq in snapshot.distinct(table.name, columns)
+        for qmgr, channel, chltype, xmitq in snapshot.distinct(table.name, columns)
     }
 
 
 def apply_status_changes(snapshot: Snapshot, operations: Sequence[StatusChange]) -> Snapshot:
     """Return the snapshot after non-cluster channels or queue managers are stopped or started."""
-    if not operations or not (ends := channel_ends(snapshot)):
+    ends = channel_ends(snapshot) if operations else {}
+    if not ends:
         return snapshot
-    network, table = Network(snapshot), MESSAGE_CHANNEL_STATUS.name
-    senders = {x: network.other_ends(x[0], y[1], "") for x, y in ends.items() if y[0] in SENDING}
-    down = {*snapshot.ended}
-    statuses: dict[tuple[str, str], list[Row]] = {x: [] for x in ends}
-    for row in snapshot.select(table).to_pylist():
-        statuses[row[c.QMGR], row[c.CHANNEL]].append(row)
+    statuses = _MessageChannelStatuses(snapshot, ends)
+    for operation in operations:
+        statuses.apply(operation)
+    return snapshot.replacing(MESSAGE_CHANNEL_STATUS.name, every_row, statuses.rows())
 
-    def set_status(key: tuple[str, str], status: str, other: str = "") -> None:
-        rows = [x for x in statuses[key] if not other or x[c.REMOTE_QMGR] in ("", other)]
-        if not rows:
-            names = (c.QMGR, c.CHANNEL, c.CHLTYPE, c.XMITQ, c.REMOTE_QMGR)
-            rows = [dict(zip(names, (*key, *ends[key], other), strict=True))]
-            statuses[key] += rows
-        for row in rows:
+
+class _MessageChannelStatuses:
+    """The status rows of the channels outside clusters, as stops and starts alter them."""
+
+    def __init__(self, snapshot: Snapshot, ends: ChannelEnds) -> None:
+        network = Network(snapshot)
+        self._ends = ends
+        self._down = set(snapshot.ended)
+        self._receivers_by_sender = {
+            (qmgr, channel): network.other_ends(qmgr, end.xmitq, "")
+            for (qmgr, channel), end in ends.items()
+            if end.chltype in SENDING
+        }
+        self._rows: dict[tuple[str, str], list[Row]] = {key: [] for key in ends}
+        for row in snapshot.select(MESSAGE_CHANNEL_STATUS.name).to_pylist():
+            self._rows[row[c.QMGR], row[c.CHANNEL]].append(row)
+
+    def rows(self) -> list[Row]:
+        """Return all status rows as they are now."""
+        return [row for channel_rows in self._rows.values() for row in channel_rows]
+
+    def apply(self, change: StatusChange) -> None:
+        """Set the status of a channel or queue manager, and that of the senders to it."""
+        if (change.qmgr, change.channel) in self._ends:
+            self._set(change.qmgr, change.channel, change.status, change.other)
+        if not change.channel and change.status == "RUNNING":
+            self._down.discard(change.qmgr)
+        elif not change.channel:
+            self._down.add(change.qmgr)
+
+        for qmgr, channel in self._senders_affected_by(change):
+            tiers = (STATUS_TIERS.get(row[c.STATUS], 1) for row in self._rows[qmgr, channel])
+            if new_status := _SENDER_STATUS.get((change.status, max(tiers, default=1))):
+                self._set(qmgr, channel, new_status)
+
+    def _senders_affected_by(self, change: StatusChange) -> Iterator[tuple[str, str]]:
+        """Yield (queue manager, channel) of the senders whose other end stops or starts."""
+        ends_qmgr = not change.channel and change.status != "RUNNING"
+        for (qmgr, channel), receivers in self._receivers_by_sender.items():
+            is_selected = change.channel in ("", channel) and change.other in ("", qmgr)
+            if change.qmgr not in receivers or not is_selected:
+                continue
+            # A channel to a queue-sharing group runs until the last member ends.
+            if not ends_qmgr or self._down.issuperset(receivers):
+                yield qmgr, channel
+
+    def _set(self, qmgr: str, channel: str, status: str, partner: str = "") -> None:
+        """Set the status of a channel's instances, or of those to `partner`; add one if needed."""
+        all_rows = self._rows[qmgr, channel]
+        selected = [row for row in all_rows if not partner or row[c.REMOTE_QMGR] in ("", partner)]
+        for row in selected:
             row[c.STATUS] = status
-
-    for qmgr, channel, status, other in operations:
-        if (qmgr, channel) in ends:
-            set_status((qmgr, channel), status, other)
-        down = down if channel else down - {qmgr} if status == "RUNNING" else down | {qmgr}
-        # A channel to a queue-sharing group runs until the last member ends.
-        hit = (
-            x
-            for x, to in senders.items()
-            if qmgr in to and (channel or status == "RUNNING" or down >= {*to})
-        )
-        for key in (x for x in hit if channel in ("", x[1])):
-            tier = max((STATUS_TIERS.get(x[c.STATUS], 1) for x in statuses[key]), default=1)
-            if other in ("", key[0]) and (new := _SENDER_STATUS.get((status, tier))):
-                set_status(key, new)
-    return snapshot.replacing(table, every_row, (x for group in statuses.values() for x in group))
+        if not selected:
+            end = self._ends[qmgr, channel]
+            all_rows.append(
+                {
+                    c.QMGR: qmgr,
+                    c.CHANNEL: channel,
+                    c.CHLTYPE: end.chltype,
+                    c.XMITQ: end.xmitq,
+                    c.REMOTE_QMGR: partner,
+                    c.STATUS: status,
+                }
+            )
 
 
 Operation = ChannelCommand | QmgrDown | QmgrUp
@@ -104,6 +151,21 @@ class NothingHitError(InputError):
     """A change names an object that the snapshot does not have, or has no effect."""
 
 
+class SenderKey(NamedTuple):
+    """A cluster-sender channel from `qmgr` to `dest`."""
+
+    qmgr: str
+    channel: str
+    dest: str
+
+
+class SenderStatus(NamedTuple):
+    """A cluster-sender channel's STATUS and XMITQ; blank = unknown."""
+
+    status: str = ""
+    xmitq: str = ""
+
+
 @dataclass(frozen=True, slots=True)
 class SnapshotOutline:
     """The names and statuses in a snapshot that are needed to turn changes into MQSC.
@@ -111,7 +173,7 @@ class SnapshotOutline:
     Attributes:
         owners: (kind, name) -> the queue managers that define it; for a channel, as a CLUSRCVR.
         clusters: by queue manager.
-        senders: (queue manager, channel, other end) -> the CLUSSDR's status and XMITQ, if known.
+        senders: the status of each CLUSSDR that has one.
         receiving: (queue manager, channel) -> other ends of the CLUSRCVR's instances; '' = unknown.
         ends: the channels that are not cluster channels.
         unreadable: (queue manager, queue) of the queues with GET(DISABLED).
@@ -120,15 +182,20 @@ class SnapshotOutline:
     qmgrs: frozenset[str]
     owners: Mapping[tuple[str, str], frozenset[str]]
     clusters: Mapping[str, frozenset[str]]
-    senders: Mapping[tuple[str, str, str], tuple[str, str]] = field(default_factory=dict)
+    senders: Mapping[SenderKey, SenderStatus] = field(default_factory=dict)
     receiving: Mapping[tuple[str, str], frozenset[str]] = field(default_factory=dict)
     ends: ChannelEnds = field(default_factory=dict)
     unreadable: frozenset[tuple[str, str]] = frozenset()
 
     def cluster_peers(self, qmgr: str, only: str = "") -> list[str]:
         """Return the other queue managers that share a cluster with this one, or `only` one."""
-        joined, names = self.clusters.get(qmgr, frozenset()), [only] if only else self.clusters
-        return sorted(x for x in names if x != qmgr and joined & self.clusters.get(x, frozenset()))
+        own_clusters = self.clusters.get(qmgr, frozenset())
+        candidates = [only] if only else self.clusters
+        return sorted(
+            peer
+            for peer in candidates
+            if peer != qmgr and not own_clusters.isdisjoint(self.clusters.get(peer, ()))
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -159,13 +226,13 @@ class _ChangeDraft:
     """The result of the changes so far. Most fields are as in `SnapshotOutline` or `ChangeTexts`.
 
     Attributes:
-        lines: the text for ingest, by queue manager.
+        lines: the MQSC commands for ingest, by queue manager.
         shown: queue manager -> (channel, type, other end) -> the last status. Two statuses of one
             channel in a text would contradict each other.
         receivers: (queue manager, channel) -> the status that a change gave its CLUSRCVR.
     """
 
-    senders: dict[tuple[str, str, str], tuple[str, str]]
+    senders: dict[SenderKey, SenderStatus]
     commands: dict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
     lines: dict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
     shown: dict[str, dict[tuple[str, str, str], str]] = field(
@@ -176,21 +243,41 @@ class _ChangeDraft:
     down: set[str] = field(default_factory=set)
     receivers: dict[tuple[str, str], str] = field(default_factory=dict)
 
-    def show(self, sender: str, channel: str, owner: str, status: str) -> None:
+    def set_sender_status(self, qmgr: str, channel: str, dest: str, status: str) -> None:
         """Record a CLUSSDR's simulated status as DISPLAY CHSTATUS text, to be ingested later.
 
         The status is RETRYING at best if the other end is down or stopped.
         """
-        earlier, xmitq = self.senders.get((sender, channel, owner), ("", ""))
-        is_closed = owner in self.down or self.receivers.get((owner, channel)) == "STOPPED"
-        if is_closed and STATUS_TIERS[status] < STATUS_TIERS[_RETRYING]:
+        is_unreachable = dest in self.down or self.receivers.get((dest, channel)) == "STOPPED"
+        if is_unreachable and STATUS_TIERS[status] < STATUS_TIERS[_RETRYING]:
             status = _RETRYING
-        if earlier != status == "RUNNING":
-            self.started.add((sender, channel))
-        self.senders[sender, channel, owner] = (status, xmitq)
-        of_queue = f" XMITQ({xmitq})" if xmitq else ""
-        body = f"CHANNEL({channel}) CHLTYPE(CLUSSDR)\nRQMNAME({owner}) STATUS({status}){of_queue}"
-        self.shown[sender][channel, "CLUSSDR", owner] = _chstatus_output(body)
+        key = SenderKey(qmgr, channel, dest)
+        old_status, xmitq = self.senders.get(key, SenderStatus())
+        if status == "RUNNING" and old_status != "RUNNING":
+            self.started.add((qmgr, channel))
+        self.senders[key] = SenderStatus(status, xmitq)
+
+        body = f"CHANNEL({channel}) CHLTYPE(CLUSSDR)\nRQMNAME({dest}) STATUS({status})"
+        if xmitq:
+            body += f" XMITQ({xmitq})"
+        self.shown[qmgr][channel, "CLUSSDR", dest] = _chstatus_output(body)
+
+    def finish(self) -> ChangeTexts:
+        """Return each queue manager's text, with its commands first, and the other effects."""
+        texts = {}
+        for qmgr in dict.fromkeys([*self.lines, *self.shown]):
+            header = f"Starting MQSC for queue manager {qmgr}."
+            lines = [header, *self.lines.get(qmgr, ()), *self.shown.get(qmgr, {}).values()]
+            texts[qmgr] = "\n".join(lines) + "\n"
+        return ChangeTexts(
+            of_qmgr=texts,
+            down=frozenset(self.down),
+            defining=frozenset(self.lines),
+            channels=frozenset(channel for shown in self.shown.values() for channel, _, _ in shown),
+            commands=dict(self.commands),
+            operations=self.operations,
+            started=frozenset(self.started),
+        )
 
 
 def build_change_texts(
@@ -205,33 +292,16 @@ def build_change_texts(
     """
     draft = _ChangeDraft(dict(outline.senders))
     # Each change sees the result of the earlier ones.
-    now = replace(outline, senders=draft.senders)
+    current = replace(outline, senders=draft.senders)
     for change in changes:
         if isinstance(change, ChannelCommand):
             with suppress(NothingHitError) if skips_unknown else nullcontext():
-                _set_channel_status(change, now, draft)
+                _set_channel_status(change, current, draft)
         elif isinstance(change, QmgrUp):
-            _start_qmgr(change, now, draft)
+            _start_qmgr(change, current, draft)
         else:
-            _end_qmgr(change, now, draft)
-    defining = frozenset(draft.lines)
-    for qmgr, statuses in draft.shown.items():
-        draft.lines[qmgr] += statuses.values()
-    texts = {
-        qmgr: f"Starting MQSC for queue manager {qmgr}.\n" + "".join(f"{x}\n" for x in lines)
-        for qmgr, lines in draft.lines.items()
-    }
-    channels = frozenset(key[0] for shown in draft.shown.values() for key in shown)
-    down = frozenset(draft.down)
-    return ChangeTexts(
-        texts,
-        down,
-        defining,
-        channels,
-        dict(draft.commands),
-        draft.operations,
-        frozenset(draft.started),
-    )
+            _end_qmgr(change, current, draft)
+    return draft.finish()
 
 
 def _set_channel_status(
@@ -240,27 +310,36 @@ def _set_channel_status(
     """Record in `draft` the statuses that a simulated STOP or START CHANNEL leaves."""
     if change.on:
         require_qmgr(change.words, change.on, outline)
-    is_clustered = ("channel", change.channel) in outline.owners
-    if _set_message_channel(change, outline, draft) and (change.on or not is_clustered):
-        return
-    ends = _receiver_hosts(change, outline)
-    qmgrs = set()
-    for owner in ends:
-        if change.on == owner:
-            _set_receiver_status(change, owner, outline, draft)
-            qmgrs.add(owner)
-        for sender in outline.cluster_peers(owner, change.on):
-            draft.show(sender, change.channel, owner, change.status)
-            qmgrs.add(sender)
-    for qmgr in qmgrs:
-        draft.commands[qmgr].append(channel_command(change))
-    if not qmgrs:
-        who = change.on or "no queue manager"
-        verb = "shares no cluster" if change.on else "shares a cluster"
+    is_message_channel = _set_message_channel(change, outline, draft)
+    # Without ON, one name can stand for both a message channel and a cluster channel.
+    may_be_cluster_channel = not change.on and ("channel", change.channel) in outline.owners
+    if not is_message_channel or may_be_cluster_channel:
+        _set_cluster_channel(change, outline, draft)
+
+
+def _set_cluster_channel(
+    change: ChannelCommand, outline: SnapshotOutline, draft: _ChangeDraft
+) -> None:
+    """Simulate STOP or START of a cluster channel, at its receiver or at its senders."""
+    hosts = _receiver_hosts(change, outline)
+    commanded = set()
+    for host in hosts:
+        if change.on == host:
+            _set_receiver_status(change, host, outline, draft)
+            commanded.add(host)
+        for sender in outline.cluster_peers(host, only=change.on):
+            draft.set_sender_status(sender, change.channel, host, change.status)
+            commanded.add(sender)
+    if not commanded:
+        problem = (
+            f"{change.on} shares no cluster" if change.on else "no queue manager shares a cluster"
+        )
         raise NothingHitError(
-            f"'{change.words}': {who} {verb} with {', '.join(ends)}, so there is no channel "
+            f"'{change.words}': {problem} with {', '.join(hosts)}, so there is no channel "
             f"{change.channel} to it. Check the channel name, and the queue manager after ON"
         )
+    for qmgr in commanded:
+        draft.commands[qmgr].append(channel_command(change))
 
 
 def _set_message_channel(
@@ -270,9 +349,13 @@ def _set_message_channel(
 
     Without ON, the sending end is meant if the snapshot has it.
     """
-    ends = {x: y for (x, name), y in outline.ends.items() if name == change.channel}
-    ends = {x: y for x, y in ends.items() if change.on in ("", x)}
-    for qmgr, (_, xmitq) in ({x: y for x, y in ends.items() if y[0] in SENDING} or ends).items():
+    ends = {
+        qmgr: end
+        for (qmgr, channel), end in outline.ends.items()
+        if channel == change.channel and change.on in ("", qmgr)
+    }
+    sending_ends = {qmgr: end for qmgr, end in ends.items() if end.chltype in SENDING}
+    for qmgr, (_, xmitq) in (sending_ends or ends).items():
         draft.operations.append(StatusChange(qmgr, change.channel, change.status, change.to))
         draft.commands[qmgr].append(channel_command(change))
         # A sender disables gets from its transmission queue when it stops, and enables them again.
@@ -291,20 +374,21 @@ def channel_command(change: ChannelCommand) -> str:
 def _receiver_hosts(change: ChannelCommand, outline: SnapshotOutline) -> list[str]:
     """Return the hosts of the CLUSRCVR in a STOP or START CHANNEL, narrowed by QMNAME, or fail."""
     owners = outline.owners.get(("channel", change.channel), frozenset())
-    ends = sorted(x for x in owners if change.to in ("", x))
-    if ends:
-        return ends
-    if hosts := sorted(qmgr for qmgr, name in outline.ends if name == change.channel):
+    hosts = sorted(owner for owner in owners if change.to in ("", owner))
+    if hosts:
+        return hosts
+
+    defined_on = sorted(qmgr for qmgr, channel in outline.ends if channel == change.channel)
+    if defined_on:
         raise NothingHitError(
-            f"'{change.words}': channel {change.channel} is defined on {', '.join(hosts)}. "
+            f"'{change.words}': channel {change.channel} is defined on {', '.join(defined_on)}. "
             "Specify one of these after ON"
         )
-    names = {name for kind, name in outline.owners if kind == "channel"}
-    names |= {x for _, x in outline.ends}
-    raise NothingHitError(
-        f"'{change.words}': no queue manager{f' named {change.to}' if change.to else ''} has the "
-        f"channel {change.channel}. {suggest_names(sorted(names), change.channel)}"
-    )
+    channels = {name for kind, name in outline.owners if kind == "channel"}
+    channels |= {channel for _, channel in outline.ends}
+    nobody = f"no queue manager named {change.to}" if change.to else "no queue manager"
+    hint = suggest_names(sorted(channels), change.channel)
+    raise NothingHitError(f"'{change.words}': {nobody} has the channel {change.channel}. {hint}")
 
 
 def _set_receiver_status(
@@ -317,13 +401,14 @@ def _set_receiver_status(
     draft.receivers[owner, change.channel] = change.status
     senders = outline.cluster_peers(owner)
     header = f"CHANNEL({change.channel}) CHLTYPE(CLUSRCVR)"
-    for other in sorted(outline.receiving.get((owner, change.channel), frozenset()).union(senders)):
-        body = f"{header}\nRQMNAME({other or ' '}) STATUS({change.status})"
-        draft.shown[owner][change.channel, "CLUSRCVR", other] = _chstatus_output(body)
+    connected = outline.receiving.get((owner, change.channel), frozenset())
+    for partner in sorted(connected.union(senders)):
+        body = f"{header}\nRQMNAME({partner or ' '}) STATUS({change.status})"
+        draft.shown[owner][change.channel, "CLUSRCVR", partner] = _chstatus_output(body)
     status = _RETRYING if change.status == "STOPPED" else change.status
     for sender in senders:
         if _sender_status_tier(outline, sender, change.channel, owner) <= STATUS_TIERS[_RETRYING]:
-            draft.show(sender, change.channel, owner, status)
+            draft.set_sender_status(sender, change.channel, owner, status)
 
 
 def _end_qmgr(change: QmgrDown, outline: SnapshotOutline, draft: _ChangeDraft) -> None:
@@ -333,13 +418,14 @@ def _end_qmgr(change: QmgrDown, outline: SnapshotOutline, draft: _ChangeDraft) -
     draft.operations.append(StatusChange(change.qmgr, "", "STOPPED"))
     draft.commands[change.qmgr].append(f"* in a shell: endmqm {change.qmgr}")
     channels = sorted(
-        name for (kind, name), owners in outline.owners.items()
+        name
+        for (kind, name), owners in outline.owners.items()
         if kind == "channel" and change.qmgr in owners
-    )  # fmt: skip
+    )
     for sender in outline.cluster_peers(change.qmgr):
         for channel in channels:
             if _sender_status_tier(outline, sender, channel, change.qmgr) < STATUS_TIERS[_RETRYING]:
-                draft.show(sender, channel, change.qmgr, _RETRYING)
+                draft.set_sender_status(sender, channel, change.qmgr, _RETRYING)
 
 
 def _start_qmgr(change: QmgrUp, outline: SnapshotOutline, draft: _ChangeDraft) -> None:
@@ -348,14 +434,14 @@ def _start_qmgr(change: QmgrUp, outline: SnapshotOutline, draft: _ChangeDraft) -
     draft.down.discard(change.qmgr)
     draft.operations.append(StatusChange(change.qmgr, "", "RUNNING"))
     draft.commands[change.qmgr].append(f"* in a shell: strmqm {change.qmgr}")
-    for (sender, channel, owner), (status, _) in [*draft.senders.items()]:
-        if (owner, status) == (change.qmgr, _RETRYING):
-            draft.show(sender, channel, owner, "RUNNING")
+    for (sender, channel, owner), (status, _) in list(draft.senders.items()):
+        if owner == change.qmgr and status == _RETRYING:
+            draft.set_sender_status(sender, channel, owner, "RUNNING")
 
 
 def _sender_status_tier(outline: SnapshotOutline, sender: str, channel: str, owner: str) -> int:
     """Return how workload balancing ranks a CLUSSDR's status (higher is worse); 0 if none."""
-    status, _ = outline.senders.get((sender, channel, owner), ("", ""))
+    status, _ = outline.senders.get(SenderKey(sender, channel, owner), SenderStatus())
     return STATUS_TIERS.get(status, 0)
 
 

@@ -57,7 +57,8 @@ class Outage:
     on: str = ""
 
     def __str__(self) -> str:
-        to, on = f" to {self.to}" if self.to else "", f" on {self.on}" if self.on else ""
+        to = f" to {self.to}" if self.to else ""
+        on = f" on {self.on}" if self.on else ""
         verb = "stopped" if self.part is OutageKind.CHANNEL else "down"
         return f"{self.part} {self.name}{to}{on} {verb}"
 
@@ -82,17 +83,20 @@ class Components:
 
     def outages(self, parts: Iterable[OutageKind] = tuple(OutageKind)) -> list[Outage]:
         """List every possible outage of one channel, queue manager or cluster, of given kinds."""
-        outages = set[Outage]()
-        others = {*self.senders, *(Outage(OutageKind.QMGR, x) for x in self.defined)}
-        for part in parts:
-            outages |= {x for x in others if x.part is part}
-            for qmgr, channel, cluster in self.rows:
-                if part is OutageKind.CHANNEL:
-                    outages.add(Outage(part, channel, to=qmgr))
-                elif part is OutageKind.QMGR:
-                    outages.add(Outage(part, qmgr))
-                elif cluster:
-                    outages.add(Outage(part, cluster))
+        kinds = set(parts)
+        outages: set[Outage] = set()
+        if OutageKind.CHANNEL in kinds:
+            outages |= self.senders
+            outages |= {
+                Outage(OutageKind.CHANNEL, channel, to=qmgr) for qmgr, channel, _ in self.rows
+            }
+        if OutageKind.QMGR in kinds:
+            qmgrs = self.defined | {qmgr for qmgr, _, _ in self.rows}
+            outages |= {Outage(OutageKind.QMGR, qmgr) for qmgr in qmgrs}
+        if OutageKind.CLUSTER in kinds:
+            outages |= {
+                Outage(OutageKind.CLUSTER, cluster) for _, _, cluster in self.rows if cluster
+            }
         return sorted(outages)
 
     def hits(self, case: Sequence[Outage]) -> list[StatusOverride]:
@@ -103,64 +107,62 @@ class Components:
         """
         worst: dict[tuple[str, str, str], StatusOverride] = {}
         for outage in case:
-            for hit in self._overrides_for(outage):
-                key = (hit.on, hit.dest_qmgr, hit.channel)
-                if key not in worst or worst[key].tier < hit.tier:
-                    worst[key] = hit
-        return sorted(worst.values(), key=lambda hit: (hit.on, hit.dest_qmgr, hit.channel))
+            for override in self._overrides_for(outage):
+                key = (override.on, override.dest_qmgr, override.channel)
+                if key not in worst or worst[key].tier < override.tier:
+                    worst[key] = override
+        return [worst[key] for key in sorted(worst)]
 
     def stopped_senders(self, case: Sequence[Outage]) -> frozenset[tuple[str, str]]:
         """Return (queue manager, channel) of the SDR and SVR channels that outages stop."""
         return frozenset(
-            (x.on, x.name)
+            (sender.on, sender.name)
             for outage in case
-            for x in self.senders
-            if (x.part, x.name) == (outage.part, outage.name)
-            and outage.to in ("", x.to)
-            and outage.on in ("", x.on, x.to)
+            for sender in self.senders
+            if outage.part == sender.part
+            and outage.name == sender.name
+            and outage.to in ("", sender.to)
+            # The channel can be stopped at either end.
+            and outage.on in ("", sender.on, sender.to)
         )
 
     @cached_property
     def _receivers(self) -> dict[tuple[OutageKind, str], list[tuple[str, str]]]:
         """The CLUSRCVRs that each outage of a channel, queue manager or cluster would disable."""
-        found = defaultdict(list)
+        receivers = defaultdict(list)
         for qmgr, channel, cluster in self.rows:
-            found[OutageKind.CHANNEL, channel].append((qmgr, channel))
-            found[OutageKind.QMGR, qmgr].append((qmgr, channel))
-            found[OutageKind.CLUSTER, cluster].append((qmgr, channel))
-        return found
+            receivers[OutageKind.CHANNEL, channel].append((qmgr, channel))
+            receivers[OutageKind.QMGR, qmgr].append((qmgr, channel))
+            receivers[OutageKind.CLUSTER, cluster].append((qmgr, channel))
+        return receivers
 
     def _overrides_for(self, outage: Outage) -> list[StatusOverride]:
         """Return the statuses that one outage gives cluster channels; fail if it is unknown."""
-        hits = [
-            StatusOverride(
-                outage.on, qmgr, channel, _RETRYING if outage.part is OutageKind.QMGR else _STOPPED
-            )
+        status = _RETRYING if outage.part is OutageKind.QMGR else _STOPPED
+        overrides = [
+            StatusOverride(outage.on, qmgr, channel, status)
             for qmgr, channel in self._receivers.get((outage.part, outage.name), ())
             if outage.to in ("", qmgr) and outage.on != qmgr
         ]
-        is_known = outage.part is OutageKind.QMGR and outage.name in self.defined
-        if not (hits or is_known or self.stopped_senders([outage])):
+        is_known_qmgr = outage.part is OutageKind.QMGR and outage.name in self.defined
+        if not (overrides or is_known_qmgr or self.stopped_senders([outage])):
             raise UnknownOutageError(
-                f"cannot simulate the outage {outage}: the snapshot has no such "
-                f"{self._suggest_names(outage)}"
+                f"cannot simulate the outage {outage}: the snapshot has no such {outage.part} "
+                f"(names are case-sensitive). Available: {self._suggest_names(outage)}"
             )
-        return hits
+        return overrides
 
     def _suggest_names(self, outage: Outage) -> str:
-        """Return the end of the error for an unknown outage, which suggests valid names."""
-        names = sorted({x.name for x in self.outages([outage.part])})
-        near = [x for x in names if x.upper() == outage.name.upper()] or names[:8]
-        more = ", ..." if len(names) > len(near) else ""
-        return (
-            f"{outage.part} (names are case-sensitive). Available: "
-            f"{', '.join(near) or 'none'}{more}"
-        )
+        """Suggest names for an unknown outage: its own in another case, or else the first few."""
+        names = sorted({valid.name for valid in self.outages([outage.part])})
+        shown = [name for name in names if name.upper() == outage.name.upper()] or names[:8]
+        ellipsis = ", ..." if len(names) > len(shown) else ""
+        return (", ".join(shown) or "none") + ellipsis
 
 
 def down_qmgrs(case: Sequence[Outage]) -> frozenset[str]:
     """Return the names of the queue managers that are down in a set of simulated outages."""
-    return frozenset(x.name for x in case if x.part is OutageKind.QMGR)
+    return frozenset(outage.name for outage in case if outage.part is OutageKind.QMGR)
 
 
 @cached_per_network
@@ -177,109 +179,143 @@ def list_components(network: Network) -> Components:
 
 
 _NETPRTY: Final = 12
+"""The number of the workload rule that applies NETPRTY."""
 _PAIRS_AT_ONCE: Final = 20_000
 """Pairs of case and put whose flows are in memory together."""
 
 
 class _CasePaths:
-    """The paths during one case of outages."""
+    """The paths during one case of outages.
+
+    Attributes:
+        overrides: the statuses that the outages give cluster channels.
+        down: the queue managers that are down.
+        stopped: (queue manager, channel) of the sender channels that are stopped.
+        isolated: the members that reach no full repository.
+    """
 
     def __init__(self, base: Paths, case: OutageCase) -> None:
         components = list_components(base.network)
-        self.hits: dict[tuple[str, str], list[StatusOverride]] = defaultdict(list)
-        for hit in sorted(components.hits(case), key=lambda x: x.tier):
-            self.hits[hit.dest_qmgr, hit.channel].append(hit)
-        self.down, self.stopped = down_qmgrs(case), components.stopped_senders(case)
-        network = replace(base.network, failed=self.down, stopped=self.stopped, hits=self.hits)
+        self.overrides: dict[tuple[str, str], list[StatusOverride]] = defaultdict(list)
+        for override in sorted(components.hits(case), key=lambda override: override.tier):
+            self.overrides[override.dest_qmgr, override.channel].append(override)
+        self.down = down_qmgrs(case)
+        self.stopped = components.stopped_senders(case)
+        network = replace(base.network, failed=self.down, stopped=self.stopped, hits=self.overrides)
         self.isolated = isolated_by_outage(network)
         self._base = base
         self.paths = Paths(
             network, base.rule_set, self._plan_requests, subscribers=base.subscribers
         )
 
-    def statuses(self, qmgr: str, candidates: Iterable[Row]) -> Statuses:
-        """Return, by channel, the worse status that simulated outages give a put's routes."""
-        return {
-            (hit.dest_qmgr, hit.channel): hit.status
-            for row in candidates
-            for hit in self.hits.get((row[c.DEST_QMGR], row[c.CHANNEL]), ())
-            if hit.on in ("", qmgr) and not row[c.IS_LOCAL] and hit.tier > row[c.STATUS_TIER]
-        }
+    @property
+    def affected_names(self) -> set[str]:
+        """The names of the queue managers and channels that the outages affect."""
+        channels = {channel for _, channel in (*self.overrides, *self.stopped)}
+        return channels | self.down | self.isolated
 
-    def cuts(self, step: Step) -> bool:
-        """Return whether simulated outages stop a channel or queue manager that a hop uses.
+    def worsened_statuses(self, qmgr: str, candidates: Iterable[Row]) -> Statuses:
+        """Return, by channel, the worse status that the outages give a put's candidates."""
+        statuses = {}
+        for candidate in candidates:
+            receiver = (candidate[c.DEST_QMGR], candidate[c.CHANNEL])
+            for override in self.overrides.get(receiver, ()):
+                applies = override.on in ("", qmgr) and not candidate[c.IS_LOCAL]
+                if applies and override.tier > candidate[c.STATUS_TIER]:
+                    statuses[receiver] = override.status
+        return statuses
+
+    def interrupts(self, step: Step) -> bool:
+        """Return whether the outages stop a channel or queue manager that a hop uses.
 
         Losing contact with the full repositories also counts.
         """
-        links = (x.link for x in step.crossings)
-        return step.hop.place.qmgr in self.isolated or any(
-            {x.qmgr, x.dest} & self.down or (x.qmgr, x.channel) in self.stopped for x in links
+        if step.hop.place.qmgr in self.isolated:
+            return True
+        links = (crossing.link for crossing in step.crossings)
+        return any(
+            link.qmgr in self.down
+            or link.dest in self.down
+            or (link.qmgr, link.channel) in self.stopped
+            for link in links
         )
 
     def is_absorbed(self, step: Step) -> bool:
-        """Return whether simulated outages only move a put's messages to routes it already uses."""
+        """Return whether the outages only move a put's messages to routes that it already uses."""
         hop = step.hop
-        if not hop.candidates or hop.place.qmgr in self.isolated:
-            return not self.cuts(step)
-        if not (hit := self.statuses(hop.place.qmgr, hop.candidates)):
+        qmgr = hop.place.qmgr
+        if not hop.candidates or qmgr in self.isolated:
+            return not self.interrupts(step)
+        worsened = self.worsened_statuses(qmgr, hop.candidates)
+        if not worsened:
             return True
-        # A route that is not hit keeps the best status and priority. Only CLWLMRUC, and NETPRTY,
+        # A running channel may be the only sign that the name is cached.
+        if hop.plan["choices"] != 1 or is_isolated(self._base.network, qmgr):
+            return False
+        # An unaffected route keeps the best status and priority. Only CLWLMRUC, and NETPRTY,
         # which compares the channels of one queue manager, can then admit a new route.
-        return (
-            hop.plan["choices"] == 1
-            # A running channel may be the only sign that the name is cached.
-            and not is_isolated(self._base.network, hop.place.qmgr)
-            and len(hop.branches) == len(hop.routes)
-            and all(x[c.ELIMINATED_BY] != _NETPRTY for x in hop.candidates)
-            and any((x[c.DEST_QMGR], x[c.CHANNEL]) not in hit for x in hop.routes)
-        )
+        is_limited_by_clwlmruc = len(hop.branches) != len(hop.routes)
+        is_limited_by_netprty = any(row[c.ELIMINATED_BY] == _NETPRTY for row in hop.candidates)
+        if is_limited_by_clwlmruc or is_limited_by_netprty:
+            return False
+        return any((route[c.DEST_QMGR], route[c.CHANNEL]) not in worsened for route in hop.routes)
+
+    def explore(self, puts: Collection[Put], usual_steps: Mapping[Put, Step]) -> set[Put]:
+        """Cache the steps of some planned puts, and return the puts that follow and have none."""
+        steps = self.paths.steps
+        for put in puts:
+            usual = usual_steps[put]
+            if not self.worsened_statuses(put.qmgr, usual.hop.candidates) and not self.interrupts(
+                usual
+            ):
+                steps[put] = usual
+        next_puts = (put for step in self.paths.steps_at(puts).values() for put in step.next_puts)
+        return {put for put in next_puts if put not in steps}
 
     def _plan_requests(self, requests: Collection[Request]) -> dict[Request, PutPlan]:
         """Compute the routes that puts can take during these outages."""
-        _plan_for_cases(self._base, [(self, x) for x in requests])
-        return {x: self.paths.plans[x] for x in requests}
+        _plan_for_cases(self._base, [(self, request) for request in requests])
+        return {request: self.paths.plans[request] for request in requests}
 
 
 def _plan_for_cases(base: Paths, requests: Collection[tuple[_CasePaths, Request]]) -> None:
-    """Work out and cache each put's possible routes during a given set of simulated outages."""
-    plans, variants = base.plans_of({x for _, x in requests}), {}
+    """Work out and cache the routes of each request during its case of outages, in one pass."""
+    usual_plans = base.plans_of({request for _, request in requests})
+    variants = {}
     for case, request in requests:
-        if request not in case.paths.plans:
-            plan = case.paths.plans[request] = plans[request]
-            if statuses := case.statuses(request.qmgr, plan.candidates):
-                variants[case, request] = (plan, statuses)
-    patched = replan_with_statuses([*variants.values()], base.network.snapshot, base.rule_set)
-    for (case, request), plan in zip(variants, patched, strict=True):
+        if request in case.paths.plans:
+            continue
+        # The usual plan holds, unless an outage worsens the status of a candidate.
+        plan = usual_plans[request]
+        case.paths.plans[request] = plan
+        if statuses := case.worsened_statuses(request.qmgr, plan.candidates):
+            variants[case, request] = (plan, statuses)
+    replanned = replan_with_statuses(list(variants.values()), base.network.snapshot, base.rule_set)
+    for (case, request), plan in zip(variants, replanned, strict=True):
         case.paths.plans[request] = plan
 
 
 def paths_during(base: Paths, puts: Mapping[OutageCase, Iterable[Put]]) -> dict[OutageCase, Paths]:
-    """Return, for each set of simultaneous outages, an object that traces puts during it.
+    """Return the paths during each set of simultaneous outages.
 
     The routes of the given puts are worked out in advance. Tracing other puts is slow.
 
     Raises:
         UnknownOutageError: an outage names something that the snapshot does not have.
     """
-    cases, name = {x: _CasePaths(base, x) for x in puts}, base.network.snapshot_id
-    level = {cases[x]: {*case_puts} for x, case_puts in puts.items()}
+    snapshot_id = base.network.snapshot_id
+    cases = {outages: _CasePaths(base, outages) for outages in puts}
+    # All cases advance one hop at a time, so that each hop takes one planning pass.
+    pending = {cases[outages]: set(first_puts) for outages, first_puts in puts.items()}
     for _ in range(MAX_HOPS):
-        usual = base.steps_at(set().union(*level.values()))
-        _plan_for_cases(
-            base, [(case, x.request(name)) for case, case_puts in level.items() for x in case_puts]
-        )
-        following = {}
-        for case, reached in level.items():
-            steps = case.paths.steps
-            for put in reached:
-                step = usual[put]
-                if not (case.statuses(put.qmgr, step.hop.candidates) or case.cuts(step)):
-                    steps[put] = step
-            onward = (x for y in case.paths.steps_at(reached).values() for x in y.next_puts)
-            following[case] = {x for x in onward if x not in steps}
-        if not (level := {x: case_puts for x, case_puts in following.items() if case_puts}):
+        usual_steps = base.steps_at(set().union(*pending.values()))
+        requests = [(case, put.request(snapshot_id)) for case in pending for put in pending[case]]
+        _plan_for_cases(base, requests)
+        following = {case: case.explore(pending[case], usual_steps) for case in pending}
+        pending = {case: next_puts for case, next_puts in following.items() if next_puts}
+        if not pending:
             break
-    return {x: case.paths for x, case in cases.items()}
+    return {outages: case.paths for outages, case in cases.items()}
 
 
 def flow_changes_during(
@@ -293,57 +329,110 @@ def flow_changes_during(
     The puts of a queue manager that is down are left out. The `watched` puts are included even if
     an outage only moves their messages to routes that they already use.
     """
-    streams = {put: [x for x, _ in base.streams(y)] for put, y in flows.items() if y.streamed}
-    copies = base.flows(x for group in streams.values() for x in group)
-    users: dict[str, set[Put]] = defaultdict(set)
-    for put, flow in flows.items():
-        for name in _component_names([flow, *(copies[x] for x in streams.get(put, ()))]):
-            users[name].add(put)
-    # Losing one route can close a loop, and an exit can react to any status.
-    plain = {x for x, y in flows.items() if not (y.problems or y.streamed) and _leads_forward(y)}
-    plain = set() if base.rule_set.exit_function else plain.difference(watched)
-    batch: dict[OutageCase, list[Put]] = {}
-    for number, case in enumerate(cases, 1):
+    stream_puts = {
+        put: [copy for copy, _ in base.streams(flow)]
+        for put, flow in flows.items()
+        if flow.streamed
+    }
+    puts_by_component = _puts_by_component(base, flows, stream_puts)
+    simple_puts = _simple_puts(base, flows).difference(watched)
+
+    def puts_at_risk(case: OutageCase) -> list[Put]:
         during = _CasePaths(base, case)
-        channels = (channel for _, channel in (*during.hits, *during.stopped))
-        names = {*during.down, *during.isolated, *channels}
-        if puts := sorted(
-            put
-            for put in set().union(*(users[x] for x in names))
-            if put.qmgr not in during.down
-            and not (put in plain and all(map(during.is_absorbed, flows[put].steps)))
-        ):
+        users = set().union(*(puts_by_component[name] for name in during.affected_names))
+        at_risk = []
+        for put in users:
+            if put.qmgr in during.down:
+                continue
+            is_safe = put in simple_puts and all(map(during.is_absorbed, flows[put].steps))
+            if not is_safe:
+                at_risk.append(put)
+        return sorted(at_risk)
+
+    for batch in _in_batches((case, puts_at_risk(case)) for case in cases):
+        with_copies = {case: _with_stream_puts(puts, stream_puts) for case, puts in batch.items()}
+        for case, paths in paths_during(base, with_copies).items():
+            yield (
+                case,
+                [FlowChange(flows[put], flow) for put, flow in paths.flows(batch[case]).items()],
+            )
+
+
+def _puts_by_component(
+    base: Paths, flows: Mapping[Put, Flow], stream_puts: Mapping[Put, list[Put]]
+) -> dict[str, set[Put]]:
+    """Map each channel and queue manager to the puts that use it, or whose STREAMQ copies do."""
+    copy_flows = base.flows(copy for copies in stream_puts.values() for copy in copies)
+    puts: dict[str, set[Put]] = defaultdict(set)
+    for put, flow in flows.items():
+        copies = [copy_flows[copy] for copy in stream_puts.get(put, ())]
+        for name in _component_names([flow, *copies]):
+            puts[name].add(put)
+    return puts
+
+
+def _simple_puts(base: Paths, flows: Mapping[Put, Flow]) -> set[Put]:
+    """Return the puts that cannot be harmed by moving messages between their existing routes."""
+    if base.rule_set.exit_function:
+        return set()  # An exit can react to any status.
+    # Losing one route can close a loop.
+    return {
+        put
+        for put, flow in flows.items()
+        if not flow.problems and not flow.streamed and _leads_forward(flow)
+    }
+
+
+def _with_stream_puts(puts: Iterable[Put], stream_puts: Mapping[Put, list[Put]]) -> Iterator[Put]:
+    """Yield each put, followed by the puts to STREAMQs that it causes."""
+    for put in puts:
+        yield put
+        yield from stream_puts.get(put, ())
+
+
+def _in_batches(
+    cases: Iterable[tuple[OutageCase, list[Put]]],
+) -> Iterator[dict[OutageCase, list[Put]]]:
+    """Group the cases that have puts into batches of about `_PAIRS_AT_ONCE` puts."""
+    batch: dict[OutageCase, list[Put]] = {}
+    for case, puts in cases:
+        if puts:
             batch[case] = puts
-        if number == len(cases) or sum(map(len, batch.values())) >= _PAIRS_AT_ONCE:
-            case_puts = {
-                x: [z for y in group for z in (y, *streams.get(y, ()))]
-                for x, group in batch.items()
-            }
-            for done, paths in paths_during(base, case_puts).items():
-                yield done, [FlowChange(flows[x], y) for x, y in paths.flows(batch[done]).items()]
+        if sum(map(len, batch.values())) >= _PAIRS_AT_ONCE:
+            yield batch
             batch = {}
+    if batch:
+        yield batch
 
 
 def _leads_forward(flow: Flow) -> bool:
     """Return whether each hop of a put leads only to later hops, which rules out a loop."""
-    order = {x.hop.place: at for at, x in enumerate(flow.steps)}
-    return all(order.get(to, 0) > at for at, x in enumerate(flow.steps) for to in x.next_puts)
+    positions = {step.hop.place: position for position, step in enumerate(flow.steps)}
+    return all(
+        positions.get(next_put, 0) > position
+        for position, step in enumerate(flow.steps)
+        for next_put in step.next_puts
+    )
 
 
 def _component_names(flows: Iterable[Flow]) -> Iterator[str]:
     """Yield the names of the channels and queue managers that traced puts use or choose among."""
-    for step in (x for flow in flows for x in flow.steps):
-        yield from (x[c.CHANNEL] for x in step.hop.candidates)
-        for link in (x.link for x in step.crossings):
-            yield from (link.qmgr, link.channel, link.dest)
+    for flow in flows:
+        for step in flow.steps:
+            for candidate in step.hop.candidates:
+                yield candidate[c.CHANNEL]
+            for crossing in step.crossings:
+                yield from (crossing.link.qmgr, crossing.link.channel, crossing.link.dest)
 
 
 def single_points_of_failure(paths: Paths, puts: Iterable[Put]) -> dict[Put, list[Outage]]:
     """Return, for each put, the channels and remote queue managers whose outage stops messages."""
     flows = paths.flows(puts)
-    found: dict[Put, list[Outage]] = {x: [] for x in flows}
     outages = list_components(paths.network).outages([OutageKind.CHANNEL, OutageKind.QMGR])
-    for case, changes in flow_changes_during(paths, flows, [(x,) for x in outages]):
+    single_outages = [(outage,) for outage in outages]
+    harmful: dict[Put, list[Outage]] = {put: [] for put in flows}
+    for case, changes in flow_changes_during(paths, flows, single_outages):
         for change in changes:
-            found[change.put] += case if change.new_harm else ()
-    return found
+            if change.new_harm:
+                harmful[change.put] += case
+    return harmful

@@ -143,7 +143,8 @@ def parse_change(words: str) -> Change:
     Raises:
         UnknownChangeError: it is not a supported change. The message suggests similar ones.
     """
-    text, on = _split_on_clause(" ".join(clean(words, MQ_SYNTAX).splitlines()).strip())
+    one_line = " ".join(clean(words, MQ_SYNTAX).splitlines()).strip()
+    text, on = _split_on_clause(one_line)
     words = without_passwords(words)  # From here on, this text is only quoted in errors.
     if match := _END_OR_START_QMGR.fullmatch(text):
         qmgr = unquote_value(match[1])
@@ -151,18 +152,21 @@ def parse_change(words: str) -> Change:
             raise UnknownChangeError(
                 f"'{words}' is for queue manager {qmgr}, but ON names {on}: remove the ON clause"
             )
-        return (QmgrUp if text.upper().startswith(("STR", "STA")) else QmgrDown)(words, qmgr)
+        is_start = text.upper().startswith(("STRMQM", "START"))
+        return QmgrUp(words, qmgr) if is_start else QmgrDown(words, qmgr)
     if match := _CHANNEL.fullmatch(text):
         return _parse_channel_command(words, match, on)
     if match := _CONSUMERS.fullmatch(text):
         return _parse_consumer_change(words, match, on)
     if match := _MEMBERSHIP.fullmatch(text):
-        qmgr = unquote_value(match[2])
+        verb, quoted_qmgr, parameters = match.groups()
+        qmgr = unquote_value(quoted_qmgr)
         if on not in ("", qmgr):
             raise UnknownChangeError(
                 f"'{words}' names two queue managers, {qmgr} and {on}: specify only one"
             )
-        text, on = f"{match[1]} QMGR {match[3]}", qmgr
+        # In MQSC, the command has no name: it applies to the queue manager that runs it.
+        return _parse_mqsc_change(words, f"{verb} QMGR {parameters}", on=qmgr)
     return _parse_mqsc_change(words, text, on)
 
 
@@ -170,7 +174,8 @@ def _parse_mqsc_change(words: str, text: str, on: str) -> DefinitionChange | Oth
     """Parse and validate a what-if change written in MQSC; DISPLAY and PING are rejected."""
     try:
         if not changes_definitions(text):
-            if verb_and_object_type(text)[0] not in ("", "DIS", "DISPLAY", "PING", "PIN"):
+            verb, _ = verb_and_object_type(text)
+            if verb not in ("", "DIS", "DISPLAY", "PING", "PIN"):
                 return OtherCommand(words, text, on)
             raise UnknownChangeError(
                 f"'{words}' is not a supported change{_suggest_command(text) or '.'} {_EXAMPLES}"
@@ -193,58 +198,80 @@ def _split_on_clause(text: str) -> tuple[str, str]:
     match = _ON.search(text)
     if match is None:
         return text, ""
-    qmgr = match[1]
-    return text[: match.start()], qmgr if qmgr == EVERYWHERE else unquote_value(qmgr)
+    command = text[: match.start()]
+    qmgr = EVERYWHERE if match[1] == EVERYWHERE else unquote_value(match[1])
+    return command, qmgr
 
 
 def _parse_consumer_change(words: str, match: re.Match[str], on: str) -> ConsumerChange:
     """Parse the what-if change STOP or START CONSUMERS, which simulates a queue's readers."""
-    verb, option = match[1].upper(), match[3].upper()
-    if option not in ("", "AMQSCLM"):
+    verb, quoted_queue, option = match.groups()
+    verb = verb.upper()
+    if option.upper() not in ("", "AMQSCLM"):
         raise UnknownChangeError(
-            f"'{words}': {verb} CONSUMERS has no parameter {match[3]}. Its only option is AMQSCLM, "
+            f"'{words}': {verb} CONSUMERS has no parameter {option}. Its only option is AMQSCLM, "
             f"as in {verb} CONSUMERS(ORDERS) AMQSCLM ON QM1"
         )
-    return ConsumerChange(words, unquote_value(match[2]), verb == "START", bool(option), on)
+    queue = unquote_value(quoted_queue)
+    return ConsumerChange(words, queue, is_read=verb == "START", is_monitored=bool(option), on=on)
 
 
 def _parse_channel_command(words: str, match: re.Match[str], on: str) -> ChannelCommand:
     """Parse a what-if STOP or START CHANNEL, and work out the status that it leaves."""
-    verb, rest = match[1].upper(), match[3]
-    outside = re.sub(r"\((?:[^()]|\([^()]*\))*\)", " ", rest)
-    unknown = {x.upper() for x in re.findall(r"\w+", outside)} - _CHANNEL_KEYWORDS
-    if unknown:
-        near = _suggest_similar(min(unknown), sorted(_CHANNEL_KEYWORDS))
-        raise UnknownChangeError(f"'{words}': {verb} CHANNEL has no parameter {min(unknown)}{near}")
-    if verb == "STOP" and (why := rejection_reason(match[0])):
-        raise UnknownChangeError(f"'{words}': {why}")
+    verb, quoted_channel, parameters = match.groups()
+    verb = verb.upper()
+    if unknown := _unknown_channel_keyword(parameters):
+        hint = _suggest_similar(unknown, sorted(_CHANNEL_KEYWORDS))
+        raise UnknownChangeError(f"'{words}': {verb} CHANNEL has no parameter {unknown}{hint}")
     status = "RUNNING"
     if verb == "STOP":
-        stated = _STOPPED_AS.search(rest)
-        status = (
-            stated[1].upper() if stated else "INACTIVE" if _ONE_PARTNER.search(rest) else "STOPPED"
-        )
-    to = _TO.search(rest)
-    qmgr = "" if on == EVERYWHERE else on
+        if reason := rejection_reason(match[0]):
+            raise UnknownChangeError(f"'{words}': {reason}")
+        status = _status_after_stop(parameters)
+    partner = _TO.search(parameters)
     return ChannelCommand(
-        words, unquote_value(match[2]), status, qmgr, unquote_value(to[1]) if to else ""
+        words,
+        channel=unquote_value(quoted_channel),
+        status=status,
+        on="" if on == EVERYWHERE else on,
+        to=unquote_value(partner[1]) if partner else "",
     )
+
+
+def _unknown_channel_keyword(parameters: str) -> str:
+    """Return a keyword that STOP and START CHANNEL do not have; '' if all are valid."""
+    # A value is in brackets, and can have a pair of its own, as in CONNAME('host(1414)').
+    without_values = re.sub(r"\((?:[^()]|\([^()]*\))*\)", " ", parameters)
+    keywords = {keyword.upper() for keyword in re.findall(r"\w+", without_values)}
+    return min(keywords - _CHANNEL_KEYWORDS, default="")
+
+
+def _status_after_stop(parameters: str) -> str:
+    """Return the status that STOP CHANNEL leaves, given its parameters."""
+    if stated := _STOPPED_AS.search(parameters):
+        return stated[1].upper()
+    # MQ's default is INACTIVE if QMNAME or CONNAME selects some instances.
+    return "INACTIVE" if _ONE_PARTNER.search(parameters) else "STOPPED"
 
 
 def _suggest_command(text: str) -> str:
     """Return a "did you mean" for a command's verb and object type, or an empty string."""
-    head = " ".join(re.findall(r"\w+", text.upper())[:2])
-    return _suggest_similar(head, _COMMAND_STARTS)
+    verb_and_type = " ".join(re.findall(r"\w+", text.upper())[:2])
+    return _suggest_similar(verb_and_type, _COMMAND_STARTS)
 
 
 def _suggest_attribute(text: str) -> str:
     """Return a "did you mean" for the first unknown attribute in an MQSC command, or ''."""
-    keywords = re.findall(r"([A-Za-z]\w*)\s*\(", text)
-    head = re.match(r"\s*(\w+)\s+(\w+)", text)
-    if head is None or head[1].upper() not in VERBS or head[2].upper() not in OBJECTS:
+    start = re.match(r"\s*(\w+)\s+(\w+)", text)
+    if start is None:
         return _suggest_command(text)
-    allowed = sorted(DEFINED[OBJECTS[head[2].upper()]])
-    unknown = [x.upper() for x in keywords[1:] if x.upper() not in allowed]
+    verb, object_type = (word.upper() for word in start.groups())
+    if verb not in VERBS or object_type not in OBJECTS:
+        return _suggest_command(text)
+    allowed = sorted(DEFINED[OBJECTS[object_type]])
+    # The first keyword with a value is the object type.
+    attributes = re.findall(r"([A-Za-z]\w*)\s*\(", text)[1:]
+    unknown = [keyword.upper() for keyword in attributes if keyword.upper() not in allowed]
     return _suggest_similar(unknown[0], allowed) if unknown else ""
 
 

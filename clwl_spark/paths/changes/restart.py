@@ -16,6 +16,7 @@ from clwl_spark.mq.vocabulary import SCTQ, ChannelType, DefaultTransmissionQueue
 from clwl_spark.paths.changes.mqsc import SENDING
 from clwl_spark.paths.connections import (
     NEGOTIATED,
+    Connection,
     can_start,
     connection_statuses,
     list_connections,
@@ -49,127 +50,183 @@ def after_restart(network: Network, before: Network, only: Channels | None = Non
     if a restart changes nothing.
     """
     snapshot = _with_switched_queues(network, before, only)
-    rows = snapshot.select(MESSAGE_CHANNEL_STATUS.name).to_pylist()
-    later = [
-        _sender_after_restart(x, network, before)
-        if x[c.CHLTYPE] in SENDING and (only is None or (x[c.QMGR], x[c.CHANNEL]) in only)
-        else x
-        for x in rows
-    ]
-    if later == rows:
+    statuses = snapshot.select(MESSAGE_CHANNEL_STATUS.name).to_pylist()
+    restarted = []
+    for status in statuses:
+        is_selected = only is None or (status[c.QMGR], status[c.CHANNEL]) in only
+        if status[c.CHLTYPE] not in SENDING or not is_selected:
+            restarted.append(status)
+        elif new_status := _sender_after_restart(status, network, before):
+            restarted.append(new_status)
+    if restarted == statuses:
         return snapshot
-    return snapshot.replacing(MESSAGE_CHANNEL_STATUS.name, every_row, filter(None, later))
+    return snapshot.replacing(MESSAGE_CHANNEL_STATUS.name, every_row, restarted)
 
 
 def _with_switched_queues(network: Network, before: Network, only: Channels | None) -> Snapshot:
     """Give cluster-sender channels the transmission queues that CLCHNAME and DEFCLXQ select."""
-    snapshot, settings = network.snapshot, _xmitq_settings(network)
+    snapshot = network.snapshot
+    switches = _xmitq_switches(network, before, only)
+    if not switches:
+        return snapshot
+    senders = {qmgr for qmgr, _, _ in switches}
+
+    def of_senders(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
+        return is_in(col(c.QMGR), senders)
+
+    statuses = snapshot.select(CHANNEL_STATUS.name, of_senders).to_pylist()
+    for status in statuses:
+        current = status[c.XMITQ]
+        status[c.XMITQ] = switches.get((status[c.QMGR], status[c.CHANNEL], current), current)
+    return snapshot.replacing(CHANNEL_STATUS.name, of_senders, statuses)
+
+
+def _xmitq_switches(
+    network: Network, before: Network, only: Channels | None
+) -> dict[tuple[str, str, str], str]:
+    """Map (queue manager, CLUSSDR, its current XMITQ) to the one that it uses after a restart."""
+    qmgrs_with_settings = _xmitq_settings(network).keys()
 
     def may_switch(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-        is_special = (col(c.XMITQ) != SCTQ) | is_in(col(c.QMGR), settings)
+        is_special = (col(c.XMITQ) != SCTQ) | is_in(col(c.QMGR), qmgrs_with_settings)
         return (col(c.CHLTYPE) == ChannelType.CLUSSDR.value) & (col(c.XMITQ) != "") & is_special
 
     switches = {}
     columns = (c.QMGR, c.CHANNEL, c.XMITQ)
-    for qmgr, channel, current in snapshot.distinct(CHANNEL_STATUS.name, columns, may_switch):
-        was, now = (
-            xmitq_after_next_start(channel, _xmitq_settings(x).get(qmgr, TransmissionQueues()))
-            for x in (before, network)
-        )
+    for qmgr, channel, current in network.snapshot.distinct(
+        CHANNEL_STATUS.name, columns, may_switch
+    ):
+        selected_before = _selected_xmitq(before, qmgr, channel)
+        selected = _selected_xmitq(network, qmgr, channel)
+        if selected == current or (only is not None and (qmgr, channel) not in only):
+            continue
         # Incomplete files can lack the definition that selects the current queue.
-        is_known = now not in (was, current) or (
-            now != current and (current == SCTQ or network.is_scripted(qmgr))
-        )
-        if is_known and (only is None or (qmgr, channel) in only):
-            switches[qmgr, channel, current] = now
-    if not switches:
-        return snapshot
+        if selected != selected_before or current == SCTQ or network.is_scripted(qmgr):
+            switches[qmgr, channel, current] = selected
+    return switches
 
-    def of_senders(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-        return is_in(col(c.QMGR), {x[0] for x in switches})
 
-    rows = (
-        x | {c.XMITQ: switches.get((x[c.QMGR], x[c.CHANNEL], x[c.XMITQ]), x[c.XMITQ])}
-        for x in snapshot.select(CHANNEL_STATUS.name, of_senders).to_pylist()
-    )
-    return snapshot.replacing(CHANNEL_STATUS.name, of_senders, rows)
+def _selected_xmitq(network: Network, qmgr: str, channel: str) -> str:
+    """Return the transmission queue that the definitions select for a cluster-sender channel."""
+    settings = _xmitq_settings(network).get(qmgr, TransmissionQueues())
+    return xmitq_after_next_start(channel, settings)
 
 
 @cached_per_network
 def _xmitq_settings(network: Network) -> dict[str, TransmissionQueues]:
     """Return DEFCLXQ and the CLCHNAME queues of each queue manager that uses either."""
-    snapshot, default = network.snapshot, DefaultTransmissionQueue.SCTQ.value
+    snapshot = network.snapshot
     claims = defaultdict(list)
-    for qmgr, name in snapshot.distinct(
+    with_clchname = snapshot.distinct(
         QUEUES.name, (c.QMGR, c.QUEUE), lambda col: col(c.CLCHNAME) != ""
-    ):
-        if (row := network.queue(qmgr, name)).get(c.USAGE) == Usage.XMITQ and row[c.CLCHNAME]:
-            claims[qmgr].append((name, row[c.CLCHNAME]))
-    others = snapshot.names(QUEUE_MANAGERS.name, c.QMGR, lambda col: col(c.DEFCLXQ) != default)
+    )
+    for qmgr, name in with_clchname:
+        queue = network.queue(qmgr, name)
+        if queue.get(c.USAGE) == Usage.XMITQ and queue[c.CLCHNAME]:
+            claims[qmgr].append((name, queue[c.CLCHNAME]))
+    default = DefaultTransmissionQueue.SCTQ.value
+    with_defclxq = snapshot.names(
+        QUEUE_MANAGERS.name, c.QMGR, lambda col: col(c.DEFCLXQ) != default
+    )
     return {
-        x: TransmissionQueues(snapshot.qmgr(x).get(c.DEFCLXQ) or default, claims[x])
-        for x in {*claims, *others}
+        qmgr: TransmissionQueues(snapshot.qmgr(qmgr).get(c.DEFCLXQ) or default, claims[qmgr])
+        for qmgr in {*claims, *with_defclxq}
     }
 
 
-def _sender_after_restart(status: Row, network: Network, before: Network) -> Row:
-    """Return the part of a sender's status that outlasts a change; empty if it no longer runs."""
-    qmgr, channel = status[c.QMGR], status[c.CHANNEL]
-    was, now = (x.row(MESSAGE_CHANNELS, qmgr, c.CHANNEL, channel) for x in (before, network))
-    if not (was and now):
-        return {} if was else status
-    xmitq = now[c.XMITQ] or ""
-    senders = [x[c.CHANNEL] for x in network.rows(MESSAGE_CHANNELS, qmgr, c.XMITQ, xmitq)]
-    if senders[1:] and status[c.STATUS] == "RUNNING":
-        old, new = (
-            {x for x in senders if not trigger_fault(side, qmgr, xmitq, x)}
-            for side in (before, network)
-        )
-        if new - old and channel not in new:
-            return {}  # The trigger now starts another channel of this transmission queue.
-    old, new = (addresses_without_default_port(x[c.CONNAME]) for x in (was, now))
-    return status if old <= new else status | {c.REMOTE_QMGR: ""}
+def _sender_after_restart(status: Row, network: Network, before: Network) -> Row | None:
+    """Return the part of a sender's status that outlasts a change; None if it no longer runs."""
+    qmgr = status[c.QMGR]
+    channel = status[c.CHANNEL]
+    old = before.row(MESSAGE_CHANNELS, qmgr, c.CHANNEL, channel)
+    new = network.row(MESSAGE_CHANNELS, qmgr, c.CHANNEL, channel)
+    if not old:
+        return status
+    if not new or (status[c.STATUS] == "RUNNING" and _loses_trigger(new, network, before)):
+        return None
+    old_addresses = addresses_without_default_port(old[c.CONNAME])
+    new_addresses = addresses_without_default_port(new[c.CONNAME])
+    # At another address, another queue manager may answer.
+    return status if old_addresses <= new_addresses else status | {c.REMOTE_QMGR: ""}
+
+
+def _loses_trigger(sender: Row, network: Network, before: Network) -> bool:
+    """Return whether the trigger now starts another channel of a sender's transmission queue."""
+    qmgr = sender[c.QMGR]
+    xmitq = sender[c.XMITQ] or ""
+    channels = [row[c.CHANNEL] for row in network.rows(MESSAGE_CHANNELS, qmgr, c.XMITQ, xmitq)]
+    if len(channels) <= 1:
+        return False
+
+    def triggered_in(side: Network) -> set[str]:
+        return {channel for channel in channels if not trigger_fault(side, qmgr, xmitq, channel)}
+
+    triggered = triggered_in(network)
+    return bool(triggered - triggered_in(before)) and sender[c.CHANNEL] not in triggered
 
 
 def with_restarted_listeners(before: Snapshot, after: Snapshot) -> Snapshot:
     """Return `after` with the changes to listener definitions that its LSSTATUS does not show."""
     if not after.names(LISTENERS.name, c.STATUS):
         return after
-    old, new = _defined_listeners(before), _defined_listeners(after)
-    network, differing = Network(after), effective_values(LISTENERS.name).differing
-    running, rows = after.select(LISTENERS.name).to_pylist(), []
-    for row in running:
-        qmgr = row[c.QMGR]
-        was, now = (x.get((qmgr, row[c.LISTENER])) for x in (old, new))
-        if now:
-            rows.append(row | {x: now[x] for x in differing(was or row, now)})
-        elif not (was and (network.is_scripted(qmgr) or network.captured(qmgr, "LISTENER"))):
-            rows.append(row)
-    return after if rows == running else after.replacing(LISTENERS.name, every_row, rows)
+    old_definitions = _defined_listeners(before)
+    new_definitions = _defined_listeners(after)
+    network = Network(after)
+    comparison = effective_values(LISTENERS.name)
+
+    listeners = after.select(LISTENERS.name).to_pylist()
+    restarted = []
+    for listener in listeners:
+        qmgr = listener[c.QMGR]
+        old = old_definitions.get((qmgr, listener[c.LISTENER]))
+        new = new_definitions.get((qmgr, listener[c.LISTENER]))
+        if new:
+            altered = comparison.differing(old or listener, new)
+            restarted.append(listener | {column: new[column] for column in altered})
+            continue
+        is_deleted = old and (network.is_scripted(qmgr) or network.captured(qmgr, "LISTENER"))
+        if not is_deleted:
+            restarted.append(listener)
+    return (
+        after if restarted == listeners else after.replacing(LISTENERS.name, every_row, restarted)
+    )
 
 
 def _defined_listeners(snapshot: Snapshot) -> dict[tuple[str, str], Row]:
     """Map (queue manager, name) to the definition of each listener that has one."""
     stored = snapshot.select(DEFINITIONS.name, lambda col: col(c.KIND) == "listener").to_pylist()
-    names = {(x[c.QMGR], x[c.OBJECT]) for x in stored}
-    rows = as_defined(snapshot.select(LISTENERS.name).to_pylist(), stored)
-    return {key: x for x in rows if (key := (x[c.QMGR], x[c.LISTENER])) in names}
+    defined = {(row[c.QMGR], row[c.OBJECT]) for row in stored}
+    listeners = as_defined(snapshot.select(LISTENERS.name).to_pylist(), stored)
+    by_key = {(listener[c.QMGR], listener[c.LISTENER]): listener for listener in listeners}
+    return {key: listener for key, listener in by_key.items() if key in defined}
 
 
 def obstacles_at_restart(network: Network, channels: Channels) -> Iterator[Obstacle]:
     """Yield the certain faults of running channels, which their status hides until they restart."""
-    names, idle = {x for _, x in channels}, network.snapshot
+    names = {channel for _, channel in channels}
+    without_status = network.snapshot
     for table in (CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS):
-        idle = idle.replacing(table.name, lambda col: is_in(col(c.CHANNEL), names), [])
-    stopped, captured = Network(idle, network.stated), Network(idle.unedited)
-    for x in (x for x in list_connections(network) if x.channel in names):
-        is_restarted = x.is_automatic or any((y, x.channel) in channels for y in (x.qmgr, x.dest))
-        # A member that has joined its cluster connects with the attributes of the CLUSRCVR.
-        is_used = network.channel(x.qmgr, x.channel).get(c.CHLTYPE) != ChannelType.CLUSSDR
-        if is_restarted and is_used and "RUNNING" in connection_statuses(captured, x):
-            hidden = (
-                y
-                for y in can_start(stopped, x).obstacles
-                if y not in can_start(network, x).obstacles
-            )
-            yield from (y for y in hidden if y.answer == ChannelAnswer.NO and y.cause in NEGOTIATED)
+        without_status = without_status.replacing(
+            table.name, lambda col: is_in(col(c.CHANNEL), names), []
+        )
+    stopped = Network(without_status, network.stated)
+    captured = Network(without_status.unedited)
+
+    for connection in list_connections(network):
+        if connection.channel not in names or not _reconnects(network, connection, channels):
+            continue
+        if "RUNNING" not in connection_statuses(captured, connection):
+            continue
+        for obstacle in can_start(stopped, connection).obstacles:
+            is_hidden = obstacle not in can_start(network, connection).obstacles
+            if is_hidden and obstacle.answer == ChannelAnswer.NO and obstacle.cause in NEGOTIATED:
+                yield obstacle
+
+
+def _reconnects(network: Network, connection: Connection, restarted: Channels) -> bool:
+    """Return whether a connection is made again, with these definitions, when channels restart."""
+    qmgr, channel, dest, is_automatic = connection
+    # A member that has joined its cluster connects with the attributes of the CLUSRCVR.
+    if network.channel(qmgr, channel).get(c.CHLTYPE) == ChannelType.CLUSSDR:
+        return False
+    return is_automatic or (qmgr, channel) in restarted or (dest, channel) in restarted

@@ -1,7 +1,7 @@
-"""Find the rows that a change alters, and the puts that it can affect, without planning any.
+"""Find the puts that a change can affect, without planning any.
 
 A message reaches an object only through names: those in its put, and those that definitions
-substitute on the way. So the changed rows are followed backwards, through every definition that
+substitute on its path. So the changed rows are followed backwards, through every definition that
 leads to them. This can find too many puts, but never too few.
 """
 
@@ -41,24 +41,33 @@ class ChangedRow:
     @property
     def versions(self) -> list[Row]:
         """The old and new version of a changed snapshot row; only one if it is added or removed."""
-        return [x for x in (self.before, self.after) if x is not None]
+        return [row for row in (self.before, self.after) if row is not None]
 
     @property
     def columns(self) -> list[str]:
         """The names of the non-key columns whose values differ before and after the change."""
-        old, new, keys = self.before or {}, self.after or {}, TABLES[self.table].keys
-        if old and new:
-            return _row_comparison(self.table).differing(old, new)
-        return [x for x in self.versions[0] if x not in keys and old.get(x) != new.get(x)]
+        if self.before and self.after:
+            return _row_comparison(self.table).differing(self.before, self.after)
+        # A row that is added or removed differs wherever it has a value.
+        keys = TABLES[self.table].keys
+        return [
+            column
+            for column, value in self.versions[0].items()
+            if column not in keys and value is not None
+        ]
 
     def to_json(self) -> dict[str, Any]:
         """Return the changed row's table, key, and old and new values, for JSON output."""
-        row, keys = self.versions[0], TABLES[self.table].keys
+
+        def changed_values(version: Row | None) -> Row | None:
+            return {column: version[column] for column in self.columns} if version else None
+
+        row = self.versions[0]
         return {
             "table": self.table,
-            "key": {x: row[x] for x in keys if x in row},
-            "before": self.before and {x: self.before[x] for x in self.columns},
-            "after": self.after and {x: self.after[x] for x in self.columns},
+            "key": {column: row[column] for column in TABLES[self.table].keys if column in row},
+            "before": changed_values(self.before),
+            "after": changed_values(self.after),
         }
 
 
@@ -75,9 +84,11 @@ def changed_rows(before: Snapshot, after: Snapshot, tables: Iterable[str]) -> It
     If `after` is an edited copy of `before`, only the edited rows are read.
     """
     is_edited = _is_derived(after, before)
-    edits = after.edits()[len(before.edits()) :]
+    new_edits = after.edits()[len(before.edits()) :]
     for table in tables:
-        conditions = [x.condition for x in edits if x.table == table] if is_edited else [every_row]
+        conditions: list[Condition] = [every_row]
+        if is_edited:
+            conditions = [edit.condition for edit in new_edits if edit.table == table]
         if conditions:
             yield from _compare_table(before, after, table, any_of(conditions))
 
@@ -88,13 +99,18 @@ def _compare_table(
     """Yield one table's rows that differ between two snapshots, on Spark if not in memory."""
     comparison = _row_comparison(table)
     if before.held(table) is None or after.held(table) is None:
-        old, new = (x.read_or_empty(table).where(condition(F.col)) for x in (before, after))
-        rows = to_arrow(comparison.paired(old, new).orderBy(*comparison.keys)).to_pylist()
-        pairs = [(x[OLD], x[NEW]) for x in rows]
+        old_rows = before.read_or_empty(table).where(condition(F.col))
+        new_rows = after.read_or_empty(table).where(condition(F.col))
+        paired = comparison.paired(old_rows, new_rows).orderBy(*comparison.keys)
+        pairs = [(pair[OLD], pair[NEW]) for pair in to_arrow(paired).to_pylist()]
     else:
         pairs = comparison.pairs(before.select(table, condition), after.select(table, condition))
-    for pair in pairs:
-        yield ChangedRow(table, *(x and _with_defaults(table, x) for x in pair))
+    for old, new in pairs:
+        yield ChangedRow(
+            table,
+            before=_with_defaults(table, old) if old else None,
+            after=_with_defaults(table, new) if new else None,
+        )
 
 
 def _row_comparison(table: str) -> RowComparison:
@@ -107,16 +123,20 @@ def _with_defaults(table: str, row: Row) -> Row:
     """Return a snapshot row with MQ's defaults for nulls, and without its provenance columns."""
     defaults = TOPOLOGY_DEFAULTS.get(table, {})
     return {
-        x: effective_value(table, x, y) if x in defaults else y
-        for x, y in row.items()
-        if x not in _IGNORED
+        column: effective_value(table, column, value) if column in defaults else value
+        for column, value in row.items()
+        if column not in _IGNORED
     }
 
 
 Node = tuple[str, str]
-"""Something that a flow can meet: a name, a queue manager, or publish/subscribe."""
+"""Something that a flow can meet, as (kind, name).
+
+The kind is one of the constants below or, for a channel outside clusters, the name of its table.
+"""
 
 NAME: Final = "name"
+"""The flow resolves the name of a queue, or of a queue manager."""
 AT: Final = "at"
 """The flow has a hop on the queue manager."""
 TO: Final = "to"
@@ -147,39 +167,65 @@ class PutScope:
     @property
     def near(self) -> tuple[set[str], set[str]]:
         """Some names and senders, such that each put to a queue in this set has one of them."""
-        nodes = self.anywhere | self.local
-        nodes |= self.qmgrs if any(kind == AT for kind, _ in self.local) else set()
-        senders = self.anywhere | (self.local & self.qmgrs)
-        return {x for kind, x in nodes if kind == NAME}, {x for kind, x in senders if kind == AT}
+        names = _names_of(NAME, self.anywhere | self.local)
+        if _names_of(AT, self.local):
+            # The sender supplies the local change, so the name need only lead to `qmgrs`.
+            names |= _names_of(NAME, self.qmgrs)
+        senders = _names_of(AT, self.anywhere | (self.local & self.qmgrs))
+        return names, senders
 
     def senders_to(self, kind: str, name: str, qmgr: str, senders: Iterable[str]) -> list[str]:
         """Return those of `senders` whose put to an MQ object is in this set of affected puts."""
-        met = [PUBLICATION] if kind == ObjectType.TOPIC else [(NAME, name), (NAME, qmgr)]
-        is_local, is_at_qmgr = (not x.isdisjoint(met) for x in (self.local, self.qmgrs))
-        if not self.anywhere.isdisjoint(met) or (is_local and is_at_qmgr):
-            return [*senders]
+        target = [PUBLICATION] if kind == ObjectType.TOPIC else [(NAME, name), (NAME, qmgr)]
+        target_meets_local = not self.local.isdisjoint(target)
+        target_meets_qmgrs = not self.qmgrs.isdisjoint(target)
+        if not self.anywhere.isdisjoint(target) or (target_meets_local and target_meets_qmgrs):
+            return list(senders)
+
         # A sender also leads to names, such as its default transmission queue.
-        return [
-            x
-            for x in senders
-            if (at := (AT, x)) in self.anywhere
-            or ((is_local or at in self.local) and (is_at_qmgr or at in self.qmgrs))
-        ]
+        affected = []
+        for sender in senders:
+            node = (AT, sender)
+            meets_local = target_meets_local or node in self.local
+            if node in self.anywhere or (
+                meets_local and (target_meets_qmgrs or node in self.qmgrs)
+            ):
+                affected.append(sender)
+        return affected
+
+
+def _names_of(kind: str, nodes: Iterable[Node]) -> set[str]:
+    """Return the names of the nodes of one kind."""
+    return {name for node_kind, name in nodes if node_kind == kind}
 
 
 def affected_puts(rows: Sequence[ChangedRow], before: Network, after: Network) -> PutScope:
     """Return a set that includes every put whose paths some changed snapshot rows can alter."""
-    found, sides = PutScope(), (before, after)
+    sides = (before, after)
+    changed = PutScope()
     for change in rows:
         for row in change.versions:
-            _add_row_to_scope(found, change, row, sides)
-    qmgrs = {*(before.down ^ after.down), *(before.defined ^ after.defined)}
-    for table in {x.table for x in rows}.intersection(_VIEWED):
+            _add_row_to_scope(changed, change, row, sides)
+    changed.anywhere |= {(AT, qmgr) for qmgr in _wholly_affected_qmgrs(rows, before, after)}
+    changed_links = before.links.items() ^ after.links.items()
+    changed.anywhere |= {(NAME, xmitq) for (_, xmitq), _ in changed_links}
+    return PutScope(
+        anywhere=_leading_to(changed.anywhere, sides),
+        qmgrs=_leading_to(changed.qmgrs, sides),
+        local=_leading_to(changed.local, sides),
+    )
+
+
+def _wholly_affected_qmgrs(rows: Sequence[ChangedRow], before: Network, after: Network) -> set[str]:
+    """Return the queue managers on which a change can alter any put.
+
+    They start or stop, come or go, or gain or lose their own view or their repositories.
+    """
+    qmgrs = set(before.down ^ after.down)
+    qmgrs |= before.defined ^ after.defined
+    for table in {row.table for row in rows}.intersection(_VIEWED):
         qmgrs |= _qmgrs_with_own_view(before, table) ^ _qmgrs_with_own_view(after, table)
-    qmgrs |= _qmgrs_with_changed_repository_access(rows, before, after)
-    found.anywhere |= {(AT, x) for x in qmgrs}
-    found.anywhere |= {(NAME, x) for (_, x), _ in before.links.items() ^ after.links.items()}
-    return PutScope(*(_leading_to(x, sides) for x in (found.anywhere, found.qmgrs, found.local)))
+    return qmgrs | _qmgrs_with_changed_repository_access(rows, before, after)
 
 
 def puts_through(network: Network, column: str, name: str) -> PutScope:
@@ -187,38 +233,47 @@ def puts_through(network: Network, column: str, name: str) -> PutScope:
 
     `column` is `queue`, `channel` or `qmgr`.
     """
-    nodes = {(AT, name)}
     if column == c.QUEUE:
-        users = (x for x in network.defined if is_implicit_queue(network, x, name))
-        nodes = {(NAME, name), *((AT, x) for x in users)}
+        nodes = {(NAME, name)}
+        nodes |= {(AT, qmgr) for qmgr in network.defined if is_implicit_queue(network, qmgr, name)}
     elif column == c.CHANNEL:
         hosts = network.snapshot.names("cluster_channels", c.QMGR, lambda col: col(column) == name)
-        nodes = {*((x, name) for x in _MESSAGE_CHANNELS), *((TO, x) for x in hosts)}
-    return PutScope(_leading_to(nodes, [network]))
+        nodes = {(table, name) for table in _MESSAGE_CHANNELS}
+        nodes |= {(TO, host) for host in hosts}
+    else:
+        nodes = {(AT, name)}
+    return PutScope(anywhere=_leading_to(nodes, [network]))
 
 
 def _add_row_to_scope(
     scope: PutScope, change: ChangedRow, row: Row, sides: Sequence[Network]
 ) -> None:
-    """Widen the set of puts that a simulated change may affect, for one changed snapshot row."""
-    table, qmgr = change.table, row.get(c.QMGR, "")
+    """Add the nodes that one version (`row`) of a changed row alters to a scope."""
+    table = change.table
+    qmgr = row.get(c.QMGR, "")
     is_own = qmgr == row_owner(row)
     if table in ("queues", "queue_status"):
-        is_shared = row.get(c.CLUSTER) or not is_own
-        (scope.anywhere if is_shared else scope.local).add((NAME, row[c.QUEUE]))
+        # A queue outside clusters matters only to the flows that reach its queue manager.
+        is_advertised = row.get(c.CLUSTER) or not is_own
+        nodes = scope.anywhere if is_advertised else scope.local
+        nodes.add((NAME, row[c.QUEUE]))
         scope.qmgrs.add((AT, qmgr))
     elif table == "channel_status" and row[c.CHLTYPE] == ChannelType.CLUSSDR:
+        # A sender's status affects only its own choices.
         scope.local.add((TO, row[c.REMOTE_QMGR]))
         scope.qmgrs.add((AT, qmgr))
     elif table in ("channel_status", "cluster_channels"):
-        scope.anywhere.add((AT if is_own and _changes_membership(change) else TO, qmgr))
+        kind = AT if is_own and _changes_membership(change) else TO
+        scope.anywhere.add((kind, qmgr))
     elif table in _MESSAGE_CHANNELS:
         scope.anywhere.add((table, row[c.CHANNEL]))
     elif table in ("topics", "subscriptions"):
         scope.anywhere.add(PUBLICATION)
-    elif table != "cluster_senders":
+    elif table != "cluster_senders":  # A manual CLUSSDR affects only access to repositories.
         scope.anywhere.add((AT, row_owner(row)))
-    if is_own and c.QUEUE in row and any(is_implicit_queue(x, qmgr, row[c.QUEUE]) for x in sides):
+
+    is_own_queue = is_own and c.QUEUE in row
+    if is_own_queue and any(is_implicit_queue(side, qmgr, row[c.QUEUE]) for side in sides):
         scope.anywhere.add((AT, qmgr))
 
 
@@ -254,63 +309,104 @@ def _qmgrs_with_changed_repository_access(
     rows: Sequence[ChangedRow], before: Network, after: Network
 ) -> set[str]:
     """Return the queue managers that gain or lose contact with their full repositories."""
-    partial = before.defined - before.snapshot.names(
+    full_repositories = before.snapshot.names(
         "cluster_channels", c.QMGR, lambda col: col(c.QMTYPE) == QmType.REPOS.value
     )
-    statuses = (y for x in rows if x.table == "channel_status" for y in x.versions)
-    suspects = {x[c.QMGR] for x in statuses if x[c.REMOTE_QMGR] not in partial}
-    if any(x.table == "cluster_senders" or _changes_membership(x) for x in rows):
-        suspects = {*before.defined}
-    for side in (before, after):
-        side.prefetch(suspects)
+    partial_repositories = before.defined - full_repositories
+    if any(row.table == "cluster_senders" or _changes_membership(row) for row in rows):
+        suspects = set(before.defined)
+    else:
+        # Only a changed status of a channel that may lead to a full repository can matter.
+        statuses = (
+            status for row in rows if row.table == "channel_status" for status in row.versions
+        )
+        suspects = {
+            status[c.QMGR]
+            for status in statuses
+            if status[c.REMOTE_QMGR] not in partial_repositories
+        }
+    before.prefetch(suspects)
+    after.prefetch(suspects)
     return {
-        x for x in suspects if repository_access_key(before, x) != repository_access_key(after, x)
+        qmgr
+        for qmgr in suspects
+        if repository_access_key(before, qmgr) != repository_access_key(after, qmgr)
     }
 
 
 def _leading_to(nodes: Collection[Node], sides: Sequence[Network]) -> set[Node]:
-    """Return these MQ names and queue managers, plus all from which messages can reach them."""
-    found, queue = {*nodes}, [*nodes]
-    for kind, name in queue:
-        earlier = {x for side in sides for x in _predecessors(side).get((kind, name), ())}
+    """Return these nodes, plus all from which messages can reach them on any of the `sides`."""
+    found = set(nodes)
+    pending = list(nodes)
+    while pending:
+        kind, name = pending.pop()
+        sources = {source for side in sides for source in _predecessors(side).get((kind, name), ())}
         if kind == AT:
-            earlier.add((TO, name))
+            sources.add((TO, name))
         elif kind == TO:
-            earlier |= {(NAME, name), PUBLICATION}
-        queue += earlier - found
-        found |= earlier
+            # A put can name any member, and a publication can go to any.
+            sources |= {(NAME, name), PUBLICATION}
+        pending += sources - found
+        found |= sources
     return found - {(NAME, "")}
 
 
 @cached_per_network
 def _predecessors(network: Network) -> dict[Node, set[Node]]:
-    """Map each MQ name or queue manager to those from which messages can reach it directly."""
-    found = defaultdict(set)
+    """Map each node to those from which messages can reach it directly."""
+    predecessors = defaultdict(set)
     for source, target in reachability_edges(network):
-        if all(x[1] or x == PUBLICATION for x in (source, target)):
-            found[target].add(source)
-    return found
+        if not _is_blank(source) and not _is_blank(target):
+            predecessors[target].add(source)
+    return predecessors
+
+
+def _is_blank(node: Node) -> bool:
+    """Return whether a node comes from an attribute that is not set, such as a blank DEFXMITQ."""
+    _, name = node
+    return not name and node != PUBLICATION
 
 
 def reachability_edges(network: Network) -> Iterator[tuple[Node, Node]]:
     """Yield the (from, to) edges along which messages pass between MQ names and queue managers."""
-    distinct = network.snapshot.distinct
-    for name, kind, *targets in distinct("queues", (c.QUEUE, c.TARGTYPE, *LEADS_TO)):
-        yield from (((NAME, name), (NAME, x)) for x in targets if x)
-        if kind == TargetType.TOPIC:
+    yield from _queue_edges(network.snapshot)
+    yield from _qmgr_edges(network.snapshot)
+    yield from _channel_edges(network)
+
+
+def _queue_edges(snapshot: Snapshot) -> Iterator[tuple[Node, Node]]:
+    """Yield where aliases, remote queues, cluster queues and subscriptions send messages."""
+    for name, target_type, *targets in snapshot.distinct(
+        "queues", (c.QUEUE, c.TARGTYPE, *LEADS_TO)
+    ):
+        for target in filter(None, targets):
+            yield (NAME, name), (NAME, target)
+        if target_type == TargetType.TOPIC:
             yield (NAME, name), PUBLICATION
-    for name, host in distinct("queues", (c.QUEUE, c.QMGR), lambda col: col(c.CLUSTER) != ""):
+    instances = snapshot.distinct("queues", (c.QUEUE, c.QMGR), lambda col: col(c.CLUSTER) != "")
+    for name, host in instances:
         yield (NAME, name), (TO, host)
-    for names in distinct("subscriptions", (c.DEST, c.DEST_QMGR)):
-        yield from ((PUBLICATION, (NAME, x)) for x in names)
-    for qmgr, xmitq, group in distinct("queue_managers", (c.QMGR, c.DEFXMITQ, c.QSGNAME)):
+    for dest, dest_qmgr in snapshot.distinct("subscriptions", (c.DEST, c.DEST_QMGR)):
+        yield PUBLICATION, (NAME, dest)
+        yield PUBLICATION, (NAME, dest_qmgr)
+
+
+def _qmgr_edges(snapshot: Snapshot) -> Iterator[tuple[Node, Node]]:
+    """Yield the edges from each queue manager to its DEFXMITQ, and to and from its group."""
+    for qmgr, xmitq, group in snapshot.distinct("queue_managers", (c.QMGR, c.DEFXMITQ, c.QSGNAME)):
         yield (AT, qmgr), (NAME, xmitq)
         # The members of a queue-sharing group read each other's rows, and host each other's queues.
         for kind in (AT, TO):
             yield (kind, qmgr), (kind, group)
             yield (kind, group), (kind, qmgr)
-    for (_, xmitq), other in network.links.items():
-        yield (NAME, xmitq), (AT, other)
+
+
+def _channel_edges(network: Network) -> Iterator[tuple[Node, Node]]:
+    """Yield the edges from each transmission queue to its other end, and to its channels."""
+    for (_, xmitq), dest in network.links.items():
+        yield (NAME, xmitq), (AT, dest)
     for table in _MESSAGE_CHANNELS:
-        for xmitq, channel in distinct(table, (c.XMITQ, c.CHANNEL)):
-            yield from (((NAME, xmitq), (x, channel)) for x in _MESSAGE_CHANNELS)
+        for xmitq, channel in network.snapshot.distinct(table, (c.XMITQ, c.CHANNEL)):
+            # A change to either the channel's definition or its status affects the queue.
+            for kind in _MESSAGE_CHANNELS:
+                yield (NAME, xmitq), (kind, channel)
