@@ -1,14 +1,18 @@
 """Choose a route for one message after another: rule 15, balancing and binding.
 
 Balancing is sequential per queue manager, so this loop is the only part that cannot be spread
-over machines. Arrays are taken out of the named tuples before the loop. A channel's factor and
-sequence number are packed into one integer, its standing, so that one comparison decides and the
-processor has no branch to predict.
-"""
+over machines. numba compiles it, which is why everything here is a flat array of numbers.
 
-# The kernel's loop is one function on purpose: moving the choice of a route into its own function,
-# even inlined, made each choice two to five times slower. Reading arrays through the tuples inside
-# the loop made it six times slower.
+The rules have already reduced each put to a *plan*: the routes that it can take. For each message,
+`_route_messages` then does what MQ does:
+
+1. If the message's handle or group is bound to a route, follow that route.
+2. Otherwise, keep the local routes and the CLWLMRUC most recently used remote ones (rule 15).
+3. Take the route whose channel has the lowest balancing factor, then the lowest sequence number.
+4. Count the choice in the history, and bind the handle or group to it.
+
+A route that MQ recorded, or that a workload exit asks for, replaces the result of step 3.
+"""
 
 from typing import NamedTuple
 
@@ -27,8 +31,17 @@ from clwl_spark.mq.algorithm.records import (
     NO_RECORDS,
     Records,
     has_reopened,
-    shown_routes,
     shows_route,
+    shows_usable_route,
+)
+from clwl_spark.mq.algorithm.standings import (
+    ALL_BITS,
+    FACTOR,
+    Standings,
+    allocate_standings,
+    count_choice,
+    pack_standings,
+    unpack_standings,
 )
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP
 
@@ -40,6 +53,7 @@ NOT_CHOSEN = -1
 NO_KEY = -1
 STEPS_PER_MESSAGE = 10
 """In plain Python, a choice costs about as much as this many comparisons of routes."""
+_ABOVE_ALL_STANDINGS = np.iinfo(np.int64).max
 
 
 class Choices(NamedTuple):
@@ -129,29 +143,46 @@ class Routed(NamedTuple):
     recorded: Flags
 
 
+class _Balancing(NamedTuple):
+    """The packed history of a call, and what is computed once to compare and update it.
+
+    Attributes:
+        masks: (choices,) the bits of a standing that each choice compares.
+        steps: (routes,) what choosing each route adds to its channel's standing.
+    """
+
+    standings: Standings
+    masks: Longs
+    steps: Longs
+
+
 def load() -> None:
     """Compile the routing loop, or load it from numba's cache, before any message arrives."""
-    ints, longs, flags = np.zeros(0, np.int32), np.zeros(0, np.int64), np.zeros(0, np.bool_)
-    one = np.zeros(1, np.int64)
-    compile_now(choose_with_overrides)(
-        Puts(ints, ints, ints, longs, longs),
-        Choices(one.astype(np.int32), one.astype(np.int32), ints, longs, flags, longs, False),
-        History(one, longs.reshape(0, 2), one, flags, longs, longs),
-        0,
-        Routed(longs, flags, longs, longs, NO_RECORDS, flags),
-    )
+    ints = np.zeros(0, np.int32)
+    longs = np.zeros(0, np.int64)
+    flags = np.zeros(0, np.bool_)
+    zero = np.zeros(1, np.int64)
+    no_ranges = zero.astype(np.int32)
+
+    # numba compiles for the arguments' types, so empty arrays will do.
+    puts = Puts(ints, ints, ints, longs, longs)
+    choices = Choices(no_ranges, no_ranges, ints, longs, flags, longs)
+    history = History(zero, longs.reshape(0, 2), zero, flags, longs, longs)
+    routed = Routed(longs, flags, longs, longs, NO_RECORDS, flags)
+    compile_now(choose_with_overrides)(puts, choices, history, 0, routed)
 
 
 def _estimate_steps(
     puts: Puts, choices: Choices, history: History, *_: object, **__: object
 ) -> int:
     """Estimate the loop iterations to route these messages, to decide if numba should compile."""
-    routes = np.diff(choices.route_start[choices.choice_start]).astype(np.int64)
+    routes_per_plan = np.diff(choices.route_start[choices.choice_start]).astype(np.int64)
+    choices_per_plan = np.maximum(np.diff(choices.choice_start), 1)
     # Rule 15 scans the routes once for each one that it keeps.
-    scans = np.where(routes > choices.mruc, choices.mruc + 2, 1)
-    per_message = STEPS_PER_MESSAGE * np.maximum(np.diff(choices.choice_start), 1) + routes * scans
-    per_call = len(choices.channel) + len(choices.route_start) + 10 * len(history.balance)
-    return int(per_message[puts.plan].sum()) + per_call
+    scans_per_plan = np.where(routes_per_plan > choices.mruc, choices.mruc + 2, 1)
+    steps_per_plan = STEPS_PER_MESSAGE * choices_per_plan + routes_per_plan * scans_per_plan
+    setup_steps = len(choices.channel) + len(choices.route_start) + 10 * len(history.balance)
+    return int(steps_per_plan[puts.plan].sum()) + setup_steps
 
 
 def choose_in_order(
@@ -164,8 +195,14 @@ def choose_in_order(
 
     Source: SEMANTICS 5 (rule 15, balancing), R3, C1 and P21 (resets), 6 and P15 (binding).
     """
-    nothing = np.empty(0, dtype=np.int64)
-    routed = Routed(chosen, bound, nothing, nothing, NO_RECORDS, np.empty(0, np.bool_))
+    routed = Routed(
+        chosen=chosen,
+        bound=bound,
+        wanted=np.empty(0, np.int64),
+        default=np.empty(0, np.int64),
+        records=NO_RECORDS,
+        recorded=np.empty(0, np.bool_),
+    )
     choose_with_overrides(puts, choices, history, binding_ttl, routed)
 
 
@@ -178,93 +215,101 @@ def choose_with_overrides(
     The caller can force a message's route in `routed.wanted`. That counts in the balancing history
     like a route that the algorithm chose.
     """
-    plans, snapshots, keys, times, firsts = puts
-    shift, _ = _standing_layout(history.balance.shape[0])
-    masks = _comparison_masks(
-        choices.route_start, choices.weight, (1 << shift) - 1, choices.by_factor
-    )
+    standings = allocate_standings(len(history.balance))
+    masks = _comparison_masks(choices, standings.number_mask)
+    steps = (LARGEST_STEP // choices.weight) << standings.number_bits
+    balancing = _Balancing(standings, masks, steps)
+
+    # A newer snapshot can reset the factors, so messages are routed in runs that reach none.
+    message_count = len(puts.snapshot)
     begin = 0
-    while begin < snapshots.shape[0]:
-        newest = max(history.brought[0], snapshots[begin])
+    while begin < message_count:
+        newest = max(history.brought[0], puts.snapshot[begin])
         apply_resets(history.brought[0], newest, history.pending, history.balance)
         history.brought[0] = newest
+
         end = begin + 1
-        while end < snapshots.shape[0] and snapshots[end] <= newest:
+        while end < message_count and puts.snapshot[end] <= newest:
             end += 1
-        part = slice(begin, end)
-        segment = Puts(plans[part], snapshots[part], keys[part], times[part], firsts[part])
-        _route_without_resets(segment, choices, history, binding_ttl, routed, masks)
+        run = Puts(
+            puts.plan[begin:end],
+            puts.snapshot[begin:end],
+            puts.key[begin:end],
+            puts.put_time[begin:end],
+            puts.first[begin:end],
+        )
+        _route_messages(run, choices, history, binding_ttl, routed, balancing)
         begin = end
 
 
-@internal
-def _route_without_resets(  # noqa: C901, PLR0912 - one loop; calls that are not inlined are dear
+@inlined
+def _route_messages(
     puts: Puts,
     choices: Choices,
     history: History,
     binding_ttl: int,
     routed: Routed,
-    masks: Longs,
+    balancing: _Balancing,
 ) -> None:
     """Choose the routes of consecutive messages during which no balancing factor is reset."""
-    chosen, bound, overrides, default, records, recorded = routed
-    record_of, is_open = records.record, records.is_open
-    plans, _, keys, times, firsts = puts
-    choice_start, route_start, channel, weight, _, mruc, _, local_route = choices
-    _, balance, _, _, key_route, key_time = history
-    shift, room = _standing_layout(balance.shape[0])
-    low = (1 << shift) - 1
-    step = (LARGEST_STEP // weight) << shift
-    standing, start = np.empty((2, balance.shape[0]), dtype=np.int64)
-    number = _pack_standings(balance, shift, room, standing, start)
-    full = number + room
-    for message in range(plans.shape[0]):
-        first, key, plan = firsts[message], keys[message], plans[message]
-        record = NO_RECORD
-        if recorded.shape[0] and (key != NO_KEY or is_open[first]):
-            record, choice = record_of[first], choice_start[plan]
-            begin, end = route_start[choice], route_start[choice + 1]
-            has_both = key != NO_KEY and record != NO_RECORD
-            if has_both and has_reopened(records, record, key_route[key], begin, end):
-                key_route[key] = NOT_CHOSEN
-        if key != NO_KEY and renew_binding(key, times[message], binding_ttl, key_route, key_time):
-            chosen[first] = key_route[key]
-            bound[first] = True
-            if record != NO_RECORD:
-                recorded[first] = shows_route(records, record, key_route[key])
+    standings = balancing.standings
+    seq_number = pack_standings(history.balance, standings)
+    last_seq_number = seq_number + standings.capacity
+
+    for message in range(len(puts.plan)):
+        plan = puts.plan[message]
+        key = puts.key[message]
+        outcome = puts.first[message]
+        record = _record_to_follow(routed, outcome, key)
+        if key != NO_KEY and _follow_binding(message, puts, choices, history, binding_ttl, routed):
             continue
-        for choice in range(choice_start[plan], choice_start[plan + 1]):
-            begin, end = route_start[choice], route_start[choice + 1]
-            if end - begin > mruc[plan]:
-                route = _lowest_recent_route(begin, end, choices, mruc[plan], standing, low)
-            else:
-                route = _lowest_route(begin, end, channel, standing, masks[choice])
-            at = first + choice - choice_start[plan]
+
+        # A publication makes one choice for each of its copies. Any other put makes one.
+        for choice in range(choices.choice_start[plan], choices.choice_start[plan + 1]):
+            route = _balanced_route(choice, choices.mruc[plan], choices, balancing)
             if record != NO_RECORD:
-                shown = shown_routes(records, record, begin, end)
-                recorded[at] = len(shown) > 0 or shows_route(records, record, local_route[plan])
-                if len(shown) and route not in shown:
-                    mask = masks[choice]
-                    route = shown[_lowest_route(0, len(shown), channel[shown], standing, mask)]
-            if overrides.shape[0]:
-                default[at] = route
-                is_free = route != NOT_CHOSEN and (record == NO_RECORD or not recorded[at])
-                if is_free and overrides[at] != NOT_CHOSEN:
-                    route = overrides[at]
-            chosen[at] = route
-            if route == NOT_CHOSEN:
-                if key != NO_KEY and local_route.shape[0]:
-                    key_route[key], key_time[key] = local_route[plan], times[message]
-                continue
-            number += 1
-            at = channel[route]
-            standing[at] = ((standing[at] & ~low) + step[route]) | number
+                route = _recorded_route(route, choice, record, routed.records, choices, balancing)
+                routed.recorded[outcome] = is_recorded(route, plan, record, routed.records, choices)
+            if len(routed.wanted):
+                route = _apply_override(route, outcome, record, routed)
+            routed.chosen[outcome] = route
+            outcome += 1
+
             if key != NO_KEY:
-                key_route[key], key_time[key] = route, times[message]
-            if number == full:
-                _unpack_standings(standing, start, number, shift, history)
-                number = _pack_standings(balance, shift, room, standing, start)
-    _unpack_standings(standing, start, number, shift, history)
+                _bind(key, route, plan, puts.put_time[message], choices, history)
+            if route != NOT_CHOSEN:
+                seq_number += 1
+                count_choice(standings, choices.channel[route], balancing.steps[route], seq_number)
+                if seq_number == last_seq_number:
+                    unpack_standings(standings, seq_number, history.counter, history.balance)
+                    seq_number = pack_standings(history.balance, standings)
+
+    unpack_standings(standings, seq_number, history.counter, history.balance)
+
+
+@inlined
+def _follow_binding(
+    message: int, puts: Puts, choices: Choices, history: History, binding_ttl: int, routed: Routed
+) -> bool:
+    """Give a message the route that its key is bound to. Return False if it must choose one."""
+    key = puts.key[message]
+    outcome = puts.first[message]
+    bound_route = history.key_route[key]
+    record = _record_to_follow(routed, outcome, key)
+
+    if record != NO_RECORD:
+        begin, end = route_range(choices, choices.choice_start[puts.plan[message]])
+        if has_reopened(routed.records, record, bound_route, begin, end):
+            history.key_route[key] = NOT_CHOSEN
+    put_time = puts.put_time[message]
+    if not renew_binding(key, put_time, binding_ttl, history.key_route, history.key_time):
+        return False
+
+    routed.chosen[outcome] = bound_route
+    routed.bound[outcome] = True
+    if record != NO_RECORD:
+        routed.recorded[outcome] = shows_route(routed.records, record, bound_route)
+    return True
 
 
 @inlined
@@ -279,72 +324,145 @@ def renew_binding(key: int, put_time: int, ttl: int, key_route: Longs, key_time:
     return True
 
 
-@internal
-def _standing_layout(channels: int) -> tuple[int, int]:
-    """Return how to pack a channel's balancing factor and sequence number into one integer.
-
-    The result is `shift`, the bits of the number, and `room`, the choices before repacking. The
-    integer is below 2**63 for up to 2**18 channels, because the factors of all channels lie within
-    (channels + 1) * (1000 * room + 1).
-    """
-    bits = 0
-    while channels >> bits:
-        bits += 1
-    room_bits = min(20, (48 - bits) // 2)
-    return max(room_bits, bits) + 1, 1 << room_bits
-
-
-@internal
-def _pack_standings(balance: Longs, shift: int, room: int, standing: Longs, start: Longs) -> int:
-    """Pack each channel's balancing factor and sequence number into `standing` and `start`.
-
-    The factor is above `shift` bits, and numbers become ranks. A gap between factors that `room`
-    choices cannot close is shortened to one that they cannot close either, so the order of all
-    choices stays the same. Return the sequence number before that of the next choice.
-    """
-    rank, before = 0, 0
-    for at in np.argsort(balance[:, 0]):
-        rank += balance[at, 0] != before
-        before = balance[at, 0]
-        standing[at] = rank
-    level, before = 0, -1
-    for at in np.argsort(balance[:, 1]):
-        if before >= 0:
-            level += min(balance[at, 1] - before, 1000 * room + 1)
-        before = balance[at, 1]
-        standing[at] |= level << shift
-        start[at] = standing[at]
-    return len(balance)
-
-
-@internal
-def _unpack_standings(
-    standing: Longs, start: Longs, number: int, shift: int, history: History
+@inlined
+def _bind(
+    key: int, route: int, plan: int, put_time: int, choices: Choices, history: History
 ) -> None:
-    """Write the channels' packed factors and sequence numbers back to the balancing history."""
-    counter, balance = history.counter, history.balance
-    ranks = balance.shape[0]
-    for at in range(ranks):
-        last = standing[at] & ((1 << shift) - 1)
-        if last > ranks:
-            balance[at, 0] = counter[0] + last - ranks
-            balance[at, 1] += (standing[at] >> shift) - (start[at] >> shift)
-    counter[0] += number - ranks
+    """Bind a key to the chosen route, or to the plan's local instance if there was no choice."""
+    if route == NOT_CHOSEN:
+        if len(choices.local_route) == 0:
+            return
+        route = choices.local_route[plan]
+    history.key_route[key] = route
+    history.key_time[key] = put_time
+
+
+@inlined
+def route_range(choices: Choices, choice: int) -> tuple[int, int]:
+    """Return the first route of a choice, and the one after its last."""
+    return choices.route_start[choice], choices.route_start[choice + 1]
+
+
+@inlined
+def _balanced_route(choice: int, mruc: int, choices: Choices, balancing: _Balancing) -> int:
+    """Return the route that rule 15 and balancing pick, or NOT_CHOSEN if the choice has none."""
+    begin, end = route_range(choices, choice)
+    standings = balancing.standings
+    if end - begin > mruc:
+        return _lowest_recent_route(
+            begin, end, choices, mruc, standings.current, standings.number_mask
+        )
+    return _lowest_route(begin, end, choices.channel, standings.current, balancing.masks[choice])
+
+
+@inlined
+def _lowest_route(begin: int, end: int, channel: Ints, standing: Longs, mask: int) -> int:
+    """Return the first route in a range whose channel has the lowest standing, or NOT_CHOSEN."""
+    best_route = NOT_CHOSEN
+    lowest = _ABOVE_ALL_STANDINGS
+    for route in range(begin, end):
+        route_standing = standing[channel[route]] & mask
+        if route_standing < lowest:
+            lowest = route_standing
+            best_route = route
+    return best_route
+
+
+@compiled
+def recent_routes(
+    begin: int, end: int, choices: Choices, mruc: int, standing: Longs, number_mask: int
+) -> Flags:
+    """Flag the local routes in a range, and the CLWLMRUC most recently used remote ones (rule 15).
+
+    `standing & number_mask` is each channel's sequence number.
+    """
+    is_kept = choices.is_local[begin:end].copy()
+    remote_count = end - begin - is_kept.sum()
+    for _ in range(min(mruc, remote_count)):
+        newest_route = NOT_CHOSEN
+        newest_number = -1
+        for route in range(begin, end):
+            number = standing[choices.channel[route]] & number_mask
+            if not is_kept[route - begin] and number > newest_number:
+                newest_route = route
+                newest_number = number
+        is_kept[newest_route - begin] = True
+    return is_kept
 
 
 @internal
-def _comparison_masks(route_start: Ints, weight: Longs, low: int, by_factor: bool) -> Longs:  # noqa: FBT001
-    """Return a bit mask per set of candidate routes that selects what balancing compares.
+def _lowest_recent_route(
+    begin: int, end: int, choices: Choices, mruc: int, standing: Longs, number_mask: int
+) -> int:
+    """Return the route with the lowest standing among those that rule 15 keeps."""
+    is_kept = recent_routes(begin, end, choices, mruc, standing, number_mask)
+    routes = begin + np.nonzero(is_kept)[0]
+    # Only the weights of these routes decide whether the factor counts.
+    has_weights = (choices.weight[routes] != DEFAULT_WEIGHT).any()
+    mask = ALL_BITS if has_weights or choices.by_factor else number_mask
+    position = _lowest_route(0, len(routes), choices.channel[routes], standing, mask)
+    return int(routes[position])
 
-    A channel's sequence number and balancing factor share one integer. The mask includes the factor
-    only if a route's CLWLWGHT is not 50, or with `by_factor`.
+
+@inlined
+def _record_to_follow(routed: Routed, outcome: int, key: int) -> int:
+    """Return a message's record, or NO_RECORD. Only opens and groups follow theirs (P52)."""
+    if len(routed.recorded) and (key != NO_KEY or routed.records.is_open[outcome]):
+        return routed.records.record[outcome]  # type: ignore[no-any-return]
+    return NO_RECORD
+
+
+@inlined
+def _recorded_route(
+    route: int, choice: int, record: int, records: Records, choices: Choices, balancing: _Balancing
+) -> int:
+    """Return `route`, unless the record shows only other ones. Then balance among those."""
+    if shows_usable_route(records, record, route):
+        return route
+    begin, end = route_range(choices, choice)
+    best_route = route
+    lowest = _ABOVE_ALL_STANDINGS
+    for other in range(begin, end):
+        standing = balancing.standings.current[choices.channel[other]] & balancing.masks[choice]
+        if standing < lowest and shows_usable_route(records, record, other):
+            lowest = standing
+            best_route = other
+    return best_route
+
+
+@inlined
+def is_recorded(route: int, plan: int, record: int, records: Records, choices: Choices) -> bool:
+    """Return whether a record shows the chosen route, or the plan's local instance."""
+    if shows_usable_route(records, record, route):
+        return True
+    return shows_route(records, record, choices.local_route[plan])
+
+
+@inlined
+def _apply_override(route: int, outcome: int, record: int, routed: Routed) -> int:
+    """Note the algorithm's route for the exit, and return the exit's route if it may replace it."""
+    routed.default[outcome] = route
+    follows_record = record != NO_RECORD and routed.recorded[outcome]
+    wanted_route: int = routed.wanted[outcome]
+    if route == NOT_CHOSEN or follows_record or wanted_route == NOT_CHOSEN:
+        return route
+    return wanted_route
+
+
+@internal
+def _comparison_masks(choices: Choices, number_mask: int) -> Longs:
+    """Return, for each choice, the bits of a standing that balancing compares.
+
+    The factor is included only if a route's CLWLWGHT is not the default, or with `by_factor`.
     """
-    bits = np.full(route_start.shape[0] - 1, -1 if by_factor else low, dtype=np.int64)
-    for choice in range(bits.shape[0]):
-        for route in range(route_start[choice], route_start[choice + 1]):
-            if weight[route] != DEFAULT_WEIGHT:
-                bits[choice] = -1
-    return bits
+    choice_count = len(choices.route_start) - 1
+    masks = np.full(choice_count, ALL_BITS if choices.by_factor else number_mask, dtype=np.int64)
+    for choice in range(choice_count):
+        begin, end = route_range(choices, choice)
+        for route in range(begin, end):
+            if choices.weight[route] != DEFAULT_WEIGHT:
+                masks[choice] = ALL_BITS
+    return masks
 
 
 @compiled_unless_small(lambda newest, snapshot, *_: 1 + max(0, snapshot - newest))
@@ -356,55 +474,7 @@ def apply_resets(newest: int, snapshot: int, pending: Flags, balance: Longs) -> 
     for position in range(newest + 1, snapshot + 1):
         if pending[position]:
             pending[position] = False
-            balance[:, 1] = 0
-
-
-@inlined
-def _lowest_route(begin: int, end: int, channel: Ints, standing: Longs, mask: int) -> int:
-    """Return the route that workload balancing picks next from a range, or NOT_CHOSEN if empty.
-
-    It is the first whose channel has the lowest balancing factor and sequence number under `mask`.
-    """
-    best = NOT_CHOSEN
-    least = np.iinfo(np.int64).max
-    for route in range(begin, end):
-        value = standing[channel[route]] & mask
-        if value < least:
-            least = value
-            best = route
-    return best
-
-
-@compiled
-def recent_routes(
-    begin: int, end: int, choices: Choices, mruc: int, standing: Longs, low: int
-) -> Flags:
-    """Flag the local routes and the CLWLMRUC most recently used remote ones (rule 15)."""
-    is_recent = choices.is_local[begin:end].copy()
-    remote = end - begin - is_recent.sum()
-    for _ in range(min(mruc, remote)):
-        newest, greatest = NOT_CHOSEN, -1
-        for route in range(begin, end):
-            number = standing[choices.channel[route]] & low
-            if not is_recent[route - begin] and number > greatest:
-                newest, greatest = route, number
-        is_recent[newest - begin] = True
-    return is_recent
-
-
-@internal
-def _lowest_recent_route(
-    begin: int, end: int, choices: Choices, mruc: int, standing: Longs, low: int
-) -> int:
-    """Return workload balancing's pick among local routes and the CLWLMRUC last used remote ones.
-
-    Only their weights decide whether the balancing factor counts.
-    """
-    is_recent = recent_routes(begin, end, choices, mruc, standing, low)
-    routes = begin + np.nonzero(is_recent)[0]
-    weighted = (choices.weight[routes] != DEFAULT_WEIGHT).any()
-    mask = -1 if weighted or choices.by_factor else low
-    return int(routes[_lowest_route(0, routes.shape[0], choices.channel[routes], standing, mask)])
+            balance[:, FACTOR] = 0
 
 
 def choose_routes(
@@ -425,26 +495,21 @@ def choose_routes(
     """
     count = len(plan)
     chosen = np.full(count, NOT_CHOSEN, dtype=np.int64)
-    zeros = np.zeros(count, dtype=np.int64)
-    choose_in_order(
-        Puts(
-            plan,
-            np.zeros(count, np.int32),
-            np.full(count, NO_KEY, np.int32),
-            zeros,
-            np.arange(count, dtype=np.int64),
-        ),
-        choices,
-        History(
-            counter,
-            balance,
-            np.zeros(1, np.int64),
-            np.zeros(1, np.bool_),
-            np.full(1, NOT_CHOSEN, np.int64),
-            np.zeros(1, np.int64),
-        ),
-        0,
-        chosen,
-        np.zeros(count, np.bool_),
+    # All messages are in one snapshot, which resets nothing, and none has a binding key.
+    puts = Puts(
+        plan=plan,
+        snapshot=np.zeros(count, np.int32),
+        key=np.full(count, NO_KEY, np.int32),
+        put_time=np.zeros(count, np.int64),
+        first=np.arange(count, dtype=np.int64),
     )
+    history = History(
+        counter=counter,
+        balance=balance,
+        brought=np.zeros(1, np.int64),
+        pending=np.zeros(1, np.bool_),
+        key_route=np.full(1, NOT_CHOSEN, np.int64),
+        key_time=np.zeros(1, np.int64),
+    )
+    choose_in_order(puts, choices, history, 0, chosen, np.zeros(count, np.bool_))
     return chosen

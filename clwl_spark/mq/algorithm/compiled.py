@@ -12,8 +12,8 @@ from threading import Lock
 from typing import Any, Final, TypeVar, cast
 
 Loop = TypeVar("Loop", bound=Callable[..., Any])
-_UNREGISTERED: Final[list[Callable[..., Any]]] = []
-"""The `internal` helpers that are not yet registered with numba."""
+_UNREGISTERED: Final[list[tuple[Callable[..., Any], dict[str, bool]]]] = []
+"""The helpers that are not yet registered with numba, each with its compiler options."""
 _COMPILE_LOCK: Final = Lock()
 _INTERPRETING: Final = ContextVar("interpreting", default=False)
 """True inside a loop that runs as plain Python; the loops that it calls then do so too."""
@@ -23,7 +23,7 @@ INTERPRETED_STEPS: Final = 1_000_000
 
 def compiled(loop: Loop) -> Loop:
     """Compile a loop with `njit` on first use, and cache it for other processes."""
-    return _compile_lazily(loop, _nrt=True)
+    return cast("Loop", _LazyDispatcher(loop))
 
 
 def compiled_unless_small(steps: Callable[..., int]) -> Callable[[Loop], Loop]:
@@ -34,7 +34,7 @@ def compiled_unless_small(steps: Callable[..., int]) -> Callable[[Loop], Loop]:
     """
 
     def decorate(loop: Loop) -> Loop:
-        return cast("Loop", _LazyDispatcher(loop, {"_nrt": True}, steps))
+        return cast("Loop", _LazyDispatcher(loop, steps))
 
     return decorate
 
@@ -46,61 +46,52 @@ def compile_now(loop: Callable[..., Any]) -> Callable[..., Any]:
 
 def run_interpreted(loop: Callable[..., Any], *arguments: object, **keywords: object) -> object:
     """Run a numba loop, and the loops that it calls, as plain Python."""
-    before = _INTERPRETING.set(True)
+    token = _INTERPRETING.set(True)
     try:
         return loop(*arguments, **keywords)
     finally:
-        _INTERPRETING.reset(before)
+        _INTERPRETING.reset(token)
 
 
-def compiled_without_refcounts(loop: Loop) -> Loop:
-    """Compile a loop that creates and returns no arrays, without counting references to any.
-
-    For tuples of arrays, that counting is most of a short call's time. numba fails to compile such
-    a loop if it creates an array, and no function that it calls may return one.
-    """
-    return _compile_lazily(loop, _nrt=False)
-
-
-def internal(loop: Loop) -> Loop:
+def internal(helper: Loop) -> Loop:
     """Mark a helper that numba compiles with the loops that call it. Python calls it uncompiled."""
-    _UNREGISTERED.append(loop)
-    return loop
+    _UNREGISTERED.append((helper, {"_nrt": True}))
+    return helper
 
 
-def inlined(loop: Loop) -> Loop:
-    """Decorate a helper so that numba inlines it into the loops that call it."""
-    return _compile_lazily(loop, inline="always")
+def inlined(helper: Loop) -> Loop:
+    """Mark a helper like `internal`, but for work per message: a compiled call of it is free.
 
-
-def _compile_lazily(loop: Loop, **options: object) -> Loop:
-    """Wrap a function so that numba compiles it on its first call."""
-    return cast("Loop", _LazyDispatcher(loop, options))
+    It is inlined, and counts no references to arrays. That counting would take several times as
+    long as choosing a route. So the helper must not create or return an array, and no function that
+    it calls may return one. The loop over the messages must itself be in such a helper.
+    """
+    _UNREGISTERED.append((helper, {"_nrt": False, "forceinline": True}))
+    return helper
 
 
 class _LazyDispatcher:
     """A proxy for numba's dispatcher of a loop, which creates the real one on first use."""
 
     def __init__(
-        self,
-        loop: Callable[..., Any],
-        options: dict[str, Any],
-        steps: Callable[..., int] | None = None,
+        self, loop: Callable[..., Any], estimate_steps: Callable[..., int] | None = None
     ) -> None:
         update_wrapper(self, loop)
-        self._loop, self._options = loop, {"no_cfunc_wrapper": True, **options}
-        self._steps, self._steps_done = steps, 0
-        self._made: Callable[..., Any] | None = None
+        self._loop = loop
+        self._estimate_steps = estimate_steps
+        self._steps_done = 0
+        self._dispatcher: Callable[..., Any] | None = None
 
     def __call__(self, *arguments: object, **keywords: object) -> object:
         """Run the loop, compiled or as plain Python."""
         if _INTERPRETING.get():
             return self._loop(*arguments, **keywords)
-        if self._made is None and self._steps is not None:
-            self._steps_done += self._steps(*arguments, **keywords)
+        if self._dispatcher is None and self._estimate_steps is not None:
+            self._steps_done += self._estimate_steps(*arguments, **keywords)
             if self._steps_done <= INTERPRETED_STEPS:
                 return run_interpreted(self._loop, *arguments, **keywords)
-        return (self._made or self.dispatcher())(*arguments, **keywords)
+        compiled_loop = self._dispatcher or self.dispatcher()
+        return compiled_loop(*arguments, **keywords)
 
     def __getattr__(self, name: str) -> object:
         """Forward numba's questions about a called loop, such as its type, to the dispatcher."""
@@ -117,10 +108,12 @@ class _LazyDispatcher:
             from numba.extending import register_jitable  # noqa: PLC0415
 
             while _UNREGISTERED:
-                register_jitable(no_cfunc_wrapper=True, _nrt=True)(_UNREGISTERED.pop())
-            if self._made is None:
+                helper, helper_options = _UNREGISTERED.pop()
+                register_jitable(no_cfunc_wrapper=True, **helper_options)(helper)
+            if self._dispatcher is None:
+                options: dict[str, Any] = {"no_cfunc_wrapper": True, "_nrt": True}
                 try:
-                    self._made = njit(cache=True, **self._options)(self._loop)
+                    self._dispatcher = njit(cache=True, **options)(self._loop)
                 except RuntimeError:
-                    self._made = njit(**self._options)(self._loop)
-            return self._made
+                    self._dispatcher = njit(**options)(self._loop)
+            return self._dispatcher

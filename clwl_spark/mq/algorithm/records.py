@@ -8,11 +8,13 @@ from typing import NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from clwl_spark.mq.algorithm.compiled import internal
+from clwl_spark.mq.algorithm.compiled import inlined
 
 NO_RECORD = -1
 BLANK = 0
 """The number of a name that was not recorded."""
+_QMGR, _DESTINATION, _CHANNEL = range(3)
+"""The columns of `Records.puts` and `Records.routes`."""
 _NONE = np.zeros(0, np.int64)
 
 
@@ -39,37 +41,45 @@ class Records(NamedTuple):
 NO_RECORDS = Records()
 
 
-@internal
+@inlined
 def shows_route(records: Records, record: int, route: int) -> bool:
-    """Return whether a record shows a route. Without a put on its sender, a delivery does."""
+    """Return whether a record shows that its message took a route.
+
+    The put on the route's sender decides. If that was not recorded, a delivery on the route's
+    destination is enough.
+    """
     if route < 0:
         return False
-    puts, routes, first = records.puts, records.routes, records.first_put[record]
-    is_traced = has_arrived = False
-    for at in range(first, records.first_put[record + 1]):
-        if puts[at, 0] == routes[route, 0]:
-            is_traced = True
-            if puts[at, 1] == routes[route, 1] and puts[at, 2] in (BLANK, routes[route, 2]):
+    sender = records.routes[route, _QMGR]
+    destination = records.routes[route, _DESTINATION]
+    channel = records.routes[route, _CHANNEL]
+    puts = records.puts
+
+    has_sender_put = False
+    has_arrived = False
+    for put in range(records.first_put[record], records.first_put[record + 1]):
+        has_destination = puts[put, _DESTINATION] == destination
+        if puts[put, _QMGR] == sender:
+            has_sender_put = True
+            if has_destination and puts[put, _CHANNEL] in (BLANK, channel):
                 return True
-        elif puts[at, 0] == puts[at, 1] == routes[route, 1]:
+        elif has_destination and puts[put, _QMGR] == destination:
             has_arrived = True
-    return has_arrived and not is_traced
+    return has_arrived and not has_sender_put
 
 
-@internal
-def shown_routes(records: Records, record: int, begin: int, end: int) -> NDArray[np.int64]:
-    """Return the routes in a range that a record shows, and on which a put succeeds."""
-    routes, count = np.empty(end - begin, np.int64), 0
-    for route in range(begin, end):
-        if records.succeeds[route] and shows_route(records, record, route):
-            routes[count] = route
-            count += 1
-    return routes[:count]
+@inlined
+def shows_usable_route(records: Records, record: int, route: int) -> bool:
+    """Return whether a record shows a planned route, and a put on that route succeeds."""
+    return route >= 0 and records.succeeds[route] and shows_route(records, record, route)
 
 
-@internal
-def has_reopened(records: Records, record: int, bound: int, begin: int, end: int) -> bool:
-    """Return whether a record shows one of a range of routes instead of the bound one."""
-    if shows_route(records, record, bound):
+@inlined
+def has_reopened(records: Records, record: int, bound_route: int, begin: int, end: int) -> bool:
+    """Return whether a record shows a route in `range(begin, end)` instead of the bound one."""
+    if shows_route(records, record, bound_route):
         return False
-    return len(shown_routes(records, record, begin, end)) > 0
+    for route in range(begin, end):  # noqa: SIM110 - numba has no `any` of a generator
+        if shows_usable_route(records, record, route):
+            return True
+    return False

@@ -22,17 +22,20 @@ from clwl_spark.mq.algorithm.choose import (
     Ints,
     Longs,
     apply_resets,
+    is_recorded,
     recent_routes,
     renew_binding,
+    route_range,
 )
-from clwl_spark.mq.algorithm.compiled import compiled_unless_small, internal
+from clwl_spark.mq.algorithm.compiled import compiled_unless_small, inlined, internal
 from clwl_spark.mq.algorithm.records import (
     NO_RECORD,
     Records,
     has_reopened,
-    shown_routes,
     shows_route,
+    shows_usable_route,
 )
+from clwl_spark.mq.algorithm.standings import ALL_BITS, FACTOR, SEQ_NUMBER, is_preferred
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP
 
 NO_NODE = -1
@@ -44,10 +47,22 @@ OPTION_CODES = 64
 PAIR = 2**32
 """Two numbers are looked up as `first * PAIR + second`."""
 MAX_HOPS = 64
-CAME_BACK, WAS_RECORDED, CODES_PER_LEG = 1, 2, 4
+CAME_BACK = 1
+WAS_RECORDED = 2
+CODES_PER_LEG = 4
 """The code of a step is its leg times CODES_PER_LEG, plus these flags."""
 FIRST_ARRIVAL, LAST_ARRIVAL, FIRST_CHOICE, LAST_CHOICE, NEWEST_PUT = range(5)
 """The columns of `Histories.turns`."""
+OFFER_MESSAGE, OFFER_ROW, OFFER_ROUTE, OFFER_SEQ_NUMBER, OFFER_FACTOR, OFFER_IS_DEFAULT = range(6)
+"""The columns of `Steps.offers`."""
+_CASE_OPTIONS, _CASE_EXCEEDED, _CASE_LEG = range(3)
+"""The columns of `Cases.of_leg`."""
+_CHANNEL, _OBJECT = range(2)
+"""The columns of `Legs.of_leg` and `Legs.of_route`."""
+_UNPLANNED_LEG = -2
+"""The leg of a bound route that the transition table lacks."""
+_CLOSED = -2
+"""The route of a handle that is being opened. It matches no leg, and the choice replaces it."""
 
 
 class Nodes(NamedTuple):
@@ -58,7 +73,7 @@ class Nodes(NamedTuple):
         plan: index of the plan.
         snapshot: position of the snapshot among all valid ones.
         place: equal for puts to the same names on the same queue manager.
-        takes_turn: False where the message never gets, so that the hop only shows the way.
+        takes_turn: False where the message never gets, so the hop changes no history.
         first_leg: (nodes + 1,) a leg per route of each choice, or one if it has none, comes first.
         first_bound: the legs of bound messages follow from here.
         has_handle: the handle of the channel that makes the put keeps its route.
@@ -211,13 +226,52 @@ class Steps(NamedTuple):
     offers: Longs
 
 
+class _Workspace(NamedTuple):
+    """The arrays that a walk computes once, or uses as scratch space.
+
+    Attributes:
+        factor_step: (routes,) what choosing each route adds to its channel's factor.
+        weighted_before: (routes + 1,) how many earlier routes have a weight other than the default.
+        trail: the places of the current message's hops so far.
+        offer_count: (1,) the rows of `Steps.offers` that are filled.
+    """
+
+    factor_step: Longs
+    weighted_before: Longs
+    trail: Ints
+    offer_count: Longs
+
+
+class _Hop(NamedTuple):
+    """One message on one node.
+
+    Attributes:
+        at_seq: as in `Steps`.
+        flags: CAME_BACK, or 0.
+        counts: the hop changes the history. It does not if the message never gets here, or if this
+            put is routed as a message of its own.
+        key: the binding key of the application's handle or of the group, or NO_KEY.
+        handle: the receiving channel's handle, or NO_KEY.
+        record: the record whose route the message follows, or NO_RECORD.
+    """
+
+    message: int
+    node: int
+    at_seq: int
+    flags: int
+    counts: bool
+    key: int
+    handle: int
+    record: int
+
+
 def _estimate_steps(steps: Steps, *_: object) -> int:
+    """Estimate the loop iterations of a walk, to decide if numba should compile."""
     return 3 * STEPS_PER_MESSAGE * len(steps.code)
 
 
-# One function on purpose, like the loop in `choose`.
 @compiled_unless_small(_estimate_steps)
-def walk(  # noqa: C901, PLR0912, PLR0913, PLR0917
+def walk(  # noqa: PLR0913, PLR0917
     steps: Steps,
     messages: Walkers,
     nodes: Nodes,
@@ -231,192 +285,454 @@ def walk(  # noqa: C901, PLR0912, PLR0913, PLR0917
     `choices` has the plans of all queue managers. The result is NO_LEG if a binding has a route
     that the transition table lacks.
     """
-    code, at_seq, wanted, offers = steps
-    starts, put_time, turn, first_row, id_hash, recorded, first_key, key_node, keys = messages[:-2]
-    qmgrs, plans, snapshots, places, takes_turn, first_leg, first_bound, has_handle = nodes
-    choice_start, route_start, channel, weight, _, mruc, by_factor, local_route = choices
-    counter, balance, brought, pending, key_route, key_time = histories[:6]
-    first_channel, arrivals, turns, (last_turn, restarts, kept_route, opened_in) = histories[6:]
-    to, of_leg, of_route, cases, (crossed, idle, stopped, leg_route, handles) = legs
-    traits, records = messages.traits, messages.records
-    record_of, is_open, last_route = records.record, records.is_open, len(records.routes) - 1
-    increment, trail = LARGEST_STEP // weight, np.empty(MAX_HOPS, np.int32)
-    other_weights = np.concatenate((np.zeros(1, np.int64), np.cumsum(weight != DEFAULT_WEIGHT)))
-    offered = 0
-    for message in range(starts.shape[0]):
-        node, row, hop, counts = starts[message], first_row[message], 0, True
+    weighted_so_far = np.cumsum(choices.weight != DEFAULT_WEIGHT)
+    workspace = _Workspace(
+        factor_step=LARGEST_STEP // choices.weight,
+        weighted_before=np.concatenate((np.zeros(1, np.int64), weighted_so_far)),
+        trail=np.empty(MAX_HOPS, np.int32),
+        offer_count=np.zeros(1, np.int64),
+    )
+    return _walk_messages(steps, messages, nodes, legs, choices, histories, binding_ttl, workspace)
+
+
+@inlined
+def _walk_messages(  # noqa: PLR0913, PLR0917
+    steps: Steps,
+    messages: Walkers,
+    nodes: Nodes,
+    legs: Legs,
+    choices: Choices,
+    histories: Histories,
+    binding_ttl: int,
+    workspace: _Workspace,
+) -> int:
+    """Follow each message from node to node, and write a row of `steps` for each leg."""
+    for message in range(len(messages.node)):
+        node = messages.node[message]
+        row = messages.first[message]
+        turn = messages.turn[message]
+        hops_done = 0
         leg = NO_LEG
+        counts = True
+
         while node != NO_NODE:
-            if hop and traits.shape[0]:
-                node = _node_for_name(node, traits[message] // PAIR, cases)
-            qmgr, plan = qmgrs[node], plans[node]
-            flags, number = 0, 0
-            for earlier in range(hop):
-                if trail[earlier] == places[node]:
-                    flags = CAME_BACK
-            trail[hop] = places[node]
-            if hop:
-                arrivals[qmgr] += 1
-                number = arrivals[qmgr]
-                turns[qmgr, FIRST_ARRIVAL] = min(turns[qmgr, FIRST_ARRIVAL], turn[message])
-                turns[qmgr, LAST_ARRIVAL] = turn[message]
-                credible = min(put_time[message], turn[message])
-                turns[qmgr, NEWEST_PUT] = max(turns[qmgr, NEWEST_PUT], credible)
-                counts = counts and takes_turn[node]
-                if counts and recorded.shape[0]:
-                    put = id_hash[message] ^ qmgr
-                    counts = recorded[np.searchsorted(recorded, put) % recorded.shape[0]] != put
-            chooses = route_start[choice_start[plan + 1]] > route_start[choice_start[plan]]
-            if snapshots[node] > brought[qmgr]:
-                chooses |= pending[qmgr, brought[qmgr] + 1 : snapshots[node] + 1].any()
-                own = balance[first_channel[qmgr] : first_channel[qmgr + 1]]
-                apply_resets(brought[qmgr], snapshots[node], pending[qmgr], own)
-                brought[qmgr] = snapshots[node]
-            if hop and chooses:
-                turns[qmgr, FIRST_CHOICE] = min(turns[qmgr, FIRST_CHOICE], turn[message])
-                turns[qmgr, LAST_CHOICE] = turn[message]
-            handle, bound_leg = NO_KEY, NO_LEG
-            if hop and counts and crossed[leg] != NO_CHANNEL:
-                inbound = crossed[leg]
-                if last_turn[inbound] < max(turn[message] - idle[leg], stopped[leg]):
-                    restarts[inbound] += 1
-                last_turn[inbound] = max(last_turn[inbound], turn[message])
-                if has_handle[node]:
-                    handle = int(np.searchsorted(handles, inbound * PAIR + places[node]))
-                    if opened_in[handle] == restarts[inbound]:
-                        for other in range(first_bound[node], first_leg[node + 1]):
-                            if leg_route[other] == kept_route[handle]:
-                                bound_leg = other
-                    opened_in[handle] = restarts[inbound]
-            hop += 1
-            key = NO_KEY
-            for at in range(first_key[message], first_key[message + 1]):
-                if counts and key_node[at] == node:
-                    key = keys[at]
-            time, record, bound_route = put_time[message], NO_RECORD, NOT_CHOSEN
-            if record_of.shape[0] and (
-                max(key, handle) > NO_KEY or (hop == 1 and is_open[message])
-            ):
-                record = record_of[message]
-            if bound_leg != NO_LEG:
-                bound_route = last_route - leg_route[bound_leg]
-            if key != NO_KEY and renew_binding(key, time, binding_ttl, key_route, key_time):
-                bound_route = key_route[key]
-                bound_to = of_route[bound_route, 0], of_route[bound_route, 1]
-                bound_leg = _bound_leg(first_bound[node], first_leg[node + 1], bound_to, of_leg)
-                if bound_leg == NO_LEG:
-                    return NO_LEG
-            if bound_leg != NO_LEG and record != NO_RECORD:
-                begin, end = route_start[choice_start[plan]], route_start[choice_start[plan] + 1]
-                if shows_route(records, record, bound_route):
-                    flags |= WAS_RECORDED
-                elif has_reopened(records, record, bound_route, begin, end):
-                    bound_leg = NO_LEG
-            if bound_leg != NO_LEG:
-                leg = _leg_for(bound_leg, traits[message], cases) if traits.shape[0] else bound_leg
-                code[row], at_seq[row] = CODES_PER_LEG * leg + flags, number
-                row, node = row + 1, to[leg]
-                continue
-            leg = choice_leg = first_leg[node]
-            for choice in range(choice_start[plan], choice_start[plan + 1]):
-                begin, end = route_start[choice], route_start[choice + 1]
-                route = begin
-                is_weighted = by_factor or other_weights[end] > other_weights[begin]
-                if end - begin > mruc[plan]:
-                    route = _best_recent_route(begin, end, choices, mruc[plan], balance)
-                else:
-                    for other in range(begin + 1, end):
-                        lead = balance[channel[route], 1] - balance[channel[other], 1]
-                        if not (is_weighted and lead):
-                            lead = balance[channel[route], 0] - balance[channel[other], 0]
-                        if lead > 0:
-                            route = other
-                if record != NO_RECORD:
-                    shown = shown_routes(records, record, begin, end)
-                    if len(shown) or shows_route(records, record, local_route[plan]):
-                        flags |= WAS_RECORDED
-                    if len(shown) and route not in shown:
-                        route = _best_route(shown, channel, balance, is_weighted)
-                if wanted.shape[0] and counts and not flags & WAS_RECORDED:
-                    for other in range(begin, end):
-                        offers[offered, 0], offers[offered, 1] = message, row
-                        offers[offered, 2], offers[offered, 5] = other, other == route
-                        offers[offered, 3] = balance[channel[other], 0]
-                        offers[offered, 4] = balance[channel[other], 1]
-                        offered += 1
-                    if begin <= wanted[row] < end:
-                        route = wanted[row]
-                if end > begin and counts:
-                    counter[qmgr] += 1
-                    balance[channel[route], 0] = counter[qmgr]
-                    balance[channel[route], 1] += increment[route]
-                if key != NO_KEY:
-                    key_route[key] = route if end > begin else local_route[plan]
-                    key_time[key] = time
-                leg = choice_leg + route - begin
-                if handle != NO_KEY:
-                    kept_route[handle] = leg_route[leg]
-                if traits.shape[0]:
-                    leg = _leg_for(leg, traits[message], cases)
-                choice_leg += max(end - begin, 1)
-                code[row], at_seq[row] = CODES_PER_LEG * leg + flags, number
+            # Every put but the first is made by the channel of the previous leg.
+            is_first = hops_done == 0
+            at_seq = 0
+            handle = NO_KEY
+            if not is_first:
+                node = _node_for_name(node, message, messages.traits, legs.cases)
+                qmgr = nodes.qmgr[node]
+                at_seq = _count_arrival(qmgr, turn, messages.put_time[message], histories)
+                if _uses_history(node, nodes, choices, histories):
+                    _note_history_use(qmgr, turn, histories.turns)
+                counts = counts and nodes.takes_turn[node]
+                counts = counts and not _is_own_message(message, qmgr, messages)
+                if counts:
+                    handle = _cross_channel(leg, node, turn, nodes, legs.crossings, histories)
+            _reach_snapshot(nodes.qmgr[node], nodes.snapshot[node], histories)
+
+            flags = _visit(nodes.place[node], hops_done, workspace.trail)
+            key = _binding_key(message, node, messages) if counts else NO_KEY
+            can_be_bound = key != NO_KEY or handle != NO_KEY
+            record = _record_to_follow(message, messages.records, can_be_bound, is_first)
+            hop = _Hop(message, node, at_seq, flags, counts, key, handle, record)
+
+            leg = NO_LEG
+            if can_be_bound:
+                leg = _follow_binding(
+                    hop, row, steps, messages, nodes, legs, choices, histories, binding_ttl
+                )
+            if leg == _UNPLANNED_LEG:
+                return NO_LEG
+            if leg == NO_LEG:
+                leg, row = _choose_legs(
+                    hop, row, steps, messages, nodes, legs, choices, histories, workspace
+                )
+            else:
                 row += 1
-            node = to[leg]
-    return offered
+            node = legs.to[leg]
+            hops_done += 1
+    return int(workspace.offer_count[0])
 
 
-@internal
-def _bound_leg(begin: int, end: int, route: tuple[int, int], of_leg: Ints) -> int:
-    """Return the leg in a range that stands for a bound route, or NO_LEG."""
-    found = NO_LEG
-    for leg in range(begin, end):
-        if of_leg[leg, 0] == route[0]:
-            if of_leg[leg, 1] == route[1]:
-                return leg
-            if of_leg[leg, 1] == ANY_OBJECT:
-                found = leg
-        elif of_leg[leg, 0] == ANY_CHANNEL and found == NO_LEG:
-            found = leg
-    return found
+# Arriving at a node
 
 
-@internal
-def _leg_for(leg: int, traits: int, cases: Cases) -> int:
-    """Return the case of a leg for a message's options and length."""
-    exceeded, options = traits % PAIR // OPTION_CODES, traits % OPTION_CODES
-    found = leg
-    for at in range(cases.first_case[leg], cases.first_case[leg + 1]):
-        if cases.of_leg[at, 0] >> options & 1 and exceeded >= cases.of_leg[at, 1]:
-            found = cases.of_leg[at, 2]
-    return found
-
-
-@internal
-def _node_for_name(node: int, name: int, cases: Cases) -> int:
-    """Return the node for a message's queue name, if its queue manager tells that name apart."""
-    for number in (name, cases.placeholder[name]):
-        pair = np.int64(node) * PAIR + number
-        at = np.searchsorted(cases.named, pair)
-        if at < cases.named.shape[0] and cases.named[at] == pair:
-            node = cases.named_node[at]
-            break
+@inlined
+def _node_for_name(node: int, message: int, traits: Longs, cases: Cases) -> int:
+    """Return the node that replaces a placeholder's for a message's queue name, or else `node`."""
+    if len(traits) == 0:
+        return node
+    own_name = traits[message] // PAIR
+    for name in (own_name, cases.placeholder[own_name]):
+        pair = np.int64(node) * PAIR + name
+        position = np.searchsorted(cases.named, pair)
+        if position < len(cases.named) and cases.named[position] == pair:
+            return int(cases.named_node[position])
     return node
+
+
+@inlined
+def _count_arrival(qmgr: int, turn: int, put_time: int, histories: Histories) -> int:
+    """Count a channel's put on a queue manager, and return its number there."""
+    turns = histories.turns
+    turns[qmgr, FIRST_ARRIVAL] = min(turns[qmgr, FIRST_ARRIVAL], turn)
+    turns[qmgr, LAST_ARRIVAL] = turn
+    credible_put_time = min(put_time, turn)
+    turns[qmgr, NEWEST_PUT] = max(turns[qmgr, NEWEST_PUT], credible_put_time)
+    histories.arrivals[qmgr] += 1
+    return int(histories.arrivals[qmgr])
+
+
+@inlined
+def _uses_history(node: int, nodes: Nodes, choices: Choices, histories: Histories) -> bool:
+    """Return whether a node has routes to choose from, or reaches a snapshot with a reset."""
+    plan = nodes.plan[node]
+    begin = choices.route_start[choices.choice_start[plan]]
+    end = choices.route_start[choices.choice_start[plan + 1]]
+    if end > begin:
+        return True
+    qmgr = nodes.qmgr[node]
+    for position in range(histories.brought[qmgr] + 1, nodes.snapshot[node] + 1):
+        if histories.pending[qmgr, position]:
+            return True
+    return False
+
+
+@inlined
+def _note_history_use(qmgr: int, turn: int, turns: Longs) -> None:
+    """Extend the span of turns in which channels' puts have used a queue manager's history."""
+    turns[qmgr, FIRST_CHOICE] = min(turns[qmgr, FIRST_CHOICE], turn)
+    turns[qmgr, LAST_CHOICE] = turn
+
+
+@inlined
+def _is_own_message(message: int, qmgr: int, messages: Walkers) -> bool:
+    """Return whether the channel's put on this queue manager is routed as a message of its own."""
+    recorded_puts = messages.recorded
+    if len(recorded_puts) == 0:
+        return False
+    put = messages.id_hash[message] ^ qmgr
+    position = np.searchsorted(recorded_puts, put)
+    return bool(position < len(recorded_puts) and recorded_puts[position] == put)
+
+
+@inlined
+def _cross_channel(
+    leg: int, node: int, turn: int, nodes: Nodes, crossings: Crossings, histories: Histories
+) -> int:
+    """Send a message over a leg's channel. Return the channel's handle on `node`, or NO_KEY."""
+    channel = crossings.channel[leg]
+    if channel == NO_CHANNEL:
+        return NO_KEY
+
+    # A channel that has been idle for too long, or has stopped, must start again.
+    handles = histories.handles
+    if handles.last_turn[channel] < max(turn - crossings.idle[leg], crossings.stopped[leg]):
+        handles.starts[channel] += 1
+    handles.last_turn[channel] = max(handles.last_turn[channel], turn)
+    if not nodes.has_handle[node]:
+        return NO_KEY
+
+    # A channel that has started again opens the queue again, and so has no route yet.
+    handle = int(np.searchsorted(crossings.handles, channel * PAIR + nodes.place[node]))
+    if handles.opened_in[handle] != handles.starts[channel]:
+        handles.opened_in[handle] = handles.starts[channel]
+        handles.route[handle] = _CLOSED
+    return handle
+
+
+@inlined
+def _reach_snapshot(qmgr: int, snapshot: int, histories: Histories) -> None:
+    """Apply a queue manager's pending resets up to a snapshot, if that is newer than its last."""
+    newest = histories.brought[qmgr]
+    if snapshot > newest:
+        begin = histories.first_channel[qmgr]
+        end = histories.first_channel[qmgr + 1]
+        apply_resets(newest, snapshot, histories.pending[qmgr], histories.balance[begin:end])
+        histories.brought[qmgr] = snapshot
+
+
+@inlined
+def _visit(place: int, hops_done: int, trail: Ints) -> int:
+    """Add a place to the message's trail. Return CAME_BACK if it has been there before, else 0."""
+    trail[hops_done] = place
+    for earlier in range(hops_done):
+        if trail[earlier] == place:
+            return CAME_BACK
+    return 0
+
+
+@inlined
+def _binding_key(message: int, node: int, messages: Walkers) -> int:
+    """Return a message's binding key on a node, or NO_KEY."""
+    key = NO_KEY
+    for position in range(messages.first_key[message], messages.first_key[message + 1]):
+        if messages.key_node[position] == node:
+            key = messages.key[position]
+    return key
+
+
+@inlined
+def _record_to_follow(message: int, records: Records, can_be_bound: bool, is_first: bool) -> int:  # noqa: FBT001
+    """Return a message's record, or NO_RECORD. Only opens and groups follow theirs (P52)."""
+    if len(records.record) and (can_be_bound or (is_first and records.is_open[message])):
+        return int(records.record[message])
+    return NO_RECORD
+
+
+# Leaving it on a bound route
+
+
+@inlined
+def _follow_binding(  # noqa: PLR0913, PLR0917
+    hop: _Hop,
+    row: int,
+    steps: Steps,
+    messages: Walkers,
+    nodes: Nodes,
+    legs: Legs,
+    choices: Choices,
+    histories: Histories,
+    binding_ttl: int,
+) -> int:
+    """Write the step of a message that is bound to a route, and return its leg.
+
+    The result is NO_LEG if the message must choose, and _UNPLANNED_LEG if its route has no leg.
+    """
+    records = messages.records
+    put_time = messages.put_time[hop.message]
+    if hop.key != NO_KEY and renew_binding(
+        hop.key, put_time, binding_ttl, histories.key_route, histories.key_time
+    ):
+        route = histories.key_route[hop.key]
+        leg = _leg_of_bound_route(route, hop.node, nodes, legs)
+        if leg == NO_LEG:
+            return _UNPLANNED_LEG
+    else:
+        leg = _leg_of_handle(hop.handle, hop.node, nodes, legs.crossings, histories.handles)
+        if leg == NO_LEG:
+            return NO_LEG
+        # The routes of channels' handles are numbered backwards from the records' last route.
+        route = len(records.routes) - 1 - legs.crossings.route[leg]
+
+    flags = hop.flags
+    if hop.record != NO_RECORD:
+        begin, end = route_range(choices, choices.choice_start[nodes.plan[hop.node]])
+        if shows_route(records, hop.record, route):
+            flags |= WAS_RECORDED
+        elif has_reopened(records, hop.record, route, begin, end):
+            return NO_LEG
+
+    leg = _case_of_leg(leg, hop.message, messages.traits, legs.cases)
+    _write_step(steps, row, leg, flags, hop.at_seq)
+    return leg
+
+
+@inlined
+def _leg_of_bound_route(route: int, node: int, nodes: Nodes, legs: Legs) -> int:
+    """Return the node's leg for a bound route, or NO_LEG.
+
+    An exact match is best, then a leg for any object on that channel, then one for any channel.
+    """
+    channel = legs.of_route[route, _CHANNEL]
+    dest_object = legs.of_route[route, _OBJECT]
+    fallback = NO_LEG
+    for leg in range(nodes.first_bound[node], nodes.first_leg[node + 1]):
+        if legs.of_leg[leg, _CHANNEL] == channel:
+            if legs.of_leg[leg, _OBJECT] == dest_object:
+                return leg
+            if legs.of_leg[leg, _OBJECT] == ANY_OBJECT:
+                fallback = leg
+        elif legs.of_leg[leg, _CHANNEL] == ANY_CHANNEL and fallback == NO_LEG:
+            fallback = leg
+    return fallback
+
+
+@inlined
+def _leg_of_handle(
+    handle: int, node: int, nodes: Nodes, crossings: Crossings, handles: Handles
+) -> int:
+    """Return the node's leg for the route that a channel's handle keeps, or NO_LEG."""
+    found = NO_LEG
+    if handle != NO_KEY:
+        for leg in range(nodes.first_bound[node], nodes.first_leg[node + 1]):
+            if crossings.route[leg] == handles.route[handle]:
+                found = leg
+    return found
+
+
+# Leaving it on a route that balancing chooses
+
+
+@inlined
+def _choose_legs(  # noqa: PLR0913, PLR0917
+    hop: _Hop,
+    row: int,
+    steps: Steps,
+    messages: Walkers,
+    nodes: Nodes,
+    legs: Legs,
+    choices: Choices,
+    histories: Histories,
+    workspace: _Workspace,
+) -> tuple[int, int]:
+    """Make each choice of a node and write its step. Return the last leg, and the next free row."""
+    plan = nodes.plan[hop.node]
+    balance = histories.balance
+    records = messages.records
+    flags = hop.flags
+    first_leg = nodes.first_leg[hop.node]
+    leg = first_leg
+
+    # A publication makes one choice for each of its copies. Any other put makes one.
+    for choice in range(choices.choice_start[plan], choices.choice_start[plan + 1]):
+        begin, end = route_range(choices, choice)
+        has_weights = workspace.weighted_before[end] > workspace.weighted_before[begin]
+        is_weighted = choices.by_factor or has_weights
+        route = _balanced_route(choice, choices.mruc[plan], choices, balance, is_weighted)
+        if hop.record != NO_RECORD:
+            if not shows_usable_route(records, hop.record, route):
+                shown = _best_shown_route(choice, hop, records, choices, balance, is_weighted)
+                route = route if shown == NOT_CHOSEN else shown
+            if is_recorded(route, plan, hop.record, records, choices):
+                flags |= WAS_RECORDED
+        if len(steps.wanted) and hop.counts and not flags & WAS_RECORDED:
+            route = _offer_to_exit(hop, row, choice, route, steps, choices, balance, workspace)
+
+        # A choice has a leg for each of its routes, or a single leg if it has none.
+        leg = first_leg if route == NOT_CHOSEN else first_leg + route - begin
+        first_leg += max(end - begin, 1)
+
+        if route != NOT_CHOSEN and hop.counts:
+            step = workspace.factor_step[route]
+            _count_choice(nodes.qmgr[hop.node], choices.channel[route], step, histories)
+        if hop.key != NO_KEY:
+            bound_route = choices.local_route[plan] if route == NOT_CHOSEN else route
+            histories.key_route[hop.key] = bound_route
+            histories.key_time[hop.key] = messages.put_time[hop.message]
+        if hop.handle != NO_KEY:
+            histories.handles.route[hop.handle] = legs.crossings.route[leg]
+
+        leg = _case_of_leg(leg, hop.message, messages.traits, legs.cases)
+        _write_step(steps, row, leg, flags, hop.at_seq)
+        row += 1
+    return leg, row
+
+
+@inlined
+def _balanced_route(
+    choice: int,
+    mruc: int,
+    choices: Choices,
+    balance: Longs,
+    is_weighted: bool,  # noqa: FBT001
+) -> int:
+    """Return the route that rule 15 and balancing pick, or NOT_CHOSEN if the choice has none."""
+    begin, end = route_range(choices, choice)
+    if end == begin:
+        return NOT_CHOSEN
+    if end - begin > mruc:
+        return _best_recent_route(begin, end, choices, mruc, balance)
+    best_route = begin
+    for route in range(begin + 1, end):
+        if is_preferred(choices.channel[route], choices.channel[best_route], balance, is_weighted):
+            best_route = route
+    return best_route
 
 
 @internal
 def _best_recent_route(begin: int, end: int, choices: Choices, mruc: int, balance: Longs) -> int:
-    """Choose among the routes that rule 15 keeps. Only their weights decide if factors count."""
-    routes = begin + np.nonzero(recent_routes(begin, end, choices, mruc, balance[:, 0], -1))[0]
-    is_weighted = choices.by_factor or (choices.weight[routes] != DEFAULT_WEIGHT).any()
-    return _best_route(routes, choices.channel, balance, bool(is_weighted))
-
-
-@internal
-def _best_route(routes: Longs, channel: Ints, balance: Longs, is_weighted: bool) -> int:  # noqa: FBT001
-    best, lowest = NOT_CHOSEN, (0, 0)
+    """Return the route that balancing picks among those that rule 15 keeps."""
+    is_kept = recent_routes(begin, end, choices, mruc, balance[:, SEQ_NUMBER], ALL_BITS)
+    routes = begin + np.nonzero(is_kept)[0]
+    # Only the weights of these routes decide whether the factor counts.
+    is_weighted = bool(choices.by_factor or (choices.weight[routes] != DEFAULT_WEIGHT).any())
+    best_route = NOT_CHOSEN
     for route in routes:
-        at = channel[route]
-        standing = (balance[at, 1] if is_weighted else 0, balance[at, 0])
-        if best == NOT_CHOSEN or standing < lowest:
-            best, lowest = int(route), standing
-    return best
+        if best_route == NOT_CHOSEN or is_preferred(
+            choices.channel[route], choices.channel[best_route], balance, is_weighted
+        ):
+            best_route = int(route)
+    return best_route
+
+
+@inlined
+def _best_shown_route(
+    choice: int,
+    hop: _Hop,
+    records: Records,
+    choices: Choices,
+    balance: Longs,
+    is_weighted: bool,  # noqa: FBT001
+) -> int:
+    """Return the route that balancing picks among those that a record shows, or NOT_CHOSEN."""
+    begin, end = route_range(choices, choice)
+    best_route = NOT_CHOSEN
+    for route in range(begin, end):
+        if not shows_usable_route(records, hop.record, route):
+            continue
+        if best_route == NOT_CHOSEN or is_preferred(
+            choices.channel[route], choices.channel[best_route], balance, is_weighted
+        ):
+            best_route = route
+    return best_route
+
+
+@inlined
+def _offer_to_exit(  # noqa: PLR0913, PLR0917
+    hop: _Hop,
+    row: int,
+    choice: int,
+    default_route: int,
+    steps: Steps,
+    choices: Choices,
+    balance: Longs,
+    workspace: _Workspace,
+) -> int:
+    """List a choice's routes for the workload exit. Return the one it wants, or the default."""
+    begin, end = route_range(choices, choice)
+    for route in range(begin, end):
+        offer = steps.offers[workspace.offer_count[0]]
+        offer[OFFER_MESSAGE] = hop.message
+        offer[OFFER_ROW] = row
+        offer[OFFER_ROUTE] = route
+        offer[OFFER_SEQ_NUMBER] = balance[choices.channel[route], SEQ_NUMBER]
+        offer[OFFER_FACTOR] = balance[choices.channel[route], FACTOR]
+        offer[OFFER_IS_DEFAULT] = route == default_route
+        workspace.offer_count[0] += 1
+    wanted_route: int = steps.wanted[row]
+    return wanted_route if begin <= wanted_route < end else default_route
+
+
+@inlined
+def _count_choice(qmgr: int, channel: int, factor_step: int, histories: Histories) -> None:
+    """Give a chosen channel its queue manager's next sequence number, and raise its factor."""
+    histories.counter[qmgr] += 1
+    histories.balance[channel, SEQ_NUMBER] = histories.counter[qmgr]
+    histories.balance[channel, FACTOR] += factor_step
+
+
+# Writing the step
+
+
+@inlined
+def _case_of_leg(leg: int, message: int, traits: Longs, cases: Cases) -> int:
+    """Return the leg that replaces another for a message's options and length, or else `leg`."""
+    if len(traits) == 0:
+        return leg
+    exceeded = traits[message] % PAIR // OPTION_CODES
+    options = traits[message] % OPTION_CODES
+    found = leg
+    for case in range(cases.first_case[leg], cases.first_case[leg + 1]):
+        fits_options = (cases.of_leg[case, _CASE_OPTIONS] >> options) & 1
+        if fits_options and exceeded >= cases.of_leg[case, _CASE_EXCEEDED]:
+            found = cases.of_leg[case, _CASE_LEG]
+    return found
+
+
+@inlined
+def _write_step(steps: Steps, row: int, leg: int, flags: int, at_seq: int) -> None:
+    steps.code[row] = CODES_PER_LEG * leg + flags
+    steps.at_seq[row] = at_seq

@@ -25,7 +25,7 @@ from pyarrow.dataset import FileSystemDataset
 
 from clwl_spark.errors import EngineError
 from clwl_spark.mq.algorithm.choose import NOT_CHOSEN, Choices
-from clwl_spark.mq.algorithm.replay import FAILED, LOCAL, NONE_MADE, replay_choices
+from clwl_spark.mq.algorithm.replay import FAILED, LOCAL, NONE_MADE, PastChoices, replay_choices
 from clwl_spark.mq.vocabulary import LARGEST_STEP
 from clwl_spark.pipeline.state import Position
 from clwl_spark.routing.plans.bucket_plans import BucketPlans
@@ -295,7 +295,7 @@ class _QmgrReplay:
         first_choice = plans.first_choice[plans.first_plan[at]]
         channel = choices.channel[answer]
         channel = np.where(channel >= 0, channel - plans.first_channel[at], channel)
-        taken = (channel, choices.choice[answer] - first_choice, choices.step[answer])
+        taken = PastChoices(channel, choices.choice[answer] - first_choice, choices.step[answer])
         resets = self._mark_resets(choices.snapshot[answer], batch, batches)
         replay_choices(taken, resets, self._choices_for_kernel(), self._counter, self._balance)
         highest = outcomes.order[c.PUT_SEQ].to_numpy()[rows].max(initial=self._highest)
