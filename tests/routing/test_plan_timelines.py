@@ -12,7 +12,8 @@ from lakes import lake_with
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.planning.plans import DraftPlans
 from clwl_spark.routing.plans.bucket_plans import read_plan_steps, snapshot_schedule
-from clwl_spark.routing.plans.plan_maker import PlanTimeline, PlanTimelines, drafts_for_steps
+from clwl_spark.routing.plans.plan_maker import drafts_for_steps
+from clwl_spark.routing.plans.plan_timelines import PlanTimeline, PlanTimelines
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import keep_lazy

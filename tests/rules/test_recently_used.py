@@ -13,7 +13,7 @@ from pyspark.sql import SparkSession
 from pyspark.sql.types import LongType, StringType, StructField, StructType
 from seed import SEED
 
-from clwl_spark.mq.algorithm.choose import Choices, recent_routes
+from clwl_spark.mq.algorithm.choose import Choices, keep_recent_routes
 from clwl_spark.rules.marking import ROUTE_ORDER, keep_most_recently_used
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import BALANCE_HISTORY, ROUTE_CANDIDATES
@@ -55,7 +55,9 @@ class Case:
         numbers = np.array([self.numbers.get(x, 0) for x in channels], np.int64)
         if len(routes) <= self.clwlmruc:
             return [True] * len(routes)
-        return list(recent_routes(0, len(routes), choices, self.clwlmruc, numbers, -1))
+        is_kept = np.zeros(len(routes), np.bool_)
+        keep_recent_routes(0, self.clwlmruc, choices, numbers, -1, is_kept)
+        return list(is_kept)
 
 
 def case(rng: random.Random, qmgr: str) -> Case:

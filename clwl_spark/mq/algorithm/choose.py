@@ -21,7 +21,6 @@ from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.compiled import (
     compile_now,
-    compiled,
     compiled_unless_small,
     inlined,
     internal,
@@ -149,11 +148,13 @@ class _Balancing(NamedTuple):
     Attributes:
         masks: (choices,) the bits of a standing that each choice compares.
         steps: (routes,) what choosing each route adds to its channel's standing.
+        is_kept: (routes,) scratch space for rule 15.
     """
 
     standings: Standings
     masks: Longs
     steps: Longs
+    is_kept: Flags
 
 
 def load() -> None:
@@ -218,7 +219,7 @@ def choose_with_overrides(
     standings = allocate_standings(len(history.balance))
     masks = _comparison_masks(choices, standings.number_mask)
     steps = (LARGEST_STEP // choices.weight) << standings.number_bits
-    balancing = _Balancing(standings, masks, steps)
+    balancing = _Balancing(standings, masks, steps, np.empty(len(steps), np.bool_))
 
     # A newer snapshot can reset the factors, so messages are routed in runs that reach none.
     message_count = len(puts.snapshot)
@@ -259,10 +260,10 @@ def _route_messages(
     for message in range(len(puts.plan)):
         plan = puts.plan[message]
         key = puts.key[message]
-        outcome = puts.first[message]
-        record = _record_to_follow(routed, outcome, key)
         if key != NO_KEY and _follow_binding(message, puts, choices, history, binding_ttl, routed):
             continue
+        outcome = puts.first[message]
+        record = _record_to_follow(routed, outcome, key)
 
         # A publication makes one choice for each of its copies. Any other put makes one.
         for choice in range(choices.choice_start[plan], choices.choice_start[plan + 1]):
@@ -340,19 +341,17 @@ def _bind(
 @inlined
 def route_range(choices: Choices, choice: int) -> tuple[int, int]:
     """Return the first route of a choice, and the one after its last."""
-    return choices.route_start[choice], choices.route_start[choice + 1]
+    return int(choices.route_start[choice]), int(choices.route_start[choice + 1])
 
 
 @inlined
 def _balanced_route(choice: int, mruc: int, choices: Choices, balancing: _Balancing) -> int:
     """Return the route that rule 15 and balancing pick, or NOT_CHOSEN if the choice has none."""
     begin, end = route_range(choices, choice)
-    standings = balancing.standings
     if end - begin > mruc:
-        return _lowest_recent_route(
-            begin, end, choices, mruc, standings.current, standings.number_mask
-        )
-    return _lowest_route(begin, end, choices.channel, standings.current, balancing.masks[choice])
+        return _lowest_recent_route(choice, mruc, choices, balancing)
+    standing = balancing.standings.current
+    return _lowest_route(begin, end, choices.channel, standing, balancing.masks[choice])
 
 
 @inlined
@@ -360,48 +359,67 @@ def _lowest_route(begin: int, end: int, channel: Ints, standing: Longs, mask: in
     """Return the first route in a range whose channel has the lowest standing, or NOT_CHOSEN."""
     best_route = NOT_CHOSEN
     lowest = _ABOVE_ALL_STANDINGS
-    for route in range(begin, end):
-        route_standing = standing[channel[route]] & mask
+    for offset, route_channel in enumerate(channel[begin:end]):
+        route_standing = standing[route_channel] & mask
         if route_standing < lowest:
             lowest = route_standing
-            best_route = route
+            best_route = begin + offset
     return best_route
 
 
-@compiled
-def recent_routes(
-    begin: int, end: int, choices: Choices, mruc: int, standing: Longs, number_mask: int
-) -> Flags:
-    """Flag the local routes in a range, and the CLWLMRUC most recently used remote ones (rule 15).
+@inlined
+def keep_recent_routes(
+    choice: int, mruc: int, choices: Choices, standing: Longs, number_mask: int, is_kept: Flags
+) -> bool:
+    """Apply rule 15: keep a choice's local routes, and its `mruc` most recently used remote ones.
 
-    `standing & number_mask` is each channel's sequence number.
+    Args:
+        standing: `standing & number_mask` is each channel's sequence number.
+        is_kept: (routes,) receives the result for the choice's routes.
+
+    Returns:
+        Whether balancing compares the factors. Only the weights of the kept routes decide that.
     """
-    is_kept = choices.is_local[begin:end].copy()
-    remote_count = end - begin - is_kept.sum()
-    for _ in range(min(mruc, remote_count)):
+    begin, end = route_range(choices, choice)
+    for route in range(begin, end):
+        is_kept[route] = choices.is_local[route]
+
+    for _ in range(min(mruc, end - begin)):
         newest_route = NOT_CHOSEN
         newest_number = -1
         for route in range(begin, end):
             number = standing[choices.channel[route]] & number_mask
-            if not is_kept[route - begin] and number > newest_number:
+            if not is_kept[route] and number > newest_number:
                 newest_route = route
                 newest_number = number
-        is_kept[newest_route - begin] = True
-    return is_kept
+        if newest_route == NOT_CHOSEN:
+            break
+        is_kept[newest_route] = True
+
+    for route in range(begin, end):
+        if is_kept[route] and choices.weight[route] != DEFAULT_WEIGHT:
+            return True
+    return choices.by_factor
 
 
-@internal
-def _lowest_recent_route(
-    begin: int, end: int, choices: Choices, mruc: int, standing: Longs, number_mask: int
-) -> int:
+@inlined
+def _lowest_recent_route(choice: int, mruc: int, choices: Choices, balancing: _Balancing) -> int:
     """Return the route with the lowest standing among those that rule 15 keeps."""
-    is_kept = recent_routes(begin, end, choices, mruc, standing, number_mask)
-    routes = begin + np.nonzero(is_kept)[0]
-    # Only the weights of these routes decide whether the factor counts.
-    has_weights = (choices.weight[routes] != DEFAULT_WEIGHT).any()
-    mask = ALL_BITS if has_weights or choices.by_factor else number_mask
-    position = _lowest_route(0, len(routes), choices.channel[routes], standing, mask)
-    return int(routes[position])
+    standing = balancing.standings.current
+    number_mask = balancing.standings.number_mask
+    is_kept = balancing.is_kept
+    is_weighted = keep_recent_routes(choice, mruc, choices, standing, number_mask, is_kept)
+    mask = ALL_BITS if is_weighted else number_mask
+
+    begin, end = route_range(choices, choice)
+    best_route = NOT_CHOSEN
+    lowest = _ABOVE_ALL_STANDINGS
+    for route in range(begin, end):
+        route_standing = standing[choices.channel[route]] & mask
+        if is_kept[route] and route_standing < lowest:
+            lowest = route_standing
+            best_route = route
+    return best_route
 
 
 @inlined

@@ -23,11 +23,11 @@ from clwl_spark.mq.algorithm.choose import (
     Longs,
     apply_resets,
     is_recorded,
-    recent_routes,
+    keep_recent_routes,
     renew_binding,
     route_range,
 )
-from clwl_spark.mq.algorithm.compiled import compiled_unless_small, inlined, internal
+from clwl_spark.mq.algorithm.compiled import compiled_unless_small, inlined
 from clwl_spark.mq.algorithm.records import (
     NO_RECORD,
     Records,
@@ -232,12 +232,14 @@ class _Workspace(NamedTuple):
     Attributes:
         factor_step: (routes,) what choosing each route adds to its channel's factor.
         weighted_before: (routes + 1,) how many earlier routes have a weight other than the default.
+        is_kept: (routes,) scratch space for rule 15.
         trail: the places of the current message's hops so far.
         offer_count: (1,) the rows of `Steps.offers` that are filled.
     """
 
     factor_step: Longs
     weighted_before: Longs
+    is_kept: Flags
     trail: Ints
     offer_count: Longs
 
@@ -289,6 +291,7 @@ def walk(  # noqa: PLR0913, PLR0917
     workspace = _Workspace(
         factor_step=LARGEST_STEP // choices.weight,
         weighted_before=np.concatenate((np.zeros(1, np.int64), weighted_so_far)),
+        is_kept=np.empty(len(choices.weight), np.bool_),
         trail=np.empty(MAX_HOPS, np.int32),
         offer_count=np.zeros(1, np.int64),
     )
@@ -308,8 +311,9 @@ def _walk_messages(  # noqa: PLR0913, PLR0917
 ) -> int:
     """Follow each message from node to node, and write a row of `steps` for each leg."""
     for message in range(len(messages.node)):
-        node = messages.node[message]
-        row = messages.first[message]
+        # Plain Python computes much faster with its own integers than with NumPy's.
+        node = int(messages.node[message])
+        row = int(messages.first[message])
         turn = messages.turn[message]
         hops_done = 0
         leg = NO_LEG
@@ -351,7 +355,7 @@ def _walk_messages(  # noqa: PLR0913, PLR0917
                 )
             else:
                 row += 1
-            node = legs.to[leg]
+            node = int(legs.to[leg])
             hops_done += 1
     return int(workspace.offer_count[0])
 
@@ -579,11 +583,11 @@ def _choose_legs(  # noqa: PLR0913, PLR0917
     workspace: _Workspace,
 ) -> tuple[int, int]:
     """Make each choice of a node and write its step. Return the last leg, and the next free row."""
-    plan = nodes.plan[hop.node]
+    plan = int(nodes.plan[hop.node])
     balance = histories.balance
     records = messages.records
     flags = hop.flags
-    first_leg = nodes.first_leg[hop.node]
+    first_leg = int(nodes.first_leg[hop.node])
     leg = first_leg
 
     # A publication makes one choice for each of its copies. Any other put makes one.
@@ -591,7 +595,10 @@ def _choose_legs(  # noqa: PLR0913, PLR0917
         begin, end = route_range(choices, choice)
         has_weights = workspace.weighted_before[end] > workspace.weighted_before[begin]
         is_weighted = choices.by_factor or has_weights
-        route = _balanced_route(choice, choices.mruc[plan], choices, balance, is_weighted)
+        if end - begin > choices.mruc[plan]:
+            route = _best_recent_route(choice, choices.mruc[plan], choices, balance, workspace)
+        else:
+            route = _best_route(begin, end, choices.channel, balance, is_weighted)
         if hop.record != NO_RECORD:
             if not shows_usable_route(records, hop.record, route):
                 shown = _best_shown_route(choice, hop, records, choices, balance, is_weighted)
@@ -622,39 +629,34 @@ def _choose_legs(  # noqa: PLR0913, PLR0917
 
 
 @inlined
-def _balanced_route(
-    choice: int,
-    mruc: int,
-    choices: Choices,
-    balance: Longs,
-    is_weighted: bool,  # noqa: FBT001
-) -> int:
-    """Return the route that rule 15 and balancing pick, or NOT_CHOSEN if the choice has none."""
-    begin, end = route_range(choices, choice)
+def _best_route(begin: int, end: int, channel: Ints, balance: Longs, is_weighted: bool) -> int:  # noqa: FBT001
+    """Return the route that balancing picks from a range, or NOT_CHOSEN if that is empty."""
     if end == begin:
         return NOT_CHOSEN
-    if end - begin > mruc:
-        return _best_recent_route(begin, end, choices, mruc, balance)
     best_route = begin
     for route in range(begin + 1, end):
-        if is_preferred(choices.channel[route], choices.channel[best_route], balance, is_weighted):
+        if is_preferred(channel[route], channel[best_route], balance, is_weighted):
             best_route = route
     return best_route
 
 
-@internal
-def _best_recent_route(begin: int, end: int, choices: Choices, mruc: int, balance: Longs) -> int:
+@inlined
+def _best_recent_route(
+    choice: int, mruc: int, choices: Choices, balance: Longs, workspace: _Workspace
+) -> int:
     """Return the route that balancing picks among those that rule 15 keeps."""
-    is_kept = recent_routes(begin, end, choices, mruc, balance[:, SEQ_NUMBER], ALL_BITS)
-    routes = begin + np.nonzero(is_kept)[0]
-    # Only the weights of these routes decide whether the factor counts.
-    is_weighted = bool(choices.by_factor or (choices.weight[routes] != DEFAULT_WEIGHT).any())
+    is_kept = workspace.is_kept
+    seq_numbers = balance[:, SEQ_NUMBER]
+    is_weighted = keep_recent_routes(choice, mruc, choices, seq_numbers, ALL_BITS, is_kept)
+    begin, end = route_range(choices, choice)
     best_route = NOT_CHOSEN
-    for route in routes:
+    for route in range(begin, end):
+        if not is_kept[route]:
+            continue
         if best_route == NOT_CHOSEN or is_preferred(
             choices.channel[route], choices.channel[best_route], balance, is_weighted
         ):
-            best_route = int(route)
+            best_route = route
     return best_route
 
 

@@ -9,10 +9,10 @@ Source: SEMANTICS 2.
 
 import re
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cache, partial
-from itertools import islice, product
+from itertools import islice, product, zip_longest
 from typing import Final
 
 import pyarrow as pa
@@ -71,13 +71,15 @@ def list_possible_requests(
         UnknownQueueManagerError: no snapshot has one of the senders.
         UsageError: there are too many requests.
     """
-    plan = partial(_list_requests, source, refs, senders, classes, follows_replies=follows_replies)
-    if classes is not None and not {*columns} >= {*DESTINATION}:
+    list_for_columns = partial(
+        _list_requests, source, refs, senders, classes, follows_replies=follows_replies
+    )
+    if classes is not None and not set(DESTINATION).issubset(columns):
         # A JMS URI can name a topic or a queue manager without these columns. Where that takes too
         # many plans, the stream must still start.
         with suppress(UsageError):
-            return plan({*columns, *DESTINATION})
-    return plan(columns)
+            return list_for_columns({*columns, *DESTINATION})
+    return list_for_columns(columns)
 
 
 def list_possible_starts(  # noqa: PLR0913
@@ -99,51 +101,98 @@ def list_possible_starts(  # noqa: PLR0913
     Raises:
         UsageError: there are too many.
     """
-    heads, positions = timeline_starts(refs), defaultdict(list)
-    for at, head in enumerate(timeline_heads(refs).values()):
-        positions[head].append(at)
-    known = [_KnownNames(open_network(source, x.snapshot_id)) for x in heads]
+    heads = timeline_starts(refs)
+    known = [_KnownNames(open_network(source, head.snapshot_id)) for head in heads]
 
-    def requests(given: Collection[str], *, anywhere: bool) -> Iterator[Request]:
-        first = _list_requests(source, heads, senders, classes, given, follows_replies=False)
-        for x in dict.fromkeys(x._replace(snapshot_id="") for x in first if x.qmgr != OTHER_SENDER):
-            if x.object_type == ObjectType.TOPIC or x.object_name != ANY_QUEUE:
-                yield x
-            is_once_per_sender = (x.object_name, x.object_qmgr) == (OTHER_QUEUE, "")
-            if classes and is_once_per_sender and c.OBJECT_QMGR in given:
-                names = {z for y in known for z in y.addressed(x.qmgr, classes, anywhere=anywhere)}
-                yield from (x._replace(object_name=y, object_qmgr=z) for y, z in sorted(names))
+    def list_up_to(limit: int, given: Collection[str], *, anywhere: bool) -> list[Request] | None:
+        """List the first puts for the `given` columns; None if they make over `limit` starts."""
+        try:
+            requests = _list_requests(source, heads, senders, classes, given, follows_replies=False)
+        except UsageError:
+            return None
+        addressed = classes if c.OBJECT_QMGR in given else None
+        puts = _first_puts(requests, known, addressed, anywhere=anywhere)
+        listed = list(islice(puts, limit // len(refs) + 1))
+        return listed if len(listed) * len(refs) <= limit else None
 
     # A JMS URI can name a topic or a queue manager without the DESTINATION columns.
-    for given, anywhere, most in (
-        ({*columns, *DESTINATION}, True, FEW_STARTS),
-        (columns, False, MAX_STARTS),
-    ):
-        with suppress(UsageError):
-            found = [*islice(requests(given, anywhere=anywhere), most // len(refs) + 1)]
-            if (count := len(found) * len(refs)) <= most:
-                break
-    else:
+    puts = list_up_to(FEW_STARTS, {*columns, *DESTINATION}, anywhere=True)
+    if puts is None:
+        puts = list_up_to(MAX_STARTS, columns, anywhere=False)
+    if puts is None:
         raise UsageError(
             f"the topology allows more than {MAX_STARTS:,} different puts, which is too many to "
             "plan ahead with hops. Pass the queue managers that send as senders=[...], or use "
             "fewer snapshots with lake.topology(since=...)"
         )
+
+    possibilities = Possibilities(
+        options=tuple(possible_options(columns)),
+        limits=limits,
+        lengths=_lengths_to_plan(limits, has_many_starts=len(puts) * len(refs) > FEW_STARTS),
+        names_at=_names_told_apart(known, classes),
+    )
+    return _start_rows([*puts, *examples], refs), possibilities
+
+
+def _first_puts(
+    requests: Iterable[Request],
+    known: Sequence["_KnownNames"],
+    classes: NameClasses | None,
+    *,
+    anywhere: bool,
+) -> Iterator[Request]:
+    """Yield the distinct first puts of a walk among some requests, without their snapshots.
+
+    Requests for ANY_QUEUE are dropped, because the queue's name matters on a later hop. With
+    `classes`, the puts of `_KnownNames.addressed` take their place.
+    """
+    puts = dict.fromkeys(
+        request._replace(snapshot_id="") for request in requests if request.qmgr != OTHER_SENDER
+    )
+    for put in puts:
+        if put.object_type == ObjectType.TOPIC or put.object_name != ANY_QUEUE:
+            yield put
+        # Each sender has this put once for each `via`, so it serves as the template.
+        if classes and put.object_name == OTHER_QUEUE and put.object_qmgr == "":
+            targets: set[tuple[str, str]] = set()
+            for names in known:
+                targets.update(names.addressed(put.qmgr, classes, anywhere=anywhere))
+            for object_name, object_qmgr in sorted(targets):
+                yield put._replace(object_name=object_name, object_qmgr=object_qmgr)
+
+
+def _start_rows(puts: Iterable[Request], refs: Sequence[SnapshotRef]) -> pa.Table:
+    """Build a row of START_SCHEMA for each distinct put in each snapshot."""
     # Every snapshot gets the names of all, because a binding outlives the queue's definition.
-    puts = dict.fromkeys(x[1:] for x in (*found, *examples))
-    starts = [(y, *x, at, 0, 0, 0, None) for x in puts for y in positions for at in positions[y]]
-    lengths = [*limits[1:], *(x + 1 for x in limits[-1:])]
-    if count > FEW_STARTS:  # Nearly every object has the default MAXMSGL, or a higher one.
-        lengths = [x for x, y in zip(lengths, limits, strict=True) if y < length_limits([None])[0]]
-    options = tuple(possible_options(columns))
-    possible = Possibilities(options, limits, [None, *lengths], _names_told_apart(known, classes))
-    return table_from_tuples(starts, START_SCHEMA), possible
+    without_snapshot = dict.fromkeys(put[1:] for put in puts)
+    head_by_position = list(timeline_heads(refs).values())
+    no_options_lengths_or_count = (0, 0, 0, None)
+    rows = [
+        (head, *put, position, *no_options_lengths_or_count)
+        for put in without_snapshot
+        for position, head in enumerate(head_by_position)
+    ]
+    return table_from_tuples(rows, START_SCHEMA)
+
+
+def _lengths_to_plan(limits: Sequence[int], *, has_many_starts: bool) -> list[int | None]:
+    """Return `Possibilities.lengths`: None, and then a length above each limit."""
+    default_limit = length_limits([None])[0]
+    lengths: list[int | None] = [None]
+    for limit, next_limit in zip_longest(limits, limits[1:]):
+        # Nearly every object has the default MAXMSGL or a higher one, so nearly every leg would
+        # need a case for longer messages.
+        if has_many_starts and limit >= default_limit:
+            continue
+        lengths.append(limit + 1 if next_limit is None else next_limit)
+    return lengths
 
 
 def _names_told_apart(
     known: Sequence["_KnownNames"], classes: NameClasses | None
 ) -> Callable[[Request], Collection[str]]:
-    """Return the function `Possibilities.names_at`."""
+    """Return `Possibilities.names_at`: the queue names that a put's queue manager knows."""
 
     @cache
     def by_object_qmgr(qmgr: str) -> dict[str, set[str]]:
@@ -170,30 +219,28 @@ def _list_requests(
     *,
     follows_replies: bool,
 ) -> list[Request]:
-    networks = [open_network(source, x.snapshot_id) for x in refs]
-    defined = frozenset[str]().union(*(x.defined for x in networks))
-    for sender in senders:
-        check_qmgr(sender, defined, refs[-1].snapshot_id)
-    wanted = frozenset(senders) or (classes.qmgrs | {OTHER_SENDER} if classes else defined)
-    vias = [x.value for x in Via if x == Via.LOCAL or c.VIA in columns]
-    scopes = [None, *[Reach.QMGR.value] * (c.SCOPE in columns)]
+    """Do the work of `list_possible_requests`, for exactly these columns."""
+    networks = [open_network(source, ref.snapshot_id) for ref in refs]
+    wanted = _senders_to_plan(networks, senders, classes)
+    vias = [via.value for via in Via] if c.VIA in columns else [Via.LOCAL.value]
+    scopes = [None, Reach.QMGR.value] if c.SCOPE in columns else [None]
+
     requests: list[Request] = []
     for network in networks:
-        known, name = _KnownNames(network), network.snapshot_id
-        puts = entry_points(network, addressed=False, select=lambda *x: wanted & {*x[-1]})
-        topics = {(x.qmgr, x.object_name) for x in puts if x.object_type == ObjectType.TOPIC}
-        topics.update(product(wanted, classes.topic_names if classes else ()))
-        requests += (
-            Request(name, qmgr, ObjectType.TOPIC.value, topic, "", via, scope)
-            for (qmgr, topic), via, scope in product(sorted(topics), vias, scopes)
-            if c.OBJECT_TYPE in columns
-        )
-        for qmgr in sorted(wanted):
-            opened = sorted({*known.opened_by(qmgr, classes, follows_replies=follows_replies)})
+        snapshot_id = network.snapshot_id
+        known = _KnownNames(network)
+        if c.OBJECT_TYPE in columns:
+            topics = _published_topics(network, wanted, classes)
             requests += (
-                Request(name, qmgr, ObjectType.QUEUE.value, *x, via)
-                for x, via in product(opened, vias)
-                if c.OBJECT_QMGR in columns or not x[1]
+                Request(snapshot_id, qmgr, ObjectType.TOPIC.value, topic, "", via, scope)
+                for (qmgr, topic), via, scope in product(topics, vias, scopes)
+            )
+        for qmgr in sorted(wanted):
+            opened = sorted(set(known.opened_by(qmgr, classes, follows_replies=follows_replies)))
+            requests += (
+                Request(snapshot_id, qmgr, ObjectType.QUEUE.value, name, object_qmgr, via)
+                for (name, object_qmgr), via in product(opened, vias)
+                if c.OBJECT_QMGR in columns or not object_qmgr
             )
             if len(requests) > MAX_STREAM_REQUESTS:
                 raise UsageError(
@@ -204,53 +251,97 @@ def _list_requests(
     return requests
 
 
+def _senders_to_plan(
+    networks: Sequence[Network], senders: Collection[str], classes: NameClasses | None
+) -> frozenset[str]:
+    """Return the senders after checking that they exist, or all queue managers if none is given."""
+    defined = frozenset(qmgr for network in networks for qmgr in network.defined)
+    for sender in senders:
+        check_qmgr(sender, defined, networks[-1].snapshot_id)
+    if senders:
+        return frozenset(senders)
+    return classes.qmgrs | {OTHER_SENDER} if classes else defined
+
+
+def _published_topics(
+    network: Network, senders: frozenset[str], classes: NameClasses | None
+) -> list[tuple[str, str]]:
+    """List the (sender, topic string) to plan in a snapshot."""
+
+    def select(_type: str, _name: str, _qmgr: str, possible: Iterable[str]) -> frozenset[str]:
+        return senders.intersection(possible)
+
+    puts = entry_points(network, addressed=False, select=select)
+    topics = {(put.qmgr, put.object_name) for put in puts if put.object_type == ObjectType.TOPIC}
+    if classes:
+        topics.update(product(senders, classes.topic_names))
+    return sorted(topics)
+
+
 class _KnownNames:
     """The names that each queue manager of a snapshot may know. One too many does no harm."""
 
     def __init__(self, network: Network) -> None:
-        self._clusters: dict[str, set[str]] = defaultdict(set)
+        snapshot = network.snapshot
+        self._groups = snapshot.groups
+        # By cluster. A queue manager alias counts among its cluster's queue managers.
         self._cluster_qmgrs: dict[str, set[str]] = defaultdict(set)
         self._cluster_queues: dict[str, set[str]] = defaultdict(set)
-        self._own: dict[str, set[str]] = defaultdict(set)
-        self._shared: dict[str, set[str]] = defaultdict(set)
+        # By queue manager.
+        self._clusters: dict[str, set[str]] = defaultdict(set)
+        self._own_queues: dict[str, set[str]] = defaultdict(set)
+        self._shared_queues: dict[str, set[str]] = defaultdict(set)
         self._aliases: dict[str, set[tuple[str, str]]] = defaultdict(set)
+        # The names, other than those of queue managers, that a put can be addressed to.
         self._addresses = {xmitq for _, xmitq in network.links}
-        distinct = network.snapshot.distinct
-        self._groups = network.snapshot.groups
-        for qmgr, cluster in distinct(CLUSTER_CHANNELS.name, (c.QMGR, c.CLUSTER)):
-            self._clusters[qmgr].update(filter(None, [cluster]))
+        self._addresses.update(self._groups.values())
+
+        for qmgr, cluster in snapshot.distinct(CLUSTER_CHANNELS.name, (c.QMGR, c.CLUSTER)):
+            if cluster:
+                self._clusters[qmgr].add(cluster)
             self._cluster_qmgrs[cluster].add(qmgr)
+
         columns = (c.QMGR, c.CLUSTER, c.QUEUE, c.QSGDISP, c.QTYPE, c.RNAME, c.RQMNAME)
-        for qmgr, cluster, name, disposition, qtype, rname, to in distinct(QUEUES.name, columns):
-            self._own[qmgr].add(name)
+        queues = snapshot.distinct(QUEUES.name, columns)
+        for qmgr, cluster, name, disposition, qtype, rname, rqmname in queues:
+            self._own_queues[qmgr].add(name)
             self._cluster_queues[cluster].add(name)
             if disposition == SHARED:
-                self._shared[qmgr].add(name)
+                self._shared_queues[qmgr].add(name)
             if qtype == QueueType.QREMOTE and not rname:
-                self._aliases[qmgr].add((name, to or ""))
+                self._aliases[qmgr].add((name, rqmname or ""))
                 self._cluster_qmgrs[cluster].add(name)
                 self._addresses.add(name)
-        self._addresses.update(self._groups.values())
-        self._secured = {x for (x,) in distinct(AUTHORITIES.name, (c.QMGR,))}
+
+        self._secured_qmgrs = {qmgr for (qmgr,) in snapshot.distinct(AUTHORITIES.name, (c.QMGR,))}
 
     def opened_by(
         self, qmgr: str, classes: NameClasses | None, *, follows_replies: bool
     ) -> Iterator[tuple[str, str]]:
         """Yield the (object name, object queue manager) to plan for a sender."""
         group = self._groups.get(qmgr, "")
-        members, own, clusters = {*self._groups.named(group)}, self._own[qmgr], self._clusters[qmgr]
-        ordinary = {x for x in own if not x.startswith(SYSTEM)}
-        blank = self._with_aliases(qmgr, {""})
-        local = self._with_aliases(qmgr, {"", qmgr, group})
-        yield from product(own if classes else ordinary, local)
-        yield from product({y for x in clusters for y in self._cluster_queues[x]}, blank)
-        yield from product(self._shared[qmgr], self._with_aliases(qmgr, members))
-        if classes is not None:
-            remote = {OTHER_QMGR, *members, *(y for x in clusters for y in self._cluster_qmgrs[x])}
-            yield from product([*classes.queue_names, f"{SYSTEM}*"], local)
-            yield from product([ANY_QUEUE], (remote | ordinary) - local)
-            remote |= {x for x, _ in self._aliases[qmgr]} | (own & classes.qmgrs)
-            yield from product(classes.queue_names if follows_replies else (), remote)
+        members = set(self._groups.named(group))
+        own_queues = self._own_queues[qmgr]
+        application_queues = self._application_queues(qmgr)
+        blank_names = self._with_aliases(qmgr, {""})
+        local_names = self._with_aliases(qmgr, {"", qmgr, group})
+
+        # The queues that the sender knows, with each queue manager name that reaches them.
+        yield from product(own_queues if classes else application_queues, local_names)
+        yield from product(self._in_clusters_of(qmgr, self._cluster_queues), blank_names)
+        yield from product(self._shared_queues[qmgr], self._with_aliases(qmgr, members))
+        if classes is None:
+            return
+
+        # Placeholders for all other queues, here and on other queue managers. Any queue can be a
+        # transmission queue or an alias, so its name can also be that of a queue manager.
+        remote_names = {OTHER_QMGR, *members, *self._in_clusters_of(qmgr, self._cluster_qmgrs)}
+        yield from product([*classes.queue_names, f"{SYSTEM}*"], local_names)
+        yield from product([ANY_QUEUE], (remote_names | application_queues) - local_names)
+        if follows_replies:
+            remote_names |= {alias for alias, _ in self._aliases[qmgr]}
+            remote_names |= own_queues & classes.qmgrs
+            yield from product(classes.queue_names, remote_names)
 
     def addressed(
         self, qmgr: str, classes: NameClasses, *, anywhere: bool
@@ -259,16 +350,30 @@ class _KnownNames:
 
         `anywhere` adds those that it does not know, and the queues that have authority records.
         """
-        everyone = {OTHER_QMGR, *classes.qmgrs, *self._addresses}
-        near = {OTHER_QMGR, *self._own[qmgr], *self._groups.named(self._groups.get(qmgr))}
-        near.update(*(self._cluster_qmgrs[x] for x in self._clusters[qmgr]))
-        yield from product([OTHER_QUEUE], everyone if anywhere else everyone & near)
-        for host in self._secured & near if anywhere else ():
-            names = (x for x in self._own[host] if not x.startswith(SYSTEM))
-            yield from product([*names, *classes.queue_names], [host])
+        all_addresses = {OTHER_QMGR, *classes.qmgrs, *self._addresses}
+        members = self._groups.named(self._groups.get(qmgr))
+        known = {OTHER_QMGR, *self._own_queues[qmgr], *members}
+        known |= self._in_clusters_of(qmgr, self._cluster_qmgrs)
+        if not anywhere:
+            yield from product([OTHER_QUEUE], all_addresses & known)
+            return
+
+        yield from product([OTHER_QUEUE], all_addresses)
+        for host in self._secured_qmgrs & known:
+            yield from product([*self._application_queues(host), *classes.queue_names], [host])
+
+    def _application_queues(self, qmgr: str) -> set[str]:
+        """Return a queue manager's queues, except those that belong to MQ."""
+        return {name for name in self._own_queues[qmgr] if not name.startswith(SYSTEM)}
+
+    def _in_clusters_of(self, qmgr: str, by_cluster: Mapping[str, set[str]]) -> set[str]:
+        """Combine the names of all the clusters that a queue manager is in."""
+        return {name for cluster in self._clusters[qmgr] for name in by_cluster[cluster]}
 
     def _with_aliases(self, qmgr: str, names: set[str]) -> set[str]:
-        """Add the queue manager aliases that lead to one of the names."""
-        while more := {x for x, to in self._aliases[qmgr] if to in names} - names:
-            names = names | more
-        return names
+        """Add the queue manager aliases that lead to one of the names, directly or in a chain."""
+        while True:
+            aliases = {alias for alias, target in self._aliases[qmgr] if target in names}
+            if aliases <= names:
+                return names
+            names = names | aliases

@@ -8,14 +8,14 @@ Source: SEMANTICS 6, P51.
 
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
 import numpy as np
 import pyarrow.compute as pc
 
-from clwl_spark.mq.algorithm.choose import NOT_CHOSEN, Longs
+from clwl_spark.mq.algorithm.choose import NOT_CHOSEN
 from clwl_spark.mq.algorithm.walk import NO_CHANNEL, PAIR, Crossings, Handles
 from clwl_spark.paths.network import Network, cached_per_network
 from clwl_spark.routing.state import ChannelHandle, Route, RoutingState, as_tuples
@@ -29,8 +29,15 @@ _DEFAULT_DISCINT: Final = 6_000
 _LONGEST_DISCINT: Final = 999_999
 _ENDED: Final = ("RETRYING", "STOPPED")
 _SNAPSHOTS_AT_ONCE: Final = 50
-Place = tuple[str, str, str]
-"""A queue manager, and the two names that are opened on it."""
+_Key = TypeVar("_Key")
+
+
+class Place(NamedTuple):
+    """A queue manager, and the two names that are opened on it."""
+
+    qmgr: str
+    object_name: str
+    object_qmgr: str
 
 
 class Instance(NamedTuple):
@@ -66,24 +73,49 @@ def last_stops(
     """
     if not uses:
         return {}
-    since = min(refs[x.position].valid_from - x.idle for x in uses)
-    first, end = bisect_left(refs, since, key=lambda x: x.valid_from), max(x.position for x in uses)
-    names, stops = (c.SNAPSHOT_ID, c.QMGR, c.CHANNEL, c.REMOTE_QMGR), defaultdict(list)
-    for start in range(first, end, _SNAPSHOTS_AT_ONCE):
-        times = {x.snapshot_id: x.valid_from for x in refs[start:end][:_SNAPSHOTS_AT_ONCE]}
+    since = min(refs[use.position].valid_from - use.idle for use in uses)
+    first = bisect_left(refs, since, key=lambda ref: ref.valid_from)
+    end = max(use.position for use in uses)
+    reported = _read_stops(source, refs[first:end])
+    instances = {use.instance for use in uses}
+    stops_of = {instance: _stops_of(instance, reported) for instance in instances}
+
+    latest = {}
+    for use in uses:
+        stops = stops_of[use.instance]
+        earlier_count = bisect_left(stops, refs[use.position].valid_from)
+        latest[use] = stops[earlier_count - 1] if earlier_count else FIRST
+    return latest
+
+
+def _read_stops(
+    source: TableSource, refs: Sequence[SnapshotRef]
+) -> dict[tuple[str, str, str], list[int]]:
+    """Read when channels had ended, by (reporting queue manager, channel, partner or blank)."""
+    names = (c.SNAPSHOT_ID, c.QMGR, c.CHANNEL, c.REMOTE_QMGR)
+    stops = defaultdict(list)
+    for start in range(0, len(refs), _SNAPSHOTS_AT_ONCE):
+        part = refs[start : start + _SNAPSHOTS_AT_ONCE]
+        times = {ref.snapshot_id: ref.valid_from for ref in part}
         for table in (CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS):
-            rows = source.in_memory(table.name, c.SNAPSHOT_ID, [*times], names=(*names, c.STATUS))
+            rows = source.in_memory(
+                table.name, c.SNAPSHOT_ID, list(times), names=(*names, c.STATUS)
+            )
             ended = rows.filter(pc.field(c.STATUS).isin(_ENDED)).select(names)
-            for snapshot_id, qmgr, channel, other in as_tuples(ended):
-                stops[qmgr, channel, other or ""].append(times[snapshot_id])
-    by_instance = {
-        x: sorted(y for end in (x, x[::-1]) for y in (FIRST, *stops[end], *stops[*end[:2], ""]))
-        for x in {x.instance for x in uses}
-    }
-    return {
-        x: (own := by_instance[x.instance])[bisect_left(own, refs[x.position].valid_from, 1) - 1]
-        for x in uses
-    }
+            for snapshot_id, qmgr, channel, partner in as_tuples(ended):
+                stops[qmgr, channel, partner or ""].append(times[snapshot_id])
+    return stops
+
+
+def _stops_of(instance: Instance, reported: Mapping[tuple[str, str, str], list[int]]) -> list[int]:
+    """Return, in order, the times at which either end reported that an instance had ended."""
+    sender, channel, receiver = instance
+    stops: list[int] = []
+    for qmgr, partner in ((sender, receiver), (receiver, sender)):
+        stops += reported.get((qmgr, channel, partner), ())
+        # A status without a partner applies to all instances of the channel.
+        stops += reported.get((qmgr, channel, ""), ())
+    return sorted(stops)
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,53 +137,89 @@ class HandleTable:
         places: Mapping[Place, int],
     ) -> "HandleTable":
         """Build it from each leg's channel, and the queue manager and route of its handle."""
-        channels = {x: at for at, x in enumerate(sorted({x.instance for x in stops}))}
-        numbers = {x: at for at, x in enumerate(sorted({*filter(None, routes)}))}
-        codes = sorted((channels[x] * PAIR + places[y], (x, y)) for x, y in handles)
+        channel_numbers = _numbered(sorted({use.instance for use in stops}))
+        route_numbers = _numbered(sorted({route for route in routes if route}))
+        handle_by_pair = {
+            channel_numbers[instance] * PAIR + places[place]: (instance, place)
+            for instance, place in handles
+        }
+        pairs = sorted(handle_by_pair)
+        handle_numbers = _numbered(handle_by_pair[pair] for pair in pairs)
+
+        leg_channels = [channel_numbers[use.instance] if use else NO_CHANNEL for use in uses]
+        leg_routes = [route_numbers[route] if route else NOT_CHOSEN for route in routes]
         crossings = Crossings(
-            np.array([channels[x.instance] if x else NO_CHANNEL for x in uses], np.int64),
-            np.array([x.idle if x else 0 for x in uses], np.int64),
-            np.array([stops[x] if x else FIRST for x in uses], np.int64),
-            np.array([numbers[x] if x else NOT_CHOSEN for x in routes], np.int64),
-            np.array([x for x, _ in codes], np.int64),
+            channel=np.array(leg_channels, np.int64),
+            idle=np.array([use.idle if use else 0 for use in uses], np.int64),
+            stopped=np.array([stops[use] if use else FIRST for use in uses], np.int64),
+            route=np.array(leg_routes, np.int64),
+            handles=np.array(pairs, np.int64),
         )
-        return cls(crossings, channels, {x: at for at, (_, x) in enumerate(codes)}, [*numbers])
+        return cls(crossings, channel_numbers, handle_numbers, list(route_numbers))
 
 
 class OpenHandles:
-    """The channels' handles during a batch. It also carries those that the batch cannot use."""
+    """The channels' handles during a batch. It also carries those that the batch cannot use.
+
+    Attributes:
+        arrays: the state that the kernel changes.
+    """
 
     def __init__(self, table: HandleTable, states: Mapping[str, RoutingState]) -> None:
-        channels, handles = {**table.channels}, {**table.handles}
-        routes, stored = {x: at for at, x in enumerate(table.routes)}, []
-        for qmgr, x in ((name, y) for name, state in states.items() for y in state.channel_handles):
-            instance = Instance(x.sender, x.channel, qmgr)
-            key = instance, (qmgr, x.object_name, x.object_qmgr)
-            stored.append(
-                (
-                    channels.setdefault(instance, len(channels)),
-                    x.last_turn,
-                    handles.setdefault(key, len(handles)),
-                    routes.setdefault((qmgr, x.route), len(routes)),
-                )
-            )
-        self.arrays = Handles(*_filled(len(channels), FIRST), *_filled(len(handles), NOT_CHOSEN))
-        for channel, last_turn, handle, route in stored:
-            self.arrays.last_turn[channel], self.arrays.route[handle] = last_turn, route
-        self._routes, self._by_qmgr = [*routes], defaultdict(list)
-        for (instance, place), at in handles.items():
-            self._by_qmgr[place[0]].append((*instance[:2], *place[1:], channels[instance], at))
+        channels = dict(table.channels)
+        handles = dict(table.handles)
+        routes = _numbered(table.routes)
+
+        # What only the stored states know is numbered after what the table has.
+        last_turns: dict[int, int] = {}
+        kept_routes: dict[int, int] = {}
+        for qmgr, state in states.items():
+            for stored in state.channel_handles:
+                instance = Instance(stored.sender, stored.channel, qmgr)
+                place = Place(qmgr, stored.object_name, stored.object_qmgr)
+                channel = channels.setdefault(instance, len(channels))
+                handle = handles.setdefault((instance, place), len(handles))
+                last_turns[channel] = stored.last_turn
+                kept_routes[handle] = routes.setdefault((qmgr, stored.route), len(routes))
+
+        self.arrays = Handles(
+            last_turn=np.full(len(channels), FIRST, np.int64),
+            starts=np.zeros(len(channels), np.int64),
+            route=np.full(len(handles), NOT_CHOSEN, np.int64),
+            opened_in=np.zeros(len(handles), np.int64),
+        )
+        self.arrays.last_turn[list(last_turns)] = list(last_turns.values())
+        self.arrays.route[list(kept_routes)] = list(kept_routes.values())
+
+        self._channels = channels
+        self._routes = [route for _, route in routes]
+        self._by_qmgr: dict[str, list[tuple[Instance, Place, int]]] = defaultdict(list)
+        for (instance, place), handle in handles.items():
+            self._by_qmgr[place.qmgr].append((instance, place, handle))
 
     def of(self, qmgr: str, now: int) -> tuple[ChannelHandle, ...]:
         """Return the handles on a queue manager that can still be open."""
-        last_turn, starts, route, opened_in = self.arrays
-        return tuple(
-            ChannelHandle._make((*names, int(last_turn[channel]), self._routes[route[at]][1]))
-            for *names, channel, at in sorted(self._by_qmgr[qmgr])
-            if route[at] != NOT_CHOSEN and opened_in[at] == starts[channel]
-            if now - last_turn[channel] <= _LONGEST_DISCINT * SECOND
-        )
+        arrays = self.arrays
+        still_open = []
+        for instance, place, handle in sorted(self._by_qmgr[qmgr]):
+            channel = self._channels[instance]
+            last_turn = int(arrays.last_turn[channel])
+            has_restarted = arrays.opened_in[handle] != arrays.starts[channel]
+            has_timed_out = now - last_turn > _LONGEST_DISCINT * SECOND
+            if arrays.route[handle] == NOT_CHOSEN or has_restarted or has_timed_out:
+                continue
+            still_open.append(
+                ChannelHandle(
+                    sender=instance.sender,
+                    channel=instance.channel,
+                    object_name=place.object_name,
+                    object_qmgr=place.object_qmgr,
+                    last_turn=last_turn,
+                    route=self._routes[arrays.route[handle]],
+                )
+            )
+        return tuple(still_open)
 
 
-def _filled(count: int, value: int) -> tuple[Longs, Longs]:
-    return np.full(count, value, np.int64), np.zeros(count, np.int64)
+def _numbered(keys: Iterable[_Key]) -> dict[_Key, int]:
+    return {key: number for number, key in enumerate(keys)}

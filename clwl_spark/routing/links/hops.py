@@ -5,10 +5,10 @@ divided by the expected shares.
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import reduce
-from itertools import chain
+from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
 import pyarrow as pa
@@ -40,7 +40,7 @@ from clwl_spark.routing.plans.snapshot_paths import (
     SnapshotPaths,
     Subject,
 )
-from clwl_spark.routing.state import table_from_tuples
+from clwl_spark.routing.state import as_tuples, table_from_tuples
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, to_arrow
@@ -57,7 +57,7 @@ from clwl_spark.tables import (
     ROUTE_PLANS,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables import hops as j
+from clwl_spark.tables import hops as hop_columns
 
 
 def empty_bytes() -> Column:
@@ -67,13 +67,21 @@ def empty_bytes() -> Column:
 
 OPTIONS: Final = (c.BIND, c.GROUP_ID, c.MSG_LENGTH, c.PERSISTENT)
 """Columns of `messages` that decide how an outcome continues."""
-_RETURNED: Final = (j.ENDS, j.DECIDING_RULE, *j.FINAL, j.ENDING_ID)
+_RETURNED: Final = (
+    hop_columns.ENDS,
+    hop_columns.DECIDING_RULE,
+    *hop_columns.FINAL,
+    hop_columns.ENDING_ID,
+)
 LEG_RESULT: Final = pa.schema(
-    [*HOPS.arrow((*_RETURNED, j.READER_STATE, j.HAPPENS)), *MESSAGES.arrow((c.BIND, c.PERSISTENT))]
+    [
+        *HOPS.arrow((*_RETURNED, hop_columns.READER_STATE, hop_columns.HAPPENS)),
+        *MESSAGES.arrow((c.BIND, c.PERSISTENT)),
+    ]
 )
 _LEG_ID: Final = "leg_id"
 _LIMITS_EXCEEDED: Final = "limits_exceeded"
-_LEG_KEY: Final = (*Leg._fields[:-1], _LIMITS_EXCEEDED)
+_LEG_KEY: Final = (*(name for name in Leg._fields if name != c.MSG_LENGTH), _LIMITS_EXCEEDED)
 _LEGS_AT_ONCE: Final = 50_000
 UNKNOWN_ROUTE: Final = (OTHER_QMGR, OTHER_QUEUE, "<channel>", "", False)
 """Stands for a route in a stream's checkpoint that none of its snapshots has."""
@@ -94,7 +102,7 @@ def check_hops(max_hops: int) -> None:
 
 
 def paths_by_snapshot(source: TableSource, rule_set: RuleSet) -> OpenPaths:
-    """Return a function from a snapshot's name to a cached object that traces puts through it."""
+    """Return a function that opens a snapshot's `Paths` by name, and caches the result."""
     return SnapshotPaths(source, rule_set)
 
 
@@ -104,7 +112,9 @@ def status_subjects(leg: Leg, plan: PutPlan, *, looks_ahead: bool) -> tuple[Subj
         return (ANY_STATUS,)
     if leg.is_local:
         return ()
-    return (c.QMGR, leg.at_qmgr), (c.CHANNEL, leg.channel) if leg.channel else SENDER_STATUS
+    # A leg without a cluster channel leaves over whichever sender serves its transmission queue.
+    channel = (c.CHANNEL, leg.channel) if leg.channel else SENDER_STATUS
+    return (c.QMGR, leg.at_qmgr), channel
 
 
 class FollowedHop(NamedTuple):
@@ -124,12 +134,14 @@ class ExpectedLegs(NamedTuple):
     def joined(self, outcomes: DataFrame, passed: Sequence[str] = ()) -> DataFrame:
         """Turn outcomes into `hops`, keeping `passed`. A stream also keeps those of other legs."""
         legs = frame_from_arrow(outcomes.sparkSession, self.table)
-        legs = F.broadcast(legs) if self.table.num_rows <= BROADCAST_ROWS else legs
+        if self.table.num_rows <= BROADCAST_ROWS:
+            legs = F.broadcast(legs)
         keyed = _with_leg_key(outcomes, self.limits).withColumn(_LEG_ID, _leg_id())
-        rows = (
-            keyed.join(legs, _LEG_ID, "left") if outcomes.isStreaming else legs.join(keyed, _LEG_ID)
-        )
-        rows = rows.withColumns({j.HOP: F.lit(1), j.CAME_BACK: F.lit(False)})
+        if outcomes.isStreaming:
+            rows = keyed.join(legs, _LEG_ID, "left")
+        else:
+            rows = legs.join(keyed, _LEG_ID)
+        rows = rows.withColumns({hop_columns.HOP: F.lit(1), hop_columns.CAME_BACK: F.lit(False)})
         return rows.select(*HOP_RESULTS.names, *passed)
 
 
@@ -168,97 +180,139 @@ class HopReader:
 
     def expected_legs(self, outcomes: DataFrame, limits: Sequence[int]) -> ExpectedLegs:
         """Evaluate the distinct legs of some outcomes. The arguments are those of `followed`."""
-        keyed, longest = _with_leg_key(outcomes, limits), F.max(c.MSG_LENGTH).alias(c.MSG_LENGTH)
-        distinct = keyed.groupBy(*_LEG_KEY).agg(longest).select(_leg_id(), *Leg._fields)
-        cells = zip(*(x.to_pylist() for x in to_arrow(distinct).columns), strict=True)
+        longest = F.max(c.MSG_LENGTH).alias(c.MSG_LENGTH)
+        distinct = _with_leg_key(outcomes, limits).groupBy(*_LEG_KEY).agg(longest)
+        rows = as_tuples(to_arrow(distinct.select(_leg_id(), *Leg._fields)))
         # Equal endings share the first leg's explanation, so the order must not be the engine's.
-        ids = {Leg(*x[1:]): x[0] for x in sorted(cells, key=lambda x: x[0])}
-        results, endings = self.results(ids)
-        table = table_from_tuples([results[x].cells for x in ids], LEG_RESULT).select(_RETURNED)
-        table = table.append_column(_LEG_ID, pa.array(ids.values(), pa.int64()))
-        return ExpectedLegs(table, limits, endings)
+        leg_ids = {Leg(*cells): leg_id for leg_id, *cells in sorted(rows, key=itemgetter(0))}
 
-    def _evaluate_legs(self, legs: Sequence[Leg]) -> Iterator[tuple[Sequence[Leg], LegResult]]:
-        """Yield groups of legs that end or continue alike, with their result."""
-        plans, expects = (
-            load_plans(self.lake, {x.plan_id for x in legs if x.plan_id}),
-            self.expected is not None,
-        )
-        by_snapshot: dict[str, dict[tuple[Any, ...], list[Leg]]] = defaultdict(dict)
-        for leg in legs:
-            name = leg.snapshot_id
-            if (leg.dest_qmgr, leg.bound) == (UNKNOWN_ROUTE[0], True):
-                yield [leg], unevaluated_result(leg, *_UNKNOWN_ROUTE_TEXTS)
-            elif self.expected is not None and name not in self.expected:
-                why = "messages of older snapshots were not followed beyond their first hop"
-                yield [leg], unevaluated_result(leg, why, f"run clwl route --hops {DAILY_HOPS}")
-            elif leg.plan_id not in plans:
-                lost = ("the lake has no plan for these messages", "run clwl state verify")
-                yield [leg], unevaluated_result(leg, *lost)
-            else:
-                if isinstance(self.paths_of, SnapshotPaths):
-                    subjects = status_subjects(
-                        leg, plans[leg.plan_id], looks_ahead=self.is_last or expects
-                    )
-                    name = self.paths_of.stand_in(name, subjects)
-                by_snapshot[name].setdefault(leg[1:], []).append(leg)
-        for name, groups in by_snapshot.items():
-            examples = [x[0] for x in groups.values()]
-            results = evaluate_legs(
-                self.paths_of(name), examples, plans, is_last=self.is_last, expects=expects
-            )
-            yield from zip(groups.values(), results, strict=True)
+        results, endings = self.results(leg_ids)
+        table = table_from_tuples([results[leg].cells for leg in leg_ids], LEG_RESULT)
+        table = table.select(_RETURNED)
+        table = table.append_column(_LEG_ID, pa.array(leg_ids.values(), pa.int64()))
+        return ExpectedLegs(table, limits, endings)
 
     def results(self, legs: Iterable[Leg]) -> tuple[dict[Leg, LegRow], list[Row]]:
         """Return how each distinct leg ends or continues, and the rows of `hop_endings`."""
-        described: dict[tuple[Any, ...], list[Row]] = {}
-        rows, cut_off = {}, End.MORE_HOPS.value if self.is_last else None
-        ordered = sorted(legs, key=lambda x: x.snapshot_id or "")
-        parts = (ordered[x : x + _LEGS_AT_ONCE] for x in range(0, len(ordered), _LEGS_AT_ONCE))
-        for alike, (endings, end, to, arrival, rule, reader, _) in chain.from_iterable(
-            map(self._evaluate_legs, parts)
-        ):
+        leg_rows: dict[Leg, LegRow] = {}
+        converted: dict[Hashable, list[Row]] = {}
+        for alike, result in self._evaluate_in_parts(legs):
             leg = alike[0]
-            is_expected = self.expected is not None and to is not None
+            is_expected = self.expected is not None and result.to is not None
             # Equal endings can have different explanations in other snapshots or for other lengths.
-            key = (leg.snapshot_id, leg.msg_length, endings, is_expected)
-            if (own := described.get(key)) is None:
-                own = described[key] = ending_rows(endings, is_expected=is_expected)
-            worst = own[0] if own and own[0][j.COPIES] else {}
-            final = (*map(worst.get, j.FINAL), own[0][j.ENDING_ID] if own else None)
-            stored = (reader, leg.arrival != SETTLED, leg.bind, Persistence(leg.persistence).flag)
-            row = LegRow((end.value if end else cut_off, rule, *final, *stored), to, arrival)
-            rows.update(dict.fromkeys(alike, row))
-        unique = {(x[j.ENDING_ID], x[j.ORDINAL]): x for y in described.values() for x in y}
-        return rows, [*unique.values()]
+            key = (leg.snapshot_id, leg.msg_length, result.endings, is_expected)
+            endings = converted.get(key)
+            if endings is None:
+                endings = ending_rows(result.endings, is_expected=is_expected)
+                converted[key] = endings
+            leg_rows.update(dict.fromkeys(alike, self._leg_row(leg, result, endings)))
+
+        distinct_endings = {
+            (row[hop_columns.ENDING_ID], row[hop_columns.ORDINAL]): row
+            for rows in converted.values()
+            for row in rows
+        }
+        return leg_rows, list(distinct_endings.values())
+
+    def _leg_row(self, leg: Leg, result: LegResult, endings: Sequence[Row]) -> LegRow:
+        """Build a leg's cells of LEG_RESULT, given its `ending_rows`."""
+        end = result.end
+        if end is None and self.is_last:
+            end = End.MORE_HOPS
+        # The worst ending comes first. It is no final result if it is only a doubt.
+        worst = endings[0] if endings else {}
+        final = worst if worst.get(hop_columns.COPIES) else {}
+        happens = leg.arrival != SETTLED
+        cells = (
+            end.value if end else None,
+            result.deciding_rule,
+            *(final.get(column) for column in hop_columns.FINAL),
+            worst.get(hop_columns.ENDING_ID),
+            result.reader_state,
+            happens,
+            leg.bind,
+            Persistence(leg.persistence).flag,
+        )
+        return LegRow(cells, result.to, result.arrival)
+
+    def _evaluate_in_parts(self, legs: Iterable[Leg]) -> Iterator[tuple[Sequence[Leg], LegResult]]:
+        """Call `_evaluate` snapshot by snapshot, and for a bounded number of legs at a time."""
+        ordered = sorted(legs, key=lambda leg: leg.snapshot_id or "")
+        for start in range(0, len(ordered), _LEGS_AT_ONCE):
+            yield from self._evaluate(ordered[start : start + _LEGS_AT_ONCE])
+
+    def _evaluate(self, legs: Sequence[Leg]) -> Iterator[tuple[Sequence[Leg], LegResult]]:
+        """Yield groups of legs that end or continue alike, with their result."""
+        plans = load_plans(self.lake, {leg.plan_id for leg in legs if leg.plan_id})
+        by_snapshot: dict[str, dict[Hashable, list[Leg]]] = defaultdict(dict)
+        for leg in legs:
+            obstacle = self._obstacle(leg, plans)
+            if obstacle is not None:
+                yield [leg], unevaluated_result(leg, *obstacle)
+                continue
+            snapshot_id = self._snapshot_for(leg, plans[leg.plan_id])
+            all_but_snapshot = leg[1:]
+            by_snapshot[snapshot_id].setdefault(all_but_snapshot, []).append(leg)
+
+        expects = self.expected is not None
+        for snapshot_id, groups in by_snapshot.items():
+            examples = [alike[0] for alike in groups.values()]
+            paths = self.paths_of(snapshot_id)
+            results = evaluate_legs(paths, examples, plans, is_last=self.is_last, expects=expects)
+            yield from zip(groups.values(), results, strict=True)
+
+    def _obstacle(self, leg: Leg, plans: Mapping[int, PutPlan]) -> tuple[str, str] | None:
+        """Return why a leg cannot be evaluated, with the remedy; None if it can."""
+        if leg.bound and leg.dest_qmgr == OTHER_QMGR:  # UNKNOWN_ROUTE
+            return _UNKNOWN_ROUTE_TEXTS
+        if self.expected is not None and leg.snapshot_id not in self.expected:
+            why = "messages of older snapshots were not followed beyond their first hop"
+            return why, f"run clwl route --hops {DAILY_HOPS}"
+        if leg.plan_id not in plans:
+            return "the lake has no plan for these messages", "run clwl state verify"
+        return None
+
+    def _snapshot_for(self, leg: Leg, plan: PutPlan) -> str:
+        """Return the snapshot to evaluate a leg in. One serves all that give equal results."""
+        if not isinstance(self.paths_of, SnapshotPaths):
+            return leg.snapshot_id
+        looks_ahead = self.is_last or self.expected is not None
+        subjects = status_subjects(leg, plan, looks_ahead=looks_ahead)
+        return self.paths_of.stand_in(leg.snapshot_id, subjects)
 
     def length_limits(self, ids: Sequence[str]) -> list[int]:
         """Return the MAXMSGL limits above which objects in these snapshots reject a message."""
-        tables = [x.name for x in (QUEUE_MANAGERS, QUEUES, CLUSTER_CHANNELS, MESSAGE_CHANNELS)]
+        tables = (QUEUE_MANAGERS, QUEUES, CLUSTER_CHANNELS, MESSAGE_CHANNELS)
         # A replay has one snapshot, and its lake holds only the tables that routing reads.
         source = self.paths_of(ids[0]).network.snapshot if len(ids) == 1 else self.lake
-        frames = (source.read_or_empty(x, c.SNAPSHOT_ID, ids).select(c.MAXMSGL) for x in tables)
-        limits = reduce(DataFrame.union, frames).distinct().collect()
-        return length_limits(x for (x,) in limits)
+        frames = [
+            source.read_or_empty(table.name, c.SNAPSHOT_ID, ids).select(c.MAXMSGL)
+            for table in tables
+        ]
+        rows = reduce(DataFrame.union, frames).distinct().collect()
+        return length_limits(maxmsgl for (maxmsgl,) in rows)
 
 
 def load_plans(source: TableSource, ids: Collection[int]) -> dict[int, PutPlan]:
-    """Read stored route plans with their candidate routes, by plan_id."""
-
-    def rows(table: str) -> list[Row]:
-        found = source.few_in_memory(table, c.PLAN_ID, [*ids])
-        if found is None:
-            keys = frame_from_rows(source.spark, zip(ids), f"{c.PLAN_ID} bigint")
-            found = to_arrow(source.read_or_empty(table).join(keys, c.PLAN_ID, "left_semi"))
-        return [*found.to_pylist()]
-
+    """Read stored plans with their candidates, by plan ID."""
     candidates = defaultdict(list)
-    for row in rows(ROUTE_CANDIDATES.name):
-        candidates[row[c.PLAN_ID]].append(row)
-    return {
-        x[c.PLAN_ID]: PutPlan(x, sorted(candidates[x[c.PLAN_ID]], key=candidate_order), ())
-        for x in rows(ROUTE_PLANS.name)
-    }
+    for candidate in _rows_of_plans(source, ROUTE_CANDIDATES.name, ids):
+        candidates[candidate[c.PLAN_ID]].append(candidate)
+
+    plans = {}
+    for plan in _rows_of_plans(source, ROUTE_PLANS.name, ids):
+        plan_id = plan[c.PLAN_ID]
+        plans[plan_id] = PutPlan(plan, sorted(candidates[plan_id], key=candidate_order), ())
+    return plans
+
+
+def _rows_of_plans(source: TableSource, table: str, ids: Collection[int]) -> list[Row]:
+    """Read a table's rows for some plan IDs, with a query only if they are too many."""
+    rows = source.few_in_memory(table, c.PLAN_ID, list(ids))
+    if rows is None:
+        keys = frame_from_rows(source.spark, zip(ids), f"{c.PLAN_ID} bigint")
+        rows = to_arrow(source.read_or_empty(table).join(keys, c.PLAN_ID, "left_semi"))
+    return list(rows.to_pylist())
 
 
 def limits_exceeded(limits: Sequence[int]) -> Column:
@@ -275,45 +329,50 @@ def _with_leg_key(outcomes: DataFrame, limits: Sequence[int]) -> DataFrame:
     length = F.col(c.MSG_LENGTH)
     rows = outcomes.withColumns(
         {
-            j.AT_QMGR: F.col(c.QMGR),
-            j.AT_SEQ: F.col(c.PUT_SEQ),
+            hop_columns.AT_QMGR: F.col(c.QMGR),
+            hop_columns.AT_SEQ: F.col(c.PUT_SEQ),
             "in_group": F.col(c.GROUP_ID).isNotNull(),
             "persistence": persistence_column(),
             _LIMITS_EXCEEDED: limits_exceeded(limits),
         }
     )
+    # A length below all limits changes nothing, so those messages share a leg without one.
     is_long = length > limits[0] if limits else F.lit(False)
     rows = rows.withColumn(c.MSG_LENGTH, F.when(is_long, length))
-    return rows.withColumns({"arrival": F.lit(""), j.FIRST_PLAN_ID: F.col(c.PLAN_ID)})
+    return rows.withColumns({"arrival": F.lit(""), hop_columns.FIRST_PLAN_ID: F.col(c.PLAN_ID)})
 
 
 def _leg_id() -> Column:
     """Build a column that hashes a put, its chosen route and its message options into an ID."""
     # xxhash64 skips nulls, so a value could otherwise be mistaken for one in the next column.
     texts = (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.XMITQ, c.BIND)
-    return F.xxhash64(*_LEG_KEY, *(F.col(x).isNull() for x in texts)).alias(_LEG_ID)
+    return F.xxhash64(*_LEG_KEY, *(F.col(name).isNull() for name in texts)).alias(_LEG_ID)
 
 
 def ending_rows(endings: Sequence[LegEnding], *, is_expected: bool) -> list[Row]:
-    """Convert a message's delivery results to `hop_endings` rows, worst first, with one hash ID."""
-    rows: list[Row] = [
-        {
-            j.ORDINAL: ordinal,
-            j.SUBSCRIPTION: subscription,
-            j.COPIES: copies,
-            **{column: getattr(x, name) for name, column in j.ENDING_COLUMNS.items()},
-            j.DISPOSITION: x.disposition.value,
-            j.IS_EXPECTED: is_expected or not copies.is_integer(),
+    """Convert a leg's endings to rows of `hop_endings`, worst first. They share one hashed ID."""
+    rows: list[Row] = []
+    for ordinal, (ending, copies, subscription) in enumerate(sorted(endings, key=_worst_first)):
+        # The ID is a hash of the values in this order.
+        row: Row = {
+            hop_columns.ORDINAL: ordinal,
+            hop_columns.SUBSCRIPTION: subscription,
+            hop_columns.COPIES: copies,
         }
-        for ordinal, (x, copies, subscription) in enumerate(sorted(endings, key=_worst_first))
-    ]
-    ending_id = spark_hash(str(x) for row in rows for x in row.values())
-    return [{j.ENDING_ID: ending_id, **x} for x in rows]
+        for field, column in hop_columns.ENDING_COLUMNS.items():
+            row[column] = getattr(ending, field)
+        row[hop_columns.DISPOSITION] = ending.disposition.value
+        row[hop_columns.IS_EXPECTED] = is_expected or not copies.is_integer()
+        rows.append(row)
+
+    ending_id = spark_hash(str(value) for row in rows for value in row.values())
+    return [{hop_columns.ENDING_ID: ending_id, **row} for row in rows]
 
 
-def _worst_first(one: LegEnding) -> tuple[bool | str, ...]:
-    """Return a sort key for how messages end: harmful first, then unknown, and caveats last."""
-    x = one.ending
-    is_plain = x.disposition == Disposition.DELIVERED
-    names = (x.qmgr, x.queue, x.cause, x.object, one.subscription or "")
-    return not one.copies, not x.is_harm, not x.is_unknown, is_plain, *names
+def _worst_first(leg_ending: LegEnding) -> tuple[bool | str, ...]:
+    """Return a sort key for how messages end: harmful first, then unknown, and doubts last."""
+    ending = leg_ending.ending
+    is_doubt = not leg_ending.copies
+    is_delivered = ending.disposition == Disposition.DELIVERED
+    names = (ending.qmgr, ending.queue, ending.cause, ending.object, leg_ending.subscription or "")
+    return is_doubt, not ending.is_harm, not ending.is_unknown, is_delivered, *names

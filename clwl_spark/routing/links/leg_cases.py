@@ -22,10 +22,10 @@ from clwl_spark.routing.links.legs import SETTLED, Leg
 from clwl_spark.routing.links.starts import HAS_OPEN, IN_GROUP, NONPERSISTENT, PERSISTENT
 from clwl_spark.routing.plans.bucket_plans import BY_GROUP, BY_OPEN
 from clwl_spark.rows import Row
-from clwl_spark.tables import hops as j
+from clwl_spark.tables.hops import DISPOSITION, ENDING_COLUMNS, ENDING_ID
 
-_ENDING_ID: Final = LEG_RESULT.names.index(j.ENDING_ID)
-_WORDING: Final = (j.ENDING_ID, j.ENDING_COLUMNS["detail"], j.ENDING_COLUMNS["fix"])
+_ENDING_ID_CELL: Final = LEG_RESULT.names.index(ENDING_ID)
+_WORDING: Final = (ENDING_ID, ENDING_COLUMNS["detail"], ENDING_COLUMNS["fix"])
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +55,14 @@ class Case(NamedTuple):
     leg: Leg
 
 
+class OptionBits(NamedTuple):
+    """Sets of options, each with a bit for every code in it: all, and those of each persistence."""
+
+    everyone: int
+    nonpersistent: int
+    persistent: int
+
+
 class LegResults:
     """Evaluates each distinct leg once, whichever hops it is on."""
 
@@ -64,81 +72,111 @@ class LegResults:
         self._endings: dict[int, list[Row]] = {}
 
     def add(self, legs: Iterable[Leg]) -> None:
-        rows, endings = self._reader.results(dict.fromkeys(x for x in legs if x not in self.rows))
+        """Evaluate the legs that are new."""
+        new_legs = dict.fromkeys(leg for leg in legs if leg not in self.rows)
+        rows, endings = self._reader.results(new_legs)
         self.rows |= rows
-        self._endings |= {x: [*y] for x, y in groupby(endings, lambda x: x[j.ENDING_ID])}
+        for ending_id, group in groupby(endings, lambda ending: ending[ENDING_ID]):
+            self._endings[ending_id] = list(group)
 
     def endings(self, leg: Leg) -> Sequence[Row]:
-        return self._endings.get(self.rows[leg].cells[_ENDING_ID], ())
+        """Return the rows of `hop_endings` of a leg that was added."""
+        return self._endings.get(self.rows[leg].cells[_ENDING_ID_CELL], ())
 
     def endings_of(self, legs: Iterable[Leg]) -> Iterator[Row]:
         """Yield the distinct endings of many legs."""
-        ids = dict.fromkeys(self.rows[x].cells[_ENDING_ID] for x in legs)
-        return (y for x in ids for y in self._endings.get(x, ()))
+        ending_ids = dict.fromkeys(self.rows[leg].cells[_ENDING_ID_CELL] for leg in legs)
+        for ending_id in ending_ids:
+            yield from self._endings.get(ending_id, ())
 
     def effect(self, leg: Leg) -> Hashable:
         """Return what becomes of a leg's messages, without the texts that quote their length."""
-        cells = (y for row in self.endings(leg) for x, y in row.items() if x not in _WORDING)
+        cells = [
+            value
+            for ending in self.endings(leg)
+            for column, value in ending.items()
+            if column not in _WORDING
+        ]
         return self.rows[leg].arrival, *cells
 
 
 def binding_kind(options: int, bind_default: int) -> int:
     """Return NO_BINDING, BY_OPEN or BY_GROUP, whether or not the message has the ID for it."""
-    bind = options % HAS_OPEN
-    return int(EFFECTIVE_BINDING[bind]) if bind else bind_default
+    bind_code = options % HAS_OPEN
+    return int(EFFECTIVE_BINDING[bind_code]) if bind_code else bind_default
 
 
 @cache
 def options_by_header(
     options: tuple[int, ...], bind_default: int | None, *, is_first: bool
-) -> Mapping[str, tuple[int, ...]]:
+) -> Mapping[str, OptionBits]:
     """Divide options by whether they fix the destination in the transmission header.
 
-    Return the bits of all those, of the nonpersistent and of the persistent ones, by an equivalent
-    bind option. Pass no `bind_default` for a leg on which that makes no difference.
+    The keys are ON_OPEN for those that do, and NOT_FIXED for the others. Pass no `bind_default` for
+    a leg on which that makes no difference.
     """
     groups: dict[str, list[int]] = {}
-    for x in options:
-        kind = None if bind_default is None else binding_kind(x * is_first, bind_default)
-        is_fixed = kind == BY_OPEN or (kind == BY_GROUP and x & IN_GROUP)
-        groups.setdefault((Bind.ON_OPEN if is_fixed else Bind.NOT_FIXED).value, []).append(x)
-    return {
-        bind: tuple(
-            sum(1 << x for x in codes if x & y == y) for y in (0, NONPERSISTENT, PERSISTENT)
-        )
-        for bind, codes in groups.items()
-    }
+    for code in options:
+        is_fixed = False
+        if bind_default is not None:
+            # The application's bind option applies only to the first hop.
+            kind = binding_kind(code, bind_default) if is_first else bind_default
+            is_fixed = kind == BY_OPEN or (kind == BY_GROUP and bool(code & IN_GROUP))
+        bind = Bind.ON_OPEN if is_fixed else Bind.NOT_FIXED
+        groups.setdefault(bind.value, []).append(code)
+    return {bind: _option_bits(codes) for bind, codes in groups.items()}
+
+
+def _option_bits(codes: Sequence[int]) -> OptionBits:
+    return OptionBits(
+        everyone=sum(1 << code for code in codes),
+        nonpersistent=sum(1 << code for code in codes if code & NONPERSISTENT),
+        persistent=sum(1 << code for code in codes if code & PERSISTENT),
+    )
 
 
 def find_cases(
     legs: Sequence[Leg],
-    headers: Sequence[Mapping[str, tuple[int, ...]]],
+    headers: Sequence[Mapping[str, OptionBits]],
     lengths: Sequence[int | None],
     results: LegResults,
 ) -> list[list[Case]]:
     """Return each leg's cases, given its `options_by_header`. The last one that fits applies."""
-    pairs = zip(legs, headers, strict=True)
-    variants = [{leg._replace(bind=x): y for x, y in own.items()} for leg, own in pairs]
-    steps = _length_steps([*dict.fromkeys(y for x in variants for y in x)], lengths, results)
+    variants_by_leg = [
+        {leg._replace(bind=bind): bits for bind, bits in by_header.items()}
+        for leg, by_header in zip(legs, headers, strict=True)
+    ]
+    distinct_variants = dict.fromkeys(variant for own in variants_by_leg for variant in own)
+    steps = _length_steps(list(distinct_variants), lengths, results)
 
-    def cases(leg: Leg, options: int, nonpersistent: int, persistent: int) -> Iterator[Case]:
-        for exceeded in sorted(steps[leg]):
-            own = leg._replace(msg_length=lengths[exceeded])
-            yield Case(options, exceeded, own)
-            dispositions = (x[j.DISPOSITION] for x in results.endings(own))
-            if nonpersistent and Disposition.BLOCKING in dispositions:
-                yield Case(nonpersistent, exceeded, own._replace(persistence=Persistence.NO))
-            queues = (x["final_queue"] or "" for x in results.endings(own))
-            if persistent and any(x.endswith("*") for x in queues):  # a dynamic queue
-                yield Case(persistent, exceeded, own._replace(persistence=Persistence.YES))
+    cases_by_leg = []
+    for variants in variants_by_leg:
+        cases: list[Case] = []
+        for variant, bits in variants.items():
+            for exceeded in sorted(steps[variant]):
+                sized = variant._replace(msg_length=lengths[exceeded])
+                cases += _persistence_cases(sized, bits, exceeded, results.endings(sized))
+        cases_by_leg.append(cases)
+    return cases_by_leg
 
-    return [[y for leg, bits in x.items() for y in cases(leg, *bits)] for x in variants]
+
+def _persistence_cases(
+    leg: Leg, bits: OptionBits, exceeded: int, endings: Sequence[Row]
+) -> Iterator[Case]:
+    """Yield a leg's case for all messages, then one for each persistence that can end otherwise."""
+    yield Case(bits.everyone, exceeded, leg)
+    # A channel can discard a nonpersistent message that would otherwise block it.
+    if bits.nonpersistent and any(row[DISPOSITION] == Disposition.BLOCKING for row in endings):
+        yield Case(bits.nonpersistent, exceeded, leg._replace(persistence=Persistence.NO))
+    # A dynamic queue, whose name ends in an asterisk here, can reject a persistent message.
+    if bits.persistent and any((row["final_queue"] or "").endswith("*") for row in endings):
+        yield Case(bits.persistent, exceeded, leg._replace(persistence=Persistence.YES))
 
 
 def _length_steps(
     legs: Sequence[Leg], lengths: Sequence[int | None], results: LegResults
 ) -> dict[Leg, list[int]]:
-    """Find by bisection the lengths from which each leg has another effect.
+    """Find by bisection the indexes of the lengths from which each leg has another effect.
 
     A longer message fails at the same check or at an earlier one. So if two lengths have the same
     effect, all those between them have it too.
@@ -148,15 +186,18 @@ def _length_steps(
         return leg._replace(msg_length=lengths[exceeded])
 
     results.add(legs)
-    steps = {x: [0] for x in legs}
-    spans = [(x, 0, len(lengths) - 1) for x in legs if lengths[1:] and x.arrival != SETTLED]
+    steps = {leg: [0] for leg in legs}
+    last = len(lengths) - 1
+    spans = [(leg, 0, last) for leg in legs if last > 0 and leg.arrival != SETTLED]
+    # All legs are bisected together, so that each round evaluates them in one call.
     while spans:
-        results.add(sized(x, high) for x, _, high in spans)
+        results.add(sized(leg, high) for leg, _, high in spans)
         halves = []
         for leg, low, high in spans:
             if results.effect(sized(leg, low)) == results.effect(sized(leg, high)):
                 continue
-            if (middle := (low + high) // 2) == low:
+            middle = (low + high) // 2
+            if middle == low:
                 steps[leg].append(high)
             else:
                 halves += [(leg, low, middle), (leg, middle, high)]

@@ -6,7 +6,7 @@ have only a few distinct legs, so each leg is evaluated once and joined back to 
 
 from collections import ChainMap
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
 from clwl_spark.mq.algorithm.rules import deciding_rule
@@ -127,108 +127,197 @@ def evaluate_legs(
         expects: messages that continue are divided by the expected shares of the later hops.
         is_queued: see `Hop`.
     """
-    hops = [_leg_hop(paths.network, x, plans[x.plan_id]) for x in legs]
-    steps = paths.steps_of([replace(x, is_queued=True) for x in hops] if is_queued else hops)
-    transfers = (x for step in steps for x in step.transfers if not x.wait)
-    # Where a topic host's own forwarding is not routed, its copies end with the publisher's hop.
-    forwards = not (is_last or expects) and paths.rule_set.semantics.forwards_own_publications
+    hops = [_leg_hop(paths.network, leg, plans[leg.plan_id]) for leg in legs]
+    if is_queued:
+        hops = [replace(hop, is_queued=True) for hop in hops]
+    steps = paths.steps_of(hops)
 
-    def is_onward(x: Transfer) -> bool:
-        return bool(x.next_hop and not x.wait and (x.crossing or forwards))
-
-    paths.explore(x.to for x in transfers if x.to and (is_last or expects or not is_onward(x)))
-    results = []
-    for leg, step in zip(legs, steps, strict=True):
-        (branch,) = step.hop.branches
-        onward = next(filter(is_onward, step.transfers), None)
-        if forwards and step.next_hops:
-            branch = branch._replace(to=step.next_hops[0], end=None)
-        endings, arrival = [], SETTLED
-        if leg.arrival != SETTLED:
-            endings = [*_leg_endings(paths, leg, step, None if expects else onward)]
-            if onward:
-                channel = onward.crossing.link.channel if onward.crossing else ""
-                has_copies = leg.arrival[:1] == _COPIED or any(x.subscription for x in endings)
-                arrival = (_COPIED if has_copies else _SENT) + channel
-            if onward and is_last:
-                endings.append(LegEnding(_hop_limit_ending(paths, step, onward)))
-        if leg.persistence == Persistence.NO:
-            endings = [
-                x._replace(ending=as_nonpersistent(paths.network, x.ending)) for x in endings
-            ]
-        endings = [x._replace(ending=at_root(paths.network, x.ending)) for x in endings]
-        end = branch.end.end if branch.end else None
-        rules = {x[c.ELIMINATED_BY] for x in plans[leg.plan_id].candidates}
-        rule = BINDING if leg.bound else deciding_rule(rules, paths.rule_set.semantics.algorithm)
-        unrouted = [x for x in step.transfers if x.to and not x.wait and x is not onward]
-        results.append(
-            LegResult(tuple(dict.fromkeys(endings)), end, branch.to, arrival, rule, None, unrouted)
-        )
+    evaluator = _LegEvaluator(paths, is_last, expects)
+    paths.explore(evaluator.puts_to_trace(steps))
+    results = [
+        evaluator.result(leg, step, plans[leg.plan_id])
+        for leg, step in zip(legs, steps, strict=True)
+    ]
     return _with_reader_states(paths.network, legs, results)
+
+
+@dataclass(frozen=True, slots=True)
+class _LegEvaluator:
+    """Turns the path engine's steps into legs' results. The flags are those of `evaluate_legs`."""
+
+    paths: Paths
+    is_last: bool
+    expects: bool
+
+    @property
+    def _routes_next_hop(self) -> bool:
+        """Whether routing itself goes on with the messages that continue."""
+        return not (self.is_last or self.expects)
+
+    @property
+    def _routes_forwarding(self) -> bool:
+        """Whether a topic host's forwarding is a hop. If not, its copies end with this leg."""
+        return self._routes_next_hop and self.paths.rule_set.semantics.forwards_own_publications
+
+    def _is_onward(self, transfer: Transfer) -> bool:
+        """Return whether a transfer takes the message itself to its next hop."""
+        if transfer.wait or not transfer.next_hop:
+            return False
+        return bool(transfer.crossing) or self._routes_forwarding
+
+    def puts_to_trace(self, steps: Sequence[Step]) -> Iterator[Put]:
+        """Yield the later puts that routing will not make, so that the path engine follows them."""
+        for step in steps:
+            for transfer in step.transfers:
+                is_routed = self._routes_next_hop and self._is_onward(transfer)
+                if transfer.to and not transfer.wait and not is_routed:
+                    yield transfer.to
+
+    def result(self, leg: Leg, step: Step, plan: PutPlan) -> LegResult:
+        """Return a leg's result, without the state of its queue's reader."""
+        (branch,) = step.hop.branches
+        if self._routes_forwarding and step.next_hops:
+            branch = branch._replace(to=step.next_hops[0], end=None)
+        onward = next(filter(self._is_onward, step.transfers), None)
+
+        endings: list[LegEnding] = []
+        arrival = SETTLED
+        if leg.arrival != SETTLED:
+            endings += _leg_endings(self.paths, leg, step, None if self.expects else onward)
+            if onward:
+                arrival = _next_arrival(leg, onward, endings)
+            if onward and self.is_last:
+                endings.append(LegEnding(_hop_limit_ending(self.paths, step, onward)))
+
+        explained = [self._explained(leg, leg_ending) for leg_ending in endings]
+        unrouted = [
+            transfer
+            for transfer in step.transfers
+            if transfer.to and not transfer.wait and transfer is not onward
+        ]
+        return LegResult(
+            endings=tuple(dict.fromkeys(explained)),
+            end=branch.end.end if branch.end else None,
+            to=branch.to,
+            arrival=arrival,
+            deciding_rule=self._deciding_rule(leg, plan),
+            unrouted=unrouted,
+        )
+
+    def _explained(self, leg: Leg, leg_ending: LegEnding) -> LegEnding:
+        """Adjust an ending to the message's persistence, and trace it to its root cause."""
+        ending = leg_ending.ending
+        if leg.persistence == Persistence.NO:
+            ending = as_nonpersistent(self.paths.network, ending)
+        return leg_ending._replace(ending=at_root(self.paths.network, ending))
+
+    def _deciding_rule(self, leg: Leg, plan: PutPlan) -> str | None:
+        """Name what decided a leg's route: a binding, or one of the algorithm's rules."""
+        if leg.bound:
+            return BINDING
+        rules = {candidate[c.ELIMINATED_BY] for candidate in plan.candidates}
+        return deciding_rule(rules, self.paths.rule_set.semantics.algorithm)
+
+
+def _next_arrival(leg: Leg, onward: Transfer, endings: Sequence[LegEnding]) -> str:
+    """Return the `Leg.arrival` of the put that follows a leg."""
+    channel = onward.crossing.link.channel if onward.crossing else ""
+    has_copies = leg.arrival.startswith(_COPIED) or any(ending.subscription for ending in endings)
+    return (_COPIED if has_copies else _SENT) + channel
+
+
+def arrival_channel(arrival: str) -> str:
+    """Return the channel in a `Leg.arrival`; blank if there is none."""
+    return arrival[1:]
 
 
 def _with_reader_states(
     network: Network, legs: Sequence[Leg], results: Sequence[LegResult]
 ) -> list[LegResult]:
     """Add the state of the queue's reader to the legs that deliver to a local queue."""
-    queues = {
-        at: (x.qmgr, x.queue)
-        for at, (leg, result) in enumerate(zip(legs, results, strict=True))
-        for x, copies, subscription in result.endings
-        if leg.is_local and copies and not subscription and x.disposition in ARRIVED
-    }
-    readers = readers_at(network.snapshot, ((*x, 1.0) for x in queues.values()))
-    states = {(x.qmgr, x.queue): x.state.value for x in readers}
-    return [
-        x._replace(reader_state=states.get(queues[at])) if at in queues else x
-        for at, x in enumerate(results)
-    ]
+    queue_of_leg: dict[int, tuple[str, str]] = {}
+    for index, (leg, result) in enumerate(zip(legs, results, strict=True)):
+        for ending, copies, subscription in result.endings:
+            if leg.is_local and copies and not subscription and ending.disposition in ARRIVED:
+                queue_of_leg[index] = ending.qmgr, ending.queue
+
+    deliveries = [(qmgr, queue, 1.0) for qmgr, queue in queue_of_leg.values()]
+    readers = readers_at(network.snapshot, deliveries)
+    states = {(reader.qmgr, reader.queue): reader.state.value for reader in readers}
+    completed = list(results)
+    for index, queue in queue_of_leg.items():
+        completed[index] = results[index]._replace(reader_state=states.get(queue))
+    return completed
 
 
 def arrivals_over(channels: Sequence[str]) -> list[str]:
     """List the values of `Leg.arrival` for a message that comes over one of some channels."""
-    return [x + y for y in channels for x in (_SENT, _COPIED)]
+    return [letter + channel for channel in channels for letter in (_SENT, _COPIED)]
 
 
 def unevaluated_result(leg: Leg, why: str, remedy: str) -> LegResult:
-    """Build the delivery result of an untraceable put: refused if it failed, or else unknown."""
+    """Build the result of a leg that cannot be traced: refused if it failed, or else unknown."""
     if leg.reason:
         ending = refused_ending(leg.at_qmgr, leg.reason, "", "", ("", ""))
+        end = End.DEAD_END
     else:
         ending = unknown_ending(leg.at_qmgr, "NOT_FOLLOWED", "", why, remedy)
-    end = End.DEAD_END if leg.reason else End.QUEUE if leg.is_local else End.LEAVES
-    return LegResult(() if leg.arrival == SETTLED else (LegEnding(ending),), end)
+        end = End.QUEUE if leg.is_local else End.LEAVES
+    endings = () if leg.arrival == SETTLED else (LegEnding(ending),)
+    return LegResult(endings, end)
 
 
 def _leg_hop(network: Network, leg: Leg, stored: PutPlan) -> Hop:
     """Build the hop to trace for a routed put, limited to the route that its message took."""
-    plan, bind = {**stored.plan, "choices": 1}, leg.bind or Bind.AS_Q_DEF.value
-    by_default = bind == Bind.AS_Q_DEF and plan[c.BIND_DEFAULT] == DefBind.GROUP
+    plan = {**stored.plan, "choices": 1}
     if leg.bound:
-        bind, plan[c.TOPICSTR] = Bind.ON_OPEN.value, None
-    elif (by_default or bind == Bind.ON_GROUP) and not leg.in_group:
-        bind = Bind.NOT_FIXED.value
-    names = (plan[c.QMGR], plan[c.OBJECT_NAME], plan[c.OBJECT_QMGR], plan[c.VIA])
-    put = Put(
-        *names, plan[c.OBJECT_TYPE], bind, leg.msg_length or 0, plan[c.SCOPE] or "", leg.persistence
-    )
-    survivors = [x for x in stored.candidates if x[c.ELIMINATED_BY] is None]
+        plan[c.TOPICSTR] = None  # A publication is never bound.
+    put = _leg_put(leg, plan)
+    survivors = [route for route in stored.candidates if route[c.ELIMINATED_BY] is None]
+
     routes: list[Row] = []
     if not leg.reason:
         plan |= _actual_resolution(leg, plan)
         if plan[c.KIND] not in (PlanKind.LOCAL, PlanKind.XMITQ):
             routes = [{**leg._asdict(), EXPECTED_SHARE: 1.0}]
-    elif failed := next((x for x in survivors if x[c.PUT_REASON] == leg.reason), None):
-        routes = [_route_row(failed, 1.0)]
+    elif failed := [route for route in survivors if route[c.PUT_REASON] == leg.reason]:
+        routes = [_route_row(failed[0], 1.0)]
     elif plan[c.REASON] != leg.reason:
+        # The failure is the message's own: neither its plan nor any of the plan's routes has it.
         plan |= {c.REASON: leg.reason, c.FAILED_STEP: None, c.FAILED_OBJECT: None}
         if leg.bound and leg.reason == Reason.PUT_INHIBITED:
             plan |= _disabled_on_bound_route(network, stored)
+
     if routes:
         # The full repositories of any of these clusters can answer the first open.
-        others = {x[c.CHANNEL_CLUSTER]: x for x in survivors if x[c.CHANNEL_CLUSTER] != leg.cluster}
-        routes += [_route_row(x, 0.0) for x in others.values()]
+        by_cluster = {route[c.CHANNEL_CLUSTER]: route for route in survivors}
+        routes += [
+            _route_row(route, 0.0)
+            for cluster, route in by_cluster.items()
+            if cluster != leg.cluster
+        ]
     return build_hop(put, plan, routes, network, stored.candidates)
+
+
+def _leg_put(leg: Leg, plan: Row) -> Put:
+    """Build a leg's put, with the bind option that its message effectively has."""
+    bind = leg.bind or Bind.AS_Q_DEF.value
+    defaults_to_group = bind == Bind.AS_Q_DEF and plan[c.BIND_DEFAULT] == DefBind.GROUP
+    if leg.bound:
+        bind = Bind.ON_OPEN.value
+    elif (defaults_to_group or bind == Bind.ON_GROUP) and not leg.in_group:
+        bind = Bind.NOT_FIXED.value
+    return Put(
+        qmgr=plan[c.QMGR],
+        object_name=plan[c.OBJECT_NAME],
+        object_qmgr=plan[c.OBJECT_QMGR],
+        via=plan[c.VIA],
+        object_type=plan[c.OBJECT_TYPE],
+        bind=bind,
+        length=leg.msg_length or 0,
+        scope=plan[c.SCOPE] or "",
+        persistence=leg.persistence,
+    )
 
 
 def _disabled_on_bound_route(network: Network, stored: PutPlan) -> Row:
@@ -236,13 +325,15 @@ def _disabled_on_bound_route(network: Network, stored: PutPlan) -> Row:
 
     A failed outcome does not name its route, so the result is empty if several queues could be it.
     """
-    qmgr, name = stored.plan[c.QMGR], stored.plan[c.RESOLVED_OBJECT]
+    qmgr = stored.plan[c.QMGR]
+    name = stored.plan[c.RESOLVED_OBJECT]
     local = network.queue(qmgr, name)
     if local.get(c.QTYPE) == QueueType.QLOCAL and not local[c.PUT_ENABLED]:
         return {c.FAILED_STEP: FailedStep.LOCAL_QUEUE, c.FAILED_OBJECT: name}
     xmitqs = network.rows(QUEUES, qmgr, c.USAGE, Usage.XMITQ.value)
-    disabled = {x[c.QUEUE] for x in xmitqs if not x[c.PUT_ENABLED]}
-    suspects = disabled & {x[c.FAILED_OBJECT] for x in stored.candidates} or disabled
+    disabled = {xmitq[c.QUEUE] for xmitq in xmitqs if not xmitq[c.PUT_ENABLED]}
+    failing_in_plan = {candidate[c.FAILED_OBJECT] for candidate in stored.candidates}
+    suspects = (disabled & failing_in_plan) or disabled
     if len(suspects) != 1:
         return {}
     return {c.FAILED_STEP: FailedStep.CLUSTER_XMITQ, c.FAILED_OBJECT: suspects.pop()}
@@ -250,8 +341,12 @@ def _disabled_on_bound_route(network: Network, stored: PutPlan) -> Row:
 
 def _route_row(candidate: Row, share: float) -> Row:
     """Convert a row of `route_candidates` to the form that path tracing uses, with a share."""
-    cluster, xmitq = candidate[c.CHANNEL_CLUSTER], candidate[c.FAILED_OBJECT]
-    return {**candidate, c.CLUSTER: cluster, c.XMITQ: xmitq, EXPECTED_SHARE: share}
+    return {
+        **candidate,
+        c.CLUSTER: candidate[c.CHANNEL_CLUSTER],
+        c.XMITQ: candidate[c.FAILED_OBJECT],
+        EXPECTED_SHARE: share,
+    }
 
 
 def _actual_resolution(leg: Leg, plan: Row) -> Row:
@@ -270,42 +365,49 @@ def _actual_resolution(leg: Leg, plan: Row) -> Row:
 def _leg_endings(
     paths: Paths, leg: Leg, step: Step, routed: Transfer | None
 ) -> Iterator[LegEnding]:
-    """Yield the delivery results and caveats of a routed put's message and subscriber copies.
+    """Yield the endings and doubts of a leg's message, and of its subscribers' copies.
 
     `routed` is the copy to leave out, because it goes on to be routed at the next hop.
     """
-    put, is_empty = step.hop.place, True
+    has_copies = leg.arrival.startswith(_COPIED)
     for transfer in step.transfers:
         if transfer is routed:
-            is_empty = False
-        elif share := 1.0 if transfer.branch else _local_subscriber_share(leg, step.hop.candidates):
-            name = transfer.subscription.sub_name if transfer.subscription else None
-            for ending, part in _transfer_endings(paths, leg, step, transfer):
-                is_empty &= not part
-                yield LegEnding(ending, share * part, name if part else None)
-    if (
-        is_empty
-        and leg.arrival[:1] != _COPIED
-        and len(_survivors_by_choice(step.hop.candidates)) <= 1
-    ):
-        publisher = leg.arrival and put.object_type == ObjectType.TOPIC and put.object_qmgr
-        yield LegEnding(Ending(Disposition.NO_SUBSCRIBER, publisher or put.qmgr))
-    yield from (LegEnding(x, 0.0) for x in _doubts(step))
+            has_copies = True
+            continue
+        share = 1.0 if transfer.branch else _local_subscriber_share(leg, step.hop.candidates)
+        if not share:
+            continue
+        subscription = transfer.subscription.sub_name if transfer.subscription else None
+        for ending, copies in _transfer_endings(paths, leg, step, transfer):
+            has_copies = has_copies or bool(copies)
+            yield LegEnding(ending, share * copies, subscription if copies else None)
+
+    # If the publication has several copies, another one may still reach a subscriber.
+    if not has_copies and len(_survivors_by_choice(step.hop.candidates)) <= 1:
+        yield LegEnding(Ending(Disposition.NO_SUBSCRIBER, _publisher(leg, step.hop.place)))
+    for doubt in _doubts(step):
+        yield LegEnding(doubt, copies=0.0)
+
+
+def _publisher(leg: Leg, put: Put) -> str:
+    """Return the queue manager that a publication came from. A forwarded put names it."""
+    is_forwarded = leg.arrival and put.object_type == ObjectType.TOPIC
+    return put.object_qmgr if is_forwarded and put.object_qmgr else put.qmgr
 
 
 def _doubts(step: Step) -> Iterator[Ending]:
     """Yield an "unknown" result for each doubt about a hop, such as a missing channel status."""
     yield from step.doubts
-    if any(x.crossing and x.crossing.is_assumed for x in step.transfers):
+    if any(transfer.crossing and transfer.crossing.is_assumed for transfer in step.transfers):
         yield Ending(Disposition.UNKNOWN, step.hop.place.qmgr, cause=NO_STATUS)
 
 
 def _survivors_by_choice(candidates: Sequence[Row]) -> dict[int, list[Row]]:
     """Return a put's routes that no workload rule eliminated, by copy of the publication."""
     choices: dict[int, list[Row]] = {}
-    for x in candidates:
-        if x[c.ELIMINATED_BY] is None:
-            choices.setdefault(x[c.CHOICE], []).append(x)
+    for candidate in candidates:
+        if candidate[c.ELIMINATED_BY] is None:
+            choices.setdefault(candidate[c.CHOICE], []).append(candidate)
     return choices
 
 
@@ -315,36 +417,52 @@ def _local_subscriber_share(leg: Leg, candidates: Sequence[Row]) -> float:
     The weights of all copies total 1, so that each local subscriber is counted once.
     """
     choices = _survivors_by_choice(candidates)
-    certain = [x[0] for x in choices.values() if not any(y[c.PUT_REASON] for y in x)]
-    if len(choices) <= 1 or not certain:
-        return 1 / max(len(choices), 1)
-    first = min(certain, key=lambda x: (not x[c.IS_LOCAL], x[c.CHOICE]))
-    return float(first[c.DEST_QMGR] == leg.dest_qmgr)
+    if len(choices) <= 1:
+        return 1.0
+    never_failing = [
+        routes[0] for routes in choices.values() if not any(route[c.PUT_REASON] for route in routes)
+    ]
+    if not never_failing:
+        return 1 / len(choices)
+    # One copy that cannot fail carries the whole weight, preferably the local one.
+    carrier = min(never_failing, key=lambda route: (not route[c.IS_LOCAL], route[c.CHOICE]))
+    return 1.0 if carrier[c.DEST_QMGR] == leg.dest_qmgr else 0.0
 
 
 def _transfer_endings(
     paths: Paths, leg: Leg, step: Step, transfer: Transfer
 ) -> list[tuple[Ending, float]]:
-    """Trace a message from one hop to its end, and return each delivery result with its share."""
+    """Trace a message from one hop to its end, and return each ending with its share."""
     put = step.hop.place
-    if ending := transfer.wait or transfer.ending:
-        is_own = leg.arrival and (put.object_type, put.object_qmgr) == (ObjectType.TOPIC, put.qmgr)
-        by_channel = (leg.arrival or put.via == Via.CLUSTER) and not is_own
-        if ending.disposition == Disposition.REFUSED and by_channel:
-            fallback = channel_fallback(paths.network, put.qmgr, leg.arrival[1:], put.length)
+    ending = transfer.wait or transfer.ending
+    if ending:
+        # An application just gets a reason code, but a channel must dispose of the message.
+        if ending.disposition == Disposition.REFUSED and _is_made_by_channel(leg, put):
+            channel = arrival_channel(leg.arrival)
+            fallback = channel_fallback(paths.network, put.qmgr, channel, put.length)
             ending = fallback.applied_to(ending)
         return [(ending, 1.0)]
+
     steps = ChainMap({_START: Step(step.hop, [transfer])}, paths.steps)
     flow = build_flow(_START, steps, paths.network, MAX_HOPS)
     # A flow without any copies ends at its start. The caller decides that for the whole leg.
-    endings = [(x, share) for x, share in flow.endings.items() if x.qmgr]
-    return [*endings, *((x, 0.0) for later in flow.steps[1:] for x in _doubts(later))]
+    endings = [(ending, share) for ending, share in flow.endings.items() if ending.qmgr]
+    doubts = [(doubt, 0.0) for later in flow.steps[1:] for doubt in _doubts(later)]
+    return endings + doubts
+
+
+def _is_made_by_channel(leg: Leg, put: Put) -> bool:
+    """Return whether a channel makes a put. A topic host forwards its own publications itself."""
+    if not leg.arrival:
+        return put.via == Via.CLUSTER
+    is_own_publication = put.object_type == ObjectType.TOPIC and put.object_qmgr == put.qmgr
+    return not is_own_publication
 
 
 def _hop_limit_ending(paths: Paths, step: Step, onward: Transfer) -> Ending:
-    """Return the delivery result of a message at the hop limit: looping if trapped, or unknown."""
+    """Return the ending of a message at the hop limit: looping if trapped, or unknown."""
     steps = ChainMap({_START: Step(step.hop, [onward])}, paths.steps)
     endings = build_flow(_START, steps, paths.network, MAX_HOPS).endings
-    if any(x.disposition != Disposition.LOOPING for x in endings):
+    if any(ending.disposition != Disposition.LOOPING for ending in endings):
         endings = build_flow(_START, steps, paths.network, 1).endings
     return next(iter(endings))

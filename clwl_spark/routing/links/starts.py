@@ -28,12 +28,19 @@ from clwl_spark.tables import columns as c
 POSITION: Final = "position"
 """Of the snapshot in force among all valid ones. Null stands for that of the request."""
 OPTIONS: Final = "options"
-"""The bind code, plus these flags."""
-HAS_OPEN, IN_GROUP, NONPERSISTENT, PERSISTENT = 4, 8, 16, 32
+"""The bind code in the two lowest bits, plus these flags."""
+HAS_OPEN: Final = 4
+IN_GROUP: Final = 8
+NONPERSISTENT: Final = 16
+PERSISTENT: Final = 32
 """The last two exclude each other, so `options // NONPERSISTENT` is a `Persistence`."""
-SHORTEST, LONGEST = "shortest", "longest"
+SHORTEST: Final = "shortest"
+LONGEST: Final = "longest"
 START_SCHEMA: Final = pa.schema(
-    [*REQUEST_SCHEMA, *((x, pa.int64()) for x in (POSITION, OPTIONS, SHORTEST, LONGEST, COUNT))]
+    [
+        *REQUEST_SCHEMA,
+        *((name, pa.int64()) for name in (POSITION, OPTIONS, SHORTEST, LONGEST, COUNT)),
+    ]
 )
 _MAGNITUDE: Final = "magnitude"
 
@@ -54,56 +61,79 @@ def count_starts(
 
     Grain: (*REQUEST, POSITION, OPTIONS, *also, SHORTEST, LONGEST, COUNT).
     """
-    flags: dict[str, Column] = {
-        c.BIND: F.coalesce(*(F.when(F.col(c.BIND) == x, y) for x, y in BIND_CODES.items())),
+    # Within a timeline, the request names only the head, so the put time must find the snapshot.
+    has_steps = any(ref.continues for ref in refs)
+    put_time = F.unix_micros(c.PUT_TIME) if has_steps else F.lit(None).cast("bigint")
+    length = F.greatest(F.coalesce(c.MSG_LENGTH, F.lit(0)), F.lit(0))
+    rows = requests.select(
+        *REQUEST,
+        put_time.alias(POSITION),
+        _options_column(columns).alias(OPTIONS),
+        length.alias(c.MSG_LENGTH),
+        *also,
+    )
+    if has_steps:
+        rows = _times_to_positions(rows, _valid_from(refs))
+
+    magnitude = F.floor(F.log2(F.col(c.MSG_LENGTH) + 1.0)).alias(_MAGNITUDE)
+    groups = rows.select("*", magnitude).groupBy(*REQUEST, POSITION, OPTIONS, *also, _MAGNITUDE)
+    starts = groups.agg(
+        F.min(c.MSG_LENGTH).alias(SHORTEST),
+        F.max(c.MSG_LENGTH).alias(LONGEST),
+        F.count(F.lit(1)).alias(COUNT),
+    )
+    return starts.drop(_MAGNITUDE)
+
+
+def _options_column(columns: Collection[str]) -> Column:
+    """Return each message's OPTIONS, reading only the `columns` that can have values."""
+    bind_codes = [F.when(F.col(c.BIND) == bind, code) for bind, code in BIND_CODES.items()]
+    parts = {
+        c.BIND: F.coalesce(*bind_codes),
         c.OPEN_ID: F.when(F.col(c.OPEN_ID).isNotNull(), HAS_OPEN).otherwise(0),
         c.GROUP_ID: F.when(F.col(c.GROUP_ID).isNotNull(), IN_GROUP).otherwise(0),
         c.PERSISTENT: persistence_column() * NONPERSISTENT,
     }
-    has_steps = any(x.continues for x in refs)
-    rows = requests.select(
-        *REQUEST,
-        (F.unix_micros(c.PUT_TIME) if has_steps else F.lit(None).cast("bigint")).alias(POSITION),
-        sum((y for x, y in flags.items() if x in columns), F.lit(0)).alias(OPTIONS),
-        F.greatest(F.coalesce(c.MSG_LENGTH, F.lit(0)), F.lit(0)).alias(c.MSG_LENGTH),
-        *also,
-    )
-    if has_steps:  # A day can have thousands, which is too many for a Spark expression.
-        since, at = _valid_from(refs), len(REQUEST)
+    return sum((part for name, part in parts.items() if name in columns), F.lit(0))
 
-        def locate(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-            for x in batches:
-                yield x.set_column(at, x.field(at), pa.array(_positions(since, x[at].fill_null(0))))
 
-        rows = rows.mapInArrow(locate, rows.schema)
-    magnitude = F.floor(F.log2(F.col(c.MSG_LENGTH) + 1.0)).alias(_MAGNITUDE)
-    groups = rows.select("*", magnitude).groupBy(*REQUEST, POSITION, OPTIONS, *also, _MAGNITUDE)
-    lengths = F.min(c.MSG_LENGTH).alias(SHORTEST), F.max(c.MSG_LENGTH).alias(LONGEST)
-    return groups.agg(*lengths, F.count(F.lit(1)).alias(COUNT)).drop(_MAGNITUDE)
+def _times_to_positions(rows: DataFrame, since: NDArray[np.int64]) -> DataFrame:
+    """Replace the put times in the column POSITION by the positions of their snapshots."""
+    # A day can have thousands of snapshots, which is too many for a Spark expression.
+
+    def locate(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+        for batch in batches:
+            index = batch.schema.get_field_index(POSITION)
+            positions = _positions(since, batch[index].fill_null(0))
+            yield batch.set_column(index, batch.field(index), pa.array(positions))
+
+    return rows.mapInArrow(locate, rows.schema)
 
 
 def possible_options(columns: Collection[str]) -> list[int]:
     """List the OPTIONS that messages with these columns can have."""
-    flags = {
-        c.OPEN_ID: [HAS_OPEN],
-        c.GROUP_ID: [IN_GROUP],
-        c.PERSISTENT: [NONPERSISTENT, PERSISTENT],
+    values_by_column = {
+        c.BIND: sorted(set(BIND_CODES.values())),
+        c.OPEN_ID: [0, HAS_OPEN],
+        c.GROUP_ID: [0, IN_GROUP],
+        c.PERSISTENT: [0, NONPERSISTENT, PERSISTENT],
     }
-    binds = sorted({*BIND_CODES.values()}) if c.BIND in columns else [0]
-    return [*map(sum, product(binds, *((0, *y) for x, y in flags.items() if x in columns)))]
+    varying = [values for name, values in values_by_column.items() if name in columns]
+    return [sum(combination) for combination in product(*varying)]
 
 
 def count_packed_starts(messages: pa.Table, refs: Sequence[SnapshotRef]) -> pa.Table:
-    """Do the same for messages that are about to be packed, with `plan_id` for the request."""
+    """Group an Arrow table of messages as `count_starts` does, with `plan_id` for the request."""
     length = _lengths(messages)
+    _, binary_exponent = np.frexp(length + 1.0)
     keys = {
         c.PLAN_ID: messages[c.PLAN_ID],
         POSITION: _positions(_valid_from(refs), messages[c.PUT_TIME]),
         OPTIONS: _option_codes(messages),
-        _MAGNITUDE: np.frexp(length + 1.0)[1],
+        _MAGNITUDE: binary_exponent,
     }
-    groups = pa.table({**keys, c.MSG_LENGTH: length}).group_by([*keys], use_threads=False)
-    rows = groups.aggregate([(c.MSG_LENGTH, x) for x in ("min", "max", "count")])
+    groups = pa.table({**keys, c.MSG_LENGTH: length}).group_by(list(keys), use_threads=False)
+    rows = groups.aggregate([(c.MSG_LENGTH, function) for function in ("min", "max", "count")])
     return rows.rename_columns([*keys, SHORTEST, LONGEST, COUNT]).drop_columns(_MAGNITUDE)
 
 
@@ -134,54 +164,78 @@ class StartMap:
         options = _option_codes(messages)
         exceeded = np.searchsorted(self.limits, _lengths(messages))
         if self.names is not None:
-            traits = self._name_numbers(self.names, messages) * PAIR + exceeded * OPTION_CODES
-            plan = pc.if_else(exceeded < self.planned_lengths, messages[CLASS_ID], None)
-            messages = messages.drop_columns(CLASS_ID).append_column(CLASS_ID, plan)
-            messages = messages.append_column(TRAITS, pa.array(traits + options))
-            options[:] = exceeded[:] = 0
-        own = self._codes(
-            messages[CLASS_ID if self.class_map else c.PLAN_ID].fill_null(0).to_numpy(),
-            _positions(self.since, messages[c.PUT_TIME]),
-            options,
-            exceeded,
-        )
-        at = pd.Index(self._codes(*self.starts.T[:-1])).get_indexer(pd.Index(own))
-        nodes = np.append(self.starts[:, -1], NO_NODE).astype(np.int32)
-        return messages.append_column(START, pa.array(nodes[at]))
+            # The walk was planned ahead, so these choose among its cases and not among its starts.
+            messages = self._with_traits(messages, self.names, options, exceeded)
+            options[:] = 0
+            exceeded[:] = 0
+
+        plan_id = messages[CLASS_ID if self.class_map else c.PLAN_ID].fill_null(0).to_numpy()
+        position = _positions(self.since, messages[c.PUT_TIME])
+        message_codes = self._codes(plan_id, position, options, exceeded)
+        *start_keys, start_nodes = self.starts.T
+        start = pd.Index(self._codes(*start_keys)).get_indexer(pd.Index(message_codes))
+        # A message without a start gets the index -1, which selects the appended NO_NODE.
+        nodes = np.append(start_nodes, NO_NODE).astype(np.int32)
+        return messages.append_column(START, pa.array(nodes[start]))
+
+    def _with_traits(
+        self,
+        messages: pa.Table,
+        names: Mapping[str, int],
+        options: NDArray[np.int32],
+        exceeded: NDArray[np.int64],
+    ) -> pa.Table:
+        """Add TRAITS, and clear the CLASS_ID of messages that are longer than was planned."""
+        traits = self._name_numbers(names, messages) * PAIR + exceeded * OPTION_CODES + options
+        class_id = pc.if_else(exceeded < self.planned_lengths, messages[CLASS_ID], None)
+        messages = messages.drop_columns(CLASS_ID).append_column(CLASS_ID, class_id)
+        return messages.append_column(TRAITS, pa.array(traits))
 
     def _name_numbers(self, numbers: Mapping[str, int], messages: pa.Table) -> NDArray[np.int64]:
         """Return the number of each message's queue name, or else that of its placeholder."""
-        if not (classes := self.class_map and self.class_map.classes):
+        classes = self.class_map.classes if self.class_map else None
+        if not classes:
             return np.zeros(messages.num_rows, np.int64)
         names = messages[c.OBJECT_NAME].combine_chunks().dictionary_encode()
-        distinct = names.dictionary.to_pylist()
-        found = [numbers.get(x) or numbers.get(classes.unknown_as(x), 0) for x in distinct]
-        return np.array(found, np.int64).take(np.asarray(names.indices))
+        distinct_numbers = [
+            numbers.get(name) or numbers.get(classes.unknown_as(name), 0)
+            for name in names.dictionary.to_pylist()
+        ]
+        return np.array(distinct_numbers, np.int64).take(np.asarray(names.indices))
 
-    def _codes(self, plan_id: NDArray[np.int64], *others: NDArray[Any]) -> NDArray[np.int64]:
-        """Combine the parts of starts into one number each; negative for an unknown plan."""
-        codes = pd.Index(np.unique(self.starts[:, 0])).get_indexer(pd.Index(plan_id))
-        sizes = (len(self.since), OPTION_CODES, len(self.limits) + 1)
-        for part, size in zip(others, sizes, strict=True):
-            codes = codes * size + part
-        return codes
+    def _codes(
+        self,
+        plan_id: NDArray[np.int64],
+        position: NDArray[np.integer[Any]],
+        options: NDArray[np.integer[Any]],
+        exceeded: NDArray[np.integer[Any]],
+    ) -> NDArray[np.int64]:
+        """Pack the parts of starts into one number each; negative for an unknown plan."""
+        known_plans = pd.Index(np.unique(self.starts[:, 0]))
+        codes = known_plans.get_indexer(pd.Index(plan_id))
+        codes = codes * len(self.since) + position
+        codes = codes * OPTION_CODES + options
+        return codes * (len(self.limits) + 1) + exceeded
 
 
 def _valid_from(refs: Sequence[SnapshotRef]) -> NDArray[np.int64]:
-    return np.array([x.valid_from for x in refs], np.int64)
+    return np.array([ref.valid_from for ref in refs], np.int64)
 
 
 def _positions(since: NDArray[np.int64], put_time: pa.Array) -> NDArray[np.int64]:
+    """Return the position of the snapshot in force at each put time."""
     return np.searchsorted(since, np.asarray(put_time), side="right") - 1
 
 
 def _lengths(messages: pa.Table) -> NDArray[np.int32]:
+    """Return each message's length; 0 if it is unknown or negative."""
     if FOR_WALK[c.MSG_LENGTH] not in messages.column_names:
         return np.zeros(messages.num_rows, np.int32)
     return np.asarray(messages[FOR_WALK[c.MSG_LENGTH]].fill_null(0)).clip(0)
 
 
 def _option_codes(messages: pa.Table) -> NDArray[np.int32]:
+    """Return each message's OPTIONS. Its bind option is already a code."""
     flags = {HAS_OPEN: messages[c.OPEN_ID].is_valid(), IN_GROUP: messages[c.GROUP_ID].is_valid()}
     if FOR_WALK[c.PERSISTENT] in messages.column_names:
         flags[NONPERSISTENT] = pc.invert(messages[FOR_WALK[c.PERSISTENT]]).fill_null(False)

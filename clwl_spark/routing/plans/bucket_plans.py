@@ -9,7 +9,8 @@ Source: SEMANTICS S1, 4 (R1, R2, R5), 5, 7, P16.
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Any, Final
+from itertools import chain
+from typing import Any, Final, NamedTuple
 
 import numpy as np
 import pandas as pd
@@ -39,6 +40,7 @@ from clwl_spark.planning.facts import (
 )
 from clwl_spark.planning.names import NAME
 from clwl_spark.routing.state import Route, as_tuples, table_from_tuples
+from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
@@ -49,43 +51,52 @@ class PlanSteps:
     """The times at which other plans replace a bucket's plans, because a channel's status changed.
 
     Attributes:
-        moments: the distinct times of the steps, in microseconds, ascending.
-        code: (steps,) the plan's index and the time's index from 1, as one ascending number.
+        times: the distinct times of the steps, in microseconds, ascending.
+        code: (steps,) the `_step_codes` of each step's plan and time, ascending.
         to: (steps,) the index of the plan that applies from then on.
     """
 
-    moments: NDArray[np.int64]
+    times: NDArray[np.int64]
     code: NDArray[np.int64]
     to: NDArray[np.int32]
 
     def at(self, plan: NDArray[np.int32], put_time: NDArray[np.int64]) -> NDArray[np.int32]:
-        """Return the index of the set of routes that each put has at its put_time.
-
-        A change of channel status replaces the original set, `plan`, with another.
-        """
+        """Return the index of the plan that applies to each put, given that of its head's plan."""
         if not len(self.code):
             return plan
-        size = len(self.moments) + 1
-        code = plan.astype(np.int64) * size
-        code += np.searchsorted(self.moments, put_time, side="right")
-        last = np.searchsorted(self.code, code, side="right") - 1
-        has_step = (last >= 0) & (self.code[last] // size == plan)
-        result: NDArray[np.int32] = np.where(has_step, self.to[last], plan)
-        return result
+        codes = _step_codes(plan, put_time, self.times)
+        latest_step = np.searchsorted(self.code, codes, side="right") - 1
+        # If a plan has had no step yet, the search lands on a step of the plan before it.
+        plan_of_step = self.code[latest_step] // (len(self.times) + 1)
+        has_step = (latest_step >= 0) & (plan_of_step == plan)
+        in_force: NDArray[np.int32] = np.where(has_step, self.to[latest_step], plan)
+        return in_force
+
+
+def _step_codes(
+    plan: NDArray[np.int32], time: NDArray[np.int64], step_times: NDArray[np.int64]
+) -> NDArray[np.int64]:
+    """Pack each plan and time into a number that sorts by plan, and then by time."""
+    times_passed = np.searchsorted(step_times, time, side="right")
+    return plan.astype(np.int64) * (len(step_times) + 1) + times_passed
 
 
 def read_plan_steps(
     documents: Sequence[Mapping[str, Sequence[int]] | None], index: Mapping[int, int]
 ) -> PlanSteps:
-    """Build a lookup of when channel status changes give each put other possible routes."""
-    present = [x for x in documents if x is not None]
-    plan_id, since, to = ([y for x in present for y in x[name]] for name in STEP_COLUMNS)
-    times = np.unique(np.array(since, dtype=np.int64))
-    code = np.array([index[x] for x in plan_id], dtype=np.int64) * (len(times) + 1)
-    code += np.searchsorted(times, np.array(since, dtype=np.int64)) + 1
-    order = np.argsort(code)
-    targets = np.array([index[x] for x in to], dtype=np.int32)
-    return PlanSteps(times, code[order], targets[order])
+    """Combine the STEPS of senders' facts. `index` maps a plan's ID to its index."""
+
+    def column(name: str) -> list[int]:
+        return [value for steps in documents if steps is not None for value in steps[name]]
+
+    head_ids, starts, later_ids = map(column, STEP_COLUMNS)
+    head_plan = np.array([index[plan_id] for plan_id in head_ids], dtype=np.int32)
+    later_plan = np.array([index[plan_id] for plan_id in later_ids], dtype=np.int32)
+    since = np.array(starts, dtype=np.int64)
+    times = np.unique(since)
+    codes = _step_codes(head_plan, since, times)
+    order = np.argsort(codes)
+    return PlanSteps(times, codes[order], later_plan[order])
 
 
 @dataclass(frozen=True)
@@ -109,10 +120,10 @@ class SnapshotSchedule:
 
 def snapshot_schedule(refs: Sequence[SnapshotRef]) -> SnapshotSchedule | None:
     """Build a lookup of snapshots by put time; None unless some change only channel status."""
-    if not any(x.continues for x in refs):
+    if not any(ref.continues for ref in refs):
         return None
-    names = pa.array([x.snapshot_id for x in refs], pa.string())
-    return SnapshotSchedule(names, np.array([x.valid_from for x in refs], dtype=np.int64))
+    names = pa.array([ref.snapshot_id for ref in refs], pa.string())
+    return SnapshotSchedule(names, np.array([ref.valid_from for ref in refs], dtype=np.int64))
 
 
 NO_BINDING: Final = 0
@@ -124,7 +135,7 @@ _BIND_DEFAULTS: Final = {
     DefBind.GROUP.value: BY_GROUP,
 }
 _PLANS: Final = pa.schema(
-    [*ROUTE_PLANS.arrow(PLAN_COLUMNS), *((x, pa.string()) for x in ORIGIN_COLUMNS)]
+    [*ROUTE_PLANS.arrow(PLAN_COLUMNS), *((name, pa.string()) for name in ORIGIN_COLUMNS)]
 )
 _ROUTES: Final = ROUTE_CANDIDATES.arrow(ROUTE_COLUMNS)
 _CHOICE: Final = "place of the choice"
@@ -208,40 +219,49 @@ class BucketPlans:
 
     @cached_property
     def copies(self) -> NDArray[np.int32]:
-        """How many copies of a message each distinct put sends: 1, or more for a publication."""
+        """How many copies of a message each plan sends: 1, or more for a publication."""
         return np.diff(self.first_choice).astype(np.int32)
 
     @cached_property
     def is_inhibited(self) -> NDArray[np.bool_]:
-        """Whether each distinct put fails on a put-disabled alias or QREMOTE, even when bound."""
+        """Whether each plan fails on a put-disabled alias or QREMOTE, even when bound."""
         kinds = pa.array([PlanKind.QUEUE.value, PlanKind.QMGR.value])
         is_refused = pc.equal(self.plans[c.REASON], Reason.PUT_INHIBITED.value)
-        found = np.array(pc.and_(is_refused, pc.is_in(self.plans[c.KIND], kinds)), np.bool_)
-        found[[plan for plan, _, _ in self.failing]] = False  # Only their own routes fail.
-        return found
+        has_routes = pc.is_in(self.plans[c.KIND], kinds)
+        is_inhibited = np.array(pc.and_(is_refused, has_routes), np.bool_)
+        # Where the reason comes from a route, a message that is bound to another one succeeds.
+        plans_with_failing_routes = [plan for plan, _, _ in self.failing]
+        is_inhibited[plans_with_failing_routes] = False
+        return is_inhibited
 
     @cached_property
     def first_planned_route(self) -> NDArray[np.int64]:
-        """The row at which each queue manager's current routes begin in the table of all routes."""
+        """The row of `routes` at which each sender's planned routes begin."""
         return self.first_route[self.first_choice[self.first_plan]]
 
     def choices_of(self, sender: int) -> Choices:
-        """Return one queue manager's routes and weights as the arrays that balancing works on."""
-        plans = slice(*self.first_plan[sender : sender + 2])
-        choices = slice(*self.first_choice[self.first_plan[sender : sender + 2]])
-        routes = slice(*self.first_planned_route[sender : sender + 2])
-        choice_start = self.first_choice[plans.start : plans.stop + 1] - choices.start
-        route_start = self.first_route[choices.start : choices.stop + 1] - routes.start
-        local = self.local_route[plans]
+        """Return one sender's part of the arrays, with its routes and channels numbered from 0."""
+        first_plan, end_plan = self.first_plan[sender : sender + 2]
+        first_choice, end_choice = self.first_choice[[first_plan, end_plan]]
+        first_route, end_route = self.first_planned_route[sender : sender + 2]
+        choice_start = self.first_choice[first_plan : end_plan + 1] - first_choice
+        route_start = self.first_route[first_choice : end_choice + 1] - first_route
+        channel = self.channel[first_route:end_route] - self.first_channel[sender]
+
+        # A local instance is a restored route, and those are numbered after the planned ones.
+        local_route = self.local_route[first_plan:end_plan]
+        planned_count = end_route - first_route
         return Choices(
-            choice_start.astype(np.int32),
-            route_start.astype(np.int32),
-            (self.channel[routes] - self.first_channel[sender]).astype(np.int32),
-            self.weight[routes],
-            self.is_local[routes],
-            self.mruc[plans],
-            self.by_factor[sender],
-            np.where(local == NOT_CHOSEN, local, local + routes.stop - routes.start),
+            choice_start=choice_start.astype(np.int32),
+            route_start=route_start.astype(np.int32),
+            channel=channel.astype(np.int32),
+            weight=self.weight[first_route:end_route],
+            is_local=self.is_local[first_route:end_route],
+            mruc=self.mruc[first_plan:end_plan],
+            by_factor=self.by_factor[sender],
+            local_route=np.where(
+                local_route == NOT_CHOSEN, NOT_CHOSEN, local_route + planned_count
+            ),
         )
 
     def is_disabled(self, sender: int, snapshot_id: str, route: Route) -> bool:
@@ -254,9 +274,9 @@ class BucketPlans:
 
     def with_requests(self, rows: pa.Table) -> pa.Table:
         """Add to rows with a `plan_id` the parts of its request that outcomes do not have."""
-        at = pc.index_in(rows[c.PLAN_ID], self.plans[c.PLAN_ID])
+        plan = pc.index_in(rows[c.PLAN_ID], self.plans[c.PLAN_ID])
         for name in (c.VIA, *ORIGIN_COLUMNS):
-            rows = rows.append_column(name, self.plans[name].take(at))
+            rows = rows.append_column(name, self.plans[name].take(plan))
         return rows
 
     def channels_of(self, sender: int) -> list[tuple[str, str]]:
@@ -267,20 +287,26 @@ class BucketPlans:
     def route_indexes(
         self, sender: NDArray[np.int32], route: NDArray[np.int64]
     ) -> NDArray[np.int64]:
-        """Convert route numbers within each queue manager to rows of the table of all routes."""
-        first = self.first_planned_route
-        planned = (first[1:] - first[:-1])[sender]
-        restored = self.first_restored[sender] - planned
-        indexes: NDArray[np.int64] = route + np.where(route < planned, first[:-1][sender], restored)
+        """Convert senders' own route numbers to rows of `routes`.
+
+        A sender numbers its planned routes from 0, and its restored ones after those.
+        """
+        planned_count = np.diff(self.first_planned_route)[sender]
+        planned_offset = self.first_planned_route[sender]
+        restored_offset = self.first_restored[sender] - planned_count
+        offset = np.where(route < planned_count, planned_offset, restored_offset)
+        indexes: NDArray[np.int64] = route + offset
         return indexes
 
     def route_numbers(
         self, sender: NDArray[np.int32], index: NDArray[np.int64]
     ) -> NDArray[np.int64]:
         """Undo `route_indexes`. NOT_CHOSEN stays."""
-        first = self.first_planned_route
-        restored = self.first_restored[sender] - np.diff(first)[sender]
-        numbers = index - np.where(index < first[-1], first[sender], restored)
+        planned_count = np.diff(self.first_planned_route)[sender]
+        planned_offset = self.first_planned_route[sender]
+        restored_offset = self.first_restored[sender] - planned_count
+        is_planned = index < self.first_planned_route[-1]
+        numbers = index - np.where(is_planned, planned_offset, restored_offset)
         return np.where(index == NOT_CHOSEN, index, numbers)
 
 
@@ -289,93 +315,80 @@ def read_facts(
     snapshots: Sequence[str],
     restored: Mapping[str, Sequence[Route]] | None = None,
 ) -> BucketPlans:
-    """Convert queue managers' possible routes from parsed JSON to arrays for workload balancing.
+    """Convert senders' parsed facts to the arrays that workload balancing works on.
 
     Args:
+        documents: the facts, by sender.
         snapshots: all valid snapshots, in order.
         restored: the routes of each sender's stored bindings.
     """
-    plans = _concat_column_lists([x[PLANS] for x in documents.values()], _PLANS)
-    rows = _concat_column_lists([x[ROUTES] for x in documents.values()], _ROUTES)
-    first_plan = _offsets([len(x[PLANS][c.PLAN_ID]) for x in documents.values()])
-    sender = np.repeat(np.arange(len(documents), dtype=np.int32), np.diff(first_plan))
-    index = {plan_id: at for at, plan_id in enumerate(plans[c.PLAN_ID].to_pylist())}
+    facts = list(documents.values())
+    plans = _concat_column_lists([document[PLANS] for document in facts], _PLANS)
+    index = {plan_id: plan for plan, plan_id in enumerate(plans[c.PLAN_ID].to_pylist())}
+    first_plan = _offsets([len(document[PLANS][c.PLAN_ID]) for document in facts])
+    sender = _group_numbers(first_plan).astype(np.int32)
     first_choice = _offsets(plans[CHOICES].to_numpy())
-    candidates = _sort_routes(rows, index, first_choice)
-    takes, is_kept = _find_local_choices(plans, candidates, first_choice)
-    put_reason = pc.fill_null(candidates[c.PUT_REASON], 0).to_numpy()
-    fails = _min_by_choice(put_reason, candidates[_CHOICE].to_numpy(), len(takes))
-    takes = pc.if_else(pa.array(fails == 0), takes, None)
-    is_kept &= fails[candidates[_CHOICE].to_numpy()] == 0
-    routes = candidates.filter(pa.array(is_kept))
-    choice = routes[_CHOICE].to_numpy()
-    bound_routes = [
-        {x: at for at, x in enumerate((restored or {}).get(qmgr, ()))} for qmgr in documents
-    ]
-    local_route = np.full(plans.num_rows, NOT_CHOSEN, np.int64)
-    for plan, route in _local_instances(plans, candidates, first_choice, takes).items():
-        numbers = bound_routes[sender[plan]]
-        local_route[plan] = numbers.setdefault(route, len(numbers))
-    ends = pa.concat_tables(
-        [
-            routes.select(ROUTE_SCHEMA.names),
-            table_from_tuples([x for routes in bound_routes for x in routes], ROUTE_SCHEMA),
-        ]
-    ).combine_chunks()
-    first_restored = _offsets([len(x) for x in bound_routes], routes.num_rows)
-    of_route = np.repeat(sender, np.diff(first_choice))[choice]
-    of_restored = np.repeat(np.arange(len(bound_routes)), np.diff(first_restored))
-    channel = _number_channels(np.concatenate([of_route, of_restored]), ends)
-    names, first_channel = _channel_names(
-        channel[: routes.num_rows], of_route, ends, len(bound_routes)
+
+    candidates = _concat_column_lists([document[ROUTES] for document in facts], _ROUTES)
+    candidates = _sort_routes(candidates, index, first_choice)
+    settled = _settle_choices(plans, candidates, first_choice)
+    planned = candidates.filter(pa.array(settled.is_balanced))
+    choice_of_route = planned[_CHOICE].to_numpy()
+
+    stored_routes = [(restored or {}).get(qmgr, ()) for qmgr in documents]
+    local_instances = _local_instances(plans, candidates, first_choice, settled.takes)
+    restored_routes, local_route = _number_restored(stored_routes, local_instances, sender)
+    first_restored = _offsets([len(own) for own in restored_routes], planned.num_rows)
+    restored_rows = table_from_tuples(list(chain.from_iterable(restored_routes)), ROUTE_SCHEMA)
+    routes = pa.concat_tables([planned.select(ROUTE_SCHEMA.names), restored_rows]).combine_chunks()
+
+    sender_of_planned = np.repeat(sender, np.diff(first_choice))[choice_of_route]
+    sender_of_route = np.concatenate([sender_of_planned, _group_numbers(first_restored)])
+    channel = _number_channels(sender_of_route, routes)
+    channels, first_channel = _channel_names(
+        channel[: planned.num_rows], sender_of_planned, routes, len(facts)
     )
-    attributes = [
-        {row[c.SNAPSHOT_ID]: row for row in x.get(SENDERS) or ()} for x in documents.values()
+
+    # A sender's own attributes, such as CLWLMRUC, can differ from snapshot to snapshot.
+    attributes = [_attributes_by_snapshot(document) for document in facts]
+    snapshot_ids = plans[c.SNAPSHOT_ID].to_pylist()
+    mruc = [
+        attributes[own_sender][snapshot_id][c.CLWLMRUC]
+        for own_sender, snapshot_id in zip(sender.tolist(), snapshot_ids, strict=True)
     ]
-    of_snapshot, binds = (plans[x].to_pylist() for x in (c.SNAPSHOT_ID, c.BIND_DEFAULT))
-    plan_senders = [attributes[at][x] for at, x in zip(sender.tolist(), of_snapshot, strict=True)]
-    position = {snapshot: at for at, snapshot in enumerate(snapshots)}
-    publishes = pc.or_(
-        pc.equal(plans[c.OBJECT_TYPE], ObjectType.TOPIC.value),
-        pc.equal(plans[c.KIND], PlanKind.TOPIC.value),
-    )
+    position = {snapshot_id: number for number, snapshot_id in enumerate(snapshots)}
+    bind_defaults = [_BIND_DEFAULTS[defbind] for defbind in plans[c.BIND_DEFAULT].to_pylist()]
+
     return BucketPlans(
         qmgrs=list(documents),
         plans=plans,
-        routes=ends,
+        routes=routes,
         index=index,
         sender=sender,
         first_plan=first_plan,
         first_choice=first_choice,
-        first_route=_offsets(np.bincount(choice, minlength=int(first_choice[-1]))),
+        first_route=_offsets(np.bincount(choice_of_route, minlength=int(first_choice[-1]))),
         first_restored=first_restored,
         channel=channel,
         first_channel=first_channel,
-        channels=names,
-        weight=routes[c.CLWLWGHT].to_numpy().astype(np.int64),
-        is_local=np.array(routes[c.IS_LOCAL], dtype=np.bool_),
-        mruc=np.array([row[c.CLWLMRUC] for row in plan_senders], dtype=np.int64),
-        takes=takes,
+        channels=channels,
+        weight=planned[c.CLWLWGHT].to_numpy().astype(np.int64),
+        is_local=np.array(planned[c.IS_LOCAL], dtype=np.bool_),
+        mruc=np.array(mruc, dtype=np.int64),
+        takes=settled.takes,
         local_route=local_route,
-        fails=fails,
-        put_reason=put_reason[is_kept],
-        failing={
-            (index[x[c.PLAN_ID]], x[c.DEST_QMGR], "" if x[c.IS_LOCAL] else x[c.CHANNEL]): (
-                x[c.PUT_REASON]
-            )
-            for x in candidates.filter(pa.array(put_reason != 0)).to_pylist()
-        },
+        fails=settled.fails,
+        put_reason=settled.put_reason[settled.is_balanced],
+        failing=_failing_routes(candidates, settled.put_reason, index),
         position=position,
-        snapshot=np.array([position[x] for x in of_snapshot], dtype=np.int32),
-        bind_default=np.array([_BIND_DEFAULTS[x] for x in binds], dtype=np.int8),
-        is_publication=np.array(publishes, np.bool_),
-        queues=[{at: _transmission_queues(row) for at, row in x.items()} for x in attributes],
-        disabled=[
-            {at: frozenset(row.get(DISABLED) or ()) for at, row in x.items()} for x in attributes
-        ],
-        resets=[frozenset(x.get(RESETS) or ()) for x in documents.values()],
-        by_factor=[bool(x.get(BY_FACTOR)) for x in documents.values()],
-        steps=read_plan_steps([x.get(STEPS) for x in documents.values()], index),
+        snapshot=np.array([position[snapshot_id] for snapshot_id in snapshot_ids], dtype=np.int32),
+        bind_default=np.array(bind_defaults, dtype=np.int8),
+        is_publication=_is_publication(plans),
+        queues=[_queues_by_snapshot(own) for own in attributes],
+        disabled=[_disabled_by_snapshot(own) for own in attributes],
+        resets=[frozenset(document.get(RESETS) or ()) for document in facts],
+        by_factor=[bool(document.get(BY_FACTOR)) for document in facts],
+        steps=read_plan_steps([document.get(STEPS) for document in facts], index),
     )
 
 
@@ -383,15 +396,13 @@ def _concat_column_lists(
     documents: Sequence[Mapping[str, Sequence[Any]]], schema: pa.Schema
 ) -> pa.Table:
     """Build one table from documents that have a list per column; a missing one is null."""
-    columns = (
-        [
-            x
-            for document in documents
-            for x in document.get(name) or [None] * len(document[c.PLAN_ID])
-        ]
-        for name in schema.names
-    )
-    arrays = [pa.array(x, f.type) for x, f in zip(columns, schema, strict=True)]
+    arrays = []
+    for field in schema:
+        name = field.name
+        values: list[Any] = []
+        for document in documents:
+            values += document.get(name) or [None] * len(document[c.PLAN_ID])
+        arrays.append(pa.array(values, field.type))
     return pa.Table.from_arrays(arrays, schema=schema)
 
 
@@ -400,106 +411,194 @@ def _offsets(counts: Sequence[int] | NDArray[np.integer[Any]], first: int = 0) -
     return np.concatenate([[first], first + np.cumsum(counts, dtype=np.int64)])
 
 
-def _sort_routes(
-    rows: pa.Table, index: Mapping[int, int], first_choice: NDArray[np.int64]
-) -> pa.Table:
-    """Sort an Arrow table of candidate routes by put, publication copy, destination and channel.
+def _group_numbers(offsets: NDArray[np.int64]) -> NDArray[np.int64]:
+    """Return the number of each item's group, given the groups' `_offsets`."""
+    return np.repeat(np.arange(len(offsets) - 1), np.diff(offsets))
 
-    It adds a column that numbers each (put, copy).
-    """
-    plan = np.array([index[x] for x in rows[c.PLAN_ID].to_pylist()], dtype=np.int64)
-    choice = first_choice[plan] + rows[c.CHOICE].to_numpy()
-    routes = rows.append_column(_CHOICE, pa.array(choice))
-    routes = routes.set_column(
-        routes.schema.get_field_index(c.IS_ALIAS), c.IS_ALIAS, routes[c.IS_ALIAS].cast(pa.int8())
-    )
+
+def _sort_routes(
+    candidates: pa.Table, index: Mapping[int, int], first_choice: NDArray[np.int64]
+) -> pa.Table:
+    """Add each candidate's _CHOICE, its choice's number in the bucket, and sort in route order."""
+    plan_ids = candidates[c.PLAN_ID].to_pylist()
+    plan = np.array([index[plan_id] for plan_id in plan_ids], dtype=np.int64)
+    choice = first_choice[plan] + candidates[c.CHOICE].to_numpy()
+    routes = candidates.append_column(_CHOICE, pa.array(choice))
+    alias_position = routes.schema.get_field_index(c.IS_ALIAS)
+    routes = routes.set_column(alias_position, c.IS_ALIAS, routes[c.IS_ALIAS].cast(pa.int8()))
     return routes.sort_by([(name, "ascending") for name in _ROUTE_ORDER]).combine_chunks()
 
 
+class _SettledChoices(NamedTuple):
+    """The choices that need no balancing. `takes` and `fails` are those of `BucketPlans`.
+
+    Attributes:
+        put_reason: (candidates,) the reason code of a put that takes the route, or 0.
+        is_balanced: (candidates,) the route belongs to a choice that balancing makes.
+    """
+
+    takes: pa.Array
+    fails: NDArray[np.int32]
+    put_reason: NDArray[np.int32]
+    is_balanced: NDArray[np.bool_]
+
+
+def _settle_choices(
+    plans: pa.Table, candidates: pa.Table, first_choice: NDArray[np.int64]
+) -> _SettledChoices:
+    """Find the choices whose routes are all local (R2), or all fail (R5)."""
+    choice = candidates[_CHOICE].to_numpy()
+    takes, is_local_only = _find_local_choices(plans, candidates, first_choice)
+    put_reason = pc.fill_null(candidates[c.PUT_REASON], 0).to_numpy()
+    # The least reason code is 0 as soon as one route succeeds.
+    fails = _min_by_choice(put_reason, choice, len(takes))
+    can_succeed = fails == 0
+    return _SettledChoices(
+        takes=pc.if_else(pa.array(can_succeed), takes, None),
+        fails=fails,
+        put_reason=put_reason,
+        is_balanced=(can_succeed & ~is_local_only)[choice],
+    )
+
+
 def _find_local_choices(
-    plans: pa.Table, rows: pa.Table, first_choice: NDArray[np.int64]
+    plans: pa.Table, candidates: pa.Table, first_choice: NDArray[np.int64]
 ) -> tuple[pa.Array, NDArray[np.bool_]]:
-    """Find the puts whose routes are all local, so that no workload balancing happens (R2).
+    """Find the choices whose routes are all local, so that no workload balancing happens (R2).
 
     Returns:
-        (choices,) the local object that takes the message, or null. And (rows,) whether a route
-        belongs to a real choice.
+        For each choice, the local object that takes the message or null, and whether it is one.
     """
-    number = int(first_choice[-1])
-    choice = rows[_CHOICE].to_numpy()
-    local = np.bincount(choice[np.array(rows[c.IS_LOCAL], np.bool_)], minlength=number)
-    count = np.bincount(choice, minlength=number)
-    first = np.minimum(_offsets(count)[:-1], max(rows.num_rows - 1, 0))
-    plan = np.repeat(np.arange(plans.num_rows), np.diff(first_choice))
-    is_local_plan = np.array(
-        pc.and_(pc.equal(plans[c.KIND], PlanKind.LOCAL.value), pc.equal(plans[c.REASON], 0)),
-        np.bool_,
-    )[plan]
-    is_fixed = is_local_plan | ((count > 0) & (local == count))
+    choice_count = int(first_choice[-1])
+    choice = candidates[_CHOICE].to_numpy()
+    is_local = np.array(candidates[c.IS_LOCAL], np.bool_)
+    route_count = np.bincount(choice, minlength=choice_count)
+    local_count = np.bincount(choice[is_local], minlength=choice_count)
+    has_only_local_routes = (route_count > 0) & (local_count == route_count)
+
+    # A plan of kind LOCAL has no routes at all. It names its queue itself.
+    plan = _group_numbers(first_choice)
+    resolves_locally = pc.and_(
+        pc.equal(plans[c.KIND], PlanKind.LOCAL.value), pc.equal(plans[c.REASON], 0)
+    )
+    is_local_plan = np.array(resolves_locally, np.bool_)[plan]
     objects = plans[c.RESOLVED_OBJECT].take(pa.array(plan)).combine_chunks()
-    if rows.num_rows:
-        of_routes = rows[c.DEST_OBJECT].take(pa.array(first))
-        objects = pc.if_else(pa.array(is_local_plan), objects, of_routes.combine_chunks())
-    nothing = pa.scalar(None, pa.string())
-    return pc.if_else(pa.array(is_fixed), objects, nothing), ~is_fixed[choice]
+    if candidates.num_rows:
+        first_route = np.minimum(_offsets(route_count)[:-1], candidates.num_rows - 1)
+        first_objects = candidates[c.DEST_OBJECT].take(pa.array(first_route)).combine_chunks()
+        objects = pc.if_else(pa.array(is_local_plan), objects, first_objects)
+
+    is_local_only = is_local_plan | has_only_local_routes
+    takes = pc.if_else(pa.array(is_local_only), objects, pa.scalar(None, pa.string()))
+    return takes, is_local_only
 
 
 def _local_instances(
-    plans: pa.Table, rows: pa.Table, first_choice: NDArray[np.int64], takes: pa.Array
+    plans: pa.Table, candidates: pa.Table, first_choice: NDArray[np.int64], takes: pa.Array
 ) -> dict[int, Route]:
     """Return the route of each plan in which an open binds to the local instance (SEMANTICS 6)."""
-    binds = np.array(takes.is_valid(), np.bool_)[first_choice[:-1]]
-    binds &= plans[c.KIND].to_numpy() == PlanKind.QUEUE.value
-    binds &= plans[c.VIA].to_numpy() != Via.CLUSTER.value
-    plan = np.flatnonzero(binds)
-    first = np.searchsorted(rows[_CHOICE].to_numpy(), first_choice[plan])
-    routes = as_tuples(rows.select(ROUTE_SCHEMA.names).take(first))
+    binds_locally = np.array(takes.is_valid(), np.bool_)[first_choice[:-1]]
+    binds_locally &= plans[c.KIND].to_numpy() == PlanKind.QUEUE.value
+    binds_locally &= plans[c.VIA].to_numpy() != Via.CLUSTER.value
+    plan = np.flatnonzero(binds_locally)
+    first_route = np.searchsorted(candidates[_CHOICE].to_numpy(), first_choice[plan])
+    routes = as_tuples(candidates.select(ROUTE_SCHEMA.names).take(first_route))
     return dict(zip(plan.tolist(), routes, strict=True))
 
 
+def _number_restored(
+    stored_routes: Sequence[Sequence[Route]],
+    local_instances: Mapping[int, Route],
+    sender: NDArray[np.int32],
+) -> tuple[list[dict[Route, int]], NDArray[np.int64]]:
+    """Number each sender's restored routes: those of stored bindings, then its local instances.
+
+    Return the numbers by sender, and each plan's `BucketPlans.local_route`.
+    """
+    numbers = [{route: number for number, route in enumerate(own)} for own in stored_routes]
+    local_route = np.full(len(sender), NOT_CHOSEN, np.int64)
+    for plan, route in local_instances.items():
+        own_numbers = numbers[sender[plan]]
+        local_route[plan] = own_numbers.setdefault(route, len(own_numbers))
+    return numbers, local_route
+
+
+def _failing_routes(
+    candidates: pa.Table, put_reason: NDArray[np.int32], index: Mapping[int, int]
+) -> dict[tuple[int, str, str], int]:
+    """Return `BucketPlans.failing`: the reason code of each route on which a put fails."""
+    failing = {}
+    for route in candidates.filter(pa.array(put_reason != 0)).to_pylist():
+        channel = "" if route[c.IS_LOCAL] else route[c.CHANNEL]
+        failing[index[route[c.PLAN_ID]], route[c.DEST_QMGR], channel] = route[c.PUT_REASON]
+    return failing
+
+
+def _is_publication(plans: pa.Table) -> NDArray[np.bool_]:
+    """Flag the plans that open a topic, or an alias that resolves to one."""
+    opens_topic = pc.equal(plans[c.OBJECT_TYPE], ObjectType.TOPIC.value)
+    resolves_to_topic = pc.equal(plans[c.KIND], PlanKind.TOPIC.value)
+    return np.array(pc.or_(opens_topic, resolves_to_topic), np.bool_)
+
+
 def _min_by_choice(
-    values: NDArray[np.int32], choice: NDArray[np.int64], choices: int
+    values: NDArray[np.int32], choice: NDArray[np.int64], choice_count: int
 ) -> NDArray[np.int32]:
-    """Return the least value in each group, given sorted group numbers; 0 for an empty group."""
-    least = np.zeros(choices, np.int32)
+    """Return the least value of each choice, or 0 if it has none. `choice` must be sorted."""
+    least = np.zeros(choice_count, np.int32)
     if values.any():
         present, first = np.unique(choice, return_index=True)
         least[present] = np.minimum.reduceat(values, first)
     return least
 
 
-def _number_channels(sender: NDArray[np.int64], ends: pa.Table) -> NDArray[np.int64]:
+def _number_channels(sender: NDArray[np.int64], routes: pa.Table) -> NDArray[np.int64]:
     """Number each route's (sender, dest_qmgr, channel), in order of first appearance."""
     numbers = sender.astype(np.int64)
+    # Add one column at a time: pack the number so far with the column's code, and renumber.
     for name in (c.DEST_QMGR, c.CHANNEL):
-        values = ends[name].combine_chunks().dictionary_encode(null_encoding="encode")
-        codes = values.indices.to_numpy().astype(np.int64)
-        numbers = pd.factorize(numbers * max(len(values.dictionary), 1) + codes)[0]
-    result: NDArray[np.int64] = numbers.astype(np.int64)
-    return result
+        encoded = routes[name].combine_chunks().dictionary_encode(null_encoding="encode")
+        codes = encoded.indices.to_numpy().astype(np.int64)
+        numbers, _ = pd.factorize(numbers * max(len(encoded.dictionary), 1) + codes)
+    channel: NDArray[np.int64] = numbers.astype(np.int64)
+    return channel
 
 
 def _channel_names(
-    channel: NDArray[np.int64], sender: NDArray[np.int64], ends: pa.Table, senders: int
+    channel: NDArray[np.int64], sender: NDArray[np.int64], routes: pa.Table, sender_count: int
 ) -> tuple[list[tuple[str, str]], NDArray[np.int64]]:
-    """List the (dest_qmgr, channel) of each numbered channel, and each queue manager's first."""
-    first = np.unique(channel, return_index=True)[1]
-    unique = ends.take(pa.array(first))
-    names = list(zip(unique[c.DEST_QMGR].to_pylist(), unique[c.CHANNEL].to_pylist(), strict=True))
-    return names, _offsets(np.bincount(sender[first], minlength=senders))
+    """List the (dest_qmgr, channel) of each numbered channel, and each sender's first number."""
+    _, first_route = np.unique(channel, return_index=True)
+    examples = routes.take(pa.array(first_route))
+    names = list(as_tuples(examples.select([c.DEST_QMGR, c.CHANNEL])))
+    channels_per_sender = np.bincount(sender[first_route], minlength=sender_count)
+    return names, _offsets(channels_per_sender)
 
 
-def _transmission_queues(row: dict[str, Any]) -> TransmissionQueues:
+def _attributes_by_snapshot(document: Mapping[str, Any]) -> dict[str, Row]:
+    """Return a sender's own attributes, such as CLWLMRUC and DEFCLXQ, in each of its snapshots."""
+    return {row[c.SNAPSHOT_ID]: row for row in document.get(SENDERS) or ()}
+
+
+def _disabled_by_snapshot(attributes: Mapping[str, Row]) -> dict[str, frozenset[str]]:
+    """Return a sender's put-disabled local queues in each snapshot."""
+    return {
+        snapshot_id: frozenset(row.get(DISABLED) or ()) for snapshot_id, row in attributes.items()
+    }
+
+
+def _queues_by_snapshot(attributes: Mapping[str, Row]) -> dict[str, TransmissionQueues]:
+    """Return a sender's transmission queues in each snapshot."""
+    return {snapshot_id: _transmission_queues(row) for snapshot_id, row in attributes.items()}
+
+
+def _transmission_queues(attributes: Row) -> TransmissionQueues:
     """Build a sender's `TransmissionQueues` from its JSON of DEFCLXQ, CLCHNAMEs and XMITQs."""
-    current = row.get(CURRENT) or dict.fromkeys(CURRENT_COLUMNS, ())
+    definitions = attributes.get(DEFINITIONS) or ()
+    current = attributes.get(CURRENT) or dict.fromkeys(CURRENT_COLUMNS, ())
+    channels = zip(current[c.CHANNEL], current[c.REMOTE_QMGR], strict=True)
     return TransmissionQueues(
-        defclxq=row[c.DEFCLXQ],
-        definitions=[(x[NAME], x[c.CLCHNAME]) for x in row.get(DEFINITIONS) or ()],
-        current=dict(
-            zip(
-                zip(current[c.CHANNEL], current[c.REMOTE_QMGR], strict=True),
-                current[c.XMITQ],
-                strict=True,
-            )
-        ),
+        defclxq=attributes[c.DEFCLXQ],
+        definitions=[(queue[NAME], queue[c.CLCHNAME]) for queue in definitions],
+        current=dict(zip(channels, current[c.XMITQ], strict=True)),
     )

@@ -4,7 +4,7 @@ Source: SEMANTICS P50.
 """
 
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 
 import pyarrow as pa
@@ -32,13 +32,15 @@ def by_class(snapshot: Snapshot, rules: RuleSet) -> Collect:
     column keeps groups apart.
     """
     # These columns are made constant, so that one name from many senders is not many names.
-    fixed = {x: "" for x in REQUEST if x not in (c.OBJECT_TYPE, *NAMES)}
+    fixed = {name: "" for name in REQUEST if name not in (c.OBJECT_TYPE, *NAMES)}
     fixed[c.SNAPSHOT_ID] = snapshot.snapshot_id
 
     def collect(groups: DataFrame) -> pa.Table:
-        own = [f"own_{x}" if x in fixed else x for x in groups.columns]
-        puts = groups.toDF(*own).withColumns({x: F.lit(y) for x, y in fixed.items()})
-        return collect_puts(puts, snapshot, rules).rows.select(own).rename_columns(groups.columns)
+        # The groups' own columns of those names step aside, and get their names back afterwards.
+        renamed = [f"own_{name}" if name in fixed else name for name in groups.columns]
+        constants = {name: F.lit(value) for name, value in fixed.items()}
+        puts = collect_puts(groups.toDF(*renamed).withColumns(constants), snapshot, rules)
+        return puts.rows.select(renamed).rename_columns(groups.columns)
 
     return collect
 
@@ -47,20 +49,39 @@ def merged_by_class(
     traffic: Mapping[Put, float], paths: Paths, *changed: Snapshot
 ) -> Mapping[Put, float]:
     """Merge the many names of one class, except those that a changed snapshot tells apart."""
-    targets = {(x.object_type, x.object_name, x.object_qmgr) for x in traffic}
+    targets = {_target(put) for put in traffic}
     if paths.rule_set.exit_function or len(targets) <= FEW_NAMES:
         return traffic
-    prefixes = paths.rule_set.semantics.dynamic_prefixes
-    sides = [
-        NameClasses.read(x, [x.snapshot_id], prefixes) for x in (paths.network.snapshot, *changed)
-    ]
-    classes = {x: frozenset(y.of(Request("", "", *x, "", "")) for y in sides) for x in targets}
-    sizes = Counter(classes.values())
+    class_of = _large_classes(targets, paths, changed)
+
     merged: dict[Put, float] = {}
     for put, count in traffic.items():
-        key, common = put, classes[put.object_type, put.object_name, put.object_qmgr]
-        if len(common) == 1 and sizes[common] > FEW_NAMES:
-            (names,) = common
-            key = replace(put, object_name=names.object_name, object_qmgr=names.object_qmgr)
+        common = class_of.get(_target(put))
+        key = put
+        if common is not None:
+            key = replace(put, object_name=common.object_name, object_qmgr=common.object_qmgr)
         merged[key] = merged.get(key, 0) + count
     return merged
+
+
+def _target(put: Put) -> Request:
+    """Return what a put opens, as a request without a snapshot or a sender."""
+    return Request("", "", put.object_type, put.object_name, put.object_qmgr, via="", scope="")
+
+
+def _large_classes(
+    targets: Collection[Request], paths: Paths, changed: Sequence[Snapshot]
+) -> dict[Request, Request]:
+    """Map targets to their class, if all snapshots agree on it and it has many members."""
+    prefixes = paths.rule_set.semantics.dynamic_prefixes
+    classifiers = [
+        NameClasses.read(snapshot, [snapshot.snapshot_id], prefixes)
+        for snapshot in (paths.network.snapshot, *changed)
+    ]
+    agreed = {}
+    for target in targets:
+        classes = {classifier.of(target) for classifier in classifiers}
+        if len(classes) == 1:
+            agreed[target] = classes.pop()
+    sizes = Counter(agreed.values())
+    return {target: common for target, common in agreed.items() if sizes[common] > FEW_NAMES}

@@ -6,8 +6,8 @@ the real names and their plan ID back, so they are the same either way.
 Source: SEMANTICS 2 (classes of names).
 """
 
-from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
@@ -55,7 +55,7 @@ REQUEST_SCHEMA: Final = ROUTE_PLANS.arrow(REQUEST)
 OTHER_SENDER: Final = "<sender>"
 """In a stream's plans, it stands for every queue manager that the snapshots do not mention."""
 MEMBER_SCHEMA: Final = pa.schema(
-    [(c.PLAN_ID, pa.int64()), (CLASS_ID, pa.int64()), *((x, pa.string()) for x in NAMES)]
+    [(c.PLAN_ID, pa.int64()), (CLASS_ID, pa.int64()), *((name, pa.string()) for name in NAMES)]
 )
 """A put that was routed with the plan of its class."""
 RENAMED: Final = {
@@ -66,8 +66,12 @@ RENAMED: Final = {
 
 ROWS_AT_ONCE: Final = 50_000
 _PLACEHOLDER: Final = "placeholder"
+"""Identifies the placeholders in a put's class. It is blank if the put is in no class."""
 _ROLE: Final = "role"
-_OWN, _MEMBER, _CLASS = "own", "member", "class"
+"""Whether a classified row is a put in no class, one in a class, or the class in its place."""
+_OWN: Final = "own"
+_MEMBER: Final = "member"
+_CLASS: Final = "class"
 
 
 class DistinctPuts(NamedTuple):
@@ -83,6 +87,7 @@ class DistinctPuts(NamedTuple):
 
     @property
     def requests(self) -> dict[int, Request]:
+        """The distinct requests, by plan ID."""
         return index_requests(requests_in(self.rows))
 
     def class_map(self, *, has_hops: bool = False) -> "ClassMap | None":
@@ -93,6 +98,7 @@ class DistinctPuts(NamedTuple):
 
 
 def requests_in(rows: pa.Table) -> Iterator[Request]:
+    """Iterate over the request in each row of a table."""
     return map(Request._make, as_tuples(rows.select(REQUEST)))
 
 
@@ -109,72 +115,104 @@ def collect_puts(counted: DataFrame, source: TableSource, rules: RuleSet) -> Dis
 
 
 def _collect_by_class(counted: DataFrame, source: TableSource, rules: RuleSet) -> DistinctPuts:
-    snapshots = [x for (x,) in distinct_rows(counted, c.SNAPSHOT_ID)]
-    classes = NameClasses.read(source, snapshots, rules.semantics.dynamic_prefixes)
+    """Classify distinct puts on the executors, and collect only classes and a few members."""
+    snapshot_ids = [snapshot_id for (snapshot_id,) in distinct_rows(counted, c.SNAPSHOT_ID)]
+    classes = NameClasses.read(source, snapshot_ids, rules.semantics.dynamic_prefixes)
 
     def classify(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-        return (y for x in _classify(classes, map(pa.table, batches)) for y in x.to_batches())
+        for table in _classify(classes, map(pa.table, batches)):
+            yield from table.to_batches()
 
-    fields = [StructField(x.name, x.dataType) for x in counted.schema]
-    added = [StructField(x, StringType()) for x in (_PLACEHOLDER, _ROLE)]
-    return _choose(classes, to_arrow(counted.mapInArrow(classify, StructType(fields + added))))
+    fields = [StructField(field.name, field.dataType) for field in counted.schema]
+    fields += [StructField(_PLACEHOLDER, StringType()), StructField(_ROLE, StringType())]
+    classified = to_arrow(counted.mapInArrow(classify, StructType(fields)))
+    return _keep_members_or_classes(classes, classified)
 
 
 def combine_puts(
     read: Callable[[], Iterable[pa.Table]], source: TableSource, rules: RuleSet
 ) -> DistinctPuts:
-    """Combine one or more tables of distinct puts with COUNT, holding one at a time."""
-    rows, snapshots = 0, set[str]()
+    """Combine tables of distinct puts with COUNT. They are read twice, to hold one at a time."""
+    row_count = 0
+    snapshot_ids: set[str] = set()
     for table in read():
-        rows += table.num_rows
-        snapshots.update(table[c.SNAPSHOT_ID].unique().to_pylist())
-    if rules.exit_function or rows <= FEW_NAMES:
-        return DistinctPuts(_summed(pa.concat_tables(read())))
-    classes = NameClasses.read(source, snapshots, rules.semantics.dynamic_prefixes)
-    return _choose(classes, pa.concat_tables(_classify(classes, read())))
+        row_count += table.num_rows
+        snapshot_ids.update(table[c.SNAPSHOT_ID].unique().to_pylist())
+    if rules.exit_function or row_count <= FEW_NAMES:
+        return DistinctPuts(_merge_equal_puts(pa.concat_tables(read())))
+
+    classes = NameClasses.read(source, snapshot_ids, rules.semantics.dynamic_prefixes)
+    classified = pa.concat_tables(_classify(classes, read()))
+    return _keep_members_or_classes(classes, classified)
 
 
 def _classify(classes: NameClasses, tables: Iterable[pa.Table]) -> Iterator[pa.Table]:
     """Yield the puts with placeholders, and just over FEW_NAMES of the members behind each."""
-    members: dict[str, set[Request]] = {}
-    for part in (pa.table(y) for x in tables for y in x.to_batches(ROWS_AT_ONCE) if len(y)):
-        cells: list[tuple[object, ...]] = []
-        numbered = part.select(REQUEST).append_column(ROW, pa.array(np.arange(len(part))))
-        distinct = numbered.group_by(REQUEST, use_threads=False).aggregate([(ROW, "list")])
-        for at, own in enumerate(requests_in(distinct)):
-            if (common := classes.of(own)) == own:
-                cells.append((at, own.object_name, own.object_qmgr, "", _OWN))
-                continue
-            key = f"{common.object_qmgr == OTHER_QMGR:d}{common.object_name}"
-            cells.append((at, common.object_name, common.object_qmgr, key, _CLASS))
-            if len(seen := members.setdefault(key, set())) <= FEW_NAMES:
-                seen.add(own)
-                cells.append((at, own.object_name, own.object_qmgr, key, _MEMBER))
-        taken, *changed = map(pa.array, zip(*cells, strict=True))
-        positions = distinct.columns[-1].combine_chunks().take(taken)
-        rows = part.take(positions.flatten())
-        changed = [x.take(positions.value_parent_indices()) for x in changed]
-        columns = {x: rows[x] for x in rows.column_names}
-        columns.update(zip((*NAMES, _PLACEHOLDER, _ROLE), changed, strict=True))
-        yield _summed(pa.table(columns))
+    members: dict[str, set[Request]] = defaultdict(set)
+    for table in tables:
+        for batch in table.to_batches(ROWS_AT_ONCE):
+            if batch.num_rows:
+                yield _classify_rows(classes, pa.table(batch), members)
 
 
-def _choose(classes: NameClasses, rows: pa.Table) -> DistinctPuts:
+def _classify_rows(
+    classes: NameClasses, puts: pa.Table, members: Mapping[str, set[Request]]
+) -> pa.Table:
+    """Repeat each row for every role of its request, with that role's names."""
+    # Rows can share a request, which is then classified only once.
+    numbered = puts.select(REQUEST).append_column(ROW, pa.array(np.arange(len(puts))))
+    distinct = numbered.group_by(REQUEST, use_threads=False).aggregate([(ROW, "list")])
+    role_rows = _list_roles(classes, requests_in(distinct), members)
+    request_index, *role_columns = map(pa.array, zip(*role_rows, strict=True))
+
+    rows_of_role = distinct[f"{ROW}_list"].combine_chunks().take(request_index)
+    repeated = puts.take(rows_of_role.flatten())
+    role_of_row = rows_of_role.value_parent_indices()
+    columns = {name: repeated[name] for name in repeated.column_names}
+    for name, column in zip((*NAMES, _PLACEHOLDER, _ROLE), role_columns, strict=True):
+        columns[name] = column.take(role_of_row)
+    return _merge_equal_puts(pa.table(columns))
+
+
+def _list_roles(
+    classes: NameClasses, requests: Iterable[Request], members: Mapping[str, set[Request]]
+) -> Iterator[tuple[int, str, str, str, str]]:
+    """Yield the (index, *NAMES, _PLACEHOLDER, _ROLE) of each role that a request has.
+
+    `members` collects those of each placeholder, until there are more than FEW_NAMES.
+    """
+    for index, request in enumerate(requests):
+        common = classes.of(request)
+        if common == request:
+            yield index, request.object_name, request.object_qmgr, "", _OWN
+            continue
+        has_other_qmgr = common.object_qmgr == OTHER_QMGR
+        placeholder = f"{int(has_other_qmgr)}{common.object_name}"
+        yield index, common.object_name, common.object_qmgr, placeholder, _CLASS
+        if len(members[placeholder]) <= FEW_NAMES:
+            members[placeholder].add(request)
+            yield index, request.object_name, request.object_qmgr, placeholder, _MEMBER
+
+
+def _keep_members_or_classes(classes: NameClasses, classified: pa.Table) -> DistinctPuts:
     """Keep the members of a placeholder if they are few, and otherwise its classes."""
-    role = pc.field(_ROLE)
-    members = rows.filter(role == _MEMBER).group_by([_PLACEHOLDER, *REQUEST]).aggregate([])
-    many = [x for x, n in Counter(members[_PLACEHOLDER].to_pylist()).items() if n > FEW_NAMES]
-    kept = rows.filter((role == _CLASS) == pc.field(_PLACEHOLDER).isin(pa.array(many, pa.string())))
-    return DistinctPuts(
-        _summed(kept.drop_columns([_PLACEHOLDER, _ROLE])), classes if many else None
-    )
+    members = classified.filter(pc.field(_ROLE) == _MEMBER)
+    distinct_members = members.group_by([_PLACEHOLDER, *REQUEST]).aggregate([])
+    sizes = Counter(distinct_members[_PLACEHOLDER].to_pylist())
+    large = [placeholder for placeholder, size in sizes.items() if size > FEW_NAMES]
+
+    is_class = pc.field(_ROLE) == _CLASS
+    has_many_members = pc.field(_PLACEHOLDER).isin(pa.array(large, pa.string()))
+    kept = classified.filter(is_class == has_many_members).drop_columns([_PLACEHOLDER, _ROLE])
+    return DistinctPuts(_merge_equal_puts(kept), classes if large else None)
 
 
-def _summed(rows: pa.Table) -> pa.Table:
-    values = {x: y for x, y in _AGGREGATES.items() if x in rows.column_names}
-    keys = [x for x in rows.column_names if x not in values]
-    totals = rows.group_by(keys, use_threads=False).aggregate([*values.items()])
-    return totals.rename_columns([*keys, *values]).select(rows.column_names)
+def _merge_equal_puts(rows: pa.Table) -> pa.Table:
+    """Merge the rows that differ only in COUNT, LEAST and GREATEST."""
+    aggregates = {name: how for name, how in _AGGREGATES.items() if name in rows.column_names}
+    keys = [name for name in rows.column_names if name not in aggregates]
+    merged = rows.group_by(keys, use_threads=False).aggregate(list(aggregates.items()))
+    return merged.rename_columns([*keys, *aggregates]).select(rows.column_names)
 
 
 @dataclass(frozen=True, slots=True)
@@ -203,6 +241,7 @@ class ClassMap:
         is_ahead: bool = False,
         has_hops: bool = False,
     ) -> "ClassMap":
+        """Build a map from the IDs of the existing plans, in any order."""
         return cls(classes, np.sort(np.fromiter(planned, np.int64)), is_ahead, has_hops)
 
     def __call__(self, messages: pa.Table) -> pa.Table:
@@ -211,53 +250,74 @@ class ClassMap:
         CLASS_ID is the plan to use. If there is none, it is the message's own, which routing
         reports as missing, or else null if `is_ahead`.
         """
-        codes, ids = pd.factorize(messages[c.PLAN_ID].to_numpy())
-        lacking = np.flatnonzero(~np.isin(ids, self.planned))
-        first = np.empty(len(ids), np.int64)
-        first[codes] = np.arange(len(codes))
-        requested = messages.select([*REQUESTED.values()]).rename_columns([*REQUESTED])
-        is_unplanned, found = np.zeros(len(ids), np.bool_), dict[Request, int | None]()
-        for start in range(0, len(lacking), ROWS_AT_ONCE):
-            part = lacking[start : start + ROWS_AT_ONCE]
-            rows = requested.take(first[part]).cast(REQUEST_SCHEMA)
-            for at, own in zip(part.tolist(), requests_in(rows), strict=True):
-                common = self.classes.of(own) if self.classes else own
-                if common not in found:
-                    found[common] = self._plan_for(common)
-                if (plan := found[common]) is None:
-                    is_unplanned[at] = self.is_ahead
-                else:
-                    ids[at] = plan
-        messages = messages.append_column(CLASS_ID, pa.array(ids, mask=is_unplanned).take(codes))
+        requested = messages.select(list(REQUESTED.values())).rename_columns(list(REQUESTED))
+        codes, own_ids = pd.factorize(messages[c.PLAN_ID].to_numpy())
+        example_row = np.empty(len(own_ids), np.int64)
+        example_row[codes] = np.arange(len(codes))
+
+        class_ids = self._class_ids(own_ids, requested, example_row)
+        messages = messages.append_column(CLASS_ID, class_ids.take(codes))
         for name in NAMES:
             messages = messages.append_column(name, requested[name].cast(pa.string()))
         return messages
 
+    def _class_ids(
+        self, own_ids: NDArray[np.int64], requested: pa.Table, example_row: NDArray[np.int64]
+    ) -> pa.Array:
+        """Return the CLASS_ID for each distinct plan ID, given a row of `requested` for each."""
+        class_ids = own_ids.copy()
+        is_null = np.zeros(len(own_ids), np.bool_)
+        plan_of_class: dict[Request, int | None] = {}
+        without_plan = np.flatnonzero(~np.isin(own_ids, self.planned))
+        for start in range(0, len(without_plan), ROWS_AT_ONCE):
+            part = without_plan[start : start + ROWS_AT_ONCE]
+            rows = requested.take(example_row[part]).cast(REQUEST_SCHEMA)
+            for index, request in zip(part.tolist(), requests_in(rows), strict=True):
+                common = self.classes.of(request) if self.classes else request
+                if common not in plan_of_class:
+                    plan_of_class[common] = self._plan_for(common)
+                plan_id = plan_of_class[common]
+                if plan_id is None:
+                    is_null[index] = self.is_ahead
+                else:
+                    class_ids[index] = plan_id
+        return pa.array(class_ids, mask=is_null)
+
     def _plan_for(self, common: Request) -> int | None:
+        """Return the ID of the most specific plan that serves a class, or None."""
         if self.classes is None:
             return None
         options = [common]
-        if self.is_ahead and common.object_type == ObjectType.TOPIC:
-            names = (common.object_name, self.classes.topic_like(common.object_name))
-            qmgr = common.object_qmgr if self.has_hops else ""
-            options += (common._replace(object_name=x, object_qmgr=qmgr) for x in names)
-        elif self.is_ahead and self.has_hops:
-            names = (self.classes.unknown_as(common.object_name), OTHER_QUEUE)
-            options += (common._replace(object_name=x) for x in names)
-        elif self.is_ahead:
-            names = (ANY_QUEUE, self.classes.unknown_as(common.object_name))
-            options += (common._replace(object_name=x) for x in names)
-            if not common.object_qmgr.startswith(SYSTEM):
-                options.append(common._replace(object_name=ANY_QUEUE, object_qmgr=OTHER_QMGR))
-        is_other = self.is_ahead and common.qmgr not in self.classes.qmgrs
+        if self.is_ahead:
+            options += self._wider_classes(common, self.classes)
+        # The plans of OTHER_SENDER are adapted to the real sender later, and then have these IDs.
+        is_other_sender = self.is_ahead and common.qmgr not in self.classes.qmgrs
         for option in options:
-            if self._has(option) or (is_other and self._has(with_sender(option, OTHER_SENDER))):
+            if self._is_planned(option):
+                return spark_hash(option)
+            if is_other_sender and self._is_planned(with_sender(option, OTHER_SENDER)):
                 return spark_hash(option)
         return None
 
-    def _has(self, request: Request) -> bool:
-        at = np.searchsorted(self.planned, plan := spark_hash(request))
-        return bool(at < len(self.planned) and self.planned[at] == plan)
+    def _wider_classes(self, common: Request, classes: NameClasses) -> list[Request]:
+        """List the requests that may have been planned ahead for a class, narrowest first."""
+        if common.object_type == ObjectType.TOPIC:
+            topics = (common.object_name, classes.topic_like(common.object_name))
+            object_qmgr = common.object_qmgr if self.has_hops else ""
+            return [common._replace(object_name=name, object_qmgr=object_qmgr) for name in topics]
+
+        placeholder = classes.unknown_as(common.object_name)
+        if self.has_hops:
+            return [common._replace(object_name=name) for name in (placeholder, OTHER_QUEUE)]
+        wider = [common._replace(object_name=name) for name in (ANY_QUEUE, placeholder)]
+        if not common.object_qmgr.startswith(SYSTEM):
+            wider.append(common._replace(object_name=ANY_QUEUE, object_qmgr=OTHER_QMGR))
+        return wider
+
+    def _is_planned(self, request: Request) -> bool:
+        plan_id = spark_hash(request)
+        position = np.searchsorted(self.planned, plan_id)
+        return bool(position < len(self.planned) and self.planned[position] == plan_id)
 
 
 def with_sender(request: Request, qmgr: str) -> Request:
@@ -272,20 +332,30 @@ def with_real_names(rows: pa.Table, placeholders: pa.Table, names: pa.Table) -> 
     All three tables have the same length. The last two have the NAMES of the first put, in its
     plan and in its message. `rows` needs the whole request, with PLANNED_IN for its snapshot.
     """
-    columns = {x: rows[x] for x in rows.column_names}
-    is_changed = pa.repeat(False, rows.num_rows)
+    columns = {name: rows[name] for name in rows.column_names}
+    has_new_request = pa.repeat(False, rows.num_rows)
     for name, targets in RENAMED.items():
-        placeholder, real = (x[name].cast(pa.string()) for x in (placeholders, names))
-        is_other = pc.not_equal(placeholder, real)
-        for target in (x for x in targets if x in columns and pc.any(is_other).as_py()):
-            cells = columns[target].cast(pa.string())
-            replaces = pc.and_(pc.equal(cells, placeholder), is_other).fill_null(False)
-            columns[target] = pc.if_else(replaces, real, cells).cast(rows[target].type)
-            is_changed = pc.or_(is_changed, replaces) if target == name else is_changed
-    at, ids = np.flatnonzero(is_changed), rows[c.PLAN_ID].to_numpy().copy()
-    requests = pa.table([columns[x] for x in (PLANNED_IN, *REQUEST[1:])], REQUEST).take(at)
-    ids[at] = _plan_ids(requests)
-    columns[CLASS_ID], columns[c.PLAN_ID] = pc.if_else(is_changed, rows[c.PLAN_ID], None), ids
+        placeholder = placeholders[name].cast(pa.string())
+        real_name = names[name].cast(pa.string())
+        differs = pc.not_equal(placeholder, real_name)
+        if not pc.any(differs).as_py():
+            continue
+        for target in targets:
+            if target not in columns:
+                continue
+            values = columns[target].cast(pa.string())
+            is_replaced = pc.and_(pc.equal(values, placeholder), differs).fill_null(False)
+            columns[target] = pc.if_else(is_replaced, real_name, values).cast(rows[target].type)
+            if target == name:
+                has_new_request = pc.or_(has_new_request, is_replaced)
+
+    # A renamed request has its own plan ID. The ID of its class moves to CLASS_ID.
+    renamed_rows = np.flatnonzero(has_new_request)
+    request_columns = [columns[PLANNED_IN if name == c.SNAPSHOT_ID else name] for name in REQUEST]
+    plan_ids = rows[c.PLAN_ID].to_numpy().copy()
+    plan_ids[renamed_rows] = _plan_ids(pa.table(request_columns, REQUEST).take(renamed_rows))
+    columns[CLASS_ID] = pc.if_else(has_new_request, rows[c.PLAN_ID], None)
+    columns[c.PLAN_ID] = plan_ids
     return pa.table(columns)
 
 
@@ -296,25 +366,35 @@ def placeholders_of(legs: pa.Table, first: pa.Table) -> pa.Table:
     """
     names = legs[c.OBJECT_NAME].combine_chunks()
     is_class = pc.match_substring_regex(names.dictionary, QUEUE_PLACEHOLDER).take(names.indices)
-    is_own = pc.and_(is_class, pc.equal(legs[c.OBJECT_TYPE], ObjectType.QUEUE.value))
-    return pa.table([pc.if_else(is_own, names, first[c.OBJECT_NAME]), first[c.OBJECT_QMGR]], NAMES)
+    is_queue = pc.equal(legs[c.OBJECT_TYPE], ObjectType.QUEUE.value)
+    object_name = pc.if_else(pc.and_(is_class, is_queue), names, first[c.OBJECT_NAME])
+    return pa.table([object_name, first[c.OBJECT_QMGR]], NAMES)
 
 
 def _plan_ids(requests: pa.Table) -> NDArray[np.int64]:
-    """Return the `spark_hash` of each row. Rows share the work for their equal first columns."""
-    hashes, prefix = [spark_hash(())], np.zeros(requests.num_rows, np.int64)
+    """Return the `spark_hash` of each row.
+
+    That hash takes one column at a time, seeded with the hash of the columns before it. So it is
+    computed once for each distinct *prefix* of columns, and not for each row.
+    """
+    prefix_hashes = [spark_hash(())]
+    prefix_of_row = np.zeros(requests.num_rows, np.int64)
     for column in requests.columns:
-        coded = (
-            column.cast(pa.string()).cast(pa.binary()).combine_chunks().dictionary_encode("encode")
+        as_bytes = column.cast(pa.string()).cast(pa.binary()).combine_chunks()
+        encoded = as_bytes.dictionary_encode(null_encoding="encode")
+        values = encoded.dictionary.to_numpy(zero_copy_only=False)
+
+        # A longer prefix is a pair of a shorter one and a value, packed into one number.
+        prefix_of_row, pairs = pd.factorize(
+            prefix_of_row * len(values) + encoded.indices.to_numpy()
         )
-        texts = coded.dictionary.to_numpy(zero_copy_only=False)
-        prefix, pairs = pd.factorize(prefix * len(texts) + coded.indices.to_numpy())
-        seeds, codes = np.divmod(pairs, max(len(texts), 1))
-        hashes = [
-            hashes[x] if text is None else xxhash.xxh64_intdigest(text, hashes[x])
-            for x, text in zip(seeds.tolist(), texts[codes], strict=True)
+        shorter_prefixes, value_indexes = np.divmod(pairs, max(len(values), 1))
+        seeds = [prefix_hashes[prefix] for prefix in shorter_prefixes.tolist()]
+        prefix_hashes = [
+            seed if value is None else xxhash.xxh64_intdigest(value, seed)
+            for seed, value in zip(seeds, values[value_indexes], strict=True)
         ]
-    return np.array(hashes, np.uint64).view(np.int64)[prefix]
+    return np.array(prefix_hashes, np.uint64).view(np.int64)[prefix_of_row]
 
 
 def split_by_name(
@@ -326,16 +406,21 @@ def split_by_name(
     and its real NAMES.
     """
     plans = keys[c.PLAN_ID].combine_chunks()
-    size = len(plans.dictionary)
-    new, pairs = pd.factorize(codes.astype(np.int64) * size + plans.indices.to_numpy()[row])
-    first = np.empty(len(pairs), np.int32)
-    first[new] = row
-    return new.astype(np.int32), pairs // size, keys.select(NAMES).take(first)
+    plan_count = len(plans.dictionary)
+    # Each distinct pair of an old code and a plan, packed into one number, gets a new code.
+    packed = codes.astype(np.int64) * plan_count + plans.indices.to_numpy()[row]
+    new_codes, pairs = pd.factorize(packed)
+    old_codes = pairs // plan_count
+
+    example_row = np.empty(len(pairs), np.int32)
+    example_row[new_codes] = row
+    return new_codes.astype(np.int32), old_codes, keys.select(NAMES).take(example_row)
 
 
 def without_placeholders(dest_object: pa.ChunkedArray, name: pa.ChunkedArray) -> pa.ChunkedArray:
     """Replace the placeholders among bound routes' destination objects by the opened names."""
-    objects, names = dest_object.cast(pa.string()), name.cast(pa.string())
+    objects = dest_object.cast(pa.string())
+    names = name.cast(pa.string())
     is_placeholder = pc.match_substring_regex(objects, QUEUE_PLACEHOLDER)
     return pc.if_else(is_placeholder, names, objects).cast(dest_object.type)
 
@@ -344,10 +429,12 @@ def facts_for_other_sender(facts: str, qmgr: str) -> dict[str, Any]:
     """Adapt the facts of OTHER_SENDER, whose plans have no routes, to one queue manager."""
     document = parse_facts(facts)
     plans = document[PLANS]
-    cells = zip(plans[c.SNAPSHOT_ID], *(plans[x] for x in REQUEST[2:]), strict=True)
-    requests = [with_sender(Request(x[0], OTHER_SENDER, *x[1:]), qmgr) for x in cells]
-    plans[c.PLAN_ID] = [*map(spark_hash, requests)]
-    plans[c.OBJECT_QMGR] = [x.object_qmgr for x in requests]
+    # A document belongs to one sender, so its plans have no column for it.
+    columns = {**plans, c.QMGR: [OTHER_SENDER] * len(plans[c.PLAN_ID])}
+    rows = zip(*(columns[name] for name in REQUEST), strict=True)
+    requests = [with_sender(Request(*row), qmgr) for row in rows]
+    plans[c.PLAN_ID] = [spark_hash(request) for request in requests]
+    plans[c.OBJECT_QMGR] = [request.object_qmgr for request in requests]
     return document
 
 
@@ -358,6 +445,7 @@ def class_members(answers: pa.Table) -> pa.Table:
 
 
 def distinct_members(members: DataFrame) -> DataFrame:
+    """Keep one row of MEMBER_SCHEMA for each member, even if several classes have routed it."""
     return members.groupBy(c.PLAN_ID, *NAMES).agg(F.min(CLASS_ID).alias(CLASS_ID))
 
 
@@ -368,31 +456,56 @@ def new_members(members: DataFrame, plans: DataFrame) -> DataFrame:
 
 def copy_for_members(rows: DataFrame, plans: DataFrame, members: DataFrame) -> DataFrame:
     """Copy the classes' rows of `route_plans` or `route_candidates` for each distinct member."""
-    classes = plans.select(c.PLAN_ID, *(F.col(x).alias(f"class_{x}") for x in NAMES))
-    named = members.select(*(F.col(x).alias(f"real_{x}") for x in MEMBER_SCHEMA.names))
-    both = named.join(rows.join(classes, c.PLAN_ID), F.col(f"real_{CLASS_ID}") == F.col(c.PLAN_ID))
-    (name, real_name), (qmgr, real_qmgr) = (
-        (F.col(f"class_{x}"), F.col(f"real_{x}")) for x in NAMES
+    classes = plans.select(c.PLAN_ID, *(F.col(name).alias(f"class_{name}") for name in NAMES))
+    members = members.select(*(F.col(name).alias(f"real_{name}") for name in MEMBER_SCHEMA.names))
+    class_rows = rows.join(classes, c.PLAN_ID)
+    copies = members.join(class_rows, _of_member(CLASS_ID) == F.col(c.PLAN_ID))
+
+    columns = {name: F.col(name) for name in rows.columns}
+    for name in (c.PLAN_ID, *NAMES):
+        columns[name] = _of_member(name)
+    for name in (c.RESOLVED_OBJECT, c.RESOLVED_QMGR, c.FAILED_OBJECT, c.DEST_OBJECT):
+        columns[name] = _name_for_member(F.col(name))
+    columns[c.RESOLUTION_PATH] = _path_for_member()
+    return copies.select(*(columns[name].alias(name) for name in rows.columns))
+
+
+def _of_class(name: str) -> Column:
+    """Return one of the NAMES of a class, in the join of `copy_for_members`."""
+    return F.col(f"class_{name}")
+
+
+def _of_member(name: str) -> Column:
+    """Return a column of MEMBER_SCHEMA, in the join of `copy_for_members`."""
+    return F.col(f"real_{name}")
+
+
+def _name_for_member(name: Column) -> Column:
+    """Return the member's own name where `name` is a placeholder of its class."""
+    return (
+        F.when(name == _of_class(c.OBJECT_NAME), _of_member(c.OBJECT_NAME))
+        .when(name == OTHER_QMGR, _of_member(c.OBJECT_QMGR))
+        .otherwise(name)
     )
 
-    def renamed(text: Column) -> Column:
-        return F.when(text == name, real_name).when(text == OTHER_QMGR, real_qmgr).otherwise(text)
+
+def _path_for_member() -> Column:
+    """Return a class's `resolution_path`, with the member's names for the placeholders."""
+    # The steps are edited as lines of one text. An object's name always begins a line.
+    newline = F.lit("\n")
+    text = F.concat(newline, F.array_join(c.RESOLUTION_PATH, "\n"))
+    class_start = F.concat(newline, _of_class(c.OBJECT_NAME))
+    member_start = F.concat(newline, _of_member(c.OBJECT_NAME))
+    text = F.replace(text, class_start, member_start)
+    text = F.replace(text, _of_class(c.OBJECT_QMGR), _of_member(c.OBJECT_QMGR))
+    path = F.split(F.substr(text, F.lit(2)), "\n")
 
     # Only a topic string can contain a line break, and its path has one step.
-    lines = F.concat(F.lit("\n"), F.array_join(c.RESOLUTION_PATH, "\n"))
-    lines = F.replace(lines, *(F.concat(F.lit("\n"), x) for x in (name, real_name)))
-    path = F.split(F.substr(F.replace(lines, qmgr, real_qmgr), F.lit(2)), "\n")
     is_topic = F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value
-    texts = (c.RESOLVED_OBJECT, c.RESOLVED_QMGR, c.FAILED_OBJECT, c.DEST_OBJECT)
-    changed = {
-        **{x: renamed(F.col(x)) for x in texts},
-        **{x: F.col(f"real_{x}") for x in (c.PLAN_ID, *NAMES)},
-        c.RESOLUTION_PATH: F.when(is_topic, F.array(real_name)).otherwise(path),
-    }
-    return both.select(*(changed.get(x, F.col(x)).alias(x) for x in rows.columns))
+    return F.when(is_topic, F.array(_of_member(c.OBJECT_NAME))).otherwise(path)
 
 
 def counted_requests(requests: Collection[Request]) -> pa.Table:
     """Build a table of distinct puts for `combine_puts`."""
-    rows = table_from_tuples([*requests], REQUEST_SCHEMA)
+    rows = table_from_tuples(list(requests), REQUEST_SCHEMA)
     return rows.append_column(COUNT, pa.repeat(1, rows.num_rows))

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from threading import Lock
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -26,8 +26,8 @@ from clwl_spark.planning.facts import (
 )
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.plans.plan_maker import (
-    PlanMaker,
+from clwl_spark.routing.plans.plan_maker import PlanMaker
+from clwl_spark.routing.plans.plan_timelines import (
     PlanStep,
     PlanTimelines,
     candidate_channels,
@@ -52,7 +52,10 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 
 _CHOSEN: Final = (c.QMGR, c.DEST_QMGR, c.CHANNEL)
-_STEP_ROWS: Final = pa.schema([(c.QMGR, pa.string()), *((x, pa.int64()) for x in STEP_COLUMNS)])
+_STEP_ROWS: Final = pa.schema(
+    [(c.QMGR, pa.string()), *((name, pa.int64()) for name in STEP_COLUMNS)]
+)
+_PLAN_COLUMNS: Final = list(dict.fromkeys((c.QMGR, *PLAN_COLUMNS, *REQUEST)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +79,7 @@ class PlanScope:
 
     @property
     def heads(self) -> Mapping[str, str]:
-        """Map each snapshot that changes only channel status to the one that it builds on."""
+        """The head of each snapshot that changes only channel status."""
         return {} if self.lines is None else self.lines.heads
 
 
@@ -89,33 +92,26 @@ class PlanFacts:
 
 
 def gather_facts(source: TableSource, scope: PlanScope) -> PlanFacts:
-    """Read puts' stored routes, and return a JSON document of them per sending queue manager."""
-    columns = [*dict.fromkeys((c.QMGR, *PLAN_COLUMNS, *REQUEST))]
-    key = (c.PLAN_ID, [*scope.plan_ids]) if scope.plan_ids else (c.SNAPSHOT_ID, scope.snapshots)
-    plans = source.in_memory(ROUTE_PLANS.name, *key, names=columns)
-    plans = plans.filter(pc.is_in(plans[c.SNAPSHOT_ID], pa.array(scope.snapshots, pa.string())))
-    steps = _find_steps(source, scope, plans)
-    if scope.plan_ids and (later := {x.to for x in steps} - scope.plan_ids):
-        more = source.in_memory(ROUTE_PLANS.name, c.PLAN_ID, [*later], names=columns)
-        plans = pa.concat_tables([plans, more], promote_options="permissive")
-    steps, lacking = _split_off_incomplete(steps, plans[c.PLAN_ID].to_pylist())
-    plans = plans.append_column(PLANNED_IN, plans[c.SNAPSHOT_ID])
-    plans = _select_plans(plans, scope, steps, lacking)
-    snapshots = pc.unique(plans[c.SNAPSHOT_ID]).to_pylist()
-    topology = {x: source.scan(x, c.SNAPSHOT_ID, snapshots) for x in SENDER_TABLES}
-    if snapshots and SharingGroups.of(source, snapshots):
-        topology["queues"] = read_topology(source, snapshots).queues
+    """Read the stored plans in a scope, and return them as a JSON document per sender."""
+    plans, steps = _read_plans_and_steps(source, scope)
+    snapshot_ids = pc.unique(plans[c.SNAPSHOT_ID]).to_pylist()
+    topology = {table: source.scan(table, c.SNAPSHOT_ID, snapshot_ids) for table in SENDER_TABLES}
+    if snapshot_ids and SharingGroups.of(source, snapshot_ids):
+        # A member of a queue-sharing group also has the queues that other members define.
+        topology["queues"] = read_topology(source, snapshot_ids).queues
     resets = read_resets(source, consecutive_pairs(scope.snapshots))
-    cells = [(x.request.qmgr, x.plan_id, x.since, x.to) for x in steps]
-    step_rows = table_from_tuples(cells, _STEP_ROWS) if steps else None
-    documents = [DOCUMENTS.empty_table()] if not plans.num_rows else []
+    step_cells = [(step.request.qmgr, step.plan_id, step.since, step.to) for step in steps]
+    step_rows = table_from_tuples(step_cells, _STEP_ROWS) if steps else None
+
+    documents = [] if plans.num_rows else [DOCUMENTS.empty_table()]
     for group in sender_groups(plans):
-        ids, senders = group[c.PLAN_ID].to_pylist(), pc.unique(group[c.QMGR]).to_pylist()
+        plan_ids = group[c.PLAN_ID].to_pylist()
         candidates = source.in_memory(
-            ROUTE_CANDIDATES.name, c.PLAN_ID, ids, names=CANDIDATE_COLUMNS
+            ROUTE_CANDIDATES.name, c.PLAN_ID, plan_ids, names=CANDIDATE_COLUMNS
         )
         chosen = None
         if scope.has_history:
+            senders = pc.unique(group[c.QMGR]).to_pylist()
             chosen = source.in_memory(BALANCE_HISTORY.name, c.QMGR, senders, names=_CHOSEN)
         documents.append(
             build_facts(
@@ -132,12 +128,36 @@ def gather_facts(source: TableSource, scope: PlanScope) -> PlanFacts:
     return PlanFacts(pa.concat_tables(documents), frozenset(plans[c.PLAN_ID].to_pylist()))
 
 
+def _read_plans_and_steps(source: TableSource, scope: PlanScope) -> tuple[pa.Table, list[PlanStep]]:
+    """Read a scope's plans, with those that replace them along a timeline and the steps to them."""
+
+    def read_plans(key: str, values: Collection[Any]) -> pa.Table:
+        return source.in_memory(ROUTE_PLANS.name, key, list(values), names=_PLAN_COLUMNS)
+
+    if scope.plan_ids:
+        plans = read_plans(c.PLAN_ID, scope.plan_ids)
+    else:
+        plans = read_plans(c.SNAPSHOT_ID, scope.snapshots)
+    plans = plans.filter(pc.is_in(plans[c.SNAPSHOT_ID], pa.array(scope.snapshots, pa.string())))
+
+    steps = _find_steps(source, scope, plans)
+    if scope.plan_ids:
+        unread_ids = {step.to for step in steps} - scope.plan_ids
+        if unread_ids:
+            replacements = read_plans(c.PLAN_ID, unread_ids)
+            plans = pa.concat_tables([plans, replacements], promote_options="permissive")
+
+    steps, incomplete_ids = _split_off_incomplete(steps, plans[c.PLAN_ID].to_pylist())
+    plans = plans.append_column(PLANNED_IN, plans[c.SNAPSHOT_ID])
+    return _select_plans(plans, scope, steps, incomplete_ids), steps
+
+
 def _find_steps(source: TableSource, scope: PlanScope, plans: pa.Table) -> list[PlanStep]:
-    """List the times at which a channel status change gives these puts other possible routes."""
+    """List the times at which a change of channel status replaces one of these plans."""
     if scope.lines is None or not scope.lines.by_head:
         return []
     requests = {
-        row[c.PLAN_ID]: Request(*(row[x] for x in REQUEST))
+        row[c.PLAN_ID]: Request(*(row[name] for name in REQUEST))
         for row in plans.select([c.PLAN_ID, *REQUEST]).to_pylist()
         if row[c.SNAPSHOT_ID] in scope.lines.by_head
         and (not scope.plan_ids or row[c.PLAN_ID] in scope.plan_ids)
@@ -146,43 +166,50 @@ def _find_steps(source: TableSource, scope: PlanScope, plans: pa.Table) -> list[
 
 
 def _split_off_incomplete(
-    steps: Sequence[PlanStep], existing: Iterable[int]
+    steps: Sequence[PlanStep], stored_ids: Iterable[int]
 ) -> tuple[list[PlanStep], frozenset[int]]:
-    """Separate the puts that have stored routes for all later channel statuses from the rest.
+    """Return the steps of the plans whose replacements are all stored, and the others' IDs.
 
-    Return the route changes of the former, and the IDs of the latter. These are reported as
-    missing, which happens if snapshots were added after their routes were worked out.
+    A replacement is missing if snapshots were added after planning. Its plan then counts as missing
+    too, so that it is planned again.
     """
-    ids = frozenset(existing)
-    lacking = frozenset(x.plan_id for x in steps if x.to not in ids)
-    return [x for x in steps if x.plan_id not in lacking], lacking
+    stored = frozenset(stored_ids)
+    incomplete_ids = frozenset(step.plan_id for step in steps if step.to not in stored)
+    complete_steps = [step for step in steps if step.plan_id not in incomplete_ids]
+    return complete_steps, incomplete_ids
 
 
 def _select_plans(
-    plans: pa.Table, scope: PlanScope, steps: Sequence[PlanStep], lacking: frozenset[int]
+    plans: pa.Table, scope: PlanScope, steps: Sequence[PlanStep], incomplete_ids: frozenset[int]
 ) -> pa.Table:
-    """Filter `route_plans` to the wanted puts, with their versions for later channel statuses.
-
-    Each version is relabelled with the snapshot that the status changes build on.
-    """
-    if lacking:
-        is_lacking = pc.is_in(plans[c.PLAN_ID], pa.array(lacking, pa.int64()))
-        plans = plans.filter(pc.invert(is_lacking))
+    """Keep the scope's complete plans and their replacements, each under its timeline's head."""
+    if incomplete_ids:
+        is_incomplete = pc.is_in(plans[c.PLAN_ID], pa.array(incomplete_ids, pa.int64()))
+        plans = plans.filter(pc.invert(is_incomplete))
     if scope.plan_ids:
-        ids = scope.plan_ids | {x.to for x in steps}
-        plans = plans.filter(pc.is_in(plans[c.PLAN_ID], pa.array(ids, pa.int64())))
+        wanted_ids = scope.plan_ids | {step.to for step in steps}
+        plans = plans.filter(pc.is_in(plans[c.PLAN_ID], pa.array(wanted_ids, pa.int64())))
     if not scope.heads:
         return plans
-    heads = [scope.heads.get(x, x) for x in plans[c.SNAPSHOT_ID].to_pylist()]
-    at = plans.schema.get_field_index(c.SNAPSHOT_ID)
-    return plans.set_column(at, c.SNAPSHOT_ID, pa.array(heads, pa.string()))
+    snapshot_ids = plans[c.SNAPSHOT_ID].to_pylist()
+    heads = [scope.heads.get(snapshot_id, snapshot_id) for snapshot_id in snapshot_ids]
+    position = plans.schema.get_field_index(c.SNAPSHOT_ID)
+    return plans.set_column(position, c.SNAPSHOT_ID, pa.array(heads, pa.string()))
 
 
 _PRIVATE_TABLES: Final = tuple(
-    x.name for x in (ROUTE_PLANS, ROUTE_CANDIDATES, SNAPSHOT_RESETS, RUNS)
+    table.name for table in (ROUTE_PLANS, ROUTE_CANDIDATES, SNAPSHOT_RESETS, RUNS)
 )
 """Tables that start empty, even if the source is a lake that has routed."""
-CachedPlans = tuple[dict[str, pa.Table], dict[str, list[tuple[int, str]]]]
+Availability = dict[str, list[tuple[int, str]]]
+"""By sender: (snapshot index, base64 of its available channels' hashes), wherever these change."""
+
+
+class CachedPlans(NamedTuple):
+    """The contents of an `InMemoryPlans`, in a form that belongs to no session."""
+
+    tables: dict[str, pa.Table]
+    available: Availability
 
 
 class InMemoryPlans:
@@ -194,26 +221,31 @@ class InMemoryPlans:
 
     def __init__(self, source: TableSource, rule_set: RuleSet) -> None:
         self.rule_set = rule_set
-        empty = {x: source.arrow_schema(x).empty_table() for x in _PRIVATE_TABLES}
+        empty = {name: source.arrow_schema(name).empty_table() for name in _PRIVATE_TABLES}
         self.tables = MemoryTables.over(source, empty)
-        self._available: dict[str, list[tuple[int, str]]] = {}
+        self._available: Availability = {}
         self._lock = Lock()
-        self._lines = PlanTimelines(self.tables, ())
+        self._timelines = PlanTimelines(self.tables, ())
 
     def export(self) -> CachedPlans:
-        """Return the contents of the cache, in a form that belongs to no session."""
-        return {x: self.tables.in_memory(x) for x in _PRIVATE_TABLES}, {**self._available}
+        """Return the contents of the cache, for `restore`."""
+        tables = {name: self.tables.in_memory(name) for name in _PRIVATE_TABLES}
+        return CachedPlans(tables, dict(self._available))
 
     def restore(self, cached: CachedPlans) -> None:
         """Take over the contents of a cache that has at least the plans of this one."""
-        self.tables.tables.update(cached[0])
-        self._available.update(cached[1])
+        self.tables.tables.update(cached.tables)
+        self._available.update(cached.available)
 
     def make(self, requests: Mapping[int, Request], refs: Sequence[SnapshotRef]) -> PlanMaker:
-        """Work out and cache the possible routes of the puts that are not cached yet."""
-        spark, maker = self.tables.spark, PlanMaker(self.tables, refs, self.rule_set)
-        known = self._lines
-        maker.lines = self._lines = known if known.refs == refs else maker.lines
+        """Create and cache the missing plans."""
+        spark = self.tables.spark
+        maker = PlanMaker(self.tables, refs, self.rule_set)
+        # Timelines cache the statuses that they read, so keep them while the snapshots stay.
+        timelines = self._timelines
+        if timelines.refs == refs:
+            maker.lines = timelines
+        self._timelines = maker.lines
         with (
             self._lock,
             queries_released(spark),
@@ -225,16 +257,19 @@ class InMemoryPlans:
 
     def unplanned(self, requests: Iterable[Request]) -> list[Request]:
         """Return the requests that have no plan yet."""
-        planned = {*self.tables.in_memory(ROUTE_PLANS.name)[c.PLAN_ID].to_pylist()}
-        return [x for x in requests if spark_hash(x) not in planned]
+        planned_ids = self._plan_ids()
+        return [request for request in requests if spark_hash(request) not in planned_ids]
+
+    def _plan_ids(self) -> set[int]:
+        return set(self.tables.in_memory(ROUTE_PLANS.name)[c.PLAN_ID].to_pylist())
 
     def adopt(self, source: TableSource, plan_ids: Collection[int]) -> None:
         """Copy plans from another source, such as a lake, unless they are here already."""
         with self._lock:
-            planned = self.tables.in_memory(ROUTE_PLANS.name)[c.PLAN_ID].to_pylist()
-            if new := sorted({*plan_ids}.difference(planned)):
+            new_ids = sorted(set(plan_ids) - self._plan_ids())
+            if new_ids:
                 for table in (ROUTE_CANDIDATES.name, ROUTE_PLANS.name):
-                    self.tables.add_rows(table, source.in_memory(table, c.PLAN_ID, new))
+                    self.tables.add_rows(table, source.in_memory(table, c.PLAN_ID, new_ids))
 
     def facts(
         self,
@@ -245,7 +280,7 @@ class InMemoryPlans:
         is_complete: bool = False,
         ahead: Mapping[int, Request] | None = None,
     ) -> pa.Table:
-        """Work out the puts' possible routes, and return them as a JSON document per sender.
+        """Plan the requests, and return their plans as a JSON document per sender.
 
         Args:
             has_state: routing continues from a state, or returns one.
@@ -254,14 +289,17 @@ class InMemoryPlans:
             ahead: requests that are probably needed next, and are planned in the same pass.
         """
         maker = self.make({**(ahead or {}), **requests}, refs)
-        senders, may_change = {x.qmgr for x in requests.values()}, has_state and not is_complete
+        available = None
+        if has_state and not is_complete:
+            senders = {request.qmgr for request in requests.values()}
+            available = self._channel_availability(senders, refs)
         scope = PlanScope(
-            [x.snapshot_id for x in refs],
-            frozenset(requests),
-            self.rule_set.semantics.by_factor,
-            maker.lines,
+            snapshots=[ref.snapshot_id for ref in refs],
+            plan_ids=frozenset(requests),
+            by_factor=self.rule_set.semantics.by_factor,
+            lines=maker.lines,
             has_history=not has_state,
-            available=self._channel_availability(senders, refs) if may_change else None,
+            available=available,
         )
         with releasing():
             facts: pa.Table = gather_facts(self.tables, scope).facts
@@ -269,25 +307,32 @@ class InMemoryPlans:
 
     def _channel_availability(
         self, senders: Collection[str], refs: Sequence[SnapshotRef]
-    ) -> dict[str, list[tuple[int, str]]]:
-        """Return by queue manager the hashes of its available channels, wherever they change.
-
-        Each is a list of (snapshot index, base64 of the hashes), and is cached.
-        """
-        spark, names = self.tables.spark, [x.snapshot_id for x in refs]
-        if new := [x for x in senders if x not in self._available]:
-            pairs = [(name, x) for name in names for x in new]
-            viewers = frame_from_rows(spark, pairs, f"{c.SNAPSHOT_ID} string, {VIEWER} string")
-            with queries_released(spark), releasing(), _interpret_if_few(spark, len(pairs)):
-                topology = PlanMaker(self.tables, refs, self.rule_set).topology(names)
-                with topology.planning(len(pairs)):
-                    rows = to_arrow(
-                        available_channels(viewers, topology, topology.keep(len(pairs)))
-                    )
-            found = {(x.as_py(), y.as_py()): z.values for x, y, z in zip(*rows, strict=True)}
-            for x in new:
-                self._available[x] = [*encode_availability(found.get((y, x), ()) for y in names)]
+    ) -> Availability:
+        """Return which channels are available to at least these senders. The result is cached."""
+        new_senders = [sender for sender in senders if sender not in self._available]
+        if new_senders:
+            hashes = self._read_available_channels(new_senders, refs)
+            for sender in new_senders:
+                by_snapshot = (hashes.get((ref.snapshot_id, sender), ()) for ref in refs)
+                self._available[sender] = list(encode_availability(by_snapshot))
         return self._available
+
+    def _read_available_channels(
+        self, senders: Collection[str], refs: Sequence[SnapshotRef]
+    ) -> dict[tuple[str, str], pa.Array]:
+        """Return the hashes of the available channels, by (snapshot_id, sender)."""
+        spark = self.tables.spark
+        snapshot_ids = [ref.snapshot_id for ref in refs]
+        pairs = [(snapshot_id, sender) for snapshot_id in snapshot_ids for sender in senders]
+        viewers = frame_from_rows(spark, pairs, f"{c.SNAPSHOT_ID} string, {VIEWER} string")
+        with queries_released(spark), releasing(), _interpret_if_few(spark, len(pairs)):
+            topology = PlanMaker(self.tables, refs, self.rule_set).topology(snapshot_ids)
+            with topology.planning(len(pairs)):
+                rows = to_arrow(available_channels(viewers, topology, topology.keep(len(pairs))))
+        return {
+            (snapshot_id.as_py(), sender.as_py()): hashes.values
+            for snapshot_id, sender, hashes in zip(*rows.columns, strict=True)
+        }
 
 
 def _interpret_if_few(spark: SparkSession, requests: int) -> AbstractContextManager[None]:

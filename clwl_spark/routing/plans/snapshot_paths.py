@@ -44,43 +44,68 @@ class StatusChange(NamedTuple):
 
     @property
     def key(self) -> tuple[str, ...]:
-        return self.table, *(self.row[x] for x in _KEY)
+        """The table, followed by the values that identify the row in it."""
+        return self.table, *(self.row[name] for name in _KEY)
 
     @property
     def subjects(self) -> tuple[Subject, ...]:
-        return ANY_STATUS, ("table", self.table), *((x, self.row[x]) for x in _KEY[:2])
+        """Every `Subject` that selects this row."""
+        return (
+            ANY_STATUS,
+            ("table", self.table),
+            (c.QMGR, self.row[c.QMGR]),
+            (c.CHANNEL, self.row[c.CHANNEL]),
+        )
 
 
 def timeline_heads(refs: Iterable[SnapshotRef]) -> dict[str, str]:
     """Map each snapshot to the latest one, up to itself, that changed more than channel status."""
-    heads, head = {}, ""
+    heads = {}
+    head = ""
     for ref in refs:
-        head = heads[ref.snapshot_id] = head if ref.continues else ref.snapshot_id
+        if not ref.continues:
+            head = ref.snapshot_id
+        heads[ref.snapshot_id] = head
     return heads
 
 
 class SnapshotPaths:
-    """Returns a snapshot's `Paths` by name, and keeps the most recently used ones open."""
+    """Returns a snapshot's `Paths` by name, and keeps the most recently used ones open.
+
+    A *step* is a snapshot that continues a timeline's head, and changes only channel status.
+    """
 
     def __init__(self, source: TableSource, rule_set: RuleSet, max_open: int = 4) -> None:
-        self._source, self._rule_set, self._max_open = source, rule_set, max_open
+        self._source = source
+        self._rule_set = rule_set
+        self._max_open = max_open
         self._opened: dict[str, Paths] = {}
+        """The least recently used snapshot comes first."""
         self._changes: dict[str, dict[str, list[StatusChange]]] = {}
         self._differences: dict[str, dict[Subject, frozenset[Any]]] = {}
+        """For each step, the statuses in which it differs from its head."""
         self._stand_ins: dict[Hashable, str] = {}
 
     def __call__(self, name: str) -> Paths:
-        opened = self._opened
-        if name in opened:
-            opened[name] = opened.pop(name)
-            return opened[name]
-        opened[name] = self._open(name)
+        if name in self._opened:
+            paths = self._opened.pop(name)
+            self._opened[name] = paths
+            return paths
+        paths = self._open(name)
+        self._opened[name] = paths
+        self._close_oldest(is_head=self._is_head(name))
+        return paths
+
+    def _close_oldest(self, *, is_head: bool) -> None:
+        """Close the least recently used head, or step, if too many of that kind are open."""
         # A step holds little more than its statuses, so many more of them stay open.
-        is_head = self.heads.get(name, name) == name
-        alike = [x for x in opened if (self.heads.get(x, x) == x) == is_head]
-        if len(alike) > self._max_open ** (1 if is_head else 2):
-            del opened[alike[0]]
-        return opened[name]
+        limit = self._max_open if is_head else self._max_open**2
+        same_kind = [name for name in self._opened if self._is_head(name) == is_head]
+        if len(same_kind) > limit:
+            del self._opened[same_kind[0]]
+
+    def _is_head(self, name: str) -> bool:
+        return self.heads.get(name, name) == name
 
     @cached_property
     def heads(self) -> Mapping[str, str]:
@@ -91,90 +116,129 @@ class SnapshotPaths:
     def changes(self, head: str) -> Mapping[str, Sequence[StatusChange]]:
         """Return the changes of each snapshot that continues a head, in order."""
         if head not in self._changes:
-            steps = self._changes[head] = {x: [] for x, y in self.heads.items() if x != y == head}
-            for x in self._source.in_memory(
-                SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, [*steps]
-            ).to_pylist():
-                row = parse_changed_row(TABLES[x[c.TABLE]], x[ROW_KEY], x[ROW_VALUES])
-                steps[x[c.SNAPSHOT_ID]].append(StatusChange(x[c.TABLE], row, x[ROW_VALUES] is None))
+            self._changes[head] = self._read_changes(head)
         return self._changes[head]
+
+    def _read_changes(self, head: str) -> dict[str, list[StatusChange]]:
+        steps = [name for name, own_head in self.heads.items() if own_head == head and name != head]
+        by_step: dict[str, list[StatusChange]] = {step: [] for step in steps}
+        stored = self._source.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, steps)
+        for change in stored.to_pylist():
+            table = change[c.TABLE]
+            row = parse_changed_row(TABLES[table], change[ROW_KEY], change[ROW_VALUES])
+            is_removed = change[ROW_VALUES] is None
+            by_step[change[c.SNAPSHOT_ID]].append(StatusChange(table, row, is_removed))
+        return by_step
 
     def stand_in(self, name: str, subjects: tuple[Subject, ...]) -> str:
         """Return one snapshot for all those of a timeline that agree on some channel statuses."""
-        if (head := self.heads.get(name, name)) == name:
+        if self._is_head(name):
             return name
+        head = self.heads[name]
         if name not in self._differences:
             self._compare_with(head)
-        key = tuple(map(self._differences[name].get, subjects))
-        return self._stand_ins.setdefault((head, subjects, key), name) if any(key) else head
+        differences = tuple(self._differences[name].get(subject) for subject in subjects)
+        if not any(differences):
+            return head
+        # The first step that is asked for stands in for all that differ from the head as it does.
+        return self._stand_ins.setdefault((head, subjects, differences), name)
 
     def _compare_with(self, head: str) -> None:
         """Note the statuses in which each step differs from its head."""
-
-        def state(row: Row) -> Hashable:
-            return row.get(c.STATUS), row.get(c.BACKLOG) or 0, row.get(c.INDOUBT) == "YES"
-
-        snapshot, steps = self(head).network.snapshot, self.changes(head)
-        qmgrs = {y.row[c.QMGR] for x in steps.values() for y in x}
-        first = {
-            (x, *(y[z] for z in _KEY)): state(y)
-            for x in STATUS_TABLES
-            for y in snapshot.lookup(TABLES[x], c.QMGR, qmgrs)
-        }
+        head_states = self._states_in_head(head)
         differing: dict[Subject, dict[Hashable, Hashable]] = defaultdict(dict)
-        current: dict[Subject, frozenset[Any]] = {}
-        for name, changes in steps.items():
-            for change, subject in ((x, y) for x in changes for y in x.subjects):
-                now = None if change.is_removed else state(change.row)
-                differing[subject][change.key] = now
-                if now == first.get(change.key):
-                    del differing[subject][change.key]
-            current |= {
-                x: frozenset(differing[x].items()) for x in {z for y in changes for z in y.subjects}
-            }
-            self._differences[name] = {x: y for x, y in current.items() if y}
+        frozen: dict[Subject, frozenset[Any]] = {}
+        for step, changes in self.changes(head).items():
+            touched: set[Subject] = set()
+            for change in changes:
+                state = None if change.is_removed else _channel_state(change.row)
+                for subject in change.subjects:
+                    touched.add(subject)
+                    if state == head_states.get(change.key):
+                        differing[subject].pop(change.key, None)
+                    else:
+                        differing[subject][change.key] = state
+
+            # Steps share the frozen sets of the subjects that they do not touch.
+            for subject in touched:
+                frozen[subject] = frozenset(differing[subject].items())
+            self._differences[step] = {subject: rows for subject, rows in frozen.items() if rows}
+
+    def _states_in_head(self, head: str) -> dict[tuple[str, ...], Hashable]:
+        """Return a head's channel states by `StatusChange.key`, where its steps may change them."""
+        snapshot = self(head).network.snapshot
+        steps = self.changes(head)
+        qmgrs = {change.row[c.QMGR] for changes in steps.values() for change in changes}
+        return {
+            StatusChange(table, row, is_removed=False).key: _channel_state(row)
+            for table in STATUS_TABLES
+            for row in snapshot.lookup(TABLES[table], c.QMGR, qmgrs)
+        }
 
     def _open(self, name: str) -> Paths:
-        paths, head = Paths(self._network(name), self._rule_set), self.heads.get(name, name)
-        if head == name or self._rule_set.exit_function:
+        """Open a snapshot. A step reuses its head's plans, unless an exit could tell them apart."""
+        paths = Paths(self._network(name), self._rule_set)
+        if self._is_head(name) or self._rule_set.exit_function:
             return paths
-        return replace(paths, shortcut=partial(self._plans_of_head, name), head=self(head))
+        head_paths = self(self.heads[name])
+        return replace(paths, shortcut=partial(self._plans_of_head, name), head=head_paths)
 
     def _plans_of_head(self, name: str, requests: Collection[Request]) -> dict[Request, PutPlan]:
         """Return the plans that a step's channel statuses leave as they are in its head."""
         head = self.heads[name]
-        plans = self(head).plans_of([x._replace(snapshot_id=head) for x in requests])
+
+        def is_unchanged(request: Request, plan: PutPlan) -> bool:
+            if self.stand_in(name, ((c.QMGR, request.qmgr),)) == head:
+                return True
+            channels = tuple((c.CHANNEL, candidate[c.CHANNEL]) for candidate in plan.candidates)
+            return self.stand_in(name, channels) == head
+
+        plans = self(head).plans_of([request._replace(snapshot_id=head) for request in requests])
         return {
-            x._replace(snapshot_id=name): plan
-            for x, plan in plans.items()
-            if self.stand_in(name, ((c.QMGR, x.qmgr),)) == head
-            or self.stand_in(name, tuple((c.CHANNEL, y[c.CHANNEL]) for y in plan.candidates))
-            == head
+            request._replace(snapshot_id=name): plan
+            for request, plan in plans.items()
+            if is_unchanged(request, plan)
         }
 
     def _network(self, name: str) -> Network:
-        if (head := self.heads.get(name, name)) == name:
+        """Open a snapshot's network. A step's is that of its head, with other status tables."""
+        if self._is_head(name):
             return open_network(self._source, name)
-        base = self(head).network
+        head_network = self(self.heads[name]).network
+        changes = self._changes_up_to(name)
+        snapshot = replace(Snapshot.of(self._source, name), head=head_network.snapshot)
+        for table in STATUS_TABLES:
+            # Where the head's rows are in memory, patching them saves reading the step's.
+            head_rows = head_network.snapshot.held(table)
+            if head_rows is not None:
+                own_changes = [change for change in changes if change.table == table]
+                rows = with_changes(head_rows, own_changes, name)
+                snapshot.memo.get(table, rows.combine_chunks)
+        return replace(head_network, snapshot=snapshot)
+
+    def _changes_up_to(self, name: str) -> list[StatusChange]:
+        """Return the latest change of each status row between a step's head and the step."""
         latest: dict[Hashable, StatusChange] = {}
-        for step, changes in self.changes(head).items():
-            latest |= {x.key: x for x in changes}
+        for step, changes in self.changes(self.heads[name]).items():
+            latest |= {change.key: change for change in changes}
             if step == name:
                 break
-        snapshot = replace(Snapshot.of(self._source, name), head=base.snapshot)
-        for table in STATUS_TABLES:
-            if (rows := base.snapshot.held(table)) is not None:
-                changed = with_changes(rows, [x for x in latest.values() if x.table == table], name)
-                snapshot.memo.get(table, changed.combine_chunks)
-        return replace(base, snapshot=snapshot)
+        return list(latest.values())
+
+
+def _channel_state(row: Row) -> Hashable:
+    """Return the parts of a status row that can change a message's path."""
+    return row.get(c.STATUS), row.get(c.BACKLOG) or 0, row.get(c.INDOUBT) == "YES"
 
 
 def with_changes(rows: pa.Table, changes: Sequence[StatusChange], snapshot_id: str) -> pa.Table:
-    keys = pc.binary_join_element_wise(*(rows[x] for x in _KEY), "\0")
-    is_changed = pc.is_in(keys, pa.array(("\0".join(x.key[1:]) for x in changes), keys.type))
-    added = [x.row | {c.SNAPSHOT_ID: snapshot_id} for x in changes if not x.is_removed]
-    rows = pa.concat_tables(
-        [rows.filter(pc.invert(is_changed)), pa.Table.from_pylist(added, rows.schema)]
-    )
-    at = rows.column_names.index(c.SNAPSHOT_ID)
-    return rows.set_column(at, c.SNAPSHOT_ID, pa.repeat(snapshot_id, rows.num_rows))
+    """Apply changes to the rows of a status table, and label them all with another snapshot."""
+    keys = pc.binary_join_element_wise(*(rows[name] for name in _KEY), "\0")
+    changed_keys = ["\0".join(change.row[name] for name in _KEY) for change in changes]
+    unchanged = rows.filter(pc.invert(pc.is_in(keys, pa.array(changed_keys, keys.type))))
+    added = [
+        change.row | {c.SNAPSHOT_ID: snapshot_id} for change in changes if not change.is_removed
+    ]
+    rows = pa.concat_tables([unchanged, pa.Table.from_pylist(added, rows.schema)])
+    position = rows.column_names.index(c.SNAPSHOT_ID)
+    return rows.set_column(position, c.SNAPSHOT_ID, pa.repeat(snapshot_id, rows.num_rows))
