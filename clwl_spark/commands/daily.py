@@ -365,9 +365,11 @@ class _Commands:
     outcome_gates: ValidationReport | None = None
     page: Location | None = None
 
-    def ingest(self, context: Context) -> None:
-        if self.options.topology:
-            self.ingested = _ingest(context, self.options)
+    def ingest(self, context: Context) -> str | None:
+        if not self.options.topology:
+            return None
+        self.ingested = _ingest(context, self.options)
+        return self.ingested.snapshot_id
 
     def validate_snapshots(self, context: Context) -> None:
         self.snapshot_gates = _validate_snapshots(context, self.options, self.ingested)

@@ -75,8 +75,8 @@ class IngestOptions(Options):
     )
     time_zone: str | None = flag(
         "--time-zone ZONE",
-        "The time zone of the machine that ran dmpmqcfg, such as Europe/Paris. It applies to "
-        "--valid-from captured, and to ALTDATE and ALTTIME. Default: UTC.",
+        "The time zone of the queue managers, such as Europe/Paris. It applies to --valid-from "
+        "captured, and to ALTDATE and ALTTIME. Default: the setting time_zone.",
     )
     keep_missing: bool = switch(
         "--keep-missing",
@@ -139,8 +139,10 @@ def run(
     import structlog
 
     from clwl_spark.pipeline.events.applying import apply_events
+    from clwl_spark.pipeline.maintenance.redating import drop_misdated
     from clwl_spark.pipeline.snapshots import ingest as snapshots
     from clwl_spark.pipeline.snapshots.whole_capture import GapPolicy, ingest_capture
+    from clwl_spark.snapshots.input_files import find_definition_sources
     from clwl_spark.snapshots.store_copies import local_copies
 
     settings = replace(
@@ -151,7 +153,11 @@ def run(
     with local_copies(options.paths) as paths:
         arguments = (context.lake, paths, options.snapshot, settings)
         if options.keep_missing:
-            policy = GapPolicy(context.settings.max_dump_lag, options.accept)
+            accepted = set(options.accept)
+            if settings.zone and settings.from_capture:
+                sources = find_definition_sources(paths, settings.observer, settings.encoding)
+                accepted |= drop_misdated(context.lake, sources, settings.zone)
+            policy = GapPolicy(context.settings.max_dump_lag, accepted)
             summary = ingest_capture(*arguments, policy, context.progress)
         else:
             summary = snapshots.ingest(*arguments, context.progress)

@@ -17,6 +17,7 @@ from clwl_spark.pipeline.account.model import Account
 from clwl_spark.pipeline.account.reading import LAKE_FINDERS, find_doubts, read_account
 from clwl_spark.pipeline.account.stored import store_doubts
 from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.events.periods import snapshot_periods
 from clwl_spark.pipeline.hops.coverage import hop_limit
 from clwl_spark.pipeline.ledger.journal import Changes, open_journal, unreported_changes
 from clwl_spark.pipeline.ledger.run_record import RunSummary
@@ -37,6 +38,7 @@ from clwl_spark.tables import (
     STATUS_EVENTS,
 )
 from clwl_spark.tables.backlogs import HELD_PATHS
+from clwl_spark.tables.timestamps import from_epoch_micros
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
 _READ_WHOLE: Final = (
@@ -59,8 +61,8 @@ NamedStep = Callable[[Context, str], AbstractContextManager[Context]]
 class Commands(Protocol):
     """The steps that are also commands. They keep their own results."""
 
-    def ingest(self, context: Context) -> None:
-        """Store the day's captures as a snapshot."""
+    def ingest(self, context: Context) -> str | None:
+        """Store the day's captures as a snapshot, and return its name if there are any."""
 
     def validate_snapshots(self, context: Context) -> None:
         """Run the gates on new snapshots, and quarantine the broken ones."""
@@ -130,7 +132,7 @@ def run_daily_job(
 ) -> JobResult:
     """Store the day's input, bring the results up to date, and account for what has changed."""
     with step(context, "ingest") as current:
-        commands.ingest(current)
+        ingested = commands.ingest(current)
     with step(context, "validate") as current:
         commands.validate_snapshots(current)
     with step(context, "load") as current:
@@ -156,7 +158,7 @@ def run_daily_job(
         inquiry = Inquiry(current.during(judged), changes.runs, only_runs=not has_period)
         inquiry = check_volumes(inquiry, expects_puts=True)
         with sized_for_counts(inquiry.lake, OBSERVED_ROUTES):
-            account = _account_of_job(inquiry, changes)
+            account = _account_of_job(inquiry, changes, ingested)
             commands.explain(inquiry, account)
     with step(context, "validate outcomes") as current:
         commands.validate_outcomes(current, scope.checked(changes))
@@ -175,13 +177,13 @@ def _compact_small_tables(lake: Lake) -> None:
         lake.backend.compact_small_files(table.name)
 
 
-def _account_of_job(inquiry: Inquiry, changes: Changes) -> Account:
+def _account_of_job(inquiry: Inquiry, changes: Changes, ingested: str | None) -> Account:
     """Read and store the period's account, and add the doubts about other times that are new."""
     if inquiry.only_runs:
         account = Account(doubts=find_doubts(inquiry, LAKE_FINDERS))
     else:
         account = read_account(inquiry)
-    found_at = store_doubts(inquiry, account.doubts)
+    found_at = store_doubts(inquiry, account.doubts, _unjudged_before(inquiry, ingested))
     if not changes.found_after:
         return account
     known = {doubt.key for doubt in account.doubts}
@@ -189,3 +191,18 @@ def _account_of_job(inquiry: Inquiry, changes: Changes) -> Account:
     return account.with_doubts(
         [doubt for doubt in new if doubt.key not in known and not doubt.span.overlaps(inquiry.span)]
     )
+
+
+def _unjudged_before(inquiry: Inquiry, ingested: str | None) -> TimeSpan | None:
+    """Return the time between the job's capture and the previous one that its verdict omits.
+
+    A change without a time leaves the results of that time as they are, but can put them in doubt.
+    """
+    periods = snapshot_periods(inquiry.whole_lake).values()
+    by_next = {period.next.snapshot_id: period for period in periods if period.next}
+    if not (by_next and inquiry.span.since):
+        return None
+    period = by_next.get(ingested or "") or list(by_next.values())[-1]
+    since = from_epoch_micros(period.start)
+    until = min(from_epoch_micros(period.end), inquiry.span.since)
+    return TimeSpan(since, until) if since < until else None

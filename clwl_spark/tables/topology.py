@@ -227,17 +227,25 @@ CAPTURE_LOG: Final = Table(
 TIME_ZONE: Final = "time_zone"
 FIRST_STATUS: Final = "first_status"
 STATUS_TIMES: Final = "status_times"
+ZONES: Final = "zones"
 CAPTURE_TIMES: Final = Table(
     "capture_times",
-    "One row per ingested snapshot whose files show that some facts are older than its start",
+    "One row per ingested snapshot that has dumps, or facts that are older than its start",
     (
         SNAPSHOT_KEY,
-        text(TIME_ZONE, "Zone of its ALTDATE and ALTTIME; null = they do not date its changes"),
+        text(TIME_ZONE, "Time zone that the user stated for it; null = none"),
         Column(FIRST_STATUS, "timestamp", "Earliest of status_times; null = there is none"),
         text(
             STATUS_TIMES,
             "JSON: queue manager -> channel -> when its status was taken, in microseconds since "
             "1970. A blank channel stands for all others",
+        ),
+        text(
+            ZONES,
+            "JSON: queue manager -> the zones that its ALTDATE and ALTTIME can be in, the "
+            "likeliest first. A blank name stands for all others. Empty = they do not date its "
+            "changes; null = they are in time_zone",
+            optional=True,
         ),
     ),
 )

@@ -189,16 +189,6 @@ def test_a_timeline_in_steps_follows_the_same_evidence(spark, tmp_path):
         assert Counter(put.progress for put in puts if put.qmgr == name) == case.progress
 
 
-def test_harm_that_neither_capture_shows_is_only_a_doubt(spark, tmp_path):
-    # NEW may have been created before 13:00, and altered again at 15:00.
-    changes = (("QALIAS(IN)", "TARGET(NEW)", 13), ("QLOCAL(NEW)", "MAXDEPTH(9)", 15))
-    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
-        store_days(lake, tmp_path, {"MOVED": Case({}, changes=changes)})
-        run = lake.route(hops=8).to_json()["run"]
-    assert [(doubt["kind"], doubt["size"]) for doubt in run["doubts"]] == [("INFERRED_HARM", 2)]
-    assert run["verdict"] == "unknown"
-
-
 def test_a_capture_that_was_ingested_without_dating_changes_stays_so(spark, tmp_path):
     path = tmp_path / "lake"
     with cw.lake(path, spark=spark, create=True, settings={"date_changes": False}) as lake:

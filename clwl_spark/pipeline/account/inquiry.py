@@ -1,6 +1,6 @@
 """The puts that an account is about, with what has been read about them so far."""
 
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cached_property
@@ -45,6 +45,11 @@ class Inquiry:
     def lake(self) -> Lake:
         """The lake, limited to the period."""
         return self.context.lake
+
+    @cached_property
+    def memo(self) -> dict[Hashable, list[Doubt]]:
+        """The doubts that several finders share."""
+        return {}
 
     @cached_property
     def whole_lake(self) -> Lake:

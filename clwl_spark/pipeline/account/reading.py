@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from pyspark.errors import PySparkException
@@ -19,6 +20,7 @@ from clwl_spark.pipeline.account import (
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind, by_urgency
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.model import Account
+from clwl_spark.pipeline.account.unplaced import unplaced_changes
 from clwl_spark.pipeline.backlogs.basis import read_basis
 from clwl_spark.pipeline.backlogs.corrections.trust import read_trust
 from clwl_spark.pipeline.context import TRAFFIC_TABLES
@@ -59,7 +61,8 @@ PERIOD_FINDERS: Final[Mapping[DoubtKind, Finder]] = {
     DoubtKind.RECORDED_FAILURES: records.recorded_failures,
     DoubtKind.UNPROVEN_OUTAGE: timing.unproven_outages,
     DoubtKind.INCOMPLETE_CHANGE: timing.incomplete_changes,
-    DoubtKind.INFERRED_HARM: timing.inferred_harm,
+    DoubtKind.INFERRED_HARM: partial(unplaced_changes, kind=DoubtKind.INFERRED_HARM),
+    DoubtKind.ASSUMED_TIME_ZONE: partial(unplaced_changes, kind=DoubtKind.ASSUMED_TIME_ZONE),
     DoubtKind.ASSUMED_BINDING: records.assumed_binding,
 }
 """The cost of these grows with the period, so a job runs them only for its own."""

@@ -12,6 +12,7 @@ from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.missing_puts import check_volumes
 from clwl_spark.pipeline.account.reading import LAKE_FINDERS, PERIOD_FINDERS, find_doubts
+from clwl_spark.pipeline.account.unplaced import CHANGE_DOUBTS
 from clwl_spark.pipeline.horizon import horizon
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.store.lake import Lake
@@ -32,8 +33,13 @@ def stored_doubts(lake: Lake) -> dict[Doubt, datetime]:
     return doubts
 
 
-def store_doubts(inquiry: Inquiry, found: Sequence[Doubt]) -> dict[Doubt, datetime]:
+def store_doubts(
+    inquiry: Inquiry, found: Sequence[Doubt], changed: TimeSpan | None = None
+) -> dict[Doubt, datetime]:
     """Store the doubts that an inquiry has `found`, and delete those whose cause has ended.
+
+    Args:
+        changed: another period, whose doubts about changed definitions are found again too.
 
     Returns:
         All of the lake's doubts, each with the time when it was first found.
@@ -44,6 +50,14 @@ def store_doubts(inquiry: Inquiry, found: Sequence[Doubt]) -> dict[Doubt, dateti
         lake.create([STORED_DOUBTS])
     stored = stored_doubts(lake)
     doubts = [doubt for doubt in stored if _was_not_checked(doubt, inquiry)]
+    if changed:
+        doubts = [
+            doubt
+            for doubt in doubts
+            if doubt.kind not in CHANGE_DOUBTS or not doubt.span.overlaps(changed)
+        ]
+        earlier = Inquiry(inquiry.context.for_all_time().during(changed))
+        doubts += find_doubts(earlier, CHANGE_DOUBTS, is_stored=True)
     doubts += [doubt for doubt in found if doubt.kind in PERIOD_FINDERS]
     all_time = Inquiry(
         inquiry.context.for_all_time(), inquiry.runs, volume_doubts=inquiry.volume_doubts

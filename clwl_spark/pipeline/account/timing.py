@@ -8,24 +8,19 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.mq.vocabulary import Disposition
-from clwl_spark.paths.model import HARMFUL, UNREADABLE_CAUSES
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.account.unplaced import DELETION, unplaced_changes
 from clwl_spark.pipeline.backlogs.corrections.trust import undecided_hops
 from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.events.gaps import GapKind
-from clwl_spark.pipeline.events.periods import snapshot_periods
-from clwl_spark.pipeline.hops.dispositions import sum_dispositions
-from clwl_spark.routing.links.hops import paths_by_snapshot
-from clwl_spark.routing.plans.class_counts import by_class
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.store.time_ranges import TimeRanges
 from clwl_spark.tables import HOPS, TIMELINE_GAPS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import HELD_COUNTS, HELD_PATH_ID, HELD_PATHS, IS_OVER_LIMIT
 from clwl_spark.tables.counts import BUCKET, FIRST_PUT, LAST_PUT, WEIGHT
-from clwl_spark.tables.hops import AT_QMGR, CAUSE, DISPOSITION, HAPPENS, HOP
+from clwl_spark.tables.hops import AT_QMGR, HAPPENS, HOP
 from clwl_spark.tables.timestamps import LAST, format_timestamp, from_epoch_micros
 from clwl_spark.time_options import TimeSpan
 
@@ -49,15 +44,7 @@ _OUTAGE_TEXTS: Final = {
         "Load the channel events of the queue managers that send to {qmgr}",
     ),
 }
-_CHANGE_TEXTS: Final = {
-    GapKind.DELETED_QUEUE: (
-        (
-            "queue {name} on {qmgr} was deleted at an unknown time after {time}, so some of its "
-            "messages ({count:,}) may have failed"
-        ),
-        "Check that its applications had stopped. With CONFIGEV(ENABLED), an event shows the time",
-    ),
-}
+_CHANGE_TEXTS: Final = {GapKind.DELETED_QUEUE: (DELETION.detail, DELETION.remedy)}
 
 
 def unproven_outages(inquiry: Inquiry) -> Iterator[Doubt]:
@@ -68,7 +55,7 @@ def unproven_outages(inquiry: Inquiry) -> Iterator[Doubt]:
 
 def incomplete_changes(inquiry: Inquiry) -> Iterator[Doubt]:
     """Yield a doubt for each change that a timeline could not apply."""
-    yield from _met_gaps(inquiry, DoubtKind.INCOMPLETE_CHANGE, _CHANGE_TEXTS)
+    yield from unplaced_changes(inquiry, DoubtKind.INCOMPLETE_CHANGE)
     for gap in _gaps(inquiry, [GapKind.UNKNOWN_CLUSTERS]).to_pylist():
         yield Doubt(
             DoubtKind.INCOMPLETE_CHANGE,
@@ -86,56 +73,6 @@ def gaps_met_by(inquiry: Inquiry, read_hops: Callable[[], DataFrame]) -> Iterato
     """Yield the doubts about outages and changes for weighted hops that are not stored."""
     yield from _met_gaps(inquiry, DoubtKind.UNPROVEN_OUTAGE, _OUTAGE_TEXTS, read_hops)
     yield from _met_gaps(inquiry, DoubtKind.INCOMPLETE_CHANGE, _CHANGE_TEXTS, read_hops)
-
-
-def inferred_harm(inquiry: Inquiry) -> Iterator[Doubt]:
-    """Yield a doubt for the messages that fail between two captures, but under neither of them."""
-    for gap in _gaps(inquiry, [GapKind.ORDER_OF_CHANGES]).to_pylist():
-        messages = _failures_in_between(inquiry, gap[c.SNAPSHOT_ID])
-        if messages:
-            yield Doubt(
-                DoubtKind.INFERRED_HARM,
-                f"messages ({messages:,}) fail only between the changes that ALTDATE and ALTTIME "
-                f"show from {format_timestamp(gap['since'], 'seconds')} on. An earlier change of "
-                "the same objects would leave no trace",
-                "Load the configuration events or an activity trace of that time",
-                gap["since"],
-                gap["until"],
-                subject=gap[c.SNAPSHOT_ID],
-                size=messages,
-            )
-
-
-def _failures_in_between(inquiry: Inquiry, capture: str) -> int:
-    lake = inquiry.whole_lake
-    steps = {name for name, step in lake.steps().items() if step.root == capture}
-    harmed = {count.snapshot_id for count in inquiry.dispositions.counts if count.ending.is_harm}
-    following = snapshot_periods(lake)[capture].next if steps & harmed else None
-    if following is None:
-        return 0
-
-    rule_set = inquiry.context.rule_set()
-    paths_of = paths_by_snapshot(lake, rule_set)
-    by_put = by_class(paths_of(following.snapshot_id).network.snapshot, rule_set)
-    sums = sum_dispositions(inquiry.counts.under(*steps & harmed), rule_set, paths_of, by_put)
-    total = 0.0
-    for step, ending, put, messages in sums.counts:
-        if put is None or not ending.is_harm or ending.disposition == Disposition.WAITING:
-            continue
-        before, between, after = (
-            {each.cause for each in paths_of(name).flows([put])[put].endings if each.is_harm}
-            for name in (capture, step, following.snapshot_id)
-        )
-        if ending.cause in between and not (before or after):
-            total += messages
-    if not total:
-        return 0
-
-    # A failure that MQ recorded is a fact.
-    is_harm = F.col(DISPOSITION).isin([harm.value for harm in HARMFUL])
-    hops = undecided_hops(inquiry.counts.under(*steps & harmed))
-    failing = hops.where(is_harm | F.col(CAUSE).isin(*UNREADABLE_CAUSES))
-    return min(round(total), int(failing.agg(F.sum(WEIGHT)).collect()[0][0] or 0))
 
 
 def _gaps(inquiry: Inquiry, kinds: Collection[GapKind], *, has_hops: bool = False) -> pa.Table:

@@ -7,6 +7,7 @@ from clwl_spark.mq.vocabulary import STATUS_TIERS
 from clwl_spark.paths.network import Network
 from clwl_spark.pipeline.events.alterations import Alterations
 from clwl_spark.pipeline.events.changes import Estate, lacks_clusters
+from clwl_spark.pipeline.events.differences import CapturePair
 from clwl_spark.pipeline.events.gaps import Gap, GapKind, joined
 from clwl_spark.pipeline.events.outages import CAPTURE, OutageReader, is_down
 from clwl_spark.pipeline.events.periods import Events, Period
@@ -35,13 +36,14 @@ class Evidence:
         capture = Network(Snapshot.of(lake, period.head.snapshot_id), {})
         following = Network(Snapshot.of(lake, period.next.snapshot_id), {}) if period.next else None
         if following:
-            self._add_next_capture(capture, following, FactTimes.read(lake, following.snapshot_id))
+            self._add_next_capture(lake, capture, following)
         self.estate = Estate(lake, capture.snapshot, self._facts)
         start = from_epoch_micros(period.start)
         self._outages = OutageReader(self.estate, capture, following, start)
 
-    def _add_next_capture(self, capture: Network, following: Network, times: FactTimes) -> None:
-        if times.time_zone:
+    def _add_next_capture(self, lake: Lake, capture: Network, following: Network) -> None:
+        times = FactTimes.read(lake, following.snapshot_id)
+        if times.zones:
             start = from_epoch_micros(self._period.start)
             end = from_epoch_micros(self._period.end)
             recorded = [
@@ -49,7 +51,8 @@ class Evidence:
                 for event in self._facts
                 if c.STATUS not in event and not lacks_clusters(event)
             ]
-            alterations = Alterations(capture, following, start, end, times.time_zone)
+            both_times = (FactTimes.read(lake, capture.snapshot_id), times)
+            alterations = Alterations(CapturePair(capture, following), start, end, both_times)
             changes, self._gaps = alterations.find(recorded)
             self._facts += changes
         if times.statuses:

@@ -18,7 +18,11 @@ class GapKind(StrEnum):
     INACTIVE_QMGR = "INACTIVE_QMGR"
     DELETED_QUEUE = "DELETED_QUEUE"
     UNKNOWN_CLUSTERS = "UNKNOWN_CLUSTERS"
+    UNDATED_CHANGE = "UNDATED_CHANGE"
+    UNKNOWN_ZONE = "UNKNOWN_ZONE"
+    POSTPONED_CHANGE = "POSTPONED_CHANGE"
     ORDER_OF_CHANGES = "ORDER_OF_CHANGES"
+    """Only release 1.5 wrote this. Its timeline can have harm that neither capture shows."""
 
 
 class Gap(NamedTuple):

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
+from zlib import crc32
 
 import numpy as np
 import pandas as pd
@@ -29,7 +30,7 @@ from clwl_spark.tables.timestamps import (
     LAST,
     to_epoch_micros,
 )
-from clwl_spark.tables.topology import FIRST_STATUS
+from clwl_spark.tables.topology import FIRST_STATUS, ZONES
 
 EVENT_TABLES: Final = (STATUS_EVENTS.name, CONFIG_EVENTS.name)
 
@@ -102,11 +103,17 @@ def _hash_events(events: pa.Table) -> Any:  # noqa: ANN401
 
 
 class NextCapture(NamedTuple):
-    """The snapshot that ends a period. With `has_times`, it has a row in `capture_times`."""
+    """The snapshot that ends a period.
+
+    Attributes:
+        has_times: it has a row in `capture_times`.
+        zones: that row's text of them, which a later ingest can correct.
+    """
 
     snapshot_id: str
     loaded_at: Any
     has_times: bool
+    zones: str | None = None
 
 
 class Period(NamedTuple):
@@ -131,7 +138,8 @@ class Period(NamedTuple):
         value = events.digest(since, self.end)
         own = f"{value:x} {self.loaded_at and self.loaded_at.timestamp()}"
         if self.next and (self.next.has_times or events.await_capture(since, self.end)):
-            return f"{own} {self.end} {self.next.loaded_at and self.next.loaded_at.timestamp()}"
+            both = f"{own} {self.end} {self.next.loaded_at and self.next.loaded_at.timestamp()}"
+            return f"{both} {crc32(self.next.zones.encode()):x}" if self.next.zones else both
         return own if value else "none"
 
 
@@ -145,7 +153,9 @@ def snapshot_periods(lake: Lake) -> dict[str, Period]:
     origins: dict[str | None, int] = {}
     for name, head in heads.items():
         origins[name] = origins.get(head.base, head.valid_from or 0)
-    dated = lake.in_memory(CAPTURE_TIMES.name, names=(c.SNAPSHOT_ID, FIRST_STATUS)).to_pylist()
+    columns = (c.SNAPSHOT_ID, FIRST_STATUS, ZONES)
+    dated = lake.in_memory(CAPTURE_TIMES.name, names=columns).to_pylist()
+    zones = {row[c.SNAPSHOT_ID]: row[ZONES] for row in dated}
     first_statuses = {row[c.SNAPSHOT_ID]: row[FIRST_STATUS] for row in dated}
     periods = {}
     end = LAST
@@ -159,7 +169,7 @@ def snapshot_periods(lake: Lake) -> dict[str, Period]:
                 head, start, end, origins[name], loaded.get(name), first_status, following
             )
             end = start
-            following = NextCapture(name, loaded.get(name), name in first_statuses)
+            following = NextCapture(name, loaded.get(name), name in first_statuses, zones.get(name))
         elif head.changed_tables is None:
             periods[name] = Period(head, 0, 0, 0, loaded.get(name))
     return dict(reversed(periods.items()))

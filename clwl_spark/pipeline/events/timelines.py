@@ -6,7 +6,7 @@ When they change, its steps are replaced from the first one that differs. Source
 
 import json
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import groupby, takewhile
 from typing import Any, Final
@@ -16,7 +16,7 @@ import pyarrow.compute as pc
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.pipeline.events.evidence import Evidence
-from clwl_spark.pipeline.events.gaps import Gap, write_gaps
+from clwl_spark.pipeline.events.gaps import Gap, GapKind, write_gaps
 from clwl_spark.pipeline.events.outages import UNREPORTED
 from clwl_spark.pipeline.events.periods import (
     EVENT_TABLES,
@@ -45,6 +45,7 @@ from clwl_spark.tables import (
     RUNS,
     SNAPSHOT_CHANGES,
     SNAPSHOTS,
+    TIMELINE_GAPS,
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import AT, EVENTS_DIGEST, ORIGIN, STEP_SECONDS
@@ -223,9 +224,13 @@ def update_timelines(lake: Lake) -> list[TimelineUpdate]:
         return []
     adopt_earlier_events(lake)
     updates = []
-    if any(_outdated(lake, stored_events(lake))):
+    # Release 1.5 applied these timelines' changes without checking for harm in between.
+    gaps = lake.in_memory(TIMELINE_GAPS.name, c.KIND, [GapKind.ORDER_OF_CHANGES.value])
+    unchecked = set(gaps[c.SNAPSHOT_ID].to_pylist())
+    if any(_outdated(lake, stored_events(lake), unchecked)):
         with exclusively(lake, PATIENCE):
-            for period, step in _outdated(lake, events := stored_events(lake)):
+            events = stored_events(lake)
+            for period, step in _outdated(lake, events, unchecked):
                 update = plan_timeline(lake, period, events, step)
                 if not (update.removed and is_running(lake)):
                     update.write(lake)
@@ -241,7 +246,9 @@ def unapplied_since(lake: Lake) -> int | None:
     return min(starts, default=None)
 
 
-def _outdated(lake: Lake, events: Events) -> Iterator[tuple[Period, int]]:
+def _outdated(
+    lake: Lake, events: Events, also: Collection[str] = ()
+) -> Iterator[tuple[Period, int]]:
     marks = {
         x[c.SNAPSHOT_ID]: (x[STEP_SECONDS], x[EVENTS_DIGEST])
         for x in lake.in_memory(EVENT_MARKS.name).to_pylist()
@@ -249,7 +256,7 @@ def _outdated(lake: Lake, events: Events) -> Iterator[tuple[Period, int]]:
     for name, period in snapshot_periods(lake).items():
         step, digest = marks.get(name, (AUTOMATIC, "none"))
         if (
-            digest == period.digest(events)
+            (digest == period.digest(events) and name not in also)
             or period.head.being_written
             or (step and not period.end)
         ):

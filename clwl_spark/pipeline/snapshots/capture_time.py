@@ -14,6 +14,7 @@ from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.dumps import find_dumps
 from clwl_spark.mq.read.texts import FileReading
 from clwl_spark.mq.traffic.records import HEADING
+from clwl_spark.pipeline.snapshots.clocks import OTHER_QMGRS, Zones, find_clocks, zones_of
 from clwl_spark.snapshots.input_files import Sources, parse_each_file
 from clwl_spark.tables.timestamps import format_timestamp
 
@@ -43,16 +44,21 @@ def captured_start(
     The latest time is used so that one outdated dump cannot move today's files into the past.
 
     Args:
-        zone: that of times without a zone; None = assume UTC.
+        zone: that of times without a zone; None = what the files show, or else UTC.
         earlier: the starts of the other valid snapshots that were ingested from the same paths.
         base: the start of the snapshot that the files change.
     """
     return usable_start(files_time(sources, zone), earlier, base)
 
 
-def files_time(sources: Sources, zone: tzinfo | None) -> Start | None:
-    """Return when some files were captured; None for standard input that does not state it."""
-    return _latest_stated(sources, zone) or _last_modified(sources)
+def files_time(sources: Sources, zone: tzinfo | None, *, by_offsets: bool = True) -> Start | None:
+    """Return when some files were captured; None for standard input that does not state it.
+
+    Args:
+        by_offsets: read each dump's header in the zone that its status shows.
+    """
+    zones = find_clocks(sources, zone).zones if by_offsets else {OTHER_QMGRS: (zone or UTC,)}
+    return _latest_stated(sources, zones) or _last_modified(sources)
 
 
 def parse_stamp(stamp: str, zone: tzinfo | None) -> datetime | None:
@@ -87,7 +93,8 @@ def usable_start(
 
 def capture_name(sources: Sources, zone: tzinfo | None) -> str:
     """Name a snapshot by its files' capture time and content, so that a retry finds it again."""
-    start = files_time(sources, zone)
+    # A retry must also find the snapshots of the releases that ignored offsets.
+    start = files_time(sources, zone, by_offsets=False)
     projects = [(x.entries, x.values_files) for x in sources.projects]
     digest = hashlib.sha256(repr((sources.observer, projects)).encode())
     for path in sources.files:
@@ -96,16 +103,17 @@ def capture_name(sources: Sources, zone: tzinfo | None) -> str:
     return (f"{start.time:%Y-%m-%dT%H%M%SZ}-" if start else "") + digest.hexdigest()[:6]
 
 
-def _latest_stated(sources: Sources, zone: tzinfo | None) -> Start | None:
+def _latest_stated(sources: Sources, zones: Mapping[str, Zones]) -> Start | None:
     """Search all files, including those that the ingest skips as unchanged."""
     starts = []
 
     def search(text: str, name: str, _observer: str | None) -> FileReading:
-        for stamp in _timestamps(text):
-            time = parse_stamp(stamp, zone)
+        for qmgr, stamp in _timestamps(text):
+            likeliest, *others = zones_of(zones, qmgr)
+            time = parse_stamp(stamp, likeliest)
             if time:
-                has_zone = zone or datetime.fromisoformat(stamp).tzinfo
-                assumed = "" if has_zone else " (read as UTC; see --time-zone)"
+                is_assumed = others and not datetime.fromisoformat(stamp).tzinfo
+                assumed = f" (read as {likeliest}; see --time-zone)" if is_assumed else ""
                 starts.append(Start(time, f"when {name} was captured{assumed}", is_stated=True))
         return FileReading(name, (), ())
 
@@ -113,11 +121,12 @@ def _latest_stated(sources: Sources, zone: tzinfo | None) -> Start | None:
     return max(starts, default=None)
 
 
-def _timestamps(text: str) -> Iterator[str]:
-    """Yield the times in dmpmqcfg headers, replies saved by `clwl collect`, and comment lines."""
-    yield from (dump.generated for dump in find_dumps(text))
-    yield from COLLECTED.findall(text)
-    yield from HEADING.findall(text)
+def _timestamps(text: str) -> Iterator[tuple[str, str]]:
+    """Yield (qmgr, time) of dmpmqcfg headers, replies saved by `clwl collect` and comment lines."""
+    for dump in find_dumps(text):
+        yield next(iter(dump.qmgrs), OTHER_QMGRS), dump.generated
+    for stamp in (*COLLECTED.findall(text), *HEADING.findall(text)):
+        yield OTHER_QMGRS, stamp
 
 
 def _last_modified(sources: Sources) -> Start | None:

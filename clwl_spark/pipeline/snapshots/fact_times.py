@@ -10,18 +10,34 @@ from typing import Final, NamedTuple, Self
 import pyarrow.compute as pc
 
 from clwl_spark.logs import ignore_progress
+from clwl_spark.mq.read.captures import DUMP
 from clwl_spark.mq.read.dumps import find_dumps
 from clwl_spark.mq.read.rest import LineNumbers
 from clwl_spark.mq.read.texts import FileReading
 from clwl_spark.mq.traffic.records import HEADING
+from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER
 from clwl_spark.pipeline.snapshots.capture_time import COLLECTED, parse_stamp
+from clwl_spark.pipeline.snapshots.clocks import (
+    OTHER_QMGRS,
+    Clocks,
+    Zones,
+    find_clocks,
+    parse_zone,
+)
 from clwl_spark.snapshots.input_files import Sources, parse_each_file
 from clwl_spark.snapshots.reading import Tables
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import CAPTURE_TIMES, CAPTURES, DEFINITIONS, QUEUES, STATUS_TABLES
+from clwl_spark.tables import (
+    CAPTURE_TIMES,
+    CAPTURES,
+    DEFINITIONS,
+    QUEUE_MANAGERS,
+    QUEUES,
+    STATUS_TABLES,
+)
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import from_epoch_micros, to_epoch_micros
-from clwl_spark.tables.topology import STATUS_TIMES, TIME_ZONE
+from clwl_spark.tables.topology import STATUS_TIMES, TIME_ZONE, ZONES
 
 _OTHER_CHANNELS: Final = ""
 _SAME_ZONE: Final = timedelta(minutes=29)
@@ -33,25 +49,48 @@ class FactTimes:
 
     time_zone: str | None = None
     statuses: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
+    zones: Mapping[str, Zones] | None = None
 
     @classmethod
     def read(cls, lake: Lake, snapshot_id: str) -> Self:
         for row in lake.in_memory(CAPTURE_TIMES.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist():
-            return cls(row[TIME_ZONE], json.loads(row[STATUS_TIMES]))
+            # Release 1.5 stored one zone for all queue managers.
+            names = {OTHER_QMGRS: [row[TIME_ZONE]]} if row[TIME_ZONE] else None
+            if row[ZONES]:
+                names = json.loads(row[ZONES])
+            zones = names and {qmgr: tuple(map(parse_zone, own)) for qmgr, own in names.items()}
+            return cls(row[TIME_ZONE], json.loads(row[STATUS_TIMES]), zones)
         return cls()
 
     def write(self, lake: Lake, snapshot_id: str) -> None:
         """Add these times to the stored ones. Do this before the snapshot, in case of a kill."""
-        if not (self.time_zone or self.statuses):
+        if self.zones is None and not self.statuses:
             return
         stored = self.read(lake, snapshot_id)
         statuses = {**stored.statuses, **self.statuses}
         times = [time for own in statuses.values() for time in own.values()]
         earliest = from_epoch_micros(min(times)) if times else None
-        row = (snapshot_id, self.time_zone or stored.time_zone, earliest, json.dumps(statuses))
+
+        # The zones that come with a stated one outrank the others.
+        weaker, stronger = (
+            (self, stored) if stored.time_zone and not self.time_zone else (stored, self)
+        )
+        zones = {**(weaker.zones or {}), **(stronger.zones or {})}
+        names = {qmgr: [str(zone) for zone in own] for qmgr, own in sorted(zones.items())}
+        has_zones = self.zones is not None or stored.zones is not None
+        zones_text = json.dumps(names) if has_zones else None
+
+        row = (snapshot_id, stronger.time_zone, earliest, json.dumps(statuses), zones_text)
         lake.create([CAPTURE_TIMES])
         rows = lake.arrow_rows(CAPTURE_TIMES.name, [row])
-        lake.replace(CAPTURE_TIMES.name, rows, c.SNAPSHOT_ID, [snapshot_id])
+        if not rows.equals(lake.in_memory(CAPTURE_TIMES.name, c.SNAPSHOT_ID, [snapshot_id])):
+            lake.replace(CAPTURE_TIMES.name, rows, c.SNAPSHOT_ID, [snapshot_id])
+
+    def correct(self, lake: Lake, snapshot_id: str) -> None:
+        """Store the times of files that a snapshot has already, if the user now states a zone."""
+        is_dating_off = self.read(lake, snapshot_id).zones == {}
+        if self.time_zone and self.zones and not is_dating_off:
+            self.write(lake, snapshot_id)
 
     def status_time(self, qmgr: str, channel: str) -> int | None:
         """Return when a channel's status was taken; None = at the start of the snapshot."""
@@ -71,26 +110,53 @@ def find_fact_times(
 ) -> FactTimes:
     """Search the files that were parsed into `tables`, for a snapshot that begins at `start`."""
     statuses = list(_status_sources(tables))
-    dated = (tables[table.name][c.ALTERED] for table in (QUEUES, DEFINITIONS))
-    dates_changes = dates_changes and any(pc.max(column).as_py() for column in dated)
-    if not (statuses or dates_changes):
+    is_capture = _is_capture(tables)
+    if not (statuses or is_capture):
         return FactTimes()
 
     start = start.replace(tzinfo=start.tzinfo or UTC)
     stamps = _find_stamps(sources)
-    # A wrong zone would move facts by hours, so UTC is assumed only if the start agrees with it.
-    in_utc = filter(None, (parse_stamp(stamp, UTC) for stamp in stamps.dumps))
-    if zone is None and any(abs(start - time) <= _SAME_ZONE for time in in_utc):
-        zone = UTC
-
     times: dict[str, dict[str, int]] = {}
+    # A status time without a zone is from the same clock as the headers. If those were read as
+    # UTC to find the start, reading it so too keeps the distance between them.
+    headers = filter(None, (parse_stamp(stamp, UTC) for stamp in stamps.dumps))
+    starts_in_utc = any(abs(start - time) <= _SAME_ZONE for time in headers)
+    status_zone = zone or (UTC if starts_in_utc else None)
     for qmgr, channel, source in statuses:
-        time = to_epoch_micros(min(_time_of(source, stamps, zone) or start, start))
+        time = to_epoch_micros(min(_time_of(source, stamps, status_zone) or start, start))
         own = times.setdefault(qmgr, {})
         if time != own.get(_OTHER_CHANNELS, to_epoch_micros(start)):
             own[channel] = time
     earlier = {qmgr: own for qmgr, own in times.items() if own}
-    return FactTimes(str(zone) if zone and dates_changes else None, earlier)
+
+    if not is_capture:
+        return FactTimes(None, earlier)
+    if not dates_changes:
+        return FactTimes(None, earlier, {})
+    clocks = find_clocks(sources, zone)
+    # z/OS writes ALTDATE and ALTTIME in GMT, whatever the zone of its other times is.
+    in_gmt = dict.fromkeys(_zos_qmgrs(clocks, tables), (UTC,))
+    return FactTimes(str(zone) if zone else None, earlier, {**clocks.zones, **in_gmt})
+
+
+def _is_capture(tables: Tables) -> bool:
+    """Return whether files show what MQ had at some time. A script can be a plan instead."""
+    altered = (tables[table.name][c.ALTERED] for table in (QUEUES, DEFINITIONS))
+    is_dated = any(pc.max(column).as_py() for column in altered)
+    return is_dated or DUMP in tables[CAPTURES.name][c.SUBJECT].to_pylist()
+
+
+def _zos_qmgrs(clocks: Clocks, tables: Tables) -> set[str]:
+    in_groups = tables[QUEUE_MANAGERS.name].filter(pc.field(c.QSGNAME) != "")
+    qmgrs = {*clocks.zos_qmgrs, *in_groups[c.QMGR].to_pylist()}
+    for table in (QUEUE_MANAGERS, QUEUES) if clocks.zos_files else ():
+        definitions = tables[table.name].filter(pc.field(c.OBSERVER) == DEFAULT_OBSERVER)
+        for row in definitions.select([c.QMGR, c.SOURCE]).to_pylist():
+            file, _, line = (row[c.SOURCE] or "").rpartition(":")
+            # A remark after the line marks what a repository shows of another queue manager.
+            if file in clocks.zos_files and line.isdecimal():
+                qmgrs.add(row[c.QMGR])
+    return qmgrs
 
 
 def _status_sources(tables: Tables) -> Iterator[tuple[str, str, str]]:

@@ -242,7 +242,7 @@ class IngestSettings:
         strict: write nothing if any record is rejected.
         members: members of a uniform cluster, each as `QM3` or `QM3=host(1414)`.
         from_capture: start when the files were captured, instead of at `valid_from`.
-        zone: that of capture times which have none; None = UTC.
+        zone: that of the queue managers' local times; None = it is not stated.
         is_named_by_content: a snapshot that has this name already is from the same files.
         dates_changes: ALTDATE and ALTTIME date the changes since the previous capture.
     """
@@ -370,9 +370,11 @@ def ingest(
         changed = bool(inspection.changed_content)
         head = _new_snapshot_row((old, base), work, options, changed=changed, rebuilt=rebuilt)
         work.on_progress("writing", 0, 1)
-        # Repeating an earlier release's ingest must not restate the day before it.
+        # Repeating an ingest must not restate the day before it, unless it supplies the zone.
         if old is None or (changed and not first_used(lake, frozenset([snapshot_id]))):
             options.fact_times(sources, outcome.tables, head.valid_from).write(lake, snapshot_id)
+        elif options.zone and not changed:
+            options.fact_times(sources, outcome.tables, head.valid_from).correct(lake, snapshot_id)
         commit_snapshots(lake, inspection, snapshot_frame(lake, head))
         if old is not None:
             renew_base(lake, head)

@@ -266,6 +266,7 @@ def _store(
         inspection = _inspect(lake, latest.snapshot_id, tables)
         logged = read_log(lake, latest.snapshot_id).values()
         if not inspection.changed_content and _gap_states(logged) == _gap_states(captures):
+            times.correct(lake, latest.snapshot_id)
             return StoredCapture(latest.snapshot_id, inspection, incomplete)
 
     name = revisions.unused_name

@@ -1,0 +1,259 @@
+"""Find the messages whose result depends on when a definition changed. Source: SEMANTICS S6.
+
+A timeline keeps an object's old definition while the time of its change is open. This module
+follows the puts of that time under the new definition too, and compares the results.
+"""
+
+import math
+from bisect import bisect_right
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from datetime import datetime
+from typing import Final, NamedTuple
+
+from pyspark.sql import functions as F
+
+from clwl_spark.mq.algorithm.resolution import REQUEST, Request
+from clwl_spark.mq.vocabulary import Bind, Persistence
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.flows import Flow
+from clwl_spark.paths.model import Put
+from clwl_spark.paths.network import Network
+from clwl_spark.paths.queues import length_limits
+from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
+from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.backlogs.corrections.records import PUT_KEY, has_records
+from clwl_spark.pipeline.counts.recount import put_key
+from clwl_spark.pipeline.events.differences import (
+    CapturePair,
+    apply_differences,
+    closest_to,
+    harmed_shares,
+)
+from clwl_spark.pipeline.events.gaps import Gap, GapKind
+from clwl_spark.pipeline.events.periods import snapshot_periods
+from clwl_spark.routing.intake.messages import valid_messages
+from clwl_spark.routing.plans.class_counts import by_class
+from clwl_spark.routing.plans.classes import COUNT, GREATEST
+from clwl_spark.routing.state import as_tuples
+from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog, timeline_starts
+from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.tables import MESSAGES, TIMELINE_GAPS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import RECORDED_RESULTS, SHOWS_END
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
+from clwl_spark.time_options import TimeSpan
+
+
+class _Wording(NamedTuple):
+    kind: DoubtKind
+    detail: str
+    remedy: str
+
+
+_STATE_THE_ZONE: Final = (
+    "Set time_zone to the zone of {qmgr}, and run the job on that day's dumps again. If it is set, "
+    "capture the status together with the dump"
+)
+DELETION: Final = _Wording(
+    DoubtKind.INCOMPLETE_CHANGE,
+    "queue {name} on {qmgr} was deleted at an unknown time after {time}, so some of its "
+    "messages ({count:,}) may have failed",
+    "Check that its applications had stopped. With CONFIGEV(ENABLED), an event shows the time",
+)
+_MAY_HAVE_FAILED: Final = {
+    GapKind.DELETED_QUEUE: DELETION,
+    GapKind.UNDATED_CHANGE: _Wording(
+        DoubtKind.INCOMPLETE_CHANGE,
+        "{subject} changed at an unknown time after {time}, and messages ({count:,}) that count "
+        "as arrived would not arrive with that change",
+        "Check when it was made. A dump with ALTDATE and ALTTIME shows the time, and so does an "
+        "event with CONFIGEV(ENABLED)",
+    ),
+    GapKind.UNKNOWN_ZONE: _Wording(
+        DoubtKind.INCOMPLETE_CHANGE,
+        "{subject} changed at a local time whose zone is not certain, and messages ({count:,}) "
+        "that count as arrived would not arrive with that change",
+        _STATE_THE_ZONE,
+    ),
+    GapKind.POSTPONED_CHANGE: _Wording(
+        DoubtKind.INFERRED_HARM,
+        "{subject} changed at {time}, and messages ({count:,}) that count as arrived failed unless "
+        "another object changed before its ALTDATE and ALTTIME too",
+        "Load the configuration events or an activity trace of that time",
+    ),
+}
+_MAY_HAVE_ARRIVED: Final = _Wording(
+    DoubtKind.ASSUMED_TIME_ZONE,
+    "{subject} changed at a local time whose zone is not certain, and messages ({count:,}) that "
+    "count as undelivered would arrive with that change",
+    _STATE_THE_ZONE,
+)
+CHANGE_DOUBTS: Final = (
+    DoubtKind.INCOMPLETE_CHANGE,
+    DoubtKind.INFERRED_HARM,
+    DoubtKind.ASSUMED_TIME_ZONE,
+)
+
+
+class _Finding(NamedTuple):
+    """Messages from `since` until `until` that would end differently after a gap's change."""
+
+    gap: Gap
+    wording: _Wording
+    since: datetime
+    until: datetime
+    messages: float
+
+
+def unplaced_changes(inquiry: Inquiry, kind: DoubtKind) -> list[Doubt]:
+    """Return the doubts of one kind in CHANGE_DOUBTS. An inquiry finds all of them together."""
+    if CHANGE_DOUBTS not in inquiry.memo:
+        inquiry.memo[CHANGE_DOUBTS] = list(_find_doubts(inquiry))
+    return [doubt for doubt in inquiry.memo[CHANGE_DOUBTS] if doubt.kind == kind]
+
+
+def _find_doubts(inquiry: Inquiry) -> Iterator[Doubt]:
+    lake = inquiry.whole_lake
+    by_capture = defaultdict(list)
+    kinds = [kind.value for kind in _MAY_HAVE_FAILED]
+    for row in lake.in_memory(TIMELINE_GAPS.name, c.KIND, kinds).to_pylist():
+        capture = row.pop(c.SNAPSHOT_ID)
+        gap = Gap(**row)
+        if TimeSpan(gap.since, gap.until).overlaps(inquiry.span):
+            by_capture[capture].append(gap)
+    if not (by_capture and lake.exists(MESSAGES.name)):
+        return
+
+    periods = snapshot_periods(lake)
+    by_gap = defaultdict(list)
+    for capture, gaps in by_capture.items():
+        following = periods[capture].next if capture in periods else None
+        if following:
+            before = Network(Snapshot.of(lake, capture))
+            after = Network(Snapshot.of(lake, following.snapshot_id))
+            for finding in _compare(inquiry, CapturePair(before, after), gaps):
+                by_gap[finding.gap, finding.wording].append(finding)
+    for findings in by_gap.values():
+        yield _as_doubt(findings, inquiry.span)
+
+
+def _as_doubt(findings: Sequence[_Finding], checked: TimeSpan) -> Doubt:
+    gap = findings[0].gap
+    kind, detail, remedy = findings[0].wording
+    count = math.ceil(round(sum(finding.messages for finding in findings), 6))
+    values = {
+        "name": gap.object,
+        "qmgr": gap.qmgr,
+        "subject": gap.qmgr if gap.object == gap.qmgr else f"{gap.object} on {gap.qmgr}",
+        "time": format_timestamp(gap.since, "seconds"),
+        "count": count,
+    }
+    since = min(finding.since for finding in findings)
+    until = max(finding.until for finding in findings)
+    span = TimeSpan(since, until) & checked
+    texts = (detail.format(**values), remedy.format(**values))
+    return Doubt(kind, *texts, span.since, span.until, gap.qmgr, gap.object, count)
+
+
+def _compare(inquiry: Inquiry, pair: CapturePair, gaps: Sequence[Gap]) -> Iterator[_Finding]:
+    """Follow the puts between two captures with and without the changes that are open."""
+    lake = inquiry.whole_lake
+    rule_set = inquiry.context.rule_set()
+    steps = timeline_starts(snapshot_catalog(lake).refs)
+    step_starts = [from_epoch_micros(step.valid_from) for step in steps]
+    edges = {time for gap in gaps for time in (gap.since, gap.until) if time}
+    edges |= {time for time in step_starts if min(edges) < time < max(edges)}
+    bounds = sorted(edges)
+
+    for index, traffic in _count_puts(inquiry, pair, bounds).items():
+        since = bounds[index]
+        until = bounds[index + 1]
+        open_gaps = {
+            (gap.qmgr, gap.object): gap for gap in gaps if gap.since <= since < (gap.until or until)
+        }
+        changes = {
+            each: open_gaps[each.qmgr, each.name]
+            for each in pair.differences
+            if (each.qmgr, each.name) in open_gaps
+        }
+        puts = [put for put in traffic if any(put in pair.scope(each) for each in changes)]
+        if not puts:
+            continue
+
+        step = steps[max(bisect_right(step_starts, since) - 1, 0)]
+        snapshot = Snapshot.of(lake, step.snapshot_id)
+        counted = Paths(Network(snapshot), rule_set).flows(puts)
+        possible = Paths(Network(apply_differences(snapshot, changes)), rule_set).flows(puts)
+        for put in puts:
+            in_scope = [each for each in changes if put in pair.scope(each)]
+            suspects = [changes[each] for each in closest_to(in_scope, counted[put], possible[put])]
+            for gap, wording, share in _dependence(counted[put], possible[put], suspects):
+                yield _Finding(gap, wording, since, until, share * traffic[put])
+
+
+def _dependence(
+    counted: Flow, possible: Flow, suspects: Sequence[Gap]
+) -> Iterator[tuple[Gap, _Wording, float]]:
+    """Yield the share of a put's messages that would end differently, with the likeliest cause."""
+    shares = zip(harmed_shares(counted), harmed_shares(possible), strict=True)
+    increases = [new - old for old, new in shares]
+    if max(increases) > 0:
+        gap = _at_fault(possible, suspects)
+        yield gap, _MAY_HAVE_FAILED[GapKind(gap.kind)], max(increases)
+        return
+    # Without any time for the repair, the failures stand, because the earlier capture shows them.
+    timed = [gap for gap in suspects if gap.kind == GapKind.UNKNOWN_ZONE]
+    if timed and min(increases) < 0:
+        yield _at_fault(counted, timed), _MAY_HAVE_ARRIVED, -min(increases)
+
+
+def _at_fault(flow: Flow, gaps: Sequence[Gap]) -> Gap:
+    """Prefer an object that a harmful ending names, and then one that the messages are put to."""
+    harms = [ending for ending in (*flow.endings, *flow.eventual) if ending.is_harm]
+    blamed = {name for ending in harms for name in (ending.object, ending.channel)}
+    opened = {hop.place.object_name for hop in flow.hops}
+    return max(gaps, key=lambda gap: (gap.object in blamed, gap.object in opened))
+
+
+def _count_puts(
+    inquiry: Inquiry, pair: CapturePair, bounds: Sequence[datetime]
+) -> dict[int, Counter[Put]]:
+    """Count the messages whose end no record shows, by the index of the bound before them."""
+    lake = inquiry.lake.during(TimeSpan(bounds[0], bounds[-1]))
+    capture = SnapshotRef(pair.before.snapshot_id, to_epoch_micros(bounds[0]))
+    messages = lake.read(MESSAGES.name)
+    if has_records(lake):
+        decided = lake.read_or_empty(RECORDED_RESULTS.name).where(SHOWS_END)
+        keys = decided.select(put_key().alias(PUT_KEY))
+        messages = messages.withColumn(PUT_KEY, put_key()).join(keys, PUT_KEY, "left_anti")
+
+    time = F.unix_micros(c.PUT_TIME)
+    edges = F.array(*(F.lit(to_epoch_micros(bound)) for bound in bounds))
+    interval = F.size(F.filter(edges, lambda edge: edge <= time)) - 1
+    length = F.greatest(F.coalesce(c.MSG_LENGTH, F.lit(0)), F.lit(0))
+    limits = F.array(*map(F.lit, (0, *_length_limits(pair))))
+    exceeded = F.size(F.filter(limits, lambda limit: length > limit))
+    groups = (
+        valid_messages(messages, [capture])
+        .withColumns({"interval": interval, "exceeded": exceeded})
+        .groupBy("interval", "exceeded", c.BIND, c.PERSISTENT, *REQUEST)
+        .agg(F.max(length).alias(GREATEST), F.count(F.lit(1)).alias(COUNT))
+    )
+
+    # A name that either capture defines must not be merged with the unknown ones.
+    surviving = [each for each in pair.differences if not each.is_deletion]
+    known = apply_differences(pair.before.snapshot, surviving)
+    rows = by_class(known, inquiry.context.rule_set())(groups)
+    traffic: dict[int, Counter[Put]] = defaultdict(Counter)
+    for index, _, bind, persistent, *request, longest, count in as_tuples(rows):
+        put = Put.of(Request(*request), bind or Bind.AS_Q_DEF.value, longest)
+        traffic[index][replace(put, persistence=Persistence.of(persistent))] += count
+    return traffic
+
+
+def _length_limits(pair: CapturePair) -> list[int]:
+    """Return the message lengths at which the changed objects start to differ."""
+    rows = (row for each in pair.differences for row in (*each.old, *each.new))
+    return length_limits(row.get(c.MAXMSGL) for row in rows)

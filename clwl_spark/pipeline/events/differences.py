@@ -1,0 +1,189 @@
+"""The objects whose definitions differ between two captures, and the puts that each can affect."""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final
+
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from clwl_spark.mq.attributes import OBJECT_TABLES
+from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER
+from clwl_spark.paths.changes.scope import ChangedRow, PutScope, affected_puts, changed_rows
+from clwl_spark.paths.flows import Flow
+from clwl_spark.paths.network import Network
+from clwl_spark.pipeline.events.changes import is_own_row
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.comparison import RowComparison, effective_values
+from clwl_spark.snapshots.snapshot import Snapshot, every_row
+from clwl_spark.snapshots.table_source import select_rows
+from clwl_spark.tables import QUEUE_MANAGERS, QUEUES, TABLES
+from clwl_spark.tables import columns as c
+
+_TABLES: Final = [table for table in OBJECT_TABLES if c.ALTERED in TABLES[table].names]
+_NOT_ALTERED: Final = (c.SUSPENDED, c.QMTYPE, c.QMID, c.QUEUES_COMPLETE, "other_qmids")
+"""The columns that change without the object's ALTDATE."""
+
+
+@dataclass(frozen=True, eq=False)
+class Difference:
+    """An object's rows in both captures, in all views."""
+
+    table: str
+    qmgr: str
+    name: str
+    old: list[Row]
+    new: list[Row]
+
+    @property
+    def identity(self) -> tuple[str, str, str]:
+        """The qmgr, object_type and object_name of its events."""
+        name = "" if self.table == QUEUE_MANAGERS.name else self.name
+        return self.qmgr, OBJECT_TABLES[self.table].kind.upper(), name
+
+    @property
+    def is_deletion(self) -> bool:
+        return not any(map(is_own_row, self.new))
+
+    @property
+    def altered_rows(self) -> list[Row]:
+        """The new rows, with the old values of the columns that ALTER does not change."""
+        earlier = {(row.get(c.OBSERVER), row.get(c.CLUSTER)): row for row in self.old}
+        rows = []
+        for row in self.new:
+            old = earlier.get((row.get(c.OBSERVER), row.get(c.CLUSTER)), {})
+            rows.append(row | {name: old[name] for name in _NOT_ALTERED if name in old})
+        return rows
+
+    @property
+    def resulting_rows(self) -> list[Row]:
+        """The object's rows after the change. A view that the next capture lacks stays as it is."""
+        if self.is_deletion:
+            return []
+        viewers = {row.get(c.OBSERVER) for row in self.new}
+        kept = [row for row in self.old if not (is_own_row(row) or row[c.OBSERVER] in viewers)]
+        return [*kept, *self.altered_rows]
+
+
+class CapturePair:
+    """Compares a capture with the next one."""
+
+    def __init__(self, before: Network, after: Network) -> None:
+        self.before = before
+        self.after = after
+        self._scopes: dict[Difference, PutScope] = {}
+
+    @cached_property
+    def differences(self) -> list[Difference]:
+        """The objects whose own definition differs in a way that can change a path."""
+        found = (each for table in _TABLES for each in self._differences(table))
+        return [each for each in found if not each.is_deletion or self._is_listed(each)]
+
+    @cached_property
+    def changed(self) -> Network:
+        """The first capture with all differences. Unlike the next one, it has the same statuses."""
+        return Network(apply_differences(self.before.snapshot, self.differences))
+
+    def scope(self, difference: Difference) -> PutScope:
+        """Return a set that includes every put whose paths a difference can alter."""
+        if difference not in self._scopes:
+            rows = self._changed_rows[difference.table, difference.qmgr, difference.name]
+            self._scopes[difference] = affected_puts(rows, self.before, self.changed)
+        return self._scopes[difference]
+
+    @cached_property
+    def _changed_rows(self) -> dict[tuple[str, str, str], list[ChangedRow]]:
+        by_object = defaultdict(list)
+        for change in changed_rows(self.before.snapshot, self.changed.snapshot, _TABLES):
+            row = change.versions[0]
+            name = row[OBJECT_TABLES[change.table].name]
+            by_object[change.table, row[c.QMGR], name].append(change)
+        return by_object
+
+    def _is_listed(self, difference: Difference) -> bool:
+        """Return whether the next capture would show an object if it existed."""
+        subject = OBJECT_TABLES[difference.table].kind.upper()
+        is_displayed = bool(self.after.captured(difference.qmgr, subject))
+        return is_displayed or self.after.is_scripted(difference.qmgr)
+
+    def _differences(self, table: str) -> Iterator[Difference]:
+        before = self.before.snapshot.select(table)
+        after = self.after.snapshot.select(table)
+        effective = effective_values(table)
+        compared = {
+            name: value for name, value in effective.columns.items() if name not in _NOT_ALTERED
+        }
+        comparison = RowComparison(effective.keys, compared)
+        unmatched = comparison.unmatched(_deciding(table, before), _deciding(table, after))
+
+        column = OBJECT_TABLES[table].name
+        changed = {(row[c.QMGR], row[column]) for rows in unmatched for row in rows.to_pylist()}
+        names = sorted({name for _, name in changed})
+        old = group_rows(select_rows(before, column, names), column)
+        new = group_rows(select_rows(after, column, names), column)
+        for qmgr, name in sorted(changed):
+            # One cached row hides a name's other instances, so only existing views get any.
+            viewers = {row.get(c.OBSERVER) for row in old[name]}
+            shown = (row for row in new[name] if is_own_row(row) or row[c.OBSERVER] in viewers)
+            old_rows = [row for row in old[name] if row[c.QMGR] == qmgr]
+            new_rows = [row for row in shown if row[c.QMGR] == qmgr]
+            yield Difference(table, qmgr, name, old_rows, new_rows)
+
+
+def apply_differences(snapshot: Snapshot, differences: Collection[Difference]) -> Snapshot:
+    """Return a copy of a snapshot in which some objects have their next definitions."""
+    for table in sorted({each.table for each in differences}):
+        own = [each for each in differences if each.table == table]
+        rows = snapshot.select(table)
+        objects = pc.binary_join_element_wise(rows[c.QMGR], rows[OBJECT_TABLES[table].name], "\0")
+        is_changed = pc.is_in(objects, pa.array(f"{each.qmgr}\0{each.name}" for each in own))
+
+        snapshot_key = {c.SNAPSHOT_ID: snapshot.snapshot_id}
+        new_rows = [row | snapshot_key for each in own for row in each.resulting_rows]
+        parts = [rows.filter(pc.invert(is_changed)), pa.Table.from_pylist(new_rows, rows.schema)]
+        snapshot = snapshot.replacing(table, every_row, pa.concat_tables(parts))
+    return snapshot
+
+
+def harmed_shares(flow: Flow) -> tuple[float, float]:
+    """Return the share of a put's messages that fail or wait, and the share that never arrives.
+
+    A channel that is down makes the first one high, whatever the definitions behind it are.
+    """
+    now, eventually = (
+        round(sum(share for ending, share in endings.items() if ending.is_harm), 9)
+        for endings in (flow.endings, flow.eventual)
+    )
+    return now, eventually
+
+
+def closest_to(differences: Collection[Difference], *flows: Flow) -> list[Difference]:
+    """Narrow some changes to those on the queue managers that the flows meet, if there are any.
+
+    A scope goes by names, which unrelated clusters can share.
+    """
+    hops = [hop for flow in flows for hop in flow.hops]
+    qmgrs = {hop.place.qmgr for hop in hops}
+    qmgrs |= {row[c.DEST_QMGR] for hop in hops for row in hop.routes}
+    return [each for each in differences if each.qmgr in qmgrs] or list(differences)
+
+
+def group_rows(rows: pa.Table, column: str) -> dict[str, list[Row]]:
+    """Group a snapshot's rows by a column, and leave out their snapshot_id."""
+    groups = defaultdict(list)
+    for row in rows.drop_columns(c.SNAPSHOT_ID).to_pylist():
+        groups[row[column]].append(row)
+    return groups
+
+
+def _deciding(table: str, rows: pa.Table) -> pa.Table:
+    """Reduce a table to the definitions, without the values that change no path."""
+    if c.OBSERVER in rows.column_names:
+        rows = rows.filter(pc.field(c.OBSERVER) == DEFAULT_OBSERVER)
+    if table == QUEUES.name:  # Routed messages fill and trigger only transmission queues.
+        for name in (c.MAXDEPTH, c.TRIGGERED):
+            values = pc.if_else(pc.equal(rows[c.USAGE], "XMITQ"), rows[name], None)
+            rows = rows.set_column(rows.column_names.index(name), name, values)
+    return rows

@@ -1,0 +1,79 @@
+"""Remove a capture that was stored in the wrong time zone, so that it can be stored again."""
+
+from collections.abc import Iterator
+from datetime import datetime, timedelta, tzinfo
+from typing import Final
+
+from clwl_spark.pipeline.maintenance.deletion import drop_snapshot
+from clwl_spark.pipeline.snapshots.capture_files import CaptureFiles
+from clwl_spark.pipeline.snapshots.capture_log import read_log
+from clwl_spark.pipeline.snapshots.capture_time import files_time
+from clwl_spark.pipeline.snapshots.clocks import parse_zone
+from clwl_spark.pipeline.snapshots.fact_times import FactTimes
+from clwl_spark.pipeline.snapshots.listing import automatic_steps
+from clwl_spark.pipeline.snapshots.revisions import Revisions, start_of
+from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
+from clwl_spark.snapshots.input_files import Sources
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import SNAPSHOTS
+from clwl_spark.tables import columns as c
+
+_LARGEST_ERROR: Final = timedelta(hours=26)
+"""The difference between the easternmost zone and the westernmost."""
+
+
+def drop_misdated(lake: Lake, sources: Sources, zone: tzinfo) -> set[str]:
+    """Drop the snapshots of these very files whose start was read in another zone.
+
+    Routing has used them, so they cannot be moved. A snapshot that the user has added to or built
+    on stays.
+
+    Returns:
+        The queue managers that the user had accepted in them.
+    """
+    captured = files_time(sources, zone) if lake.exists(SNAPSHOTS.name) else None
+    if captured is None or not captured.is_stated:
+        return set()
+
+    accepted = set()
+    for head in list(_misdated(lake, sources, zone, captured.time)):
+        heads = snapshot_catalog(lake).ordered
+        # The earlier attempts go first, or one of them would come back into force.
+        attempts = [each for each in heads if each.replaced_by == head.snapshot_id]
+        names = [each.snapshot_id for each in (*attempts, head)]
+        steps = automatic_steps(lake)
+        if any(each.base in names and each.snapshot_id not in steps for each in heads):
+            continue
+        accepted |= Revisions(lake, head.snapshot_id).accepted_at(start_of(head))
+        for name in names:
+            drop_snapshot(lake, name)
+    return accepted
+
+
+def _misdated(
+    lake: Lake, sources: Sources, zone: tzinfo, captured: datetime
+) -> Iterator[SnapshotHead]:
+    for head in snapshot_catalog(lake).valid:
+        start = start_of(head)
+        if head.base or start == captured or abs(start - captured) > _LARGEST_ERROR:
+            continue
+        stored_zone = FactTimes.read(lake, head.snapshot_id).time_zone
+        if stored_zone == str(zone):
+            continue
+
+        # A start that the user specified is not one of these.
+        earlier = parse_zone(stored_zone) if stored_zone else None
+        readings = (files_time(sources, earlier, by_offsets=each) for each in (True, False))
+        was_read = any(reading and reading.time == start for reading in readings)
+        if was_read and _has_only(lake, head.snapshot_id, sources):
+            yield head
+
+
+def _has_only(lake: Lake, snapshot_id: str, sources: Sources) -> bool:
+    """Return whether a snapshot has the same dumps, and was ingested from one place."""
+    (row,) = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot_id])
+    is_extended = len(row[c.SOURCE].split("; ")) > len(sources.named.split("; "))
+    dumps = CaptureFiles.of(sources, (), None).main
+    log = read_log(lake, snapshot_id)
+    is_same = all(qmgr in log and log[qmgr].digest == dump.digest for qmgr, dump in dumps.items())
+    return bool(dumps) and is_same and not is_extended
