@@ -110,6 +110,15 @@ def _duration_setting(value: object) -> timedelta:
     return read
 
 
+def _zone_setting(name: str) -> str:
+    """Check a time zone's name for pydantic, which expects a ValueError."""
+    try:
+        parse_time_zone(name or None)
+    except UsageError as error:
+        raise ValueError("expected UTC or a zone name such as Europe/Paris") from error
+    return name
+
+
 def _matching(pattern: str, advice: str) -> AfterValidator:
     """Return a pydantic validator that accepts '' or a regex match, or fails with `advice`."""
 
@@ -182,6 +191,7 @@ class Settings(BaseModel):
     duplicates: Literal["keep", "reject"]
     apply_events: bool
     date_changes: bool
+    time_zone: Annotated[str, AfterValidator(_zone_setting)]
     max_dump_lag: _Duration
     max_dump_age: _Duration
     unchecked_snapshots: Literal["warn", "reject"]
@@ -208,6 +218,10 @@ class Settings(BaseModel):
     lineage: bool
     storage: Storage
     spark: dict[str, str]
+
+    def stated_zone(self, option: str | None) -> str | None:
+        """Return the value of --time-zone, or else the setting; None if neither is specified."""
+        return option or self.time_zone or None
 
     @property
     def wanted(self) -> SemanticsOptions:

@@ -94,7 +94,7 @@ class CollectOptions(Options):
     time_zone: str | None = flag(
         "--time-zone ZONE",
         "The time zone of the queue managers, such as Europe/Paris. With it, a change since the "
-        "last snapshot applies from its ALTDATE and ALTTIME. Default: it applies from this run.",
+        "last snapshot applies from its ALTDATE and ALTTIME. Default: the setting time_zone.",
     )
 
     def __post_init__(self) -> None:

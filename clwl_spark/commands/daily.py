@@ -79,7 +79,11 @@ class DailyOptions(Options):
         "name without its extension, and {folder} for the folder name.",
     )
     map: Mapping[str, str] = same_flag(load.LoadOptions, "map")
-    time_zone: str | None = same_flag(load.LoadOptions, "time_zone")
+    time_zone: str | None = flag(
+        "--time-zone ZONE",
+        "Time zone of the queue managers, such as UTC or Europe/Paris. It applies to the times in "
+        "dumps and records that have none. Default: the setting time_zone.",
+    )
     time_format: str | None = same_flag(load.LoadOptions, "time_format")
     hops: int | None = flag(
         "--hops N",
@@ -448,7 +452,8 @@ def _ingest(context: Context, options: DailyOptions) -> IngestSummary:
 
     with local_copies(options.topology) as paths:
         sources = find_definition_sources(paths, options.observer)
-        name = options.snapshot or capture_name(sources, parse_time_zone(options.time_zone))
+        zone = parse_time_zone(context.settings.stated_zone(options.time_zone))
+        name = options.snapshot or capture_name(sources, zone)
         ingesting = replace(options.ingesting(name), paths=paths)
         summary = ingest.run(context, ingesting, is_named_by_content=not options.snapshot)
     if not summary.written:

@@ -145,6 +145,7 @@ def run(
     from clwl_spark.snapshots.input_files import find_definition_sources
     from clwl_spark.snapshots.store_copies import local_copies
 
+    options = replace(options, time_zone=context.settings.stated_zone(options.time_zone))
     settings = replace(
         options.reading(),
         is_named_by_content=is_named_by_content,

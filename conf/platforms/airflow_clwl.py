@@ -5,6 +5,7 @@ Set these environment variables:
     CLWL_LAKE       the lake
     CLWL_LANDING    the folder of MQSC files or DISPLAY output
     CLWL_REPORTS    the folder for the report
+    CLWL_TIME_ZONE  the time zone of the queue managers, such as Europe/Paris or UTC
     CLWL_RECORDS    optional: the folder of puts or MQ's traffic records
     CLWL_CONFORM    optional: `true` runs `clwl conform`, which needs MQ's traces or statistics
     CLWL_GATES      optional: a file or folder of your own gates
@@ -35,6 +36,7 @@ INVENTORY = os.environ.get("CLWL_INVENTORY", "")
 RECORDS = os.environ.get("CLWL_RECORDS", "")
 REPORTS = os.environ.get("CLWL_REPORTS", "/data/reports")
 CONFORM = os.environ.get("CLWL_CONFORM", "").lower() == "true"
+TIME_ZONE = os.environ.get("CLWL_TIME_ZONE", "")
 GATES = os.environ.get("CLWL_GATES", "")
 FAIL_ON = os.environ.get("CLWL_FAIL_ON", "unknown")
 RETENTION = os.environ.get("CLWL_RETENTION", "")
@@ -58,6 +60,7 @@ def daily_arguments() -> list[str]:
 def clwl(*words: str) -> None:
     """Run a command on the lake, without a shell."""
     command = [PYTHON, "-m", "clwl_spark", *words, "--lake", LAKE, "--log", "json"]
+    command.append(f"--set=time_zone={TIME_ZONE}")
     code = subprocess.run(command, check=False).returncode
     if code in NOT_WORTH_A_RETRY:
         raise AirflowFailException(f"clwl {words[0]} exited with code {code}")

@@ -5,6 +5,7 @@ Set these environment variables:
     CLWL_LAKE       the lake
     CLWL_LANDING    the folder of MQSC files or DISPLAY output
     CLWL_REPORTS    the folder for the report
+    CLWL_TIME_ZONE  the time zone of the queue managers, such as Europe/Paris or UTC
     CLWL_RECORDS    optional: the folder of puts or MQ's traffic records
     CLWL_GATES      optional: a file or folder of your own gates
     CLWL_FAIL_ON    optional: `harm` lets a day with an unknown verdict pass
@@ -44,6 +45,7 @@ LANDING = os.environ.get("CLWL_LANDING", "/data/landing")
 INVENTORY = os.environ.get("CLWL_INVENTORY", "")
 REPORTS = os.environ.get("CLWL_REPORTS", "/data/reports")
 RECORDS = os.environ.get("CLWL_RECORDS", "")
+TIME_ZONE = os.environ.get("CLWL_TIME_ZONE", "")
 GATES = os.environ.get("CLWL_GATES", "")
 FAIL_ON = os.environ.get("CLWL_FAIL_ON", "unknown")
 RETENTION = os.environ.get("CLWL_RETENTION", "")
@@ -75,6 +77,7 @@ def clwl(*words: str, tolerated: int = 0) -> OpDefinition:
     @op(name=words[0], ins={"after": In(Nothing)}, retry_policy=RetryPolicy(2, delay=60))
     def run() -> int:
         command = [PYTHON, "-m", "clwl_spark", *words, "--lake", LAKE, "--log", "json"]
+        command.append(f"--set=time_zone={TIME_ZONE}")
         code = subprocess.run(command, check=False).returncode
         if code not in (0, tolerated):
             raise Failure(

@@ -20,6 +20,9 @@ variables:
   records:
     description: Volume folder that contains your puts, or MQ's traffic records
     default: /Volumes/main/mq/records
+  time_zone:
+    description: Time zone of the queue managers, such as Europe/Paris or UTC
+    default: ""
   checkpoints:
     default: /Volumes/main/mq/checkpoints
   reports:
@@ -56,8 +59,9 @@ resources:
             entry_point: task
             parameters:
               - daily
-              - --topology=${var.landing}   # add --time-zone if the dumps are not in UTC
+              - --topology=${var.landing}
               - --records=${var.records}
+              - --set=time_zone=${var.time_zone}
               - --since=changed
               - --fail-on=unknown           # includes harm; add --gates for your own checks
               - --report=${var.reports}
@@ -75,6 +79,7 @@ resources:
         #       - /Volumes/main/mq/config/inventory.yml
         #       - --out=${var.landing}
         #       - --allow-gaps
+        #       - --set=time_zone=${var.time_zone}
         #       - --catalog=${var.catalog}.${var.schema}
         - task_key: conform         # needs MQ's traffic records; remove it if you have none
           depends_on: [{task_key: daily}]

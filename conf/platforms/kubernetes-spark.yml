@@ -62,6 +62,7 @@ spec:
               args:
                 - daily
                 - --lake=s3a://lakes/mq
+                - --set=time_zone=    # that of the queue managers, such as Europe/Paris or UTC
                 - --since=changed
                 - --fail-on=unknown   # includes harm
                 - --log=json

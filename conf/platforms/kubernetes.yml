@@ -31,6 +31,7 @@ spec:
               args:
                 - daily
                 - --lake=/lake
+                - --set=time_zone=    # that of the queue managers, such as Europe/Paris or UTC
                 - --since=changed
                 - --fail-on=unknown   # includes harm
                 - --log=json

@@ -58,7 +58,7 @@ def test_its_tasks_run_in_the_platform_s_python_and_a_retry_adds_no_snapshot(tmp
     variables = {
         "catalog": "spark_catalog", "schema": "mq", "landing": ROOT / "data/samples/topology",
         "checkpoints": tmp_path / "checkpoints", "reports": tmp_path / "reports",
-        "records": ROOT / "data/samples/records",
+        "records": ROOT / "data/samples/records", "time_zone": "UTC",
     }  # fmt: skip
     tasks = {x["task_key"]: x for x in JOB["tasks"]}
     entry = [tasks["daily"]["python_wheel_task"][x] for x in ("package_name", "entry_point")]

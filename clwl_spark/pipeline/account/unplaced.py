@@ -10,6 +10,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
+from functools import lru_cache
 from typing import Final, NamedTuple
 
 from pyspark.sql import functions as F
@@ -27,6 +28,7 @@ from clwl_spark.pipeline.backlogs.corrections.records import PUT_KEY, has_record
 from clwl_spark.pipeline.counts.recount import put_key
 from clwl_spark.pipeline.events.differences import (
     CapturePair,
+    Difference,
     apply_differences,
     closest_to,
     harmed_shares,
@@ -167,7 +169,12 @@ def _compare(inquiry: Inquiry, pair: CapturePair, gaps: Sequence[Gap]) -> Iterat
     edges |= {time for time in step_starts if min(edges) < time < max(edges)}
     bounds = sorted(edges)
 
-    for index, traffic in _count_puts(inquiry, pair, bounds).items():
+    @lru_cache(maxsize=4)
+    def paths_with(snapshot_id: str, changes: frozenset[Difference]) -> Paths:
+        snapshot = apply_differences(Snapshot.of(lake, snapshot_id), changes)
+        return Paths(Network(snapshot), rule_set)
+
+    for index, traffic in sorted(_count_puts(inquiry, pair, bounds).items()):
         since = bounds[index]
         until = bounds[index + 1]
         open_gaps = {
@@ -183,9 +190,8 @@ def _compare(inquiry: Inquiry, pair: CapturePair, gaps: Sequence[Gap]) -> Iterat
             continue
 
         step = steps[max(bisect_right(step_starts, since) - 1, 0)]
-        snapshot = Snapshot.of(lake, step.snapshot_id)
-        counted = Paths(Network(snapshot), rule_set).flows(puts)
-        possible = Paths(Network(apply_differences(snapshot, changes)), rule_set).flows(puts)
+        counted = paths_with(step.snapshot_id, frozenset()).flows(puts)
+        possible = paths_with(step.snapshot_id, frozenset(changes)).flows(puts)
         for put in puts:
             in_scope = [each for each in changes if put in pair.scope(each)]
             suspects = [changes[each] for each in closest_to(in_scope, counted[put], possible[put])]

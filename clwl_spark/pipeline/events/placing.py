@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from clwl_spark.mq.attributes import effective_value
 from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, entry_points
 from clwl_spark.paths.queues import length_limits
@@ -34,8 +35,10 @@ class Window(NamedTuple):
     latest: datetime
 
 
-_Objection = Callable[[Paths, Collection[Put]], set[Put]]
-"""Returns the puts that some definitions must not harm, but do."""
+_State = frozenset[Difference]
+"""The changes that apply."""
+_Objection = Callable[[_State, Collection[Put]], set[Put]]
+"""Returns the puts that a state must not harm, but does."""
 
 
 class Placing:
@@ -43,13 +46,10 @@ class Placing:
 
     def __init__(self, pair: CapturePair) -> None:
         self._pair = pair
-        self._first = Paths(pair.before)
-        self._current = self._first
         self._applied: dict[Difference, datetime] = {}
         self._probes: dict[Difference, set[Put]] = {}
-        self._last_tried: tuple[frozenset[Difference], Paths] = (frozenset(), self._first)
-        # The values are the number of changes that had been applied by then.
-        self._rejected: dict[tuple[Difference, _Objection], int] = {}
+        self._relevant: dict[Put, _State] = {}
+        self._flows: dict[tuple[Put, _State], Flow] = {}
 
     def place(
         self,
@@ -67,13 +67,18 @@ class Placing:
         # A minute's changes apply with the last one, so that a deployment creates few snapshots.
         last_by_minute = {time.replace(second=0, microsecond=0): time for time in sorted(times)}
 
+        # Planning costs by the pass. These two passes answer for every put that one change affects.
+        uncertain = [each for each, window in windows.items() if window.likeliest < window.latest]
+        puts = set().union(*map(self._possible_puts, uncertain))
+        self._follow(frozenset(), puts)
+        self._follow(frozenset(self._pair.differences), puts)
+
         for now in last_by_minute.values():
             self._apply([each for each in self._pending(recorded) if recorded[each] <= now], now)
             due = [each for each in self._pending(windows) if windows[each].likeliest <= now]
             guessed = [each for each in due if now < windows[each].latest]
-            harmless = [each for each in guessed if not _limits_a_backlog(each)]
-            self._apply(self._acceptable(harmless, self._more_harmed), now)
-
+            guessed = [each for each in guessed if not _limits_a_backlog(each)]
+            self._apply(self._acceptable(guessed, self._more_harmed), now)
             certain = [each for each in due if windows[each].latest <= now]
             if len(self._applied) + len(certain) < len(self._pair.differences):
                 certain = self._acceptable(certain, self._harmed_under_neither)
@@ -84,61 +89,42 @@ class Placing:
         return [each for each in differences if each not in self._applied]
 
     def _apply(self, differences: Collection[Difference], time: datetime) -> None:
-        if differences:
-            self._current = self._paths_with(differences)
-            self._applied.update(dict.fromkeys(differences, time))
-
-    def _paths_with(self, differences: Collection[Difference]) -> Paths:
-        """Return the paths after some more changes. The last result keeps its plans."""
-        wanted = frozenset([*self._applied, *differences])
-        if wanted != self._last_tried[0]:
-            snapshot = apply_differences(self._pair.before.snapshot, wanted)
-            self._last_tried = (wanted, Paths(Network(snapshot)))
-        return self._last_tried[1]
+        self._applied.update(dict.fromkeys(differences, time))
 
     def _acceptable(self, differences: list[Difference], objection: _Objection) -> list[Difference]:
         """Leave out the changes that can affect a wrongly harmed put, until no such put is left."""
-        differences = [each for each in differences if not self._is_still_rejected(each, objection)]
         while differences:
-            candidate = self._paths_with(differences)
+            candidate = frozenset([*self._applied, *differences])
             harmed = objection(candidate, set().union(*map(self._possible_puts, differences)))
             if not harmed:
                 break
-            flows = (self._current.flows(harmed), candidate.flows(harmed))
+            without = self._follow(frozenset(self._applied), harmed)
             rejected = set()
-            for put in harmed:
+            for put, flow in self._follow(candidate, harmed).items():
                 suspects = [each for each in differences if put in self._possible_puts(each)]
-                rejected.update(closest_to(suspects, *(side[put] for side in flows)))
-            self._rejected |= {(each, objection): len(self._applied) for each in rejected}
+                rejected.update(closest_to(suspects, without[put], flow))
             differences = [each for each in differences if each not in rejected]
         return differences
 
-    def _is_still_rejected(self, difference: Difference, objection: _Objection) -> bool:
-        """Return whether a change was tried in vain, and nothing near it has changed since."""
-        if (difference, objection) not in self._rejected:
-            return False
-        since = list(self._applied)[self._rejected[difference, objection] :]
-        puts = self._possible_puts(difference)
-        return not any(put in self._pair.scope(each) for each in since for put in puts)
-
-    def _more_harmed(self, candidate: Paths, puts: Collection[Put]) -> set[Put]:
+    def _more_harmed(self, candidate: _State, puts: Collection[Put]) -> set[Put]:
         """Return the puts that fare worse than now. A time in a guessed zone must add no harm."""
-        shares = _harm(candidate, puts)
-        current = _harm(self._current, shares)
+        shares = self._harm(candidate, puts)
+        current = self._harm(frozenset(self._applied), shares)
         return {
             put
             for put, own in shares.items()
             if any(new > old for new, old in zip(own, current.get(put, (0, 0)), strict=True))
         }
 
-    def _harmed_under_neither(self, candidate: Paths, puts: Collection[Put]) -> set[Put]:
+    def _harmed_under_neither(self, candidate: _State, puts: Collection[Put]) -> set[Put]:
         """Return the harmed puts that arrive under both captures.
 
         ALTTIME shows only an object's last change, so such a mixture may never have existed.
         """
-        shares = _harm(candidate, puts)
-        before = _harm(self._first, shares)
-        after = _harm(self._last, shares)
+        in_between = [put for put in puts if not self._affecting(put) <= candidate]
+        shares = self._harm(candidate, in_between)
+        before = self._harm(frozenset(), shares)
+        after = self._harm(frozenset(self._pair.differences), shares)
         invented = set()
         for put, own in shares.items():
             shown = zip(own, before.get(put, (0, 0)), after.get(put, (0, 0)), strict=True)
@@ -146,9 +132,26 @@ class Placing:
                 invented.add(put)
         return invented
 
-    @cached_property
-    def _last(self) -> Paths:
-        return Paths(self._pair.changed)
+    def _harm(self, state: _State, puts: Collection[Put]) -> dict[Put, tuple[float, float]]:
+        """Return the `harmed_shares` of the puts that have any."""
+        shares = {put: harmed_shares(flow) for put, flow in self._follow(state, puts).items()}
+        return {put: own for put, own in shares.items() if any(own)}
+
+    def _follow(self, state: _State, puts: Collection[Put]) -> dict[Put, Flow]:
+        """Return the puts' flows. One is reused until a change that can affect it applies."""
+        keys = {put: (put, state & self._affecting(put)) for put in puts}
+        missing = sorted(put for put, key in keys.items() if key not in self._flows)
+        if missing:
+            paths = Paths(Network(apply_differences(self._pair.before.snapshot, state)))
+            self._flows.update({keys[put]: flow for put, flow in paths.flows(missing).items()})
+        return {put: self._flows[key] for put, key in keys.items()}
+
+    def _affecting(self, put: Put) -> _State:
+        if put not in self._relevant:
+            pair = self._pair
+            affecting = (each for each in pair.differences if put in pair.scope(each))
+            self._relevant[put] = frozenset(affecting)
+        return self._relevant[put]
 
     def _possible_puts(self, difference: Difference) -> set[Put]:
         """Return the puts that a change can affect, from one sender of each kind."""
@@ -179,12 +182,6 @@ class Placing:
     @cached_property
     def _changed_qmgrs(self) -> set[str]:
         return {each.qmgr for each in self._pair.differences}
-
-
-def _harm(paths: Paths, puts: Iterable[Put]) -> dict[Put, tuple[float, float]]:
-    """Return the `harmed_shares` of the puts that have any."""
-    shares = {put: harmed_shares(flow) for put, flow in paths.flows(sorted(puts)).items()}
-    return {put: own for put, own in shares.items() if any(own)}
 
 
 def _values(difference: Difference, column: str) -> tuple[set[int], set[int]]:
