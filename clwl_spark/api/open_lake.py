@@ -359,7 +359,7 @@ class OpenLake:
             strict: Ingest nothing if any record is rejected.
             member: Members of a uniform cluster that the shared scripts apply to, each as `QM` or
                 `QM=CONNAME`.
-            time_zone: Time zone of capture times that have none. Defaults to UTC.
+            time_zone: Time zone of the queue managers. Defaults to the setting `time_zone`.
             keep_missing: Keep the last known definitions of missing queue managers.
             accept: Queue managers that are retired, or whose doubtful dumps are right.
 

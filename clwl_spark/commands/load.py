@@ -64,7 +64,9 @@ class LoadOptions(Options):
         "do not name a queue manager themselves.",
     )
     time_zone: str | None = flag(
-        "--time-zone ZONE", "Time zone for timestamps that have none, such as UTC or Europe/Paris."
+        "--time-zone ZONE",
+        "Time zone for timestamps that have none, such as UTC or Europe/Paris. Default: the "
+        "setting time_zone.",
     )
     time_format: str | None = flag(
         "--time-format FORMAT",
@@ -210,6 +212,7 @@ def run(context: Context, options: LoadOptions, *, is_daily: bool = False) -> Lo
     from clwl_spark.traffic.tabular.mapping import save_map
     from clwl_spark.traffic.timeline import begin_timeline
 
+    options = replace(options, time_zone=context.settings.stated_zone(options.time_zone))
     reading = replace(options.reading(), is_daily=is_daily)
     timeline_options = parse_timeline_options(options.timeline, options.step)
     timeline = None if timeline_options is None else begin_timeline(context.lake, timeline_options)

@@ -195,8 +195,8 @@ def test_the_next_job_reports_the_doubt_and_the_zone_settles_it(spark, tmp_path)
             ("INCOMPLETE_CHANGE", 20)
         ]
 
-    with cw.lake(tmp_path / "lake", spark=spark) as lake:
-        job = lake.daily(topology=dumps[1], records=puts[1], time_zone=NEW_YORK.key).to_json()
+    with cw.lake(tmp_path / "lake", spark=spark, settings={"time_zone": NEW_YORK.key}) as lake:
+        job = lake.daily(topology=dumps[1], records=puts[1]).to_json()
         assert (job["progress"]["failed"], job["doubts"]) == (22, [])
         assert lake.view("doubts").isEmpty()
         starts = lake.table("snapshots").where("base IS NULL").select("valid_from").collect()

@@ -131,7 +131,7 @@ def _offsets(header: datetime, stamps: Collection[datetime]) -> set[timedelta]:
 
 def _without_stated_zone(shown: Mapping[str, set[timedelta]]) -> dict[str, Zones]:
     zones: dict[str, Zones] = {
-        qmgr: (timezone(*offsets),) for qmgr, offsets in shown.items() if len(offsets) == 1
+        qmgr: (timezone(min(offsets)),) for qmgr, offsets in shown.items() if len(offsets) == 1
     }
     distinct = {zone for (zone,) in zones.values()}
     likeliest = distinct.pop() if len(distinct) == 1 else UTC
@@ -146,6 +146,6 @@ def _with_stated_zone(
     for qmgr, offsets in shown.items():
         if qmgr not in agreeing and len(offsets) == 1:
             # If no other file confirms the stated zone, the status may just be from another hour.
-            own = timezone(*offsets)
+            own = timezone(min(offsets))
             zones[qmgr] = (own,) if agreeing else (stated, own)
     return zones

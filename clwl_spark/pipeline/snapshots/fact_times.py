@@ -54,11 +54,12 @@ class FactTimes:
     @classmethod
     def read(cls, lake: Lake, snapshot_id: str) -> Self:
         for row in lake.in_memory(CAPTURE_TIMES.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist():
-            # Release 1.5 stored one zone for all queue managers.
-            names = {OTHER_QMGRS: [row[TIME_ZONE]]} if row[TIME_ZONE] else None
+            zones: dict[str, Zones] | None = None
             if row[ZONES]:
                 names = json.loads(row[ZONES])
-            zones = names and {qmgr: tuple(map(parse_zone, own)) for qmgr, own in names.items()}
+                zones = {qmgr: tuple(map(parse_zone, own)) for qmgr, own in names.items()}
+            elif row[TIME_ZONE]:  # Release 1.5 stored one zone for all queue managers.
+                zones = {OTHER_QMGRS: (parse_zone(row[TIME_ZONE]),)}
             return cls(row[TIME_ZONE], json.loads(row[STATUS_TIMES]), zones)
         return cls()
 
