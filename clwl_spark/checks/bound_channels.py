@@ -16,6 +16,7 @@ from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Hop
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import PlannedPut, describe_queue
+from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 from clwl_spark.text.lists import join_names
 
@@ -24,20 +25,29 @@ def bound_hops(paths: Paths, flow: Flow) -> list[Hop]:
     """Return the hops whose shares hold only over many starts of the channel that puts there."""
     if paths.rule_set.semantics.channel_handles != ChannelHandles.KEPT:
         return []
-    received = {x.next_hop for step in flow.steps for x in step.transfers if x.crossing}
+    puts_by_channels = {
+        transfer.next_hop for step in flow.steps for transfer in step.transfers if transfer.crossing
+    }
     return [
-        x
-        for x in flow.hops
-        if len(_hosts(x)) > 1 and x.place in received
-        if binds_channel(x.place.request(""), x.plan[c.KIND], x.plan[c.BIND_DEFAULT])
+        hop
+        for hop in flow.hops
+        if len(_hosts(hop)) > 1
+        and hop.place in puts_by_channels
+        and binds_channel(hop.place.request(""), hop.plan[c.KIND], hop.plan[c.BIND_DEFAULT])
     ]
 
 
 def bound_channel_finding(network: Network, hop: Hop) -> Finding:
     """Build the finding for one of `bound_hops`."""
-    qmgr, name, hosts = hop.place.qmgr, hop.place.object_name, _hosts(hop)
-    fix, evidence = defbind_fix(network, hop, hosts)
-    fix = f"run {fix}" if fix else f"set DEFBIND(NOTFIXED) on every instance of {name}"
+    qmgr = hop.place.qmgr
+    name = hop.place.object_name
+    hosts = _hosts(hop)
+    alter_commands, evidence = defbind_fix(network, hop, hosts)
+    fix = (
+        f"run {alter_commands}"
+        if alter_commands
+        else f"set DEFBIND(NOTFIXED) on every instance of {name}"
+    )
     handles = commands.display("CONN", "*", "CHANNEL", "OBJNAME", "DESTQMGR", TYPE="ALL")
     return Finding(
         "channel-binds-on-open",
@@ -59,23 +69,29 @@ def defbind_fix(
     network: Network, hop: Hop, hosts: Sequence[str]
 ) -> tuple[str, tuple[Evidence, ...]]:
     """Return the commands that change a put's DEFBIND from OPEN, and the definitions with it."""
+    qmgrs_by_command: dict[str, list[str]] = defaultdict(list)
+    evidence: list[Evidence] = []
+    for queue in _defbind_definitions(network, hop, hosts):
+        if queue[c.DEFBIND] not in (None, DefBind.OPEN):
+            continue
+        command = commands.alter(queue[c.QTYPE], queue[c.QUEUE], DEFBIND="NOTFIXED")
+        qmgrs_by_command[command].append(queue[c.QMGR])
+        evidence += evidence_in(queue, f"{describe_queue(queue)} DEFBIND(OPEN) on {queue[c.QMGR]}")
+    fixes = [f"{command} on {', '.join(qmgrs)}" for command, qmgrs in qmgrs_by_command.items()]
+    return " and ".join(fixes), tuple(evidence)
+
+
+def _defbind_definitions(network: Network, hop: Hop, hosts: Sequence[str]) -> list[Row]:
+    """Return the definitions whose DEFBIND applies: the opened alias, or else the instances."""
     planned = PlannedPut(network.snapshot, hop.plan, hop.candidates, hop.routes)
-    name = planned.name if hop.plan[c.KIND] == PlanKind.QUEUE else planned.named_qmgr
-    # A queue manager alias on the way has no say (P9).
-    rows = [x for x in planned.definitions if x[c.QUEUE] == hop.place.object_name][:1]
-    if not rows or rows[0][c.QUEUE] == name:
-        rows = [x for host in hosts if (x := network.queue(host, name))]
-    bound = [x for x in rows if x[c.DEFBIND] in (None, DefBind.OPEN)]
-    fixes: dict[str, list[str]] = defaultdict(list)
-    for x in bound:
-        fixes[commands.alter(x[c.QTYPE], x[c.QUEUE], DEFBIND="NOTFIXED")].append(x[c.QMGR])
-    evidence = (
-        y
-        for x in bound
-        for y in evidence_in(x, f"{describe_queue(x)} DEFBIND(OPEN) on {x[c.QMGR]}")
-    )
-    return " and ".join(f"{x} on {', '.join(on)}" for x, on in fixes.items()), tuple(evidence)
+    resolved = planned.name if hop.plan[c.KIND] == PlanKind.QUEUE else planned.named_qmgr
+    # The DEFBIND of a queue manager alias on the path does not count (P9).
+    opened = [queue for queue in planned.definitions if queue[c.QUEUE] == hop.place.object_name]
+    if opened and hop.place.object_name != resolved:
+        return opened[:1]
+    instances = [network.queue(host, resolved) for host in hosts]
+    return [instance for instance in instances if instance]
 
 
 def _hosts(hop: Hop) -> list[str]:
-    return sorted({x.route[c.DEST_QMGR] for x in hop.branches if x.route})
+    return sorted({branch.route[c.DEST_QMGR] for branch in hop.branches if branch.route})

@@ -49,14 +49,25 @@ def worst_channel_status(
 ) -> str | None:
     """Return a channel's worst status; '' if none was captured, None if the channel is unknown.
 
-    Only the statuses whose source starts with one of `files` count.
+    Only the statuses whose source starts with one of `files` count. A blank `qmgr` means any.
     """
-    rows = (x for y in _STATUS_TABLES for x in network.snapshot.lookup(y, c.CHANNEL, [channel]))
-    rows = (x for x in rows if (x[c.SOURCE] or "").startswith(files))
-    if statuses := {x[c.STATUS] or "" for x in rows if qmgr in ("", x[c.QMGR])}:
-        return str(min(statuses, key=lambda x: (x not in DOWN_STATUSES, x == "RUNNING", x)))
-    tables = (MESSAGE_CHANNELS, CLUSTER_CHANNELS, CLUSTER_SENDERS)
-    return "" if any(network.snapshot.lookup(x, c.CHANNEL, [channel]) for x in tables) else None
+    statuses: set[str] = set()
+    for table in _STATUS_TABLES:
+        for row in network.snapshot.lookup(table, c.CHANNEL, [channel]):
+            if (row[c.SOURCE] or "").startswith(files) and qmgr in ("", row[c.QMGR]):
+                statuses.add(row[c.STATUS] or "")
+    if statuses:
+        return min(statuses, key=_worst_first)
+    definition_tables = (MESSAGE_CHANNELS, CLUSTER_CHANNELS, CLUSTER_SENDERS)
+    is_defined = any(
+        network.snapshot.lookup(table, c.CHANNEL, [channel]) for table in definition_tables
+    )
+    return "" if is_defined else None
+
+
+def _worst_first(status: str) -> tuple[bool, bool, str]:
+    """Sort the statuses of a channel that is down first, and RUNNING last."""
+    return status not in DOWN_STATUSES, status == "RUNNING", status
 
 
 def channel_findings(usage: FlowUsage) -> Iterator[Finding]:
@@ -65,55 +76,72 @@ def channel_findings(usage: FlowUsage) -> Iterator[Finding]:
     yield from _obstacle_findings(usage)
     down: dict[tuple[str, str, str], list[Row]] = defaultdict(list)
     for table in _STATUS_TABLES:
-        for x in network.snapshot.lookup(table, c.STATUS, DOWN_STATUSES):
-            is_shared = (x[c.CHLTYPE], x[c.STATUS]) == ("CLUSSDR", "RETRYING")
-            down[x[c.CHANNEL], x[c.STATUS], "" if is_shared else x[c.QMGR]].append(x)
-        backed_up = network.snapshot.select(table.name, lambda col: col(c.BACKLOG) > 0)
-        yield from (_backlog_finding(x) for x in backed_up.to_pylist() if is_stalled(x))
+        for row in network.snapshot.lookup(table, c.STATUS, DOWN_STATUSES):
+            # All CLUSSDRs that retry towards one CLUSRCVR are one finding.
+            has_common_cause = row[c.CHLTYPE] == "CLUSSDR" and row[c.STATUS] == "RETRYING"
+            qmgr = "" if has_common_cause else row[c.QMGR]
+            down[row[c.CHANNEL], row[c.STATUS], qmgr].append(row)
+        with_backlog = network.snapshot.select(table.name, lambda col: col(c.BACKLOG) > 0)
+        yield from (_backlog_finding(row) for row in with_backlog.to_pylist() if is_stalled(row))
     yield from (_down_channel_finding(usage, rows) for rows in down.values())
 
 
 def _obstacle_findings(usage: FlowUsage) -> Iterator[Finding]:
     """Yield a finding for each fault that may stop a channel, such as a wrong port or cipher."""
     network = usage.network
-    met: dict[Obstacle, set[Connection]] = defaultdict(set)
+    obstructed: dict[Obstacle, set[Connection]] = defaultdict(set)
     shares: dict[Obstacle, Shares] = defaultdict(list)
-    for step, puts in usage.steps:
-        for crossing, part in ((x.crossing, x.share) for x in step.transfers if x.crossing):
-            for x in crossing.check.obstacles:
-                qmgr, _, channel, dest = crossing.link
-                met[x].add(Connection(qmgr, channel, dest))
-                shares[x] += [(put, share * part) for put, share in puts]
+    for obstacle, connection, affected in _obstacles_in_flows(usage):
+        obstructed[obstacle].add(connection)
+        shares[obstacle] += affected
+
     for connection in list_connections(network):
-        definition = network.channel(connection.qmgr, connection.channel)
-        xmitq = definition.get(c.XMITQ) or ""
+        xmitq = network.channel(connection.qmgr, connection.channel).get(c.XMITQ) or ""
         depth = network.row(QUEUE_STATUS, connection.qmgr, c.QUEUE, xmitq).get(c.CURDEPTH)
-        for x in can_start(network, connection).obstacles:
+        for obstacle in can_start(network, connection).obstacles:
             # A channel that no flow needs does not have to run.
-            if x in met or x.cause != "CHANNEL_DOWN" or depth:
-                met[x].add(connection)
-    for x, own_connections in met.items():
-        if not x.is_gap and x.cause != STALE_CACHE:
-            yield _obstacle_finding(usage, x, sorted(own_connections), shares[x])
+            if obstacle in obstructed or obstacle.cause != "CHANNEL_DOWN" or depth:
+                obstructed[obstacle].add(connection)
+
+    for obstacle, connections in obstructed.items():
+        if not obstacle.is_gap and obstacle.cause != STALE_CACHE:
+            yield _obstacle_finding(usage, obstacle, sorted(connections), shares[obstacle])
+
+
+def _obstacles_in_flows(usage: FlowUsage) -> Iterator[tuple[Obstacle, Connection, Shares]]:
+    """Yield each obstacle that a flow meets, with its channel and the puts that would cross it."""
+    for step, puts in usage.steps:
+        for transfer in step.transfers:
+            if not transfer.crossing:
+                continue
+            link = transfer.crossing.link
+            for obstacle in transfer.crossing.check.obstacles:
+                shares = [(put, share * transfer.share) for put, share in puts]
+                yield obstacle, Connection(link.qmgr, link.channel, link.dest), shares
 
 
 def _obstacle_finding(
-    usage: FlowUsage, obstacle: Obstacle, met: Sequence[Connection], shares: Shares
+    usage: FlowUsage, obstacle: Obstacle, connections: Sequence[Connection], shares: Shares
 ) -> Finding:
     """Build the finding for a fault that may stop a channel, with the puts that it affects."""
-    network, (_, channel, dest, is_automatic) = usage.network, met[0]
-    statuses = {x: connection_statuses(network, x) for x in met}
-    flows, is_certain = usage.affected(shares), obstacle.answer == ChannelAnswer.NO
+    network = usage.network
+    first = connections[0]
+    statuses = {connection: connection_statuses(network, connection) for connection in connections}
+    is_retrying = any("RETRYING" in of_connection for of_connection in statuses.values())
+    flows = usage.affected(shares)
     waiting = max((row.get(c.CURDEPTH) or 0 for row, _ in obstacle.evidence), default=0)
-    impact = Impact.HARM if is_certain else Impact.SUSPECTED
-    if not (flows or waiting):
-        is_cluster = network.channel(dest, channel).get(c.CHLTYPE) == "CLUSRCVR"
+    if flows or waiting:
+        impact = Impact.HARM if obstacle.answer == ChannelAnswer.NO else Impact.SUSPECTED
+    else:
+        is_cluster = network.channel(first.dest, first.channel).get(c.CHLTYPE) == "CLUSRCVR"
         impact = impact_if_used(Impact.RISK, is_cluster or not usage.traffic)
-    is_retrying = any("RETRYING" in x for x in statuses.values())
+
     # A stopped channel has to be started too, so that stays a finding of its own.
-    started = (x for x in met if statuses[x] != {"STOPPED"})
-    subjects: list[tuple[str, ...]] = [("status", x.qmgr or x.dest, x.channel) for x in started]
-    explains = [("status", x.dest, x.channel) for x in met] + [("status", "", channel)]
+    subjects: list[tuple[str, ...]] = [
+        ("status", connection.qmgr or connection.dest, connection.channel)
+        for connection in connections
+        if statuses[connection] != {"STOPPED"}
+    ]
     if obstacle.cause in ("CHLAUTH", "AUTHORITY"):
         subjects.append((obstacle.cause, obstacle.owner, obstacle.object))
     return Finding(
@@ -125,15 +153,26 @@ def _obstacle_finding(
         impact,
         established=obstacle.is_established(is_retrying=is_retrying),
         confirm=obstacle.confirm,
-        evidence=tuple(x for row, text in obstacle.evidence for x in evidence_in(row, text)),
+        evidence=tuple(
+            cited for row, text in obstacle.evidence for cited in evidence_in(row, text)
+        ),
         flows=flows,
         held=waiting,
         depth=_DEPTHS.get(obstacle.cause, Depth.DEFINITION),
         subjects=tuple(subjects),
-        explains=(("channel", channel),) if is_automatic else tuple(explains),
-        lasting=_lasting_fix(network, met[0].qmgr, channel, obstacle.fix),
+        explains=_explained_symptoms(connections),
+        lasting=_lasting_fix(network, first.qmgr, first.channel, obstacle.fix),
         fault=obstacle.fault,
     )
+
+
+def _explained_symptoms(connections: Sequence[Connection]) -> tuple[tuple[str, ...], ...]:
+    """Return the subjects of the findings that an obstacle on these connections accounts for."""
+    first = connections[0]
+    if first.is_automatic:
+        return (("channel", first.channel),)
+    at_receivers = [("status", connection.dest, connection.channel) for connection in connections]
+    return *at_receivers, ("status", "", first.channel)
 
 
 def _lasting_fix(network: Network, qmgr: str, channel: str, fix: str = "") -> str:
@@ -151,7 +190,10 @@ def _lasting_fix(network: Network, qmgr: str, channel: str, fix: str = "") -> st
 
 def _backlog_finding(row: Row) -> Finding:
     """Return a finding that a channel has messages waiting (XQMSGSA), although it is not down."""
-    qmgr, channel, status, backlog = (row[x] for x in (c.QMGR, c.CHANNEL, c.STATUS, c.BACKLOG))
+    qmgr = row[c.QMGR]
+    channel = row[c.CHANNEL]
+    status = row[c.STATUS]
+    backlog = row[c.BACKLOG]
     return replace(
         status_finding([{**row, c.STATUS: status or "INACTIVE"}]),
         kind="backlog",
@@ -164,9 +206,11 @@ def _backlog_finding(row: Row) -> Finding:
 
 def status_finding(rows: Sequence[Row], conname: str = "") -> Finding:
     """Build the finding for a RETRYING, STOPPED or PAUSED channel from its status rows."""
-    qmgr, channel, status = (rows[0][x] for x in (c.QMGR, c.CHANNEL, c.STATUS))
-    subjects: list[tuple[str, ...]] = [("status", x[c.QMGR], channel) for x in rows]
-    summary = f"Channel {channel} is {status} on {join_names(x[c.QMGR] for x in rows)}"
+    qmgr = rows[0][c.QMGR]
+    channel = rows[0][c.CHANNEL]
+    status = rows[0][c.STATUS]
+    subjects: list[tuple[str, ...]] = [("status", row[c.QMGR], channel) for row in rows]
+    summary = f"Channel {channel} is {status} on {join_names(row[c.QMGR] for row in rows)}"
     fix = f"Pass the error log of {qmgr} to clwl diagnose: it has the reason."
     confirm = commands.display("CHSTATUS", channel, "ALL")
     if status == "STOPPED":
@@ -174,11 +218,15 @@ def status_finding(rows: Sequence[Row], conname: str = "") -> Finding:
     elif status == "PAUSED":
         summary += ", because it is retrying a put to a full or put-disabled queue"
     else:
-        subjects += [("channel", channel), *([("address", conname.lower())] if conname else [])]
-        summary += f", towards {conname}" if conname else ""
+        subjects.append(("channel", channel))
+        if conname:
+            subjects.append(("address", conname.lower()))
+            summary += f", towards {conname}"
         fix = f"Check CONNAME, and that the partner and its listener run. {fix}"
         confirm = commands.command("PING", "CHANNEL", channel)
-    texts = ((x, f"{channel} on {x[c.QMGR]} has STATUS({status})") for x in rows)
+    evidence: list[Evidence] = []
+    for row in rows:
+        evidence += evidence_in(row, f"{channel} on {row[c.QMGR]} has STATUS({status})")
     return Finding(
         status.lower(),
         qmgr,
@@ -188,7 +236,7 @@ def status_finding(rows: Sequence[Row], conname: str = "") -> Finding:
         Impact.SUSPECTED,
         established=status == "STOPPED",
         confirm=f"{confirm} on {qmgr}",
-        evidence=tuple(x for row, text in texts for x in evidence_in(row, text)),
+        evidence=tuple(evidence),
         may_be_deliberate=status == "STOPPED",
         depth=Depth.SYMPTOM,
         subjects=tuple(subjects),
@@ -197,51 +245,75 @@ def status_finding(rows: Sequence[Row], conname: str = "") -> Finding:
 
 def _down_channel_finding(usage: FlowUsage, rows: Sequence[Row]) -> Finding:
     """Build the finding for a channel that is down, rated as harmful if messages wait for it."""
-    network, first = usage.network, rows[0]
-    qmgr, channel = first[c.QMGR], first[c.CHANNEL]
-    receiver = network.row(CLUSTER_CHANNELS, first[c.REMOTE_QMGR], c.CHANNEL, channel)
-    definition = network.row(MESSAGE_CHANNELS, qmgr, c.CHANNEL, channel)
-    found = status_finding(rows, (receiver or definition or first).get(c.CONNAME) or "")
-    found = replace(found, lasting=_lasting_fix(network, qmgr, channel))
-    if receiver and len(rows) > 1 and found.kind == "retrying":
-        found = replace(found, qmgr=receiver[c.QMGR])
-    if in_doubt := {x[c.QMGR] for x in rows if x.get(c.INDOUBT) == "YES"}:
-        doubt = f"Its last batch is in doubt on {join_names(in_doubt)}, and is not reallocated."
-        found = replace(found, summary=f"{found.summary} {doubt}")
-    backlogs = [x[c.BACKLOG] for x in rows]
-    is_cluster = first[c.CHLTYPE].startswith("CLUS")
-    if not is_cluster and None in backlogs:
-        xmitq = first[c.XMITQ] or definition.get(c.XMITQ) or ""
-        backlogs = [network.row(QUEUE_STATUS, qmgr, c.QUEUE, xmitq).get(c.CURDEPTH)]
-    if waiting := sum(filter(None, backlogs)):
-        summary = f"{found.summary} Messages waiting for it: {waiting:,}."
-        if first[c.CHLTYPE] == "CLUSSDR":
+    finding = _describe_down_channel(usage.network, rows)
+    chltype = rows[0][c.CHLTYPE]
+    backlogs = _backlogs(usage.network, rows)
+    waiting = sum(backlog or 0 for backlog in backlogs)
+    if waiting:
+        summary = f"{finding.summary} Messages waiting for it: {waiting:,}."
+        if chltype == "CLUSSDR":
             summary += (
                 " MQ does not reallocate those that are bound, have no other route, or are in a "
                 "batch that is in doubt."
             )
-        return replace(found, summary=summary, impact=Impact.HARM, held=waiting)
+        return replace(finding, summary=summary, impact=Impact.HARM, held=waiting)
+
     # If a flow waits for the channel, that finding is merged into this one and raises its impact.
-    is_idle = None not in backlogs and (usage.traffic or found.may_be_deliberate)
-    return replace(found, impact=impact_if_used(Impact.SUSPECTED, is_cluster or not is_idle))
+    is_idle = None not in backlogs and (usage.traffic or finding.may_be_deliberate)
+    is_needed = chltype.startswith("CLUS") or not is_idle
+    return replace(finding, impact=impact_if_used(Impact.SUSPECTED, is_needed))
+
+
+def _describe_down_channel(network: Network, rows: Sequence[Row]) -> Finding:
+    """Build a channel's `status_finding`, with its address and any batch that is in doubt."""
+    first = rows[0]
+    qmgr = first[c.QMGR]
+    channel = first[c.CHANNEL]
+    receiver = network.row(CLUSTER_CHANNELS, first[c.REMOTE_QMGR], c.CHANNEL, channel)
+    sender = network.row(MESSAGE_CHANNELS, qmgr, c.CHANNEL, channel)
+    conname = (receiver or sender or first).get(c.CONNAME) or ""
+    finding = replace(status_finding(rows, conname), lasting=_lasting_fix(network, qmgr, channel))
+    if receiver and len(rows) > 1 and finding.kind == "retrying":
+        # Several senders cannot reach it, so the fault is likely at the receiving end.
+        finding = replace(finding, qmgr=receiver[c.QMGR])
+    in_doubt = {row[c.QMGR] for row in rows if row.get(c.INDOUBT) == "YES"}
+    if in_doubt:
+        doubt = f"Its last batch is in doubt on {join_names(in_doubt)}, and is not reallocated."
+        finding = replace(finding, summary=f"{finding.summary} {doubt}")
+    return finding
+
+
+def _backlogs(network: Network, rows: Sequence[Row]) -> list[int | None]:
+    """Return how many messages wait for each instance of a channel; None = unknown."""
+    first = rows[0]
+    backlogs = [row[c.BACKLOG] for row in rows]
+    if first[c.CHLTYPE].startswith("CLUS") or None not in backlogs:
+        return backlogs
+    # Without XQMSGSA, the depth of a sender's own transmission queue shows it.
+    sender = network.row(MESSAGE_CHANNELS, first[c.QMGR], c.CHANNEL, first[c.CHANNEL])
+    xmitq = first[c.XMITQ] or sender.get(c.XMITQ) or ""
+    return [network.row(QUEUE_STATUS, first[c.QMGR], c.QUEUE, xmitq).get(c.CURDEPTH)]
 
 
 def in_doubt_findings(readings: Sequence["FileReading"]) -> Iterator[Finding]:
     """Yield a finding for each channel that is down with INDOUBT(YES), also in saved status.
 
-    A running channel is in doubt for a moment in every batch.
+    A running channel is briefly in doubt in every batch.
     """
     meaning = message_meaning("AMQ9507") or UNKNOWN
-    latest = {
-        (state.qmgr, name, x.attributes.get("RQMNAME")): (state.source, x)
-        for reading in readings
-        for state in reading.states
-        for x in state.views
-        if "INDOUBT" in x.attributes
-        and (name := x.attributes.get("CHANNEL") or x.attributes.get("CHSTATUS"))
-    }
-    for (qmgr, channel, _), (file, x) in latest.items():
-        if x.attributes["INDOUBT"] == "YES" and x.attributes.get("STATUS") in DOWN_STATUSES:
+    # Only the last display of each channel instance counts.
+    latest = {}
+    states = [state for reading in readings for state in reading.states]
+    for state in states:
+        for status in state.views:
+            channel = status.attributes.get("CHANNEL") or status.attributes.get("CHSTATUS")
+            if channel and "INDOUBT" in status.attributes:
+                partner = status.attributes.get("RQMNAME")
+                latest[state.qmgr, channel, partner] = (state.source, status)
+
+    for (qmgr, channel, _partner), (file, status) in latest.items():
+        is_down = status.attributes.get("STATUS") in DOWN_STATUSES
+        if is_down and status.attributes["INDOUBT"] == "YES":
             values = {"qmgr": qmgr, "channel": channel}
             yield Finding(
                 meaning.kind,
@@ -251,21 +323,19 @@ def in_doubt_findings(readings: Sequence["FileReading"]) -> Iterator[Finding]:
                 "MQ resolves this when the channel reconnects. Do it by hand only if it cannot. "
                 + fill_template(meaning.fix, values),
                 confirm=fill_template(meaning.confirm, values),
-                evidence=(Evidence(file, x.line, f"{channel} on {qmgr} has INDOUBT(YES)"),),
+                evidence=(Evidence(file, status.line, f"{channel} on {qmgr} has INDOUBT(YES)"),),
             )
 
 
 def listener_findings(network: Network, qmgrs: Collection[str]) -> Iterator[Finding]:
     """Yield a finding for each listener whose address and port another one also has."""
     by_port: dict[tuple[str, int], list[Row]] = defaultdict(list)
-    for x in network.snapshot.lookup(LISTENERS, c.QMGR, sorted(qmgrs)):
-        if x[c.PORT]:
-            by_port[x[c.QMGR], x[c.PORT]].append(x)
+    for listener in network.snapshot.lookup(LISTENERS, c.QMGR, sorted(qmgrs)):
+        if listener[c.PORT]:
+            by_port[listener[c.QMGR], listener[c.PORT]].append(listener)
     for (qmgr, port), rows in by_port.items():
         for row, other in permutations(rows, 2):
-            addresses = {row[c.IPADDR] or "", other[c.IPADDR] or ""}
-            is_used = other[c.STATUS] or other[c.CONTROL] in ("QMGR", "STARTONLY")
-            if is_used and not row[c.STATUS] and (len(addresses) == 1 or "" in addresses):
+            if _is_blocked_by(row, other):
                 yield Finding(
                     "port-in-use",
                     qmgr,
@@ -278,3 +348,12 @@ def listener_findings(network: Network, qmgrs: Collection[str]) -> Iterator[Find
                     confirm=f"{commands.display('LSSTATUS', '*', 'PORT')} on {qmgr}",
                     evidence=evidence_in(row, f"PORT({port})"),
                 )
+
+
+def _is_blocked_by(listener: Row, other: Row) -> bool:
+    """Return whether a listener is not running, and another on its port may hold its address."""
+    other_runs = other[c.STATUS] or other[c.CONTROL] in ("QMGR", "STARTONLY")
+    if listener[c.STATUS] or not other_runs:
+        return False
+    # A listener without IPADDR listens on all addresses.
+    return not listener[c.IPADDR] or not other[c.IPADDR] or listener[c.IPADDR] == other[c.IPADDR]

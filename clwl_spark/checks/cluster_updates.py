@@ -14,126 +14,154 @@ from clwl_spark.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.default_view import WORKLOAD
 from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 
 
 def stale_cache_findings(usage: FlowUsage) -> Iterator[Finding]:
     """Yield a finding, on the queue manager that holds it, for each stale cluster record."""
-    if not (records := _captured_records(usage.network)):
+    records = _captured_records(usage.network)
+    if not records:
         return
     hops: dict[str, list[tuple[Hop, Shares]]] = defaultdict(list)
     for step, puts in usage.steps:
         hops[step.hop.place.qmgr].append((step.hop, puts))
-    for x in records:
+    for record in records:
         shares = [
-            (put, share * _affected_share(x, hop))
-            for hop, puts in hops[x.holder]
-            if x.concerns(hop)
+            (put, share * _affected_share(record, hop))
+            for hop, puts in hops[record.holder]
+            if record.concerns(hop)
             for put, share in puts
         ]
-        yield _record_finding(usage, x, shares)
+        yield _record_finding(usage, record, shares)
 
 
 def _captured_records(network: Network) -> list[StaleRecord]:
     """Return the stale records, without those of objects that an event has changed since."""
-    records = [x for own in stale_records(network).values() for x in own]
+    records = [record for of_holder in stale_records(network).values() for record in of_holder]
     source = network.snapshot.unedited.source
-    if not (records and source.exists(SNAPSHOTS.name)):
+    if not records or not source.exists(SNAPSHOTS.name):
         return records
-    heads, capture = (
-        {x.snapshot_id: x for x in snapshot_catalog(source).ordered},
-        network.snapshot_id,
-    )
-    while (head := heads.get(capture)) and head.base and head.changed_tables is not None:
-        capture = head.base
-    if capture == network.snapshot_id:
+    capture_id = _last_capture(source, network.snapshot_id)
+    if capture_id == network.snapshot_id:
         return records
-    earlier = stale_records(Network(Snapshot.of(source, capture)))
-    return [x for x in records if any(x.text == y.text for y in earlier.get(x.holder, ()))]
+    at_capture = stale_records(Network(Snapshot.of(source, capture_id)))
+    return [
+        record
+        for record in records
+        if any(record.text == earlier.text for earlier in at_capture.get(record.holder, ()))
+    ]
+
+
+def _last_capture(source: TableSource, snapshot_id: str) -> str:
+    """Follow a snapshot that is stored as changes back to the one that was captured in full."""
+    heads = {head.snapshot_id: head for head in snapshot_catalog(source).ordered}
+    head = heads.get(snapshot_id)
+    while head and head.base and head.changed_tables is not None:
+        snapshot_id = head.base
+        head = heads.get(snapshot_id)
+    return snapshot_id
 
 
 def _affected_share(record: StaleRecord, hop: Hop) -> float:
     """Return the host's share of a hop's messages, or an even share if it gets none."""
-    share = sum(x[EXPECTED_SHARE] for x in hop.routes if x[c.DEST_QMGR] == record.host)
-    return float(share) or 1 / (len({x[c.DEST_QMGR] for x in hop.candidates}) or 1)
+    share = sum(route[EXPECTED_SHARE] for route in hop.routes if route[c.DEST_QMGR] == record.host)
+    if share:
+        return float(share)
+    hosts = {candidate[c.DEST_QMGR] for candidate in hop.candidates}
+    return 1 / max(len(hosts), 1)
 
 
 def _record_finding(usage: FlowUsage, record: StaleRecord, shares: Shares) -> Finding:
-    network, holder, name = usage.network, record.holder, record.name
+    """Build the finding for a stale record. `shares` are the puts whose choice it affects."""
+    network = usage.network
+    holder = record.holder
+    name = record.name
     statuses = connection_statuses(network, Connection(holder, name, record.host))
-    is_retrying = record.affects_connecting and "RETRYING" in statuses
-    impact, summary = Impact.SUSPECTED, as_sentence(record.text)
-    if is_retrying:
-        summary += f" The channel is RETRYING on {holder}."
-    elif record.is_newer:
-        impact = Impact.NOISE
-        summary += f" The record is newer, so the files of {record.host} may be outdated."
-    elif record.kind == "channel" and not (record.columns or shares):
-        impact = Impact.NOISE  # A member that has left stays in caches for up to 90 days.
-    elif record.kind == "channel" and ("RUNNING" in statuses or not record.affects_connecting):
-        impact = Impact.RISK if record.affects_connecting else Impact.DIVERTED
-        summary += " A running channel keeps its old attributes until it restarts."
-    # The gates of these names report the same differences.
-    has_gate = record.columns and (record.kind == "queue" or record.columns[-1] in WORKLOAD)
-    obstacle = record.obstacle
-    explains = [(obstacle.cause, holder, name), *_failures_at_host(network, record)]
+    impact, note = _rate_record(record, statuses, is_used=bool(shares))
+
+    explains = [(record.obstacle.cause, holder, name), *_failures_at_host(network, record)]
     if record.affects_connecting and "STOPPED" not in statuses:
         explains.append(("status", holder, name))
+    evidence = (
+        *evidence_in(record.cached, f"{name} cached on {holder}: {record.values(record.cached)}"),
+        *evidence_in(record.defined, f"{name} on {record.host}: {record.values(record.defined)}"),
+    )
+    # The gates of these names report the same differences.
+    has_gate = record.columns and (record.kind == "queue" or record.columns[-1] in WORKLOAD)
     return Finding(
         f"stale-{record.kind}" if has_gate else "stale-cache",
         holder,
         name,
-        summary,
+        as_sentence(record.text) + note,
         as_sentence(record.fix),
         impact,
-        established=is_retrying,
+        established=record.affects_connecting and "RETRYING" in statuses,
         confirm=record.confirm,
-        evidence=tuple(
-            y
-            for row, where in (
-                (record.cached, f"cached on {holder}"),
-                (record.defined, f"on {record.host}"),
-            )
-            for y in evidence_in(row, f"{name} {where}: {record.values(row)}")
-        ),
+        evidence=evidence,
         flows=usage.affected(shares),
         depth=Depth.CONFIRMED,
         subjects=(("cached", record.host, name, record.values(record.cached)),),
         explains=tuple(explains),
-        fault=obstacle.fault,
+        fault=record.obstacle.fault,
     )
+
+
+def _rate_record(
+    record: StaleRecord, statuses: Collection[str | None], *, is_used: bool
+) -> tuple[Impact, str]:
+    """Return a stale record's impact, and any sentence to append to its summary.
+
+    `statuses` are those of the holder's channel to the record's host.
+    """
+    if record.affects_connecting and "RETRYING" in statuses:
+        return Impact.SUSPECTED, f" The channel is RETRYING on {record.holder}."
+    if record.is_newer:
+        return Impact.NOISE, f" The record is newer, so the files of {record.host} may be outdated."
+    if record.kind != "channel":
+        return Impact.SUSPECTED, ""
+    if not record.columns and not is_used:
+        return Impact.NOISE, ""  # A member that has left stays in caches for up to 90 days.
+    if "RUNNING" in statuses or not record.affects_connecting:
+        impact = Impact.RISK if record.affects_connecting else Impact.DIVERTED
+        return impact, " A running channel keeps its old attributes until it restarts."
+    return Impact.SUSPECTED, ""
 
 
 def _failures_at_host(network: Network, record: StaleRecord) -> Sequence[tuple[str, str, str]]:
     """Return the subject of a deleted or disabled queue that a current cache would avoid."""
-    is_closed = not record.defined or (
-        c.PUT_ENABLED in record.columns and record.cached[c.PUT_ENABLED]
+    if record.kind != "queue":
+        return []
+    is_deleted = not record.defined
+    is_disabled = c.PUT_ENABLED in record.columns and record.cached[c.PUT_ENABLED]
+    has_alternative = any(
+        instance[c.PUT_ENABLED] and instance[c.CLUSTER] == record.cached[c.CLUSTER]
+        for instance in network.snapshot.lookup(QUEUES, c.QUEUE, [record.name])
     )
-    others = network.snapshot.lookup(QUEUES, c.QUEUE, [record.name])
-    has_other = any(x[c.PUT_ENABLED] and x[c.CLUSTER] == record.cached[c.CLUSTER] for x in others)
-    return (
-        [("queue", record.host, record.name)]
-        if record.kind == "queue" and is_closed and has_other
-        else []
-    )
+    if (is_deleted or is_disabled) and has_alternative:
+        return [("queue", record.host, record.name)]
+    return []
 
 
 def command_queue_findings(network: Network, qmgrs: Collection[str]) -> Iterator[Finding]:
     """Yield a finding for each CLUSRCVR whose user may not put the cluster's own messages."""
-    rows = network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, sorted(qmgrs))
-    for entrance in dict.fromkeys(Entrance(x[c.QMGR], x[c.CHANNEL]) for x in rows):
-        for x in cluster_command_obstacles(network, entrance):
+    receivers = network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, sorted(qmgrs))
+    entrances = dict.fromkeys(Entrance(row[c.QMGR], row[c.CHANNEL]) for row in receivers)
+    for entrance in entrances:
+        for obstacle in cluster_command_obstacles(network, entrance):
+            qmgr = obstacle.owner
+            channel = obstacle.object
             yield Finding(
                 "channel-authority",
-                x.owner,
-                x.object,
-                f"{as_sentence(x.text)} {x.owner} then gets no cluster updates or inquiries.",
-                as_sentence(x.fix),
+                qmgr,
+                channel,
+                f"{as_sentence(obstacle.text)} {qmgr} then gets no cluster updates or inquiries.",
+                as_sentence(obstacle.fix),
                 Impact.SUSPECTED,
                 established=False,
-                confirm=x.confirm,
-                evidence=evidence_in(network.channel(x.owner, x.object), f"CLUSRCVR {x.object}"),
-                subjects=((x.cause, x.owner, x.object),),
-                fault=x.fault,
+                confirm=obstacle.confirm,
+                evidence=evidence_in(network.channel(qmgr, channel), f"CLUSRCVR {channel}"),
+                subjects=((obstacle.cause, qmgr, channel),),
+                fault=obstacle.fault,
             )

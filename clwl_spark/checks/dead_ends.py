@@ -2,12 +2,13 @@
 
 import shlex
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
 from clwl_spark.checks.usage import FlowUsage, Shares, impact_if_used
 from clwl_spark.mq import commands
+from clwl_spark.mq.evidence.passages import Evidence
 from clwl_spark.mq.vocabulary import Disposition, FailedStep, QueueType
 from clwl_spark.paths.findings import (
     AffectedFlow,
@@ -19,7 +20,7 @@ from clwl_spark.paths.findings import (
     summed_flows,
 )
 from clwl_spark.paths.flows import Flow
-from clwl_spark.paths.model import Ending
+from clwl_spark.paths.model import Ending, Put
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import PlannedPut, describe_queue
 from clwl_spark.paths.queues import channel_fallback
@@ -31,27 +32,29 @@ from clwl_spark.tables import columns as c
 
 _NOT_DEAD_LETTERED: Final = (Disposition.BLOCKING, Disposition.DISCARDED)
 
+_SHOWN_BY_QSTATUS: Final = ("QUEUE_FULL", "NO_READER", "STRAY_QUEUE")
+"""The causes for which a queue's status is the evidence."""
+
 
 def all_endings(flow: Flow) -> dict[Ending, float]:
     """Map each possible fate of a put's messages, such as delivered, to its share of them.
 
     This includes the failures that they would meet after a channel that is now down.
     """
-    hidden = {x: share for x, share in flow.eventual.items() if x.is_harm}
+    hidden = {ending: share for ending, share in flow.eventual.items() if ending.is_harm}
     return {**hidden, **flow.problems, **flow.endings}
 
 
 def dead_end_findings(usage: FlowUsage) -> Iterator[Finding]:
     """Yield findings for messages that do not reach a reader, and for DEADQ problems."""
     blocked: dict[str, list[AffectedFlow]] = defaultdict(list)
-    for ending, found in _ending_findings(usage):
-        yield found
+    for ending, finding in _ending_findings(usage):
+        yield finding
         if ending.channel and ending.disposition in _NOT_DEAD_LETTERED:
-            blocked[ending.qmgr] += found.flows
-    for qmgr in usage.network.snapshot.lookup(
-        QUEUE_MANAGERS, c.QMGR, sorted(usage.network.defined)
-    ):
-        yield from dead_letter_queue_findings(usage, qmgr, blocked[qmgr[c.QMGR]])
+            blocked[ending.qmgr] += finding.flows
+    network = usage.network
+    for row in network.snapshot.lookup(QUEUE_MANAGERS, c.QMGR, sorted(network.defined)):
+        yield from dead_letter_queue_findings(usage, row, blocked[row[c.QMGR]])
 
 
 def _problem_shares(usage: FlowUsage) -> dict[tuple[Ending, Ending], Shares]:
@@ -62,7 +65,8 @@ def _problem_shares(usage: FlowUsage) -> dict[tuple[Ending, Ending], Shares]:
         for ending, share in all_endings(flow).items():
             if ending.is_harm or ending.is_unknown or ending.disposition == Disposition.NO_READER:
                 # Equal endings can come from different aliases of one missing queue.
-                if (key := (ending, id(ending.plan))) not in roots:
+                key = (ending, id(ending.plan))
+                if key not in roots:
                     roots[key] = at_root(usage.network, ending)
                 groups[ending, roots[key]].append((put, share))
     return groups
@@ -70,34 +74,51 @@ def _problem_shares(usage: FlowUsage) -> dict[tuple[Ending, Ending], Shares]:
 
 def _ending_findings(usage: FlowUsage) -> Iterator[tuple[Ending, Finding]]:
     """Yield each expected or routed ending that is a problem, with its finding."""
-    routed = {**usage.history.endings}
+    unmatched = dict(usage.history.endings)
     for (ending, root), shares in _problem_shares(usage).items():
-        # Earlier releases stored the symptom.
-        stored = {x: routed.pop(x) for x in (root, ending) if x in routed}
+        # Routed messages are stored under the root cause. Earlier releases stored the symptom.
+        routed = {stored: unmatched.pop(stored) for stored in (root, ending) if stored in unmatched}
+        routed_counts = [count for counts in routed.values() for count in counts]
         expected = usage.affected(shares, None if ending.is_unknown else ending)
-        flows = usage.routed_flows((x for y in stored.values() for x in y), expected)
-        if impact := _ending_impact(usage, ending, shares, is_used=bool(flows)):
-            put = max((x for x, _ in shares), key=lambda x: usage.traffic.get(x, 0))
-            found = ending_finding(usage.network, usage.flows[put], ending)
-            subjects = found.subjects if impact.is_cause else found.subjects[:1]
-            found = replace(found, impact=impact, flows=flows, subjects=subjects)
-            yield ending, found if ending.is_unknown else _with_causes(found, [root, *stored])
+        flows = usage.routed_flows(routed_counts, expected)
+        impact = _ending_impact(usage, ending, shares, is_used=bool(flows))
+        if not impact:
+            continue
+
+        busiest_put = max((put for put, _ in shares), key=lambda put: usage.traffic.get(put, 0))
+        finding = ending_finding(usage.network, usage.flows[busiest_put], ending)
+        subjects = finding.subjects if impact.is_cause else finding.subjects[:1]
+        finding = replace(finding, impact=impact, flows=flows, subjects=subjects)
+        if not ending.is_unknown:
+            finding = _with_causes(finding, [root, *routed])
+        yield ending, finding
+
     # A handle that was bound earlier can meet a fault that every new open avoids.
-    for ending, counts in routed.items():
-        found = ending_finding(usage.network, None, ending)
-        impact = Impact.HARM if ending.is_harm else Impact.UNREAD
-        found = replace(found, impact=impact, flows=usage.routed_flows(counts))
-        if ending.disposition == Disposition.WAITING and ending.cause != "XMITQ_GET":
-            subjects = (*found.subjects, ("status", ending.qmgr, ending.channel))
-            found = replace(found, depth=Depth.EFFECT, subjects=subjects)
-        yield ending, _with_causes(found, [ending])
+    for ending, counts in unmatched.items():
+        yield ending, _routed_ending_finding(usage, ending, counts)
 
 
-def _with_causes(found: Finding, endings: Iterable[Ending]) -> Finding:
+def _routed_ending_finding(
+    usage: FlowUsage, ending: Ending, counts: Iterable[tuple[Put, float]]
+) -> Finding:
+    """Build the finding for an ending that routed messages met, but that no flow predicts."""
+    finding = replace(
+        ending_finding(usage.network, None, ending),
+        impact=Impact.HARM if ending.is_harm else Impact.UNREAD,
+        flows=usage.routed_flows(counts),
+    )
+    if ending.disposition == Disposition.WAITING and ending.cause != "XMITQ_GET":
+        # The finding about the channel's status absorbs this one.
+        subjects = (*finding.subjects, ("status", ending.qmgr, ending.channel))
+        finding = replace(finding, depth=Depth.EFFECT, subjects=subjects)
+    return _with_causes(finding, [ending])
+
+
+def _with_causes(finding: Finding, endings: Iterable[Ending]) -> Finding:
     """Give a finding the causes of some endings, so that it merges with others that have them."""
-    causes = frozenset(x.stored_cause for x in endings)
-    subjects = sorted(causes) if found.impact.is_cause else []
-    return replace(found, root_causes=causes, subjects=(*found.subjects, *subjects))
+    causes = frozenset(ending.stored_cause for ending in endings)
+    subjects = sorted(causes) if finding.impact.is_cause else []
+    return replace(finding, root_causes=causes, subjects=(*finding.subjects, *subjects))
 
 
 def _ending_impact(
@@ -108,15 +129,15 @@ def _ending_impact(
     if ending.is_unknown:
         return Impact.UNCLEAR if is_used else None
     queue = network.queue(ending.qmgr, ending.object)
-    is_private = not queue.get(c.CLUSTER) and all(x.qmgr == ending.qmgr for x, _ in shares)
+    is_private = not queue.get(c.CLUSTER) and all(put.qmgr == ending.qmgr for put, _ in shares)
     depth = network.row(QUEUE_STATUS, ending.qmgr, c.QUEUE, ending.object).get(c.CURDEPTH)
     if ending.has_arrived and not ending.is_harm:
         # Work and backout queues have no reader most of the time, and so do idle applications.
         if is_private and not (usage.traffic and is_used):
             return None
-        others = network.snapshot.lookup(QUEUE_STATUS, c.QUEUE, [ending.object])
-        is_odd = queue.get(c.CLUSTER) and any(x[c.IPPROCS] for x in others)
-        return Impact.UNREAD if depth or (is_used and is_odd) else None
+        statuses = network.snapshot.lookup(QUEUE_STATUS, c.QUEUE, [ending.object])
+        is_read_elsewhere = queue.get(c.CLUSTER) and any(status[c.IPPROCS] for status in statuses)
+        return Impact.UNREAD if depth or (is_used and is_read_elsewhere) else None
     if ending.cause == "QUEUE_FULL" and depth:
         return Impact.HARM if is_used else Impact.SUSPECTED
     if is_private and not usage.traffic and _looks_retired(network, ending):
@@ -134,110 +155,159 @@ def _looks_retired(network: Network, ending: Ending) -> bool:
 
 def spelling_hint(network: Network, ending: Ending) -> str:
     """Return " A similar name is X." if a put fails on a name that looks misspelled, or ''."""
-    owner, name = ending.owner or ending.qmgr, ending.object
-    is_missing = ending.reason and not network.queue(owner, name)
-    similar = similar_name(network, owner, name) if is_missing else ""
-    return similar and f" A similar name is {similar}."
+    if not _is_missing_queue(network, ending):
+        return ""
+    similar = similar_name(network, _owner(ending), ending.object)
+    return f" A similar name is {similar}." if similar else ""
+
+
+def _owner(ending: Ending) -> str:
+    """Return the queue manager of the object at fault."""
+    return ending.owner or ending.qmgr
+
+
+def _is_missing_queue(network: Network, ending: Ending) -> bool:
+    """Return whether a put fails with a reason code on a name that is not defined there."""
+    return bool(ending.reason) and not network.queue(_owner(ending), ending.object)
 
 
 def ending_finding(network: Network, flow: Flow | None, ending: Ending) -> Finding:
     """Build the finding for a put's undelivered or unread messages, citing the definitions."""
-    owner, name = ending.owner or ending.qmgr, ending.object
     if ending.is_unknown:
         return _doubt_finding(ending)
     # The finding about a channel's own fault absorbs that of the messages that wait for it.
     root = ending if ending.disposition == Disposition.WAITING else at_root(network, ending)
+    qmgr = root.owner or _owner(ending)
+    name = root.object
     hops = flow.path_to(ending) if flow else []
-    path = [x for y in hops for x in PlannedPut(network.snapshot, y.plan).definitions]
-    queue = network.queue(owner, name)
-    effect = (
-        "Messages arrive there, but nothing reads them"
-        if ending.has_arrived
-        else f"Messages are {ending.phrase}"
-    )
-    summary = f"{as_sentence(ending.detail)} {effect}.".removeprefix(". ")
-    subjects: list[tuple[str, ...]] = [("queue", owner, name)]
-    if ending.reason and not queue:
-        # A name that exists nowhere, or that fails alike for many applications, is one cause.
-        if not path or not network.snapshot.lookup(QUEUES, c.QUEUE, [name]):
-            subjects.append(("name", name))
-        summary += spelling_hint(network, ending)
-        referrer = next((x for x in reversed(path) if name in (x[y] for y in LEADS_TO)), None)
-        if referrer and referrer[c.QMGR] != owner:
-            summary += f" The name comes from {describe_queue(referrer)} on {referrer[c.QMGR]}."
-    owner, name = root.owner or owner, root.object
-    rows = [x for x in (queue or network.queue(owner, name), *reversed(path)) if x]
-    evidence = [y for x in rows for y in evidence_in(x, definition_text(x))]
-    status = network.row(QUEUE_STATUS, owner, c.QUEUE, name)
-    is_of_status = ending.cause in ("QUEUE_FULL", "NO_READER", "STRAY_QUEUE")
-    if is_of_status:
-        evidence += evidence_in(status, status_text(status))
-    for x in network.rows(SUBSCRIPTIONS, owner, c.DEST, ending.object):
-        evidence += evidence_in(x, f"subscription {x[c.SUB_NAME]} delivers to {x[c.DEST]}")
-    for x in network.rows(MESSAGE_CHANNELS, ending.qmgr, c.CHANNEL, ending.channel):
-        evidence += evidence_in(x, f"{x[c.CHLTYPE]} channel {ending.channel} on {ending.qmgr}")
-    subject = (
-        "QSTATUS" if is_of_status else "TOPIC" if ending.cause == FailedStep.TOPIC else "QUEUE"
-    )
+    path = [queue for hop in hops for queue in PlannedPut(network.snapshot, hop.plan).definitions]
+
     # The finding about a stray queue's definition has its depth, and absorbs this one.
-    is_held = ending.has_arrived and ending.cause != "STRAY_QUEUE" and owner == ending.qmgr
-    found = Finding(
+    held = 0
+    if ending.has_arrived and ending.cause != "STRAY_QUEUE" and qmgr == ending.qmgr:
+        held = network.row(QUEUE_STATUS, qmgr, c.QUEUE, name).get(c.CURDEPTH) or 0
+    finding = Finding(
         ending.fault.kind or "refused",
-        owner,
+        qmgr,
         name,
-        summary,
+        _ending_summary(network, ending, path),
         as_sentence(root.fix or "open the queue again"),
-        confirm=f"{commands.display(subject, name or '*', 'ALL')} on {owner}",
-        evidence=tuple(dict.fromkeys(evidence))
-        or evidence_in(network.snapshot.qmgr(owner), f"definitions of {owner}"),
-        held=(status.get(c.CURDEPTH) or 0) if is_held else 0,
+        confirm=f"{commands.display(_type_to_display(ending), name or '*', 'ALL')} on {qmgr}",
+        evidence=_ending_evidence(network, ending, qmgr, name, path),
+        held=held,
         depth=Depth.HINT if ending.has_arrived else Depth.DEFINITION,
-        subjects=tuple(subjects),
-        also_on=frozenset({ending.owner or owner} - {owner}),
+        subjects=_ending_subjects(network, ending, path),
+        also_on=frozenset({ending.owner or qmgr} - {qmgr}),
         fault=ending.fault,
     )
-    return _relate_to_channels(found, ending)
+    return _relate_to_channels(finding, ending)
+
+
+def _ending_summary(network: Network, ending: Ending, path: Sequence[Row]) -> str:
+    """Describe an ending. `path` has the queue definitions through which the put resolves."""
+    if ending.has_arrived:
+        effect = "Messages arrive there, but nothing reads them"
+    else:
+        effect = f"Messages are {ending.phrase}"
+    summary = f"{as_sentence(ending.detail)} {effect}.".removeprefix(". ")
+    if not _is_missing_queue(network, ending):
+        return summary
+
+    summary += spelling_hint(network, ending)
+    referrers = [
+        queue for queue in path if any(queue[column] == ending.object for column in LEADS_TO)
+    ]
+    if referrers and referrers[-1][c.QMGR] != _owner(ending):
+        referrer = referrers[-1]
+        summary += f" The name comes from {describe_queue(referrer)} on {referrer[c.QMGR]}."
+    return summary
+
+
+def _ending_subjects(
+    network: Network, ending: Ending, path: Sequence[Row]
+) -> tuple[tuple[str, ...], ...]:
+    """Return the subjects by which an ending's finding merges with others."""
+    subjects: list[tuple[str, ...]] = [("queue", _owner(ending), ending.object)]
+    # A name that exists nowhere, or that fails alike for many applications, is one cause.
+    if _is_missing_queue(network, ending) and (
+        not path or not network.snapshot.lookup(QUEUES, c.QUEUE, [ending.object])
+    ):
+        subjects.append(("name", ending.object))
+    return tuple(subjects)
+
+
+def _ending_evidence(
+    network: Network, ending: Ending, qmgr: str, name: str, path: Sequence[Row]
+) -> tuple[Evidence, ...]:
+    """Cite the definitions and status behind an ending whose root cause is `name` on `qmgr`."""
+    evidence: list[Evidence] = []
+    at_fault = network.queue(_owner(ending), ending.object) or network.queue(qmgr, name)
+    for queue in filter(None, (at_fault, *reversed(path))):
+        evidence += evidence_in(queue, definition_text(queue))
+    if ending.cause in _SHOWN_BY_QSTATUS:
+        status = network.row(QUEUE_STATUS, qmgr, c.QUEUE, name)
+        evidence += evidence_in(status, status_text(status))
+    for row in network.rows(SUBSCRIPTIONS, qmgr, c.DEST, ending.object):
+        evidence += evidence_in(row, f"subscription {row[c.SUB_NAME]} delivers to {row[c.DEST]}")
+    for row in network.rows(MESSAGE_CHANNELS, ending.qmgr, c.CHANNEL, ending.channel):
+        evidence += evidence_in(row, f"{row[c.CHLTYPE]} channel {ending.channel} on {ending.qmgr}")
+    if not evidence:
+        return evidence_in(network.snapshot.qmgr(qmgr), f"definitions of {qmgr}")
+    return tuple(dict.fromkeys(evidence))
+
+
+def _type_to_display(ending: Ending) -> str:
+    """Return the object type of the DISPLAY command that would confirm an ending."""
+    if ending.cause in _SHOWN_BY_QSTATUS:
+        return "QSTATUS"
+    return "TOPIC" if ending.cause == FailedStep.TOPIC else "QUEUE"
 
 
 def _doubt_finding(ending: Ending) -> Finding:
     """Return a finding that the captured configuration cannot show whether messages arrive."""
-    owner, texts = (
-        ending.owner or ending.qmgr,
-        (as_sentence(ending.detail), as_sentence(ending.fix)),
-    )
-    found = Finding(
-        "not-followed", owner, ending.object, *texts, established=False, fault=ending.fault
+    owner = _owner(ending)
+    finding = Finding(
+        "not-followed",
+        owner,
+        ending.object,
+        as_sentence(ending.detail),
+        as_sentence(ending.fix),
+        established=False,
+        fault=ending.fault,
     )
     if not ending.channel or ending.cause == "NO_RECEIVER":
-        return replace(found, subjects=(("unknown", owner, ending.cause),))
+        return replace(finding, subjects=(("unknown", owner, ending.cause),))
     # The finding about the channel absorbs this one.
-    at = owner if ending.cause == "CHANNEL_DOWN" else ending.qmgr
-    return replace(found, depth=Depth.EFFECT, subjects=(("status", at, ending.channel),))
+    status_qmgr = owner if ending.cause == "CHANNEL_DOWN" else ending.qmgr
+    return replace(finding, depth=Depth.EFFECT, subjects=(("status", status_qmgr, ending.channel),))
 
 
-def _relate_to_channels(found: Finding, ending: Ending) -> Finding:
+def _relate_to_channels(finding: Finding, ending: Ending) -> Finding:
     """Return a delivery problem tagged with its channel, to merge it with that channel's faults."""
-    channel, owner = ending.channel, found.qmgr
+    channel = ending.channel
+    owner = finding.qmgr
     if ending.cause == "REPOSITORIES":
         confirm = f"{commands.display('CLUSQMGR', '*', 'QMTYPE', 'STATUS')} on {owner}"
-        return replace(found, confirm=confirm, subjects=(("repositories", owner),))
+        return replace(finding, confirm=confirm, subjects=(("repositories", owner),))
     if not channel:
-        return found
-    if channel == found.object:
-        found = replace(found, confirm=f"{commands.display('CHSTATUS', channel)} on {owner}")
+        return finding
+    if channel == finding.object:
+        finding = replace(finding, confirm=f"{commands.display('CHSTATUS', channel)} on {owner}")
     if ending.cause == "CHANNEL_DOWN":
-        return replace(found, depth=Depth.EFFECT, subjects=(("status", owner, channel),))
-    if channel == found.object and ending.disposition == Disposition.WAITING:
-        return replace(found, depth=Depth.ERROR, subjects=(("status", ending.qmgr, channel),))
+        return replace(finding, depth=Depth.EFFECT, subjects=(("status", owner, channel),))
+    if channel == finding.object and ending.disposition == Disposition.WAITING:
+        return replace(finding, depth=Depth.ERROR, subjects=(("status", ending.qmgr, channel),))
     if ending.disposition == Disposition.WAITING:
-        return replace(found, subjects=(*found.subjects, ("status", ending.qmgr, channel)))
-    return found
+        return replace(finding, subjects=(*finding.subjects, ("status", ending.qmgr, channel)))
+    return finding
 
 
 def definition_text(queue: Row) -> str:
     """Format a queue's name, queue manager and routing attributes in MQSC style."""
     columns = (c.CLUSTER, *LEADS_TO, c.CLWLRANK, c.CLWLPRTY)
-    values = [commands.parameter(x.upper(), queue[x]) for x in columns if queue[x]]
+    values = [
+        commands.parameter(column.upper(), queue[column]) for column in columns if queue[column]
+    ]
     if queue[c.CLUSTER] and queue[c.QTYPE] != QueueType.QLOCAL:
         values.append(f"DEFBIND({queue[c.DEFBIND]})")
     if not queue[c.PUT_ENABLED]:
@@ -247,31 +317,28 @@ def definition_text(queue: Row) -> str:
 
 def status_text(status: Row) -> str:
     """Format a queue status as `CURDEPTH(n) IPPROCS(n)`, omitting unknown values."""
-    known = (x for x in (c.CURDEPTH, c.IPPROCS) if status.get(x) is not None)
-    return " ".join(f"{x.upper()}({status[x]})" for x in known)
+    known = [column for column in (c.CURDEPTH, c.IPPROCS) if status.get(column) is not None]
+    return " ".join(f"{column.upper()}({status[column]})" for column in known)
 
 
 def dead_letter_queue_findings(
     usage: FlowUsage, row: Row, blocked: Iterable[AffectedFlow]
 ) -> Iterator[Finding]:
     """Yield a finding if a queue manager's DEADQ is missing or unusable, or holds messages."""
-    network, qmgr, name = usage.network, row[c.QMGR], row[c.DEADQ]
+    network = usage.network
+    qmgr = row[c.QMGR]
+    name = row[c.DEADQ]
     flows = summed_flows(blocked)
     # Some sites have no DEADQ on purpose, to keep messages in order.
     if name is None or not (name or flows):
         return
     if why := channel_fallback(network, qmgr, "", 0).consequence:
-        fix = f"Make {name} a put-enabled local queue with free space"
-        if not name:
-            fix = f"Define a local queue, and run {commands.alter('QMGR', DEADQ=...)}"
-        elif not network.queue(qmgr, name):
-            fix = commands.define("QLOCAL", name)
         yield Finding(
             "dead-letter-queue",
             qmgr,
             name or qmgr,
             f"{as_sentence(why)} One undeliverable message stops its channel for all others.",
-            f"{fix} on {qmgr}.",
+            f"{_deadq_fix(network, qmgr, name)} on {qmgr}.",
             Impact.HARM if flows else Impact.RISK,
             confirm=f"{commands.display('QMGR', None, 'DEADQ')} on {qmgr}",
             evidence=evidence_in(row, commands.parameter("DEADQ", name)),
@@ -279,7 +346,8 @@ def dead_letter_queue_findings(
             depth=Depth.CONFIRMED,
             subjects=(("queue", qmgr, name),),
         )
-    if depth := (status := network.row(QUEUE_STATUS, qmgr, c.QUEUE, name)).get(c.CURDEPTH):
+    status = network.row(QUEUE_STATUS, qmgr, c.QUEUE, name)
+    if depth := status.get(c.CURDEPTH):
         yield Finding(
             "dead-letters",
             qmgr,
@@ -293,3 +361,12 @@ def dead_letter_queue_findings(
             depth=Depth.SYMPTOM,
             subjects=(("dead letters", qmgr),),
         )
+
+
+def _deadq_fix(network: Network, qmgr: str, name: str) -> str:
+    """Return how to fix a DEADQ that is blank, is not defined, or takes no messages."""
+    if not name:
+        return f"Define a local queue, and run {commands.alter('QMGR', DEADQ=...)}"
+    if not network.queue(qmgr, name):
+        return commands.define("QLOCAL", name)
+    return f"Make {name} a put-enabled local queue with free space"

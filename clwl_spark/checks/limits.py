@@ -27,20 +27,34 @@ class Stage(NamedTuple):
     kind: str
     name: str
 
+    @property
+    def object_name(self) -> str:
+        """The name by which a finding refers to the object."""
+        return self.name or self.qmgr
+
+
+class _StoppedPut(NamedTuple):
+    """A put of a long message, and the share of its messages that meet a MAXMSGL later."""
+
+    put: Put
+    share: float
+    ending: Ending
+
 
 def stages(network: Network, flow: Flow) -> set[Stage]:
     """Return the queues, channels and queue managers that must accept a flow's messages."""
-    ends = {(x.qmgr, x.queue) for x in flow.eventual if x.has_arrived}
+    queues = {(ending.qmgr, ending.queue) for ending in flow.eventual if ending.has_arrived}
+    # With STRMQOS(MUSTDUP), a message is delivered only if its copy is too.
     if flow.streamed and any(
-        network.queue(*x).get(c.STRMQOS) == StreamQuality.MUSTDUP for x in ends
+        network.queue(qmgr, name).get(c.STRMQOS) == StreamQuality.MUSTDUP for qmgr, name in queues
     ):
-        ends |= {(x.qmgr, x.queue) for x in flow.streamed if x.has_arrived}
-    links = {x.link for x in flow.crossings}
-    queues = ends | {(x.qmgr, x.xmitq) for x in links}
+        queues |= {(ending.qmgr, ending.queue) for ending in flow.streamed if ending.has_arrived}
+    links = {crossing.link for crossing in flow.crossings}
+    queues = queues | {(link.qmgr, link.xmitq) for link in links}
     return {
-        *(Stage(x, "queue", y) for x, y in queues if y != ANY_QUEUE),
-        *(Stage(x, "qmgr", "") for x, _ in queues),
-        *(Stage(y, "channel", x.channel) for x in links for y in (x.qmgr, x.dest)),
+        *(Stage(qmgr, "queue", name) for qmgr, name in queues if name != ANY_QUEUE),
+        *(Stage(qmgr, "qmgr", "") for qmgr, _ in queues),
+        *(Stage(end, "channel", link.channel) for link in links for end in (link.qmgr, link.dest)),
     }
 
 
@@ -50,43 +64,53 @@ def stage_limit(network: Network, stage: Stage, column: str) -> int | None:
     qmgr, kind, name = stage
     if kind == "queue":
         row = queue_or_model(network, qmgr, name)
+    elif name:
+        row = network.channel(qmgr, name)
     else:
-        row = network.channel(qmgr, name) if name else network.snapshot.qmgr(qmgr)
+        row = network.snapshot.qmgr(qmgr)
     # MQ takes the attributes of a cluster channel from its CLUSRCVR.
     if column not in row or row.get(c.CHLTYPE) == "CLUSSDR":
         return None
     limit = int(column_default(QUEUES.name, column) if row[column] is None else row[column])
-    return limit or None if kind == "channel" else limit
+    if kind == "channel" and limit == 0:
+        return None  # A channel with MAXMSGL(0) has its queue manager's limit.
+    return limit
 
 
 def accepted_length(network: Network, flow: Flow) -> int:
     """Return the MAXMSGL of a flow's first transmission queues; 0 if it uses no channel."""
-    first = [Stage(x.link.qmgr, "queue", x.link.xmitq) for y in flow.steps[:1] for x in y.crossings]
-    queues = (stage_limit(network, x, c.MAXMSGL) or LONGEST_MESSAGE for x in first)
-    own = stage_limit(network, Stage(flow.put.qmgr, "qmgr", ""), c.MAXMSGL)
-    return min(max(queues, default=0), own or DEFAULT_LENGTH)
+    first_links = [crossing.link for step in flow.steps[:1] for crossing in step.crossings]
+    xmitqs = [Stage(link.qmgr, "queue", link.xmitq) for link in first_links]
+    xmitq_limits = [stage_limit(network, xmitq, c.MAXMSGL) or LONGEST_MESSAGE for xmitq in xmitqs]
+    qmgr_limit = stage_limit(network, Stage(flow.put.qmgr, "qmgr", ""), c.MAXMSGL)
+    return min(max(xmitq_limits, default=0), qmgr_limit or DEFAULT_LENGTH)
 
 
 def intended_length(network: Network, flow: Flow) -> int:
     """Return the highest MAXMSGL that both a flow's sender and one of its destinations allow."""
-    ends = (Stage(x.qmgr, "queue", x.queue) for x in flow.eventual if x.has_arrived)
-    widest = max((stage_limit(network, x, c.MAXMSGL) or 0 for x in ends), default=0)
-    return min(accepted_length(network, flow), widest)
+    destinations = [
+        Stage(ending.qmgr, "queue", ending.queue) for ending in flow.eventual if ending.has_arrived
+    ]
+    limits = [stage_limit(network, queue, c.MAXMSGL) or 0 for queue in destinations]
+    return min(accepted_length(network, flow), max(limits, default=0))
 
 
 def allows_long_messages(network: Network) -> bool:
     """Return whether any queue manager accepts messages that are longer than MQ's default."""
-    names = network.snapshot.names
-    return bool(names(QUEUE_MANAGERS.name, c.QMGR, lambda col: col(c.MAXMSGL) > DEFAULT_LENGTH))
+    qmgrs = network.snapshot.names(
+        QUEUE_MANAGERS.name, c.QMGR, lambda col: col(c.MAXMSGL) > DEFAULT_LENGTH
+    )
+    return bool(qmgrs)
 
 
 def long_message_findings(paths: Paths, flows: Iterable[Flow]) -> Iterator[Finding]:
     """Check the flows whose two ends were sized for longer messages than MQ's default."""
     network = paths.network
-    lengths = (
-        {x.put: intended_length(network, x) for x in flows} if allows_long_messages(network) else {}
-    )
-    return length_findings(paths, {x: y for x, y in lengths.items() if y > DEFAULT_LENGTH})
+    if not allows_long_messages(network):
+        return iter(())
+    lengths = {flow.put: intended_length(network, flow) for flow in flows}
+    long_puts = {put: length for put, length in lengths.items() if length > DEFAULT_LENGTH}
+    return length_findings(paths, long_puts)
 
 
 def length_findings(paths: Paths, limits: Mapping[Put, int]) -> Iterator[Finding]:
@@ -94,21 +118,27 @@ def length_findings(paths: Paths, limits: Mapping[Put, int]) -> Iterator[Finding
 
     Each message is as long as its put's limit allows, with room for the transmission header.
     """
-    puts = (replace(x, length=y - XQH_LENGTH) for x, y in limits.items() if y > XQH_LENGTH)
-    stuck: dict[Fault, list[tuple[Put, float, Ending]]] = defaultdict(list)
+    puts = [
+        replace(put, length=limit - XQH_LENGTH)
+        for put, limit in limits.items()
+        if limit > XQH_LENGTH
+    ]
+    by_fault: dict[Fault, list[_StoppedPut]] = defaultdict(list)
     for put, flow in paths.flows(sorted(puts)).items():
-        for x, share in flow.eventual.items():
-            if x.cause == "MAXMSGL" and x.disposition != Disposition.REFUSED:
-                stuck[x.root_cause].append((put, share, x))
-    for fault, group in stuck.items():
-        put, _, ending = max(group, key=lambda x: x[0].length)
+        for ending, share in flow.eventual.items():
+            if ending.cause == "MAXMSGL" and ending.disposition != Disposition.REFUSED:
+                by_fault[ending.root_cause].append(_StoppedPut(put, share, ending))
+
+    for fault, group in by_fault.items():
+        # The longest message is the example.
+        put, _, ending = max(group, key=lambda stopped: stopped.put.length)
         yield replace(
             Finding.of(ending),
             summary=f"A put of {put.length:,} bytes on {put.qmgr} to {put.target} succeeds, but "
             f"the message is {ending.phrase}: {ending.detail}.",
             fix=as_sentence(ending.fix),
             impact=Impact.RISK,
-            flows=affected_flows((x, share, 0.0) for x, share, _ in group),
+            flows=affected_flows((stopped.put, stopped.share, 0.0) for stopped in group),
             subjects=(("queue", ending.owner, ending.object),),
             fault=fault.with_values(str(put.length)),
         )

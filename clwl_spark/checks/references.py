@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Collection, Iterator
+from typing import Final, NamedTuple
 
 import pyarrow.compute as pc
 
@@ -19,19 +20,46 @@ from clwl_spark.snapshots.snapshot import is_in
 from clwl_spark.tables import DEFINITIONS, MESSAGE_CHANNELS, QUEUE_STATUS, QUEUES
 from clwl_spark.tables import columns as c
 
+_REQUIRED_QTYPES: Final = {"INITQ": "QLOCAL", "MDURMDL": "QMODEL", "MNDURMDL": "QMODEL"}
+
+
+class _Attribute(NamedTuple):
+    """An attribute of the object `owner` on `qmgr`. Its value names an object of `target_kind`."""
+
+    qmgr: str
+    owner: str
+    keyword: str
+    value: str
+    target_kind: str
+
+
+class _Problem(NamedTuple):
+    """Why an attribute cannot work, as a clause. It is uncertain if the files are incomplete."""
+
+    clause: str
+    is_certain: bool = True
+
 
 def reference_findings(network: Network, qmgrs: Collection[str]) -> Iterator[Finding]:
     """Yield a finding for each attribute on these queue managers that names no usable object.
 
     It is `established` only if the files are complete, and the attribute is in effect.
     """
-    keywords = "|".join(x for _, x in REFERENCES)
+    # Parsing JSON is slow, so first select the objects that set such an attribute.
+    keywords = "|".join(keyword for _kind, keyword in REFERENCES)
+    sets_reference = f'"({keywords})": ?"\'?[^\' ]'
     rows = network.snapshot.select(DEFINITIONS.name, lambda col: is_in(col(c.QMGR), qmgrs))
-    rows = rows.filter(pc.match_substring_regex(rows[c.ATTRIBUTES], f'"({keywords})": ?"\'?[^\' ]'))
+    rows = rows.filter(pc.match_substring_regex(rows[c.ATTRIBUTES], sets_reference))
     for row in rows.to_pylist():
-        values = {x: unquote_value(str(y)) for x, y in json.loads(row[c.ATTRIBUTES]).items() if y}
-        if not row[c.OBJECT].startswith("SYSTEM."):
-            yield from _object_findings(network, row, row[c.KIND], row[c.OBJECT], values)
+        if row[c.OBJECT].startswith("SYSTEM."):
+            continue
+        attributes = json.loads(row[c.ATTRIBUTES])
+        values = {
+            keyword: unquote_value(str(value)) for keyword, value in attributes.items() if value
+        }
+        yield from _object_findings(network, row, row[c.KIND], row[c.OBJECT], values)
+
+    # XMITQ has its own column, so it is not among those attributes.
     for row in network.snapshot.lookup(MESSAGE_CHANNELS, c.QMGR, sorted(qmgrs)):
         yield from _object_findings(
             network, row, "channel", row[c.CHANNEL], {"XMITQ": row[c.XMITQ]}
@@ -41,74 +69,104 @@ def reference_findings(network: Network, qmgrs: Collection[str]) -> Iterator[Fin
 def _object_findings(
     network: Network, row: Row, kind: str, name: str, values: Row
 ) -> Iterator[Finding]:
-    """Check the attributes of one object."""
+    """Check one object's attributes, given as `values` by keyword, that name other objects."""
     qmgr = row[c.QMGR]
     queue = network.queue(qmgr, name) if kind == "queue" else {}
     is_xmitq = queue.get(c.USAGE) == Usage.XMITQ
-    in_effect = {"TRIGGER": queue.get(c.TRIGGERED), "BOTHRESH": values.get("BOTHRESH", "0") != "0"}
-    for (owner, keyword), reference in REFERENCES.items():
-        if owner != kind or (keyword == "TRIGDATA" and not is_xmitq):
+    features = {"TRIGGER": queue.get(c.TRIGGERED), "BOTHRESH": values.get("BOTHRESH", "0") != "0"}
+    for (owner_kind, keyword), reference in REFERENCES.items():
+        # TRIGDATA names a channel only on a transmission queue.
+        if owner_kind != kind or (keyword == "TRIGDATA" and not is_xmitq):
             continue
-        value, is_used = values.get(keyword), in_effect.get(reference.needs, True)
+        value = values.get(keyword) or ""
+        is_in_effect = features.get(reference.needs, True)
+        problem = None
         if value:
-            why, is_certain = _unusable(network, qmgr, name, keyword, reference.kind, value)
-        else:
-            is_needed = reference.needs == "TRIGGER" and is_used and row[c.WHOLE] and not is_xmitq
-            why, is_certain = "but it is triggered" if is_needed else "", False
-        if why:
-            setting = commands.parameter(keyword, value or "")
-            yield Finding(
-                "reference",
-                qmgr,
-                name,
-                f"{name} on {qmgr} has {setting}, {why}: {reference.effect}.",
-                f"Correct {keyword}, or define that {reference.kind} on {qmgr}.",
-                Impact.RISK,
-                established=bool(is_certain and is_used),
-                confirm=f"{commands.display(reference.kind.upper(), value or '*')} on {qmgr}",
-                evidence=evidence_in(row, setting),
-                depth=Depth.HINT if is_xmitq or kind == "channel" else Depth.DEFINITION,
-                subjects=_subjects(network, qmgr, values.get("XMITQ") or name),
-                fault=Fault("reference", qmgr, name, setting),
-            )
+            problem = _find_problem(network, _Attribute(qmgr, name, keyword, value, reference.kind))
+        elif reference.needs == "TRIGGER" and is_in_effect and row[c.WHOLE] and not is_xmitq:
+            problem = _Problem("but it is triggered", is_certain=False)
+        if problem is None:
+            continue
+
+        setting = commands.parameter(keyword, value)
+        yield Finding(
+            "reference",
+            qmgr,
+            name,
+            f"{name} on {qmgr} has {setting}, {problem.clause}: {reference.effect}.",
+            f"Correct {keyword}, or define that {reference.kind} on {qmgr}.",
+            Impact.RISK,
+            established=bool(problem.is_certain and is_in_effect),
+            confirm=f"{commands.display(reference.kind.upper(), value or '*')} on {qmgr}",
+            evidence=evidence_in(row, setting),
+            depth=Depth.HINT if is_xmitq or kind == "channel" else Depth.DEFINITION,
+            subjects=_subjects(network, qmgr, values.get("XMITQ") or name),
+            fault=Fault("reference", qmgr, name, setting),
+        )
 
 
 def _subjects(network: Network, qmgr: str, queue: str) -> tuple[tuple[str, ...], ...]:
     """Relate a finding to those about its queue, and about the channels that serve the queue."""
     senders = network.rows(MESSAGE_CHANNELS, qmgr, c.XMITQ, queue)
-    return ("queue", qmgr, queue), *(("status", qmgr, x[c.CHANNEL]) for x in senders)
+    channel_subjects = [("status", qmgr, sender[c.CHANNEL]) for sender in senders]
+    return ("queue", qmgr, queue), *channel_subjects
 
 
-def _unusable(
-    network: Network, qmgr: str, name: str, keyword: str, kind: str, value: str
-) -> tuple[str, bool]:
-    """Return why the object that an attribute names cannot serve it, and if that is certain."""
-    # An application puts to its backout queue, which can therefore be a cluster queue.
-    if keyword == "BOQNAME" and any(
-        x[c.CLUSTER] in network.snapshot.clusters(qmgr)
-        for x in network.snapshot.lookup(QUEUES, c.QUEUE, [value])
-    ):
-        return "", True
-    if keyword == "TRIGDATA" and any(x[c.CHANNEL] == value for x in network.senders(qmgr, name)):
-        return "", True
-    found = exists(network, qmgr, kind, value)
-    if found is False and network.snapshot.hosts(qmgr, name)[1:]:
-        # It is enough that one member triggers the reader of a shared queue.
-        answers = {exists(network, x, kind, value) for x in network.snapshot.hosts(qmgr, name)}
-        found = True in answers or (None if None in answers else False)
-    if not found:
-        return "which is not " + ("in the files" if found is None else "defined"), found is False
-    target = network.queue(qmgr, value) if kind == "queue" else {}
-    xmitq = network.channel(qmgr, value).get(c.XMITQ) if kind == "channel" else None
-    needed = {"INITQ": "QLOCAL", "MDURMDL": "QMODEL", "MNDURMDL": "QMODEL"}.get(keyword)
-    reasons = {
-        f"which serves {xmitq} instead": xmitq and xmitq != name,
-        f"which is not a {needed}": target and needed and target[c.QTYPE] != needed,
-        "which is the queue itself": keyword == "BOQNAME" and value == name,
-        "which is not a transmission queue": keyword == "XMITQ"
-        and target.get(c.USAGE) == Usage.NORMAL,
-    }
-    return next((x for x, holds in reasons.items() if holds), ""), True
+def _find_problem(network: Network, attribute: _Attribute) -> _Problem | None:
+    """Return why the object that an attribute names cannot serve it, or None if it can."""
+    if _is_served_from_elsewhere(network, attribute):
+        return None
+    target_exists = _target_exists(network, attribute)
+    if target_exists is None:
+        return _Problem("which is not in the files", is_certain=False)
+    if not target_exists:
+        return _Problem("which is not defined")
+    clause = _why_unsuitable(network, attribute)
+    return _Problem(clause) if clause else None
+
+
+def _is_served_from_elsewhere(network: Network, attribute: _Attribute) -> bool:
+    """Return whether an attribute names a usable object that its queue manager need not define."""
+    if attribute.keyword == "BOQNAME":
+        # An application puts to its backout queue, which can therefore be a cluster queue.
+        clusters = network.snapshot.clusters(attribute.qmgr)
+        instances = network.snapshot.lookup(QUEUES, c.QUEUE, [attribute.value])
+        return any(instance[c.CLUSTER] in clusters for instance in instances)
+    if attribute.keyword == "TRIGDATA":
+        senders = network.senders(attribute.qmgr, attribute.owner)
+        return any(sender[c.CHANNEL] == attribute.value for sender in senders)
+    return False
+
+
+def _target_exists(network: Network, attribute: _Attribute) -> bool | None:
+    """Return whether the named object is defined; None if the files are too incomplete to know."""
+    on_own_qmgr = exists(network, attribute.qmgr, attribute.target_kind, attribute.value)
+    if on_own_qmgr is not False:
+        return on_own_qmgr
+    # It is enough that one member triggers the reader of a shared queue.
+    hosts = network.snapshot.hosts(attribute.qmgr, attribute.owner)
+    answers = {exists(network, host, attribute.target_kind, attribute.value) for host in hosts}
+    if True in answers:
+        return True
+    return None if None in answers else False
+
+
+def _why_unsuitable(network: Network, attribute: _Attribute) -> str:
+    """Return a clause on why the named object exists but is of no use; '' if it is suitable."""
+    qmgr, owner, keyword, value, target_kind = attribute
+    if target_kind == "channel":
+        xmitq = network.channel(qmgr, value).get(c.XMITQ)
+        if xmitq and xmitq != owner:
+            return f"which serves {xmitq} instead"
+    queue = network.queue(qmgr, value) if target_kind == "queue" else {}
+    required_qtype = _REQUIRED_QTYPES.get(keyword)
+    if queue and required_qtype and queue[c.QTYPE] != required_qtype:
+        return f"which is not a {required_qtype}"
+    if keyword == "BOQNAME" and value == owner:
+        return "which is the queue itself"
+    if keyword == "XMITQ" and queue.get(c.USAGE) == Usage.NORMAL:
+        return "which is not a transmission queue"
+    return ""
 
 
 def name_conflict_findings(network: Network, qmgrs: Collection[str]) -> Iterator[Finding]:
@@ -117,10 +175,13 @@ def name_conflict_findings(network: Network, qmgrs: Collection[str]) -> Iterator
     Source: IBM, "DEFINE queues", usage notes.
     """
     groups = network.snapshot.groups
-    for group in sorted({groups[x] for x in qmgrs if x in groups}):
-        rows = network.snapshot.lookup(QUEUES, c.QMGR, groups.named(group))
-        shared = {x[c.QUEUE]: x[c.QMGR] for x in rows if x[c.QSGDISP] == SHARED}
-        for qmgr, name in sorted({(x[c.QMGR], x[c.QUEUE]) for x in rows if x[c.QUEUE] in shared}):
+    for group in sorted({groups[qmgr] for qmgr in qmgrs if qmgr in groups}):
+        queues = network.snapshot.lookup(QUEUES, c.QMGR, groups.named(group))
+        shared = {queue[c.QUEUE]: queue[c.QMGR] for queue in queues if queue[c.QSGDISP] == SHARED}
+        namesakes = {
+            (queue[c.QMGR], queue[c.QUEUE]) for queue in queues if queue[c.QUEUE] in shared
+        }
+        for qmgr, name in sorted(namesakes):
             row = network.queue(qmgr, name)
             if row[c.QSGDISP] != SHARED and network.is_whole(qmgr, "queue", name):
                 yield Finding(
@@ -140,17 +201,14 @@ def name_conflict_findings(network: Network, qmgrs: Collection[str]) -> Iterator
 
 def stranded_findings(network: Network, qmgrs: Collection[str]) -> Iterator[Finding]:
     """Yield a finding for each transmission queue that has messages, but no channel."""
-    for row in network.snapshot.select(
+    with_messages = network.snapshot.select(
         QUEUE_STATUS.name, lambda col: is_in(col(c.QMGR), qmgrs) & (col(c.CURDEPTH) > 0)
-    ).to_pylist():
-        qmgr, name, depth = row[c.QMGR], row[c.QUEUE], row[c.CURDEPTH]
-        queue = network.queue(qmgr, name)
-        hosts = network.snapshot.hosts(qmgr, name)
-        if queue.get(c.USAGE) != Usage.XMITQ or not all(map(network.has_all_channels, hosts)):
-            continue
-        if qmgr == hosts[0] and not (
-            is_implicit_queue(network, qmgr, name) or network.senders(qmgr, name)
-        ):
+    )
+    for row in with_messages.to_pylist():
+        qmgr = row[c.QMGR]
+        name = row[c.QUEUE]
+        depth = row[c.CURDEPTH]
+        if _is_unserved_xmitq(network, qmgr, name):
             yield Finding(
                 "no-channel",
                 qmgr,
@@ -165,3 +223,14 @@ def stranded_findings(network: Network, qmgrs: Collection[str]) -> Iterator[Find
                 depth=Depth.HINT,
                 subjects=(("queue", qmgr, name),),
             )
+
+
+def _is_unserved_xmitq(network: Network, qmgr: str, name: str) -> bool:
+    """Return whether a queue is a transmission queue that is known to have no channel."""
+    if network.queue(qmgr, name).get(c.USAGE) != Usage.XMITQ:
+        return False
+    hosts = network.snapshot.hosts(qmgr, name)
+    # A shared queue is reported once, on its first member.
+    if qmgr != hosts[0] or not all(map(network.has_all_channels, hosts)):
+        return False
+    return not is_implicit_queue(network, qmgr, name) and not network.senders(qmgr, name)

@@ -22,28 +22,62 @@ from clwl_spark.tables import CLUSTER_CHANNELS, CLUSTER_SENDERS, QUEUE_STATUS, Q
 from clwl_spark.tables import columns as c
 from clwl_spark.text.lists import join_names
 
+
+class _Preference(NamedTuple):
+    """An attribute by which the algorithm prefers an instance, and its column among candidates."""
+
+    attribute: str
+    candidate_column: str
+
+    @property
+    def is_of_channel(self) -> bool:
+        return self.candidate_column in (c.CHANNEL_RANK, c.CHANNEL_PRTY)
+
+
 _PREFERENCES: Final = {
-    3: (c.CLWLRANK, c.CHANNEL_RANK),
-    4: (c.CLWLRANK, c.QUEUE_RANK),
-    13: (c.CLWLPRTY, c.CHANNEL_PRTY),
-    14: (c.CLWLPRTY, c.QUEUE_PRTY),
+    3: _Preference(c.CLWLRANK, c.CHANNEL_RANK),
+    4: _Preference(c.CLWLRANK, c.QUEUE_RANK),
+    13: _Preference(c.CLWLPRTY, c.CHANNEL_PRTY),
+    14: _Preference(c.CLWLPRTY, c.QUEUE_PRTY),
 }
-"""The rules that prefer an instance: the attribute, and its column among the candidates."""
+"""The rules that prefer an instance, by their number in `eliminated_by`."""
 _WORKLOAD: Final = {c.CLWLWGHT: DEFAULT_WEIGHT, c.CLWLRANK: 0, c.CLWLPRTY: 0, c.NETPRTY: 0}
 """The workload attributes of a channel, with their defaults."""
 _LOPSIDED: Final = 20
 """A channel with this many times less weight than another gets next to nothing."""
 
 
-class _Setting(NamedTuple):
-    """The attribute that decides, and the queue, channel or cluster that it is set for."""
+class _Owner(NamedTuple):
+    """The queue, channel or cluster membership on which an attribute is set."""
 
-    column: str
     qmgr: str
     name: str
     is_channel: bool = False
-    others: tuple[tuple[str, str, bool], ...] = ()
-    """The queue manager, name and `is_channel` of the rivals that must be reset as well."""
+
+
+class _Setting(NamedTuple):
+    """The attribute that starves an instance. `rivals` set it too, and must be reset as well."""
+
+    column: str
+    owner: _Owner
+    rivals: tuple[_Owner, ...] = ()
+
+    @property
+    def keyword(self) -> str:
+        return "PUT" if self.column == c.PUT_ENABLED else self.column.upper()
+
+
+class _Explanation(NamedTuple):
+    """A setting's row, a phrase that states it, and the MQSC to undo it and to display it."""
+
+    row: Row
+    fact: str
+    fix: str
+    confirm: str
+
+
+_Hops = Sequence[tuple[Hop, Shares]]
+"""Hops, each with the puts that reach it."""
 
 
 def is_lopsided(weight: int, heaviest: int) -> bool:
@@ -56,237 +90,355 @@ def starvation_findings(usage: FlowUsage) -> Iterator[Finding]:
 
     Examples are a lower CLWLRANK, PUT(DISABLED), and a queue that is not shared in the cluster.
     """
-    shares: dict[_Setting, Shares] = defaultdict(list)
-    starved: dict[_Setting, set[str]] = defaultdict(set)
+    hops = [
+        (step.hop, puts) for step, puts in usage.steps if step.hop.plan[c.KIND] != PlanKind.TOPIC
+    ]
+    yield from _setting_findings(usage, hops)
+
     by_name: dict[str, list[tuple[Hop, Shares]]] = defaultdict(list)
-    for step, puts in usage.steps:
-        hop = step.hop
-        if hop.plan[c.KIND] == PlanKind.TOPIC:
-            continue
-        name = hop.plan[c.RESOLVED_QMGR if hop.plan[c.KIND] == PlanKind.QMGR else c.RESOLVED_OBJECT]
-        by_name[name].append((hop, puts))
-        hosts = len({x[c.DEST_QMGR] for x in hop.candidates})
-        is_asked = any(put == usage.asked for put, _ in puts)
-        stale = stale_columns(usage.network, hop)
-        for setting, host in dict.fromkeys(_starving_settings(hop, name, is_asked=is_asked)):
-            if stale & {(x, setting.column) for x in (host, setting.qmgr)}:
-                continue  # The stale record is reported instead.
-            shares[setting] += [(put, share / hosts) for put, share in puts]
-            starved[setting].add(f"{name} on {host}")
-    for setting, puts in shares.items():
-        if flows := usage.affected(puts):
-            lost = f"from {join_names(x.qmgr for x in flows)} go to {join_names(starved[setting])}"
-            yield replace(_starved_instance_finding(usage.network, setting, lost), flows=flows)
-    for name, hops in by_name.items():
-        yield from _unshared_queue_findings(usage, name, hops)
+    for hop, puts in hops:
+        by_name[_resolved_name(hop)].append((hop, puts))
+    for name, hops_to_name in by_name.items():
+        yield from _unshared_queue_findings(usage, name, hops_to_name)
     yield from _ignored_clussdr_findings(usage)
 
 
-def _ignored_clussdr_findings(usage: FlowUsage) -> Iterator[Finding]:
-    """Yield a finding per manual CLUSSDR whose workload attributes its CLUSRCVR overrides."""
-    network = usage.network
-    rows = network.snapshot.lookup(CLUSTER_SENDERS, c.QMGR, sorted(network.defined))
-    for row in {(x[c.QMGR], x[c.CHANNEL]): x for x in rows}.values():
-        qmgr, channel = row[c.QMGR], row[c.CHANNEL]
-        stated = {x: row[x] for x, usual in _WORKLOAD.items() if row[x] not in (None, usual)}
-        receivers = network.snapshot.lookup(
-            CLUSTER_CHANNELS, c.CHANNEL, [channel] if stated else []
-        )
-        receiver = next((x for x in receivers if x[c.QMGR] != qmgr), None)
-        ignored = {x: y for x, y in stated.items() if receiver and receiver[x] != y}
-        if not (receiver and ignored):
-            continue
-        host, values = receiver[c.QMGR], {x.upper(): y for x, y in ignored.items()}
-        fact = f"CLUSSDR {channel} on {qmgr} has {_format_attributes(ignored)}"
-        in_effect = _format_attributes({x: receiver[x] or _WORKLOAD[x] for x in ignored})
-        flows = usage.affected(
-            share
-            for step, puts in usage.steps
-            if step.hop.place.qmgr == qmgr
-            and any(x[c.CHANNEL] == channel for x in step.hop.candidates)
-            for share in puts
-        )
-        yield Finding(
-            "sender-attributes",
-            qmgr,
-            channel,
-            f"{fact}, which has no effect. MQ uses {in_effect} of the CLUSRCVR on {host}.",
-            f"Run {commands.alter('CHANNEL', channel, CHLTYPE='CLUSRCVR', **values)} on {host}. "
-            "It then applies to every sender in the cluster.",
-            impact_if_used(Impact.DIVERTED, flows or not usage.traffic),
-            confirm=f"{commands.display('CLUSQMGR', host, *values)} on {qmgr}",
-            evidence=(*evidence_in(row, fact), *evidence_in(receiver, f"CLUSRCVR {in_effect}")),
-            flows=flows,
-        )
+def _resolved_name(hop: Hop) -> str:
+    """Return the queue or queue manager among whose instances a hop chooses."""
+    column = c.RESOLVED_QMGR if hop.plan[c.KIND] == PlanKind.QMGR else c.RESOLVED_OBJECT
+    name: str = hop.plan[column]
+    return name
 
 
-def _format_attributes(values: Row) -> str:
-    """Format attribute values as MQSC parameters, such as `CLWLRANK(5) CLWLPRTY(1)`."""
-    return " ".join(commands.parameter(x.upper(), y) for x, y in values.items())
+def _setting_findings(usage: FlowUsage, hops: _Hops) -> Iterator[Finding]:
+    """Yield a finding for each attribute that makes these hops avoid an instance."""
+    shares: dict[_Setting, Shares] = defaultdict(list)
+    starved: dict[_Setting, set[str]] = defaultdict(set)
+    for hop, puts in hops:
+        host_count = len({candidate[c.DEST_QMGR] for candidate in hop.candidates})
+        is_asked = any(put == usage.asked for put, _ in puts)
+        stale = stale_columns(usage.network, hop)
+        for host, setting in _starving_settings(hop, is_asked=is_asked).items():
+            if (host, setting.column) in stale or (setting.owner.qmgr, setting.column) in stale:
+                continue  # The stale record is reported instead.
+            # The host would otherwise get an even share.
+            shares[setting] += [(put, share / host_count) for put, share in puts]
+            starved[setting].add(f"{_resolved_name(hop)} on {host}")
+
+    for setting, puts in shares.items():
+        if flows := usage.affected(puts):
+            senders = join_names(flow.qmgr for flow in flows)
+            unused_route = f"from {senders} go to {join_names(starved[setting])}"
+            finding = _starved_instance_finding(usage.network, setting, unused_route)
+            yield replace(finding, flows=flows)
 
 
-def _starving_settings(hop: Hop, name: str, *, is_asked: bool) -> Iterator[tuple[_Setting, str]]:
-    """Yield (setting, host) for each host that a put avoids because of, for example, CLWLRANK."""
-    chosen = [x for x in hop.candidates if x[c.ELIMINATED_BY] is None]
+def _starving_settings(hop: Hop, *, is_asked: bool) -> dict[str, _Setting]:
+    """Map each host that a put avoids to the setting that is the reason, such as CLWLRANK."""
+    chosen = [candidate for candidate in hop.candidates if candidate[c.ELIMINATED_BY] is None]
     # When a channel delivers to a local instance, the choice was the sender's.
-    is_delivery = hop.place.via == Via.CLUSTER and all(x[c.IS_LOCAL] for x in chosen)
-    if not chosen or is_delivery or hop.plan[c.REASON]:
-        return
-    hosts, best = {x[c.DEST_QMGR] for x in chosen}, chosen[0]
-    heaviest = max(x[c.CLWLWGHT] or 0 for x in chosen)
-    # A host with several channels is starved only by the rule that removes the last of them.
-    in_order = sorted(
-        hop.candidates, key=lambda x: (x[c.ELIMINATED_BY] is None, x[c.ELIMINATED_BY])
+    is_delivery = hop.place.via == Via.CLUSTER and all(
+        candidate[c.IS_LOCAL] for candidate in chosen
     )
-    for x in {x[c.DEST_QMGR]: x for x in in_order}.values():
-        rule, host = x[c.ELIMINATED_BY], x[c.DEST_QMGR]
-        if rule is None and len(hosts) == len(chosen) and is_lopsided(x[c.CLWLWGHT], heaviest):
-            yield _Setting(c.CLWLWGHT, host, x[c.CHANNEL], is_channel=True), host
-        elif host in hosts:
-            continue
+    if not chosen or is_delivery or hop.plan[c.REASON]:
+        return {}
+    chosen_hosts = {candidate[c.DEST_QMGR] for candidate in chosen}
+    has_one_channel_per_host = len(chosen_hosts) == len(chosen)
+    heaviest = max(candidate[c.CLWLWGHT] or 0 for candidate in chosen)
+
+    settings = {}
+    for host, candidate in _last_candidate_by_host(hop).items():
+        rule = candidate[c.ELIMINATED_BY]
+        if rule is None:
+            if has_one_channel_per_host and is_lopsided(candidate[c.CLWLWGHT], heaviest):
+                channel = _Owner(host, candidate[c.CHANNEL], is_channel=True)
+                settings[host] = _Setting(c.CLWLWGHT, channel)
         elif rule == PUT_ENABLED:
-            yield _Setting(c.PUT_ENABLED, host, name), host
+            settings[host] = _Setting(c.PUT_ENABLED, _Owner(host, _resolved_name(hop)))
         elif rule == RESUMED:
-            yield _Setting(c.SUSPENDED, host, x[c.CHANNEL_CLUSTER]), host
+            settings[host] = _Setting(c.SUSPENDED, _Owner(host, candidate[c.CHANNEL_CLUSTER]))
         elif rule in _PREFERENCES:
-            column, compared = _PREFERENCES[rule]
-            # Priorities on both instances are the documented way to set up a standby.
-            is_standby = column == c.CLWLPRTY and x[compared]
-            # A local instance has no channel to compare, and other senders may still choose it.
-            if not is_asked and (is_standby or (x[c.IS_LOCAL] and compared.startswith("channel"))):
-                continue
-            # Preferring a queue manager to its aliases prevents loops between gateways.
-            if not is_asked and hop.plan[c.KIND] == PlanKind.QMGR and hosts == {name}:
-                continue
-            first = _attribute_owner(hop, name, best, compared)
-            # Resetting only the highest value would move everything to the next highest.
-            rivals = {
-                _attribute_owner(hop, name, y, compared) for y in hop.candidates if y[compared]
-            }
-            yield _Setting(column, *first, others=tuple(sorted(rivals - {first}))), host
+            preference = _PREFERENCES[rule]
+            if is_asked or not _is_usual_design(hop, candidate, preference, chosen_hosts):
+                settings[host] = _preferring_setting(hop, chosen[0], preference)
+    return settings
 
 
-def _attribute_owner(hop: Hop, name: str, candidate: Row, compared: str) -> tuple[str, str, bool]:
-    """Identify the queue or channel whose CLWLRANK or CLWLPRTY applies to a destination.
+def _last_candidate_by_host(hop: Hop) -> dict[str, Row]:
+    """Return each host's candidate that was chosen, or else was eliminated last.
 
-    Returns:
-        Its queue manager, its name, and whether it is a channel.
+    A host with several channels is starved only by the rule that removes the last of them.
     """
+    in_order = sorted(
+        hop.candidates, key=lambda row: (row[c.ELIMINATED_BY] is None, row[c.ELIMINATED_BY])
+    )
+    return {candidate[c.DEST_QMGR]: candidate for candidate in in_order}
+
+
+def _is_usual_design(
+    hop: Hop, eliminated: Row, preference: _Preference, chosen_hosts: set[str]
+) -> bool:
+    """Return whether losing on rank or priority is so common that it is reported only if asked."""
+    # Priorities on both instances are the documented method of setting up a standby.
+    if preference.attribute == c.CLWLPRTY and eliminated[preference.candidate_column]:
+        return True
+    # A local instance has no channel to compare, and other senders may still choose it.
+    if eliminated[c.IS_LOCAL] and preference.is_of_channel:
+        return True
+    # Preferring a queue manager to its aliases prevents loops between gateways.
+    return hop.plan[c.KIND] == PlanKind.QMGR and chosen_hosts == {_resolved_name(hop)}
+
+
+def _preferring_setting(hop: Hop, winner: Row, preference: _Preference) -> _Setting:
+    """Return the rank or priority that makes a hop prefer the `winner`, with all others set."""
+    owner = _attribute_owner(hop, winner, preference)
+    # Resetting only the highest value would move everything to the next highest.
+    rivals = {
+        _attribute_owner(hop, candidate, preference)
+        for candidate in hop.candidates
+        if candidate[preference.candidate_column]
+    }
+    return _Setting(preference.attribute, owner, tuple(sorted(rivals - {owner})))
+
+
+def _attribute_owner(hop: Hop, candidate: Row, preference: _Preference) -> _Owner:
+    """Identify the queue or channel whose CLWLRANK or CLWLPRTY applies to a destination."""
     # A queue manager alias has its own rank and priority in place of the channel's.
     is_alias = hop.plan[c.KIND] == PlanKind.QMGR and candidate[c.IS_ALIAS]
-    is_channel = compared.startswith("channel") and not is_alias
-    return candidate[c.DEST_QMGR], candidate[c.CHANNEL] if is_channel else name, is_channel
+    if preference.is_of_channel and not is_alias:
+        return _Owner(candidate[c.DEST_QMGR], candidate[c.CHANNEL], is_channel=True)
+    return _Owner(candidate[c.DEST_QMGR], _resolved_name(hop))
 
 
-def _starved_instance_finding(network: Network, setting: _Setting, lost: str) -> Finding:
+def _starved_instance_finding(network: Network, setting: _Setting, unused_route: str) -> Finding:
     """Build the finding for a setting that starves a queue instance, with the MQSC to undo it."""
-    column, qmgr, name, is_channel, others = setting
-    keyword = "PUT" if column == c.PUT_ENABLED else column.upper()
-    if column == c.SUSPENDED:
-        row = network.row(CLUSTER_CHANNELS, qmgr, c.CLUSTER, name)
-        fact, fix = f"{qmgr} is suspended from cluster {name}", commands.resume(name)
-        confirm = commands.display("CLUSQMGR", qmgr, "SUSPEND")
+    qmgr = setting.owner.qmgr
+    name = setting.owner.name
+    if setting.column == c.SUSPENDED:
+        explanation = _explain_suspension(network, qmgr, name)
     else:
-        table, key = (CLUSTER_CHANNELS, c.CHANNEL) if is_channel else (QUEUES, c.QUEUE)
-        row = network.row(table, qmgr, key, name)
-        kind = "CHANNEL" if is_channel else row.get(c.QTYPE, "QLOCAL")
-        usual = {c.PUT_ENABLED: True, c.CLWLWGHT: DEFAULT_WEIGHT}.get(column, 0)
-        fact = f"{commands.parameter(kind, name)} on {qmgr} "
-        if row.get(column, usual) == usual:
-            fact += f"has a different {keyword} from the others in a sender's cluster cache"
-        else:
-            fact += f"has {commands.parameter(keyword, row[column])}"
-        chltype = "CLUSRCVR" if is_channel else None
-        fix = commands.alter(kind, name, CHLTYPE=chltype, **disposition(row), **{keyword: usual})
-        confirm = commands.display(kind, name, keyword)
-    fixes = [f"{fix} on {qmgr}"]
-    for host, other, of_channel in others:
-        kind = "CHANNEL" if of_channel else network.queue(host, other).get(c.QTYPE, "QLOCAL")
-        chltype = "CLUSRCVR" if of_channel else None
-        fixes.append(f"{commands.alter(kind, other, CHLTYPE=chltype, **{keyword: 0})} on {host}")
-    amount = "almost no" if column == c.CLWLWGHT else "no"
-    always = f", even while {qmgr} is down" if column == c.CLWLRANK else ""
+        explanation = _explain_attribute(network, setting)
+    fixes = [f"{explanation.fix} on {qmgr}"]
+    fixes += [_reset_command(network, rival, setting.keyword) for rival in setting.rivals]
+    amount = "almost no" if setting.column == c.CLWLWGHT else "no"
+    always = f", even while {qmgr} is down" if setting.column == c.CLWLRANK else ""
+    is_put_disabled = setting.column == c.PUT_ENABLED
     return Finding(
-        f"starved-by-{keyword.lower()}",
+        f"starved-by-{setting.keyword.lower()}",
         qmgr,
         name,
-        f"{fact}, so {amount} messages {lost}{always}. This may be deliberate.",
+        f"{explanation.fact}, so {amount} messages {unused_route}{always}. This may be deliberate.",
         f"If it is not, run {' and '.join(fixes)}.",
         Impact.DIVERTED,
-        confirm=f"{confirm} on {qmgr}",
-        evidence=evidence_in(row, fact),
-        subjects=(("queue", qmgr, name),) if column == c.PUT_ENABLED else (),
-        depth=Depth.HINT if column == c.PUT_ENABLED else Depth.DEFINITION,
+        confirm=f"{explanation.confirm} on {qmgr}",
+        evidence=evidence_in(explanation.row, explanation.fact),
+        subjects=(("queue", qmgr, name),) if is_put_disabled else (),
+        depth=Depth.HINT if is_put_disabled else Depth.DEFINITION,
         may_be_deliberate=True,
     )
 
 
-def _unshared_queue_findings(
-    usage: FlowUsage, name: str, hops: Sequence[tuple[Hop, Shares]]
-) -> Iterator[Finding]:
-    """Yield findings for non-clustered queues that have the same name as a cluster queue."""
-    network = usage.network
-    rows = network.snapshot.lookup(QUEUES, c.QUEUE, [name or ""])
-    hosts = {x[c.QMGR] for x in rows if x[c.CLUSTER] in network.snapshot.clusters(x[c.QMGR])}
-    for row in (x for x in rows if hosts and x[c.QMGR] not in hosts):
-        qmgr, others = row[c.QMGR], shadowed_instances(network, row)
-        is_local = row[c.QTYPE] == QueueType.QLOCAL
-        twins = [x for x in others if all(x[y] == row[y] for y in (c.QTYPE, c.TARGET, c.RQMNAME))]
-        local_hops = [(hop, puts) for hop, puts in hops if hop.place.qmgr == qmgr]
-        # A queue that others reach through an alias or by its queue manager's name is not stray.
-        is_reached = any(put.qmgr != qmgr for _, puts in local_hops for put, _ in puts)
-        status = network.row(QUEUE_STATUS, qmgr, c.QUEUE, name)
-        is_unread = status.get(c.IPPROCS) == 0 and not row[c.TRIGGERED]
-        if not others or (is_reached and not is_unread):
+def _explain_suspension(network: Network, qmgr: str, cluster: str) -> _Explanation:
+    return _Explanation(
+        row=network.row(CLUSTER_CHANNELS, qmgr, c.CLUSTER, cluster),
+        fact=f"{qmgr} is suspended from cluster {cluster}",
+        fix=commands.resume(cluster),
+        confirm=commands.display("CLUSQMGR", qmgr, "SUSPEND"),
+    )
+
+
+def _explain_attribute(network: Network, setting: _Setting) -> _Explanation:
+    """Explain a queue's or channel's attribute, and how to give it MQ's default."""
+    qmgr, name, is_channel = setting.owner
+    keyword = setting.keyword
+    if is_channel:
+        row = network.row(CLUSTER_CHANNELS, qmgr, c.CHANNEL, name)
+        object_type = "CHANNEL"
+    else:
+        row = network.row(QUEUES, qmgr, c.QUEUE, name)
+        object_type = row.get(c.QTYPE, "QLOCAL")
+
+    default = True if setting.column == c.PUT_ENABLED else _WORKLOAD[setting.column]
+    fact = f"{commands.parameter(object_type, name)} on {qmgr} "
+    if row.get(setting.column, default) == default:
+        fact += f"has a different {keyword} from the others in a sender's cluster cache"
+    else:
+        fact += f"has {commands.parameter(keyword, row[setting.column])}"
+    chltype = "CLUSRCVR" if is_channel else None
+    fix = commands.alter(
+        object_type, name, CHLTYPE=chltype, **disposition(row), **{keyword: default}
+    )
+    return _Explanation(row, fact, fix, confirm=commands.display(object_type, name, keyword))
+
+
+def _reset_command(network: Network, owner: _Owner, keyword: str) -> str:
+    """Return the ALTER that sets a rank or priority to 0, and where to run it."""
+    if owner.is_channel:
+        command = commands.alter("CHANNEL", owner.name, CHLTYPE="CLUSRCVR", **{keyword: 0})
+    else:
+        qtype = network.queue(owner.qmgr, owner.name).get(c.QTYPE, "QLOCAL")
+        command = commands.alter(qtype, owner.name, **{keyword: 0})
+    return f"{command} on {owner.qmgr}"
+
+
+def _ignored_clussdr_findings(usage: FlowUsage) -> Iterator[Finding]:
+    """Yield a finding per manual CLUSSDR whose workload attributes its CLUSRCVR overrides."""
+    snapshot = usage.network.snapshot
+    rows = snapshot.lookup(CLUSTER_SENDERS, c.QMGR, sorted(usage.network.defined))
+    # A channel has a row for each of its clusters.
+    senders = {(row[c.QMGR], row[c.CHANNEL]): row for row in rows}
+    for (qmgr, channel), sender in senders.items():
+        stated = {
+            column: sender[column]
+            for column, default in _WORKLOAD.items()
+            if sender[column] not in (None, default)
+        }
+        if not stated:
             continue
-        captured = usage.affected(
-            x for hop, puts in local_hops if not hop.place.object_qmgr for x in puts
+        receivers = snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [channel])
+        receiver = next((row for row in receivers if row[c.QMGR] != qmgr), None)
+        if receiver is None:
+            continue
+        ignored = {column: value for column, value in stated.items() if receiver[column] != value}
+        if ignored:
+            yield _ignored_clussdr_finding(usage, sender, receiver, ignored)
+
+
+def _ignored_clussdr_finding(usage: FlowUsage, sender: Row, receiver: Row, ignored: Row) -> Finding:
+    """Build the finding for a CLUSSDR's `ignored` attributes, which belong on the CLUSRCVR."""
+    qmgr = sender[c.QMGR]
+    channel = sender[c.CHANNEL]
+    host = receiver[c.QMGR]
+    shares: Shares = []
+    for step, puts in usage.steps:
+        if step.hop.place.qmgr == qmgr and any(
+            candidate[c.CHANNEL] == channel for candidate in step.hop.candidates
+        ):
+            shares += puts
+    flows = usage.affected(shares)
+
+    fact = f"CLUSSDR {channel} on {qmgr} has {_format_attributes(ignored)}"
+    in_effect = _format_attributes(
+        {column: receiver[column] or _WORKLOAD[column] for column in ignored}
+    )
+    parameters = {column.upper(): value for column, value in ignored.items()}
+    return Finding(
+        "sender-attributes",
+        qmgr,
+        channel,
+        f"{fact}, which has no effect. MQ uses {in_effect} of the CLUSRCVR on {host}.",
+        f"Run {commands.alter('CHANNEL', channel, CHLTYPE='CLUSRCVR', **parameters)} on {host}. "
+        "It then applies to every sender in the cluster.",
+        impact_if_used(Impact.DIVERTED, flows or not usage.traffic),
+        confirm=f"{commands.display('CLUSQMGR', host, *parameters)} on {qmgr}",
+        evidence=(*evidence_in(sender, fact), *evidence_in(receiver, f"CLUSRCVR {in_effect}")),
+        flows=flows,
+    )
+
+
+def _format_attributes(values: Row) -> str:
+    """Format attribute values as MQSC parameters, such as `CLWLRANK(5) CLWLPRTY(1)`."""
+    return " ".join(commands.parameter(column.upper(), value) for column, value in values.items())
+
+
+def _unshared_queue_findings(usage: FlowUsage, name: str, hops: _Hops) -> Iterator[Finding]:
+    """Yield findings for non-clustered queues that have the same name as a cluster queue."""
+    snapshot = usage.network.snapshot
+    queues = snapshot.lookup(QUEUES, c.QUEUE, [name or ""])
+    hosts = {
+        queue[c.QMGR] for queue in queues if queue[c.CLUSTER] in snapshot.clusters(queue[c.QMGR])
+    }
+    if not hosts:
+        return
+    for queue in queues:
+        if queue[c.QMGR] not in hosts and (
+            finding := _check_unshared_queue(usage, queue, hosts, hops)
+        ):
+            yield finding
+
+
+def _check_unshared_queue(
+    usage: FlowUsage, queue: Row, hosts: set[str], hops: _Hops
+) -> Finding | None:
+    """Check whether a queue captures the messages for the cluster queue on `hosts`, or should join.
+
+    `hops` are all those that resolve to the queue's name.
+    """
+    qmgr = queue[c.QMGR]
+    instances = shadowed_instances(usage.network, queue)
+    local_hops = [(hop, puts) for hop, puts in hops if hop.place.qmgr == qmgr]
+    status = usage.network.row(QUEUE_STATUS, qmgr, c.QUEUE, queue[c.QUEUE])
+    is_unread = status.get(c.IPPROCS) == 0 and not queue[c.TRIGGERED]
+    # A queue that others reach through an alias or by its queue manager's name is not stray.
+    is_reached = any(put.qmgr != qmgr for _, puts in local_hops for put, _ in puts)
+    if not instances or (is_reached and not is_unread):
+        return None
+
+    captured = usage.affected(
+        share for hop, puts in local_hops if not hop.place.object_qmgr for share in puts
+    )
+    if queue[c.QTYPE] == QueueType.QLOCAL and (is_unread or (usage.traffic and captured)):
+        finding = _stray_queue_finding(queue, instances, status)
+        impact = Impact.HARM if is_unread else Impact.DIVERTED
+        return replace(
+            finding, flows=captured, impact=impact_if_used(impact, captured or finding.held)
         )
-        if is_local and (is_unread or (usage.traffic and captured)):
-            found = _stray_queue_finding(row, others, status)
-            impact = Impact.HARM if is_unread else Impact.DIVERTED
-            yield replace(
-                found, flows=captured, impact=impact_if_used(impact, captured or found.held)
-            )
-        elif twins:
-            choices = (x for hop, puts in hops if hop.place.qmgr in hosts for x in puts)
-            flows = usage.affected((put, share / (len(hosts) + 1)) for put, share in choices)
-            impact = impact_if_used(Impact.DIVERTED, flows or not usage.traffic)
-            yield replace(_unshared_instance_finding(row, twins), flows=flows, impact=impact)
+
+    alike = [instance for instance in instances if _resolves_alike(instance, queue)]
+    if not alike:
+        return None
+    # As one more instance, the queue would get an even share of what reaches the hosts.
+    at_hosts = [share for hop, puts in hops if hop.place.qmgr in hosts for share in puts]
+    flows = usage.affected((put, share / (len(hosts) + 1)) for put, share in at_hosts)
+    impact = impact_if_used(Impact.DIVERTED, flows or not usage.traffic)
+    return replace(_unshared_instance_finding(queue, alike), flows=flows, impact=impact)
+
+
+def _resolves_alike(first: Row, second: Row) -> bool:
+    return all(first[column] == second[column] for column in (c.QTYPE, c.TARGET, c.RQMNAME))
 
 
 def _unshared_instance_finding(row: Row, others: Sequence[Row]) -> Finding:
     """Build the finding for a queue that matches a cluster queue, but is not in its cluster."""
-    qmgr, name, cluster = row[c.QMGR], row[c.QUEUE], others[0][c.CLUSTER]
+    qmgr = row[c.QMGR]
+    name = row[c.QUEUE]
+    example = others[0]
+    cluster = example[c.CLUSTER]
+    hosts = join_names(other[c.QMGR] for other in others)
     return Finding(
         "unshared-instance",
         qmgr,
         name,
         f"{describe_queue(row)} on {qmgr} has {commands.parameter('CLUSTER', row[c.CLUSTER])}, but "
-        f"is shared in {cluster} on {join_names(x[c.QMGR] for x in others)}. It gets no messages "
+        f"is shared in {cluster} on {hosts}. It gets no messages "
         f"from the cluster, and takes those that are put on {qmgr}. This may be deliberate.",
         f"If it is not, run {alter_queue(row, CLUSTER=cluster)} on {qmgr}.",
         established=False,
         confirm=f"{commands.display('QUEUE', name, 'CLUSINFO')} on {qmgr}",
-        evidence=tuple(y for x in (row, others[0]) for y in evidence_in(x, definition_text(x))),
+        evidence=(
+            *evidence_in(row, definition_text(row)),
+            *evidence_in(example, definition_text(example)),
+        ),
         may_be_deliberate=True,
     )
 
 
 def _stray_queue_finding(row: Row, others: Sequence[Row], status: Row) -> Finding:
     """Build the finding for a local queue that captures the messages for a cluster queue."""
-    found = _unshared_instance_finding(row, others)
-    qmgr, name = found.qmgr, found.object
+    finding = _unshared_instance_finding(row, others)
+    qmgr = row[c.QMGR]
+    name = row[c.QUEUE]
+    hosts = join_names(other[c.QMGR] for other in others)
     state = f" It has {status_text(status)}." if status_text(status) else ""
     delete = commands.with_warning(commands.command("DELETE", "QLOCAL", name))
     return replace(
-        found,
+        finding,
         kind="stray-queue",
         summary=f"A local queue {name} on {qmgr} captures messages for the cluster queue on "
-        f"{join_names(x[c.QMGR] for x in others)}.{state} This may be deliberate.",
+        f"{hosts}.{state} This may be deliberate.",
         fix=f"If it is not, move its messages, and on {qmgr} run {delete}.",
         established=True,
-        evidence=(*found.evidence, *evidence_in(status, status_text(status))),
+        evidence=(*finding.evidence, *evidence_in(status, status_text(status))),
         held=status.get(c.CURDEPTH) or 0,
         subjects=(("queue", qmgr, name),),
     )

@@ -23,7 +23,7 @@ Shares = list[tuple[Put, float]]
 
 @dataclass(frozen=True)
 class History:
-    """What a lake knows about parts of the traffic. The rest is judged by its expected shares.
+    """What a lake knows about parts of the traffic. The rest is rated by its expected shares.
 
     Attributes:
         other_times: the messages that were not put under the examined snapshot.
@@ -71,26 +71,39 @@ class FlowUsage:
             is_asked = put == self.asked and put_names(put) not in self._recorded
             if put in self.traffic or not self.traffic or is_asked:
                 totals[put] = min(totals[put] + share, 1.0)
-        return summed_flows(self._affected_flow(*x, ending) for x in totals.items())
+        return summed_flows(
+            self._affected_flow(put, share, ending) for put, share in totals.items()
+        )
 
     def _affected_flow(self, put: Put, share: float, ending: Ending | None) -> AffectedFlow:
-        names, estimated = put_names(put), self.history.other_times.get(put, 0.0)
+        """Convert the affected share of one put into numbers of recorded and estimated messages."""
+        # Messages that were put under other snapshots only would have met the fault.
+        estimated = self.history.other_times.get(put, 0.0)
         recorded = self.traffic.get(put, 0.0) - estimated
-        if ending and (routed := self.history.routed.get(put)):
-            recorded -= routed
+        routed = self.history.routed.get(put)
+        if ending and routed:
+            recorded -= routed  # `routed_flows` counts those.
             # Routing records neither STREAMQ copies nor a fault behind a channel that is down.
-            estimated += routed * (ending not in self.flows[put].endings)
-        part = share * self.traffic.get(put, 1.0) / self._recorded.get(names, 1.0)
-        return AffectedFlow(*names, part, share * recorded, share * estimated)
+            if ending not in self.flows[put].endings:
+                estimated += routed
+
+        # Puts that differ only in their options are one flow.
+        names = put_names(put)
+        share_of_flow = share * self.traffic.get(put, 1.0) / self._recorded.get(names, 1.0)
+        return AffectedFlow(*names, share_of_flow, share * recorded, share * estimated)
 
     def routed_flows(
         self, counts: Iterable[tuple[Put, float]], expected: Sequence[AffectedFlow] = ()
     ) -> tuple[AffectedFlow, ...]:
         """Add numbers of routed messages to the flows that a fault is expected to affect."""
-        flows, known = [*expected], {x[:4] for x in expected}
+        flows = list(expected)
+        already_counted = {put_names(flow.put) for flow in expected}
         for put, messages in counts:
             names = put_names(put)
-            share = 0.0 if names in known else messages / self._recorded.get(names, messages)
+            # An expected flow already has its share, and gets only the number of messages.
+            share = (
+                0.0 if names in already_counted else messages / self._recorded.get(names, messages)
+            )
             flows.append(AffectedFlow(*names, share, messages))
         return summed_flows(flows)
 
@@ -108,10 +121,11 @@ class FlowUsage:
         steps: dict[Put, tuple[Step, Shares]] = {}
         for put, flow in self.flows.items():
             for step, visits in zip(flow.steps, flow.visits, strict=True):
-                steps.setdefault(step.hop.place, (step, []))[1].append((put, min(visits, 1.0)))
-        return [*steps.values()]
+                _, shares = steps.setdefault(step.hop.place, (step, []))
+                shares.append((put, min(visits, 1.0)))  # A loop visits a hop more than once.
+        return list(steps.values())
 
 
-def impact_if_used(impact: Impact, use: object) -> Impact:
+def impact_if_used(impact: Impact, is_used: object) -> Impact:
     """Return the given severity if the faulty MQ object is in use, and otherwise UNUSED."""
-    return impact if use else Impact.UNUSED
+    return impact if is_used else Impact.UNUSED
