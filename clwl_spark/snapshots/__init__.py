@@ -1,13 +1,20 @@
 """Snapshots of a cluster's configuration, independent of how they are stored.
 
-- **Use one:** `snapshot` has `Snapshot`, which analyses take. It reads from a `table_source`, and
-  the `catalog` knows which snapshot is in force. `views` gives planning each queue manager's view.
-- **Build one:** `collect` fetches DISPLAY output. `input_files` and `project` find and parse files.
-  `reading` turns them into tables: `qmgr_update` applies each queue manager's files to its
-  `qmgr_rows`, and `default_view` merges what they display.
-- **Compare two:** `comparison`, `diff` and `history_resets`.
-- **Write one as MQSC:** `export`, `mqsc_writer` and `definitions`.
-
 A row's *observer* is the queue manager that displayed it. Definitions have the observer `*`, which
-is the *default view*.
+is the *default view*. Read the four groups of modules in this order.
+
+1. **Use a snapshot.** `table_source` is where tables come from, and the `catalog` knows which
+   snapshot is in force. `snapshot` has `Snapshot`, which analyses take. `views` gives planning what
+   each queue manager sees, and `history_resets` decides when balancing starts again. Details:
+   `sharing_groups`, `own_definitions`, `caveats`, `unique_keys` and `private_source`.
+2. **Build one.** `input_files` finds and parses files, and `reading` turns them into tables. To do
+   so, `qmgr_update` applies each queue manager's files to its `qmgr_rows`, and `default_view`
+   merges what they all display.
+   - Before parsing: `collect`, `store_copies`, `project`, `environments` and `project_proposal`.
+   - Steps of the update: `cluster_moves`, `namelists`, `listeners`, `completeness` and
+     `group_changes`.
+3. **Compare and examine.** `comparison` compares rows, and `diff` reports the changes. `losses`
+   and `applications` supply gates with what a capture lost and what is unbalanced.
+4. **Write one as MQSC.** `definitions` rebuilds the objects. `mqsc_writer` and `export` write them
+   to files, and `change_script` turns one snapshot's definitions into another's.
 """

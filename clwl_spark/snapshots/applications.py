@@ -60,61 +60,127 @@ def find_unbalanced_applications(
     members: dict[str, set[str]] = defaultdict(set)
     for row in channels:
         members[row[c.CLUSTER]].add(row[c.QMGR])
-    # A queue manager is in at most one uniform cluster, so any application's status names it.
-    uniform = [x for x in (*qmgrs, *statuses) if x[c.UNIFORM_CLUSTER]]
-    cluster_of = {y: x[c.UNIFORM_CLUSTER] for x in uniform for y in members[x[c.UNIFORM_CLUSTER]]}
-    cluster_of |= {x[c.QMGR]: x[c.UNIFORM_CLUSTER] for x in uniform}
-    grouped: dict[tuple[str, str], list[Row]] = defaultdict(list)
-    for row in sorted(statuses, key=lambda x: (x[c.QMGR], x[c.SUBJECT])):
-        grouped[row[c.APPLNAME], cluster_of.get(row[c.QMGR], "")].append(row)
-    return [
-        ApplicationFinding(name, cluster, kind, detail)
-        for (name, cluster), rows in sorted(grouped.items())
-        if not name.lower().startswith(_MQ_TOOLS)
-        for kind, detail in _balancing_problems(rows, members[cluster] if cluster else set())
-    ]
+    cluster_of = _uniform_clusters([*qmgrs, *statuses], members)
+    by_application: dict[tuple[str, str], list[Row]] = defaultdict(list)
+    for row in sorted(statuses, key=lambda row: (row[c.QMGR], row[c.SUBJECT])):
+        by_application[row[c.APPLNAME], cluster_of.get(row[c.QMGR], "")].append(row)
+
+    findings = []
+    for (name, cluster), rows in sorted(by_application.items()):
+        if name.lower().startswith(_MQ_TOOLS):
+            continue
+        spread = _read_spread(rows, members[cluster] if cluster else set())
+        if detail := _too_few_detail(spread):
+            findings.append(ApplicationFinding(name, cluster, TOO_FEW, detail))
+        if detail := _unbalanced_detail(spread):
+            findings.append(ApplicationFinding(name, cluster, UNBALANCED, detail))
+    return findings
 
 
-def _balancing_problems(rows: Sequence[Row], members: set[str]) -> Iterator[tuple[str, str]]:
-    """Yield (kind, detail) for each way a uniform cluster fails to balance an application."""
-    summaries = [x for x in rows if x[c.STATUS_TYPE] == "APPL"]
-    by_member = {x[c.SUBJECT]: x for x in rows if x[c.STATUS_TYPE] == "QMGR"}
-    states = {x[c.BALANCED] for x in summaries} | {x[c.BALSTATE] for x in by_member.values()}
-    states.discard(None)
-    size = len(members | by_member.keys())
-    count, movable = (_cluster_total(x, summaries, by_member) for x in (c.INSTANCES, c.MOVCOUNT))
-    reasons = Counter(x[c.IMMREASN] for x in rows if x[c.IMMREASN] not in (None, "NONE"))
-    if count and count < size and states != {_NOT_BALANCED_BY_MQ}:
-        detail = (
-            f"{_instances(count)} for {size} members, so at least {size - count} will have none"
-        )
-        yield TOO_FEW, detail
-    # MOVABLE(NO) is normal for a moment in a balanced cluster, so it is no finding by itself.
-    is_stuck = _NOT_BALANCED_BY_MQ in states or (not states and "NOTRECONN" in reasons)
-    if not (states & {"NO", "LOW", "HIGH"} or (is_stuck and members)):
-        return
+def _uniform_clusters(rows: Iterable[Row], members: Mapping[str, set[str]]) -> dict[str, str]:
+    """Map queue managers to their uniform cluster, from any rows that name it.
+
+    A queue manager is in at most one uniform cluster, so any application's status names it.
+    """
+    as_members: dict[str, str] = {}
+    as_stated: dict[str, str] = {}
+    for row in rows:
+        if cluster := row[c.UNIFORM_CLUSTER]:
+            for member in members.get(cluster, ()):
+                as_members[member] = cluster
+            as_stated[row[c.QMGR]] = cluster
+    return as_members | as_stated
+
+
+class _Spread(NamedTuple):
+    """What DISPLAY APSTATUS shows about one application in one uniform cluster.
+
+    Attributes:
+        instances: the number in the whole cluster; None = not displayed.
+        movable: how many of them can move; None = not displayed.
+        by_member: the number of instances on each member that displays it.
+        members: the number of queue managers in the cluster.
+        is_cluster_known: the snapshot has the cluster's channels.
+        states: the displayed values of BALANCED and BALSTATE.
+        reasons: the number of instances with each IMMREASN.
+    """
+
+    instances: int | None
+    movable: int | None
+    by_member: dict[str, int]
+    members: int
+    is_cluster_known: bool
+    states: set[str]
+    reasons: Counter[str]
+
+
+def _read_spread(rows: Sequence[Row], members: set[str]) -> _Spread:
+    """Summarize an application's rows of `application_status`."""
+    summaries = [row for row in rows if row[c.STATUS_TYPE] == "APPL"]
+    by_member = {row[c.SUBJECT]: row for row in rows if row[c.STATUS_TYPE] == "QMGR"}
+    states = {row[c.BALANCED] for row in summaries} | {
+        row[c.BALSTATE] for row in by_member.values()
+    }
+    return _Spread(
+        instances=_cluster_total(c.INSTANCES, summaries, by_member),
+        movable=_cluster_total(c.MOVCOUNT, summaries, by_member),
+        by_member={
+            member: row[c.INSTANCES]
+            for member, row in by_member.items()
+            if row[c.INSTANCES] is not None
+        },
+        members=len(members | by_member.keys()),
+        is_cluster_known=bool(members),
+        states=states - {None},
+        reasons=Counter(row[c.IMMREASN] for row in rows if row[c.IMMREASN] not in (None, "NONE")),
+    )
+
+
+def _too_few_detail(spread: _Spread) -> str:
+    """Describe an application that has fewer instances than the cluster has members; else ''."""
+    count = spread.instances
+    if not count or count >= spread.members or spread.states == {_NOT_BALANCED_BY_MQ}:
+        return ""
+    unserved = spread.members - count
+    return (
+        f"{_instances(count)} for {spread.members} members, so at least {unserved} will have none"
+    )
+
+
+def _unbalanced_detail(spread: _Spread) -> str:
+    """Describe an application whose instances are uneven, or that MQ cannot balance; else ''."""
+    is_uneven = bool(spread.states & {"NO", "LOW", "HIGH"})
+    # MOVABLE(NO) is briefly normal in a balanced cluster, so it is not a finding by itself.
+    cannot_reconnect = not spread.states and "NOTRECONN" in spread.reasons
+    is_stuck = _NOT_BALANCED_BY_MQ in spread.states or cannot_reconnect
+    if not is_uneven and not (is_stuck and spread.is_cluster_known):
+        return ""
+
     parts = ["MQ does not balance it" if is_stuck else "its instances are not balanced"]
-    instances = {name: x[c.INSTANCES] for name, x in by_member.items()}
-    if counts := [f"{name} has {x}" for name, x in instances.items() if x is not None]:
+    if spread.by_member:
+        counts = [f"{member} has {count}" for member, count in spread.by_member.items()]
         parts.append(first_names(counts))
-    if count and size:
-        low, high = count // size, -(-count // size)
-        each = f"{low} to {high}" if low < high else str(low)
-        parts.append(f"an even spread of {_instances(count)} is {each} on each of {size} members")
-    yield UNBALANCED, "; ".join([*parts, *_immovable_reasons(count, movable, reasons)])
+    if spread.instances and spread.members:
+        fewest, remainder = divmod(spread.instances, spread.members)
+        each = f"{fewest} to {fewest + 1}" if remainder else str(fewest)
+        total = _instances(spread.instances)
+        parts.append(f"an even spread of {total} is {each} on each of {spread.members} members")
+    parts += _immovable_reasons(spread.instances, spread.movable, spread.reasons)
+    return "; ".join(parts)
 
 
 def _cluster_total(
     column: str, summaries: Sequence[Row], by_member: Mapping[str, Row]
 ) -> int | None:
     """Return an application's instance count for the whole cluster; None if it is not displayed."""
-    counted = [x for x in summaries if x[column] is not None]
+    counted = [row for row in summaries if row[column] is not None]
     # A member reports the cluster's total for a balanced application, and its own for any other.
-    shared = [x[column] for x in counted if x[c.BALANCED] != _NOT_BALANCED_BY_MQ]
-    local = [x[column] for x in counted if x[c.BALANCED] == _NOT_BALANCED_BY_MQ]
+    totals = [row[column] for row in counted if row[c.BALANCED] != _NOT_BALANCED_BY_MQ]
+    if totals:
+        return int(max(totals))
     if counted:
-        return int(max(shared) if shared else sum(local))
-    counts = [x[column] for x in by_member.values()]
+        return int(sum(row[column] for row in counted))
+    counts = [row[column] for row in by_member.values()]
     return sum(counts) if counts and None not in counts else None
 
 

@@ -20,7 +20,7 @@ from clwl_spark.mq.vocabulary import (
     RouteSource,
     SnapshotStatus,
 )
-from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.table_source import TableSource, column_tuples
 from clwl_spark.tables import RUNS, SNAPSHOT_REPLACEMENTS, SNAPSHOTS, STATUS_TABLES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import DYNAMIC_PREFIXES
@@ -29,7 +29,14 @@ from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to
 _MAX_NAMES_IN_ERROR: Final = 10
 _VALID: Final = SnapshotStatus.VALID.value
 _COLUMNS: Final = (c.SNAPSHOT_ID, c.VALID_FROM, c.STATUS, c.BEING_WRITTEN, c.BASE, c.CHANGED_TABLES)
-_LAST_READ: Final[dict[str, tuple[pa.Table, "SnapshotCatalog"]]] = {}
+
+
+class _CachedCatalog(NamedTuple):
+    rows: pa.Table
+    catalog: "SnapshotCatalog"
+
+
+_LAST_READ: Final[dict[str, _CachedCatalog]] = {}
 """The last catalog and its rows, by lake. Every batch needs it, and it rarely changes."""
 
 
@@ -52,7 +59,7 @@ class SnapshotRef(NamedTuple):
 
 def timeline_starts(refs: Iterable[SnapshotRef]) -> tuple[SnapshotRef, ...]:
     """Return the snapshots other than those that change only channel status."""
-    return tuple(x for x in refs if not x.continues)
+    return tuple(ref for ref in refs if not ref.continues)
 
 
 def without_timelines(refs: Iterable[SnapshotRef]) -> tuple[SnapshotRef, ...]:
@@ -60,7 +67,7 @@ def without_timelines(refs: Iterable[SnapshotRef]) -> tuple[SnapshotRef, ...]:
 
     Each then gets its own routes, as a workload exit requires.
     """
-    return tuple(x._replace(continues=False) for x in refs)
+    return tuple(ref._replace(continues=False) for ref in refs)
 
 
 class SnapshotHead(NamedTuple):
@@ -86,15 +93,20 @@ class SnapshotHead(NamedTuple):
 
     def continues(self, earlier: str | None) -> bool:
         """Return whether this snapshot is stored as only channel status changes to `earlier`."""
-        return self.base == earlier and {*(self.changed_tables or "").split(",")} <= {
-            *STATUS_TABLES
-        }
+        if self.base != earlier:
+            return False
+        changed_tables = (self.changed_tables or "").split(",")
+        return all(table in STATUS_TABLES for table in changed_tables)
+
+    @property
+    def start_order(self) -> tuple[bool, int]:
+        """A sort key by start time, in which snapshots without one come first."""
+        return self.valid_from is not None, self.valid_from or 0
 
     @property
     def order(self) -> tuple[bool, int, int, bytes]:
         """The snapshot's sort key: start time (none first), ingest order, then name (S1)."""
-        start = self.valid_from
-        return start is not None, start or 0, -self.rivals, self.snapshot_id.encode()
+        return *self.start_order, -self.rivals, self.snapshot_id.encode()
 
 
 _SKIPPED: Final[ContextVar[tuple[dict[SnapshotHead, str | None], ...]]] = ContextVar(
@@ -123,26 +135,28 @@ class SnapshotCatalog:
     @cached_property
     def valid(self) -> list[SnapshotHead]:
         """The snapshots that routing uses."""
-        return [x for x in self.ordered if x.is_valid]
+        return [head for head in self.ordered if head.is_valid]
 
     @cached_property
     def refs(self) -> tuple[SnapshotRef, ...]:
         """The name and start time of each valid snapshot, in order."""
-        return self.refs_for(x.snapshot_id for x in self.valid)
+        return self.refs_for(head.snapshot_id for head in self.valid)
 
     def refs_for(self, names: Iterable[str]) -> tuple[SnapshotRef, ...]:
         """Return references to the named snapshots that exist, in order, whatever their status."""
-        used = set(names)
-        heads = [x for x in self.ordered if x.snapshot_id in used]
-        before = [None, *(x.snapshot_id for x in heads)]
-        return tuple(
-            SnapshotRef(x.snapshot_id, x.valid_from or 0, continues=x.continues(earlier))
-            for x, earlier in zip(heads, before, strict=False)
-        )
+        wanted = set(names)
+        refs = []
+        previous_id = None
+        for head in self.ordered:
+            if head.snapshot_id in wanted:
+                continues = head.continues(previous_id)
+                refs.append(SnapshotRef(head.snapshot_id, head.valid_from or 0, continues))
+                previous_id = head.snapshot_id
+        return tuple(refs)
 
     def in_force(self, at: int) -> str | None:
         """Return the valid snapshot in force at a microsecond; None if there is none yet (S1)."""
-        return next((x.snapshot_id for x in reversed(self.refs) if x.valid_from <= at), None)
+        return next((ref.snapshot_id for ref in reversed(self.refs) if ref.valid_from <= at), None)
 
     def with_same_definitions(self, name: str) -> list[str]:
         """List a snapshot, after the earlier ones of its timeline that differ only in status."""
@@ -155,19 +169,21 @@ class SnapshotCatalog:
 
     def fallback_for(self, head: SnapshotHead) -> str | None:
         """Return the valid snapshot that routing uses instead of an invalid one, or None."""
-        valid = [x for x in self.valid if x != head and x.order[:2] <= head.order[:2]]
-        return valid[-1].snapshot_id if valid else None
+        for other in reversed(self.valid):
+            if other != head and other.start_order <= head.start_order:
+                return other.snapshot_id
+        return None
 
     def passed_over(self) -> list[tuple[str, str | None]]:
         """List the quarantined snapshots after the last valid one, each with its fallback.
 
         Partly written snapshots are left out.
         """
-        valid = [at for at, x in enumerate(self.ordered) if x.is_valid]
+        start = self.ordered.index(self.valid[-1]) + 1 if self.valid else 0
         return [
-            (x.snapshot_id, self.fallback_for(x))
-            for x in self.ordered[valid[-1] + 1 if valid else 0 :]
-            if x.status == SnapshotStatus.QUARANTINED.value and not x.being_written
+            (head.snapshot_id, self.fallback_for(head))
+            for head in self.ordered[start:]
+            if head.status == SnapshotStatus.QUARANTINED.value and not head.being_written
         ]
 
     def note_skipped(self, since: int | None = None, until: int | None = None) -> None:
@@ -181,11 +197,12 @@ class SnapshotCatalog:
                 continue
             if head.replaced_by:
                 continue
-            if head.is_valid and (since is None or head.valid_from <= since):
-                return
-            if not head.is_valid and (used := self.fallback_for(head)):
+            if head.is_valid:
+                if since is None or head.valid_from <= since:
+                    return  # It is in force when the period starts, so earlier ones do not matter.
+            elif fallback := self.fallback_for(head):
                 for recorded in _SKIPPED.get():
-                    recorded[head] = used
+                    recorded[head] = fallback
 
     def whole(self, name: str | None) -> SnapshotHead:
         """Return a completely written snapshot: the named one, or else the newest.
@@ -194,7 +211,7 @@ class SnapshotCatalog:
             InputError: it does not exist, or is only partly written.
         """
         if name is None:
-            complete = [x for x in self.ordered if not x.being_written]
+            complete = [head for head in self.ordered if not head.being_written]
             if not complete:
                 raise InputError(
                     f"there is no snapshot (stored cluster configuration) in {self.root}. Create "
@@ -202,7 +219,7 @@ class SnapshotCatalog:
                 )
             return complete[-1]
         self.require(name)
-        head = next(x for x in self.ordered if x.snapshot_id == name)
+        head = next(head for head in self.ordered if head.snapshot_id == name)
         if head.being_written:
             raise InputError(
                 f"snapshot '{name}' in {self.root} is only partly written; ingest its files again"
@@ -217,14 +234,15 @@ class SnapshotCatalog:
 
         Source: SEMANTICS S1, C1 (order).
         """
-        valid = [(x.snapshot_id, from_epoch_micros(x.valid_from)) for x in self.refs]
+        valid = [(ref.snapshot_id, from_epoch_micros(ref.valid_from)) for ref in self.refs]
         starts = {name: since for name, since in valid if at is None or since <= at}
         if starts:
             self.note_skipped(until=None if at is None else to_epoch_micros(at))
             return starts
-        self.chosen(None)
+        self.chosen(None)  # This raises the error for a lake without any valid snapshot.
         name, since = valid[0]
-        requested, first = (format_timestamp(x, "seconds") for x in (at or since, since))
+        requested = format_timestamp(at or since, "seconds")
+        first = format_timestamp(since, "seconds")
         raise MissingSnapshotError(
             f"{requested} is before the first valid snapshot in {self.root} ({name}, valid "
             f"from {first}). "
@@ -233,17 +251,17 @@ class SnapshotCatalog:
 
     def require(self, *names: str) -> None:
         """Raise `MissingSnapshotError` unless all of the named snapshots exist."""
-        existing = [x.snapshot_id for x in self.ordered]
-        if unknown := [x for x in names if x not in existing]:
-            more = (
-                f" and {len(existing) - _MAX_NAMES_IN_ERROR} more"
-                if len(existing) > _MAX_NAMES_IN_ERROR
-                else ""
-            )
-            raise MissingSnapshotError(
-                f"no snapshot '{unknown[0]}' in {self.root}. Specify one of those available: "
-                f"{', '.join(existing[-_MAX_NAMES_IN_ERROR:]) or 'none'}{more}"
-            )
+        existing = [head.snapshot_id for head in self.ordered]
+        unknown = [name for name in names if name not in existing]
+        if not unknown:
+            return
+        available = ", ".join(existing[-_MAX_NAMES_IN_ERROR:]) or "none"
+        if len(existing) > _MAX_NAMES_IN_ERROR:
+            available += f" and {len(existing) - _MAX_NAMES_IN_ERROR} more"
+        raise MissingSnapshotError(
+            f"no snapshot '{unknown[0]}' in {self.root}. Specify one of those available: "
+            f"{available}"
+        )
 
     def chosen(self, name: str | None) -> str:
         """Return the named snapshot, whatever its status, or by default the last valid one.
@@ -265,36 +283,38 @@ class SnapshotCatalog:
 
     def replaced_by(self, snapshot_id: str) -> list[str]:
         """List the valid snapshots that this one supersedes, having the same start time."""
-        replaced = (x for x in self.ordered if x.replaced_by == snapshot_id)
-        return [x.snapshot_id for x in replaced if x.status == _VALID]
+        replaced = (head for head in self.ordered if head.replaced_by == snapshot_id)
+        return [head.snapshot_id for head in replaced if head.status == _VALID]
 
     def valid_up_to(self, snapshot_id: str) -> list[str]:
         """List the valid snapshots up to and including a snapshot of any status, in order."""
-        names = [x.snapshot_id for x in self.ordered]
-        upto = self.ordered[: names.index(snapshot_id) + 1]
-        return [x.snapshot_id for x in upto if x.is_valid]
+        names = [head.snapshot_id for head in self.ordered]
+        end = names.index(snapshot_id) + 1
+        return [head.snapshot_id for head in self.ordered[:end] if head.is_valid]
 
 
 def snapshot_catalog(source: TableSource) -> SnapshotCatalog:
     """Read the catalog of a lake's snapshots. Raise `MissingLakeError` if it has no such table."""
     rows = source.in_memory(SNAPSHOTS.name, names=_COLUMNS, or_empty=False)
-    last = _LAST_READ.get(source.root)
-    if last is None or not last[0].equals(rows):
-        last = rows, SnapshotCatalog(source.root, _sorted_heads(source, rows))
-        _LAST_READ.clear()
-        _LAST_READ[source.root] = last
-    return last[1]
+    cached = _LAST_READ.get(source.root)
+    if cached is not None and cached.rows.equals(rows):
+        return cached.catalog
+    catalog = SnapshotCatalog(source.root, _sorted_heads(source, rows))
+    _LAST_READ.clear()
+    _LAST_READ[source.root] = _CachedCatalog(rows, catalog)
+    return catalog
 
 
 def _sorted_heads(source: TableSource, rows: pa.Table) -> tuple[SnapshotHead, ...]:
     """Convert rows of the table `snapshots` to metadata objects, sorted by start time."""
-    columns = {x: rows[x] for x in _COLUMNS}
+    columns = {name: rows[name] for name in _COLUMNS}
     columns[c.VALID_FROM] = rows[c.VALID_FROM].cast(pa.int64())
     columns[c.BEING_WRITTEN] = rows[c.BEING_WRITTEN].fill_null(False)
-    heads = [*map(SnapshotHead, *(x.to_pylist() for x in columns.values()))]
-    if len({x.valid_from for x in heads}) < len(heads):
+    heads = [SnapshotHead(*values) for values in column_tuples(pa.table(columns), *_COLUMNS)]
+    start_times = {head.valid_from for head in heads}
+    if len(start_times) < len(heads):
         heads = _with_replacements(heads, source.in_memory(SNAPSHOT_REPLACEMENTS.name))
-    return tuple(sorted(heads, key=lambda x: x.order))
+    return tuple(sorted(heads, key=lambda head: head.order))
 
 
 def _with_replacements(heads: Sequence[SnapshotHead], replacements: pa.Table) -> list[SnapshotHead]:
@@ -302,19 +322,20 @@ def _with_replacements(heads: Sequence[SnapshotHead], replacements: pa.Table) ->
 
     Earlier releases wrote no `snapshot_replacements`, so their ties are broken by name.
     """
-    by_name = {x.snapshot_id: x for x in heads}
-    rivals: dict[str, list[SnapshotHead]] = {x: [] for x in by_name}
-    for row in replacements.to_pylist():
-        if row[c.SNAPSHOT_ID] in by_name and row[c.REPLACES] in by_name:
-            rivals[row[c.REPLACES]].append(by_name[row[c.SNAPSHOT_ID]])
+    by_name = {head.snapshot_id: head for head in heads}
+    ingested_later: dict[str, list[SnapshotHead]] = {name: [] for name in by_name}
+    for newer, older in column_tuples(replacements, c.SNAPSHOT_ID, c.REPLACES):
+        if newer in by_name and older in by_name:
+            ingested_later[older].append(by_name[newer])
 
-    def ranked(head: SnapshotHead) -> SnapshotHead:
-        later = rivals[head.snapshot_id]
-        valid = (x.snapshot_id for x in later if x.is_valid)
-        last = min(valid, key=lambda x: len(rivals[x]), default=None)
-        return head._replace(rivals=len(later), replaced_by=last)
-
-    return [*map(ranked, heads)]
+    marked = []
+    for head in heads:
+        later = ingested_later[head.snapshot_id]
+        valid = [other.snapshot_id for other in later if other.is_valid]
+        # The one that was ingested last has the fewest after it.
+        latest = min(valid, key=lambda name: len(ingested_later[name]), default=None)
+        marked.append(head._replace(rivals=len(later), replaced_by=latest))
+    return marked
 
 
 def select_snapshot(source: TableSource, name: str | None, at: datetime | None = None) -> str:

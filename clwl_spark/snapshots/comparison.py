@@ -3,15 +3,13 @@
 Ingest compares *stored* values, because it must write every difference. Everything that reports a
 change to the user compares *effective* values: null equals MQ's default, and the time of the last
 change and momentary counts are ignored.
-
-Source: CONTRACT, "Topology" (keys, allowed values, ranges).
 """
 
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache, reduce
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import numpy as np
 import pyarrow as pa
@@ -54,6 +52,13 @@ _ROW: Final = "_row"
 _BOOKKEEPING: Final = (c.SNAPSHOT_ID, c.SOURCE, c.LOADED_AT, c.BASE_LOADED_AT)
 
 
+class RowPair(NamedTuple):
+    """Two versions of a row. `old` is None if it was added, and `new` if it was removed."""
+
+    old: Row | None
+    new: Row | None
+
+
 @dataclass(frozen=True, slots=True)
 class RowComparison:
     """Compares two versions of one table's rows.
@@ -67,34 +72,35 @@ class RowComparison:
     columns: Mapping[str, object]
 
     def differing(self, old: Mapping[str, Any], new: Mapping[str, Any]) -> list[str]:
-        """Return the columns in which two rows differ."""
+        """Return the columns in which two rows differ. Null does not differ from the default."""
         return [
-            x
-            for x, default in self.columns.items()
-            if old.get(x) != new.get(x) and {old.get(x), new.get(x)} != {None, default}
+            column
+            for column, default in self.columns.items()
+            if old.get(column) != new.get(column)
+            and {old.get(column), new.get(column)} != {None, default}
         ]
 
     def unmatched(self, old: pa.Table, new: pa.Table) -> tuple[pa.Table, pa.Table]:
         """Return the rows of each table that the other one lacks."""
         if not old.num_rows or not new.num_rows:
             return old, new
+        # Old rows count as -1 and new rows as +1, so that equal rows cancel out in their group.
         both = pa.concat_tables([self._signed(old, -1), self._signed(new, 1)])
         groups = both.group_by([*self.keys, *self.columns], use_threads=False).aggregate(
             [(_SIDE, "sum"), (_ROW, "first"), (_ROW, "last")]
         )
         balance = pc.field(f"{_SIDE}_sum")
-        return (
-            old.take(groups.filter(balance < 0)[f"{_ROW}_first"]),
-            new.take(groups.filter(balance > 0)[f"{_ROW}_last"]),
-        )
+        only_old = old.take(groups.filter(balance < 0)[f"{_ROW}_first"])
+        only_new = new.take(groups.filter(balance > 0)[f"{_ROW}_last"])
+        return only_old, only_new
 
-    def pairs(self, old: pa.Table, new: pa.Table) -> list[tuple[Row | None, Row | None]]:
-        """Return the rows that differ, as (old, new) in key order. None = no such row."""
-        before, after = (
-            {tuple(row[x] or "" for x in self.keys): row for row in rows.to_pylist()}
-            for rows in self.unmatched(old, new)
-        )
-        return [(before.get(x), after.get(x)) for x in sorted(before.keys() | after.keys())]
+    def pairs(self, old: pa.Table, new: pa.Table) -> list[RowPair]:
+        """Return the rows that differ, in key order."""
+        only_old, only_new = self.unmatched(old, new)
+        before = self._by_key(only_old)
+        after = self._by_key(only_new)
+        keys = sorted(before.keys() | after.keys())
+        return [RowPair(before.get(key), after.get(key)) for key in keys]
 
     def paired(self, old: DataFrame, new: DataFrame) -> DataFrame:
         """Return the rows that differ as a DataFrame: keys, and nullable `old` and `new`."""
@@ -106,25 +112,35 @@ class RowComparison:
 
         It has the structs `old` and `new`, with the `kept` columns.
         """
-        row = F.struct(*kept)
-        sides = {OLD: ~is_new, NEW: is_new} if kept else {}
-        grouped = both.groupBy(*self.keys).agg(
-            *(F.max(F.when(is_side, row)).alias(x) for x, is_side in sides.items()),
-            (F.count_if(is_new) != F.count_if(~is_new)).alias(_ROW),
-        )
-        differs = F.array_contains(F.array(F.col(_ROW), *map(self.differs, self.columns)), True)
-        return grouped.where(differs).drop(_ROW)
+        versions = []
+        if kept:
+            row = F.struct(*kept)
+            versions = [
+                F.max(F.when(~is_new, row)).alias(OLD),
+                F.max(F.when(is_new, row)).alias(NEW),
+            ]
+        is_added_or_removed = F.count_if(is_new) != F.count_if(~is_new)
+        by_key = both.groupBy(*self.keys).agg(*versions, is_added_or_removed.alias(_ROW))
+        differences = F.array(F.col(_ROW), *map(self.differs, self.columns))
+        return by_key.where(F.array_contains(differences, True)).drop(_ROW)
 
     def differs(self, column: str) -> Column:
         """True where a column differs between the structs `old` and `new` of a paired row."""
-        old, new = (F.col(f"{side}.{column}") for side in (OLD, NEW))
-        if (default := self.columns[column]) is not None:
-            old, new = F.coalesce(old, F.lit(default)), F.coalesce(new, F.lit(default))
+        old = F.col(f"{OLD}.{column}")
+        new = F.col(f"{NEW}.{column}")
+        default = self.columns[column]
+        if default is not None:
+            old = F.coalesce(old, F.lit(default))
+            new = F.coalesce(new, F.lit(default))
         return ~old.eqNullSafe(new)
+
+    def _by_key(self, rows: pa.Table) -> dict[tuple[Any, ...], Row]:
+        """Index rows by their keys. A null counts as '', so that the keys can be sorted."""
+        return {tuple(row[key] or "" for key in self.keys): row for row in rows.to_pylist()}
 
     def _signed(self, rows: pa.Table, sign: int) -> pa.Table:
         """Prepare an Arrow table for a diff: fill defaults, and add a sign and row numbers."""
-        columns = {x: rows[x] for x in self.keys}
+        columns = {key: rows[key] for key in self.keys}
         for name, default in self.columns.items():
             columns[name] = rows[name] if default is None else pc.fill_null(rows[name], default)
         count = rows.num_rows
@@ -134,9 +150,9 @@ class RowComparison:
 @cache
 def stored_values(table: str) -> RowComparison:
     """Return a comparer of a table's rows that ignores only their source file and load time."""
-    names = [x for x in TABLES[table].names if x not in _BOOKKEEPING]
-    keys = TABLES[table].keys or (c.SNAPSHOT_ID, *names)
-    return RowComparison(keys, dict.fromkeys(x for x in names if x not in keys))
+    columns = [column for column in TABLES[table].names if column not in _BOOKKEEPING]
+    keys = TABLES[table].keys or (c.SNAPSHOT_ID, *columns)
+    return RowComparison(keys, {column: None for column in columns if column not in keys})
 
 
 @cache
@@ -146,19 +162,26 @@ def effective_values(table: str, *, counts: bool = False) -> RowComparison:
     It ignores alteration times, and also queue depths and handle counts unless `counts` is set.
     """
     stored = stored_values(table)
-    ignored = (c.ALTERED, *(() if counts else columns_with_role(table, Role.COUNT)))
-    return RowComparison(
-        [x for x in stored.keys if x != c.SNAPSHOT_ID],
-        {x: effective_value(table, x, None) for x in stored.columns if x not in ignored},
-    )
+    ignored = {c.ALTERED}
+    if not counts:
+        ignored.update(columns_with_role(table, Role.COUNT))
+    keys = [key for key in stored.keys if key != c.SNAPSHOT_ID]
+    defaults = {
+        column: effective_value(table, column, None)
+        for column in stored.columns
+        if column not in ignored
+    }
+    return RowComparison(keys, defaults)
 
 
-_ALWAYS: Final = tuple(table.name for table in TOPOLOGY)
+_REQUIRED_TABLES: Final = tuple(table.name for table in TOPOLOGY)
 CONTENT: Final = tuple(table.name for table in SNAPSHOT_CONTENT)
 """The tables whose rows are a snapshot's content."""
 
 _NOT_STATE: Final = (QUEUE_STATUS, APPLICATION_STATUS, ACTIONS, CAPTURES, DEFINITIONS)
-CONFIGURATION_TABLES: Final = tuple(x.name for x in SNAPSHOT_CONTENT if x not in _NOT_STATE)
+CONFIGURATION_TABLES: Final = tuple(
+    table.name for table in SNAPSHOT_CONTENT if table not in _NOT_STATE
+)
 """The content tables that describe a cluster, without momentary counts or records of actions."""
 
 WRITABLE: Final = (*CONTENT, INGEST_REJECTS.name)
@@ -166,18 +189,13 @@ SNAPSHOT_TABLES: Final = (
     *WRITABLE,
     CAPTURE_LOG.name,
     CAPTURE_TIMES.name,
-    *(x.name for x in (INGESTED_FILES, SNAPSHOT_CHANGES, SNAPSHOT_REPLACEMENTS, SNAPSHOTS)),
+    INGESTED_FILES.name,
+    SNAPSHOT_CHANGES.name,
+    SNAPSHOT_REPLACEMENTS.name,
+    SNAPSHOTS.name,
 )
 """All tables that are written with a snapshot. `snapshots` comes last."""
-_NEW: Final = "is_new"
-_EMPTY_SUMMARY: Final[Mapping[str, Any]] = {
-    "rows": 0,
-    "replaced": 0,
-    "changed": (),
-    "first": None,
-    "few": False,
-}
-"""The summary of a table that has no rows before or after."""
+_IS_NEW: Final = "is_new"
 IS_DELETED: Final = "is_gone"
 """A column of `rows_to_change`: the row must be deleted."""
 
@@ -208,6 +226,24 @@ class Inspection:
         return frozenset().union(*(self.changed.get(name, ()) for name in CONTENT))
 
 
+class _TableSummary(NamedTuple):
+    """What one table's new rows would change. The defaults describe a table without any rows.
+
+    Attributes:
+        rows: the number of new rows.
+        replaced: the number of keys that are stored with other values.
+        changed: the snapshots whose rows differ from the stored ones.
+        violation: the first invalid row's key and `_violation_json`; None if all are valid.
+        few: most rows stay unchanged.
+    """
+
+    rows: int | None = 0
+    replaced: int = 0
+    changed: Sequence[str] = ()
+    violation: tuple[str, str] | None = None
+    few: bool | None = False
+
+
 def inspect_snapshots(
     source: TableSource, snapshot_ids: Sequence[str], tables: Mapping[str, DataFrame]
 ) -> Inspection:
@@ -223,7 +259,7 @@ def inspect_snapshots(
         )
     frames = dict(tables)
     for name in WRITABLE:
-        if name not in frames and (name in _ALWAYS or source.exists(name)):
+        if name not in frames and (name in _REQUIRED_TABLES or source.exists(name)):
             table = TABLES[name]
             frames[name] = frame_at_hand(source.spark, table.arrow(table.names).empty_table())
     return inspect_all(source, snapshot_ids, frames)
@@ -239,26 +275,30 @@ def inspect_parsed(
 
     `tables` has all new rows of the snapshot, and `stored` its old tables that were already read.
     """
-    replaced, changed, edits = {}, {}, {}
+    replaced = {}
+    changed = {}
+    edits = {}
     for name, rows in tables.items():
-        old = (
-            stored[name] if name in stored else source.in_memory(name, c.SNAPSHOT_ID, [snapshot_id])
-        )
+        old = stored.get(name)
+        if old is None:
+            old = source.in_memory(name, c.SNAPSHOT_ID, [snapshot_id])
         pairs = stored_values(name).pairs(old, rows) if old.num_rows else []
-        replaced[name] = sum(None not in x for x in pairs)
+        replaced[name] = sum(pair.old is not None and pair.new is not None for pair in pairs)
         differs = pairs or old.num_rows != rows.num_rows
         changed[name] = frozenset([snapshot_id] if differs else [])
-        if (
-            pairs
-            and TABLES[name].keys
-            and old.num_rows - sum(x is not None for x, _ in pairs) > len(pairs)
-        ):
-            latest = pa.Table.from_pylist([new or was for was, new in pairs], rows.schema)
-            gone = pa.array([new is None for _, new in pairs])
-            edits[name] = frame_at_hand(source.spark, latest.append_column(IS_DELETED, gone))
+        unchanged_rows = old.num_rows - sum(pair.old is not None for pair in pairs)
+        if pairs and TABLES[name].keys and unchanged_rows > len(pairs):
+            edits[name] = frame_at_hand(source.spark, _as_edits(pairs, rows.schema))
     frames = {name: frame_at_hand(source.spark, rows) for name, rows in tables.items()}
     counts = {name: rows.num_rows for name, rows in tables.items()}
     return Inspection(frames, counts, replaced, changed, frozenset(edits), edits)
+
+
+def _as_edits(pairs: Sequence[RowPair], schema: pa.Schema) -> pa.Table:
+    """Convert differing rows to the form that `rows_to_change` returns."""
+    latest = pa.Table.from_pylist([pair.new or pair.old for pair in pairs], schema)
+    is_deleted = pa.array([pair.new is None for pair in pairs])
+    return latest.append_column(IS_DELETED, is_deleted)
 
 
 def inspect_all(
@@ -266,26 +306,39 @@ def inspect_all(
 ) -> Inspection:
     """Validate snapshots' DataFrames and compare them with the stored rows, in one query."""
     typed = {name: conform_to_table(frame, TABLES[name]) for name, frame in frames.items()}
-    new = {name for name in frames if _has_no_stored_rows(source, name, snapshot_ids)}
-    queries = [
-        _summarize_changes(source, TABLES[name], frame, snapshot_ids, is_new=name in new)
-        for name, frame in frames.items()
-        if not (name in new and is_known_empty(frame))
-    ]
-    rows = reduce(DataFrame.unionAll, queries).collect() if queries else []
-    by_table = dict.fromkeys(frames, _EMPTY_SUMMARY) | {row["table"]: row for row in rows}
-    for name in frames:
-        if by_table[name]["first"] is not None:
-            key, text = by_table[name]["first"]
-            offence = json.loads(text)
-            raise TopologyError(name, offence["column"], offence.get("value"), key, offence["why"])
+    summaries = _summarize_tables(source, snapshot_ids, frames)
+    for name, summary in summaries.items():
+        if summary.violation is not None:
+            key, violation_json = summary.violation
+            violation = json.loads(violation_json)
+            raise TopologyError(
+                name, violation["column"], violation.get("value"), key, violation["why"]
+            )
     return Inspection(
         frames=typed,
-        rows={name: by_table[name]["rows"] or 0 for name in frames},
-        replaced={name: by_table[name]["replaced"] for name in frames},
-        changed={name: frozenset(by_table[name]["changed"]) for name in frames},
-        few=frozenset(name for name in frames if TABLES[name].keys and by_table[name]["few"]),
+        rows={name: summary.rows or 0 for name, summary in summaries.items()},
+        replaced={name: summary.replaced for name, summary in summaries.items()},
+        changed={name: frozenset(summary.changed) for name, summary in summaries.items()},
+        few=frozenset(name for name in frames if TABLES[name].keys and summaries[name].few),
     )
+
+
+def _summarize_tables(
+    source: TableSource, snapshot_ids: Sequence[str], frames: Mapping[str, DataFrame]
+) -> dict[str, _TableSummary]:
+    """Summarize all tables in one query, which leaves out those that were and stay empty."""
+    queries = []
+    for name, frame in frames.items():
+        is_new = _has_no_stored_rows(source, name, snapshot_ids)
+        if not (is_new and is_known_empty(frame)):
+            queries.append(
+                _summarize_changes(source, TABLES[name], frame, snapshot_ids, is_new=is_new)
+            )
+    summaries = dict.fromkeys(frames, _TableSummary())
+    if queries:
+        for name, *values in reduce(DataFrame.unionAll, queries).collect():
+            summaries[name] = _TableSummary(*values)
+    return summaries
 
 
 def rows_to_change(
@@ -297,12 +350,14 @@ def rows_to_change(
     """
     new = frame.where(F.col(c.SNAPSHOT_ID).isin(list(snapshot_ids)))
     pairs = stored_values(table.name).paired(_stored_rows(source, table, snapshot_ids), new)
-    latest, gone = F.coalesce(NEW, OLD).alias("row"), F.col(NEW).isNull().alias(IS_DELETED)
-    return pairs.select(latest, gone).select("row.*", IS_DELETED)
+    latest = F.coalesce(NEW, OLD).alias("row")
+    is_deleted = F.col(NEW).isNull().alias(IS_DELETED)
+    return pairs.select(latest, is_deleted).select("row.*", IS_DELETED)
 
 
 def _has_no_stored_rows(source: TableSource, table: str, snapshot_ids: Sequence[str]) -> bool:
     """Return whether it is known without a query that a table has no rows of these snapshots."""
+    # With a limit of 0 rows, the result is None if there is any, or if a query would be needed.
     existing = source.few_in_memory(table, c.SNAPSHOT_ID, snapshot_ids, 0, names=[c.SNAPSHOT_ID])
     return existing is not None
 
@@ -317,68 +372,76 @@ def _summarize_changes(
 ) -> DataFrame:
     """Validate a table's new rows and count their changes; `is_new` means none are stored.
 
-    Grain: one row: the table's name, rows, replaced rows, changed snapshots, the first violation.
+    Grain: one row: the table's name, then the fields of `_TableSummary`.
     """
     compared = _compared_columns(table)
-    selected = frame.select(*_select_uncast(compared, frame))
+    new_rows = frame.select(*_select_uncast(compared, frame))
     if is_new:
-        return _summarize_new_rows(table, selected, snapshot_ids)
-    existing = _stored_rows(source, table, snapshot_ids)
-    both = selected.withColumn(_NEW, F.lit(True)).unionByName(
-        existing.select(*_select_uncast(compared, existing)).withColumn(_NEW, F.lit(False))
+        return _summarize_new_rows(table, new_rows, snapshot_ids)
+    stored = _stored_rows(source, table, snapshot_ids)
+    old_rows = stored.select(*_select_uncast(compared, stored))
+    both = new_rows.withColumn(_IS_NEW, F.lit(True)).unionByName(
+        old_rows.withColumn(_IS_NEW, F.lit(False))
     )
-    row = F.struct(*(x.name for x in compared))
-    keys = list(table.keys or (x.name for x in compared))
+
+    # For each key, count and pick its new and its old row.
+    names = [column.name for column in compared]
+    keys = list(table.keys or names)
+    row = F.struct(*names)
     by_key = both.groupBy(*keys).agg(
-        F.count_if(_NEW).alias("new"),
-        F.count_if(~F.col(_NEW)).alias("old"),
-        F.max(F.when(F.col(_NEW), row)).alias("new_row"),
-        F.max(F.when(~F.col(_NEW), row)).alias("old_row"),
-        F.min(F.when(F.col(_NEW), _row_violation(table, snapshot_ids))).alias("offence"),
+        F.count_if(_IS_NEW).alias("new"),
+        F.count_if(~F.col(_IS_NEW)).alias("old"),
+        F.max(F.when(F.col(_IS_NEW), row)).alias("new_row"),
+        F.max(F.when(~F.col(_IS_NEW), row)).alias("old_row"),
+        F.min(F.when(F.col(_IS_NEW), _row_violation(table, snapshot_ids))).alias("row_violation"),
     )
-    offence = _key_violation(table)
-    same = (F.col("new") == F.col("old")) & F.col("new_row").eqNullSafe(F.col("old_row"))
+    is_same = (F.col("new") == F.col("old")) & F.col("new_row").eqNullSafe(F.col("old_row"))
+    is_replaced = (F.col("new") > 0) & (F.col("old") > 0) & ~is_same
+    are_most_same = F.count_if(is_same) > F.count_if(~is_same)
+    are_stored_keys_unique = F.max("old") == 1
     return by_key.agg(
         F.sum("new").alias("rows"),
-        F.count_if((F.col("new") > 0) & (F.col("old") > 0) & ~same).alias("replaced"),
-        F.collect_set(F.when(~same, F.col(c.SNAPSHOT_ID))).alias("changed"),
-        _first_violation(keys, offence).alias("first"),
-        ((F.count_if(same) > F.count_if(~same)) & (F.max("old") == 1)).alias("few"),
+        F.count_if(is_replaced).alias("replaced"),
+        F.collect_set(F.when(~is_same, F.col(c.SNAPSHOT_ID))).alias("changed"),
+        _first_violation(keys, _key_violation(table)).alias("violation"),
+        (are_most_same & are_stored_keys_unique).alias("few"),
     ).select(F.lit(table.name).alias("table"), "*")
 
 
 def _summarize_new_rows(table: Table, frame: DataFrame, snapshot_ids: Sequence[str]) -> DataFrame:
-    """Summarize a table's rows that have no stored version: count, snapshots, first violation."""
+    """Return the result of `_summarize_changes` for rows that have no stored version."""
     keys = list(table.keys or frame.columns)
     by_key = frame.groupBy(*keys).agg(
-        F.count(F.lit(1)).alias("new"), F.min(_row_violation(table, snapshot_ids)).alias("offence")
+        F.count(F.lit(1)).alias("new"),
+        F.min(_row_violation(table, snapshot_ids)).alias("row_violation"),
     )
     return by_key.agg(
         F.sum("new").alias("rows"),
         F.lit(0).cast("bigint").alias("replaced"),
         F.collect_set(c.SNAPSHOT_ID).alias("changed"),
-        _first_violation(keys, _key_violation(table)).alias("first"),
+        _first_violation(keys, _key_violation(table)).alias("violation"),
         F.lit(False).alias("few"),
     ).select(F.lit(table.name).alias("table"), "*")
 
 
 def _key_violation(table: Table) -> Column:
     """Return a column with a key's first constraint violation or duplication as JSON, or null."""
-    return (
-        F.coalesce("offence", _duplicate_key_violation(table)) if table.keys else F.col("offence")
-    )
+    if not table.keys:
+        return F.col("row_violation")
+    return F.coalesce("row_violation", _duplicate_key_violation(table))
 
 
-def _first_violation(keys: Sequence[str], offence: Column) -> Column:
+def _first_violation(keys: Sequence[str], violation: Column) -> Column:
     """Aggregate to the key and JSON description of the first row that violates a constraint."""
-    row = F.struct(_key_text(keys).alias("row"), offence.alias("found"))
-    return F.min(F.when(offence.isNotNull(), row))
+    row = F.struct(_key_text(keys).alias("row"), violation.alias("found"))
+    return F.min(F.when(violation.isNotNull(), row))
 
 
 def _compared_columns(table: Table) -> list[TableColumn]:
     """Return a table's key columns, and those in which two stored rows can differ."""
-    compared = stored_values(table.name)
-    return [x for x in table.columns if x.name in (*compared.keys, *compared.columns)]
+    comparison = stored_values(table.name)
+    names = {*comparison.keys, *comparison.columns}
+    return [column for column in table.columns if column.name in names]
 
 
 def _stored_rows(source: TableSource, table: Table, snapshot_ids: Sequence[str]) -> DataFrame:
@@ -390,22 +453,29 @@ def _select_uncast(columns: Sequence[TableColumn], frame: DataFrame) -> list[Col
     """Select a table's columns without casting, except timestamps. Missing ones are null."""
     present = set(frame.columns)
     selected = []
-    for x in columns:
-        value = F.col(x.name) if x.name in present else F.lit(None).cast(x.type).alias(x.name)
+    for column in columns:
+        if column.name in present:
+            value = F.col(column.name)
+        else:
+            value = F.lit(None).cast(column.type).alias(column.name)
         # Integers are not cast, because one that is far out of range would make the cast fail.
-        selected.append(value.cast(x.type) if x.type == "timestamp" else value)
+        selected.append(value.cast(column.type) if column.type == "timestamp" else value)
     return selected
 
 
 def _row_violation(table: Table, snapshot_ids: Sequence[str]) -> Column:
     """Return the first constraint that a row violates, as JSON, or null."""
-    tests = [(key, F.col(key).isNull(), "is null") for key in table.keys]
-    of_these = F.col(c.SNAPSHOT_ID).isin(list(snapshot_ids))
-    tests.append((c.SNAPSHOT_ID, ~of_these, "has no matching row in the table 'snapshots'"))
-    tests += [(x.name, ~F.expr(x.check), x.reason) for x in table.columns if x.check]
-    return F.coalesce(
-        *(F.when(test, _violation_json(name, reason)) for name, test, reason in tests)
+    null_keys = [F.when(F.col(key).isNull(), _violation_json(key, "is null")) for key in table.keys]
+    other_snapshot = F.when(
+        ~F.col(c.SNAPSHOT_ID).isin(list(snapshot_ids)),
+        _violation_json(c.SNAPSHOT_ID, "has no matching row in the table 'snapshots'"),
     )
+    failed_checks = [
+        F.when(~F.expr(column.check), _violation_json(column.name, column.reason))
+        for column in table.columns
+        if column.check
+    ]
+    return F.coalesce(*null_keys, other_snapshot, *failed_checks)
 
 
 def _duplicate_key_violation(table: Table) -> Column:
@@ -427,7 +497,7 @@ def _violation_json(column: str, reason: str) -> Column:
 def _key_text(columns: Iterable[str]) -> Column:
     """Format a row's key as `column=value, ...`, including nulls."""
     parts = [
-        F.concat(F.lit(f"{x}="), F.coalesce(F.col(x).cast("string"), F.lit("null")))
-        for x in columns
+        F.concat(F.lit(f"{column}="), F.coalesce(F.col(column).cast("string"), F.lit("null")))
+        for column in columns
     ]
     return F.concat_ws(", ", *parts)

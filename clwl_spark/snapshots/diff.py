@@ -40,13 +40,12 @@ class SnapshotDiff:
     @property
     def counts(self) -> dict[str, dict[str, int]]:
         """The number of rows added, removed and changed, for each table that has changes."""
-        rows = {(x[TABLE], tuple(x[KEY].items()), x[CHANGE]) for x in self.changes}
-        counts: dict[str, dict[str, int]] = {}
-        for table, _key, change in sorted(
-            rows, key=lambda x: (CONFIGURATION_TABLES.index(x[0]), x[1])
-        ):
-            of_table = counts.setdefault(table, {"added": 0, "removed": 0, "changed": 0})
-            of_table[change.lower()] += 1
+        # A row has one entry for each of its attributes, but counts once.
+        rows = {(entry[TABLE], tuple(entry[KEY].items()), entry[CHANGE]) for entry in self.changes}
+        tables = sorted({table for table, _, _ in rows}, key=CONFIGURATION_TABLES.index)
+        counts = {table: {"added": 0, "removed": 0, "changed": 0} for table in tables}
+        for table, _key, change in rows:
+            counts[table][change.lower()] += 1
         return counts
 
     def to_json(self) -> dict[str, Any]:
@@ -61,14 +60,12 @@ class SnapshotDiff:
 
 def compare_snapshots(source: TableSource, before: str, after: str) -> SnapshotDiff:
     """Compare two snapshots and collect the changes. Use `diff_frame` if there may be many."""
-    changes = diff_frame(source, before, after).orderBy(
-        F.array_position(F.array(*map(F.lit, CONFIGURATION_TABLES)), F.col(TABLE)),
-        F.map_values(KEY),
-        ATTRIBUTE,
+    table_position = F.array_position(F.array(*map(F.lit, CONFIGURATION_TABLES)), F.col(TABLE))
+    ordered = diff_frame(source, before, after).orderBy(
+        table_position, F.map_values(KEY), ATTRIBUTE
     )
-    return SnapshotDiff(
-        before, after, tuple(_with_typed_values(row.asDict()) for row in changes.collect())
-    )
+    changes = tuple(_with_typed_values(row.asDict()) for row in ordered.collect())
+    return SnapshotDiff(before, after, changes)
 
 
 def diff_frame(source: TableSource, before: str, after: str) -> DataFrame:
@@ -85,15 +82,15 @@ def diff_frame(source: TableSource, before: str, after: str) -> DataFrame:
         InputError: there is no such snapshot.
     """
     require_snapshots(source, before, after)
-    rows = {
-        x: source.read_or_empty(x, c.SNAPSHOT_ID, [before, after]) for x in CONFIGURATION_TABLES
-    }
     groups = SharingGroups.of(source, [before, after])
-    rows = {x: groups.applied_to_frame(x, y) for x, y in rows.items()}
-    changed = [
-        x for x in CONFIGURATION_TABLES if _may_differ(rows[x], TABLES[x], before, after)
-    ] or CONFIGURATION_TABLES[:1]
-    frames = [_table_changes(rows[x], TABLES[x], before, after) for x in changed]
+    rows = {}
+    for table in CONFIGURATION_TABLES:
+        stored = source.read_or_empty(table, c.SNAPSHOT_ID, [before, after])
+        rows[table] = groups.applied_to_frame(table, stored)
+    tables = [table for table in rows if _may_differ(rows[table], TABLES[table], before, after)]
+    if not tables:
+        tables = [CONFIGURATION_TABLES[0]]  # Any table gives an empty result with the right schema.
+    frames = [_table_changes(rows[table], TABLES[table], before, after) for table in tables]
     return reduce(DataFrame.unionByName, frames)
 
 
@@ -102,26 +99,30 @@ def _may_differ(rows: DataFrame, table: Table, before: str, after: str) -> bool:
     in_memory = rows_at_hand(rows)
     if in_memory is None:
         return True
-    old, new = (in_memory.filter(pc.equal(in_memory[c.SNAPSHOT_ID], x)) for x in (before, after))
-    return any(x.num_rows for x in effective_values(table.name).unmatched(old, new))
+    old = in_memory.filter(pc.equal(in_memory[c.SNAPSHOT_ID], before))
+    new = in_memory.filter(pc.equal(in_memory[c.SNAPSHOT_ID], after))
+    only_old, only_new = effective_values(table.name).unmatched(old, new)
+    return bool(only_old.num_rows or only_new.num_rows)
 
 
 def _table_changes(rows: DataFrame, table: Table, before: str, after: str) -> DataFrame:
     """Return a table's differences between two snapshots, as a row per key and attribute."""
     compared = effective_values(table.name)
-    keys, attributes = compared.keys, [*compared.columns]
-    old, new = (rows.where(F.col(c.SNAPSHOT_ID) == x) for x in (before, after))
-    change = F.when(F.col(OLD).isNull(), ADDED).when(F.col(NEW).isNull(), REMOVED)
-    cells = F.array(
-        _no_attribute_cell(attributes), *(_attribute_cell(table.name, name) for name in attributes)
-    )
-    names = F.array(*map(F.lit, keys))
+    old = rows.where(F.col(c.SNAPSHOT_ID) == before)
+    new = rows.where(F.col(c.SNAPSHOT_ID) == after)
+    key = F.map_from_arrays(F.array(*map(F.lit, compared.keys)), F.array(*compared.keys))
+    added_or_removed = F.when(F.col(OLD).isNull(), ADDED).when(F.col(NEW).isNull(), REMOVED)
+
+    # Each pair of rows is exploded into one cell per attribute, and the equal cells are dropped.
+    attributes = list(compared.columns)
+    attribute_cells = [_attribute_cell(table.name, name) for name in attributes]
+    cells = F.array(_no_attribute_cell(attributes), *attribute_cells)
     return (
         compared.paired(old, new)
         .select(
             F.lit(table.name).alias(TABLE),
-            F.map_from_arrays(names, F.array(*keys)).alias(KEY),
-            F.coalesce(change, F.lit(CHANGED)).alias(CHANGE),
+            key.alias(KEY),
+            F.coalesce(added_or_removed, F.lit(CHANGED)).alias(CHANGE),
             F.explode(cells).alias("cell"),
         )
         .where(F.col("cell.differs"))
@@ -132,18 +133,20 @@ def _table_changes(rows: DataFrame, table: Table, before: str, after: str) -> Da
 def _no_attribute_cell(attributes: Sequence[str]) -> Column:
     """Build the diff struct that reports an added or removed row with only null attributes."""
     is_one_sided = F.col(OLD).isNull() | F.col(NEW).isNull()
-    reported = [x for x in attributes if x != c.QUEUES_COMPLETE]
-    values = [F.col(f"{side}.{x}").cast("string") for side in (OLD, NEW) for x in reported]
+    reported = [name for name in attributes if name != c.QUEUES_COMPLETE]
+    values = [F.col(f"{side}.{name}").cast("string") for side in (OLD, NEW) for name in reported]
     return _cell(None, F.lit(None), F.lit(None), is_one_sided & F.coalesce(*values).isNull())
 
 
 def _attribute_cell(table: str, name: str) -> Column:
     """Build a diff struct with an attribute's old and new value, and whether to report it."""
-    old, new = F.col(f"{OLD}.{name}"), F.col(f"{NEW}.{name}")
-    both = F.col(OLD).isNotNull() & F.col(NEW).isNotNull()
+    old = F.col(f"{OLD}.{name}")
+    new = F.col(f"{NEW}.{name}")
+    is_in_both = F.col(OLD).isNotNull() & F.col(NEW).isNotNull()
     changed = effective_values(table).differs(name)
+    # An added or removed row lists the attributes that it sets. `queues_complete` is not MQ's.
     is_set = F.coalesce(old, new).isNotNull() & F.lit(name != c.QUEUES_COMPLETE)
-    return _cell(name, old, new, F.when(both, changed).otherwise(is_set))
+    return _cell(name, old, new, F.when(is_in_both, changed).otherwise(is_set))
 
 
 def _cell(name: str | None, old: Column, new: Column, differs: Column) -> Column:
@@ -162,19 +165,19 @@ def _with_typed_values(change: dict[str, Any]) -> dict[str, Any]:
     Spark does not keep the order of a map that it collects.
     """
     table = TABLES[change[TABLE]]
-    types = {x.name: x.type for x in table.columns}
-    kind = types.get(change[ATTRIBUTE], "string")
-    key = {x: change[KEY][x] for x in table.keys if x in change[KEY]}
+    types = {column.name: column.type for column in table.columns}
+    column_type = types.get(change[ATTRIBUTE], "string")
+    key = {column: change[KEY][column] for column in table.keys if column in change[KEY]}
     return {
         **change,
         KEY: key,
-        OLD: _parse_value(change[OLD], kind),
-        NEW: _parse_value(change[NEW], kind),
+        OLD: _parse_value(change[OLD], column_type),
+        NEW: _parse_value(change[NEW], column_type),
     }
 
 
-def _parse_value(text: str | None, kind: str) -> object:
+def _parse_value(text: str | None, column_type: str) -> object:
     """Convert text back to a value of a column type: string, Boolean or integer."""
-    if text is None or kind == "string":
+    if text is None or column_type == "string":
         return text
-    return text == "true" if kind == "boolean" else int(text)
+    return text == "true" if column_type == "boolean" else int(text)

@@ -18,7 +18,7 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.snapshots.comparison import RowComparison
-from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.table_source import TableSource, column_tuples
 from clwl_spark.snapshots.views import (
     DEFAULT_OBSERVER,
     VIEW_KEY,
@@ -42,7 +42,7 @@ _FROM_SNAPSHOT: Final = "of"
 
 def pair_rows(spark: SparkSession, pairs: Collection[tuple[str, ...]]) -> DataFrame:
     """Build a DataFrame of (snapshot_id, previous_id) from pairs of consecutive snapshots."""
-    return frame_from_rows(spark, sorted(pairs), ", ".join(f"{x} string" for x in PAIR))
+    return frame_from_rows(spark, sorted(pairs), ", ".join(f"{column} string" for column in PAIR))
 
 
 class SnapshotDifferences:
@@ -60,7 +60,8 @@ class SnapshotDifferences:
     def rows(self, table: str) -> DataFrame:
         """Return the rows of a configuration table that differ between consecutive snapshots."""
         if table not in self._rows:
-            self._rows[table] = self._materialize(self._changed_rows(getattr(self.topology, table)))
+            changed = self._changed_rows(getattr(self.topology, table))
+            self._rows[table] = self._materialize(changed)
         return self._rows[table]
 
     def join_with_pairs(self, table: DataFrame) -> DataFrame:
@@ -69,18 +70,22 @@ class SnapshotDifferences:
         The row's own snapshot_id moves to the column `of`.
         """
         both = self.pairs.select(*PAIR, F.explode(F.array(*PAIR)).alias(_FROM_SNAPSHOT))
-        return table.withColumnRenamed(c.SNAPSHOT_ID, _FROM_SNAPSHOT).join(
-            F.broadcast(both), _FROM_SNAPSHOT
-        )
+        rows = table.withColumnRenamed(c.SNAPSHOT_ID, _FROM_SNAPSHOT)
+        return rows.join(F.broadcast(both), _FROM_SNAPSHOT)
 
     def viewers(self, *tables: str) -> DataFrame:
         """List the queue managers whose view of `tables` changed since the previous snapshot."""
-        owners = [self.owners(x) for x in tables if x in ("queue_managers", "cluster_channels")]
+        # A queue manager's own attributes and channels decide what it sees, and so does its cache.
+        owners = [
+            self.owners(table)
+            for table in tables
+            if table in ("queue_managers", "cluster_channels")
+        ]
         observers = [
-            self.rows(x)
+            self.rows(table)
             .where(F.col(c.OBSERVER) != DEFAULT_OBSERVER)
             .select(c.SNAPSHOT_ID, F.col(c.OBSERVER).alias(VIEWER))
-            for x in tables
+            for table in tables
         ]
         return reduce(DataFrame.union, [*owners, *observers]).distinct()
 
@@ -90,17 +95,17 @@ class SnapshotDifferences:
 
     def _changed_rows(self, table: DataFrame) -> DataFrame:
         """Return a DataFrame's rows that were added or removed between consecutive snapshots."""
-        content = [x for x in table.columns if x != c.SNAPSHOT_ID]
+        content = [column for column in table.columns if column != c.SNAPSHOT_ID]
         is_later = F.col(_FROM_SNAPSHOT) == F.col(c.SNAPSHOT_ID)
-        rows = RowComparison([*PAIR, *content], {}).paired_within(
-            self.join_with_pairs(table), is_later, ()
-        )
+        # All columns are part of the key, so an altered row is one removal and one addition.
+        comparison = RowComparison(keys=[*PAIR, *content], columns={})
+        rows = comparison.paired_within(self.join_with_pairs(table), is_later, kept=())
         return rows.select(c.SNAPSHOT_ID, *content)
 
 
-_KEY = (c.SNAPSHOT_ID, VIEWER, c.QMGR, c.CHANNEL, c.CLUSTER)
-_COMPARED = (c.CLWLRANK, c.CLWLPRTY, c.CLWLWGHT, c.NETPRTY)
-AVAILABLE_TIER = 1
+_CHANNEL_KEY: Final = (c.QMGR, c.CHANNEL, c.CLUSTER)
+_WORKLOAD: Final = (c.CLWLRANK, c.CLWLPRTY, c.CLWLWGHT, c.NETPRTY)
+AVAILABLE_TIER: Final = 1
 
 
 def find_resets(
@@ -112,39 +117,56 @@ def find_resets(
 
     Grain: one row per row of `pairs`: qmgr, snapshot_id, previous_id, is_reset.
     """
-    topology = differences.topology
-    touched = materialize(_affected_targets(pairs, differences))
-    if is_known_empty(touched):
+    affected = materialize(_affected_targets(pairs, differences))
+    if is_known_empty(affected):
         return pairs.select(F.col(VIEWER).alias(c.QMGR), *PAIR, F.lit(False).alias(c.IS_RESET))
-    two = F.explode(F.array(*PAIR)).alias(c.SNAPSHOT_ID)
-    targets = broadcast_if_small(touched.select(VIEWER, c.QMGR, two).distinct(), materialize)
+    channels = _channels_in_both_snapshots(affected, differences.topology, materialize)
+    return (
+        pairs.join(_resetting_pairs(affected, channels), [VIEWER, *PAIR], "left")
+        .fillna({c.IS_RESET: False})
+        .withColumnRenamed(VIEWER, c.QMGR)
+        .select(c.QMGR, *PAIR, c.IS_RESET)
+    )
+
+
+def _channels_in_both_snapshots(
+    affected: DataFrame, topology: TopologyFrames, materialize: Materialize
+) -> DataFrame:
+    """Return the channels to the `_affected_targets` that each sender sees, before and after.
+
+    Grain: one row per (snapshot_id, viewer, qmgr, channel, cluster).
+    """
+    either_snapshot = F.explode(F.array(*PAIR)).alias(c.SNAPSHOT_ID)
+    targets = affected.select(VIEWER, c.QMGR, either_snapshot).distinct()
+    targets = broadcast_if_small(targets, materialize)
     senders = materialize(describe_viewers(targets.select(*VIEW_KEY).distinct(), topology))
     in_view = channels_in_view(senders, topology, targets).where(in_clusters(c.CLUSTER))
     with_status = with_channel_status(in_view, topology, targets)
-    visible = materialize(with_status.select(*_KEY, *_COMPARED, c.STATUS_TIER))
-    before = visible.select(
+    return materialize(with_status.select(*VIEW_KEY, *_CHANNEL_KEY, *_WORKLOAD, c.STATUS_TIER))
+
+
+def _resetting_pairs(affected: DataFrame, channels: DataFrame) -> DataFrame:
+    """Find where an available channel is new, was unavailable, or has other workload attributes.
+
+    Grain: one row per such (viewer, snapshot_id, previous_id), with `is_reset`.
+    """
+    before = channels.select(
         F.col(c.SNAPSHOT_ID).alias(c.PREVIOUS_ID),
-        *_KEY[1:],
-        F.struct(*_COMPARED).alias("before"),
+        VIEWER,
+        *_CHANNEL_KEY,
+        F.struct(*_WORKLOAD).alias("workload_before"),
         F.col(c.STATUS_TIER).alias("tier_before"),
     )
-    changed = (
-        F.col("before").isNull()
-        | (F.col("tier_before") != AVAILABLE_TIER)
-        | (F.col("before") != F.struct(*_COMPARED))
-    )
-    resetting = (
-        touched.join(visible.where(F.col(c.STATUS_TIER) == AVAILABLE_TIER), [*VIEW_KEY, c.QMGR])
-        .join(before, [VIEWER, c.PREVIOUS_ID, *_KEY[2:]], "left")
-        .where(changed)
-        .select(VIEWER, c.SNAPSHOT_ID, c.PREVIOUS_ID, F.lit(True).alias(c.IS_RESET))
-        .distinct()
-    )
+    available = channels.where(F.col(c.STATUS_TIER) == AVAILABLE_TIER)
+    is_new = F.col("workload_before").isNull()
+    was_unavailable = F.col("tier_before") != AVAILABLE_TIER
+    is_altered = F.col("workload_before") != F.struct(*_WORKLOAD)
     return (
-        pairs.join(resetting, [VIEWER, c.SNAPSHOT_ID, c.PREVIOUS_ID], "left")
-        .fillna({c.IS_RESET: False})
-        .withColumnRenamed(VIEWER, c.QMGR)
-        .select(c.QMGR, c.SNAPSHOT_ID, c.PREVIOUS_ID, c.IS_RESET)
+        affected.join(available, [*VIEW_KEY, c.QMGR])
+        .join(before, [VIEWER, c.PREVIOUS_ID, *_CHANNEL_KEY], "left")
+        .where(is_new | was_unavailable | is_altered)
+        .select(VIEWER, *PAIR, F.lit(True).alias(c.IS_RESET))
+        .distinct()
     )
 
 
@@ -161,7 +183,9 @@ def available_channels(
     in_view = channels_in_view(materialize(describe_viewers(senders, topology)), topology)
     seen = with_channel_status(in_view.where(in_clusters(c.CLUSTER)), topology)
     # As text, because engines may hash numbers of different types differently.
-    text = F.concat_ws(" ", *(F.col(x).cast("string") for x in (*_KEY[2:], *_COMPARED)))
+    text = F.concat_ws(
+        " ", *(F.col(column).cast("string") for column in (*_CHANNEL_KEY, *_WORKLOAD))
+    )
     available = seen.where(F.col(c.STATUS_TIER) == AVAILABLE_TIER)
     return available.groupBy(*VIEW_KEY).agg(F.collect_list(F.xxhash64(text)).alias("hashes"))
 
@@ -176,20 +200,22 @@ def _affected_targets(pairs: DataFrame, differences: SnapshotDifferences) -> Dat
     """
     topology = differences.topology
     statuses = topology.channel_status.where(status_tier(F.col(c.STATUS)) != AVAILABLE_TIER)
-    unavailable = statuses.select(*status_key_columns()).withColumnRenamed(
-        c.SNAPSHOT_ID, c.PREVIOUS_ID
-    )
-    in_cluster = (c.SNAPSHOT_ID, c.CLUSTER, c.QMGR)
-    members = topology.cluster_channels.select(*in_cluster).distinct()
-    viewing = pairs.join(members.withColumnRenamed(c.QMGR, VIEWER), list(VIEW_KEY))
-    differing = differences.rows("cluster_channels").select(*in_cluster).distinct()
+    unavailable = statuses.select(*status_key_columns())
+    unavailable_before = unavailable.withColumnRenamed(c.SNAPSHOT_ID, c.PREVIOUS_ID)
+    may_have_recovered = pairs.join(unavailable_before, [VIEWER, c.PREVIOUS_ID])
+
+    membership = (c.SNAPSHOT_ID, c.CLUSTER, c.QMGR)
+    members = topology.cluster_channels.select(*membership).distinct()
+    viewer_clusters = pairs.join(members.withColumnRenamed(c.QMGR, VIEWER), list(VIEW_KEY))
+    changed_members = differences.rows("cluster_channels").select(*membership).distinct()
+    with_changed_channel = viewer_clusters.join(changed_members, [c.SNAPSHOT_ID, c.CLUSTER])
+
     # A viewer whose clusters or view changed may see other queue managers than before.
-    altered = viewing.join(differences.viewers("cluster_channels"), list(VIEW_KEY), "left_semi")
-    frames = [
-        pairs.join(unavailable, [VIEWER, c.PREVIOUS_ID]),
-        viewing.join(differing, [c.SNAPSHOT_ID, c.CLUSTER]),
-        altered.join(members, [c.SNAPSHOT_ID, c.CLUSTER]),
-    ]
+    changed_viewers = differences.viewers("cluster_channels")
+    changed_views = viewer_clusters.join(changed_viewers, list(VIEW_KEY), "left_semi")
+    in_changed_view = changed_views.join(members, [c.SNAPSHOT_ID, c.CLUSTER])
+
+    frames = (may_have_recovered, with_changed_channel, in_changed_view)
     rows = (frame.select(VIEWER, *PAIR, c.QMGR) for frame in frames)
     return reduce(DataFrame.union, rows).distinct()
 
@@ -223,14 +249,21 @@ def missing_reset_rows(
     Each is (queue manager, snapshot, previous snapshot). `reached` has, for each queue manager, how
     many of the first pairs it needs.
     """
-    qmgrs = sorted(x for x, count in reached.items() if count)
+    qmgrs = sorted(qmgr for qmgr, count in reached.items() if count)
     if not qmgrs:
         return []
-    rows = _filter_to_pairs(source.in_memory(SNAPSHOT_RESETS.name, c.QMGR, qmgrs), pairs)
-    sender = pc.index_in(rows[c.QMGR], pa.array(qmgrs, pa.string())).to_numpy()
-    is_missing = np.arange(len(pairs)) < np.array([[reached[x]] for x in qmgrs])
-    is_missing[sender, rows[_POSITION].to_numpy()] = False
-    return [(qmgrs[x], *pairs[y]) for x, y in np.argwhere(is_missing).tolist()]
+    stored = _filter_to_pairs(source.in_memory(SNAPSHOT_RESETS.name, c.QMGR, qmgrs), pairs)
+    stored_qmgrs = pc.index_in(stored[c.QMGR], pa.array(qmgrs, pa.string())).to_numpy()
+    stored_pairs = stored[_POSITION].to_numpy()
+
+    # A matrix of queue managers by pairs. First mark what is needed, then clear what is stored.
+    pairs_needed = np.array([reached[qmgr] for qmgr in qmgrs])
+    is_missing = np.arange(len(pairs)) < pairs_needed[:, np.newaxis]
+    is_missing[stored_qmgrs, stored_pairs] = False
+    return [
+        (qmgrs[qmgr_index], *pairs[pair_index])
+        for qmgr_index, pair_index in np.argwhere(is_missing).tolist()
+    ]
 
 
 def stored_reset_keys(
@@ -238,8 +271,7 @@ def stored_reset_keys(
 ) -> set[tuple[str, str, str]]:
     """Read the (qmgr, snapshot, previous snapshot) stored in `snapshot_resets` for snapshots."""
     rows = source.in_memory(SNAPSHOT_RESETS.name, c.SNAPSHOT_ID, sorted(set(snapshot_ids)))
-    columns = (rows[x].to_pylist() for x in (c.QMGR, c.SNAPSHOT_ID, c.PREVIOUS_ID))
-    return set(zip(*columns, strict=True))
+    return set(column_tuples(rows, c.QMGR, c.SNAPSHOT_ID, c.PREVIOUS_ID))
 
 
 def _filter_to_pairs(rows: pa.Table, pairs: Sequence[ConsecutivePair]) -> pa.Table:
@@ -247,7 +279,8 @@ def _filter_to_pairs(rows: pa.Table, pairs: Sequence[ConsecutivePair]) -> pa.Tab
 
     No snapshot may be the later one of two pairs.
     """
-    later, earlier = (pa.array([x[side] for x in pairs], pa.string()) for side in (0, 1))
+    later = pa.array([snapshot_id for snapshot_id, _ in pairs], pa.string())
+    earlier = pa.array([previous_id for _, previous_id in pairs], pa.string())
     index = pc.index_in(rows[c.SNAPSHOT_ID], later)
     is_pair = pc.equal(rows[c.PREVIOUS_ID], earlier.take(index))
     return rows.append_column(_POSITION, index).filter(is_pair)

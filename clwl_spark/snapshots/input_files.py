@@ -14,15 +14,14 @@ from clwl_spark.mq.read.deployments import read_deployment
 from clwl_spark.mq.read.owners import Owners, observer_notes
 from clwl_spark.mq.read.records import UNKNOWN_ATTRIBUTE, PassedOver, Reject
 from clwl_spark.mq.read.texts import FileReading, parse_file
+from clwl_spark.snapshots.environments import check_one_environment, infer_environments
 from clwl_spark.snapshots.project import (
     Project,
-    check_one_environment,
-    error_with_proposal,
     find_project,
-    infer_environments,
     project_for_file,
     why_skipped,
 )
+from clwl_spark.snapshots.project_proposal import error_with_proposal
 from clwl_spark.spark.machine import map_in_processes
 from clwl_spark.text import limits
 from clwl_spark.text.archives import read_members
@@ -45,8 +44,10 @@ _REMEDY: Final = "specify MQSC files, dumps or DISPLAY output, or a folder of th
 _MAX_NAMES_IN_ERROR: Final = 3
 _INPUT_NAME: Final = "standard input"
 _PROGRESS_EVERY: Final = 16
-_ACTS: Final = "it acts on a running queue manager and changes no definition; see the actions table"
-_BLOCK: Final = 4 << 20
+_ACTION_ONLY: Final = (
+    "it acts on a running queue manager and changes no definition; see the actions table"
+)
+_BLOCK_BYTES: Final = 4 << 20
 
 
 class NoFilesError(IngestError):
@@ -111,20 +112,28 @@ def find_sources(
     Raises:
         IngestError: a path or the encoding does not exist, or there are no files.
     """
-    decode(b"", encoding)
-    folders = [path for path in paths if str(path) != STANDARD_INPUT]
-    text = _read_within_limits(sys.stdin.buffer, _INPUT_NAME) if len(folders) < len(paths) else None
-    found, skipped = _readable_files([*hidden, *folders])
+    decode(b"", encoding)  # An unknown encoding fails here, before anything is read.
+    on_disk = [path for path in paths if str(path) != STANDARD_INPUT]
+    text = None
+    if len(on_disk) < len(paths):
+        text = _read_within_limits(sys.stdin.buffer, _INPUT_NAME)
+    found, skipped = _readable_files([*hidden, *on_disk])
     if not found and text is None:
         places = ", ".join(map(source_name, paths))
-        why = "; ".join(f"{x.file} is {x.why}" for x in skipped[:_MAX_NAMES_IN_ERROR])
+        why = "; ".join(f"{entry.file} is {entry.why}" for entry in skipped[:_MAX_NAMES_IN_ERROR])
         error = IngestError if skipped else NoFilesError
         raise error(f"no files in {places}: {why or _REMEDY}")
     description = "; ".join(
         _INPUT_NAME if str(path) == STANDARD_INPUT else _storable_name(path) for path in paths
     )
-    files = tuple(dict.fromkeys(found))
-    return Sources(files, description, observer, encoding, text, tuple(dict.fromkeys(skipped)))
+    return Sources(
+        files=tuple(dict.fromkeys(found)),
+        named=description,
+        observer=observer,
+        encoding=encoding,
+        text=text,
+        passed=tuple(dict.fromkeys(skipped)),
+    )
 
 
 def find_definition_sources(
@@ -136,19 +145,20 @@ def find_definition_sources(
 ) -> Sources:
     """List the input files and their `.clwl-project.yml`, skipping backups and rollbacks."""
     sources = find_sources(paths, observer, encoding, hidden)
-    on_disk = [x for x in paths if str(x) != STANDARD_INPUT]
-    folders = {x if x.is_dir() else x.parent for x in on_disk}
+    on_disk = [path for path in paths if str(path) != STANDARD_INPUT]
+    folders = {path if path.is_dir() else path.parent for path in on_disk}
     projects = (project,) if project else tuple(map(find_project, sorted(folders)))
-    skipped = {
-        file: why
-        for folder in filter(Path.is_dir, on_disk)
-        for file in sources.files
-        if file.is_relative_to(folder) and file not in on_disk
-        if (why := why_skipped(file, folder, project_for_file(projects, str(file))))
-    }
+    skipped = {}
+    for folder in filter(Path.is_dir, on_disk):
+        for file in sources.files:
+            # A file that the user names is read, whatever its name suggests.
+            if file.is_relative_to(folder) and file not in on_disk:
+                why = why_skipped(file, folder, project_for_file(projects, str(file)))
+                if why:
+                    skipped[file] = why
     return replace(
         sources,
-        files=tuple(x for x in sources.files if x not in skipped),
+        files=tuple(file for file in sources.files if file not in skipped),
         projects=projects,
         skipped=tuple(PassedOver(source_name(file), why) for file, why in skipped.items()),
     )
@@ -161,9 +171,8 @@ def may_be_large(locations: Sequence[Location]) -> bool:
         return True  # The settings for the object store are not read yet.
     try:
         files = [file for path in paths for file in _list_files(path)]
-        return (
-            not all(x.is_file() for x in files) or sum(map(_file_size, files)) > _SMALL_WORK_BYTES
-        )
+        has_pipe = not all(file.is_file() for file in files)
+        return has_pipe or sum(map(_file_size, files)) > _SMALL_WORK_BYTES
     except OSError:  # Reading them reports the error.
         return True
 
@@ -219,16 +228,15 @@ def _why_unreadable(file: Path, root: Path) -> str:
             return f"a link that points outside {root}; specify its target directly"
         if file.is_dir():
             return "a link to a folder that is already included"
-    return (
-        ""
-        if file.is_file()
-        else "a pipe or a device; use `-` to read its contents from standard input"
-    )
+    if not file.is_file():
+        return "a pipe or a device; use `-` to read its contents from standard input"
+    return ""
 
 
 def read_sources(sources: Sources, on_progress: "OnProgress") -> list[FileReading]:
     """Parse all MQSC and DISPLAY input files, and infer the queue manager of each."""
-    return read_with_notes(sources, on_progress)[0]
+    readings, _notes = read_with_notes(sources, on_progress)
+    return readings
 
 
 def read_with_notes(
@@ -240,34 +248,36 @@ def read_with_notes(
         IngestError: a file cannot be read or names no queue manager, or environments are mixed.
     """
     owners = Owners(parse_each_file(sources, on_progress)).infer(sources.observer, sources.members)
-    if nameless := {x.source: x.error for x in owners.readings if x.error}:
-        file, problem = next(iter(nameless.items()))
-        projects = [x for x in sources.projects if x.has(file)]
-        raise (
-            error_with_proposal(problem, [(owners, nameless)], projects[0])
-            if projects
-            else IngestError(problem)
-        )
+    errors = {reading.source: reading.error for reading in owners.readings if reading.error}
+    if errors:
+        file, problem = next(iter(errors.items()))
+        for project in sources.projects:
+            if project.has(file):
+                raise error_with_proposal(problem, [(owners, errors)], project)
+        raise IngestError(problem)
     check_environments(owners.readings, sources)
     return owners.readings, owners.notes + observer_notes(owners.readings, sources.observer)
 
 
 def check_environments(readings: Sequence[FileReading], sources: Sources) -> None:
     """Raise `IngestError` if input files of two environments, such as dev and prod, overlap."""
-    files = [x.source for x in readings if x.states]
-    stated = {
-        x: y for x in files if (y := project_for_file(sources.projects, x).entry(x).environment)
-    }
-    check_one_environment(readings, infer_environments(files) | stated)
+    files = [reading.source for reading in readings if reading.states]
+    environments = infer_environments(files)
+    for file in files:
+        entry = project_for_file(sources.projects, file).entry(file)
+        if entry.environment:
+            environments[file] = entry.environment
+    check_one_environment(readings, environments)
 
 
 def parse_each_file(sources: Sources, on_progress: "OnProgress") -> list[FileReading]:
     """Parse each input file separately; one that names no queue manager gets an `error`."""
     readings = []
+    # Workers get the settings with each file, but need no list of all files.
     read = partial(_read_path, sources=replace(sources, files=()))
     # A caller's own parser can keep state, so it stays in this process.
     is_parallel = sources.needs_workers and sources.parse is parse_file
-    results = (map_in_processes if is_parallel else map)(read, sources.files)
+    results = map_in_processes(read, sources.files) if is_parallel else map(read, sources.files)
     for done, of_file in enumerate(results):
         if done % _PROGRESS_EVERY == 0:
             on_progress("reading", done, sources.count)
@@ -314,17 +324,17 @@ def parse_text(text: str, name: str, sources: Sources) -> list[FileReading]:
     project = project_for_file(sources.projects, name)
     text = project.fill_variables(text, name)
     qmgrs = () if sources.observer else project.entry(name).qmgrs
-    first, *others = (sources.parse(text, name, x) for x in qmgrs or [sources.observer])
+    first, *others = (sources.parse(text, name, qmgr) for qmgr in qmgrs or [sources.observer])
     if deployment := read_deployment(text, first.source):
         first = replace(first, deployment=deployment)
-    # A text that names its own queue manager gives the same reading each time.
-    return [first, *(x for x in others if x.qmgrs != first.qmgrs)]
+    # A file that names its own queue manager gives the same reading each time.
+    return [first, *(other for other in others if other.qmgrs != first.qmgrs)]
 
 
 def _read_within_limits(stream: IO[bytes], name: str) -> bytes:
     """Read a stream to its end; raise `LimitError` as soon as it or a line is too long."""
     data = bytearray()
-    while block := stream.read(_BLOCK):
+    while block := stream.read(_BLOCK_BYTES):
         data += block
         check_line_length(data, name)
         if len(data) > limits.DUMP_BYTES:
@@ -344,7 +354,8 @@ def list_skipped(readings: Iterable[FileReading]) -> list[PassedOver]:
             why = f"it has no cluster information; it contains {counts}"
             skipped.append(PassedOver(reading.source, why))
         skipped += [
-            PassedOver(reading.source, _ACTS, line, text) for text, line in reading.actions.items()
+            PassedOver(reading.source, _ACTION_ONLY, line, text)
+            for text, line in reading.actions.items()
         ]
         skipped += [
             PassedOver(reading.source, UNKNOWN_ATTRIBUTE, line, keyword)

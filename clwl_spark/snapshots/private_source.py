@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from contextvars import Context
 from dataclasses import dataclass
 from functools import partial
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 import pyarrow as pa
 import structlog
@@ -28,6 +28,14 @@ class _TooLargeError(Exception):
     """A table does not fit on the driver, so only its own session can query it."""
 
 
+class _Selection(NamedTuple):
+    """The rows that have one of `values` in `column`, with the columns in `names`."""
+
+    column: str
+    values: Values
+    names: Sequence[str]
+
+
 def run_privately(
     work: Callable[[TableSource], _Result], source: TableSource, *, may_embed: bool
 ) -> _Result:
@@ -35,7 +43,8 @@ def run_privately(
 
     The function and its result must be picklable. It is repeated if the helper process fails.
     """
-    job, fetch = partial(_with_fetched_tables, work, source.root), partial(_fetch, source)
+    job = partial(_with_fetched_tables, work, source.root)
+    fetch = partial(_fetch, source)
     try:
         if may_embed and has_helper():
             try:
@@ -44,9 +53,10 @@ def run_privately(
                 structlog.get_logger().warning("planning on Spark instead", why=str(error))
         if has_jvm(source.spark) and not serverless_folder(source.spark):
             with private_session(source.spark) as spark:
+                # An empty context hides the caller's context variables from the private session.
                 return Context().run(job, spark, fetch)
     except _TooLargeError:
-        pass
+        pass  # Only the source's own session can do the work.
     return work(source)
 
 
@@ -57,9 +67,7 @@ def _with_fetched_tables(
 
 
 @session_unchanged()
-def _fetch(
-    source: TableSource, table: str, selection: tuple[str, Values, Sequence[str]] | None
-) -> pa.Table | bool:
+def _fetch(source: TableSource, table: str, selection: _Selection | None) -> pa.Table | bool:
     """Return the selected rows and columns of a table; without a selection, whether it exists."""
     if selection is None:
         return source.exists(table)
@@ -69,7 +77,8 @@ def _fetch(
         return rows
     schema = source.arrow_schema(table, names)
     frame = source.read_or_empty(table, column, values).select(*schema.names)
-    if (rows := to_arrow(frame.limit(MAX_ROWS_IN_MEMORY + 1))).num_rows > MAX_ROWS_IN_MEMORY:
+    rows = to_arrow(frame.limit(MAX_ROWS_IN_MEMORY + 1))
+    if rows.num_rows > MAX_ROWS_IN_MEMORY:
         raise _TooLargeError
     return rows.cast(schema)
 
@@ -97,7 +106,7 @@ class _FetchedTables(TableSource):
         *,
         names: Sequence[str] = (),
     ) -> pa.Table:
-        return self.fetch(table, (column, values, names))
+        return self.fetch(table, _Selection(column, values, names))
 
     def read_or_empty(self, table: str, column: str = "", values: Values = ()) -> DataFrame:
         return frame_from_arrow(self.spark, self.few_in_memory(table, column, values))

@@ -29,7 +29,8 @@ def local_copies(locations: Sequence[Location]) -> Iterator[list[Path]]:
         for location in locations:
             if isinstance(location, StorePath):
                 if not copies:
-                    copies = cleanup.enter_context(tempfile.TemporaryDirectory(None, COPIES_PREFIX))
+                    folder = tempfile.TemporaryDirectory(prefix=COPIES_PREFIX)
+                    copies = cleanup.enter_context(folder)
                 paths.append(_copy_files(location.uri, Path(copies)))
             else:
                 paths.append(location)
@@ -37,6 +38,7 @@ def local_copies(locations: Sequence[Location]) -> Iterator[list[Path]]:
 
 
 def _copy_files(uri: str, copies: Path) -> Path:
+    """Download a file or a folder, with its project file, into `copies`; return its local path."""
     files = find_files(uri)
     if not files:
         raise NoFilesError(
@@ -65,7 +67,8 @@ def _copy_project(folder: str, copies: Path) -> None:
 
     def copy(name: str) -> None:
         uri = normalize_store_uri(join_path(folder, name))
-        file = find_file(uri) if uri.startswith(f"{folder}/") else None
+        is_inside_folder = uri.startswith(f"{folder}/")
+        file = find_file(uri) if is_inside_folder else None
         if file:
             file.download(copy_path(copies, uri))
 

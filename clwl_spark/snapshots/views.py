@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from functools import reduce
+from itertools import chain
 from typing import Any, Final, cast
 
 import numpy as np
@@ -22,9 +23,16 @@ from pyspark.sql import functions as F
 from pyspark.sql.types import StructType
 
 from clwl_spark.errors import InputError, near_names
-from clwl_spark.mq import vocabulary as v
+from clwl_spark.mq import vocabulary
 from clwl_spark.mq.attributes import Role, column_default, columns_with_role
-from clwl_spark.mq.vocabulary import Edition, QmType
+from clwl_spark.mq.vocabulary import (
+    DEFAULT_MRUC,
+    DEFAULT_STATUS,
+    STATUS_TIERS,
+    ChannelType,
+    Edition,
+    QmType,
+)
 from clwl_spark.snapshots.own_definitions import frame_with_own_definitions, with_own_definitions
 from clwl_spark.snapshots.sharing_groups import GROUP_TABLES, SharingGroups
 from clwl_spark.snapshots.table_source import TableSource
@@ -50,18 +58,22 @@ from clwl_spark.tables import columns as c
 
 VIEWER: Final = "viewer"
 CLUSTERS: Final = "clusters"
-DEFAULT_OBSERVER: Final = v.DEFAULT_OBSERVER
+DEFAULT_OBSERVER: Final = vocabulary.DEFAULT_OBSERVER
 QUEUES_SEEN_BY: Final = "queues_seen_by"
 CHANNELS_SEEN_BY: Final = "channels_seen_by"
 TOPICS_SEEN_BY: Final = "topics_seen_by"
 VIEW_KEY: Final = (c.SNAPSHOT_ID, VIEWER)
 
 TOPOLOGY_DEFAULTS: Final[dict[str, dict[str, bool | float | int | str]]] = {
-    table: {x: column_default(table, x) for x in columns_with_role(table, Role.RULE)}
+    table: {column: column_default(table, column) for column in columns_with_role(table, Role.RULE)}
     for table in TOPOLOGY_TABLES
 }
 FILLED_DEFAULTS: Final = {
-    table: {name: x for name, x in defaults.items() if name not in (c.USAGE, c.PUB_ENABLED)}
+    table: {
+        column: default
+        for column, default in defaults.items()
+        if column not in (c.USAGE, c.PUB_ENABLED)
+    }
     for table, defaults in TOPOLOGY_DEFAULTS.items()
 }
 """Defaults in `TopologyFrames`. A null usage may be unknown, and a null PUB is ASPARENT."""
@@ -77,9 +89,9 @@ _UNUSED: Final = (
     c.SOURCE,
     c.ALTERED,
     *(
-        x
-        for name in TOPOLOGY_TABLES
-        for x in columns_with_role(name, Role.COUNT, Role.CAVEAT, Role.DELIVERY)
+        column
+        for table in TOPOLOGY_TABLES
+        for column in columns_with_role(table, Role.COUNT, Role.CAVEAT, Role.DELIVERY)
     ),
 )
 """Columns that planning never reads."""
@@ -109,30 +121,26 @@ class TopologyFrames:
         """
         if not (capabilities(self.queues.sparkSession).runs_jobs and self._is_in_memory):
             return materializer_for(requests)
-        is_few = requests <= INTERPRETED_REQUESTS
-        fits = is_few or requests * self._max_candidates() <= _MAX_INLINE_CANDIDATES
-        return inline if fits else checkpoint
+        if requests <= INTERPRETED_REQUESTS:
+            return inline
+        candidates = requests * self._max_candidates()
+        return inline if candidates <= _MAX_INLINE_CANDIDATES else checkpoint
 
     @property
     def _is_in_memory(self) -> bool:
         """Whether the driver holds the rows of all tables."""
-        return all(rows_at_hand(getattr(self, x)) is not None for x in TOPOLOGY_DEFAULTS)
+        return all(rows_at_hand(getattr(self, table)) is not None for table in TOPOLOGY_DEFAULTS)
 
     def _max_candidates(self) -> int:
         """Estimate the most routes that a put can have: a queue's instances, or subscribers."""
-        queues, subscriptions = (
-            cast("pa.Table", rows_at_hand(x)) for x in (self.queues, self.subscriptions)
-        )
-        shared = queues.filter(pc.field(c.CLUSTER) != "")
-        hosts = shared.group_by(c.QUEUE).aggregate([(c.QMGR, "count_distinct")])
-        instances = pc.max(hosts[f"{c.QMGR}_count_distinct"]).as_py() or 0
-        return int(
-            max(
-                instances,
-                pc.count_distinct(subscriptions[c.QMGR]).as_py(),
-                _MIN_CANDIDATES_PER_REQUEST,
-            )
-        )
+        queues = cast("pa.Table", rows_at_hand(self.queues))
+        cluster_queues = queues.filter(pc.field(c.CLUSTER) != "")
+        hosts = cluster_queues.group_by(c.QUEUE).aggregate([(c.QMGR, "count_distinct")])
+        most_instances = pc.max(hosts[f"{c.QMGR}_count_distinct"]).as_py() or 0
+
+        subscriptions = cast("pa.Table", rows_at_hand(self.subscriptions))
+        subscribers = pc.count_distinct(subscriptions[c.QMGR]).as_py()
+        return int(max(most_instances, subscribers, _MIN_CANDIDATES_PER_REQUEST))
 
 
 def read_topology(
@@ -147,23 +155,28 @@ def read_topology(
     limit = max_driver_rows(source.spark)
 
     def read(name: str, groups: SharingGroups | None = None) -> DataFrame:
-        held = source.few_in_memory(name, c.SNAPSHOT_ID, snapshot_ids, limit)
-        if held is not None:
-            held = with_own_definitions(name, held)
-            return _in_memory_frame(source, name, groups.applied(name, held) if groups else held)
-        rows = source.read_or_empty(name, c.SNAPSHOT_ID, snapshot_ids)
-        rows = frame_with_own_definitions(name, rows)
-        rows = (groups.applied_to_frame(name, rows) if groups else rows).drop(*_UNUSED)
-        rows = rows.fillna(FILLED_DEFAULTS[name])
-        return rows if name == "channel_status" else materialize(rows)
+        rows = source.few_in_memory(name, c.SNAPSHOT_ID, snapshot_ids, limit)
+        if rows is not None:
+            rows = with_own_definitions(name, rows)
+            if groups:
+                rows = groups.applied(name, rows)
+            return _in_memory_frame(source, name, rows)
 
-    frames = dict(
-        zip(TOPOLOGY_DEFAULTS, run_parallel(source.spark, read, TOPOLOGY_DEFAULTS), strict=True)
-    )
+        frame = source.read_or_empty(name, c.SNAPSHOT_ID, snapshot_ids)
+        frame = frame_with_own_definitions(name, frame)
+        if groups:
+            frame = groups.applied_to_frame(name, frame)
+        frame = frame.drop(*_UNUSED).fillna(FILLED_DEFAULTS[name])
+        return frame if name == "channel_status" else materialize(frame)
+
+    tables = list(TOPOLOGY_DEFAULTS)
+    frames = dict(zip(tables, run_parallel(source.spark, read, tables), strict=True))
+
+    # Queue-sharing groups are rare, so their tables are read again only if there is one.
     qmgrs = frames["queue_managers"]
     if not source.has_group_objects and has_row(qmgrs, lambda col: col(c.QSGNAME) != ""):
         groups = SharingGroups.of(source, snapshot_ids)
-        frames |= {x: read(x, groups) for x in GROUP_TABLES if x in frames}
+        frames |= {table: read(table, groups) for table in GROUP_TABLES if table in frames}
     return TopologyFrames(**frames)
 
 
@@ -187,11 +200,12 @@ def group_members(queue_managers: DataFrame) -> DataFrame:
 
 def _in_memory_frame(source: TableSource, name: str, rows: pa.Table) -> DataFrame:
     """Build a DataFrame from a topology table's Arrow rows, with MQ's defaults for nulls."""
-    schema, defaults = TABLES[name].schema, FILLED_DEFAULTS[name]
-    columns = {x.name: rows[x.name] for x in schema if x.name not in _UNUSED}
-    for x, default in defaults.items():
-        columns[x] = pc.fill_null(columns[x], pa.scalar(default, columns[x].type))
-    return frame_at_hand(source.spark, pa.table(columns), StructType([schema[x] for x in columns]))
+    fields = [field for field in TABLES[name].schema if field.name not in _UNUSED]
+    columns = {field.name: rows[field.name] for field in fields}
+    for column, default in FILLED_DEFAULTS[name].items():
+        values = columns[column]
+        columns[column] = pc.fill_null(values, pa.scalar(default, values.type))
+    return frame_at_hand(source.spark, pa.table(columns), StructType(fields))
 
 
 def describe_viewers(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
@@ -234,15 +248,18 @@ def observers_by_table(qmgr: str, snapshot_id: str, topology: TopologyFrames) ->
         "queues": topology.queues,
         "topics": topology.topics,
     }
+    is_in_its_cache = (
+        (F.col(c.SNAPSHOT_ID) == snapshot_id)
+        & (F.col(c.OBSERVER) == qmgr)
+        & (F.col(c.QMGR) != qmgr)
+    )
     displayed = (
-        table.where(
-            (F.col(c.SNAPSHOT_ID) == snapshot_id)
-            & (F.col(c.OBSERVER) == qmgr)
-            & (F.col(c.QMGR) != qmgr)
-        ).select(F.lit(name).alias(c.TABLE))
+        table.where(is_in_its_cache).select(F.lit(name).alias(c.TABLE))
         for name, table in tables.items()
     )
-    with_own_view = {row[0] for row in reduce(DataFrame.union, displayed).distinct().collect()}
+    with_own_view = {
+        row[c.TABLE] for row in reduce(DataFrame.union, displayed).distinct().collect()
+    }
     return {name: qmgr if name in with_own_view else DEFAULT_OBSERVER for name in tables}
 
 
@@ -256,17 +273,24 @@ def local_rows(senders: DataFrame, table: DataFrame, key: Sequence[str]) -> Data
 
     Grain: one row per (snapshot_id, viewer, *key). Source: SEMANTICS S2.
     """
-    columns = [x for x in table.columns if x not in VIEW_KEY and x not in key]
-    cached = _cached_owner_rows(table, tuple(key))
-    rows = table if cached is None else cached
-    joined = senders.select(*VIEW_KEY).join(rows.withColumn(VIEWER, F.col(c.QMGR)), list(VIEW_KEY))
-    if cached is not None:
-        return joined.select(*VIEW_KEY, *key, *columns)
-    joined = joined.where(
-        F.col(c.OBSERVER).isin(DEFAULT_OBSERVER) | (F.col(c.OBSERVER) == F.col(VIEWER))
+    attributes = [column for column in table.columns if column not in (*VIEW_KEY, *key)]
+
+    def of_senders(rows: DataFrame) -> DataFrame:
+        by_owner = rows.withColumn(VIEWER, F.col(c.QMGR))
+        return senders.select(*VIEW_KEY).join(by_owner, list(VIEW_KEY))
+
+    # A table in memory is reduced to one row per object without Spark, which saves a shuffle.
+    one_per_object = _cached_owner_rows(table, tuple(key))
+    if one_per_object is not None:
+        return of_senders(one_per_object).select(*VIEW_KEY, *key, *attributes)
+
+    observer = F.col(c.OBSERVER)
+    own_rows = of_senders(table).where(
+        observer.isin(DEFAULT_OBSERVER) | (observer == F.col(VIEWER))
     )
-    best = F.max_by(F.struct(*columns), F.col(c.OBSERVER) != DEFAULT_OBSERVER)
-    return joined.groupBy(*VIEW_KEY, *key).agg(best.alias("row")).select(*VIEW_KEY, *key, "row.*")
+    preferred = F.max_by(F.struct(*attributes), observer != DEFAULT_OBSERVER)
+    by_object = own_rows.groupBy(*VIEW_KEY, *key).agg(preferred.alias("row"))
+    return by_object.select(*VIEW_KEY, *key, "row.*")
 
 
 def effective_qmgr_rows(queue_managers: DataFrame) -> DataFrame:
@@ -283,6 +307,7 @@ def _cached_owner_rows(table: DataFrame, key: tuple[str, ...]) -> DataFrame | No
     rows = rows_at_hand(table)
     if rows is None:
         return None
+    # The cache is an attribute of the DataFrame, so that both are freed together.
     cache: dict[tuple[str, ...], DataFrame | None] = vars(table).setdefault(_OWNER_ROWS_CACHE, {})
     if key not in cache:
         owned = _owner_rows(rows, [c.SNAPSHOT_ID, c.QMGR, *key])
@@ -303,19 +328,23 @@ def _owner_rows(rows: pa.Table, keys: Sequence[str]) -> pa.Table | None:
         pc.and_(pc.equal(observer, rows[c.QMGR]), pc.not_equal(observer, DEFAULT_OBSERVER))
     )
     if displayed.num_rows:
+        # Arrow's join does not keep the order of rows, so it only finds their numbers.
         numbered = defined.select(keys).append_column(_ROW, pa.array(np.arange(defined.num_rows)))
-        left = numbered.join(displayed.select(keys), [*keys], join_type="left anti")[_ROW]
-        defined = defined.take(left.sort())
+        not_displayed = numbered.join(displayed.select(keys), list(keys), join_type="left anti")
+        defined = defined.take(not_displayed[_ROW].sort())
     owned = pa.concat_tables([defined, displayed])
-    has_no_nulls = not any(owned[x].null_count for x in keys)
-    differ = owned.group_by([*keys]).aggregate([]).num_rows == owned.num_rows
-    return owned if has_no_nulls and differ else None
+    has_null_key = any(owned[key].null_count for key in keys)
+    has_duplicate_key = owned.group_by(list(keys)).aggregate([]).num_rows < owned.num_rows
+    return None if has_null_key or has_duplicate_key else owned
 
 
 def may_have_views(table: DataFrame) -> bool:
     """Return whether a table may have rows from queue managers' DISPLAYs, not only definitions."""
     rows = rows_at_hand(table)
-    return rows is None or pc.unique(rows[c.OBSERVER]).to_pylist() not in ([], [DEFAULT_OBSERVER])
+    if rows is None:
+        return True
+    observers = pc.unique(rows[c.OBSERVER]).to_pylist()
+    return any(observer != DEFAULT_OBSERVER for observer in observers)
 
 
 def with_clwlmruc(rows: DataFrame, queue_managers: DataFrame) -> DataFrame:
@@ -324,7 +353,7 @@ def with_clwlmruc(rows: DataFrame, queue_managers: DataFrame) -> DataFrame:
     limits = local_rows(senders, queue_managers, ()).select(
         c.SNAPSHOT_ID, F.col(VIEWER).alias(c.QMGR), c.CLWLMRUC
     )
-    limit = F.coalesce(c.CLWLMRUC, F.lit(v.DEFAULT_MRUC))
+    limit = F.coalesce(c.CLWLMRUC, F.lit(DEFAULT_MRUC))
     return rows.join(limits, [c.SNAPSHOT_ID, c.QMGR], "left").withColumn(c.CLWLMRUC, limit)
 
 
@@ -364,11 +393,7 @@ CHANNELS_FULL_IN: Final = "channels_full_in"
 QUEUE_VIEW_COLUMNS: Final = (QUEUES_SEEN_BY, QUEUES_FULL_IN)
 CHANNEL_VIEW_COLUMNS: Final = (CHANNELS_SEEN_BY, CHANNELS_FULL_IN)
 _REPOSITORIES: Final = "repositories"
-_WHOLE: Final = "whole_tables"
-_LOOKED_UP: Final = (
-    ("queues", QUEUES_SEEN_BY, QUEUES_FULL_IN),
-    ("cluster_channels", CHANNELS_SEEN_BY, CHANNELS_FULL_IN),
-)
+_COMPLETE_TABLES: Final = "whole_tables"
 
 
 def with_first_opens(
@@ -383,45 +408,53 @@ def with_first_opens(
         senders: the result of `describe_viewers`.
         keys: their (snapshot_id, viewer), if that frame is cheaper to compute.
     """
-    if edition == Edition.FIRST or not (
-        may_have_views(topology.queues) or may_have_views(topology.cluster_channels)
-    ):
-        nobody = F.lit(None).cast("array<string>")
-        return senders.withColumns({QUEUES_FULL_IN: nobody, CHANNELS_FULL_IN: nobody})
+    cached_tables = (topology.queues, topology.cluster_channels)
+    if edition == Edition.FIRST or not any(map(may_have_views, cached_tables)):
+        never_asks = F.lit(None).cast("array<string>")
+        return senders.withColumns({QUEUES_FULL_IN: never_asks, CHANNELS_FULL_IN: never_asks})
+
+    viewers = senders if keys is None else keys
     repositories = (
-        local_rows(
-            senders if keys is None else keys, topology.cluster_channels, (c.CHANNEL, c.CLUSTER)
-        )
+        local_rows(viewers, topology.cluster_channels, (c.CHANNEL, c.CLUSTER))
         .where(F.col(c.QMTYPE) == QmType.REPOS.value)
         .groupBy(*VIEW_KEY)
         .agg(F.collect_set(c.CLUSTER).alias(_REPOSITORIES))
     )
     views = topology.views.where(F.col(c.WHOLE)).withColumnRenamed(c.OBSERVER, VIEWER)
-    complete = views.groupBy(*VIEW_KEY).agg(F.collect_set(c.TABLE).alias(_WHOLE))
-    frame = senders.join(repositories, list(VIEW_KEY), "left").join(
-        complete, list(VIEW_KEY), "left"
+    complete = views.groupBy(*VIEW_KEY).agg(F.collect_set(c.TABLE).alias(_COMPLETE_TABLES))
+    return (
+        senders.join(repositories, list(VIEW_KEY), "left")
+        .join(complete, list(VIEW_KEY), "left")
+        .withColumn(QUEUES_FULL_IN, _fully_known_clusters("queues", QUEUES_SEEN_BY))
+        .withColumn(CHANNELS_FULL_IN, _fully_known_clusters("cluster_channels", CHANNELS_SEEN_BY))
+        .drop(_REPOSITORIES, _COMPLETE_TABLES)
     )
-    nowhere = F.array().cast("array<string>")
-    for table, seen_by, name in _LOOKED_UP:
-        is_whole = F.array_contains(_WHOLE, F.lit(table))
-        full_in = F.when(is_whole, F.coalesce(_REPOSITORIES, nowhere)).otherwise(nowhere)
-        frame = frame.withColumn(name, F.when(F.col(seen_by) != DEFAULT_OBSERVER, full_in))
-    return frame.drop(_REPOSITORIES, _WHOLE)
+
+
+def _fully_known_clusters(table: str, seen_by: str) -> Column:
+    """List the clusters whose objects a sender's own view of a table has; null if it has no view.
+
+    They are those of which it is a full repository, provided that its DISPLAY was complete.
+    """
+    no_clusters = F.array().cast("array<string>")
+    is_complete = F.array_contains(_COMPLETE_TABLES, F.lit(table))
+    clusters = F.when(is_complete, F.coalesce(_REPOSITORIES, no_clusters)).otherwise(no_clusters)
+    return F.when(F.col(seen_by) != DEFAULT_OBSERVER, clusters)
 
 
 def drop_unused_first_opens(senders: DataFrame) -> DataFrame:
     """Drop the columns about asking full repositories, if no queue manager in the frame asks."""
     rows = rows_at_hand(senders)
-    full = [QUEUES_FULL_IN, CHANNELS_FULL_IN]
-    if rows is None or any(rows[x].null_count < rows.num_rows for x in full):
+    columns = [QUEUES_FULL_IN, CHANNELS_FULL_IN]
+    if rows is None or any(rows[column].null_count < rows.num_rows for column in columns):
         return senders
-    schema = StructType([x for x in senders.schema if x.name not in full])
-    return frame_from_arrow(senders.sparkSession, rows.drop_columns(full), schema)
+    schema = StructType([field for field in senders.schema if field.name not in columns])
+    return frame_from_arrow(senders.sparkSession, rows.drop_columns(columns), schema)
 
 
 def present_view_columns(senders: DataFrame, columns: Sequence[str]) -> tuple[str, ...]:
     """Return those of `columns` that the `senders` DataFrame has."""
-    return tuple(x for x in columns if x in senders.columns)
+    return tuple(column for column in columns if column in senders.columns)
 
 
 def repositories_to_ask(qmgr: str, snapshot_id: str, topology: TopologyFrames) -> list[str]:
@@ -460,7 +493,7 @@ def incomplete_repository_views(
         (F.col(c.SNAPSHOT_ID) == snapshot_id) & (F.col(c.OBSERVER) == qmgr) & F.col(c.WHOLE)
     )
     complete = {row[c.TABLE] for row in rows.select(c.TABLE).collect()}
-    return tuple(x for x in displayed if x not in complete)
+    return tuple(table for table in displayed if table not in complete)
 
 
 def remote_rows_after_first_open(
@@ -479,12 +512,16 @@ def remote_rows_after_first_open(
 
     Grain: one row per (row of `looking`, row of the table). `first_open` marks the added rows.
     """
-    (seen_by, *asks), (name, also) = view_columns, by
-    visible = remote_rows(looking.drop(*asks), table, seen_by, also)
+    name, also = by
+    # The second view column is present only if some sender asks full repositories.
+    seen_by, *optional_columns = view_columns
+    visible = remote_rows(looking.drop(*optional_columns), table, seen_by, also)
     visible = visible.withColumn(c.FIRST_OPEN, F.lit(False))
-    if not asks:
+    if not optional_columns:
         return visible
-    (full_in,) = asks
+
+    # The default view stands for the repositories' answer, for names that a sender has not cached.
+    full_in = optional_columns[0]
     asking = looking.where(F.col(full_in).isNotNull()).withColumn(seen_by, F.lit(DEFAULT_OBSERVER))
     cached = table.where(F.col(c.OBSERVER) != F.col(c.QMGR)).select(
         c.SNAPSHOT_ID, F.col(c.OBSERVER).alias(VIEWER), name
@@ -522,9 +559,8 @@ def channels_in_view(
     """
     looking, also = _channel_lookups(senders, (CHANNELS_SEEN_BY,), targets)
     others = remote_rows(looking, topology.cluster_channels, CHANNELS_SEEN_BY, also)
-    return _combine_channels(
-        others, _local_channels(senders, topology, targets), _CHANNEL_COLUMNS, topology
-    )
+    local = _local_channels(senders, topology, targets)
+    return _combine_channels(others, local, _CHANNEL_COLUMNS, topology)
 
 
 def channels_after_first_open(
@@ -560,9 +596,8 @@ def _local_channels(
     senders: DataFrame, topology: TopologyFrames, targets: DataFrame | None
 ) -> DataFrame:
     """Return each sending queue manager's own CLUSRCVRs, limited by `targets` if it is given."""
-    local = local_rows(senders, topology.cluster_channels, (c.CHANNEL, c.CLUSTER)).join(
-        senders.select(*VIEW_KEY, CLUSTERS), list(VIEW_KEY)
-    )
+    local = local_rows(senders, topology.cluster_channels, (c.CHANNEL, c.CLUSTER))
+    local = local.join(senders.select(*VIEW_KEY, CLUSTERS), list(VIEW_KEY))
     return local if targets is None else local.join(targets, [*VIEW_KEY, c.QMGR], "left_semi")
 
 
@@ -572,10 +607,9 @@ def _combine_channels(
     """Union remote and local CLUSRCVRs, spreading SUSPEND per queue manager and cluster (P8)."""
     names = (*VIEW_KEY, CLUSTERS, c.QMGR, *columns)
     together = others.select(*names).union(local.select(*names))
-    if constant_columns(
-        topology.cluster_channels, [c.SUSPENDED], [c.SNAPSHOT_ID, c.QMGR, c.CLUSTER]
-    ):
-        return together
+    membership = [c.SNAPSHOT_ID, c.QMGR, c.CLUSTER]
+    if constant_columns(topology.cluster_channels, [c.SUSPENDED], membership):
+        return together  # The channels of each membership already agree, so no window is needed.
     of_cluster = Window.partitionBy(*VIEW_KEY, c.QMGR, c.CLUSTER)
     return together.withColumn(c.SUSPENDED, F.max(c.SUSPENDED).over(of_cluster))
 
@@ -590,7 +624,7 @@ def with_channel_status(
 
     Source: SEMANTICS 3.
     """
-    is_sender = F.col(c.CHLTYPE) == v.ChannelType.CLUSSDR.value
+    is_sender = F.col(c.CHLTYPE) == ChannelType.CLUSSDR.value
     instances = topology.channel_status.where(
         ~is_sender | (F.col(c.REMOTE_QMGR) != F.col(c.QMGR))
     ).select(*status_key_columns(), c.CHANNEL, c.STATUS)
@@ -603,7 +637,7 @@ def with_channel_status(
         F.min_by(c.STATUS, F.concat_ws("", c.STATUS_TIER, c.STATUS)).alias(c.STATUS),
     )
     return channels.join(statuses, [*VIEW_KEY, c.QMGR, c.CHANNEL], "left").fillna(
-        {c.STATUS: v.DEFAULT_STATUS, c.STATUS_TIER: v.STATUS_TIERS[v.DEFAULT_STATUS]}
+        {c.STATUS: DEFAULT_STATUS, c.STATUS_TIER: STATUS_TIERS[DEFAULT_STATUS]}
     )
 
 
@@ -612,15 +646,16 @@ def status_key_columns() -> list[Column]:
 
     The two queue managers are named `viewer` and `qmgr`.
     """
-    is_sender = F.col(c.CHLTYPE) == v.ChannelType.CLUSSDR.value
-    to = F.when(is_sender, F.col(c.REMOTE_QMGR)).otherwise(F.col(c.QMGR))
-    return [F.col(c.SNAPSHOT_ID), F.col(c.QMGR).alias(VIEWER), to.alias(c.QMGR)]
+    is_sender = F.col(c.CHLTYPE) == ChannelType.CLUSSDR.value
+    receiver = F.when(is_sender, F.col(c.REMOTE_QMGR)).otherwise(F.col(c.QMGR))
+    return [F.col(c.SNAPSHOT_ID), F.col(c.QMGR).alias(VIEWER), receiver.alias(c.QMGR)]
 
 
 def status_tier(status: Column) -> Column:
     """Map a channel status column to its workload balancing tier; 1 is the best (SEMANTICS 3)."""
-    pairs = [F.lit(x) for pair in v.STATUS_TIERS.items() for x in pair]
-    return F.coalesce(F.create_map(*pairs)[status], F.lit(max(v.STATUS_TIERS.values())))
+    tiers = F.create_map(*map(F.lit, chain.from_iterable(STATUS_TIERS.items())))
+    worst_tier = max(STATUS_TIERS.values())
+    return F.coalesce(tiers[status], F.lit(worst_tier))
 
 
 class UnknownQueueManagerError(InputError):

@@ -54,13 +54,9 @@ from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, open_network
 from clwl_spark.pipeline.context import SNAPSHOT_TABLES, Context
 from clwl_spark.rows import Row
+from clwl_spark.snapshots.environments import infer_environments
 from clwl_spark.snapshots.input_files import find_definition_sources, find_sources, parse_each_file
-from clwl_spark.snapshots.project import (
-    absolute_path,
-    find_project,
-    infer_environments,
-    project_for_file,
-)
+from clwl_spark.snapshots.project import absolute_path, find_project, project_for_file
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import INGEST_REJECTS, MESSAGES, SNAPSHOTS, XMITQ_LINKS

@@ -41,17 +41,11 @@ from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.references import is_built_in
 from clwl_spark.paths.verdicts import Verdict
+from clwl_spark.snapshots.environments import infer_environments
 from clwl_spark.snapshots.group_changes import without_superseded_listings
 from clwl_spark.snapshots.input_files import FEW_BYTES, FEW_FILES, Sources, parse_each_file
-from clwl_spark.snapshots.project import (
-    Entry,
-    Project,
-    absolute_path,
-    error_with_proposal,
-    infer_environments,
-    project_for_file,
-    propose_entries,
-)
+from clwl_spark.snapshots.project import Entry, Project, absolute_path, project_for_file
+from clwl_spark.snapshots.project_proposal import error_with_proposal, propose_entries
 from clwl_spark.snapshots.qmgr_rows import TABLES_WITH_VIEWS, row_owners
 from clwl_spark.snapshots.qmgr_update import Neighbours
 from clwl_spark.snapshots.reading import Tables, read_snapshot

@@ -1,4 +1,4 @@
-"""Send DISPLAY commands to an mqweb server, and tell a refusal from an empty result.
+"""Send DISPLAY commands to an mqweb server, and distinguish a refusal from an empty result.
 
 Source: MQ REST API, "POST /admin/action/qmgr/{qmgrName}/mqsc" with a plain text command, "/login".
 """
@@ -68,6 +68,9 @@ _ZOS_ERROR: Final = re.compile(r"CSQ\w\d{3}E|CSQM131I")
 """CSQM131I: the channel initiator is not running."""
 _ZOS_DONE: Final = "CSQ9022I"
 
+_COMMAND_FAILED: Final = 3008
+"""MQRCCF_COMMAND_FAILED, which gives no reason."""
+
 
 def display_script() -> str:
     """Return the DISPLAY commands that `clwl collect` runs, as a runmqsc script."""
@@ -78,7 +81,7 @@ def display_script() -> str:
         *REQUIRED,
         QUEUE_STATUS,
         "* Leave out the rest on z/OS, and APSTATUS before MQ 9.1.3.",
-        *(x for x in OPTIONAL if x != QUEUE_STATUS),
+        *(command for command in OPTIONAL if command != QUEUE_STATUS),
     ]
     return "\n".join(lines) + "\n"
 
@@ -86,10 +89,15 @@ def display_script() -> str:
 def commands_for(qmgr_reply: Reply) -> Sequence[str]:
     """Return the DISPLAY commands that a queue manager supports, from its DISPLAY QMGR reply."""
     text = " ".join(output_lines(qmgr_reply))
-    if text.lstrip().startswith("CSQ"):
+    is_zos = text.lstrip().startswith("CSQ")
+    if is_zos:
         return (*REQUIRED, QUEUE_STATUS)
-    level = re.search(r"\bCMDLEVEL\((\d{1,9})\)", text)
-    return (*REQUIRED, *(x for x, first in OPTIONAL.items() if not level or int(level[1]) >= first))
+    match = re.search(r"\bCMDLEVEL\((\d{1,9})\)", text)
+    if not match:
+        return (*REQUIRED, *OPTIONAL)
+    level = int(match[1])
+    supported = [command for command, first_level in OPTIONAL.items() if level >= first_level]
+    return (*REQUIRED, *supported)
 
 
 def output_lines(reply: Reply) -> Iterator[str]:
@@ -104,17 +112,20 @@ def refusal_reason(reply: Reply) -> str:
     if lines and lines[0].startswith("CSQ"):
         return _zos_refusal(lines)
     failures = [
-        CommandFailure(1, " ".join(x.get("text", ())), x.get("reasonCode") or -1)
-        for x in reply["commandResponse"]
-        if x["completionCode"]
+        CommandFailure(
+            line=1, text=" ".join(response.get("text", ())), reason=response.get("reasonCode") or -1
+        )
+        for response in reply["commandResponse"]
+        if response["completionCode"]
     ]
     for failure in failures:
         # Ask the reader, so that collect and ingest agree on which failures mean "empty".
         events = with_refusals([ScriptCommand(1, QUEUES, "DISPLAY"), failure])
-        if any(isinstance(x, RefusedDisplay) for x in events):
+        if any(isinstance(event, RefusedDisplay) for event in events):
             return f"{failure.text} (reason {failure.reason})"
     overall = reply.get("overallReasonCode")
-    if reply["overallCompletionCode"] and all(x.reason == overall == 3008 for x in failures):  # noqa: PLR2004  (MQRCCF_COMMAND_FAILED)
+    is_unexplained = all(failure.reason == overall == _COMMAND_FAILED for failure in failures)
+    if reply["overallCompletionCode"] and is_unexplained:
         return f"the command failed (reason {overall})"
     return ""
 
@@ -155,7 +166,9 @@ class RequestError(ClwlError):
     ) -> None:
         """Describe the failure."""
         super().__init__(reason)
-        self.is_temporary, self.status, self.retry_after = is_temporary, status, retry_after
+        self.is_temporary = is_temporary
+        self.status = status
+        self.retry_after = retry_after
 
 
 @dataclass(frozen=True, slots=True)
@@ -191,7 +204,9 @@ class _Adapter(HTTPAdapter):
         }
 
     def build_connection_pool_key_attributes(self, *args: Any, **kwargs: Any) -> Any:  # noqa: ANN401
-        return super().build_connection_pool_key_attributes(*args, **kwargs)[0], self._tls
+        """Replace the TLS settings that requests derives with the inventory's."""
+        host_parameters, _tls = super().build_connection_pool_key_attributes(*args, **kwargs)
+        return host_parameters, self._tls
 
     def cert_verify(self, *args: Any, **kwargs: Any) -> None:  # noqa: ANN401
         """Do nothing, so that requests does not add certifi's CAs to our TLS context."""
@@ -213,9 +228,15 @@ class Client:
         self, target: Target, url: str, limits: CollectLimits, stop: threading.Event
     ) -> None:
         """Prepare the session. Setting `stop` abandons the request in progress."""
-        self._target, self._url, self._limits, self._stop = target, url, limits, stop
+        self._target = target
+        self._url = url
+        self._limits = limits
+        self._stop = stop
         self._has_token = False
-        self._session = session = _Session()
+        credentials = f"{target.user}:{target.password}".encode(errors="surrogateescape")
+        self._basic = base64.b64encode(credentials).decode()
+
+        session = _Session()
         # Otherwise ~/.netrc would replace the credentials, and HTTPS_PROXY the route.
         session.trust_env = False
         session.proxies = {"https": target.proxy} if target.proxy else {}
@@ -223,10 +244,9 @@ class Client:
         session.headers["User-Agent"] = f"clwl/{__version__}"
         session.headers["ibm-mq-rest-csrf-token"] = "clwl"
         session.headers["Content-Type"] = "application/json;charset=utf-8"
-        pair = f"{target.user}:{target.password}".encode(errors="surrogateescape")
-        self._basic = base64.b64encode(pair).decode()
         if target.auth == "basic":
             session.headers["Authorization"] = f"Basic {self._basic}"
+        self._session = session
 
     def display(self, command: str) -> Reply:
         """Run a DISPLAY command, and return MQ's reply with any secret attributes masked.
@@ -271,8 +291,8 @@ class Client:
         data = self._request("POST", path, body)
         try:
             reply = load_json(data)
-            items = [_parse_reply_item(x) for x in reply["commandResponse"]]
-            codes = {x: int(reply[x]) for x in ("overallCompletionCode", "overallReasonCode")}
+            items = [_parse_reply_item(item) for item in reply["commandResponse"]]
+            codes = {key: int(reply[key]) for key in ("overallCompletionCode", "overallReasonCode")}
         except (ValueError, LookupError, TypeError, OverflowError):
             reason = "the reply is not MQSC output; check that the URL is that of an mqweb server"
             raise RequestError(reason, is_temporary=True) from None
@@ -338,10 +358,13 @@ class Client:
     def _http_error(self, response: requests.Response, data: bytes) -> RequestError:
         """Describe an HTTP error response, and whether a retry may succeed."""
         status = response.status_code
-        message, reason = "", None
+        message = ""
+        reason = None
+        # The body need not be mqweb's JSON: a proxy may have answered.
         with suppress(ValueError, LookupError, TypeError):
-            first = load_json(data)["error"][0]
-            message, reason = self._masked(str(first["message"])), first.get("reasonCode")
+            first_error = load_json(data)["error"][0]
+            message = self._masked(str(first_error["message"]))
+            reason = first_error.get("reasonCode")
         if str(reason) == str(_STANDBY):
             message = "this instance is a replica or standby; list all instances in `url:`"
         elif HTTPStatus.MULTIPLE_CHOICES <= status < HTTPStatus.BAD_REQUEST:
@@ -357,20 +380,20 @@ class Client:
 
     def _network_error(self, error: Exception) -> RequestError:
         """Describe a TLS or connection failure, and whether a retry may succeed."""
-        *_, cause = causes = list(_causes(error))
-        for x in causes:
-            if isinstance(x, ssl.SSLCertVerificationError):
+        causes = list(_causes(error))
+        for cause in causes:
+            if isinstance(cause, ssl.SSLCertVerificationError):
                 problem = (
                     "the mqweb server's TLS certificate was rejected "
-                    f"({x.verify_message.rstrip('.')})"
+                    f"({cause.verify_message.rstrip('.')})"
                 )
                 return RequestError(
                     f"{problem}. Check ca_file and server_name in the inventory file"
                 )
-            if isinstance(x, ssl.SSLError) and not isinstance(x, ssl.SSLEOFError):
+            if isinstance(cause, ssl.SSLError) and not isinstance(cause, ssl.SSLEOFError):
                 return RequestError(
-                    f"the TLS handshake with the mqweb server failed ({x.reason}). Check the "
-                    "URL's port and cert_file in the inventory file"
+                    f"the TLS handshake with the mqweb server failed ({cause.reason}). Check "
+                    "the URL's port and cert_file in the inventory file"
                 )
         if isinstance(error, requests.ConnectTimeout):
             return RequestError(
@@ -378,15 +401,16 @@ class Client:
                 "file, and any firewall",
                 is_temporary=True,
             )
-        if any(isinstance(x, TimeoutError) for x in causes):
+        if any(isinstance(cause, TimeoutError) for cause in causes):
             return self._timeout_error()
-        text = getattr(cause, "strerror", None) or f"the connection failed: {cause}"
+        root_cause = causes[-1]
+        text = getattr(root_cause, "strerror", None) or f"the connection failed: {root_cause}"
         proxy = "proxy: " if isinstance(error, requests.exceptions.ProxyError) else ""
         return RequestError(proxy + self._masked(text), is_temporary=True)
 
     def _masked(self, text: str) -> str:
         """Shorten a server's message, and mask any credentials that it repeats."""
-        tokens = [x.value for x in self._session.cookies]
+        tokens = [cookie.value for cookie in self._session.cookies]
         for secret in filter(None, [self._basic, self._target.password, *tokens]):
             text = text.replace(secret, HIDDEN)
         return " ".join(text.split())[:_LONGEST_MESSAGE]
@@ -394,9 +418,11 @@ class Client:
 
 def _parse_reply_item(item: dict[str, Any]) -> dict[str, Any]:
     """Validate one `commandResponse` item of an MQ REST reply, and mask passwords in it."""
-    codes = {x: int(item[x]) for x in ("completionCode", "reasonCode")}
+    codes = {key: int(item[key]) for key in ("completionCode", "reasonCode")}
+    # Only a command that failed may come without output.
     text = item.get("text", []) if codes["completionCode"] else item["text"]
-    return {**codes, "text": [*map(without_passwords, [text] if isinstance(text, str) else text)]}
+    lines = [text] if isinstance(text, str) else text
+    return {**codes, "text": [without_passwords(line) for line in lines]}
 
 
 def _causes(error: BaseException | None) -> Iterator[BaseException]:
@@ -419,13 +445,12 @@ class Login:
 
     def __init__(self, user: str, password: str, out: Path) -> None:
         """Look up the password in the rejections that earlier runs recorded in the folder `out`."""
-        self._user, self._password, self._file = user, password, out / REJECTED_FILE
+        self._user = user
+        self._password = password
+        self._file = out / REJECTED_FILE
         self._trial = threading.Lock()
         self._is_accepted = not password
-        self._rejected_by = ""
-        if password and self._file.exists():
-            prefix, lines = self._fingerprint(), self._file.read_text(errors="replace").splitlines()
-            self._rejected_by = next((x[len(prefix) :] for x in lines if x.startswith(prefix)), "")
+        self._rejected_by = self._recorded_rejection()
 
     @contextmanager
     def attempt(self, url: str, proxy: str) -> Iterator[None]:
@@ -443,12 +468,25 @@ class Login:
             except RequestError as error:
                 if error.status != HTTPStatus.UNAUTHORIZED or not self._password:
                     raise
-                self._rejected_by = urlsplit(url).netloc
-                self._file.touch(mode=0o600)
-                with self._file.open("a") as file:
-                    file.write(f"{self._fingerprint()}{self._rejected_by}\n")
+                self._record_rejection(urlsplit(url).netloc)
                 raise RequestError(f"{error} {self._remedy()}") from None
             self._is_accepted = True
+
+    def _recorded_rejection(self) -> str:
+        """Return the server that rejected this password in an earlier run, or ''."""
+        if not self._password or not self._file.exists():
+            return ""
+        fingerprint = self._fingerprint()
+        for line in self._file.read_text(errors="replace").splitlines():
+            if line.startswith(fingerprint):
+                return line.removeprefix(fingerprint)
+        return ""
+
+    def _record_rejection(self, server: str) -> None:
+        self._rejected_by = server
+        self._file.touch(mode=0o600)
+        with self._file.open("a") as file:
+            file.write(f"{self._fingerprint()}{server}\n")
 
     @contextmanager
     def _one_at_a_time(self, url: str) -> Iterator[None]:
@@ -459,6 +497,7 @@ class Login:
                 _require_reachable(url)
                 self._trial.acquire()
             try:
+                # Another thread's request may have succeeded while this one waited.
                 if not self._is_accepted:
                     yield
                     return

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
-from urllib.parse import urlsplit
+from urllib.parse import SplitResult, urlsplit
 
 import yaml
 
@@ -97,12 +97,23 @@ def read_inventory(path: Path) -> list[Target]:
     return _Reader(path).targets(root)
 
 
+@dataclass(frozen=True, slots=True)
+class _TlsSettings:
+    """What a TLS context is created from. A blank path is not set."""
+
+    verify: bool
+    ca_file: str
+    cert_file: str
+    key_file: str
+    passphrase: str = field(repr=False)
+
+
 @dataclass(slots=True)
 class _Reader:
     """Reads YAML nodes rather than values, to report line numbers and repeated keys."""
 
     path: Path
-    contexts: dict[tuple[str, ...], ssl.SSLContext] = field(default_factory=dict)
+    contexts: dict[_TlsSettings, ssl.SSLContext] = field(default_factory=dict)
 
     def targets(self, root: yaml.Node) -> list[Target]:
         """Read the inventory's queue managers, applying defaults and their gateway's settings."""
@@ -111,6 +122,18 @@ class _Reader:
         if not isinstance(listed, yaml.SequenceNode) or not listed.value:
             problem = f"`{_LIST}:` must be a list with an item `- name: QM1` for each queue manager"
             raise self._error(listed or root, problem)
+        entries = self._entries_by_name(listed)
+        targets = []
+        for name, entry in entries.items():
+            gateway = self._qmgr_name({**defaults, **entry}, "gateway")
+            # Without an address of its own, a queue manager is reached as its gateway is.
+            inherited = {} if "url" in entry else entries.get(gateway, {})
+            settings = _merge_entries(defaults, inherited, entry)
+            targets.append(self._parse_target(name, settings, gateway))
+        return targets
+
+    def _entries_by_name(self, listed: yaml.SequenceNode) -> dict[str, _Entry]:
+        """Read the list of queue managers, in which an item is a mapping or only a name."""
         entries: dict[str, _Entry] = {}
         for node in listed.value:
             is_name = isinstance(node, yaml.ScalarNode)
@@ -122,56 +145,66 @@ class _Reader:
                 fix = "for several instances, list their addresses in one `url:`"
                 raise self._error(node, f"{name} is listed twice; {fix}")
             entries[name] = entry
-        targets = []
-        for name, entry in entries.items():
-            gateway = self._qmgr_name({**defaults, **entry}, "gateway")
-            inherited = {} if "url" in entry else entries.get(gateway, {})
-            targets.append(
-                self._parse_target(name, _merge_entries(defaults, inherited, entry), gateway)
-            )
-        return targets
+        return entries
 
     def _parse_target(self, name: str, entry: _Entry, gateway: str) -> Target:
         """Validate one queue manager's connection settings, and load its credentials."""
         user = self._scalar(entry, "user")
+        auth = self._auth_method(entry, user)
+        if ":" in user:
+            problem = f"the user name contains a colon, as in user:password; {_NO_PASSWORDS}"
+            raise self._error(entry["user"], problem)
+        return Target(
+            name=name,
+            urls=self._urls(name, entry),
+            gateway="" if gateway == name else gateway,
+            auth=auth,
+            user=user,
+            password=self._password(name, entry, auth, user),
+            proxy=self._proxy(entry),
+            tls=self._tls_context(entry),
+            server_name=self._scalar(entry, "server_name"),
+        )
+
+    def _auth_method(self, entry: _Entry, user: str) -> str:
+        """Return `auth`. It defaults to certificate if there is one but no user, else to basic."""
         default = "certificate" if self._scalar(entry, "cert_file") and not user else "basic"
         auth = self._scalar(entry, "auth").lower() or default
         if auth not in _AUTH:
-            raise self._error(
-                entry["auth"], f"the authentication method (auth) must be one of {', '.join(_AUTH)}"
-            )
-        if ":" in user:
-            raise self._error(
-                entry["user"],
-                f"the user name contains a colon, as in user:password; {_NO_PASSWORDS}",
-            )
-        urls = self._urls(name, entry)
-        password = "" if auth == "certificate" else self._read_secret(entry, "password")
-        if auth == "certificate" and not self._scalar(entry, "cert_file"):
-            raise self._error(
-                entry["name"],
-                f"{name} is set to authenticate with a client certificate, but has none. Add "
-                "cert_file to its entry",
-            )
-        if auth != "certificate" and not (user and password):
+            problem = f"the authentication method (auth) must be one of {', '.join(_AUTH)}"
+            raise self._error(entry["auth"], problem)
+        return auth
+
+    def _password(self, name: str, entry: _Entry, auth: str, user: str) -> str:
+        """Return the password, or '' with a client certificate. Raise if credentials are absent."""
+        if auth == "certificate":
+            if not self._scalar(entry, "cert_file"):
+                raise self._error(
+                    entry["name"],
+                    f"{name} is set to authenticate with a client certificate, but has none. Add "
+                    "cert_file to its entry",
+                )
+            return ""
+        password = self._read_secret(entry, "password")
+        if not user or not password:
             fix = "add user with password_env or password_file, or add cert_file"
             raise self._error(entry["name"], f"{name} has no credentials; {fix}")
+        return password
+
+    def _proxy(self, entry: _Entry) -> str:
         proxy = self._scalar(entry, "proxy")
         if proxy and not re.fullmatch(r"http://[^\s@/]+/?", proxy):
             raise self._error(entry["proxy"], "proxy must be http://HOST:PORT, without credentials")
-        tls, server_name = self._tls_context(entry), self._scalar(entry, "server_name")
-        gateway = "" if gateway == name else gateway
-        return Target(name, urls, gateway, auth, user, password, tls, server_name, proxy)
+        return proxy
 
     def _urls(self, name: str, entry: _Entry) -> tuple[str, ...]:
         """Return a queue manager's distinct REST base URLs; raise `InputError` if it has none."""
-        node = entry.get("url")
-        nodes = node.value if isinstance(node, yaml.SequenceNode) else [node] if node else []
-        urls = [
-            self._url(x, word)
-            for x in nodes
-            for word in self._scalar({"url": x}, "url").replace(",", " ").split()
-        ]
+        value = entry.get("url")
+        nodes = value.value if isinstance(value, yaml.SequenceNode) else [value]
+        urls = []
+        for node in filter(None, nodes):
+            addresses = self._scalar({"url": node}, "url").replace(",", " ").split()
+            urls += [self._url(node, address) for address in addresses]
         if not urls:
             fix = "add `url: https://HOST:9443`, or a gateway that has one"
             raise self._error(entry["name"], f"{name} has no address; {fix}")
@@ -180,36 +213,26 @@ class _Reader:
     def _url(self, node: yaml.Node, text: str) -> str:
         """Return the MQ REST API's base URL, given a host or any URL of its console or API."""
         if "@" in node.value or "?" in text:
-            raise self._error(
-                node, f"the URL must not contain a user name or a query string; {_NO_PASSWORDS}"
-            )
-        try:
-            url = urlsplit(text if "://" in text else f"https://{text}")
-            is_valid = url.port != 0 and re.fullmatch(r"[\w.:-]+", url.hostname or "")
-        except ValueError:
-            url, is_valid = urlsplit(""), False
-        if not is_valid:
+            problem = f"the URL must not contain a user name or a query string; {_NO_PASSWORDS}"
+            raise self._error(node, problem)
+        url = _split_url(text if "://" in text else f"https://{text}")
+        if url is None:
             raise self._error(node, "invalid URL; write it as https://HOST:9443")
         if url.scheme != "https":
             raise self._error(node, "the URL must start with https://, to protect the credentials")
         prefix, _, rest = url.path.partition("/ibmmq")
-        version = re.match(r"/rest/(v\d+)", rest)
-        return (
-            f"https://{url.netloc}{prefix.rstrip('/')}/ibmmq/rest/{version[1] if version else 'v2'}"
-        )
+        stated_version = re.match(r"/rest/(v\d+)", rest)
+        version = stated_version[1] if stated_version else "v2"
+        return f"https://{url.netloc}{prefix.rstrip('/')}/ibmmq/rest/{version}"
 
     def _read_secret(self, entry: _Entry, key: str) -> str:
         """Read a password from the variable `KEY_env` or the file `KEY_file`; '' if unset."""
-        variable, file = (self._scalar(entry, f"{key}_env"), self._file_path(entry, f"{key}_file"))
+        variable = self._scalar(entry, f"{key}_env")
+        file = self._file_path(entry, f"{key}_file")
         if variable and file:
             raise self._error(entry[f"{key}_env"], f"specify only one of {key}_env and {key}_file")
         if variable:
-            variable = variable.strip("${}")
-            if not os.environ.get(variable):
-                shown = variable if re.fullmatch(r"[A-Z][A-Z0-9]*_\w+", variable) else "named here"
-                problem = f"the environment variable {shown} is not set; set it to the password"
-                raise self._error(entry[f"{key}_env"], problem)
-            return os.environ[variable].rstrip("\r\n")
+            return self._secret_from_variable(variable.strip("${}"), entry[f"{key}_env"])
         if not file:
             return ""
         try:
@@ -225,40 +248,60 @@ class _Reader:
             ) from None
         return text.rstrip("\r\n")
 
+    def _secret_from_variable(self, variable: str, node: yaml.Node) -> str:
+        """Read a password from an environment variable; raise `InputError` if it is not set."""
+        if not os.environ.get(variable):
+            # What does not look like a variable's name may be the password itself.
+            shown = variable if re.fullmatch(r"[A-Z][A-Z0-9]*_\w+", variable) else "named here"
+            problem = f"the environment variable {shown} is not set; set it to the password"
+            raise self._error(node, problem)
+        return os.environ[variable].rstrip("\r\n")
+
     def _tls_context(self, entry: _Entry) -> ssl.SSLContext:
         """Return the cached TLS context for a queue manager's CA file and client certificate."""
         verify = _BOOLEANS.get(self._scalar(entry, "verify").lower() or "true")
         if verify is None:
             problem = "verify must be true or false; to trust your own authority, use ca_file"
             raise self._error(entry["verify"], problem)
-        ca, cert, key = (self._file_path(entry, x) for x in ("ca_file", "cert_file", "key_file"))
-        passphrase = self._read_secret(entry, "key_password")
+        settings = _TlsSettings(
+            verify=verify,
+            ca_file=self._file_path(entry, "ca_file"),
+            cert_file=self._file_path(entry, "cert_file"),
+            key_file=self._file_path(entry, "key_file"),
+            passphrase=self._read_secret(entry, "key_password"),
+        )
         # Loading the system's authorities takes tens of milliseconds, so contexts are shared.
-        identity = (str(verify), ca, cert, key, passphrase)
-        if identity in self.contexts:
-            return self.contexts[identity]
+        if settings not in self.contexts:
+            self.contexts[settings] = self._create_tls_context(settings, entry)
+        return self.contexts[settings]
+
+    def _create_tls_context(self, settings: _TlsSettings, entry: _Entry) -> ssl.SSLContext:
+        """Load the certificates. `entry` supplies the line numbers for errors."""
         try:
-            context = ssl.create_default_context(cafile=ca or None)
+            context = ssl.create_default_context(cafile=settings.ca_file or None)
         except OSError as error:
             raise self._error(
                 entry["ca_file"],
                 "the file that ca_file names has no readable PEM certificate. Specify the "
                 "certificate of your certificate authority",
             ) from error
-        if not verify:
+        if not settings.verify:
             context.check_hostname = False
             context.verify_mode = ssl.CERT_NONE
+        if not settings.cert_file:
+            return context
         try:
-            if cert:
-                # With a callback, OpenSSL does not prompt on the terminal for an encrypted key.
-                context.load_cert_chain(cert, key or None, lambda: passphrase)
+            # With a callback, OpenSSL does not prompt on the terminal for an encrypted key.
+            context.load_cert_chain(
+                settings.cert_file, settings.key_file or None, lambda: settings.passphrase
+            )
         except (OSError, ValueError) as error:
             problem = (
                 "cannot load the client certificate; check that cert_file and key_file are a "
                 "matching PEM pair, and set key_password_env if the key is encrypted"
             )
             raise self._error(entry["cert_file"], problem) from error
-        return self.contexts.setdefault(identity, context)
+        return context
 
     def _file_path(self, entry: _Entry, key: str) -> str:
         """Return the path of the existing file that a YAML key names; '' if it is not set."""
@@ -312,6 +355,17 @@ class _Reader:
     def _error(self, node: yaml.Node, problem: str) -> InputError:
         """Build an `InputError` that names the inventory file and a YAML node's line."""
         return InputError(f"{self.path}:{node.start_mark.line + 1}: {problem}")
+
+
+def _split_url(text: str) -> SplitResult | None:
+    """Split a URL into its parts; None if its host or port is invalid."""
+    try:
+        url = urlsplit(text)
+        port = url.port
+    except ValueError:
+        return None
+    is_valid = port != 0 and re.fullmatch(r"[\w.:-]+", url.hostname or "")
+    return url if is_valid else None
 
 
 def _merge_entries(*entries: _Entry) -> _Entry:

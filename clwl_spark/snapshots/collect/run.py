@@ -45,7 +45,8 @@ _DYNAMIC: Final = re.compile(r"\bDEFTYPE\((?:TEMP|PERM|SHARE)DYN\s*\)")
 
 def dynamic_queues(lines: Iterable[str]) -> set[str]:
     """Find the dynamic queues in the output of DISPLAY QUEUE, such as mqweb's own reply queues."""
-    return {name[1] for x in lines if _DYNAMIC.search(x) and (name := _QUEUE.search(x))}
+    matches = (_QUEUE.search(line) for line in lines if _DYNAMIC.search(line))
+    return {match[1] for match in matches if match}
 
 
 def state_digest(rows: Sequence[SourcedRow], dynamic: AbstractSet[str]) -> str:
@@ -73,7 +74,8 @@ def _lasting_facts(rows: Sequence[SourcedRow], dynamic: AbstractSet[str]) -> Ite
                 yield "balanced", values["applname"], values["balanced"]
         elif row.table != "queue_status":
             ignored = (*_IGNORED_COLUMNS, *columns_with_role(row.table, Role.COUNT))
-            yield row.table, sorted(x for x in values.items() if x[0] not in ignored)
+            lasting = [(column, value) for column, value in values.items() if column not in ignored]
+            yield row.table, sorted(lasting)
         elif values["ipprocs"] == 0 and not name.startswith("SYSTEM."):
             yield "no reader", name, bool(values["curdepth"])
 
@@ -82,7 +84,7 @@ LAST_KNOWN: Final = "* Last known definitions, from snapshot"
 """The start of a file with the definitions of a queue manager that did not answer."""
 
 _PUBLISHED: Final = re.compile(r"(\d{8}T\d{6}Z)-(?:[0-9a-f]{12}|incomplete)")
-_OWN_FILE: Final = re.compile(r"([^~]+)(?:~\d+)?(?:(\.json)|~last-known\d*\.mqsc)")
+_OWN_FILE: Final = re.compile(r"(?P<qmgr>[^~]+)(?:~\d+)?(?:(?P<json>\.json)|~last-known\d*\.mqsc)")
 
 
 @contextmanager
@@ -107,9 +109,11 @@ def hidden_folder(out: Path) -> Iterator[Path]:
 
 def publish_folder(folder: Path, time: datetime, suffix: str) -> Path:
     """Rename a finished folder to its time and a suffix, such as 20260914T060000Z-incomplete."""
-    while (path := folder.with_name(f"{time:%Y%m%dT%H%M%SZ}-{suffix}")).exists():
-        time += timedelta(seconds=1)
-    return folder.rename(path)
+    while True:
+        path = folder.with_name(f"{time:%Y%m%dT%H%M%SZ}-{suffix}")
+        if not path.exists():
+            return folder.rename(path)
+        time += timedelta(seconds=1)  # Another collection has this second.
 
 
 def delete_expired(out: Path, now: datetime, keep: timedelta) -> int:
@@ -123,9 +127,10 @@ def delete_expired(out: Path, now: datetime, keep: timedelta) -> int:
         if not name or folder.is_symlink() or not folder.is_dir():
             continue
         try:
-            if now.replace(microsecond=0) - datetime.fromisoformat(name[1]) <= keep:
+            age = now.replace(microsecond=0) - datetime.fromisoformat(name[1])
+            if age <= keep:
                 continue
-            files = [x for x in folder.iterdir() if _is_collected_file(x)]
+            files = [file for file in folder.iterdir() if _is_collected_file(file)]
             for file in files:
                 file.unlink()
                 deleted += 1
@@ -142,8 +147,9 @@ def _is_collected_file(path: Path) -> bool:
     name = _OWN_FILE.fullmatch(path.name)
     if not name or path.is_symlink() or not path.is_file():
         return False
-    replies = f'[\n {{\n  "qmgr": "{unquote(name[1])}",\n  "command": "DISPLAY '
-    start = replies if name[2] else LAST_KNOWN
+    qmgr = unquote(name["qmgr"])
+    start_of_replies = f'[\n {{\n  "qmgr": "{qmgr}",\n  "command": "DISPLAY '
+    start = start_of_replies if name["json"] else LAST_KNOWN
     with path.open(encoding="utf-8", errors="replace") as file:
         return file.read(len(start)) == start
 
@@ -167,12 +173,17 @@ def save_records(path: Path, records: Sequence[Mapping[str, Any]]) -> None:
 def read_saved_rows(path: Path) -> list[SourcedRow]:
     """Parse a file of saved DISPLAY replies into configuration rows, as ingest does."""
     states = parse_file(path.read_text(encoding="utf-8"), path.name).states
-    return [row for state in states for row in assemble_rows([state])[0]]
+    all_rows = []
+    for state in states:
+        rows, _rejects = assemble_rows([state])
+        all_rows += rows
+    return all_rows
 
 
 INCOMPLETE: Final = "incomplete"
 _POLL_SECONDS: Final = 0.1
 _LONGEST_BACKOFF: Final = 30
+_MAX_DOUBLINGS: Final = 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -215,12 +226,12 @@ class Replies:
     @property
     def gaps(self) -> list[QmgrResult]:
         """The results of the queue managers that did not answer all required DISPLAY commands."""
-        return [x for x in self.qmgrs if x.gap]
+        return [result for result in self.qmgrs if result.gap]
 
     @property
     def answered(self) -> list[QmgrResult]:
         """The results of the queue managers that answered all required DISPLAY commands."""
-        return [x for x in self.qmgrs if not x.gap]
+        return [result for result in self.qmgrs if not result.gap]
 
 
 def collect_replies(
@@ -234,8 +245,28 @@ def collect_replies(
         UsageError: `out` is not a writable folder.
     """
     started = datetime.now(UTC)
-    names = file_names([x.name for x in targets])
-    if unverified := [x.name for x in targets if x.tls.verify_mode == ssl.CERT_NONE]:
+    names = file_names([target.name for target in targets])
+    _warn_if_unverified(targets)
+    with hidden_folder(out) as hidden, warnings.catch_warnings():
+        warnings.simplefilter("ignore", InsecureRequestWarning)
+        credentials = {(target.user, target.password) for target in targets}
+        logins = {(user, password): Login(user, password, out) for user, password in credentials}
+        run = _Run(limits, time.monotonic() + limits.deadline, logins)
+        visits = [_Visit(target, hidden / names[target.name], run) for target in targets]
+        _run_visits(visits, run, progress)
+
+        # A visit without a result has run into the deadline.
+        results = tuple(visit.result or visit.give_up(visit.out_of_time()) for visit in visits)
+        if any(result.gap for result in results):
+            digest = INCOMPLETE
+        else:
+            digest = hash_texts(f"{result.qmgr} {result.digest}" for result in results)
+        return Replies(publish_folder(hidden, started, digest), started, digest, results)
+
+
+def _warn_if_unverified(targets: Sequence[Target]) -> None:
+    unverified = [target.name for target in targets if target.tls.verify_mode == ssl.CERT_NONE]
+    if unverified:
         why = (
             "the TLS certificates of these queue managers are not checked, so credentials could "
             "be intercepted. In the inventory file, replace `verify: false` with ca_file"
@@ -243,16 +274,6 @@ def collect_replies(
         structlog.get_logger().warning(
             "TLS is not verified", qmgrs=first_names(unverified), why=why
         )
-    with hidden_folder(out) as hidden, warnings.catch_warnings():
-        warnings.simplefilter("ignore", InsecureRequestWarning)
-        logins = {x: Login(*x, out) for x in {(x.user, x.password) for x in targets}}
-        run = _Run(limits, time.monotonic() + limits.deadline, logins)
-        visits = [_Visit(x, hidden / names[x.name], run) for x in targets]
-        _run_visits(visits, run, progress)
-        results = tuple(x.result or x.give_up(x.out_of_time()) for x in visits)
-        is_complete = not any(x.gap for x in results)
-        digest = hash_texts(f"{x.qmgr} {x.digest}" for x in results) if is_complete else INCOMPLETE
-        return Replies(publish_folder(hidden, started, digest), started, digest, results)
 
 
 @dataclass(slots=True)
@@ -281,9 +302,11 @@ def _run_visits(visits: Sequence["_Visit"], run: _Run, progress: OnProgress) -> 
     progress("queue managers", done, len(visits))
     with ThreadPoolExecutor(run.limits.concurrency) as pool:
         try:
-            while (waiting or running) and (now := time.monotonic()) < run.end:
-                running |= {pool.submit(x.attempt): x for x in waiting if x.not_before <= now}
-                waiting = [x for x in waiting if x not in running.values()]
+            while (waiting or running) and time.monotonic() < run.end:
+                now = time.monotonic()
+                due = [visit for visit in waiting if visit.not_before <= now]
+                waiting = [visit for visit in waiting if visit.not_before > now]
+                running |= {pool.submit(visit.attempt): visit for visit in due}
                 if not running:
                     time.sleep(_POLL_SECONDS)
                 for future in wait(running, _POLL_SECONDS, FIRST_COMPLETED).done:
@@ -305,7 +328,9 @@ class _Visit:
     def __init__(self, target: Target, path: Path, run: _Run) -> None:
         self.result: QmgrResult | None = None
         self.not_before = 0.0
-        self._target, self._path, self._run = target, path, run
+        self._target = target
+        self._path = path
+        self._run = run
         self._todo = [client.QMGR]
         self._records: list[dict[str, Any]] = []
         self._refused: list[str] = []
@@ -329,15 +354,20 @@ class _Visit:
                 return
         self._last_error = "; ".join(reasons)
         self._failures += 1
-        limits = self._run.limits
-        if self._failures > limits.retries or not any(x.is_temporary for x in errors):
-            if self._todo[0] in client.REQUIRED or len(self._todo) == 1:
-                self.result = self.give_up(self._last_error)
-            else:
-                self._skip(self._last_error)
-            return
-        backoff = min(limits.backoff * 2 ** min(self._failures - 1, 20), _LONGEST_BACKOFF)
-        delay = max(backoff * random.uniform(1, 1.5), *(x.retry_after for x in errors))  # noqa: S311
+        has_retries_left = self._failures <= self._run.limits.retries
+        if has_retries_left and any(error.is_temporary for error in errors):
+            self._schedule_retry(requested_delay=max(error.retry_after for error in errors))
+        elif self._todo[0] in client.REQUIRED or len(self._todo) == 1:
+            self.result = self.give_up(self._last_error)
+        else:
+            self._skip(self._last_error)
+
+    def _schedule_retry(self, requested_delay: float) -> None:
+        """Set the time of the next attempt, or give up if that is after the deadline."""
+        doublings = min(self._failures - 1, _MAX_DOUBLINGS)
+        backoff = min(self._run.limits.backoff * 2**doublings, _LONGEST_BACKOFF)
+        # The random factor keeps the retries for one server's queue managers apart.
+        delay = max(backoff * random.uniform(1, 1.5), requested_delay)  # noqa: S311
         self.not_before = time.monotonic() + delay
         if self.not_before > self._run.end:
             self.result = self.give_up(self.out_of_time())
@@ -358,18 +388,19 @@ class _Visit:
                 self._skip(reason)
             return self._finish()
         self._records = []
-        save_records(self._path, [self._record((self._todo or [client.QMGR])[0], GAP, reason)])
+        failed_command = self._todo[0] if self._todo else client.QMGR
+        save_records(self._path, [self._record(failed_command, GAP, reason)])
         return QmgrResult(self._target.name, self._path.name, gap=reason)
 
     def _run_remaining_commands(self, url: str) -> QmgrResult:
         """Send a queue manager's remaining DISPLAY commands to one URL, and save the result."""
-        target, run = self._target, self._run
-        login = run.logins[target.user, target.password]
-        with closing(Client(target, url, run.limits, run.stop)) as client:
+        target = self._target
+        login = self._run.logins[target.user, target.password]
+        with closing(Client(target, url, self._run.limits, self._run.stop)) as session:
             while self._todo:
                 command = self._todo[0]
                 with login.attempt(url, target.proxy):
-                    reply = client.display(command)
+                    reply = session.display(command)
                 if gap := self._accept(command, reply):
                     return self.give_up(gap)
         return self._finish()
@@ -401,15 +432,26 @@ class _Visit:
         name = self._target.name
         save_records(self._path, self._records)
         rows = read_saved_rows(self._path)
-        defined = (x.values for x in rows if x.table == "queue_managers")
-        if [x["qmgr"] for x in defined if x["observer"] == "*"] != [name]:
+        qmgr_rows = [row.values for row in rows if row.table == "queue_managers"]
+        defined_qmgrs = [row["qmgr"] for row in qmgr_rows if row["observer"] == "*"]
+        if defined_qmgrs != [name]:
             return self.give_up(f"the reply to {client.QMGR} does not show {name}")
-        queues = next(x["reply"] for x in self._records if x["command"] == client.QUEUES)
+        queues = next(
+            record["reply"] for record in self._records if record["command"] == client.QUEUES
+        )
         digest = state_digest(rows, dynamic_queues(client.output_lines(queues)))
-        self._records = []
-        local = (x.values for x in rows if x.values.get("qmgr") == name)
-        clusters = frozenset(str(x["cluster"]) for x in local if x.get("qmtype") == "REPOS")
-        return QmgrResult(name, self._path.name, "", tuple(self._refused), digest, clusters)
+        self._records = []  # They are saved, and can be large.
+        own_rows = [row.values for row in rows if row.values.get("qmgr") == name]
+        clusters = frozenset(
+            str(row["cluster"]) for row in own_rows if row.get("qmtype") == "REPOS"
+        )
+        return QmgrResult(
+            name,
+            self._path.name,
+            refused=tuple(self._refused),
+            digest=digest,
+            repository_for=clusters,
+        )
 
     def _record(self, command: str, key: str, value: object) -> dict[str, Any]:
         """Build the timestamped record of a command's reply or failure."""
