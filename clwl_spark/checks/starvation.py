@@ -351,9 +351,10 @@ def _unshared_queue_findings(usage: FlowUsage, name: str, hops: _Hops) -> Iterat
     if not hosts:
         return
     for queue in queues:
-        if queue[c.QMGR] not in hosts and (
-            finding := _check_unshared_queue(usage, queue, hosts, hops)
-        ):
+        if queue[c.QMGR] in hosts:
+            continue
+        finding = _check_unshared_queue(usage, queue, hosts, hops)
+        if finding:
             yield finding
 
 
