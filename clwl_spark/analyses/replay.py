@@ -26,12 +26,12 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.network import open_network
 from clwl_spark.pipeline.hops.coverage import hop_limit
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, EndingCount, stored_ending
+from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.intake.user_frame import UserFrame
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.plans.classes import COUNT
 from clwl_spark.routing.results.hop_counts import COUNTED
 from clwl_spark.routing.router import Snapshots
-from clwl_spark.routing.state import as_tuples
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.snapshot import Snapshot, is_in
 from clwl_spark.spark.frames import to_arrow

@@ -16,7 +16,7 @@ from clwl_spark.mq.vocabulary import TIER_OF_WAITING, ObjectType, PlanKind, Reas
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow, Step
 from clwl_spark.paths.put_plans import PutPlan, shares_by_choice
-from clwl_spark.routing.state import as_tuples, table_from_tuples
+from clwl_spark.routing.arrow_rows import as_tuples, table_from_tuples
 from clwl_spark.tables import columns as c
 
 WAITS: Final = "waits"

@@ -21,20 +21,19 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.pipeline.ledger.run_record import Run
+from clwl_spark.routing.arrow_rows import as_tuples, table_from_tuples
 from clwl_spark.routing.options import NO_OPERATOR
 from clwl_spark.routing.state import (
     NO_PUT_SEQ,
     SENDER_STATE_VERSION,
     RoutingState,
     Span,
-    as_tuples,
     chosen_channels,
     history_table,
     is_damaged,
     parse_state,
     read_state_position,
     serialize_state,
-    table_from_tuples,
     unpack_bucket_state,
     without_bindings,
 )

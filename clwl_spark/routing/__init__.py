@@ -19,7 +19,9 @@ Each folder is a stage that a message passes through:
 The other modules:
 
 - `options` has the options of a run.
-- `state` is what a sender keeps between batches, and `state_frames` is its form as a DataFrame.
+- `state` is what a sender keeps between batches, including its `stored_bindings`. `state_frames` is
+  its form as a DataFrame.
+- `arrow_rows` has the conversions of Arrow tables that all stages use.
 - `topology_tables` builds the DataFrames of a topology's snapshots, plans and candidates.
 - `replan` and `stored_endings` recover the plans and explanations behind results that were stored.
 

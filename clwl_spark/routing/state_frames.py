@@ -9,13 +9,13 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError, UsageError
+from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.links.transitions import BOUND_ROUTES, bound_routes
 from clwl_spark.routing.results.output import DATA, KIND_STATE
 from clwl_spark.routing.state import (
     SENDER_STATE,
     SENDER_STATE_VERSION,
     VERSION,
-    as_tuples,
     merge_hop_states,
     unpack_bucket_state,
 )

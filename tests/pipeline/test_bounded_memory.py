@@ -15,7 +15,7 @@ from clwl_spark.pipeline.intake import duplicates as routed_before
 from clwl_spark.pipeline.maintenance.restate import route_with_hops
 from clwl_spark.pipeline.route_lake import follow_lake
 from clwl_spark.pipeline.run import RouteOptions, route
-from clwl_spark.routing import state
+from clwl_spark.routing import stored_bindings
 from clwl_spark.routing.choice import bindings, duplicates
 from clwl_spark.routing.state import RoutingState, parse_state, serialize_state
 from clwl_spark.routing.transport import window
@@ -68,8 +68,8 @@ def _result(lake: Lake) -> tuple[pa.Table, list[bytes]]:
 
 @pytest.fixture
 def small_parts(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(state, "PART_ROWS", PART)
-    monkeypatch.setattr(state, "PLAIN_ROWS", 10)
+    monkeypatch.setattr(stored_bindings, "PART_ROWS", PART)
+    monkeypatch.setattr(stored_bindings, "PLAIN_ROWS", 10)
 
 
 @pytest.fixture
@@ -132,7 +132,7 @@ def test_one_plain_stream_of_an_earlier_release_is_cut_into_parts(
     bound = {(False, x, "Q", ""): (("QM", "Q", "TO.QM", "X", False), x) for x in range(600)}
     stored = serialize_state(RoutingState(bindings=bound))
     request.getfixturevalue("small_parts")
-    read = state.StoredBindings.of(parse_state(stored).bindings)
+    read = stored_bindings.StoredBindings.of(parse_state(stored).bindings)
     assert [x.count for x in read.parts] == [PART, PART, 600 - 2 * PART]
     assert read == bound
 

@@ -34,9 +34,9 @@ from clwl_spark.mq.vocabulary import Bind, DefBind
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.choice.recorded import parse_record
 from clwl_spark.routing.links.hops import paths_by_snapshot
-from clwl_spark.routing.state import as_tuples
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.frames import to_arrow

@@ -31,10 +31,10 @@ from clwl_spark.pipeline.events.start_commands import resolve_starts
 from clwl_spark.pipeline.hops.dispositions import sum_dispositions
 from clwl_spark.pipeline.ledger.staleness import stale_causes
 from clwl_spark.planning.name_classes import OTHER_LEVEL, OTHER_QMGR, OTHER_QUEUE
+from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.intake.messages import valid_messages
 from clwl_spark.routing.plans.class_counts import Collect, by_class
 from clwl_spark.routing.plans.classes import COUNT, GREATEST
-from clwl_spark.routing.state import as_tuples
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource

@@ -32,12 +32,13 @@ from clwl_spark.mq.vocabulary import (
     ObjectType,
     RejectError,
 )
+from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.intake.user_frame import UserFrame
 from clwl_spark.routing.links.transitions import WalkPlan
 from clwl_spark.routing.replan import Replanned, plan_again, plan_rows, with_members
 from clwl_spark.routing.results.answers import decode_dictionaries, possible_answers
 from clwl_spark.routing.router import Router
-from clwl_spark.routing.state import NO_PUT_SEQ, as_tuples, parse_state
+from clwl_spark.routing.state import NO_PUT_SEQ, parse_state
 from clwl_spark.routing.state_frames import StateFrame
 from clwl_spark.routing.transport.blocks import NAMES, NOT_PLANNED
 from clwl_spark.rows import Row

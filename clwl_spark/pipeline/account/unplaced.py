@@ -35,10 +35,10 @@ from clwl_spark.pipeline.events.differences import (
 )
 from clwl_spark.pipeline.events.gaps import Gap, GapKind
 from clwl_spark.pipeline.events.periods import snapshot_periods
+from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.intake.messages import valid_messages
 from clwl_spark.routing.plans.class_counts import by_class
 from clwl_spark.routing.plans.classes import COUNT, GREATEST
-from clwl_spark.routing.state import as_tuples
 from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog, timeline_starts
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.tables import MESSAGES, TIMELINE_GAPS

@@ -20,7 +20,7 @@ from clwl_spark.pipeline.backlogs.model import ReleasePlan
 from clwl_spark.pipeline.backlogs.rows import path_rows
 from clwl_spark.pipeline.backlogs.simulation import Simulation
 from clwl_spark.pipeline.counts.recount import put_key
-from clwl_spark.routing.state import as_tuples, factorize_rows
+from clwl_spark.routing.arrow_rows import as_tuples, factorize_rows
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow, with_plain_strings
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake

@@ -55,7 +55,7 @@ from clwl_spark.pipeline.ledger.lock import one_runner
 from clwl_spark.pipeline.ledger.runs import is_running, newest_run
 from clwl_spark.pipeline.snapshots.fact_times import FactTimes
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.state import as_tuples
+from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.rows import Row
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.snapshots.catalog import SnapshotCatalog, lake_semantics, snapshot_catalog

@@ -20,10 +20,10 @@ from clwl_spark.mq.algorithm import walk
 from clwl_spark.mq.vocabulary import End
 from clwl_spark.pipeline.counts.path_ids import numbered_path
 from clwl_spark.planning.plan_ids import spark_hash
+from clwl_spark.routing.arrow_rows import factorize_rows
 from clwl_spark.routing.results.answers import decode_dictionaries
 from clwl_spark.routing.results.hop_rows import WalkedBlock, legs_of
 from clwl_spark.routing.results.output import ANSWERS, DATA
-from clwl_spark.routing.state import factorize_rows
 from clwl_spark.routing.transport.blocks import PAYLOAD
 from clwl_spark.rows import Row
 from clwl_spark.spark.materialize import checkpoint

@@ -28,6 +28,7 @@ from clwl_spark.paths.verdicts import (
 from clwl_spark.pipeline.counts.held import without_delay
 from clwl_spark.pipeline.counts.reading import Counts, weighted_columns, with_unit_weight
 from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.links.hops import (
     OPTIONS,
     FollowedHop,
@@ -39,7 +40,6 @@ from clwl_spark.routing.links.hops import (
 from clwl_spark.routing.links.legs import CUT_OFF_CAUSES, NO_STATUS
 from clwl_spark.routing.plans.class_counts import Collect
 from clwl_spark.routing.plans.classes import COUNT
-from clwl_spark.routing.state import as_tuples
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.spark.frames import distinct_rows, frame_from_rows, to_arrow

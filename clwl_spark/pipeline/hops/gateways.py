@@ -17,7 +17,7 @@ from clwl_spark.paths.model import Hop, Put
 from clwl_spark.paths.network import Network, open_network, with_later_hops
 from clwl_spark.pipeline.ledger.runs import newest_run
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.state import as_tuples
+from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.snapshots.catalog import snapshot_catalog, timeline_starts
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import QUEUES, ROUTE_CANDIDATES, ROUTE_PLANS

@@ -39,6 +39,7 @@ from clwl_spark.pipeline.state import (
     state_rows,
     states_in,
 )
+from clwl_spark.routing.arrow_rows import table_from_tuples
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.state import (
     NO_PUT_SEQ,
@@ -49,7 +50,6 @@ from clwl_spark.routing.state import (
     parse_state,
     read_state_position,
     serialize_state,
-    table_from_tuples,
 )
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import frame_from_arrow

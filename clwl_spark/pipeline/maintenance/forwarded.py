@@ -35,11 +35,12 @@ from clwl_spark.pipeline.maintenance.replay import (
 from clwl_spark.planning.facts import FACTS, parse_facts
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.links.hops import empty_bytes
 from clwl_spark.routing.plans.bucket_plans import read_facts
 from clwl_spark.routing.plans.plan_cache import InMemoryPlans
 from clwl_spark.routing.plans.snapshot_paths import timeline_heads
-from clwl_spark.routing.state import Forwarded, RoutingState, as_tuples
+from clwl_spark.routing.state import Forwarded, RoutingState
 from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, to_arrow
 from clwl_spark.store.lake import Lake

@@ -34,11 +34,11 @@ from clwl_spark.routing.state import (
     Forwarded,
     RoutingState,
     Span,
-    StoredBindings,
     chosen_channels,
     parse_state,
     serialize_state,
 )
+from clwl_spark.routing.stored_bindings import StoredBindings
 from clwl_spark.snapshots.catalog import run_semantics
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import BALANCE_HISTORY, OUTCOMES, ROUTER_MEMORY, RUNS, SAVED_STATES

@@ -71,7 +71,8 @@ from clwl_spark.planning.facts import FACTS, parse_facts
 from clwl_spark.routing.links.hops import empty_bytes
 from clwl_spark.routing.plans.bucket_plans import BY_GROUP, BY_OPEN, read_facts
 from clwl_spark.routing.plans.plan_cache import PlanScope, gather_facts
-from clwl_spark.routing.state import BindingKey, Route, RoutingState, parse_state
+from clwl_spark.routing.state import RoutingState, parse_state
+from clwl_spark.routing.stored_bindings import BindingKey, Route
 from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
 from clwl_spark.snapshots.history_resets import consecutive_pairs, read_resets
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow

@@ -25,10 +25,10 @@ from clwl_spark.pipeline.views.frames import open_views
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.render.report.aggregate import chart_width
 from clwl_spark.render.report.outages import read_outages
+from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.links.hops import OpenPaths, paths_by_snapshot
 from clwl_spark.routing.plans.class_counts import by_class
 from clwl_spark.routing.plans.classes import COUNT, GREATEST, LEAST
-from clwl_spark.routing.state import as_tuples
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.snapshot import Snapshot

@@ -22,20 +22,19 @@ from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN
 from clwl_spark.planning.name_classes import QUEUE_PLACEHOLDER
+from clwl_spark.routing.arrow_rows import as_tuples, factorize_rows
 from clwl_spark.routing.choice.binding_index import NO_ROW, BindingIndex, IdFilter, key_digests
 from clwl_spark.routing.plans.bucket_plans import BY_GROUP, BY_OPEN, NO_BINDING, BucketPlans
 from clwl_spark.routing.plans.classes import without_placeholders
 from clwl_spark.routing.results.answers import dictionary_encode
-from clwl_spark.routing.state import (
+from clwl_spark.routing.stored_bindings import (
     CODED_BINDINGS,
     IDS,
     ROUTE,
     Route,
     StoredBindings,
-    as_tuples,
     coded_bindings,
     cut_into_parts,
-    factorize_rows,
 )
 from clwl_spark.routing.transport.blocks import BIND_CODES, NAMES, equal_runs
 from clwl_spark.routing.transport.scratch import ArrayFile, Extent, TableFile

@@ -22,6 +22,7 @@ from clwl_spark.mq.algorithm.choose import NOT_CHOSEN, Puts
 from clwl_spark.mq.algorithm.records import NO_RECORDS
 from clwl_spark.mq.algorithm.walk import NO_NODE
 from clwl_spark.planning.facts import AVAILABLE, PLANS, parse_facts
+from clwl_spark.routing.arrow_rows import table_from_tuples
 from clwl_spark.routing.choice.bindings import BindingRules, Bindings, BoundTo
 from clwl_spark.routing.choice.duplicates import DuplicateFilter, RoutedKeys
 from clwl_spark.routing.choice.message_exit import ExitInput, MessageExit, load_message_exit
@@ -43,14 +44,13 @@ from clwl_spark.routing.state import (
     Availability,
     RoutingState,
     Span,
-    StoredBindings,
     chosen_channels,
     history_table,
     in_bounded_groups,
     parse_state,
     serialize_state,
-    table_from_tuples,
 )
+from clwl_spark.routing.stored_bindings import StoredBindings
 from clwl_spark.routing.transport.blocks import (
     START,
     WITH_IDS,

@@ -30,11 +30,11 @@ from clwl_spark.planning.name_classes import (
     SYSTEM,
     NameClasses,
 )
+from clwl_spark.routing.arrow_rows import table_from_tuples
 from clwl_spark.routing.links.leg_cases import Possibilities
 from clwl_spark.routing.links.starts import START_SCHEMA, possible_options
 from clwl_spark.routing.plans.classes import OTHER_SENDER
 from clwl_spark.routing.plans.snapshot_paths import timeline_heads
-from clwl_spark.routing.state import table_from_tuples
 from clwl_spark.snapshots.catalog import SnapshotRef, timeline_starts
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import check_qmgr

@@ -25,6 +25,7 @@ from clwl_spark.paths.queues import length_limits
 from clwl_spark.planning.name_classes import OTHER_QMGR, OTHER_QUEUE
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.arrow_rows import as_tuples, table_from_tuples
 from clwl_spark.routing.links.legs import (
     SETTLED,
     Leg,
@@ -40,7 +41,6 @@ from clwl_spark.routing.plans.snapshot_paths import (
     SnapshotPaths,
     Subject,
 )
-from clwl_spark.routing.state import as_tuples, table_from_tuples
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, to_arrow

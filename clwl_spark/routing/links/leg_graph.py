@@ -25,6 +25,7 @@ from clwl_spark.paths.network import with_later_hops
 from clwl_spark.planning.facts import FACTS, parse_facts
 from clwl_spark.planning.name_classes import OTHER_QUEUE
 from clwl_spark.planning.plan_ids import spark_hash
+from clwl_spark.routing.arrow_rows import as_tuples, table_from_tuples
 from clwl_spark.routing.links.channel_handles import (
     ChannelUse,
     Instance,
@@ -57,11 +58,7 @@ from clwl_spark.routing.plans.bucket_plans import (
 from clwl_spark.routing.plans.plan_cache import InMemoryPlans
 from clwl_spark.routing.plans.plan_maker import index_requests
 from clwl_spark.routing.results.answers import AnswerCodes, decode_dictionaries
-from clwl_spark.routing.state import (
-    Route,
-    as_tuples,
-    table_from_tuples,
-)
+from clwl_spark.routing.stored_bindings import Route
 from clwl_spark.routing.transport.blocks import BIND_CODES
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotRef

@@ -23,6 +23,7 @@ from clwl_spark.mq.algorithm.walk import PAIR, Cases
 from clwl_spark.mq.vocabulary import End, ObjectType
 from clwl_spark.planning.name_classes import NameClasses
 from clwl_spark.planning.plan_ids import spark_hash
+from clwl_spark.routing.arrow_rows import as_tuples, factorize_rows
 from clwl_spark.routing.links.channel_handles import (
     ChannelUse,
     HandleTable,
@@ -47,15 +48,8 @@ from clwl_spark.routing.plans.classes import DistinctPuts, requests_in
 from clwl_spark.routing.plans.plan_cache import InMemoryPlans
 from clwl_spark.routing.plans.plan_maker import index_requests
 from clwl_spark.routing.results.answers import dictionary_encode
-from clwl_spark.routing.state import (
-    BINDINGS,
-    ROUTE,
-    Route,
-    StoredBindings,
-    as_tuples,
-    factorize_rows,
-    parse_state,
-)
+from clwl_spark.routing.state import parse_state
+from clwl_spark.routing.stored_bindings import BINDINGS, ROUTE, Route, StoredBindings
 from clwl_spark.routing.transport.blocks import NAMES
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotRef

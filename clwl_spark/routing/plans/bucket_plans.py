@@ -39,7 +39,8 @@ from clwl_spark.planning.facts import (
     STEPS,
 )
 from clwl_spark.planning.names import NAME
-from clwl_spark.routing.state import Route, as_tuples, table_from_tuples
+from clwl_spark.routing.arrow_rows import as_tuples, table_from_tuples
+from clwl_spark.routing.stored_bindings import Route
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS

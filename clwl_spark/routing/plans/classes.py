@@ -34,8 +34,8 @@ from clwl_spark.planning.name_classes import (
 )
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.arrow_rows import as_tuples, table_from_tuples
 from clwl_spark.routing.plans.plan_maker import index_requests
-from clwl_spark.routing.state import as_tuples, table_from_tuples
 from clwl_spark.routing.transport.blocks import CLASS_ID, NAMES, REQUESTED, ROW
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import distinct_rows, to_arrow

@@ -26,13 +26,14 @@ from clwl_spark.planning.facts import (
 )
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.arrow_rows import table_from_tuples
 from clwl_spark.routing.plans.plan_maker import PlanMaker
 from clwl_spark.routing.plans.plan_timelines import (
     PlanStep,
     PlanTimelines,
     candidate_channels,
 )
-from clwl_spark.routing.state import encode_availability, table_from_tuples
+from clwl_spark.routing.state import encode_availability
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.history_resets import available_channels, consecutive_pairs, read_resets
 from clwl_spark.snapshots.sharing_groups import SharingGroups

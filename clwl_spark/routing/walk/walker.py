@@ -46,6 +46,7 @@ from clwl_spark.mq.algorithm.walk import (
     walk,
 )
 from clwl_spark.mq.vocabulary import Via
+from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.choice.bindings import BoundTo
 from clwl_spark.routing.choice.bucket import (
     BucketBatch,
@@ -62,7 +63,8 @@ from clwl_spark.routing.links.hops import UNKNOWN_ROUTE
 from clwl_spark.routing.links.transitions import Transitions
 from clwl_spark.routing.results.hop_rows import CODE, KIND_WALKED, STEPS
 from clwl_spark.routing.results.output import RoutedBlock, count_by_reason
-from clwl_spark.routing.state import Route, RoutingState, Span, as_tuples, serialize_state
+from clwl_spark.routing.state import RoutingState, Span, serialize_state
+from clwl_spark.routing.stored_bindings import Route
 from clwl_spark.routing.transport.blocks import (
     NAMES,
     OPTIONAL_KEYS,
