@@ -11,11 +11,12 @@ is the *default view*. Read the four groups of modules in this order.
    so, `qmgr_update` applies each queue manager's files to its `qmgr_rows`, and `default_view`
    merges what they all display.
    - Before parsing: `collect`, `store_copies`, `project`, `environments` and `project_proposal`.
-   - Without a lake: `from_files`.
+   - Without a lake: `in_memory` builds snapshots `from_files` or `from_frames`.
    - Steps of the update: `cluster_moves`, `namelists`, `listeners`, `completeness` and
      `group_changes`.
-3. **Compare and examine.** `comparison` compares rows, and `diff` reports the changes. `losses`
-   and `applications` supply gates with what a capture lost and what is unbalanced.
+3. **Compare and examine.** `comparison` compares rows, and `diff` reports the changes.
+   `inspection` validates rows before they are stored. `losses` and `applications` supply gates with
+   what a capture lost and what is unbalanced.
 4. **Write one as MQSC.** `definitions` rebuilds the objects. `mqsc_writer` and `export` write them
    to files, and `change_script` turns one snapshot's definitions into another's.
 """

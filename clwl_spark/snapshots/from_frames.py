@@ -7,7 +7,8 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError, did_you_mean
 from clwl_spark.mq.read.rows import EVERYONE
-from clwl_spark.snapshots.comparison import CONTENT, Inspection, inspect_snapshots
+from clwl_spark.snapshots.comparison import CONTENT
+from clwl_spark.snapshots.inspection import Inspection, inspect_snapshots
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.spark.user_frames import Frame, batch_frame

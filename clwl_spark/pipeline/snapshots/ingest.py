@@ -37,9 +37,10 @@ from clwl_spark.pipeline.snapshots.write import (
     snapshot_frame,
 )
 from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.snapshots.comparison import CONTENT, Inspection, inspect_parsed, inspect_snapshots
+from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.default_view import RepositoryConflict
 from clwl_spark.snapshots.input_files import Sources, find_definition_sources
+from clwl_spark.snapshots.inspection import Inspection, inspect_parsed, inspect_snapshots
 from clwl_spark.snapshots.listeners import DEFINED_COLUMNS
 from clwl_spark.snapshots.qmgr_update import Neighbours
 from clwl_spark.snapshots.reading import (

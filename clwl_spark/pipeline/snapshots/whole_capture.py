@@ -26,8 +26,9 @@ from clwl_spark.pipeline.snapshots.gaps import GapSearch
 from clwl_spark.pipeline.snapshots.last_known import last_known_rows, last_known_scripts
 from clwl_spark.pipeline.snapshots.revisions import Revisions, start_of
 from clwl_spark.pipeline.snapshots.write import SnapshotRow, commit_snapshots, snapshot_frame
-from clwl_spark.snapshots.comparison import CONTENT, Inspection, inspect_parsed
+from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.input_files import Sources, find_definition_sources, read_with_notes
+from clwl_spark.snapshots.inspection import Inspection, inspect_parsed
 from clwl_spark.snapshots.qmgr_rows import row_key
 from clwl_spark.snapshots.reading import ON_DEMAND, Tables, as_table, read_snapshot, reject_rows
 from clwl_spark.store.lake import Lake

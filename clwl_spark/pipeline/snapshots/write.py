@@ -19,13 +19,13 @@ from clwl_spark.errors import InputError, LakeStateError, TopologyError, UsageEr
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.pipeline.snapshots.listing import automatic_steps
 from clwl_spark.snapshots.catalog import SnapshotHead, SnapshotRef, snapshot_catalog
-from clwl_spark.snapshots.comparison import (
+from clwl_spark.snapshots.comparison import stored_values
+from clwl_spark.snapshots.inspection import (
     IS_DELETED,
     Inspection,
     inspect_all,
     inspect_snapshots,
     rows_to_change,
-    stored_values,
 )
 from clwl_spark.snapshots.table_source import select_rows
 from clwl_spark.spark.conf import ONE_TASK_ROWS, in_one_task
