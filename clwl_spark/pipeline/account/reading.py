@@ -35,6 +35,7 @@ from clwl_spark.tables import (
     OBSERVED_ROUTES,
     OUTCOMES,
     REJECTED_MESSAGES,
+    STATUS_EVENTS,
     STORED_DOUBTS,
     TIMELINE_GAPS,
 )
@@ -80,6 +81,7 @@ _OTHER_TABLES: Final = (
     DATA_CHANGES,
     LOADS,
     LOAD_PROBLEMS,
+    STATUS_EVENTS,
     STORED_DOUBTS,
     TIMELINE_GAPS,
 )

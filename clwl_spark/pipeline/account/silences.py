@@ -1,10 +1,10 @@
 """Find the messages that count as sent, although the evidence shows no channel that sent them.
 
-Source: SEMANTICS S7 and P68.
+Source: SEMANTICS S7.
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Final, NamedTuple
 
 import pyarrow as pa
@@ -20,24 +20,14 @@ from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.events.silences import Silence, find_silences
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import frame_from_arrow
-from clwl_spark.store.time_ranges import TimeRanges
 from clwl_spark.tables import HOPS, ROUTE_CANDIDATES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
     DELAYED_UNTIL,
-    DOWN_SINCE,
-    DOWN_UNTIL,
-    HELD_COUNTS,
-    HELD_PATH_ID,
-    HELD_PATHS,
-    LEFT_AT,
-    WAIT_END,
-    WaitEnd,
 )
-from clwl_spark.tables.counts import BUCKET, FIRST_PUT, LAST_PUT, WEIGHT
+from clwl_spark.tables.counts import BUCKET, LAST_PUT, WEIGHT
 from clwl_spark.tables.hops import AT_QMGR, CLASS_ID, DISPOSITION, HAPPENS, HOP
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
-from clwl_spark.time_options import TimeSpan
 
 _MANY_CHOICES: Final = 10
 """A simulated round robin can be some turns off. It cannot choose an unused channel this often."""
@@ -60,12 +50,6 @@ class Use(NamedTuple):
     messages: int
     choices: int
     is_recorded: bool
-
-
-def unreported_sending(inquiry: Inquiry) -> Iterator[Doubt]:
-    """Yield a doubt for each channel or queue whose messages rest on an unreported start."""
-    yield from _met_silences(inquiry)
-    yield from _shrunken_backlogs(inquiry)
 
 
 def needing_uses(
@@ -94,7 +78,8 @@ def needing_uses(
     return needing
 
 
-def _met_silences(inquiry: Inquiry) -> list[Doubt]:
+def met_silences(inquiry: Inquiry) -> list[Doubt]:
+    """Return a doubt for each channel or queue manager whose silences messages depend on."""
     if not (inquiry.context.settings.apply_events and inquiry.lake.exists(HOPS.name)):
         return []
     silences = find_silences(inquiry.whole_lake, inquiry.span)
@@ -197,34 +182,3 @@ def _describe(met: Sequence[tuple[Silence, Use]]) -> Doubt:
     since = from_epoch_micros(min(use.first_put for _, use in met))
     until = from_epoch_micros(max(use.last_put for _, use in met) + 1)
     return Doubt(DoubtKind.UNPROVEN_OUTAGE, detail, remedy, since, until, qmgr, channel, messages)
-
-
-def _shrunken_backlogs(inquiry: Inquiry) -> Iterator[Doubt]:
-    """Yield a doubt for each transmission queue that messages left while its channel was down."""
-    lake = inquiry.lake
-    if not (lake.exists(HELD_COUNTS.name) and lake.count(HELD_COUNTS.name)):
-        return
-    if not inquiry.counts.has_held:
-        return
-    is_sent = (F.col(WAIT_END) == WaitEnd.SENT.value) & F.isnotnull(DOWN_SINCE)
-    is_early = F.isnull(DOWN_UNTIL) | (F.col(LEFT_AT) < F.col(DOWN_UNTIL))
-    waits = inquiry.whole_lake.read(HELD_PATHS.name).where(is_sent & is_early)
-    waits = waits.select(HELD_PATH_ID, AT_QMGR, c.XMITQ).distinct()
-    counts = lake.read_times(HELD_COUNTS.name, TimeRanges.during(lake.span).rounded(BUCKET))
-    queues = counts.join(waits, HELD_PATH_ID).groupBy(AT_QMGR, c.XMITQ)
-    times = (F.min(F.unix_micros(FIRST_PUT)), F.max(F.unix_micros(LAST_PUT)))
-    for qmgr, xmitq, first, last, messages in queues.agg(*times, F.sum(WEIGHT)).collect():
-        span = TimeSpan(from_epoch_micros(first), from_epoch_micros(last + 1))
-        if span.overlaps(inquiry.span):
-            yield Doubt(
-                DoubtKind.UNPROVEN_OUTAGE,
-                f"a captured depth shows that messages ({messages:,}) have left {xmitq} on {qmgr}, "
-                "but nothing shows that their channel ran. They count as sent, but may have "
-                "expired or been removed",
-                f"Load the channel events of {qmgr}",
-                span.since,
-                span.until,
-                qmgr,
-                xmitq,
-                messages,
-            )

@@ -5,11 +5,12 @@ from typing import Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
-from pyspark.sql import DataFrame
+from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.account.silences import met_silences
 from clwl_spark.pipeline.account.unplaced import DELETION, unplaced_changes
 from clwl_spark.pipeline.backlogs.corrections.trust import undecided_hops
 from clwl_spark.pipeline.counts.reading import read_counts
@@ -18,7 +19,17 @@ from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.store.time_ranges import TimeRanges
 from clwl_spark.tables import HOPS, TIMELINE_GAPS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.backlogs import HELD_COUNTS, HELD_PATH_ID, HELD_PATHS, IS_OVER_LIMIT
+from clwl_spark.tables.backlogs import (
+    DOWN_SINCE,
+    DOWN_UNTIL,
+    HELD_COUNTS,
+    HELD_PATH_ID,
+    HELD_PATHS,
+    IS_OVER_LIMIT,
+    LEFT_AT,
+    WAIT_END,
+    WaitEnd,
+)
 from clwl_spark.tables.counts import BUCKET, FIRST_PUT, LAST_PUT, WEIGHT
 from clwl_spark.tables.hops import AT_QMGR, HAPPENS, HOP
 from clwl_spark.tables.timestamps import LAST, format_timestamp, from_epoch_micros
@@ -50,7 +61,9 @@ _CHANGE_TEXTS: Final = {GapKind.DELETED_QUEUE: (DELETION.detail, DELETION.remedy
 def unproven_outages(inquiry: Inquiry) -> Iterator[Doubt]:
     """Yield a doubt for each outage of unknown length that messages depend on."""
     yield from _met_gaps(inquiry, DoubtKind.UNPROVEN_OUTAGE, _OUTAGE_TEXTS)
+    yield from met_silences(inquiry)
     yield from _possible_overflows(inquiry)
+    yield from _shrunken_backlogs(inquiry)
 
 
 def incomplete_changes(inquiry: Inquiry) -> Iterator[Doubt]:
@@ -126,12 +139,39 @@ def _met_gaps(
 
 def _possible_overflows(inquiry: Inquiry) -> Iterator[Doubt]:
     """Yield a doubt for each transmission queue that was full if an outage lasted (P65)."""
+    for qmgr, xmitq, span, count in _waits_by_queue(inquiry, F.col(IS_OVER_LIMIT)):
+        yield possible_overflow(qmgr, xmitq, span, count)
+
+
+def _shrunken_backlogs(inquiry: Inquiry) -> Iterator[Doubt]:
+    """Yield a doubt for each queue that messages left while their channel was down (P68)."""
+    is_sent = (F.col(WAIT_END) == WaitEnd.SENT.value) & F.isnotnull(DOWN_SINCE)
+    is_early = F.isnull(DOWN_UNTIL) | (F.col(LEFT_AT) < F.col(DOWN_UNTIL))
+    for qmgr, xmitq, span, count in _waits_by_queue(inquiry, is_sent & is_early):
+        yield Doubt(
+            DoubtKind.UNPROVEN_OUTAGE,
+            f"a captured depth shows that messages ({count:,}) have left {xmitq} on {qmgr}, but "
+            "nothing shows that their channel ran. They count as sent, but may have expired or "
+            "been removed",
+            f"Load the channel events of {qmgr}",
+            span.since,
+            span.until,
+            qmgr,
+            xmitq,
+            count,
+        )
+
+
+def _waits_by_queue(
+    inquiry: Inquiry, condition: Column
+) -> Iterator[tuple[str, str, TimeSpan, int]]:
+    """Yield the queue manager, queue, put times and messages of some rows of `held_paths`."""
     lake = inquiry.lake
     if not (lake.exists(HELD_COUNTS.name) and lake.count(HELD_COUNTS.name)):
         return
     if not inquiry.counts.has_held:
         return
-    waits = inquiry.whole_lake.read(HELD_PATHS.name).where(IS_OVER_LIMIT)
+    waits = inquiry.whole_lake.read(HELD_PATHS.name).where(condition)
     waits = waits.select(HELD_PATH_ID, AT_QMGR, c.XMITQ).distinct()
     counts = lake.read_times(HELD_COUNTS.name, TimeRanges.during(lake.span).rounded(BUCKET))
     queues = counts.join(waits, HELD_PATH_ID).groupBy(AT_QMGR, c.XMITQ)
@@ -139,7 +179,7 @@ def _possible_overflows(inquiry: Inquiry) -> Iterator[Doubt]:
     for qmgr, xmitq, first, last, count in queues.agg(*times, F.sum(WEIGHT)).collect():
         span = TimeSpan(from_epoch_micros(first), from_epoch_micros(last + 1))
         if span.overlaps(inquiry.span):
-            yield possible_overflow(qmgr, xmitq, span, count)
+            yield qmgr, xmitq, span, count
 
 
 def possible_overflow(qmgr: str, xmitq: str, span: TimeSpan, count: int) -> Doubt:
