@@ -2,6 +2,7 @@
 
 import gzip
 import json
+import time
 import uuid
 from collections import defaultdict
 from pathlib import Path
@@ -140,6 +141,17 @@ def test_an_empty_folder_and_a_missing_bucket_are_different_errors(lake, landing
             lake.load(f"{landing.uri}/{folder}")
     with pytest.raises(StorageError):
         lake.load("s3://no-such-bucket/records")
+    folders = [f"{landing.uri}/records-of-others", f"{landing.uri}/evnets"]
+    assert lake.load(*folders).empty_folders == folders[1:]
+
+
+def test_an_empty_object_is_no_reject_and_costs_later_loads_no_request(lake, landing, proxy):
+    landing.put("events.json", b"")
+    time.sleep(1)  # The store's modification times have whole seconds.
+    landing.upload(write_puts(0))
+    proxy.seen.clear()
+    assert not lake.load(landing.uri).rejects
+    assert not [request for request in proxy.seen if "events.json" in request.path]
 
 
 def test_a_download_never_mixes_two_versions(landing, monkeypatch):
