@@ -247,6 +247,8 @@ class OpenLake:
         fail_on: str | None = None,
         accept: Names = (),
         member: Names = (),
+        replace: bool = False,
+        keep_repeated: bool = False,
         **gx: Unpack[GxOptions],
     ) -> CheckResult[DailyResult]:
         """Run the daily job: ingest, validate, load, route, restate and check the outcomes.
@@ -275,6 +277,8 @@ class OpenLake:
             fail_on: "harm" or "unknown". This verdict, or a worse one, counts as a failure.
             accept: Queue managers that are retired, or whose doubtful dumps are right.
             member: Members of a uniform cluster, as in `ingest`.
+            replace: Let a table of puts replace any similar one that was loaded under its name.
+            keep_repeated: Also load the rows of a table that repeat an earlier load's puts.
             **gx: Your Great Expectations context, checkpoint, modules and parameters.
 
         Returns:
@@ -285,7 +289,8 @@ class OpenLake:
             snapshot=snapshot, observer=observer, map=_as_map(fields), time_zone=time_zone,
             time_format=time_format, hops=hops, gates=as_gates(gates), on_failure=on_failure,
             since=since, report=None if report is None else as_location(report), fail_on=fail_on,
-            accept=as_names("accept", accept), member=as_names("member", member), **gx,
+            accept=as_names("accept", accept), member=as_names("member", member), replace=replace,
+            keep_repeated=keep_repeated, **gx,
         )  # fmt: skip
         result = self._run(daily.run, options)
         _warn_of_rejects("ingest_rejects", len(result.ingest.rejects) if result.ingest else 0)

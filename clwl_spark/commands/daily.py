@@ -116,6 +116,8 @@ class DailyOptions(Options):
     )
     accept: Sequence[str] = same_flag(ingest.IngestOptions, "accept")
     member: Sequence[str] | None = same_flag(ingest.IngestOptions, "member")
+    replace: bool = same_flag(load.LoadOptions, "replace")
+    keep_repeated: bool = same_flag(load.LoadOptions, "keep_repeated")
 
     def __post_init__(self) -> None:
         if self.fail_on not in _FAILING_VERDICTS:
@@ -152,6 +154,8 @@ class DailyOptions(Options):
             self.map,
             time_zone=self.time_zone,
             time_format=self.time_format,
+            keep_repeated=self.keep_repeated,
+            replace=self.replace,
         )
 
     def validating(
@@ -491,6 +495,7 @@ def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextP
 
     yield from verdict_lines(result.assessment)
     yield from doubt_lines(result.puts.doubts)
+    yield from _empty_folder_lines(result.load)
     yield from text.new_warning_lines(result.new_warnings)
     period = result.puts.period
     if times := [*filter(None, (period.first_put, period.last_put))]:
@@ -519,6 +524,11 @@ def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextP
         yield from text.failed_gates(validation)
     if result.report:
         yield f"Report: {result.report}"
+
+
+def _empty_folder_lines(loaded: LoadResult | None) -> Iterator[str]:
+    for folder in loaded.summary.empty_folders if loaded else ():
+        yield f"No records in {folder}: it is empty or misspelled, so the verdict is without them."
 
 
 def _step_rows(result: DailyResult) -> Iterator[tuple[str, str]]:

@@ -247,8 +247,8 @@ def test_the_job_routes_despite_an_empty_folder_and_applies_a_correction(lake, c
     assert lake.table("outcomes").count() == 2
 
     Path("records/puts.csv").write_text(HEADER + puts([1, 2]))
-    lake.load("records", replace=True)
-    assert (lake.daily(records="records").verdict, hours(lake)) == ("ok", [1, 2])
+    result = lake.daily(records="records", replace=True)
+    assert (result.verdict, hours(lake)) == ("ok", [1, 2])
 
 
 @pytest.mark.parametrize(
