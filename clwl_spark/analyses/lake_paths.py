@@ -7,9 +7,11 @@ from clwl_spark.analyses.explain.explain import PlanCache, cached_paths
 from clwl_spark.analyses.what_if.simulate import Proposal, apply_proposal
 from clwl_spark.paths.changes.scope import puts_through
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.flows import Flow, Step, build_flow
+from clwl_spark.paths.entry_points import entry_points
+from clwl_spark.paths.flows import Flow, build_flow
 from clwl_spark.paths.model import MAX_HOPS, Put
-from clwl_spark.paths.network import Network, entry_points, open_network
+from clwl_spark.paths.network import Network, open_network
+from clwl_spark.paths.steps import Step
 from clwl_spark.pipeline.context import Context
 from clwl_spark.tables import columns as c
 

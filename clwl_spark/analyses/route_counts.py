@@ -14,8 +14,9 @@ import pyarrow.compute as pc
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import TIER_OF_WAITING, ObjectType, PlanKind, Reason
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.flows import Flow, Step
+from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.put_plans import PutPlan, shares_by_choice
+from clwl_spark.paths.steps import Step
 from clwl_spark.routing.arrow_rows import as_tuples, table_from_tuples
 from clwl_spark.tables import columns as c
 

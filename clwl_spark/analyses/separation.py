@@ -33,10 +33,10 @@ from clwl_spark.mq.algorithm.transmit import (
 )
 from clwl_spark.mq.vocabulary import Edition, ObjectType, PlanKind, QueueType, Via
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.flows import walk_hops
 from clwl_spark.paths.model import MAX_HOPS, Hop, Put
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan
+from clwl_spark.paths.visits import walk_hops
 from clwl_spark.planning.facts import sender_attributes, transmission_queues
 from clwl_spark.planning.names import NAME, visible_queues
 from clwl_spark.planning.plans import Planner, Plans, RuleSet, plan_id

@@ -27,9 +27,10 @@ from clwl_spark.paths.changes.outages import (
 )
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.flows import Endings, Flow, Step, flow_of_stopped_sender
+from clwl_spark.paths.flows import Endings, Flow, flow_of_stopped_sender
 from clwl_spark.paths.model import Ending, Put, rank_endings
 from clwl_spark.paths.put_plans import PutPlan, Statuses, replan_with_statuses
+from clwl_spark.paths.steps import Step
 from clwl_spark.paths.verdicts import Assessment, Verdict, describe_assumptions, verdict_on_endings
 from clwl_spark.rows import Row
 from clwl_spark.tables import ROUTE_CANDIDATES

@@ -15,27 +15,18 @@ from clwl_spark.analyses.fixes import FixCheck, simulate_fixes
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import End, ObjectType, PlanKind, StreamQuality, Via
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.failures import put_failures
+from clwl_spark.paths.failure_findings import put_failures
 from clwl_spark.paths.findings import Finding
-from clwl_spark.paths.flows import (
-    SHARE_DECIMALS,
-    ExpectedVisits,
-    Flow,
-    publication_arrivals,
-    walk_hops,
-)
+from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import MAX_HOPS, Hop, Put, RouteEnd
 from clwl_spark.paths.network import open_network
 from clwl_spark.paths.put_plans import PlannedPut
-from clwl_spark.paths.queues import (
-    InstanceReaders,
-    Subscription,
-    reader_notes,
-    reader_warnings,
-    readers_at,
-)
-from clwl_spark.paths.scopes import ExcludedSubscription, excluded_subscriptions
+from clwl_spark.paths.readers import InstanceReaders, reader_notes, reader_warnings, readers_at
+from clwl_spark.paths.steps import publication_arrivals
+from clwl_spark.paths.subscription_scopes import ExcludedSubscription, excluded_subscriptions
+from clwl_spark.paths.subscriptions import Subscription
 from clwl_spark.paths.verdicts import Assessment, assess
+from clwl_spark.paths.visits import SHARE_DECIMALS, ExpectedVisits, walk_hops
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import select_snapshot

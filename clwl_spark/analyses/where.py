@@ -55,7 +55,7 @@ from clwl_spark.mq.vocabulary import (
     Via,
     reason_text,
 )
-from clwl_spark.paths.failures import put_failures
+from clwl_spark.paths.failure_findings import put_failures
 from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.put_plans import PlannedPut, topic_string
 from clwl_spark.pipeline.counts.reading import Counts

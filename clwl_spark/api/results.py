@@ -24,7 +24,7 @@ from clwl_spark.api.document import LakeAnswer
 from clwl_spark.api.validation import ValidationResult as ValidationResult  # noqa: PLC0414
 from clwl_spark.paths.findings import PUT_CAUSE_KEYS
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
-from clwl_spark.paths.queues import Subscription
+from clwl_spark.paths.subscriptions import Subscription
 from clwl_spark.render import incident as incident_text
 from clwl_spark.render import trace as trace_text
 from clwl_spark.render.explain import (

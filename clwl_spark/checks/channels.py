@@ -12,13 +12,10 @@ from clwl_spark.mq.evidence.catalog import UNKNOWN, fill_template, message_meani
 from clwl_spark.mq.evidence.passages import Evidence
 from clwl_spark.paths.caches import STALE_CACHE
 from clwl_spark.paths.channels import is_stalled
-from clwl_spark.paths.connections import (
-    Connection,
-    can_start,
-    connection_statuses,
-    list_connections,
-    trigger_fault,
-)
+from clwl_spark.paths.connections.listing import list_connections
+from clwl_spark.paths.connections.pairs import Connection, connection_statuses
+from clwl_spark.paths.connections.start import can_start
+from clwl_spark.paths.connections.triggers import trigger_fault
 from clwl_spark.paths.findings import Depth, Finding, Impact, as_sentence, evidence_in
 from clwl_spark.paths.model import ChannelAnswer, Obstacle
 from clwl_spark.paths.network import Network

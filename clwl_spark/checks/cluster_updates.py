@@ -4,9 +4,10 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 
 from clwl_spark.checks.usage import FlowUsage, Shares
-from clwl_spark.paths.access import Entrance, cluster_command_obstacles
 from clwl_spark.paths.caches import StaleRecord, stale_records
-from clwl_spark.paths.connections import Connection, connection_statuses
+from clwl_spark.paths.connections.authority import cluster_command_obstacles
+from clwl_spark.paths.connections.chlauth import Entrance
+from clwl_spark.paths.connections.pairs import Connection, connection_statuses
 from clwl_spark.paths.findings import Depth, Finding, Impact, as_sentence, evidence_in
 from clwl_spark.paths.model import Hop
 from clwl_spark.paths.network import Network

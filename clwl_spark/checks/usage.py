@@ -13,9 +13,10 @@ from clwl_spark.paths.findings import (
     put_names,
     summed_flows,
 )
-from clwl_spark.paths.flows import Flow, Step
+from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Ending, Put
 from clwl_spark.paths.network import Network
+from clwl_spark.paths.steps import Step
 
 Shares = list[tuple[Put, float]]
 """Puts, each with a share of its messages."""

@@ -216,7 +216,8 @@ def sweep(context: Context, options: WhatIfOptions) -> SweepResult:
     from clwl_spark.analyses.what_if.on_plans import Basis, Workload, one_message_each
     from clwl_spark.analyses.what_if.simulate import traffic_workload
     from clwl_spark.paths.engine import Paths
-    from clwl_spark.paths.network import entry_points, open_network
+    from clwl_spark.paths.entry_points import entry_points
+    from clwl_spark.paths.network import open_network
 
     kinds = dict.fromkeys(kind for x in options.sweep for kind in SWEPT_KINDS[_parse_sweep_kind(x)])
     puts = options.put_volumes()

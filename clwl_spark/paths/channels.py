@@ -18,14 +18,9 @@ from clwl_spark.mq.vocabulary import (
     Reason,
 )
 from clwl_spark.paths.caches import STALE_CACHE, records_used_by
-from clwl_spark.paths.connections import (
-    NEGOTIATED,
-    Connection,
-    can_put,
-    can_start,
-    connection_statuses,
-    trigger_fault,
-)
+from clwl_spark.paths.connections.pairs import Connection, connection_statuses
+from clwl_spark.paths.connections.start import NEGOTIATED, can_put, can_start
+from clwl_spark.paths.connections.triggers import trigger_fault
 from clwl_spark.paths.model import (
     ADDRESS_CAUSES,
     ChannelAnswer,

@@ -9,7 +9,7 @@ from typing import Final
 from clwl_spark.mq.vocabulary import Disposition, FailedStep
 from clwl_spark.paths.flows import Endings, Flow
 from clwl_spark.paths.model import Ending, Put
-from clwl_spark.paths.queues import Subscription
+from clwl_spark.paths.subscriptions import Subscription
 from clwl_spark.paths.verdicts import Assessment, Verdict, describe_assumptions
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c

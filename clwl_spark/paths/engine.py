@@ -22,13 +22,16 @@ from clwl_spark.mq.vocabulary import (
     SubType,
 )
 from clwl_spark.paths.dynamic_queues import persistence_problem
-from clwl_spark.paths.flows import Flow, Step, build_flow, evaluate_hop, publication_arrivals
-from clwl_spark.paths.hops import build_hop as build_hop  # noqa: PLC0414
+from clwl_spark.paths.failed_puts import not_ingested_ending
+from clwl_spark.paths.flows import Flow, build_flow
+from clwl_spark.paths.hops import build_hop
+from clwl_spark.paths.later_hops import with_later_hops
 from clwl_spark.paths.model import MAX_HOPS, Ending, Hop, Put
-from clwl_spark.paths.network import Network, with_later_hops
-from clwl_spark.paths.opens import not_ingested_ending
+from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import PutPlan, plan_requests, topic_string
-from clwl_spark.paths.queues import Arrival, Subscription, channel_fallback, find_subscribers
+from clwl_spark.paths.queues import channel_fallback
+from clwl_spark.paths.steps import Step, evaluate_hop, publication_arrivals
+from clwl_spark.paths.subscriptions import Arrival, Subscription, find_subscribers
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import keep_lazy

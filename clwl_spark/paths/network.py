@@ -1,32 +1,23 @@
 """A snapshot as the path engine reads it: objects by name, and the links between queue managers."""
 
 import json
-import re
-from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property, wraps
-from typing import Any, Concatenate, Final, NamedTuple, ParamSpec, TypeVar
+from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
 from clwl_spark.mq import commands
-from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.attributes import READ_BY_PATHS
 from clwl_spark.mq.syntax import unquote_value
 from clwl_spark.mq.vocabulary import (
     CHLAUTH,
     DEFAULT_STATUS,
     STATUS_TIERS,
-    ClusterRoute,
-    ObjectType,
-    QueueType,
-    SubType,
-    Usage,
-    Via,
 )
-from clwl_spark.paths.model import ANY_QUEUE, Put, StatusOverrides
+from clwl_spark.paths.model import StatusOverrides
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.default_view import SHOWS_IT
-from clwl_spark.snapshots.snapshot import Condition, Snapshot, channel_links, every_row, is_in
+from clwl_spark.snapshots.snapshot import Snapshot, channel_links, is_in
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER, TopologyFrames, check_qmgr, read_topology
 from clwl_spark.tables import (
@@ -41,8 +32,6 @@ from clwl_spark.tables import (
     QUEUE_MANAGERS,
     QUEUE_STATUS,
     QUEUES,
-    SUBSCRIPTIONS,
-    TOPICS,
     XMITQ_LINKS,
     Table,
 )
@@ -312,7 +301,10 @@ class Network:
     def attribute(
         self, qmgr: str, kind: str, name: str, keyword: str, default: str = ""
     ) -> str | None:
-        """Return an object's MQSC attribute by keyword, unquoted; None if it was not captured."""
+        """Return an object's MQSC attribute by keyword, unquoted; None if it was not captured.
+
+        A complete definition that omits the attribute has MQ's `default`.
+        """
         row = self._find_definition(qmgr, kind, name)
         value = json.loads(row.get(c.ATTRIBUTES) or "{}").get(keyword)
         if value is None:
@@ -395,253 +387,3 @@ def open_network(lake: TableSource, snapshot_id: str, links: Links | None = None
         check_qmgr(qmgr, network.defined, snapshot_id)
         check_qmgr(other, network.defined, snapshot_id)
     return network
-
-
-_INTERNAL: Final = ("SYSTEM.", "AMQ.", "$SYS")
-_WILDCARDS: Final = ("#", "+")
-
-
-class OpenableName(NamedTuple):
-    """A target of puts, which is known on `owner` and to the members of `cluster`."""
-
-    owner: str
-    cluster: str
-    object_type: str
-    object_name: str
-    object_qmgr: str = ""
-
-
-Selection = Callable[[str, str, str, Iterable[str]], Iterable[str]]
-"""Takes an object type, name and queue manager and their senders, and returns some senders."""
-
-
-def entry_points(
-    network: Network,
-    *,
-    addressed: bool = True,
-    select: Selection | None = None,
-    near: tuple[Collection[str], Collection[str]] | None = None,
-) -> list[Put]:
-    """List the puts that applications could make: from each queue manager to each name it knows.
-
-    MQ's own queues and transmission queues are left out. Topic objects and subscriptions each
-    contribute one topic string.
-
-    Args:
-        addressed: also put to `ANY_QUEUE` on each queue manager and alias that the sender knows,
-            as replies do.
-        select: narrows the senders of each name, before the puts are listed.
-        near: (names, senders). Puts to other queues from other senders may be left out, which is
-            much faster in a large estate.
-    """
-    # Each lookup scans a table, so fill the cache for all queue managers at once.
-    for table in (QUEUE_MANAGERS, CLUSTER_CHANNELS):
-        network.snapshot.lookup(table, c.QMGR, network.defined)
-    senders = {qmgr for qmgr in network.defined - network.down if network.is_ingested(qmgr)}
-    members: dict[str, set[str]] = defaultdict(set)
-    for qmgr in senders:
-        for cluster in network.snapshot.clusters(qmgr):
-            members[cluster].add(qmgr)
-    names = _openable_near(network, *near) if near else openable_names(network)
-
-    # There can be millions of puts, and tuples sort much faster than `Put`s.
-    puts = set()
-    for owner, cluster, object_type, name, object_qmgr in names:
-        if object_qmgr and not addressed:
-            continue
-        known_to: Iterable[str] = (owner, *members[cluster])
-        if select:
-            known_to = select(object_type, name, object_qmgr, known_to)
-        for sender in known_to:
-            if sender in senders and sender != object_qmgr:
-                puts.add((sender, name, object_qmgr, object_type))
-    return [
-        Put(sender, name, object_qmgr, object_type=object_type)
-        for sender, name, object_qmgr, object_type in sorted(puts)
-    ]
-
-
-@cached_per_network
-def openable_names(network: Network) -> set[OpenableName]:
-    """Return each name that applications can put to, with its owner and its cluster."""
-    return _openable(network, every_row)
-
-
-def _openable_near(
-    network: Network, names: Collection[str], senders: Collection[str]
-) -> set[OpenableName]:
-    """Return the openable names, without the queues that are neither named nor seen by a sender."""
-    receivers = network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, senders)
-    clusters = {receiver[c.CLUSTER] for receiver in receivers} - {""}
-    return _openable(
-        network,
-        lambda col: (
-            is_in(col(c.QUEUE), names)
-            | is_in(col(c.QMGR), senders)
-            | is_in(col(c.OBSERVER), senders)
-            | is_in(col(c.CLUSTER), clusters)
-        ),
-    )
-
-
-def _openable(network: Network, queues: Condition) -> set[OpenableName]:
-    """Return the names of the selected queues and of all topics, without MQ's own."""
-    names = (*_queue_names(network, queues), *_topic_strings(network))
-    return {
-        name for name in names if not (name.object_qmgr or name.object_name).startswith(_INTERNAL)
-    }
-
-
-def _queue_names(network: Network, queues: Condition) -> Iterator[OpenableName]:
-    """Yield the queues, queue manager aliases and cluster members that a put can name."""
-    snapshot = network.snapshot
-    object_type = ObjectType.QUEUE.value
-    qmgrs_and_groups = network.defined.union(snapshot.groups.values())
-    columns = (c.OBSERVER, c.QMGR, c.CLUSTER, c.QUEUE, c.QTYPE, c.RNAME, c.USAGE)
-    rows = snapshot.distinct(QUEUES.name, columns, queues)
-    for observer, host, cluster, name, qtype, rname, usage in rows:
-        # A row from a cluster cache shows only that the cache's own queue manager knows the name.
-        is_cached = observer not in (DEFAULT_OBSERVER, host)
-        owner = observer if is_cached else host
-        shared_in = "" if is_cached else cluster
-        is_xmitq = usage == Usage.XMITQ
-        is_qmgr_alias = qtype == QueueType.QREMOTE and not rname
-        if is_qmgr_alias or (is_xmitq and name in qmgrs_and_groups):
-            yield OpenableName(owner, shared_in, object_type, ANY_QUEUE, object_qmgr=name)
-        elif not is_xmitq and qtype != QueueType.QMODEL:
-            yield OpenableName(owner, shared_in, object_type, name)
-    for member, cluster in snapshot.distinct(CLUSTER_CHANNELS.name, (c.QMGR, c.CLUSTER)):
-        if member in network.defined:
-            yield OpenableName(member, cluster, object_type, ANY_QUEUE, object_qmgr=member)
-
-
-def _topic_strings(network: Network) -> Iterator[OpenableName]:
-    """Yield each topic object's string, and a string that matches each subscription."""
-    object_type = ObjectType.TOPIC.value
-    cluster_topics = set()
-    topics = network.snapshot.distinct(TOPICS.name, (c.QMGR, c.CLUSTER, c.TOPICSTR, c.TOPIC))
-    for host, cluster, string, name in topics:
-        if string and not name.startswith(_INTERNAL):
-            yield OpenableName(host, cluster, object_type, string)
-            if cluster:
-                cluster_topics.add((cluster, string))
-
-    subscriptions = network.snapshot.distinct(SUBSCRIPTIONS.name, (c.QMGR, c.TOPICSTR, c.SUB_NAME))
-    for host, pattern, name in subscriptions:
-        if not pattern or name.startswith(_INTERNAL):
-            continue
-        levels = pattern.split("/")
-        yield OpenableName(host, "", object_type, _example_topic_string(levels, []))
-        # Other members reach the subscription with a string below one of their cluster's topics.
-        for cluster, root in cluster_topics:
-            string = _example_topic_string(levels, root.split("/"))
-            if f"{string}/".startswith(f"{root}/"):
-                yield OpenableName(host, cluster, object_type, string)
-
-
-def _example_topic_string(pattern: list[str], root: list[str]) -> str:
-    """Return a topic string that matches a subscription, filling wildcards from `root` or "any"."""
-    fillers = root + ["any"] * len(pattern)
-    return "/".join(
-        fillers[depth] if level in _WILDCARDS else level for depth, level in enumerate(pattern)
-    )
-
-
-_MAX_GUESSES: Final = 100
-_FEW_REQUESTS: Final = 1_000
-
-
-def with_later_hops(network: Network, requests: Sequence[Request]) -> list[Request]:
-    """Return a small batch of requests, plus those that they probably cause on later hops."""
-    batch = list(requests)
-    if len(batch) > _FEW_REQUESTS:
-        return batch
-    # Each lookup scans a table, so fill the cache for all requests at once.
-    network.snapshot.lookup(QUEUES, c.QMGR, {request.qmgr for request in batch})
-    network.snapshot.lookup(
-        QUEUES, c.QUEUE, {request.object_qmgr or request.object_name for request in batch}
-    )
-
-    seen = set(requests)
-    size_limit = _MAX_GUESSES + 2 * len(requests)
-    for request in batch:  # The list grows, so that a guess leads to further guesses.
-        if len(batch) >= size_limit:
-            break
-        if request.object_type == ObjectType.QUEUE:
-            guesses = _guess_queue_hops(network, request)
-        else:
-            guesses = _guess_topic_hops(network, request)
-        unseen = [guess for guess in dict.fromkeys(guesses) if guess not in seen][:_MAX_GUESSES]
-        batch += unseen
-        seen.update(unseen)
-    return batch
-
-
-def _guess_topic_hops(network: Network, request: Request) -> Iterator[Request]:
-    """Yield the routing requests that a publication probably causes on hosts and subscribers."""
-    if request.via == Via.CLUSTER:
-        return
-    topic = request.object_name
-    to_queue = request._replace(object_type=ObjectType.QUEUE.value, scope=None)
-    for subscriber in _subscriber_queues(network):
-        if topic.startswith(subscriber.topic_prefix):
-            yield to_queue._replace(
-                qmgr=subscriber.qmgr,
-                object_name=subscriber.queue,
-                object_qmgr=subscriber.object_qmgr,
-            )
-    to_host = request._replace(object_qmgr=request.qmgr, via=Via.CLUSTER.value)
-    for hosted in network.snapshot.lookup(TOPICS, c.CLROUTE, [ClusterRoute.TOPICHOST.value]):
-        if topic.startswith(hosted[c.TOPICSTR] or ""):
-            yield to_host._replace(qmgr=hosted[c.QMGR])
-
-
-class _SubscriberQueue(NamedTuple):
-    """Where a subscription puts its copies. `topic_prefix` is its string up to any wildcard."""
-
-    topic_prefix: str
-    qmgr: str
-    queue: str
-    object_qmgr: str
-
-
-@cached_per_network
-def _subscriber_queues(network: Network) -> list[_SubscriberQueue]:
-    """Return the destinations of the first few subscriptions that are not proxies."""
-    rows = network.snapshot.distinct(
-        SUBSCRIPTIONS.name,
-        (c.TOPICSTR, c.QMGR, c.DEST, c.DEST_QMGR),
-        lambda col: (col(c.DEST) != "") & (col(c.SUBTYPE) != SubType.PROXY.value),
-    )
-    queues = []
-    for pattern, qmgr, dest, dest_qmgr in rows[:_MAX_GUESSES]:
-        before_wildcard = re.split(r"/?[#+*?]", pattern or "")[0]
-        queues.append(_SubscriberQueue(before_wildcard, qmgr, dest, dest_qmgr or ""))
-    return queues
-
-
-def _guess_queue_hops(network: Network, request: Request) -> Iterator[Request]:
-    """Yield the routing requests that a put to a queue probably causes at the next hop."""
-    # Resolve the names through one local alias or remote queue, which is the usual case.
-    qmgr = request.qmgr
-    object_qmgr = "" if request.object_qmgr == qmgr else request.object_qmgr
-    definition = network.queue(qmgr, object_qmgr or request.object_name)
-    name = definition.get(c.TARGET) or definition.get(c.RNAME) or request.object_name
-    if definition.get(c.QTYPE) == QueueType.QREMOTE:
-        object_qmgr = definition[c.RQMNAME]
-    onward = request._replace(object_name=name, object_qmgr=object_qmgr, via=Via.CLUSTER.value)
-
-    # The message may take a sender channel, or a cluster channel to the named queue manager.
-    linked = network.links.get((qmgr, definition.get(c.XMITQ) or object_qmgr))
-    if linked:
-        receiver = min(network.snapshot.groups.named(linked), default=linked)
-        yield onward._replace(qmgr=receiver, via=Via.LOCAL.value)
-    elif object_qmgr in network.defined:
-        yield onward._replace(qmgr=object_qmgr)
-
-    # It may also go to any host of a cluster object of that name, either unbound or bound.
-    for instance in network.snapshot.lookup(QUEUES, c.QUEUE, [object_qmgr or name]):
-        host = instance[c.QMGR]
-        if instance[c.CLUSTER] and host != qmgr:
-            yield onward._replace(qmgr=host)
-            yield onward._replace(qmgr=host, object_qmgr=object_qmgr or host)

@@ -8,7 +8,7 @@ from difflib import get_close_matches
 from typing import Final
 
 from clwl_spark.mq.vocabulary import CHLAUTH
-from clwl_spark.paths.access import has_all_chlauth_rules
+from clwl_spark.paths.connections.chlauth import has_all_chlauth_rules
 from clwl_spark.paths.network import Network, cached_per_network
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_CHANNELS, CLUSTER_SENDERS, DEFINITIONS
@@ -68,10 +68,16 @@ def lists_all(network: Network, qmgr: str, kind: str) -> bool:
         return network.has_all_channels(qmgr)
     if kind == CHLAUTH:
         return has_all_chlauth_rules(network, qmgr)
-    # Earlier releases did not store every kind, so a lake may have none for that reason.
+    if network.captured(qmgr, kind.upper()):
+        return True
+    return network.is_scripted(qmgr) and _is_kind_stored(network, kind)
+
+
+def _is_kind_stored(network: Network, kind: str) -> bool:
+    """Return whether ingest kept this kind of object. Earlier releases did not store every kind."""
     original = network.snapshot.unedited
-    is_stored = isinstance(original.source, MemoryTables) or _defined(Network(original), kind)
-    return bool(network.captured(qmgr, kind.upper()) or (is_stored and network.is_scripted(qmgr)))
+    is_read_from_files = isinstance(original.source, MemoryTables)
+    return is_read_from_files or bool(_defined(Network(original), kind))
 
 
 def _defined(network: Network, kind: str) -> set[tuple[str, str]]:

@@ -17,10 +17,11 @@ from clwl_spark.mq.algorithm.resolution import dynamic_pattern
 from clwl_spark.mq.algorithm.rules import SAME_ROUTE
 from clwl_spark.mq.vocabulary import Algorithm, Disposition, ObjectType, PlanKind, Via
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.flows import Flow, Step
+from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Ending, Hop, Put
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import EXPECTED_SHARE, topic_string
+from clwl_spark.paths.steps import Step
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 from clwl_spark.text.lists import join_names

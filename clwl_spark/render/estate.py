@@ -10,7 +10,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS, QmType
-from clwl_spark.paths.changes.mqsc import SENDING, channel_ends
+from clwl_spark.paths.changes.operations import SENDING, channel_ends
 from clwl_spark.paths.channels import sender_crossing
 from clwl_spark.paths.findings import Finding, Impact
 from clwl_spark.paths.network import Network, cached_per_network

@@ -5,10 +5,10 @@ from dataclasses import dataclass
 from typing import Final
 
 from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Put
-from clwl_spark.paths.network import entry_points
 from clwl_spark.render.diagrams import MAX_NODES, Weighted, build_flow_map, queue_split
 from clwl_spark.rows import Row
 

@@ -20,9 +20,9 @@ from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.paths.changes.outages import Outage, OutageKind, list_components, paths_during
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import ARRIVED, Put, rank_endings
-from clwl_spark.paths.network import entry_points
 from clwl_spark.paths.verdicts import assess
 from clwl_spark.pipeline.context import TRAFFIC_TABLES, Context
 from clwl_spark.render.diagrams import MAX_NODES, ending_state, path_diagram

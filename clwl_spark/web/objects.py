@@ -15,7 +15,7 @@ from clwl_spark.analyses.lake_paths import snapshot_paths
 from clwl_spark.checks.gates.results import GateVerdict, Severity
 from clwl_spark.commands import lint
 from clwl_spark.mq.vocabulary import STATUS_TIERS
-from clwl_spark.paths.queues import ReaderState, readers_at
+from clwl_spark.paths.readers import ReaderState, readers_at
 from clwl_spark.pipeline.context import SNAPSHOT_TABLES, Context
 from clwl_spark.render.estate import (
     IS_SENDER,

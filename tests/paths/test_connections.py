@@ -13,9 +13,9 @@ from post_office import (
 )
 
 from clwl_spark.mq.read.texts import parse_file
-from clwl_spark.paths.changes.effect import new_obstacles
+from clwl_spark.paths.changes.outside_senders import new_obstacles
 from clwl_spark.paths.channels import sender_crossing
-from clwl_spark.paths.connections import list_connections
+from clwl_spark.paths.connections.listing import list_connections
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.queues import (

@@ -5,8 +5,9 @@ import pytest
 import clwl_spark
 from clwl_spark.analyses.fixes import simulate_fixes
 from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.model import ANY_QUEUE, Put
-from clwl_spark.paths.network import entry_points, open_network
+from clwl_spark.paths.network import open_network
 from clwl_spark.paths.verdicts import assess
 from clwl_spark.store.lake import Lake
 

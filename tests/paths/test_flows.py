@@ -5,7 +5,7 @@ import random
 
 import pytest
 
-from clwl_spark.paths.flows import expected_visits
+from clwl_spark.paths.visits import expected_visits
 
 
 def test_shares_are_multiplied_along_the_way():

@@ -10,7 +10,8 @@ from clwl_spark.checks.gates.lint import lint_snapshot
 from clwl_spark.checks.gates.results import GateScope
 from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.cli import main
-from clwl_spark.paths.changes.apply import NothingHitError, sides_from_snapshots
+from clwl_spark.paths.changes.apply import sides_from_snapshots
+from clwl_spark.paths.changes.operations import NothingHitError
 from clwl_spark.pipeline.snapshots.ingest import IngestSettings, ingest
 from clwl_spark.snapshots.diff import diff_frame
 from clwl_spark.store.lake import Lake

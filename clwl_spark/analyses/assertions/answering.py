@@ -31,11 +31,13 @@ from clwl_spark.paths.changes.outages import (
     paths_during,
 )
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.flows import Flow, Step, Transfer, walk_hops
+from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import MAX_HOPS, Put
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
-from clwl_spark.paths.queues import InstanceReaders, ReaderState, readers_at
+from clwl_spark.paths.readers import InstanceReaders, ReaderState, readers_at
+from clwl_spark.paths.steps import Step, Transfer
+from clwl_spark.paths.visits import walk_hops
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.tables import columns as c

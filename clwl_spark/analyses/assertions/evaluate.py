@@ -56,7 +56,7 @@ from clwl_spark.analyses.assertions.results import (
 )
 from clwl_spark.errors import ClwlError, did_you_mean, first_names
 from clwl_spark.mq.vocabulary import Reason, reason_text
-from clwl_spark.paths.queues import ReaderState, instances_text, share_with
+from clwl_spark.paths.readers import ReaderState, instances_text, share_with
 
 Lines = Collection[XmitqLine]
 

@@ -9,7 +9,7 @@ from typing import Annotated, Final, Literal, Protocol
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, StringConstraints
 
 from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH, NAME_LENGTH, REASON_TEXTS
-from clwl_spark.paths.queues import InstanceReaders
+from clwl_spark.paths.readers import InstanceReaders
 
 _NAME: Final = r"^[A-Za-z0-9._/%]+$"
 

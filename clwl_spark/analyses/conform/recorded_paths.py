@@ -8,9 +8,9 @@ from typing import NamedTuple
 
 from clwl_spark.mq.algorithm.resolution import binds_channel
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.flows import Step, Transfer
 from clwl_spark.paths.model import MAX_HOPS, Hop, Put
 from clwl_spark.paths.put_plans import topic_string
+from clwl_spark.paths.steps import Step, Transfer
 from clwl_spark.routing.choice.recorded import RecordedPut, recorded_hosts
 from clwl_spark.routing.links.channel_handles import idle_limit
 from clwl_spark.tables import columns as c

@@ -34,7 +34,7 @@ from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Hop, Put
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import EXPECTED_SHARE, PlannedPut, alter_queue
-from clwl_spark.paths.scopes import excluded_subscriptions
+from clwl_spark.paths.subscription_scopes import excluded_subscriptions
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 from clwl_spark.text.lists import join_names

@@ -34,7 +34,6 @@ from clwl_spark.paths.caches import records_used_by
 from clwl_spark.paths.causes import excluded_instances, queues_named
 from clwl_spark.paths.findings import Finding, Impact
 from clwl_spark.paths.network import Network
-from clwl_spark.paths.opens import repository_problem
 from clwl_spark.paths.put_plans import (
     UNKNOWN_NAME_REASONS,
     PlannedPut,
@@ -42,6 +41,7 @@ from clwl_spark.paths.put_plans import (
     describe_queue,
     topic_string,
 )
+from clwl_spark.paths.repositories import repository_problem
 from clwl_spark.planning.put_authority import PutPermission, put_permissions
 from clwl_spark.planning.topic_tree import REACH, STRING, scopes_with_origin
 from clwl_spark.planning.topics import matching_topics, select_publications

@@ -29,11 +29,13 @@ from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.algorithm.rules import NEWEST, RECENTLY_USED, Semantics
 from clwl_spark.mq.vocabulary import Bind, ObjectType, PlanKind, Reach, Via
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.failures import put_failures
+from clwl_spark.paths.entry_points import entry_points
+from clwl_spark.paths.failure_findings import put_failures
 from clwl_spark.paths.findings import Finding, Impact
 from clwl_spark.paths.flows import Flow
+from clwl_spark.paths.later_hops import with_later_hops
 from clwl_spark.paths.model import Put
-from clwl_spark.paths.network import Links, entry_points, open_network, with_later_hops
+from clwl_spark.paths.network import Links, open_network
 from clwl_spark.paths.put_plans import (
     UNKNOWN_NAME_REASONS,
     PlannedPut,
@@ -41,14 +43,14 @@ from clwl_spark.paths.put_plans import (
     candidate_order,
     plan_requests,
 )
-from clwl_spark.paths.queues import (
+from clwl_spark.paths.readers import (
     InstanceReaders,
     reader_notes,
     reader_warnings,
     readers_for_put,
     unread_share,
 )
-from clwl_spark.paths.scopes import ExcludedSubscription, excluded_subscriptions
+from clwl_spark.paths.subscription_scopes import ExcludedSubscription, excluded_subscriptions
 from clwl_spark.paths.verdicts import Assessment, assess
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rows import Row

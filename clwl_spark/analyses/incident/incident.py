@@ -50,11 +50,10 @@ from clwl_spark.mq.algorithm.rules import PUT_ENABLED, RECENTLY_USED, RESUMED
 from clwl_spark.mq.vocabulary import DAILY_HOPS, ObjectType, PlanKind, Via
 from clwl_spark.paths.compare import FlowComparison, compare_flows, impacts_by_ending
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.flows import walk_hops
 from clwl_spark.paths.model import MAX_HOPS, Put
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import EXPECTED_SHARE, PlannedPut, PutPlan
-from clwl_spark.paths.queues import (
+from clwl_spark.paths.readers import (
     ReaderState,
     instances_text,
     reader_warnings,
@@ -62,6 +61,7 @@ from clwl_spark.paths.queues import (
     suspect_applications,
 )
 from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.paths.visits import walk_hops
 from clwl_spark.pipeline.counts.reading import Counts
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, sum_dispositions
 from clwl_spark.planning.plans import RuleSet

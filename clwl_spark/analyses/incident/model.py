@@ -9,7 +9,7 @@ from clwl_spark.analyses.reallocate.events import UP
 from clwl_spark.mq.vocabulary import STATUS_TIERS, Via
 from clwl_spark.paths.compare import FlowComparison
 from clwl_spark.paths.findings import Finding
-from clwl_spark.paths.queues import InstanceReaders
+from clwl_spark.paths.readers import InstanceReaders
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.pipeline.account.doubt import Doubt
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts

@@ -10,7 +10,8 @@ from typing import Final
 from clwl_spark.analyses.route_counts import first_hops
 from clwl_spark.mq.algorithm.rules import PUT_ENABLED
 from clwl_spark.mq.vocabulary import DEFAULT_MRUC, LARGEST_STEP, Bind, PlanKind, Reason
-from clwl_spark.paths.engine import Paths, build_hop
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.hops import build_hop
 from clwl_spark.paths.model import Hop, Put
 from clwl_spark.paths.put_plans import PutPlan, shares_by_choice
 from clwl_spark.rows import Row

@@ -28,7 +28,7 @@ from clwl_spark.paths.changes.apply import (
     outline_of,
     sides_differ,
 )
-from clwl_spark.paths.changes.mqsc import (
+from clwl_spark.paths.changes.operations import (
     NothingHitError,
     Operation,
     SnapshotOutline,

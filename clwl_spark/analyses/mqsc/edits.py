@@ -17,7 +17,7 @@ from clwl_spark.mq.read.records import AuthorityKey
 from clwl_spark.mq.read.security import applies_to_rule
 from clwl_spark.mq.syntax import quote_value, unquote_list, unquote_value
 from clwl_spark.mq.vocabulary import CHLAUTH, RULE_CONDITIONS, QmType
-from clwl_spark.paths.changes.scope import changed_rows
+from clwl_spark.paths.changes.rows import changed_rows
 from clwl_spark.paths.findings import Cause, evidence_in
 from clwl_spark.paths.network import Network
 from clwl_spark.rows import Row

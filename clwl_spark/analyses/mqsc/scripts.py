@@ -36,7 +36,7 @@ from clwl_spark.mq.read.strict import ParsedCommand, attribute_conflicts
 from clwl_spark.mq.read.texts import FileReading, expand_observer
 from clwl_spark.mq.vocabulary import CHLAUTH
 from clwl_spark.paths.changes.apply import apply_operations, apply_readings
-from clwl_spark.paths.changes.mqsc import Operation
+from clwl_spark.paths.changes.operations import Operation
 from clwl_spark.paths.changes.parser import ChannelCommand, parse_change
 from clwl_spark.paths.changes.restart import after_restart
 from clwl_spark.paths.findings import Cause, Finding

@@ -11,7 +11,7 @@ from typing import Any, Final, Generic, TypeVar
 from clwl_spark.analyses.mqsc.findings import Kind
 from clwl_spark.analyses.review.result import Review, opened_name
 from clwl_spark.errors import InputError
-from clwl_spark.paths.access import matches_pattern
+from clwl_spark.paths.connections.chlauth import matches_pattern
 from clwl_spark.paths.findings import Finding, finding_sort_key
 from clwl_spark.paths.model import Put
 from clwl_spark.text.small_files import read_small_text

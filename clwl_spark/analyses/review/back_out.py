@@ -17,7 +17,7 @@ from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import Risk, command_declaration
 from clwl_spark.mq.passwords import MASK
 from clwl_spark.paths.changes.effect import Effect
-from clwl_spark.paths.changes.scope import changed_rows
+from clwl_spark.paths.changes.rows import changed_rows
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import Finding

@@ -13,10 +13,11 @@ from clwl_spark.mq.attributes import POINTERS, steering_keywords
 from clwl_spark.mq.vocabulary import CHLAUTH, Disposition
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.findings import Cause
-from clwl_spark.paths.flows import Flow, Step
+from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Ending, Obstacle, Put
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import topic_string
+from clwl_spark.paths.steps import Step
 from clwl_spark.snapshots.snapshot import LEADS_TO
 from clwl_spark.tables import columns as c
 

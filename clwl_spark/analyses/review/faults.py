@@ -35,11 +35,13 @@ from clwl_spark.mq.attributes import (
 )
 from clwl_spark.mq.read.records import Reject
 from clwl_spark.mq.vocabulary import SYSTEM_CLUSTER_TRANSMIT, QmType
-from clwl_spark.paths.access import Entrance, check_authority
-from clwl_spark.paths.changes.effect import Effect, new_obstacles
+from clwl_spark.paths.changes.effect import Effect
+from clwl_spark.paths.changes.outside_senders import new_obstacles
 from clwl_spark.paths.changes.restart import obstacles_at_restart
 from clwl_spark.paths.compare import FlowChange
-from clwl_spark.paths.connections import RECEIVERS
+from clwl_spark.paths.connections.authority import check_authority
+from clwl_spark.paths.connections.chlauth import Entrance
+from clwl_spark.paths.connections.receivers import RECEIVERS
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import Cause, Finding, put_names
 from clwl_spark.paths.model import Put
@@ -259,7 +261,7 @@ class NewFaults:
         certain, paths = {put_names(x) for x in accepted.keys() & intended}, self.effect.after
         by_names = {put_names(x): y for x, y in changes.items()}
         for x in (*length_findings(paths, intended), *islice(length_findings(paths, unserved), 1)):
-            change = by_names[x.flows[0][:4]]
+            change = by_names[x.flows[0].names]
             causes = [raised[y].cause for y in sorted(stages(after, change.after)) if y in raised]
             verdict = Verdict.HARM if any(y[:4] in certain for y in x.flows) else Verdict.UNKNOWN
             found = _as_change(Kind.LIMIT, verdict, x, causes or self.blame.causes(change))

@@ -19,7 +19,7 @@ from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import ANY_QUEUE, Ending, Fault, Put
 from clwl_spark.paths.network import Network, cached_per_network
 from clwl_spark.paths.put_plans import UNKNOWN_NAME_REASONS
-from clwl_spark.paths.queues import Subscription
+from clwl_spark.paths.subscriptions import Subscription
 from clwl_spark.paths.verdicts import Verdict, percent
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES, SUBSCRIPTIONS
 from clwl_spark.tables import columns as c

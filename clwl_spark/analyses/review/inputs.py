@@ -48,7 +48,7 @@ from clwl_spark.mq.read.records import Reject
 from clwl_spark.mq.read.texts import FileReading, parse_file
 from clwl_spark.mq.read.uniform import parse_members
 from clwl_spark.mq.vocabulary import SnapshotStatus
-from clwl_spark.paths.changes.apply import with_current_views
+from clwl_spark.paths.changes.cluster_caches import with_current_views
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, open_network

@@ -46,10 +46,11 @@ from clwl_spark.paths.changes.scope import (
     reachability_edges,
 )
 from clwl_spark.paths.compare import FlowChange
+from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.findings import affected_flows
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Ending, Put
-from clwl_spark.paths.network import Network, entry_points
+from clwl_spark.paths.network import Network
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.snapshots.snapshot import Condition, every_row
 from clwl_spark.spark.embedded import queries_released

@@ -36,7 +36,7 @@ from clwl_spark.mq.read.keywords import MQ_SYNTAX
 from clwl_spark.mq.read.owners import PLACEHOLDER, Owner, OwnerEvidence, Owners, defined_in
 from clwl_spark.mq.read.records import FileState, Reject
 from clwl_spark.mq.read.texts import FileReading, expand_observer, parse_file
-from clwl_spark.paths.changes.apply import tables_with_views, with_current_views
+from clwl_spark.paths.changes.cluster_caches import tables_with_views, with_current_views
 from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.references import is_built_in

@@ -28,9 +28,10 @@ from clwl_spark.mq.vocabulary import Bind, DefBind, QmType, QueueType, Via
 from clwl_spark.paths.changes.effect import Effect, unchanged_paths
 from clwl_spark.paths.changes.restart import after_restart
 from clwl_spark.paths.compare import FlowComparison
+from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.findings import Cause, Finding, finding_sort_key
 from clwl_spark.paths.model import Put
-from clwl_spark.paths.network import Network, entry_points
+from clwl_spark.paths.network import Network
 from clwl_spark.paths.verdicts import Verdict, describe_assumptions
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.plans.class_counts import merged_by_class

@@ -31,11 +31,11 @@ from clwl_spark.mq.read.records import AuthorityKey
 from clwl_spark.mq.read.security import applies_to_rule
 from clwl_spark.mq.syntax import quote_name
 from clwl_spark.mq.vocabulary import CHLAUTH, QmType, QueueType, Usage
-from clwl_spark.paths.access import has_all_chlauth_rules
 from clwl_spark.paths.changes.effect import Effect
-from clwl_spark.paths.changes.mqsc import SENDING
+from clwl_spark.paths.changes.operations import SENDING
 from clwl_spark.paths.changes.scope import puts_through
 from clwl_spark.paths.compare import FlowChange
+from clwl_spark.paths.connections.chlauth import has_all_chlauth_rules
 from clwl_spark.paths.findings import Cause, Finding
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network

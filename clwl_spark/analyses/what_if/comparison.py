@@ -24,9 +24,9 @@ from clwl_spark.mq.vocabulary import (
 )
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.compare import FlowChange
-from clwl_spark.paths.flows import Step
 from clwl_spark.paths.network import Network
-from clwl_spark.paths.queues import readers_at, unread_share
+from clwl_spark.paths.readers import readers_at, unread_share
+from clwl_spark.paths.steps import Step
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.rows import Row
 from clwl_spark.store.lake import Lake

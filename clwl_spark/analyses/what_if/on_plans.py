@@ -21,12 +21,12 @@ from clwl_spark.mq.vocabulary import Bind, Persistence
 from clwl_spark.paths import queues
 from clwl_spark.paths.changes.apply import COMPARED_TABLES
 from clwl_spark.paths.changes.effect import Effect
-from clwl_spark.paths.changes.scope import ChangedRow
+from clwl_spark.paths.changes.rows import ChangedRow
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import ANY_QUEUE, Put
-from clwl_spark.paths.network import entry_points
 from clwl_spark.snapshots.snapshot import Memo, Snapshot
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import to_arrow

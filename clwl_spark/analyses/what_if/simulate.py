@@ -29,7 +29,7 @@ from clwl_spark.analyses.what_if.result import OUTAGE_HINT, WhatIf, advise_added
 from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.paths.changes.apply import NO_EFFECT, Sides, sides_from_snapshots
 from clwl_spark.paths.changes.effect import Effect, unchanged_paths
-from clwl_spark.paths.changes.mqsc import NothingHitError
+from clwl_spark.paths.changes.operations import NothingHitError
 from clwl_spark.paths.changes.parser import parse_change
 from clwl_spark.paths.compare import FlowComparison
 from clwl_spark.paths.engine import Paths

@@ -27,8 +27,9 @@ from clwl_spark.checks.usage import FlowUsage
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.vocabulary import Bind, ObjectType, PlanKind
 from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.findings import Finding
-from clwl_spark.paths.network import entry_points, open_network
+from clwl_spark.paths.network import open_network
 from clwl_spark.planning import put_authority
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots import applications, losses

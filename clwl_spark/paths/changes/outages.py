@@ -19,14 +19,15 @@ from typing import Final
 
 from clwl_spark.errors import InputError
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.paths.changes.mqsc import SENDING, channel_ends
+from clwl_spark.paths.changes.operations import SENDING, channel_ends
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.flows import Flow, Step
+from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import MAX_HOPS, Put, StatusOverride
 from clwl_spark.paths.network import Network, cached_per_network
-from clwl_spark.paths.opens import is_isolated, isolated_by_outage
 from clwl_spark.paths.put_plans import PutPlan, Statuses, replan_with_statuses
+from clwl_spark.paths.repositories import is_isolated, isolated_by_outage
+from clwl_spark.paths.steps import Step
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 
@@ -169,12 +170,12 @@ def down_qmgrs(case: Sequence[Outage]) -> frozenset[str]:
 def list_components(network: Network) -> Components:
     """Return the channels, queue managers and clusters whose outage can be simulated."""
     receivers = network.snapshot.distinct("cluster_channels", (c.QMGR, c.CHANNEL, c.CLUSTER))
-    senders = (
-        Outage(OutageKind.CHANNEL, name, network.other_end(qmgr, xmitq, "") or "", qmgr)
-        for (qmgr, name), (kind, xmitq) in channel_ends(network.snapshot).items()
-        if kind in SENDING and xmitq
-    )
-    rows = frozenset((qmgr, name, cluster or "") for qmgr, name, cluster in receivers)
+    rows = frozenset((qmgr, channel, cluster or "") for qmgr, channel, cluster in receivers)
+    senders = set()
+    for (qmgr, channel), end in channel_ends(network.snapshot).items():
+        if end.chltype in SENDING and end.xmitq:
+            dest = network.other_end(qmgr, end.xmitq, meant_for="") or ""
+            senders.add(Outage(OutageKind.CHANNEL, channel, to=dest, on=qmgr))
     return Components(rows, network.defined, frozenset(senders))
 
 

@@ -13,15 +13,11 @@ from typing import Any
 from clwl_spark.mq.algorithm.transmit import TransmissionQueues, xmitq_after_next_start
 from clwl_spark.mq.syntax import addresses_without_default_port
 from clwl_spark.mq.vocabulary import SCTQ, ChannelType, DefaultTransmissionQueue, Usage
-from clwl_spark.paths.changes.mqsc import SENDING
-from clwl_spark.paths.connections import (
-    NEGOTIATED,
-    Connection,
-    can_start,
-    connection_statuses,
-    list_connections,
-    trigger_fault,
-)
+from clwl_spark.paths.changes.operations import SENDING
+from clwl_spark.paths.connections.listing import list_connections
+from clwl_spark.paths.connections.pairs import Connection, connection_statuses
+from clwl_spark.paths.connections.start import NEGOTIATED, can_start
+from clwl_spark.paths.connections.triggers import trigger_fault
 from clwl_spark.paths.model import ChannelAnswer, Obstacle
 from clwl_spark.paths.network import Network, cached_per_network
 from clwl_spark.rows import Row

@@ -20,11 +20,11 @@ from clwl_spark.mq.vocabulary import (
     Via,
 )
 from clwl_spark.paths.channels import Link
-from clwl_spark.paths.flows import Transfer
 from clwl_spark.paths.model import MAX_HOPS, Ending, unknown_ending
 from clwl_spark.paths.put_plans import PutPlan
 from clwl_spark.paths.queues import Fallback, as_nonpersistent, channel_fallback, overflow_ending
 from clwl_spark.paths.root_causes import at_root
+from clwl_spark.paths.steps import Transfer
 from clwl_spark.pipeline.backlogs.channels import DOWN, CapturedDepth, ChannelHistory
 from clwl_spark.pipeline.backlogs.model import (
     Backlog,

@@ -13,7 +13,7 @@ from clwl_spark.mq.algorithm.resolution import BIND_OF, Request
 from clwl_spark.mq.algorithm.rules import EXIT, Semantics, rule_numbers_in_order
 from clwl_spark.mq.vocabulary import Bind, ClusterRoute, Edition, PlanKind
 from clwl_spark.paths.channels import Link
-from clwl_spark.paths.network import with_later_hops
+from clwl_spark.paths.later_hops import with_later_hops
 from clwl_spark.paths.put_plans import PutPlan
 from clwl_spark.pipeline.backlogs.channels import ChannelHistory
 from clwl_spark.pipeline.backlogs.model import Rotation

@@ -12,9 +12,10 @@ from typing import NamedTuple
 
 from clwl_spark.mq.attributes import effective_value
 from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Put
-from clwl_spark.paths.network import Network, entry_points
+from clwl_spark.paths.network import Network
 from clwl_spark.paths.queues import length_limits
 from clwl_spark.pipeline.events.differences import (
     CapturePair,

@@ -13,8 +13,9 @@ from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.vocabulary import PlanKind, QueueType, Via
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow
+from clwl_spark.paths.later_hops import with_later_hops
 from clwl_spark.paths.model import Hop, Put
-from clwl_spark.paths.network import Network, open_network, with_later_hops
+from clwl_spark.paths.network import Network, open_network
 from clwl_spark.pipeline.ledger.runs import newest_run
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.arrow_rows import as_tuples

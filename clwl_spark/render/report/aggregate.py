@@ -20,9 +20,9 @@ from clwl_spark.analyses.shares.expected import SHARE, route_shares, taken_chann
 from clwl_spark.errors import InputError, MissingLakeError
 from clwl_spark.mq.vocabulary import DAILY_HOPS, ObjectType, Via
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.flows import Step
 from clwl_spark.paths.model import Put
-from clwl_spark.paths.queues import Subscription
+from clwl_spark.paths.steps import Step
+from clwl_spark.paths.subscriptions import Subscription
 from clwl_spark.pipeline.counts.reading import Counts, read_counts
 from clwl_spark.pipeline.counts.stored import stored_counts
 from clwl_spark.pipeline.covered_period import CoveredPeriod, covered_period

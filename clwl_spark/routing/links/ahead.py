@@ -20,8 +20,9 @@ import pyarrow as pa
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import SHARED, ObjectType, QueueType, Reach, Via
+from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.model import ANY_QUEUE
-from clwl_spark.paths.network import Network, entry_points, open_network
+from clwl_spark.paths.network import Network, open_network
 from clwl_spark.paths.queues import length_limits
 from clwl_spark.planning.name_classes import (
     OTHER_QMGR,

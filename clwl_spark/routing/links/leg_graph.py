@@ -20,8 +20,8 @@ from clwl_spark.mq.algorithm.choose import NOT_CHOSEN
 from clwl_spark.mq.algorithm.resolution import Request, binds_channel
 from clwl_spark.mq.algorithm.walk import NO_NODE
 from clwl_spark.mq.vocabulary import PlanKind
+from clwl_spark.paths.later_hops import with_later_hops
 from clwl_spark.paths.model import Put
-from clwl_spark.paths.network import with_later_hops
 from clwl_spark.planning.facts import FACTS, parse_facts
 from clwl_spark.planning.name_classes import OTHER_QUEUE
 from clwl_spark.planning.plan_ids import spark_hash

@@ -13,8 +13,9 @@ from clwl_spark.analyses.review import order
 from clwl_spark.analyses.review.review import Criteria, ReviewedChange, review_change
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.model import Put
-from clwl_spark.paths.network import Network, entry_points, open_network
+from clwl_spark.paths.network import Network, open_network
 from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
 

@@ -10,7 +10,8 @@ from seed import SEED
 
 import clwl_spark as cw
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.network import entry_points, open_network
+from clwl_spark.paths.entry_points import entry_points
+from clwl_spark.paths.network import open_network
 from clwl_spark.snapshots.comparison import effective_values
 from clwl_spark.snapshots.definitions import DEFINING_TABLES
 from clwl_spark.snapshots.reading import read_snapshot

@@ -10,7 +10,7 @@ from worlds import put_rows
 
 from clwl_spark.analyses.explain.caveats import collect_caveats
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.paths.failures import put_failures
+from clwl_spark.paths.failure_findings import put_failures
 from clwl_spark.paths.put_plans import PlannedPut, plan_requests
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots.snapshot import Snapshot

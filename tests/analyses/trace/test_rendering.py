@@ -7,9 +7,10 @@ from rich.console import Console
 
 from clwl_spark.analyses.trace import Trace, TraceRequest
 from clwl_spark.mq.vocabulary import Disposition, End
-from clwl_spark.paths.flows import Flow, expected_visits
+from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Branch, Ending, Hop, Put, RouteEnd
-from clwl_spark.paths.queues import Subscription
+from clwl_spark.paths.subscriptions import Subscription
+from clwl_spark.paths.visits import expected_visits
 from clwl_spark.render.route import hops_table
 from clwl_spark.render.trace import render_trace, trace_headline
 

@@ -19,7 +19,7 @@ from clwl_spark.errors import InputError
 from clwl_spark.logs import ignore_progress
 from clwl_spark.paths.changes.apply import sides_from_snapshots
 from clwl_spark.paths.changes.effect import Effect
-from clwl_spark.paths.changes.mqsc import NothingHitError
+from clwl_spark.paths.changes.operations import NothingHitError
 from clwl_spark.paths.changes.parser import parse_change
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.network import Network

@@ -19,7 +19,8 @@ from clwl_spark.commands.what_if import WhatIfOptions
 from clwl_spark.errors import InputError
 from clwl_spark.mq.syntax import quote_name
 from clwl_spark.mq.vocabulary import STATUS_TIERS
-from clwl_spark.paths.changes.scope import affected_puts, changed_rows
+from clwl_spark.paths.changes.rows import changed_rows
+from clwl_spark.paths.changes.scope import affected_puts
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import plan_requests, replan_with_statuses
 from clwl_spark.pipeline.context import Context

@@ -2,7 +2,7 @@
 
 import pytest
 
-from clwl_spark.paths.changes.apply import propagate_to_views
+from clwl_spark.paths.changes.cluster_caches import propagate_to_views
 from clwl_spark.snapshots.snapshot import Snapshot, every_row
 from clwl_spark.store.lake import Lake
 

@@ -14,7 +14,8 @@ from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.changes.parser import parse_change
 from clwl_spark.paths.compare import compare_flows
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.network import Network, entry_points
+from clwl_spark.paths.entry_points import entry_points
+from clwl_spark.paths.network import Network
 
 pytestmark = pytest.mark.full
 

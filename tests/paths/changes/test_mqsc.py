@@ -4,7 +4,7 @@ import pytest
 
 from clwl_spark.analyses.mqsc.changes import target_qmgrs
 from clwl_spark.errors import InputError
-from clwl_spark.paths.changes.mqsc import NothingHitError, SnapshotOutline, build_change_texts
+from clwl_spark.paths.changes.operations import NothingHitError, SnapshotOutline, build_change_texts
 from clwl_spark.paths.changes.parser import parse_change
 
 KNOWN = SnapshotOutline(

@@ -24,8 +24,9 @@ from clwl_spark.paths.changes.outages import (
 )
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.model import Put
-from clwl_spark.paths.network import Network, entry_points, open_network
+from clwl_spark.paths.network import Network, open_network
 from clwl_spark.pipeline.context import Context
 from clwl_spark.settings import read_settings
 from clwl_spark.store.lake import Lake

@@ -11,7 +11,7 @@ from clwl_spark.analyses.mqsc.findings import Kind
 from clwl_spark.analyses.mqsc.scripts import ScriptRun
 from clwl_spark.analyses.what_if.history.series import Stage
 from clwl_spark.errors import InputError
-from clwl_spark.paths.changes.mqsc import NothingHitError, Operation
+from clwl_spark.paths.changes.operations import NothingHitError, Operation
 from clwl_spark.paths.changes.parser import Change
 from clwl_spark.paths.changes.restart import after_restart
 from clwl_spark.paths.network import Network

@@ -17,7 +17,7 @@ from clwl_spark.analyses.what_if.simulate import traffic_workload
 from clwl_spark.mq.attributes import column_default
 from clwl_spark.mq.vocabulary import SCTQ
 from clwl_spark.paths.changes.effect import Effect
-from clwl_spark.paths.changes.mqsc import Operation
+from clwl_spark.paths.changes.operations import Operation
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.network import Network, open_network

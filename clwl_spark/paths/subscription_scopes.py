@@ -8,9 +8,11 @@ from dataclasses import asdict, dataclass, replace
 from clwl_spark.mq import commands
 from clwl_spark.mq.vocabulary import Reach
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.flows import Flow, publication_arrivals, topics_above
+from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.network import Network
-from clwl_spark.paths.queues import Arrival, Subscription
+from clwl_spark.paths.steps import publication_arrivals
+from clwl_spark.paths.subscriptions import Arrival, Subscription
+from clwl_spark.paths.topics import topics_above
 from clwl_spark.rows import Row
 from clwl_spark.tables import CLUSTER_CHANNELS, SUBSCRIPTIONS, TOPICS
 from clwl_spark.tables import columns as c
