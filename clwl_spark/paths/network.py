@@ -16,8 +16,9 @@ from clwl_spark.mq.vocabulary import (
 )
 from clwl_spark.paths.model import StatusOverrides
 from clwl_spark.rows import Row
+from clwl_spark.snapshots.channel_links import channel_links
 from clwl_spark.snapshots.default_view import SHOWS_IT
-from clwl_spark.snapshots.snapshot import Snapshot, channel_links, is_in
+from clwl_spark.snapshots.snapshot import Snapshot, is_in
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER, TopologyFrames, check_qmgr, read_topology
 from clwl_spark.tables import (

@@ -6,7 +6,8 @@ is the *default view*. Read the four groups of modules in this order.
 1. **Use a snapshot.** `table_source` is where tables come from, and the `catalog` knows which
    snapshot is in force. `snapshot` has `Snapshot`, which analyses take. `views` gives planning what
    each queue manager sees, and `history_resets` decides when balancing starts again. Details:
-   `sharing_groups`, `own_definitions`, `caveats`, `unique_keys` and `private_source`.
+   `sharing_groups`, `own_definitions`, `channel_links`, `caveats`, `unique_keys` and
+   `private_source`.
 2. **Build one.** `input_files` finds and parses files, and `reading` turns them into tables. To do
    so, `qmgr_update` applies each queue manager's files to its `qmgr_rows`, and `default_view`
    merges what they all display.

@@ -9,7 +9,7 @@ from clwl_spark.analyses.trace import TraceRequest, trace
 from clwl_spark.api.answers import Explained, Traced
 from clwl_spark.paths.model import Put
 from clwl_spark.snapshots import snapshot
-from clwl_spark.snapshots.snapshot import channel_links
+from clwl_spark.snapshots.channel_links import channel_links
 
 pytestmark = pytest.mark.full
 
