@@ -50,7 +50,10 @@ def test_the_week(spark, tmp_path, capsys, case):
         assert found == Counter(
             (x.qmgr, x.habit, x.end.disposition) for x in puts for _ in range(x.copies)
         )
-        assert lake.view("doubts").isEmpty()
+        # Tuesday's faults have no ALTDATE, so they may have hit Monday's unrecorded messages.
+        doubts = {(doubt.kind, doubt.subject) for doubt in lake.view("doubts").collect()}
+        undated = (Week().faults[name].object for name in ("alias_mistyped", "wrong_conname"))
+        assert doubts <= {("INCOMPLETE_CHANGE", name) for name in undated}
         if case[1] != "senders":
             assert lake.table("sightings").where("ambiguous").isEmpty()
 

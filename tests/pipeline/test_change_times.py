@@ -42,6 +42,7 @@ class Case(NamedTuple):
     shows_offset: bool = True
     is_dated: bool = True
     platform: str = "UNIX"
+    blocked: str = ""
 
 
 def alias(attributes, hour):
@@ -80,6 +81,7 @@ CASES = {
     "MOVED": Case(0, (), (*MOVED, queue("B", "PUT(DISABLED)", 13)), shows_offset=False),
     "SWITCH": Case(0, (), SWITCH, STANDBY, shows_offset=False),
     "SWITCH_NO_DATE": Case(0, (), SWITCH, STANDBY, is_dated=False),
+    "LOCKED": Case(0, ("INCOMPLETE_CHANGE", 10), blocked="@.A"),
     "TWICE": Case(0, ("INFERRED_HARM", 6), (SWITCH[1], queue("B", "PUT(ENABLED)", 16)), STANDBY),
     "BOTH_DISABLED": Case(6, (), (SWITCH[1], queue("B", "PUT(DISABLED)", 15))),
 }
@@ -112,6 +114,8 @@ def write_capture(folder, cases, day):
         latest = {each[:2]: each for each in (*usual, *case.first, *case.changes * day)}
         for qmgr, clusters in members.items():
             text = dump_text(case, qmgr, clusters, latest.values(), now)
+            if day and qmgr == case.blocked:
+                text += "SET CHLAUTH('*') TYPE(ADDRESSMAP) ADDRESS('*') USERSRC(NOACCESS)\n"
             own_name = qmgr.replace("@", name)
             (folder / f"{own_name}.mqsc").write_text(text.replace("@", name).replace("#", name[0]))
             if case.shows_offset:

@@ -88,6 +88,8 @@ class Alterations:
         return Gap(GapKind.UNDATED_CHANGE, *place)
 
     def _window_of(self, difference: Difference) -> Window | None:
+        if difference.table == DEFINITIONS.name:
+            return None  # A timeline's steps cannot change a CHLAUTH rule.
         old = list(filter(is_own_row, difference.old))
         new = list(filter(is_own_row, difference.new))
         if _last_altered(old) != _last_altered(new):

@@ -1,16 +1,16 @@
 """The objects whose definitions differ between two captures, and the puts that each can affect."""
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Final
+from typing import Any, Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from clwl_spark.mq.attributes import OBJECT_TABLES
-from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER
+from clwl_spark.mq.attributes import OBJECT_TABLES, ObjectTable
+from clwl_spark.mq.vocabulary import CHLAUTH, DEFAULT_OBSERVER
 from clwl_spark.paths.changes.scope import ChangedRow, PutScope, affected_puts, changed_rows
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.network import Network
@@ -19,10 +19,14 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.comparison import RowComparison, effective_values
 from clwl_spark.snapshots.snapshot import Snapshot, every_row
 from clwl_spark.snapshots.table_source import select_rows
-from clwl_spark.tables import QUEUE_MANAGERS, QUEUES, TABLES
+from clwl_spark.tables import DEFINITIONS, QUEUE_MANAGERS, QUEUES, TABLES
 from clwl_spark.tables import columns as c
 
-_TABLES: Final = [table for table in OBJECT_TABLES if c.ALTERED in TABLES[table].names]
+_OBJECTS: Final = {
+    **{table: each for table, each in OBJECT_TABLES.items() if c.ALTERED in TABLES[table].names},
+    DEFINITIONS.name: ObjectTable(CHLAUTH, c.OBJECT),
+}
+"""The tables that are compared. Only the CHLAUTH rules in `definitions` are."""
 _NOT_ALTERED: Final = (c.SUSPENDED, c.QMTYPE, c.QMID, c.QUEUES_COMPLETE, "other_qmids")
 """The columns that change without the object's ALTDATE."""
 
@@ -41,7 +45,7 @@ class Difference:
     def identity(self) -> tuple[str, str, str]:
         """The qmgr, object_type and object_name of its events."""
         name = "" if self.table == QUEUE_MANAGERS.name else self.name
-        return self.qmgr, OBJECT_TABLES[self.table].kind.upper(), name
+        return self.qmgr, _OBJECTS[self.table].kind.upper(), name
 
     @property
     def is_deletion(self) -> bool:
@@ -78,7 +82,7 @@ class CapturePair:
     @cached_property
     def differences(self) -> list[Difference]:
         """The objects whose own definition differs in a way that can change a path."""
-        found = (each for table in _TABLES for each in self._differences(table))
+        found = (each for table in _OBJECTS for each in self._differences(table))
         return [each for each in found if not each.is_deletion or self._is_listed(each)]
 
     @cached_property
@@ -96,21 +100,22 @@ class CapturePair:
     @cached_property
     def _changed_rows(self) -> dict[tuple[str, str, str], list[ChangedRow]]:
         by_object = defaultdict(list)
-        for change in changed_rows(self.before.snapshot, self.changed.snapshot, _TABLES):
+        for change in changed_rows(self.before.snapshot, self.changed.snapshot, _OBJECTS):
             row = change.versions[0]
-            name = row[OBJECT_TABLES[change.table].name]
+            name = row[_OBJECTS[change.table].name]
             by_object[change.table, row[c.QMGR], name].append(change)
         return by_object
 
     def _is_listed(self, difference: Difference) -> bool:
         """Return whether the next capture would show an object if it existed."""
-        subject = OBJECT_TABLES[difference.table].kind.upper()
+        subject = _OBJECTS[difference.table].kind.upper()
         is_displayed = bool(self.after.captured(difference.qmgr, subject))
         return is_displayed or self.after.is_scripted(difference.qmgr)
 
     def _differences(self, table: str) -> Iterator[Difference]:
-        before = self.before.snapshot.select(table)
-        after = self.after.snapshot.select(table)
+        compared_rows = _is_chlauth_rule if table == DEFINITIONS.name else every_row
+        before = self.before.snapshot.select(table, compared_rows)
+        after = self.after.snapshot.select(table, compared_rows)
         effective = effective_values(table)
         compared = {
             name: value for name, value in effective.columns.items() if name not in _NOT_ALTERED
@@ -118,7 +123,7 @@ class CapturePair:
         comparison = RowComparison(effective.keys, compared)
         unmatched = comparison.unmatched(_deciding(table, before), _deciding(table, after))
 
-        column = OBJECT_TABLES[table].name
+        column = _OBJECTS[table].name
         changed = {(row[c.QMGR], row[column]) for rows in unmatched for row in rows.to_pylist()}
         names = sorted({name for _, name in changed})
         old = group_rows(select_rows(before, column, names), column)
@@ -137,7 +142,7 @@ def apply_differences(snapshot: Snapshot, differences: Collection[Difference]) -
     for table in sorted({each.table for each in differences}):
         own = [each for each in differences if each.table == table]
         rows = snapshot.select(table)
-        objects = pc.binary_join_element_wise(rows[c.QMGR], rows[OBJECT_TABLES[table].name], "\0")
+        objects = pc.binary_join_element_wise(rows[c.QMGR], rows[_OBJECTS[table].name], "\0")
         is_changed = pc.is_in(objects, pa.array(f"{each.qmgr}\0{each.name}" for each in own))
 
         snapshot_key = {c.SNAPSHOT_ID: snapshot.snapshot_id}
@@ -176,6 +181,10 @@ def group_rows(rows: pa.Table, column: str) -> dict[str, list[Row]]:
     for row in rows.drop_columns(c.SNAPSHOT_ID).to_pylist():
         groups[row[column]].append(row)
     return groups
+
+
+def _is_chlauth_rule(column: Callable[[str], Any]) -> Any:  # noqa: ANN401
+    return column(c.KIND) == CHLAUTH
 
 
 def _deciding(table: str, rows: pa.Table) -> pa.Table:
