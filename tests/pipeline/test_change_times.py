@@ -167,6 +167,7 @@ def test_a_change_adds_failures_only_from_a_known_time(results, name):
         (None, [None, 120], ["UTC+02:00", "UTC+14:00", "UTC-12:00"]),
         (TOKYO, [None], ["Asia/Tokyo"]),
         (TOKYO, [540], ["Asia/Tokyo"]),
+        (TOKYO, [570], ["Asia/Tokyo"]),
         (TOKYO, [120], ["Asia/Tokyo", "UTC+02:00"]),
         (TOKYO, [120, 540], ["UTC+02:00"]),
     ],

@@ -144,8 +144,11 @@ def _with_stated_zone(
     agreeing = {qmgr for qmgr in shown if stated.utcoffset(headers[qmgr]) in shown[qmgr]}
     zones: dict[str, Zones] = dict.fromkeys([*shown, OTHER_QMGRS], (stated,))
     for qmgr, offsets in shown.items():
-        if qmgr not in agreeing and len(offsets) == 1:
+        if len(offsets) != 1:
+            continue
+        (offset,) = offsets
+        # A status from half an hour before the dump is far likelier than such a neighbouring zone.
+        if abs(offset - (stated.utcoffset(headers[qmgr]) or timedelta())) >= timedelta(hours=1):
             # If no other file confirms the stated zone, the status may just be from another hour.
-            own = timezone(min(offsets))
-            zones[qmgr] = (own,) if agreeing else (stated, own)
+            zones[qmgr] = (timezone(offset),) if agreeing else (stated, timezone(offset))
     return zones
