@@ -1,7 +1,8 @@
 """Turn requests (who puts to what) into plans (the routes that each put can take).
 
-Start with `plans.Planner`. It resolves names (`names`, or `topics` for publications), lists the
-`candidates` and applies the `rules`. `facts` then packs the plans for routing.
+Start with `plans.Planner`. Its `lookup` resolves names (`names`, or `topics` for publications) and
+lists the `candidates`. The planner marks the `failing_routes` and applies the `rules`. `facts` then
+packs the plans for routing.
 
 Many functions take the same arguments:
 

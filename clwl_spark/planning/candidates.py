@@ -17,7 +17,7 @@ from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import PlanKind, QueueType, UseQueue, Via
-from clwl_spark.planning.names import join_remote_queues
+from clwl_spark.planning.names import is_qmgr_alias, join_remote_queues
 from clwl_spark.snapshots.views import (
     CLUSTERS,
     VIEW_KEY,
@@ -40,10 +40,9 @@ def queue_instances(plans: DataFrame, senders: DataFrame, topology: TopologyFram
         plans: (plan_id, snapshot_id, viewer, resolved_object, via, reason) of kind QUEUE.
     """
     plans = plans.select(c.PLAN_ID, *VIEW_KEY, c.RESOLVED_OBJECT, c.VIA, c.REASON)
-    others = join_remote_queues(plans, senders, topology.queues, c.RESOLVED_OBJECT).where(
-        (F.col(c.CLUSTER) != "")
-        & ~((F.col(c.QTYPE) == QueueType.QREMOTE.value) & (F.col(c.RNAME) == ""))
-    )
+    remote = join_remote_queues(plans, senders, topology.queues, c.RESOLVED_OBJECT)
+    remote = remote.where((F.col(c.CLUSTER) != "") & ~is_qmgr_alias())
+
     qmgr_use = senders.select(*VIEW_KEY, CLUSTERS, F.col(c.CLWLUSEQ).alias("qmgr_clwluseq"))
     local_queues = local_rows(senders, topology.queues, (c.QUEUE, c.CLUSTER)).where(
         F.col(c.QTYPE) == QueueType.QLOCAL.value
@@ -54,9 +53,10 @@ def queue_instances(plans: DataFrame, senders: DataFrame, topology: TopologyFram
         .where((F.col(c.QUEUE) == F.col(c.RESOLVED_OBJECT)) & in_clusters(c.CLUSTER))
         .withColumn(c.FIRST_OPEN, F.lit(False))
     )
-    return _as_instances(others, PlanKind.QUEUE, F.lit(False), c.QUEUE).unionByName(
-        _as_instances(local, PlanKind.QUEUE, _uses_local(), c.QUEUE)
-    )
+
+    remote_instances = _as_instances(remote, PlanKind.QUEUE, F.lit(False), c.QUEUE)
+    local_instances = _as_instances(local, PlanKind.QUEUE, _uses_local(), c.QUEUE)
+    return remote_instances.unionByName(local_instances)
 
 
 def qmgr_instances(plans: DataFrame, senders: DataFrame, topology: TopologyFrames) -> DataFrame:
@@ -85,12 +85,10 @@ def qmgr_instances(plans: DataFrame, senders: DataFrame, topology: TopologyFrame
         F.lit(False).alias(c.FIRST_OPEN),
     )
     plans = plans.select(c.PLAN_ID, *VIEW_KEY, c.RESOLVED_OBJECT, c.RESOLVED_QMGR, c.REASON)
-    aliases = join_remote_queues(plans, senders, topology.queues, c.RESOLVED_QMGR).where(
-        (F.col(c.QTYPE) == QueueType.QREMOTE.value)
-        & (F.col(c.RNAME) == "")
-        & (F.col(c.CLUSTER) != "")
-    )
+    aliases = join_remote_queues(plans, senders, topology.queues, c.RESOLVED_QMGR)
+    aliases = aliases.where(is_qmgr_alias() & (F.col(c.CLUSTER) != ""))
     of_aliases = _as_instances(aliases, PlanKind.QMGR, F.lit(False), c.RESOLVED_OBJECT)
+    # An alias's CLWLRANK and CLWLPRTY replace those of the channel, and do not count as a queue's.
     return itself.unionByName(
         of_aliases.withColumn(c.IS_ALIAS, F.lit(True))
         .withColumn(ALIAS_RANK, F.col(c.QUEUE_RANK))
@@ -162,7 +160,7 @@ def _null(type_: str) -> Column:
     return F.lit(None).cast(type_)
 
 
-_CANDIDATE_COLUMNS = [x for x in ROUTE_CANDIDATES.names if x != c.ELIMINATED_BY]
+_CANDIDATE_COLUMNS = [name for name in ROUTE_CANDIDATES.names if name != c.ELIMINATED_BY]
 
 
 def build_candidates(instances: DataFrame, channels: DataFrame) -> DataFrame:

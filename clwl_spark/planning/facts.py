@@ -125,21 +125,22 @@ def add_sender_attributes(senders: DataFrame, topology: TopologyFrames) -> DataF
 
 def transmission_queues(sender: Mapping[str, Any]) -> TransmissionQueues:
     """Build a sender's `TransmissionQueues` from its row of DEFCLXQ, CLCHNAMEs and XMITQs."""
+    definitions = sender.get(DEFINITIONS) or ()
+    statuses = sender.get(CURRENT) or ()
     return TransmissionQueues(
         defclxq=sender.get(c.DEFCLXQ) or DefaultTransmissionQueue.SCTQ.value,
-        definitions=[(x[NAME], x[c.CLCHNAME]) for x in sender.get(DEFINITIONS) or ()],
-        current={(x[c.CHANNEL], x[c.REMOTE_QMGR]): x[c.XMITQ] for x in sender.get(CURRENT) or ()},
+        definitions=[(queue[NAME], queue[c.CLCHNAME]) for queue in definitions],
+        current={(row[c.CHANNEL], row[c.REMOTE_QMGR]): row[c.XMITQ] for row in statuses},
     )
 
 
 def parse_facts(document: str | None) -> dict[str, Any]:
-    """Parse the JSON with a queue manager's possible routes that is sent to Spark workers.
-
-    None gives empty lists. PLANS and ROUTES always have all columns.
-    """
-    lists: dict[str, Any] = from_json(document) if document else {}
-    columns = {PLANS: PLAN_COLUMNS, ROUTES: ROUTE_COLUMNS}
-    return lists | {x: lists.get(x) or {name: [] for name in names} for x, names in columns.items()}
+    """Parse a sender's facts. PLANS and ROUTES always have their columns, even if it is None."""
+    facts: dict[str, Any] = from_json(document) if document else {}
+    for part, columns in ((PLANS, PLAN_COLUMNS), (ROUTES, ROUTE_COLUMNS)):
+        if not facts.get(part):
+            facts[part] = {name: [] for name in columns}
+    return facts
 
 
 PLANS_AT_ONCE: Final = 200_000
@@ -148,7 +149,7 @@ SENDER_TABLES: Final = ("queue_managers", "queues", "channel_status")
 """The topology tables that facts are built from."""
 CANDIDATE_COLUMNS: Final = (*ROUTE_COLUMNS, c.ELIMINATED_BY)
 DOCUMENTS: Final = pa.schema([(c.QMGR, pa.string()), (FACTS, pa.string())])
-_CHANNEL: Final = pa.schema([(x, pa.string()) for x in (c.QMGR, c.REMOTE_QMGR, c.CHANNEL)])
+_CHANNEL: Final = pa.schema([(name, pa.string()) for name in (c.QMGR, c.REMOTE_QMGR, c.CHANNEL)])
 _SENDER: Final = [c.SNAPSHOT_ID, c.QMGR]
 _ATTRIBUTES: Final = (c.CLWLMRUC, c.DEFCLXQ)
 _IS_OWNERS_VIEW: Final = (pc.field(c.OBSERVER) == DEFAULT_OBSERVER) | (
@@ -158,6 +159,8 @@ Rows = list[dict[str, Any]]
 Columns = dict[str, NDArray[np.object_]]
 BySender = dict[tuple[str, str], Rows]
 """Rows by (snapshot_id, qmgr)."""
+_Condition = Callable[[Callable[[str], Any]], Any]
+"""Builds a filter from `F.col` or `pc.field`, so that it serves both Spark and Arrow."""
 
 
 def build_facts_from_frames(
@@ -168,12 +171,8 @@ def build_facts_from_frames(
     resets: Mapping[str, Sequence[str]] | None = None,
     by_factor: bool = False,
 ) -> DataFrame:
-    """Return a DataFrame with a JSON document of possible routes per sending queue manager.
-
-    Spark workers route messages from these documents. Candidates are read once per group of
-    senders.
-    """
-    tables = {x: getattr(topology, x) for x in SENDER_TABLES}
+    """Call `build_facts` for plans in DataFrames. Candidates are read once per group of senders."""
+    tables = {name: getattr(topology, name) for name in SENDER_TABLES}
     survivors = candidates.where(F.col(c.ELIMINATED_BY).isNull()).select(*CANDIDATE_COLUMNS)
     documents = []
     for group in sender_groups(to_arrow(plans.select(c.QMGR, *PLAN_COLUMNS))):
@@ -184,17 +183,23 @@ def build_facts_from_frames(
 
 
 def sender_groups(plans: pa.Table) -> Iterator[pa.Table]:
-    """Yield a table of distinct puts in groups of bounded size, never splitting a queue manager."""
-    senders: list[str] = []
-    size = 0
-    for count in pc.value_counts(plans[c.QMGR]).to_pylist():
-        if senders and size + count["counts"] > PLANS_AT_ONCE:
-            yield plans.filter(pc.field(c.QMGR).isin(senders))
-            senders, size = [], 0
-        senders.append(count["values"])
-        size += count["counts"]
-    if senders:
-        yield plans if size == plans.num_rows else plans.filter(pc.field(c.QMGR).isin(senders))
+    """Yield plans in groups of bounded size, never splitting those of one sender."""
+    counted = pc.value_counts(plans[c.QMGR])
+    senders = counted.field("values").to_pylist()
+    plan_counts = counted.field("counts").to_pylist()
+
+    group: list[str] = []
+    group_size = 0
+    for sender, plan_count in zip(senders, plan_counts, strict=True):
+        if group and group_size + plan_count > PLANS_AT_ONCE:
+            yield plans.filter(pc.field(c.QMGR).isin(group))
+            group = []
+            group_size = 0
+        group.append(sender)
+        group_size += plan_count
+    if group:
+        is_only_group = group_size == plans.num_rows
+        yield plans if is_only_group else plans.filter(pc.field(c.QMGR).isin(group))
 
 
 def build_facts(  # noqa: PLR0913  (most are optional keywords)
@@ -227,34 +232,38 @@ def build_facts(  # noqa: PLR0913  (most are optional keywords)
     """
     routes = candidates.filter(pc.is_null(candidates[c.ELIMINATED_BY])).select(ROUTE_COLUMNS)
     routes = routes.join(plans.select([c.PLAN_ID, c.QMGR]), c.PLAN_ID, join_type="inner")
-    senders = _sender_rows(
-        plans, None if chosen is None else _distinct_channels(routes, chosen), topology
-    )
-    qmgr_steps = {} if steps is None else _columns_by_qmgr(steps, STEP_COLUMNS)
-    qmgr_routes = _columns_by_qmgr(routes, ROUTE_COLUMNS)
-    columns = [*PLAN_COLUMNS, *(x for x in ORIGIN_COLUMNS if x in plans.column_names)]
-    documents = {
-        qmgr: to_json(
-            {
-                PLANS: qmgr_plans,
-                ROUTES: qmgr_routes.get(qmgr),
-                SENDERS: senders[qmgr],
-                RESETS: (resets or {}).get(qmgr),
-                BY_FACTOR: by_factor,
-                **({STEPS: qmgr_steps[qmgr]} if qmgr in qmgr_steps else {}),
-                **({AVAILABLE: available[qmgr]} if available else {}),
-            },
-            fallback=np.ndarray.tolist,
-        )
-        for qmgr, qmgr_plans in _columns_by_qmgr(plans, columns).items()
-    }
+    used_channels = None if chosen is None else _distinct_channels(routes, chosen)
+    attributes_by_qmgr = _sender_rows(plans, used_channels, topology)
+    steps_by_qmgr = {} if steps is None else _columns_by_qmgr(steps, STEP_COLUMNS)
+    routes_by_qmgr = _columns_by_qmgr(routes, ROUTE_COLUMNS)
+    origin_columns = [name for name in ORIGIN_COLUMNS if name in plans.column_names]
+    plans_by_qmgr = _columns_by_qmgr(plans, [*PLAN_COLUMNS, *origin_columns])
+
+    documents = {}
+    for qmgr, own_plans in plans_by_qmgr.items():
+        facts: dict[str, Any] = {
+            PLANS: own_plans,
+            ROUTES: routes_by_qmgr.get(qmgr),
+            SENDERS: attributes_by_qmgr[qmgr],
+            RESETS: resets.get(qmgr) if resets else None,
+            BY_FACTOR: by_factor,
+        }
+        if qmgr in steps_by_qmgr:
+            facts[STEPS] = steps_by_qmgr[qmgr]
+        if available:
+            facts[AVAILABLE] = available[qmgr]
+        documents[qmgr] = to_json(facts, fallback=np.ndarray.tolist)
     return pa.table({c.QMGR: list(documents), FACTS: list(documents.values())}, schema=DOCUMENTS)
 
 
 def _distinct_channels(*used: pa.Table) -> pa.Table:
     """Return the distinct (qmgr, remote_qmgr, channel) in Arrow tables of cluster routes."""
-    chosen = [x.select([c.QMGR, c.DEST_QMGR, c.CHANNEL]) for x in used]
-    channels = pa.concat_tables([x.rename_columns(_CHANNEL.names).cast(_CHANNEL) for x in chosen])
+    channels = pa.concat_tables(
+        routes.select([c.QMGR, c.DEST_QMGR, c.CHANNEL])
+        .rename_columns(_CHANNEL.names)
+        .cast(_CHANNEL)
+        for routes in used
+    )
     return channels.group_by(_CHANNEL.names).aggregate([])
 
 
@@ -267,11 +276,16 @@ def _sender_rows(
     qmgrs = _qmgr_rows(senders, tables["queue_managers"])
     definitions = _clchname_queues(senders, tables["queues"])
     disabled = disabled_queues(senders, topology)
-    by_channel = (x for x, y in qmgrs.items() if y[c.DEFCLXQ] == DefaultTransmissionQueue.CHANNEL)
-    with_own_xmitqs = {qmgr for _, qmgr in (*definitions, *by_channel)}
+
+    # Either CLCHNAME or DEFCLXQ(CHANNEL) can give a channel its own transmission queue.
+    with_own_xmitqs = {qmgr for _, qmgr in definitions}
+    for (_, qmgr), attributes in qmgrs.items():
+        if attributes[c.DEFCLXQ] == DefaultTransmissionQueue.CHANNEL:
+            with_own_xmitqs.add(qmgr)
     current = _current_xmitqs(used, tables["channel_status"], with_own_xmitqs)
+
     by_qmgr: dict[str, Rows] = defaultdict(list)
-    for sender in zip(*(senders[x].to_pylist() for x in _SENDER), strict=True):
+    for sender in zip(senders[c.SNAPSHOT_ID].to_pylist(), senders[c.QMGR].to_pylist(), strict=True):
         snapshot_id, qmgr = sender
         by_qmgr[qmgr].append(
             {
@@ -287,14 +301,19 @@ def _sender_rows(
 
 def _narrow_to_senders(table: ds.Dataset | DataFrame, senders: pa.Table) -> ds.Dataset | DataFrame:
     """Cheaply filter a configuration table, keeping at least the rows of some queue managers."""
-    snapshots, qmgrs = (pc.unique(senders[x]) for x in _SENDER)
-    if isinstance(table, DataFrame) and (rows := rows_at_hand(table)) is not None:
-        table = ds.dataset(rows)
+    snapshots = pc.unique(senders[c.SNAPSHOT_ID])
+    table = _dataset_if_at_hand(table)
     if isinstance(table, DataFrame):
-        return table.where(
-            F.col(c.SNAPSHOT_ID).isin(snapshots.to_pylist()) & F.col(c.QMGR).isin(qmgrs.to_pylist())
-        )
+        in_snapshots = F.col(c.SNAPSHOT_ID).isin(snapshots.to_pylist())
+        of_senders = F.col(c.QMGR).isin(pc.unique(senders[c.QMGR]).to_pylist())
+        return table.where(in_snapshots & of_senders)
     return table.filter(pc.field(c.SNAPSHOT_ID).isin(snapshots))
+
+
+def _dataset_if_at_hand(table: ds.Dataset | DataFrame) -> ds.Dataset | DataFrame:
+    """Convert a DataFrame to a dataset if that needs no query."""
+    rows = rows_at_hand(table) if isinstance(table, DataFrame) else None
+    return table if rows is None else ds.dataset(rows)
 
 
 def _collect_dataset(table: DataFrame, columns: Sequence[str]) -> ds.Dataset:
@@ -312,6 +331,7 @@ def _qmgr_rows(
             table.where(F.col(c.OBSERVER).isin(DEFAULT_OBSERVER, F.col(c.QMGR))), columns
         )
     rows = _semi_join(table.filter(_IS_OWNERS_VIEW), senders).to_table(columns).to_pylist()
+    # A queue manager's own view is sorted last, so that it wins in the dictionary.
     rows.sort(key=lambda row: row[c.OBSERVER] != DEFAULT_OBSERVER)
     return {(row[c.SNAPSHOT_ID], row[c.QMGR]): row for row in rows}
 
@@ -319,7 +339,7 @@ def _qmgr_rows(
 def _with_defaults(row: Mapping[str, Any]) -> dict[str, Any]:
     """Select a sender's CLWLMRUC and DEFCLXQ, with MQ's defaults in place of nulls (P1)."""
     defaults = TOPOLOGY_DEFAULTS["queue_managers"]
-    return {x: defaults[x] if row.get(x) is None else row[x] for x in _ATTRIBUTES}
+    return {name: defaults[name] if row.get(name) is None else row[name] for name in _ATTRIBUTES}
 
 
 def _clchname_queues(senders: pa.Table, table: ds.Dataset | DataFrame) -> BySender:
@@ -329,6 +349,8 @@ def _clchname_queues(senders: pa.Table, table: ds.Dataset | DataFrame) -> BySend
     if isinstance(table, DataFrame):
         with_pattern = table.where(F.col(c.CLCHNAME) != "").select(*names)
         table = _collect_dataset(table.join(with_pattern, names, "left_semi"), columns)
+
+    # First find the queues with a pattern in any row, then read all rows of those queues.
     defined = table.filter(_IS_OWNERS_VIEW)
     has_pattern = (pc.field(c.USAGE) == Usage.XMITQ.value) & (pc.field(c.CLCHNAME) != "")
     keys = (
@@ -348,52 +370,63 @@ def _clchname_queues(senders: pa.Table, table: ds.Dataset | DataFrame) -> BySend
 
 def _rows_by_queue(rows: Rows) -> dict[tuple[str, str, str], Rows]:
     """Return each (snapshot_id, qmgr, queue)'s row for each cluster, the lowest first (S2, P3)."""
+
+    def by_cluster_with_own_view_first(row: Mapping[str, Any]) -> tuple[str, bool]:
+        return row[c.CLUSTER] or "", row[c.OBSERVER] == DEFAULT_OBSERVER
+
     queues: dict[tuple[str, str, str], dict[str, Any]] = defaultdict(dict)
-    for x in sorted(rows, key=lambda x: (x[c.CLUSTER] or "", x[c.OBSERVER] == DEFAULT_OBSERVER)):
-        queues[x[c.SNAPSHOT_ID], x[c.QMGR], x[c.QUEUE]].setdefault(x[c.CLUSTER] or "", x)
-    return {key: [*x.values()] for key, x in queues.items()}
+    for row in sorted(rows, key=by_cluster_with_own_view_first):
+        by_cluster = queues[row[c.SNAPSHOT_ID], row[c.QMGR], row[c.QUEUE]]
+        by_cluster.setdefault(row[c.CLUSTER] or "", row)
+    return {queue: list(by_cluster.values()) for queue, by_cluster in queues.items()}
 
 
 def disabled_queues(
     senders: pa.Table, topology: Mapping[str, ds.Dataset | DataFrame]
 ) -> dict[tuple[str, str], list[str]]:
     """List the put-disabled QLOCALs of each (snapshot_id, qmgr) in `senders`."""
-    snapshots, qmgrs = (pc.unique(senders[x]).to_pylist() for x in _SENDER)
-
-    def read(name: str, columns: Sequence[str], matches: Callable[[Any], Any]) -> Rows:
-        def is_wanted(col: Callable[[str], Any]) -> Any:  # noqa: ANN401  (Spark's or Arrow's)
-            is_own = (col(c.OBSERVER) == DEFAULT_OBSERVER) | (col(c.OBSERVER) == col(c.QMGR))
-            return col(c.SNAPSHOT_ID).isin(snapshots) & is_own & matches(col)
-
-        return _read_rows(topology[name], [*_SENDER, c.OBSERVER, *columns], is_wanted)
-
-    def is_hosted(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-        return col(c.QMGR).isin(qmgrs)
-
-    closed = qmgrs and read("queues", [c.QUEUE], lambda col: ~col(c.PUT_ENABLED) & is_hosted(col))
-    if not closed:
+    if not senders.num_rows:
         return {}
-    names = sorted({x[c.QUEUE] for x in closed})
-    columns = [c.QUEUE, c.CLUSTER, c.QTYPE, c.PUT_ENABLED]
-    queues = _rows_by_queue(
-        read("queues", columns, lambda col: col(c.QUEUE).isin(names) & is_hosted(col))
-    )
+    # First find the names that any row shows as disabled, then read all rows of those queues.
+    table = topology["queues"]
+    suspects = _read_own_queues(table, senders, [], lambda col: ~col(c.PUT_ENABLED))
+    if not suspects:
+        return {}
+    names = sorted({row[c.QUEUE] for row in suspects})
+    columns = [c.CLUSTER, c.QTYPE, c.PUT_ENABLED]
+    rows = _read_own_queues(table, senders, columns, lambda col: col(c.QUEUE).isin(names))
+
     disabled: dict[tuple[str, str], list[str]] = defaultdict(list)
-    for (snapshot_id, qmgr, queue), rows in sorted(queues.items()):
-        if all(x[c.PUT_ENABLED] is False and x[c.QTYPE] in (None, QueueType.QLOCAL) for x in rows):
+    for (snapshot_id, qmgr, queue), own_rows in sorted(_rows_by_queue(rows).items()):
+        if all(map(_is_disabled_local_queue, own_rows)):
             disabled[snapshot_id, qmgr].append(queue)
     return disabled
 
 
-def _read_rows(
-    table: ds.Dataset | DataFrame, columns: list[str], matches: Callable[[Any], Any]
+def _is_disabled_local_queue(row: Mapping[str, Any]) -> bool:
+    """Return whether a queue has PUT(DISABLED). A queue of unknown type counts as a QLOCAL."""
+    return row[c.PUT_ENABLED] is False and row[c.QTYPE] in (None, QueueType.QLOCAL)
+
+
+def _read_own_queues(
+    queues: ds.Dataset | DataFrame, senders: pa.Table, more: Sequence[str], matches: _Condition
 ) -> Rows:
-    """Collect the rows that meet a condition, which is built from Spark's or Arrow's columns."""
-    if isinstance(table, DataFrame):
-        if (rows := rows_at_hand(table)) is None:
-            return [*to_arrow(table.where(matches(F.col)).select(*columns)).to_pylist()]
-        table = ds.dataset(rows)
-    return [*table.filter(matches(pc.field)).to_table(columns).to_pylist()]
+    """Collect the senders' own rows of `queues` that match, with their keys and `more` columns."""
+    snapshots = pc.unique(senders[c.SNAPSHOT_ID]).to_pylist()
+    qmgrs = pc.unique(senders[c.QMGR]).to_pylist()
+
+    def is_wanted(col: Callable[[str], Any]) -> Any:  # noqa: ANN401  (Spark's column or Arrow's)
+        is_owners_view = (col(c.OBSERVER) == DEFAULT_OBSERVER) | (col(c.OBSERVER) == col(c.QMGR))
+        is_of_senders = col(c.SNAPSHOT_ID).isin(snapshots) & col(c.QMGR).isin(qmgrs)
+        return is_of_senders & is_owners_view & matches(col)
+
+    columns = [*_SENDER, c.OBSERVER, c.QUEUE, *more]
+    queues = _dataset_if_at_hand(queues)
+    if isinstance(queues, DataFrame):
+        rows = to_arrow(queues.where(is_wanted(F.col)).select(*columns))
+    else:
+        rows = queues.filter(is_wanted(pc.field)).to_table(columns)
+    return list(rows.to_pylist())
 
 
 def _current_xmitqs(
@@ -408,28 +441,33 @@ def _current_xmitqs(
     """
     # Few of the thousands of queue managers host a requested queue, so filter before the join.
     partners = None if used is None else pc.unique(used[c.REMOTE_QMGR]).to_pylist()
+    if partners == []:
+        return {}
 
-    def matters(col: Callable[[str], Any]) -> Any:  # noqa: ANN401  (Spark's column or Arrow's)
+    def may_differ_from_default(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
         is_special = col(c.XMITQ) != SCTQ
         if with_own_xmitqs:
-            is_special |= col(c.QMGR).isin([*with_own_xmitqs])
+            is_special |= col(c.QMGR).isin(list(with_own_xmitqs))
         return (col(c.XMITQ) != "") & is_special
 
     def is_used(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
         is_sender = col(c.CHLTYPE) == ChannelType.CLUSSDR.value
-        return is_sender & col(c.REMOTE_QMGR).isin(partners) if partners else is_sender
+        if partners is None:
+            return is_sender
+        return is_sender & col(c.REMOTE_QMGR).isin(partners)
 
     columns = [*_SENDER, *CURRENT_COLUMNS]
-    if partners == []:
-        return {}
     if isinstance(table, DataFrame):
-        table = _collect_dataset(table.where(matters(F.col) & is_used(F.col)), columns)
-    elif not with_own_xmitqs and not table.filter(matters(pc.field)).count_rows():
-        return {}  # counting reads one column, not six
+        statuses = table.where(may_differ_from_default(F.col) & is_used(F.col))
+        table = _collect_dataset(statuses, columns)
     else:
-        table = table.filter(matters(pc.field) & is_used(pc.field))
-    rows = (table if used is None else _semi_join(table, used)).to_table(columns)
-    return _columns_by_key(rows, _SENDER, CURRENT_COLUMNS)
+        # Usually no channel has another queue, and counting reads one column instead of six.
+        if not with_own_xmitqs and not table.filter(may_differ_from_default(pc.field)).count_rows():
+            return {}
+        table = table.filter(may_differ_from_default(pc.field) & is_used(pc.field))
+    if used is not None:
+        table = _semi_join(table, used)
+    return _columns_by_key(table.to_table(columns), _SENDER, CURRENT_COLUMNS)
 
 
 def _semi_join(table: ds.Dataset, keys: pa.Table) -> ds.Dataset:
@@ -449,11 +487,13 @@ def _columns_by_key(
     numbered = rows.select(by).append_column("row", pa.array(np.arange(rows.num_rows)))
     groups = numbered.group_by(by, use_threads=False).aggregate([("row", "list")])
     indexes = groups["row_list"].combine_chunks()
+    # Each column is put in the order of the groups once, so that a group is just a slice of it.
     columns = {name: _take_objects(rows[name], indexes.values) for name in names}
-    keys = zip(*(groups[x].to_pylist() for x in by), strict=True)
+    keys = zip(*(groups[name].to_pylist() for name in by), strict=True)
+    ranges = pairwise(indexes.offsets.to_pylist())
     return {
         key: {name: column[start:end] for name, column in columns.items()}
-        for key, (start, end) in zip(keys, pairwise(indexes.offsets.to_pylist()), strict=True)
+        for key, (start, end) in zip(keys, ranges, strict=True)
     }
 
 

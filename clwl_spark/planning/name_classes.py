@@ -6,11 +6,12 @@ is therefore replaced by a placeholder, and the resulting request stands for its
 Source: SEMANTICS 2 (classes of names), P17, P19.
 """
 
+from collections import deque
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from functools import cached_property, reduce
+from functools import cached_property
 from itertools import islice
-from typing import Any, Final, Self
+from typing import Any, Final, NamedTuple, Self
 
 from clwl_spark.mq.algorithm.authority import profile_matches
 from clwl_spark.mq.algorithm.resolution import Request, dynamic_pattern
@@ -45,6 +46,20 @@ _MAX_PREFIXES: Final = 50_000
 _OTHER_CHARACTER: Final = "\N{REPLACEMENT CHARACTER}"
 
 
+class _Prefix(NamedTuple):
+    """How far the beginning of a topic string has got, in the tree and in the patterns.
+
+    Attributes:
+        state: after its complete levels.
+        level: its unfinished last level, or _OTHER_CHARACTER if the tree has none that begins so.
+        positions: the WSCHEMA(CHAR) patterns that can still match, each with the positions reached.
+    """
+
+    state: _State
+    level: str
+    positions: tuple[tuple[str, frozenset[int]], ...]
+
+
 class TopicClasses:
     """Groups the topic strings that match the same topic objects and subscriptions.
 
@@ -54,33 +69,38 @@ class TopicClasses:
 
     def __init__(self, topics: Iterable[str], patterns: Iterable[str]) -> None:
         """Take the TOPICSTR of topic objects, and of subscriptions with WSCHEMA(TOPIC)."""
-        self._named: list[dict[str, int]] = [{}]
-        self._wild: list[dict[str, int]] = [{}]
+        # Nodes are numbers, with 0 for the root. These lists have each node's children.
+        self._by_name: list[dict[str, int]] = [{}]
+        self._by_wildcard: list[dict[str, int]] = [{}]
         self._steps: dict[_State, dict[str, _State]] = {}
         for topic in topics:
             node = 0
             for level in topic.split("/"):
-                node = self._child(self._named[node], level)
-            self._child(self._wild[node], "#")
+                node = self._child(self._by_name[node], level)
+            # A topic object also applies to everything below it.
+            self._child(self._by_wildcard[node], "#")
         for pattern in patterns:
             node = 0
             for level in pattern.split("/"):
-                edges = self._wild if level in ("+", "#") else self._named
-                node = self._child(edges[node], level)
-        self._repeating = {x["#"] for x in self._wild if "#" in x}
+                children = self._by_wildcard if level in ("+", "#") else self._by_name
+                node = self._child(children[node], level)
+        self._repeating = {children["#"] for children in self._by_wildcard if "#" in children}
         self._start = self._closure({0})
 
     def of(self, topic: str) -> str:
         """Return the string that stands for the class of a topic string."""
-        state, levels = self._start, list[str]()
+        state = self._start
+        levels: list[str] = []
         states: list[_State] = []
         for level in topic.split("/"):
             steps = self._steps_from(state)
             name = level if level in steps else OTHER_LEVEL
             state = steps[name]
             if state in states:
+                # The levels since this state was last reached made no difference.
                 end = states.index(state) + 1
-                del states[end:], levels[end:]
+                del states[end:]
+                del levels[end:]
             else:
                 states.append(state)
                 levels.append(name)
@@ -88,77 +108,115 @@ class TopicClasses:
 
     def names(self) -> list[str]:
         """List the results that `of` can have, shortest first, up to a limit."""
-        return [*islice(self._each_name(), _MAX_TOPIC_CLASSES)]
+        return list(islice(self._each_name(), _MAX_TOPIC_CLASSES))
 
     def matches(self, topic: str, char_patterns: Iterable[str]) -> _Matches:
         """Return equal keys for strings that neither the tree nor a pattern tells apart."""
-        matching = (x for x in char_patterns if topic_matches(x, WildcardSchema.CHAR.value, topic))
-        return reduce(self._after, topic.split("/"), self._start), frozenset(matching)
+        state = self._start
+        for level in topic.split("/"):
+            state = self._after(state, level)
+        return state, _matching_patterns(char_patterns, topic)
 
     def examples(self, char_patterns: Sequence[str]) -> dict[_Matches, str]:
         """Find a string for each result of `matches`, up to a limit, preferring the `names`."""
         names = self.names()
-        found = {self.matches(x, char_patterns): x for x in names}
-        most = len(found) + _MAX_TOPIC_CLASSES - len(names)
+        examples = {self.matches(name, char_patterns): name for name in names}
+        limit = len(examples) + _MAX_TOPIC_CLASSES - len(names)
         for matches, text in islice(self._each_prefix(char_patterns), _MAX_PREFIXES):
-            if len(found) == most:
+            if len(examples) == limit:
                 break
-            found.setdefault(matches, text)
-        return found
+            examples.setdefault(matches, text)
+        return examples
 
     def _each_prefix(self, char_patterns: Sequence[str]) -> Iterator[tuple[_Matches, str]]:
         """Extend strings one character at a time, dropping those that act like an earlier one."""
-        waiting = [("", self._start, "", tuple((x, first_positions(x)) for x in char_patterns))]
-        seen = set()
-        for text, state, level, patterns in waiting:
-            named = (x for x in self._steps_from(state) if x != OTHER_LEVEL and x.startswith(level))
-            in_tree = {x[len(level)] for x in named if x != level}
-            literals = {x[at] for x, y in patterns for at in y if at < len(x)} - {"*", "?"}
-            for character in sorted({"/", _OTHER_CHARACTER, *in_tree, *literals}):
-                place = state, level + character if character in in_tree else _OTHER_CHARACTER
-                if character == "/":
-                    place = self._after(state, level), ""
-                left = tuple((x, z) for x, y in patterns if (z := positions_after(x, y, character)))
-                if (place, left) not in seen:
-                    seen.add((place, left))
-                    waiting.append((text + character, *place, left))
-                    matching = frozenset(x for x, y in left if len(x) in y)
-                    yield (self._after(*place), matching), text + character
+        positions = tuple((pattern, first_positions(pattern)) for pattern in char_patterns)
+        waiting = deque([("", _Prefix(self._start, "", positions))])
+        seen: set[_Prefix] = set()
+        while waiting:
+            text, prefix = waiting.popleft()
+            for character, longer in self._extensions(prefix):
+                if longer in seen:
+                    continue
+                seen.add(longer)
+                waiting.append((text + character, longer))
+                matching = frozenset(
+                    pattern for pattern, reached in longer.positions if len(pattern) in reached
+                )
+                yield (self._after(longer.state, longer.level), matching), text + character
+
+    def _extensions(self, prefix: _Prefix) -> Iterator[tuple[str, _Prefix]]:
+        """Yield each next character that can make a difference, with the prefix that results."""
+        length = len(prefix.level)
+        in_tree = {
+            level[length]
+            for level in self._steps_from(prefix.state)
+            if level != OTHER_LEVEL and len(level) > length and level.startswith(prefix.level)
+        }
+        in_patterns = {
+            pattern[position]
+            for pattern, reached in prefix.positions
+            for position in reached
+            if position < len(pattern) and pattern[position] not in "*?"
+        }
+
+        for character in sorted({"/", _OTHER_CHARACTER, *in_tree, *in_patterns}):
+            advanced = [
+                (pattern, positions_after(pattern, reached, character))
+                for pattern, reached in prefix.positions
+            ]
+            positions = tuple((pattern, reached) for pattern, reached in advanced if reached)
+            if character == "/":
+                yield character, _Prefix(self._after(prefix.state, prefix.level), "", positions)
+            else:
+                level = prefix.level + character if character in in_tree else _OTHER_CHARACTER
+                yield character, _Prefix(prefix.state, level, positions)
 
     def _after(self, state: _State, level: str) -> _State:
+        """Return the state after one more level."""
         steps = self._steps_from(state)
         return steps.get(level, steps[OTHER_LEVEL])
 
     def _each_name(self) -> Iterator[str]:
-        waiting: list[tuple[list[str], list[_State]]] = [([], [self._start])]
-        for levels, states in waiting:
+        """Yield, shortest first, each sequence of levels that reaches no state twice."""
+        waiting: deque[tuple[list[str], list[_State]]] = deque([([], [self._start])])
+        while waiting:
+            levels, states = waiting.popleft()
             for level, state in self._steps_from(states[-1]).items():
                 if state not in states:
-                    waiting.append(([*levels, level], [*states, state]))
-                    yield "/".join(waiting[-1][0])
+                    longer = [*levels, level]
+                    waiting.append((longer, [*states, state]))
+                    yield "/".join(longer)
 
-    def _child(self, edges: dict[str, int], level: str) -> int:
-        if level not in edges:
-            edges[level] = len(self._named)
-            self._named.append({})
-            self._wild.append({})
-        return edges[level]
+    def _child(self, children: dict[str, int], level: str) -> int:
+        """Return the child for a level, adding a node to the tree if there is none."""
+        if level not in children:
+            children[level] = len(self._by_name)
+            self._by_name.append({})
+            self._by_wildcard.append({})
+        return children[level]
+
+    def _wildcard_children(self, nodes: Iterable[int], wildcard: str) -> set[int]:
+        """Return the children that some nodes have for `+` or for `#`."""
+        by_wildcard = self._by_wildcard
+        return {by_wildcard[node][wildcard] for node in nodes if wildcard in by_wildcard[node]}
 
     def _closure(self, nodes: set[int]) -> _State:
         """Add the nodes that are reached because `#` also matches no level."""
-        while more := {self._wild[x]["#"] for x in nodes if "#" in self._wild[x]} - nodes:
+        while more := self._wildcard_children(nodes, "#") - nodes:
             nodes |= more
         return frozenset(nodes)
 
     def _steps_from(self, state: _State) -> dict[str, _State]:
         """Return the state after each level that the tree names here, and after any other."""
         if state not in self._steps:
-            always = {self._wild[x]["+"] for x in state if "+" in self._wild[x]}
-            always |= state & self._repeating
-            reached = {OTHER_LEVEL: {*always}}
-            for level, node in sorted(y for x in state for y in self._named[x].items()):
-                reached.setdefault(level, {*always}).add(node)
-            self._steps[state] = {x: self._closure(y) for x, y in reached.items()}
+            # Any level matches a `+`, and stays within a `#`.
+            after_any_level = self._wildcard_children(state, "+") | (state & self._repeating)
+            reached = {OTHER_LEVEL: set(after_any_level)}
+            named_children = [child for node in state for child in self._by_name[node].items()]
+            for level, child in sorted(named_children):
+                reached.setdefault(level, set(after_any_level)).add(child)
+            self._steps[state] = {level: self._closure(nodes) for level, nodes in reached.items()}
         return self._steps[state]
 
 
@@ -182,9 +240,10 @@ class NameClasses:
     _profiles_by_qualifier: dict[str, list[str]] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
+        # Index the profiles by first qualifier. Those with a generic one can match any name.
         for profile in self.profiles:
-            first = profile.partition(".")[0]
-            key = "" if _is_generic(first) else first
+            qualifier, _, _ = profile.partition(".")
+            key = "" if _is_generic(qualifier) else qualifier
             self._profiles_by_qualifier.setdefault(key, []).append(profile)
 
     @classmethod
@@ -194,39 +253,50 @@ class NameClasses:
         def distinct(table: Table, *names: str) -> list[tuple[Any, ...]]:
             rows = source.in_memory(table.name, c.SNAPSHOT_ID, sorted(snapshots), names=names)
             rows = rows.group_by(names).aggregate([])
-            return [*zip(*(rows[x].fill_null("").to_pylist() for x in names), strict=True)]
+            columns = [rows[name].fill_null("").to_pylist() for name in names]
+            return list(zip(*columns, strict=True))
 
         managers = distinct(QUEUE_MANAGERS, c.QMGR, c.QSGNAME)
         queues = distinct(QUEUES, c.QMGR, c.QUEUE)
         topics = distinct(TOPICS, c.QMGR, c.TOPICSTR)
         subscriptions = distinct(SUBSCRIPTIONS, c.QMGR, c.TOPICSTR, c.WSCHEMA)
-        owned = (*managers, *queues, *topics, *subscriptions, *distinct(CLUSTER_CHANNELS, c.QMGR))
-        qmgrs = frozenset(x[0] for x in owned)
-        profiles = distinct(AUTHORITIES, c.PROFILE)
-        named = (*managers, *queues, *profiles, *distinct(QUEUE_STATUS, c.QUEUE))
-        by_char = {x for _, x, schema in subscriptions if schema == WildcardSchema.CHAR}
-        stems = (x.replace("?", "*").partition("*")[0].rpartition("/")[0] for x in by_char)
+        channels = distinct(CLUSTER_CHANNELS, c.QMGR)
+        profiles = [profile for (profile,) in distinct(AUTHORITIES, c.PROFILE)]
+
+        qmgrs = frozenset(
+            row[0] for row in (*managers, *queues, *topics, *subscriptions, *channels)
+        )
+        listed = {"", *qmgrs, *profiles}
+        listed.update(group for _, group in managers)
+        listed.update(queue for _, queue in queues)
+        listed.update(queue for (queue,) in distinct(QUEUE_STATUS, c.QUEUE))
+
+        char_patterns = {text for _, text, schema in subscriptions if schema == WildcardSchema.CHAR}
+        level_patterns = {
+            text for _, text, schema in subscriptions if schema != WildcardSchema.CHAR
+        }
+        # The tree cannot match single characters, so it gets only those patterns' literal parts.
+        topic_strings = {text for _, text in topics}
+        topic_strings.update(map(_literal_parent, char_patterns))
+        topic_strings.update(text for text in char_patterns if not _is_generic(text))
         return cls(
-            tuple(prefixes),
-            qmgrs,
-            frozenset(x.upper() for x in ("", *qmgrs, *(y[-1] for y in named))),
-            tuple(x for (x,) in profiles if _is_generic(x) and x != "**"),
-            TopicClasses(
-                {*(x for _, x in topics), *stems, *(x for x in by_char if not _is_generic(x))},
-                {x for _, x, schema in subscriptions if schema != WildcardSchema.CHAR},
-            ),
-            tuple(filter(_is_generic, by_char)),
+            dynamic_prefixes=tuple(prefixes),
+            qmgrs=qmgrs,
+            listed=frozenset(name.upper() for name in listed),
+            profiles=tuple(name for name in profiles if _is_generic(name) and name != "**"),
+            topics=TopicClasses(topic_strings, level_patterns),
+            char_patterns=tuple(filter(_is_generic, char_patterns)),
         )
 
     @property
     def queue_names(self) -> list[str]:
         """The placeholders for queue names that no snapshot mentions."""
-        return [OTHER_QUEUE, *(f"{x}*" for x in self.dynamic_prefixes)]
+        return [OTHER_QUEUE, *(f"{prefix}*" for prefix in self.dynamic_prefixes)]
 
     @property
     def topic_names(self) -> list[str]:
         """The topic strings to plan if the real ones are not known yet."""
-        return [*dict.fromkeys([*self.topics.names(), *self._topic_examples.values()])]
+        return list(dict.fromkeys([*self.topics.names(), *self._topic_examples.values()]))
 
     def topic_like(self, topic: str) -> str:
         """Return one of `topic_names` that is routed like a string that `of` has left unchanged."""
@@ -253,6 +323,7 @@ class NameClasses:
         return name.upper() in self.listed or name.startswith(SYSTEM)
 
     def _queue_class(self, name: str) -> str:
+        """Return a queue name's placeholder, unless a definition or a profile tells them apart."""
         if self._is_listed(name):
             return name
         placeholder = self.unknown_as(name)
@@ -261,16 +332,36 @@ class NameClasses:
         return placeholder
 
     def _profiles_for(self, name: str) -> list[str]:
-        keys, profiles = ("", name.partition(".")[0]), self._profiles_by_qualifier
-        return [y for x in keys for y in profiles.get(x, ()) if profile_matches(y, name)]
+        """List the generic authority profiles that match a name."""
+        qualifier, _, _ = name.partition(".")
+        return [
+            profile
+            for key in ("", qualifier)
+            for profile in self._profiles_by_qualifier.get(key, ())
+            if profile_matches(profile, name)
+        ]
 
     def _topic_class(self, topic: str) -> str:
-        placeholder, schema = self.topics.of(topic), WildcardSchema.CHAR.value
-        is_alike = all(
-            topic_matches(x, schema, topic) == topic_matches(x, schema, placeholder)
-            for x in self.char_patterns
-        )
-        return placeholder if is_alike else topic
+        """Return a topic string's placeholder, unless a WSCHEMA(CHAR) pattern tells them apart."""
+        placeholder = self.topics.of(topic)
+        schema = WildcardSchema.CHAR.value
+        for pattern in self.char_patterns:
+            if topic_matches(pattern, schema, topic) != topic_matches(pattern, schema, placeholder):
+                return topic
+        return placeholder
+
+
+def _matching_patterns(char_patterns: Iterable[str], topic: str) -> frozenset[str]:
+    """Return the WSCHEMA(CHAR) patterns that match a topic string."""
+    schema = WildcardSchema.CHAR.value
+    return frozenset(pattern for pattern in char_patterns if topic_matches(pattern, schema, topic))
+
+
+def _literal_parent(char_pattern: str) -> str:
+    """Return the complete levels before a pattern's first wildcard: `a/b` for `a/b/c*/d`."""
+    before_wildcard, _, _ = char_pattern.replace("?", "*").partition("*")
+    parent, _, _ = before_wildcard.rpartition("/")
+    return parent
 
 
 def _is_generic(pattern: str) -> bool:

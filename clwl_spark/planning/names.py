@@ -7,7 +7,7 @@ on those in Python.
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from functools import partial, reduce
+from functools import partial
 from typing import Any, Final
 
 import pyarrow as pa
@@ -72,27 +72,33 @@ _FLAGS: Final = frozenset({"shared", c.PUT_ENABLED})
 
 def _list_of_structs(*columns: str) -> pa.DataType:
     """Return the Arrow type of a list of structs with these string and Boolean fields."""
-    return pa.list_(pa.struct([(x, pa.bool_() if x in _FLAGS else pa.string()) for x in columns]))
+    fields = [(name, pa.bool_() if name in _FLAGS else pa.string()) for name in columns]
+    return pa.list_(pa.struct(fields))
+
+
+def _string_fields(*names: str) -> list[tuple[str, pa.DataType]]:
+    return [(name, pa.string()) for name in names]
 
 
 _ARROW_SCHEMA: Final = pa.schema(
     [
-        *((x, pa.string()) for x in (*VIEW_KEY, c.OBJECT_NAME, c.OBJECT_QMGR, c.KIND)),
+        *_string_fields(*VIEW_KEY, c.OBJECT_NAME, c.OBJECT_QMGR, c.KIND),
         (c.REASON, pa.int32()),
         (c.RESOLVED_OBJECT, pa.string()),
         (c.RESOLVED_QMGR, pa.string()),
         (c.RESOLUTION_PATH, pa.list_(pa.string())),
         (c.BIND_DEFAULT, pa.string()),
-        *((x, pa.string()) for x in (c.XMITQ, c.FAILED_STEP, c.FAILED_OBJECT)),
+        *_string_fields(c.XMITQ, c.FAILED_STEP, c.FAILED_OBJECT),
     ]
 )
 _GATHERED: Final = from_arrow_schema(
     pa.schema(
         [
-            *((x, pa.string()) for x in VIEW_KEY),
+            *_string_fields(*VIEW_KEY),
             ("asked", _list_of_structs(c.OBJECT_NAME, c.OBJECT_QMGR)),
-            *((x, pa.string()) for x in (c.DEFXMITQ, c.QSGNAME, c.SQQMNAME)),
-            *((x, pa.bool_()) for x in (c.IGQ, c.QUEUES_COMPLETE)),
+            *_string_fields(c.DEFXMITQ, c.QSGNAME, c.SQQMNAME),
+            (c.IGQ, pa.bool_()),
+            (c.QUEUES_COMPLETE, pa.bool_()),
             (_MEMBERS, pa.list_(pa.string())),
             ("definitions", _list_of_structs(NAME, *DEFINITION)),
             ("seen_queues", _list_of_structs(NAME, c.DEFBIND)),
@@ -119,6 +125,8 @@ def resolve_names(
     if materialize is not inline:  # Reading a few rows twice is cheaper than a job.
         definitions = materialize(definitions)
     names = materialize(_reachable_names(requests, definitions, senders))
+
+    # Gather one row per sender, with lists of its requests and of all that they can refer to.
     gathered = (
         requests.groupBy(*VIEW_KEY)
         .agg(F.collect_list(F.struct(c.OBJECT_NAME, c.OBJECT_QMGR)).alias("asked"))
@@ -169,8 +177,9 @@ def local_queue_definitions(senders: DataFrame, topology: TopologyFrames) -> Dat
     rows = local_rows(senders, topology.queues, (c.QUEUE, c.CLUSTER)).join(
         senders.select(*VIEW_KEY, CLUSTERS), list(VIEW_KEY)
     )
-    attributes = [x for x in (*DEFINITION, c.CLCHNAME) if x != "shared"]
+    attributes = [name for name in (*DEFINITION, c.CLCHNAME) if name != "shared"]
     if is_known_unique(topology.queues, (c.SNAPSHOT_ID, c.QMGR, c.QUEUE)):
+        # No queue is in several clusters, so there is nothing to group.
         shared = in_clusters(c.CLUSTER).alias("shared")
         return rows.select(*VIEW_KEY, F.col(c.QUEUE).alias(NAME), shared, *attributes)
     return (
@@ -190,7 +199,7 @@ def visible_queues(
 
     Grain: one row per (snapshot_id, viewer, name), with the DEFBIND of the lowest (qmgr, cluster).
     """
-    queues = _remote_queues(senders, topology, names).where(~_is_qmgr_alias())
+    queues = _remote_queues(senders, topology, names).where(~is_qmgr_alias())
     # Compared as one string, because Sail reserves far too much memory for structs.
     lowest = F.min_by(c.DEFBIND, F.concat_ws(_SEPARATOR, c.QMGR, c.CLUSTER))
     return queues.groupBy(*VIEW_KEY, NAME).agg(lowest.alias(c.DEFBIND))
@@ -203,13 +212,13 @@ def visible_qmgrs(
 
     Grain: one row per (snapshot_id, viewer, name).
     """
-    aliases = _remote_queues(senders, topology, names).where(_is_qmgr_alias())
-    sight = present_view_columns(senders, CHANNEL_VIEW_COLUMNS)
-    looking = senders.select(*VIEW_KEY, CLUSTERS, *sight)
+    aliases = _remote_queues(senders, topology, names).where(is_qmgr_alias())
+    view_columns = present_view_columns(senders, CHANNEL_VIEW_COLUMNS)
+    viewers = senders.select(*VIEW_KEY, CLUSTERS, *view_columns)
     channels = topology.cluster_channels.withColumn(NAME, F.col(c.QMGR))
     if names is not None:
         channels = channels.join(F.broadcast(names.select(NAME).distinct()), NAME, "left_semi")
-    qmgrs = remote_rows_after_first_open(looking, channels, sight, (NAME, ())).where(
+    qmgrs = remote_rows_after_first_open(viewers, channels, view_columns, (NAME, ())).where(
         in_clusters(c.CLUSTER)
     )
     if names is not None:
@@ -221,13 +230,14 @@ def _remote_queues(
     senders: DataFrame, topology: TopologyFrames, names: DataFrame | None
 ) -> DataFrame:
     """Return other queue managers' queues in each sender's clusters; all, or among `names`."""
-    sight = present_view_columns(senders, QUEUE_VIEW_COLUMNS)
-    looking = senders.select(*VIEW_KEY, CLUSTERS, *sight)
-    also: tuple[str, ...] = ()
+    view_columns = present_view_columns(senders, QUEUE_VIEW_COLUMNS)
+    viewers = senders.select(*VIEW_KEY, CLUSTERS, *view_columns)
+    join_columns: tuple[str, ...] = ()
     if names is not None:
-        looking, also = names.join(looking, list(VIEW_KEY)), (NAME,)
+        viewers = names.join(viewers, list(VIEW_KEY))
+        join_columns = (NAME,)
     queues = topology.queues.withColumn(NAME, F.col(c.QUEUE))
-    rows = remote_rows_after_first_open(looking, queues, sight, (NAME, also))
+    rows = remote_rows_after_first_open(viewers, queues, view_columns, (NAME, join_columns))
     return rows.where(in_clusters(c.CLUSTER))
 
 
@@ -240,13 +250,14 @@ def join_remote_queues(
 
     Grain: one row per (row, visible queue row), with `first_open`.
     """
-    sight = present_view_columns(senders, QUEUE_VIEW_COLUMNS)
-    looking = rows.join(senders.select(*VIEW_KEY, *sight), list(VIEW_KEY))
-    called = queues.withColumn(name, F.col(c.QUEUE))
-    return remote_rows_after_first_open(looking, called, sight, (name, (name,)))
+    view_columns = present_view_columns(senders, QUEUE_VIEW_COLUMNS)
+    viewers = rows.join(senders.select(*VIEW_KEY, *view_columns), list(VIEW_KEY))
+    named_queues = queues.withColumn(name, F.col(c.QUEUE))
+    return remote_rows_after_first_open(viewers, named_queues, view_columns, (name, (name,)))
 
 
-def _is_qmgr_alias() -> Column:
+def is_qmgr_alias() -> Column:
+    """True for a QREMOTE with a blank RNAME."""
     return (F.col(c.QTYPE) == QueueType.QREMOTE.value) & (F.col(c.RNAME) == "")
 
 
@@ -255,15 +266,15 @@ def _reachable_names(requests: DataFrame, definitions: DataFrame, senders: DataF
 
     These are the opened names, and the targets and XMITQs of its queue definitions.
     """
-    by_group = F.when(F.col(c.IGQ), QSG_TRANSMIT_QUEUE)
-    columns = [
-        requests.select(*VIEW_KEY, F.explode(F.array(c.OBJECT_NAME, c.OBJECT_QMGR)).alias(NAME)),
-        definitions.where(F.col(c.QTYPE) != QueueType.QLOCAL.value).select(
-            *VIEW_KEY, F.explode(F.array(c.TARGET, c.RNAME, c.RQMNAME, c.XMITQ)).alias(NAME)
-        ),
-        senders.select(*VIEW_KEY, F.explode(F.array(c.DEFXMITQ, by_group)).alias(NAME)),
-    ]
-    return reduce(DataFrame.union, columns).where(F.col(NAME) != "").distinct()
+
+    def names_in(rows: DataFrame, *columns: str | Column) -> DataFrame:
+        return rows.select(*VIEW_KEY, F.explode(F.array(*columns)).alias(NAME))
+
+    opened = names_in(requests, c.OBJECT_NAME, c.OBJECT_QMGR)
+    redirecting = definitions.where(F.col(c.QTYPE) != QueueType.QLOCAL.value)
+    targets = names_in(redirecting, c.TARGET, c.RNAME, c.RQMNAME, c.XMITQ)
+    default_xmitqs = names_in(senders, c.DEFXMITQ, F.when(F.col(c.IGQ), QSG_TRANSMIT_QUEUE))
+    return opened.union(targets).union(default_xmitqs).where(F.col(NAME) != "").distinct()
 
 
 def _definitions_with_names(definitions: DataFrame, names: DataFrame) -> DataFrame:
@@ -291,14 +302,9 @@ def build_qmgr_view(
     """
     return QmgrView(
         qmgr=sender[VIEWER],
-        definitions={
-            x[NAME]: QueueDefinition(
-                **{y: x[y] for y in DEFINITION if x[y] is not None or y == c.USAGE}
-            )
-            for x in definitions
-        },
-        seen_queues={x[NAME]: x[c.DEFBIND] for x in queues},
-        seen_qmgrs=frozenset(x[NAME] for x in qmgrs),
+        definitions={row[NAME]: _queue_definition(row) for row in definitions},
+        seen_queues={queue[NAME]: queue[c.DEFBIND] for queue in queues},
+        seen_qmgrs=frozenset(qmgr[NAME] for qmgr in qmgrs),
         defxmitq=sender[c.DEFXMITQ],
         queues_complete=bool(sender.get(c.QUEUES_COMPLETE)),
         qsgname=sender.get(c.QSGNAME) or "",
@@ -309,12 +315,36 @@ def build_qmgr_view(
     )
 
 
-def _resolve_sender(row: Row, prefixes: Sequence[str]) -> Iterator[tuple[Any, ...]]:
-    """Resolve the names that one queue manager opens, and yield a result tuple for each."""
-    lists = (row[name] or () for name in ("definitions", "seen_queues", "seen_qmgrs"))
-    view = replace(build_qmgr_view(row, *lists), dynamic_prefixes=prefixes)
-    for request in row["asked"]:
-        name = request[c.OBJECT_NAME], request[c.OBJECT_QMGR]
-        x = resolve_name(view, *name)
-        end = x.kind, x.reason, x.resolved_object, x.resolved_qmgr, x.path, x.bind_default, x.xmitq
-        yield (row[c.SNAPSHOT_ID], row[VIEWER], *name, *end, x.failed_step, x.failed_object)
+def _queue_definition(row: Row) -> QueueDefinition:
+    """Convert a row. A null gets MQ's default, except that an unknown USAGE stays unknown."""
+    attributes = {name: row[name] for name in DEFINITION if row[name] is not None}
+    attributes[c.USAGE] = row[c.USAGE]
+    return QueueDefinition(**attributes)
+
+
+def _resolve_sender(sender: Row, prefixes: Sequence[str]) -> Iterator[tuple[Any, ...]]:
+    """Resolve the names that one queue manager opens, and yield a row of _ARROW_SCHEMA for each."""
+    view = build_qmgr_view(
+        sender,
+        definitions=sender["definitions"] or (),
+        queues=sender["seen_queues"] or (),
+        qmgrs=sender["seen_qmgrs"] or (),
+    )
+    view = replace(view, dynamic_prefixes=prefixes)
+    for request in sender["asked"]:
+        resolution = resolve_name(view, request[c.OBJECT_NAME], request[c.OBJECT_QMGR])
+        yield (
+            sender[c.SNAPSHOT_ID],
+            sender[VIEWER],
+            request[c.OBJECT_NAME],
+            request[c.OBJECT_QMGR],
+            resolution.kind,
+            resolution.reason,
+            resolution.resolved_object,
+            resolution.resolved_qmgr,
+            resolution.path,
+            resolution.bind_default,
+            resolution.xmitq,
+            resolution.failed_step,
+            resolution.failed_object,
+        )

@@ -20,4 +20,5 @@ def spark_hash(strings: Iterable[str | None]) -> int:
     for string in strings:
         if string is not None:
             value = xxhash.xxh64_intdigest(string.encode(), seed=value)
+    # xxhash's result is unsigned, and Spark's is signed.
     return value - 2 * _SIGNED if value >= _SIGNED else value

@@ -41,14 +41,17 @@ def put_permissions(rows: Iterable[Mapping[str, Any]], name: str = SCTQ) -> list
 
     Grain: one per queue manager and entity that has a matching profile, in that order.
     """
+    # By (queue manager, entity type, entity): the authorities that each profile grants.
     records: dict[tuple[str, str, str], dict[str, str]] = {}
     for row in rows:
         if row[c.OBJTYPE] == "QUEUE":
             holder = (row[c.QMGR], row[c.ENTITY_TYPE], row[c.ENTITY])
             records.setdefault(holder, {})[row[c.PROFILE]] = row[c.AUTHORITIES] or ""
-    puts = []
+
+    permissions = []
     for holder, profiles in sorted(records.items()):
         profile = most_specific_profile(profiles, name)
         if profile is not None:
-            puts.append(PutPermission(*holder, profile, PUT in profiles[profile].split(",")))
-    return puts
+            may_put = PUT in profiles[profile].split(",")
+            permissions.append(PutPermission(*holder, profile, may_put))
+    return permissions

@@ -34,7 +34,7 @@ def topic_matches(pattern: str, wschema: str, topic: str, blocked_levels: int = 
     """
     levels = pattern.split("/")
     if wschema == WildcardSchema.CHAR.value:
-        is_blocked = any(x in level for level in levels[:blocked_levels] for x in _CHARACTERS)
+        is_blocked = any("*" in level or "?" in level for level in levels[:blocked_levels])
         return not is_blocked and _compile_char_pattern(pattern).fullmatch(topic) is not None
     is_blocked = any(level in ("+", "#") for level in levels[:blocked_levels])
     return not is_blocked and _levels_match(levels, topic.split("/"))
@@ -53,10 +53,11 @@ def join_subscriptions(
         subscriptions: (pattern, wschema, ...).
         on: other join columns.
     """
-    above = publications.withColumn(STEM, F.explode(ancestors(literal_prefix(c.OBJECT_NAME))))
-    pairs = above.join(subscriptions.withColumn(STEM, literal_prefix(PATTERN)), [*on, STEM]).drop(
-        STEM
+    publications = publications.withColumn(
+        STEM, F.explode(ancestors(literal_prefix(c.OBJECT_NAME)))
     )
+    subscriptions = subscriptions.withColumn(STEM, literal_prefix(PATTERN))
+    pairs = publications.join(subscriptions, [*on, STEM]).drop(STEM)
     return pairs.mapInPandas(_filter_matching, pairs.schema)
 
 
@@ -73,36 +74,41 @@ def ancestors(topic: Column) -> Column:
     levels = F.split(topic, "/")
     return F.transform(
         F.sequence(F.lit(1), F.size(levels)),
-        lambda n: F.concat_ws("/", F.slice(levels, F.lit(1), n)),
+        lambda depth: F.concat_ws("/", F.slice(levels, F.lit(1), depth)),
     )
 
 
 @lru_cache(maxsize=1024)
 def _compile_char_pattern(pattern: str) -> re.Pattern[str]:
     """Compile a WSCHEMA(CHAR) pattern into a regular expression."""
-    parts = (_CHARACTERS.get(x) or re.escape(x) for x in pattern)
+    parts = (_CHARACTERS.get(character) or re.escape(character) for character in pattern)
     return re.compile("".join(parts), re.DOTALL)
 
 
 def _levels_match(pattern: list[str], levels: list[str]) -> bool:
     """Return whether a WSCHEMA(TOPIC) pattern matches a topic string, both split into levels."""
-    reachable = {0}
+    # The numbers of levels that the pattern so far can have matched.
+    depths = {0}
     for part in pattern:
         if part == "#":
-            reachable = set(range(min(reachable), len(levels) + 1)) if reachable else set()
+            depths = set(range(min(depths), len(levels) + 1))
         else:
-            reachable = {
-                at + 1 for at in reachable if at < len(levels) and part in ("+", levels[at])
+            depths = {
+                depth + 1
+                for depth in depths
+                if depth < len(levels) and part in ("+", levels[depth])
             }
-    return len(levels) in reachable
+        if not depths:
+            return False
+    return len(levels) in depths
 
 
 def _filter_matching(frames: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
     """Keep the rows whose subscription matches the topic string; runs in `mapInPandas`."""
     for frame in frames:
         names = (PATTERN, c.WSCHEMA, c.OBJECT_NAME, BLOCKED_LEVELS)
-        pairs = zip(*(frame[x] for x in names if x in frame), strict=True)
-        yield frame[[topic_matches(*pair) for pair in pairs]]
+        columns = [frame[name] for name in names if name in frame]
+        yield frame[[topic_matches(*row) for row in zip(*columns, strict=True)]]
 
 
 MAX_TOPIC_LENGTH: Final = 10_240
@@ -143,11 +149,19 @@ def join_subscriptions_below(
         subscriptions: (pattern, wschema, ...).
         on: other join columns.
     """
-    topic, pattern, key = literal_prefix(c.TOPICSTR), literal_prefix(PATTERN), [*on, STEM]
-    above = topics.withColumn(STEM, F.explode(ancestors(topic)))
-    from_above = above.join(subscriptions.withColumn(STEM, pattern), key)
-    below = subscriptions.withColumn(STEM, F.explode(ancestors(pattern)))
-    from_below = topics.withColumn(STEM, topic).join(below.where(F.col(STEM) != pattern), key)
+    topic_prefix = literal_prefix(c.TOPICSTR)
+    pattern_prefix = literal_prefix(PATTERN)
+    key = [*on, STEM]
+
+    # Patterns whose prefix is the topic's, or above it.
+    topic_ancestors = topics.withColumn(STEM, F.explode(ancestors(topic_prefix)))
+    from_above = topic_ancestors.join(subscriptions.withColumn(STEM, pattern_prefix), key)
+
+    # Patterns whose prefix is strictly below the topic's.
+    pattern_ancestors = subscriptions.withColumn(STEM, F.explode(ancestors(pattern_prefix)))
+    pattern_ancestors = pattern_ancestors.where(F.col(STEM) != pattern_prefix)
+    from_below = topics.withColumn(STEM, topic_prefix).join(pattern_ancestors, key)
+
     pairs = from_above.unionByName(from_below).drop(STEM)
     return pairs.mapInPandas(_filter_reaching, pairs.schema)
 
@@ -162,11 +176,14 @@ def reaches_below(pattern: str, wschema: str, topic: str) -> bool:
     """
     if wschema == WildcardSchema.CHAR.value:
         return topic_matches(pattern, wschema, topic) or _can_match_prefix(pattern, f"{topic}/")
-    levels, topic_levels = pattern.split("/"), topic.split("/")
-    compared = min(levels.index("#"), len(topic_levels)) if "#" in levels else len(topic_levels)
-    return len(levels) >= compared and all(
-        x in ("+", y) for x, y in zip(levels[:compared], topic_levels[:compared], strict=True)
-    )
+    parts = pattern.split("/")
+    levels = topic.split("/")
+    for part, level in zip(parts, levels, strict=False):
+        if part == "#":
+            return True
+        if part not in ("+", level):
+            return False
+    return len(parts) >= len(levels)
 
 
 def _can_match_prefix(pattern: str, start: str) -> bool:
@@ -185,19 +202,20 @@ def first_positions(pattern: str) -> frozenset[int]:
 @lru_cache(maxsize=4096)
 def positions_after(pattern: str, positions: frozenset[int], character: str) -> frozenset[int]:
     """Advance by one character. The string matches if it reaches the pattern's length."""
-    onward = {
-        at if pattern[at] == "*" else at + 1
-        for at in positions
-        if at < len(pattern) and pattern[at] in ("*", "?", character)
-    }
+    onward = set()
+    for position in positions - {len(pattern)}:
+        if pattern[position] == "*":
+            onward.add(position)
+        elif pattern[position] in ("?", character):
+            onward.add(position + 1)
     return frozenset(_skip_stars(pattern, onward))
 
 
 def _skip_stars(pattern: str, positions: set[int]) -> set[int]:
     """Extend positions in a wildcard pattern with those reached if each `*` matches nothing."""
     reached = set(positions)
-    for at in positions:
-        end = at
+    for position in positions:
+        end = position
         while end < len(pattern) and pattern[end] == "*":
             end += 1
             reached.add(end)
@@ -207,5 +225,5 @@ def _skip_stars(pattern: str, positions: set[int]) -> set[int]:
 def _filter_reaching(frames: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
     """Keep the rows whose subscription can match the topic or one below; for `mapInPandas`."""
     for frame in frames:
-        pairs = zip(*(frame[x] for x in (PATTERN, c.WSCHEMA, c.TOPICSTR)), strict=True)
-        yield frame[[reaches_below(*pair) for pair in pairs]]
+        rows = zip(frame[PATTERN], frame[c.WSCHEMA], frame[c.TOPICSTR], strict=True)
+        yield frame[[reaches_below(*row) for row in rows]]

@@ -42,11 +42,13 @@ def join_visible_topics(
 
     Grain: one row per (row, row of `topics`). `is_others` is 0 for a local object, else 1.
     """
-    sight = senders.select(*VIEW_KEY, TOPICS_SEEN_BY, F.explode(CLUSTERS).alias(c.CLUSTER))
-    looking = rows.join(sight, list(VIEW_KEY))
-    others = remote_rows(looking, topology.topics, TOPICS_SEEN_BY, (c.CLUSTER, by))
+    sender_clusters = senders.select(
+        *VIEW_KEY, TOPICS_SEEN_BY, F.explode(CLUSTERS).alias(c.CLUSTER)
+    )
+    viewers = rows.join(sender_clusters, list(VIEW_KEY))
+    others = remote_rows(viewers, topology.topics, TOPICS_SEEN_BY, (c.CLUSTER, by))
     local = rows.join(local_rows(senders, topology.topics, (c.TOPIC, c.CLUSTER)), [*VIEW_KEY, by])
-    columns = [x for x in local.columns if x != c.OBSERVER]
+    columns = [name for name in local.columns if name != c.OBSERVER]
     return others.select(*columns, F.lit(1).alias(IS_OTHERS)).unionByName(
         local.select(*columns, F.lit(0).alias(IS_OTHERS))
     )
@@ -77,6 +79,7 @@ def publish_disabled(
     `requests` has plan_id, snapshot_id, viewer, and the topic string as object_name.
     """
     strings = requests.select(c.PLAN_ID, *VIEW_KEY, F.col(c.OBJECT_NAME).alias(STRING))
+    # The levels that set PUB themselves, instead of inheriting it.
     levels = (
         _effective_topics_above(strings.select(*VIEW_KEY, STRING).distinct(), senders, topology)
         .groupBy(*VIEW_KEY, STRING, c.TOPICSTR)
@@ -87,6 +90,7 @@ def publish_disabled(
         )
         .where(F.col("enabled") | F.col("disabled"))
     )
+    # The nearest of them decides, and that has the longest topic string.
     nearest = F.max(F.struct(F.length(c.TOPICSTR).alias("length"), "disabled", c.TOPIC))
     decided = levels.groupBy(*VIEW_KEY, STRING).agg(nearest.alias("nearest"))
     disabled = decided.where(F.col("nearest.disabled")).select(
@@ -106,28 +110,30 @@ def with_blocked_levels(
     """
     if not has_row(topology.topics, lambda col: col(c.WILDCARD) == _BLOCK):
         return rows
-    names = {qmgr: VIEWER, c.OBJECT_NAME: STRING}
-    strings = materialize(
-        rows.select(c.SNAPSHOT_ID, *(F.col(x).alias(y) for x, y in names.items())).distinct()
+    strings = rows.select(
+        c.SNAPSHOT_ID, F.col(qmgr).alias(VIEWER), F.col(c.OBJECT_NAME).alias(STRING)
     )
+    strings = materialize(strings.distinct())
     senders = materialize(describe_viewers(strings.select(*VIEW_KEY).distinct(), topology))
     blocks = materialize(
         _effective_topics_above(strings, senders, topology)
         .where((F.col(c.WILDCARD) == _BLOCK) & (F.col(c.TOPICSTR) != ""))
         .groupBy(*VIEW_KEY, STRING)
         .agg(F.max(F.size(F.split(c.TOPICSTR, "/"))).alias("levels"))
-        .select(c.SNAPSHOT_ID, *(F.col(y).alias(x) for x, y in names.items()), "levels")
+        .select(
+            c.SNAPSHOT_ID, F.col(VIEWER).alias(qmgr), F.col(STRING).alias(c.OBJECT_NAME), "levels"
+        )
     )
     before = F.col(BLOCKED_LEVELS) if BLOCKED_LEVELS in rows.columns else F.lit(0)
     return (
-        rows.join(blocks, [c.SNAPSHOT_ID, *names], "left")
+        rows.join(blocks, [c.SNAPSHOT_ID, qmgr, c.OBJECT_NAME], "left")
         .withColumn(BLOCKED_LEVELS, F.greatest(F.coalesce("levels", F.lit(0)), before))
         .drop("levels")
     )
 
 
 REACH: Final = "reach"
-_SCOPES: Final = tuple(x.value for x in Reach)
+_SCOPES: Final = tuple(scope.value for scope in Reach)
 _ORDER: Final = (IS_OTHERS, c.TOPIC, c.CLUSTER, c.QMGR)
 """Breaks ties between topic objects with the same TOPICSTR."""
 
@@ -148,16 +154,17 @@ def scopes_with_origin(
     """Find each topic string's inherited PUBSCOPE or SUBSCOPE, and the topic that sets it."""
     topics = topics_above(strings, senders, topology).withColumn(REACH, F.col(scope))
     topics = topics.where(F.col(REACH).isin(*_SCOPES) & (F.col(c.TOPICSTR) != ""))
+    # The nearest topic has the longest topic string.
     nearest = F.min(F.struct((-F.length(c.TOPICSTR)).alias("length"), *_ORDER, REACH))
     by_string = topics.groupBy(*VIEW_KEY, STRING).agg(nearest.alias("nearest"))
-    fields = (F.col(f"nearest.{x}").alias(x) for x in (REACH, c.TOPIC, c.CLUSTER, c.QMGR))
+    fields = [F.col(f"nearest.{name}").alias(name) for name in (REACH, c.TOPIC, c.CLUSTER, c.QMGR)]
     return by_string.select(*VIEW_KEY, STRING, *fields)
 
 
 def has_no_scope(topology: TopologyFrames, scope: str) -> bool:
     """Return whether it is known without a query that no topic sets `pub_scope` or `sub_scope`."""
     rows = rows_at_hand(topology.topics)
-    return rows is not None and not {*_SCOPES}.intersection(pc.unique(rows[scope]).to_pylist())
+    return rows is not None and set(_SCOPES).isdisjoint(pc.unique(rows[scope]).to_pylist())
 
 
 def local_publications(
@@ -206,9 +213,9 @@ def subscribed_qmgrs(
         return by_proxy
     if _has_no_subscriptions(topology, SubType.PROXY):
         return _qmgrs_with_subscribers(reached, topology, materialize)
-    having = proxies.select(*VIEW_KEY).distinct()
-    left = reached.join(having, list(VIEW_KEY), "left_anti")
-    return by_proxy.union(_qmgrs_with_subscribers(left, topology, materialize))
+    publishers_with_proxies = proxies.select(*VIEW_KEY).distinct()
+    without_proxies = reached.join(publishers_with_proxies, list(VIEW_KEY), "left_anti")
+    return by_proxy.union(_qmgrs_with_subscribers(without_proxies, topology, materialize))
 
 
 def _has_no_subscriptions(topology: TopologyFrames, kind: SubType) -> bool:
@@ -267,16 +274,18 @@ def with_scopes(subs: DataFrame, topology: TopologyFrames, materialize: Material
     `subs` has snapshot_id, qmgr, pattern and sub_scope, and may have duplicates. The result also
     has copies of qmgr and pattern, as viewer and string.
     """
-    stated = F.when(F.col(c.SUB_SCOPE).isin(*(x.value for x in Reach)), F.col(c.SUB_SCOPE))
+    stated = F.when(F.col(c.SUB_SCOPE).isin(*_SCOPES), F.col(c.SUB_SCOPE))
     columns = {VIEWER: F.col(c.QMGR), STRING: F.col(PATTERN), c.SUB_SCOPE: stated}
     if has_no_scope(topology, c.SUB_SCOPE):
         stated_or_all = F.coalesce(c.SUB_SCOPE, F.lit(Reach.ALL.value))
         return subs.withColumns(columns).withColumn(REACH, stated_or_all)
+
+    # Look up an inherited scope only for the subscriptions that state none.
     rows = materialize(subs.withColumns(columns))
     strings = materialize(
         rows.where(F.col(c.SUB_SCOPE).isNull()).select(*VIEW_KEY, STRING).distinct()
     )
     senders = describe_viewers(strings.select(*VIEW_KEY).distinct(), topology)
-    above = inherited_scopes(strings, senders, topology, c.SUB_SCOPE)
+    inherited = inherited_scopes(strings, senders, topology, c.SUB_SCOPE)
     reach = F.coalesce(c.SUB_SCOPE, REACH, F.lit(Reach.ALL.value))
-    return rows.join(above, [*VIEW_KEY, STRING], "left").withColumn(REACH, reach)
+    return rows.join(inherited, [*VIEW_KEY, STRING], "left").withColumn(REACH, reach)

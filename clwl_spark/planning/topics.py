@@ -65,12 +65,12 @@ def select_publications(requests: DataFrame, *, is_onward: bool = False) -> Data
         requests: (plan_id, *REQUEST), with `qmgr` renamed to `viewer`.
         is_onward: a publication received over a cluster channel came from its `object_qmgr`.
     """
-    came = F.lit(None).cast("string")
+    came_from = F.lit(None).cast("string")
     if is_onward:
         is_received = (F.col(c.VIA) == Via.CLUSTER.value) & (F.col(c.OBJECT_QMGR) != "")
-        came = F.when(is_received, F.col(c.OBJECT_QMGR))
+        came_from = F.when(is_received, F.col(c.OBJECT_QMGR))
     is_topic = F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value
-    return requests.where(is_topic).withColumn(CAME_FROM, came)
+    return requests.where(is_topic).withColumn(CAME_FROM, came_from)
 
 
 def aliased_publications(
@@ -83,6 +83,7 @@ def aliased_publications(
     """
     targets = aliases.select(c.PLAN_ID, *VIEW_KEY, F.col(c.RESOLVED_OBJECT).alias(c.TOPIC))
     topics = join_visible_topics(targets, senders, topology, c.TOPIC).groupBy(c.PLAN_ID, *VIEW_KEY)
+    # A local topic object hides a cluster topic of the same name.
     return topics.agg(F.min(F.struct(IS_OTHERS, c.TOPICSTR)).alias("first")).select(
         c.PLAN_ID,
         *VIEW_KEY,
@@ -104,23 +105,19 @@ def matching_topics(requests: DataFrame, senders: DataFrame, topology: TopologyF
     viewer), and with `is_host_routed` and `forced`, which are the same for all rows of a plan.
     """
     above = requests.withColumn(c.TOPICSTR, F.explode(ancestors(F.col(c.OBJECT_NAME))))
-    looking = above.join(senders.select(*VIEW_KEY, CLUSTERS, TOPICS_SEEN_BY), list(VIEW_KEY))
+    above = above.join(senders.select(*VIEW_KEY, CLUSTERS, TOPICS_SEEN_BY), list(VIEW_KEY))
     defined = local_rows(senders, topology.topics, (c.TOPIC, c.CLUSTER))
-    local = looking.join(defined, [*VIEW_KEY, c.TOPICSTR]).where(in_clusters(c.CLUSTER))
-    # Join by cluster at once, because many unrelated clusters may have the same topic strings.
-    within = looking.withColumn(c.CLUSTER, F.explode(CLUSTERS))
-    shared = remote_rows(within, topology.topics, TOPICS_SEEN_BY, (c.CLUSTER, c.TOPICSTR))
-    objects = shared.select(*_TOPIC_OBJECT).union(local.select(*_TOPIC_OBJECT))
-    # Longest topic string first, then the lowest name.
-    order = F.struct((-F.length(c.TOPICSTR)).alias("length"), c.TOPIC, c.TOPICSTR)
-    first = objects.groupBy(c.PLAN_ID).agg(F.min(order).alias("first"))
-    best = first.select(c.PLAN_ID, f"first.{c.TOPICSTR}", f"first.{c.TOPIC}")
-    of_object = looking.join(best, [c.PLAN_ID, c.TOPICSTR])
-    others = remote_rows(of_object, topology.topics, TOPICS_SEEN_BY, (c.TOPICSTR, c.TOPIC))
-    of_others = others.where(F.col(c.CLUSTER) != "")
-    of_viewer = local.join(best, [*_TOPIC_OBJECT])
+    local_topics = above.join(defined, [*VIEW_KEY, c.TOPICSTR]).where(in_clusters(c.CLUSTER))
+    nearest = _nearest_topics(above, local_topics, topology)
+
+    # Collect that topic's definitions, on other queue managers and on the sender.
+    at_nearest = above.join(nearest, [c.PLAN_ID, c.TOPICSTR])
+    remote = remote_rows(at_nearest, topology.topics, TOPICS_SEEN_BY, (c.TOPICSTR, c.TOPIC))
+    remote = remote.where(F.col(c.CLUSTER) != "")
+    local = local_topics.join(nearest, list(_TOPIC_OBJECT))
     columns = (*requests.columns, *_TOPIC_COLUMNS, CLUSTERS)
-    matches = of_others.select(*columns).unionByName(of_viewer.select(*columns))
+    matches = remote.select(*columns).unionByName(local.select(*columns))
+
     matches = matches.withColumn(IS_SHARED, in_clusters(c.CLUSTER)).drop(CLUSTERS)
     of_plan = Window.partitionBy(c.PLAN_ID)
     return matches.select(
@@ -128,6 +125,25 @@ def matching_topics(requests: DataFrame, senders: DataFrame, topology: TopologyF
         F.bool_or(F.col(IS_SHARED) & _is_topic_host()).over(of_plan).alias("is_host_routed"),
         F.bool_or(F.col(IS_SHARED) & _forces_proxy_subscription()).over(of_plan).alias("forced"),
     )
+
+
+def _nearest_topics(
+    above: DataFrame, local_topics: DataFrame, topology: TopologyFrames
+) -> DataFrame:
+    """Choose each publication's cluster topic: (plan_id, topicstr, topic).
+
+    Args:
+        above: a row for the publication's topic string, and for each ancestor of it.
+        local_topics: those rows joined with the sender's own cluster topics.
+    """
+    # Join by cluster at once, because many unrelated clusters may have the same topic strings.
+    by_cluster = above.withColumn(c.CLUSTER, F.explode(CLUSTERS))
+    remote = remote_rows(by_cluster, topology.topics, TOPICS_SEEN_BY, (c.CLUSTER, c.TOPICSTR))
+    topics = remote.select(*_TOPIC_OBJECT).union(local_topics.select(*_TOPIC_OBJECT))
+    # Longest topic string first, then the lowest name.
+    order = F.struct((-F.length(c.TOPICSTR)).alias("length"), c.TOPIC, c.TOPICSTR)
+    first = topics.groupBy(c.PLAN_ID).agg(F.min(order).alias("first"))
+    return first.select(c.PLAN_ID, f"first.{c.TOPICSTR}", f"first.{c.TOPIC}")
 
 
 def drop_local_publications(
@@ -156,9 +172,9 @@ def possible_topic_targets(matched: DataFrame, topology: TopologyFrames) -> Data
     """
     to_host = F.col("is_host_routed") & F.col(CAME_FROM).isNull()
     hosts = matched.where(to_host).select(*VIEW_KEY, c.QMGR)
-    within = matched.where(~to_host).select(*VIEW_KEY, c.CLUSTER).distinct()
+    clusters = matched.where(~to_host).select(*VIEW_KEY, c.CLUSTER).distinct()
     members = topology.cluster_channels.select(c.SNAPSHOT_ID, c.CLUSTER, c.QMGR).distinct()
-    all_members = within.join(members, [c.SNAPSHOT_ID, c.CLUSTER]).select(*VIEW_KEY, c.QMGR)
+    all_members = clusters.join(members, [c.SNAPSHOT_ID, c.CLUSTER]).select(*VIEW_KEY, c.QMGR)
     return hosts.union(all_members).distinct()
 
 
@@ -179,13 +195,17 @@ def topic_destinations(
 
     Grain: one row per (plan_id, qmgr, cluster), with `HOSTS_COLUMNS`.
     """
-    hosts = matched.where(F.col("is_host_routed") & _is_topic_host())
-    is_own_host = hosts.where(F.col(c.QMGR) == F.col(VIEWER)).select(c.PLAN_ID).distinct()
-    choosing = hosts.join(is_own_host, c.PLAN_ID, "left_anti").withColumn(IS_COPY, F.lit(False))
-    copied = matched.where(~F.col("is_host_routed"))
     is_first_hop = F.col(CAME_FROM).isNull()
-    sent_on = matched.where(~is_first_hop).join(is_own_host, c.PLAN_ID, "left_semi")
-    copied = copied.where(is_first_hop).unionByName(sent_on).where(IS_SHARED)
+    hosts = matched.where(F.col("is_host_routed") & _is_topic_host())
+    on_host = hosts.where(F.col(c.QMGR) == F.col(VIEWER)).select(c.PLAN_ID).distinct()
+
+    # With CLROUTE(TOPICHOST), a publisher that is not a host itself chooses one.
+    choosing = hosts.join(on_host, c.PLAN_ID, "left_anti").withColumn(IS_COPY, F.lit(False))
+
+    # Copies are sent by the publisher with CLROUTE(DIRECT), and otherwise by the host.
+    direct = matched.where(~F.col("is_host_routed")).where(is_first_hop)
+    forwarded = matched.where(~is_first_hop).join(on_host, c.PLAN_ID, "left_semi")
+    copied = direct.unionByName(forwarded).where(IS_SHARED)
     copies = _copy_receivers(copied, channels, topology, edition, materialize)
     return choosing.where(is_first_hop).select(*HOSTS_COLUMNS).unionByName(copies)
 
@@ -230,10 +250,10 @@ def resolve_publications(
         disabled: the result of `inhibited_publications`; None = there are none.
     """
     topics = matched.groupBy(c.PLAN_ID).agg(F.first(c.TOPIC).alias(c.TOPIC))
-    one_each = F.when(F.bool_or(IS_COPY), ClusterRoute.DIRECT.value)
-    choosing = chosen.groupBy(c.PLAN_ID).agg(
-        F.lit(PlanKind.TOPIC.value).alias(c.KIND),
-        one_each.otherwise(ClusterRoute.TOPICHOST.value).alias(c.CLROUTE),
+    has_copies = F.bool_or(IS_COPY)
+    clroute = F.when(has_copies, ClusterRoute.DIRECT.value).otherwise(ClusterRoute.TOPICHOST.value)
+    leaving = chosen.groupBy(c.PLAN_ID).agg(
+        F.lit(PlanKind.TOPIC.value).alias(c.KIND), clroute.alias(c.CLROUTE)
     )
     if disabled is None:
         requests = requests.withColumn(c.FAILED_OBJECT, F.lit(None).cast("string"))
@@ -242,7 +262,7 @@ def resolve_publications(
     fails = F.col(c.FAILED_OBJECT).isNotNull()
     return (
         requests.join(topics, c.PLAN_ID, "left")
-        .join(choosing, c.PLAN_ID, "left")
+        .join(leaving, c.PLAN_ID, "left")
         .select(
             c.PLAN_ID,
             F.coalesce(c.KIND, F.lit(PlanKind.LOCAL.value)).alias(c.KIND),
@@ -279,9 +299,8 @@ def _copy_receivers(
     if edition != Edition.FIRST:
         reached = materialize(reached)
     pairs = reached.select(c.PLAN_ID, *VIEW_KEY, c.OBJECT_NAME, c.QMGR).distinct()
-    subscribers = subscribed_qmgrs(pairs, topology, edition, materialize).withColumn(
-        "subscribed", F.lit(True)
-    )
+    subscribers = subscribed_qmgrs(pairs, topology, edition, materialize)
+    subscribers = subscribers.withColumn("subscribed", F.lit(True))
     return (
         reached.join(subscribers, [c.PLAN_ID, c.QMGR], "left")
         .where(F.col("forced") | F.col("subscribed"))

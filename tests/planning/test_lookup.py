@@ -5,7 +5,7 @@ from small_worlds import alias, queue, rcvr, remote, seen_by, sender, topic
 
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import Edition, ObjectType
-from clwl_spark.planning.plans import _LOOKUPS, LookupContext
+from clwl_spark.planning.lookup import LOOKUPS, LookupContext
 from clwl_spark.spark.materialize import inline
 
 pytestmark = pytest.mark.full
@@ -65,7 +65,7 @@ class Found:
             materialize=inline,
             dynamic_prefixes=(),
         )
-        met = _LOOKUPS[ObjectType(requests[0].object_type)](world.asked(requests), looking)
+        met = LOOKUPS[ObjectType(requests[0].object_type)](world.asked(requests), looking)
         self.resolved, self.candidates = met.resolved.collect(), met.candidates.collect()
         self.opened = {x.plan_id for x in met.opened.collect()}
 

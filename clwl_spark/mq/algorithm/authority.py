@@ -30,14 +30,12 @@ def _qualifiers_match(profile: Sequence[str], name: Sequence[str]) -> bool:
     """Return whether an authority profile's dot-separated parts match an object name's."""
     if not profile:
         return not name
-    first, rest = profile[0], profile[1:]
+    first, *rest = profile
     if first == _ANY_QUALIFIERS:
-        return any(_qualifiers_match(rest, name[at:]) for at in range(len(name) + 1))
-    return (
-        bool(name)
-        and bool(_qualifier_pattern(first).fullmatch(name[0]))
-        and _qualifiers_match(rest, name[1:])
-    )
+        return any(_qualifiers_match(rest, name[skipped:]) for skipped in range(len(name) + 1))
+    if not name or not _qualifier_pattern(first).fullmatch(name[0]):
+        return False
+    return _qualifiers_match(rest, name[1:])
 
 
 @lru_cache(maxsize=1 << 12)
@@ -55,11 +53,11 @@ def most_specific_profile(profiles: Iterable[str], name: str) -> str | None:
     Profiles are compared from left to right: where they differ, a character wins over `?`, which
     wins over `*`, which wins over `**`.
     """
-    fitting = [x for x in profiles if profile_matches(x, name)]
-    return min(fitting, key=profile_generality, default=None)
+    matching = [profile for profile in profiles if profile_matches(profile, name)]
+    return min(matching, key=profile_generality, default=None)
 
 
 def profile_generality(profile: str) -> tuple[tuple[int, ...], str]:
     """Return a sort key that puts the most specific authority profile first."""
-    classes = [_WILDCARD_RANKS.get(token, 0) for token in _TOKEN.findall(profile)]
-    return (*classes, _END_RANK), profile
+    ranks = [_WILDCARD_RANKS.get(token, 0) for token in _TOKEN.findall(profile)]
+    return (*ranks, _END_RANK), profile

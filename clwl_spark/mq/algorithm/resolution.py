@@ -49,7 +49,7 @@ class Request(NamedTuple):
     @property
     def in_order(self) -> tuple[str, ...]:
         """Return a sort key for a put request: its fields, with None as blank."""
-        return tuple(x or "" for x in self)
+        return tuple(value or "" for value in self)
 
 
 REQUEST: Final = Request._fields
@@ -63,7 +63,8 @@ DYNAMIC_PREFIXES: Final = ("AMQ.", "CSQ.")
 
 def dynamic_pattern(name: str, prefixes: Sequence[str]) -> str:
     """Return the DynamicQName, such as `AMQ.*`, that can have produced a name; blank if none."""
-    return max((f"{x}*" for x in prefixes if name.startswith(x) and name != x), key=len, default="")
+    matching = [prefix for prefix in prefixes if name.startswith(prefix) and name != prefix]
+    return max(matching, key=len) + "*" if matching else ""
 
 
 MAX_RESOLUTION_STEPS: Final = 16
@@ -185,19 +186,23 @@ class _Resolver:
 
     def end(self, kind: str, reason: int = 0, xmitq: str | None = None) -> Resolution:
         """Build the result of name resolution from the queue and queue manager reached."""
-        bind_default = self.bind_default
-        if bind_default is None:
-            chooses_queue = kind == PlanKind.QUEUE and reason == 0
-            seen = self.view.seen_queues if chooses_queue else {}
-            bind_default = seen.get(self.name, DefBind.OPEN)
+        if self.bind_default is not None:
+            bind_default = self.bind_default
+        elif kind == PlanKind.QUEUE and reason == 0:
+            # No local definition was met, so the cluster queue's own DEFBIND applies.
+            bind_default = self.view.seen_queues.get(self.name, DefBind.OPEN)
+        else:
+            bind_default = DefBind.OPEN
         return Resolution(kind, reason, self.name, self.qmgr, tuple(self.path), bind_default, xmitq)
 
     def fail(
         self, reason: Reason, step: FailedStep, at: str, kind: str | None = None
     ) -> Resolution:
         """Build the result of a name resolution that fails with `reason` at the object `at`."""
-        kind = kind or (PlanKind.QMGR if self.qmgr else PlanKind.QUEUE)
-        ended = self.end(kind, reason.value, at if kind == PlanKind.XMITQ else None)
+        if kind is None:
+            kind = PlanKind.QMGR if self.qmgr else PlanKind.QUEUE
+        xmitq = at if kind == PlanKind.XMITQ else None
+        ended = self.end(kind, reason.value, xmitq)
         return replace(ended, failed_step=step.value, failed_object=at)
 
     def note_defbind(self, definition: QueueDefinition) -> None:
@@ -223,7 +228,8 @@ class _Resolver:
         if self.steps == MAX_RESOLUTION_STEPS:
             return self._fail_as_loop()
         self.steps += 1
-        self.name, self.qmgr = name, qmgr
+        self.name = name
+        self.qmgr = qmgr
         return None
 
     def apply_next_row(self) -> Resolution | None:
@@ -231,9 +237,9 @@ class _Resolver:
         if (self.name, self.qmgr) in self.visited:
             return self._fail_as_loop()
         self.visit()
-        return (
-            self._resolve_queue_name() if self._targets_this_qmgr() else self._resolve_qmgr_name()
-        )
+        if self._targets_this_qmgr():
+            return self._resolve_queue_name()
+        return self._resolve_qmgr_name()
 
     def _fail_as_loop(self) -> Resolution:
         """Return the failure (reason 2189) of a name resolution that goes round in a loop."""
@@ -270,11 +276,9 @@ class _Resolver:
         if ended is not None:
             return ended
         self.visit()
-        return (
-            self.end(PlanKind.TOPIC)
-            if alias.targtype == TargetType.TOPIC
-            else self._resolve_alias_target()
-        )
+        if alias.targtype == TargetType.TOPIC:
+            return self.end(PlanKind.TOPIC)
+        return self._resolve_alias_target()
 
     def _resolve_alias_target(self) -> Resolution | None:
         """Resolve the queue that a QALIAS points to; fail if it is unknown or of a wrong type."""
@@ -312,15 +316,18 @@ class _Resolver:
         if not remote.rqmname and (self.view.queues_complete or not remote.xmitq):
             return self.fail(Reason.UNKNOWN_REMOTE_Q_MGR, FailedStep.REMOTE_QUEUE, self.name)
         if remote.xmitq:
-            self.name, self.qmgr = remote.rname, remote.rqmname
+            self.name = remote.rname
+            self.qmgr = remote.rqmname
             return self._resolve_xmitq(remote.xmitq)
         return self.go_to(remote.rname, remote.rqmname)
 
     def _targets_this_qmgr(self) -> bool:
         """Return whether a put's ObjectQMgrName is blank or means the local queue manager."""
-        view, queue = self.view, self.view.definitions.get(self.name)
+        view = self.view
         if self.qmgr in ("", view.qmgr, view.qsgname):
             return True
+        # With SQQMNAME(IGNORE), a shared queue is opened here whichever member is named.
+        queue = view.definitions.get(self.name)
         is_shared = queue is not None and (queue.qtype, queue.qsgdisp) == (QueueType.QLOCAL, SHARED)
         ignores = view.sqqmname == SharedQueueManagerName.IGNORE
         return is_shared and ignores and self.qmgr in view.members
@@ -371,7 +378,8 @@ class _Resolver:
     def _resolve_xmitq(self, name: str, step: FailedStep = FailedStep.XMITQ) -> Resolution:
         """Finish name resolution at a transmission queue, or fail if that is unusable."""
         missing, wrong_type, wrong_usage = _UNUSABLE[step]
-        queue, reason = self.view.definitions.get(name), Reason.NONE
+        queue = self.view.definitions.get(name)
+        reason = Reason.NONE
         if step == FailedStep.DEFXMITQ and name == SCTQ:
             reason = wrong_usage
         elif queue is None:
@@ -398,7 +406,9 @@ def resolve_name(view: QmgrView, name: str, qmgr: str) -> Resolution:
     # MQOPEN fails before MQPUT can (P12). With incomplete definitions, only the put is certain to.
     lacks_topic = ended.kind == PlanKind.TOPIC and ended.resolved_object not in view.topics
     cannot_open = lacks_topic or ended.reason not in (0, Reason.PUT_INHIBITED)
-    return ended if cannot_open and view.queues_complete else resolver.inhibited or ended
+    if cannot_open and view.queues_complete:
+        return ended
+    return resolver.inhibited or ended
 
 
 BIND_OF: Final = {
@@ -428,7 +438,8 @@ def header_qmgr(
     if kind == PlanKind.QMGR:
         return resolved_qmgr
     option = BIND_OF[bind_default] if bind == Bind.AS_Q_DEF else bind
-    return dest_qmgr if option == Bind.ON_OPEN or (option == Bind.ON_GROUP and in_group) else ""
+    is_fixed = option == Bind.ON_OPEN or (option == Bind.ON_GROUP and in_group)
+    return dest_qmgr if is_fixed else ""
 
 
 def binds_channel(request: Request, kind: str, bind_default: str) -> bool:

@@ -194,8 +194,8 @@ def deciding_rule(eliminated_by: Collection[int | None], algorithm: Algorithm) -
 
     The rules about cluster membership and duplicate routes do not count.
     """
-    used = [x for x in rule_numbers_in_order(algorithm) if x in eliminated_by]
-    deciding = [x for x in used if x not in (SAME_ROUTE, 1, 2)]
+    used = [number for number in rule_numbers_in_order(algorithm) if number in eliminated_by]
+    deciding = [number for number in used if number not in (SAME_ROUTE, 1, 2)]
     return BY_NUMBER[deciding[-1]].name if deciding else None
 
 
@@ -203,14 +203,14 @@ def rules_after_put_enabled(algorithm: Algorithm) -> tuple[int, ...]:
     """Return the workload rules that are skipped if all instances are put-disabled (2268)."""
     numbers = rule_numbers_in_order(algorithm)
     after = numbers[numbers.index(PUT_ENABLED) + 1 :]
-    return tuple(sorted(x for x in after if x != SAME_ROUTE))
+    return tuple(sorted(number for number in after if number != SAME_ROUTE))
 
 
 def rules_as_sql_values() -> str:
     """Return the workload rules as SQL rows: number, v9 and v7 position, name, what it removes."""
     rows = (
-        f"({x.number}, {position}, {x.v7}, '{x.name}', '{x.eliminates}')"
-        for position, x in enumerate(RULE_DESCRIPTIONS, 1)
+        f"({rule.number}, {position}, {rule.v7}, '{rule.name}', '{rule.eliminates}')"
+        for position, rule in enumerate(RULE_DESCRIPTIONS, 1)
     )
     return ",\n    ".join(rows)
 
@@ -320,13 +320,12 @@ class SemanticsOptions:
         )
 
     def __str__(self) -> str:
-        return _format_semantics(
-            {
-                name: x.value
-                for name in ("algorithm", "edition", "null_open_id")
-                if (x := getattr(self, name))
-            }
-        )
+        options = {
+            "algorithm": self.algorithm,
+            "edition": self.edition,
+            "null_open_id": self.null_open_id,
+        }
+        return _format_semantics({name: option.value for name, option in options.items() if option})
 
 
 def _format_semantics(values: Mapping[str, Any]) -> str:

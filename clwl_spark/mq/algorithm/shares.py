@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from math import lcm
-from typing import Final
+from typing import Final, NamedTuple
 
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP, MAX_WEIGHT
 
@@ -52,7 +52,7 @@ def long_run_shares(routes: Sequence[Route], mruc: int) -> list[Fraction]:
     - Only the first route over a channel is ever chosen, because the others tie with it.
     """
     if routes and all(route.is_local for route in routes):
-        return [Fraction(int(at == 0)) for at in range(len(routes))]
+        return [Fraction(1)] + [Fraction(0)] * (len(routes) - 1)
     remote = [route for route in routes if not route.is_local]
     if len(remote) <= mruc:
         return _shares_among(routes, list(range(len(routes))))
@@ -61,20 +61,28 @@ def long_run_shares(routes: Sequence[Route], mruc: int) -> list[Fraction]:
 
 def _shares_among(routes: Sequence[Route], kept: Sequence[int]) -> list[Fraction]:
     """Return each route's share of the messages, if only those at the indexes `kept` are used."""
-    first: dict[ChannelKey, int] = {}
-    for at in kept:
-        first.setdefault(routes[at].key, at)
-    weighted = any(routes[at].clwlwght != DEFAULT_WEIGHT for at in kept)
-    pace = {at: Fraction(1, routes[at].step if weighted else 1) for at in first.values()}
-    total = sum(pace.values())
-    return [pace.get(at, Fraction(0)) / total for at in range(len(routes))]
+    first_of_channel: dict[ChannelKey, int] = {}
+    for index in kept:
+        first_of_channel.setdefault(routes[index].key, index)
+
+    is_weighted = _has_weights(routes, kept)
+    rates = [Fraction(0)] * len(routes)
+    for index in first_of_channel.values():
+        rates[index] = Fraction(1, routes[index].step if is_weighted else 1)
+    total = sum(rates)
+    return [rate / total for rate in rates]
+
+
+def _has_weights(routes: Sequence[Route], kept: Sequence[int]) -> bool:
+    """Return whether a route at one of the indexes `kept` has a CLWLWGHT other than the default."""
+    return any(routes[index].clwlwght != DEFAULT_WEIGHT for index in kept)
 
 
 def _recent_routes(routes: Sequence[Route], mruc: int, numbers: Counter[ChannelKey]) -> list[int]:
     """Return the indexes of local routes and the CLWLMRUC most recently used remote ones."""
-    remote = [at for at, route in enumerate(routes) if not route.is_local]
-    remote.sort(key=lambda at: -numbers[routes[at].key])
-    local = [at for at, route in enumerate(routes) if route.is_local]
+    remote = [index for index, route in enumerate(routes) if not route.is_local]
+    remote.sort(key=lambda index: -numbers[routes[index].key])
+    local = [index for index, route in enumerate(routes) if route.is_local]
     return sorted(local + remote[:mruc])
 
 
@@ -88,40 +96,42 @@ def _stable_recent_routes(routes: Sequence[Route], mruc: int) -> list[int]:
     numbers: Counter[ChannelKey] = Counter()
     factors: Counter[ChannelKey] = Counter()
     kept = _recent_routes(routes, mruc, numbers)
-    before, unchanged = _channel_keys(routes, kept), 0
+    channels = _channel_keys(routes, kept)
+    choices_without_change = 0
     for number in range(1, _MAX_CHOICES):
-        if unchanged >= 2 * _cycle_length(routes, kept):
+        if choices_without_change >= 2 * _cycle_length(routes, kept):
             break
-        weighted = any(routes[at].clwlwght != DEFAULT_WEIGHT for at in kept)
-        chosen = routes[
-            min(kept, key=lambda at: _choice_key(routes[at], numbers, factors, weighted))
-        ]
+        chosen = _next_route(routes, kept, numbers, factors)
         numbers[chosen.key] = number
         factors[chosen.key] += chosen.step
         kept = _recent_routes(routes, mruc, numbers)
-        now = _channel_keys(routes, kept)
-        before, unchanged = now, unchanged + 1 if now == before else 0
+        previous_channels = channels
+        channels = _channel_keys(routes, kept)
+        choices_without_change = choices_without_change + 1 if channels == previous_channels else 0
     return kept
 
 
-def _choice_key(
-    route: Route,
+def _next_route(
+    routes: Sequence[Route],
+    kept: Sequence[int],
     numbers: Counter[ChannelKey],
     factors: Counter[ChannelKey],
-    weighted: bool,  # noqa: FBT001
-) -> tuple[int, int]:
-    """Return a route's balancing factor and sequence number. The lowest pair is chosen next."""
-    return (factors[route.key] if weighted else 0), numbers[route.key]
+) -> Route:
+    """Return the kept route that balancing chooses, given the channels' numbers and factors."""
+    kept_routes = [routes[index] for index in kept]
+    if _has_weights(routes, kept):
+        return min(kept_routes, key=lambda route: (factors[route.key], numbers[route.key]))
+    return min(kept_routes, key=lambda route: numbers[route.key])
 
 
 def _channel_keys(routes: Sequence[Route], kept: Sequence[int]) -> frozenset[ChannelKey]:
     """Return the (queue manager, channel) pairs of the routes at the indexes `kept`."""
-    return frozenset(routes[at].key for at in kept)
+    return frozenset(routes[index].key for index in kept)
 
 
 def _cycle_length(routes: Sequence[Route], kept: Sequence[int]) -> int:
     """Return the number of messages after which weighted balancing over the routes repeats."""
-    steps = {routes[at].key: routes[at].step for at in kept}.values()
+    steps = {routes[index].key: routes[index].step for index in kept}.values()
     period = lcm(*steps)
     return sum(period // step for step in steps)
 
@@ -137,6 +147,15 @@ class Weights:
     error: Fraction
 
 
+class _WeightOption(NamedTuple):
+    """A CLWLWGHT for one host. `ratio` is proportional to the host's share over its target."""
+
+    ratio: Fraction
+    distance_from_default: int
+    weight: int
+    host: int
+
+
 def nearest_weights(targets: Sequence[int], channels: Sequence[int]) -> Weights:
     """Return the CLWLWGHT per host that comes nearest to target message shares, preferring 50.
 
@@ -146,29 +165,27 @@ def nearest_weights(targets: Sequence[int], channels: Sequence[int]) -> Weights:
     sixty possible values of (share / target). The best weights span the smallest range that holds
     a value of every host. One pass over all values in order finds that range exactly.
     """
-    ratios = sorted(
-        (
-            Fraction(number, (LARGEST_STEP // weight) * share),
-            abs(weight - DEFAULT_WEIGHT),
-            weight,
-            host,
-        )
-        for host, (share, number) in enumerate(zip(targets, channels, strict=True))
-        for weight in _distinct_weights()
-    )
-    best: tuple[Fraction, int, tuple[int, ...]] | None = None
-    latest: list[tuple[Fraction, int, int] | None] = [None] * len(targets)
-    for value, off, weight, host in ratios:
-        latest[host] = (value, off, weight)
-        assigned = [x for x in latest if x is not None]
-        if len(assigned) < len(latest):
-            continue
-        range_ = value / min(x[0] for x in assigned)
-        candidate = (range_ - 1, sum(x[1] for x in assigned), tuple(x[2] for x in assigned))
-        best = candidate if best is None or candidate < best else best
-    if best is None:
+    options = []
+    for host, (target, channel_count) in enumerate(zip(targets, channels, strict=True)):
+        for weight in _distinct_weights():
+            ratio = Fraction(channel_count, (LARGEST_STEP // weight) * target)
+            options.append(_WeightOption(ratio, abs(weight - DEFAULT_WEIGHT), weight, host))
+    if not options:
         raise ValueError("no target shares were given. Specify at least one")
-    return Weights(best[2], best[0])
+
+    # The smallest range that ends at an option has every other host's latest option before it.
+    solutions = []
+    latest: dict[int, _WeightOption] = {}
+    for highest in sorted(options):
+        latest[highest.host] = highest
+        if len(latest) < len(targets):
+            continue
+        error = highest.ratio / min(option.ratio for option in latest.values()) - 1
+        distance = sum(option.distance_from_default for option in latest.values())
+        weights = tuple(latest[host].weight for host in range(len(targets)))
+        solutions.append((error, distance, weights))
+    error, _, weights = min(solutions)
+    return Weights(weights, error)
 
 
 def _distinct_weights() -> list[int]:
@@ -177,5 +194,5 @@ def _distinct_weights() -> list[int]:
     for weight in range(1, MAX_WEIGHT + 1):
         step = LARGEST_STEP // weight
         previous = by_step.get(step, weight)
-        by_step[step] = min(previous, weight, key=lambda x: abs(x - DEFAULT_WEIGHT))
+        by_step[step] = min(previous, weight, key=lambda value: abs(value - DEFAULT_WEIGHT))
     return list(by_step.values())

@@ -29,15 +29,20 @@ class TransmissionQueues:
 
 def matching_xmitqs(channel: str, definitions: Sequence[tuple[str, str]]) -> list[tuple[str, str]]:
     """Return the (transmission queue, CLCHNAME) pairs that match a channel, best first."""
-    fitting = [x for x in definitions if _clchname_pattern(x[1]).fullmatch(channel)]
-    return sorted(fitting, key=clchname_precedence)
+    matching = [
+        (queue, clchname)
+        for queue, clchname in definitions
+        if _clchname_pattern(clchname).fullmatch(channel)
+    ]
+    return sorted(matching, key=clchname_precedence)
 
 
 def xmitq_after_next_start(channel: str, queues: TransmissionQueues) -> str:
     """Return the transmission queue that a channel will use when it next starts."""
-    fitting = matching_xmitqs(channel, queues.definitions)
-    if fitting:
-        return fitting[0][0]
+    matching = matching_xmitqs(channel, queues.definitions)
+    if matching:
+        queue, _ = matching[0]
+        return queue
     if queues.defclxq == DefaultTransmissionQueue.CHANNEL:
         return f"{SYSTEM_CLUSTER_TRANSMIT}.{channel}"
     return SCTQ
@@ -56,9 +61,14 @@ def clchname_precedence(definition: tuple[str, str]) -> tuple[int, int, str]:
     """
     queue, clchname = definition
     stars = clchname.count("*")
-    trailing_only = stars == 1 and clchname.endswith("*")
-    form = 0 if stars == 0 else 1 if trailing_only else 2 if stars == 1 else 3
-    return form, -(len(clchname) - stars), queue
+    if stars == 0:
+        rank = 0
+    elif stars == 1:
+        rank = 1 if clchname.endswith("*") else 2
+    else:
+        rank = 3
+    literal_length = len(clchname) - stars
+    return rank, -literal_length, queue
 
 
 @lru_cache(maxsize=10_000)
