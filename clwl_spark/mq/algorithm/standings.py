@@ -45,10 +45,11 @@ class Standings(NamedTuple):
 @inlined
 def is_preferred(channel: int, other: int, balance: NDArray[np.int64], is_weighted: bool) -> bool:  # noqa: FBT001
     """Return whether balancing takes a channel before another, in a history that is not packed."""
-    factor_gap = balance[other, FACTOR] - balance[channel, FACTOR]
-    if is_weighted and factor_gap != 0:
-        return factor_gap > 0  # type: ignore[no-any-return]
-    return balance[other, SEQ_NUMBER] > balance[channel, SEQ_NUMBER]  # type: ignore[no-any-return]
+    if is_weighted:
+        factor_gap = balance[other, FACTOR] - balance[channel, FACTOR]
+        if factor_gap != 0:
+            return bool(factor_gap > 0)
+    return bool(balance[other, SEQ_NUMBER] > balance[channel, SEQ_NUMBER])
 
 
 @internal

@@ -299,7 +299,7 @@ def walk(  # noqa: PLR0913, PLR0917
 
 
 @inlined
-def _walk_messages(  # noqa: PLR0913, PLR0917
+def _walk_messages(  # noqa: C901, PLR0913, PLR0917
     steps: Steps,
     messages: Walkers,
     nodes: Nodes,
@@ -310,6 +310,8 @@ def _walk_messages(  # noqa: PLR0913, PLR0917
     workspace: _Workspace,
 ) -> int:
     """Follow each message from node to node, and write a row of `steps` for each leg."""
+    has_cases = len(messages.traits) > 0
+    has_own_messages = len(messages.recorded) > 0
     for message in range(len(messages.node)):
         # Plain Python computes much faster with its own integers than with NumPy's.
         node = int(messages.node[message])
@@ -325,16 +327,18 @@ def _walk_messages(  # noqa: PLR0913, PLR0917
             at_seq = 0
             handle = NO_KEY
             if not is_first:
-                node = _node_for_name(node, message, messages.traits, legs.cases)
-                qmgr = nodes.qmgr[node]
+                if has_cases:
+                    node = _node_for_name(node, messages.traits[message], legs.cases)
+                qmgr = int(nodes.qmgr[node])
                 at_seq = _count_arrival(qmgr, turn, messages.put_time[message], histories)
                 if _uses_history(node, nodes, choices, histories):
                     _note_history_use(qmgr, turn, histories.turns)
-                counts = counts and nodes.takes_turn[node]
-                counts = counts and not _is_own_message(message, qmgr, messages)
+                counts = counts and bool(nodes.takes_turn[node])
+                if has_own_messages and _is_own_message(message, qmgr, messages):
+                    counts = False
                 if counts:
                     handle = _cross_channel(leg, node, turn, nodes, legs.crossings, histories)
-            _reach_snapshot(nodes.qmgr[node], nodes.snapshot[node], histories)
+            _reach_snapshot(int(nodes.qmgr[node]), nodes.snapshot[node], histories)
 
             flags = _visit(nodes.place[node], hops_done, workspace.trail)
             key = _binding_key(message, node, messages) if counts else NO_KEY
@@ -364,11 +368,9 @@ def _walk_messages(  # noqa: PLR0913, PLR0917
 
 
 @inlined
-def _node_for_name(node: int, message: int, traits: Longs, cases: Cases) -> int:
+def _node_for_name(node: int, traits: int, cases: Cases) -> int:
     """Return the node that replaces a placeholder's for a message's queue name, or else `node`."""
-    if len(traits) == 0:
-        return node
-    own_name = traits[message] // PAIR
+    own_name = traits // PAIR
     for name in (own_name, cases.placeholder[own_name]):
         pair = np.int64(node) * PAIR + name
         position = np.searchsorted(cases.named, pair)
@@ -392,7 +394,7 @@ def _count_arrival(qmgr: int, turn: int, put_time: int, histories: Histories) ->
 @inlined
 def _uses_history(node: int, nodes: Nodes, choices: Choices, histories: Histories) -> bool:
     """Return whether a node has routes to choose from, or reaches a snapshot with a reset."""
-    plan = nodes.plan[node]
+    plan = int(nodes.plan[node])
     begin = choices.route_start[choices.choice_start[plan]]
     end = choices.route_start[choices.choice_start[plan + 1]]
     if end > begin:
@@ -415,8 +417,6 @@ def _note_history_use(qmgr: int, turn: int, turns: Longs) -> None:
 def _is_own_message(message: int, qmgr: int, messages: Walkers) -> bool:
     """Return whether the channel's put on this queue manager is routed as a message of its own."""
     recorded_puts = messages.recorded
-    if len(recorded_puts) == 0:
-        return False
     put = messages.id_hash[message] ^ qmgr
     position = np.searchsorted(recorded_puts, put)
     return bool(position < len(recorded_puts) and recorded_puts[position] == put)
@@ -593,7 +593,7 @@ def _choose_legs(  # noqa: PLR0913, PLR0917
     # A publication makes one choice for each of its copies. Any other put makes one.
     for choice in range(choices.choice_start[plan], choices.choice_start[plan + 1]):
         begin, end = route_range(choices, choice)
-        has_weights = workspace.weighted_before[end] > workspace.weighted_before[begin]
+        has_weights = bool(workspace.weighted_before[end] > workspace.weighted_before[begin])
         is_weighted = choices.by_factor or has_weights
         if end - begin > choices.mruc[plan]:
             route = _best_recent_route(choice, choices.mruc[plan], choices, balance, workspace)
@@ -614,7 +614,7 @@ def _choose_legs(  # noqa: PLR0913, PLR0917
 
         if route != NOT_CHOSEN and hop.counts:
             step = workspace.factor_step[route]
-            _count_choice(nodes.qmgr[hop.node], choices.channel[route], step, histories)
+            _count_choice(int(nodes.qmgr[hop.node]), int(choices.channel[route]), step, histories)
         if hop.key != NO_KEY:
             bound_route = choices.local_route[plan] if route == NOT_CHOSEN else route
             histories.key_route[hop.key] = bound_route
@@ -635,7 +635,7 @@ def _best_route(begin: int, end: int, channel: Ints, balance: Longs, is_weighted
         return NOT_CHOSEN
     best_route = begin
     for route in range(begin + 1, end):
-        if is_preferred(channel[route], channel[best_route], balance, is_weighted):
+        if is_preferred(int(channel[route]), int(channel[best_route]), balance, is_weighted):
             best_route = route
     return best_route
 
@@ -711,8 +711,9 @@ def _offer_to_exit(  # noqa: PLR0913, PLR0917
 @inlined
 def _count_choice(qmgr: int, channel: int, factor_step: int, histories: Histories) -> None:
     """Give a chosen channel its queue manager's next sequence number, and raise its factor."""
-    histories.counter[qmgr] += 1
-    histories.balance[channel, SEQ_NUMBER] = histories.counter[qmgr]
+    seq_number = histories.counter[qmgr] + 1
+    histories.counter[qmgr] = seq_number
+    histories.balance[channel, SEQ_NUMBER] = seq_number
     histories.balance[channel, FACTOR] += factor_step
 
 
