@@ -56,11 +56,12 @@ def test_history_moves_a_binding_that_the_change_rules_out(lake):
 @pytest.mark.parametrize(
     ("change", "expected"),
     [
-        ("DEFINE QLOCAL(PAIR) CLUSTER(BANK) DEFBIND(OPEN) ON NORTH", [16, 8, 60 + 16]),
-        ("ALTER CHANNEL(BANK.EAST) CHLTYPE(CLUSRCVR) CLWLWGHT(10) ON EAST", [7, 0, 60 + 33]),
+        ("DEFINE QLOCAL(PAIR) CLUSTER(BANK) DEFBIND(OPEN) ON NORTH", [16, 8, 30 + 16]),
+        ("ALTER CHANNEL(BANK.EAST) CHLTYPE(CLUSRCVR) CLWLWGHT(10) ON EAST", [7, 0, 30 + 33]),
     ],
 )
 def test_many_recorded_opens_follow_new_hosts_and_weights(lake, change, expected):
+    """The counts are of first hops, so WEST also has the 30 of the application's handle."""
     result = lake.what_if(change, NOT_EAST, method="replay").to_json()
     found = Counter({row["dest_qmgr"]: row["after"] for row in result["by_queue_manager"]})
     assert [found["EAST"], found["NORTH"], found["WEST"]] == pytest.approx(expected, abs=1)

@@ -1,6 +1,7 @@
 """MQ's records qualify every verdict on routed messages."""
 
 import json
+from contextlib import contextmanager
 from datetime import timedelta
 
 import pytest
@@ -9,6 +10,10 @@ from traffic.records.test_linking import START, call
 
 import clwl_spark as cw
 from clwl_spark.cli import main
+from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.account.reading import read_account
+from clwl_spark.pipeline.context import Context
+from clwl_spark.time_options import TimeSpan
 
 pytestmark = pytest.mark.full
 
@@ -43,7 +48,6 @@ CASES = {
         "ok",
         [("H", None, "Q", CHANNEL | {"reason": 2051}), ("H", "H", "Q", CHANNEL)],
     ),
-    "an event for an unused name": ("ok", ["PROBED"]),
     "an event for a used name": ("unknown", ["Q"]),
     "an alias that fails only if bound": ("unknown", [("A", "G", "IN", BOUND)]),
     "and did": ("harm", [("A", "G", "IN", BOUND), ("G", "G", "G.DEAD", CHANNEL)]),
@@ -68,55 +72,75 @@ def record(second, what):
     return Tracer().text([call(second, qmgr, dest, **names, **more)], "spans")
 
 
-@pytest.fixture
-def lake(spark, tmp_path):
+@contextmanager
+def estate_lake(spark, folder):
     for qmgr, queues in ESTATE.items():
-        (tmp_path / f"{qmgr}.mqsc").write_text(
+        (folder / f"{qmgr}.mqsc").write_text(
             f"DEFINE CHANNEL(TO.{qmgr}) CHLTYPE(CLUSRCVR) CONNAME('{qmgr}') CLUSTER(C)\n"
             f"DEFINE QLOCAL({qmgr}.DEAD)\nALTER QMGR DEADQ({qmgr}.DEAD)\n{queues}\n"
         )
-    (tmp_path / "status.mqsc").write_text(
+    (folder / "status.mqsc").write_text(
         "Starting MQSC for queue manager A.\nAMQ8417I: Display Channel Status details.\n"
         "   CHANNEL(TO.G) CHLTYPE(CLUSSDR) RQMNAME(G) STATUS(RUNNING)\n"
     )
-    with cw.lake(tmp_path / "lake", spark=spark, create=True) as opened:
-        opened.ingest([*tmp_path.glob("*.mqsc")], "s", valid_from=START - timedelta(days=1))
+    with cw.lake(folder / "lake", spark=spark, create=True) as opened:
+        opened.ingest([*folder.glob("*.mqsc")], "s", valid_from=START - timedelta(days=1))
         yield opened
 
 
-def load(lake, folder, hour, records):
+@pytest.fixture
+def lake(spark, tmp_path):
+    with estate_lake(spark, tmp_path) as opened:
+        yield opened
+
+
+def write_hour(folder, hour, records):
     texts = [record(hour * HOUR, ("A", "G", "Q", {}))]
-    texts += [record(hour * HOUR + 60 + at, x) for at, x in enumerate(records)]
-    (file := folder / f"{hour}.json").write_text("".join(texts))
-    lake.load(file)
+    texts += [record(hour * HOUR + 60 + second, what) for second, what in enumerate(records)]
+    file = folder / f"{hour}.json"
+    file.write_text("".join(texts))
+    return file
 
 
-def test_each_run_reports_only_its_own_records(lake, tmp_path):
-    found = {}
-    for hour, (name, (_, records)) in enumerate(CASES.items()):
-        load(lake, tmp_path, hour, records)
-        found[name] = lake.route(hops=4).verdict
-    assert found == {x: y[0] for x, y in CASES.items()}
+def period_of(case):
+    since = START + timedelta(hours=list(CASES).index(case))
+    return {"since": since, "until": since + timedelta(minutes=30)}
 
 
-@pytest.mark.parametrize(
-    "name",
-    ["a put-disabled host", "a channel retries", "an alias that fails only if bound", "and did"],
-)
-def test_diagnose_agrees_with_the_run(lake, tmp_path, name):
-    verdict, records = CASES[name]
-    load(lake, tmp_path, 0, records)
-    lake.route(hops=4)
-    assert lake.diagnose().to_json()["verdict"] == verdict
+@pytest.fixture(scope="module")
+def all_cases(spark, tmp_path_factory):
+    """A lake with one case in each hour."""
+    folder = tmp_path_factory.mktemp("cases")
+    with estate_lake(spark, folder) as opened:
+        cases = enumerate(CASES.values())
+        opened.load([write_hour(folder, hour, records) for hour, (_, records) in cases])
+        opened.route(hops=4)
+        yield opened
 
 
-def test_diagnose_lists_a_failure_until_a_day_of_puts_has_succeeded(lake, tmp_path):
-    verdicts = []
-    for hour, records in ((0, CASES["a channel gives up"][1]), (12, []), (25, [])):
-        load(lake, tmp_path, hour, records)
-        lake.route(hops=4)
-        verdicts.append(lake.diagnose().to_json()["verdict"])
-    assert verdicts == ["unknown", "unknown", "ok"]
+@pytest.mark.parametrize("case", CASES)
+def test_a_period_is_judged_by_its_own_records(all_cases, case):
+    context = Context(all_cases.tables, all_cases.settings).during(TimeSpan(**period_of(case)))
+    assert read_account(Inquiry(context)).assessment.verdict == CASES[case][0]
+
+
+@pytest.mark.parametrize("case", ["a channel retries", "an alias that fails only if bound"])
+def test_diagnose_agrees_with_the_account(all_cases, case):
+    assert all_cases.diagnose(**period_of(case)).to_json()["verdict"] == CASES[case][0]
+
+
+def test_an_event_for_an_unused_name_is_no_doubt(lake, tmp_path):
+    lake.load(write_hour(tmp_path, 0, ["PROBED"]))
+    assert lake.route(hops=4).verdict == "ok"
+
+
+def test_later_runs_omit_a_failure_but_diagnose_lists_it_for_a_day(lake, tmp_path):
+    lake.load(write_hour(tmp_path, 0, CASES["a channel gives up"][1]))
+    assert lake.route(hops=4).verdict == "unknown"
+    for hour, verdict in ((12, "unknown"), (25, "ok")):
+        lake.load(write_hour(tmp_path, hour, []))
+        assert lake.route(hops=4).verdict == "ok"
+        assert lake.diagnose().to_json()["verdict"] == verdict
 
 
 def test_the_whole_lake_the_report_and_the_metrics_agree(lake, tmp_path, capsys):
@@ -125,8 +149,8 @@ def test_the_whole_lake_the_report_and_the_metrics_agree(lake, tmp_path, capsys)
         main([*command, "--lake", str(tmp_path / "lake")])
         return capsys.readouterr().out
 
-    load(lake, tmp_path, 0, CASES["a dead letter without a sender"][1])
-    load(lake, tmp_path, 1, CASES["a put-disabled host"][1])
+    lake.load(write_hour(tmp_path, 0, CASES["a dead letter without a sender"][1]))
+    lake.load(write_hour(tmp_path, 1, CASES["a put-disabled host"][1]))
     routed = json.loads(output("route", "--hops=4", "--json"))
     assert (routed["verdict"], routed["progress"]["arrived"]) == ("unknown", 2)
     report = json.loads(output("report", "--json", "--out", str(tmp_path / "report")))

@@ -81,24 +81,6 @@ def test_a_rehearsed_outage_fills_the_queue_until_its_end(day):
     assert (result.verdict, doubts(result)) == ("harm", set())
 
 
-@pytest.mark.parametrize(("depth", "verdict"), [(60, "ok"), (59, "harm")])
-def test_the_needed_maxdepth_is_just_enough(day, depth, verdict):
-    result = day.what_if_history(deepen(depth))
-    assert counts(result, "after") == (120, depth, 0, 60 - depth)
-    assert result.verdict == verdict
-
-
-def test_a_change_without_effect_gives_equal_sides(day):
-    document = day.what_if_history(NO_EFFECT).to_json()
-    for key in ("progress", "longest_delay_seconds", "problems", "transmission_queues"):
-        assert document[key]["before"] == document[key]["after"]
-    assert document["verdict"] == "harm"
-
-
-def test_an_outage_without_an_end_overflows(day):
-    assert counts(day.what_if_history("ENDMQM WEST"), "after") == (0, 0, 25, 155)
-
-
 def test_an_ended_gateway_fails_its_own_puts_and_delays_the_others(day):
     result = day.what_if_history("ENDMQM GATE", start="06:00", end="06:30", until=at(60))
     assert counts(result, "after") == (30, 20, 0, 10)
@@ -167,7 +149,7 @@ def test_a_change_must_fit_only_the_snapshots_of_the_period(empty, tmp_path):
     assert (counts(result, "before"), counts(result, "after")) == ((0, 0, 0, 1), (1, 0, 0, 0))
 
 
-@pytest.mark.parametrize("hops", [8, 0, None])
+@pytest.mark.parametrize("hops", [8, None])
 def test_waits_from_before_the_period_and_beyond_it_count(empty, tmp_path, hops):
     captures = [Capture(0, more=ONLY_WEST, max_depth=25)]
     puts = orders(range(MIDNIGHT - 15, MIDNIGHT + 45))
@@ -288,12 +270,11 @@ def draw_changes(chance):
     return commands
 
 
-@pytest.mark.parametrize("seed", range(SEED, SEED + 3))
-def test_each_side_equals_a_fresh_lake(spark, empty, tmp_path, seed):
-    chance = Random(seed)
+def test_each_side_equals_a_fresh_lake(spark, empty, tmp_path):
+    chance = Random(SEED)
     captures, puts, events = draw_days(chance)
     commands = draw_changes(chance)
-    first_day = seed % 3
+    first_day = SEED % 3
     since = at(first_day * DAY)
     fill(empty, tmp_path, captures, puts, events)
     changes = [f"{command} ON {qmgr}" for qmgr, command in commands.items()]

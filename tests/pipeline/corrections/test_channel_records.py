@@ -1,9 +1,9 @@
 """A channel's records decide its dead letters, the copies of publications, and others' waits."""
 
-from collections import Counter
+from collections import Counter, defaultdict
 
 import pytest
-from outage_estate import Capture, load, put
+from outage_estate import HOSTS, Capture, at, load, put
 from reference_records import traced_put, write_trace
 
 import clwl_spark as cw
@@ -12,6 +12,7 @@ pytestmark = pytest.mark.full
 
 PUBS = "SYSTEM.INTER.QMGR.PUBS"
 DOWN = dict.fromkeys(("BANK.NORTH", "FRONT.GATE", "SHOP.GATE"), "RETRYING")
+LATER_DOWN = dict.fromkeys(("BANK.NORTH", "BANK.WEST", "FRONT.GATE"), "RETRYING")
 MORE = {
     "GATE": "DEFINE TOPIC(NEWS) TOPICSTR('news') CLUSTER(BANK)",
     "WEST": "DEFINE SUB(W) TOPICSTR('news') DEST(LOANS)",
@@ -22,13 +23,15 @@ MORE = {
 @pytest.fixture
 def lake(spark, tmp_path):
     with cw.lake(tmp_path / "lake", spark=spark) as opened:
-        Capture(0, DOWN, MORE).ingest(opened, tmp_path)
         yield opened
 
 
 def after_job(lake, *files):
     """Return the rows of `puts` in order, after checking that the counts agree."""
-    lake.daily(records=files)
+    if files:
+        lake.load(files)
+    lake.route(hops=8)
+    lake.restate()
     rows = lake.view("puts").orderBy("put_time", "subscription").collect()
     counted = Counter()
     for row in lake.view("traffic").collect():
@@ -43,6 +46,7 @@ def progress(lake, *files):
 
 @pytest.mark.core
 def test_a_crossing_sends_only_the_earlier_messages_of_its_channel(lake, tmp_path):
+    Capture(0, DOWN, MORE).ingest(lake, tmp_path)
     untraced = [put(minute, "DESK", "ORDERS") for minute in (10, 1499, 1600)]
     load(lake, tmp_path, [put(5, "SHOP", "ORDERS"), *untraced])
     assert progress(lake) == ["waiting"] * 4
@@ -61,65 +65,76 @@ def test_a_crossing_sends_only_the_earlier_messages_of_its_channel(lake, tmp_pat
     assert [row.delay_seconds // 60 for row in after_job(lake)] == [2875, 2870, 1381, 1280]
 
 
-@pytest.mark.core
-def test_a_message_that_a_crossing_sends_can_be_too_long_for_its_queue(lake, tmp_path):
-    small = dict.fromkeys(("WEST", "EAST", "NORTH"), "ALTER QLOCAL(LOANS) MAXMSGL(1000)")
-    Capture(5, DOWN, small).ingest(lake, tmp_path)
-    lengths = {10: 1000, 11: 1001}
-    load(
-        lake,
-        tmp_path,
-        [put(minute, "DESK", "ORDERS", msg_length=length) for minute, length in lengths.items()],
-    )
-    calls = [
-        traced_put(1, 60, "DESK", "GATE", "ORDERS"),
-        traced_put(1, 60, "GATE", "WEST", "ORDERS", "DESK", dest_object="LOANS"),
+def near_limit(minute, qmgr, name, limit):
+    """Return a put that just fits a MAXMSGL, and one that does not."""
+    return [put(minute + extra, qmgr, name, msg_length=limit + extra) for extra in (0, 1)]
+
+
+@pytest.fixture(scope="module")
+def cases(spark, tmp_path_factory):
+    """Return the rows of `puts` by their minute, and the doubts, of one lake for all the cases."""
+    folder = tmp_path_factory.mktemp("channels")
+    remote = {"SHOP": "DEFINE QREMOTE(PINNED.WEST) RNAME(LOANS) RQMNAME(WEST) XMITQ(GATE)"}
+    small = {host: MORE.get(host, "") + "\nALTER QLOCAL(LOANS) MAXMSGL(2000)" for host in HOSTS}
+    captures = [
+        Capture(100, DOWN, MORE | small),
+        Capture(1605, DOWN, remote),
+        Capture(1620, LATER_DOWN, remote | {"WEST": "ALTER QLOCAL(LOANS) MAXMSGL(1000)"}),
+        Capture(1670, LATER_DOWN, remote),
     ]
-    trace = write_trace(tmp_path / "trace.json", calls)
-    assert progress(lake, trace) == ["arrived_late", "failed", "arrived"]
-
-
-def test_a_released_message_meets_the_limits_of_a_snapshot_without_puts(lake, tmp_path):
-    lengths = {10: 1000, 11: 1001}
-    puts = [
-        put(minute, "DESK", "PINNED.WEST", msg_length=length) for minute, length in lengths.items()
-    ]
-    remote = {"GATE": "DEFINE QREMOTE(PINNED.WEST) RNAME(LOANS) RQMNAME(WEST) CLUSTER(FRONT)"}
-    small = {"WEST": "ALTER QLOCAL(LOANS) MAXMSGL(1000)"}
-    Capture(5, DOWN, remote).ingest(lake, tmp_path)
-    Capture(20, {"BANK.WEST": "RETRYING"}, remote | small).ingest(lake, tmp_path)
-    Capture(70, {"BANK.WEST": "RETRYING"}, remote).ingest(lake, tmp_path)
-    load(lake, tmp_path, puts)
-    calls = [
-        traced_put(1, 80, "GATE", "WEST", "LOANS"),
-        traced_put(1, 80, "WEST", "WEST", "LOANS", "GATE"),
-    ]
-    trace = write_trace(tmp_path / "trace.json", calls)
-    assert progress(lake, trace) == ["arrived_late", "failed", "arrived"]
-
-
-def test_records_decide_the_copies_of_a_publication(lake, tmp_path):
     new_id = b"AMQ GATE        " + bytes(range(8))
+    sender = {"inbound": "BANK.WEST", "channel_type": "Clussdr"}
     calls = [
-        traced_put(1, 10, "GATE", None, "news", object_type="TOPIC"),
-        traced_put(1, 10.1, "NORTH", "NORTH", PUBS, "GATE", message_id=new_id),
-        traced_put(2, 20, "GATE", None, "news", object_type="TOPIC"),
-        traced_put(2, 20, "WEST", "WEST", "DLQ", "GATE"),
+        traced_put(1, 1680, "GATE", "WEST", "LOANS"),
+        traced_put(1, 1680, "WEST", "WEST", "LOANS", "GATE"),
+        traced_put(2, 160, "DESK", "GATE", "ORDERS"),
+        traced_put(2, 160, "GATE", "WEST", "ORDERS", "DESK", dest_object="LOANS"),
+        traced_put(3, 210, "GATE", None, "news", object_type="TOPIC"),
+        traced_put(3, 210.1, "NORTH", "NORTH", PUBS, "GATE", message_id=new_id),
+        traced_put(4, 220, "GATE", None, "news", object_type="TOPIC"),
+        traced_put(4, 220, "WEST", "WEST", "DLQ", "GATE"),
+        traced_put(5, 310, "GATE", "WEST"),
+        traced_put(6, 320, "DESK", "GATE", "ORDERS"),
+        *(traced_put(number, 1500, "GATE", "GATE", "DLQ", "DESK", **sender) for number in (5, 6)),
     ]
-    found = progress(lake, write_trace(tmp_path / "trace.json", calls))
-    assert found == ["arrived", "arrived", "waiting", "failed"]
-    assert lake.view("doubts").collect() == []
+    with cw.lake(folder / "lake", spark=spark) as lake:
+        for capture in captures:
+            capture.ingest(lake, folder)
+        puts = near_limit(110, "DESK", "ORDERS", 2000)
+        load(lake, folder, puts + near_limit(1610, "SHOP", "PINNED.WEST", 1000))
+        rows = after_job(lake, write_trace(folder / "trace.json", calls))
+        by_minute = defaultdict(list)
+        for row in rows:
+            by_minute[round((row.put_time.timestamp() - at(0).timestamp()) / 60)].append(row)
+        return by_minute, lake.view("doubts").collect()
 
 
-def test_a_sending_channels_dead_letter_decides_its_message(lake, tmp_path):
-    sent = [traced_put(1, 10, "GATE", "WEST"), traced_put(2, 20, "DESK", "GATE", "ORDERS")]
-    assert progress(lake, write_trace(tmp_path / "sent.json", sent)) == ["arrived", "waiting"]
+# The minutes of each case's puts, and the progress of their messages or copies.
+CASES = {
+    "a released message meets the limits of a snapshot without puts": (
+        (1610, 1611, 1680),
+        ["arrived_late", "failed", "arrived"],
+    ),
+    "a message that a crossing sends can be too long for its queue": (
+        (110, 111, 160),
+        ["arrived_late", "failed", "arrived"],
+    ),
+    "a forwarded publication shows that its channel ran": ((210,), ["arrived", "arrived"]),
+    "a dead letter decides one copy of a publication": ((220,), ["waiting", "failed"]),
+}
 
-    channel = {"inbound": "BANK.WEST", "channel_type": "Clussdr"}
-    dead = [traced_put(number, 1500, "GATE", "GATE", "DLQ", "DESK", **channel) for number in (1, 2)]
-    trace = write_trace(tmp_path / "dead.json", dead)
-    found = [(row.disposition, row.final_qmgr, row.evidence) for row in after_job(lake, trace)]
+
+@pytest.mark.core
+@pytest.mark.parametrize("case", CASES)
+def test_a_channels_records_decide_other_messages_and_copies(cases, case):
+    minutes, expected = CASES[case]
+    by_minute, _ = cases
+    assert [row.progress for minute in minutes for row in by_minute[minute]] == expected
+
+
+def test_a_sending_channels_dead_letter_decides_its_message(cases):
+    by_minute, doubts = cases
+    rows = by_minute[310] + by_minute[320]
+    found = [(row.disposition, row.final_qmgr, row.evidence) for row in rows]
     assert found == [("dead_lettered", "GATE", "corrected")] * 2
-    assert lake.view("doubts").collect() == []
-    lake.unload(trace)
-    assert progress(lake) == ["arrived", "waiting"]
+    assert doubts == []

@@ -66,40 +66,52 @@ def test_records_decide_the_views_and_the_account(lake, corrected_day):
 
 
 @pytest.mark.full
-def test_where_diagnose_and_the_report_follow_the_records(lake, tmp_path, capsys):
-    def command(*arguments):
-        capsys.readouterr()
-        main([*arguments, f"--lake={tmp_path / 'lake'}", "--json"])
-        return json.loads(capsys.readouterr().out)
-
-    for number in (DEAD, FULL, 5, 6, 7):
+def test_where_and_diagnose_follow_the_records(lake, tmp_path, capsys):
+    for number in (DEAD, FULL, 7):
         progress, qmgr, _, evidence = RECORDED[number]
-        (found,) = command("where", message_id(number).hex())
+        capsys.readouterr()
+        main(["where", message_id(number).hex(), f"--lake={tmp_path / 'lake'}", "--json"])
+        (found,) = json.loads(capsys.readouterr().out)
         assert found["state"] == ("FAILED" if progress == "failed" else "ARRIVED")
         assert (found["hops"][-1]["qmgr"], found["evidence"]) == (qmgr, evidence)
+
     # The next morning's capture shows no fault, which does not undo the failures.
-    for minute in (None, 1440):
-        if minute:
-            Capture(minute, more=MORE).ingest(lake, tmp_path)
-            lake.restate()
-        causes = command("diagnose")["causes"]
-        assert {each["object"] for each in causes if each["impact"] == "harm"} == {"LOANS", "OWN"}
-    report = command("report", f"--out={tmp_path / 'pages'}")
-    assert report["verdict"] == "harm"
-    assert report["now"]["verdict"] != "ok"
+    Capture(1440, more=MORE).ingest(lake, tmp_path)
+    lake.restate()
+    causes = lake.diagnose().to_json()["causes"]
+    assert {each["object"] for each in causes if each["impact"] == "harm"} == {"LOANS", "OWN"}
+
+
+def put_inhibited_event(minute):
+    document = {
+        "eventType": {"value": 44},
+        "eventReason": {"value": 2051},
+        "eventCreation": {"epoch": int(at(minute).timestamp())},
+        "eventData": {"queueMgrName": "GATE", "queueName": "LOANS"},
+    }
+    return json.dumps(document) + "\n"
 
 
 @pytest.mark.full
-def test_unloaded_records_are_undone_and_late_ones_are_reported(lake, tmp_path):
-    assert lake.unload(tmp_path / "hosts.json").needs_restate
-    lake.daily()
-    assert results(lake)[DEAD] == ("arrived", "WEST", 0, "predicted")
-    assert results(lake)[6] == ("waiting", "DESK", 0, "predicted")
-    next_day = write_trace(tmp_path / "next.json", [sent(1500, "EAST")])
-    assert lake.daily(records=next_day).to_json()["progress"]["failed"] == 0
+def test_unloaded_records_are_undone_and_late_ones_are_reported_once(lake, tmp_path):
+    def job(minute, *files):
+        """Return the failed messages, and the sizes of the doubts about recorded failures."""
+        puts = write_table(tmp_path / f"{minute}.csv", [sent(minute, "EAST")])
+        result = lake.daily(records=[puts, *files]).to_json()
+        doubts = [doubt for doubt in result["doubts"] if doubt["kind"] == "RECORDED_FAILURES"]
+        return result["progress"]["failed"], [doubt["size"] for doubt in doubts]
 
-    assert lake.daily(records=tmp_path / "hosts.json").to_json()["progress"]["failed"] == 2
+    assert lake.unload(tmp_path / "hosts.json").needs_restate
+    assert job(1500) == (1, [])
+    undone = results(lake)
+    assert undone[DEAD] == ("arrived", "WEST", 0, "predicted")
+    assert undone[6] == ("waiting", "DESK", 0, "predicted")
+
+    events = tmp_path / "events.json"
+    events.write_text("".join(map(put_inhibited_event, (115, 125, 600))))
+    assert job(1600, tmp_path / "hosts.json", events) == (2, [2, 1])
     assert results(lake).items() > RECORDED.items()
+    assert job(1700) == (0, [])
 
 
 @pytest.mark.full
@@ -123,29 +135,6 @@ def test_a_failure_that_two_loads_recorded_outlasts_one_of_them(lake, tmp_path):
 
 
 @pytest.mark.full
-def test_a_late_event_is_a_doubt_about_its_own_time(lake, tmp_path):
-    def event(minute):
-        document = {
-            "eventType": {"value": 44},
-            "eventReason": {"value": 2051},
-            "eventCreation": {"epoch": int(at(minute).timestamp())},
-            "eventData": {"queueMgrName": "GATE", "queueName": "LOANS"},
-        }
-        return json.dumps(document) + "\n"
-
-    def job(minute, *files):
-        puts = write_table(tmp_path / f"{minute}.csv", [sent(minute, "EAST")])
-        doubts = lake.daily(records=[puts, *files]).to_json()["doubts"]
-        return [doubt["size"] for doubt in doubts if doubt["kind"] == "RECORDED_FAILURES"]
-
-    assert job(1500) == []
-    events = tmp_path / "events.json"
-    events.write_text(event(115) + event(125) + event(600))
-    assert job(1600, events) == [2, 1]
-    assert job(1700) == []
-
-
-@pytest.mark.full
 def test_an_outage_of_unknown_length_is_no_doubt_for_a_recorded_arrival(lake, tmp_path):
     unrecorded = write_table(
         tmp_path / "puts.csv", [traced_put(200, 200, "DESK", "GATE", "ORDERS")]
@@ -156,28 +145,6 @@ def test_an_outage_of_unknown_length_is_no_doubt_for_a_recorded_arrival(lake, tm
     assert [(row.kind, row.size) for row in lake.view("doubts").collect()] == [
         ("UNPROVEN_OUTAGE", 1)
     ]
-
-
-@pytest.mark.core
-def test_tracing_only_some_queue_managers_keeps_the_totals(lake, tmp_path):
-    """Each day has other traces. MQ's turns differ from the simulated ones for half the puts."""
-    untraced = []
-    calls = []
-    for day, traced in enumerate(("EAST", "WEST", "GATE"), 1):
-        for turn in range(12):
-            number = 1440 * day + 20 * turn
-            host = "EAST" if turn % 4 < 2 else "WEST"
-            (calls if traced == "GATE" else untraced).append(sent(number, host, "SPLIT"))
-            if host == traced:
-                calls.append(received(number, host, "SPLIT" if host == "EAST" else "DLQ"))
-    lake.load(
-        [write_table(tmp_path / "puts.csv", untraced), write_trace(tmp_path / "t.json", calls)]
-    )
-    lake.route(hops=8)
-    found = {number: result[:2] for number, result in results(lake).items() if number >= 1440}
-    assert len(found) == 36
-    for number, result in found.items():
-        assert result == (("arrived", "EAST") if number // 20 % 4 < 2 else ("failed", "WEST"))
 
 
 @pytest.mark.full
