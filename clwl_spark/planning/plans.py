@@ -75,7 +75,7 @@ def copy_for_variants(rows: DataFrame, variants: DataFrame) -> DataFrame:
 
 
 def patch_candidates(candidates: DataFrame, variants: DataFrame, *edits: DataFrame) -> DataFrame:
-    """Copy puts' candidate routes under new IDs, with attributes such as channel status changed.
+    """Copy candidates under new plan IDs, with attributes such as channel status changed.
 
     Each of `edits` is a DataFrame, applied in order. Its column `new_X` replaces X unless it is
     null, and its other columns, which must be unique, select the copies. A new status brings its

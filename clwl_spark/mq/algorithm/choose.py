@@ -107,7 +107,7 @@ class History(NamedTuple):
     Attributes:
         counter: (1,) choices ever made.
         balance: (channels, 2) dest_seq_number and dest_seq_factor of each channel.
-        brought: (1,) position of the newest snapshot whose reset was applied in this batch.
+        newest_snapshot: (1,) position of the newest one whose reset was applied in this batch.
         pending: (snapshots,) True where a reset is still to be applied.
         key_route: (keys,) bound route, NOT_CHOSEN where the key is not bound.
         key_time: (keys,) greatest put_time of the key's messages, microseconds.
@@ -115,7 +115,7 @@ class History(NamedTuple):
 
     counter: Longs
     balance: Longs
-    brought: Longs
+    newest_snapshot: Longs
     pending: Flags
     key_route: Longs
     key_time: Longs
@@ -225,9 +225,9 @@ def choose_with_overrides(
     message_count = len(puts.snapshot)
     begin = 0
     while begin < message_count:
-        newest = max(history.brought[0], puts.snapshot[begin])
-        apply_resets(history.brought[0], newest, history.pending, history.balance)
-        history.brought[0] = newest
+        newest = max(history.newest_snapshot[0], puts.snapshot[begin])
+        apply_resets(history.newest_snapshot[0], newest, history.pending, history.balance)
+        history.newest_snapshot[0] = newest
 
         end = begin + 1
         while end < message_count and puts.snapshot[end] <= newest:
@@ -524,7 +524,7 @@ def choose_routes(
     history = History(
         counter=counter,
         balance=balance,
-        brought=np.zeros(1, np.int64),
+        newest_snapshot=np.zeros(1, np.int64),
         pending=np.zeros(1, np.bool_),
         key_route=np.full(1, NOT_CHOSEN, np.int64),
         key_time=np.zeros(1, np.int64),

@@ -200,7 +200,7 @@ class Histories(NamedTuple):
 
     counter: Longs
     balance: Longs
-    brought: Longs
+    newest_snapshot: Longs
     pending: Flags
     key_route: Longs
     key_time: Longs
@@ -400,7 +400,7 @@ def _uses_history(node: int, nodes: Nodes, choices: Choices, histories: Historie
     if end > begin:
         return True
     qmgr = nodes.qmgr[node]
-    for position in range(histories.brought[qmgr] + 1, nodes.snapshot[node] + 1):
+    for position in range(histories.newest_snapshot[qmgr] + 1, nodes.snapshot[node] + 1):
         if histories.pending[qmgr, position]:
             return True
     return False
@@ -450,12 +450,12 @@ def _cross_channel(
 @inlined
 def _reach_snapshot(qmgr: int, snapshot: int, histories: Histories) -> None:
     """Apply a queue manager's pending resets up to a snapshot, if that is newer than its last."""
-    newest = histories.brought[qmgr]
+    newest = histories.newest_snapshot[qmgr]
     if snapshot > newest:
         begin = histories.first_channel[qmgr]
         end = histories.first_channel[qmgr + 1]
         apply_resets(newest, snapshot, histories.pending[qmgr], histories.balance[begin:end])
-        histories.brought[qmgr] = snapshot
+        histories.newest_snapshot[qmgr] = snapshot
 
 
 @inlined

@@ -501,7 +501,7 @@ class _EmbeddedBatch:
             maker.make_in_parts(requests)
             snapshots = [x.snapshot_id for x in run.refs]
             used = frozenset(requests) | facts_cache.plan_ids(run)
-            in_use = PlanScope(snapshots, used, run.semantics.by_factor, maker.lines)
+            in_use = PlanScope(snapshots, used, run.semantics.by_factor, maker.timelines)
             gathered = gather_facts(lake, in_use)
             facts_cache.keep(lake, run, gathered)
             facts = gathered.facts

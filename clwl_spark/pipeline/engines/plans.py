@@ -269,7 +269,7 @@ class PlanProvider:
         used: frozenset[int] = frozenset()
         if self._used and not self._run.resumed:
             used = self._used | self._facts_cache.plan_ids(self._run)
-        return PlanScope(snapshots, used, self._run.semantics.by_factor, self._maker.lines)
+        return PlanScope(snapshots, used, self._run.semantics.by_factor, self._maker.timelines)
 
 
 def drop_candidates_without_plan(lake: Lake) -> None:

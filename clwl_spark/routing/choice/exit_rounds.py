@@ -181,10 +181,10 @@ def _route_until_stable(
 
 def _apply_pending_resets(history: History, snapshot: int) -> None:
     """Apply the history resets of all snapshots up to this one, unless that has been done."""
-    applied_up_to = history.brought[0]
+    applied_up_to = history.newest_snapshot[0]
     if snapshot > applied_up_to:
         apply_resets(applied_up_to, snapshot, history.pending, history.balance)
-        history.brought[0] = snapshot
+        history.newest_snapshot[0] = snapshot
 
 
 class _SavedHistory:

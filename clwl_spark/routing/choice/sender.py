@@ -78,7 +78,7 @@ class Sender:
         return History(
             counter=self._counter,
             balance=self._balance,
-            brought=self._resets_applied_up_to,
+            newest_snapshot=self._resets_applied_up_to,
             pending=self._is_reset_pending,
             key_route=no_bindings,
             key_time=no_bindings,

@@ -66,7 +66,7 @@ class PlanScope:
     Attributes:
         plan_ids: empty = all plans of the snapshots.
         by_factor: `Semantics.by_factor` of the plans.
-        lines: the timelines among the snapshots; None = no plan is replaced along one.
+        timelines: those among the snapshots; None = no plan is replaced along one.
         has_history: `balance_history` lists every channel that a binding may still use.
         available: as for `build_facts`.
     """
@@ -74,14 +74,14 @@ class PlanScope:
     snapshots: Sequence[str]
     plan_ids: frozenset[int] = frozenset()
     by_factor: bool = False
-    lines: PlanTimelines | None = None
+    timelines: PlanTimelines | None = None
     has_history: bool = True
     available: Mapping[str, Any] | None = None
 
     @property
     def heads(self) -> Mapping[str, str]:
         """The head of each snapshot that changes only channel status."""
-        return {} if self.lines is None else self.lines.heads
+        return {} if self.timelines is None else self.timelines.heads
 
 
 @dataclass(frozen=True, slots=True)
@@ -155,15 +155,15 @@ def _read_plans_and_steps(source: TableSource, scope: PlanScope) -> tuple[pa.Tab
 
 def _find_steps(source: TableSource, scope: PlanScope, plans: pa.Table) -> list[PlanStep]:
     """List the times at which a change of channel status replaces one of these plans."""
-    if scope.lines is None or not scope.lines.by_head:
+    if scope.timelines is None or not scope.timelines.by_head:
         return []
     requests = {
         row[c.PLAN_ID]: Request(*(row[name] for name in REQUEST))
         for row in plans.select([c.PLAN_ID, *REQUEST]).to_pylist()
-        if row[c.SNAPSHOT_ID] in scope.lines.by_head
+        if row[c.SNAPSHOT_ID] in scope.timelines.by_head
         and (not scope.plan_ids or row[c.PLAN_ID] in scope.plan_ids)
     }
-    return scope.lines.steps(requests, candidate_channels(source, requests))
+    return scope.timelines.steps(requests, candidate_channels(source, requests))
 
 
 def _split_off_incomplete(
@@ -245,8 +245,8 @@ class InMemoryPlans:
         # Timelines cache the statuses that they read, so keep them while the snapshots stay.
         timelines = self._timelines
         if timelines.refs == refs:
-            maker.lines = timelines
-        self._timelines = maker.lines
+            maker.timelines = timelines
+        self._timelines = maker.timelines
         with (
             self._lock,
             queries_released(spark),
@@ -298,7 +298,7 @@ class InMemoryPlans:
             snapshots=[ref.snapshot_id for ref in refs],
             plan_ids=frozenset(requests),
             by_factor=self.rule_set.semantics.by_factor,
-            lines=maker.lines,
+            timelines=maker.timelines,
             has_history=not has_state,
             available=available,
         )

@@ -172,7 +172,7 @@ class PlanMaker:
         self._differences_cache: dict[frozenset[tuple[str, ...]], SnapshotDifferences] = {}
         self._same_content: dict[tuple[str, str], bool] = {}
         self._planned: set[int] = set()
-        self.lines = PlanTimelines(source, refs)
+        self.timelines = PlanTimelines(source, refs)
 
     def make(self, requests: Mapping[int, Request]) -> None:
         """Create and store the missing plans. `requests` are by plan ID."""
@@ -180,7 +180,7 @@ class PlanMaker:
         self._record_resets(requests.values())
         if not self._reuse_previous_plans(new):
             self._make_base_plans(new)
-        if self.lines.by_head:
+        if self.timelines.by_head:
             self._make_variants(requests)
 
     def make_in_parts(self, requests: Mapping[int, Request]) -> None:
@@ -268,7 +268,7 @@ class PlanMaker:
     def _make_variants(self, requests: Mapping[int, Request]) -> None:
         """Create and store the plans that replace these requests' when channel statuses change."""
         channels = candidate_channels(self._source, requests)
-        steps = {step.to: step for step in self.lines.steps(requests, channels)}
+        steps = {step.to: step for step in self.timelines.steps(requests, channels)}
         variants = {step.to: step.request for step in steps.values() if step.to not in requests}
         new = self._unplanned(variants)
         if not new:
@@ -330,7 +330,7 @@ class PlanMaker:
         """Store the missing resets of the snapshots in which the senders' channels recover."""
         by_head = {
             head: [recovery for recovery in timeline.recoveries() if recovery.qmgr in senders]
-            for head, timeline in self.lines.by_head.items()
+            for head, timeline in self.timelines.by_head.items()
         }
         snapshot_ids = [recovery.snapshot_id for recovery in chain.from_iterable(by_head.values())]
         if not snapshot_ids:
@@ -433,7 +433,7 @@ class PlanMaker:
     @cached_property
     def _head_pairs(self) -> list[tuple[str, str]]:
         """The (snapshot, previous snapshot) pairs, except where only channel status changes."""
-        continuing = self.lines.heads
+        continuing = self.timelines.heads
         return [
             (later, earlier) for later, earlier in self._snapshot_pairs if later not in continuing
         ]

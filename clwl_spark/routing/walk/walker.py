@@ -516,7 +516,7 @@ class Walker(BucketBatch):
         return Histories(
             counter=np.concatenate([history.counter for history in histories]),
             balance=np.concatenate([history.balance for history in histories]),
-            brought=np.concatenate([history.brought for history in histories]),
+            newest_snapshot=np.concatenate([history.newest_snapshot for history in histories]),
             pending=np.stack([history.pending for history in histories]),
             key_route=bound.route.copy(),
             key_time=bound.time.copy(),
@@ -532,7 +532,7 @@ class Walker(BucketBatch):
             channels = slice(self._first_channel[index], self._first_channel[index + 1])
             history = self._senders[index].history
             history.counter[0] = histories.counter[index]
-            history.brought[0] = histories.brought[index]
+            history.newest_snapshot[0] = histories.newest_snapshot[index]
             history.balance[:] = histories.balance[channels]
             history.pending[:] = histories.pending[index]
             state.forwarded = state.forwarded._replace(arrivals=int(histories.arrivals[index]))
