@@ -8,7 +8,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.attributes import effective_value
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.comparison import NEW, OLD, RowComparison, effective_values
+from clwl_spark.snapshots.comparison import NEW, OLD, RowComparison, RowPair, effective_values
 from clwl_spark.snapshots.snapshot import Condition, Snapshot, any_of, every_row
 from clwl_spark.snapshots.views import TOPOLOGY_DEFAULTS
 from clwl_spark.spark.frames import to_arrow
@@ -90,7 +90,7 @@ def _compare_table(
         old_rows = before.read_or_empty(table).where(condition(F.col))
         new_rows = after.read_or_empty(table).where(condition(F.col))
         paired = comparison.paired(old_rows, new_rows).orderBy(*comparison.keys)
-        pairs = [(pair[OLD], pair[NEW]) for pair in to_arrow(paired).to_pylist()]
+        pairs = [RowPair(pair[OLD], pair[NEW]) for pair in to_arrow(paired).to_pylist()]
     else:
         pairs = comparison.pairs(before.select(table, condition), after.select(table, condition))
     for old, new in pairs:

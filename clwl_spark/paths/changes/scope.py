@@ -12,8 +12,7 @@ from typing import Final
 
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import ChannelType, ObjectType, QmType, TargetType
-from clwl_spark.paths.changes.rows import ChangedRow as ChangedRow  # noqa: PLC0414
-from clwl_spark.paths.changes.rows import changed_rows as changed_rows  # noqa: PLC0414
+from clwl_spark.paths.changes.rows import ChangedRow
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, cached_per_network
 from clwl_spark.paths.repositories import repository_access_key

@@ -11,7 +11,8 @@ import pyarrow.compute as pc
 
 from clwl_spark.mq.attributes import OBJECT_TABLES, ObjectTable
 from clwl_spark.mq.vocabulary import CHLAUTH, DEFAULT_OBSERVER
-from clwl_spark.paths.changes.scope import ChangedRow, PutScope, affected_puts, changed_rows
+from clwl_spark.paths.changes.rows import ChangedRow, changed_rows
+from clwl_spark.paths.changes.scope import PutScope, affected_puts
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.network import Network
 from clwl_spark.pipeline.events.changes import is_own_row

@@ -163,7 +163,7 @@ def _standings(
         )
     variants = _grouped(present.puts, put_names)
     puts = {
-        cause: sorted({y for x in flows for y in variants.get(x.names, [x.put])})
+        cause: sorted({y for x in flows for y in variants.get(put_names(x.put), [x.put])})
         for cause, flows in by_cause.items()
         if cause not in standings
     }
