@@ -22,7 +22,7 @@ RELEASE   := $(VENV)/release-$(word 1,$(shell cat requirements-release.txt | cks
 PACKAGE   := $(VENV)/clwl-$(word 1,$(shell (pwd; cat requirements.txt pyproject.toml) | cksum))
 
 .DEFAULT_GOAL := help
-.PHONY: help setup spark demo quick test-setup test test-full durations faults platforms soak fuzz bench lint docs release doctor lock clean
+.PHONY: help setup spark demo quick test-setup test test-cheap test-full faults platforms soak fuzz bench lint docs release doctor lock clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1 /p' Makefile | while read -r name text; do printf '  make %-9s %s\n' "$$name" "$$text"; done
@@ -36,25 +36,24 @@ demo: $(PACKAGE) ## the tutorial's outage; with LAKE=build/demo-lake, the guides
 
 # Bytecode is cached so that the workers and the tests' subprocesses do not each compile the sources.
 PYTEST := PYTHONDONTWRITEBYTECODE= $(RUN) -m pytest -n $(JOBS) --dist loadscope --no-loadscope-reorder
-FIXED  := CLWL_SEED=$${CLWL_SEED:-1} CLWL_CASES=$${CLWL_CASES:-30}
 
 quick: $(TOOLS) ## unit tests and the main path on the embedded engine; needs no JVM
-	@$(FIXED) $(PYTEST) --tier quick
+	@$(PYTEST) --tier quick
 
 test-setup: $(TOOLS) $(SPARK) $(STORES)
 
-test: test-setup ## also the daily job's steps, every command, the README and a day on Spark, with fixed seeds
-	@$(FIXED) $(PYTEST) --tier core
+test: test-setup ## also the daily job's steps, every command, the README and a day on Spark
+	@$(PYTEST) --tier core
 
-test-full: $(TOOLS) ## one commit's tests except `make platforms`, in JOBS processes of up to 6 GB; continues an interrupted run
-	@exec $(RUN) tests/support/full_tier.py --jobs $(JOBS) --commit "$(COMMIT)" --only "$(ONLY)" $(TESTS)
+test-cheap: test-setup ## the other tests that are not slow and need no JVM; CI runs them after `make test`
+	@$(PYTEST) --tier cheap --skip-tier core
 
-durations: $(TOOLS) ## update tests/durations.json from the shards of `make test-full` that passed
-	@$(RUN) tests/support/full_tier.py --refresh-durations
+test-full: test-setup ## everything except `make platforms` and `make soak`; TESTS="tests/routing" selects some
+	@$(PYTEST) $(TESTS)
 
 faults: $(TOOLS) ## plant 20 random faults in the daily job's code, and count those that `make test` detects; SEED=n draws others
-	@$(FIXED) PYTHONDONTWRITEBYTECODE= $(RUN) tests/support/planted_faults.py record
-	@$(FIXED) PYTHONDONTWRITEBYTECODE= $(RUN) tests/support/planted_faults.py plant $(if $(SEED),--seed $(SEED))
+	@PYTHONDONTWRITEBYTECODE= $(RUN) tests/support/planted_faults.py record
+	@PYTHONDONTWRITEBYTECODE= $(RUN) tests/support/planted_faults.py plant $(if $(SEED),--seed $(SEED))
 
 # None of these tests' Javas lives until its second compiler, or a collector of many threads, pays.
 platforms: export JAVA_TOOL_OPTIONS := -XX:+IgnoreUnrecognizedVMOptions -XX:TieredStopAtLevel=1 \
@@ -64,7 +63,8 @@ platforms: export JAVA_TOOL_OPTIONS := -XX:+IgnoreUnrecognizedVMOptions -XX:Tier
 platforms: $(TOOLS) $(SPARK) $(STORES) ## what needs servers and libraries of data platforms, which it downloads
 	@$(PYTEST) -m platforms $(TESTS)
 
-soak: $(TOOLS) $(SPARK) ## KILLS (200) runs killed at random, then shared and restated lakes; SEED=n repeats it
+soak: test-setup ## the random tests with a fresh seed, KILLS (200) runs killed at random, then shared and restated lakes; SEED=n repeats it
+	@CLWL_SEED=$(or $(SEED),$$(date +%s | cut -c5-)) CLWL_CASES=100 $(PYTEST) -m '(seeded or soak) and not platforms'
 	@$(RUN) tests/support/soak.py --kills $(KILLS) $(if $(SEED),--seed $(SEED))
 	@$(RUN) tests/support/shared_lakes.py --steps 600 $(if $(SEED),--seed $(SEED))
 	@$(RUN) tests/support/shared_lakes.py --steps 240 --spark $(if $(SEED),--seed $(SEED))

@@ -13,7 +13,7 @@ import pytest
 import structlog
 from killed_lakes import Killed
 from pyspark.sql import SparkSession
-from seed import SEED
+from seed import DEFAULT_SEED, SEED
 from tiers import TIERS, runs_in
 from week_lakes import copy_week_lake
 from xdist.remote import Producer
@@ -26,10 +26,10 @@ from clwl_spark.spark.local import spark_session
 # What commands show is as wide as a pipe's reader gets it, whatever the terminal.
 os.environ.pop("COLUMNS", None)
 
-# Property tests follow the random clusters: repeatable with CLWL_SEED, fresh without it.
+# Property tests draw the same examples each time, and fresh ones with any other seed.
 hypothesis.settings.register_profile(
     "clwl",
-    derandomize="CLWL_SEED" in os.environ,
+    derandomize=SEED == DEFAULT_SEED,
     database=None,
     deadline=None,
     print_blob=True,
@@ -127,13 +127,25 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--tier", choices=TIERS, default="full", help="run only this tier's tests")
+    parser.addoption("--skip-tier", choices=TIERS, help="leave out the tests of this smaller tier")
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Mark the random tests, which `make soak` runs with a fresh seed."""
+    is_property_test = hypothesis.is_hypothesis_test(getattr(item, "function", None))
+    if is_property_test or hasattr(getattr(item, "module", None), "SEED"):
+        item.add_marker("seeded")
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Select the tier. Tests on Spark run first, and those that start their own JVM run last."""
-    tier = config.getoption("tier")
-    config.hook.pytest_deselected(items=[x for x in items if not runs_in(x, tier)])
-    items[:] = sorted((x for x in items if runs_in(x, tier)), key=_order)
+    selected = []
+    deselected = []
+    for item in items:
+        is_selected = runs_in(item, config.getoption("tier"), config.getoption("skip_tier"))
+        (selected if is_selected else deselected).append(item)
+    config.hook.pytest_deselected(items=deselected)
+    items[:] = sorted(selected, key=_order)
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:

@@ -1,12 +1,11 @@
 """Every command gives a flow the same verdict, and a further fault never improves it."""
 
 import json
-import os
 from random import Random
 
 import pytest
 from post_office import FAULTS, channel, depth, sender, texts, with_faults, write
-from seed import SEED
+from seed import CASES, SEED
 
 import clwl_spark as cw
 from clwl_spark.analyses.diagnose.estate import diagnose_snapshot
@@ -22,7 +21,6 @@ from clwl_spark.web.flows import put_path
 
 pytestmark = pytest.mark.full
 
-CASES = int(os.environ.get("CLWL_CASES", "30"))
 ORDER = ["ok", "unknown", "harm"]
 
 

@@ -3,14 +3,13 @@
 CLWL_SEED repeats a run; the seed is in every failure's message.
 """
 
-import os
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
 from pyspark.sql import SparkSession
-from seed import SEED
+from seed import CASES, SEED
 from worlds import CANDIDATE, World, comparable, random_cases
 
 from clwl_spark.mq.algorithm.resolution import REQUEST
@@ -19,7 +18,6 @@ pytestmark = pytest.mark.full
 
 ENGINES = ("spark", "embedded", "spark", "spark")
 """They take turns on one lake, so that one goes on with what another one remembers."""
-CASES = int(os.environ.get("CLWL_CASES", "130"))
 """Of each algorithm, with shared opens and without: 520 of the second edition a run."""
 OF_FIRST_EDITION = CASES // 3
 OF_SPARK = max(8, CASES // 6)

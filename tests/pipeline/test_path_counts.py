@@ -1,6 +1,5 @@
 """The stored counts equal a plain GROUP BY over the detail, whatever has happened to the lake."""
 
-import os
 import random
 from collections import Counter, defaultdict
 from datetime import timedelta
@@ -8,6 +7,7 @@ from datetime import timedelta
 import pytest
 from deltalake import DeltaTable
 from pipeline_lakes import DAYS, KilledError, Pipeline, after_each_write, day
+from seed import SEED
 
 from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.counts.recount import recount
@@ -22,7 +22,6 @@ from clwl_spark.time_options import ALL_TIME, TimeSpan
 
 pytestmark = pytest.mark.full
 
-SEED = int(os.environ.get("CLWL_SEED", "1"))
 ROUTE = ("qmgr", "object_name", "snapshot_id", "plan_id", "reason", "dest_qmgr", "channel", "bound")
 KEYS = {
     "outcomes": (*ROUTE, "out_of_order"),

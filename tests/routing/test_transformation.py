@@ -12,7 +12,7 @@ import pytest
 from random_clusters import SNAPSHOTS, merged_tables
 from reference import Reference
 from reference_outcomes import message_with_defaults
-from seed import SEED
+from seed import CASES, SEED
 from worlds import World, comparable, frame, random_cases
 
 import clwl_spark as cw
@@ -26,7 +26,6 @@ from clwl_spark.tables import HOP_RESULTS, TABLES
 
 pytestmark = pytest.mark.full
 
-CASES = int(os.environ.get("CLWL_CASES", "60"))
 ON_SPARK = max(4, CASES // 10)
 VALID = sorted((x for x in SNAPSHOTS if x["status"] == "VALID"), key=lambda x: x["valid_from"])
 

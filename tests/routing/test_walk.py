@@ -1,6 +1,5 @@
 """Whole paths against the reference router. CLWL_SEED repeats a run."""
 
-import os
 import random
 from collections import Counter
 from datetime import timedelta
@@ -9,6 +8,7 @@ from itertools import product
 import pytest
 from analyses.trace.reference_journeys import OF_OUTCOME, ReferenceJourneys
 from random_clusters import SNAPSHOTS, START, Case
+from seed import CASES as ALL_CASES
 from seed import SEED
 from small_worlds import alias, at, proxy, qmgr, queue, rcvr, remote, sender, tables, topic
 from worlds import World, frame, random_cases
@@ -17,7 +17,7 @@ import clwl_spark as cw
 
 pytestmark = pytest.mark.full
 
-CASES = max(2, int(os.environ.get("CLWL_CASES", "60")) // 15)
+CASES = max(2, ALL_CASES // 15)
 HOPS = 5
 COMPARED = ("qmgr", "put_seq", "hop", "at_qmgr", "at_seq", "came_back", "ends", *OF_OUTCOME)
 RELAYS, GATES, MILLS = ("RELAY1", "RELAY2"), ("GATE1", "GATE2"), ("MILL1", "MILL2", "MILL3")

@@ -1,10 +1,10 @@
 """`diff`, `what-if --to` and ingest agree on what changed."""
 
-import os
 from datetime import UTC, datetime
 from random import Random
 
 import pytest
+from seed import SEED
 
 from clwl_spark.mq.attributes import ATTRIBUTES, Role
 from clwl_spark.paths.changes.rows import changed_rows
@@ -14,8 +14,6 @@ from clwl_spark.snapshots.reading import as_table
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.tables import TABLES
-
-SEED = int(os.environ.get("CLWL_SEED") or Random().randrange(10**6))
 
 
 def random_value(rng, attribute):

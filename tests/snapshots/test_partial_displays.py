@@ -1,6 +1,5 @@
 """Adding true information never makes an answer worse, and what is displayed still counts."""
 
-import os
 from collections import Counter
 from datetime import UTC, datetime
 from random import Random
@@ -8,12 +7,12 @@ from random import Random
 import pytest
 from mq.read.mqsc_texts import session, two_columns
 from reference import Reference
+from seed import SEED
 
 from clwl_spark.mq.read.texts import parse_file
 from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.tables import MESSAGES, TOPOLOGY_TABLES
 
-SEED = int(os.environ.get("CLWL_SEED") or Random().randrange(10**6))
 NOON = datetime(2026, 1, 5, 12, tzinfo=UTC)
 HEADS = {
     "CLUSQMGR": 8441, "QCLUSTER": 8409, "QUEUE": 8409, "TCLUSTER": 8633, "TOPIC": 8633,

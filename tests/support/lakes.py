@@ -20,7 +20,7 @@ from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOT_RESETS, TA
 
 DAILY_HOPS = 8
 
-# Workers inherit the variable, and `make test-full` gives all of its shards the same folder.
+# The workers of a run inherit the variable, and so share the templates.
 if "CLWL_TEST_LAKES" not in os.environ:
     os.environ["CLWL_TEST_LAKES"] = tempfile.mkdtemp(prefix="clwl-templates-")
     atexit.register(shutil.rmtree, os.environ["CLWL_TEST_LAKES"], ignore_errors=True)

@@ -1,7 +1,9 @@
-"""What decides the random worlds of a run: a new number each time, or CLWL_SEED."""
+"""The seed of the random tests. It is fixed, unless CLWL_SEED sets another, as `make soak` does."""
 
 import os
-import random
 from typing import Final
 
-SEED: Final = int(os.environ.get("CLWL_SEED", random.SystemRandom().randrange(10**6)))
+DEFAULT_SEED: Final = 1
+SEED: Final = int(os.environ.get("CLWL_SEED", DEFAULT_SEED))
+CASES: Final = int(os.environ.get("CLWL_CASES", "30"))
+"""How many random clusters a comparison draws. An expensive one draws a fraction of them."""

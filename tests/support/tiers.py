@@ -1,12 +1,13 @@
-"""The tiers of the test suite: `make quick`, `make test` and `make test-full`.
+"""The tiers of the test suite: `make quick`, `make test`, CI's `make test-cheap`, `make test-full`.
 
 A test runs in the tier that its marker names, and in every larger one. The most specific marker
-counts: a parameter's, then the function's, then the module's.
+counts: a parameter's, then the function's, then the module's. The tier `cheap` has no marker of its
+own: it adds the `full` tests that are not `slow`, and need neither a JVM nor the network.
 """
 
 import pytest
 
-TIERS = ("quick", "core", "full")
+TIERS = ("quick", "core", "cheap", "full")
 DAILY_JOB_TESTS = (
     "tests/checks/gates",
     "tests/commands/test_daily.py",
@@ -20,23 +21,30 @@ DAILY_JOB_TESTS = (
     "tests/traffic/test_timeline_definitions.py",
     "tests/traffic/test_timeline_statuses.py",
 )
-_EXPENSIVE_MARKERS = frozenset({"spark", "java", "network"})
+_EXPENSIVE_MARKERS = frozenset({"spark", "java", "network", "slow"})
 
 
 def tier_of(item):
     """Return the smallest tier that runs a test. Only a unit test may leave out its marker."""
-    markers = [x.name for node in item.listchain() for x in node.own_markers]
-    if tiers := [x for x in markers if x in TIERS]:
-        return tiers[-1]
-    if "platforms" in markers:
+    markers = [marker.name for node in item.listchain() for marker in node.own_markers]
+    named_tiers = [name for name in markers if name in TIERS]
+    is_expensive = not _EXPENSIVE_MARKERS.isdisjoint(markers)
+    if "platforms" in markers or "soak" in markers:
         return "full"
-    if "spark" in item.fixturenames or _EXPENSIVE_MARKERS.intersection(markers):
+    if named_tiers:
+        tier = named_tiers[-1]
+        return "cheap" if tier == "full" and not is_expensive else tier
+    if is_expensive or "spark" in item.fixturenames:
         raise pytest.UsageError(
-            f"{item.nodeid} needs a session or the network, but has no tier. "
-            f"Add one of these markers to it or to its module: {', '.join(TIERS)}."
+            f"{item.nodeid} needs a session or the network, or is slow, but has no tier. "
+            "Add one of these markers to it or to its module: quick, core, full."
         )
     return "quick"
 
 
-def runs_in(item, tier):
-    return TIERS.index(tier_of(item)) <= TIERS.index(tier)
+def runs_in(item, tier, skipped_tier=None):
+    """Return whether a test belongs to a tier, and not to a smaller one that has already run."""
+    position = TIERS.index(tier_of(item))
+    if skipped_tier is not None and position <= TIERS.index(skipped_tier):
+        return False
+    return position <= TIERS.index(tier)

@@ -1,6 +1,5 @@
 """Whether a table of puts without message IDs repeats earlier ones, decided on plain values."""
 
-import os
 import random
 from collections import Counter
 from dataclasses import dataclass, field, replace
@@ -9,7 +8,7 @@ from typing import NamedTuple
 import pandas as pd
 import pyarrow as pa
 import pytest
-from seed import SEED
+from seed import CASES, SEED
 
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables.timestamps import SECOND
@@ -21,8 +20,6 @@ from clwl_spark.traffic.versions import (
     during,
     hash_puts,
 )
-
-CASES = int(os.environ.get("CLWL_CASES", "15"))
 
 
 class Put(NamedTuple):

@@ -3,7 +3,6 @@
 CLWL_SEED repeats a run; the seed is in every failure's message.
 """
 
-import os
 import random
 from collections import Counter
 from copy import deepcopy
@@ -17,7 +16,7 @@ from random_clusters import SNAPSHOTS, START, Case
 from random_events import random_stops, with_who_waits
 from reference_reallocation import Reallocating
 from reference_waiting import Stop
-from seed import SEED
+from seed import CASES, SEED
 from small_worlds import at, message, messages, qmgr, queue, rcvr, tables
 from worlds import World, random_cases
 
@@ -31,7 +30,6 @@ from clwl_spark.tables.timestamps import to_epoch_micros
 
 pytestmark = pytest.mark.full
 
-CASES = int(os.environ.get("CLWL_CASES", "80"))
 CLOSING, MOVING = "SHUT.", "MOVE."
 """Of the cases made by hand, for outcomes that a draw may lack."""
 COMPARED = (

@@ -1,9 +1,9 @@
 """Back-outs and exports that MQ accepts, and that are verified only if they restore everything."""
 
-import os
 from random import Random
 
 import pytest
+from seed import CASES as ALL_CASES
 from seed import SEED
 
 from clwl_spark.analyses.mqsc.edits import edits_between
@@ -20,7 +20,7 @@ from clwl_spark.snapshots.table_source import MemoryTables
 
 pytestmark = pytest.mark.full
 
-CASES = max(2, int(os.environ.get("CLWL_CASES", "30")) // 5)
+CASES = max(2, ALL_CASES // 5)
 START = """* Queue manager name: QM1
 ALTER QMGR REPOS(K) DEFXMITQ(OUT)
 DEFINE NAMELIST(BOTH) NAMES(K,L)

@@ -1,10 +1,10 @@
 """The order check, compared with following every put after every command."""
 
-import os
 from random import Random
 
 import pytest
 from estates import Command, Estate
+from seed import CASES as ALL_CASES
 from seed import SEED
 
 from clwl_spark.analyses.mqsc.scripts import apply_statements, run_statements
@@ -21,7 +21,7 @@ from clwl_spark.snapshots.table_source import MemoryTables
 
 pytestmark = pytest.mark.full
 
-CASES = max(2, int(os.environ.get("CLWL_CASES", "30")) // 10)
+CASES = max(2, ALL_CASES // 10)
 
 
 def network_in(spark, folder):

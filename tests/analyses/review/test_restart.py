@@ -1,9 +1,9 @@
 """A review also checks the state after channels restart, and what a REPLACE resets."""
 
-import os
 from random import Random
 
 import pytest
+from seed import CASES as ALL_CASES
 from seed import SEED
 
 import clwl_spark as cw
@@ -15,7 +15,7 @@ from clwl_spark.pipeline.context import Context
 
 pytestmark = pytest.mark.full
 
-CASES = max(2, int(os.environ.get("CLWL_CASES", "30")) // 3)
+CASES = max(2, ALL_CASES // 3)
 LONG = "MAXMSGL(30000000)"
 SCTQ, MODEL = "SYSTEM.CLUSTER.TRANSMIT.QUEUE", "SYSTEM.CLUSTER.TRANSMIT.MODEL.QUEUE"
 

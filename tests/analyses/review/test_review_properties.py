@@ -1,11 +1,11 @@
 """Reviews of random changes, compared with tracing everything and with the generator's labels."""
 
-import os
 from dataclasses import replace
 from random import Random
 
 import pytest
 from estates import HARMFUL, HARMLESS, Estate, write_scripts
+from seed import CASES as ALL_CASES
 from seed import SEED
 
 import clwl_spark as cw
@@ -19,7 +19,7 @@ from clwl_spark.snapshots.table_source import MemoryTables
 
 pytestmark = pytest.mark.full
 
-CASES = max(2, int(os.environ.get("CLWL_CASES", "30")) // 5)
+CASES = max(2, ALL_CASES // 5)
 ABOUT_FLOWS = {"stopped", "diverted", "unconfirmed", "no_reader", "shifted", "repaired"}
 
 

@@ -1,9 +1,9 @@
 """Change tickets, model-labelled: a fault has one key, however the change brings it about."""
 
-import os
 from random import Random
 
 import pytest
+from seed import CASES as ALL_CASES
 from seed import SEED
 
 import clwl_spark as cw
@@ -21,7 +21,7 @@ from clwl_spark.snapshots.table_source import MemoryTables
 
 pytestmark = pytest.mark.full
 
-CASES = max(2, int(os.environ.get("CLWL_CASES", "30")) // 10)
+CASES = max(2, ALL_CASES // 10)
 LISTENER = "DEFINE LISTENER(TCP) TRPTYPE(TCP) PORT(1414) CONTROL(QMGR)\n"
 LONG = "MAXMSGL(20000000)"
 

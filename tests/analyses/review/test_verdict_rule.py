@@ -1,11 +1,10 @@
 """`ok` means that every changed line was checked or takes nothing away, in review and what-if."""
 
-import os
 import re
 from random import Random
 
 import pytest
-from seed import SEED
+from seed import CASES, SEED
 
 import clwl_spark as cw
 from clwl_spark.analyses.review.inputs import review_text
@@ -18,7 +17,6 @@ from clwl_spark.pipeline.context import Context
 
 pytestmark = pytest.mark.full
 
-CASES = int(os.environ.get("CLWL_CASES", "30"))
 TLS = "SSLCIPH(ANY_TLS12_OR_HIGHER)"
 
 

@@ -1,6 +1,5 @@
 """`what-if --method history` replays a period with its outages."""
 
-import os
 from collections import Counter
 from random import Random
 
@@ -19,6 +18,7 @@ from replayed_days import (
     orders,
     west_down,
 )
+from seed import SEED
 
 import clwl_spark as cw
 from clwl_spark.analyses.what_if.history.depths import QueueDepth
@@ -28,7 +28,6 @@ from clwl_spark.errors import InputError, UsageError
 
 pytestmark = pytest.mark.full
 
-SEED = int(os.environ.get("CLWL_SEED", "1"))
 DAY = 1440
 MIDNIGHT = 1080
 NO_EFFECT = "ALTER QLOCAL(LOANS) PUT(ENABLED) ON WEST"

@@ -1,6 +1,5 @@
 """A lake equals the reference router, however its days, events and runs are cut."""
 
-import os
 from collections import Counter, defaultdict
 from random import Random
 
@@ -8,6 +7,7 @@ import pytest
 from outage_estate import CHANNELS, Capture, Event, load, put
 from pipeline_lakes import killed_at
 from reference_backlogs import Backlogs
+from seed import SEED
 
 import clwl_spark as cw
 from clwl_spark.checks.gates.progress import miscounted_messages
@@ -17,7 +17,6 @@ from clwl_spark.tables import TOPOLOGY_TABLES
 
 pytestmark = pytest.mark.full
 
-SEED = int(os.environ.get("CLWL_SEED", "1"))
 MINUTES = 3 * 1440
 PUTS = {
     ("SHOP", "ORDERS"): 8, ("SHOP", "PINNED"): 3, ("DESK", "ORDERS"): 8, ("GATE", "LOANS"): 8,

@@ -1,19 +1,18 @@
 """A lake agrees with whatever part of MQ's evidence it has, and is exact with all of it."""
 
-import os
 from collections import Counter
 from random import Random
 
 import pytest
 from outage_estate import CHANNELS, HOSTS, SCTQ, Capture, Event, at, load
 from reference_records import PlayedMQ, number_of, write_table, write_trace
+from seed import SEED
 
 import clwl_spark as cw
 from clwl_spark.tables import TOPOLOGY_TABLES
 
 pytestmark = pytest.mark.full
 
-SEED = int(os.environ.get("CLWL_SEED", "1"))
 DAY = 1440
 SENDERS = (("DESK", "ORDERS"), ("SHOP", "ORDERS"), ("GATE", "LOANS"))
 QMGRS = ("DESK", "SHOP", "GATE", *HOSTS)
