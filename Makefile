@@ -12,6 +12,9 @@ KILLS  ?= 200
 FUZZ   ?= load
 MINUTES ?= 10
 
+# The programs in tests/support import each other.
+faults soak fuzz: export PYTHONPATH := $(CURDIR)/tests
+
 # A stamp names what it stands for, so that a changed lock, project file or folder asks again.
 LIBRARIES := $(VENV)/ready-$(word 1,$(shell cat requirements.txt | cksum))
 TOOLS     := $(VENV)/tools-$(word 1,$(shell cat requirements.txt requirements-dev.txt | cksum))
@@ -52,8 +55,8 @@ test-full: test-setup ## everything except `make platforms` and `make soak`; TES
 	@$(PYTEST) $(TESTS)
 
 faults: $(TOOLS) ## plant 20 random faults in the daily job's code, and count those that `make test` detects; SEED=n draws others
-	@PYTHONDONTWRITEBYTECODE= $(RUN) tests/support/planted_faults.py record
-	@PYTHONDONTWRITEBYTECODE= $(RUN) tests/support/planted_faults.py plant $(if $(SEED),--seed $(SEED))
+	@PYTHONDONTWRITEBYTECODE= $(RUN) tests/support/suite/planted_faults.py record
+	@PYTHONDONTWRITEBYTECODE= $(RUN) tests/support/suite/planted_faults.py plant $(if $(SEED),--seed $(SEED))
 
 # None of these tests' Javas lives until its second compiler, or a collector of many threads, pays.
 platforms: export JAVA_TOOL_OPTIONS := -XX:+IgnoreUnrecognizedVMOptions -XX:TieredStopAtLevel=1 \
@@ -65,15 +68,15 @@ platforms: $(TOOLS) $(SPARK) $(STORES) ## what needs servers and libraries of da
 
 soak: test-setup ## the random tests with a fresh seed, KILLS (200) runs killed at random, then shared and restated lakes; SEED=n repeats it
 	@CLWL_SEED=$(or $(SEED),$$(date +%s | cut -c5-)) CLWL_CASES=100 $(PYTEST) -m '(seeded or soak) and not platforms'
-	@$(RUN) tests/support/soak.py --kills $(KILLS) $(if $(SEED),--seed $(SEED))
-	@$(RUN) tests/support/shared_lakes.py --steps 600 $(if $(SEED),--seed $(SEED))
-	@$(RUN) tests/support/shared_lakes.py --steps 240 --spark $(if $(SEED),--seed $(SEED))
-	@$(RUN) tests/support/shared_lakes.py --steps 160 --pipeline $(if $(SEED),--seed $(SEED))
-	@$(RUN) tests/support/shared_lakes.py --steps 40 --pipeline --spark $(if $(SEED),--seed $(SEED))
+	@$(RUN) tests/support/kills/soak.py --kills $(KILLS) $(if $(SEED),--seed $(SEED))
+	@$(RUN) tests/support/kills/shared_lakes.py --steps 600 $(if $(SEED),--seed $(SEED))
+	@$(RUN) tests/support/kills/shared_lakes.py --steps 240 --spark $(if $(SEED),--seed $(SEED))
+	@$(RUN) tests/support/kills/shared_lakes.py --steps 160 --pipeline $(if $(SEED),--seed $(SEED))
+	@$(RUN) tests/support/kills/shared_lakes.py --steps 40 --pipeline --spark $(if $(SEED),--seed $(SEED))
 
 fuzz: $(TOOLS) ## changed files for MINUTES (10), guided by coverage; FUZZ=ingest for MQSC, FUZZ=diagnose for logs
 	@$(RUN) -c 'import atheris' 2>/dev/null || $(RUN) -m pip install --quiet --disable-pip-version-check atheris==3.0.0
-	@mkdir -p build && cd build && PYTHONDONTWRITEBYTECODE=1 ../$(RUN) ../tests/support/fuzz.py $(FUZZ) ../data/samples --seconds $$(($(MINUTES) * 60))
+	@mkdir -p build && cd build && PYTHONDONTWRITEBYTECODE=1 ../$(RUN) ../tests/support/suite/fuzz.py $(FUZZ) ../data/samples --seconds $$(($(MINUTES) * 60))
 
 bench: $(TOOLS) $(SPARK) ## the engines and commands against their baselines; 10 minutes
 	@$(RUN) benchmarks/run.py

@@ -16,10 +16,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests/support"))
-from outage_estate import START, Capture
-from recorded_week import Tracer
-from reference_records import traced_put, write_table
+sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
+from support.estates.outage_estate import START, Capture
+from support.mq_output.recorded_week import Tracer
+from support.reference.records import traced_put, write_table
 
 CHUNK = 1_000
 MINUTES = 900

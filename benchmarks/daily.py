@@ -48,7 +48,7 @@ HOPS: Final = 8
 
 def build(lakes: Mapping[int, Path], messages: int) -> None:
     """Repeat the test week's first day. Each lake's last day is loaded, but not routed."""
-    sys.path.append(str(Path(__file__).parents[1] / "tests" / "support"))
+    sys.path.append(str(Path(__file__).parents[1] / "tests"))
     week = import_module("week")
     monday = week.Week(messages=messages).days["monday"]
     names = [x.split()[0] for x in week.SCHEMA.split(",")]

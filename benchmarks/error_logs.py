@@ -11,9 +11,9 @@ import tempfile
 import time
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "support"))
+sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 
-from evidence_texts import LAYOUTS, attempt, entry
+from support.mq_output.evidence_texts import LAYOUTS, attempt, entry
 
 import clwl_spark as cw
 

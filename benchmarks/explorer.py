@@ -27,7 +27,7 @@ from playwright.sync_api import Page, sync_playwright
 
 IS_QUICK = "--quick" in sys.argv
 QMGRS, PATHS, WHAT_IFS, SOAK = (40, 5, 2, 20) if IS_QUICK else (300, 30, 20, 200)
-ESTATES = Path(__file__).parents[1] / "tests/support/estates.py"
+ESTATES = Path(__file__).parents[1] / "tests/support/estates/generated.py"
 CLWL = (sys.executable, "-m", "clwl_spark")
 Row = dict[str, Any]
 

@@ -19,10 +19,10 @@ from pyarrow import parquet
 import clwl_spark as cw
 from clwl_spark.tables.timestamps import HOUR, to_epoch_micros
 
-sys.path.append(str(Path(__file__).parents[1] / "tests" / "support"))
+sys.path.append(str(Path(__file__).parents[1] / "tests"))
 
-from outage_estate import START, Capture
-from replayed_days import ENABLE, ONLY_WEST, deepen, fill, west_down
+from support.estates.outage_estate import START, Capture
+from support.lakes.replayed_days import ENABLE, ONLY_WEST, deepen, fill, west_down
 
 
 def load_day(folder: Path, messages: int) -> None:

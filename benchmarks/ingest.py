@@ -12,7 +12,7 @@ from pathlib import Path
 
 from processes import timed_process
 
-ESTATES = Path(__file__).parents[1] / "tests" / "support" / "estates.py"
+ESTATES = Path(__file__).parents[1] / "tests" / "support" / "estates/generated.py"
 ATTRIBUTE = re.compile(r"([A-Z]+)\(([^)]*)\)")
 
 

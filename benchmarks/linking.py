@@ -18,8 +18,8 @@ from pathlib import Path
 
 from processes import TREE, watched
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests/support"))
-from recorded_week import Tracer
+sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
+from support.mq_output.recorded_week import Tracer
 
 START = datetime(2026, 9, 14, 7, tzinfo=UTC)
 CHUNK = 1_000

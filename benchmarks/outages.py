@@ -21,9 +21,9 @@ from clwl_spark.pipeline.run import route
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.tables.timestamps import HOUR, to_epoch_micros
 
-sys.path.append(str(Path(__file__).parents[1] / "tests" / "support"))
+sys.path.append(str(Path(__file__).parents[1] / "tests"))
 
-from outage_estate import START, Capture
+from support.estates.outage_estate import START, Capture
 
 
 def cpu_seconds(work: Callable[[], object]) -> float:

@@ -14,11 +14,10 @@ from functools import partial
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "support"))
 
-from long_inputs import LONG_INPUTS
 from mq.read.mqsc_texts import dump
-from readings import read_text
+from support.estates.readings import read_text
+from support.mq_output.long_inputs import LONG_INPUTS
 
 from clwl_spark.mq.traffic.read import has_mq_records
 from clwl_spark.mq.traffic.records import Headings

@@ -24,7 +24,7 @@ IS_QUICK = "--quick" in sys.argv
 QMGRS, REPEATS = (8, 1) if IS_QUICK else (300, 3)
 GOALS = {1: None, 10: 2} if IS_QUICK else {1: None, 100: 2, 1000: 5}
 """The commands of a script, and how many times as long as one command it may take."""
-ESTATES = runpy.run_path(str(ROOT / "tests" / "support" / "estates.py"))
+ESTATES = runpy.run_path(str(ROOT / "tests" / "support" / "estates/generated.py"))
 
 
 def timed(*words: object, exit_code: int = 0) -> tuple[float, Run]:

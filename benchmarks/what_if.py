@@ -13,7 +13,7 @@ from tempfile import TemporaryDirectory
 
 from processes import timed_process
 
-ESTATES = Path(__file__).parents[1] / "tests/support/estates.py"
+ESTATES = Path(__file__).parents[1] / "tests/support/estates/generated.py"
 CHANGES = (
     "ALTER QLOCAL(HUB.SERVICE1) PUT(DISABLED) ON *",
     "STOP CHANNEL(HUB.HUBS3)",

@@ -23,7 +23,9 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 from processes import TREE, timed_process
 
-ESTATES: Final = runpy.run_path(str(Path(__file__).parents[1] / "tests/support/estates.py"))
+ESTATES: Final = runpy.run_path(
+    str(Path(__file__).parents[1] / "tests/support/estates/generated.py")
+)
 QUESTIONS: Final = (
     "ask arrivals",
     "ask causes",

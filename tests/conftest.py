@@ -11,11 +11,11 @@ from pathlib import Path
 import hypothesis
 import pytest
 import structlog
-from killed_lakes import Killed
 from pyspark.sql import SparkSession
-from seed import DEFAULT_SEED, SEED
-from tiers import TIERS, runs_in
-from week_lakes import copy_week_lake
+from support.kills.killed_lakes import Killed
+from support.lakes.week_lakes import copy_week_lake
+from support.random_cases.seed import DEFAULT_SEED, SEED
+from support.suite.tiers import TIERS, runs_in
 from xdist.remote import Producer
 from xdist.scheduler import LoadScopeScheduling
 
@@ -25,6 +25,11 @@ from clwl_spark.spark.local import spark_session
 
 # What commands show is as wide as a pipe's reader gets it, whatever the terminal.
 os.environ.pop("COLUMNS", None)
+
+# The programs that tests start, and Spark's workers, import `support` too.
+os.environ["PYTHONPATH"] = os.pathsep.join(
+    filter(None, [os.environ.get("PYTHONPATH"), str(Path(__file__).parent)])
+)
 
 # Property tests draw the same examples each time, and fresh ones with any other seed.
 hypothesis.settings.register_profile(

@@ -3,10 +3,10 @@
 import shlex
 
 import pytest
-from lakes import lake_with
-from small_worlds import message, qmgr, queue, rcvr, sender, snapshot, topic
-from topology_frames import frames
-from worlds import put_rows
+from support.estates.small_worlds import message, qmgr, queue, rcvr, sender, snapshot, topic
+from support.estates.topology_frames import frames
+from support.lakes.templates import lake_with
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.diagnose.traffic import count_puts
 from clwl_spark.analyses.insights.insights import Insights, find_insights

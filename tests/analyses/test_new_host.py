@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 import pytest
 from analyses.trace.way_files import definitions, lake_of
-from lakes import lake_with
+from support.lakes.templates import lake_with
 
 from clwl_spark.analyses.new_host import CurrentPath, advise_new_host, channel_needs, queue_needs
 from clwl_spark.cli import main

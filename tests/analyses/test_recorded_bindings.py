@@ -3,9 +3,9 @@
 from collections import Counter
 
 import pytest
-from outage_estate import Capture, at, put
-from reference_records import message_id, traced_put, write_trace
-from replayed_days import counts, deepen, fill, west_down
+from support.estates.outage_estate import Capture, at, put
+from support.lakes.replayed_days import counts, deepen, fill, west_down
+from support.reference.records import message_id, traced_put, write_trace
 
 import clwl_spark as cw
 

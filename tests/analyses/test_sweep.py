@@ -7,11 +7,11 @@ from dataclasses import asdict
 
 import pytest
 from analyses.what_if.plain import requests_of, topology_of
-from reference import Reference
-from small_worlds import proxy, queue, rcvr, topic
-from small_worlds import sender as status_of
-from small_worlds import tables as tables_of
-from worlds import frame, merged_tables, random_cases
+from support.estates.small_worlds import proxy, queue, rcvr, topic
+from support.estates.small_worlds import sender as status_of
+from support.estates.small_worlds import tables as tables_of
+from support.random_cases.worlds import frame, merged_tables, random_cases
+from support.reference.router import Reference
 
 from clwl_spark.analyses.shares.expected import route_shares
 from clwl_spark.analyses.sweep import FirstHopCosts

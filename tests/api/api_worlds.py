@@ -1,6 +1,6 @@
 """The small cluster that the tests of the Python API ask about."""
 
-from small_worlds import (
+from support.estates.small_worlds import (
     alias,
     message,
     messages,

@@ -2,7 +2,7 @@
 
 import pytest
 from api.api_worlds import PUTS, WORLD
-from waiting_worlds import routed_lake
+from support.lakes.waiting_worlds import routed_lake
 
 import clwl_spark as cw
 

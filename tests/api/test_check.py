@@ -5,9 +5,9 @@ from types import SimpleNamespace
 import pytest
 from api.test_transformation import NOON, destinations, puts, write_scripts
 from pyspark.sql import functions as F
-from seed import SEED
+from support.random_cases.seed import SEED
+from support.random_cases.worlds import World, frame, random_cases
 from traffic.test_timeline import START, event, write
-from worlds import World, frame, random_cases
 
 import clwl_spark as cw
 from clwl_spark.spark.materialize import checkpoint

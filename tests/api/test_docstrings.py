@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pandas as pd
 import pytest
-from lakes import template
-from mqweb import lone_qmgr, mqweb, write_inventory
+from support.lakes.templates import template
+from support.mq_output.mqweb import lone_qmgr, mqweb, write_inventory
 
 import clwl_spark as cw
 from clwl_spark import api

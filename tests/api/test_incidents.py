@@ -1,8 +1,8 @@
 """The Python API: incidents, single messages, who is behind whom, records of MQ."""
 
 import pytest
-from small_worlds import messages, qmgr, queue, rcvr, tables
-from waiting_worlds import routed_lake
+from support.estates.small_worlds import messages, qmgr, queue, rcvr, tables
+from support.lakes.waiting_worlds import routed_lake
 
 import clwl_spark as cw
 from clwl_spark.errors import UsageError

@@ -3,10 +3,10 @@
 import pandas as pd
 import pytest
 from api.api_worlds import PUTS, WORLD
-from lakes import lake_with
-from small_worlds import messages, queue, rcvr, tables
-from waiting_worlds import routed_lake
-from worlds import put_rows
+from support.estates.small_worlds import messages, queue, rcvr, tables
+from support.lakes.templates import lake_with
+from support.lakes.waiting_worlds import routed_lake
+from support.random_cases.worlds import put_rows
 
 import clwl_spark as cw
 from clwl_spark.errors import IngestError, InputError, MissingLakeError, UsageError

@@ -7,8 +7,8 @@ import pytest
 from api.test_transformation import NOON, destinations, puts, write_scripts
 from pyspark.sql import functions as F
 from routing.test_classes import counted, with_many_names
-from seed import SEED
-from worlds import World, frame, random_cases
+from support.random_cases.seed import SEED
+from support.random_cases.worlds import World, frame, random_cases
 
 import clwl_spark as cw
 from clwl_spark.routing.links import ahead

@@ -9,7 +9,7 @@ import pyarrow as pa
 import pytest
 from deltalake import write_deltalake
 from pyspark.sql import functions as F
-from seed import SEED
+from support.random_cases.seed import SEED
 
 import clwl_spark as cw
 from clwl_spark.planning.name_classes import NameClasses

@@ -8,7 +8,7 @@ from api.test_plan_ahead import COLUMNS, assert_same_rows, messages_of
 from api.test_transformation import puts, write_scripts
 from pyspark.errors import PySparkException
 from structlog.testing import capture_logs
-from week import DAYS, SCHEMA, Week
+from support.estates.week import DAYS, SCHEMA, Week
 
 import clwl_spark as cw
 from clwl_spark.spark.embedded import is_embedded, scratch_folder

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from cli.readme_commands import ROOT, Step, as_json
-from lakes import template
+from support.lakes.templates import template
 
 PROGRAM = Path(__file__).with_name("readme_commands.py")
 WIDTH = "130"
@@ -68,5 +68,5 @@ def _without_java(folder: Path) -> dict[str, str]:
         "PATH": f"{program.parent}:/usr/bin:/bin",
         "JAVA_HOME": str(folder),
         "COLUMNS": WIDTH,
-        "PYTHONPATH": f"{ROOT}:{ROOT / 'tests' / 'support'}",
+        "PYTHONPATH": f"{ROOT}:{ROOT / 'tests'}",
     }

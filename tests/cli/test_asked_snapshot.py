@@ -3,9 +3,9 @@
 import json
 
 import pytest
-from lakes import lake_with
-from small_worlds import NOON, at, message, qmgr, queue, rcvr, snapshot, tables
-from worlds import put_rows
+from support.estates.small_worlds import NOON, at, message, qmgr, queue, rcvr, snapshot, tables
+from support.lakes.templates import lake_with
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.cli import main
 

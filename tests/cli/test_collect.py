@@ -8,7 +8,15 @@ from zoneinfo import ZoneInfo
 
 import pytest
 from deltalake import DeltaTable
-from mqweb import DEMO, PASSWORD, demo_cluster, mqweb, refuse, runmqsc, write_inventory
+from support.mq_output.mqweb import (
+    DEMO,
+    PASSWORD,
+    demo_cluster,
+    mqweb,
+    refuse,
+    runmqsc,
+    write_inventory,
+)
 
 from clwl_spark import cli
 

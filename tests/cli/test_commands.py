@@ -7,9 +7,9 @@ import subprocess
 import sys
 
 import pytest
-from reports import saved_documents
-from screens import lines_of
-from worlds import World, put_rows
+from support.output.reports import saved_documents
+from support.output.screens import lines_of
+from support.random_cases.worlds import World, put_rows
 
 from clwl_spark.cli import main
 from clwl_spark.pipeline import run as routing

@@ -4,8 +4,8 @@ import json
 import threading
 
 import pytest
-from estates import Estate
-from served_lakes import Client
+from support.estates.generated import Estate
+from support.lakes.served_lakes import Client
 
 import clwl_spark as cw
 from clwl_spark import cli

@@ -3,7 +3,7 @@
 import shlex
 
 import pytest
-from screens import check_fits, lines_of, watch_screen
+from support.output.screens import check_fits, lines_of, watch_screen
 
 from clwl_spark.cli import main
 

@@ -11,11 +11,11 @@ from pathlib import Path
 
 import psutil
 import pytest
-from killed_lakes import environment
-from lakes import lake_with
-from small_worlds import messages, queue, rcvr, tables
-from whole_runs import clwl, complains
-from worlds import put_rows
+from support.estates.small_worlds import messages, queue, rcvr, tables
+from support.kills.killed_lakes import environment
+from support.kills.whole_runs import clwl, complains
+from support.lakes.templates import lake_with
+from support.random_cases.worlds import put_rows
 
 pytestmark = [pytest.mark.full, pytest.mark.fault(26)]
 

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 from analyses.trace.way_files import lake_of
-from small_worlds import qmgr, queue, rcvr, remote, tables
+from support.estates.small_worlds import qmgr, queue, rcvr, remote, tables
 
 from clwl_spark.analyses.conform.model import Conformity, Difference
 from clwl_spark.commands import advise, shares, trace, validate

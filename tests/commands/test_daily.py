@@ -8,7 +8,7 @@ from contextlib import chdir
 from pathlib import Path
 
 import pytest
-from pipeline_lakes import after_each_write
+from support.kills.pipeline_lakes import after_each_write
 
 import clwl_spark as cw
 from clwl_spark.cli import main

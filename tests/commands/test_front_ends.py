@@ -17,9 +17,9 @@ import pytest
 import requests
 import typer
 from api.api_worlds import PUTS, WORLD
-from mqweb import demo_cluster, mqweb, write_inventory
-from screens import check_fits, watch_screen
-from waiting_worlds import routed_lake
+from support.lakes.waiting_worlds import routed_lake
+from support.mq_output.mqweb import demo_cluster, mqweb, write_inventory
+from support.output.screens import check_fits, watch_screen
 
 import clwl_spark as cw
 from clwl_spark import api, cli

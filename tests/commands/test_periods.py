@@ -5,7 +5,7 @@ from datetime import UTC, datetime, time, timedelta
 
 import pytest
 from render.test_metrics import panels_of_views
-from week import Week, expected
+from support.estates.week import Week, expected
 
 import clwl_spark as cw
 from clwl_spark.cli import main

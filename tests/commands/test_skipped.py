@@ -3,7 +3,7 @@
 import json
 
 import pytest
-import served_lakes
+from support.lakes import served_lakes
 
 import clwl_spark as cw
 from clwl_spark.cli import main

@@ -4,9 +4,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from lakes import lake_with
-from random_clusters import START
-from worlds import put_rows
+from support.lakes.templates import lake_with
+from support.random_cases.clusters import START
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.what_if import on_plans
 from clwl_spark.analyses.what_if.simulate import Proposal

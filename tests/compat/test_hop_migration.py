@@ -10,8 +10,8 @@ import pytest
 from compat import release_hops, release_lake
 from compat.release_hops import clwl
 from deltalake import DeltaTable
-from killed_lakes import environment
 from pyspark.sql import functions as F
+from support.kills.killed_lakes import environment
 
 import clwl_spark as cw
 from clwl_spark.errors import LakeStateError

@@ -4,8 +4,8 @@ import duckdb
 import pytest
 from compat import release_hops, release_lake, release_outage
 from compat.test_releases import RELEASES, unpacked
-from counted_progress import progress_of, stored_progress
 from deltalake import DeltaTable
+from support.lakes.counted_progress import progress_of, stored_progress
 
 import clwl_spark as cw
 from clwl_spark.checks.gates.progress import miscounted_messages

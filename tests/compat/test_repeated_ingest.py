@@ -2,8 +2,8 @@
 
 import pytest
 from deltalake import DeltaTable
-from small_estates import script as script_of
-from small_estates import shown, write
+from support.estates.small_estates import script as script_of
+from support.estates.small_estates import shown, write
 
 import clwl_spark as cw
 from clwl_spark.errors import LakeStateError

@@ -1,7 +1,7 @@
 """Versions that commands of the documentation name are those that are installed."""
 
 import pyspark
-from kafka_recipe import recipe
+from support.platforms.kafka_recipe import recipe
 
 from clwl_spark.spark.runtime.jars import DELTA_JARS
 

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 
 import pytest
 from cli.readme_commands import README, ROOT, steps_of, words_of
-from week import DAYS, LATE, Week, expected
+from support.estates.week import DAYS, LATE, Week, expected
 
 import clwl_spark as cw
 from clwl_spark.cli import main

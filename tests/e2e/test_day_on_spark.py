@@ -4,9 +4,9 @@ from collections import Counter
 
 import pytest
 from deltalake import DeltaTable
-from lakes import DAILY_HOPS
-from week import Week, expected
-from week_lakes import copy_week_lake
+from support.estates.week import Week, expected
+from support.lakes.templates import DAILY_HOPS
+from support.lakes.week_lakes import copy_week_lake
 
 import clwl_spark as cw
 

@@ -17,10 +17,10 @@ from typing import Any
 
 import pyarrow as pa
 import pytest
-from killed_lakes import Killed, environment
-from lakes import share_plans
 from pyspark.sql import SparkSession
-from worlds import World, put_rows
+from support.kills.killed_lakes import Killed, environment
+from support.lakes.templates import share_plans
+from support.random_cases.worlds import World, put_rows
 
 from clwl_spark.pipeline.engines import embedded
 from clwl_spark.pipeline.ledger import runs

@@ -13,7 +13,7 @@ import pytest
 from cli.readme_commands import ROOT
 from deltalake import DeltaTable
 from render.questions.asking import duck
-from week import Week, expected
+from support.estates.week import Week, expected
 
 import clwl_spark as cw
 from clwl_spark.cli import main

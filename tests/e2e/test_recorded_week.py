@@ -4,8 +4,8 @@ from collections import Counter
 
 import pytest
 from e2e.test_daily_job import DUMPS, RECORDS, reported_puts, run_job
-from recorded_week import CASES, recorded_days
-from week import DAYS, LATE, Week, expected
+from support.estates.week import DAYS, LATE, Week, expected
+from support.mq_output.recorded_week import CASES, recorded_days
 
 import clwl_spark as cw
 

@@ -3,8 +3,8 @@
 from pathlib import Path
 
 import pytest
-import soak
-from killed_lakes import HOP_STEPS, STEPS, Killed
+from support.kills import soak
+from support.kills.killed_lakes import HOP_STEPS, STEPS, Killed
 
 pytestmark = pytest.mark.full
 

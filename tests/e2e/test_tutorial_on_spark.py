@@ -8,7 +8,7 @@ from collections import Counter
 import pytest
 from cli.readme_commands import ROOT
 from deltalake import DeltaTable
-from spark_jobs import counting_jobs, temporary_schema
+from support.platforms.spark_jobs import counting_jobs, temporary_schema
 
 import clwl_spark as cw
 from clwl_spark.cli import main

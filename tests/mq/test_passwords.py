@@ -1,8 +1,8 @@
 """No secret is printed or stored, however its command is written."""
 
 import pytest
-from readings import read_text
-from secret_scripts import SCRIPTS, SENDER
+from support.estates.readings import read_text
+from support.mq_output.secret_scripts import SCRIPTS, SENDER
 
 from clwl_spark.analyses.mqsc.statements import statements_in
 from clwl_spark.mq.passwords import without_passwords

@@ -1,7 +1,7 @@
 """A cached cluster record is compared with its owner's definition."""
 
 import pytest
-from small_estates import member, network_of, shown, write
+from support.estates.small_estates import member, network_of, shown, write
 
 import clwl_spark as cw
 from clwl_spark.checks.gates.evaluate import rule_failures

@@ -1,8 +1,8 @@
 """Scopes, the cluster's own messages, and temporary dynamic queues."""
 
 import pytest
-from outage_estate import at, load, put
-from small_estates import member, network_of, script, write
+from support.estates.outage_estate import at, load, put
+from support.estates.small_estates import member, network_of, script, write
 
 import clwl_spark as cw
 from clwl_spark.paths.dynamic_queues import persistence_problem

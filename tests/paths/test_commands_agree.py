@@ -10,8 +10,8 @@ from datetime import timedelta
 from random import Random
 
 import pytest
-from estates import CAPTURED, Estate
-from seed import SEED
+from support.estates.generated import CAPTURED, Estate
+from support.random_cases.seed import SEED
 
 import clwl_spark
 from clwl_spark.analyses.review.inputs import review_snapshots

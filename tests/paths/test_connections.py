@@ -1,7 +1,7 @@
 """Whether a channel can start and put: as the files are, and after a change."""
 
 import pytest
-from post_office import (
+from support.estates.post_office import (
     BACK_STOP,
     RECEIVER,
     SENDER,

@@ -4,8 +4,8 @@ import json
 from random import Random
 
 import pytest
-from post_office import FAULTS, channel, depth, sender, texts, with_faults, write
-from seed import CASES, SEED
+from support.estates.post_office import FAULTS, channel, depth, sender, texts, with_faults, write
+from support.random_cases.seed import CASES, SEED
 
 import clwl_spark as cw
 from clwl_spark.analyses.diagnose.estate import diagnose_snapshot

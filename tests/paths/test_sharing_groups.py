@@ -7,8 +7,8 @@ TILL --cluster K--^
 from collections import Counter
 
 import pytest
-from outage_estate import at, event_text, load, put
-from small_estates import member, network_of, script, shown, write
+from support.estates.outage_estate import at, event_text, load, put
+from support.estates.small_estates import member, network_of, script, shown, write
 
 import clwl_spark as cw
 from clwl_spark.checks.gates.views import read_gate_tables

@@ -3,9 +3,9 @@
 from pathlib import Path
 
 import pytest
-from damaged_lakes import copied
 from pyspark.sql import SparkSession
-from routed import Routed
+from support.lakes.damaged_lakes import copied
+from support.lakes.routed import Routed
 
 from clwl_spark.store.lake import Lake
 

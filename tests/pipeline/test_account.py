@@ -10,7 +10,8 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from nightly import (
+from pyspark.errors import AnalysisException
+from support.estates.nightly import (
     XMITQ_DEPTH,
     at,
     write_channel_event,
@@ -18,9 +19,8 @@ from nightly import (
     write_put_inhibited_event,
     write_puts,
 )
-from pyspark.errors import AnalysisException
-from seed import SEED
-from served_lakes import serving
+from support.lakes.served_lakes import serving
+from support.random_cases.seed import SEED
 
 import clwl_spark as cw
 from clwl_spark.cli import main

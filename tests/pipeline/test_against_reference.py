@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 from pyspark.sql import SparkSession
-from seed import CASES, SEED
-from worlds import CANDIDATE, World, comparable, random_cases
+from support.random_cases.seed import CASES, SEED
+from support.random_cases.worlds import CANDIDATE, World, comparable, random_cases
 
 from clwl_spark.mq.algorithm.resolution import REQUEST
 

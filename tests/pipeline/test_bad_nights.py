@@ -6,9 +6,9 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from nightly import write_puts
-from nightly_dumps import DUMP_FAULTS, cut, write_capture
-from seed import SEED
+from support.estates.nightly import write_puts
+from support.estates.nightly_dumps import DUMP_FAULTS, cut, write_capture
+from support.random_cases.seed import SEED
 
 import clwl_spark as cw
 from clwl_spark.traffic.load import NothingLoadedError

@@ -4,11 +4,11 @@ import random
 from pathlib import Path
 
 import pytest
-from lakes import lake_with, share_plans
 from pyspark.sql import SparkSession
-from random_clusters import Case, random_case
-from scenario_files import START
-from worlds import World, put_rows
+from support.estates.scenario_files import START
+from support.lakes.templates import lake_with, share_plans
+from support.random_cases.clusters import Case, random_case
+from support.random_cases.worlds import World, put_rows
 
 from clwl_spark.pipeline.ledger import runs
 from clwl_spark.pipeline.run import RouteOptions, route

@@ -5,7 +5,7 @@ import uuid
 from unittest import mock
 
 import pytest
-from pipeline_lakes import KilledError, Pipeline
+from support.kills.pipeline_lakes import KilledError, Pipeline
 
 from clwl_spark.pipeline import commit
 from clwl_spark.pipeline.ledger.progress import newest_mark

@@ -13,13 +13,13 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 import pytest
-from damaged_lakes import lose_newest_commit, tables
-from lakes import share_plans
 from numpy.typing import NDArray
 from pyspark.sql import SparkSession
-from random_clusters import random_case
-from reference import Reference
-from worlds import World, comparable, put_rows
+from support.lakes.damaged_lakes import lose_newest_commit, tables
+from support.lakes.templates import share_plans
+from support.random_cases.clusters import random_case
+from support.random_cases.worlds import World, comparable, put_rows
+from support.reference.router import Reference
 
 from clwl_spark.checks.gates.outcomes import reconcile_lake
 from clwl_spark.cli import main

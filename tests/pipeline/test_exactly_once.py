@@ -7,9 +7,9 @@ import sys
 from pathlib import Path
 
 import pytest
-from killed_lakes import HOP_STEPS, STEPS, Killed
-from seed import SEED
-from worlds import random_cases
+from support.kills.killed_lakes import HOP_STEPS, STEPS, Killed
+from support.random_cases.seed import SEED
+from support.random_cases.worlds import random_cases
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.rules import SemanticsOptions

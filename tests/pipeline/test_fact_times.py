@@ -10,7 +10,7 @@ from typing import NamedTuple
 from zoneinfo import ZoneInfo
 
 import pytest
-from nightly import at
+from support.estates.nightly import at
 
 import clwl_spark as cw
 

@@ -15,13 +15,13 @@ from pathlib import Path
 import pyarrow as pa
 import pytest
 from deltalake import DeltaTable
-from killed_lakes import Killed
-from lakes import lake_with
 from pyspark.errors import PySparkException
 from pyspark.sql import functions as F
-from small_worlds import NOON
-from whole_runs import can_mount, clwl, complains, goes_on, route
-from worlds import World, put_rows
+from support.estates.small_worlds import NOON
+from support.kills.killed_lakes import Killed
+from support.kills.whole_runs import can_mount, clwl, complains, goes_on, route
+from support.lakes.templates import lake_with
+from support.random_cases.worlds import World, put_rows
 
 import clwl_spark
 from clwl_spark.errors import CannotWriteError, OutOfMemoryError

@@ -8,9 +8,9 @@ from pathlib import Path
 import pyarrow as pa
 import pytest
 from deltalake import DeltaTable, write_deltalake
-from killed_lakes import Killed
-from whole_runs import clwl, complains, goes_on, route
-from worlds import World
+from support.kills.killed_lakes import Killed
+from support.kills.whole_runs import clwl, complains, goes_on, route
+from support.random_cases.worlds import World
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.pipeline.engines.choose import count_waiting

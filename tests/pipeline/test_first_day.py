@@ -9,8 +9,8 @@ from shlex import split
 from zoneinfo import ZoneInfo
 
 import pytest
-from small_worlds import message
-from worlds import put_rows
+from support.estates.small_worlds import message
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.cli import main
 from clwl_spark.pipeline.snapshots.capture_time import captured_start

@@ -5,9 +5,9 @@ from datetime import timedelta
 from pathlib import Path
 
 import pytest
-from nightly import at
-from nightly_dumps import DUMP_FAULTS, HOSTS, cut, write_capture
-from seed import SEED
+from support.estates.nightly import at
+from support.estates.nightly_dumps import DUMP_FAULTS, HOSTS, cut, write_capture
+from support.random_cases.seed import SEED
 
 from clwl_spark.logs import ignore_progress
 from clwl_spark.pipeline.snapshots.capture_files import CaptureFiles

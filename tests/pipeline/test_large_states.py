@@ -2,7 +2,7 @@
 
 import pytest
 from routing.test_channel_handles import estate, hosts, puts
-from small_worlds import NOON
+from support.estates.small_worlds import NOON
 
 import clwl_spark as cw
 from clwl_spark.pipeline import state

@@ -6,8 +6,8 @@ from itertools import product
 
 import pyarrow as pa
 import pytest
-from lakes import lake_with
 from pyspark.sql import DataFrame
+from support.lakes.templates import lake_with
 
 from clwl_spark.mq.algorithm.rules import NEWEST, Semantics
 from clwl_spark.mq.vocabulary import Algorithm, Edition, NullOpenId

@@ -4,7 +4,7 @@ from collections import Counter
 from pathlib import Path
 
 import pytest
-from outage_days import run_day
+from support.estates.outage_days import run_day
 
 import clwl_spark as cw
 from clwl_spark.store import local_reads, lookups

@@ -20,9 +20,9 @@ import pytest
 from deltalake import DeltaTable, write_deltalake
 from deltalake.transaction import AddAction
 from e2e.connect.sides import PROGRAM
-from lakes import share_plans, template
 from pyspark.sql import SparkSession
-from worlds import put_rows
+from support.lakes.templates import share_plans, template
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.errors import InputError
 from clwl_spark.pipeline.run import RouteOptions, RunSummary, route

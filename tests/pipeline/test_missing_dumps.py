@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pandas as pd
 import pytest
-from nightly import at, write_puts
-from nightly_dumps import DUMP_FAULTS, dump_text, write_capture
+from support.estates.nightly import at, write_puts
+from support.estates.nightly_dumps import DUMP_FAULTS, dump_text, write_capture
 
 import clwl_spark as cw
 

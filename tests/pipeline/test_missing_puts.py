@@ -5,7 +5,7 @@ from pathlib import Path
 
 import numpy as np
 import pytest
-from nightly import at, write_dumps, write_puts
+from support.estates.nightly import at, write_dumps, write_puts
 
 import clwl_spark as cw
 from clwl_spark.pipeline.account.missing_puts import volume_rule

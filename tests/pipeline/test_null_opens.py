@@ -9,12 +9,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from damaged_lakes import lose_newest_commit, tables
-from lakes import lake_with
 from pyspark.sql import SparkSession
-from small_worlds import at, message, qmgr, queue, rcvr, snapshot
-from small_worlds import tables as tables_of
-from worlds import Row, World, put_rows, random_cases
+from support.estates.small_worlds import at, message, qmgr, queue, rcvr, snapshot
+from support.estates.small_worlds import tables as tables_of
+from support.lakes.damaged_lakes import lose_newest_commit, tables
+from support.lakes.templates import lake_with
+from support.random_cases.worlds import Row, World, put_rows, random_cases
 
 from clwl_spark.checks.gates.counts import count_routed
 from clwl_spark.checks.gates.outcomes import reconcile_lake
@@ -250,7 +250,7 @@ def test_a_what_if_routes_as_the_lake_does(lake: Lake, capsys: pytest.CaptureFix
 
 def test_a_message_exit_is_told_of_no_open_id(lake: Lake) -> None:
     put_rows(lake, MESSAGES.name, [message("GATE", "Q", x, bind="ON_OPEN") for x in range(3)])
-    exit_ = "message_exits:leave_what_names_no_open"
+    exit_ = "support.message_exits:leave_what_names_no_open"
     route(lake, RouteOptions(wanted=SHARED, state_partitions=2, message_exit=exit_))
     assert destinations(lake, 0, 3) == "1aa"
 

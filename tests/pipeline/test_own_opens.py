@@ -1,9 +1,9 @@
 """A message put ON_OPEN that names no open is one of its own, and the run says how many are."""
 
 import pytest
-from lakes import lake_with
-from small_worlds import at, message, qmgr, queue, rcvr, snapshot, tables
-from worlds import put_rows
+from support.estates.small_worlds import at, message, qmgr, queue, rcvr, snapshot, tables
+from support.lakes.templates import lake_with
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.cli import main
 from clwl_spark.pipeline.run import RouteOptions, route

@@ -3,9 +3,9 @@
 import pyarrow as pa
 import pytest
 from deltalake import DeltaTable, write_deltalake
-from lakes import lake_with
-from small_worlds import messages, queue, rcvr, tables
-from worlds import put_rows
+from support.estates.small_worlds import messages, queue, rcvr, tables
+from support.lakes.templates import lake_with
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.errors import EngineError
 from clwl_spark.pipeline.run import RouteOptions, route

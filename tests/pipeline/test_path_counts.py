@@ -6,8 +6,8 @@ from datetime import timedelta
 
 import pytest
 from deltalake import DeltaTable
-from pipeline_lakes import DAYS, KilledError, Pipeline, after_each_write, day
-from seed import SEED
+from support.kills.pipeline_lakes import DAYS, KilledError, Pipeline, after_each_write, day
+from support.random_cases.seed import SEED
 
 from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.counts.recount import recount

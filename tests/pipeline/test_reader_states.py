@@ -1,8 +1,8 @@
 """The hop that delivers a message records whether its queue has a reader."""
 
 import pytest
-from small_worlds import messages, queue, queue_status, rcvr, tables
-from waiting_worlds import routed_lake
+from support.estates.small_worlds import messages, queue, queue_status, rcvr, tables
+from support.lakes.waiting_worlds import routed_lake
 
 pytestmark = pytest.mark.full
 

@@ -13,7 +13,7 @@ import pyarrow as pa
 import pytest
 from deltalake import DeltaTable, write_deltalake
 from pyspark.sql import DataFrame, SparkSession
-from worlds import put_rows
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.errors import MissingColumnsError, MissingLakeError
 from clwl_spark.pipeline.run import WRITTEN, RouteOptions, follow, route

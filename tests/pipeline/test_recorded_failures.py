@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from datetime import timedelta
 
 import pytest
-from recorded_week import Tracer
+from support.mq_output.recorded_week import Tracer
 from traffic.records.test_linking import START, call
 
 import clwl_spark as cw

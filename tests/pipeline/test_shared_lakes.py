@@ -4,10 +4,17 @@ import json
 from pathlib import Path
 
 import pytest
-from aged import grow_older
 from deltalake import DeltaTable, PostCommitHookProperties, write_deltalake
-from seed import SEED
-from shared_lakes import RESULTS, SPARK_ONLY, SharedLake, drawn_steps, killed_after, play
+from support.kills.shared_lakes import (
+    RESULTS,
+    SPARK_ONLY,
+    SharedLake,
+    drawn_steps,
+    killed_after,
+    play,
+)
+from support.lakes.aged import grow_older
+from support.random_cases.seed import SEED
 
 from clwl_spark.errors import CannotWriteError, InputError, LakeStateError
 from clwl_spark.pipeline.engines import spark as spark_engine

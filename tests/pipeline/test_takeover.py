@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from pyspark.sql import SparkSession
-from worlds import World, comparable, random_cases
+from support.random_cases.worlds import World, comparable, random_cases
 
 from clwl_spark.errors import EngineError
 from clwl_spark.pipeline.engines.choose import estimate_workload

@@ -5,7 +5,7 @@ from collections.abc import Callable
 import pyarrow as pa
 import pytest
 from pyspark.sql import DataFrame, SparkSession
-from small_worlds import Definition
+from support.estates.small_worlds import Definition
 
 from clwl_spark.mq.algorithm.resolution import REQUEST_TYPES, Request
 from clwl_spark.mq.vocabulary import Edition

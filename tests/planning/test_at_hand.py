@@ -3,10 +3,10 @@
 import random
 
 import pytest
-from lakes import lake_with
-from random_clusters import merged_tables, random_case
-from small_worlds import qmgr, queue, rcvr, seen_by, tables
-from worlds import put_rows
+from support.estates.small_worlds import qmgr, queue, rcvr, seen_by, tables
+from support.lakes.templates import lake_with
+from support.random_cases.clusters import merged_tables, random_case
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.algorithm.rules import Semantics

@@ -1,7 +1,7 @@
 """The instances that a choice can end at, and the candidate rows that their channels give."""
 
 import pytest
-from small_worlds import alias, qmgr, queue, rcvr, receiver, remote, sender
+from support.estates.small_worlds import alias, qmgr, queue, rcvr, receiver, remote, sender
 
 from clwl_spark.planning.candidates import (
     build_candidates,

@@ -1,7 +1,7 @@
 """The CLUSRCVRs that a queue manager sees, their status, and which changes reset its history."""
 
 import pytest
-from small_worlds import at, rcvr, receiver, seen_by, sender
+from support.estates.small_worlds import at, rcvr, receiver, seen_by, sender
 
 from clwl_spark.snapshots.history_resets import (
     SnapshotDifferences,

@@ -1,7 +1,7 @@
 """A plan that fails names the step and the object, and a binding names the destination."""
 
 import pytest
-from small_worlds import alias, qmgr, queue, rcvr, remote, topic
+from support.estates.small_worlds import alias, qmgr, queue, rcvr, remote, topic
 
 from clwl_spark.mq.algorithm.resolution import Request, header_qmgr
 from clwl_spark.mq.vocabulary import FailedStep

@@ -1,7 +1,7 @@
 """Requests of one object type, looked up: their ends, their candidates, their first opens."""
 
 import pytest
-from small_worlds import alias, queue, rcvr, remote, seen_by, sender, topic
+from support.estates.small_worlds import alias, queue, rcvr, remote, seen_by, sender, topic
 
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import Edition, ObjectType

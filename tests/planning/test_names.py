@@ -1,7 +1,7 @@
 """What is gathered for name resolution: own definitions, and the names that are seen elsewhere."""
 
 import pytest
-from small_worlds import alias, at, qmgr, queue, rcvr, remote, seen_by
+from support.estates.small_worlds import alias, at, qmgr, queue, rcvr, remote, seen_by
 
 from clwl_spark.planning.names import (
     join_remote_queues,

@@ -1,7 +1,7 @@
 """Who wants a publication: proxy subscriptions, and user subscriptions that stand in for them."""
 
 import pytest
-from small_worlds import at, proxy, rcvr, topic
+from support.estates.small_worlds import at, proxy, rcvr, topic
 
 from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.planning.topic_tree import receiving_subscriptions, subscribed_qmgrs, with_scopes

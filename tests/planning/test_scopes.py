@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 import pytest
-from small_worlds import at, rcvr, seen_by, topic
+from support.estates.small_worlds import at, rcvr, seen_by, topic
 
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.planning.topic_tree import (

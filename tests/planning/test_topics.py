@@ -1,7 +1,7 @@
 """Which topic object a publication meets, and which queue managers it may go to."""
 
 import pytest
-from small_worlds import proxy, rcvr, seen_by, topic
+from support.estates.small_worlds import proxy, rcvr, seen_by, topic
 
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import Edition

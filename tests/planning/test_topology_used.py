@@ -3,9 +3,9 @@
 import re
 
 import pytest
-from lakes import lake_with
-from small_worlds import at, queue, rcvr, seen_by, sender, tables
-from worlds import put_rows
+from support.estates.small_worlds import at, queue, rcvr, seen_by, sender, tables
+from support.lakes.templates import lake_with
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.snapshots.snapshot import read_checked_topology

@@ -9,8 +9,8 @@ import pytest
 import yaml
 from deltalake import DeltaTable
 from e2e.jobs.wheel_tasks import wheel_tasks
-from hive_metastore import hive_settings
-from platform_home import BUNDLES, platform_program
+from support.platforms.hive_metastore import hive_settings
+from support.platforms.platform_home import BUNDLES, platform_program
 
 ROOT = Path(__file__).parents[2]
 BUNDLE = yaml.safe_load((ROOT / "conf" / "platforms" / "databricks.yml").read_text())

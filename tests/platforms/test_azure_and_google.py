@@ -7,8 +7,8 @@ import sys
 
 import pytest
 from cli.readme_commands import ROOT
-from lake_rows import differing
-from other_stores import azure_store, google_store
+from support.lakes.lake_rows import differing
+from support.platforms.other_stores import azure_store, google_store
 
 from clwl_spark.filesystem import access
 from clwl_spark.filesystem.access import Storage

@@ -4,7 +4,7 @@ import json
 from collections import Counter
 
 import pytest
-from worlds import World, comparable
+from support.random_cases.worlds import World, comparable
 
 from clwl_spark.cli import main
 

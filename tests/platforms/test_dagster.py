@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from deltalake import DeltaTable
-from platform_home import DAGSTER, platform_program
+from support.platforms.platform_home import DAGSTER, platform_program
 
 ROOT = Path(__file__).parents[2]
 

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import duckdb
 import pytest
-from platform_home import DBT, platform_program
-from platform_lake import first_hop_shares, in_order
 from render.questions.asking import rows_of
-from week import Week
+from support.estates.week import Week
+from support.platforms.platform_home import DBT, platform_program
+from support.platforms.platform_lake import first_hop_shares, in_order
 
 from clwl_spark.cli import main
 

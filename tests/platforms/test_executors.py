@@ -7,16 +7,15 @@ import sys
 import sysconfig
 from pathlib import Path
 
-import disturbed_daily
 import pyarrow.parquet as pq
 import pyspark
 import pytest
-import routing_jobs
-from lake_rows import differing, rows_of
-from nightly import write_dumps, write_puts
-from object_stores import BUCKET, s3_server
-from platform_jars import S3A, S3A_EXCLUDED, platform_jars
-from standalone import standalone_cluster
+from support.estates.nightly import write_dumps, write_puts
+from support.lakes.lake_rows import differing, rows_of
+from support.platforms import routing_jobs
+from support.platforms.object_stores import BUCKET, s3_server
+from support.platforms.platform_jars import S3A, S3A_EXCLUDED, platform_jars
+from support.platforms.standalone import standalone_cluster
 
 from clwl_spark.cli import main
 from clwl_spark.filesystem import access
@@ -131,7 +130,7 @@ def test_the_daily_job_in_s3_survives_a_killed_executor_and_driver(store, tmp_pa
         *(f"--conf=spark.{jvm}.extraJavaOptions={SHORT_RUN}" for jvm in ("driver", "executor")),
         f"--jars={jars}",
         f"--py-files={routing_jobs.__file__}",
-        disturbed_daily.__file__,
+        str(Path(routing_jobs.__file__).with_name("disturbed_daily.py")),
     ]
     daily = ["daily", f"--topology={root}/{dumps}", f"--records={root}/records", f"--lake={lake}"]
     daily += [f"--report={root}/out", "--fail-on=unknown", "--set=state_partitions=1"]

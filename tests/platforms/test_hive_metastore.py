@@ -6,8 +6,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from hive_metastore import hive_settings
-from lake_rows import differing
+from support.lakes.lake_rows import differing
+from support.platforms.hive_metastore import hive_settings
 
 from clwl_spark.spark.conf import INTERPRETED
 

@@ -5,8 +5,8 @@ import textwrap
 
 import pytest
 from deltalake import DeltaTable
-from platform_home import ICEBERG, platform_program
-from platform_lake import routed_lake
+from support.platforms.platform_home import ICEBERG, platform_program
+from support.platforms.platform_lake import routed_lake
 
 READ = textwrap.dedent("""
     import sys

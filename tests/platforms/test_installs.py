@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 from deltalake import DeltaTable
-from other_versions import wheel_of_this
-from platform_jars import platform_jars
-from reference import Reference
-from worlds import comparable
+from support.platforms.other_versions import wheel_of_this
+from support.platforms.platform_jars import platform_jars
+from support.random_cases.worlds import comparable
+from support.reference.router import Reference
 
 from clwl_spark.spark.conf import SMALL_WORK
 from clwl_spark.spark.runtime import cache_folder

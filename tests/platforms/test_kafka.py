@@ -9,8 +9,8 @@ from pathlib import Path
 import pyspark
 import pytest
 from deltalake import DeltaTable
-from kafka_broker import BROKER
-from kafka_recipe import recipe
+from support.platforms.kafka_broker import BROKER
+from support.platforms.kafka_recipe import recipe
 
 from clwl_spark.cli import main
 from clwl_spark.spark.runtime import cache_folder
@@ -55,7 +55,7 @@ def test_puts_of_a_topic_come_once_each_in_put_order(tmp_path):
         str(home / "bin" / "spark-submit"),
         *("--master", "local[1]", "--packages", f"{packages},{BROKER}"),
         *(x for pair in settings.items() for x in ("--conf", "=".join(pair))),
-        str(ROOT / "tests" / "support" / "kafka_puts.py"),
+        str(ROOT / "tests" / "support" / "platforms/kafka_puts.py"),
         *(str(tmp_path / "from_kafka.py"), str(tmp_path)),
     ]
     bare = {x: y for x, y in os.environ.items() if not x.startswith(("PYSPARK", "SPARK"))}

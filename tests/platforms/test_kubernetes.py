@@ -9,8 +9,8 @@ import pytest
 import yaml
 from cryptography.hazmat.primitives import serialization as pem
 from cryptography.hazmat.primitives.asymmetric import rsa
-from platform_home import system_program
-from ports import free_port
+from support.platforms.platform_home import system_program
+from support.platforms.ports import free_port
 
 FOLDER = Path(__file__).parents[2] / "conf" / "platforms"
 MANIFESTS = ["kubernetes.yml", "kubernetes-spark.yml"]

@@ -9,7 +9,7 @@ from pathlib import Path
 import pyspark
 import pytest
 from deltalake import DeltaTable
-from platform_lake import first_hop_shares, in_order, routed_lake
+from support.platforms.platform_lake import first_hop_shares, in_order, routed_lake
 
 import clwl_spark as cw
 from clwl_spark.spark.conf import INTERPRETED

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 import yaml
-from platform_home import system_program
-from platform_lake import routed_lake
+from support.platforms.platform_home import system_program
+from support.platforms.platform_lake import routed_lake
 
 from clwl_spark.cli import main
 

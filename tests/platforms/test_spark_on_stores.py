@@ -9,11 +9,27 @@ import shutil
 import subprocess
 
 import pytest
-from object_stores import BUCKET, HOST, SECRET, Server, s3_server
-from other_stores import ACCOUNT, ACCOUNT_KEY, CONTAINER, SERVICE_ACCOUNT, azurite, fake_gcs, key_of
-from platform_jars import ABFS, ABFS_EXCLUDED, GCS, S3A, S3A_EXCLUDED, platform_jars, shaded_jar
-from store_faults import Handler, proxy_before
-from working_day import MORNING, OF_THE_NIGHT, assert_as_on_the_disk, worked
+from support.lakes.working_day import MORNING, OF_THE_NIGHT, assert_as_on_the_disk, worked
+from support.platforms.object_stores import BUCKET, HOST, SECRET, Server, s3_server
+from support.platforms.other_stores import (
+    ACCOUNT,
+    ACCOUNT_KEY,
+    CONTAINER,
+    SERVICE_ACCOUNT,
+    azurite,
+    fake_gcs,
+    key_of,
+)
+from support.platforms.platform_jars import (
+    ABFS,
+    ABFS_EXCLUDED,
+    GCS,
+    S3A,
+    S3A_EXCLUDED,
+    platform_jars,
+    shaded_jar,
+)
+from support.platforms.store_faults import Handler, proxy_before
 
 from clwl_spark.filesystem import access
 from clwl_spark.spark.runtime import cache_folder

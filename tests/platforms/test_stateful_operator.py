@@ -3,10 +3,10 @@
 from pathlib import Path
 
 import pytest
-from damaged_lakes import tables
 from pyspark.sql import SparkSession
-from routed import Routed
-from worlds import World
+from support.lakes.damaged_lakes import tables
+from support.lakes.routed import Routed
+from support.random_cases.worlds import World
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.pipeline.run import RouteOptions, route

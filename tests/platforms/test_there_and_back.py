@@ -5,9 +5,9 @@ from collections import Counter
 
 import pyarrow as pa
 import pytest
-from damaged_lakes import compact_and_vacuum
 from deltalake import DeltaTable, write_deltalake
-from worlds import World, comparable, put_rows
+from support.lakes.damaged_lakes import compact_and_vacuum
+from support.random_cases.worlds import World, comparable, put_rows
 
 from clwl_spark.render.metrics import read_lake_metrics
 from clwl_spark.store.lake import Lake

@@ -15,18 +15,18 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import pyspark
 import pytest
-import routing_jobs
 from deltalake import DeltaTable
-from kafka_broker import BROKER, kafka_broker
-from object_stores import BUCKET, KEY, REGION, SECRET, s3_server
-from platform_home import system_program
-from platform_jars import S3A, S3A_EXCLUDED, platform_jars
-from ports import HOST
-from reference import Reference
-from seed import SEED
-from small_worlds import alias, message, qmgr, queue, rcvr, tables
-from standalone import standalone_cluster
-from worlds import comparable
+from support.estates.small_worlds import alias, message, qmgr, queue, rcvr, tables
+from support.platforms import routing_jobs
+from support.platforms.kafka_broker import BROKER, kafka_broker
+from support.platforms.object_stores import BUCKET, KEY, REGION, SECRET, s3_server
+from support.platforms.platform_home import system_program
+from support.platforms.platform_jars import S3A, S3A_EXCLUDED, platform_jars
+from support.platforms.ports import HOST
+from support.platforms.standalone import standalone_cluster
+from support.random_cases.seed import SEED
+from support.random_cases.worlds import comparable
+from support.reference.router import Reference
 
 from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.jars import delta_jars

@@ -13,10 +13,10 @@ from urllib.request import Request, urlopen
 import pyarrow as pa
 import pytest
 from deltalake import DeltaTable
-from object_stores import BUCKET, HOST, KEY, REGION, SECRET, s3_server
-from platform_home import system_program
-from platform_lake import SIZES
-from ports import free_port
+from support.platforms.object_stores import BUCKET, HOST, KEY, REGION, SECRET, s3_server
+from support.platforms.platform_home import system_program
+from support.platforms.platform_lake import SIZES
+from support.platforms.ports import free_port
 
 pytestmark = pytest.mark.timeout(1200)
 LAKE = f"s3://{BUCKET}/lake"

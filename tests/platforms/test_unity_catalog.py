@@ -10,7 +10,7 @@ import uuid
 from urllib.request import Request, urlopen
 
 import pytest
-from working_day import WHOLE_DAY, assert_as_on_the_disk
+from support.lakes.working_day import WHOLE_DAY, assert_as_on_the_disk
 
 from clwl_spark.tables import OUTCOMES
 

@@ -7,8 +7,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from lake_rows import differing
-from other_versions import pyspark_of, python_of, python_with, wheel_of_this
+from support.lakes.lake_rows import differing
+from support.platforms.other_versions import pyspark_of, python_of, python_with, wheel_of_this
 
 ROOT = Path(__file__).parents[2]
 QUICK = ("tests/mq/algorithm", "tests/rules", "-m", "not spark")

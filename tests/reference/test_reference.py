@@ -5,8 +5,7 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
-from reference import Reference
-from small_worlds import (
+from support.estates.small_worlds import (
     NOON,
     Definition,
     at,
@@ -23,6 +22,7 @@ from small_worlds import (
     tables,
     topic,
 )
+from support.reference.router import Reference
 
 HOUR = timedelta(hours=1)
 

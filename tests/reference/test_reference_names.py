@@ -3,10 +3,7 @@
 from itertools import pairwise
 
 import pytest
-from reference import Reference
-from reference_rows import matches_topic
-from reference_views import matches_channel
-from small_worlds import (
+from support.estates.small_worlds import (
     Definition,
     alias,
     qmgr,
@@ -18,6 +15,9 @@ from small_worlds import (
     tables,
     topic,
 )
+from support.reference.router import Reference
+from support.reference.rows import matches_topic
+from support.reference.views import matches_channel
 
 from clwl_spark.planning.topic_strings import topic_matches
 

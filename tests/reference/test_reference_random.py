@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from random_clusters import Case, random_case
-from reference import Reference
+from support.random_cases.clusters import Case, random_case
+from support.reference.router import Reference
 
 CASES = 500
 KINDS = ("QUEUE", "QMGR", "TOPIC", "LOCAL", "XMITQ")

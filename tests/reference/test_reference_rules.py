@@ -3,8 +3,7 @@
 from typing import Any
 
 import pytest
-from reference import Reference
-from small_worlds import (
+from support.estates.small_worlds import (
     Definition,
     message,
     qmgr,
@@ -16,6 +15,7 @@ from small_worlds import (
     tables,
     topic,
 )
+from support.reference.router import Reference
 
 
 def plan(*definitions: Definition, name: str = "Q", at: str = "", **more: Any):

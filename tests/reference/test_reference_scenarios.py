@@ -3,8 +3,8 @@
 from collections import Counter
 
 import pytest
-from reference import Reference
-from scenario_files import FOLDER, counted, read_scenario, scenario_names
+from support.estates.scenario_files import FOLDER, counted, read_scenario, scenario_names
+from support.reference.router import Reference
 
 
 @pytest.mark.parametrize("name", scenario_names())

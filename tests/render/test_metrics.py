@@ -14,12 +14,12 @@ from string import Template
 
 import pytest
 import yaml
-from ports import free_port
 from prometheus_client.parser import text_string_to_metric_families
 from render.questions.asking import all_rows, comparable
-from small_worlds import NOON, message, qmgr, queue, rcvr, tables
-from waiting_worlds import routed_lake
-from worlds import put_rows
+from support.estates.small_worlds import NOON, message, qmgr, queue, rcvr, tables
+from support.lakes.waiting_worlds import routed_lake
+from support.platforms.ports import free_port
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.cli import main
 from clwl_spark.commands.metrics import parse_address

@@ -1,7 +1,7 @@
 """How differences and snapshots look on the screen, without Spark."""
 
 import pytest
-from screens import lines_of
+from support.output.screens import lines_of
 
 from clwl_spark.pipeline.snapshots.listing import SnapshotEntry
 from clwl_spark.render.snapshots import attribute_text, render_diff, snapshots_table

@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from rich.padding import Padding
 from rich.text import Text
-from screens import check_fits, lines_of
+from support.output.screens import check_fits, lines_of
 
 from clwl_spark.mq.commands import script
 from clwl_spark.render.terminal import Listing, stderr_line, wrap_text

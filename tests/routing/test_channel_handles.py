@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from deltalake import DeltaTable
 from routing.test_classes import counted
-from small_worlds import NOON
+from support.estates.small_worlds import NOON
 
 import clwl_spark as cw
 from clwl_spark.cli import main

@@ -5,8 +5,8 @@ from collections import Counter
 from datetime import UTC, datetime
 
 import pytest
-from seed import SEED
-from worlds import World, frame, random_cases
+from support.random_cases.seed import SEED
+from support.random_cases.worlds import World, frame, random_cases
 
 import clwl_spark as cw
 from clwl_spark.pipeline.counts.reading import read_counts

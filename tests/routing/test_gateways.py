@@ -4,8 +4,8 @@ from collections import Counter
 from pathlib import Path
 
 import pytest
-from small_worlds import alias, message, queue, rcvr, sender, tables
-from worlds import frame
+from support.estates.small_worlds import alias, message, queue, rcvr, sender, tables
+from support.random_cases.worlds import frame
 
 import clwl_spark as cw
 
@@ -84,10 +84,10 @@ def test_a_put_in_the_gateways_trace_takes_one_turn(topology):
 
 def test_a_message_exit_sees_the_shared_history_and_changes_later_hops(topology):
     puts = in_turn("APP", 12)
-    assert on_gateway(topology, puts, message_exit="message_exits:by_hand") == on_gateway(
+    assert on_gateway(topology, puts, message_exit="support.message_exits:by_hand") == on_gateway(
         topology, puts
     )
-    rows = on_gateway(topology, puts, message_exit="message_exits:to_the_last")
+    rows = on_gateway(topology, puts, message_exit="support.message_exits:to_the_last")
     assert "".join(x.dest_qmgr for x in rows) == "BC" * 6
 
 

@@ -6,7 +6,7 @@ from collections import Counter
 import pyarrow as pa
 import pytest
 from pyspark.sql import functions as F
-from worlds import World, comparable
+from support.random_cases.worlds import World, comparable
 
 from clwl_spark.errors import EngineError
 from clwl_spark.routing import transform

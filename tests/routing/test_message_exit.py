@@ -3,12 +3,11 @@
 import random
 from collections import Counter
 
-import message_exits
 import pytest
-from lakes import lake_with
-from random_clusters import merged_tables, random_case
-from small_worlds import at, messages, qmgr, queue, rcvr, snapshot, tables
-from worlds import put_rows
+from support.estates.small_worlds import at, messages, qmgr, queue, rcvr, snapshot, tables
+from support.lakes.templates import lake_with
+from support.random_cases.clusters import merged_tables, random_case
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.cli import main
 from clwl_spark.errors import ExitFunctionError
@@ -18,7 +17,7 @@ pytestmark = pytest.mark.full
 
 COMPARED = ("qmgr", "put_seq", "message_id", "reason", "dest_qmgr", "channel", "xmitq", "bound")
 HOSTS = ("QM1", "QM2", "QM3")
-EXIT = "message_exits:"
+EXIT = "support.message_exits:"
 
 
 def routed(spark, folder, rows, exit_="", engine="auto"):
@@ -117,7 +116,6 @@ def test_it_is_told_what_the_message_is(spark, tmp_path):
 @pytest.mark.spark
 @pytest.mark.parametrize("exit_", ["every_fifth:QM3", "persistent_and_long:QM3"])
 def test_it_is_asked_on_spark_as_well(spark, tmp_path, exit_):
-    spark.sparkContext.addPyFile(message_exits.__file__)
     rows, _ = described()
     here = routed(spark, tmp_path / "here", rows, f"{EXIT}{exit_}", "embedded")
     assert routed(spark, tmp_path / "there", rows, f"{EXIT}{exit_}", "spark") == here

@@ -7,14 +7,14 @@ from typing import Any
 
 import pyarrow as pa
 import pytest
-from damaged_lakes import copied
 from deltalake import DeltaTable, write_deltalake
-from lakes import lake_with
 from pyarrow.dataset import dataset
 from pyspark.sql import DataFrame, SparkSession
-from seed import SEED
-from small_worlds import message, qmgr, queue, rcvr, sender, tables
-from worlds import World, put_rows
+from support.estates.small_worlds import message, qmgr, queue, rcvr, sender, tables
+from support.lakes.damaged_lakes import copied
+from support.lakes.templates import lake_with
+from support.random_cases.seed import SEED
+from support.random_cases.worlds import World, put_rows
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.resolution import Request

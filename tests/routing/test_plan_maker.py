@@ -5,11 +5,11 @@ from datetime import timedelta
 from pathlib import Path
 
 import pytest
-from lakes import lake_with
 from pyspark.sql import SparkSession
-from seed import SEED
-from small_worlds import NOON, at, message, queue, rcvr, snapshot, tables
-from worlds import World, comparable, put_rows
+from support.estates.small_worlds import NOON, at, message, queue, rcvr, snapshot, tables
+from support.lakes.templates import lake_with
+from support.random_cases.seed import SEED
+from support.random_cases.worlds import World, comparable, put_rows
 
 from clwl_spark.pipeline.engines import embedded
 from clwl_spark.pipeline.run import RouteOptions, route

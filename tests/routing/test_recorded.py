@@ -5,10 +5,10 @@ from collections import Counter
 import pytest
 from analyses.trace.reference_journeys import ReferenceJourneys
 from deltalake import DeltaTable
-from reference import Reference
-from small_worlds import alias, at, message, qmgr, queue, rcvr, snapshot, tables
-from waiting_worlds import routed_lake
-from worlds import frame, put_rows
+from support.estates.small_worlds import alias, at, message, qmgr, queue, rcvr, snapshot, tables
+from support.lakes.waiting_worlds import routed_lake
+from support.random_cases.worlds import frame, put_rows
+from support.reference.router import Reference
 
 import clwl_spark as cw
 from clwl_spark.analyses.replay import replay_traffic
@@ -126,7 +126,7 @@ def test_spark_binds_the_same_routes(spark, tmp_path):
 @pytest.mark.parametrize("hops", [0, 4])
 def test_a_dataframe_is_bound_in_the_same_way_and_passes_the_check(spark, lake, hops):
     messages, topology = frame(spark, "messages", PUTS), lake.topology()
-    for options in ({"message_exit": "message_exits:leave"}, {"plan_ahead": True}, {}):
+    for options in ({"message_exit": "support.message_exits:leave"}, {"plan_ahead": True}, {}):
         assert_bound_as_recorded(rows := cw.route(messages, topology, hops=hops, **options))
     cw.check(rows, topology, messages=messages, state=None).raise_if_failed()
     plain = messages.drop("recorded_route")

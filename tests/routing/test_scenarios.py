@@ -10,8 +10,16 @@ from typing import Any
 import pyarrow as pa
 import pytest
 from pyspark.sql import DataFrame, SparkSession
-from scenario_files import START, TABLES, Line, Scenario, counted, read_scenario, scenario_names
-from worlds import frame
+from support.estates.scenario_files import (
+    START,
+    TABLES,
+    Line,
+    Scenario,
+    counted,
+    read_scenario,
+    scenario_names,
+)
+from support.random_cases.worlds import frame
 
 from clwl_spark.planning.facts import build_facts_from_frames
 from clwl_spark.planning.plans import Planner, RuleSet, plan_id

@@ -9,11 +9,11 @@ from collections import Counter
 from itertools import pairwise
 
 import pytest
-from random_clusters import SNAPSHOTS, merged_tables
-from reference import Reference
-from reference_outcomes import message_with_defaults
-from seed import CASES, SEED
-from worlds import World, comparable, frame, random_cases
+from support.random_cases.clusters import SNAPSHOTS, merged_tables
+from support.random_cases.seed import CASES, SEED
+from support.random_cases.worlds import World, comparable, frame, random_cases
+from support.reference.outcomes import message_with_defaults
+from support.reference.router import Reference
 
 import clwl_spark as cw
 from clwl_spark.mq.algorithm.resolution import Request

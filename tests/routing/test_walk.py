@@ -7,11 +7,22 @@ from itertools import product
 
 import pytest
 from analyses.trace.reference_journeys import OF_OUTCOME, ReferenceJourneys
-from random_clusters import SNAPSHOTS, START, Case
-from seed import CASES as ALL_CASES
-from seed import SEED
-from small_worlds import alias, at, proxy, qmgr, queue, rcvr, remote, sender, tables, topic
-from worlds import World, frame, random_cases
+from support.estates.small_worlds import (
+    alias,
+    at,
+    proxy,
+    qmgr,
+    queue,
+    rcvr,
+    remote,
+    sender,
+    tables,
+    topic,
+)
+from support.random_cases.clusters import SNAPSHOTS, START, Case
+from support.random_cases.seed import CASES as ALL_CASES
+from support.random_cases.seed import SEED
+from support.random_cases.worlds import World, frame, random_cases
 
 import clwl_spark as cw
 
@@ -122,7 +133,7 @@ def test_requests_and_replies_through_gateways_take_the_reference_paths(spark):
 def test_one_batch_with_an_exit_that_agrees_takes_the_reference_paths(spark, world):
     messages = frame(spark, "messages", [y for x in world.cases for y in x.messages]).repartition(3)
     topology = cw.lake(world.lake.root, spark=spark).topology()
-    hops = cw.route(messages, topology, hops=HOPS, message_exit="message_exits:leave")
+    hops = cw.route(messages, topology, hops=HOPS, message_exit="support.message_exits:leave")
     assert_same_paths(rows_of(hops), walked(world, at_once=True))
 
 

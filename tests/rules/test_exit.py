@@ -6,11 +6,11 @@ from types import ModuleType
 
 import pytest
 from analyses.trace.way_files import lake_of
-from builders import candidates, dest
 from pyspark.sql import functions as F
-from scenario_files import START
-from small_worlds import qmgr, queue, rcvr, remote, sender, tables
-from worlds import put_rows
+from support.estates.builders import candidates, dest
+from support.estates.scenario_files import START
+from support.estates.small_worlds import qmgr, queue, rcvr, remote, sender, tables
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.cli import main
 from clwl_spark.errors import ExitFunctionError

@@ -8,10 +8,10 @@ from dataclasses import dataclass
 
 import numpy as np
 import pytest
-from builders import dest
 from pyspark.sql import SparkSession
 from pyspark.sql.types import LongType, StringType, StructField, StructType
-from seed import SEED
+from support.estates.builders import dest
+from support.random_cases.seed import SEED
 
 from clwl_spark.mq.algorithm.choose import Choices, keep_recent_routes
 from clwl_spark.rules.marking import ROUTE_ORDER, keep_most_recently_used

@@ -3,9 +3,9 @@
 from typing import Any
 
 import pytest
-from builders import candidates, dest
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
+from support.estates.builders import candidates, dest
 
 from clwl_spark.errors import ExitFunctionError
 from clwl_spark.mq.algorithm.rules import rules_after_put_enabled

@@ -6,8 +6,8 @@ from pathlib import Path
 import pyarrow as pa
 import pytest
 from deltalake import DeltaTable
-from small_worlds import qmgr, queue, rcvr
-from topology_frames import frames, write_snapshot
+from support.estates.small_worlds import qmgr, queue, rcvr
+from support.estates.topology_frames import frames, write_snapshot
 
 from clwl_spark.pipeline.snapshots.write import SnapshotRow
 from clwl_spark.store.lake import Lake

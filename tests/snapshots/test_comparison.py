@@ -4,7 +4,7 @@ from datetime import UTC, datetime
 from random import Random
 
 import pytest
-from seed import SEED
+from support.random_cases.seed import SEED
 
 from clwl_spark.mq.attributes import ATTRIBUTES, Role
 from clwl_spark.paths.changes.rows import changed_rows

@@ -4,7 +4,7 @@ import json
 
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
-from readings import read_text
+from support.estates.readings import read_text
 
 from clwl_spark.mq.attributes import effective_value
 from clwl_spark.mq.syntax import unquote_list

@@ -3,8 +3,8 @@
 from datetime import UTC, datetime
 
 import pytest
-from small_worlds import qmgr, queue, rcvr, sender
-from topology_frames import frames, write_snapshot
+from support.estates.small_worlds import qmgr, queue, rcvr, sender
+from support.estates.topology_frames import frames, write_snapshot
 
 from clwl_spark.errors import InputError, MissingLakeError
 from clwl_spark.pipeline.snapshots.listing import list_snapshots

@@ -5,8 +5,8 @@ import random
 import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
-from random_clusters import random_case
-from readings import read_texts
+from support.estates.readings import read_texts
+from support.random_cases.clusters import random_case
 
 from clwl_spark.mq.attributes import column_default
 from clwl_spark.mq.read.merge import KEYS

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
-from worlds import put_rows
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.errors import IngestError, InputError
 from clwl_spark.pipeline.snapshots.ingest import IngestSettings, ingest

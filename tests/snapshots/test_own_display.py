@@ -3,9 +3,9 @@
 from datetime import UTC, datetime
 
 import pytest
-from lakes import lake_with
 from mq.read.mqsc_texts import clusqmgr, queue, session
-from worlds import put_rows
+from support.lakes.templates import lake_with
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.pipeline.snapshots.ingest import IngestSettings, ingest
 from clwl_spark.snapshots.export import export_snapshot

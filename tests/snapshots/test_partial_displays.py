@@ -6,8 +6,8 @@ from random import Random
 
 import pytest
 from mq.read.mqsc_texts import session, two_columns
-from reference import Reference
-from seed import SEED
+from support.random_cases.seed import SEED
+from support.reference.router import Reference
 
 from clwl_spark.mq.read.texts import parse_file
 from clwl_spark.snapshots.reading import read_snapshot

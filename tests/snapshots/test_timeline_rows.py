@@ -4,10 +4,10 @@ import json
 from datetime import timedelta
 
 import pytest
-from lakes import lake_with
-from small_worlds import NOON, at, rcvr, sender, snapshot, tables
-from topology_frames import write_snapshot
-from worlds import put_rows
+from support.estates.small_worlds import NOON, at, rcvr, sender, snapshot, tables
+from support.estates.topology_frames import write_snapshot
+from support.lakes.templates import lake_with
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.errors import LakeStateError, UsageError
 from clwl_spark.pipeline.maintenance.deletion import drop_snapshot

@@ -4,8 +4,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 from pyspark.sql import functions as F
-from small_worlds import message_channel, qmgr, queue, rcvr, sender
-from topology_frames import frames, rows_of, versions, write_snapshot
+from support.estates.small_worlds import message_channel, qmgr, queue, rcvr, sender
+from support.estates.topology_frames import frames, rows_of, versions, write_snapshot
 
 from clwl_spark.errors import (
     InputError,

@@ -18,11 +18,11 @@ from pathlib import Path
 import grpc
 import pytest
 from deltalake import DeltaTable, Field
-from lakes import lake_with
 from pyspark.errors import PySparkException
 from pyspark.sql import SparkSession
 from pyspark.sql.connect.client.retries import Retrying
-from worlds import put_rows
+from support.lakes.templates import lake_with
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.commands.base.failures import describe_failure, explaining_engine_errors
 from clwl_spark.errors import EngineError, MissingLakeError, PlanRefusedError

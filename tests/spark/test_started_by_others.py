@@ -10,8 +10,8 @@ from traceback import format_exception
 
 import grpc
 import pytest
-from killed_lakes import environment
 from py4j.protocol import unescape_new_line
+from support.kills.killed_lakes import environment
 
 from clwl_spark.errors import SetupError
 from clwl_spark.spark import remote

@@ -10,9 +10,9 @@ import duckdb
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
-from aged import grow_older
 from deltalake import DeltaTable, write_deltalake
 from deltalake.exceptions import CommitFailedError, DeltaError
+from support.lakes.aged import grow_older
 
 from clwl_spark.errors import OtherWriterError
 from clwl_spark.spark.machine import delete_abandoned_folders

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pyarrow as pa
 import pytest
-from aged import grow_older
 from deltalake import DeltaTable, write_deltalake
+from support.lakes.aged import grow_older
 
 from clwl_spark.store import creation
 from clwl_spark.store.commits import mark_transaction

@@ -6,7 +6,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 import pytest
 from deltalake import ColumnProperties, DeltaTable, WriterProperties, write_deltalake
-from lakes import lake_with
+from support.lakes.templates import lake_with
 
 from clwl_spark.errors import EngineError, MissingColumnsError, MissingLakeError
 from clwl_spark.store.lake import Lake

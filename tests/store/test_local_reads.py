@@ -7,11 +7,11 @@ from pathlib import Path
 import pyarrow as pa
 import pyarrow.compute as pc
 import pytest
-from damaged_lakes import copied
 from deltalake import write_deltalake
-from lakes import lake_with
 from pyspark.sql import functions as F
-from worlds import frame
+from support.lakes.damaged_lakes import copied
+from support.lakes.templates import lake_with
+from support.random_cases.worlds import frame
 
 from clwl_spark.errors import MissingColumnsError, MissingLakeError
 from clwl_spark.store.lake import Lake

@@ -10,9 +10,9 @@ from pathlib import Path
 import pyarrow as pa
 import pytest
 from deltalake import DeltaTable
-from lakes import lake_with
 from py4j.protocol import Py4JJavaError
 from pyspark.errors import PySparkException
+from support.lakes.templates import lake_with
 
 from clwl_spark.errors import CannotWriteError, InputError
 from clwl_spark.spark.parallel import run_parallel

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 from deltalake import DeltaTable
-from worlds import put_rows
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.store import lookups

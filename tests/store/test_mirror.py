@@ -5,7 +5,7 @@ import shutil
 import pyarrow as pa
 import pytest
 from deltalake import DeltaTable
-from spark_jobs import counting_jobs, temporary_schema
+from support.platforms.spark_jobs import counting_jobs, temporary_schema
 
 from clwl_spark.errors import LakeBusyError
 from clwl_spark.pipeline.ledger.runs import begin_run, claim

@@ -7,8 +7,8 @@ from pathlib import Path
 import pyarrow as pa
 import pytest
 from deltalake import DeltaTable, write_deltalake
-from spark_jobs import counting_jobs
-from worlds import put_rows
+from support.platforms.spark_jobs import counting_jobs
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.cli import main
 from clwl_spark.errors import MissingLakeError

@@ -2,9 +2,9 @@
 
 import pytest
 from deltalake import DeltaTable
-from lakes import lake_with
 from pyspark.errors import PySparkException
 from pyspark.sql import functions as F
+from support.lakes.templates import lake_with
 
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.frames import frame_from_rows

@@ -5,7 +5,7 @@ from itertools import permutations
 
 import pyarrow as pa
 import pytest
-from lakes import lake_with
+from support.lakes.templates import lake_with
 
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.stored_changes import StoredChange, timeline_steps

@@ -9,8 +9,8 @@ import zipfile
 from pathlib import Path
 
 import pytest
-from readings import combine, read_text
-from seed import SEED
+from support.estates.readings import combine, read_text
+from support.random_cases.seed import SEED
 
 from clwl_spark.analyses.assertions.files import load_assertions
 from clwl_spark.checks.gates.suites import read_yaml

@@ -7,9 +7,9 @@ import io
 import json
 from datetime import UTC, datetime, timedelta
 
-import activity_traces as written
 import pyarrow as pa
 import pyarrow.parquet as pq
+from support.mq_output import activity_traces as written
 from traffic.tool_texts import ALL, dspmqrtj, scrape
 
 NOON = datetime(2026, 9, 14, 12, tzinfo=UTC)

@@ -1,6 +1,6 @@
 """Files that are cut, altered or of other encodings: no crash, only rejects; for every reader.
 
-`tests/support/fuzz.py` goes on from the same samples, guided by coverage.
+`tests/support/suite/fuzz.py` goes on from the same samples, guided by coverage.
 """
 
 import inspect

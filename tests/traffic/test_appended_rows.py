@@ -1,7 +1,7 @@
 """Only the files that were appended to a catalog's table are read."""
 
 import pytest
-from spark_jobs import temporary_schema
+from support.platforms.spark_jobs import temporary_schema
 
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.store.mirror import READ_FILES

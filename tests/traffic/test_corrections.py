@@ -8,8 +8,8 @@ from types import SimpleNamespace
 
 import pandas as pd
 import pytest
-from killed_loads import killed_after
-from nightly import at, write_dumps
+from support.estates.nightly import at, write_dumps
+from support.kills.killed_loads import killed_after
 
 import clwl_spark as cw
 from clwl_spark.cli import main

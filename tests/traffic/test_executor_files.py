@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pandas as pd
 import pytest
-from lake_rows import rows_of
-from nightly import at
+from support.estates.nightly import at
+from support.lakes.lake_rows import rows_of
 
 import clwl_spark as cw
 from clwl_spark.spark import stored_rows

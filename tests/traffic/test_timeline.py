@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from seed import SEED
-from worlds import put_rows
+from support.random_cases.seed import SEED
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.cli import main
 from clwl_spark.mq.traffic.read import parse_mq_records

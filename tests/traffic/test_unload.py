@@ -8,7 +8,7 @@ from operator import or_
 
 import pandas as pd
 import pytest
-from seed import SEED
+from support.random_cases.seed import SEED
 
 import clwl_spark as cw
 from clwl_spark.errors import LakeStateError, UsageError

@@ -8,7 +8,7 @@ from typing import NamedTuple
 import pandas as pd
 import pyarrow as pa
 import pytest
-from seed import CASES, SEED
+from support.random_cases.seed import CASES, SEED
 
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables.timestamps import SECOND

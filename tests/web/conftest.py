@@ -1,7 +1,7 @@
 import shutil
 
 import pytest
-import served_lakes
+from support.lakes import served_lakes
 
 
 @pytest.fixture(scope="session")

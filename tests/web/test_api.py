@@ -9,8 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import jsonschema
 import pytest
-import served_lakes
-from evidence_texts import attempt
+from support.lakes import served_lakes
+from support.mq_output.evidence_texts import attempt
 
 from clwl_spark import cli
 from clwl_spark.web import api

@@ -8,10 +8,10 @@ import sys
 from urllib.parse import urlencode
 
 import pytest
-import served_lakes
 from analyses.diagnose.test_split import LOG, member, puts
-from estates import Estate
 from playwright.sync_api import expect
+from support.estates.generated import Estate
+from support.lakes import served_lakes
 
 from clwl_spark import cli
 

@@ -1,8 +1,8 @@
 """The report on an outage that has ended, in Chromium."""
 
 import pytest
-from outage_estate import Capture, load, put
 from playwright.sync_api import expect
+from support.estates.outage_estate import Capture, load, put
 
 import clwl_spark as cw
 

@@ -6,9 +6,9 @@ from base64 import b64encode
 from collections import Counter
 
 import pytest
-import served_lakes
-from estates import Estate
-from evidence_texts import amqsbcg, attempt, header
+from support.estates.generated import Estate
+from support.lakes import served_lakes
+from support.mq_output.evidence_texts import amqsbcg, attempt, header
 
 from clwl_spark.mq.evidence.catalog import searchable_codes
 from clwl_spark.web.search import explain_code

@@ -1,10 +1,10 @@
 """The explorer replays the selected period with a change, in Chromium."""
 
 import pytest
-import served_lakes
-from lakes import template
 from playwright.sync_api import expect
-from replayed_days import ENABLE, build_outage_day
+from support.lakes import served_lakes
+from support.lakes.replayed_days import ENABLE, build_outage_day
+from support.lakes.templates import template
 
 pytestmark = pytest.mark.full
 

@@ -5,10 +5,10 @@ import re
 import shutil
 
 import pytest
-import served_lakes
 from playwright.sync_api import expect
-from reports import saved_documents
-from served_lakes import HOSTILE, MARKUP
+from support.lakes import served_lakes
+from support.lakes.served_lakes import HOSTILE, MARKUP
+from support.output.reports import saved_documents
 from web.test_tasks import assert_accessible, flow_nodes, region
 
 pytestmark = pytest.mark.full

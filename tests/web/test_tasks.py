@@ -7,11 +7,11 @@ from pathlib import Path
 from urllib.parse import urlencode
 
 import pytest
-import served_lakes
-from estates import Estate
-from evidence_texts import amqsbcg, header
 from playwright.sync_api import expect
-from served_lakes import HOSTILE, LONG_NAMES, MARKUP
+from support.estates.generated import Estate
+from support.lakes import served_lakes
+from support.lakes.served_lakes import HOSTILE, LONG_NAMES, MARKUP
+from support.mq_output.evidence_texts import amqsbcg, header
 
 pytestmark = pytest.mark.full
 (AXE,) = Path(__file__).parent.glob("vendor/axe-core-*.gz")

@@ -5,10 +5,10 @@ from datetime import timedelta
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
-import served_lakes
 from playwright.sync_api import expect
+from support.estates.week import DAYS, Week, expected
+from support.lakes import served_lakes
 from web.test_tasks import assert_accessible, region
-from week import DAYS, Week, expected
 
 pytestmark = pytest.mark.full
 WORDS = {"no_reader": "not read", "dead_lettered": "dead-lettered"}

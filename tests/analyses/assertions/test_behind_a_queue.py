@@ -3,7 +3,7 @@
 import pytest
 from analyses.assertions.hand_made import assertions
 from analyses.trace.way_files import lake_of
-from small_worlds import qmgr, queue, rcvr, remote
+from support.estates.small_worlds import qmgr, queue, rcvr, remote
 
 from clwl_spark.analyses.assertions.answering import SnapshotAnswers
 from clwl_spark.analyses.assertions.evaluate import evaluate_assertions

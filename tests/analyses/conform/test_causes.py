@@ -3,11 +3,11 @@
 from datetime import timedelta
 
 import pytest
-from orders_worlds import HOSTS, ways, world
-from reference import Reference
-from small_worlds import NOON, message, messages, qmgr, rcvr, tables
-from waiting_worlds import SECOND, routed_lake
-from worlds import put_rows
+from support.estates.orders_worlds import HOSTS, ways, world
+from support.estates.small_worlds import NOON, message, messages, qmgr, rcvr, tables
+from support.lakes.waiting_worlds import SECOND, routed_lake
+from support.random_cases.worlds import put_rows
+from support.reference.router import Reference
 
 from clwl_spark.analyses.conform import names
 from clwl_spark.analyses.conform.conform import conform

@@ -7,11 +7,9 @@ from datetime import timedelta
 from types import ModuleType
 
 import pytest
-from lakes import lake_with
-from orders_worlds import HOSTS, TOLD, ways, world
 from pyspark.sql import functions as F
-from reference import Reference
-from small_worlds import (
+from support.estates.orders_worlds import HOSTS, TOLD, ways, world
+from support.estates.small_worlds import (
     NOON,
     at,
     message,
@@ -23,8 +21,10 @@ from small_worlds import (
     tables,
     topic,
 )
-from waiting_worlds import SECOND, routed_lake
-from worlds import put_rows
+from support.lakes.templates import lake_with
+from support.lakes.waiting_worlds import SECOND, routed_lake
+from support.random_cases.worlds import put_rows
+from support.reference.router import Reference
 
 from clwl_spark.analyses.conform import match, names
 from clwl_spark.analyses.conform.causes import conformity_summary

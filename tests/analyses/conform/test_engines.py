@@ -1,10 +1,10 @@
 """Spark and the engine embedded tell the same."""
 
 import pytest
-from orders_worlds import ways, world
-from small_worlds import messages
-from waiting_worlds import SECOND, routed_lake
-from worlds import put_rows
+from support.estates.orders_worlds import ways, world
+from support.estates.small_worlds import messages
+from support.lakes.waiting_worlds import SECOND, routed_lake
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.conform.conform import conform
 from clwl_spark.analyses.conform.match import RecordFilter

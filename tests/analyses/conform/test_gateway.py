@@ -4,9 +4,9 @@ from datetime import timedelta
 
 import pytest
 from analyses.trace.reference_journeys import ReferenceJourneys
-from small_worlds import NOON, alias, message, qmgr, queue, rcvr, tables
-from waiting_worlds import SECOND, routed_lake
-from worlds import put_rows
+from support.estates.small_worlds import NOON, alias, message, qmgr, queue, rcvr, tables
+from support.lakes.waiting_worlds import SECOND, routed_lake
+from support.random_cases.worlds import put_rows
 
 import clwl_spark as cw
 from clwl_spark.analyses.shares.comparison import with_recorded_end

@@ -6,9 +6,9 @@ In run n, queue manager An puts. A string lists the destinations in put order.
 from collections import Counter
 
 import pytest
-from small_worlds import alias, messages, qmgr, queue, rcvr, sender, tables
-from waiting_worlds import SECOND, routed_lake
-from worlds import put_rows
+from support.estates.small_worlds import alias, messages, qmgr, queue, rcvr, sender, tables
+from support.lakes.waiting_worlds import SECOND, routed_lake
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.conform.conform import conform
 from clwl_spark.analyses.conform.match import ALL_RECORDS

@@ -5,10 +5,10 @@ from collections import Counter
 from itertools import pairwise
 
 import pytest
-from hidden_worlds import FAULTS, HEALTHY, hidden_worlds
-from orders_worlds import ways
-from waiting_worlds import SECOND, routed_lake
-from worlds import put_rows
+from support.estates.orders_worlds import ways
+from support.lakes.waiting_worlds import SECOND, routed_lake
+from support.random_cases.hidden_worlds import FAULTS, HEALTHY, hidden_worlds
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.conform.conform import conform
 from clwl_spark.analyses.conform.match import ALL_RECORDS

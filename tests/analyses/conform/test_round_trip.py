@@ -8,9 +8,9 @@ import shutil
 from collections import Counter
 from datetime import UTC, timedelta
 
-import activity_traces
 import pytest
-from recorded_files import as_spans, as_statistics
+from support.mq_output import activity_traces
+from support.mq_output.recorded_files import as_spans, as_statistics
 
 from clwl_spark.analyses.conform.conform import conform
 from clwl_spark.analyses.conform.match import ALL_RECORDS

@@ -4,10 +4,10 @@ import json
 import random
 
 import pytest
-from orders_worlds import HOSTS, ways, world
-from small_worlds import messages
-from waiting_worlds import SECOND, routed_lake
-from worlds import put_rows
+from support.estates.orders_worlds import HOSTS, ways, world
+from support.estates.small_worlds import messages
+from support.lakes.waiting_worlds import SECOND, routed_lake
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.conform.start import initial_counters
 from clwl_spark.cli import main

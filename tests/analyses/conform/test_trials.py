@@ -12,9 +12,9 @@ from typing import NamedTuple
 
 import pytest
 from analyses.trace.reference_journeys import ReferenceJourneys
-from small_worlds import NOON, alias, message, qmgr, queue, rcvr, tables
-from waiting_worlds import routed_lake
-from worlds import put_rows
+from support.estates.small_worlds import NOON, alias, message, qmgr, queue, rcvr, tables
+from support.lakes.waiting_worlds import routed_lake
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.conform.conform import conform
 from clwl_spark.analyses.conform.match import ALL_RECORDS, RecordFilter

@@ -1,8 +1,8 @@
 """The recorded week has faults, but MQ does nothing that its snapshots do not explain."""
 
 import pytest
-from recorded_week import Recording, topology_tables
-from week import DAYS, Week
+from support.estates.week import DAYS, Week
+from support.mq_output.recorded_week import Recording, topology_tables
 
 import clwl_spark as cw
 

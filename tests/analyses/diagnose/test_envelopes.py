@@ -10,7 +10,7 @@ from datetime import timedelta
 
 import pytest
 from analyses.diagnose.evidence_laws import diagnosed
-from evidence_texts import LAYOUTS, START, ZOS, amqsbcg, attempt, entry, header
+from support.mq_output.evidence_texts import LAYOUTS, START, ZOS, amqsbcg, attempt, entry, header
 
 import clwl_spark as cw
 from clwl_spark.analyses.diagnose import files

@@ -5,7 +5,7 @@ import json
 import sys
 
 import pytest
-from evidence_texts import amqsbcg, attempt, header
+from support.mq_output.evidence_texts import amqsbcg, attempt, header
 
 import clwl_spark as cw
 from clwl_spark import cli

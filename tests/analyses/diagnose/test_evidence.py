@@ -6,7 +6,17 @@ import random
 
 import pytest
 from analyses.diagnose.evidence_laws import check_evidence, diagnosed
-from evidence_texts import BODY, LAYOUTS, SAMPLES, ZOS, amqsbcg, attempt, dmpmqmsg, entry, header
+from support.mq_output.evidence_texts import (
+    BODY,
+    LAYOUTS,
+    SAMPLES,
+    ZOS,
+    amqsbcg,
+    attempt,
+    dmpmqmsg,
+    entry,
+    header,
+)
 
 from clwl_spark.analyses.diagnose import files
 from clwl_spark.mq.evidence.catalog import reason_code

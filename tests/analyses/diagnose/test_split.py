@@ -3,7 +3,7 @@
 from datetime import UTC, datetime
 
 import pytest
-from recorded_files import as_spans
+from support.mq_output.recorded_files import as_spans
 
 import clwl_spark as cw
 

@@ -4,8 +4,17 @@ from collections import Counter
 from random import Random
 
 import pytest
-from estates import HARMFUL, STATUS_FAULTS, Estate
-from post_office import CLUSRCVR, FAULTS, SENDER, channel, depth, sender, texts, write
+from support.estates.generated import HARMFUL, STATUS_FAULTS, Estate
+from support.estates.post_office import (
+    CLUSRCVR,
+    FAULTS,
+    SENDER,
+    channel,
+    depth,
+    sender,
+    texts,
+    write,
+)
 
 import clwl_spark as cw
 from clwl_spark.errors import UsageError

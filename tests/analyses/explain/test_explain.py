@@ -7,14 +7,14 @@ from io import StringIO
 from unittest.mock import ANY
 
 import pytest
-from lakes import copy_of, lake_with
 from pyspark.sql import functions as F
 from pyspark.sql.types import StructField, StructType
-from reference import Reference
 from rich.console import Console
-from scenario_files import read_scenario
-from small_worlds import at, qmgr, queue, rcvr, tables, topic
-from worlds import put_rows
+from support.estates.scenario_files import read_scenario
+from support.estates.small_worlds import at, qmgr, queue, rcvr, tables, topic
+from support.lakes.templates import copy_of, lake_with
+from support.random_cases.worlds import put_rows
+from support.reference.router import Reference
 
 from clwl_spark.analyses.explain.explain import ExplainRequest, PlanCache, explain, explain_cached
 from clwl_spark.errors import MissingLakeError, UsageError

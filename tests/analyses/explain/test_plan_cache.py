@@ -4,9 +4,9 @@ import shutil
 
 import pytest
 from api.api_worlds import PUTS, WORLD
-from small_worlds import message, sender
-from waiting_worlds import routed_lake
-from worlds import put_rows
+from support.estates.small_worlds import message, sender
+from support.lakes.waiting_worlds import routed_lake
+from support.random_cases.worlds import put_rows
 
 import clwl_spark as cw
 from clwl_spark.analyses.explain import explain as explain_module

@@ -6,8 +6,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 import pytest
-from lakes import lake_with
-from small_worlds import (
+from support.estates.small_worlds import (
     NOON,
     alias,
     at,
@@ -21,8 +20,9 @@ from small_worlds import (
     tables,
     topic,
 )
-from waiting_worlds import SECOND, routed_lake
-from worlds import put_rows
+from support.lakes.templates import lake_with
+from support.lakes.waiting_worlds import SECOND, routed_lake
+from support.random_cases.worlds import put_rows
 
 import clwl_spark as cw
 from clwl_spark.analyses.incident.evidence import PutFilter, down_channels

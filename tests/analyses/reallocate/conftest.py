@@ -2,8 +2,8 @@
 
 import pytest
 from pyspark.sql import SparkSession
-from small_worlds import message, qmgr, queue, rcvr, tables
-from waiting_worlds import FIRST, routed_lake
+from support.estates.small_worlds import message, qmgr, queue, rcvr, tables
+from support.lakes.waiting_worlds import FIRST, routed_lake
 
 from clwl_spark.store.lake import Lake
 

@@ -12,13 +12,13 @@ from typing import Any
 
 import pytest
 from pyspark.sql import SparkSession
-from random_clusters import SNAPSHOTS, START, Case
-from random_events import random_stops, with_who_waits
-from reference_reallocation import Reallocating
-from reference_waiting import Stop
-from seed import CASES, SEED
-from small_worlds import at, message, messages, qmgr, queue, rcvr, tables
-from worlds import World, random_cases
+from support.estates.small_worlds import at, message, messages, qmgr, queue, rcvr, tables
+from support.random_cases.clusters import SNAPSHOTS, START, Case
+from support.random_cases.events import random_stops, with_who_waits
+from support.random_cases.seed import CASES, SEED
+from support.random_cases.worlds import World, random_cases
+from support.reference.reallocation import Reallocating
+from support.reference.waiting import Stop
 
 from clwl_spark.analyses.reallocate.events import ChannelEvent
 from clwl_spark.analyses.reallocate.reallocate import reallocate

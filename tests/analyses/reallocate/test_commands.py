@@ -4,9 +4,9 @@ import json
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from small_worlds import NOON
-from waiting_worlds import FIRST
-from worlds import put_rows
+from support.estates.small_worlds import NOON
+from support.lakes.waiting_worlds import FIRST
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.reallocate import reallocate as run_module
 from clwl_spark.analyses.reallocate.events import ChannelEvent

@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from post_office import channel
+from support.estates.post_office import channel
 
 from clwl_spark.cli import main
 

@@ -3,8 +3,8 @@
 from datetime import timedelta
 
 import pytest
-from small_worlds import NOON, message, qmgr, queue, rcvr, remote, sender, tables
-from waiting_worlds import FIRST, SECOND, routed_lake
+from support.estates.small_worlds import NOON, message, qmgr, queue, rcvr, remote, sender, tables
+from support.lakes.waiting_worlds import FIRST, SECOND, routed_lake
 
 from clwl_spark.analyses.reallocate.events import ChannelEvent
 from clwl_spark.analyses.reallocate.reallocate import reallocate

@@ -3,8 +3,20 @@
 from datetime import UTC, timedelta
 
 import pytest
-from small_worlds import NOON, alias, at, message, proxy, qmgr, queue, rcvr, snapshot, tables, topic
-from waiting_worlds import SECOND, routed_lake
+from support.estates.small_worlds import (
+    NOON,
+    alias,
+    at,
+    message,
+    proxy,
+    qmgr,
+    queue,
+    rcvr,
+    snapshot,
+    tables,
+    topic,
+)
+from support.lakes.waiting_worlds import SECOND, routed_lake
 
 from clwl_spark.analyses.reallocate.events import ChannelEvent, senders_frame
 from clwl_spark.analyses.reallocate.reallocate import reallocate

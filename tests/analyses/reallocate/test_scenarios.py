@@ -11,9 +11,9 @@ from typing import Any
 
 import pytest
 from pyspark.sql import SparkSession
-from scenario_files import START, TABLES, Scenario, read_scenario
-from waiting_worlds import FIRST, SECOND, routed_lake
-from worlds import put_rows
+from support.estates.scenario_files import START, TABLES, Scenario, read_scenario
+from support.lakes.waiting_worlds import FIRST, SECOND, routed_lake
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.reallocate.events import read_events
 from clwl_spark.analyses.reallocate.reallocate import reallocate

@@ -8,10 +8,21 @@ from datetime import timedelta
 import pytest
 from analyses.reallocate.test_who_waits import event, half, moment, run, waited, world
 from analyses.trace.way_files import definitions, lake_of
-from scenario_files import START
-from small_worlds import alias, at, message, qmgr, queue, rcvr, sender, snapshot, tables, topic
-from waiting_worlds import SECOND, routed_lake
-from worlds import put_rows
+from support.estates.scenario_files import START
+from support.estates.small_worlds import (
+    alias,
+    at,
+    message,
+    qmgr,
+    queue,
+    rcvr,
+    sender,
+    snapshot,
+    tables,
+    topic,
+)
+from support.lakes.waiting_worlds import SECOND, routed_lake
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.reallocate.explain import explain_message
 from clwl_spark.analyses.where import (

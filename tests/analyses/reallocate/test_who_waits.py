@@ -4,9 +4,19 @@ import json
 from datetime import timedelta
 
 import pytest
-from small_worlds import NOON, at, message, qmgr, queue, rcvr, sender, snapshot, tables
-from waiting_worlds import FIRST, SECOND, routed_lake
-from worlds import put_rows
+from support.estates.small_worlds import (
+    NOON,
+    at,
+    message,
+    qmgr,
+    queue,
+    rcvr,
+    sender,
+    snapshot,
+    tables,
+)
+from support.lakes.waiting_worlds import FIRST, SECOND, routed_lake
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.reallocate.events import (
     NONE_WAITS,

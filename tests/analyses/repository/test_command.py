@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 from analyses.shared_queue.lakes import lake_of
-from small_worlds import at, qmgr, queue, rcvr, seen_by, snapshot
+from support.estates.small_worlds import at, qmgr, queue, rcvr, seen_by, snapshot
 
 from clwl_spark import cli
 

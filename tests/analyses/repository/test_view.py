@@ -5,10 +5,10 @@ from functools import cache
 
 import pytest
 from analyses.shared_queue.lakes import lake_of
-from lakes import copy_of
 from pyspark.sql import functions as F
-from small_worlds import NOON, at, qmgr, queue, rcvr, seen_by, snapshot, topic
-from worlds import put_rows
+from support.estates.small_worlds import NOON, at, qmgr, queue, rcvr, seen_by, snapshot, topic
+from support.lakes.templates import copy_of
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.explain.explain import ExplainRequest, explain
 from clwl_spark.analyses.repository.model import RepositoryError

@@ -1,7 +1,7 @@
 """A channel's user needs authority for a new destination, as a principal or through a group."""
 
 import pytest
-from small_estates import member, script, write
+from support.estates.small_estates import member, script, write
 
 import clwl_spark as cw
 

@@ -1,7 +1,7 @@
 """A value that only a full repository shows does not make a change look harmless."""
 
 import pytest
-from small_estates import member, shown, write
+from support.estates.small_estates import member, shown, write
 
 import clwl_spark as cw
 

@@ -3,9 +3,9 @@
 from random import Random
 
 import pytest
-from estates import Command, Estate
-from seed import CASES as ALL_CASES
-from seed import SEED
+from support.estates.generated import Command, Estate
+from support.random_cases.seed import CASES as ALL_CASES
+from support.random_cases.seed import SEED
 
 from clwl_spark.analyses.mqsc.scripts import apply_statements, run_statements
 from clwl_spark.analyses.mqsc.statements import ScriptStatement

@@ -3,8 +3,8 @@
 from random import Random
 
 import pytest
-from seed import CASES as ALL_CASES
-from seed import SEED
+from support.random_cases.seed import CASES as ALL_CASES
+from support.random_cases.seed import SEED
 
 import clwl_spark as cw
 from clwl_spark.analyses.review.inputs import review_text

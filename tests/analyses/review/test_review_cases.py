@@ -10,8 +10,8 @@ from xml.etree import ElementTree as ET
 
 import pytest
 import yaml
-from estates import Estate
 from markdown_it import MarkdownIt
+from support.estates.generated import Estate
 
 import clwl_spark as cw
 from clwl_spark import cli

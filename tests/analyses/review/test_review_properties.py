@@ -4,9 +4,9 @@ from dataclasses import replace
 from random import Random
 
 import pytest
-from estates import HARMFUL, HARMLESS, Estate, write_scripts
-from seed import CASES as ALL_CASES
-from seed import SEED
+from support.estates.generated import HARMFUL, HARMLESS, Estate, write_scripts
+from support.random_cases.seed import CASES as ALL_CASES
+from support.random_cases.seed import SEED
 
 import clwl_spark as cw
 from clwl_spark.paths.engine import Paths

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from secret_scripts import SCRIPTS
+from support.mq_output.secret_scripts import SCRIPTS
 
 from clwl_spark import cli
 

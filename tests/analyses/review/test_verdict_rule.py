@@ -4,7 +4,7 @@ import re
 from random import Random
 
 import pytest
-from seed import CASES, SEED
+from support.random_cases.seed import CASES, SEED
 
 import clwl_spark as cw
 from clwl_spark.analyses.review.inputs import review_text

@@ -1,9 +1,9 @@
 """A gateway that was given transmission queues of its own, and what they separate."""
 
 import pytest
-from lakes import lake_with
-from small_worlds import alias, qmgr, queue, rcvr, remote, sender, snapshot
-from topology_frames import frames
+from support.estates.small_worlds import alias, qmgr, queue, rcvr, remote, sender, snapshot
+from support.estates.topology_frames import frames
+from support.lakes.templates import lake_with
 
 NEAR = "SYSTEM.CLUSTER.TRANSMIT.QUEUE"
 WORLD = (

@@ -5,9 +5,9 @@ from collections import Counter
 
 import pytest
 from analyses.separation.conftest import NEAR
-from lakes import lake_with
-from random_clusters import merged_tables, random_case
-from worlds import put_rows
+from support.lakes.templates import lake_with
+from support.random_cases.clusters import merged_tables, random_case
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.separation import (
     SeparationQuestion,

@@ -1,8 +1,8 @@
 """A lake of hand-made rows."""
 
-from lakes import lake_with
-from small_worlds import tables
-from worlds import put_rows
+from support.estates.small_worlds import tables
+from support.lakes.templates import lake_with
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.tables import SNAPSHOTS, TOPOLOGY
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 from analyses.shared_queue.lakes import lake_of
-from small_worlds import qmgr, queue, snapshot
+from support.estates.small_worlds import qmgr, queue, snapshot
 
 import clwl_spark as cw
 from clwl_spark import cli

@@ -5,9 +5,9 @@ from collections import Counter
 
 import pyarrow as pa
 import pytest
-from reference import Reference
-from small_worlds import alias, message, qmgr, queue, rcvr, remote, tables, topic
-from waiting_worlds import routed_lake
+from support.estates.small_worlds import alias, message, qmgr, queue, rcvr, remote, tables, topic
+from support.lakes.waiting_worlds import routed_lake
+from support.reference.router import Reference
 
 import clwl_spark as cw
 from clwl_spark.analyses.shares.advice import NotAdvisableError, advise_weights, parse_share_ratio

@@ -4,8 +4,19 @@ from collections import Counter
 
 import pytest
 from analyses.what_if.plain import topology_of
-from reference import Reference
-from small_worlds import alias, message, proxy, qmgr, queue, rcvr, remote, seen_by, tables, topic
+from support.estates.small_worlds import (
+    alias,
+    message,
+    proxy,
+    qmgr,
+    queue,
+    rcvr,
+    remote,
+    seen_by,
+    tables,
+    topic,
+)
+from support.reference.router import Reference
 
 from clwl_spark.analyses.shares.balance import compute_balance, equivalent_weights
 from clwl_spark.analyses.shares.expected import PutVolume

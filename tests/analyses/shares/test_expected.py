@@ -11,8 +11,8 @@ from analyses.what_if.plain import (
     shares_by_end,
     topology_of,
 )
-from reference import Reference
-from worlds import merged_tables, random_cases
+from support.random_cases.worlds import merged_tables, random_cases
+from support.reference.router import Reference
 
 from clwl_spark.analyses.shares.expected import route_shares, shares_of_shape
 from clwl_spark.mq.algorithm.resolution import REQUEST, REQUEST_TYPES

@@ -4,7 +4,7 @@ import json
 
 import pytest
 from analyses.trace.way_files import lake_of
-from small_worlds import qmgr, rcvr, tables, topic
+from support.estates.small_worlds import qmgr, rcvr, tables, topic
 
 from clwl_spark.cli import main
 from clwl_spark.errors import UsageError

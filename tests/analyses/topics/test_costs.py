@@ -7,7 +7,7 @@ from dataclasses import asdict
 
 import pytest
 from pyspark.sql import functions as F
-from worlds import frame
+from support.random_cases.worlds import frame
 
 from clwl_spark.analyses.topics import (
     cluster_topic_definitions,

@@ -9,10 +9,10 @@ from datetime import datetime, timedelta
 from itertools import groupby
 from typing import Any
 
-from reference import Reference
-from reference_outcomes import BIND_OF_DEFBIND, message_with_defaults
-from reference_plans import request_of
-from reference_publishing import publication_scope, topic_of
+from support.reference.outcomes import BIND_OF_DEFBIND, message_with_defaults
+from support.reference.plans import request_of
+from support.reference.publishing import publication_scope, topic_of
+from support.reference.router import Reference
 
 Row = dict[str, Any]
 DISCINT = timedelta(seconds=6000)

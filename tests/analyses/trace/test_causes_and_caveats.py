@@ -2,7 +2,7 @@
 
 import pytest
 from analyses.trace.way_files import lake_of
-from readings import read_texts
+from support.estates.readings import read_texts
 
 from clwl_spark.analyses.explain.explain import ExplainRequest, PlanCache, explain, explain_cached
 from clwl_spark.analyses.trace import TraceRequest, trace

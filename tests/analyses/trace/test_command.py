@@ -5,8 +5,8 @@ import json
 import pytest
 from analyses.trace.test_journeys import put
 from analyses.trace.way_files import definitions, lake_of
-from lakes import copy_of
-from small_worlds import qmgr, queue, rcvr, remote, tables, topic
+from support.estates.small_worlds import qmgr, queue, rcvr, remote, tables, topic
+from support.lakes.templates import copy_of
 
 from clwl_spark.cli import main
 from clwl_spark.commands.trace import parse_links

@@ -8,17 +8,17 @@ from datetime import UTC
 from pathlib import Path
 
 import pytest
-import small_worlds
 from analyses.trace.reference_journeys import ReferenceJourneys
 from analyses.trace.way_files import definitions, lake_of
-from damaged_lakes import compact_and_vacuum, lose_newest_commit
 from deltalake import DeltaTable
-from lakes import lake_with, made_once
 from pyspark.sql import functions as F
-from random_clusters import merged_tables, random_case
-from scenario_files import START
-from small_worlds import alias, at, qmgr, queue, rcvr, tables
-from worlds import put_rows
+from support.estates import small_worlds
+from support.estates.scenario_files import START
+from support.estates.small_worlds import alias, at, qmgr, queue, rcvr, tables
+from support.lakes.damaged_lakes import compact_and_vacuum, lose_newest_commit
+from support.lakes.templates import lake_with, made_once
+from support.random_cases.clusters import merged_tables, random_case
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.where import locate_messages, parse_message_identifier
 from clwl_spark.errors import LakeStateError, UsageError

@@ -3,10 +3,10 @@
 import random
 
 import pytest
-from lakes import lake_with
-from random_clusters import merged_tables, random_case
-from seed import SEED
-from worlds import put_rows
+from support.lakes.templates import lake_with
+from support.random_cases.clusters import merged_tables, random_case
+from support.random_cases.seed import SEED
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.explain.caveats import collect_caveats
 from clwl_spark.mq.algorithm.resolution import Request

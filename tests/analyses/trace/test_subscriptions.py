@@ -5,8 +5,8 @@ import json
 import pytest
 from analyses.trace.test_journeys import put
 from analyses.trace.way_files import definitions, lake_of
-from reports import saved_documents
-from small_worlds import proxy, qmgr, rcvr, tables, topic
+from support.estates.small_worlds import proxy, qmgr, rcvr, tables, topic
+from support.output.reports import saved_documents
 
 from clwl_spark.analyses.topics import TopicQuestion, analyse_topics
 from clwl_spark.analyses.trace import TraceRequest, trace

@@ -9,12 +9,12 @@ from datetime import timedelta
 from pathlib import Path
 from typing import Any, Final
 
-from lakes import lake_with
 from pyspark.sql import SparkSession
 from pyspark.sql.types import StructField, StructType
-from readings import read_text
-from scenario_files import FOLDER as CLUSTERS
-from scenario_files import START, read_scenario
+from support.estates.readings import read_text
+from support.estates.scenario_files import FOLDER as CLUSTERS
+from support.estates.scenario_files import START, read_scenario
+from support.lakes.templates import lake_with
 
 from clwl_spark.pipeline.snapshots.write import write_topology
 from clwl_spark.store.lake import Lake

@@ -3,7 +3,7 @@
 from datetime import UTC, datetime
 
 import pytest
-from lakes import lake_with
+from support.lakes.templates import lake_with
 
 from clwl_spark.pipeline.snapshots.ingest import IngestSettings, ingest
 from clwl_spark.tables import MESSAGES

@@ -6,10 +6,10 @@ from math import lcm
 from typing import Any, Final
 
 from pyspark.sql import SparkSession
-from random_clusters import Case
-from reference import Memory, Reference
-from reference_rules import Choice
-from worlds import frame
+from support.random_cases.clusters import Case
+from support.random_cases.worlds import frame
+from support.reference.router import Memory, Reference
+from support.reference.rules import Choice
 
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.snapshots.table_source import MemoryTables

@@ -6,10 +6,10 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
-from lakes import lake_with
-from small_worlds import queue, rcvr, sender
-from topology_frames import frames, write_snapshot
-from worlds import frame
+from support.estates.small_worlds import queue, rcvr, sender
+from support.estates.topology_frames import frames, write_snapshot
+from support.lakes.templates import lake_with
+from support.random_cases.worlds import frame
 
 from clwl_spark.analyses.mqsc.changes import apply_changes, run_changes
 from clwl_spark.analyses.review.inputs import read_script_files

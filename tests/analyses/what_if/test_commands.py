@@ -4,9 +4,9 @@ import json
 from xml.etree import ElementTree as ET
 
 import pytest
-from lakes import lake_with
-from small_worlds import NOON, queue, rcvr
-from topology_frames import frames, write_snapshot
+from support.estates.small_worlds import NOON, queue, rcvr
+from support.estates.topology_frames import frames, write_snapshot
+from support.lakes.templates import lake_with
 
 from clwl_spark.analyses.mqsc.changes import apply_changes
 from clwl_spark.analyses.what_if.result import advise_added_hosts

@@ -4,10 +4,8 @@ from collections import Counter
 from random import Random
 
 import pytest
-from lakes import template
-from outage_estate import CHANNELS, HOSTS, SCTQ, Capture, at, put
-from recorded_day import prepare_day
-from replayed_days import (
+from support.estates.outage_estate import CHANNELS, HOSTS, SCTQ, Capture, at, put
+from support.lakes.replayed_days import (
     DISABLED,
     ENABLE,
     ONLY_WEST,
@@ -18,7 +16,9 @@ from replayed_days import (
     orders,
     west_down,
 )
-from seed import SEED
+from support.lakes.templates import template
+from support.mq_output.recorded_day import prepare_day
+from support.random_cases.seed import SEED
 
 import clwl_spark as cw
 from clwl_spark.analyses.what_if.history.depths import QueueDepth

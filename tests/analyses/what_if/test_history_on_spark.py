@@ -1,10 +1,10 @@
 """Spark replays a period of a lake in a catalog without collecting its messages."""
 
 import pytest
-from lakes import run_embedded
-from outage_estate import HELD, route_without_release
 from pyspark.sql.classic.dataframe import DataFrame
-from replayed_days import counts, deepen
+from support.estates.outage_estate import HELD, route_without_release
+from support.lakes.replayed_days import counts, deepen
+from support.lakes.templates import run_embedded
 
 import clwl_spark as cw
 from clwl_spark.store.protocol import SMALL_ROWS

@@ -8,10 +8,10 @@ from operator import and_
 
 import pytest
 from analyses.what_if.plain import requests_of
-from lakes import lake_with
-from random_clusters import START, merged_tables
-from seed import SEED
-from worlds import put_rows, random_cases
+from support.lakes.templates import lake_with
+from support.random_cases.clusters import START, merged_tables
+from support.random_cases.seed import SEED
+from support.random_cases.worlds import put_rows, random_cases
 
 from clwl_spark.analyses.what_if.simulate import Proposal, apply_proposal
 from clwl_spark.commands import what_if

@@ -7,7 +7,7 @@ from decimal import Decimal
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from screens import lines_of
+from support.output.screens import lines_of
 
 from clwl_spark.cli import main
 from clwl_spark.render.what_if import _comparison_table, _TableLine

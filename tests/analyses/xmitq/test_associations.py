@@ -1,8 +1,7 @@
 """Which transmission queue each channel has, gets, and why."""
 
 import pytest
-from lakes import lake_with
-from small_worlds import (
+from support.estates.small_worlds import (
     at,
     message,
     message_channel,
@@ -13,8 +12,9 @@ from small_worlds import (
     snapshot,
     tables,
 )
-from waiting_worlds import routed_lake
-from worlds import put_rows
+from support.lakes.templates import lake_with
+from support.lakes.waiting_worlds import routed_lake
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.xmitq.associations import (
     Association,

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 from analyses.trace.way_files import lake_of
-from readings import read_text
+from support.estates.readings import read_text
 
 from clwl_spark.analyses.xmitq.associations import IBM_CHANGE_NUMBERS, read_associations
 

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 from deltalake import DeltaTable
-from waiting_worlds import FIRST
-from worlds import put_rows
+from support.lakes.waiting_worlds import FIRST
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.reallocate import blocks
 from clwl_spark.analyses.xmitq import switch

@@ -1,7 +1,7 @@
 """For each gate a corruption of the good world, and the gates that have to report it: no others."""
 
 from checks.gates.gate_worlds import Change, adding, clussdr, in_order, setting, without
-from small_worlds import (
+from support.estates.small_worlds import (
     action,
     alias,
     authority,

@@ -3,10 +3,10 @@
 import json
 
 import pytest
-from orders_worlds import ways, world
-from small_worlds import messages, qmgr, rcvr, tables
-from waiting_worlds import routed_lake
-from worlds import put_rows
+from support.estates.orders_worlds import ways, world
+from support.estates.small_worlds import messages, qmgr, rcvr, tables
+from support.lakes.waiting_worlds import routed_lake
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.checks.gates.results import GateScope
 from clwl_spark.checks.gates.suites import load_gates

@@ -2,7 +2,7 @@
 
 import pytest
 from checks.gates.gate_worlds import adding, changed, judged, setting
-from small_worlds import message_channel, queue
+from support.estates.small_worlds import message_channel, queue
 
 from clwl_spark.checks.gates.results import GateScope, GateVerdict
 from clwl_spark.checks.gates.suites import load_gates

@@ -11,7 +11,7 @@ from checks.gates.gate_worlds import (
     setting,
 )
 from checks.gates.mutants import LINT, MUTANTS, ON_PATHS
-from small_worlds import alias, qmgr, queue, rcvr, remote, sender
+from support.estates.small_worlds import alias, qmgr, queue, rcvr, remote, sender
 
 from clwl_spark.checks.gates.results import GateScope, GateVerdict
 from clwl_spark.checks.gates.suites import Gates, load_gates

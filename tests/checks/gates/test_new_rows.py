@@ -5,9 +5,9 @@ import shutil
 import pyarrow as pa
 import pytest
 from deltalake import DeltaTable, write_deltalake
-from pipeline_lakes import Pipeline, day
-from small_worlds import messages, proxy, rcvr, tables, topic
-from waiting_worlds import routed_lake
+from support.estates.small_worlds import messages, proxy, rcvr, tables, topic
+from support.kills.pipeline_lakes import Pipeline, day
+from support.lakes.waiting_worlds import routed_lake
 
 import clwl_spark as cw
 from clwl_spark.checks.gates.new_rows import match_new_rows

@@ -10,9 +10,19 @@ from datetime import timedelta
 
 import pyarrow as pa
 import pytest
-from small_worlds import NOON, at, message, queue, rcvr, remote, sender, snapshot, tables
-from waiting_worlds import routed_lake
-from worlds import put_rows
+from support.estates.small_worlds import (
+    NOON,
+    at,
+    message,
+    queue,
+    rcvr,
+    remote,
+    sender,
+    snapshot,
+    tables,
+)
+from support.lakes.waiting_worlds import routed_lake
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.conform.gates import count_comparisons
 from clwl_spark.cli import main

@@ -10,9 +10,9 @@ from datetime import timedelta
 import pytest
 from deltalake import DeltaTable, write_deltalake
 from pyarrow.compute import field
-from small_worlds import NOON, message, proxy, queue, rcvr, remote, tables, topic
-from waiting_worlds import FIRST, routed_lake
-from worlds import put_rows
+from support.estates.small_worlds import NOON, message, proxy, queue, rcvr, remote, tables, topic
+from support.lakes.waiting_worlds import FIRST, routed_lake
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.checks.gates.outcomes import reconcile_lake
 from clwl_spark.checks.gates.results import GateScope, GateVerdict

@@ -3,8 +3,8 @@
 import json
 
 import pytest
-from small_worlds import at, message, qmgr, queue, rcvr, snapshot, tables
-from waiting_worlds import routed_lake
+from support.estates.small_worlds import at, message, qmgr, queue, rcvr, snapshot, tables
+from support.lakes.waiting_worlds import routed_lake
 
 from clwl_spark.checks.gates.engines import SqliteEngine
 from clwl_spark.checks.gates.results import GateScope

@@ -7,10 +7,10 @@ import pytest
 from checks.gates.gate_worlds import changed, rows_of
 from checks.gates.mutants import MUTANTS
 from deltalake import DeltaTable, write_deltalake
-from lakes import lake_with
 from pyspark.sql import functions as F
-from small_worlds import snapshot
-from worlds import put_rows
+from support.estates.small_worlds import snapshot
+from support.lakes.templates import lake_with
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.checks.gates.results import GateVerdict
 from clwl_spark.checks.gates.validate import ValidationSettings, validate_snapshot

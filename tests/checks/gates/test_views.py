@@ -3,7 +3,7 @@
 import pyarrow as pa
 import pytest
 from deltalake import write_deltalake
-from small_worlds import NOON
+from support.estates.small_worlds import NOON
 
 from clwl_spark.checks.gates.views import count_ordered_messages, has_no_ordered_messages
 from clwl_spark.store.lake import Lake

@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 from e2e.connect.sides import clwl, rows
-from nightly import at, write_channel_event, write_dumps, write_puts
+from support.estates.nightly import at, write_channel_event, write_dumps, write_puts
 
 pytestmark = [pytest.mark.full, pytest.mark.spark, pytest.mark.timeout(1800)]
 

@@ -11,11 +11,11 @@ from pathlib import Path
 from typing import Any, Final
 
 import pyarrow as pa
-from lakes import lake_with
 from pyspark.sql import DataFrame, SparkSession
-from random_clusters import Case, merged_tables, random_case
-from scenario_files import read_scenario, scenario_names
-from worlds import put_rows
+from support.estates.scenario_files import read_scenario, scenario_names
+from support.lakes.templates import lake_with
+from support.random_cases.clusters import Case, merged_tables, random_case
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.sweep import FirstHopCosts
 from clwl_spark.cli import main

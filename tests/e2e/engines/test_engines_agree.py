@@ -13,7 +13,7 @@ pytestmark = [pytest.mark.full, pytest.mark.spark, pytest.mark.timeout(1800)]
 
 PROGRAM = Path(__file__).with_name("by_embedded.py")
 TESTS = PROGRAM.parents[2]
-PATHS = os.pathsep.join(map(str, (TESTS, TESTS / "support")))
+PATHS = str(TESTS)
 
 
 @pytest.fixture(scope="module")

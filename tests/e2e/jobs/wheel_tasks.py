@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from jupyter_client.manager import start_new_kernel
-from other_versions import wheel_of_this
+from support.platforms.other_versions import wheel_of_this
 
 CALL = """
 import importlib.metadata, sys

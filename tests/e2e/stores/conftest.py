@@ -3,8 +3,8 @@
 import os
 
 import pytest
-from object_stores import WEED, s3_server
-from store_faults import proxy_before
+from support.platforms.object_stores import WEED, s3_server
+from support.platforms.store_faults import proxy_before
 
 from clwl_spark.filesystem import access
 from clwl_spark.filesystem.access import Storage

@@ -9,9 +9,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from deltalake import DeltaTable
-from object_stores import BUCKET, SECRET
 from pyarrow.fs import FileSelector, copy_files
-from store_faults import Fault
+from support.platforms.object_stores import BUCKET, SECRET
+from support.platforms.store_faults import Fault
 
 from clwl_spark.cli import main
 from clwl_spark.errors import StorageError

@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pyarrow as pa
 import pytest
-from activity_traces import as_json, events_of
 from deltalake import write_deltalake
-from lake_rows import rows_of
-from nightly import at, write_dumps, write_puts
-from object_stores import BUCKET
-from store_faults import Fault
+from support.estates.nightly import at, write_dumps, write_puts
+from support.lakes.lake_rows import rows_of
+from support.mq_output.activity_traces import as_json, events_of
+from support.platforms.object_stores import BUCKET
+from support.platforms.store_faults import Fault
 
 import clwl_spark as cw
 from clwl_spark.cli import main

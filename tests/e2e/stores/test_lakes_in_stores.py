@@ -10,9 +10,9 @@ import pyarrow as pa
 import pyarrow.compute as pc
 import pytest
 from deltalake import DeltaTable, write_deltalake
-from lake_rows import rows_of, same, tables_of
-from object_stores import BUCKET
-from store_faults import Fault
+from support.lakes.lake_rows import rows_of, same, tables_of
+from support.platforms.object_stores import BUCKET
+from support.platforms.store_faults import Fault
 
 import clwl_spark as cw
 from clwl_spark.cli import main

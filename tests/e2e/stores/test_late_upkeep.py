@@ -6,8 +6,8 @@ from datetime import timedelta
 
 import pyarrow as pa
 import pytest
-from object_stores import BUCKET
-from store_faults import Fault
+from support.platforms.object_stores import BUCKET
+from support.platforms.store_faults import Fault
 
 from clwl_spark.errors import StorageError
 from clwl_spark.filesystem import access

@@ -4,7 +4,7 @@ import shlex
 
 import pytest
 from cli.readme_commands import ROOT
-from object_stores import BUCKET
+from support.platforms.object_stores import BUCKET
 
 from clwl_spark.cli import main
 from clwl_spark.filesystem.files import delete_folder

@@ -7,7 +7,7 @@ import sys
 
 import numpy as np
 import pytest
-from seed import SEED
+from support.random_cases.seed import SEED
 
 from clwl_spark.mq.algorithm import choose
 from clwl_spark.mq.algorithm.compiled import compile_now, run_interpreted

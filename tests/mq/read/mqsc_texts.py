@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from readings import Reading, read_text
+from support.estates.readings import Reading, read_text
 
 from clwl_spark.mq.read.keywords import DEFINED
 from clwl_spark.mq.read.values import CONVERTED

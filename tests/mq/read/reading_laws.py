@@ -2,7 +2,7 @@
 
 import pickle
 
-from readings import Reading, read_texts
+from support.estates.readings import Reading, read_texts
 
 from clwl_spark.mq.read.merge import KEYS
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT

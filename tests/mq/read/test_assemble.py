@@ -3,7 +3,7 @@ from itertools import permutations
 
 import pytest
 from mq.read.mqsc_texts import chstatus, clusqmgr, one, queue, session
-from readings import apply_changes, combine, read_text, read_texts
+from support.estates.readings import apply_changes, combine, read_text, read_texts
 
 from clwl_spark.errors import IngestError
 from clwl_spark.mq.read.texts import expand_observer, parse_file

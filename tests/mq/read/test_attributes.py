@@ -2,7 +2,7 @@
 
 import pytest
 from mq.read.mqsc_texts import HEADER, one, read_own, session, two_columns
-from readings import apply_changes, read_text, read_texts
+from support.estates.readings import apply_changes, read_text, read_texts
 
 from clwl_spark.mq.read.texts import parse_file
 from clwl_spark.snapshots.mqsc_writer import qmgr_file_contents

@@ -3,10 +3,10 @@ import random
 from pathlib import Path
 
 import pytest
-from long_inputs import LONG_INPUTS
 from mq.read.mqsc_texts import one, read_own, session, two_columns
 from mq.read.reading_laws import check_reading
-from readings import read_text
+from support.estates.readings import read_text
+from support.mq_output.long_inputs import LONG_INPUTS
 
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT
 from clwl_spark.mq.read.texts import parse_file

@@ -1,7 +1,7 @@
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from readings import apply_changes, read_text, read_texts
+from support.estates.readings import apply_changes, read_text, read_texts
 
 OWN = "* Queue manager name: QM1\n"
 SCRIPT = (

@@ -2,7 +2,7 @@
 
 import pytest
 from mq.read.mqsc_texts import chstatus, one, queue, read_own, session, two_columns
-from readings import read_text, read_texts
+from support.estates.readings import read_text, read_texts
 
 STATUS = chstatus("CHANNEL(C)", "CHLTYPE(SDR)", "STATUS(RUNNING)")
 NONE = "AMQ8420I: Channel Status not found."

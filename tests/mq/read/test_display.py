@@ -1,6 +1,6 @@
 import pytest
 from mq.read.mqsc_texts import chstatus, clusqmgr, one, queue, session, two_columns
-from readings import read_text, read_texts
+from support.estates.readings import read_text, read_texts
 
 from clwl_spark.errors import IngestError
 

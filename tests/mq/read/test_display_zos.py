@@ -1,6 +1,6 @@
 import pytest
 from mq.read.mqsc_texts import one
-from readings import read_text
+from support.estates.readings import read_text
 
 ZOS = """\
  CSQM201I {cpf} CSQMDRTC  DISPLAY CHSTATUS DETAILS 610

@@ -2,7 +2,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from mq.read.layouts import COMMANDS, DISPLAYS, Printed
-from readings import read_text
+from support.estates.readings import read_text
 
 TABLE = {"queue": "queues", "channel": "cluster_channels", "topic": "topics"}
 NAME = {"queue": "queue", "channel": "channel", "topic": "topic"}

@@ -1,5 +1,5 @@
 from mq.read.mqsc_texts import clusqmgr, one, session
-from readings import read_text
+from support.estates.readings import read_text
 
 REMOTE = clusqmgr(
     "CLUSQMGR(QM2)", "CHANNEL(TO.QM2)", "CLUSTER(K)", "CLWLPRTY(4)", "CONNAME(h(1414))",

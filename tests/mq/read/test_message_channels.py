@@ -3,7 +3,7 @@
 import json
 
 from mq.read.mqsc_texts import HEADER, read_own, session, two_columns
-from readings import apply_changes, read_text
+from support.estates.readings import apply_changes, read_text
 
 from clwl_spark.mq.read.texts import parse_file
 

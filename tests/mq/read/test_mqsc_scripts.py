@@ -1,6 +1,6 @@
 import pytest
 from mq.read.mqsc_texts import dump, one, read_own
-from readings import read_text, read_texts
+from support.estates.readings import read_text, read_texts
 
 from clwl_spark.errors import IngestError
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 from mq.read.mqsc_texts import HEADER, one, queue, session, two_columns
-from readings import read_text, read_texts
+from support.estates.readings import read_text, read_texts
 
 from clwl_spark.mq.read.texts import parse_file
 

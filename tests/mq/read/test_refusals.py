@@ -4,7 +4,7 @@ import json
 
 import pytest
 from mq.read.mqsc_texts import clusqmgr, one, session
-from readings import apply_changes, read_text, read_texts
+from support.estates.readings import apply_changes, read_text, read_texts
 
 from clwl_spark.mq.read.texts import parse_file
 

@@ -1,7 +1,7 @@
 import json
 
 from mq.read.mqsc_texts import one
-from readings import read_text
+from support.estates.readings import read_text
 
 from clwl_spark.mq.read.texts import parse_file
 

@@ -4,7 +4,7 @@ from pathlib import Path
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from readings import read_text, read_texts
+from support.estates.readings import read_text, read_texts
 
 from clwl_spark.errors import IngestError
 from clwl_spark.mq.read.merge import KEYS

@@ -1,7 +1,7 @@
 """One script and qm.ini give a uniform cluster, however the files are arranged."""
 
 import pytest
-from readings import combine
+from support.estates.readings import combine
 
 from clwl_spark.errors import IngestError, UsageError
 from clwl_spark.logs import ignore_progress

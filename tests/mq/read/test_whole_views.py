@@ -4,7 +4,7 @@ import json
 
 import pytest
 from mq.read.mqsc_texts import clusqmgr, queue, session
-from readings import read_text
+from support.estates.readings import read_text
 
 from clwl_spark.mq.read.captures import requested_kind, requested_kind_on
 

@@ -3,7 +3,7 @@
 import pytest
 import yaml
 from mq.read.mqsc_texts import chstatus
-from readings import read_text
+from support.estates.readings import read_text
 
 from clwl_spark.errors import IngestError
 from clwl_spark.snapshots.input_files import find_sources

@@ -1,7 +1,7 @@
 """A small healthy estate with gateways, a branch behind sender channels, and a topic."""
 
 import pytest
-from estates import Estate
+from support.estates.generated import Estate
 
 from clwl_spark.commands import ingest
 from clwl_spark.commands.ingest import IngestOptions

@@ -3,8 +3,8 @@
 from random import Random
 
 import pytest
-from estates import HARMFUL, HARMLESS
-from seed import SEED
+from support.estates.generated import HARMFUL, HARMLESS
+from support.random_cases.seed import SEED
 
 from clwl_spark.analyses.mqsc.changes import apply_changes
 from clwl_spark.commands import what_if

@@ -4,7 +4,7 @@ import json
 from collections import Counter
 
 import pytest
-from outage_estate import CHANNELS, SCTQ, Capture, at, load, put
+from support.estates.outage_estate import CHANNELS, SCTQ, Capture, at, load, put
 
 import clwl_spark as cw
 from clwl_spark.pipeline.account.silences import Use, needing_uses

@@ -6,12 +6,12 @@ from dataclasses import replace
 import duckdb
 import pyarrow as pa
 import pytest
-from counted_progress import progress_of, stored_progress
 from deltalake import DeltaTable, write_deltalake
-from outage_estate import Capture, at, load, put
 from pyspark.errors import PySparkException
-from seed import SEED
-from worlds import World, random_cases
+from support.estates.outage_estate import Capture, at, load, put
+from support.lakes.counted_progress import progress_of, stored_progress
+from support.random_cases.seed import SEED
+from support.random_cases.worlds import World, random_cases
 
 import clwl_spark as cw
 from clwl_spark.checks.gates.progress import miscounted_messages

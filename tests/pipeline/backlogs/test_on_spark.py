@@ -1,9 +1,9 @@
 """Spark releases and reallocates a backlog without collecting its messages."""
 
 import pytest
-from lakes import run_embedded
-from outage_estate import HELD, at, route_without_release
 from pyspark.sql.classic.dataframe import DataFrame
+from support.estates.outage_estate import HELD, at, route_without_release
+from support.lakes.templates import run_embedded
 
 from clwl_spark.analyses.reallocate.events import ChannelEvent
 from clwl_spark.analyses.reallocate.reallocate import reallocate

@@ -1,7 +1,7 @@
 """Why the messages of an outage took no other route."""
 
 import pytest
-from outage_estate import Capture, load, put
+from support.estates.outage_estate import Capture, load, put
 
 import clwl_spark as cw
 

@@ -6,8 +6,8 @@ from functools import partial
 
 import pytest
 from deltalake import write_deltalake
-from outage_estate import HOSTS, SCTQ, Capture, at, load, put
-from pipeline_lakes import killed_at
+from support.estates.outage_estate import HOSTS, SCTQ, Capture, at, load, put
+from support.kills.pipeline_lakes import killed_at
 
 import clwl_spark as cw
 from clwl_spark.cli import main

@@ -4,10 +4,10 @@ from collections import Counter, defaultdict
 from random import Random
 
 import pytest
-from outage_estate import CHANNELS, Capture, Event, load, put
-from pipeline_lakes import killed_at
-from reference_backlogs import Backlogs
-from seed import SEED
+from support.estates.outage_estate import CHANNELS, Capture, Event, load, put
+from support.kills.pipeline_lakes import killed_at
+from support.random_cases.seed import SEED
+from support.reference.backlogs import Backlogs
 
 import clwl_spark as cw
 from clwl_spark.checks.gates.progress import miscounted_messages

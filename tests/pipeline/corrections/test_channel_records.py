@@ -3,8 +3,8 @@
 from collections import Counter, defaultdict
 
 import pytest
-from outage_estate import HOSTS, Capture, at, load, put
-from reference_records import traced_put, write_trace
+from support.estates.outage_estate import HOSTS, Capture, at, load, put
+from support.reference.records import traced_put, write_trace
 
 import clwl_spark as cw
 

@@ -5,10 +5,10 @@ import shutil
 from collections import Counter
 
 import pytest
-from lakes import run_embedded
-from outage_estate import Capture, at, load
-from pipeline_lakes import killed_at
-from recorded_day import (
+from support.estates.outage_estate import Capture, at, load
+from support.kills.pipeline_lakes import killed_at
+from support.lakes.templates import run_embedded
+from support.mq_output.recorded_day import (
     CROWD,
     DEAD,
     FULL,
@@ -21,7 +21,7 @@ from recorded_day import (
     senders_calls,
     sent,
 )
-from reference_records import message_id, number_of, traced_put, write_table, write_trace
+from support.reference.records import message_id, number_of, traced_put, write_table, write_trace
 from traffic.test_catalog_tables import collected_rows
 
 import clwl_spark as cw

@@ -4,8 +4,8 @@ from collections import Counter
 from itertools import product
 
 import pytest
-from outage_estate import SCTQ, Capture, load, put
-from reference_records import message_id, number_of, traced_put, write_trace
+from support.estates.outage_estate import SCTQ, Capture, load, put
+from support.reference.records import message_id, number_of, traced_put, write_trace
 
 import clwl_spark as cw
 from clwl_spark.mq.vocabulary import Disposition

@@ -4,9 +4,9 @@ from collections import Counter
 from random import Random
 
 import pytest
-from outage_estate import CHANNELS, HOSTS, SCTQ, Capture, Event, at, load
-from reference_records import PlayedMQ, number_of, write_table, write_trace
-from seed import SEED
+from support.estates.outage_estate import CHANNELS, HOSTS, SCTQ, Capture, Event, at, load
+from support.random_cases.seed import SEED
+from support.reference.records import PlayedMQ, number_of, write_table, write_trace
 
 import clwl_spark as cw
 from clwl_spark.tables import TOPOLOGY_TABLES

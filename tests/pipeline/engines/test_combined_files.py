@@ -7,8 +7,8 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 from deltalake import DeltaTable
-from small_worlds import message, qmgr, queue, rcvr, tables
-from waiting_worlds import SECOND, routed_lake
+from support.estates.small_worlds import message, qmgr, queue, rcvr, tables
+from support.lakes.waiting_worlds import SECOND, routed_lake
 
 from clwl_spark.errors import LostMessagesError
 from clwl_spark.pipeline.engines import embedded

@@ -11,11 +11,11 @@ import pyarrow.compute as pc
 import pyarrow.parquet as pq
 import pytest
 from deltalake import DeltaTable
-from lakes import share_plans, template
 from pyspark.sql import SparkSession
 from pyspark.sql import functions as F
-from random_clusters import random_case
-from worlds import World, put_rows
+from support.lakes.templates import share_plans, template
+from support.random_cases.clusters import random_case
+from support.random_cases.worlds import World, put_rows
 
 from clwl_spark.errors import EngineError
 from clwl_spark.pipeline.engines.choose import why_tables_need_spark

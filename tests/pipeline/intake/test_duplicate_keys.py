@@ -9,7 +9,7 @@ import pyarrow as pa
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from lakes import lake_with
+from support.lakes.templates import lake_with
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.rules import NEWEST

@@ -7,7 +7,7 @@ import pyarrow.compute as pc
 import pytest
 from deltalake import DeltaTable, write_deltalake
 from pyspark.sql import SparkSession
-from worlds import World
+from support.random_cases.worlds import World
 
 pytestmark = pytest.mark.full
 

@@ -6,9 +6,9 @@ from datetime import timedelta
 from pathlib import Path
 
 import pytest
-from damaged_lakes import compact_and_vacuum, lose_newest_commit, newest_run
 from deltalake import DeltaTable
-from worlds import World, comparable, put_rows
+from support.lakes.damaged_lakes import compact_and_vacuum, lose_newest_commit, newest_run
+from support.random_cases.worlds import World, comparable, put_rows
 
 from clwl_spark.errors import DamagedMemoryError, LakeStateError
 from clwl_spark.pipeline.engines import spark

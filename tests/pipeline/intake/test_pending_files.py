@@ -9,7 +9,7 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 from deltalake import DeltaTable, write_deltalake
-from lakes import lake_with
+from support.lakes.templates import lake_with
 
 from clwl_spark.errors import LakeStateError, LostMessagesError
 from clwl_spark.mq.algorithm.rules import NEWEST

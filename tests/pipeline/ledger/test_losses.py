@@ -6,15 +6,15 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from damaged_lakes import (
+from deltalake import DeltaTable
+from support.lakes.damaged_lakes import (
     lose_newest_commit,
     newest_run,
     restore,
     tables,
 )
-from deltalake import DeltaTable
-from routed import Routed
-from worlds import World, put_rows
+from support.lakes.routed import Routed
+from support.random_cases.worlds import World, put_rows
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.pipeline.ledger.progress import find_losses, require_matching_checkpoint

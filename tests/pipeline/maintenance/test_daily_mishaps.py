@@ -5,7 +5,7 @@ from collections import Counter
 import pyarrow as pa
 import pytest
 from deltalake import DeltaTable
-from pipeline_lakes import Pipeline, day, write_cluster
+from support.kills.pipeline_lakes import Pipeline, day, write_cluster
 
 import clwl_spark as cw
 from clwl_spark.errors import LakeStateError

@@ -4,12 +4,12 @@ import random
 from pathlib import Path
 
 import pytest
-from damaged_lakes import compact_and_vacuum, lose_newest_commit
 from deltalake import DeltaTable
-from lakes import lake_with
-from pipeline_lakes import DAYS, Pipeline, day, write_cluster
-from random_clusters import merged_tables, random_case
-from worlds import put_rows
+from support.kills.pipeline_lakes import DAYS, Pipeline, day, write_cluster
+from support.lakes.damaged_lakes import compact_and_vacuum, lose_newest_commit
+from support.lakes.templates import lake_with
+from support.random_cases.clusters import merged_tables, random_case
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.reallocate.history import _histories_after_routing
 from clwl_spark.errors import LakeStateError

@@ -12,9 +12,9 @@ from pathlib import Path
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
-from aged import DAY, grow_older, listed
 from deltalake import CommitProperties, DeltaTable, Transaction, write_deltalake
-from lakes import lake_with
+from support.lakes.aged import DAY, grow_older, listed
+from support.lakes.templates import lake_with
 
 from clwl_spark.cli import main
 from clwl_spark.errors import InputError, UsageError

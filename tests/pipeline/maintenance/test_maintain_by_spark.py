@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pyarrow as pa
 import pytest
-from aged import grow_older, listed
 from deltalake import DeltaTable
+from support.lakes.aged import grow_older, listed
 
 from clwl_spark.cli import main
 from clwl_spark.pipeline.maintenance import compaction

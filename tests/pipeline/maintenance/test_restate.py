@@ -7,10 +7,10 @@ from datetime import date
 
 import pytest
 from deltalake import DeltaTable
-from lakes import DAILY_HOPS
-from pipeline_lakes import Pipeline, after_each_write, day, killed_at, puts
-from seed import SEED
-from shared_lakes import play_pipeline
+from support.kills.pipeline_lakes import Pipeline, after_each_write, day, killed_at, puts
+from support.kills.shared_lakes import play_pipeline
+from support.lakes.templates import DAILY_HOPS
+from support.random_cases.seed import SEED
 
 from clwl_spark.errors import LakeBusyError, LakeStateError, UsageError
 from clwl_spark.pipeline.ledger.lock import one_runner

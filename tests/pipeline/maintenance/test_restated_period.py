@@ -4,10 +4,10 @@ import shutil
 from pathlib import Path
 
 import pytest
-from damaged_lakes import lose_newest_commit
 from deltalake import DeltaTable
-from lakes import DAILY_HOPS
-from pipeline_lakes import Pipeline, day, write_cluster
+from support.kills.pipeline_lakes import Pipeline, day, write_cluster
+from support.lakes.damaged_lakes import lose_newest_commit
+from support.lakes.templates import DAILY_HOPS
 
 import clwl_spark as cw
 from clwl_spark.errors import EngineError, LakeStateError

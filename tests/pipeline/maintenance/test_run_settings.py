@@ -3,7 +3,7 @@
 from datetime import timedelta
 
 import pytest
-from pipeline_lakes import Pipeline, day
+from support.kills.pipeline_lakes import Pipeline, day
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.settings import format_duration, parse_duration
@@ -48,7 +48,7 @@ def test_restate_asks_only_if_the_runs_of_its_period_disagree(pipeline):
 
 
 def test_restate_never_drops_an_exit_or_loads_one_that_a_table_names(pipeline):
-    pipeline.api.route(message_exit="message_exits:leave")
+    pipeline.api.route(message_exit="support.message_exits:leave")
     before = pipeline.results()
     with pytest.raises(LakeStateError, match="message_exit"):
         pipeline.api.restate(since=day(0))

@@ -5,10 +5,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from damaged_lakes import routed_world
-from lakes import lake_with
 from pyspark.sql import SparkSession
-from worlds import World
+from support.lakes.damaged_lakes import routed_world
+from support.lakes.templates import lake_with
+from support.random_cases.worlds import World
 
 from clwl_spark.cli import main
 from clwl_spark.pipeline.maintenance.state_export import list_states

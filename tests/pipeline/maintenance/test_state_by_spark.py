@@ -3,8 +3,8 @@
 import shutil
 
 import pytest
-from damaged_lakes import ROUTED, lose_newest_commit, restore, tables
-from routed import Routed
+from support.lakes.damaged_lakes import ROUTED, lose_newest_commit, restore, tables
+from support.lakes.routed import Routed
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.pipeline.maintenance.repair import repair

@@ -7,9 +7,9 @@ from typing import Any
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
-from damaged_lakes import copied, routed_world, rows
 from pyspark.sql import SparkSession
-from worlds import World, put_rows
+from support.lakes.damaged_lakes import copied, routed_world, rows
+from support.random_cases.worlds import World, put_rows
 
 from clwl_spark.cli import main
 from clwl_spark.errors import InputError, LakeStateError, UsageError

@@ -7,9 +7,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from damaged_lakes import lose_newest_commit, restore, tables
 from deltalake import DeltaTable
-from routed import Routed
+from support.lakes.damaged_lakes import lose_newest_commit, restore, tables
+from support.lakes.routed import Routed
 
 from clwl_spark.cli import main
 from clwl_spark.errors import LakeStateError

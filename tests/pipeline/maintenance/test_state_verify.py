@@ -6,10 +6,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from damaged_lakes import compact_and_vacuum, copied, restore
 from pyspark.sql import SparkSession
-from routed import Routed
-from worlds import World, random_cases
+from support.lakes.damaged_lakes import compact_and_vacuum, copied, restore
+from support.lakes.routed import Routed
+from support.random_cases.worlds import World, random_cases
 
 from clwl_spark.cli import main
 from clwl_spark.errors import LakeStateError

@@ -14,9 +14,19 @@ from render.questions.asking import (
     select_all,
     with_views,
 )
-from small_worlds import NOON, at, message, qmgr, queue, rcvr, sender, snapshot, tables
-from waiting_worlds import routed_lake
-from worlds import put_rows
+from support.estates.small_worlds import (
+    NOON,
+    at,
+    message,
+    qmgr,
+    queue,
+    rcvr,
+    sender,
+    snapshot,
+    tables,
+)
+from support.lakes.waiting_worlds import routed_lake
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.logs import ignore_progress
 from clwl_spark.pipeline.account.inquiry import Inquiry

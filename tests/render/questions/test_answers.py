@@ -16,7 +16,7 @@ from render.questions.asking import (
     shares,
     with_views,
 )
-from small_worlds import NOON
+from support.estates.small_worlds import NOON
 
 from clwl_spark.analyses.shares.comparison import Split
 from clwl_spark.paths.model import Put

@@ -5,7 +5,7 @@ from datetime import timedelta, timezone
 import pytest
 from deltalake import DeltaTable
 from render.questions.asking import all_rows, comparable, duck, rows_of
-from small_worlds import NOON
+from support.estates.small_worlds import NOON
 
 from clwl_spark.cli import main
 from clwl_spark.render.questions.running import question_sources

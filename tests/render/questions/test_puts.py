@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 from deltalake import DeltaTable
-from small_worlds import NOON, message, proxy, queue, rcvr, remote, tables, topic
-from waiting_worlds import routed_lake
-from worlds import put_rows
+from support.estates.small_worlds import NOON, message, proxy, queue, rcvr, remote, tables, topic
+from support.lakes.waiting_worlds import routed_lake
+from support.random_cases.worlds import put_rows
 
 import clwl_spark as cw
 from clwl_spark.spark.conf import with_settings

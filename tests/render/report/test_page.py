@@ -7,7 +7,7 @@ from itertools import pairwise
 
 import pytest
 from render.report.report_worlds import parcels, seen
-from reports import saved_documents
+from support.output.reports import saved_documents
 
 from clwl_spark.analyses.diagnose.result import Diagnosis, Examined
 from clwl_spark.mq.vocabulary import Algorithm, Disposition

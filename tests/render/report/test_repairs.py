@@ -4,7 +4,7 @@ import json
 import shutil
 
 import pytest
-from served_lakes import run
+from support.lakes.served_lakes import run
 
 pytestmark = pytest.mark.full
 

@@ -8,12 +8,22 @@ from datetime import timedelta
 
 import pytest
 from deltalake import DeltaTable
-from lakes import lake_with
-from orders_worlds import TOLD
-from reports import saved_documents
-from small_worlds import NOON, at, message, qmgr, queue, rcvr, sender, snapshot, tables
-from waiting_worlds import routed_lake
-from worlds import put_rows
+from support.estates.orders_worlds import TOLD
+from support.estates.small_worlds import (
+    NOON,
+    at,
+    message,
+    qmgr,
+    queue,
+    rcvr,
+    sender,
+    snapshot,
+    tables,
+)
+from support.lakes.templates import lake_with
+from support.lakes.waiting_worlds import routed_lake
+from support.output.reports import saved_documents
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.cli import main
 from clwl_spark.errors import InputError, MissingLakeError

@@ -7,7 +7,7 @@ from datetime import timedelta
 
 import pytest
 import trustme
-from mqweb import (
+from support.mq_output.mqweb import (
     AUTHORITY,
     PASSWORD,
     demo_cluster,

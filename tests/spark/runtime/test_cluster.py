@@ -12,7 +12,7 @@ import pytest
 from deltalake import DeltaTable
 from pyspark.sql import SparkSession
 from pyspark.sql import functions as F
-from standalone import standalone_cluster
+from support.platforms.standalone import standalone_cluster
 
 from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.store.lake import Lake

@@ -10,8 +10,8 @@ from importlib.metadata import distributions
 from pathlib import Path
 
 import pytest
-from other_versions import wheel_of_this
 from packaging.requirements import Requirement
+from support.platforms.other_versions import wheel_of_this
 
 pytestmark = pytest.mark.full
 

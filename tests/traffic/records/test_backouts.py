@@ -4,8 +4,8 @@ import json
 from datetime import timedelta
 
 import pytest
-from killed_loads import retried_after_each_write
-from outage_estate import Capture, at
+from support.estates.outage_estate import Capture, at
+from support.kills.killed_loads import retried_after_each_write
 
 import clwl_spark as cw
 

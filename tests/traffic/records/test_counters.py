@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 import pyarrow as pa
 import pytest
-from worlds import put_rows
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.tables import TABLES
 from clwl_spark.traffic.records.counters import (

@@ -8,7 +8,7 @@ from random import Random
 
 import pyarrow as pa
 import pytest
-from recorded_week import Tracer
+from support.mq_output.recorded_week import Tracer
 
 import clwl_spark as cw
 from clwl_spark.store.lake import Lake

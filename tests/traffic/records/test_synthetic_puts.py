@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta, timezone
 
 import pyarrow as pa
 import pytest
-from worlds import put_rows
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.tables import MESSAGES, OBSERVED_COUNTS
 from clwl_spark.traffic.ledger import LoadedContents, TimeBounds

@@ -7,11 +7,11 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from zoneinfo import ZoneInfo
 
-import activity_traces as written
 import pyarrow as pa
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from support.mq_output import activity_traces as written
 
 from clwl_spark.cli import main
 from clwl_spark.errors import UsageError

@@ -4,7 +4,7 @@ import io
 
 import pandas as pd
 import pytest
-from killed_loads import retried_after_each_write
+from support.kills.killed_loads import retried_after_each_write
 from traffic.tables_of_puts import AT, column, table
 
 import clwl_spark as cw

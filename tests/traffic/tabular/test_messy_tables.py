@@ -7,7 +7,7 @@ import random
 from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
-from seed import SEED
+from support.random_cases.seed import SEED
 from traffic.tables_of_puts import table
 
 from clwl_spark.traffic import spool

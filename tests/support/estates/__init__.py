@@ -1,0 +1,1 @@
+"""Invented MQ estates, as rows and as the files that MQ would write."""

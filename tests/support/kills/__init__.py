@@ -1,0 +1,1 @@
+"""Interrupt or disturb a run, and the programs of `make soak`."""

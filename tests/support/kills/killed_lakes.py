@@ -1,0 +1,123 @@
+"""Lakes with a batch routed and another waiting, of which copies are killed or otherwise disturbed.
+
+What is disturbed has to end with the tables of the lake that was not.
+"""
+
+import os
+import shutil
+import subprocess
+import sys
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+import pyarrow as pa
+
+from clwl_spark.pipeline.backlogs.release import release_backlogs
+from clwl_spark.store.lake import Lake
+from support.estates.shop_estate import shop_case
+from support.lakes.damaged_lakes import ROUTED
+from support.lakes.templates import DAILY_HOPS, share_plans
+from support.random_cases.worlds import World
+
+SCRIPT = Path(__file__).parents[2] / "pipeline" / "killed_run.py"
+STEPS = (
+    "runs",
+    "snapshot_resets",
+    "route_candidates",
+    "route_plans",
+    "outcomes",
+    "rejected_messages",
+    "balance_history",
+    "router_memory",
+)
+"""Tables in the order in which a batch is written; a kill may come after each."""
+HOP_STEPS = ("hop_endings", "hops")
+RELEASE_STEPS = (
+    "paths",
+    "path_counts",
+    "count_marks",
+    "held_paths",
+    "held_marks",
+    "held_messages",
+    "held_counts",
+)
+COUNTED = ("batch_id", "status", "messages", "outcomes", "rejected", "out_of_order", "by_reason")
+
+
+class Killed:
+    """A lake with a batch routed and another waiting; copies of it are killed."""
+
+    def __init__(self, spark, folder, cases=(), hops=DAILY_HOPS):
+        self.spark, self.hops = spark, hops
+        self.world = World.daily(spark, folder / "whole", cases or [shop_case()], hops)
+        self.world.append("messages", self.world.batch(0), files=2)
+        self.world.route()
+        self.world.append("messages", self.world.batch(1), files=2)
+        self.waiting = folder / "waiting"
+        shutil.copytree(folder / "whole", self.waiting)
+        self.world.route()
+        self.expected = self.tables(self.world.lake)
+        assert not hops or max(self.world.lake.in_memory("hops")["hop"].to_pylist()) > 1
+
+    @cached_property
+    def released(self) -> Lake:
+        """The undisturbed lake after the release of its backlogs, which `clwl route` adds."""
+        folder = shutil.copytree(self.world.lake.root, self.waiting.with_name("released"))
+        release_backlogs(lake := Lake(self.spark, str(folder)))
+        return lake
+
+    def tables(self, lake: Lake) -> dict[str, list[tuple[Any, ...]]]:
+        """Every routed table, ordered, and what `runs` counts."""
+        names = (*ROUTED, *HOP_STEPS) if self.hops else ROUTED
+        found = {name: _rows(lake.in_memory(name)) for name in names}
+        return {**found, "runs": _rows(lake.in_memory("runs").select(COUNTED))}
+
+    def copy(self, folder: Path) -> World:
+        """A copy of the waiting lake."""
+        shutil.copytree(self.waiting, folder)
+        return self.world.at(folder)
+
+    def planned_copy(self, folder: Path) -> World:
+        """A copy of the waiting lake whose requests are planned already."""
+        world = self.copy(folder)
+        share_plans(self.world.lake, world.lake)
+        return world
+
+    def kill(self, world: World, point: str, engine: str = "embedded") -> None:
+        """Run the copy, going on with what was killed before, and kill it at `point`."""
+        command = [sys.executable, str(SCRIPT), world.lake.root, point, engine]
+        command += ["group", "", str(self.hops)]
+        done = subprocess.run(
+            command, start_new_session=True, check=False, timeout=600, env=environment()
+        )
+        assert done.returncode == -9
+
+    def check(self, world: World, said: object = "") -> None:
+        """The copy has the tables of the lake that was not killed, released or not."""
+        found = self.tables(world.lake)
+        expected = self.tables(self.released) if world.lake.count("held_marks") else self.expected
+        for name, rows in expected.items():
+            assert found[name] == rows, (name, said)
+
+    def check_releases(self, world: World) -> None:
+        """The copy also has that lake's counts and held messages."""
+        for name in ("path_counts", "held_messages", "held_counts"):
+            found, right = (x.in_memory(name) for x in (world.lake, self.released))
+            assert _rows(found) == _rows(right), name
+
+
+def environment() -> dict[str, str]:
+    """Of a process whose session is another one than this process's."""
+    return {x: y for x, y in os.environ.items() if x != "SPARK_CONNECT_MODE_ENABLED"}
+
+
+def _rows(table: pa.Table) -> list[tuple[str, ...]]:
+    """Return sorted rows, without the columns that differ from run to run."""
+    names = [x for x in table.column_names if x not in ("rejected_at", "run_id")]
+    rows = table.select(names).to_pylist(maps_as_pydicts="strict")
+    return sorted(tuple(map(_as_text, row.values())) for row in rows)
+
+
+def _as_text(value: object) -> str:
+    return str(sorted(value.items()) if isinstance(value, dict) else value)

@@ -1,0 +1,1 @@
+"""Build lakes once, copy them, age or damage them, and compare them."""

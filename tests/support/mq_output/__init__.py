@@ -1,0 +1,1 @@
+"""Write what MQ records, logs and answers."""

@@ -1,0 +1,53 @@
+"""A spark-submit job that runs a command, with the executors reading even small files of puts.
+
+If its first argument is `disturbed`, an executor is killed while it holds the puts, and another
+while it holds the routed batch. The driver is killed when the outcomes and hops are committed, but
+not yet the counts and the routing state.
+"""
+
+import os
+import signal
+import sys
+from pathlib import Path
+
+from pyspark import TaskContext
+from routing_jobs import kill_own_executor  # Submitted with --py-files, without its package.
+
+from clwl_spark.cli import main
+from clwl_spark.pipeline import commit
+from clwl_spark.traffic import executor_files, load_inputs
+
+
+def kill_executor(_):
+    if TaskContext.get().attemptNumber() == 0:
+        kill_own_executor()
+
+
+def read_then_lose_executor(spark, *arguments):
+    files = executor_files.read_on_executors(spark, *arguments)
+    assert any(file.remote for file in files.values())
+    spark.sparkContext.parallelize([0], 1).foreach(kill_executor)
+    return files
+
+
+def write_and_disturb(lake, run, batch, table, write, write_results=commit._write_results):
+    write_results(lake, run, batch, table, write)
+    if table == "outcomes":
+        lake.spark.sparkContext.parallelize([0], 1).foreach(kill_executor)
+    elif table == "hops":
+        kill_driver()
+
+
+def kill_driver():
+    jvm = os.getppid()
+    assert "SparkSubmit" in Path(f"/proc/{jvm}/cmdline").read_text()
+    os.kill(jvm, signal.SIGKILL)
+    os.kill(os.getpid(), signal.SIGKILL)
+
+
+if __name__ == "__main__":
+    executor_files.TASK_BYTES = 1
+    if sys.argv[1] == "disturbed":
+        load_inputs.read_on_executors = read_then_lose_executor
+        commit._write_results = write_and_disturb
+    sys.exit(main(sys.argv[2:]))

@@ -1,0 +1,1 @@
+"""Seeded random clusters and traffic, for comparisons with the reference router."""

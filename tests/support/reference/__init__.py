@@ -1,0 +1,1 @@
+"""An independent router in plain Python, written from the specification."""
