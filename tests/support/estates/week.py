@@ -193,9 +193,18 @@ class Week:
                 (application,) = self._random.choices(applications, weights)
                 self._run(application, day, self._random.randrange(2))
             day.puts.sort(key=lambda x: x.time)
+        self._show_backlogs()
         self.events = []
         if outages:
             self._add_outages(self.days["monday"])
+
+    def _show_backlogs(self):
+        """Give each capture the depth of the queue on which messages wait for the wrong CONNAME."""
+        held = [put for put in self.puts if put.released]
+        for day in self.days.values():
+            depth = sum(put.time < day.estate.captured < put.released for put in held)
+            if depth:
+                day.estate.status["Z1B1", "XMIT.Z1G2"] = {"CURDEPTH": depth}
 
     def _add_outages(self, day):
         """Add channel events after 22:00, when only the puts that they hold up are made."""
