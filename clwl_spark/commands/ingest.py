@@ -92,7 +92,7 @@ class IngestOptions(Options):
     )
 
     def __post_init__(self) -> None:
-        from clwl_spark.pipeline.files import check_snapshot_name
+        from clwl_spark.snapshots.in_memory import check_snapshot_name
 
         check_snapshot_name(self.snapshot)
         if self.accept and not self.keep_missing:

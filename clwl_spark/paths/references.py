@@ -8,7 +8,6 @@ from difflib import get_close_matches
 from typing import Final
 
 from clwl_spark.mq.vocabulary import CHLAUTH
-from clwl_spark.paths.connections.chlauth import has_all_chlauth_rules
 from clwl_spark.paths.network import Network, cached_per_network
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_CHANNELS, CLUSTER_SENDERS, DEFINITIONS
@@ -71,6 +70,12 @@ def lists_all(network: Network, qmgr: str, kind: str) -> bool:
     if network.captured(qmgr, kind.upper()):
         return True
     return network.is_scripted(qmgr) and _is_kind_stored(network, kind)
+
+
+def has_all_chlauth_rules(network: Network, qmgr: str) -> bool:
+    """Return whether the snapshot is known to have all of a queue manager's CHLAUTH rules."""
+    is_dumped = network.captured(qmgr, "DUMP") and network.definitions(qmgr, CHLAUTH)
+    return bool(is_dumped or network.captured(qmgr, "SCRIPT") or network.captured(qmgr, "CHLAUTH"))
 
 
 def _is_kind_stored(network: Network, kind: str) -> bool:

@@ -9,7 +9,6 @@ from clwl_spark.mq.read.records import Reject
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.pipeline.context import Context
 from clwl_spark.snapshots.from_files import Files, parse_files
-from clwl_spark.snapshots.in_memory import check_snapshot_name as check_snapshot_name  # noqa: PLC0414
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.tables import SNAPSHOTS
 from clwl_spark.tables import columns as c

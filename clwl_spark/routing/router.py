@@ -31,6 +31,7 @@ from clwl_spark.mq.vocabulary import (
 from clwl_spark.planning.facts import FACTS
 from clwl_spark.planning.name_classes import NameClasses
 from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing import expected_hops
 from clwl_spark.routing.choice.message_exit import load_message_exit
 from clwl_spark.routing.intake.duplicates import mark_duplicates
 from clwl_spark.routing.intake.messages import routable_requests, select_block_columns
@@ -57,7 +58,6 @@ from clwl_spark.routing.plans.classes import (
     counted_requests,
 )
 from clwl_spark.routing.plans.plan_cache import CachedPlans, InMemoryPlans
-from clwl_spark.routing.results import expected_hops
 from clwl_spark.routing.results.hop_counts import HOP_COUNTS, count_hops
 from clwl_spark.routing.results.hop_rows import KIND_WALKED
 from clwl_spark.routing.results.output import (

@@ -35,11 +35,10 @@ from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.changes.operations import SENDING
 from clwl_spark.paths.changes.scope import puts_through
 from clwl_spark.paths.compare import FlowChange
-from clwl_spark.paths.connections.chlauth import has_all_chlauth_rules
 from clwl_spark.paths.findings import Cause, Finding
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network
-from clwl_spark.paths.references import exists, lacks_members, lists_all
+from clwl_spark.paths.references import exists, has_all_chlauth_rules, lacks_members, lists_all
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.tables import (
     AUTHORITIES,

@@ -24,6 +24,7 @@ from clwl_spark.mq.vocabulary import (
 )
 from clwl_spark.paths.model import ChannelAnswer, ChannelCheck, Obstacle
 from clwl_spark.paths.network import Network, cached_per_network
+from clwl_spark.paths.references import has_all_chlauth_rules
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 from clwl_spark.text.lists import join_names
@@ -90,12 +91,6 @@ class _RuleChange(NamedTuple):
 def has_qmgrmap_rules(network: Network, qmgr: str) -> bool:
     """Return whether a queue manager's CHLAUTH rules can treat senders differently by name."""
     return any(rule[c.SUBTYPE] == "QMGRMAP" for rule in network.definitions(qmgr, CHLAUTH).values())
-
-
-def has_all_chlauth_rules(network: Network, qmgr: str) -> bool:
-    """Return whether the snapshot is known to have all of a queue manager's CHLAUTH rules."""
-    is_dumped = network.captured(qmgr, "DUMP") and network.definitions(qmgr, CHLAUTH)
-    return bool(is_dumped or network.captured(qmgr, "SCRIPT") or network.captured(qmgr, "CHLAUTH"))
 
 
 def _is_chlauth_enabled(network: Network, qmgr: str) -> bool:

@@ -24,7 +24,13 @@ from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN
 from clwl_spark.planning.name_classes import QUEUE_PLACEHOLDER
 from clwl_spark.routing.arrow_rows import as_tuples, factorize_rows
 from clwl_spark.routing.choice.binding_index import NO_ROW, BindingIndex, IdFilter, key_digests
-from clwl_spark.routing.plans.bucket_plans import BY_GROUP, BY_OPEN, NO_BINDING, BucketPlans
+from clwl_spark.routing.plans.bucket_plans import (
+    BY_GROUP,
+    BY_OPEN,
+    EFFECTIVE_BINDING,
+    NO_BINDING,
+    BucketPlans,
+)
 from clwl_spark.routing.plans.classes import without_placeholders
 from clwl_spark.routing.results.answers import dictionary_encode
 from clwl_spark.routing.stored_bindings import (
@@ -41,8 +47,6 @@ from clwl_spark.routing.transport.scratch import ArrayFile, Extent, TableFile
 from clwl_spark.routing.transport.window import Spool
 from clwl_spark.tables import columns as c
 
-EFFECTIVE_BINDING = np.array([NO_BINDING, BY_OPEN, NO_BINDING, BY_GROUP], dtype=np.int8)
-"""How each of the BIND_CODES binds a message. AS_Q_DEF leaves that to the queue's DEFBIND."""
 _ID_COLUMNS: Final = {BY_OPEN: c.OPEN_ID, BY_GROUP: c.GROUP_ID}
 _SENDER: Final = "sender"
 _ROUTE: Final = "route"

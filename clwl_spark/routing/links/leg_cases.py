@@ -16,11 +16,10 @@ from typing import Final, NamedTuple
 
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import Bind, Disposition, Persistence
-from clwl_spark.routing.choice.bindings import EFFECTIVE_BINDING
 from clwl_spark.routing.links.hops import LEG_RESULT, HopReader, LegRow
 from clwl_spark.routing.links.legs import SETTLED, Leg
 from clwl_spark.routing.links.starts import HAS_OPEN, IN_GROUP, NONPERSISTENT, PERSISTENT
-from clwl_spark.routing.plans.bucket_plans import BY_GROUP, BY_OPEN
+from clwl_spark.routing.plans.bucket_plans import BY_GROUP, BY_OPEN, EFFECTIVE_BINDING
 from clwl_spark.rows import Row
 from clwl_spark.tables.hops import DISPOSITION, ENDING_COLUMNS, ENDING_ID
 

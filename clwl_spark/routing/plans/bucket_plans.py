@@ -130,6 +130,8 @@ def snapshot_schedule(refs: Sequence[SnapshotRef]) -> SnapshotSchedule | None:
 NO_BINDING: Final = 0
 BY_OPEN: Final = 1
 BY_GROUP: Final = 2
+EFFECTIVE_BINDING: Final = np.array([NO_BINDING, BY_OPEN, NO_BINDING, BY_GROUP], dtype=np.int8)
+"""How each of the BIND_CODES binds a message. AS_Q_DEF leaves that to the queue's DEFBIND."""
 _BIND_DEFAULTS: Final = {
     DefBind.OPEN.value: BY_OPEN,
     DefBind.NOTFIXED.value: NO_BINDING,
