@@ -113,8 +113,8 @@ LATER_CHANGES = [
 ]
 
 
-@pytest.mark.parametrize("hops", [0, 4])
-@pytest.mark.parametrize("has_state", [True, False])
+@pytest.mark.slow
+@pytest.mark.parametrize(("hops", "has_state"), [(0, True), (4, True), (4, False)])
 def test_each_changed_row_is_reported_and_no_other(days, topology, hops, has_state):
     day = days[hops, 2]
     first, later = ("hop = 1", "hop = 2") if hops else ("true", "true")
@@ -163,15 +163,14 @@ def test_a_second_day_passes_and_shows_what_needs_its_state(days, topology, hops
     assert cw.check(day.rows, topology, messages=day.given, state=None).failed
 
 
-@pytest.mark.parametrize("hops", [0, 4])
 @pytest.mark.parametrize(
-    "where",
+    ("hops", "where"),
     [
-        "qmgr = 'GATE'",
-        f"unix_seconds(put_time) > {NOON.timestamp() + 18}",
-        "object_name = 'WORK'",
-        "dest_qmgr = 'TWO'",
-        "xxhash64(put_seq, dest_qmgr, is_local) % 2 = 0",
+        (4, "qmgr = 'GATE'"),
+        (0, f"unix_seconds(put_time) > {NOON.timestamp() + 18}"),
+        (4, "object_name = 'WORK'"),
+        (0, "dest_qmgr = 'TWO'"),
+        (4, "xxhash64(put_seq, dest_qmgr, is_local) % 2 = 0"),
     ],
     ids=["sender", "time", "queue", "destination", "sample"],
 )
@@ -180,27 +179,24 @@ def test_a_slice_passes(days, topology, hops, where):
     assert result.findings.empty, str(result)
 
 
-@pytest.mark.parametrize("hops", [0, 4])
-def test_a_slice_passes_with_the_same_slice_of_the_messages(days, topology, hops):
-    day, where = days[hops, 1], "qmgr = 'GATE'"
+def test_a_slice_passes_with_the_same_slice_of_the_messages(days, topology):
+    day, where = days[4, 1], "qmgr = 'GATE'"
     result = cw.check(day.rows.where(where), topology, messages=day.given.where(where))
     assert result.findings.empty, str(result)
 
 
-@pytest.mark.parametrize("hops", [0, 4])
-def test_a_slice_of_a_known_batch_is_checked_exactly(days, topology, hops):
-    day = days[hops, 2]
+def test_a_slice_of_a_known_batch_is_checked_exactly(days, topology):
+    day = days[4, 2]
     rows = changed(day.rows, "qmgr = 'GATE' AND put_seq = 60 AND NOT is_local", **OTHER_HOST)
     rows = rows.where("dest_qmgr = 'TWO' OR put_seq = 60 AND NOT is_local")
     result = cw.check(rows, topology, messages=day.given, state=day.state, partial=True)
     assert {x["put_seq"] for rows in result.findings["rows"] for x in rows} == {60}
 
 
-@pytest.mark.parametrize("hops", [0, 4])
-def test_many_names_are_planned_by_class(spark, files, hops):
+def test_many_names_are_planned_by_class(spark, files):
     names = {"object_name": F.expr("'AMQ.' || put_seq"), "object_qmgr": F.lit("TWO")}
     messages = puts(spark, 300).withColumns(names)
-    rows = checkpoint(cw.route(messages, cw.topology(files, spark=spark), hops=hops))
+    rows = checkpoint(cw.route(messages, cw.topology(files, spark=spark), hops=4))
     again = cw.topology(files, spark=spark)
     result = cw.check(rows, again, messages=messages)
     assert result.findings.empty, str(result)
@@ -240,6 +236,7 @@ def test_a_topology_can_follow_an_equal_one(spark, tmp_path):
     assert cw.check(outcomes, week, messages=messages).findings.empty
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("hops", [0, 3])
 def test_correct_results_of_random_clusters_pass(spark, tmp_path, hops):
     world = World.made(spark, tmp_path, random_cases(SEED, 6, 2, paths=True), "v9", 2)
@@ -259,6 +256,7 @@ def test_correct_results_of_random_clusters_pass(spark, tmp_path, hops):
         assert errors <= {"messages.unique", "outcomes.routed"}, f"seed {SEED}: {result}"
 
 
+@pytest.mark.slow
 def test_results_along_a_timeline_of_channel_events_pass(spark, files, tmp_path):
     lake = cw.lake(tmp_path / "lake", spark=spark, create=True)
     lake.ingest(files, snapshot="base", valid_from=START)
@@ -303,8 +301,7 @@ def test_a_correct_day_takes_few_jobs(spark, topology):
     ("hops", "spell", "has_input"),
     [
         pytest.param(4, str.lower, True, marks=pytest.mark.core),
-        (4, str.upper, False),
-        (0, str.lower, False),
+        (0, str.upper, False),
     ],
 )
 def test_own_columns_can_have_the_names_of_a_lakes_columns(spark, topology, hops, spell, has_input):

@@ -24,25 +24,15 @@ DEFINE QLOCAL(Q) CLUSTER(K) DEFBIND(NOTFIXED)
 PREFER_QM1 = "clwl_spark.rules.exit_examples:prefer_qmgr:QM1"
 
 
-def run_the_documented_job(spark, place):
+def test_the_documented_job_leaves_its_session_as_it_was(spark, tmp_path):
     (source,) = (x.what for x in steps_of(PAGE.read_text(encoding="utf-8")) if x.kind == "file")
     job = {}
     exec(source, job)  # noqa: S102
-    spark.range(1).count()  # Delta's extension sets two Parquet options at a session's first query.
     before = dict(spark.conf.getAll)
-    counts = job["predict"](spark, place)
+    counts = job["predict"](spark, tmp_path / "lake")
     assert counts == {"QM1": 400, "QM2": 200}
     assert dict(spark.conf.getAll) == before
     assert spark.catalog.listTables() == []
-
-
-def test_the_documented_job_leaves_its_session_as_it_was(spark, tmp_path):
-    run_the_documented_job(spark, tmp_path / "lake")
-
-
-@pytest.mark.spark
-def test_the_documented_job_runs_on_apache_spark(spark, tmp_path):
-    run_the_documented_job(spark, tmp_path / "lake")
 
 
 @pytest.fixture

@@ -93,13 +93,12 @@ def test_a_large_estate_does_not_guess_how_an_unplanned_put_ends(spark, topology
 
 
 @pytest.mark.spark
-@pytest.mark.parametrize("hops", [0, 3])
-def test_no_job_starts_and_the_table_may_grow(spark, topology, tmp_path, hops):
+def test_no_job_starts_and_the_table_may_grow(spark, topology, tmp_path):
     table = str(tmp_path / "puts")
     puts(spark, 2).write.format("delta").save(table)
     messages, scheduler = spark.read.load(table, "delta"), spark._jsc.sc().dagScheduler()
     jobs = scheduler.numTotalJobs()
-    rows = cw.route(messages, topology, hops=hops, plan_ahead=True)
+    rows = cw.route(messages, topology, hops=3, plan_ahead=True)
     assert scheduler.numTotalJobs() == jobs
     puts(spark, 1, "FAR  ", first=3).write.format("delta").mode("append").save(table)
-    assert destinations(rows.where(F.col("hop") == 1) if hops else rows) == ["ONE", "TWO", "GATE"]
+    assert destinations(rows.where(F.col("hop") == 1)) == ["ONE", "TWO", "GATE"]

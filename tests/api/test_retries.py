@@ -2,9 +2,7 @@
 
 import random
 import re
-import shutil
 from datetime import date
-from itertools import pairwise
 from pathlib import Path
 
 import pytest
@@ -46,19 +44,17 @@ def test_the_printed_recipe_can_be_retried_at_any_point(spark, topology, tmp_pat
         names = {"cw": cw, "spark": spark, "topology": topology, "messages": put(spark, day)}
         exec(text, names | {"root": str(tmp_path), "day": day, "first_day": DAYS[0]})  # noqa: S102
 
-    for day, next_day in pairwise(DAYS):
-        run(day, recipe.rstrip().rpartition("\n")[0])  # It stops between the two writes.
-        with pytest.raises(PySparkException, match="PATH_NOT_FOUND"):
-            run(next_day)
-        run(day)
     run(DAYS[0])
-    # A repeated run stops while it overwrites its state.
-    shutil.rmtree(state := tmp_path / f"state/day={DAYS[1]}")
-    (state / "_temporary").mkdir(parents=True)
+    run(DAYS[1], recipe.rstrip().rpartition("\n")[0])  # It stops between the two writes.
+    with pytest.raises(PySparkException, match="PATH_NOT_FOUND"):
+        run(DAYS[2])
+    # The retry stops while it writes its state.
+    (tmp_path / f"state/day={DAYS[1]}" / "_temporary").mkdir(parents=True)
     with pytest.raises(PySparkException, match="UNABLE_TO_INFER_SCHEMA"):
         run(DAYS[2])
     run(DAYS[1])
     run(DAYS[2])
+    run(DAYS[0])  # Repeating an earlier day leaves the later ones in place.
     ends = spark.read.parquet(str(tmp_path / "hops")).where("disposition = 'delivered'")
     rows = ends.select("day", "final_qmgr").collect()
     assert sorted(rows) == [*zip(DAYS, ["ONE", "TWO", "ONE"], strict=True)]
@@ -71,7 +67,8 @@ def test_a_stream_fails_if_a_block_misses_its_task(spark, topology, tmp_path, mo
 
     def run():
         stream = spark.readStream.schema(batch.schema).parquet(str(tmp_path / "in"))
-        writer = cw.route(stream, topology, senders="APP").writeStream.trigger(availableNow=True)
+        live = cw.route(stream, topology, senders="APP", plan_for=batch)
+        writer = live.writeStream.trigger(availableNow=True)
         writer = writer.option("checkpointLocation", str(tmp_path / "checkpoint"))
         writer.start(str(tmp_path / "out"), "parquet").awaitTermination()
 

@@ -16,16 +16,23 @@ from clwl_spark.spark.conf import with_settings
 pytestmark = [pytest.mark.full, pytest.mark.spark]
 
 
+@pytest.fixture(scope="module")
+def lake_root(spark, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("user_session")
+    lake = cw.lake(folder / "lake", spark=spark, create=True)
+    lake.ingest(write_scripts(folder / "in"), "s", valid_from="2026-01-01T00:00:00Z")
+    return folder / "lake"
+
+
 @pytest.mark.parametrize("helper", ["works", "fails", "cannot hold the tables"])
-def test_no_setting_changes(spark, tmp_path, monkeypatch, helper):
+def test_no_setting_changes(spark, lake_root, monkeypatch, helper):
     changed, original = [], RuntimeConfig.set
 
     def record(conf, name, value):
         changed.extend([name] * (conf is spark.conf))
         original(conf, name, value)
 
-    lake = cw.lake(tmp_path / "lake", spark=spark, create=True)
-    lake.ingest(write_scripts(tmp_path / "in"), "s", valid_from="2026-01-01T00:00:00Z")
+    lake = cw.lake(lake_root, spark=spark)
     monkeypatch.setattr(RuntimeConfig, "set", record)
     if helper == "fails":
         monkeypatch.setattr(sys, "executable", "false")

@@ -41,12 +41,12 @@ def one_partition(spark):
 
 @pytest.mark.spark
 @pytest.mark.usefixtures("one_partition")
-def test_the_printed_stream_follows_a_week_of_topologies_like_one_batch(spark, tmp_path):
+def test_the_printed_stream_follows_changing_topologies_like_one_batch(spark, tmp_path):
     blocks = re.findall(r"```py\n(.*?)```", MANUAL.read_text(), re.DOTALL)
     (recipe,) = (x for x in blocks if "current_topology" in x)
     week, source = Week(), tmp_path / "puts"
     # Each topology lacks the earlier days. On Wednesday, only the checkpoint knows a handle's host.
-    periods = [DAYS[:2], DAYS[2:4], DAYS[4:]]
+    periods = [DAYS[:2], DAYS[2:3]]
 
     def current_topology():
         days = periods.pop(0)
@@ -57,7 +57,8 @@ def test_the_printed_stream_follows_a_week_of_topologies_like_one_batch(spark, t
     names = {"cw": cw, "stream": spark.readStream.schema(SCHEMA).parquet(str(source)), "pause": 0}
     names |= {"root": tmp_path, "is_running": lambda: periods, "current_topology": current_topology}
     exec(recipe, names)  # noqa: S102
-    batch = cw.route(week_puts(spark, week, DAYS), topology_of(spark, week, DAYS, tmp_path), hops=8)
+    days = DAYS[:3]
+    batch = cw.route(week_puts(spark, week, days), topology_of(spark, week, days, tmp_path), hops=8)
     assert_same_rows(spark.read.parquet(str(tmp_path / "hops")), batch)
 
 

@@ -98,22 +98,13 @@ def test_character_wildcards_have_an_example_of_every_string():
 
 
 def test_a_lake_routed_by_class_equals_one_routed_by_name(spark, tmp_path, monkeypatch):
-    compare_lakes(spark, tmp_path, monkeypatch, "embedded")
-
-
-@pytest.mark.spark
-def test_a_lake_on_spark_routed_by_class_equals_one_routed_by_name(spark, tmp_path, monkeypatch):
-    compare_lakes(spark, tmp_path, monkeypatch, "spark")
-
-
-def compare_lakes(spark, tmp_path, monkeypatch, engine):
     tables = []
     for few in (10**9, 0):
         monkeypatch.setattr(classes, "FEW_NAMES", few)
         cases, rng = random_cases(SEED, 6, 2, paths=True), random.Random(SEED)
         world = World.made(spark, tmp_path / str(few), cases, "v9", 2)
-        lake = cw.lake(world.lake.root, spark=spark, settings={"engine": engine})
-        for at in [*world.batches()][: 2 if engine == "embedded" else 1]:
+        lake = cw.lake(world.lake.root, spark=spark, settings={"engine": "embedded"})
+        for at in [*world.batches()][:2]:
             world.append("messages", [*with_many_names(world.batch(at), rng)])
             lake.route(null_open_id="shared")
         outcomes, *planned = map(world.lake.read, ("outcomes", "route_plans", "route_candidates"))

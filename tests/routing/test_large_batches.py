@@ -60,20 +60,15 @@ def world(spark, tmp_path):
 
 @pytest.mark.full
 @pytest.mark.spark
-def test_large_blocks_are_routed_like_small_ones(world):
+def test_large_blocks_are_committed_only_when_all_reach_their_bucket(world, monkeypatch):
+    pack = transform.pack_messages
+    astray = F.when(F.col("bucket") < "0", side_key("none", 0)).otherwise(F.col("bucket"))
+    with monkeypatch.context() as patch:
+        patch.setattr(transform, "pack_messages", lambda *x: pack(*x).withColumn("bucket", astray))
+        with pytest.raises(EngineError, match="did not reach"):
+            world.route(engine="spark")
+    assert not world.outcomes()
+
     summary = world.route(engine="spark")
     assert summary.messages == len(world.batch(0))
     assert world.outcomes() == Counter(map(comparable, world.expected(0)))
-
-
-@pytest.mark.full
-@pytest.mark.spark
-def test_nothing_is_committed_if_a_block_misses_its_bucket(world, monkeypatch):
-    pack = transform.pack_messages
-    astray = F.when(F.col("bucket") < "0", side_key("none", 0)).otherwise(F.col("bucket"))
-    monkeypatch.setattr(
-        transform, "pack_messages", lambda *x: pack(*x).withColumn("bucket", astray)
-    )
-    with pytest.raises(EngineError, match="did not reach"):
-        world.route(engine="spark")
-    assert not world.outcomes()

@@ -114,11 +114,11 @@ def test_it_is_told_what_the_message_is(spark, tmp_path):
 
 
 @pytest.mark.spark
-@pytest.mark.parametrize("exit_", ["every_fifth:QM3", "persistent_and_long:QM3"])
-def test_it_is_asked_on_spark_as_well(spark, tmp_path, exit_):
+def test_sparks_workers_call_the_exit_with_each_messages_attributes(spark, tmp_path):
     rows, _ = described()
-    here = routed(spark, tmp_path / "here", rows, f"{EXIT}{exit_}", "embedded")
-    assert routed(spark, tmp_path / "there", rows, f"{EXIT}{exit_}", "spark") == here
+    exit_ = f"{EXIT}persistent_and_long:QM3"
+    embedded = routed(spark, tmp_path / "embedded", rows, exit_, "embedded")
+    assert routed(spark, tmp_path / "spark", rows, exit_, "spark") == embedded
 
 
 @pytest.mark.parametrize(

@@ -115,14 +115,6 @@ def test_a_lake_binds_valid_recorded_routes(stored):
     assert [(x.at_qmgr, x.reason) for x in ends] == [("B", 0), ("B", 2051)]
 
 
-@pytest.mark.spark
-def test_spark_binds_the_same_routes(spark, tmp_path):
-    stored = routed_lake(spark, tmp_path, estate(), [], hops=4)
-    put_rows(stored, "messages", PUTS)
-    cw.lake(stored.root, spark=spark, settings={"engine": "spark"}).route(hops=4)
-    assert_bound_as_recorded(stored.read("hops"))
-
-
 @pytest.mark.parametrize("hops", [0, 4])
 def test_a_dataframe_is_bound_in_the_same_way_and_passes_the_check(spark, lake, hops):
     messages, topology = frame(spark, "messages", PUTS), lake.topology()

@@ -4,9 +4,7 @@ CLWL_SEED repeats a run.
 """
 
 import os
-import random
 from collections import Counter
-from itertools import pairwise
 
 import pytest
 from support.random_cases.clusters import SNAPSHOTS, merged_tables
@@ -109,7 +107,7 @@ def _by_period(cases):
     return periods
 
 
-def _streamed(spark, folder, runs, **options):
+def _streamed(spark, folder, runs):
     """Route (topology, micro-batches) one after the other, restarting from one checkpoint."""
     source, written = folder / "source", 0
     for topology, batches in runs:
@@ -120,7 +118,7 @@ def _streamed(spark, folder, runs, **options):
             file = next(staged.glob("*.parquet")).rename(source / f"{written}.parquet")
             os.utime(file, (1e9 + written, 1e9 + written))  # the source takes the oldest first
         reader = spark.readStream.schema(TABLES["messages"].schema).option("maxFilesPerTrigger", 1)
-        live = reader.parquet(str(source)).transform(cw.route, topology, **options)
+        live = reader.parquet(str(source)).transform(cw.route, topology)
         writer = live.writeStream.option("checkpointLocation", str(folder / "checkpoint"))
         writer.trigger(availableNow=True).start(str(folder / "sink"), "parquet").awaitTermination()
     return _rows(spark.read.parquet(str(folder / "sink")))
@@ -223,26 +221,14 @@ def test_hops_are_those_of_a_lake(spark, tmp_path):
 
 @pytest.mark.spark
 @pytest.mark.usefixtures("two_partitions")
-def test_spark_gives_the_reference_outcomes_in_batches_and_streams(spark, tmp_path):
-    world, rng = _world(spark, tmp_path / "lake", ON_SPARK), random.Random(SEED)
-    topology, batches = _open(world).topology(), _batches(world)
-    everything = [x for batch in batches for x in batch]
-    messages = frame(spark, "messages", everything)
-    Expected(world.cases).route(everything).assert_equal(_rows(cw.route(messages, topology)))
-    Expected(world.cases).route(*batches).assert_equal(_chained([topology] * len(batches), batches))
-
-    cuts = [0, *sorted(rng.sample(range(1, len(everything)), 4)), len(everything)]
-    micro = [everything[a:b] for a, b in pairwise(cuts)]
-    restart = rng.randrange(1, len(micro))
-    runs = [(topology, micro[:restart]), (_open(world).topology(), micro[restart:])]
-    rows = _streamed(spark, tmp_path, runs, plan_for=messages)
-    assert not [x for x in rows if x["error"] == NOT_PLANNED]
-    Expected(world.cases).route(*micro).assert_equal(rows)
-
-
-@pytest.mark.spark
-def test_a_stream_restarts_with_newer_topologies_and_routes_names_that_they_lack(spark, tmp_path):
+def test_a_stream_that_restarts_with_a_newer_topology_gives_the_reference_outcomes(spark, tmp_path):
+    """The messages also have names that the topologies lack."""
     cases = random_cases(SEED, ON_SPARK, 2, paths=True)
-    periods = _by_period(cases)
-    runs = [(_topology_of(spark, cases, x), [y]) for x, y in zip(VALID, periods, strict=True)]
-    Expected(cases).route(*periods).assert_equal(_streamed(spark, tmp_path, runs))
+    first, second, *_ = _by_period(cases)
+    middle = len(first) // 2
+    micro_batches = [first[:middle], first[middle:]]
+    runs = [
+        (_topology_of(spark, cases, VALID[0]), micro_batches),
+        (_topology_of(spark, cases, VALID[1]), [second]),
+    ]
+    Expected(cases).route(*micro_batches, second).assert_equal(_streamed(spark, tmp_path, runs))

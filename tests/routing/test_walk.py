@@ -25,6 +25,7 @@ from support.random_cases.seed import SEED
 from support.random_cases.worlds import World, frame, random_cases
 
 import clwl_spark as cw
+from clwl_spark.routing.options import APPLY, TRANSFORM
 
 pytestmark = pytest.mark.full
 
@@ -81,6 +82,8 @@ def gateway_case(rng, size=150):
             "object_name": name.format(rng.randrange(4)), "open_id": rng.choice((None, 1)),
             "bind": rng.choice((None, "NOT_FIXED")), "group_id": rng.choice((None, b"a", b"b")),
         }  # fmt: skip
+        if name == "BRAN" and number % 2:
+            put["recorded_route"] = f"{source}>{MILLS[number % 3]}"
         messages.append(put)
         if source == "TILL" and rng.random() < 0.1:  # A gateway's trace has the channel's put.
             messages.append(put | {"qmgr": rng.choice(GATES), "via": "CLUSTER"})
@@ -148,20 +151,31 @@ def test_chained_batches_take_the_reference_paths(spark, world, monkeypatch):
 
 
 def test_an_embedded_lake_has_the_reference_paths_and_histories(spark, world):
-    check_lake(spark, world, "embedded")
-
-
-@pytest.mark.spark
-def test_a_lake_on_spark_has_the_reference_paths_and_histories(spark, tmp_path):
-    cases = [gateway_case(random.Random(SEED))]
-    check_lake(spark, World.made(spark, tmp_path, cases, "v9", 2), "spark")
-
-
-def check_lake(spark, world, engine):
-    lake = cw.lake(world.lake.root, spark=spark, settings={"engine": engine})
+    lake = cw.lake(world.lake.root, spark=spark, settings={"engine": "embedded"})
     for batch in map(world.batch, world.batches()):
         world.append("messages", batch, files=2)
         lake.route(hops=HOPS)
+    assert_lake_matches_reference(world)
+
+
+@pytest.mark.spark
+def test_both_stateful_operators_give_the_reference_paths_and_histories(
+    spark, tmp_path, monkeypatch
+):
+    """The second batch takes over the first operator's state, and the third reads its own."""
+    monkeypatch.setattr("clwl_spark.routing.plans.classes.FEW_NAMES", 0)
+    world = World.made(spark, tmp_path, [gateway_case(random.Random(SEED))], "v9", 2)
+    for number, operator in enumerate([APPLY, TRANSFORM, TRANSFORM]):
+        world.append("messages", world.batch(number), files=2)
+        settings = {"engine": "spark", "stateful_operator": operator, "state_partitions": 2}
+        cw.lake(world.lake.root, spark=spark, settings=settings).route(hops=HOPS)
+
+    runs = sorted(world.lake.rows("runs"), key=lambda run: run["batch_id"])
+    assert [run["checkpoint"].startswith("transform-") for run in runs] == [False, True, True]
+    assert_lake_matches_reference(world)
+
+
+def assert_lake_matches_reference(world):
     references = walked(world)
     assert_same_paths(rows_of(world.lake.read("hops")), references)
     histories = (y for x in references for y in x.reference.balance_history())
