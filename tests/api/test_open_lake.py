@@ -55,6 +55,7 @@ def test_traffic_is_that_of_the_messages(lake):
     assert found.by_request["expected"].sum() == pytest.approx(14)
 
 
+@pytest.mark.slow
 @pytest.mark.full
 def test_traffic_that_stays_takes_no_channel(spark, tmp_path):
     """As in outcomes and in `clwl shares --traffic`, whichever of its CLUSRCVRs is chosen."""
@@ -139,6 +140,7 @@ def test_assertions_are_judged(lake, tmp_path):
         lake.assertions(tmp_path.glob("*.yaml"))
 
 
+@pytest.mark.slow
 @pytest.mark.full
 def test_questions_tables_snapshots_and_the_report(lake, tmp_path):
     assert lake.ask("failures")["object_name"].tolist() == ["NO.SUCH"]
@@ -206,6 +208,7 @@ def test_errors_are_the_package_s(lake, tmp_path):
         cw.lake(tmp_path / "none").explain("GATE", "Q")
 
 
+@pytest.mark.slow
 @pytest.mark.full
 def test_a_what_if_leaves_out_the_copies_that_the_lake_has_set_aside(spark, tmp_path):
     lake = lake_with(spark, tmp_path)

@@ -50,6 +50,7 @@ def rows(table, columns, lake="lake", **wanted):
     return sorted((tuple(x[name] for name in columns.split()) for x in matching), key=repr)
 
 
+@pytest.mark.slow
 def test_the_collected_demo_routes_like_its_files(clwl, tmp_path):
     puts = (DEMO.parent / "messages.csv").read_text().replace("2026-09-14", "2096-09-14")
     (tmp_path / "puts.csv").write_text(puts)
@@ -64,6 +65,7 @@ def test_the_collected_demo_routes_like_its_files(clwl, tmp_path):
     assert rows("outcomes", route) == rows("outcomes", route, "files")
 
 
+@pytest.mark.slow
 def test_the_scripts_output_gives_the_same_snapshot(clwl, server, tmp_path):
     server.qmgrs["DEPOT1"].applications = [{"APPLNAME": "A", "COUNT": "2", "TYPE": "APPL"}]
     script = clwl("collect", "--script")["script"]
@@ -90,6 +92,7 @@ def test_a_snapshot_is_skipped_until_something_changes(clwl, server):
     assert rows("snapshots", "snapshot_id") == sorted((x["snapshot_id"],) for x in (first, third))
 
 
+@pytest.mark.slow
 def test_a_gap_keeps_definitions_and_follows_the_full_repositories(clwl, server):
     before = clwl("collect", "inventory.yml")["snapshot_id"]
     server.faults = dict.fromkeys(["SHOP1", "DEPOT1"], refuse("TOPIC"))
@@ -156,6 +159,7 @@ def test_collecting_without_a_lake_needs_no_spark(tmp_path):
     assert len(list(tmp_path.glob("collected/*/*.json"))) == 7
 
 
+@pytest.mark.slow
 def test_a_collected_change_applies_from_its_altdate(clwl, server):
     depot = server.qmgrs["DEPOT1"]
     altered = datetime.now(UTC).replace(microsecond=0) - timedelta(hours=3)

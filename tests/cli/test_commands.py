@@ -7,9 +7,8 @@ import subprocess
 import sys
 
 import pytest
-from support.output.reports import saved_documents
 from support.output.screens import lines_of
-from support.random_cases.worlds import World, put_rows
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.cli import main
 from clwl_spark.pipeline import run as routing
@@ -189,15 +188,6 @@ def test_ingest_of_nothing_usable_is_bad_input(capsys, tmp_path):
     assert "no such file or folder" in capsys.readouterr().err
 
 
-@pytest.mark.spark
-def test_the_callers_session_is_left_running(spark, tmp_path):
-    world = World.random(spark, tmp_path / "lake", 5, 3, "v9")
-    world.append("messages", world.batch(0))
-    settings = ["--set", "spark.ui.port=1", "--set", "state_partitions=1"]
-    assert main(["route", "--lake", world.lake.root, "--quiet", *settings]) == 0
-    assert spark.range(3).count() == 3
-
-
 @pytest.mark.java
 @pytest.mark.usefixtures("spark")
 def test_doctor_reports_what_it_looked_at(capsys):
@@ -232,21 +222,13 @@ def test_init_creates_the_tables_that_ddl_prints(capsys, tmp_path):
 
 
 @pytest.mark.usefixtures("spark")
-def test_report_covers_every_routed_message(capsys, tmp_path):
-    lake = ["--lake", str(tmp_path / "lake")]
-    assert main(["generate", *lake, *SIZES]) == main(["route", *lake]) == 0
-    found = document(capsys, ["report", *lake, "--out", str(tmp_path)])
-    assert (found["outcomes"], found["report"]) == (300, str(tmp_path / "report.html"))
-    assert saved_documents(tmp_path / "report.html")["traffic"]["outcomes"] == 300
-
-
-@pytest.mark.usefixtures("spark")
 def test_demo_is_one_screen_with_three_verdicts_and_commands_that_run(
     capsys, tmp_path, monkeypatch
 ):
     monkeypatch.setenv("COLUMNS", "100")
     assert main(["demo", "--lake", str(tmp_path / "my demo")]) == 0
-    shown = capsys.readouterr().out
+    shown, logs = capsys.readouterr()
+    assert logs == ""
     assert len(shown.splitlines()) <= 35
     results, _, steps = shown.partition("Next steps")
     assert re.findall("^(HARM|OK|UNKNOWN): ", results, re.MULTILINE) == ["HARM", "OK", "HARM"]
@@ -259,15 +241,7 @@ def test_demo_is_one_screen_with_three_verdicts_and_commands_that_run(
     assert {x[1]: main(x[1:]) for x in commands} == {"diagnose": 0, "review": 1, "what-if": 0}
 
 
-@pytest.mark.usefixtures("spark")
-def test_a_piped_demo_logs_json_only_on_request(capsys, tmp_path):
-    words = ["demo", "--lake", str(tmp_path / "demo")]
-    assert main(words) == 0
-    assert capsys.readouterr().err == ""
-    assert main([*words, "--log", "json"]) == 0
-    assert {json.loads(x)["command"] for x in capsys.readouterr().err.splitlines()} == {"demo"}
-
-
+@pytest.mark.slow
 def test_demo_shows_every_kind_of_outcome_and_adds_nothing_twice(capsys, spark, tmp_path):
     words = ["demo", "--lake", str(tmp_path / "demo")]
     first = document(capsys, words)
@@ -290,8 +264,9 @@ def test_demo_shows_every_kind_of_outcome_and_adds_nothing_twice(capsys, spark, 
     lake = Lake(spark, str(tmp_path / "demo"))
     written = ("snapshots", "cluster_channels", "outcomes", "gate_results", "gate_failures")
     before = [lake.version(name) for name in written]
-    assert main(words) == 0
-    shown = capsys.readouterr().out
+    assert main([*words, "--log", "json"]) == 0
+    shown, logs = capsys.readouterr()
+    assert {json.loads(line)["command"] for line in logs.splitlines()} == {"demo"}
     assert [lake.version(name) for name in written] == before
     assert "channel-of-two" in shown
     assert "Nothing new to route" in shown
@@ -311,6 +286,7 @@ def test_demo_leaves_other_lakes_alone(capsys, lake):
     assert "not created by the demo" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_the_program_itself_answers(lake):
     command = [sys.executable, "-m", "clwl_spark.cli", "route", "--lake", str(lake), "--json"]
     done = subprocess.run(command, capture_output=True, text=True, check=True)

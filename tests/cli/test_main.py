@@ -30,6 +30,11 @@ def complaint(capsys, words, exit_code=2):
     return shown.err
 
 
+def python_types_in(help_text):
+    """Return the options that show a type, such as <str>, instead of a placeholder."""
+    return [line for line in help_text.splitlines() if " --" in line and re.search(r"<\w+", line)]
+
+
 def end_with(monkeypatch, error):
     def run(_settings):
         raise error
@@ -45,13 +50,7 @@ def test_help_has_examples_and_the_options_of_all_commands(capsys, command):
     assert "Examples" in shown
     for option in ("--lake", "--catalog", "--config", "--set", "--json", "--quiet", "--verbose"):
         assert option in shown
-
-
-@pytest.mark.parametrize("words", [[], *([command] for command in COMMANDS)])
-def test_help_shows_placeholders_and_no_types_of_python(capsys, words):
-    assert cli.main([*words, "--help"]) == 0
-    options = [x for x in capsys.readouterr().out.splitlines() if " --" in x]
-    assert [x for x in options if re.search(r"<\w+", x)] == []
+    assert python_types_in(shown) == []
 
 
 def test_help_shows_every_command_in_its_panel(capsys):
@@ -59,6 +58,7 @@ def test_help_shows_every_command_in_its_panel(capsys):
     shown = capsys.readouterr().out
     assert all(f"─ {panel} ─" in shown for panel in PANELS)
     assert "─ Commands ─" not in shown
+    assert python_types_in(shown) == []
 
 
 def test_help_starts_nothing_heavy():
@@ -213,6 +213,7 @@ def test_ctrl_c_and_sigterm_end_with_the_shells_codes(monkeypatch):
     assert signal.getsignal(signal.SIGTERM) is before
 
 
+@pytest.mark.slow
 def test_explain_imports_neither_the_mqsc_parser_nor_other_analyses(tmp_path):
     code = (
         "import sys; from clwl_spark.cli import main;"

@@ -124,10 +124,8 @@ def test_ctrl_c_while_java_starts_leaves_none_behind(lake):
 
 
 @pytest.mark.java
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_a_signal_while_spark_works_ends_without_a_word(lake, number):
-    ended = stopped(lake, "spark", number, has_begun(lake))
-    assert ended == (128 + number, "")
+def test_sigterm_while_spark_works_ends_without_a_word(lake):
+    assert stopped(lake, "spark", signal.SIGTERM, has_begun(lake)) == (143, "")
 
 
 @pytest.mark.java

@@ -173,6 +173,7 @@ def test_a_change_says_what_it_changed(capsys, own):
     assert line.split() == ["queues", "0", "1", "0"]
 
 
+@pytest.mark.slow
 def test_a_snapshot_is_made_anew_when_its_base_has_changed(capsys, own):
     (own.folder / "more.mqsc").write_text("DEFINE QLOCAL(MORE.Q) CLUSTER(K)\n")
     assert own("more.mqsc", "--snapshot", "b") == 0
@@ -190,6 +191,7 @@ def test_a_snapshot_is_made_anew_when_its_base_has_changed(capsys, own):
     assert not any(x["base_changed"] for x in listed)
 
 
+@pytest.mark.slow
 def test_a_snapshot_of_more_than_its_base_is_not_made_anew_in_silence(capsys, own):
     (own.folder / "more.mqsc").write_text("DEFINE QLOCAL(MORE.Q) CLUSTER(K)\n")
     assert own("more.mqsc", "--snapshot", "c") == 0
@@ -203,6 +205,7 @@ def test_a_snapshot_of_more_than_its_base_is_not_made_anew_in_silence(capsys, ow
     assert "without a base, so it cannot have --base 'c'" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_a_snapshot_can_be_dropped_until_routing_has_used_it(capsys, own):
     assert main(["snapshots", "--drop", "b", *own.lake]) == 0
     assert (

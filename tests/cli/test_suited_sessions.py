@@ -60,20 +60,25 @@ def suited(tmp_path, monkeypatch):
 FEW_AND_MANY = pytest.mark.parametrize(("rows", "wanted"), [(10, SMALL_WORK), (200_000, {})])
 
 
-@FEW_AND_MANY
-@pytest.mark.parametrize("table", ["messages", "outcomes"])
-@pytest.mark.parametrize("words", ["route", "route --hops 3", "state verify", "maintain"])
-def test_traffic_counts_however_small_the_topology_is(tmp_path, suited, words, table, rows, wanted):
-    write_deltalake(tmp_path / table, pa.table({"put_seq": range(rows)}))
-    assert suited(*words.split()) == wanted
-
-
-@FEW_AND_MANY
-@pytest.mark.parametrize("words", ["lint", "validate", "load {}", "load {} --dry-run"])
-def test_messages_count_where_a_command_passes_over_them(tmp_path, suited, words, rows, wanted):
-    write_deltalake(tmp_path / "messages", pa.table({"put_seq": range(rows)}))
+@pytest.mark.parametrize(
+    ("words", "table"),
+    [
+        ("route", "messages"),
+        ("route --hops 3", "outcomes"),
+        ("state verify", "outcomes"),
+        ("maintain", "messages"),
+        ("lint", "messages"),
+        ("validate", "messages"),
+        ("load {}", "messages"),
+        ("load {} --dry-run", "messages"),
+    ],
+)
+def test_traffic_that_a_command_reads_decides_its_settings(tmp_path, suited, words, table):
     (tmp_path / "puts.csv").write_text("qmgr,object_name,put_time\n")
-    assert suited(*(x.format(tmp_path / "puts.csv") for x in words.split())) == wanted
+    arguments = [word.format(tmp_path / "puts.csv") for word in words.split()]
+    for rows, wanted in ((10, SMALL_WORK), (200_000, {})):
+        write_deltalake(tmp_path / table, pa.table({"put_seq": range(rows)}), mode="append")
+        assert suited(*arguments) == wanted
 
 
 TRAFFIC_READ = {
@@ -90,14 +95,16 @@ TRAFFIC_READ = {
 
 
 @pytest.mark.usefixtures("suited")
-@pytest.mark.parametrize("table", ["messages", "outcomes"])
 @pytest.mark.parametrize("words", TRAFFIC_READ)
-def test_only_a_table_that_is_read_makes_a_question_need_spark(tmp_path, capsys, words, table):
-    write_deltalake(tmp_path / table, pa.table({"put_seq": range(10)}))
+def test_only_a_table_that_is_read_makes_a_question_need_spark(tmp_path, capsys, words):
+    # Each combination of the tables has its own total.
+    sizes = {"messages": 10, "outcomes": 20}
+    for table, rows in sizes.items():
+        write_deltalake(tmp_path / table, pa.table({"put_seq": range(rows)}))
     few = ("--engine", "embedded", "--set", "embedded_rows=9")
     main([*words.split(), "--lake", str(tmp_path), *few])
-    said = "must read 10 rows" if table in TRAFFIC_READ[words] else "no further"
-    assert said in capsys.readouterr().err
+    read = sum(sizes[table] for table in TRAFFIC_READ[words])
+    assert (f"must read {read} rows" if read else "no further") in capsys.readouterr().err
 
 
 @pytest.mark.usefixtures("suited")

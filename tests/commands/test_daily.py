@@ -14,7 +14,7 @@ import clwl_spark as cw
 from clwl_spark.cli import main
 from clwl_spark.commands import daily
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 DUMP = """\
 * Script generated on 2026-03-0{day} at 06.00.00

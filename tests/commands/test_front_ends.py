@@ -359,6 +359,7 @@ def test_every_command_answers_on_the_demo(case, command_output):
     assert case.part(json.loads(printed.out))
 
 
+@pytest.mark.slow
 @pytest.mark.full
 @pytest.mark.parametrize("case", CASES, ids=lambda x: " ".join(x.line.split()[:2]).split("/")[0])
 def test_both_front_ends_give_the_same_result(case, command_output, tmp_path, monkeypatch):

@@ -110,6 +110,7 @@ def test_of_too_many_possible_puts_only_the_touched_ones_count(context, monkeypa
         tried(fresh, "ENDMQM QM1", puts=())
 
 
+@pytest.mark.slow
 def test_a_snapshot_that_is_too_large_to_hold_gives_the_same_result(context, monkeypatch):
     changes = ("ALTER QLOCAL(ORDERS) PUT(DISABLED) ON QM2", "STOP CHANNEL(TO.QM1)")
     held = tried(context, *changes)
@@ -119,6 +120,7 @@ def test_a_snapshot_that_is_too_large_to_hold_gives_the_same_result(context, mon
     assert held["waiting"]["after"] == 110
 
 
+@pytest.mark.slow
 def test_new_messages_change_the_weights(spark, tmp_path):
     lake = new_lake(spark, tmp_path)
     context = Context(lake, read_settings(), is_long_lived=True)
@@ -195,6 +197,7 @@ def test_an_untouched_put_is_explained_with_the_changed_readers(context):
     assert (both.before.unread_share, both.after.unread_share) == (None, 0.5)
 
 
+@pytest.mark.slow
 def test_threads_that_share_a_context_get_their_own_results(context):
     shared = Context(context.lake, context.settings, is_long_lived=True)
     ended = ["QM1", "QM2"] * 3
@@ -203,6 +206,7 @@ def test_threads_that_share_a_context_get_their_own_results(context):
     assert [after(x) for x in results] == [{"QM1": 0, "QM2": 100}, {"QM1": 100, "QM2": 0}] * 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("method", ["plans", "replay"])
 def test_only_the_messages_that_exceed_a_new_maxmsgl_are_harmed(spark, tmp_path, method):
     lake = new_lake(spark, tmp_path)

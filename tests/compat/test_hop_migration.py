@@ -25,7 +25,7 @@ from clwl_spark.store.lake import Lake
 
 LAKES = Path(__file__).with_name("releases") / "hops" / "lakes.tar.xz"
 COLUMNS = ["put_seq", "hop", "at_qmgr", "dest_qmgr", "channel", "ends"]
-pytestmark = [pytest.mark.full, pytest.mark.usefixtures("spark")]
+pytestmark = [pytest.mark.full, pytest.mark.slow, pytest.mark.usefixtures("spark")]
 
 
 def paths(lake):

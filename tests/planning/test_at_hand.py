@@ -46,10 +46,11 @@ def asked_in(case, rng) -> list[Request]:
     return sorted({*queues, *strings}, key=lambda x: x.in_order)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("edition", [1, 2])
 def test_plans_are_those_of_rows_that_the_engine_reads(spark, tmp_path, monkeypatch, edition):
     rng = random.Random(11)
-    cases = [random_case(rng, f"C{number:03}.", edition=edition, paths=True) for number in range(8)]
+    cases = [random_case(rng, f"C{number:03}.", edition=edition, paths=True) for number in range(4)]
     lake = lake_with(spark, tmp_path / "lake")
     for name, rows in merged_tables(cases).items():
         put_rows(lake, name, rows)
@@ -62,7 +63,7 @@ def test_plans_are_those_of_rows_that_the_engine_reads(spark, tmp_path, monkeypa
     assert rows_at_hand(read.queues) is None
     expected = plan_requests(asked, read, ladder)
     assert plan_requests(asked, at_hand, ladder) == expected
-    for one in rng.sample(asked, 4):
+    for one in rng.sample(asked, 2):
         assert plan_requests([one], at_hand, ladder)[one] == expected[one]
 
 

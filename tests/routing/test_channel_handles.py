@@ -107,6 +107,7 @@ def test_a_handle_leaves_a_host_only_if_its_instance_is_gone(
     assert [(x.final_qmgr, x.disposition) for x in hops.collect()] == [end]
 
 
+@pytest.mark.slow
 def test_a_lake_keeps_the_setting_of_its_last_run(spark, tmp_path):
     lake = cw.lake(tmp_path / "lake", spark=spark, create=True)
     lake.ingest(estate(tmp_path / "in"), "S", valid_from=NOON)
@@ -116,6 +117,7 @@ def test_a_lake_keeps_the_setting_of_its_last_run(spark, tmp_path):
     assert hosts(lake.tables.read("hops")) == "ABABAA"
 
 
+@pytest.mark.slow
 def test_a_batch_of_an_earlier_release_is_repeated_without_channel_handles(spark, tmp_path):
     lake = cw.lake(tmp_path / "lake", spark=spark, create=True)
     lake.ingest(estate(tmp_path / "in"), "S", valid_from=NOON)
@@ -128,6 +130,7 @@ def test_a_batch_of_an_earlier_release_is_repeated_without_channel_handles(spark
     assert hosts(lake.tables.read("hops")) == "ABAA"
 
 
+@pytest.mark.slow
 def test_diagnose_and_review_name_the_channels_handle(tmp_path, capsys):
     bound, free = estate(tmp_path / "bound"), estate(tmp_path / "free", **NOT_FIXED)
 
@@ -189,6 +192,7 @@ def test_hops_of_an_earlier_release_still_pass_the_check(spark, earlier):
     assert not cw.check(hops.unionByName(newer), topology).failed
 
 
+@pytest.mark.slow
 def test_a_lake_of_an_earlier_release_is_repaired_as_it_was(spark, earlier):
     def stored(table):
         return DeltaTable(earlier / "lake" / table)

@@ -1,12 +1,13 @@
 """A snapshot that routing has used is replaced or dropped, and restating corrects the outcomes."""
 
+import shutil
 from collections import Counter
 
 import pytest
 
 import clwl_spark as cw
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 MONDAY, TUESDAY, WEDNESDAY = (f"2026-09-{x}T00:00:00Z" for x in (14, 15, 16))
 RIGHT, WRONG = {"A": 3, "B": 3}, {"B": 6}
@@ -28,18 +29,25 @@ def destinations(lake):
     return Counter(x.dest_qmgr for x in lake.outcomes().collect())
 
 
-@pytest.fixture
-def lake(spark, tmp_path):
-    """Six puts on Tuesday were routed with a wrong snapshot."""
+@pytest.fixture(scope="module")
+def wrongly_routed(spark, tmp_path_factory):
+    """A lake whose six puts on Tuesday were routed with a wrong snapshot."""
+    folder = tmp_path_factory.mktemp("correcting")
     puts = "".join(f"L,{x},2026-09-15T09:00:0{x}Z,Q\n" for x in range(1, 7))
-    (tmp_path / "puts.csv").write_text(f"qmgr,put_seq,put_time,object_name\n{puts}")
-    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
-        ingest(lake, tmp_path, "monday", MONDAY)
-        ingest(lake, tmp_path, "tuesday", TUESDAY, "DISABLED")
-        lake.load(tmp_path / "puts.csv")
+    (folder / "puts.csv").write_text(f"qmgr,put_seq,put_time,object_name\n{puts}")
+    with cw.lake(folder / "lake", spark=spark, create=True) as lake:
+        ingest(lake, folder, "monday", MONDAY)
+        ingest(lake, folder, "tuesday", TUESDAY, "DISABLED")
+        lake.load(folder / "puts.csv")
         lake.route()
         assert destinations(lake) == WRONG
-        yield lake
+    return folder / "lake"
+
+
+@pytest.fixture
+def lake(spark, wrongly_routed, tmp_path):
+    with cw.lake(shutil.copytree(wrongly_routed, tmp_path / "lake"), spark=spark) as copy:
+        yield copy
 
 
 def assert_restated(lake, expected):

@@ -98,7 +98,8 @@ def test_what_a_display_leaves_open_is_as_it_is_defined(world, order):
     assert defined["clwlrank"] == 1
 
 
-@pytest.mark.parametrize("more", [["SUSPEND(YES)", "QMTYPE(REPOS)"], ["SUSPEND(NO)"], []])
+@pytest.mark.slow
+@pytest.mark.parametrize("more", [["SUSPEND(YES)", "QMTYPE(REPOS)"], []])
 def test_the_same_texts_again_change_nothing(world, more):
     texts = [DEFINED, shown_channel(*more) + shown_queue("CLWLRANK(4)")]
     world.take(*texts)

@@ -93,6 +93,7 @@ def test_an_entry_that_appears_after_the_dump_is_a_new_object():
     assert names(later) == names(read(cache("FR"), base=later, merging=True)) == {"Q", "T"}
 
 
+@pytest.mark.slow
 @pytest.mark.full
 @pytest.mark.parametrize(
     ("host", "ending"), [(DUMP, "dead_lettered"), (SCRIPT, "delivered")], ids=["dump", "script"]
@@ -149,11 +150,12 @@ def test_a_receiver_that_only_a_repository_has_is_no_all_clear(spark, tmp_path, 
     assert lake.trace("FR", "Q").to_json()["verdict"] == verdict
 
 
+@pytest.mark.slow
 @pytest.mark.full
 @pytest.mark.parametrize(
-    ("selection", "verdict"), [("ALL", "ok"), ("WHERE(CLUSQMGR NE SRV) ALL", "unknown")]
+    ("selection", "verdict", "is_host"),
+    [("ALL", "ok", False), ("ALL", "ok", True), ("WHERE(CLUSQMGR NE SRV) ALL", "unknown", True)],
 )
-@pytest.mark.parametrize("is_host", [False, True])
 def test_only_a_senders_unfiltered_cache_rules_a_stale_entry_out(
     spark, tmp_path, selection, verdict, is_host
 ):

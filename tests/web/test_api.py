@@ -101,6 +101,7 @@ def test_traffic_and_findings_name_their_objects(client):
     assert "picker" in gates["application-unbalanced"][0]["detail"]
 
 
+@pytest.mark.slow
 def test_traces_outlive_the_scratch_files_of_earlier_requests(spark, lake, monkeypatch):
     monkeypatch.setattr("clwl_spark.spark.frames.INLINE_BYTES", 0)
     with served_lakes.serving(spark, lake) as client:
@@ -109,6 +110,7 @@ def test_traces_outlive_the_scratch_files_of_earlier_requests(spark, lake, monke
             assert [x["qmgr"] for x in ends] == [end]
 
 
+@pytest.mark.slow
 def test_a_large_snapshot_is_shown_around_the_selection(spark, tmp_path):
     lake = tmp_path / "lake"
     served_lakes.run(lake, "generate", "--qmgrs", 60, "--clusters", 2, "--messages", 10)
@@ -208,6 +210,7 @@ def test_a_token_is_accepted_as_a_header_or_once_in_the_url(spark, tmp_path):
         assert client.send("api/lake", cookies=page.history[0].cookies).ok
 
 
+@pytest.mark.slow
 def test_slow_and_failing_requests_do_not_stop_the_server(spark, tmp_path, monkeypatch):
     release = threading.Event()
 
@@ -234,6 +237,7 @@ def test_slow_and_failing_requests_do_not_stop_the_server(spark, tmp_path, monke
         assert client.get("lake")["snapshots"] == []
 
 
+@pytest.mark.slow
 def test_eight_clients_at_once_get_their_own_answers(spark, lake):
     def weighted(weight):
         change = [FIX, f"ALTER CHANNEL(TO.QM3) CHLTYPE(CLUSRCVR) CLWLWGHT({weight}) ON QM3"]
@@ -289,6 +293,7 @@ def test_a_port_in_use_is_a_usage_error(tmp_path, capsys):
     assert "--port" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_the_command_prints_its_url_and_stops_on_a_signal(tmp_path):
     words = [sys.executable, "-m", "clwl_spark", "serve", "--lake", tmp_path, "--port", "0"]
     env = os.environ | {"CLWL_TOKEN": "right"}
@@ -303,6 +308,7 @@ def test_the_command_prints_its_url_and_stops_on_a_signal(tmp_path):
     assert process.returncode == 143
 
 
+@pytest.mark.slow
 def test_a_path_warns_of_recorded_puts_that_fail_by_their_length(spark, tmp_path):
     lake, puts = tmp_path / "lake", tmp_path / "puts.csv"
     served_lakes.ingest(lake)
@@ -334,6 +340,7 @@ def test_dependents_fall_back_to_puts_without_recorded_messages(client):
     assert client.get("dependents", kind="qmgr", name="NO.SUCH")["flows"] == []
 
 
+@pytest.mark.slow
 def test_an_outage_keeps_own_puts_and_lost_readers_apart(spark, tmp_path):
     served_lakes.ingest(lake := tmp_path / "lake")
     (status := tmp_path / "status.txt").write_text(

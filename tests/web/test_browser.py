@@ -17,7 +17,7 @@ from clwl_spark import cli
 
 ORDERS = "?from=QM1&object=ORDERS"
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 
 def region(page, name):

@@ -78,6 +78,7 @@ def test_a_split_has_its_weights_and_rules(estate):
     assert [x["rule"] for x in starved["eliminated"]] == [4]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("status", [True, False])
 def test_a_large_map_is_shortened_without_losing_or_clearing_anything(spark, tmp_path, status):
     estate, lake = Estate(60), tmp_path / "lake"

@@ -6,7 +6,7 @@ from support.lakes import served_lakes
 from support.lakes.replayed_days import ENABLE, build_outage_day
 from support.lakes.templates import template
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 
 def test_the_what_if_bar_replays_the_period_with_a_start_and_an_end(spark, page):

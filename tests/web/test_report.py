@@ -11,7 +11,7 @@ from support.lakes.served_lakes import HOSTILE, MARKUP
 from support.output.reports import saved_documents
 from web.test_tasks import assert_accessible, flow_nodes, region
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 
 @pytest.fixture(scope="module")

@@ -13,7 +13,7 @@ from support.lakes import served_lakes
 from support.lakes.served_lakes import HOSTILE, LONG_NAMES, MARKUP
 from support.mq_output.evidence_texts import amqsbcg, header
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 (AXE,) = Path(__file__).parent.glob("vendor/axe-core-*.gz")
 
 

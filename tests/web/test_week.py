@@ -10,7 +10,7 @@ from support.estates.week import DAYS, Week, expected
 from support.lakes import served_lakes
 from web.test_tasks import assert_accessible, region
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 WORDS = {"no_reader": "not read", "dead_lettered": "dead-lettered"}
 
 
@@ -24,6 +24,11 @@ def served(spark, week_lake):
     limits = served_lakes.RequestLimits(seconds=300)
     with served_lakes.serving(spark, week_lake, limits=limits) as client:
         yield client
+
+
+def verdict_now(planted):
+    """Only a later put could prove that the misspelled reply queue has been corrected."""
+    return "unknown" if "reply_misspelled" in planted["faults"] else "ok"
 
 
 def assert_planted(page, week, puts):
@@ -45,12 +50,23 @@ def assert_planted(page, week, puts):
         group = region(page, "Not proven repaired" if fault == "reply_misspelled" else "Repaired")
         card = group.locator("summary", has_text=re.compile(f"^{week.faults[fault].object} on"))
         expect(card).to_contain_text(re.compile(rf"\D{count} messages"))
-    now = "UNKNOWN" if "reply_misspelled" in planted["faults"] else "OK"
-    expect(page.locator(f".verdict.{now.lower()} strong")).to_contain_text(now)
+    now = verdict_now(planted)
+    expect(page.locator(f".verdict.{now} strong")).to_contain_text(now.upper())
     expect(page.locator(".card.harm")).to_have_count(0)
 
 
-@pytest.mark.parametrize("name", [*DAYS, "whole"])
+@pytest.mark.parametrize("name", DAYS)
+def test_each_days_document_has_the_planted_counts(name, week, served):
+    day = week.days[name]
+    planted = expected(day.puts)
+    traffic = served.get("traffic", since=day.date, until=day.date + timedelta(days=1))
+    counts = {row["disposition"]: row["messages"] for row in traffic["dispositions"]}
+    assert counts == planted["dispositions"]
+    assert traffic["progress"]["arrived_late"] == planted["arrived_late"]
+    assert traffic["now"]["verdict"] == verdict_now(planted)
+
+
+@pytest.mark.parametrize("name", ["tuesday", "whole"])
 def test_both_pages_show_the_planted_counts(name, week, week_lake, served, page, tmp_path):
     day, period = week.days.get(name), []
     page.goto(served.url)

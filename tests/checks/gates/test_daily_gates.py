@@ -1,6 +1,7 @@
 """The gates in a daily job: unchecked snapshots, reused results, periods and the view `puts`."""
 
 import json
+import shutil
 
 import pytest
 import structlog
@@ -11,7 +12,7 @@ from clwl_spark.errors import LakeStateError, UsageError
 from clwl_spark.pipeline import route_lake
 from clwl_spark.pipeline.snapshots.listing import unchecked_snapshots
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 DAYS = {"monday": 14, "tuesday": 15, "wednesday": 16}
 
@@ -39,11 +40,20 @@ def load(lake, tmp_path, day):
     lake.load(file)
 
 
+@pytest.fixture(scope="module")
+def monday(spark, tmp_path_factory):
+    """A folder with Monday's files, and a lake in which nothing is validated or routed."""
+    folder = tmp_path_factory.mktemp("monday")
+    with cw.lake(folder / "lake", spark=spark, create=True) as lake:
+        ingest(lake, folder, "monday")
+        load(lake, folder, "monday")
+    return folder
+
+
 @pytest.fixture
-def lake(spark, tmp_path):
-    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
-        ingest(lake, tmp_path, "monday")
-        load(lake, tmp_path, "monday")
+def lake(spark, monday, tmp_path):
+    shutil.copytree(monday, tmp_path, dirs_exist_ok=True)
+    with cw.lake(tmp_path / "lake", spark=spark) as lake:
         yield lake
 
 
@@ -135,21 +145,6 @@ def test_a_period_limits_the_gates_and_a_backlog_hides_no_loss(lake, tmp_path):
         lake.validate(since="2d")
 
 
-def test_gates_can_check_the_view_puts(lake, tmp_path):
-    lake.route(hops=2)
-    kwargs = {"column": "final_qmgr", "value_set": ["A"]}
-    entry = {"type": "expect_column_values_to_be_in_set", "kwargs": kwargs}
-    (tmp_path / "p.json").write_text(json.dumps({"name": "puts", "expectations": [entry]}))
-    rule = "{id: sql, title: t, sql: SELECT put_seq FROM puts WHERE final_qmgr <> 'A'}"
-    (tmp_path / "p.yml").write_text(f"suite: ours\nrules: [{rule}]")
-    files = [tmp_path / "p.json", tmp_path / "p.yml"]
-    report = lake.validate(outcomes=True, gates=files, until="2026-09-14T09:18:00Z").to_json()
-    assert {x["gate"]: x["failing"] for x in report["results"] if x["failing"]} == {
-        "puts.1": 4,
-        "sql": 4,
-    }
-
-
 def test_verify_finds_a_changed_bound_message_after_old_rows_were_deleted(lake, tmp_path):
     load(lake, tmp_path, "wednesday")
     lake.route()
@@ -177,20 +172,31 @@ def suite_file(folder, content):
     return file
 
 
-@pytest.mark.parametrize(
-    "suite",
-    [
-        pytest.param({"suite": "s", "rules": [NO_ALIASES | POLICY]}, marks=pytest.mark.core),
-        {"suite": "s", "rules": [NO_ALIASES], **POLICY},
-        {"suite": "s", "severities": {"dead-end": "error"}, **POLICY},
-        {"name": "queues", "expectations": [NO_QUEUES], "meta": {"clwl": POLICY}},
-        {"name": "queues", "expectations": [NO_QUEUES | {"meta": {"clwl": POLICY}}]},
-    ],
-)
-def test_a_policy_fails_every_attempt_and_leaves_the_snapshot_in_use(lake, tmp_path, suite):
+@pytest.mark.core
+def test_a_policy_fails_every_attempt_and_leaves_the_snapshot_in_use(lake, tmp_path):
+    gates = suite_file(tmp_path, {"suite": "s", "rules": [NO_ALIASES | POLICY]})
     for _attempt in range(2):
-        report = lake.validate(gates=suite_file(tmp_path, suite)).value
+        report = lake.validate(gates=gates).value
         assert (report.failed, report.quarantines, report.status) == (True, False, "VALID")
+    assert unchecked_snapshots(lake.tables) == []
+
+
+def test_each_form_of_a_policy_fails_without_a_quarantine(lake, tmp_path):
+    """A single gate that is not read as a policy would quarantine the snapshot."""
+    suites = [
+        {"suite": "rules", "rules": [NO_ALIASES], **POLICY},
+        {"suite": "severities", "severities": {"dead-end": "error"}, **POLICY},
+        {"name": "queues", "expectations": [NO_QUEUES], "meta": {"clwl": POLICY}},
+        {"name": "queue_managers", "expectations": [NO_QUEUES | {"meta": {"clwl": POLICY}}]},
+    ]
+    files = [tmp_path / f"suite{number}.json" for number in range(len(suites))]
+    for file, suite in zip(files, suites, strict=True):
+        file.write_text(json.dumps(suite))
+
+    result = lake.validate(gates=files)
+    errors = result.findings.query("severity == 'error'")["gate"]
+    assert set(errors) == {"policy", "dead-end", "queues.1", "queue_managers.1"}
+    assert (result.failed, result.value.quarantines, result.status) == (True, False, "VALID")
     assert unchecked_snapshots(lake.tables) == []
 
 

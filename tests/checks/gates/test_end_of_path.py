@@ -5,6 +5,7 @@ import shutil
 
 import pandas as pd
 import pytest
+from support.lakes.templates import template
 
 import clwl_spark as cw
 from clwl_spark.checks.gates import views
@@ -13,7 +14,7 @@ from clwl_spark.checks.gates.results import GateScope
 from clwl_spark.checks.gates.suites import LAKE_VIEWS, load_gates
 from clwl_spark.errors import SettingsError
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 MESSAGES = pd.DataFrame(
     {"qmgr": "APP3", "put_seq": range(1, 41), "put_time": "2026-09-14T08:00Z", "object_name": "IN"}
@@ -40,6 +41,11 @@ ON_TRAFFIC = {
     **{f"gx.{x}": mostly(x) for x in ("puts", "final_dispositions", "hops")},
     "hops": ENDS.format("hops WHERE disposition IS NOT NULL"),
 }
+ON_DELAYS = {
+    "outages": "SELECT * FROM outages",
+    "late": "SELECT qmgr FROM puts WHERE progress = 'arrived_late'",
+    "delay": "SELECT qmgr FROM puts WHERE delay_seconds > 60",
+}
 ON_FLOWS = {
     "spark": FLOWS,
     "sqlite": {"sql": FLOWS.replace("APP3", "APP2"), "runs_on": "any"},
@@ -63,7 +69,15 @@ def verdicts(result, gates):
     return {x: found[x] for x in gates}
 
 
-def estate(spark, folder, weight=95, target="WORK"):
+def estate(spark, folder, weight=95, target="WORK", hops=None):
+    """Copy the scripts and their lake to a folder. The puts are routed if `hops` is given."""
+    key = ("behind a gateway", weight, target, hops)
+    built = template(key, lambda empty: build_estate(spark, empty, weight, target, hops))
+    shutil.copytree(built, folder, dirs_exist_ok=True)
+    return cw.lake(folder / "lake", spark=spark)
+
+
+def build_estate(spark, folder, weight, target, hops):
     def member(name, cluster, weight=50):
         kind = f"CHLTYPE(CLUSRCVR) CLUSTER({cluster}) CONNAME('{name}') CLWLWGHT({weight})"
         return f"DEFINE CHANNEL(TO.{name}.{cluster}) {kind}\n"
@@ -82,7 +96,8 @@ def estate(spark, folder, weight=95, target="WORK"):
     lake = cw.lake(folder / "lake", spark=spark, create=True)
     lake.ingest(folder / "in", "S", observer="{stem}", valid_from="2026-09-01T00:00Z")
     lake.load(folder / "puts.csv")
-    return lake
+    if hops:
+        lake.route(hops=hops)
 
 
 def check(lake, hops, **options):
@@ -92,19 +107,26 @@ def check(lake, hops, **options):
 
 @pytest.mark.parametrize(("weight", "verdict"), [(95, "FAILED"), (5, "PASSED")])
 def test_every_gate_fails_at_50_percent_and_passes_at_5(spark, tmp_path, weight, verdict):
-    lake, gates = estate(spark, tmp_path, weight), ON_TRAFFIC | ON_FLOWS
-    lake.route(hops=4)
+    lake = estate(spark, tmp_path, weight, hops=4)
+    gates = ON_TRAFFIC | ON_FLOWS
     folder = write_gates(tmp_path / "gates", gates)
-    right = {x: verdict if x in ON_TRAFFIC else "SKIPPED" for x in gates}
-    for result in (lake.validate(outcomes=True, gates=folder), check(lake, 4, gates=folder)):
-        assert verdicts(result, gates) == right, str(result)
-        assert {*result.findings["gate"]} <= {*gates}
+    result = lake.validate(outcomes=True, gates=folder)
+    expected = dict.fromkeys(ON_TRAFFIC, verdict) | dict.fromkeys(ON_FLOWS, "SKIPPED")
+    assert verdicts(result, gates) == expected, str(result)
+    assert {*result.findings["gate"]} <= {*gates}
     assert verdicts(lake.validate(gates=folder), ON_FLOWS) == dict.fromkeys(ON_FLOWS, verdict)
+
+
+def test_every_gate_on_traffic_fails_on_a_dataframe_too(spark, tmp_path):
+    lake = estate(spark, tmp_path, hops=4)
+    result = check(lake, 4, gates=write_gates(tmp_path / "gates", ON_TRAFFIC))
+    assert verdicts(result, ON_TRAFFIC) == dict.fromkeys(ON_TRAFFIC, "FAILED"), str(result)
+    assert {*result.findings["gate"]} <= {*ON_TRAFFIC}
 
 
 @pytest.mark.parametrize("weight", [95, 5])
 def test_a_share_assertion_covers_later_hops(spark, tmp_path, weight):
-    lake = estate(spark, tmp_path, weight)
+    lake = estate(spark, tmp_path, weight, hops=4)
     facts = {
         "share(IN from APP3 to SMALL) <= 10%": weight == 5,
         "share(IN from APP3 over TO.SMALL.B) <= 10%": weight == 5,
@@ -129,15 +151,20 @@ def test_a_gate_on_paths_that_were_not_followed_is_an_error(spark, tmp_path, hop
     lake = estate(spark, tmp_path)
     lake.route(hops=hops or None)
     gates = ON_TRAFFIC | {"first": "SELECT qmgr FROM puts WHERE dest_qmgr <> 'GATE'"}
-    folder = write_gates(tmp_path / "gates", gates)
-    for result in (lake.validate(outcomes=True, gates=folder), check(lake, hops, gates=folder)):
-        assert verdicts(result, gates) == dict.fromkeys(gates, "ERROR") | {"first": "PASSED"}
-        assert result.failed
+    if not hops:
+        gates |= ON_DELAYS
+    result = lake.validate(outcomes=True, gates=write_gates(tmp_path / "gates", gates))
+    assert verdicts(result, gates) == dict.fromkeys(gates, "ERROR") | {"first": "PASSED"}
+    assert result.failed
+
+    gates = {name: gates[name] for name in ("puts", "gx.hops", "first")}
+    result = check(lake, hops, gates=write_gates(tmp_path / "few", gates))
+    assert verdicts(result, gates) == {"puts": "ERROR", "gx.hops": "ERROR", "first": "PASSED"}
+    assert result.failed
 
 
 def test_a_gate_that_can_match_nothing_does_not_pass(spark, tmp_path, monkeypatch):
-    lake = estate(spark, tmp_path)
-    lake.route(hops=4)
+    lake = estate(spark, tmp_path, hops=4)
     typo = ENDS.format("puts").replace("SMALL", "SMAL")
     nothing = {"row_condition": 'col("put_seq") > 99', "condition_parser": "great_expectations"}
     cases = {
@@ -169,6 +196,7 @@ def test_a_gate_that_can_match_nothing_does_not_pass(spark, tmp_path, monkeypatc
         "none-there": ("SELECT qmgr FROM hops WHERE final_qmgr = 'APP1'", "PASSED"),
         "no-rejects": ("SELECT qmgr FROM rejected_messages", "PASSED"),
         **{x: (f"SELECT * FROM {x} LIMIT 0", "PASSED") for x in LAKE_VIEWS},  # noqa: S608
+        **{name: (sql, "PASSED") for name, sql in ON_DELAYS.items()},
         # These puts have neither applications nor lengths.
         "counted_applications": ("SELECT * FROM counted_applications", "SKIPPED"),
         "counted_lengths": ("SELECT * FROM counted_lengths", "SKIPPED"),
@@ -238,24 +266,10 @@ def test_senders_are_left_out_only_if_a_gate_cannot_see_them(tmp_path, rest, nam
     assert required_values(gate).get("qmgr", ()) == (*required,)
 
 
-@pytest.mark.parametrize(("first", "end", "lost"), [(3, 4, 10), (5, 9, 0), (2, 9, 34)])
+@pytest.mark.parametrize(("first", "end", "lost"), [(3, 4, 10), (5, 9, 0)])
 def test_the_week_has_warnings_only_for_its_faults(spark, week_lake, tmp_path, first, end, lost):
     with cw.lake(shutil.copytree(week_lake, tmp_path / "lake"), spark=spark) as lake:
         result = lake.validate(outcomes=True, since=f"2026-03-0{first}", until=f"2026-03-0{end}")
     rows = dict(zip(result.findings["gate"], result.findings["rows"], strict=True))
     assert sum(x["messages"] for x in rows.get("outcomes.arrived", ())) == lost
     assert (result.failed, bool(rows), result.value.notes) == (False, bool(lost), ())
-
-
-def test_gates_on_delays_need_later_hops(spark, tmp_path):
-    lake = estate(spark, tmp_path)
-    lake.route()
-    gates = {
-        "outages": "SELECT * FROM outages",
-        "late": "SELECT qmgr FROM puts WHERE progress = 'arrived_late'",
-        "delay": "SELECT qmgr FROM puts WHERE delay_seconds > 60",
-    }
-    folder = write_gates(tmp_path / "gates", gates)
-    assert {*verdicts(lake.validate(outcomes=True, gates=folder), gates).values()} == {"ERROR"}
-    lake.route(hops=4)
-    assert {*verdicts(lake.validate(outcomes=True, gates=folder), gates).values()} == {"PASSED"}

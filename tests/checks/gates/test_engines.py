@@ -64,21 +64,22 @@ def _answers(judged, engine, rules=GATES.rules):
 
 @pytest.mark.spark
 def test_sqlite_and_apache_spark_say_the_same(spark, tmp_path):
-    """A rule that has found its mutant in one world is not asked in the next."""
-    check_that_both_say_the_same(spark, tmp_path, is_asked_again=False)
+    check_that_both_say_the_same(spark, tmp_path)
 
 
+@pytest.mark.slow
 def test_both_engines_say_the_same(spark, tmp_path):
     check_that_both_say_the_same(spark, tmp_path)
 
 
-def check_that_both_say_the_same(spark, tmp_path, *, is_asked_again=True):
+def check_that_both_say_the_same(spark, tmp_path):
+    """A rule that has found its mutant in one world is not asked in the next."""
     lake = Lake(spark, str(tmp_path))
     before = _views(spark)
     said = set()
     for world in _worlds():
         rows = rows_of(world)
-        asked = [x for x in GATES.rules if is_asked_again or x.words.id not in said]
+        asked = [x for x in GATES.rules if x.words.id not in said]
         small = _answers(snapshot_gate_input(lake, rows), "sqlite", asked)
         judged = snapshot_gate_input(lake, SnapshotRows({}, frames_of(spark, rows)))
         assert _answers(judged, "spark", asked) == small
@@ -87,6 +88,7 @@ def check_that_both_say_the_same(spark, tmp_path, *, is_asked_again=True):
     assert _views(spark) == before
 
 
+@pytest.mark.slow
 def test_both_engines_say_the_same_of_paths(spark, tmp_path):
     lake, rules = Lake(spark, str(tmp_path)), [x for x in GATES.rules if x.words.id in ON_PATHS]
     gates = ("queue-rank-behind-stopped", "dead-end", "channel-cannot-start", "dead-letter-queue")

@@ -122,6 +122,7 @@ def test_every_gate_is_stored_with_its_verdict_severity_and_rows(spark, context,
     assert (suite.to_json_dict(), project_manager.get_current_project()) == (before, context)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("spark")
 def test_the_daily_job_runs_a_checkpoints_suites_and_actions(context, tmp_path, capsys):
     hosts = {"column": "final_qmgr", "value_set": {"$PARAMETER": "hosts"}}
@@ -140,6 +141,7 @@ def test_the_daily_job_runs_a_checkpoints_suites_and_actions(context, tmp_path, 
     assert [x.name for x in open_project(context.suites.all()).suites] == ["nightly"]
 
 
+@pytest.mark.slow
 def test_times_bytes_and_nulls_can_be_stored(spark, context, tmp_path):
     late = {"column": "put_time", "min_value": "2100-01-01T10:00:00Z"}
     outcomes = [
@@ -199,6 +201,7 @@ def test_invalid_options_are_rejected(options, named, tmp_path):
     assert not (tmp_path / "gz").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("context")
 def test_a_site_without_a_project_keeps_earlier_runs(spark, tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path / "home"))

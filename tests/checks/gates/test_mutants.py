@@ -19,6 +19,25 @@ from clwl_spark.checks.gates.validate import run_gates_on_rows
 
 GATES = load_gates(GateScope.TOPOLOGY)
 LARGE_CLUSTERS = {"cluster-size", "channels-of-queue-manager"}
+RULES = Gates((), GATES.rules)
+RULE_IDS = {rule.words.id for rule in GATES.rules}
+
+
+def _counts(gates, *changes, spark=None):
+    """Run only the named rules on a changed world, and return each one's number of failing rows."""
+    rules = tuple(rule for rule in GATES.rules if rule.words.id in gates)
+    results = judged(changed(*changes), Gates((), rules), spark)
+    assert GateVerdict.ERROR not in {result.verdict for result in results}
+    return {result.gate: result.found.failing for result in results}
+
+
+def _rules_and(gate):
+    """Return all rules, but only one of the expectations, which are much slower."""
+    return Gates(tuple(x for x in GATES.expectations if x.words.id == gate), GATES.rules)
+
+
+def _failing(gate, *changes):
+    return _counts({gate}, *changes)[gate]
 
 
 def test_every_gate_has_a_mutant():
@@ -34,7 +53,8 @@ def test_no_gate_says_anything_of_a_good_snapshot():
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("gate", MUTANTS)
+@pytest.mark.slow
+@pytest.mark.parametrize("gate", [gate for gate in MUTANTS if gate not in LINT])
 def test_a_corruption_is_reported_by_its_gate_and_no_other(gate):
     changes, expected = MUTANTS[gate]
     assert gate in expected
@@ -45,23 +65,22 @@ def test_a_corruption_is_reported_by_its_gate_and_no_other(gate):
 @pytest.mark.parametrize(
     "gate", [pytest.param(x, marks=pytest.mark.full) if x in LARGE_CLUSTERS else x for x in LINT]
 )
-def test_failing_rows_say_what_is_wrong(gate):
-    found = next(
-        x for x in judged(changed(*LINT[gate][0]), GATES.only_lint()) if x.gate == gate
-    ).found
-    assert found.failing == len(found.rows) > 0
-    assert all(row["detail"] for row in found.rows)
+def test_a_lint_fault_is_described_by_its_rule_and_reported_by_no_other(gate):
+    changes, expected = LINT[gate]
+    results = judged(changed(*changes), RULES)
+    assert GateVerdict.ERROR not in {result.verdict for result in results}
+    failed = {x.gate: x.found for x in results if x.verdict == GateVerdict.FAILED}
+    assert failed.keys() == expected & RULE_IDS
+    assert failed[gate].failing == len(failed[gate].rows) > 0
+    assert all(row["detail"] for row in failed[gate].rows)
 
 
 @pytest.mark.parametrize(("clwlmruc", "found"), [(3, 0), (2, 2)])
 def test_channels_to_a_queue_manager_itself_need_no_place_among_the_recent(clwlmruc, found):
     """QM1 has two CLUSRCVRs in K, and sends over those of three others there, as in L."""
-    world = changed(
-        adding(rcvr("QM1", channel="TO.QM1.B")),
-        setting("queue_managers", {"qmgr": "QM1"}, clwlmruc=clwlmruc),
-    )
-    told = [x for x in judged(world, GATES.only_lint()) if x.gate == "few-recent-channels"]
-    assert [x.found.failing for x in told] == [found]
+    second_receiver = adding(rcvr("QM1", channel="TO.QM1.B"))
+    limit = setting("queue_managers", {"qmgr": "QM1"}, clwlmruc=clwlmruc)
+    assert _failing("few-recent-channels", second_receiver, limit) == found
 
 
 @pytest.mark.parametrize(
@@ -80,9 +99,7 @@ def test_a_conname_without_a_port_is_that_of_1414(gate, of_fr1, found):
     channel = {"channel": "TO.FR2", "cluster": "K"}
     where = {"cluster_senders": {"qmgr": "FR1", **channel}, "cluster_channels": {"qmgr": "QM2"}}
     table = "cluster_senders" if gate == "sender-conname" else "cluster_channels"
-    world = changed(setting(table, where[table], **of_fr1))
-    told = [x for x in judged(world, GATES.only_lint()) if x.gate == gate]
-    assert [x.found.failing for x in told] == [found]
+    assert _failing(gate, setting(table, where[table], **of_fr1)) == found
 
 
 def _second_of_qm2(**attributes):
@@ -103,6 +120,7 @@ _OUTSIDE = adding(
 _NEITHER = {"rank-behind-stopped": 0, "queue-rank-behind-stopped": 0}
 
 
+@pytest.mark.slow
 @pytest.mark.full
 @pytest.mark.parametrize(
     ("changes", "found"),
@@ -122,18 +140,19 @@ _NEITHER = {"rank-behind-stopped": 0, "queue-rank-behind-stopped": 0}
     ],
 )  # fmt: skip
 def test_rules_on_routes_and_their_near_misses(changes, found, spark):
-    results = judged(changed(*changes), GATES.only_lint(), spark)
-    assert {x.gate: x.found.failing for x in results if x.gate in found} == found
+    assert _counts(found, *changes, spark=spark) == found
 
 
+@pytest.mark.slow
 @pytest.mark.full
 @pytest.mark.parametrize("gate", [None, *ON_PATHS])
 def test_a_fault_on_a_path_is_reported_by_its_gates_and_only_warns(gate, spark):
     changes, expected = ON_PATHS.get(gate, ([], set()))
-    assert complaints(changed(*changes), GATES, spark) == expected
+    assert complaints(changed(*changes), RULES, spark) == expected
     assert all(x.severity == "warn" for x in GATES.rules if x.words.id in expected)
 
 
+@pytest.mark.slow
 @pytest.mark.full
 @pytest.mark.parametrize(
     "gate",
@@ -149,7 +168,7 @@ def test_a_fault_on_a_path_is_reported_by_its_gates_and_only_warns(gate, spark):
     ],
 )
 def test_rows_that_the_engine_cannot_use_do_not_stop_the_gates(gate, spark):
-    assert gate in complaints(changed(*MUTANTS[gate][0]), GATES, spark)
+    assert gate in complaints(changed(*MUTANTS[gate][0]), _rules_and(gate), spark)
 
 
 def _pattern(clchname, name="FITS"):
@@ -191,8 +210,7 @@ def _pattern(clchname, name="FITS"):
     ],
 )  # fmt: skip
 def test_what_a_rule_is_about_and_near_misses(changes, found):
-    told = {x.gate: x.found.failing for x in judged(changed(*changes), Gates((), GATES.rules))}
-    assert {gate: told[gate] for gate in found} == found
+    assert _counts(found, *changes) == found
 
 
 @pytest.mark.parametrize(
@@ -206,14 +224,7 @@ def test_what_a_rule_is_about_and_near_misses(changes, found):
     ],
 )
 def test_what_looks_like_a_name_and_is_none_is_told(gate, change):
-    assert gate in complaints(changed(change), GATES)
-
-
-def _failing(gate, *changes):
-    rules = tuple(x for x in GATES.rules if x.words.id == gate)
-    (told,) = judged(changed(*changes), Gates((), rules))
-    assert told.verdict != GateVerdict.ERROR
-    return told.found.failing
+    assert gate in complaints(changed(change), _rules_and(gate))
 
 
 @pytest.mark.parametrize(("conname", "found"), [(None, 0), ("other(1414)", 1)])
@@ -287,7 +298,7 @@ def test_a_clussdr_is_missed_only_where_definitions_of_channels_were_read(origin
 
 def test_a_stale_queue_is_told_with_what_is_seen_of_put():
     world = changed(setting("queues", {"observer": "QM1"}, put_enabled=False))
-    (told,) = (x for x in judged(world, Gates((), GATES.rules)) if x.gate == "stale-queue")
+    (told,) = (x for x in judged(world, RULES) if x.gate == "stale-queue")
     assert [x["detail"] for x in told.found.rows] == [
         "seen with CLWLRANK 0, CLWLPRTY 0, DEFBIND NOTFIXED, PUT(DISABLED)"
     ]

@@ -15,7 +15,7 @@ from clwl_spark.commands.ask import AskOptions
 from clwl_spark.commands.validate import ValidateOptions
 from clwl_spark.store.sessions import count_logged_rows
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 FIRST_DAY = f"put_time < '{day(1).isoformat()}'"
 
@@ -88,19 +88,39 @@ def test_a_copy_of_a_validated_message_is_found_on_another_day(lake):
     assert [reconcile_new_rows(lake.tables).figures["repeated"] for _ in range(2)] == [1, 1]
 
 
-@pytest.mark.parametrize(("host", "gate"), [("E", "outcomes.eliminated"), ("C", "outcomes.shares")])
-def test_altered_choices_of_a_gateway_fail(lake, host, gate):
-    route = {"dest_qmgr": f"'{host}'", "channel": f"'TO.{host}'"}
-    DeltaTable(lake.tables.path("hops")).update(route, predicate="at_qmgr = 'G'")
-    assert gate in failing(lake)
+def test_a_gateways_choice_of_an_eliminated_host_fails(lake):
+    route = {"dest_qmgr": "E", "channel": "TO.E"}
+    DeltaTable(lake.tables.path("hops")).update(new_values=route, predicate="at_qmgr = 'G'")
+    assert "outcomes.eliminated" in failing(lake)
+
+
+def test_altered_shares_of_a_gateway_fail_before_and_after_they_are_counted(lake):
+    route = {"dest_qmgr": "C", "channel": "TO.C"}
+    DeltaTable(lake.tables.path("hops")).update(new_values=route, predicate="at_qmgr = 'G'")
+    assert "outcomes.shares" in failing(lake)
     lake.maintain()  # It counts the altered rows.
-    assert gate in failing(lake)
+    assert "outcomes.shares" in failing(lake)
 
 
 def test_a_forwarded_put_cannot_be_bound_to_a_host_that_was_never_a_route(lake):
     route = {"dest_qmgr": "'E'", "channel": "'TO.E'", "bound": "true"}
     DeltaTable(lake.tables.path("hops")).update(route, predicate="at_qmgr = 'G' AND put_seq > 9")
     assert "outcomes.binding" in failing(lake)
+
+
+@pytest.fixture(scope="module")
+def published(spark, tmp_path_factory):
+    """A validated lake in which a topic host copies publications to A and B."""
+    folder = tmp_path_factory.mktemp("published")
+    world = tables(
+        *map(rcvr, ("PUB", "HOST", "A", "B", "C")),
+        topic("HOST", "NEWS", "news", clroute="TOPICHOST"),
+        *(proxy("HOST", "news/#", x) for x in "AB"),
+    )
+    puts = [y for x in ("PUB", "HOST") for y in messages(4, x, "news/1", object_type="TOPIC")]
+    lake = cw.lake(routed_lake(spark, folder, world, puts).root, spark=spark)
+    assert not lake.validate(outcomes=True).failed
+    return lake.tables.root
 
 
 @pytest.mark.parametrize(
@@ -111,15 +131,8 @@ def test_a_forwarded_put_cannot_be_bound_to_a_host_that_was_never_a_route(lake):
         {"dest_qmgr": "HOST", "channel": "", "is_local": True},
     ],
 )
-def test_altered_copies_of_a_topic_host_fail_in_every_validation(spark, tmp_path, values):
-    world = tables(
-        *map(rcvr, ("PUB", "HOST", "A", "B", "C")),
-        topic("HOST", "NEWS", "news", clroute="TOPICHOST"),
-        *(proxy("HOST", "news/#", x) for x in "AB"),
-    )
-    puts = [y for x in ("PUB", "HOST") for y in messages(4, x, "news/1", object_type="TOPIC")]
-    lake = cw.lake(routed_lake(spark, tmp_path, world, puts).root, spark=spark)
-    assert not lake.validate(outcomes=True).failed
+def test_a_topic_hosts_altered_copies_fail_in_every_validation(spark, published, tmp_path, values):
+    lake = cw.lake(shutil.copytree(published, tmp_path / "lake"), spark=spark)
     copies = "at_qmgr = 'HOST'" if "is_local" in values else "dest_qmgr = 'B'"
     DeltaTable(lake.tables.path("hops")).update(
         new_values=values, predicate=f"hop = 2 AND {copies}"

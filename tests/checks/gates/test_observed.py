@@ -134,6 +134,7 @@ def test_what_has_one_way_only_leaves_nothing_to_chance(lake):
     assert found["MIXED1", "ONE.Q"] == ("OTHER_TRAFFIC", share)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("defbind", "cause"), [("NOTFIXED", "UNKNOWN"), ("OPEN", "BIND_ON_OPEN")])
 def test_a_message_counts_once_on_its_queue_behind_a_gateway(spark, tmp_path, defbind, cause):
     world = tables(
@@ -202,6 +203,7 @@ def test_counts_that_say_nothing_are_left_out(lake):
     assert compared(lake, *odd) == {}
 
 
+@pytest.mark.slow
 def test_validate_observed_names_each_cause_and_keeps_it(spark, tmp_path, capsys):
     lake = _lake(spark, tmp_path / "lake")
     words = ["validate", "--lake", lake.root, "--observed", "--json"]

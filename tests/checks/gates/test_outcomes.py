@@ -215,6 +215,7 @@ def _one_queue(spark, folder, messages):
     return routed_lake(spark, folder, world, messages)
 
 
+@pytest.mark.slow
 def test_messages_that_are_not_routed_yet_hide_no_offence(spark, tmp_path):
     last = 6_000
     lake = _one_queue(spark, tmp_path / "lake", [message("APP", "Q", last)])
@@ -223,6 +224,7 @@ def test_messages_that_are_not_routed_yet_hide_no_offence(spark, tmp_path):
     assert [x.put_seq for x in found] == [last]
 
 
+@pytest.mark.slow
 def test_every_open_is_looked_into_however_many_took_several_routes(spark, tmp_path):
     opens = 1_100
     puts = [message("APP", "Q", x + 1, bind="ON_OPEN", open_id=x // 2) for x in range(2 * opens)]

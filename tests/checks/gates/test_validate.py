@@ -9,7 +9,7 @@ from checks.gates.mutants import MUTANTS
 from deltalake import DeltaTable, write_deltalake
 from pyspark.sql import functions as F
 from support.estates.small_worlds import snapshot
-from support.lakes.templates import lake_with
+from support.lakes.templates import copy_of, lake_with
 from support.random_cases.worlds import put_rows
 
 from clwl_spark.checks.gates.results import GateVerdict
@@ -32,10 +32,10 @@ def worlds():
     return {"GOOD": rows_of(changed()), "BAD": rows_of(changed(*bad))}
 
 
-@pytest.fixture
-def lake(spark, worlds, tmp_path):
+@pytest.fixture(scope="module")
+def shared_lake(spark, worlds, tmp_path_factory):
     """GOOD from noon on, BAD an hour later, both said to be valid; topology without constraints."""
-    lake = lake_with(spark, tmp_path / "lake", [SNAPSHOTS.name])
+    lake = lake_with(spark, tmp_path_factory.mktemp("validate"), [SNAPSHOTS.name])
     for hours, (name, world) in enumerate(worlds.items()):
         put_rows(lake, SNAPSHOTS.name, [snapshot(name, hours)[1] | {"being_written": False}])
         for table, found in world.arrow.items():
@@ -45,6 +45,11 @@ def lake(spark, worlds, tmp_path):
             rows = found.drop(["snapshot_id"]).append_column("snapshot_id", named)
             write_deltalake(lake.path(table), rows.select(found.column_names), mode="append")
     return lake
+
+
+@pytest.fixture
+def lake(shared_lake, tmp_path):
+    return copy_of(shared_lake, tmp_path)
 
 
 def statuses(lake):
@@ -92,6 +97,7 @@ def test_a_failed_snapshot_is_quarantined_and_routing_goes_on(lake, tmp_path, ca
     assert snapshot_catalog(lake).passed_over() == []
 
 
+@pytest.mark.slow
 def test_a_good_snapshot_stays_valid(lake, capsys):
     before = lake.version("snapshots")
     assert main(["validate", "--lake", lake.root, "--snapshot", "GOOD"]) == 0
@@ -99,6 +105,7 @@ def test_a_good_snapshot_stays_valid(lake, capsys):
     assert lake.version("snapshots") == before
 
 
+@pytest.mark.slow
 def test_a_gate_that_raises_is_no_failure_of_the_data(lake, tmp_path, capsys):
     (tmp_path / "ours.yml").write_text(
         "suite: ours\ntable: queues\n"
@@ -126,6 +133,7 @@ def test_a_gate_that_raises_is_no_failure_of_the_data(lake, tmp_path, capsys):
     assert "table 'queues' has no column 'queu'" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_users_rules_find_rows_with_no_code(lake, tmp_path):
     (tmp_path / "ours.yml").write_text(
         "suite: ours\ntable: queues\n"
@@ -147,6 +155,7 @@ def test_users_rules_find_rows_with_no_code(lake, tmp_path):
         validate_snapshot(lake, "GOOD", ValidationSettings((tmp_path / "ours.yml",)))
 
 
+@pytest.mark.slow
 def test_a_snapshot_beyond_memory_is_judged_by_spark(lake):
     report = validate_snapshot(lake, "BAD", ValidationSettings(in_memory_rows=3))
     assert {x.gate for x in report.having(GateVerdict.FAILED)} == set(BAD)
@@ -173,6 +182,7 @@ def test_an_empty_snapshot_fails(lake):
     }
 
 
+@pytest.mark.slow
 @pytest.mark.fault(9)
 def test_a_half_written_snapshot_is_invisible(lake):
     bad = lake.read("snapshots").where("snapshot_id = 'BAD'")
@@ -186,6 +196,7 @@ def test_a_half_written_snapshot_is_invisible(lake):
     assert snapshot_catalog(lake).passed_over() == []
 
 
+@pytest.mark.slow
 def test_lint_advises_and_writes_nothing(lake, capsys):
     words = ["lint", "--lake", lake.root, "--snapshot"]
     assert main([*words, "GOOD", "--strict"]) == 0

@@ -196,7 +196,10 @@ def test_a_lake_whose_snapshots_are_gone_or_not_valid_has_a_report(routed, tmp_p
     shutil.rmtree(tmp_path / "lake" / "snapshots")
     assert read_report(lake).head.newest == ""
     assert main(["report", "--lake", lake.root, "--out", str(tmp_path), "--quiet"]) == 0
-    assert saved_documents(tmp_path / "report.html")["traffic"]["verdict"] != "ok"
+    traffic = saved_documents(tmp_path / "report.html")["traffic"]
+    assert traffic["verdict"] != "ok"
+    unchecked = [doubt for doubt in traffic["doubts"] if doubt["kind"] == "NOT_CHECKED"]
+    assert ["snapshots" in doubt["detail"] for doubt in unchecked] == [True]
 
 
 def test_the_command_writes_the_page_and_says_where(routed, tmp_path, capsys):
