@@ -31,7 +31,7 @@ from transformation import plain_session
 from whole_day import ESTATES, write_day
 
 import clwl_spark as cw
-from clwl_spark.commands import daily
+from clwl_spark.job import daily
 from clwl_spark.pipeline.context import Context
 
 # ruff: noqa: SLF001  (Spark's count of jobs and the job's steps have no public hook)

@@ -117,7 +117,6 @@ from clwl_spark.commands.assert_ import AssertResult
 from clwl_spark.commands.base.options import Options, TableAccess
 from clwl_spark.commands.base.session import command_scope
 from clwl_spark.commands.collect import Collection
-from clwl_spark.commands.daily import DailyResult
 from clwl_spark.commands.explain_reallocation import ReallocationExplanation
 from clwl_spark.commands.export import ExportResult
 from clwl_spark.commands.generate import GenerateResult
@@ -126,7 +125,6 @@ from clwl_spark.commands.insights import InsightsResult
 from clwl_spark.commands.maintain import MaintainResult
 from clwl_spark.commands.metrics import Metrics
 from clwl_spark.commands.reallocate import ReallocationResult
-from clwl_spark.commands.restate import RestateResult
 from clwl_spark.commands.snapshots import SnapshotList
 from clwl_spark.commands.state import (
     StateAction,
@@ -139,6 +137,8 @@ from clwl_spark.commands.upgrade import UpgradeResult
 from clwl_spark.commands.xmitq import Interruption, SwitchResult, XmitqResult
 from clwl_spark.errors import GateError, InputError, UsageError
 from clwl_spark.filesystem.locations import Location, local_path
+from clwl_spark.job.restate import RestateResult
+from clwl_spark.job.result import DailyResult
 from clwl_spark.mq.vocabulary import Bind, ObjectType, Reach, Via
 from clwl_spark.paths.model import MAX_HOPS
 from clwl_spark.pipeline.context import Context

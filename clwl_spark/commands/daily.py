@@ -1,13 +1,11 @@
-"""`clwl daily`: the options, commands and screen of the job in `pipeline/daily.py`."""
+"""`clwl daily`: the options and the screen of the job in `job/daily.py`."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import reduce
-from importlib import import_module
 from operator import or_
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -22,30 +20,18 @@ from clwl_spark.commands.base.runner import (
     print_result,
     showing_progress,
 )
-from clwl_spark.errors import InputError, UsageError
+from clwl_spark.errors import UsageError
 from clwl_spark.filesystem.locations import Location, parse_locations, parse_output_folder
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 
 if TYPE_CHECKING:
-    from clwl_spark.checks.gates.new_warnings import NewWarning
-    from clwl_spark.checks.gates.results import ValidationReport
-    from clwl_spark.commands.load import LoadResult
-    from clwl_spark.commands.restate import RestateResult
-    from clwl_spark.paths.verdicts import Assessment
-    from clwl_spark.pipeline.account.doubt import Doubt
-    from clwl_spark.pipeline.account.inquiry import Inquiry
-    from clwl_spark.pipeline.account.model import Account
+    from clwl_spark.job.load import LoadResult
+    from clwl_spark.job.result import DailyResult
+    from clwl_spark.job.settings import JobSettings, Scope
     from clwl_spark.pipeline.context import Context
-    from clwl_spark.pipeline.daily import Scope
-    from clwl_spark.pipeline.ledger.journal import Changes
-    from clwl_spark.pipeline.ledger.run_record import RunSummary
-    from clwl_spark.pipeline.snapshots.ingest import IngestSummary
-    from clwl_spark.render.questions.asking import QueryAnswer
     from clwl_spark.time_options import TimeSpan
 
-_MAX_CAUSES: Final = 1_000
 _CHANGED: Final = "changed"
-_FAILING_VERDICTS: Final = {None: (), "harm": ("harm",), "unknown": ("harm", "unknown")}
 
 
 @dataclass(frozen=True)
@@ -120,7 +106,7 @@ class DailyOptions(Options):
     keep_repeated: bool = same_flag(load.LoadOptions, "keep_repeated")
 
     def __post_init__(self) -> None:
-        if self.fail_on not in _FAILING_VERDICTS:
+        if self.fail_on not in (None, "harm", "unknown"):
             raise UsageError(f"--fail-on must be harm or unknown, got {self.fail_on!r}")
         if not self.topology and (self.snapshot or self.observer or self.accept or self.member):
             raise UsageError("--accept, --member, --snapshot and --observer need --topology")
@@ -130,9 +116,29 @@ class DailyOptions(Options):
             raise UsageError("a retry cannot read standard input again; save it to a file first")
         self.table_access()  # Each step rejects its invalid options before anything is written.
 
-    def ingesting(self, name: str = "unnamed") -> ingest.IngestOptions:
-        """Return the options of the step `ingest`. `name` applies unless --snapshot is given."""
-        snapshot = name if self.snapshot is None else self.snapshot
+    def job_settings(self, context: Context) -> JobSettings:
+        """Parse the options for the job. The lake's settings supply the default time zone."""
+        from clwl_spark.job.ingest import Captures
+        from clwl_spark.job.load import Records
+        from clwl_spark.job.settings import JobSettings
+
+        zone = context.settings.stated_zone(self.time_zone)
+        captures = None
+        if self.topology:
+            ingesting = replace(self.ingesting(), time_zone=zone)
+            captures = Captures(self.topology, ingesting.reading(), self.snapshot, self.accept)
+        records = None
+        loading = self.loading()
+        if loading:
+            records = Records(self.records, replace(loading, time_zone=zone).reading())
+        gates = self.validating(outcomes=False).request()
+        return JobSettings(
+            captures, records, gates, self.scope(), self.hops, self.report, self.fail_on
+        )
+
+    def ingesting(self) -> ingest.IngestOptions:
+        """Return the options of the step `ingest`. Without --snapshot, the job chooses the name."""
+        snapshot = "unnamed" if self.snapshot is None else self.snapshot
         return ingest.IngestOptions(
             self.topology,
             snapshot,
@@ -176,7 +182,7 @@ class DailyOptions(Options):
 
     def scope(self) -> Scope:
         """Parse --since."""
-        from clwl_spark.pipeline.daily import Scope
+        from clwl_spark.job.settings import Scope
         from clwl_spark.time_options import is_age
 
         if self.since == _CHANGED:
@@ -205,285 +211,19 @@ class DailyOptions(Options):
         return reduce(or_, (x.table_access() for x in steps if x))
 
 
-@dataclass(frozen=True, slots=True)
-class DailyResult:
-    """The result of each step; None for a step that had no input.
-
-    Attributes:
-        puts: the account of the puts whose result the job has changed.
-        causes: the query `causes` for their period; None if no message is lost.
-        outages: the query `outages` for their period; None if all arrive without waiting.
-        changes: what the verdict reports; None if --since leaves some changes out.
-        load_error: why nothing could be loaded. It is raised after the other steps have run.
-        new_warnings: the warnings of gates that the previous job did not have.
-    """
-
-    ingest: IngestSummary | None
-    validate: ValidationReport
-    load: load.LoadResult | None
-    puts: Account
-    route: RunSummary | None = None
-    restate: restate.RestateResult | None = None
-    validate_outcomes: ValidationReport | None = None
-    causes: QueryAnswer | None = None
-    report: Location | None = None
-    outages: QueryAnswer | None = None
-    changes: Changes | None = None
-    fail_on: str | None = None
-    load_error: InputError | None = None
-    new_warnings: Sequence[NewWarning] = ()
-
-    @property
-    def validations(self) -> list[ValidationReport]:
-        """The results of the gates on the snapshots, and on the outcomes if there are any."""
-        return [*filter(None, (self.validate, self.validate_outcomes))]
-
-    @property
-    def failed(self) -> bool:
-        """Whether a gate of severity error failed, or the verdict fails the job."""
-        return any(validation.failed for validation in self.validations) or self.verdict_fails
-
-    @property
-    def verdict_fails(self) -> bool:
-        """Whether the verdict is that of --fail-on, or worse."""
-        return self.assessment.verdict in _FAILING_VERDICTS[self.fail_on]
-
-    @property
-    def omits_changes(self) -> bool:
-        """Whether results before --since have changed too, which the verdict does not cover."""
-        return self.route is not None and self.changes is None
-
-    @property
-    def assessment(self) -> Assessment:
-        """Whether the job's puts arrive. It is never OK if the gates did not pass."""
-        return self.puts.assessment
-
-    def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl daily --json`."""
-        steps = ("ingest", "validate", "load", "route", "restate", "validate_outcomes")
-        return {
-            **self.puts.to_json(),
-            "causes": self.causes.to_json()["rows"] if self.causes else [],
-            "outages": self.outages.to_json()["rows"] if self.outages else [],
-            **{x: step.to_json() if (step := getattr(self, x)) else None for x in steps},
-            "new_warnings": [warning._asdict() for warning in self.new_warnings],
-            "omits_changes": self.omits_changes,
-            "report": self.report and str(self.report),
-        }
-
-
-@contextmanager
-def _step(context: Context, name: str) -> Iterator[Context]:
-    """Report a step's progress and Spark jobs under its name, and then free its cached rows."""
-    from clwl_spark.spark.embedded import queries_released
-    from clwl_spark.spark.materialize import releasing
-    from clwl_spark.spark.parallel import jobs_named
-
-    def progress(stage: str, done: int, total: int) -> None:
-        context.progress(f"{name}: {stage}", done, total)
-
-    spark = context.source.spark
-    with queries_released(spark), releasing(), jobs_named(spark, f"clwl daily: {name}"):
-        yield replace(context, progress=progress)
-
-
 def run(context: Context, options: DailyOptions) -> DailyResult:
     """Ingest, validate, load, route, restate, and validate the outcomes.
 
     Raises:
         InputError: an input is unusable, or a gate on the snapshot could not be evaluated.
     """
-    result = _run_job(context, options)
+    from clwl_spark.job.daily import mark_reported, run_daily_job
+
+    result = run_daily_job(context, options.job_settings(context))
     if result.load_error:
         raise result.load_error
-    _mark_reported(context, result)
+    mark_reported(context, result)
     return result
-
-
-def _run_job(context: Context, options: DailyOptions) -> DailyResult:
-    from clwl_spark.checks.gates.new_warnings import find_new_warnings
-    from clwl_spark.pipeline.daily import run_daily_job
-
-    commands = _Commands(options)
-    job = run_daily_job(context, commands, options.scope(), options.hops, _step)
-    result = DailyResult(
-        ingest=commands.ingested,
-        validate=commands.snapshot_gates,
-        load=commands.loaded,
-        puts=job.account,
-        route=job.routed,
-        restate=commands.restated,
-        validate_outcomes=commands.outcome_gates,
-        causes=commands.causes,
-        report=commands.page,
-        outages=commands.outages,
-        changes=job.changes,
-        fail_on=options.fail_on,
-        load_error=commands.load_error,
-    )
-    last_job = job.changes.found_after if job.changes else None
-    new_warnings = find_new_warnings(context.lake, result.validations, last_job)
-    result = replace(result, new_warnings=new_warnings)
-    if options.on_failure and result.verdict_fails:
-        _notify_of_verdict(context, options.on_failure, result)
-    return result
-
-
-def _notify_of_verdict(context: Context, command: str, result: DailyResult) -> None:
-    """Run --on-failure, unless the verdict only repeats the failed gates that have run it."""
-    import structlog
-
-    from clwl_spark.checks.gates.results import run_failure_command
-    from clwl_spark.pipeline.account.doubt import DoubtKind
-
-    doubts = [doubt for doubt in result.puts.doubts if doubt.kind != DoubtKind.FAILED_GATES]
-    if not replace(result, puts=replace(result.puts, doubts=doubts)).verdict_fails:
-        return
-    variables = {
-        "CLWL_LAKE": context.source.root,
-        "CLWL_SCOPE": "verdict",
-        "CLWL_SUBJECT": result.assessment.verdict.value,
-        "CLWL_VALIDATION": result.validations[-1].validation_id,
-    }
-    problem = run_failure_command(command, result.to_json(), variables)
-    if problem:
-        why = f"the verdict fails the job, and the on_failure command failed too ({problem})"
-        structlog.get_logger().warning("on-failure command failed", why=why)
-
-
-def _mark_reported(context: Context, result: DailyResult) -> None:
-    from clwl_spark.pipeline.ledger.journal import record_reported
-
-    if result.changes:
-        record_reported(context.lake, result.changes)
-
-
-@dataclass
-class _Commands:
-    """Runs the job's commands with the user's options, and keeps their results."""
-
-    options: DailyOptions
-    ingested: IngestSummary | None = None
-    snapshot_gates: ValidationReport = field(init=False)
-    loaded: LoadResult | None = None
-    load_error: InputError | None = None
-    restated: RestateResult | None = None
-    causes: QueryAnswer | None = None
-    outages: QueryAnswer | None = None
-    outcome_gates: ValidationReport | None = None
-    page: Location | None = None
-
-    def ingest(self, context: Context) -> str | None:
-        if not self.options.topology:
-            return None
-        self.ingested = _ingest(context, self.options)
-        return self.ingested.snapshot_id
-
-    def validate_snapshots(self, context: Context) -> None:
-        self.snapshot_gates = _validate_snapshots(context, self.options, self.ingested)
-
-    def load(self, context: Context) -> None:
-        from clwl_spark.traffic.record_sources import NoRecordFilesError, NothingLoadedError
-
-        loading = self.options.loading()
-        if not loading:
-            return
-        try:
-            self.loaded = load.run(context, loading, is_daily=True)
-        except NothingLoadedError as error:
-            self.load_error = error
-            if loading.table and isinstance(error, NoRecordFilesError):
-                self.loaded = load.run(context, replace(loading, paths=()), is_daily=True)
-
-    def review_retirements(self, context: Context) -> None:
-        from clwl_spark.pipeline.snapshots.whole_capture import has_puts_of_retired
-
-        if self.ingested and has_puts_of_retired(context.lake, self.ingested):
-            self.ingest(context)
-            self.validate_snapshots(context)
-
-    def restate(self, context: Context) -> None:
-        self.restated = restate.restate_lake(context, restate.RestateOptions())
-
-    def explain(self, inquiry: Inquiry, account: Account) -> None:
-        from clwl_spark.paths.verdicts import Verdict
-        from clwl_spark.render.questions.asking import answer_from_account
-
-        names = []
-        if account.assessment.verdict == Verdict.HARM:
-            names = ["causes", "outages"]
-        elif account.dispositions and account.dispositions.delays.messages:
-            names = ["outages"]
-        answers = answer_from_account(inquiry, account, names, _MAX_CAUSES) if names else {}
-        self.causes = answers.get("causes")
-        self.outages = answers.get("outages")
-
-    def validate_outcomes(self, context: Context, span: TimeSpan) -> None:
-        validating = self.options.validating(outcomes=True, since=span.since)
-        self.outcome_gates = validate.run(context, validating)
-
-    def report(self, context: Context, span: TimeSpan) -> None:
-        if self.options.report:
-            reporting = report.ReportOptions(self.options.report, since=span.since)
-            self.page = report.run(context, reporting).file
-
-    def failed_steps(self) -> list[Doubt]:
-        from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
-
-        doubts = []
-        if self.load_error:
-            detail, _, remedy = str(self.load_error).rpartition(". ")
-            doubts.append(Doubt(DoubtKind.NOTHING_LOADED, detail, remedy))
-        for gates in filter(None, (self.snapshot_gates, self.outcome_gates)):
-            if not (gates.failed or gates.broken):
-                continue
-            detail = f"snapshot {gates.subject} did not pass its gates"
-            if gates is self.outcome_gates:
-                detail = "the outcomes did not pass their gates"
-            elif gates.quarantines:
-                detail = f"snapshot {gates.subject} is quarantined"
-            remedy = "See the failing rows"
-            doubts.append(Doubt(DoubtKind.FAILED_GATES, detail, remedy, subject=gates.subject))
-        return doubts
-
-
-def _ingest(context: Context, options: DailyOptions) -> IngestSummary:
-    from clwl_spark.errors import IngestError
-    from clwl_spark.pipeline.snapshots.capture_time import capture_name
-    from clwl_spark.settings import parse_time_zone
-    from clwl_spark.snapshots.input_files import find_definition_sources
-    from clwl_spark.snapshots.store_copies import local_copies
-
-    with local_copies(options.topology) as paths:
-        sources = find_definition_sources(paths, options.observer)
-        zone = parse_time_zone(context.settings.stated_zone(options.time_zone))
-        name = options.snapshot or capture_name(sources, zone)
-        ingesting = replace(options.ingesting(name), paths=paths)
-        summary = ingest.run(context, ingesting, is_named_by_content=not options.snapshot)
-    if not summary.written:
-        raise IngestError(
-            f"{sources.named} contains no MQ configuration. Specify dumps, MQSC or DISPLAY output, "
-            "or leave out --topology to use the stored snapshots"
-        )
-    return summary
-
-
-def _validate_snapshots(
-    context: Context, options: DailyOptions, ingested: IngestSummary | None
-) -> ValidationReport:
-    from clwl_spark.checks.gates.evaluate import require_evaluated
-
-    validating = options.validating(outcomes=False)
-    found = validate.run(context, validating)
-    checked = {x.subject for x in (found, *found.others)}
-    if ingested and ingested.snapshot_id not in checked and not (found.failed or found.broken):
-        # An earlier day is being repeated, and its snapshot may be in quarantine.
-        note = f"These files were ingested before, and snapshot {found.subject} is newer."
-        found = validate.run(context, replace(validating, snapshot=ingested.snapshot_id))
-        found = replace(found, notes=(*found.notes, note))
-    if not found.quarantines:
-        require_evaluated(found.results)
-    return found
 
 
 def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextParts:
@@ -606,10 +346,11 @@ def main(common: Common, options: DailyOptions) -> int:
     from clwl_spark.render.screen import note
 
     with collector_paused():
-        import_module("clwl_spark.checks.gates.validate")  # It loads Great Expectations.
+        # This loads Great Expectations.
+        from clwl_spark.job.daily import mark_reported, run_daily_job
     with open_lake(common, options) as (context, screen):
         with showing_progress(context, screen, "daily") as reporting:
-            result = _run_job(reporting, options)
+            result = run_daily_job(reporting, options.job_settings(context))
         screen.note(*_notes(result))
         print_result(screen, result, show(context, options, result), None)
         if screen.as_json or common.quiet:
@@ -617,5 +358,5 @@ def main(common: Common, options: DailyOptions) -> int:
                 for why in validation.notes:
                     note(f"clwl: {why}")
         # A job that is killed before it has printed its verdict must report the same puts again.
-        _mark_reported(context, result)
+        mark_reported(context, result)
     return _exit_code(result)

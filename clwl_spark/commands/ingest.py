@@ -132,42 +132,19 @@ class IngestOptions(Options):
         return TableAccess(writes=SNAPSHOT_TABLES, is_much=may_be_large(self.paths))
 
 
-def run(
-    context: Context, options: IngestOptions, *, is_named_by_content: bool = False
-) -> IngestSummary:
+def run(context: Context, options: IngestOptions) -> IngestSummary:
     """Read MQSC, dumps and DISPLAY output into a snapshot, merging with what it already has."""
-    import structlog
-
-    from clwl_spark.pipeline.events.applying import apply_events
-    from clwl_spark.pipeline.maintenance.redating import drop_misdated
-    from clwl_spark.pipeline.snapshots import ingest as snapshots
-    from clwl_spark.pipeline.snapshots.whole_capture import GapPolicy, ingest_capture
-    from clwl_spark.snapshots.input_files import find_definition_sources
-    from clwl_spark.snapshots.store_copies import local_copies
+    from clwl_spark.job.ingest import ingest_files
 
     options = replace(options, time_zone=context.settings.stated_zone(options.time_zone))
-    settings = replace(
+    return ingest_files(
+        context,
+        options.paths,
+        options.snapshot,
         options.reading(),
-        is_named_by_content=is_named_by_content,
-        dates_changes=context.settings.date_changes,
+        keep_missing=options.keep_missing,
+        accept=options.accept,
     )
-    with local_copies(options.paths) as paths:
-        arguments = (context.lake, paths, options.snapshot, settings)
-        if options.keep_missing:
-            accepted = set(options.accept)
-            if settings.zone and settings.from_capture:
-                sources = find_definition_sources(paths, settings.observer, settings.encoding)
-                accepted |= drop_misdated(context.lake, sources, settings.zone)
-            policy = GapPolicy(context.settings.max_dump_lag, accepted)
-            summary = ingest_capture(*arguments, policy, context.progress)
-        else:
-            summary = snapshots.ingest(*arguments, context.progress)
-    if summary.written:
-        apply_events(context)
-    structlog.get_logger().info(
-        "ingested", snapshot_id=summary.snapshot_id, rejects=len(summary.rejects)
-    )
-    return summary
 
 
 def show(_context: Context, _options: IngestOptions, summary: IngestSummary) -> TextParts:

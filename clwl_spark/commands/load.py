@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, execute
@@ -14,9 +14,9 @@ from clwl_spark.errors import UsageError
 from clwl_spark.filesystem.locations import Location, parse_locations
 
 if TYPE_CHECKING:
+    from clwl_spark.job.load import LoadResult
     from clwl_spark.pipeline.context import Context
     from clwl_spark.traffic.model import FileOptions
-    from clwl_spark.traffic.summary import LoadSummary
 
 
 def _parse_map(pairs: Sequence[str]) -> Mapping[str, str]:
@@ -188,38 +188,16 @@ class LoadOptions(Options):
         )
 
 
-@dataclass(frozen=True, slots=True)
-class LoadResult:
-    """The result of a load.
-
-    Attributes:
-        save_map_error: why the `save_map` file was not written; "" if it was, or none was named.
-    """
-
-    summary: LoadSummary
-    save_map_error: str = ""
-
-    def to_json(self) -> dict[str, Any]:
-        """Return the counts of loaded files and rows, and the rejects, for `clwl load --json`."""
-        return self.summary.to_json()
-
-
-def run(context: Context, options: LoadOptions, *, is_daily: bool = False) -> LoadResult:
+def run(context: Context, options: LoadOptions) -> LoadResult:
     """Load files of puts and MQ's traffic records into Delta tables, unless already loaded."""
-    from clwl_spark.pipeline.events.applying import apply_events
-    from clwl_spark.traffic.load import load
+    from clwl_spark.job.load import LoadResult, load_files
     from clwl_spark.traffic.options import parse_timeline_options
     from clwl_spark.traffic.tabular.mapping import save_map
-    from clwl_spark.traffic.timeline import begin_timeline
 
     options = replace(options, time_zone=context.settings.stated_zone(options.time_zone))
-    reading = replace(options.reading(), is_daily=is_daily)
+    reading = options.reading()
     timeline_options = parse_timeline_options(options.timeline, options.step)
-    timeline = None if timeline_options is None else begin_timeline(context.lake, timeline_options)
-    summary = load(context.lake, options.paths, reading, context.progress, timeline)
-    if context.settings.apply_events and not options.dry_run:
-        explicit = summary.timeline and replace(summary.timeline, left=0)
-        summary = replace(summary, timeline=explicit, event_snapshots=apply_events(context))
+    summary = load_files(context, options.paths, reading, timeline_options)
     if options.save_map is None:
         return LoadResult(summary)
     unmapped = [column for column, name in reading.fields.items() if not name]

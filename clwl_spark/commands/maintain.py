@@ -72,7 +72,7 @@ def run(context: Context, options: MaintainOptions) -> MaintainResult:
     """Compact and vacuum the lake's Delta tables, after deleting rows before --expire-before."""
     import structlog
 
-    from clwl_spark.pipeline.derived import Inputs, refresh_results
+    from clwl_spark.pipeline.derived import Derived, Inputs, refresh
     from clwl_spark.pipeline.maintenance import compaction
     from clwl_spark.pipeline.maintenance.compaction import parse_keep
     from clwl_spark.pipeline.maintenance.deletion import expire, parse_expiry
@@ -81,7 +81,7 @@ def run(context: Context, options: MaintainOptions) -> MaintainResult:
     before = None if options.expire_before is None else parse_expiry(options.expire_before)
     expired = {} if before is None else expire(lake, before, dry_run=dry_run)
     if not dry_run:
-        refresh_results(lake, Inputs(context.settings.exit))
+        refresh(Inputs.of(context), Derived.ENDINGS)
     done = compaction.maintain(
         lake, parse_keep(keep), dry_run=dry_run, on_progress=context.progress
     )

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from clwl_spark.commands.base.options import Options, TableAccess, flag, switch
 from clwl_spark.commands.base.runner import Common, execute
 
 if TYPE_CHECKING:
+    from clwl_spark.job.restate import RestateResult
     from clwl_spark.pipeline.context import Context
-    from clwl_spark.pipeline.maintenance.restate import Restatement
 
 _SHOWN_CAUSES: Final = 10
 
@@ -48,83 +48,17 @@ class RestateOptions(Options):
         return TableAccess(writes=writes, routes=True, needs=MESSAGES.name)
 
 
-@dataclass(frozen=True, slots=True)
-class RestateResult:
-    """What was routed again, or would be in a dry run."""
-
-    lake: str
-    dry_run: bool
-    restatement: Restatement
-
-    @property
-    def since(self) -> str | None:
-        """The put time from which messages are routed again; None if all or none of them are."""
-        from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
-
-        period = self.restatement.period
-        start = None if period is None else period.start
-        return None if start is None else format_timestamp(from_epoch_micros(start))
-
-    def to_json(self) -> dict[str, Any]:
-        """Return why and from when messages were routed again, for `clwl restate --json`."""
-        done = self.restatement
-        return {
-            "lake": self.lake,
-            "dry_run": self.dry_run,
-            "needed": done.period is not None,
-            "from": self.since,
-            "causes": [x.to_json() for x in done.causes],
-            "messages": done.messages,
-            "new_messages": done.new_messages,
-            "run": done.summary and done.summary.to_json(),
-        }
-
-
 def run(context: Context, options: RestateOptions) -> RestateResult:
     """Recompute and store the predicted routes that late or removed input has made outdated.
 
     Such input is a configuration snapshot or messages that came late, or messages since unloaded.
     With --dry-run, it only reports what is outdated.
     """
-    from clwl_spark.pipeline.account.inquiry import Inquiry
-    from clwl_spark.pipeline.account.stored import refresh_doubts, store_doubts
-    from clwl_spark.time_options import TimeSpan
+    from clwl_spark.job.restate import refresh_restated_doubts, restate_lake
 
-    result = restate_lake(context, options)
-    if options.dry_run:
-        return result
-    if result.restatement.period is None:
-        store_doubts(Inquiry(context, runs=(), only_runs=True), found=())
-    else:
-        refresh_doubts(Inquiry(context.during(TimeSpan.parse(result.since, None)), runs=()))
-    return result
-
-
-def restate_lake(context: Context, options: RestateOptions) -> RestateResult:
-    """Do the same without updating the stored doubts, which the daily job does itself."""
-    import structlog
-
-    from clwl_spark.pipeline.maintenance import restate as restating
-    from clwl_spark.pipeline.route_lake import lake_route_options, prepare_snapshots
-    from clwl_spark.traffic.numbering import renumber_late
-
-    lake, since = context.lake, options.start()
-    if options.dry_run:
-        done = restating.preview(lake, since)
-    else:
-        prepare_snapshots(context)
-        renumber_late(lake, since)
-        done = restating.restate(
-            lake,
-            lake_route_options(context),
-            since,
-            context.progress,
-            applies_events=context.settings.apply_events,
-        )
-    result = RestateResult(lake.root, options.dry_run, done)
-    structlog.get_logger().info(
-        "restated", dry_run=options.dry_run, since=result.since, messages=done.messages
-    )
+    result = restate_lake(context, options.start(), dry_run=options.dry_run)
+    if not options.dry_run:
+        refresh_restated_doubts(context, result)
     return result
 
 

@@ -54,7 +54,7 @@ class SnapshotList:
 
 def run(context: Context, options: SnapshotsOptions) -> SnapshotList:
     """Delete the --drop snapshot, if given, and list the lake's snapshots with row counts."""
-    from clwl_spark.pipeline.events.applying import apply_events
+    from clwl_spark.pipeline.derived import Derived, Inputs, refresh
     from clwl_spark.pipeline.ledger.staleness import stale_causes
     from clwl_spark.pipeline.maintenance.deletion import drop_snapshot
     from clwl_spark.pipeline.snapshots.listing import list_snapshots
@@ -64,7 +64,7 @@ def run(context: Context, options: SnapshotsOptions) -> SnapshotList:
     if options.drop is None:
         return SnapshotList(list_snapshots(context.lake))
     based_on_dropped = drop_snapshot(context.lake, options.drop)
-    apply_events(context)
+    refresh(Inputs.of(context), Derived.TIMELINES)
     return SnapshotList(list_snapshots(context.lake), based_on_dropped, stale_causes(context.lake))
 
 

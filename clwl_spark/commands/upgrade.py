@@ -51,7 +51,7 @@ def run(context: Context, options: UpgradeOptions) -> UpgradeResult:
     """
     import structlog
 
-    from clwl_spark.pipeline.derived import Inputs, refresh_results
+    from clwl_spark.pipeline.derived import Derived, Inputs, refresh
     from clwl_spark.pipeline.hops.migration import later_hop_lakes
     from clwl_spark.pipeline.maintenance.creation import upgrade_tables
     from clwl_spark.tables import SNAPSHOTS
@@ -61,7 +61,7 @@ def run(context: Context, options: UpgradeOptions) -> UpgradeResult:
     if not tables:
         raise MissingLakeError(SNAPSHOTS.name, f"lake {lake.root}")
     if not dry_run:
-        refresh_results(lake, Inputs(context.settings.exit))
+        refresh(Inputs.of(context), Derived.ENDINGS)
     changed = [x for x in tables if x.columns or x.checks]
     structlog.get_logger().info(
         "upgraded", lake=lake.root, dry_run=dry_run, there=len(tables), changed=len(changed)

@@ -5,8 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from functools import cache, cached_property
-from importlib import import_module
+from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -18,6 +17,7 @@ from clwl_spark.errors import UsageError
 if TYPE_CHECKING:
     from clwl_spark.checks.gates.gx_project import GxProject
     from clwl_spark.checks.gates.results import ValidationReport
+    from clwl_spark.job.validate import GateRequest
     from clwl_spark.pipeline.context import Context
 
 _GX: Final = "Great Expectations"
@@ -131,6 +131,22 @@ class ValidateOptions(flags.PeriodOptions):
             suite_parameters=self.suite_parameters,
         )
 
+    def request(self) -> GateRequest:
+        """Return what to check, and where the results go."""
+        from clwl_spark.job.validate import GateRequest
+
+        return GateRequest(
+            self.project,
+            snapshot=self.snapshot,
+            outcomes=self.outcomes,
+            observed=self.observed,
+            span=self.span,
+            suite_table=self.suite_table,
+            html=self.html,
+            on_failure=self.on_failure,
+            is_daily=self.is_daily,
+        )
+
     def _gates_need_detail(self) -> bool:
         if not (self.gates or self.gx_context or self.gx_checkpoint):
             return False
@@ -175,76 +191,9 @@ def run(context: Context, options: ValidateOptions) -> ValidationReport:
     This also writes the --html page and runs the --on-failure command. The command line does that
     only after it shows the report, so that the report is seen even if the page cannot be written.
     """
-    import structlog
+    from clwl_spark.job.validate import validate
 
-    report = _run_gates(context, options)
-    for why in report.notes:
-        structlog.get_logger().warning("gates not evaluated", why=why)
-    if problem := _deliver_report(context, options, report):
-        why = f"a quality check failed, and so did the on_failure command ({problem}). Correct it"
-        structlog.get_logger().error("on-failure command failed", why=why)
-    return report
-
-
-def _run_gates(context: Context, options: ValidateOptions) -> ValidationReport:
-    """Run the quality gates on snapshots, outcomes or observed routes, and store the results."""
-    import structlog
-
-    from clwl_spark.checks.gates import validate as checks
-    from clwl_spark.pipeline.account.inquiry import Inquiry
-    from clwl_spark.pipeline.account.stored import refresh_doubts
-
-    gate_options = checks.ValidationSettings(
-        options.project.suites,
-        project=options.project,
-        least_agreement=context.settings.least_agreement,
-        suite_table=options.suite_table,
-        rule_set=cache(context.routed_rule_set),
-        is_daily=options.is_daily,
-    )
-    context.progress("gates", 0, 1)
-    if options.outcomes:
-        if not options.is_daily:  # The daily job has just stored its doubts.
-            refresh_doubts(Inquiry(context.during(options.span)))
-        report = checks.validate_outcomes(context.during(options.span).lake, gate_options)
-    elif options.observed:
-        # This imports all of routing, which the other gates do not need.
-        from clwl_spark.analyses.conform.gates import validate_observed
-
-        report = validate_observed(context.during(options.span).lake, gate_options)
-    elif options.snapshot is None:
-        report = checks.validate_unchecked(context.lake, gate_options)
-    else:
-        report = checks.validate_snapshot(context.lake, options.snapshot, gate_options)
-    if not (options.outcomes or options.observed):
-        from clwl_spark.pipeline.events.applying import apply_events
-
-        apply_events(context)  # The events after a quarantined snapshot apply to the one before it.
-    context.progress("gates", 1, 1)
-    structlog.get_logger().info(
-        "validated", subject=report.subject, status=report.status, seconds=report.seconds
-    )
-    return report
-
-
-def _deliver_report(context: Context, options: ValidateOptions, report: ValidationReport) -> str:
-    """Write the --html page, run --on-failure if needed, and publish to Great Expectations.
-
-    Returns:
-        Why that command failed, or an empty string.
-    """
-    from clwl_spark.checks.gates.results import run_hook
-    from clwl_spark.render.gates import gates_page
-    from clwl_spark.render.output_files import write_output_file
-
-    if options.html is not None:
-        write_output_file(options.html, gates_page(report), "--html")
-    reports, hook = (report, *report.others), options.on_failure
-    bad = (x for x in reports if x.failed or x.broken)
-    problems = [run_hook(hook, x, context.source.root) for x in bad] if hook else []
-    for each in sorted(reports, key=lambda x: x.judged_at):
-        options.project.publish(each)
-    return next(filter(None, problems), "")
+    return validate(context, options.request())
 
 
 def show(_context: Context, options: ValidateOptions, report: ValidationReport) -> TextParts:
@@ -285,17 +234,19 @@ def main(common: Common, options: ValidateOptions) -> int:
     from clwl_spark.render.screen import note
 
     with collector_paused():
-        import_module("clwl_spark.checks.gates.validate")  # It loads Great Expectations.
+        # This loads Great Expectations.
+        from clwl_spark.job.validate import deliver_report, run_gates
     with open_lake(common, options) as (context, screen):
+        request = options.request()
         with showing_progress(context, screen, "validating") as reporting:
-            report = _run_gates(reporting, options)
+            report = run_gates(reporting, request)
         screen.document(report.to_json())
         screen.show(*show(context, options, report))
         for why in report.notes if screen.as_json or common.quiet else ():
             note(f"clwl: {why}")
         if report.failed and screen.as_json:
             screen.note(f"clwl: {report.subject}: {gates_summary(report)}")
-        if problem := _deliver_report(context, options, report):
+        if problem := deliver_report(context, request, report):
             screen.note(f"clwl: --on-failure: {problem}")
     if report.failed:
         return 1

@@ -1,125 +1,213 @@
 """The results that a lake derives from its input, in the order in which they depend on each other.
 
-Each one says from when it is out of date, and refreshes itself. A refresh that changes how stored
-messages end notes their put times in the journal first, so that the daily job reports them.
+Whoever changes a lake calls `refresh`, and says how far it should go. A refresh that changes how
+stored messages end notes their put times in the journal first, so that the daily job reports them.
+`account/stale.py` raises a doubt about the results that nobody has refreshed.
 """
 
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from enum import IntEnum, auto
 from functools import partial
 from typing import Final, NamedTuple
 
-from clwl_spark.pipeline.backlogs.period import holding_endings
-from clwl_spark.pipeline.backlogs.release import outdated_waits, release_backlogs, unapplied_records
-from clwl_spark.pipeline.counts.held import has_held
+from clwl_spark.logs import OnProgress, ignore_progress
+from clwl_spark.pipeline.account.doubt import Doubt
+from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.account.stored import refresh_doubts, store_doubts
+from clwl_spark.pipeline.backlogs.release import release_backlogs
+from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.events.applying import apply_new_events
-from clwl_spark.pipeline.events.timelines import unapplied_since
+from clwl_spark.pipeline.hops.coverage import hop_limit, prepare_hops
 from clwl_spark.pipeline.ledger.journal import record_changed
-from clwl_spark.pipeline.ledger.staleness import StaleCause, stale_causes
-from clwl_spark.settings import Settings
+from clwl_spark.pipeline.ledger.lock import PATIENCE, exclusively
+from clwl_spark.pipeline.ledger.progress import newest_mark
+from clwl_spark.pipeline.ledger.runs import with_last_run_settings
+from clwl_spark.pipeline.maintenance.restate import (
+    Restatement,
+    RestateRequest,
+    missing_hops,
+    route_stale_puts,
+)
+from clwl_spark.pipeline.outdated_plans import correct_plans
+from clwl_spark.pipeline.run import WRITTEN, route
+from clwl_spark.routing.options import RouteOptions
+from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import HOPS, SNAPSHOTS
-from clwl_spark.tables.timestamps import from_epoch_micros
+from clwl_spark.tables import MESSAGES
+from clwl_spark.tables.runs import ChangeKind
 from clwl_spark.time_options import TimeSpan
+
+
+class Derived(IntEnum):
+    """What a lake derives. Each result depends only on those before it."""
+
+    TIMELINES = auto()
+    """The snapshots that events create."""
+    PLANS = auto()
+    """The stored plans, which follow the setting `dynamic_queues`."""
+    OUTCOMES = auto()
+    """The results of past puts, after late or removed input."""
+    HOPS = auto()
+    """The later hops of puts that were routed without them."""
+    ENDINGS = auto()
+    """The counts, the messages that wait, and the corrections from MQ's records."""
+    DOUBTS = auto()
+    """The table behind the view `doubts`."""
+
+
+class DoubtCheck(NamedTuple):
+    """The period whose stored doubts are replaced.
+
+    Attributes:
+        found: its doubts, if the caller has already read them.
+        changed: another period, whose doubts about changed definitions are found again too.
+    """
+
+    inquiry: Inquiry
+    found: Sequence[Doubt] | None = None
+    changed: TimeSpan | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Inputs:
-    """What a refresh needs besides the lake, and what it may change.
+    """What a refresh works with. A result is left as it is if its input is missing.
 
     Attributes:
         exit_function: the cluster workload exit.
         applies_events: loaded events may become snapshots.
-        route_again: replaces the stale outcomes; None = stored choices must not change.
+        restating: allows stored plans and choices to change. Only `restate` sets it.
+        routing: the options with which missing hops are added.
     """
 
+    lake: Lake
     exit_function: str = ""
     applies_events: bool = False
-    route_again: Callable[[], object] | None = None
+    progress: OnProgress = ignore_progress
+    restating: RestateRequest | None = None
+    routing: RouteOptions | None = None
+    doubts: DoubtCheck | None = None
 
     @classmethod
-    def of(cls, settings: Settings) -> "Inputs":
-        return cls(settings.exit, settings.apply_events)
+    def of(cls, context: Context) -> "Inputs":
+        applies_events = context.settings.apply_events and context.lake.memory is None
+        return cls(context.lake, context.settings.exit, applies_events)
 
 
-class DerivedResult(NamedTuple):
-    """Something that the lake stores, and that has to follow its input."""
+@dataclass(slots=True)
+class Refreshed:
+    """What a refresh has done.
 
-    outdated: Callable[[Lake, Inputs], Sequence[StaleCause]]
-    refresh: Callable[[Lake, Inputs], None]
+    Attributes:
+        doubts: all of the lake's doubts, each with the time when it was first found.
+    """
+
+    new_snapshots: int = 0
+    restatement: Restatement = field(default_factory=Restatement)
+    has_added_hops: bool = False
+    doubts: Mapping[Doubt, datetime] = field(default_factory=dict)
 
 
-def _outdated_timelines(lake: Lake, inputs: Inputs) -> list[StaleCause]:
-    since = unapplied_since(lake) if inputs.applies_events else None
-    if since is None:
-        return []
-    return [StaleCause(from_epoch_micros(since), "events were loaded, but not applied")]
-
-
-def _refresh_timelines(lake: Lake, inputs: Inputs) -> None:
+def _refresh_timelines(inputs: Inputs, done: Refreshed) -> None:
     if inputs.applies_events:
-        apply_new_events(lake)
+        done.new_snapshots = apply_new_events(inputs.lake)
 
 
-def _outdated_outcomes(lake: Lake, _inputs: Inputs) -> list[StaleCause]:
-    return stale_causes(lake)
+def _refresh_plans(inputs: Inputs, _done: Refreshed) -> None:
+    # A routing run does this itself, because a resumed batch keeps the rules that it began with.
+    if inputs.restating:
+        wanted = inputs.restating.options.wanted
+        correct_plans(inputs.lake, wanted.or_those(lake_semantics(inputs.lake)))
 
 
-def _refresh_outcomes(_lake: Lake, inputs: Inputs) -> None:
-    if inputs.route_again:
-        inputs.route_again()
+def _refresh_outcomes(inputs: Inputs, done: Refreshed) -> None:
+    if inputs.restating:
+        done.restatement = route_stale_puts(inputs.lake, inputs.restating, inputs.progress)
 
 
-def _outdated_endings(lake: Lake, _inputs: Inputs) -> list[StaleCause]:
-    return [*_outdated_corrections(lake), *_outdated_waits(lake)]
+def _refresh_hops(inputs: Inputs, done: Refreshed) -> None:
+    if not inputs.routing:
+        return
+    cause = missing_hops(inputs.lake, inputs.routing.hops)
+    if cause:
+        # Only `clwl restate` renumbers late puts, and it finds them by their STALE marks.
+        clears = [ChangeKind.RESTATING]
+        restate(inputs.lake, inputs.routing, cause.since, inputs.progress, clears=clears)
+        done.has_added_hops = True
 
 
-def _outdated_corrections(lake: Lake) -> list[StaleCause]:
-    times = unapplied_records(lake)
-    # The records of puts that are not routed yet make no result stale.
-    if not times or lake.read_times(HOPS.name, times).isEmpty():
-        return []
-    return [StaleCause(from_epoch_micros(times.start), "MQ's records were loaded or unloaded")]
+def _refresh_endings(inputs: Inputs, done: Refreshed) -> None:
+    if done.has_added_hops:
+        return  # That restatement has refreshed them.
+    # This counts the hops first. Old counts mislead nobody, as readers then use the hops.
+    announce = partial(record_changed, inputs.lake)
+    release_backlogs(inputs.lake, inputs.exit_function, announce)
 
 
-def _outdated_waits(lake: Lake) -> list[StaleCause]:
-    if not (lake.exists(HOPS.name) and holding_endings(lake)):
-        return []
-    routed, with_new_evidence = outdated_waits(lake)
-    # Every new snapshot is new evidence, but it matters only to messages that were held.
-    if with_new_evidence:
-        period = TimeSpan(from_epoch_micros(with_new_evidence.start))
-        if has_held(lake.during(period)):
-            routed |= with_new_evidence
-    if not routed:
-        return []
-    return [StaleCause(from_epoch_micros(routed.start), "the waits are not up to date")]
+def _refresh_doubts(inputs: Inputs, done: Refreshed) -> None:
+    check = inputs.doubts
+    if check is None:
+        return
+    if check.found is None:
+        done.doubts = refresh_doubts(check.inquiry)
+    else:
+        done.doubts = store_doubts(check.inquiry, check.found, check.changed)
 
 
-def _refresh_endings(lake: Lake, inputs: Inputs) -> None:
-    """This counts the hops first. Old counts mislead nobody, as readers then use the hops."""
-    release_backlogs(lake, inputs.exit_function, announce=partial(record_changed, lake))
+DERIVED_RESULTS: Final[Mapping[Derived, Callable[[Inputs, Refreshed], None]]] = {
+    Derived.TIMELINES: _refresh_timelines,
+    Derived.PLANS: _refresh_plans,
+    Derived.OUTCOMES: _refresh_outcomes,
+    Derived.HOPS: _refresh_hops,
+    Derived.ENDINGS: _refresh_endings,
+    Derived.DOUBTS: _refresh_doubts,
+}
 
 
-DERIVED_RESULTS: Final = (
-    DerivedResult(_outdated_timelines, _refresh_timelines),
-    DerivedResult(_outdated_outcomes, _refresh_outcomes),
-    DerivedResult(_outdated_endings, _refresh_endings),
-)
+def refresh(inputs: Inputs, first: Derived, *, upto: Derived | None = None) -> Refreshed:
+    """Bring one derived result up to date, or all from `first` up to and including `upto`."""
+    last = upto or first
+    done = Refreshed()
+    for result in Derived:
+        if first <= result <= last:
+            DERIVED_RESULTS[result](inputs, done)
+    return done
 
 
-def refresh_results(lake: Lake, inputs: Inputs) -> None:
-    """Bring each derived result up to date, as far as `inputs` allows."""
-    for result in DERIVED_RESULTS:
-        result.refresh(lake, inputs)
+def restate(
+    lake: Lake,
+    options: RouteOptions,
+    since: datetime | None = None,
+    progress: OnProgress = ignore_progress,
+    *,
+    clears: Sequence[ChangeKind] = (ChangeKind.STALE, ChangeKind.RESTATING),
+    applies_events: bool = False,
+) -> Restatement:
+    """Route the waiting messages, and then refresh everything up to the endings, under one lock.
 
+    The puts that are routed again are those with stale results, and all from `since` on. Settings
+    that `options` does not specify are those of the earlier runs.
 
-def first_outdated(lake: Lake, inputs: Inputs) -> StaleCause | None:
-    """Return from when a lake's results are out of date, and why; None if they are current."""
-    if not lake.exists(SNAPSHOTS.name):
-        return None
-    causes = [cause for result in DERIVED_RESULTS for cause in result.outdated(lake, inputs)]
-    if not causes:
-        return None
-    # The later results are usually out of date because of an earlier one.
-    return StaleCause(min(cause.since for cause in causes), causes[0].reason)
+    Args:
+        clears: the kinds of `data_changes` to delete afterwards.
+        applies_events: apply the events that had to wait for a killed run, once it has finished.
+
+    Raises:
+        LakeBusyError: a routing run did not finish in time.
+        LakeStateError: the period starts before the horizon or before an imported state, or a
+            setting has to be specified.
+    """
+    lake.expect(MESSAGES.name)
+    lake.create(WRITTEN)
+    with exclusively(lake, PATIENCE):
+        options = replace(options, hops=max(options.hops, hop_limit(lake)))
+        latest = with_last_run_settings(lake, options)
+        if options.hops:
+            prepare_hops(lake, latest, latest.hops)
+        request = RestateRequest(options, since, newest_mark(lake), clears)
+        new_messages = route(lake, latest, progress).messages
+
+        inputs = Inputs(lake, latest.exit_function, applies_events, progress, restating=request)
+        done = refresh(inputs, Derived.TIMELINES, upto=Derived.ENDINGS)
+    return replace(done.restatement, new_messages=new_messages)

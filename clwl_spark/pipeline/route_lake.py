@@ -14,26 +14,26 @@ from typing import Any, Final, NamedTuple
 import structlog
 
 from clwl_spark.errors import ClwlError, LakeBusyError, first_names
+from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.pipeline import run
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.model import FIRST_HOP_ONLY, Account
 from clwl_spark.pipeline.account.reading import LAKE_FINDERS, find_doubts, read_account
 from clwl_spark.pipeline.context import Context
-from clwl_spark.pipeline.derived import Inputs, refresh_results
-from clwl_spark.pipeline.events.applying import apply_events
-from clwl_spark.pipeline.hops.coverage import count_hops
+from clwl_spark.pipeline.derived import Derived, Inputs, refresh
+from clwl_spark.pipeline.hops.coverage import count_hops, prepare_hops
 from clwl_spark.pipeline.hops.gateways import gateways_with_own_puts
 from clwl_spark.pipeline.intake.pending import count_backlog
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.ledger.staleness import StaleCause, stale_causes
-from clwl_spark.pipeline.maintenance.restate import add_missing_hops, prepare_hops, route_with_hops
 from clwl_spark.pipeline.routed_run import RoutedRun, account_of_run
 from clwl_spark.pipeline.snapshots.listing import UncheckedSnapshotError, unchecked_snapshots
 from clwl_spark.routing.options import RouteOptions, route_options
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import SNAPSHOTS
 from clwl_spark.tables.timestamps import format_timestamp
 
@@ -109,10 +109,28 @@ def route_lake(context: Context, hops: int | None = None) -> RouteResult:
         summary = run.route(lake, options, context.progress)
         if summary.outcomes:
             _warn_of_gateways(context)
-    apply_events(context)  # Late events wait for a killed run, which has finished now.
+    # Late events wait for a killed run, which has finished now.
+    refresh(Inputs.of(context), Derived.TIMELINES)
     structlog.get_logger().info("routed", **summary.to_json())
     routed = _with_account(summary, account_of_run(context, summary, started if hops else None))
     return RouteResult(routed, warn_of_quarantined(context), _warn_if_stale(context))
+
+
+def route_with_hops(
+    lake: Lake, options: RouteOptions, hops: int, progress: OnProgress = ignore_progress
+) -> RunSummary:
+    """Route the new messages for up to `hops` hops, and complete the paths of earlier ones."""
+    with queries_released(lake.spark):
+        options = prepare_hops(lake, options, hops)
+        summary = run.route(lake, options, progress)
+        _complete_paths(lake, options, progress)
+    return summary
+
+
+def _complete_paths(lake: Lake, options: RouteOptions, progress: OnProgress) -> None:
+    if options.hops:
+        inputs = Inputs(lake, options.exit_function, progress=progress, routing=options)
+        refresh(inputs, Derived.HOPS, upto=Derived.ENDINGS)
 
 
 def summarize_lake(context: Context, *, with_hops: bool) -> dict[str, Any]:
@@ -173,7 +191,7 @@ def follow_lake(
     if hops:
         options = prepare_hops(lake, options, hops)
         if count_backlog(lake) == 0:  # Otherwise it follows the first run.
-            add_missing_hops(lake, options, progress)
+            _complete_paths(lake, options, progress)
     poll = context.settings.poll.total_seconds()
 
     def prepare() -> None:
@@ -186,14 +204,14 @@ def follow_lake(
         with queries_released(lake.spark), releasing():
             structlog.get_logger().info("routed", **summary.to_json())
             if hops:
-                refresh_results(lake, Inputs(options.exit_function))
+                refresh(Inputs(lake, options.exit_function), Derived.ENDINGS)
             routed = _with_account(summary, account_of_run(context, summary, is_micro_batch=True))
             reported = warn_of_quarantined(context, reported)
             if not hops and checked == -math.inf:
                 _warn_of_gateways(context)
             if summary.out_of_order or time.monotonic() - checked >= _STALE_CHECK_SECONDS:
                 with suppress(LakeBusyError, UncheckedSnapshotError):  # The next check retries.
-                    add_missing_hops(lake, options, progress)
+                    _complete_paths(lake, options, progress)
                 stale, checked = _warn_if_stale(context, stale), time.monotonic()
         yield RouteResult(routed, reported, stale)
 
@@ -239,7 +257,7 @@ def lake_route_options(context: Context) -> RouteOptions:
 def prepare_snapshots(context: Context) -> list[str]:
     """Apply the events that no earlier command has, and then call `require_checked`."""
     with run.explaining_failures(context.lake):  # This can be a run's first write.
-        apply_events(context)
+        refresh(Inputs.of(context), Derived.TIMELINES)
     return require_checked(context)
 
 

@@ -9,10 +9,10 @@ from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.missing_puts import check_volumes, recheck_volumes
 from clwl_spark.pipeline.account.model import Account
 from clwl_spark.pipeline.account.reading import FINDERS, LAKE_FINDERS, find_doubts, read_account
-from clwl_spark.pipeline.account.stored import store_doubts
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.covered_period import CoveredPeriod
+from clwl_spark.pipeline.derived import Derived, DoubtCheck, Inputs, refresh
 from clwl_spark.pipeline.ledger.progress import BATCH
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.ledger.runs import DONE, newest_run
@@ -101,7 +101,7 @@ def account_of_run(
     else:
         account = Account(period, doubts=find_doubts(inquiry, LAKE_FINDERS.keys() - skipped))
     if stores_doubts:
-        store_doubts(inquiry, account.doubts)
+        refresh(Inputs(context.lake, doubts=DoubtCheck(inquiry, account.doubts)), Derived.DOUBTS)
     return replace(
         account,
         period=replace(account.period, span=ALL_TIME),

@@ -12,7 +12,7 @@ from support.kills.pipeline_lakes import after_each_write
 
 import clwl_spark as cw
 from clwl_spark.cli import main
-from clwl_spark.commands import daily
+from clwl_spark.job import daily
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 

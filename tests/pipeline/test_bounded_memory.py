@@ -12,8 +12,7 @@ from pyspark.sql import SparkSession
 from clwl_spark.mq.vocabulary import Duplicates
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.intake import duplicates as routed_before
-from clwl_spark.pipeline.maintenance.restate import route_with_hops
-from clwl_spark.pipeline.route_lake import follow_lake
+from clwl_spark.pipeline.route_lake import follow_lake, route_with_hops
 from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.routing import stored_bindings
 from clwl_spark.routing.choice import bindings, duplicates

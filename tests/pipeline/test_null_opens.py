@@ -24,9 +24,9 @@ from clwl_spark.mq.algorithm.rules import Semantics, SemanticsOptions
 from clwl_spark.mq.vocabulary import ChannelHandles, NullOpenId
 from clwl_spark.pipeline.ledger.runs import begin_run
 from clwl_spark.pipeline.maintenance.repair import repair
-from clwl_spark.pipeline.maintenance.restate import route_with_hops
 from clwl_spark.pipeline.maintenance.state_export import export_routing_state, import_routing_state
 from clwl_spark.pipeline.maintenance.verify import verify
+from clwl_spark.pipeline.route_lake import route_with_hops
 from clwl_spark.pipeline.run import RouteOptions, RunSummary, route
 from clwl_spark.pipeline.state import current_state_rows
 from clwl_spark.routing.state import parse_state, serialize_state

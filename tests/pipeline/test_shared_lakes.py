@@ -20,8 +20,8 @@ from clwl_spark.errors import CannotWriteError, InputError, LakeStateError
 from clwl_spark.pipeline.engines import spark as spark_engine
 from clwl_spark.pipeline.ledger.progress import find_losses
 from clwl_spark.pipeline.maintenance.repair import repair
-from clwl_spark.pipeline.maintenance.restate import route_with_hops
 from clwl_spark.pipeline.maintenance.verify import verify
+from clwl_spark.pipeline.route_lake import route_with_hops
 from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.store.commits import why_unwritable
 from clwl_spark.store.retention import TRANSACTION_RETENTION

@@ -11,8 +11,8 @@ from pyspark.sql import SparkSession
 from support.random_cases.worlds import World, comparable, random_cases
 
 from clwl_spark.errors import EngineError
+from clwl_spark.pipeline.derived import restate
 from clwl_spark.pipeline.engines.choose import estimate_workload
-from clwl_spark.pipeline.maintenance.restate import restate
 from clwl_spark.pipeline.maintenance.verify import verify
 from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.settings import read_settings

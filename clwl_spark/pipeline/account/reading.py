@@ -14,6 +14,7 @@ from clwl_spark.pipeline.account import (
     missing_puts,
     records,
     rejections,
+    stale,
     timing,
     unfinished,
 )
@@ -53,7 +54,7 @@ LAKE_FINDERS: Final[Mapping[DoubtKind, Finder]] = {
     DoubtKind.QUARANTINED: unfinished.quarantined_snapshots,
     DoubtKind.CAPTURE_GAP: captures.capture_gaps,
     DoubtKind.CAPTURES_STOPPED: captures.stopped_captures,
-    DoubtKind.STALE: unfinished.stale_results,
+    DoubtKind.STALE: stale.stale_results,
     DoubtKind.NOT_ROUTED: unfinished.unrouted_messages,
 }
 """In a healthy lake these read only small tables, so each job runs them for all time."""

@@ -84,12 +84,11 @@ def _was_not_checked(doubt: Doubt, inquiry: Inquiry) -> bool:
     return inquiry.only_runs or doubt.span & inquiry.span != doubt.span
 
 
-def refresh_doubts(inquiry: Inquiry) -> list[Doubt]:
-    """Find the doubts about a period, store them, and return them."""
+def refresh_doubts(inquiry: Inquiry) -> dict[Doubt, datetime]:
+    """Find the doubts about a period, and pass them to `store_doubts`."""
     inquiry = check_volumes(inquiry)
     doubts = find_doubts(inquiry, is_stored=True)
-    store_doubts(inquiry, doubts)
-    return doubts
+    return store_doubts(inquiry, doubts)
 
 
 def doubts_frame(spark: SparkSession, doubts: Sequence[Doubt]) -> DataFrame:

@@ -8,28 +8,14 @@ from pyspark.sql import functions as F
 from clwl_spark.mq.vocabulary import DAILY_HOPS, SnapshotStatus
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
-from clwl_spark.pipeline.derived import Inputs, first_outdated
 from clwl_spark.pipeline.intake.pending import count_backlog
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import NEWEST_PUT_TIME
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.tables.timestamps import from_epoch_micros
 from clwl_spark.time_options import ALL_TIME, TimeSpan
-
-
-def stale_results(inquiry: Inquiry) -> Iterator[Doubt]:
-    """Yield a doubt if a derived result is out of date for the period."""
-    cause = first_outdated(inquiry.whole_lake, Inputs.of(inquiry.context.settings))
-    if cause and TimeSpan(cause.since).overlaps(inquiry.span):
-        since = format_timestamp(cause.since, "seconds")
-        yield Doubt(
-            DoubtKind.STALE,
-            f"the results from {since} on are stale: {cause.reason}",
-            "Run `clwl restate`",
-            cause.since,
-        )
 
 
 def unrouted_messages(inquiry: Inquiry) -> Iterator[Doubt]:

@@ -1,19 +1,11 @@
-"""Apply events whenever a command changes or uses a lake's snapshots."""
+"""Turn a lake's new events into snapshots, and warn of those that have no effect."""
 
 import structlog
 
 from clwl_spark.errors import first_names
-from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.events.timelines import update_timelines
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import columns as c
-
-
-def apply_events(context: Context) -> int:
-    """Update the timelines unless the settings forbid it; return the number of new snapshots."""
-    if not context.settings.apply_events or context.lake.memory is not None:
-        return 0
-    return apply_new_events(context.lake)
 
 
 def apply_new_events(lake: Lake) -> int:

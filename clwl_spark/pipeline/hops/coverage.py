@@ -2,15 +2,23 @@
 
 from collections import Counter
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any, Final
 
 import pyarrow.compute as pc
 
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts
-from clwl_spark.pipeline.hops.migration import earlier_limit, followed_earlier, later_hop_lakes
+from clwl_spark.pipeline.hops.migration import (
+    earlier_limit,
+    followed_earlier,
+    later_hop_lakes,
+    migrate_hops,
+)
 from clwl_spark.pipeline.ledger.progress import BATCH, NO_BATCH
 from clwl_spark.pipeline.ledger.runs import DONE, newest_run, run_after
 from clwl_spark.pipeline.ledger.staleness import record_change, recorded_changes
+from clwl_spark.routing.links.hops import check_hops
+from clwl_spark.routing.options import RouteOptions
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import Period
 from clwl_spark.store.protocol import NO_TRANSACTION
@@ -111,3 +119,12 @@ def hop_figures(by_hop: Mapping[tuple[int, str | None], int]) -> list[dict[str, 
     return [
         {HOP: hop, "messages": sum(by_end.values()), ENDS: by_end} for hop, by_end in counts.items()
     ]
+
+
+def prepare_hops(lake: Lake, options: RouteOptions, hops: int) -> RouteOptions:
+    """Get a lake ready for runs with a hop limit, and return their options."""
+    check_hops(hops)
+    options = replace(options, hops=hops)
+    migrate_hops(lake, options)
+    record_lost_hops(lake)
+    return options

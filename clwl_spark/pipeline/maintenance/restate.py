@@ -3,12 +3,14 @@
 A restatement is a batch like any other, with a row in `runs`, so any run resumes it after a kill.
 It starts from `saved_states`, and replaces a `Period` of the results. Adding hops to messages that
 were routed without them is a restatement too, because forwarded puts change later choices.
+`restate` in `pipeline/derived.py` takes the lock and calls this module.
 """
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime
+from importlib import import_module
 
 import pyarrow as pa
 import structlog
@@ -17,24 +19,19 @@ from pyspark.errors import PySparkException
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import EngineError, LakeStateError
-from clwl_spark.logs import OnProgress, ignore_progress
+from clwl_spark.logs import OnProgress
 from clwl_spark.pipeline.backlogs.release import replacing_hops
-from clwl_spark.pipeline.derived import Inputs, refresh_results
 from clwl_spark.pipeline.hops.coverage import (
     HOP_TABLES,
     hop_limit,
     hops_missing_from,
-    record_lost_hops,
 )
-from clwl_spark.pipeline.hops.migration import later_hop_lakes, migrate_hops
+from clwl_spark.pipeline.hops.migration import later_hop_lakes
 from clwl_spark.pipeline.horizon import horizon
 from clwl_spark.pipeline.intake.pending import count_backlog
-from clwl_spark.pipeline.ledger.lock import PATIENCE, exclusively
-from clwl_spark.pipeline.ledger.progress import newest_mark
-from clwl_spark.pipeline.ledger.run_record import RunSummary
+from clwl_spark.pipeline.ledger.run_record import IntakeMark, RunSummary
 from clwl_spark.pipeline.ledger.runs import (
     imported_before,
-    with_last_run_settings,
     with_period_settings,
 )
 from clwl_spark.pipeline.ledger.staleness import (
@@ -44,8 +41,7 @@ from clwl_spark.pipeline.ledger.staleness import (
     recorded_changes,
     stale_causes,
 )
-from clwl_spark.pipeline.outdated_plans import correct_plans
-from clwl_spark.pipeline.run import WRITTEN, check_restatable, route, route_again
+from clwl_spark.pipeline.run import check_restatable, route_again
 from clwl_spark.pipeline.state import (
     Chain,
     earliest_after,
@@ -53,10 +49,7 @@ from clwl_spark.pipeline.state import (
     last_before,
     state_chains,
 )
-from clwl_spark.routing.links.hops import check_hops
 from clwl_spark.routing.options import RouteOptions
-from clwl_spark.snapshots.catalog import lake_semantics
-from clwl_spark.spark.embedded import queries_released
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import PERIOD_COLUMNS, Period
 from clwl_spark.store.time_ranges import END, TimeRanges
@@ -99,6 +92,22 @@ class Restatement:
     new_messages: int = 0
 
 
+@dataclass(frozen=True, slots=True)
+class RestateRequest:
+    """What to route again besides the stale puts, and how.
+
+    Attributes:
+        since: include all puts from this time on.
+        upto: leave out the messages that arrived after this version of `messages`.
+        clears: the kinds of `data_changes` to delete afterwards.
+    """
+
+    options: RouteOptions
+    since: datetime | None
+    upto: IntakeMark | None
+    clears: Sequence[ChangeKind]
+
+
 def preview(lake: Lake, since: datetime | None = None) -> Restatement:
     """Return which past messages `clwl restate` would route again and why; write nothing."""
     lake.expect(MESSAGES.name)
@@ -107,85 +116,22 @@ def preview(lake: Lake, since: datetime | None = None) -> Restatement:
     return Restatement(causes, period, count, new_messages=count_backlog(lake) or 0)
 
 
-def restate(
-    lake: Lake,
-    options: RouteOptions,
-    since: datetime | None = None,
-    progress: OnProgress = ignore_progress,
-    *,
-    clears: Sequence[ChangeKind] = (ChangeKind.STALE, ChangeKind.RESTATING),
-    applies_events: bool = False,
-) -> Restatement:
-    """Route past messages again and replace their stored results; return what was redone.
+def route_stale_puts(lake: Lake, request: RestateRequest, progress: OnProgress) -> Restatement:
+    """Route past messages again, and replace their stored results. The caller holds the lock."""
+    causes, period = _what_to_restate(lake, request.since, request.options.hops)
+    if period is None:
+        return Restatement()
+    as_routed = with_period_settings(lake, request.options, period)
+    check_restatement(lake)
 
-    It covers those whose results are out of date, and all that were put from `since` on. Waiting
-    messages are routed first. Settings that `options` does not specify are those of the earlier
-    runs. Afterwards, the kinds of `data_changes` in `clears` are deleted. With `applies_events`,
-    the events that had to wait for a killed run are applied once that has finished.
-
-    Raises:
-        LakeBusyError: a routing run did not finish in time.
-        LakeStateError: the period starts before the horizon or before an imported state, or a
-            setting has to be specified.
-    """
-    lake.expect(MESSAGES.name)
-    lake.create(WRITTEN)
-    with exclusively(lake, PATIENCE):
-        options = replace(options, hops=max(options.hops, hop_limit(lake)))
-        latest = with_last_run_settings(lake, options)
-        if options.hops:
-            prepare_hops(lake, latest, latest.hops)
-        upto = newest_mark(lake)
-        done = Restatement(new_messages=route(lake, latest, progress).messages)
-
-        def route_stale_puts() -> None:
-            nonlocal done
-            correct_plans(lake, options.wanted.or_those(lake_semantics(lake)))
-            causes, period = _what_to_restate(lake, since, options.hops)
-            if period is None:
-                return
-            as_routed = with_period_settings(lake, options, period)
-            check_restatement(lake)
-            times = TimeRanges.of([(period.start or FIRST, END)]).rounded(BUCKET)
-            with replacing_hops(lake, times):
-                summary = route_again(lake, as_routed, period, upto, progress)
-            for hop_lake in later_hop_lakes(lake):
-                if hop_lake.exists(REJECTED_MESSAGES.name):
-                    hop_lake.delete_period(REJECTED_MESSAGES.name, Period(period.start))
-            delete_changes(lake, recorded_changes(lake, *clears))
-            done = Restatement(causes, period, summary.messages, summary, done.new_messages)
-
-        refresh_results(lake, Inputs(latest.exit_function, applies_events, route_stale_puts))
-    return done
-
-
-def route_with_hops(
-    lake: Lake, options: RouteOptions, hops: int, progress: OnProgress = ignore_progress
-) -> RunSummary:
-    """Route the new messages for up to `hops` hops, and complete the paths of earlier ones."""
-    with queries_released(lake.spark):
-        options = prepare_hops(lake, options, hops)
-        summary = route(lake, options, progress)
-        add_missing_hops(lake, options, progress)
-    return summary
-
-
-def prepare_hops(lake: Lake, options: RouteOptions, hops: int) -> RouteOptions:
-    """Get a lake ready for runs with a hop limit, and return their options."""
-    check_hops(hops)
-    options = replace(options, hops=hops)
-    migrate_hops(lake, options)
-    record_lost_hops(lake)
-    return options
-
-
-def add_missing_hops(lake: Lake, options: RouteOptions, progress: OnProgress) -> None:
-    """Restate the days whose hops are missing or cut off, and count those that lack counts."""
-    if cause := _missing_hops(lake, options.hops):
-        # Only `clwl restate` renumbers late puts, and it finds them by their STALE marks.
-        restate(lake, options, cause.since, progress, clears=[ChangeKind.RESTATING])
-    elif options.hops:
-        refresh_results(lake, Inputs(options.exit_function))
+    times = TimeRanges.of([(period.start or FIRST, END)]).rounded(BUCKET)
+    with replacing_hops(lake, times):
+        summary = route_again(lake, as_routed, period, request.upto, progress)
+    for hop_lake in later_hop_lakes(lake):
+        if hop_lake.exists(REJECTED_MESSAGES.name):
+            hop_lake.delete_period(REJECTED_MESSAGES.name, Period(period.start))
+    delete_changes(lake, recorded_changes(lake, *request.clears))
+    return Restatement(causes, period, summary.messages, summary)
 
 
 def check_restatement(lake: Lake) -> None:
@@ -205,7 +151,7 @@ def _what_to_restate(
     In a walk, each queue manager's state depends on the others' puts. So the period then starts at
     a midnight that no sender's puts straddle, if the lake still has one.
     """
-    causes = sorted(filter(None, [*stale_causes(lake), _missing_hops(lake, hops)]))
+    causes = sorted(filter(None, [*stale_causes(lake), missing_hops(lake, hops)]))
     period = _period_to_restate(lake, causes, since)
     with suppress(LakeStateError):
         while hops and period and period.start is not None and period.start != period.since:
@@ -213,7 +159,7 @@ def _what_to_restate(
     return causes, period
 
 
-def _missing_hops(lake: Lake, hops: int) -> StaleCause | None:
+def missing_hops(lake: Lake, hops: int) -> StaleCause | None:
     """Return from when paths are incomplete and can be restated. Warn of any that cannot."""
     if not hops or (time := hops_missing_from(lake, hops)) == LAST:
         return None
@@ -333,3 +279,11 @@ def _before_horizon_error(time: int, oldest: datetime, reason: str) -> LakeState
         f"messages from before the lake's horizon, {format_timestamp(oldest)}, which were expired "
         "or deleted. Specify a later time with --from, or load all the messages into a new lake"
     )
+
+
+def __getattr__(name: str) -> object:
+    """Forward the two functions that have moved, until their last importers are updated."""
+    moved = {"restate": "derived", "route_with_hops": "route_lake"}
+    if name not in moved:
+        raise AttributeError(name)
+    return getattr(import_module(f"clwl_spark.pipeline.{moved[name]}"), name)

@@ -18,7 +18,7 @@ from clwl_spark.checks.gates.progress import miscounted_messages
 from clwl_spark.cli import main
 from clwl_spark.pipeline.backlogs.release import release_backlogs
 from clwl_spark.pipeline.counts.reading import Counts, read_counts
-from clwl_spark.pipeline.maintenance.restate import route_with_hops
+from clwl_spark.pipeline.route_lake import route_with_hops
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.store.marks import current_versions, read_mark, write_mark

@@ -13,8 +13,8 @@ from support.lakes.templates import DAILY_HOPS
 from support.random_cases.seed import SEED
 
 from clwl_spark.errors import LakeBusyError, LakeStateError, UsageError
+from clwl_spark.pipeline import derived
 from clwl_spark.pipeline.ledger.lock import one_runner
-from clwl_spark.pipeline.maintenance import restate
 from clwl_spark.pipeline.maintenance.deletion import parse_expiry
 from clwl_spark.pipeline.run import RouteOptions, follow
 from clwl_spark.render.metrics import read_lake_metrics
@@ -194,7 +194,7 @@ def test_a_restatement_that_was_undone_is_repaired(pipeline):
 
 
 def test_restate_and_a_continuous_route_wait_for_each_other(pipeline, monkeypatch):
-    monkeypatch.setattr(restate, "PATIENCE", 0.3)
+    monkeypatch.setattr(derived, "PATIENCE", 0.3)
     pipeline.load(4, 1)
     runs = follow(pipeline.lake, RouteOptions(hops=DAILY_HOPS), 0.05, lambda: False)
     next(runs)

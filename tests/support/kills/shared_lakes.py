@@ -33,11 +33,11 @@ from pyspark.sql import SparkSession
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.pipeline.commit import DELETED_FROM_BATCH
+from clwl_spark.pipeline.derived import restate
 from clwl_spark.pipeline.ledger.runs import is_running
 from clwl_spark.pipeline.ledger.staleness import stale_causes
 from clwl_spark.pipeline.maintenance.compaction import maintain
 from clwl_spark.pipeline.maintenance.repair import repair
-from clwl_spark.pipeline.maintenance.restate import restate
 from clwl_spark.pipeline.maintenance.verify import verify
 from clwl_spark.pipeline.run import WRITTEN, RouteOptions, route
 from clwl_spark.spark.conf import SMALL_WORK

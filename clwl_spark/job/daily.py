@@ -1,0 +1,193 @@
+"""The steps of the daily job, in order.
+
+Every step stores its result once, so the job can be killed and repeated at any point.
+"""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import Final
+
+import structlog
+
+from clwl_spark.checks.gates.new_warnings import find_new_warnings
+from clwl_spark.checks.gates.results import run_failure_command
+from clwl_spark.job.ingest import ingest_captures
+from clwl_spark.job.load import load_records
+from clwl_spark.job.restate import restate_lake
+from clwl_spark.job.result import DailyResult
+from clwl_spark.job.settings import JobSettings
+from clwl_spark.job.summary import summarize
+from clwl_spark.job.validate import validate, validate_new_snapshots
+from clwl_spark.mq.vocabulary import DAILY_HOPS
+from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
+from clwl_spark.pipeline.account.model import Account
+from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.hops.coverage import hop_limit
+from clwl_spark.pipeline.ledger.journal import open_journal, record_reported, unreported_changes
+from clwl_spark.pipeline.route_lake import lake_route_options, route_with_hops
+from clwl_spark.pipeline.snapshots.whole_capture import has_puts_of_retired
+from clwl_spark.render.report.write import write_report
+from clwl_spark.spark.embedded import queries_released
+from clwl_spark.spark.materialize import releasing
+from clwl_spark.spark.parallel import jobs_named
+from clwl_spark.tables import (
+    CAPTURE_TIMES,
+    CONFIG_EVENTS,
+    EVENT_MARKS,
+    GATE_RESULTS,
+    HOP_ENDINGS,
+    LOADS,
+    MESSAGES,
+    SNAPSHOTS,
+    STATUS_EVENTS,
+)
+from clwl_spark.tables.backlogs import HELD_PATHS
+from clwl_spark.time_options import TimeSpan
+
+_READ_WHOLE: Final = (
+    SNAPSHOTS,
+    CAPTURE_TIMES,
+    LOADS,
+    GATE_RESULTS,
+    HOP_ENDINGS,
+    STATUS_EVENTS,
+    CONFIG_EVENTS,
+    EVENT_MARKS,
+    HELD_PATHS,
+)
+"""These tables gain a small file a day, and every job opens all of their files."""
+
+
+def run_daily_job(context: Context, settings: JobSettings) -> DailyResult:
+    """Store the day's input, bring the results up to date, and account for what has changed.
+
+    Call `mark_reported` once the user has the verdict.
+    """
+    result = _store_input(context, settings)
+    if context.lake.exists(MESSAGES.name):
+        result = _update_results(context, settings, result)
+        result = _check_results(context, settings, result)
+    else:
+        result = replace(result, puts=Account(doubts=_failed_steps(result)))
+
+    last_job = result.changes.found_after if result.changes else None
+    new_warnings = find_new_warnings(context.lake, result.validations, last_job)
+    result = replace(result, new_warnings=new_warnings)
+    if settings.gates.on_failure and result.verdict_fails:
+        _notify_of_verdict(context, settings.gates.on_failure, result)
+    return result
+
+
+def _store_input(context: Context, settings: JobSettings) -> DailyResult:
+    captures = settings.captures
+    with _step(context, "ingest") as current:
+        ingested = ingest_captures(current, captures) if captures else None
+    with _step(context, "validate") as current:
+        gates = validate_new_snapshots(current, settings.gates, ingested)
+    with _step(context, "load") as current:
+        loaded, load_error = load_records(current, settings.records)
+        if captures and ingested and has_puts_of_retired(current.lake, ingested):
+            # A queue manager that seemed retired has put messages since.
+            ingested = ingest_captures(current, captures)
+            gates = validate_new_snapshots(current, settings.gates, ingested)
+    return DailyResult(
+        ingested, gates, loaded, Account(), fail_on=settings.fail_on, load_error=load_error
+    )
+
+
+def _update_results(context: Context, settings: JobSettings, result: DailyResult) -> DailyResult:
+    with _step(context, "route") as current:
+        open_journal(current.lake)
+        hops = settings.hops or max(DAILY_HOPS, hop_limit(current.lake))
+        routed = route_with_hops(current.lake, lake_route_options(current), hops, current.progress)
+    with _step(context, "restate") as current:
+        restated = restate_lake(current)
+        for table in _READ_WHOLE:
+            current.lake.backend.compact_small_files(table.name)
+    return replace(result, route=routed, restate=restated)
+
+
+def _check_results(context: Context, settings: JobSettings, result: DailyResult) -> DailyResult:
+    # The summary comes before the gates, which read its stored doubts.
+    with _step(context, "summary") as current:
+        changes = unreported_changes(current.lake)
+        judged = settings.scope.judged(changes)
+        snapshot_id = result.ingest.snapshot_id if result.ingest else None
+        summary = summarize(current, judged, changes, snapshot_id)
+    checked = TimeSpan.parse(settings.scope.checked(changes).since, None)
+    with _step(context, "validate outcomes") as current:
+        gates = validate(current, replace(settings.gates, outcomes=True, span=checked))
+    with _step(context, "report") as current:
+        page = None
+        if settings.report:
+            page = write_report(current.during(checked), settings.report).file
+
+    omits_changes = changes.since and judged.since and changes.since < judged.since
+    result = replace(
+        result,
+        validate_outcomes=gates,
+        causes=summary.causes,
+        outages=summary.outages,
+        report=page,
+        changes=None if omits_changes else changes,
+    )
+    # A quarantine that already has a doubt needs no second one for its gates.
+    account = summary.account
+    explained = {doubt.subject for doubt in account.doubts if doubt.kind == DoubtKind.QUARANTINED}
+    failures = [doubt for doubt in _failed_steps(result) if doubt.subject not in explained]
+    return replace(result, puts=account.with_doubts(failures))
+
+
+def mark_reported(context: Context, result: DailyResult) -> None:
+    """Record that the user has the verdict. Until then, the next job reports the same puts."""
+    if result.changes:
+        record_reported(context.lake, result.changes)
+
+
+@contextmanager
+def _step(context: Context, name: str) -> Iterator[Context]:
+    """Report a step's progress and Spark jobs under its name, and then free its cached rows."""
+
+    def progress(stage: str, done: int, total: int) -> None:
+        context.progress(f"{name}: {stage}", done, total)
+
+    spark = context.source.spark
+    with queries_released(spark), releasing(), jobs_named(spark, f"clwl daily: {name}"):
+        yield replace(context, progress=progress)
+
+
+def _failed_steps(result: DailyResult) -> list[Doubt]:
+    """Return a doubt for a load that failed, and for each validation that did not pass."""
+    doubts = []
+    if result.load_error:
+        detail, _, remedy = str(result.load_error).rpartition(". ")
+        doubts.append(Doubt(DoubtKind.NOTHING_LOADED, detail, remedy))
+    for gates in result.validations:
+        if not (gates.failed or gates.broken):
+            continue
+        detail = f"snapshot {gates.subject} did not pass its gates"
+        if gates is result.validate_outcomes:
+            detail = "the outcomes did not pass their gates"
+        elif gates.quarantines:
+            detail = f"snapshot {gates.subject} is quarantined"
+        remedy = "See the failing rows"
+        doubts.append(Doubt(DoubtKind.FAILED_GATES, detail, remedy, subject=gates.subject))
+    return doubts
+
+
+def _notify_of_verdict(context: Context, command: str, result: DailyResult) -> None:
+    """Run --on-failure, unless the verdict only repeats the failed gates that have run it."""
+    doubts = [doubt for doubt in result.puts.doubts if doubt.kind != DoubtKind.FAILED_GATES]
+    if not replace(result, puts=replace(result.puts, doubts=doubts)).verdict_fails:
+        return
+    variables = {
+        "CLWL_LAKE": context.source.root,
+        "CLWL_SCOPE": "verdict",
+        "CLWL_SUBJECT": result.assessment.verdict.value,
+        "CLWL_VALIDATION": result.validations[-1].validation_id,
+    }
+    problem = run_failure_command(command, result.to_json(), variables)
+    if problem:
+        why = f"the verdict fails the job, and the on_failure command failed too ({problem})"
+        structlog.get_logger().warning("on-failure command failed", why=why)

@@ -1,0 +1,71 @@
+"""The step `load`: store new puts, and MQ's records and events."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from clwl_spark.filesystem.locations import Location
+from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.derived import Derived, Inputs, refresh
+from clwl_spark.traffic.load import load
+from clwl_spark.traffic.model import FileOptions
+from clwl_spark.traffic.record_sources import NoRecordFilesError, NothingLoadedError
+from clwl_spark.traffic.summary import LoadSummary
+from clwl_spark.traffic.timeline import TimelineOptions, begin_timeline
+
+
+@dataclass(frozen=True, slots=True)
+class Records:
+    """The day's files of puts and MQ's records. `reading` also names the tables to load."""
+
+    paths: Sequence[Location]
+    reading: FileOptions
+
+
+@dataclass(frozen=True, slots=True)
+class LoadResult:
+    """The result of a load.
+
+    Attributes:
+        save_map_error: why the `save_map` file was not written; "" if it was, or none was named.
+    """
+
+    summary: LoadSummary
+    save_map_error: str = ""
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the counts of loaded files and rows, and the rejects, for `clwl load --json`."""
+        return self.summary.to_json()
+
+
+def load_records(
+    context: Context, records: Records | None
+) -> tuple[LoadResult | None, NothingLoadedError | None]:
+    """Load the day's records. Having none is returned as an error, so that the job can go on."""
+    if records is None:
+        return None, None
+    reading = replace(records.reading, is_daily=True)
+    try:
+        return LoadResult(load_files(context, records.paths, reading)), None
+    except NothingLoadedError as error:
+        if reading.tables and isinstance(error, NoRecordFilesError):
+            # The tables may have new rows, although the folders are empty.
+            return LoadResult(load_files(context, (), reading)), error
+        return None, error
+
+
+def load_files(
+    context: Context,
+    paths: Sequence[Location],
+    reading: FileOptions,
+    timeline_options: TimelineOptions | None = None,
+) -> LoadSummary:
+    """Load what the lake does not have yet, and apply the events among it."""
+    timeline = None if timeline_options is None else begin_timeline(context.lake, timeline_options)
+    summary = load(context.lake, paths, reading, context.progress, timeline)
+    if reading.dry_run or not context.settings.apply_events:
+        return summary
+    refreshed = refresh(Inputs.of(context), Derived.TIMELINES)
+    # The refresh has applied the events that an explicit timeline left.
+    explicit = summary.timeline and replace(summary.timeline, left=0)
+    return replace(summary, timeline=explicit, event_snapshots=refreshed.new_snapshots)

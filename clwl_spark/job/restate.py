@@ -1,0 +1,76 @@
+"""The step `restate`: refresh the results that late or removed input has made stale."""
+
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+import structlog
+
+from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.derived import Derived, DoubtCheck, Inputs, refresh, restate
+from clwl_spark.pipeline.maintenance.restate import Restatement, preview
+from clwl_spark.pipeline.route_lake import lake_route_options, prepare_snapshots
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.time_options import TimeSpan
+from clwl_spark.traffic.numbering import renumber_late
+
+
+@dataclass(frozen=True, slots=True)
+class RestateResult:
+    """What was routed again, or would be in a dry run."""
+
+    lake: str
+    dry_run: bool
+    restatement: Restatement
+
+    @property
+    def since(self) -> str | None:
+        """The put time from which messages are routed again; None if all or none of them are."""
+        period = self.restatement.period
+        start = None if period is None else period.start
+        return None if start is None else format_timestamp(from_epoch_micros(start))
+
+    def to_json(self) -> dict[str, Any]:
+        """Return why and from when messages were routed again, for `clwl restate --json`."""
+        done = self.restatement
+        return {
+            "lake": self.lake,
+            "dry_run": self.dry_run,
+            "needed": done.period is not None,
+            "from": self.since,
+            "causes": [cause.to_json() for cause in done.causes],
+            "messages": done.messages,
+            "new_messages": done.new_messages,
+            "run": done.summary and done.summary.to_json(),
+        }
+
+
+def restate_lake(
+    context: Context, since: datetime | None = None, *, dry_run: bool = False
+) -> RestateResult:
+    """Route the stale puts again, and all from `since` on. The stored doubts stay as they are."""
+    lake = context.lake
+    if dry_run:
+        done = preview(lake, since)
+    else:
+        prepare_snapshots(context)
+        renumber_late(lake, since)
+        options = lake_route_options(context)
+        applies_events = context.settings.apply_events
+        done = restate(lake, options, since, context.progress, applies_events=applies_events)
+    result = RestateResult(lake.root, dry_run, done)
+    structlog.get_logger().info(
+        "restated", dry_run=dry_run, since=result.since, messages=done.messages
+    )
+    return result
+
+
+def refresh_restated_doubts(context: Context, result: RestateResult) -> None:
+    """Store the doubts after a restatement that no summary follows."""
+    if result.restatement.period is None:
+        check = DoubtCheck(Inquiry(context, runs=(), only_runs=True), found=())
+    else:
+        restated = context.during(TimeSpan.parse(result.since, None))
+        check = DoubtCheck(Inquiry(restated, runs=()))
+    refresh(Inputs(context.lake, doubts=check), Derived.DOUBTS)

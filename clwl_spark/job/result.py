@@ -1,0 +1,94 @@
+"""What the daily job returns."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from clwl_spark.checks.gates.new_warnings import NewWarning
+from clwl_spark.checks.gates.results import ValidationReport
+from clwl_spark.errors import InputError
+from clwl_spark.filesystem.locations import Location
+from clwl_spark.job.load import LoadResult
+from clwl_spark.job.restate import RestateResult
+from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.pipeline.account.model import Account
+from clwl_spark.pipeline.ledger.journal import Changes
+from clwl_spark.pipeline.ledger.run_record import RunSummary
+from clwl_spark.pipeline.snapshots.ingest import IngestSummary
+from clwl_spark.render.questions.asking import QueryAnswer
+
+
+@dataclass(frozen=True, slots=True)
+class DailyResult:
+    """The result of each step; None for a step that had no input.
+
+    Attributes:
+        puts: the account of the puts whose result the job has changed.
+        causes: the query `causes` for their period; None if no message is lost.
+        outages: the query `outages` for their period; None if all arrive without waiting.
+        changes: what the verdict reports; None if --since leaves some changes out.
+        load_error: why nothing could be loaded. It is raised after the other steps have run.
+        new_warnings: the warnings of gates that the previous job did not have.
+    """
+
+    ingest: IngestSummary | None
+    validate: ValidationReport
+    load: LoadResult | None
+    puts: Account
+    route: RunSummary | None = None
+    restate: RestateResult | None = None
+    validate_outcomes: ValidationReport | None = None
+    causes: QueryAnswer | None = None
+    report: Location | None = None
+    outages: QueryAnswer | None = None
+    changes: Changes | None = None
+    fail_on: str | None = None
+    load_error: InputError | None = None
+    new_warnings: Sequence[NewWarning] = ()
+
+    @property
+    def validations(self) -> list[ValidationReport]:
+        """The results of the gates on the snapshots, and on the outcomes if there are any."""
+        return [*filter(None, (self.validate, self.validate_outcomes))]
+
+    @property
+    def failed(self) -> bool:
+        """Whether a gate of severity error failed, or the verdict fails the job."""
+        return any(validation.failed for validation in self.validations) or self.verdict_fails
+
+    @property
+    def verdict_fails(self) -> bool:
+        """Whether the verdict is that of --fail-on, or worse."""
+        if self.fail_on is None:
+            return False
+        return self.assessment.verdict in (Verdict.HARM, Verdict(self.fail_on))
+
+    @property
+    def omits_changes(self) -> bool:
+        """Whether results before --since have changed too, which the verdict does not cover."""
+        return self.route is not None and self.changes is None
+
+    @property
+    def assessment(self) -> Assessment:
+        """Whether the job's puts arrive. It is never OK if the gates did not pass."""
+        return self.puts.assessment
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the document of `clwl daily --json`."""
+        steps = {
+            "ingest": self.ingest,
+            "validate": self.validate,
+            "load": self.load,
+            "route": self.route,
+            "restate": self.restate,
+            "validate_outcomes": self.validate_outcomes,
+        }
+        return {
+            **self.puts.to_json(),
+            "causes": self.causes.to_json()["rows"] if self.causes else [],
+            "outages": self.outages.to_json()["rows"] if self.outages else [],
+            **{name: step.to_json() if step else None for name, step in steps.items()},
+            "new_warnings": [warning._asdict() for warning in self.new_warnings],
+            "omits_changes": self.omits_changes,
+            "report": self.report and str(self.report),
+        }

@@ -1,0 +1,56 @@
+"""What the daily job is given."""
+
+from dataclasses import dataclass
+
+from clwl_spark.filesystem.locations import Location
+from clwl_spark.job.ingest import Captures
+from clwl_spark.job.load import Records
+from clwl_spark.job.validate import GateRequest
+from clwl_spark.pipeline.ledger.journal import Changes
+from clwl_spark.time_options import ALL_TIME, TimeSpan
+
+
+@dataclass(frozen=True, slots=True)
+class Scope:
+    """The value of --since.
+
+    Attributes:
+        span: the period of a time or an age.
+        includes_changes: it is an age or `changed`, so it covers whatever the job changes.
+    """
+
+    span: TimeSpan = ALL_TIME
+    includes_changes: bool = False
+
+    def checked(self, changes: Changes) -> TimeSpan:
+        """Return the period of the gates and the report."""
+        if not (self.includes_changes and changes.since):
+            return self.span
+        if self.span.since and self.span.since < changes.since:
+            return self.span
+        return changes.span
+
+    def judged(self, changes: Changes) -> TimeSpan:
+        """Return the period of the verdict."""
+        return self.checked(changes) if self.span else changes.span
+
+
+@dataclass(frozen=True, slots=True)
+class JobSettings:
+    """The parsed options of `clwl daily`.
+
+    Attributes:
+        captures: None = use the stored snapshots.
+        records: None = route the messages that wait in the lake.
+        hops: None = the default, or the lake's earlier limit if that is higher.
+        report: the folder for report.html.
+        fail_on: the verdict from which the job fails.
+    """
+
+    captures: Captures | None
+    records: Records | None
+    gates: GateRequest
+    scope: Scope
+    hops: int | None = None
+    report: Location | None = None
+    fail_on: str | None = None

@@ -1,0 +1,88 @@
+"""The step `summary`: the account of the puts that the job has changed, and its causes."""
+
+from typing import Final, NamedTuple
+
+from clwl_spark.paths.verdicts import Verdict
+from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.account.missing_puts import check_volumes
+from clwl_spark.pipeline.account.model import Account
+from clwl_spark.pipeline.account.reading import LAKE_FINDERS, find_doubts, read_account
+from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.derived import Derived, DoubtCheck, Inputs, refresh
+from clwl_spark.pipeline.events.periods import snapshot_periods
+from clwl_spark.pipeline.ledger.journal import Changes
+from clwl_spark.render.questions.asking import QueryAnswer, answer_from_account
+from clwl_spark.store.sizing import sized_for_counts
+from clwl_spark.tables import OBSERVED_ROUTES
+from clwl_spark.tables.timestamps import from_epoch_micros
+from clwl_spark.time_options import TimeSpan
+
+_MAX_CAUSES: Final = 1_000
+
+
+class Summary(NamedTuple):
+    """An account, with the answers of the queries that explain it, where they are needed."""
+
+    account: Account
+    causes: QueryAnswer | None
+    outages: QueryAnswer | None
+
+
+def summarize(
+    context: Context, judged: TimeSpan, changes: Changes, ingested: str | None
+) -> Summary:
+    """Read the account of the `judged` period, and store its doubts.
+
+    Args:
+        ingested: the name of the snapshot that the job has stored.
+    """
+    # Without a routed put there is no period, and only the runs' rejects are left to report.
+    has_period = bool(judged or changes.since)
+    inquiry = Inquiry(context.during(judged), changes.runs, only_runs=not has_period)
+    inquiry = check_volumes(inquiry, expects_puts=True)
+    with sized_for_counts(inquiry.lake, OBSERVED_ROUTES):
+        account = _account_of_job(inquiry, changes, ingested)
+        answers = _explain(inquiry, account)
+    return Summary(account, answers.get("causes"), answers.get("outages"))
+
+
+def _explain(inquiry: Inquiry, account: Account) -> dict[str, QueryAnswer]:
+    if account.assessment.verdict == Verdict.HARM:
+        questions = ["causes", "outages"]
+    elif account.dispositions and account.dispositions.delays.messages:
+        questions = ["outages"]
+    else:
+        return {}
+    return answer_from_account(inquiry, account, questions, _MAX_CAUSES)
+
+
+def _account_of_job(inquiry: Inquiry, changes: Changes, ingested: str | None) -> Account:
+    """Read and store the period's account, and add the doubts about other times that are new."""
+    if inquiry.only_runs:
+        account = Account(doubts=find_doubts(inquiry, LAKE_FINDERS))
+    else:
+        account = read_account(inquiry)
+    check = DoubtCheck(inquiry, account.doubts, _unjudged_before(inquiry, ingested))
+    found_at = refresh(Inputs(inquiry.lake, doubts=check), Derived.DOUBTS).doubts
+    if not changes.found_after:
+        return account
+    known = {doubt.key for doubt in account.doubts}
+    new = [doubt for doubt, time in found_at.items() if time > changes.found_after]
+    return account.with_doubts(
+        [doubt for doubt in new if doubt.key not in known and not doubt.span.overlaps(inquiry.span)]
+    )
+
+
+def _unjudged_before(inquiry: Inquiry, ingested: str | None) -> TimeSpan | None:
+    """Return the time between the job's capture and the previous one that its verdict omits.
+
+    A change without a time leaves the results of that time as they are, but can put them in doubt.
+    """
+    periods = snapshot_periods(inquiry.whole_lake).values()
+    by_next = {period.next.snapshot_id: period for period in periods if period.next}
+    if not (by_next and inquiry.span.since):
+        return None
+    period = by_next.get(ingested or "") or list(by_next.values())[-1]
+    since = from_epoch_micros(period.start)
+    until = min(from_epoch_micros(period.end), inquiry.span.since)
+    return TimeSpan(since, until) if since < until else None

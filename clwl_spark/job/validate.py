@@ -1,0 +1,128 @@
+"""The steps `validate` and `validate outcomes`: run the quality gates, and deliver the results."""
+
+from dataclasses import dataclass, replace
+from functools import cache
+from pathlib import Path
+
+import structlog
+
+from clwl_spark.checks.gates.evaluate import require_evaluated
+from clwl_spark.checks.gates.gx_project import GxProject
+from clwl_spark.checks.gates.results import ValidationReport, run_hook
+from clwl_spark.checks.gates.validate import (
+    ValidationSettings,
+    validate_outcomes,
+    validate_snapshot,
+    validate_unchecked,
+)
+from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.derived import Derived, DoubtCheck, Inputs, refresh
+from clwl_spark.pipeline.snapshots.ingest import IngestSummary
+from clwl_spark.render.gates import gates_page
+from clwl_spark.render.output_files import write_output_file
+from clwl_spark.time_options import ALL_TIME, TimeSpan
+
+
+@dataclass(frozen=True, slots=True)
+class GateRequest:
+    """What to check, and where the results go. The default is the unchecked snapshots.
+
+    Attributes:
+        project: the user's suites, and the Great Expectations project that gets the results.
+        span: the puts to check, with `outcomes` or `observed`.
+        on_failure: the command to run if a gate fails.
+        is_daily: the same gates are given for both the snapshots and the outcomes.
+    """
+
+    project: GxProject
+    snapshot: str | None = None
+    outcomes: bool = False
+    observed: bool = False
+    span: TimeSpan = ALL_TIME
+    suite_table: str | None = None
+    html: Path | None = None
+    on_failure: str | None = None
+    is_daily: bool = False
+
+
+def validate_new_snapshots(
+    context: Context, request: GateRequest, ingested: IngestSummary | None
+) -> ValidationReport:
+    """Check the job's snapshot and any other new ones, and quarantine those that are broken."""
+    report = validate(context, request)
+    checked = {each.subject for each in (report, *report.others)}
+    if ingested and ingested.snapshot_id not in checked and not (report.failed or report.broken):
+        # An earlier day is being repeated, and its snapshot may be in quarantine.
+        note = f"These files were ingested before, and snapshot {report.subject} is newer."
+        report = validate(context, replace(request, snapshot=ingested.snapshot_id))
+        report = replace(report, notes=(*report.notes, note))
+    if not report.quarantines:
+        require_evaluated(report.results)
+    return report
+
+
+def validate(context: Context, request: GateRequest) -> ValidationReport:
+    """Run the gates, deliver their report, and log what went wrong with either."""
+    report = run_gates(context, request)
+    for why in report.notes:
+        structlog.get_logger().warning("gates not evaluated", why=why)
+    problem = deliver_report(context, request, report)
+    if problem:
+        why = f"a quality check failed, and so did the on_failure command ({problem}). Correct it"
+        structlog.get_logger().error("on-failure command failed", why=why)
+    return report
+
+
+def run_gates(context: Context, request: GateRequest) -> ValidationReport:
+    """Run the quality gates on snapshots, outcomes or observed routes, and store the results."""
+    settings = ValidationSettings(
+        request.project.suites,
+        project=request.project,
+        least_agreement=context.settings.least_agreement,
+        suite_table=request.suite_table,
+        rule_set=cache(context.routed_rule_set),
+        is_daily=request.is_daily,
+    )
+    context.progress("gates", 0, 1)
+    period = context.during(request.span)
+    if request.outcomes:
+        if not request.is_daily:  # The daily job has just stored its doubts.
+            refresh(Inputs(context.lake, doubts=DoubtCheck(Inquiry(period))), Derived.DOUBTS)
+        report = validate_outcomes(period.lake, settings)
+    elif request.observed:
+        # The other gates need no analysis.
+        from clwl_spark.analyses.conform.gates import validate_observed  # noqa: PLC0415
+
+        report = validate_observed(period.lake, settings)
+    else:
+        if request.snapshot is None:
+            report = validate_unchecked(context.lake, settings)
+        else:
+            report = validate_snapshot(context.lake, request.snapshot, settings)
+        # The events after a quarantined snapshot apply to the one before it.
+        refresh(Inputs.of(context), Derived.TIMELINES)
+    context.progress("gates", 1, 1)
+    structlog.get_logger().info(
+        "validated", subject=report.subject, status=report.status, seconds=report.seconds
+    )
+    return report
+
+
+def deliver_report(context: Context, request: GateRequest, report: ValidationReport) -> str:
+    """Write the --html page, run --on-failure if needed, and publish to Great Expectations.
+
+    Returns:
+        Why that command failed, or an empty string.
+    """
+    if request.html is not None:
+        write_output_file(request.html, gates_page(report), "--html")
+    reports = (report, *report.others)
+    problems = [
+        run_hook(request.on_failure, each, context.source.root)
+        for each in reports
+        if request.on_failure and (each.failed or each.broken)
+    ]
+    for each in sorted(reports, key=lambda each: each.judged_at):
+        request.project.publish(each)
+    return next(filter(None, problems), "")
