@@ -34,7 +34,7 @@ from clwl_spark.rules.marking import ROUTE_ORDER
 from clwl_spark.snapshots.sharing_groups import disposition
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.views import VIEWER, TopologyFrames, describe_viewers
-from clwl_spark.spark.frames import frame_from_rows, rows_at_hand, typed_rows
+from clwl_spark.spark.frames import collect_rows, frame_from_rows
 from clwl_spark.spark.materialize import Materialize, materializer_for
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
@@ -268,10 +268,7 @@ def _apply_rules(planner: Planner, draft: DraftPlans) -> Iterator[PutPlan]:
 
 def _collect_rows(frame: DataFrame) -> list[Row]:
     """Collect a frame through Arrow, which is several times faster than `collect`."""
-    table = rows_at_hand(frame)
-    if table is None:
-        table = typed_rows(frame)[0]
-    rows: list[Row] = table.to_pylist()
+    rows: list[Row] = collect_rows(frame).to_pylist()
     return rows
 
 

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
+import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
@@ -39,10 +40,9 @@ from clwl_spark.snapshots.views import (
     VIEW_KEY,
     TopologyFrames,
     channels_after_first_open,
-    has_row,
     with_channel_status,
 )
-from clwl_spark.spark.frames import rows_at_hand
+from clwl_spark.spark.frames import has_row, may_have_row
 from clwl_spark.spark.materialize import Materialize, broadcast_if_small
 from clwl_spark.tables import columns as c
 
@@ -151,8 +151,7 @@ def _list_instances(queues: DataFrame, context: LookupContext) -> DataFrame:
 
     instances = queue_instances(of_kind(PlanKind.QUEUE), context.senders, context.topology)
     # Skip the queries for queue managers if it is known that no put needs them.
-    rows = rows_at_hand(queues)
-    if rows is not None and PlanKind.QMGR.value not in rows[c.KIND].to_pylist():
+    if not may_have_row(queues, pc.field(c.KIND) == PlanKind.QMGR.value):
         return instances
     qmgrs = qmgr_instances(of_kind(PlanKind.QMGR), context.senders, context.topology)
     return instances.unionByName(qmgrs)

@@ -36,12 +36,12 @@ from clwl_spark.snapshots.views import (
     VIEWER,
     TopologyFrames,
     group_members,
-    has_row,
     in_clusters,
     local_rows,
     present_view_columns,
     remote_rows_after_first_open,
 )
+from clwl_spark.spark.frames import has_row
 from clwl_spark.spark.internals import set_cached_schema
 from clwl_spark.spark.materialize import Materialize, inline, is_known_unique, map_batches
 from clwl_spark.tables import columns as c

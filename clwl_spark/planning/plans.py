@@ -46,11 +46,10 @@ from clwl_spark.snapshots.views import (
     TopologyFrames,
     describe_viewers,
     drop_unused_first_opens,
-    has_row,
     status_tier,
     with_first_opens,
 )
-from clwl_spark.spark.frames import frame_from_arrow, rows_at_hand
+from clwl_spark.spark.frames import has_row, select_distinct
 from clwl_spark.spark.materialize import Materialize, keep_lazy, select_at_hand
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
@@ -253,11 +252,7 @@ class Planner:
 
 def _sender_keys(requests: DataFrame) -> DataFrame:
     """Return the distinct snapshots and sending queue managers (`viewer`) of some puts."""
-    rows = rows_at_hand(requests)
-    if rows is None:
-        return requests.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
-    distinct = rows.group_by([c.SNAPSHOT_ID, c.QMGR]).aggregate([])
-    return frame_from_arrow(requests.sparkSession, distinct.rename_columns(VIEW_KEY))
+    return select_distinct(requests, [c.SNAPSHOT_ID, c.QMGR], VIEW_KEY)
 
 
 def _with_first_open(plans: DataFrame, opened: DataFrame, edition: Edition) -> DataFrame:

@@ -18,11 +18,10 @@ from clwl_spark.snapshots.views import (
     VIEWER,
     TopologyFrames,
     describe_viewers,
-    has_row,
     local_rows,
     remote_rows,
 )
-from clwl_spark.spark.frames import rows_at_hand
+from clwl_spark.spark.frames import has_row, may_have_row
 from clwl_spark.spark.materialize import Materialize
 from clwl_spark.tables import columns as c
 
@@ -163,8 +162,7 @@ def scopes_with_origin(
 
 def has_no_scope(topology: TopologyFrames, scope: str) -> bool:
     """Return whether it is known without a query that no topic sets `pub_scope` or `sub_scope`."""
-    rows = rows_at_hand(topology.topics)
-    return rows is not None and set(_SCOPES).isdisjoint(pc.unique(rows[scope]).to_pylist())
+    return not may_have_row(topology.topics, pc.field(scope).isin(_SCOPES))
 
 
 def local_publications(
@@ -220,8 +218,7 @@ def subscribed_qmgrs(
 
 def _has_no_subscriptions(topology: TopologyFrames, kind: SubType) -> bool:
     """Return whether it is known without a query that there are no subscriptions of a type."""
-    rows = rows_at_hand(topology.subscriptions)
-    return rows is not None and kind.value not in pc.unique(rows[c.SUBTYPE]).to_pylist()
+    return not may_have_row(topology.subscriptions, pc.field(c.SUBTYPE) == kind.value)
 
 
 def receiving_subscriptions(

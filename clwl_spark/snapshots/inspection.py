@@ -162,7 +162,7 @@ def _summarize_tables(
     """Summarize all tables in one query, which leaves out those that were and stay empty."""
     queries = []
     for name, frame in frames.items():
-        is_new = _has_no_stored_rows(source, name, snapshot_ids)
+        is_new = source.is_known_without(name, c.SNAPSHOT_ID, snapshot_ids)
         if not (is_new and is_known_empty(frame)):
             queries.append(
                 _summarize_changes(source, TABLES[name], frame, snapshot_ids, is_new=is_new)
@@ -186,13 +186,6 @@ def rows_to_change(
     latest = F.coalesce(NEW, OLD).alias("row")
     is_deleted = F.col(NEW).isNull().alias(IS_DELETED)
     return pairs.select(latest, is_deleted).select("row.*", IS_DELETED)
-
-
-def _has_no_stored_rows(source: TableSource, table: str, snapshot_ids: Sequence[str]) -> bool:
-    """Return whether it is known without a query that a table has no rows of these snapshots."""
-    # With a limit of 0 rows, the result is None if there is any, or if a query would be needed.
-    existing = source.few_in_memory(table, c.SNAPSHOT_ID, snapshot_ids, 0, names=[c.SNAPSHOT_ID])
-    return existing is not None
 
 
 def _summarize_changes(

@@ -108,6 +108,11 @@ class TableSource(ABC):
         rows = self.in_memory(table, column, values, or_empty=False)
         return cast("list[dict[str, Any]]", rows.to_pylist())
 
+    def is_known_without(self, table: str, column: str, values: Values) -> bool:
+        """Return whether it is known, without a query, that no row has one of some values."""
+        # With a limit of 0 rows, the result is None if there is any, or if a query would be needed.
+        return self.few_in_memory(table, column, values, 0, names=[column]) is not None
+
     def greatest(self, table: str, column: str) -> list[dict[str, Any]]:
         """Return the rows that have the greatest value in a numeric column, as dicts."""
         frame = self.read(table)

@@ -8,12 +8,12 @@ repositories, which is a *first open*.
 Source: SEMANTICS 1 (S2 to S4, S2a), 3, P1, P2, P8, P35 to P37.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from functools import reduce
 from itertools import chain
-from typing import Any, Final, cast
+from typing import Final, cast
 
 import numpy as np
 import pyarrow as pa
@@ -42,7 +42,7 @@ from clwl_spark.spark.conf import (
     in_one_task,
     max_driver_rows,
 )
-from clwl_spark.spark.frames import frame_from_arrow, rows_at_hand
+from clwl_spark.spark.frames import frame_from_arrow, has_row, may_have_row, rows_at_hand
 from clwl_spark.spark.materialize import (
     Materialize,
     checkpoint,
@@ -178,18 +178,6 @@ def read_topology(
         groups = SharingGroups.of(source, snapshot_ids)
         frames |= {table: read(table, groups) for table in GROUP_TABLES if table in frames}
     return TopologyFrames(**frames)
-
-
-def has_row(table: DataFrame, condition: Callable[[Callable[[str], Any]], Any]) -> bool:
-    """Return whether any row meets a condition, without a query if the rows are in memory.
-
-    Planning uses this to skip the steps for features that a snapshot does not have. `condition`
-    builds the test from a function that returns a column, either Spark's or Arrow's.
-    """
-    rows = rows_at_hand(table)
-    if rows is None:
-        return not table.where(condition(F.col)).isEmpty()
-    return bool(rows.filter(condition(pc.field)).num_rows)
 
 
 def group_members(queue_managers: DataFrame) -> DataFrame:
@@ -340,11 +328,7 @@ def _owner_rows(rows: pa.Table, keys: Sequence[str]) -> pa.Table | None:
 
 def may_have_views(table: DataFrame) -> bool:
     """Return whether a table may have rows from queue managers' DISPLAYs, not only definitions."""
-    rows = rows_at_hand(table)
-    if rows is None:
-        return True
-    observers = pc.unique(rows[c.OBSERVER]).to_pylist()
-    return any(observer != DEFAULT_OBSERVER for observer in observers)
+    return may_have_row(table, ~pc.field(c.OBSERVER).isin([DEFAULT_OBSERVER]))
 
 
 def with_clwlmruc(rows: DataFrame, queue_managers: DataFrame) -> DataFrame:

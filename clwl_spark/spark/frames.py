@@ -2,7 +2,7 @@
 
 import re
 import uuid
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import cache
 from itertools import count
@@ -41,6 +41,9 @@ _MAX_IN_LIST: Final = 1_000
 """Up to this many values are listed in a query. More are joined."""
 
 Cells = Sequence[Any] | Mapping[str, Any]
+
+Condition = Callable[[Callable[[str], Any]], Any]
+"""A test that is written once for Spark and Arrow, such as `lambda col: col("qmgr") == "A"`."""
 
 
 def frame_from_rows(
@@ -104,7 +107,8 @@ def with_rows(frame: DataFrame, rows: pa.Table) -> DataFrame:
 def rows_at_hand(frame: DataFrame) -> pa.Table | None:
     """Return the Arrow copy of its rows that a DataFrame carries; None if it has none.
 
-    Callers use them to leave out steps that no row needs, which makes plans smaller and faster.
+    They save queries, and let callers leave out steps that no row needs. Prefer the functions
+    below, which choose between these rows and a query, so that a caller has only one path.
     """
     return vars(frame).get(_ROWS)
 
@@ -113,6 +117,76 @@ def is_known_empty(frame: DataFrame) -> bool:
     """Return whether a frame is known, without a query, to have no rows."""
     rows = rows_at_hand(frame)
     return rows is not None and not rows.num_rows
+
+
+def may_have_row(frame: DataFrame, condition: pc.Expression) -> bool:
+    """Return False only if it is known, without a query, that no row meets a condition."""
+    rows = rows_at_hand(frame)
+    return rows is None or bool(rows.filter(condition).num_rows)
+
+
+def has_row(frame: DataFrame, condition: Condition | None = None) -> bool:
+    """Return whether a frame has any row, or any that meets a condition."""
+    rows = rows_at_hand(frame)
+    if rows is None:
+        selected = frame.where(condition(F.col)) if condition else frame
+        return not selected.isEmpty()
+    matching = rows.filter(condition(pc.field)) if condition else rows
+    return bool(matching.num_rows)
+
+
+def where(frame: DataFrame, condition: Condition) -> DataFrame:
+    """Select the rows that meet a condition. Rows at hand stay at hand."""
+    selected = frame.where(condition(F.col))
+    rows = rows_at_hand(frame)
+    return selected if rows is None else with_rows(selected, rows.filter(condition(pc.field)))
+
+
+def where_in(frame: DataFrame, column: str, values: Sequence[str] | Sequence[int]) -> DataFrame:
+    """Select the rows that have one of the values in a column; all rows if `column` is blank."""
+    if not column:
+        return frame
+    if (rows := rows_at_hand(frame)) is not None:
+        is_selected = pc.is_in(rows[column], pa.array(values, rows[column].type), skip_nulls=True)
+        return frame_from_arrow(frame.sparkSession, rows.filter(is_selected), frame.schema)
+    if len(values) <= _MAX_IN_LIST:
+        return frame.where(F.col(column).isin(list(values)))
+    keys = frame_from_rows(frame.sparkSession, ([x] for x in values), frame.select(column).schema)
+    return frame.join(F.broadcast(keys), column, "left_semi")
+
+
+def count_rows(frame: DataFrame, limit: int | None = None) -> int:
+    """Count a frame's rows. A query stops counting at `limit`."""
+    rows = rows_at_hand(frame)
+    if rows is not None:
+        return int(rows.num_rows)
+    return frame.count() if limit is None else frame.limit(limit).count()
+
+
+def collect_rows(frame: DataFrame, limit: int | None = None) -> pa.Table:
+    """Return a frame's rows in Arrow. A query returns at most `limit` of them."""
+    rows = rows_at_hand(frame)
+    if rows is not None:
+        return rows
+    return to_arrow(frame if limit is None else frame.limit(limit))
+
+
+def distinct_values(frame: DataFrame, column: str, limit: int) -> pa.Array:
+    """Return the distinct values of a column. A query returns at most `limit` of them."""
+    rows = rows_at_hand(frame)
+    if rows is None:
+        rows = to_arrow(frame.select(column).distinct().limit(limit))
+    return rows[column].unique()
+
+
+def select_distinct(frame: DataFrame, columns: Sequence[str], names: Sequence[str]) -> DataFrame:
+    """Select the distinct values of some columns, under new names."""
+    rows = rows_at_hand(frame)
+    if rows is None:
+        renamed = (F.col(column).alias(name) for column, name in zip(columns, names, strict=True))
+        return frame.select(*renamed).distinct()
+    distinct = rows.group_by(list(columns)).aggregate([])
+    return frame_from_arrow(frame.sparkSession, distinct.rename_columns(list(names)))
 
 
 def distinct_rows(frame: DataFrame, *columns: str) -> list[tuple[str, ...]]:
@@ -157,19 +231,6 @@ def _to_ipc_stream(table: pa.Table, schema: pa.Schema) -> bytes:
     with pa.ipc.new_stream(sink, schema) as stream:
         stream.write_batch(pa.record_batch(columns, schema=schema))
     return bytes(sink.getvalue())
-
-
-def where_in(frame: DataFrame, column: str, values: Sequence[str] | Sequence[int]) -> DataFrame:
-    """Select the rows that have one of the values in a column; all rows if `column` is blank."""
-    if not column:
-        return frame
-    if (rows := rows_at_hand(frame)) is not None:
-        is_selected = pc.is_in(rows[column], pa.array(values, rows[column].type), skip_nulls=True)
-        return frame_from_arrow(frame.sparkSession, rows.filter(is_selected), frame.schema)
-    if len(values) <= _MAX_IN_LIST:
-        return frame.where(F.col(column).isin(list(values)))
-    keys = frame_from_rows(frame.sparkSession, ([x] for x in values), frame.select(column).schema)
-    return frame.join(F.broadcast(keys), column, "left_semi")
 
 
 def repartition_by_number(frame: DataFrame, partitions: int, column: str) -> DataFrame:

@@ -22,6 +22,7 @@ from clwl_spark.filesystem.locations import is_store, is_uri
 from clwl_spark.snapshots.table_source import TableSource, WritableSource
 from clwl_spark.spark.files import delete_session_folder, shares_local_files
 from clwl_spark.spark.frames import (
+    count_rows,
     frame_from_arrow,
     frame_from_rows,
     is_known_empty,
@@ -593,9 +594,7 @@ class Lake(WritableSource):
         """Count the rows of a table, from its log if possible."""
         delta = self.backend.open_log(table)
         if delta is None or unreadable_features(delta) or self._is_limited(table):
-            frame = self.read_or_empty(table)
-            rows = rows_at_hand(frame)
-            return frame.count() if rows is None else int(rows.num_rows)
+            return count_rows(self.read_or_empty(table))
         if not self.uses_delta_rs and add_actions(delta)["num_records"].null_count:
             return self.read(table).count()
         return local_reads.count_rows(self.path(table), delta)

@@ -5,7 +5,7 @@ from typing import Final
 from pyspark.sql import DataFrame
 
 from clwl_spark.filesystem.locations import join_path
-from clwl_spark.spark.frames import rows_at_hand, to_arrow
+from clwl_spark.spark.frames import distinct_values
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_reads import active_files, files_with_hashes
 from clwl_spark.store.protocol import SMALL_ROWS
@@ -24,10 +24,7 @@ def read_referenced(lake: Lake, table: Table, referring: DataFrame, *columns: st
     if delta is None or delta.metadata().partition_columns or lake.count(table.name) <= SMALL_ROWS:
         return lake.read_or_empty(table.name)
 
-    rows = rows_at_hand(referring)
-    if rows is None:
-        rows = to_arrow(referring.select(columns[0]).distinct().limit(_MAX_IDS))
-    ids = rows[columns[0]].unique()
+    ids = distinct_values(referring, columns[0], _MAX_IDS)
     version = delta.version()
     source = lake.dataset(table.name, version=version)
     folder = lake.path(table.name)

@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager, nullcontext
 from pyspark.errors import PySparkException
 
 from clwl_spark.spark.conf import ONE_JOB_ROWS, in_one_task, tuned_for
-from clwl_spark.spark.frames import rows_at_hand
+from clwl_spark.spark.frames import count_rows
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.marks import read_mark
@@ -44,8 +44,7 @@ def _estimate_rows(lake: Lake, table: str, times: TimeRanges) -> float:
         return math.inf if counts.null_count else sum(counts.to_pylist())
     try:
         rows = lake.read_times(table, times)
-        at_hand = rows_at_hand(rows)
         with in_one_task(lake.spark):
-            return rows.limit(ONE_JOB_ROWS + 1).count() if at_hand is None else len(at_hand)
+            return count_rows(rows, limit=ONE_JOB_ROWS + 1)
     except (PySparkException, Py4JJavaError):  # The block may not need this table.
         return math.inf

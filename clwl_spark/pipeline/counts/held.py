@@ -18,7 +18,7 @@ from clwl_spark.pipeline.counts.recount import (
 )
 from clwl_spark.pipeline.counts.stored import stored_counts
 from clwl_spark.routing.plans.classes import RENAMED
-from clwl_spark.spark.frames import is_known_empty, rows_at_hand
+from clwl_spark.spark.frames import has_row, is_known_empty
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
@@ -64,8 +64,7 @@ def has_held(lake: Lake) -> bool:
         if not lake.span:
             return bool(lake.count(HELD_COUNTS.name))
         rows = lake.read_times(HELD_COUNTS.name, TimeRanges.during(lake.span).rounded(BUCKET))
-        at_hand = rows_at_hand(rows)
-        return bool(rows.select(WEIGHT).take(1) if at_hand is None else at_hand.num_rows)
+        return has_row(rows)
     except (PySparkException, Py4JJavaError):  # A reader may have been granted only older tables.
         return False
 

@@ -19,7 +19,13 @@ from clwl_spark.pipeline.counts.held import (
 from clwl_spark.pipeline.counts.recount import bucket_start, recount, sum_counts
 from clwl_spark.pipeline.counts.stored import stored_counts
 from clwl_spark.pipeline.intake.pending import count_backlog
-from clwl_spark.spark.frames import frame_from_arrow, is_known_empty, rows_at_hand, to_arrow
+from clwl_spark.spark.frames import (
+    distinct_values,
+    frame_from_arrow,
+    is_known_empty,
+    rows_at_hand,
+    to_arrow,
+)
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.lookups import read_referenced
@@ -225,10 +231,7 @@ class Counts:
 def _held_path_ids(lake: Lake) -> list[int]:
     """Return the paths that held messages had at their put; none if they are too many to list."""
     rows = lake.read_times(HELD_COUNTS.name, TimeRanges.during(lake.span).rounded(BUCKET))
-    held = rows_at_hand(rows)
-    if held is None:
-        held = to_arrow(rows.select(PATH_ID).distinct().limit(_MAX_LISTED_PATHS))
-    ids: list[int] = held[PATH_ID].unique().to_pylist()
+    ids: list[int] = distinct_values(rows, PATH_ID, _MAX_LISTED_PATHS).to_pylist()
     return ids if len(ids) < _MAX_LISTED_PATHS else []
 
 

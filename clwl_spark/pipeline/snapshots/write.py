@@ -29,7 +29,7 @@ from clwl_spark.snapshots.inspection import (
 )
 from clwl_spark.snapshots.table_source import select_rows
 from clwl_spark.spark.conf import ONE_TASK_ROWS, in_one_task
-from clwl_spark.spark.frames import frame_from_rows, rows_at_hand, to_arrow
+from clwl_spark.spark.frames import collect_rows, frame_from_rows, rows_at_hand
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.protocol import SMALL_ROWS
 from clwl_spark.tables import (
@@ -298,8 +298,7 @@ def commit_snapshots(lake: Lake, inspection: Inspection, snapshots: DataFrame) -
 
 def _write_changes(lake: Lake, inspection: Inspection, snapshots: DataFrame) -> dict[str, int]:
     """Write snapshots' changed tables, quarantining them meanwhile; return the row counts."""
-    given = rows_at_hand(snapshots)
-    given = to_arrow(snapshots) if given is None else given
+    given = collect_rows(snapshots)
     heads = {x[c.SNAPSHOT_ID]: x for x in given.select(SNAPSHOTS.names).to_pylist()}
     stored = {x[c.SNAPSHOT_ID]: x for x in lake.in_memory(SNAPSHOTS.name).to_pylist()}
     new = heads.keys() - {x for x, row in stored.items() if row[c.SOURCE] != DROPPED}

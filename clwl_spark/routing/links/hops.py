@@ -43,7 +43,7 @@ from clwl_spark.routing.plans.snapshot_paths import (
 )
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, to_arrow
+from clwl_spark.spark.frames import frame_from_arrow, to_arrow
 from clwl_spark.spark.materialize import BROADCAST_ROWS
 from clwl_spark.tables import (
     CLUSTER_CHANNELS,
@@ -308,10 +308,7 @@ def load_plans(source: TableSource, ids: Collection[int]) -> dict[int, PutPlan]:
 
 def _rows_of_plans(source: TableSource, table: str, ids: Collection[int]) -> list[Row]:
     """Read a table's rows for some plan IDs, with a query only if they are too many."""
-    rows = source.few_in_memory(table, c.PLAN_ID, list(ids))
-    if rows is None:
-        keys = frame_from_rows(source.spark, zip(ids), f"{c.PLAN_ID} bigint")
-        rows = to_arrow(source.read_or_empty(table).join(keys, c.PLAN_ID, "left_semi"))
+    rows = source.in_memory(table, c.PLAN_ID, list(ids))
     return list(rows.to_pylist())
 
 

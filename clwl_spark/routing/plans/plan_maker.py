@@ -53,7 +53,7 @@ from clwl_spark.snapshots.views import (
     describe_viewers,
     in_clusters,
 )
-from clwl_spark.spark.frames import frame_from_rows, rows_at_hand
+from clwl_spark.spark.frames import frame_from_rows, rows_at_hand, where
 from clwl_spark.spark.materialize import (
     Materialize,
     broadcast_if_small,
@@ -98,12 +98,11 @@ def is_same_content(topology: TopologyFrames, one: str, other: str) -> bool:
     for table in fields(topology):
         frame = getattr(topology, table.name)
         content = [name for name in frame.columns if name != c.SNAPSHOT_ID]
-        rows = rows_at_hand(frame)
+        both = where(frame, lambda col: col(c.SNAPSHOT_ID).isin([one, other]))
+        rows = rows_at_hand(both)
         if rows is None:
-            both = frame.where(F.col(c.SNAPSHOT_ID).isin(one, other))
             unpaired_rows.append(both.groupBy(*content).count().where("count != 2").select("count"))
             continue
-        rows = rows.filter(pc.field(c.SNAPSHOT_ID).isin([one, other]))
         distinct_count = rows.group_by(content).aggregate([]).num_rows
         if rows.num_rows != 2 * distinct_count:
             return False
