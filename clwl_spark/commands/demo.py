@@ -128,12 +128,13 @@ def show(context: Context, options: DemoOptions, result: DemoResult) -> TextPart
     """Yield the demo's terminal text: whether messages arrive, a sample put, and a review."""
     from clwl_spark.analyses import demo
     from clwl_spark.analyses.review.inputs import review_snapshots
+    from clwl_spark.pipeline.account.model import Account
     from clwl_spark.render.demo import put_parts, review_parts, traffic_parts
     from clwl_spark.render.report.traffic import whole_path_traffic
 
     traffic = result.traffic or whole_path_traffic(context)
     # The sample's rejected puts are deliberate, so the demo counts them without advice on a repair.
-    counted = replace(traffic, history=replace(traffic.history, doubts=()))
+    counted = replace(traffic, history=replace(traffic.history, account=Account()))
     is_same = counted.assessment.verdict == traffic.assessment.verdict
     yield from traffic_parts((counted if is_same else traffic).to_json())
     yield from put_parts(result.explain)

@@ -63,9 +63,8 @@ def run(context: Context, options: IncidentOptions) -> Incident:
     from clwl_spark.analyses.incident.causes import diagnose_incident
     from clwl_spark.analyses.incident.evidence import PutFilter
     from clwl_spark.analyses.incident.incident import investigate_incident, resolve_question
-    from clwl_spark.pipeline.account.doubt import assess
     from clwl_spark.pipeline.account.inquiry import Inquiry
-    from clwl_spark.pipeline.account.reading import find_doubts
+    from clwl_spark.pipeline.account.reading import read_account
     from clwl_spark.tables.timestamps import from_epoch_micros
     from clwl_spark.time_options import TimeSpan
 
@@ -77,8 +76,8 @@ def run(context: Context, options: IncidentOptions) -> Incident:
     # Without --until, the incident ends at the last routed put, but later ones may be missing.
     until = None if question.until is None else from_epoch_micros(question.until)
     period = TimeSpan.including(from_epoch_micros(question.since), until)
-    doubts = find_doubts(Inquiry(context.during(period)))
-    return replace(found, assessment=assess(found.assessment, doubts), doubts=doubts)
+    account = read_account(Inquiry(context.during(period)), counts=False)
+    return replace(found, assessment=account.qualify(found.assessment), doubts=account.doubts)
 
 
 def show(context: Context, options: IncidentOptions, result: Incident) -> TextParts:

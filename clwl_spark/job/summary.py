@@ -6,7 +6,7 @@ from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.missing_puts import check_volumes
 from clwl_spark.pipeline.account.model import Account
-from clwl_spark.pipeline.account.reading import LAKE_FINDERS, find_doubts, read_account
+from clwl_spark.pipeline.account.reading import LAKE_FINDERS, read_account
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.derived import Derived, DoubtCheck, Inputs, refresh
 from clwl_spark.pipeline.events.periods import snapshot_periods
@@ -59,7 +59,7 @@ def _explain(inquiry: Inquiry, account: Account) -> dict[str, QueryAnswer]:
 def _account_of_job(inquiry: Inquiry, changes: Changes, ingested: str | None) -> Account:
     """Read and store the period's account, and add the doubts about other times that are new."""
     if inquiry.only_runs:
-        account = Account(doubts=find_doubts(inquiry, LAKE_FINDERS))
+        account = read_account(inquiry, LAKE_FINDERS, counts=False)
     else:
         account = read_account(inquiry)
     check = DoubtCheck(inquiry, account.doubts, _unjudged_before(inquiry, ingested))

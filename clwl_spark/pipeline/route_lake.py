@@ -19,7 +19,7 @@ from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.pipeline import run
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.model import FIRST_HOP_ONLY, Account
-from clwl_spark.pipeline.account.reading import LAKE_FINDERS, find_doubts, read_account
+from clwl_spark.pipeline.account.reading import LAKE_FINDERS, read_account
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.derived import Derived, Inputs, refresh
 from clwl_spark.pipeline.hops.coverage import count_hops, prepare_hops
@@ -141,7 +141,7 @@ def summarize_lake(context: Context, *, with_hops: bool) -> dict[str, Any]:
         account = read_account(inquiry)
         document["hops"] = count_hops(context.lake, inquiry.dispositions)
     else:
-        account = Account(doubts=find_doubts(inquiry, LAKE_FINDERS))
+        account = read_account(inquiry, LAKE_FINDERS, counts=False)
     if account.dispositions:
         document |= account.dispositions.to_json()
     verdict = account.assessment if account.dispositions or account.doubts else FIRST_HOP_ONLY

@@ -8,7 +8,7 @@ from clwl_spark.pipeline.account.doubt import DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.missing_puts import check_volumes, recheck_volumes
 from clwl_spark.pipeline.account.model import Account
-from clwl_spark.pipeline.account.reading import FINDERS, LAKE_FINDERS, find_doubts, read_account
+from clwl_spark.pipeline.account.reading import FINDERS, LAKE_FINDERS, read_account
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.covered_period import CoveredPeriod
@@ -99,7 +99,8 @@ def account_of_run(
         counts = read_counts(context.lake, run_ids=[run[c.RUN_ID] for run in routed])
         account = read_account(replace(inquiry, known_counts=counts), FINDERS.keys() - skipped)
     else:
-        account = Account(period, doubts=find_doubts(inquiry, LAKE_FINDERS.keys() - skipped))
+        account = read_account(inquiry, LAKE_FINDERS.keys() - skipped, counts=False)
+        account = replace(account, period=period)
     if stores_doubts:
         refresh(Inputs(context.lake, doubts=DoubtCheck(inquiry, account.doubts)), Derived.DOUBTS)
     return replace(

@@ -22,7 +22,7 @@ from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.model import Account
-from clwl_spark.pipeline.account.reading import FINDERS, find_doubts
+from clwl_spark.pipeline.account.reading import FINDERS, read_account
 from clwl_spark.pipeline.backlogs.basis import read_basis
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.counts.held import has_held
@@ -195,7 +195,7 @@ def _traffic_metrics(context: Context) -> tuple[CoveredPeriod, list[LakeMetric]]
     bounds = (F.unix_micros(F.min(c.PUT_TIME)), F.unix_micros(F.max(LAST_PUT)))
     if not (spans := counts.outcomes.groupBy(c.SNAPSHOT_ID).agg(*bounds).collect()):
         arrivals = _arrival_metrics(DispositionCounts()) if lake.span else []
-        account = Account(doubts=find_doubts(Inquiry(context, known_counts=counts)))
+        account = read_account(Inquiry(context, known_counts=counts), counts=False)
         return CoveredPeriod(lake.span), [*arrivals, *_verdict_metrics(account)]
     newest, _, last = max(spans, key=lambda x: x[2])
     latest = (
@@ -226,7 +226,7 @@ def _traffic_metrics(context: Context) -> tuple[CoveredPeriod, list[LakeMetric]]
     # A new snapshot settles no doubt, so they are looked for in at least a day of puts.
     last_day = TimeSpan(from_epoch_micros(last - DAY))
     doubted = lake.span or TimeSpan(from_epoch_micros(min(first, last - DAY)))
-    account = Account(dispositions=ends, doubts=find_doubts(Inquiry(context.during(doubted))))
+    account = read_account(Inquiry(context.during(doubted)), counts=False).with_counts(ends)
     failures = _failure_metric(
         [doubt for doubt in account.doubts if doubt.span.overlaps(last_day)],
         recent,

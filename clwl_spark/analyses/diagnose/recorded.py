@@ -13,7 +13,7 @@ from clwl_spark.paths.findings import Depth, Finding, Impact, as_sentence
 from clwl_spark.paths.model import StoredCause
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
-from clwl_spark.pipeline.account.reading import FINDERS, find_doubts
+from clwl_spark.pipeline.account.reading import FINDERS, read_account
 from clwl_spark.pipeline.backlogs.corrections.records import has_records
 from clwl_spark.pipeline.backlogs.corrections.trust import refuted_causes
 from clwl_spark.pipeline.context import Context
@@ -37,9 +37,10 @@ def with_account(
     kinds = FINDERS.keys() - {DoubtKind.NOT_ROUTED}
     in_files = {(failure.put.qmgr, failure.put.object_name) for failure in given.failures}
 
+    account = read_account(Inquiry(context.during(examined)), kinds, counts=False)
     findings = list(found.findings)
     doubts = []
-    for doubt in find_doubts(Inquiry(context.during(examined)), kinds):
+    for doubt in account.doubts:
         is_current = doubt.span.overlaps(last_day)
         if doubt.kind == DoubtKind.ASSUMED_BINDING:
             if history.is_all_routed and not given.has_traffic:

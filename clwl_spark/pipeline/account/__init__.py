@@ -7,6 +7,7 @@ Every command and page that says whether a lake's messages arrived reads it.
 - `reading`: `read_account`, and the list of the functions that find doubts.
 - `inquiry`: what those functions are given.
 - `volumes`: the rule by which `missing_puts` compares a day with earlier ones.
+- `stale`: from when the derived results are out of date.
 - `stored`: the table behind the view `doubts`.
 
 The other modules find doubts. To add a kind, write one such function and list it in `reading`.

@@ -100,6 +100,14 @@ class Account:
     def basis_text(self) -> str:
         return self.basis.text if self.basis else ""
 
+    def with_counts(self, dispositions: DispositionCounts) -> "Account":
+        """Return this account with counts that its reader has summed itself."""
+        return replace(self, dispositions=dispositions)
+
+    def qualify(self, found: Assessment) -> Assessment:
+        """Apply the doubts to a reader's own verdict on the same period."""
+        return assess(found, self.doubts)
+
     def with_doubts(self, doubts: Sequence[Doubt]) -> "Account":
         """Return this account with further doubts."""
         return replace(self, doubts=by_urgency([*self.doubts, *doubts]))

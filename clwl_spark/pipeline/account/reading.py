@@ -90,8 +90,18 @@ ACCOUNT_TABLES: Final = (*TRAFFIC_TABLES, *(table.name for table in _OTHER_TABLE
 """A cached account is valid until one of these tables changes."""
 
 
-def read_account(inquiry: Inquiry, kinds: Iterable[DoubtKind] = tuple(FINDERS)) -> Account:
-    """Count how the puts of a period end, and find the doubts about those counts."""
+def read_account(
+    inquiry: Inquiry, kinds: Iterable[DoubtKind] = tuple(FINDERS), *, counts: bool = True
+) -> Account:
+    """Count how the puts of a period end, and find the doubts about those counts.
+
+    Args:
+        kinds: the doubts to look for.
+        counts: False saves the queries for the counts, the period and the basis. It is for a
+            reader that has its own findings, and passes them to `with_counts` or `qualify`.
+    """
+    if not counts:
+        return Account(doubts=find_doubts(inquiry, kinds))
     period = period_of(inquiry.counts.outcomes, inquiry.span)
     trust = read_trust(inquiry.counts, inquiry.dispositions)
     account = Account(

@@ -12,7 +12,7 @@ from clwl_spark.errors import UsageError
 from clwl_spark.pipeline.account.doubt import Doubt
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.model import Account
-from clwl_spark.pipeline.account.reading import find_doubts
+from clwl_spark.pipeline.account.reading import read_account
 from clwl_spark.pipeline.account.stored import doubts_frame
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.counts.reading import Counts, read_counts
@@ -92,7 +92,7 @@ def run_questions(context: Context, questions: Sequence[Question], limit: int) -
         else Counts.of_detail(context.lake)
         for uses_counts in {question.uses_counts for question in questions}
     }
-    doubts = find_doubts(Inquiry(context, known_counts=counts.get(True)))
+    doubts = read_account(Inquiry(context, known_counts=counts.get(True)), counts=False).doubts
     results = {}
     context.progress("questions", 0, len(questions))
     for uses_counts, source in counts.items():
@@ -151,6 +151,7 @@ def _with_doubts(result: QueryResult, doubts: Sequence[Doubt]) -> QueryResult:
 def open_view(context: Context, name: str, lifetime: ExitStack) -> DataFrame:
     """Return a built-in SQL view as a DataFrame, which can be read until `lifetime` is closed."""
     if name == "doubts":  # The stored ones are only as of the last job.
-        return doubts_frame(context.lake.spark, find_doubts(Inquiry(context)))
+        account = read_account(Inquiry(context), counts=False)
+        return doubts_frame(context.lake.spark, account.doubts)
     frames = lifetime.enter_context(named_frames(context.lake.spark))
     return view_frame(context.lake, frames, name, context.routed_rule_set)

@@ -12,7 +12,8 @@ from clwl_spark.paths.findings import Impact
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind, assess
 from clwl_spark.pipeline.account.inquiry import Inquiry
-from clwl_spark.pipeline.account.reading import ACCOUNT_TABLES, find_doubts
+from clwl_spark.pipeline.account.model import Account
+from clwl_spark.pipeline.account.reading import ACCOUNT_TABLES, read_account
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.covered_period import covered_period
 from clwl_spark.pipeline.hops.dispositions import describe_undelivered, format_amount
@@ -38,7 +39,11 @@ class History:
     routed: RoutedEndings = field(default_factory=RoutedEndings)
     present: Present | None = None
     causes: Sequence[ListedCause] = ()
-    doubts: Sequence[Doubt] = ()
+    account: Account = field(default_factory=Account)
+
+    @property
+    def doubts(self) -> Sequence[Doubt]:
+        return self.account.doubts
 
     @property
     def not_arrived(self) -> float:
@@ -155,9 +160,9 @@ def routed_endings(context: Context) -> RoutedEndings:
 
 def read_history(context: Context, routed: RoutedEndings, paths: Paths | None) -> History:
     """Check a period's causes against the latest valid snapshot, whose engine is `paths`."""
-    doubts = find_doubts(Inquiry(context, known_dispositions=routed.counts))
+    account = read_account(Inquiry(context, known_dispositions=routed.counts), counts=False)
     if not paths:
-        return History(routed, None, list_causes(routed, None), doubts)
+        return History(routed, None, list_causes(routed, None), account)
     catalog = snapshot_catalog(context.lake)
     latest, current, later = catalog.refs[-1], context, RoutedEndings()
     if recent := _latest_traffic(context, latest.valid_from, is_empty=not routed.flows):
@@ -167,7 +172,7 @@ def read_history(context: Context, routed: RoutedEndings, paths: Paths | None) -
     diagnosis = diagnose_snapshot(current, latest.snapshot_id, paths=shared)
     puts = recorded_puts(context, paths, by_persistence=True)
     present = Present(catalog, paths, diagnosis, puts, later.flows)
-    return History(routed, present, list_causes(routed, present), doubts)
+    return History(routed, present, list_causes(routed, present), account)
 
 
 def _latest_traffic(context: Context, valid_from: int, *, is_empty: bool) -> Context | None:

@@ -7,7 +7,6 @@ from typing import Final
 from clwl_spark.analyses.diagnose.result import Diagnosis
 from clwl_spark.analyses.lake_paths import snapshot_paths
 from clwl_spark.paths.verdicts import Assessment, Verdict
-from clwl_spark.pipeline.account.model import Account
 from clwl_spark.pipeline.account.reading import ACCOUNT_TABLES
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.counts.reading import read_counts
@@ -133,7 +132,7 @@ class WholePaths:
 
         If only the latest configuration snapshot shows harm, its verdict is returned instead.
         """
-        routed = Account(dispositions=self._ranked, doubts=self.history.doubts).assessment
+        routed = self.history.account.with_counts(self._ranked).assessment
         if self.diagnosis and self.diagnosis.assessment.verdict == Verdict.HARM != routed.verdict:
             now, name = self.diagnosis.assessment, self.diagnosis.snapshot_id
             return replace(now, summary=f"in the latest snapshot, {name}, {now.summary}")

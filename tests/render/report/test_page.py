@@ -14,6 +14,7 @@ from clwl_spark.mq.vocabulary import Algorithm, Disposition
 from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.model import Ending
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
+from clwl_spark.pipeline.account.model import Account
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, EndingCount
 from clwl_spark.render.report.aggregate import bucket_width
 from clwl_spark.render.report.data import Funnel
@@ -104,7 +105,7 @@ def traffic(*endings, causes=(), rejected=False):
     counts = DispositionCounts([EndingCount("s", x, None, y) for x, y in endings])
     doubts = [Doubt(DoubtKind.REJECTED_PUTS, "1 put was rejected", "Correct it")] * rejected
     diagnosis = Diagnosis(causes, Examined(), snapshot_id="now")
-    return WholePaths(Traffic(), counts, diagnosis, History(doubts=doubts))
+    return WholePaths(Traffic(), counts, diagnosis, History(account=Account(doubts=doubts)))
 
 
 def test_rejected_messages_and_harm_in_the_latest_snapshot_prevent_an_all_clear():

@@ -24,7 +24,7 @@ from clwl_spark.paths.network import Network, open_network
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
-from clwl_spark.pipeline.account.reading import FINDERS, find_doubts
+from clwl_spark.pipeline.account.reading import FINDERS, read_account
 from clwl_spark.pipeline.account.timing import gaps_met_by, possible_overflow
 from clwl_spark.pipeline.backlogs.corrections.records import has_records
 from clwl_spark.pipeline.context import Context
@@ -43,7 +43,8 @@ def replay_doubts(
     """Return the doubts about a period and its replays. `simulated` has the counts of `before`."""
     inquiry = Inquiry(context)
     # A replay also routes the messages that the lake has not routed yet.
-    doubts = find_doubts(inquiry, [kind for kind in FINDERS if kind != DoubtKind.NOT_ROUTED])
+    kinds = [kind for kind in FINDERS if kind != DoubtKind.NOT_ROUTED]
+    doubts = list(read_account(inquiry, kinds, counts=False).doubts)
     if all(doubt.kind != DoubtKind.REJECTED_PUTS for doubt in doubts):
         doubts += _rejected_puts(context, before)
     doubts += _unexplained_harm(inquiry, simulated)
