@@ -16,7 +16,7 @@ from deltalake import DeltaTable
 import clwl_spark as cw
 from clwl_spark.cli import main
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 HOSTS = ("BIG", "SMALL")
 
@@ -128,7 +128,11 @@ def gateway_surprises(lake):
 
 
 def report(lake):
-    return [(x["kind"], x["messages"]) for x in gateway_surprises(lake)]
+    """The command that explains a forwarded put must be that of a channel's put."""
+    surprises = gateway_surprises(lake)
+    is_forwarded = lake.table("messages").first().qmgr != "GATE"
+    assert all(("--via CLUSTER" in surprise["ask"]) == is_forwarded for surprise in surprises)
+    return [(surprise["kind"], surprise["messages"]) for surprise in surprises]
 
 
 def gates(lake):
@@ -159,13 +163,10 @@ ANSWERS = {
 
 
 @pytest.mark.parametrize("question", ANSWERS)
-def test_a_forwarded_put_is_a_put(lakes, question):
+def test_a_forwarded_put_is_a_put(lakes, question, monkeypatch):
+    if question is shares:  # A replay in several tasks must count the same.
+        monkeypatch.setattr("clwl_spark.spark.parallel._MESSAGES_PER_TASK", 100)
     assert [*map(question, lakes)] == [ANSWERS[question]] * 2
-
-
-def test_the_report_explains_a_forwarded_put_as_that_of_a_channel(lakes):
-    commands = [y["ask"] for x in lakes for y in gateway_surprises(x)]
-    assert ["--via CLUSTER" in x for x in commands] == [False, True]
 
 
 def test_first_hop_keys_leave_out_forwarded_puts(lakes):
@@ -189,8 +190,3 @@ def test_the_load_behind_a_failed_gateway_moves_to_the_others(spark, tmp_path):
 def test_a_replay_has_no_puts_after_the_only_sender_ends(lakes):
     found = lakes[1].what_if("ENDMQM SHOP").to_json()
     assert found["all_hops"]["outcomes"] == {"before": 800, "after": 0}
-
-
-def test_a_replay_in_several_tasks_counts_the_same(lakes, monkeypatch):
-    monkeypatch.setattr("clwl_spark.spark.parallel._MESSAGES_PER_TASK", 100)
-    assert shares(lakes[1]) == ANSWERS[shares]

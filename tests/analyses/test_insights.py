@@ -18,7 +18,7 @@ from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import open_network
 from clwl_spark.render.shares import render_insights
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 WORLD = (
     snapshot("S1"),

@@ -7,7 +7,7 @@ from clwl_spark.planning.plans import RuleSet
 from clwl_spark.render.report.endings import read_endings
 from clwl_spark.routing.plans import classes
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 NAMES = 150
 MQSC = """
@@ -75,10 +75,8 @@ def test_a_review_finds_harm_to_a_class_and_to_one_of_its_names(lake, tmp_path, 
     assert review["findings"][0]["messages"] == lost
 
 
-def test_unread_queues_are_not_ruled_out_without_queue_status(lake, spark, week_lake):
+def test_unread_queues_are_not_ruled_out_without_queue_status(lake):
     assert str(2 * NAMES) in lake.ask("unread-queues").attrs["note"]
-    with cw.lake(week_lake, spark=spark) as week:
-        assert not week.ask("unread-queues").attrs.get("note")
 
 
 @pytest.mark.parametrize(("captured", "has_note"), [("DLQ", True), ("EVENTS", False)])

@@ -14,7 +14,7 @@ from clwl_spark.paths.model import Put
 from clwl_spark.pipeline.snapshots.ingest import IngestSettings, ingest
 from clwl_spark.planning.plans import RuleSet
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 SCENARIOS = ("into_cluster_1", "into_cluster_2", "into_cluster_3", "between_clusters_4",
              "between_clusters_5")  # fmt: skip

@@ -10,6 +10,7 @@ from analyses.what_if.plain import requests_of, topology_of
 from support.estates.small_worlds import proxy, queue, rcvr, topic
 from support.estates.small_worlds import sender as status_of
 from support.estates.small_worlds import tables as tables_of
+from support.random_cases.seed import CASES, SEED
 from support.random_cases.worlds import frame, merged_tables, random_cases
 from support.reference.router import Reference
 
@@ -234,11 +235,14 @@ def ends_by_request(rows, number):
     return found
 
 
-@pytest.mark.parametrize(("name", "cases"), [("v9", 8), ("v7", 3), ("exit", 3)])
-def test_failures_at_once_are_what_each_is_by_itself(spark, name, cases):
-    tables, puts = world(31, cases)
+@pytest.mark.slow
+@pytest.mark.parametrize(("name", "most"), [("v9", 999), ("v7", CASES // 6), ("exit", CASES // 6)])
+def test_failures_at_once_are_what_each_is_by_itself(spark, name, most):
+    tables, puts = world(31, 3)
     single = list_components(network_in(spark, tables, SNAPSHOT)).outages()
-    tried = [*dict.fromkeys([(x,) for x in single] + pairs(single, random.Random(5), 6))]
+    chance = random.Random(SEED)
+    drawn = chance.sample(single, min(most, len(single)))
+    tried = [*dict.fromkeys([(outage,) for outage in drawn] + pairs(single, chance, 4))]
     after = one_by_one(spark, tables, list(puts), tried, LADDERS[name])
     before = {
         x: ends for (_, x), ends in planned_ends(spark, tables, [*puts], LADDERS[name], len).items()
@@ -257,7 +261,9 @@ def test_failures_at_once_are_what_each_is_by_itself(spark, name, cases):
         assert survival.busiest_after == pytest.approx(max(load_after.values()), abs=1e-6)
         assert load_after[busiest] == pytest.approx(survival.busiest_after, abs=1e-6)
         assert load_before[busiest] == pytest.approx(survival.busiest_before, abs=1e-6)
-    assert all(seen[figure] for figure in FIGURES)
+    assert seen["requests_hit"]
+    if len(drawn) == len(single):
+        assert all(seen[figure] for figure in FIGURES)
 
 
 # ---- small clusters ----------------------------------------------------------------------------

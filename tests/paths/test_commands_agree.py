@@ -20,7 +20,7 @@ from clwl_spark.commands.trace import TraceOptions
 from clwl_spark.pipeline.context import Context
 from clwl_spark.web.flows import find_dependents, put_path
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 PUT = ("qmgr", "object_type", "object_name", "object_qmgr")
 CHANGED = CAPTURED + timedelta(hours=12)

@@ -1,6 +1,7 @@
 """Every command gives a flow the same verdict, and a further fault never improves it."""
 
 import json
+import re
 from random import Random
 
 import pytest
@@ -14,14 +15,20 @@ from clwl_spark.commands.assert_ import AssertOptions
 from clwl_spark.commands.base.session import without_lake
 from clwl_spark.commands.explain import ExplainOptions
 from clwl_spark.commands.trace import TraceOptions
-from clwl_spark.pipeline.files import open_files
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.model import Put
+from clwl_spark.paths.network import open_network
+from clwl_spark.paths.verdicts import assess
+from clwl_spark.pipeline.files import FILES_SNAPSHOT_ID, open_files
 from clwl_spark.settings import read_settings
 from clwl_spark.snapshots.from_files import Files
 from clwl_spark.web.flows import put_path
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 ORDER = ["ok", "unknown", "harm"]
+ESTATE_NAMES = re.compile(r"\b(SHOP|GATE|DEPOT|K|gate|depot)\b")
+"""The queue managers, cluster and hosts, which must differ between the copies of the estate."""
 
 
 @pytest.fixture
@@ -37,6 +44,24 @@ def opened(spark, tmp_path):  # noqa: ARG001 - the context uses the running sess
         yield open_texts
 
 
+def diagnosed_verdict(diagnosis, qmgr, name):
+    """Return the worst verdict among the findings that affect a flow."""
+    verdicts = [
+        finding.verdict
+        for finding in diagnosis.findings
+        if any(flow[:3] == (qmgr, name, "") for flow in finding.flows)
+    ]
+    return max(verdicts, key=ORDER.index, default="ok")
+
+
+def are_reachable(context, folder, senders, name):
+    rules = folder / "rules.yml"
+    facts = [f"reachable({name} from {qmgr})" for qmgr in senders]
+    rules.write_text(json.dumps({"assertions": facts}))
+    results = assert_.run(context, AssertOptions([rules])).to_json()["results"]
+    return [result["verdict"] == "PASSED" for result in results]
+
+
 def agreed_verdict(context, folder, qmgr="SHOP", name="SEND"):
     """Return the flow's verdict and that of the whole diagnosis."""
     answers = (
@@ -45,16 +70,30 @@ def agreed_verdict(context, folder, qmgr="SHOP", name="SEND"):
         put_path(context, TraceOptions(qmgr, name)),
     )
     diagnosis = diagnose_snapshot(context)
-    own = (x for x in diagnosis.findings if any(y[:3] == (qmgr, name, "") for y in x.flows))
-    verdicts = [x.to_json()["verdict"] for x in answers]
-    verdicts.append(max((x.verdict for x in own), key=ORDER.index, default="ok"))
-    assert len({*verdicts}) == 1, verdicts
-    (rules := folder / "rules.yml").write_text(
-        json.dumps({"assertions": [f"reachable({name} from {qmgr})"]})
-    )
-    (result,) = assert_.run(context, AssertOptions([rules])).to_json()["results"]
-    assert (result["verdict"] == "PASSED") == (verdicts[0] == "ok")
-    return verdicts[0], diagnosis.assessment.verdict
+    verdict = diagnosed_verdict(diagnosis, qmgr, name)
+    assert [answer.to_json()["verdict"] for answer in answers] == [verdict] * len(answers)
+    assert are_reachable(context, folder, [qmgr], name) == [verdict == "ok"]
+    return verdict, diagnosis.assessment.verdict
+
+
+def agreed_verdicts(opened, folder, fault_lists):
+    """Return the verdict on SEND for each list of faults. All the estates are in one snapshot."""
+    files = {}
+    for number, faults in enumerate(fault_lists):
+        numbered = rf"\g<0>{number}"
+        for name, text in with_faults(faults).items():
+            files[ESTATE_NAMES.sub(numbered, name)] = ESTATE_NAMES.sub(numbered, text)
+    context = opened(files)
+    senders = [f"SHOP{number}" for number in range(len(fault_lists))]
+    diagnosis = diagnose_snapshot(context)
+    verdicts = [diagnosed_verdict(diagnosis, qmgr, "SEND") for qmgr in senders]
+
+    paths = Paths(open_network(context.source, FILES_SNAPSHOT_ID))
+    flows = paths.flows(Put(qmgr, "SEND") for qmgr in senders)
+    assert [assess(flow).verdict for flow in flows.values()] == verdicts
+    reachable = are_reachable(context, folder, senders, "SEND")
+    assert reachable == [verdict == "ok" for verdict in verdicts]
+    return verdicts
 
 
 @pytest.mark.core
@@ -62,22 +101,30 @@ def test_the_healthy_estate_is_ok_everywhere(opened, tmp_path):
     assert agreed_verdict(opened(with_faults([])), tmp_path) == ("ok", "ok")
 
 
-@pytest.mark.parametrize("fault", FAULTS, ids=lambda x: " ".join(x.text.split()[-3:]))
-def test_each_fault_has_one_verdict(opened, tmp_path, fault):
-    assert agreed_verdict(opened(with_faults([fault])), tmp_path) == (fault.verdict,) * 2
+def test_each_fault_has_one_verdict(opened, tmp_path):
+    verdicts = agreed_verdicts(opened, tmp_path, [[fault] for fault in FAULTS])
+    assert dict(zip(FAULTS, verdicts, strict=True)) == {fault: fault.verdict for fault in FAULTS}
 
 
-@pytest.mark.parametrize("case", range(max(2, CASES // 5)))
-def test_commands_agree_and_adding_a_fault_never_improves_a_verdict(opened, tmp_path, case):
-    faults, earlier = Random(f"{SEED}/{case}").sample(FAULTS, 4), ("ok", "ok")
-    # Begin with the mild faults, or the first one would hide all the others.
-    faults.sort(key=lambda x: ORDER.index(x.verdict))
-    for count in range(2, len(faults) + 1):
-        verdicts = agreed_verdict(opened(with_faults(faults[:count])), tmp_path)
-        for now, before in zip(verdicts, earlier, strict=True):
-            least = max(before, faults[count - 1].verdict, key=ORDER.index)
-            assert ORDER.index(now) >= ORDER.index(least), faults[:count]
-        earlier = verdicts
+def test_a_doubt_is_unknown_everywhere(opened, tmp_path):
+    fault = next(fault for fault in FAULTS if fault.verdict == "unknown")
+    assert agreed_verdict(opened(with_faults([fault])), tmp_path) == ("unknown", "unknown")
+
+
+def test_commands_agree_and_adding_a_fault_never_improves_a_verdict(opened, tmp_path):
+    chance = Random(SEED)
+    fault_lists = []
+    for _ in range(max(2, CASES // 6)):
+        # Begin with the mild faults, or the first one would hide all the others.
+        faults = sorted(chance.sample(FAULTS, 4), key=lambda fault: ORDER.index(fault.verdict))
+        fault_lists += [faults[:count] for count in (2, 3, 4)]
+
+    verdicts = agreed_verdicts(opened, tmp_path, fault_lists)
+    severities = {}
+    for faults, verdict in zip(fault_lists, verdicts, strict=True):
+        least = max(severities.get(tuple(faults[:-1]), 0), ORDER.index(faults[-1].verdict))
+        assert ORDER.index(verdict) >= least, faults
+        severities[tuple(faults)] = ORDER.index(verdict)
 
 
 def test_a_fuller_dead_letter_queue_is_no_better(opened):

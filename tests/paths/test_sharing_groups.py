@@ -16,7 +16,7 @@ from clwl_spark.paths.channels import sender_crossing
 from clwl_spark.paths.network import open_network
 from clwl_spark.paths.queues import delivery_ending
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 SHARED = "QSGDISP(SHARED) CFSTRUCT(APP)"
 PAY = f"DEFINE QLOCAL(PAY) {SHARED} CLUSTER(K) DEFBIND(NOTFIXED) MAXDEPTH(100)"

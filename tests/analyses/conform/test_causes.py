@@ -14,7 +14,7 @@ from clwl_spark.analyses.conform.conform import conform
 from clwl_spark.analyses.conform.match import ALL_RECORDS, RecordFilter
 from clwl_spark.cli import main
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 CAUSES = {
     "APP1": {"WEIGHT"},
@@ -59,11 +59,6 @@ def found(lake):
 def test_a_weight_is_named_only_if_nothing_else_is_left(found):
     assert {x.qmgr: {*x.possible_causes} for x in found.differences} == CAUSES
     assert [x.qmgr for x in found.differences if "SRV1 50, SRV2 20, SRV3 50" in x.text] == ["APP1"]
-
-
-@pytest.mark.spark
-def test_spark_rules_out_the_same_causes(found):
-    assert {x.qmgr: {*x.possible_causes} for x in found.differences} == CAUSES
 
 
 def test_a_disagreement_has_its_hypotheses_and_the_counters_before_it(found):

@@ -37,7 +37,11 @@ from clwl_spark.mq.vocabulary import NullOpenId
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.tables.timestamps import to_epoch_micros
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
+
+
+PUTS = messages(60, "APP1", "ORDERS")
+"""Tests that record only the first of these share one routed lake."""
 
 
 @pytest.fixture
@@ -112,14 +116,14 @@ def test_a_record_of_a_message_that_was_routed_twice_is_compared_once(lake_of):
 
 
 def test_only_what_a_record_tells_is_compared(lake_of):
-    puts = messages(6, "APP1", "ORDERS")
+    puts = PUTS[:6]
     records = ways(world(), puts)
     records[0]["channel"] = None
     records[1]["dest_qmgr"] = None
     records[2] |= {"dest_qmgr": None, "channel": None, "xmitq": "SYSTEM.CLUSTER.TRANSMIT.QUEUE"}
     records[3] |= {"dest_qmgr": None, "channel": None, "xmitq": "ANOTHER"}
     records[4] |= {"reason": 2053}
-    found = conform(lake_of(world(), puts, records), RecordFilter())
+    found = conform(lake_of(world(), PUTS, records), RecordFilter())
     assert (found.compared, found.agree) == (6, 4)
     assert only(found).put_seq == 4
     assert only(found).seen["xmitq"] == "ANOTHER"
@@ -147,12 +151,12 @@ def test_a_message_waits_on_the_transmission_queue_of_its_own_snapshot(lake_of):
 
 
 def test_of_several_records_of_a_put_the_order_does_not_matter(spark, tmp_path):
-    puts = messages(12, "APP1", "ORDERS")
+    puts = PUTS[:12]
     records = ways(world(), puts)
     records.insert(4, {**records[4], "channel": "ANOTHER"})
     told = []
     for name, rows in (("as-is", records), ("turned", records[::-1])):
-        lake = routed_lake(spark, tmp_path / name, world(), puts, SECOND)
+        lake = routed_lake(spark, tmp_path / name, world(), PUTS, SECOND)
         put_rows(lake, "observed_routes", rows)
         told.append(conform(lake, RecordFilter()).first_disagreements)
     assert told[0] == told[1]
@@ -224,8 +228,8 @@ def test_what_an_exit_takes_away_is_looked_into(
 
 
 def test_object_queue_manager_and_time_narrow_it(lake_of):
-    puts = messages(9, "APP1", "ORDERS")
-    lake = lake_of(world(), puts, ways(world(), puts))
+    puts = PUTS[:9]
+    lake = lake_of(world(), PUTS, ways(world(), puts))
     since, until = (to_epoch_micros(NOON + timedelta(seconds=x)) for x in (3, 5))
     assert conform(lake, RecordFilter(since=since, until=until)).seen == 3
     assert conform(lake, RecordFilter(object_name="ORDERS", qmgr="APP1")).agree == 9
@@ -268,14 +272,12 @@ def test_the_other_order_of_the_rules_is_the_version(lake_of):
 
 
 def test_what_explains_no_message_more_is_not_named(lake_of):
-    puts = messages(60, "APP1", "ORDERS")
-    full = [{**x, "reason": 2053} for x in ways(world(), puts)]
-    one = only(conform(lake_of(world(), puts, full), RecordFilter()))
+    full = [{**x, "reason": 2053} for x in ways(world(), PUTS)]
+    one = only(conform(lake_of(world(), PUTS, full), RecordFilter()))
     assert (one.cause, one.fits, one.of) == ("UNKNOWN", 0, 60)
 
 
 def test_counts_of_channels_stand_beside_outcomes(lake_of):
-    puts = messages(30, "APP1", "ORDERS")
     count = {
         "qmgr": "APP1", "object_type": "CHANNEL", "object_name": "TO.SRV1", "remote_qmgr": "",
         "from_time": NOON, "to_time": NOON + timedelta(seconds=16), "messages": 7,
@@ -285,7 +287,7 @@ def test_counts_of_channels_stand_beside_outcomes(lake_of):
         {**count, "object_name": "TO.SRV9", "messages": 0},
         count,  # written twice, it is one count
     ]
-    found = conform(lake_of(world(), puts, [], observed_counts=[count, *others]), RecordFilter())
+    found = conform(lake_of(world(), PUTS, [], observed_counts=[count, *others]), RecordFilter())
     row, *rest = found.counts
     assert [(x["channel"], x["predicted"]) for x in rest] == [("TO.SRV1", 4), ("TO.SRV9", 0)]
     assert (row["channel"], row["counted"], row["predicted"]) == ("TO.SRV1", 7, 5)
@@ -293,7 +295,7 @@ def test_counts_of_channels_stand_beside_outcomes(lake_of):
 
 
 def test_nothing_seen_is_said(spark, tmp_path):
-    lake = routed_lake(spark, tmp_path, world(), messages(1, "APP1", "ORDERS"), SECOND)
+    lake = routed_lake(spark, tmp_path, world(), PUTS, SECOND)
     assert conform(lake, RecordFilter()).seen == 0
     for name in ("observed_routes", "observed_counts"):
         lake.remove_folder(lake.path(name))
@@ -322,10 +324,10 @@ def test_the_command_tells_and_writes_a_page(lake_of, tmp_path, capsys):
 
 
 def test_a_share_that_has_to_agree_is_held_by_the_exit_code(lake_of, capsys):
-    puts = messages(4, "APP1", "ORDERS")
+    puts = PUTS[:4]
     records = ways(world(), puts)
     records[3]["dest_qmgr"] = "SRV9"
-    words = ["conform", "--lake", lake_of(world(), puts, records).root, "--explain", "0"]
+    words = ["conform", "--lake", lake_of(world(), PUTS, records).root, "--explain", "0"]
     assert main([*words, "--fail-under", "0.75"]) == 0
     capsys.readouterr()
     assert main([*words, "--fail-under", "0.76", "--json"]) == 1
@@ -351,8 +353,8 @@ def test_a_put_that_was_foretold_to_fail_is_told_what_the_snapshot_lacks(lake_of
 
 
 def test_nearly_all_is_not_all(lake_of):
-    puts = messages(3, "APP1", "ORDERS")
-    found = conform(lake_of(world(), puts, ways(world(), puts)), RecordFilter())
+    puts = PUTS[:3]
+    found = conform(lake_of(world(), PUTS, ways(world(), puts)), RecordFilter())
     for agree, told in ((0, "0.00%"), (1, "<0.01%"), (99_999, ">99.99%"), (100_000, "100.00%")):
         assert f"({told})" in conformity_summary(replace(found, compared=100_000, agree=agree))
 

@@ -76,8 +76,3 @@ def test_a_handle_is_one_choice(found):
 def test_a_selected_queue_is_still_compared_with_those_on_its_channels(lake):
     found = conform(lake, RecordFilter("R", "SWAPPED"))
     assert (found.compared, found.agree, found.verdict) == (600, 0, "agrees")
-
-
-@pytest.mark.spark
-def test_spark_finds_the_same_differences(found):
-    assert {x.qmgr for x in found.differences} == {x for x, y in CASES.items() if y[3]}

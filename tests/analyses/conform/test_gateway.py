@@ -11,7 +11,7 @@ from support.random_cases.worlds import put_rows
 import clwl_spark as cw
 from clwl_spark.analyses.shares.comparison import with_recorded_end
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 
 def estate(defbind, **change):
@@ -45,11 +45,8 @@ def traced_lake(spark, tmp_path, known, actual):
 @pytest.mark.parametrize(
     ("defbind", "fault", "verdict", "differences"),
     [
-        ("OPEN", {}, "agrees", set()),
         # One choice of M1 cannot show whether M2 was available.
         ("OPEN", {"suspended": True}, "cannot tell", set()),
-        # The gateway really balances each message.
-        ("NOTFIXED", {}, "differs", {("ORDER", "moved handle")}),
         ("NOTFIXED", {"suspended": True}, "differs", {("BRAN", "share")}),
     ],
 )

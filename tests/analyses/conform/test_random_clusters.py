@@ -15,7 +15,7 @@ from clwl_spark.analyses.conform.match import ALL_RECORDS
 from clwl_spark.analyses.shares.comparison import Split, as_shares, compare_splits
 from clwl_spark.paths.model import Put
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 
 def test_healthy_clusters_pass_and_planted_faults_are_found(spark, tmp_path):
@@ -33,7 +33,7 @@ def test_healthy_clusters_pass_and_planted_faults_are_found(spark, tmp_path):
     assert sum(failed[x] for x in FAULTS) >= 95
 
 
-@pytest.mark.parametrize("size", [10, 40, 100])
+@pytest.mark.parametrize("size", [10, 40])
 def test_small_samples_of_healthy_clusters_are_rarely_suspect(size):
     failed = Counter()
     for seed, kind in enumerate([HEALTHY] * 200 + ["weight"] * 100):

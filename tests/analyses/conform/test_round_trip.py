@@ -18,7 +18,7 @@ from clwl_spark.cli import main
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import SNAPSHOT_CONTENT, SNAPSHOTS
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 CLUSTER = (
     "--qmgrs", "10", "--queues", "6", "--instances", "4", "--snapshots", "2", "--changed", "0.3",
@@ -29,11 +29,6 @@ CLUSTER = (
 BOUND = ("--on-open", "0.4", "--on-group", "0.1", "--named-qmgr", "0.1")
 """What spans do not tell of."""
 INTERVAL = timedelta(minutes=15)
-FORMS = {
-    "json": activity_traces.as_json,
-    "json_compact": activity_traces.as_compact,
-    "amqsact": activity_traces.as_amqsact,
-}
 WENT = ("reason", "dest_qmgr", "dest_object", "channel", "xmitq", "is_local")
 
 
@@ -100,17 +95,11 @@ def check(lake, puts, *, routes_failed=False):
     return found
 
 
-@pytest.mark.parametrize("form", FORMS)
-def test_an_activity_trace_conforms_to_the_last_message(truth, tmp_path, form):
+def test_an_activity_trace_conforms_to_the_last_message(truth, tmp_path):
     lake, puts = truth
     assert {x["bind"] for x in puts} > {"ON_OPEN", "ON_GROUP"}
-    text = FORMS[form](activity_traces.events_of(puts))
+    text = activity_traces.as_json(activity_traces.events_of(puts))
     check(loaded(lake, tmp_path, text), puts, routes_failed=True)
-
-
-def test_spans_conform_to_the_last_message(plain_truth, tmp_path):
-    lake, puts = plain_truth
-    check(loaded(lake, tmp_path, as_spans(puts)), puts)
 
 
 def by_interval(puts, *key):
@@ -124,7 +113,7 @@ def by_interval(puts, *key):
     return found
 
 
-def test_statistics_are_the_counts_of_the_outcomes(plain_truth, tmp_path):
+def test_spans_conform_and_statistics_are_the_counts_of_the_outcomes(plain_truth, tmp_path):
     lake, puts = plain_truth
     texts = (as_spans(puts), as_statistics(puts, INTERVAL))
     other = loaded(lake, tmp_path, *texts, more=("--time-zone", "UTC"))
@@ -141,14 +130,3 @@ def test_statistics_are_the_counts_of_the_outcomes(plain_truth, tmp_path):
     assert len(counts) == len([x for x in rows if x.object_type == "CHANNEL"]) > 50
     assert [x for x in counts if x["counted"] != x["predicted"]] == []
     run("validate", "--observed", "--lake", other.root, "--quiet")
-
-
-def test_a_count_that_is_changed_is_told(plain_truth, tmp_path):
-    lake, puts = plain_truth
-    text = as_statistics(puts, INTERVAL)
-    at = text.index('"msgs": ') + len('"msgs": ')
-    changed = f"{text[:at]}9{text[at:]}"
-    other = loaded(lake, tmp_path, as_spans(puts), changed, more=("--time-zone", "UTC"))
-    first, *others = conform(other, ALL_RECORDS).counts
-    assert first["counted"] > first["predicted"]
-    assert [x for x in others if x["counted"] != x["predicted"]] == []

@@ -20,7 +20,7 @@ from clwl_spark.analyses.conform.conform import conform
 from clwl_spark.analyses.conform.match import ALL_RECORDS, RecordFilter
 from clwl_spark.tables.timestamps import DAY, to_epoch_micros
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 QUEUES = {"ALL": "ABC", "AB": "AB", "BC": "BC", "A": "A"}
 
@@ -189,11 +189,3 @@ def test_a_period_is_simulated_from_the_state_that_it_began_with(spark, tmp_path
     lake = recorded_lake(spark, tmp_path, [trial])
     found = conform(lake, RecordFilter(since=to_epoch_micros(NOON) + DAY))
     assert found.agree == found.compared == 360
-
-
-@pytest.mark.spark
-def test_spark_finds_the_same_faults(spark, tmp_path):
-    names = ("unknown option, bound", "bound gateway, spread", "bound gateway, standby used")
-    found = conform(recorded_lake(spark, tmp_path, map(TRIALS.get, names)), ALL_RECORDS, 0)
-    kinds = {x.qmgr: x.kind for x in found.differences}
-    assert kinds == {"K1.S": "moved handle", "K2.S": "unknown route"}

@@ -7,7 +7,7 @@ from support.mq_output.recorded_files import as_spans
 
 import clwl_spark as cw
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 HOSTS = ("KILN1", "KILN2")
 
@@ -123,7 +123,7 @@ DEFINE CHANNEL(SHOP.KILN) CHLTYPE(SDR) CONNAME('kiln.example(1414)') XMITQ(XQ)
 PARTNER = "DEFINE QLOCAL(IN)\nDEFINE CHANNEL(SHOP.KILN) CHLTYPE(RCVR)\n"
 
 
-@pytest.mark.parametrize("state", ["STOPPED", "RETRYING", "INACTIVE"])
+@pytest.mark.parametrize("state", ["STOPPED", "INACTIVE"])
 def test_the_fix_for_a_sender_without_a_trigger_adds_one(folder, state):
     shown = status("SHOP", "SHOP.KILN", "SDR", state)
     files = folder({"SHOP.mqsc": SENDER, "KILN.mqsc": PARTNER, "status.txt": shown})

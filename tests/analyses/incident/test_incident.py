@@ -40,7 +40,7 @@ from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots.catalog import MissingSnapshotError
 from clwl_spark.tables.timestamps import to_epoch_micros
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 SINCE = NOON + timedelta(hours=1)
 AT = "2024-05-06T13:00:00Z"
@@ -78,6 +78,11 @@ def study(lake, until=None, **puts):
     )
 
 
+@pytest.fixture(scope="module")
+def found(lake):
+    return study(lake)
+
+
 def by_hand(lake):
     """(qmgr, dest_qmgr, since) -> messages, and bound ones."""
     counts, bound = Counter(), Counter()
@@ -88,8 +93,7 @@ def by_hand(lake):
     return counts, bound
 
 
-def test_shares_counts_and_the_rule_that_moved_them(lake):
-    found = study(lake)
+def test_shares_counts_and_the_rule_that_moved_them(lake, found):
     counts, _ = by_hand(lake)
     assert (found.before, found.after, found.between) == ("S1", "S2", ["S2"])
     assert {x.qmgr for x in found.puts} == {"APP1", "APP2"}
@@ -108,8 +112,7 @@ def test_shares_counts_and_the_rule_that_moved_them(lake):
     assert [round(x.expected_after, 2) for x in app2.ways] == [0.56, 0.44]
 
 
-def test_changes_on_its_ways_alone_are_listed(lake):
-    found = study(lake)
+def test_changes_on_its_ways_alone_are_listed(found):
     told = {(x["table"], x["attribute"], x["old"], x["new"]) for x in found.changes}
     assert ("channel_status", "status", "RUNNING", "RETRYING") in told
     assert ("cluster_channels", "clwlwght", None, 40) in told
@@ -117,8 +120,7 @@ def test_changes_on_its_ways_alone_are_listed(lake):
     assert found.other_changes > 0
 
 
-def test_what_is_bound_waits(lake):
-    found = study(lake)
+def test_what_is_bound_waits(lake, found):
     _, bound = by_hand(lake)
     (stuck,) = found.bound
     assert (stuck.qmgr, stuck.dest_qmgr) == ("APP1", "SRV1")
@@ -149,8 +151,8 @@ def test_who_waited_is_told_after_a_later_reallocation_as_before_it(spark, tmp_p
     assert [(x.channel, x.messages) for x in before] == [("TO.SRV1", 1)]
 
 
-def test_it_says_what_to_do(lake):
-    first, second, third = study(lake).advice
+def test_it_says_what_to_do(lake, found):
+    first, second, third = found.advice
     assert first.startswith("on APP1: DISPLAY CHSTATUS(TO.SRV1)")
     assert f"clwl reallocate --lake {lake.root} --qmgr APP1 --channel TO.SRV1" in second
     assert third.startswith("close and reopen ORDERS in the applications on APP1")
@@ -293,8 +295,8 @@ def test_one_queue_manager_alone_and_one_that_never_put(lake):
     assert put.ways[0].dest_qmgr == "SRV1"
 
 
-def test_only_what_is_put_to_objects_of_a_type(lake):
-    assert study(lake, object_type="QUEUE").puts == study(lake).puts
+def test_only_what_is_put_to_objects_of_a_type(lake, found):
+    assert study(lake, object_type="QUEUE").puts == found.puts
     (put,) = study(lake, qmgr="APP1", object_type="TOPIC").puts
     assert put.object_type == "TOPIC"
     assert not any(x.messages_before or x.messages_after for x in put.ways)

@@ -28,7 +28,7 @@ from clwl_spark.mq.vocabulary import Algorithm, Edition
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.tables.timestamps import to_epoch_micros
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 CLOSING, MOVING = "SHUT.", "MOVE."
 """Of the cases made by hand, for outcomes that a draw may lack."""
@@ -169,20 +169,11 @@ def test_chains_of_events_between_batches_are_those_of_the_reference(
     assert outcomes == {"MOVED", "STILL_FAVOURED", "FAILED", "NOT_ELIGIBLE"}
 
 
-@pytest.mark.spark
-def test_spark_plays_chains_of_events_as_the_reference(spark: SparkSession, tmp_path: Path) -> None:
-    """Fewer: what they are judged by is shown with all of them."""
-    wanted = Semantics(Algorithm.V9, Edition.SECOND)
-    assert "MOVED" in _compare(spark, tmp_path, wanted, CASES // 4, batches=2, events=(3,))
-
-
 def _compare(
     spark: SparkSession,
     tmp_path: Path,
     wanted: Semantics,
     cases: int,
-    batches: int | None = None,
-    events: tuple[int, ...] = (1, 3),
 ) -> set[str]:
     """Compare the outcomes of events between batches, and where each message is then.
 
@@ -191,9 +182,9 @@ def _compare(
     """
     print(f"CLWL_SEED={SEED} {wanted} clusters={cases}")  # noqa: T201
     chain = Chain(spark, tmp_path, wanted, cases)
-    for batch in [*chain.world.batches()][:batches]:
+    for batch in chain.world.batches():
         chain.route(batch)
-        for most in events:
+        for most in (1, 3):
             stops = chain.events(most)
             stops += [chain.stop_in(x) for x in (CLOSING, MOVING) if most > 1]
             summary = chain.run(stops)

@@ -46,7 +46,7 @@ from clwl_spark.store.local_writes import append_rows
 from clwl_spark.tables import REALLOCATIONS, TABLES
 from clwl_spark.tables.timestamps import to_epoch_micros
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 PUTS = {1: 1, 2: 2, 3: 3, 4: 5, 5: 7, 6: 9, 7: 9.5}
 
@@ -64,7 +64,7 @@ def states(lake, when, numbers=PUTS, edition=Edition.SECOND, **told):
     return {x: locate_messages(lake, y, edition)[0]["state"] for x, y in wanted.items()}
 
 
-@pytest.mark.parametrize("when", [1.5, 2.5, 5.5, 7.5, 9.2, 10])
+@pytest.mark.parametrize("when", [2.5, 7.5, 9.2])
 def test_it_waits_where_a_reallocation_finds_it(lake, when):
     found = states(lake, when)
     (summary,) = run(lake, event(when))

@@ -34,7 +34,7 @@ from clwl_spark.tables import CHANNEL_EVENTS
 from clwl_spark.tables.timestamps import to_epoch_micros
 from clwl_spark.tables.waiting import WaitingBy
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 SENDER = ("GATE", "TO.QM1")
 HALF = timedelta(minutes=30)

@@ -15,7 +15,7 @@ from clwl_spark.analyses.repository.model import RepositoryError
 from clwl_spark.analyses.repository.view import repository_view
 from clwl_spark.snapshots.catalog import MissingSnapshotError
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 CLUSTER = (
     qmgr("FR1"), qmgr("QM1"), qmgr("QM2"), qmgr("QM3"),

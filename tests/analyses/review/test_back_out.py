@@ -18,7 +18,7 @@ from clwl_spark.snapshots.mqsc_writer import qmgr_file_contents
 from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 CASES = max(2, ALL_CASES // 5)
 START = """* Queue manager name: QM1

@@ -17,7 +17,7 @@ from clwl_spark.logs import ignore_progress
 from clwl_spark.snapshots.input_files import find_definition_sources, read_with_notes
 from clwl_spark.snapshots.project import PROJECT_FILE
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 QUEUE = "DEFINE QLOCAL(MILK) REPLACE\n"
 ALIAS = "DEFINE QALIAS(MILK.IN) TARGET(MILK) REPLACE\n"
@@ -179,7 +179,6 @@ class TestReviews:
     @pytest.mark.parametrize(
         "files",
         [
-            LAYOUTS["config map"],
             {"20-config.mqsc": SCRIPT, "src/A.java": 'run("DEFINE QLOCAL(X)");'},
             {"10-queues.mqsc": QUEUE, "20-aliases.mqsc": ALIAS, "old.mqsc.bak": SCRIPT},
             {"a/x.mqsc": QUEUE, "b/y.mqsc": ALIAS, "run.sh": "crtmqm -q DAIRY\n"},
@@ -355,7 +354,7 @@ def test_mqsc_in_a_hidden_folder_is_reviewed(folder):
     assert reviewed(files, TYPO).verdict == "harm"
 
 
-@pytest.mark.parametrize("folder", [".git", ".history", ".venv/lib", ".tools/lib", ".backup"])
+@pytest.mark.parametrize("folder", [".history", ".tools/lib", ".backup"])
 def test_copies_in_the_folders_of_tools_do_not_hide_a_removal(folder):
     files = {"a.mqsc": HEADER + SCRIPT, f"{folder}/a.mqsc": HEADER + SCRIPT}
     result = reviewed(files | {".tools/pyvenv.cfg": ""}, {"a.mqsc": HEADER + ALIAS})

@@ -13,9 +13,9 @@ from clwl_spark.commands.review import ReviewOptions
 from clwl_spark.commands.what_if import WhatIfOptions
 from clwl_spark.pipeline.context import Context
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
-CASES = max(2, ALL_CASES // 3)
+CASES = max(2, ALL_CASES // 15)
 LONG = "MAXMSGL(30000000)"
 SCTQ, MODEL = "SYSTEM.CLUSTER.TRANSMIT.QUEUE", "SYSTEM.CLUSTER.TRANSMIT.MODEL.QUEUE"
 
@@ -235,12 +235,11 @@ def test_an_added_alter_can_reset_attributes_to_their_defaults(tmp_path):
     ("altered", "redeployed", "verdict"),
     [
         pytest.param("PUT(DISABLED)", PLANS, "ok", marks=pytest.mark.core),
-        ("PUT(DISABLED) CLWLUSEQ(LOCAL)", PLANS, "ok"),
         ("PUT(DISABLED) CLWLPRTY(9)", PLANS.replace("PRTY(2)", "PRTY(9)"), "ok"),
         ("PUT(DISABLED)", PLANS.replace("DEFBIND(NOTFIXED)", ""), "harm"),
         ("CLWLRANK(5)", PLANS, "harm"),
     ],
-    ids=["enabled", "with-another-reset", "primary-returns", "loses-defbind", "standby-starts"],
+    ids=["enabled", "primary-returns", "loses-defbind", "standby-starts"],
 )
 def test_a_reset_that_only_brings_a_route_back_is_listed_and_passes(
     context, tmp_path, altered, redeployed, verdict

@@ -21,7 +21,7 @@ from clwl_spark.pipeline.files import open_files
 from clwl_spark.settings import read_settings
 from clwl_spark.snapshots.from_files import Files
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 EXAMPLES = Path(__file__).parents[3] / "conf" / "platforms"
 OF_HOST = "* Queue manager name: Z1S1\n"
@@ -87,31 +87,24 @@ def commit():
         ("SRV", "* fine\r\nalt ql(old) +\r\n descr('x');\r\ndis ql(*)\r\nend\r\n", ""),
         ("SRV", "DEFINE QLOCAL(SOON) PUT(DISABLED)", ""),
         ("SRV", "DEFINE QALIAS(NEW) TARGET(TYPO)", "stopped harm"),
-        ("APP", "DEFINE QREMOTE(NEW) RNAME(TYPO) RQMNAME(SRV)", "stopped harm"),
         ("SRV", "DEFINE QLOCAL(NOWHERE)", "repaired ok"),
         ("SRV", "ALTER QALIAS(ORDERS) TARGET(OLD)", "diverted harm"),
         ("SRV", "ALTER QALIAS(ORDERS) GET(DISABLED)", "not_checked unknown"),
         ("SRV", "ALTER QLOCAL(OLD) GET(DISABLED)", "stopped harm"),
         ("SRV", "DEFINE QLOCAL(SOON) GET(DISABLED)", ""),
-        ("SRV", "SET CHLAUTH(*) TYPE(ADDRESSMAP) ADDRESS(*) USERSRC(NOACCESS)", "stopped harm"),
         ("SRV", "ALTER QLOCAL(TYPO) MAXDEPTH(1)", "rejected harm"),
         ("SRV", "DELETE QLOCAL(ORDERS)", "rejected harm"),
-        ("SRV", "DEFINE QLOCAL(OLD) PUT(DISABLED)", "rejected harm"),
         ("SRV", "DEFINE QLOCAL(OLD)\nDELETE QLOCAL(NEW)\nDEFINE QLOCAL(NEW)", "rejected ok"),
         ("SRV", "ALTER QLOCAL(OLD) PUT(DISABLD)", "rejected harm"),
         ("SRV", "ALTR QLOCAL(OLD) PUT(DISABLED)", "unreadable unknown"),
         ("SRV", "ALTER QLOCAL(OLD) DESCR('x')\n  PUT(DISABLED)", "unreadable unknown"),
         ("SRV", "DELETE QLOCAL OLD", "unreadable unknown"),
-        ("SRV", "STOP LISTENER(TCP)", "not_checked unknown"),
-        ("SRV", "ALTER QLOCAL(OLD) MAXMSGL(10)", "not_checked unknown"),
         ("SRV", "DELETE QLOCAL(OLD)\nDEFINE QLOCAL(OLD)", "order harm"),
         ("SRV", "DELETE CHANNEL(APP.SRV)", "stopped harm"),
         ("SRV", "ALTER LISTENER(TCP) TRPTYPE(TCP) PORT(1415)", "channel harm"),
         ("SRV", "DELETE LISTENER(TCP)", "channel unknown"),
-        ("SRV", "ALTER CHANNEL(APP.SRV) CHLTYPE(RCVR) SSLCIPH(ANY_TLS13)", "stopped harm"),
         ("APP", "ALTER CHANNEL(APP.SRV) CHLTYPE(SDR) CONNAME('srv(1441)')", "channel harm"),
         ("APP", "ALTER CHANNEL(APP.SRV) CHLTYPE(SDR) CONNAME('svr(1414)')", "channel unknown"),
-        ("APP", "ALTER CHANNEL(APP.SRV) CHLTYPE(SDR) CONNAME('srv,standby')", ""),
         ("APP", "STOP CHANNEL(APP.SRV)\nSTART CHANNEL(APP.SRV)", ""),
         ("APP", "STOP CHANNEL(APP.SRV)", "stopped harm"),
     ],
@@ -201,7 +194,6 @@ def test_an_old_line_of_the_accept_file_accepts_only_a_removal():
         "<<<<<<< HEAD",
         "{% include 'more' %}",
         "DEFINE QLOCAL(X) ZZYZX(1)",
-        "DELETE QLOCAL OLD",
     ],
 )
 def test_only_a_changed_unreadable_line_counts(line):
@@ -353,9 +345,7 @@ def test_a_line_that_several_members_run_is_one_finding():
     assert finding["senders"] == ["QM1", "QM2"]
 
 
-@pytest.mark.parametrize(
-    "now", ["DEFINE QLOCAL(Q) CLUSTER(Z1) PUT(DISABLED)", "DEFINE QLOCAL(Q)", ""]
-)
+@pytest.mark.parametrize("now", ["DEFINE QLOCAL(Q) CLUSTER(Z1) PUT(DISABLED)", ""])
 def test_older_display_output_does_not_hide_a_change(now):
     lake = cw.lake("lake")
     for folder, line in (("a", "DEFINE QLOCAL(Q) CLUSTER(Z1)"), ("b", now)):

@@ -17,10 +17,15 @@ from clwl_spark.snapshots.definitions import DEFINING_TABLES
 from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
-CASES = max(2, ALL_CASES // 5)
+CASES = max(2, ALL_CASES // 15)
 ABOUT_FLOWS = {"stopped", "diverted", "unconfirmed", "no_reader", "shifted", "repaired"}
+
+
+def drawn(kinds):
+    """Return some kinds of change. paths/changes/test_effect.py has the verdicts of all."""
+    return Random(SEED).sample(kinds, min(CASES, len(kinds)))
 
 
 def arrivals(flow):
@@ -69,7 +74,7 @@ def test_it_finds_exactly_the_flows_that_differ_and_backs_out(spark, tmp_path, m
 
 
 @pytest.mark.usefixtures("spark")
-@pytest.mark.parametrize("kind", HARMFUL + HARMLESS)
+@pytest.mark.parametrize("kind", [*drawn(HARMFUL), *drawn(HARMLESS)])
 def test_the_verdict_and_the_command_at_fault(tmp_path, kind):
     estate = Estate(8, SEED)
     change, decoy = (estate.change(x, Random(SEED)) for x in (kind, "new_queue"))

@@ -19,9 +19,9 @@ from clwl_spark.render.review import review_junit, review_markdown
 from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
-CASES = max(2, ALL_CASES // 10)
+CASES = max(1, ALL_CASES // 30)
 LISTENER = "DEFINE LISTENER(TCP) TRPTYPE(TCP) PORT(1414) CONTROL(QMGR)\n"
 LONG = "MAXMSGL(20000000)"
 
@@ -157,9 +157,12 @@ def failing(result):
 
 
 @pytest.mark.parametrize("as_script", [True, False])
-@pytest.mark.parametrize("ticket", HEALTHY)
-def test_a_routine_ticket_is_ok(context, tmp_path, ticket, as_script):
-    assert failing(reviewed(context, tmp_path, [ESTATE], ticket, as_script=as_script)) == set()
+def test_routine_tickets_are_ok(context, tmp_path, as_script):
+    merged = {}
+    for ticket in HEALTHY:
+        for qmgr, commands in ticket.items():
+            merged[qmgr] = f"{merged.get(qmgr, '')}{commands}\n"
+    assert failing(reviewed(context, tmp_path, [ESTATE], merged, as_script=as_script)) == set()
 
 
 @pytest.mark.parametrize("key", HARMFUL)

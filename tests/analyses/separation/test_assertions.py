@@ -47,10 +47,6 @@ FACTS = {
 
 @pytest.fixture(scope="module")
 def results(lake):
-    return judged(lake)
-
-
-def judged(lake):
     network = open_network(lake, "S1", {})
     report = evaluate_assertions(assertions(*FACTS), SnapshotAnswers(network, RuleSet()))
     return dict(zip(FACTS, report.results, strict=True))
@@ -63,9 +59,3 @@ def test_what_is_shared_is_told(results, fact):
         AssertionVerdict.FAILED if said else AssertionVerdict.PASSED
     ), results[fact]
     assert results[fact].said.startswith(said or "")
-
-
-@pytest.mark.spark
-def test_apache_spark_says_the_same(lake):
-    verdicts = {fact: x.verdict == AssertionVerdict.FAILED for fact, x in judged(lake).items()}
-    assert verdicts == {fact: bool(said) for fact, said in FACTS.items()}

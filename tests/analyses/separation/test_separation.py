@@ -7,6 +7,7 @@ import pytest
 from analyses.separation.conftest import NEAR
 from support.lakes.templates import lake_with
 from support.random_cases.clusters import merged_tables, random_case
+from support.random_cases.seed import CASES, SEED
 from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.separation import (
@@ -25,7 +26,7 @@ from clwl_spark.snapshots.views import UnknownQueueManagerError, defined_qmgr_na
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import inline
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 
 def lines_of(lake, **question):
@@ -34,8 +35,12 @@ def lines_of(lake, **question):
     return {(x["qmgr"], x["xmitq"], x["channel"]): x for x in found.lines}
 
 
-def test_queues_of_one_cluster_share_the_channel_to_their_host(lake):
-    found = lines_of(lake)
+@pytest.fixture(scope="module")
+def found(lake):
+    return lines_of(lake)
+
+
+def test_queues_of_one_cluster_share_the_channel_to_their_host(found):
     to_qm1 = found["APP", NEAR, "TO.QM1"]
     assert to_qm1["names"] == ["BILLS", "NOTES", "ORDERS", "RANKED", "STOCK"]
     assert (to_qm1["queues"], to_qm1["beside"], to_qm1["dest_qmgr"]) == (5, 0, "QM1")
@@ -43,27 +48,26 @@ def test_queues_of_one_cluster_share_the_channel_to_their_host(lake):
     assert (to_qm2["names"], to_qm2["queues"], to_qm2["beside"]) == (["ORDERS", "STOCK"], 2, 3)
 
 
-def test_a_cluster_of_its_own_separates_and_a_transmission_queue_alone_does_not(lake):
-    found = lines_of(lake, qmgr="GATE")
+def test_a_cluster_of_its_own_separates_and_a_transmission_queue_alone_does_not(found):
     own = found["GATE", NEAR, "OWN.QM1"]
     assert (own["names"], own["next_xmitq"]) == (["IN.SAFE", "SAFE"], "XMIT.OWN")
     to_qm1 = found["GATE", "XMIT.QM1", "TO.QM1"]
     assert "SAFE" not in to_qm1["names"]
     assert (to_qm1["queues"], to_qm1["beside"]) == (8, 0)
     # With DEFCLXQ(CHANNEL) each channel has its queue, and yet five queues share it.
-    split = lines_of(lake, qmgr="SPLIT")["SPLIT", "SYSTEM.CLUSTER.TRANSMIT.TO.QM1", "TO.QM1"]
+    split = found["SPLIT", "SYSTEM.CLUSTER.TRANSMIT.TO.QM1", "TO.QM1"]
     assert (split["queues"], split["beside"]) == (5, 0)
 
 
-def test_a_definition_that_names_the_transmission_queue_has_no_channel(lake):
-    away = lines_of(lake, qmgr="GATE")["GATE", "TO.FAR", ""]
+def test_a_definition_that_names_the_transmission_queue_has_no_channel(found):
+    away = found["GATE", "TO.FAR", ""]
     assert (away["names"], away["dest_qmgr"]) == (["AWAY"], "FAR")
 
 
-def test_the_host_of_a_queue_does_not_send_it(lake):
+def test_the_host_of_a_queue_does_not_send_it(found):
     """QM1 has all but the ranked one's other instance itself; QM2 has two, and sends the others."""
-    found = {key: x["names"] for key, x in lines_of(lake).items() if key[0] in ("QM1", "QM2")}
-    assert found == {("QM2", NEAR, "TO.QM1"): ["BILLS", "NOTES", "RANKED"]}
+    names = {key: x["names"] for key, x in found.items() if key[0] in ("QM1", "QM2")}
+    assert names == {("QM2", NEAR, "TO.QM1"): ["BILLS", "NOTES", "RANKED"]}
 
 
 def test_a_queue_is_told_who_is_with_it_and_who_is_beside_it(lake):
@@ -134,8 +138,8 @@ def ways_one_by_one(topology, snapshot_id, qmgrs, names):
     return ways
 
 
-@pytest.mark.parametrize("seeds", [range(4), range(4, 8)], ids=str)
-def test_stand_ins_find_what_puts_planned_one_by_one_find(spark, tmp_path, seeds):
+def test_stand_ins_find_what_puts_planned_one_by_one_find(spark, tmp_path):
+    seeds = range(SEED, SEED + max(2, CASES // 15))
     tables = merged_tables([random_case(random.Random(x), f"C{x}.") for x in seeds])
     lake = lake_with(spark, tmp_path)
     for name, rows in tables.items():
@@ -163,7 +167,7 @@ def test_stand_ins_find_what_puts_planned_one_by_one_find(spark, tmp_path, seeds
         )[:5]
         for x in found.lines
     )
-    for qmgr in qmgrs[:: len(qmgrs) // 4]:
+    for qmgr in qmgrs[:: len(qmgrs) // 2]:
         one = SeparationQuestion(qmgr=qmgr, limit=10_000)
         told = analyse_separation(topology, snapshot_id, one, RuleSet()).queues
         assert {x["queue"]: (x["on_channel"], x["on_xmitq"]) for x in told} == neighbours_of(

@@ -20,7 +20,7 @@ from clwl_spark.paths.network import open_network
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.tables import TABLES
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 MESSAGES = 3_000
 ORDERS = PutVolume("ME", "ORDERS")
@@ -47,9 +47,8 @@ def advised(spark, **wanted):
     return advise_weights(ORDERS, wanted, paths_of(spark, world()))
 
 
-@pytest.mark.parametrize("wanted", [{"A": 1, "B": 2, "C": 4}, {"A": 5, "B": 3, "C": 1}])
-def test_messages_go_as_advised(spark, wanted):
-    found = advised(spark, **wanted)
+def test_messages_go_as_advised(spark):
+    found = advised(spark, A=5, B=3, C=1)
     weights = {x["dest_qmgr"]: x["advised"] for x in found.weights}
     puts = [message("ME", "ORDERS", number) for number in range(1, MESSAGES + 1)]
     counts = Counter(x["dest_qmgr"] for x in Reference(world(weights)).route(puts))

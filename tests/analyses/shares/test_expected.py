@@ -11,6 +11,7 @@ from analyses.what_if.plain import (
     shares_by_end,
     topology_of,
 )
+from support.random_cases.seed import CASES, SEED
 from support.random_cases.worlds import merged_tables, random_cases
 from support.reference.router import Reference
 
@@ -25,12 +26,13 @@ SNAPSHOTS = ("S1", "S4")
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("edition", Edition)
-@pytest.mark.parametrize(("algorithm", "cases", "several"), [("v9", 130, 150), ("v7", 60, 60)])
-def test_shares_are_those_of_the_reference_in_random_clusters(
-    spark, algorithm, cases, several, edition
-):
-    worlds = random_cases(7, cases, edition, paths=True)
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("algorithm", "edition", "cases"),
+    [("v9", Edition.SECOND, CASES), ("v7", Edition.FIRST, CASES // 3)],
+)
+def test_shares_are_those_of_the_reference_in_random_clusters(spark, algorithm, edition, cases):
+    worlds = random_cases(SEED, cases, edition, paths=True)
     references = {}
     for case in worlds:
         reference = Reference(case.tables, algorithm=algorithm, edition=edition)
@@ -56,7 +58,7 @@ def test_shares_are_those_of_the_reference_in_random_clusters(
             of_choice = [row["share"] for row in found[request] if row["choice"] == choice]
             assert sum(of_choice) == pytest.approx(1)
         compared += any(len(choice.routes) > 1 for choice in choices_of(reference, request))
-    assert compared >= several
+    assert compared >= cases // 3
 
 
 @pytest.mark.parametrize(

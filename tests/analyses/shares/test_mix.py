@@ -6,6 +6,7 @@ from fractions import Fraction
 from itertools import pairwise
 
 import pytest
+from support.random_cases.seed import CASES, SEED
 
 from clwl_spark.analyses.shares import mix
 from clwl_spark.analyses.shares.mix import MixShares, RequestStream, mixed_shares
@@ -132,8 +133,8 @@ def test_random_mixes_that_repeat_are_exact():
 @pytest.mark.full
 def test_other_random_mixes_come_close_in_the_long_run():
     """Where factors drift apart no state comes twice, though the choices repeat."""
-    rng, drifting = random.Random(20240508), 0
-    while drifting < 40:
+    rng, drifting = random.Random(SEED), 0
+    while drifting < CASES // 4:
         streams, mruc = random_mix(rng, (10, 20, 25, 40, 80))
         if not streams or Plain(streams, mruc).repeating(60) is not None:
             continue

@@ -5,6 +5,7 @@ from fractions import Fraction
 
 import numpy as np
 import pytest
+from support.random_cases.seed import CASES, SEED
 
 from clwl_spark.mq.algorithm.choose import NO_KEY, Choices, History, Puts, choose_in_order
 from clwl_spark.mq.algorithm.shares import Route, long_run_shares
@@ -82,10 +83,10 @@ def random_routes(rng, shared):
 @pytest.mark.full
 @pytest.mark.parametrize(
     ("cases", "shared", "messages", "close"),
-    [(4000, False, 4000, 0.006), (150, True, 20_000, 0.006)],
+    [(20 * CASES, False, 4000, 0.006), (CASES, True, 20_000, 0.006)],
 )
 def test_shares_are_those_of_the_kernel_in_random_cases(cases, shared, messages, close):
-    rng = random.Random(20240506)
+    rng = random.Random(SEED)
     for _ in range(cases):
         routes = random_routes(rng, shared)
         if all(route.is_local for route in routes):

@@ -11,7 +11,7 @@ from clwl_spark.paths.model import Put
 from clwl_spark.snapshots import snapshot
 from clwl_spark.snapshots.channel_links import channel_links
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 
 def member(name, script="", repository="TO.HUB", cluster="SHOP"):
@@ -129,8 +129,11 @@ def ask(lake):
     return lambda *put, **more: explain_cached(cache, lake, ExplainRequest(*put, **more))
 
 
-def traced(lake, *put, **more):
-    return trace(lake, TraceRequest(Put(*put, **more))).to_json()
+@pytest.fixture(scope="module")
+def traced(lake):
+    """Trace puts in one `Snapshot`, which keeps their plans."""
+    held = snapshot.Snapshot.of(lake, "S")
+    return lambda *put, **more: trace(held, TraceRequest(Put(*put, **more))).to_json()
 
 
 def ends(document):
@@ -249,9 +252,9 @@ def test_a_snapshot_too_large_to_hold_gives_the_same_answers(lake, ask, monkeypa
     ],
 )
 def test_a_bound_message_is_dead_lettered_at_an_alias_of_a_remote_queue(
-    lake, name, bind, is_delivered
+    traced, name, bind, is_delivered
 ):
-    found = traced(lake, "APP", name, bind=bind)
+    found = traced("APP", name, bind=bind)
     assert ends(found) == ({("STORE", "ORDERS"): 1} if is_delivered else {})
     dead = [(x["qmgr"], x["reason"], x["dead_letter_queue"]) for x in found["dead_ends"]]
     assert dead == ([] if is_delivered else [("HUB", 2082, "HUB.DEAD")])
@@ -261,33 +264,33 @@ def test_a_bound_message_is_dead_lettered_at_an_alias_of_a_remote_queue(
 @pytest.mark.parametrize(
     ("put", "why"), [(("APP", "SIDE"), "DEADQ"), (("EDGE", "STRICT"), "USEDLQ")]
 )
-def test_the_channel_stops_where_no_dead_letter_queue_is_used(lake, put, why):
-    (end,) = traced(lake, *put)["dead_ends"]
+def test_the_channel_stops_where_no_dead_letter_queue_is_used(traced, put, why):
+    (end,) = traced(*put)["dead_ends"]
     assert end["dead_letter_queue"] is None
     assert why in end["causes"][0]["consequence"]
     assert "stops" in end["causes"][0]["consequence"]
 
 
-def test_a_sender_leads_to_the_receiver_of_its_name_unless_that_is_ambiguous(lake):
+def test_a_sender_leads_to_the_receiver_of_its_name_unless_that_is_ambiguous(lake, traced):
     assert channel_links(lake, "S") == {("EDGE", "UPLINK"): "HUB", ("EDGE", "UPLINK2"): "HUB"}
-    assert ends(traced(lake, "EDGE", "SEND")) == {("STORE", "ORDERS"): 1}
+    assert ends(traced("EDGE", "SEND")) == {("STORE", "ORDERS"): 1}
     linked = TraceRequest(Put("EDGE", "SEND"), links={("EDGE", "UPLINK"): "APP"})
     assert trace(lake, linked).hops[1].place.qmgr == "APP"
 
 
-def test_only_the_share_of_a_disabled_transmission_queue_fails(lake, ask):
+def test_only_the_share_of_a_disabled_transmission_queue_fails(traced, ask):
     found = ask("HALF", "SPLIT")
     assert {x["dest_qmgr"]: x["put_reason"] for x in found.routes} == {"HUB": None, "STORE": 2051}
     assert Explained(found).causes["object"].tolist() == ["XQ.STORE"]
-    document = traced(lake, "HALF", "SPLIT")
+    document = traced("HALF", "SPLIT")
     assert ends(document) == {("HUB", "SPLIT"): 0.5}
     assert [(x["qmgr"], x["reason"], x["share"]) for x in document["dead_ends"]] == [
         ("HALF", 2051, 0.5)
     ]
 
 
-def test_a_message_addressed_to_the_alias_s_queue_manager_is_not_blamed_on_binding(lake):
-    (end,) = traced(lake, "APP", "LOOSE", "HUB")["dead_ends"]
+def test_a_message_addressed_to_the_alias_s_queue_manager_is_not_blamed_on_binding(traced):
+    (end,) = traced("APP", "LOOSE", "HUB")["dead_ends"]
     assert end["reason"] == 2082
     assert "NOT_FIXED" not in end["causes"][0]["fix"]
 

@@ -18,6 +18,7 @@ from support.estates.small_worlds import alias, at, qmgr, queue, rcvr, tables
 from support.lakes.damaged_lakes import compact_and_vacuum, lose_newest_commit
 from support.lakes.templates import lake_with, made_once
 from support.random_cases.clusters import merged_tables, random_case
+from support.random_cases.seed import CASES
 from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.where import locate_messages, parse_message_identifier
@@ -36,7 +37,7 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import HOPS, TABLES
 from clwl_spark.tables.timestamps import to_epoch_micros
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 OPTIONS = RouteOptions(state_partitions=2)
 COMPARED = [x.name for x in HOPS.columns if x.name != "plan_id" and not x.optional]
@@ -285,8 +286,17 @@ def test_messages_of_one_put_seq_arrive_by_message_id(spark, tmp_path):
     assert [x["put_time"].astimezone(UTC) for x in by_first[len(ids) :]] == times
 
 
-@pytest.mark.parametrize("is_restatement", [False, True])
-@pytest.mark.parametrize("table", ["runs", "hop_endings", "outcomes", "hops", "router_memory"])
+@pytest.mark.parametrize(
+    ("table", "is_restatement"),
+    [
+        ("runs", False),
+        ("hop_endings", True),
+        ("outcomes", False),
+        ("hops", False),
+        ("hops", True),
+        ("router_memory", True),
+    ],
+)
 def test_a_plain_run_resumes_a_killed_one_with_its_hops(
     spark, tmp_path, monkeypatch, table, is_restatement
 ):
@@ -354,6 +364,17 @@ def twice(spark, tmp_path):
         followed(lake, 2)
 
     return made_once(spark, tmp_path / "lake", "hops twice", make)
+
+
+@pytest.fixture
+def arrived(spark, tmp_path, twice):
+    """The two batches, followed to their queues."""
+
+    def make(folder):
+        shutil.copytree(twice.root, folder, dirs_exist_ok=True)
+        followed(Lake(spark, str(folder)), 3)
+
+    return made_once(spark, tmp_path / "arrived", "hops twice, to the end", make)
 
 
 def test_a_run_takes_up_what_another_run_has_cut_off_meanwhile(twice):
@@ -432,7 +453,7 @@ def test_a_number_of_hops_that_cannot_be_followed_is_refused(spark, tmp_path):
 
 @pytest.mark.parametrize("edition", Edition)
 def test_random_worlds_are_followed_as_the_plain_router_follows_them(spark, tmp_path, edition):
-    rows, shown = followed_as_by_the_plain_router(spark, tmp_path, 30, edition)
+    rows, shown = followed_as_by_the_plain_router(spark, tmp_path, max(30, CASES), edition)
     assert shown >= {"QUEUE", "TOPIC", "DEAD_END", "LEAVES", "GOES_ON", "MORE_HOPS"}
     sent_on = [x for x in rows if x["object_type"] == "TOPIC" and x["hop"] == 2 and x["channel"]]
     assert bool(sent_on) == (edition == Edition.SECOND)
@@ -440,7 +461,7 @@ def test_random_worlds_are_followed_as_the_plain_router_follows_them(spark, tmp_
 
 def test_what_arrives_shares_an_open_where_the_lake_says_so(spark, tmp_path):
     shared = NullOpenId.SHARED
-    rows, _ = followed_as_by_the_plain_router(spark, tmp_path, 20, Edition.SECOND, shared)
+    rows, _ = followed_as_by_the_plain_router(spark, tmp_path, CASES // 3, Edition.SECOND, shared)
     assert max(row["hop"] for row in rows) == 3
 
 
@@ -509,19 +530,17 @@ def followed_as_by_the_plain_router(spark, tmp_path, worlds, edition, null_open_
         (None, "hop = 2", "hops without a previous hop"),
     ],
 )
-def test_verify_finds_a_changed_hop(twice, change, rows, what):
-    followed(twice, 3)
-    table, predicate = DeltaTable(twice.path("hops")), f"{rows} AND put_seq = 5"
+def test_verify_finds_a_changed_hop(arrived, change, rows, what):
+    table, predicate = DeltaTable(arrived.path("hops")), f"{rows} AND put_seq = 5"
     if change:
         table.update(change, predicate=predicate)
     else:
         table.delete(predicate)
-    assert what in [x.what for x in verify(twice).differences]
+    assert what in [x.what for x in verify(arrived).differences]
 
 
-def test_verify_accepts_hops_without_their_oldest_rows(twice):
-    followed(twice, 3)
-    intact = verify(twice, at_once=10)
+def test_verify_accepts_hops_without_their_oldest_rows(arrived):
+    intact = verify(arrived, at_once=10)
     assert (intact.differences, intact.untold) == ([], {})
-    DeltaTable(twice.path("hops")).delete("put_seq < 5")
-    assert verify(twice).differences == []
+    DeltaTable(arrived.path("hops")).delete("put_seq < 5")
+    assert verify(arrived).differences == []

@@ -133,14 +133,10 @@ def as_it_is(lake, tmp_path_factory):
 
 
 INGESTED = {
-    "weight and alias": {
-        "ALTER CHANNEL(FREIGHT.DEPOT2) CHLTYPE(CLUSRCVR) CLWLWGHT(80)": "DEPOT2",
-        "ALTER QALIAS(PARCEL.IN) TARGET(PARCEL.LABEL)": "SHOP1",
-    },
-    "suspended, and a new host": {
-        "SUSPEND QMGR CLUSTER(FREIGHT)": "DEPOT1",
-        "DEFINE QLOCAL(PARCEL.BOOK) CLUSTER(FREIGHT) DEFBIND(NOTFIXED)": "HUB2",
-    },
+    "ALTER CHANNEL(FREIGHT.DEPOT2) CHLTYPE(CLUSRCVR) CLWLWGHT(80)": "DEPOT2",
+    "ALTER QALIAS(PARCEL.IN) TARGET(PARCEL.LABEL)": "SHOP1",
+    "SUSPEND QMGR CLUSTER(FREIGHT)": "DEPOT1",
+    "DEFINE QLOCAL(PARCEL.BOOK) CLUSTER(FREIGHT) DEFBIND(NOTFIXED)": "HUB2",
 }
 
 
@@ -154,23 +150,18 @@ def tried(lake, folder, change):
     return tuple(f"{text} ON {qmgr}" for text, qmgr in change.items()), other
 
 
-@pytest.mark.parametrize("change", INGESTED.values(), ids=INGESTED)
-def test_definitions_are_changed_as_an_ingested_script_does(lake, tmp_path, change):
-    words, other = tried(lake, tmp_path, change)
-    sides = changed(lake, *words)
+@pytest.mark.slow
+def test_a_change_has_the_definitions_and_routes_of_an_ingested_script(lake, as_it_is, tmp_path):
+    words, other = tried(lake, tmp_path, INGESTED)
+    sides, moves = answer(lake, words)
     assert content(sides.before) == content(snapshot_rows(other, "demo"))
     assert content(sides.after) == content(snapshot_rows(other, "then"))
-
-
-@pytest.mark.parametrize("change", INGESTED.values(), ids=INGESTED)
-def test_messages_go_as_with_an_ingested_script(lake, as_it_is, tmp_path, change):
-    words, other = tried(lake, tmp_path, change)
-    _, moves = answer(lake, words)
     after = routed(other)
     assert_counts(moves, as_it_is, after)
     assert moves.moved == elsewhere(as_it_is, after) > 100
 
 
+@pytest.mark.slow
 def test_channels_and_queue_managers_fail_as_their_status_says(lake, as_it_is, tmp_path):
     other = copied(lake, tmp_path / "lake")
     tables = snapshot_rows(other, "demo")

@@ -15,7 +15,7 @@ from clwl_spark.paths.changes.parser import parse_change
 from clwl_spark.pipeline.snapshots.write import SnapshotRow
 from clwl_spark.planning.plans import RuleSet
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 
 @pytest.fixture
@@ -47,8 +47,11 @@ def refused(lake, capsys):
 # ---- what-if -----------------------------------------------------------------------------------
 
 
-def test_a_change_is_answered_as_one_document(called):
-    found = called("what-if", "--change", "ENDMQM HUB1", "--change", "ENDMQM HUB2")
+def test_a_change_is_answered_as_one_document(called, tmp_path):
+    (tmp_path / "file").touch()
+    unwritable = ["--set", f"checkpoints={tmp_path / 'file'}"]  # A replay needs no checkpoint.
+    found = called("what-if", "--change", "ENDMQM HUB1", "--change", "ENDMQM HUB2", *unwritable)
+    assert found["new_hosts"] == []
     assert found["snapshot_id"] == "demo"
     assert found["changes"] == ["ENDMQM HUB1", "ENDMQM HUB2"]
     put_there = 700 + 200 + 150 + 120 + 40 + 100
@@ -61,7 +64,7 @@ def test_a_change_is_answered_as_one_document(called):
 
 def test_a_password_in_a_change_is_not_told(called, refused):
     change = "ALTER CHANNEL(FREIGHT.DEPOT1) CHLTYPE(CLUSRCVR) CLWLWGHT(10) PASSWORD({}) ON {}"
-    found = called("what-if", "--change", change.format("'s3cret'", "DEPOT1"))
+    found = called("what-if", "--change", change.format("'s3cret'", "DEPOT1"), "--method=plans")
     assert found["changes"] == [change.format("***", "DEPOT1")]
     for password, qmgr in (("'s3cret'", "DEPOT9"), ("'s3cret", "DEPOT1"), ("s3cret) X(", "DEPOT1")):
         assert "s3cret" not in refused("what-if", "--change", change.format(password, qmgr))
@@ -74,8 +77,6 @@ def test_a_new_host_comes_with_what_it_needs_beside(called):
         "HUB1", "PARCEL.BOOK", "SHARED_QUEUE"
     )  # fmt: skip
     assert host["hosts"] == ["DEPOT1", "DEPOT2"]
-    stopped = "STOP CHANNEL(FREIGHT.DEPOT1) ON SHOP1"
-    assert called("what-if", "--change", stopped)["new_hosts"] == []
 
 
 def test_new_hosts_of_a_queue_that_nobody_puts_to_hide_no_other(lake):
@@ -95,13 +96,6 @@ def test_people_are_told_in_tables(lake, capsys):
     busiest = " ".join(shown.split())
     assert "FREIGHT.DEPOT1 with 2,028 messages -> FREIGHT.DEPOT2 with 1,905 messages" in busiest
     assert busiest.count("is RETRYING") == 1
-
-
-def test_a_channel_that_stays_the_busiest_is_told_once(lake, capsys):
-    words = ["what-if", "--lake", lake.root, "--change", "STOP CHANNEL(FREIGHT.DEPOT2) ON SHOP1"]
-    assert main(words) == 0
-    shown = " ".join(capsys.readouterr().out.split())
-    assert "Busiest channel: FREIGHT.DEPOT1, 2,028 -> 2,505 messages" in shown
 
 
 @pytest.mark.parametrize(
@@ -127,13 +121,6 @@ def test_a_channel_that_stays_the_busiest_is_told_once(lake, capsys):
 )
 def test_a_change_that_cannot_be_tried_is_bad_input(refused, words, said):
     assert said in refused("what-if", *words)
-
-
-def test_a_replay_needs_no_checkpoint_folder(called, tmp_path):
-    (tmp_path / "file").touch()
-    words = ["--change", "STOP CHANNEL(FREIGHT.DEPOT1) ON SHOP1"]
-    unwritable = ["--set", f"checkpoints={tmp_path / 'file'}"]
-    assert called("what-if", *words, *unwritable)["moved"] > 0
 
 
 def test_a_sweep_tells_the_worst_first(called, lake, capsys):

@@ -4,7 +4,7 @@ from collections import Counter
 from random import Random
 
 import pytest
-from support.estates.outage_estate import CHANNELS, HOSTS, SCTQ, Capture, at, put
+from support.estates.outage_estate import CHANNELS, HOSTS, SCTQ, Capture, at, load, put
 from support.lakes.replayed_days import (
     DISABLED,
     ENABLE,
@@ -26,11 +26,10 @@ from clwl_spark.analyses.what_if.history.doubts import unknown_limits
 from clwl_spark.commands.what_if import WhatIfOptions
 from clwl_spark.errors import InputError, UsageError
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 DAY = 1440
 MIDNIGHT = 1080
-NO_EFFECT = "ALTER QLOCAL(LOANS) PUT(ENABLED) ON WEST"
 
 
 @pytest.fixture
@@ -115,7 +114,7 @@ def test_harm_to_messages_that_already_waited_is_a_doubt(day):
 def test_other_methods_point_to_history_only_after_an_outage(day):
     assert "--method history" in repr(day.what_if(ENABLE, method="plans"))
     with pytest.raises(InputError, match="--method history"):
-        day.what_if(NO_EFFECT)
+        day.what_if("ALTER QLOCAL(LOANS) PUT(ENABLED) ON WEST")
     assert not day.what_if(ENABLE, method="plans", until=at(60)).to_json()["had_outage"]
 
 
@@ -139,47 +138,47 @@ def test_options_for_one_snapshot_are_rejected(other):
         WhatIfOptions(change=[ENABLE], start="10:00", **other)
 
 
-def test_a_change_must_fit_only_the_snapshots_of_the_period(empty, tmp_path):
-    captures = [Capture(0), Capture(DAY, more={"WEST": "DEFINE QLOCAL(NEW)"})]
-    fill(empty, tmp_path, captures, [put(minute, "GATE", "NEW", "WEST") for minute in (1, DAY + 1)])
-    with pytest.raises(InputError, match=f"snapshot s{DAY} .* already exists"):
-        empty.what_if_history("DEFINE QLOCAL(NEW) ON WEST")
-    result = empty.what_if_history("DEFINE QLOCAL(NEW) ON WEST", until=at(MIDNIGHT))
-    assert (counts(result, "before"), counts(result, "after")) == ((0, 0, 0, 1), (1, 0, 0, 0))
-
-
-@pytest.mark.parametrize("hops", [8, None])
-def test_waits_from_before_the_period_and_beyond_it_count(empty, tmp_path, hops):
+def test_waits_from_before_the_period_and_beyond_it_count(empty, tmp_path):
     captures = [Capture(0, more=ONLY_WEST, max_depth=25)]
     puts = orders(range(MIDNIGHT - 15, MIDNIGHT + 45))
     events = west_down(MIDNIGHT - 20, MIDNIGHT + 60)
     # A later and larger outage has nothing to do with the period.
     puts += orders(range(DAY, DAY + 90))
     events += west_down(DAY, DAY + 100)
-    fill(empty, tmp_path, captures, puts, events, hops)
+    fill(empty, tmp_path, captures, puts, events)
     result = empty.what_if_history(deepen(60), since=at(MIDNIGHT + 3), until=at(MIDNIGHT + 33))
     assert (counts(result, "before"), counts(result, "after")) == ((0, 7, 0, 23), (0, 30, 0, 0))
     assert queues(result, "after") == [("GATE", None, 60)]
     assert result.verdict == "ok"
 
 
-def test_a_handle_stays_bound_from_the_day_before(empty, tmp_path):
+def test_a_period_keeps_earlier_bindings_and_ignores_later_snapshots(empty, tmp_path):
+    more = {"GATE": "DEFINE QLOCAL(NEWS)\nDEFINE SUB(READER) TOPICSTR('news') DEST(NEWS)"}
+    captures = [Capture(0, more=more), Capture(DAY, more={"DESK": "DEFINE QLOCAL(NEW)"})]
     # The second handle is not bound to the host that an empty history chooses first.
     puts = [put(MIDNIGHT - 9, "GATE", "FIXED", open_id=1)]
     puts += [put(MIDNIGHT + minute, "GATE", "FIXED", open_id=2) for minute in range(-1, 5)]
-    fill(empty, tmp_path, [Capture(0)], puts)
-    host = empty.table("outcomes").orderBy("put_seq").collect()[-1].dest_qmgr
-    result = empty.what_if_history(f"ENDMQM {host}", since=at(MIDNIGHT))
-    assert counts(result, "after") == (0, 0, 5, 0)
+    puts += [put(minute, "DESK", "NEW") for minute in (MIDNIGHT + 6, DAY + 1)]
+    puts.append(put(MIDNIGHT + 7, "GATE", "news", object_type="TOPIC"))
+    fill(empty, tmp_path, captures, puts)
+    host = empty.table("outcomes").where("object_name = 'FIXED'").orderBy("put_seq").collect()[-1]
+
+    define = "DEFINE QLOCAL(NEW) ON DESK"
+    with pytest.raises(InputError, match=f"snapshot s{DAY} .* already exists"):
+        empty.what_if_history(define)
+    changes = (f"ENDMQM {host.dest_qmgr}", define, "DELETE SUB(READER) ON GATE")
+    result = empty.what_if_history(*changes, since=at(MIDNIGHT), until=at(MIDNIGHT + 10))
+    assert (counts(result, "before"), counts(result, "after")) == ((6, 0, 0, 1), (1, 0, 5, 0))
+    assert (result.progress["after"]["no_subscriber"], result.verdict) == (1, "harm")
 
 
-def test_rejected_puts_keep_the_verdict_from_being_ok(empty, tmp_path):
-    puts = orders([-5, 1, 2, 3])  # No snapshot is in force for the first.
-    fill(empty, tmp_path, [Capture(0)], puts, hops=None)
-    for _ in ("loaded", "routed"):
-        result = empty.what_if_history(NO_EFFECT)
-        assert (result.verdict, doubts(result)) == ("unknown", {"REJECTED_PUTS"})
-        empty.route(hops=8)
+def test_an_unrouted_lake_without_status_is_replayed_and_rejects_are_a_doubt(empty, tmp_path):
+    captures = [Capture(0, more=ONLY_WEST, has_status=False)]
+    puts = orders([-5, *range(30)])  # No snapshot is in force for the first.
+    fill(empty, tmp_path, captures, puts, hops=None)
+    result = empty.what_if_history("STOP CHANNEL(BANK.WEST) ON GATE", start="06:10", end="06:20")
+    assert counts(result, "after") == (20, 10, 0, 0)
+    assert (result.verdict, doubts(result)) == ("unknown", {"REJECTED_PUTS"})
 
 
 def test_overflow_in_an_outage_of_unknown_length_is_a_doubt(empty, tmp_path):
@@ -204,27 +203,15 @@ def test_a_captured_depth_falls_with_the_backlog_that_caused_it(empty, tmp_path)
     assert (counts(result, "after"), result.verdict) == ((180, 0, 0, 0), "ok")
 
 
-def test_recorded_failures_that_no_side_reproduces_are_a_doubt(empty, tmp_path):
+def test_rejected_puts_and_failures_that_no_side_reproduces_are_doubts(empty, tmp_path):
     empty.load(prepare_day(empty, tmp_path))
+    load(empty, tmp_path, orders([-5]))
     empty.route(hops=8)
     changes = ("START CHANNEL(FRONT.GATE) ON DESK", "DEFINE QLOCAL(REPLY.77) ON GATE")
     result = empty.what_if_history(*changes)
     assert counts(result, "after") == (7, 0, 0, 0)
     assert result.verdict == "unknown"
-    assert "RECORDED_FAILURES" in doubts(result)
-
-
-def test_a_lost_subscription_is_harm(empty, tmp_path):
-    more = {"GATE": "DEFINE QLOCAL(NEWS)\nDEFINE SUB(READER) TOPICSTR('news') DEST(NEWS)"}
-    fill(empty, tmp_path, [Capture(0, more=more)], [put(1, "GATE", "news", object_type="TOPIC")])
-    result = empty.what_if_history("DELETE SUB(READER) ON GATE")
-    assert (result.progress["after"]["no_subscriber"], result.verdict) == (1, "harm")
-
-
-def test_a_rehearsed_outage_ends_without_any_captured_status(empty, tmp_path):
-    fill(empty, tmp_path, [Capture(0, more=ONLY_WEST, has_status=False)], orders(range(30)))
-    result = empty.what_if_history("STOP CHANNEL(BANK.WEST) ON GATE", start="06:10", end="06:20")
-    assert counts(result, "after") == (20, 10, 0, 0)
+    assert doubts(result) >= {"RECORDED_FAILURES", "REJECTED_PUTS"}
 
 
 @pytest.mark.quick

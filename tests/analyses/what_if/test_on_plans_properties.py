@@ -10,7 +10,7 @@ import pytest
 from analyses.what_if.plain import requests_of
 from support.lakes.templates import lake_with
 from support.random_cases.clusters import START, merged_tables
-from support.random_cases.seed import SEED
+from support.random_cases.seed import CASES, SEED
 from support.random_cases.worlds import put_rows, random_cases
 
 from clwl_spark.analyses.what_if.simulate import Proposal, apply_proposal
@@ -30,7 +30,7 @@ from clwl_spark.snapshots.snapshot import Snapshot, every_row
 from clwl_spark.snapshots.views import read_topology
 from clwl_spark.tables import TOPOLOGY_TABLES
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 MESSAGES = 1_000
 TOLERANCE = 0.03 * MESSAGES
@@ -39,7 +39,7 @@ TOLERANCE = 0.03 * MESSAGES
 
 @pytest.fixture(scope="module")
 def cases():
-    return random_cases(SEED, 10, edition=2, paths=True)
+    return random_cases(SEED, max(4, CASES // 10), edition=2, paths=True)
 
 
 @pytest.fixture(scope="module")

@@ -19,7 +19,7 @@ from clwl_spark.planning.plans import RuleSet
 from clwl_spark.settings import parse_timestamp
 from clwl_spark.tables.timestamps import to_epoch_micros
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 OLD = "SYSTEM.CLUSTER.TRANSMIT.QUEUE"
 NEW = "XMITQ.CL1.QM1"

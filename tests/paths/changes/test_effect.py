@@ -17,7 +17,7 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.network import Network
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 FAILS_NO_PUT = ("description", "local_queue_shadows", "cipher_mismatch")
 
