@@ -155,7 +155,7 @@ def show(_context: Context, _options: StateOptions, result: StateList) -> TextPa
 
 def verify_state(context: Context, _options: StateOptions) -> StateVerification:
     """Recompute round-robin counters and bindings from routed messages; return any mismatches."""
-    from clwl_spark.checks.gates.outcomes import left_bindings
+    from clwl_spark.checks.gates.reconcile import left_bindings
     from clwl_spark.pipeline.maintenance.verify import StateMismatch, verify
     from clwl_spark.tables import columns as c
 

@@ -4,7 +4,7 @@ import pytest
 from support.estates.small_estates import member, network_of, shown, write
 
 import clwl_spark as cw
-from clwl_spark.checks.gates.evaluate import rule_failures
+from clwl_spark.checks.gates.findings import rule_failures
 from clwl_spark.paths.caches import stale_records
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put

@@ -21,7 +21,7 @@ from support.random_cases.clusters import random_case
 from support.random_cases.worlds import World, comparable, put_rows
 from support.reference.router import Reference
 
-from clwl_spark.checks.gates.outcomes import reconcile_lake
+from clwl_spark.checks.gates.reconcile import reconcile_lake
 from clwl_spark.cli import main
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.vocabulary import Duplicates

@@ -16,8 +16,8 @@ from support.lakes.damaged_lakes import lose_newest_commit, tables
 from support.lakes.templates import lake_with
 from support.random_cases.worlds import Row, World, put_rows, random_cases
 
-from clwl_spark.checks.gates.counts import count_routed
-from clwl_spark.checks.gates.outcomes import reconcile_lake
+from clwl_spark.checks.gates.reconcile import reconcile_lake
+from clwl_spark.checks.gates.routed_counts import count_routed
 from clwl_spark.cli import main
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.rules import Semantics, SemanticsOptions

@@ -15,14 +15,12 @@ from pyspark.sql import functions as F
 from clwl_spark.analyses.conform.conform import conform
 from clwl_spark.analyses.conform.match import RecordFilter
 from clwl_spark.analyses.conform.model import Conformity
-from clwl_spark.checks.gates.counts import EDGE_MICROS, compare_counts, count_routed
+from clwl_spark.checks.gates.counts import EDGE_MICROS, compare_counts
 from clwl_spark.checks.gates.evaluate import GateInput
+from clwl_spark.checks.gates.report_store import record_report
 from clwl_spark.checks.gates.results import GateScope, ValidationReport
-from clwl_spark.checks.gates.validate import (
-    ValidationSettings,
-    evaluate_gates,
-    record_report,
-)
+from clwl_spark.checks.gates.routed_counts import count_routed
+from clwl_spark.checks.gates.validate import Subject, ValidationSettings, evaluate_gates
 from clwl_spark.checks.gates.views import SnapshotRows, to_nullable_pandas
 from clwl_spark.pipeline.covered_period import covered_period
 from clwl_spark.rows import Row
@@ -75,7 +73,7 @@ def validate_observed(lake: Lake, options: ValidationSettings = _DEFAULT) -> Val
     frames = {name: frame_from_arrow(lake.spark, table) for name, table in tables.items()}
     rows = SnapshotRows({OBSERVED_COUNTS.name: counts}, {OBSERVED_COUNTS.name: observed})
     inputs = GateInput(lake, tables, frames, (), {})
-    subject = (GateScope.OBSERVED, "observed counts")
+    subject = Subject(GateScope.OBSERVED, "observed counts")
     report = evaluate_gates(subject, gates, rows, inputs, options, started)
     notes = (*report.notes, *found.threshold_notes(options.least_agreement))
     return record_report(lake, replace(report, period=covered_period(lake), notes=notes))

@@ -21,7 +21,7 @@ from clwl_spark.analyses.diagnose.traffic import (
     tables_of_files,
 )
 from clwl_spark.checks.channels import in_doubt_findings, worst_channel_status
-from clwl_spark.checks.gates.evaluate import risk_findings
+from clwl_spark.checks.gates.findings import risk_findings
 from clwl_spark.checks.snapshot import follow_usage, snapshot_findings
 from clwl_spark.checks.usage import FlowUsage, History
 from clwl_spark.errors import UsageError, did_you_mean

@@ -13,7 +13,7 @@ from clwl_spark.analyses.review.acceptance import Concern, named
 from clwl_spark.analyses.review.blame import Blame
 from clwl_spark.checks.bound_channels import bound_channel_finding, bound_hops
 from clwl_spark.checks.dead_ends import dead_letter_queue_findings
-from clwl_spark.checks.gates.evaluate import quarantine_findings, rule_failures
+from clwl_spark.checks.gates.findings import quarantine_findings, rule_failures
 from clwl_spark.checks.limits import (
     DEFAULT_LENGTH,
     Stage,

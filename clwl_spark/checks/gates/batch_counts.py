@@ -37,9 +37,16 @@ class Summaries(NamedTuple):
     arrivals: Arrivals
 
 
+class FirstHopPlans(NamedTuple):
+    """`Replanned` with its members in Arrow, so that it can be pickled."""
+
+    requests: Mapping[int, Request]
+    members: pa.Table | None
+
+
 def count_results(routed: DataFrame, table: Table) -> pa.Table | None:
     """Combine each day's rows that differ only in their message; None if too many are left."""
-    key = [x for x in table.names if x not in _PER_MESSAGE] + [c.ROUTE_SOURCE]
+    key = [name for name in table.names if name not in _PER_MESSAGE] + [c.ROUTE_SOURCE]
     counted = routed.groupBy(*key, utc_day(F.col(c.PUT_TIME)).alias("day")).agg(
         F.count(F.lit(1)).alias(WEIGHT),
         F.min(c.PUT_TIME).alias(c.PUT_TIME),
@@ -49,26 +56,27 @@ def count_results(routed: DataFrame, table: Table) -> pa.Table | None:
     return rows if 0 < rows.num_rows < _MAX_ROWS else None
 
 
-def plan_first_hops(
-    counted: pa.Table, router: Router
-) -> tuple[Mapping[int, Request], pa.Table | None]:
-    """Do `plan_again` for the first hops, and return its result in a picklable form."""
+def plan_first_hops(counted: pa.Table, router: Router) -> FirstHopPlans:
+    """Plan the puts of the first hops among some counted results."""
     rows = frame_from_arrow(router.snapshots.source.spark, counted)
     requests, members = plan_again(router, _first_hops(rows))
-    return requests, None if members is None else to_arrow(members)
+    return FirstHopPlans(requests, None if members is None else to_arrow(members))
 
 
 def summarize(counted: pa.Table, source: TableSource) -> Summaries:
     """Build the tables that need only the counts, the plans and the endings."""
+    # A lake's counts have each first hop twice: as an outcome, and as a hop.
     rows = frame_from_arrow(source.spark, counted)
-    stored = _first_hops(rows).withColumn(HOP, F.lit(OUTCOME_HOP))
-    if has_hops := HOP in counted.column_names:
-        stored = stored.union(rows).withColumn(c.OUT_OF_ORDER, F.lit(False))
-    unused = {REJECTED_MESSAGES.name: source.arrow_schema(REJECTED_MESSAGES.name).empty_table()}
-    counts = Counts(Lake.of(MemoryTables.over(source, unused)), stored, NEVER)
+    as_stored = _first_hops(rows).withColumn(HOP, F.lit(OUTCOME_HOP))
+    has_hops = HOP in counted.column_names
+    if has_hops:
+        as_stored = as_stored.union(rows).withColumn(c.OUT_OF_ORDER, F.lit(False))
+
+    no_rejects = {REJECTED_MESSAGES.name: source.arrow_schema(REJECTED_MESSAGES.name).empty_table()}
+    counts = Counts(Lake.of(MemoryTables.over(source, no_rejects)), as_stored, NEVER)
     frames = counted_tables(counts, has_hops=has_hops)
-    frames["disposition_counts"], arrivals = disposition_counts(counts, None)
-    return Summaries({x: to_arrow(y) for x, y in frames.items()}, arrivals)
+    frames["disposition_counts"], arrivals = disposition_counts(counts, rule_set=None)
+    return Summaries({name: to_arrow(frame) for name, frame in frames.items()}, arrivals)
 
 
 def _first_hops(rows: DataFrame) -> DataFrame:

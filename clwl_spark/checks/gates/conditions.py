@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from clwl_spark.checks.gates.suites import Expectation, SqlRule
+from clwl_spark.checks.gates.suites import Expectation, Gate, SqlRule
 
 if TYPE_CHECKING:
     from clwl_spark.checks.gates.sql import Comparison, Tree
@@ -13,46 +13,58 @@ if TYPE_CHECKING:
 # ruff: noqa: PLC0415  (a job without gates of its own does not import sqlglot)
 
 
-def comparisons(gate: Expectation | SqlRule) -> Iterator[Comparison]:
+def comparisons(gate: Gate) -> Iterator[Comparison]:
     """Yield a gate's comparisons, including the values that an expectation forbids."""
     from clwl_spark.checks.gates.sql import Comparison, comparisons_in
 
-    for tree in filter(None, _trees(gate)):
-        yield from comparisons_in(tree)
+    for tree in _syntax_trees(gate):
+        if tree is not None:
+            yield from comparisons_in(tree)
     if isinstance(gate, Expectation) and gate.words.expect.endswith("_to_not_be_in_set"):
-        values = tuple(map(str, gate.words.arguments.get("value_set") or ()))
-        yield from (Comparison(x, values) for _, x in gate.words.columns)
+        values = tuple(str(value) for value in gate.words.arguments.get("value_set") or ())
+        for _, column in gate.words.columns:
+            yield Comparison(column, values)
 
 
-def required_values(gate: Expectation | SqlRule) -> dict[str, tuple[str, ...]]:
+def required_values(gate: Gate) -> dict[str, tuple[str, ...]]:
     """Return the values that a row must have for a gate to look at it, by column.
 
     Only a conjunction on one table is understood. For anything else, the dict is empty.
     """
     from clwl_spark.checks.gates.sql import required_in
 
-    return {x: y for tree in filter(None, _trees(gate)) for x, y in required_in(tree).items()}
+    required: dict[str, tuple[str, ...]] = {}
+    for tree in _syntax_trees(gate):
+        if tree is not None:
+            required |= required_in(tree)
+    return required
 
 
-def columns_used(gate: Expectation | SqlRule) -> list[Comparison] | None:
+def columns_used(gate: Gate) -> list[Comparison] | None:
     """Return each use of a column in a gate; None if its SQL or condition cannot be parsed."""
     from clwl_spark.checks.gates.sql import Comparison, column_uses
 
-    if None in (trees := _trees(gate)):
-        return None
-    named = gate.words.columns if isinstance(gate, Expectation) else ()
-    used = (y for x in filter(None, trees) for y in column_uses(x))
-    return [*(Comparison(x, ()) for _, x in named), *used]
+    uses = []
+    if isinstance(gate, Expectation):
+        uses = [Comparison(column, values=()) for _, column in gate.words.columns]
+    for tree in _syntax_trees(gate):
+        if tree is None:
+            return None
+        uses.extend(column_uses(tree))
+    return uses
 
 
-def _trees(gate: Expectation | SqlRule) -> list[Tree | None]:
+def _syntax_trees(gate: Gate) -> list[Tree | None]:
+    """Parse a gate's query and row condition. None stands for one that cannot be parsed."""
     from clwl_spark.checks.gates.sql import parse, parse_condition
 
     if isinstance(gate, SqlRule):
         return [parse(gate.words.sql)]
-    arguments, query = gate.words.arguments, gate.words.query
-    trees = [parse(query.replace("{batch}", gate.table))] if query else []
-    if condition := arguments.get("row_condition"):
-        is_sql = arguments.get("condition_parser") == "spark"
+    trees = []
+    if gate.words.query:
+        trees.append(parse(gate.words.query.replace("{batch}", gate.table)))
+    condition = gate.words.arguments.get("row_condition")
+    if condition:
+        is_sql = gate.words.arguments.get("condition_parser") == "spark"
         trees.append(parse_condition(condition, is_sql=is_sql))
     return trees

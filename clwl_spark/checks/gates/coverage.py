@@ -1,11 +1,11 @@
 """Find the user's gates that passed only because they had nothing to check."""
 
 import re
-from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from enum import IntEnum
 from functools import cached_property
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
@@ -19,10 +19,10 @@ from clwl_spark.checks.gates.expectations import is_upper_limit
 from clwl_spark.checks.gates.keywords import UNLISTED_KEYWORDS, intended_keyword, keywords_of
 from clwl_spark.checks.gates.message_shares import is_unweighted_statistic
 from clwl_spark.checks.gates.results import GateFinding, GateVerdict, Severity, ValidationReport
+from clwl_spark.checks.gates.scopes import LAKE_VIEWS, PATH_TABLE_COLUMNS
 from clwl_spark.checks.gates.suites import (
-    LAKE_VIEWS,
-    PATH_TABLE_COLUMNS,
     Expectation,
+    Gate,
     Gates,
     SqlRule,
     names_read_by_gate,
@@ -54,18 +54,17 @@ from clwl_spark.tables.timestamps import HOUR
 if TYPE_CHECKING:
     from clwl_spark.checks.gates.sql import Comparison
 
-_Gate = Expectation | SqlRule
 _TRAFFIC: Final = {MESSAGES.name, OUTCOMES.name, HOPS.name, *LAKE_VIEWS, "flows"}
-_OF_OUTAGES: Final = {"outages", "waits", "backlogs", "counted_held", "held_sends"}
+_OUTAGE_VIEWS: Final = {"outages", "waits", "backlogs", "counted_held", "held_sends"}
 _EMPTY_IF_HEALTHY: Final = {
     INGEST_REJECTS.name,
     REJECTED_MESSAGES.name,
     "findings",
     "doubts",
-    *_OF_OUTAGES,
+    *_OUTAGE_VIEWS,
 }
-_OF_FIRST_HOP: Final = {OUTCOMES.name, "puts", "routed_messages"}
-_OF_LAST_HOP: Final = (
+_FIRST_HOP_TABLES: Final = {OUTCOMES.name, "puts", "routed_messages"}
+_LAST_HOP_PREFIXES: Final = (
     "final_",
     "cause",
     "disposition",
@@ -74,6 +73,9 @@ _OF_LAST_HOP: Final = (
     "progress",
     "delay_",
 )
+_SIMILARITY_TO_LISTED: Final = 0.8
+_SIMILARITY_TO_UNLISTED: Final = 0.94
+"""Without a full list, a value that is merely similar may be another valid keyword."""
 _NEVER_SENT: Final = {"rejected", "not_routed", "refused"}
 _FOLDS: Final[Mapping[object, Callable[[str], Column]]] = {str.upper: F.upper, str.lower: F.lower}
 _QMGRS: Final = "queue_managers.qmgr cluster_channels.qmgr queues.qmgr queues.rqmname"
@@ -88,8 +90,8 @@ _DEFINITIONS: Final = {
 """By a pattern for column names, the columns of a snapshot that define their values."""
 
 
-class _Gap(IntEnum):
-    """What becomes of a gate that passed without proving its requirement."""
+class _Effect(IntEnum):
+    """What becomes of a gate that passed without proving its requirement, mildest first."""
 
     NOTE = 1
     """It passes, because it may be meant to match nothing."""
@@ -97,6 +99,13 @@ class _Gap(IntEnum):
     """It is reported as not evaluated. A quiet day must not stop a job."""
     ERROR = 3
     """The validation fails, because the gate or the job needs a correction."""
+
+
+class _Gap(NamedTuple):
+    """A reason why a gate could not have failed."""
+
+    effect: _Effect
+    why: str
 
 
 @dataclass(frozen=True)
@@ -113,212 +122,265 @@ class Coverage:
     selects_no_rows: Callable[[Expectation], bool] = lambda _: False
     paths: PathTables | None = None
     snapshot_id: str = ""
+    _values_by_column: dict[str, set[str]] = field(default_factory=dict)
 
     def applied_to(self, report: ValidationReport, gates: Gates) -> ValidationReport:
         """Return a report in which the user's gates pass only if they checked something."""
         report = replace(report, skipped=(*gates.skipped, *report.skipped))
-        passed = {x.gate for x in report.having(GateVerdict.PASSED)}
-        for gate in (
-            x for x in gates.user_gates if x.words.id in passed and x.words.strict is not False
-        ):
-            name = gate.words.id
-            gap, why = max(self._gaps(gate), key=lambda x: x[0], default=(None, ""))
-            if gap == _Gap.ERROR and gate.severity == Severity.ERROR:
-                found = GateFinding(0, error=why)
-                results = (replace(x, found=found) if x.gate == name else x for x in report.results)
-                report = replace(report, results=tuple(results))
-            elif gap == _Gap.NOTE:
-                report = replace(report, notes=(*report.notes, f"{name} passed, but {why}"))
-            elif gap:
-                report = report.without(name, why)
+        passed = {result.gate for result in report.having(GateVerdict.PASSED)}
+        for gate in gates.user_gates:
+            may_match_nothing = gate.words.strict is False
+            if gate.id not in passed or may_match_nothing:
+                continue
+            worst = max(self._gaps(gate), key=lambda gap: gap.effect, default=None)
+            if worst is not None:
+                report = _with_gap(report, gate, worst)
         return report
 
-    def _gaps(self, gate: _Gate) -> Iterator[tuple[_Gap, str]]:
+    def _gaps(self, gate: Gate) -> Iterator[_Gap]:
         """Yield each reason why a gate could not have failed."""
-        frames = {x: y for x in tables_read_by_gate(gate) if (y := self._frame(x)) is not None}
+        frames = self._frames_read_by(gate)
         if self.paths and frames.keys() & PATH_TABLE_COLUMNS and self.paths.missing:
-            yield _Gap.SKIP, self.paths.missing
+            yield _Gap(_Effect.SKIP, self.paths.missing)
         if _needs_later_hops(gate) and self._not_followed:
-            yield (
-                _Gap.ERROR,
-                (
-                    f"{self._not_followed:,} messages were not followed to the end of their paths. "
-                    f"Use `clwl route --hops {DAILY_HOPS}`, or pass all rows of "
-                    f"cw.route(..., hops={DAILY_HOPS})"
-                ),
+            why = (
+                f"{self._not_followed:,} messages were not followed to the end of their paths. "
+                f"Use `clwl route --hops {DAILY_HOPS}`, or pass all rows of "
+                f"cw.route(..., hops={DAILY_HOPS})"
             )
+            yield _Gap(_Effect.ERROR, why)
         if isinstance(gate, SqlRule) and columns_used(gate) is None:
-            yield _Gap.NOTE, "its names were not checked, because clwl cannot parse its SQL"
+            why = "its names were not checked, because clwl cannot parse its SQL"
+            yield _Gap(_Effect.NOTE, why)
         for comparison in comparisons(gate):
             yield from self._unmatched_names(gate, comparison, frames)
             yield from _misspelled_keywords(gate, comparison, frames)
         yield from self._missing_rows(gate, frames)
 
-    def _missing_rows(
-        self, gate: _Gate, frames: Mapping[str, DataFrame]
-    ) -> Iterator[tuple[_Gap, str]]:
+    def _missing_rows(self, gate: Gate, frames: Mapping[str, DataFrame]) -> Iterator[_Gap]:
         """Yield a reason for each table in which a gate had nothing to look at."""
         if isinstance(gate, Expectation) and gate.words.expect.startswith("expect_table_"):
             return  # A count of no rows is a valid result.
         required = required_values(gate)
-        for name, frame in frames.items():
-            if name in _EMPTY_IF_HEALTHY:
+        for table, frame in frames.items():
+            if table in _EMPTY_IF_HEALTHY:
                 continue
-            gap = _Gap.SKIP if name in _TRAFFIC and len(frames) == 1 else _Gap.NOTE
-            put = [x for x in (c.QMGR, c.OBJECT_NAME) if x in required and x in frame.columns]
-            put = put if name in _TRAFFIC else []
-            if not _has_row(frame, *(F.col(x).isin(*required[x]) for x in put)):
-                which = " and ".join(f"{x} {' or '.join(required[x])}" for x in put)
-                yield gap, f"{name} has no rows {f'with {which}' if put else 'to check'}"
+
+            # In a table of traffic, only the sender and object that the gate selects count.
+            is_traffic = table in _TRAFFIC
+            selected: dict[str, tuple[str, ...]] = {
+                column: required[column]
+                for column in (c.QMGR, c.OBJECT_NAME)
+                if is_traffic and column in required and column in frame.columns
+            }
+            conditions = [F.col(column).isin(*values) for column, values in selected.items()]
+            if not _has_row(frame, *conditions):
+                effect = _Effect.SKIP if is_traffic and len(frames) == 1 else _Effect.NOTE
+                yield _Gap(effect, _no_rows_text(table, selected))
             elif isinstance(gate, Expectation) and self.selects_no_rows(gate):
-                yield _Gap.SKIP, "its row condition selects no rows"
+                yield _Gap(_Effect.SKIP, "its row condition selects no rows")
             elif isinstance(gate, Expectation):
                 yield from _aggregate_gaps(gate, frame)
 
     def _unmatched_names(
-        self, gate: _Gate, comparison: "Comparison", frames: Mapping[str, DataFrame]
-    ) -> Iterator[tuple[_Gap, str]]:
+        self, gate: Gate, comparison: "Comparison", frames: Mapping[str, DataFrame]
+    ) -> Iterator[_Gap]:
         """Yield the names in a comparison that its column cannot have."""
         column = comparison.column
-        if (known := self._defined_values(column)) is None:
+        defined = self._defined_values(column)
+        if defined is None:
             return
-        fold = comparison.fold
-        known, cell = {*map(fold, known)}, _FOLDS.get(fold, F.col)(column)
-        having = {x: y for x, y in frames.items() if column in y.columns}
-        is_first_hop = column == c.DEST_QMGR and having and having.keys() <= _OF_FIRST_HOP
-        for value in (x for x in comparison.values if x not in ("", "*")):
-            pattern = _as_regex(comparison, value)
-            matches = cell.like(value) if comparison.is_pattern else cell == value
-            # MQ's own objects exist even if a dump leaves them out.
-            is_known = value.startswith(fold("SYSTEM.")) or any(
-                re.fullmatch(pattern, x) for x in known
-            )
-            if is_known and not is_first_hop:
-                continue
-            if any(_has_row(x, matches) for x in having.values()):
-                continue
-            if not is_known:
-                # A gate that forbids something, such as TEST%, rightly names what does not exist.
-                is_sought = having and reads_paths(gate) and not comparison.is_negated
-                yield (
-                    _Gap.ERROR if is_sought and gate.words.strict else _Gap.NOTE,
-                    (
-                        f"there is no {column} {value!r} ({did_you_mean(value, known)}). "
-                        "Correct the name, or set `strict: false` in the gate"
-                    ),
-                )
-            elif _has_row(self.read(HOPS.name), matches):
-                yield (
-                    _Gap.SKIP,
-                    (
-                        f"{column} is the first hop, and messages reach {value} only later. Use "
-                        "final_qmgr of the view puts"
-                    ),
-                )
+        with_column = {table: frame for table, frame in frames.items() if column in frame.columns}
+        is_first_hop = (
+            column == c.DEST_QMGR and with_column and with_column.keys() <= _FIRST_HOP_TABLES
+        )
 
-    def _frame(self, name: str) -> DataFrame | None:
-        if self.paths and name in PATH_TABLE_COLUMNS:
-            return frame_from_arrow(self.source.spark, self.paths.table(name))
-        return self.read(name) if name in TABLES or name in LAKE_VIEWS else None
+        for value in comparison.values:
+            if value in ("", "*"):
+                continue
+            # MQ's own objects exist even if a dump leaves them out.
+            is_system_object = value.startswith(comparison.fold("SYSTEM."))
+            is_defined = is_system_object or _matches_any(comparison, value, defined)
+            if is_defined and not is_first_hop:
+                continue
+            matches = _as_condition(comparison, value)
+            if any(_has_row(frame, matches) for frame in with_column.values()):
+                continue
+
+            if not is_defined:
+                # A gate that forbids something, such as TEST%, rightly names what does not exist.
+                is_sought = with_column and reads_paths(gate) and not comparison.is_negated
+                effect = _Effect.ERROR if is_sought and gate.words.strict else _Effect.NOTE
+                hint = did_you_mean(value, {comparison.fold(name) for name in defined})
+                why = (
+                    f"there is no {column} {value!r} ({hint}). "
+                    "Correct the name, or set `strict: false` in the gate"
+                )
+                yield _Gap(effect, why)
+            elif _has_row(self.read(HOPS.name), matches):
+                why = (
+                    f"{column} is the first hop, and messages reach {value} only later. Use "
+                    "final_qmgr of the view puts"
+                )
+                yield _Gap(_Effect.SKIP, why)
+
+    def _frames_read_by(self, gate: Gate) -> dict[str, DataFrame]:
+        """Return the tables and views that a gate reads, without a validation's own summaries."""
+        frames = {}
+        for name in tables_read_by_gate(gate):
+            if self.paths and name in PATH_TABLE_COLUMNS:
+                frames[name] = frame_from_arrow(self.source.spark, self.paths.table(name))
+            elif name in TABLES or name in LAKE_VIEWS:
+                frames[name] = self.read(name)
+        return frames
 
     def _defined_values(self, column: str) -> set[str] | None:
         """Return the values that the configuration allows in a column; None if it has no names."""
-        places = next((y for x, y in _DEFINITIONS.items() if re.fullmatch(x, column)), "").split()
-        for place in (x for x in places if x not in self._names):
-            table, name = place.split(".")
-            rows = self.read(table)
+        for pattern, sources in _DEFINITIONS.items():
+            if re.fullmatch(pattern, column):
+                return {value for source in sources.split() for value in self._values_in(source)}
+        return None
+
+    def _values_in(self, table_and_column: str) -> set[str]:
+        """Return the distinct values in a column such as `queues.qmgr`, which is read once."""
+        if table_and_column not in self._values_by_column:
+            table, column = table_and_column.split(".")
             if self.snapshot_id:
                 rows = self.source.read_or_empty(table, c.SNAPSHOT_ID, [self.snapshot_id])
-            self._names[place] = {x for (x,) in rows.select(name).distinct().collect() if x}
-        return {x for place in places for x in self._names[place]} if places else None
-
-    @cached_property
-    def _names(self) -> dict[str, set[str]]:
-        return {}
+            else:
+                rows = self.read(table)
+            distinct = rows.select(column).distinct().collect()
+            self._values_by_column[table_and_column] = {value for (value,) in distinct if value}
+        return self._values_by_column[table_and_column]
 
     @cached_property
     def _not_followed(self) -> int:
+        """The number of messages whose paths were not followed to their end."""
         sql = "SELECT sum(not_followed) FROM hop_coverage"
         with open_views(read_counts(Lake.of(self.source), HOUR), [sql]) as views:
             return views.query(sql).collect()[0][0] or 0
 
 
+def _with_gap(report: ValidationReport, gate: Gate, gap: _Gap) -> ValidationReport:
+    """Add a note on a gate that passed, or report it as broken or as not evaluated."""
+    if gap.effect == _Effect.NOTE:
+        return replace(report, notes=(*report.notes, f"{gate.id} passed, but {gap.why}"))
+    if gap.effect == _Effect.ERROR and gate.severity == Severity.ERROR:
+        broken = GateFinding(0, error=gap.why)
+        results = tuple(
+            replace(result, found=broken) if result.gate == gate.id else result
+            for result in report.results
+        )
+        return replace(report, results=results)
+    return report.without(gate.id, gap.why)
+
+
+def _no_rows_text(table: str, selected: Mapping[str, Sequence[str]]) -> str:
+    """Return a text such as "traffic has no rows with qmgr QM1 or QM2"."""
+    if not selected:
+        return f"{table} has no rows to check"
+    conditions = [f"{column} {' or '.join(values)}" for column, values in selected.items()]
+    return f"{table} has no rows with {' and '.join(conditions)}"
+
+
+def _as_condition(comparison: "Comparison", value: str) -> Column:
+    """Return the Spark condition that compares the column with one of the values."""
+    read_column = _FOLDS.get(comparison.fold, F.col)
+    column = read_column(comparison.column)
+    return column.like(value) if comparison.is_pattern else column == value
+
+
 def _as_regex(comparison: "Comparison", value: str) -> str:
+    """Translate one of a comparison's names or LIKE patterns to a regular expression."""
     escaped = re.escape(value)
     return escaped.replace("%", ".*").replace("_", ".") if comparison.is_pattern else escaped
 
 
 def _misspelled_keywords(
-    gate: _Gate, comparison: "Comparison", frames: Mapping[str, DataFrame]
-) -> Iterator[tuple[_Gap, str]]:
+    gate: Gate, comparison: "Comparison", frames: Mapping[str, DataFrame]
+) -> Iterator[_Gap]:
     """Yield the values in a comparison that its column never has, such as progress 'FAILED'."""
     column = comparison.column
-    having = {table: frame for table, frame in frames.items() if column in frame.columns}
-    tables = having or names_read_by_gate(gate) - frames.keys()  # A summary has no frame here.
-    keywords = {word for table in tables for word in keywords_of(table, column)}
+    with_column = {table: frame for table, frame in frames.items() if column in frame.columns}
+    tables = with_column or names_read_by_gate(gate) - frames.keys()  # A summary has no frame.
+    keywords = {keyword for table in tables for keyword in keywords_of(table, column)}
     if not keywords and column not in UNLISTED_KEYWORDS:
         return
 
-    for value in filter(None, comparison.values):
-        if _matches_any(comparison, value, keywords):
+    for value in comparison.values:
+        if not value or _matches_any(comparison, value, keywords):
             continue
-        rows = (
-            row for frame in having.values() for row in frame.select(column).distinct().collect()
-        )
-        present = {str(word) for (word,) in rows if word}
+        present = _distinct_values(with_column.values(), column)
         if _matches_any(comparison, value, present):
             continue
-        # Without a full list, a value that is merely similar may be another valid keyword.
-        intended = intended_keyword(value, keywords | present, 0.8 if keywords else 0.94)
-        if not keywords and intended is None:
+        similarity = _SIMILARITY_TO_LISTED if keywords else _SIMILARITY_TO_UNLISTED
+        intended = intended_keyword(value, keywords | present, similarity)
+        if intended:
+            hint = f"did you mean {intended!r}?"
+        elif keywords:
+            hint = f"it is one of {', '.join(sorted(keywords))}"
+        else:
             continue
 
-        named = {word for other in comparisons(gate) for word in other.values}
+        # The typo matters if there are rows with the intended keyword that the gate does not name.
+        named = {name for other in comparisons(gate) for name in other.values}
         hides_rows = intended in present - named
         is_strict = gate.words.strict and reads_paths(gate)
         is_error = (hides_rows or is_strict) and not comparison.is_negated
-        hint = (
-            f"did you mean {intended!r}?"
-            if intended
-            else f"it is one of {', '.join(sorted(keywords))}"
-        )
         why = f"{column} is never {value!r} ({hint}). Correct the value, or set `strict: false`"
-        yield _Gap.ERROR if is_error else _Gap.NOTE, why
+        yield _Gap(_Effect.ERROR if is_error else _Effect.NOTE, why)
 
 
-def _matches_any(comparison: "Comparison", value: str, words: set[str]) -> bool:
+def _distinct_values(frames: Iterable[DataFrame], column: str) -> set[str]:
+    """Collect the values, other than blanks, that a column has in some tables."""
+    values = set()
+    for frame in frames:
+        rows = frame.select(column).distinct().collect()
+        values |= {str(value) for (value,) in rows if value}
+    return values
+
+
+def _matches_any(comparison: "Comparison", value: str, names: set[str]) -> bool:
+    """Return whether one of a comparison's values or patterns matches any of some names."""
     pattern = _as_regex(comparison, value)
-    return any(re.fullmatch(pattern, comparison.fold(word)) for word in words)
+    return any(re.fullmatch(pattern, comparison.fold(name)) for name in names)
 
 
-def _aggregate_gaps(gate: Expectation, frame: DataFrame) -> Iterator[tuple[_Gap, str]]:
+def _aggregate_gaps(gate: Expectation, frame: DataFrame) -> Iterator[_Gap]:
     """Yield the reasons why a maximum, a mean or the like says little about the messages."""
     column = str(gate.words.arguments.get("column"))
     # A null delay means that there was none. Other nulls are unknown values.
     needs_values = is_upper_limit(gate) and not column.endswith("delay_seconds")
     if needs_values and not _has_row(frame, F.col(column).isNotNull()):
-        yield _Gap.SKIP, f"{column} has no values to check"
+        yield _Gap(_Effect.SKIP, f"{column} has no values to check")
     if is_unweighted_statistic(gate):
         why = f"it counts rows of {gate.table}. The view final_dispositions has a row per message"
-        yield _Gap.NOTE, why
+        yield _Gap(_Effect.NOTE, why)
 
 
-def _needs_later_hops(gate: _Gate) -> bool:
+def _needs_later_hops(gate: Gate) -> bool:
     """Return whether hops that were not routed could change a gate's verdict."""
-    names = {*tables_read_by_gate(gate)} - {"hop_coverage"}
-    if names & _OF_OUTAGES:
+    names = set(tables_read_by_gate(gate)) - {"hop_coverage"}
+    if names & _OUTAGE_VIEWS:
         return True
     if "puts" in names and not _reads_last_hop(gate):  # It lists every put, and its first hop.
         names.remove("puts")
-    return not {HOPS.name, PATHS.name}.isdisjoint(required_tables(*(f"FROM {x}" for x in names)))
+    underlying = required_tables(*(f"FROM {name}" for name in names))
+    return HOPS.name in underlying or PATHS.name in underlying
 
 
-def _reads_last_hop(gate: _Gate) -> bool:
-    if (used := columns_used(gate)) is None:
+def _reads_last_hop(gate: Gate) -> bool:
+    """Return whether a gate depends on a column about the end of a path, such as `final_qmgr`."""
+    uses = columns_used(gate)
+    if uses is None:  # It cannot be parsed, so its text is searched.
         text = gate.words.sql if isinstance(gate, SqlRule) else str(gate.words.arguments)
-        return any(x in text.lower() for x in _OF_LAST_HOP)
-    ends = (x for x in used if x.column.startswith(_OF_LAST_HOP))
-    return any(x.is_negated or not x.values or {*x.values} - _NEVER_SENT for x in ends)
+        return any(prefix in text.lower() for prefix in _LAST_HOP_PREFIXES)
+    for use in uses:
+        # Whether a message was never sent is known without its hops.
+        selects_unsent = use.values and set(use.values) <= _NEVER_SENT and not use.is_negated
+        if use.column.startswith(_LAST_HOP_PREFIXES) and not selects_unsent:
+            return True
+    return False
 
 
 def _has_row(frame: DataFrame, *conditions: Column) -> bool:

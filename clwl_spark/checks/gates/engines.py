@@ -24,8 +24,7 @@ _PRAGMAS: Final = (
     "PRAGMA journal_mode = OFF",
     "PRAGMA temp_store = MEMORY",
 )
-_BATCH: Final = 50_000
-_AFFINITY: Final = {"int": "INTEGER", "boo": "INTEGER", "dou": "REAL", "flo": "REAL"}
+_ROWS_PER_INSERT: Final = 50_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,34 +67,37 @@ class SqliteEngine:
         self._database.execute(f'DROP TABLE IF EXISTS "{name}"')
         self._load_table(name, table)
 
-    def failing(self, sql: str, most: int = KEPT_ROWS) -> GateFinding:
+    def failing(self, sql: str, max_rows: int = KEPT_ROWS) -> GateFinding:
         """Run a quality rule's SQL; return the number and first of its rows, or the SQL error."""
         try:
             cursor = self._database.execute(sql)
             if cursor.description is None:
                 return GateFinding(0, error="the SQL is not a query")
             names = [column[0] for column in cursor.description]
-            rows = tuple(dict(zip(names, x, strict=True)) for x in islice(cursor, most))
-            more = sum(1 for _ in cursor)
+            rows = tuple(
+                dict(zip(names, values, strict=True)) for values in islice(cursor, max_rows)
+            )
+            remaining = sum(1 for _ in cursor)
         except sqlite3.Error as error:
             return GateFinding(0, error=str(error))
-        return GateFinding(len(rows) + more, rows)
+        return GateFinding(len(rows) + remaining, rows)
 
     def close(self) -> None:
         self._database.close()
 
-    def _create_indexes(self, name: str, lists: Sequence[str]) -> None:
-        for columns in lists:
+    def _create_indexes(self, name: str, indexes: Sequence[str]) -> None:
+        """Index a table. Each index is a list of columns in SQL, such as "qmgr, queue"."""
+        for columns in indexes:
             self._database.execute(f'CREATE INDEX "{name} by {columns}" ON "{name}" ({columns})')
 
     def _load_table(self, name: str, table: pa.Table) -> None:
         columns = ", ".join(
-            f'"{x.name}" {_AFFINITY.get(str(x.type)[:3], "TEXT")}' for x in table.schema
+            f'"{column.name}" {_sqlite_type(column.type)}' for column in table.schema
         )
         self._database.execute(f'CREATE TABLE "{name}" ({columns})')
-        marks = ", ".join("?" * table.num_columns)
-        insert = f'INSERT INTO "{name}" VALUES ({marks})'  # noqa: S608  (our own names)
-        for batch in table.to_batches(_BATCH):
+        placeholders = ", ".join("?" * table.num_columns)
+        insert = f'INSERT INTO "{name}" VALUES ({placeholders})'  # noqa: S608  (our own names)
+        for batch in table.to_batches(_ROWS_PER_INSERT):
             cells = (_sqlite_values(column) for column in batch.columns)
             self._database.executemany(insert, zip(*cells, strict=True))
 
@@ -119,15 +121,15 @@ class SparkSqlEngine:
     def add_view(self, view: SqlView) -> None:
         self._add_checkpointed(view.name, self._named.query(view.query))
 
-    def failing(self, sql: str, most: int = KEPT_ROWS) -> GateFinding:
+    def failing(self, sql: str, max_rows: int = KEPT_ROWS) -> GateFinding:
         """Run a quality rule's SQL; return the number and first of its rows, or the SQL error."""
         try:
             frame = self._named.query(sql)
-            rows = tuple(jsonable_row(x.asDict(recursive=True)) for x in frame.take(most))
-            failing = len(rows) if len(rows) < most else frame.count()
+            rows = tuple(jsonable_row(row.asDict(recursive=True)) for row in frame.take(max_rows))
+            failing = len(rows) if len(rows) < max_rows else frame.count()
         except PySparkException as error:
-            first = next((x for x in str(error).splitlines() if x.strip()), "unknown error")
-            return GateFinding(0, error=first.strip())
+            lines = [line.strip() for line in str(error).splitlines() if line.strip()]
+            return GateFinding(0, error=lines[0] if lines else "unknown error")
         return GateFinding(failing, rows)
 
     def add_rows(self, name: str, table: pa.Table) -> None:
@@ -151,18 +153,26 @@ class SparkSqlEngine:
         self._named.add(name, checkpoint(frame))
 
 
+def _sqlite_type(arrow_type: pa.DataType) -> str:
+    if pa.types.is_signed_integer(arrow_type) or pa.types.is_boolean(arrow_type):
+        return "INTEGER"
+    if pa.types.is_float32(arrow_type) or pa.types.is_float64(arrow_type):
+        return "REAL"
+    return "TEXT"
+
+
 def _sqlite_values(column: pa.Array) -> list[Any]:
     """Return a column's values for SQLite, with timestamps, dates and nested values as text."""
     cells: list[Any] = column.to_pylist()
     kind = column.type
     if pa.types.is_timestamp(kind) or pa.types.is_date(kind) or pa.types.is_nested(kind):
-        return [None if x is None else str(x) for x in cells]
+        return [None if cell is None else str(cell) for cell in cells]
     return cells
 
 
 def jsonable_row(row: Row) -> Row:
     """Return a row with every value that JSON cannot hold converted to text."""
     return {
-        name: x if isinstance(x, (str, int, float, bool, type(None))) else str(x)
-        for name, x in row.items()
+        name: value if isinstance(value, str | int | float | bool | None) else str(value)
+        for name, value in row.items()
     }

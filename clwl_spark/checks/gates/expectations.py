@@ -39,7 +39,8 @@ from clwl_spark.checks.gates.library import (
     using_context,
 )
 from clwl_spark.checks.gates.results import KEPT_ROWS, GateFinding, GateResult, Severity
-from clwl_spark.checks.gates.suites import LAKE_VIEWS, WITH_OWN_COLUMNS, Expectation, require_column
+from clwl_spark.checks.gates.scopes import LAKE_VIEWS, WITH_OWN_COLUMNS, require_column
+from clwl_spark.checks.gates.suites import Expectation
 from clwl_spark.checks.gates.views import to_nullable_pandas
 from clwl_spark.errors import SettingsError
 from clwl_spark.rows import Row
@@ -64,9 +65,10 @@ _OTHER_NAMES: Final = {
 _TYPE_NAMES: Final = {
     *_OTHER_NAMES,
     *" ".join(_OTHER_NAMES.values()).split(),
-    *(x.lower() for x in spark_types.__all__),
+    *(name.lower() for name in spark_types.__all__),
     *("int8", "int16", "float32", "smallint", "tinyint", "decimal"),
 }
+_ABSTRACT_TYPE_NAMES: Final = {"atomictype", "numerictype", "integraltype", "fractionaltype"}
 _AGGREGATES: Final = frozenset(
     f"expect_column_{name}_to_be_between" for name in ("max", "min", "mean", "sum")
 )
@@ -82,13 +84,18 @@ def has_type(stored: DataType, expected: str | list[str] | None) -> bool:
     """
     if expected is None:
         return True
-    names = {x.lower() for x in ([expected] if isinstance(expected, str) else expected)}
-    aliases = {stored.typeName(), *_OTHER_NAMES.get(stored.typeName(), "").split()}
-    aliases.update(x.__name__.lower() for x in type(stored).__mro__ if issubclass(x, DataType))
-    bases = {"atomictype", "numerictype", "integraltype", "fractionaltype"}
-    if names.isdisjoint({*aliases, *bases, *_TYPE_NAMES}):
+    names = [expected] if isinstance(expected, str) else expected
+    expected_names = {name.lower() for name in names}
+
+    stored_names = {stored.typeName(), *_OTHER_NAMES.get(stored.typeName(), "").split()}
+    stored_names.update(
+        base.__name__.lower() for base in type(stored).__mro__ if issubclass(base, DataType)
+    )
+    if expected_names & stored_names:
+        return True
+    if expected_names.isdisjoint(_TYPE_NAMES | _ABSTRACT_TYPE_NAMES):
         raise ValueError(f"unknown type {expected!r}. Use a Spark type, such as IntegerType")
-    return not names.isdisjoint(aliases)
+    return False
 
 
 def with_times(arguments: Mapping[str, Any], *, as_local: bool) -> dict[str, Any]:
@@ -99,19 +106,24 @@ def with_times(arguments: Mapping[str, Any], *, as_local: bool) -> dict[str, Any
     Raises:
         ValueError: a value is not a valid timestamp.
     """
+    return {
+        name: _as_datetime(value, as_local=as_local) if name in _TIME_ARGUMENTS else value
+        for name, value in arguments.items()
+    }
 
-    def converted(value: object) -> object:
-        if isinstance(value, list | tuple | set):
-            return [converted(x) for x in value]
-        value = parse(value) if isinstance(value, str) else value
-        if not isinstance(value, date):
-            return value
-        midnight = datetime.min.time()
-        given = value if isinstance(value, datetime) else datetime.combine(value, midnight)
-        aware = given.astimezone(UTC) if given.tzinfo else given.replace(tzinfo=UTC)
-        return aware.astimezone().replace(tzinfo=None) if as_local else aware
 
-    return {x: converted(y) if x in _TIME_ARGUMENTS else y for x, y in arguments.items()}
+def _as_datetime(value: object, *, as_local: bool) -> object:
+    """Convert a text, a date or a list of them. A time without a zone is taken as UTC."""
+    if isinstance(value, list | tuple | set):
+        return [_as_datetime(element, as_local=as_local) for element in value]
+    if isinstance(value, str):
+        value = parse(value)
+    if not isinstance(value, date):
+        return value
+    midnight = datetime.min.time()
+    given = value if isinstance(value, datetime) else datetime.combine(value, midnight)
+    in_utc = given.astimezone(UTC) if given.tzinfo else given.replace(tzinfo=UTC)
+    return in_utc.astimezone().replace(tzinfo=None) if as_local else in_utc
 
 
 NativeResults = dict[str, ExpectationValidationResult]
@@ -146,7 +158,10 @@ class TableRows:
     def type_of(self, expectation: Expectation) -> DataType | None:
         """Return the type of the column that an expectation is about, if there is one."""
         column = expectation.words.arguments.get("column")
-        return next((x.dataType for x in self.schema or () if x.name == column), None)
+        for schema_field in self.schema or ():
+            if schema_field.name == column:
+                return schema_field.dataType
+        return None
 
 
 def expectation_class(name: str, where: str) -> type[GxExpectation]:
@@ -161,8 +176,9 @@ def expectation_class(name: str, where: str) -> type[GxExpectation]:
 
 
 def _is_custom(expectation: Expectation) -> bool:
-    kind = expectation_class(expectation.words.expect, expectation.where)
-    return not kind.__module__.startswith(f"{gx.__name__}.")
+    """Return whether an expectation's class is the user's, and not Great Expectations' own."""
+    gx_class = expectation_class(expectation.words.expect, expectation.where)
+    return not gx_class.__module__.startswith(f"{gx.__name__}.")
 
 
 def with_parameters(expectation: Expectation, parameters: Mapping[str, Any]) -> Expectation:
@@ -171,20 +187,25 @@ def with_parameters(expectation: Expectation, parameters: Mapping[str, Any]) -> 
     Raises:
         SettingsError: the expectation is unknown, or a parameter has no value.
     """
-    words = expectation.words
-    where = f"{expectation.where}: {words.id}"
-    kind, arguments = expectation_class(words.expect, where), words.arguments
+    definition = expectation.words
+    where = f"{expectation.where}: {definition.id}"
+    gx_class = expectation_class(definition.expect, where)
+    arguments = dict(definition.arguments)
     if _is_custom(expectation):
-        defaults = kind.construct().dict(include={*kind.domain_keys, *kind.success_keys})
-        arguments = {x: y for x, y in defaults.items() if y is not None} | arguments
-    configuration = ExpectationConfiguration(words.expect, {**arguments})
+        argument_names = {*gx_class.domain_keys, *gx_class.success_keys}
+        defaults = gx_class.construct().dict(include=argument_names)
+        defaults = {name: value for name, value in defaults.items() if value is not None}
+        arguments = defaults | arguments
+
+    configuration = ExpectationConfiguration(definition.expect, arguments)
     try:
         configuration.process_suite_parameters({**expectation.parameters, **parameters})
     except GreatExpectationsError as error:
         raise SettingsError(
             f"{where}: {error}. Save a value in the suite, or use --suite-parameter NAME=VALUE"
         ) from error
-    return replace(expectation, words=words.model_copy(update={"arguments": configuration.kwargs}))
+    filled_in = definition.model_copy(update={"arguments": configuration.kwargs})
+    return replace(expectation, words=filled_in)
 
 
 def check_expectation_arguments(expectations: Sequence[Expectation]) -> None:
@@ -207,12 +228,14 @@ def run_expectations(
     for expectation in expectations:
         _require_columns(expectation, tables[expectation.table])
         by_table.setdefault(expectation.table, []).append(expectation)
+
+    native = {} if native is None else native
     results: dict[str, GateResult] = {}
     with silence_gx():
-        for table, these in by_table.items():
-            for result in _run_on_table(these, tables[table], {} if native is None else native):
+        for table, table_expectations in by_table.items():
+            for result in _run_on_table(table_expectations, tables[table], native):
                 results[result.gate] = result
-    return [results[x.words.id] for x in expectations]
+    return [results[expectation.id] for expectation in expectations]
 
 
 def selects_no_rows(tables: Mapping[str, TableRows], expectation: Expectation) -> bool:
@@ -222,15 +245,15 @@ def selects_no_rows(tables: Mapping[str, TableRows], expectation: Expectation) -
     probe = _on_same_rows(expectation, "expect_table_row_count_to_equal", value=0)
     with silence_gx():
         found = _validate_with_gx([probe], tables[probe.table], "BOOLEAN_ONLY")
-    return bool(found[probe.words.id].success)
+    return bool(found[probe.id].success)
 
 
 def _on_same_rows(expectation: Expectation, expect: str, **arguments: object) -> Expectation:
     """Return another kind of expectation with the same row condition."""
     given = expectation.words.arguments
     arguments |= {key: given[key] for key in ("row_condition", "condition_parser") if key in given}
-    words = expectation.words.model_copy(update={"expect": expect, "arguments": arguments})
-    return replace(expectation, words=words)
+    definition = expectation.words.model_copy(update={"expect": expect, "arguments": arguments})
+    return replace(expectation, words=definition)
 
 
 def is_upper_limit(expectation: Expectation) -> bool:
@@ -243,57 +266,73 @@ def is_upper_limit(expectation: Expectation) -> bool:
 
 def _require_columns(expectation: Expectation, rows: TableRows) -> None:
     """Check the columns that were not known yet when the suite was read."""
-    words, table = expectation.words, expectation.table
-    is_about_schema = words.expect.startswith(("expect_table_", "expect_column_to_exist"))
-    for _, name in words.columns if table in WITH_OWN_COLUMNS and not is_about_schema else ():
-        require_column(f"{expectation.where}: {words.id}", table, name, [*rows.frame.columns])
+    definition = expectation.words
+    is_about_schema = definition.expect.startswith(("expect_table_", "expect_column_to_exist"))
+    if expectation.table not in WITH_OWN_COLUMNS or is_about_schema:
+        return
+    where = f"{expectation.where}: {expectation.id}"
+    for _, column in definition.columns:
+        require_column(where, expectation.table, column, list(rows.frame.columns))
 
 
 def _run_on_table(
     expectations: Sequence[Expectation], rows: TableRows, native: NativeResults
 ) -> list[GateResult]:
-    """Run Great Expectations on one table. SQL and custom metrics can need a DataFrame."""
-    started, left = time.monotonic(), expectations
+    """Run Great Expectations on one table, and add its own results to `native`."""
+    started = time.monotonic()
+    for_spark = expectations
     if isinstance(rows.frame, pd.DataFrame):
         native |= _validate_with_gx(expectations, rows, "SUMMARY")
-        broken = (x for x in expectations if _exception_message(native[x.words.id].exception_info))
-        left = [x for x in broken if rows.on_spark and (x.words.query or _is_custom(x))]
-    if left:
+        # SQL and custom metrics can need a DataFrame, so they get a second try on Spark.
+        broken = [
+            gate for gate in expectations if _exception_message(native[gate.id].exception_info)
+        ]
+        for_spark = [
+            gate for gate in broken if rows.on_spark and (gate.words.query or _is_custom(gate))
+        ]
+    if for_spark:
         frame = rows.on_spark() if rows.on_spark else rows.frame
-        native |= _validate_on_spark(left, replace(rows, frame=frame))
-    for expectation in expectations:
-        validation = native[expectation.words.id]
-        if _exception_message(validation.exception_info):
-            continue
-        if message_shares.is_share_of_messages(expectation):
-            native[expectation.words.id] = _validate_share_of_messages(expectation, rows)
-        elif is_upper_limit(expectation) and validation.result.get("observed_value") is None:
-            # Great Expectations fails the maximum of no values, as on a day without delays.
-            validation.success = True
+        native |= _validate_on_spark(for_spark, replace(rows, frame=frame))
+    for gate in expectations:
+        native[gate.id] = _adjust_for_views(gate, native[gate.id], rows)
+
     seconds = round((time.monotonic() - started) / len(expectations), 4)
     return [
         GateResult(
-            gate=x.words.id,
-            suite=x.suite,
-            table=x.table,
-            severity=x.severity,
-            found=_gate_finding(native[x.words.id], rows.keys),
-            engine="spark" if x in left else "pandas",
+            gate=gate.id,
+            suite=gate.suite,
+            table=gate.table,
+            severity=gate.severity,
+            found=_gate_finding(native[gate.id], rows.keys),
+            engine="spark" if gate in for_spark else "pandas",
             seconds=seconds,
-            title=x.words.title,
-            why=x.words.why,
-            remedy=x.words.remedy,
-            quarantine=x.words.quarantine,
+            title=gate.words.title,
+            why=gate.words.why,
+            remedy=gate.words.remedy,
+            quarantine=gate.words.quarantine,
         )
-        for x in expectations
+        for gate in expectations
     ]
+
+
+def _adjust_for_views(
+    expectation: Expectation, validation: ExpectationValidationResult, rows: TableRows
+) -> ExpectationValidationResult:
+    """Correct a result where Great Expectations misreads one of the lake's views."""
+    if _exception_message(validation.exception_info):
+        return validation
+    if message_shares.is_share_of_messages(expectation):
+        return _validate_share_of_messages(expectation, rows)
+    if is_upper_limit(expectation) and validation.result.get("observed_value") is None:
+        # Great Expectations fails the maximum of no values, as on a day without delays.
+        validation.success = True
+    return validation
 
 
 def _validate_share_of_messages(
     expectation: Expectation, rows: TableRows
 ) -> ExpectationValidationResult:
     """Evaluate an expectation with `mostly`, weighting each row by its number of messages."""
-    gate = expectation.words.id
     frame = message_shares.without_ignored_rows(
         expectation, _gx_expectation(expectation), rows.frame
     )
@@ -305,8 +344,10 @@ def _validate_share_of_messages(
     probe = _on_same_rows(
         expectation, "expect_column_sum_to_be_between", column=message_shares.WEIGHT, min_value=0
     )
-    total = _validate_with_gx([probe], rows, "BASIC")[gate]
-    validation = _validate_with_gx([expectation], rows, "SUMMARY", _ALL_ROWS)[gate]
+    total = _validate_with_gx([probe], rows, "BASIC")[expectation.id]
+    validation = _validate_with_gx([expectation], rows, "SUMMARY", _ALL_ROWS)[expectation.id]
+
+    # The unexpected messages can be summed only if the result lists every unexpected row.
     listed = validation.result.get("partial_unexpected_index_list") or ()
     messages = total.result.get("observed_value") or 0
     is_complete = not messages or len(listed) == validation.result.get("unexpected_count")
@@ -323,33 +364,43 @@ def _validate_share_of_messages(
 
 def _validate_on_spark(expectations: Sequence[Expectation], rows: TableRows) -> NativeResults:
     """Validate a DataFrame. A second pass fetches the failing rows, which takes more jobs."""
-    plain = [x for x in expectations if not x.words.query]
-    found = _validate_with_gx(plain, rows, "BASIC" if rows.is_published else "BOOLEAN_ONLY")
-    failed = [x for x in plain if _gate_finding(found[x.words.id], ()).failing]
-    found |= _validate_with_gx(failed, rows, "SUMMARY")
+    queries = [gate for gate in expectations if gate.words.query]
+    others = [gate for gate in expectations if not gate.words.query]
+    results = _validate_with_gx(others, rows, "BASIC" if rows.is_published else "BOOLEAN_ONLY")
+    failed = [gate for gate in others if _gate_finding(results[gate.id], keys=()).failing]
+    results |= _validate_with_gx(failed, rows, "SUMMARY")
     # A query returns its rows only in this format, and at most 200 of them.
-    return found | _validate_with_gx([x for x in expectations if x.words.query], rows, "COMPLETE")
+    return results | _validate_with_gx(queries, rows, "COMPLETE")
 
 
 def _validate_with_gx(
-    expectations: Sequence[Expectation], rows: TableRows, how: str, max_rows: int = KEPT_ROWS
+    expectations: Sequence[Expectation],
+    rows: TableRows,
+    format_name: str,
+    max_rows: int = KEPT_ROWS,
 ) -> NativeResults:
-    """Validate a table with Great Expectations, in the result format `how`."""
+    """Validate a table with Great Expectations, in one of its result formats."""
     if not expectations:
         return {}
-    of_types = [x for x in expectations if x.words.expect in TYPE_ARGUMENTS and rows.type_of(x)]
-    others = [_gx_expectation_for_rows(x, rows) for x in expectations if x not in of_types]
+    # Types are checked against the stored schema instead, so that pandas and Spark agree.
+    type_checks = [
+        gate for gate in expectations if gate.words.expect in TYPE_ARGUMENTS and rows.type_of(gate)
+    ]
+    others = [
+        _gx_expectation_for_rows(gate, rows) for gate in expectations if gate not in type_checks
+    ]
     suite = gx.ExpectationSuite("gates", expectations=others)
-    result_format: dict[str, Any] = {"result_format": how}
-    if how != "BOOLEAN_ONLY":
+
+    result_format: dict[str, Any] = {"result_format": format_name}
+    if format_name != "BOOLEAN_ONLY":
         # On Spark, this also limits the rows that are collected on the driver.
         result_format["partial_unexpected_count"] = max_rows
         result_format["unexpected_index_column_names"] = list(rows.keys)
     validation: ExpectationSuiteValidationResult = _gx_batch(rows.frame).validate(
         suite, result_format=result_format
     )
-    results = (*validation.results, *(_type_result(x, rows) for x in of_types))
-    return {_gate_id(x): x for x in results}
+    results = [*validation.results, *(_type_result(gate, rows) for gate in type_checks)]
+    return {_gate_id(result): result for result in results}
 
 
 def _gx_expectation_for_rows(expectation: Expectation, rows: TableRows) -> GxExpectation:
@@ -363,12 +414,15 @@ def _gx_expectation_for_rows(expectation: Expectation, rows: TableRows) -> GxExp
 
 def _type_result(expectation: Expectation, rows: TableRows) -> ExpectationValidationResult:
     """Evaluate an expectation on a column's type against the Spark schema, not pandas' dtype."""
-    stored, definition = rows.type_of(expectation) or DataType(), expectation.words
+    stored = rows.type_of(expectation) or DataType()
+    definition = expectation.words
     try:
         expected = definition.arguments.get(TYPE_ARGUMENTS[definition.expect])
-        success, error = has_type(stored, expected), ""
+        success = has_type(stored, expected)
+        error = ""
     except ValueError as problem:
-        success, error = False, str(problem)
+        success = False
+        error = str(problem)
     return ExpectationValidationResult(
         success=success,
         expectation_config=_gx_expectation(expectation).configuration,
@@ -425,9 +479,9 @@ def _gx_expectation(
         SettingsError: there is none of that name, or it does not take these arguments.
     """
     definition = expectation.words
-    kind = expectation_class(definition.expect, f"{expectation.where}: {definition.id}")
+    gx_class = expectation_class(definition.expect, f"{expectation.where}: {definition.id}")
     try:
-        return kind(
+        return gx_class(
             **convert(definition.arguments),
             severity=GX_SEVERITY[expectation.severity],
             meta={IDENTITY: definition.id},
@@ -442,24 +496,34 @@ def _gx_expectation(
 
 def _gate_finding(validation: ExpectationValidationResult, keys: Sequence[str]) -> GateFinding:
     """Return the count and sample of failing rows in a Great Expectations result, or its error."""
-    if error := _exception_message(validation.exception_info):
+    error = _exception_message(validation.exception_info)
+    if error:
         return GateFinding(0, error=error)
     result = validation.result or {}
     checked = result.get("element_count")
     if validation.success:
         return GateFinding(0, checked=checked)
-    queried = (result.get("details") or {}).get("unexpected_rows")
-    if queried and isinstance(count := result.get("observed_value"), int):
-        return GateFinding(max(count, 1), tuple(map(jsonable_row, queried)), checked)
-    failing = result.get("unexpected_count")
-    groups = (result.get("details") or {}).get(message_shares.FAILING_GROUPS)
-    if groups:
-        share = f"{failing:,} of {checked:,} messages, or {result['unexpected_percent']:.3g}%"
+
+    # An expectation with an SQL query returns the rows, and their number as its observed value.
+    details = result.get("details") or {}
+    query_rows = details.get("unexpected_rows")
+    observed = result.get("observed_value")
+    if query_rows and isinstance(observed, int):
+        return GateFinding(
+            max(observed, 1), tuple(jsonable_row(row) for row in query_rows), checked
+        )
+
+    # A share of messages fails with groups of them. The first row also gives their total.
+    unexpected = result.get("unexpected_count")
+    failing_groups = details.get(message_shares.FAILING_GROUPS)
+    if failing_groups:
+        share = f"{unexpected:,} of {checked:,} messages, or {result['unexpected_percent']:.3g}%"
         first, *others = _failing_rows(validation, (*keys, message_shares.WEIGHT))
         first = {**first, "detail": f"{first['detail']} (in total {share})"}
-        return GateFinding(groups, (first, *others), checked)
+        return GateFinding(failing_groups, (first, *others), checked)
+
     rows = tuple(_failing_rows(validation, keys))
-    return GateFinding(failing or max(1, len(rows)), rows, checked)
+    return GateFinding(unexpected or max(1, len(rows)), rows, checked)
 
 
 def _failing_rows(validation: ExpectationValidationResult, keys: Sequence[str]) -> list[Row]:
@@ -468,12 +532,13 @@ def _failing_rows(validation: ExpectationValidationResult, keys: Sequence[str]) 
     configuration = validation.expectation_config
     arguments = configuration.kwargs if configuration else {}
     columns = str(arguments.get("column") or ", ".join(arguments.get("column_list", ())) or "rows")
-    indexed = result.get("partial_unexpected_index_list") or ()
-    if indexed:
-        return [_failing_row(x, columns, keys) for x in indexed[:KEPT_ROWS]]
+
+    rows = result.get("partial_unexpected_index_list") or ()
+    if rows:
+        return [_failing_row(row, columns, keys) for row in rows[:KEPT_ROWS]]
     values = result.get("partial_unexpected_list") or ()
     if values:
-        return [{"detail": f"{columns}: {_jsonable(x)!r}"} for x in values[:KEPT_ROWS]]
+        return [{"detail": f"{columns}: {_jsonable(value)!r}"} for value in values[:KEPT_ROWS]]
     if "observed_value" in result:
         return [{"detail": f"{columns}: {_jsonable(result['observed_value'])}"}]
     return []
@@ -482,8 +547,8 @@ def _failing_rows(validation: ExpectationValidationResult, keys: Sequence[str]) 
 def _failing_row(unexpected: Mapping[str, Any], columns: str, keys: Sequence[str]) -> Row:
     """Return a dict for a row that failed an expectation: its keys, and its bad values as text."""
     row = {key: _jsonable(unexpected.get(key)) for key in keys}
-    value = ", ".join(f"{x} {_jsonable(unexpected.get(x))!r}" for x in columns.split(", "))
-    return row | {"detail": value}
+    values = [f"{column} {_jsonable(unexpected.get(column))!r}" for column in columns.split(", ")]
+    return row | {"detail": ", ".join(values)}
 
 
 def _jsonable(value: Any) -> Any:  # noqa: ANN401  (whatever a cell has)
@@ -500,8 +565,9 @@ def _exception_message(info: Mapping[str, Any] | None) -> str:
 
     `info` is one dictionary, or has one for each metric that raised.
     """
-    documents = [info or {}, *(x for x in (info or {}).values() if isinstance(x, Mapping))]
-    for document in documents:
+    info = info or {}
+    per_metric = [value for value in info.values() if isinstance(value, Mapping)]
+    for document in (info, *per_metric):
         if document.get("raised_exception"):
             return " ".join(str(document.get("exception_message") or "unknown error").split())
     return ""

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from importlib import import_module
 from os import PathLike, fspath
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import structlog
 
@@ -47,6 +47,13 @@ _INDEXED_RESULTS: Final = 200
 _Stored = dict[ValidationResultIdentifier, ExpectationSuiteValidationResult]
 
 
+class _KeptResults(NamedTuple):
+    """A validation's gates, and Great Expectations' own results by gate."""
+
+    gates: Gates
+    native: Mapping[str, ExpectationValidationResult]
+
+
 @dataclass(frozen=True, slots=True)
 class GxProject:
     """The user's suites and their parameters, and where the results go. The default has none."""
@@ -56,9 +63,7 @@ class GxProject:
     context: AbstractDataContext | None = None
     checkpoint: gx.Checkpoint | None = None
     data_docs: Path | None = None
-    _kept: dict[str, tuple[Gates, Mapping[str, ExpectationValidationResult]]] = field(
-        default_factory=dict
-    )
+    _kept: dict[str, _KeptResults] = field(default_factory=dict)
 
     @property
     def wants_results(self) -> bool:
@@ -69,7 +74,7 @@ class GxProject:
     ) -> None:
         """Keep the gates and the results that `publish` needs in addition to the report."""
         if self.wants_results:
-            self._kept[validation_id] = gates, native
+            self._kept[validation_id] = _KeptResults(gates, native)
 
     def publish(self, report: ValidationReport) -> None:
         """Store a finished validation, and run the checkpoint's actions or update the Data Docs.
@@ -79,22 +84,27 @@ class GxProject:
         """
         if not self.wants_results:
             return
+        kept = self._kept.pop(report.validation_id)
         with silence_gx():
-            runs = [*suite_runs(report, *self._kept.pop(report.validation_id))]
+            runs = list(suite_runs(report, kept.gates, kept.native))
         if not runs:
             return
+
         with silence_gx(keep_log=True), _writing():
-            if (context := self.context) is not None:
-                with using_context(context):
-                    stored = _store(context, report, runs, [x for x in runs if x.is_generated])
+            if self.context is not None:
+                # The team's own suites are in its store already, and must not be overwritten.
+                generated = [run for run in runs if run.is_generated]
+                with using_context(self.context):
+                    stored = _store(self.context, report, runs, described=generated)
                     if self.checkpoint is None:
-                        _build_pages(context, stored)
+                        _build_pages(self.context, stored)
                     else:
                         _run_actions(self.checkpoint, report, stored)
             if self.data_docs is not None:
                 with using_context(None):
                     site = _site_context(self.data_docs)
-                    _build_pages(site, _store(site, report, runs, runs))
+                    stored = _store(site, report, runs, described=runs)
+                    _build_pages(site, stored)
 
 
 def open_project(
@@ -114,25 +124,36 @@ def open_project(
     """
     if data_docs is not None:
         _require_own_site(data_docs)
-    if not isinstance(parameters := suite_parameters or {}, Mapping):
+    parameters = suite_parameters or {}
+    if not isinstance(parameters, Mapping):
         raise UsageError(f"suite_parameters must be a dict, not {type(parameters).__name__}")
+
     context = _open_context(gx_context)  # It adds its folder of plugins to the Python path.
-    for module in [gx_import] if isinstance(gx_import, str) else gx_import:
+    modules = [gx_import] if isinstance(gx_import, str) else gx_import
+    for module in modules:
         with _loading(f"the module {module!r}", "Put it in gx/plugins or on the Python path"):
             import_module(module)
     checkpoint = _open_checkpoint(context, gx_checkpoint)
+
     definitions = checkpoint.validation_definitions if checkpoint else []
     suites = [
         _suite_folder(context, given) if isinstance(given, Path) else _whole_suite(context, given)
         for given in gates
     ]
-    suites += [_whole_suite(context, x.suite, x.asset.name) for x in definitions]
-    runnable = (x for x in suites if isinstance(x, Path) or GENERATED not in own_settings(x.meta))
+    suites += [
+        _whole_suite(context, definition.suite, definition.asset.name) for definition in definitions
+    ]
+    runnable = [
+        suite
+        for suite in suites
+        if isinstance(suite, Path) or GENERATED not in own_settings(suite.meta)
+    ]
     return GxProject(tuple(runnable), parameters, context, checkpoint, data_docs)
 
 
 @contextmanager
 def _loading(what: str, fix: str) -> Iterator[None]:
+    """Turn an error in loading the user's code or configuration into a SettingsError."""
     try:
         with silence_gx():
             yield
@@ -145,6 +166,7 @@ def _loading(what: str, fix: str) -> Iterator[None]:
 
 @contextmanager
 def _writing() -> Iterator[None]:
+    """Turn an error in storing results into a StorageError."""
     try:
         yield
     except (OSError, GreatExpectationsError) as error:
@@ -176,7 +198,8 @@ def _suite_folder(context: AbstractDataContext | None, given: Path) -> Path:
     if context is None or context.root_directory is None:
         return given
     default = Path(context.root_directory, DEFAULT_STORE)
-    if given.resolve() != default.resolve() or any(default.glob("[!.]*")):
+    is_unused_default = given.resolve() == default.resolve() and not any(default.glob("[!.]*"))
+    if not is_unused_default:
         return given
     return Path(getattr(context.expectations_store.store_backend, "full_base_directory", given))
 
@@ -206,10 +229,11 @@ def _whole_suite(context: AbstractDataContext | None, suite: object, asset: str 
     copy = suite_from_object(suite, asset)
     if context is not None and suite.id:
         store = context.expectations_store
-        if store.has_key(key := store.get_key(name=suite.name, id=suite.id)):
+        key = store.get_key(name=suite.name, id=suite.id)
+        if store.has_key(key):
             saved: Any = store.get(key)
             for entry in saved["expectations"]:
-                expectation_class(entry["type"], copy.where)
+                expectation_class(entry["type"], copy.where)  # It raises for an unknown type.
     return copy
 
 
@@ -232,7 +256,8 @@ def _store(
 
 
 def _build_pages(context: AbstractDataContext, stored: _Stored) -> None:
-    pages: list[Any] = [*stored, *(x.expectation_suite_identifier for x in stored)]
+    """Build the Data Docs pages of some stored results, and of their suites."""
+    pages: list[Any] = [*stored, *(key.expectation_suite_identifier for key in stored)]
     context.build_data_docs(resource_identifiers=pages)
 
 
@@ -243,7 +268,10 @@ def _run_actions(checkpoint: gx.Checkpoint, report: ValidationReport, stored: _S
     )
     done = ActionContext()
     # Data Docs come first, so that notifications can link to them.
-    for action in sorted(checkpoint.actions, key=lambda x: not isinstance(x, UpdateDataDocsAction)):
+    actions = sorted(
+        checkpoint.actions, key=lambda action: not isinstance(action, UpdateDataDocsAction)
+    )
+    for action in actions:
         try:
             done.update(action, action.run(checkpoint_result=result, action_context=done))
         except USER_ERRORS as error:
@@ -271,13 +299,23 @@ def _site_context(folder: Path) -> AbstractDataContext:
 
 def _require_own_site(folder: Path) -> None:
     """Reject a folder with pages that building Data Docs would delete, unless clwl wrote them."""
-    results, suites, index = (folder / x for x in ("validations", "expectations", "index.html"))
-    ours = {*results.glob(f"**/{RUN_NAME}/*/{BATCH}.html")}
-    ours |= {suites / f"{x.parents[2].relative_to(results)}.html" for x in ours}
-    pages = {x for x in (*results.rglob("*"), *suites.rglob("*")) if x.is_file()}
+    results_folder = folder / "validations"
+    suites_folder = folder / "expectations"
+    index = folder / "index.html"
+
+    # A result's page is SUITE/RUN_NAME/TIME/BATCH.html, and that of its suite is SUITE.html.
+    own_results = set(results_folder.glob(f"**/{RUN_NAME}/*/{BATCH}.html"))
+    own_suites = {
+        suites_folder / f"{page.parents[2].relative_to(results_folder)}.html"
+        for page in own_results
+    }
+
+    paths = (*results_folder.rglob("*"), *suites_folder.rglob("*"))
+    pages = {path for path in paths if path.is_file() and not path.name.startswith(".")}
     if index.is_file() and b"Data Docs created by Great Expectations" not in index.read_bytes():
         pages.add(index)
-    if others := {x for x in pages - ours if not x.name.startswith(".")}:
+    others = pages - own_results - own_suites
+    if others:
         raise UsageError(
             f"--data-docs {folder} has pages that clwl did not write, such as {min(others)}. "
             "Use --gx-context to add the results to your own site, or choose another folder"

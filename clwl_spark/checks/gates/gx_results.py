@@ -5,6 +5,7 @@ it. Data Docs insert descriptions and unexpected values as HTML, so those are es
 """
 
 import re
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from copy import copy, deepcopy
 from html import escape
@@ -22,6 +23,7 @@ from clwl_spark.checks.gates.library import (
     gx,
 )
 from clwl_spark.checks.gates.results import (
+    GateFinding,
     GateResult,
     GateVerdict,
     Severity,
@@ -29,12 +31,13 @@ from clwl_spark.checks.gates.results import (
     row_text,
     sort_by_urgency,
 )
-from clwl_spark.checks.gates.suites import Expectation, Gates, SqlRule
+from clwl_spark.checks.gates.suites import Gate, Gates, SqlRule
 
 RUN_NAME: Final = "clwl"
 BATCH: Final = "rows"
 _SHOWN_ROWS: Final = 20
-_LISTED: Final = ("partial_unexpected_list", "partial_unexpected_counts")
+_UNEXPECTED_LIST: Final = "partial_unexpected_list"
+_UNEXPECTED_COUNTS: Final = "partial_unexpected_counts"
 _GROUPS: Final = {Severity.ERROR: "errors", Severity.WARN: "warnings"}
 
 
@@ -50,6 +53,13 @@ def run_identifier(report: ValidationReport) -> RunIdentifier:
     return RunIdentifier(run_name=RUN_NAME, run_time=report.judged_at)
 
 
+class _SuiteKey(NamedTuple):
+    """The suite under which a gate is published."""
+
+    name: str
+    is_generated: bool
+
+
 def suite_runs(
     report: ValidationReport, gates: Gates, native: Mapping[str, ExpectationValidationResult]
 ) -> Iterator[SuiteRun]:
@@ -58,47 +68,78 @@ def suite_runs(
     Great Expectations fails a suite for a warning too, so the gates of severity error are kept
     apart. `native` has its own results of the expectations, by gate.
     """
-    groups: dict[tuple[str, bool], dict[str, ExpectationConfiguration]] = {}
+    suites: dict[_SuiteKey, dict[str, ExpectationConfiguration]] = defaultdict(dict)
     for gate in gates.all:
-        is_generated = isinstance(gate, SqlRule) or gate.original is None
-        name = f"clwl.{report.scope}.{_GROUPS[gate.severity]}" if is_generated else gate.suite
-        group = groups.setdefault((re.sub(r"[/\\]", "-", name), is_generated), {})
-        group[gate.words.id] = _configuration(gate, native.get(gate.words.id))
-    for (name, is_generated), group in groups.items():
+        suites[_suite_key(gate, report)][gate.id] = _configuration(gate, native.get(gate.id))
+
+    for (name, is_generated), configurations in suites.items():
         results = [
-            _result(x, group[x.gate], native.get(x.gate), is_generated=is_generated)
-            for x in sort_by_urgency(report.results)
-            if x.gate in group
+            _result(
+                result,
+                configurations[result.gate],
+                native.get(result.gate),
+                is_generated=is_generated,
+            )
+            for result in sort_by_urgency(report.results)
+            if result.gate in configurations
         ]
         if results:
-            meta = {META_KEY: {GENERATED: True}}
-            without_ids = [copy(x.to_domain_obj()) for x in group.values()]
-            suite = gx.ExpectationSuite(name, without_ids, meta=meta)
+            # Copying an expectation drops its ID, which a new suite does not accept.
+            expectations = [copy(entry.to_domain_obj()) for entry in configurations.values()]
+            suite = gx.ExpectationSuite(name, expectations, meta={META_KEY: {GENERATED: True}})
             yield SuiteRun(suite, _validation(name, results, report), is_generated)
 
 
+def _suite_key(gate: Gate, report: ValidationReport) -> _SuiteKey:
+    is_generated = isinstance(gate, SqlRule) or gate.original is None
+    name = f"clwl.{report.scope}.{_GROUPS[gate.severity]}" if is_generated else gate.suite
+    return _SuiteKey(re.sub(r"[/\\]", "-", name), is_generated)  # The name becomes a file's.
+
+
 def _configuration(
-    gate: Expectation | SqlRule, native: ExpectationValidationResult | None
+    gate: Gate, native: ExpectationValidationResult | None
 ) -> ExpectationConfiguration:
-    words, severity = gate.words, GX_SEVERITY[gate.severity]
+    """Describe a gate as an expectation, with the arguments that were really used."""
     if isinstance(gate, SqlRule):
+        # Great Expectations formats the query, and requires it to mention {batch}.
         sql = gate.words.sql.replace("{", "{{").replace("}", "}}")
         query = f"/* clwl runs this on the tables of {{batch}}. */\n{sql}"
-        kind, kwargs = "unexpected_rows_expectation", {"unexpected_rows_query": query}
-    else:
-        used = native.expectation_config if native else None
-        kind, kwargs = gate.words.expect, {**(used.kwargs if used else gate.words.arguments)}
-        kwargs.pop("batch_id", None)
-        if (own := gate.original) is not None:
-            severity = own.severity if gate.severity == words.severity else severity
-            meta = {IDENTITY: words.id, **own.meta}
-            return ExpectationConfiguration(
-                kind, kwargs, meta, own.notes, own.description, severity, id=_valid_id(own.id)
-            )
-    notes = [_escaped(x) for x in (words.why, words.remedy) if x] or None
-    meta = {IDENTITY: words.id, "suite": gate.suite}
-    description = _escaped(f"{words.id}: {words.title}")
-    return ExpectationConfiguration(kind, kwargs, meta, notes, description, severity)
+        arguments = {"unexpected_rows_query": query}
+        return _generated_configuration(gate, "unexpected_rows_expectation", arguments)
+
+    used = native.expectation_config if native else None
+    arguments = dict(used.kwargs if used else gate.words.arguments)
+    arguments.pop("batch_id", None)
+    original = gate.original
+    if original is None:
+        return _generated_configuration(gate, gate.words.expect, arguments)
+
+    is_overridden = gate.severity != gate.words.severity
+    return ExpectationConfiguration(
+        gate.words.expect,
+        arguments,
+        meta={IDENTITY: gate.id, **original.meta},
+        notes=original.notes,
+        description=original.description,
+        severity=GX_SEVERITY[gate.severity] if is_overridden else original.severity,
+        id=_valid_id(original.id),
+    )
+
+
+def _generated_configuration(
+    gate: Gate, expectation_type: str, arguments: dict[str, Any]
+) -> ExpectationConfiguration:
+    """Describe a gate from one of clwl's suite files, with its title, reason and remedy."""
+    definition = gate.words
+    notes = [_escaped(text) for text in (definition.why, definition.remedy) if text]
+    return ExpectationConfiguration(
+        expectation_type,
+        arguments,
+        meta={IDENTITY: gate.id, "suite": gate.suite},
+        notes=notes or None,
+        description=_escaped(f"{gate.id}: {definition.title}"),
+        severity=GX_SEVERITY[gate.severity],
+    )
 
 
 def _valid_id(given: object) -> str | None:
@@ -116,41 +157,54 @@ def _result(
     *,
     is_generated: bool,
 ) -> ExpectationValidationResult:
+    """Express a gate's result as that of an expectation. A failure also shows its remedy."""
     found = gate.found
-    values: dict[str, Any] = {**native.result} if native else {"observed_value": found.failing}
-    if found.rows:
-        values["details"] = {**(values.get("details") or {}), "unexpected_rows": [*found.rows]}
-    if found.rows and (is_generated or not values.get(_LISTED[0])):
-        values.pop(_LISTED[1], None)
-        values[_LISTED[0]] = [*map(row_text, found.rows)]
-        # Data Docs list rows only with this key. With a number, they also need a table's size.
-        values.setdefault("unexpected_count", None)
-    values |= {x: _escaped(values[x][:_SHOWN_ROWS]) for x in _LISTED if values.get(x)}
-    if "observed_value" in values:
-        values["observed_value"] = _escaped(values["observed_value"])
     if is_generated and found.failing and gate.remedy:
         configuration = deepcopy(configuration)
         configuration.description = f"{configuration.description}\nFix: {_escaped(gate.remedy)}"
     return ExpectationValidationResult(
         success=gate.verdict == GateVerdict.PASSED,
         expectation_config=configuration,
-        result={} if found.error else values,
+        result={} if found.error else _result_values(found, native, is_generated=is_generated),
         exception_info=exception_info(found.error),
     )
+
+
+def _result_values(
+    found: GateFinding, native: ExpectationValidationResult | None, *, is_generated: bool
+) -> dict[str, Any]:
+    """Return the observed value and the failing rows, in the keys that Data Docs show."""
+    values: dict[str, Any] = dict(native.result) if native else {"observed_value": found.failing}
+    if found.rows:
+        details = values.get("details") or {}
+        values["details"] = {**details, "unexpected_rows": list(found.rows)}
+    if found.rows and (is_generated or not values.get(_UNEXPECTED_LIST)):
+        values.pop(_UNEXPECTED_COUNTS, None)
+        values[_UNEXPECTED_LIST] = [row_text(row) for row in found.rows]
+        # Data Docs list rows only with this key. With a number, they also need a table's size.
+        values.setdefault("unexpected_count", None)
+
+    for key in (_UNEXPECTED_LIST, _UNEXPECTED_COUNTS):
+        if values.get(key):
+            values[key] = _escaped(values[key][:_SHOWN_ROWS])
+    if "observed_value" in values:
+        values["observed_value"] = _escaped(values["observed_value"])
+    return values
 
 
 def _validation(
     name: str, results: Sequence[ExpectationValidationResult], report: ValidationReport
 ) -> ExpectationSuiteValidationResult:
-    statistics = calc_validation_statistics([*results])._asdict()
+    """Combine the results of one suite, with the report's subject as their data asset."""
+    statistics = calc_validation_statistics(list(results))._asdict()
     asset = {"data_asset_name": re.sub(r"[^\w .:@+-]", "_", report.subject)}
     about = {
         "validation_id": report.validation_id,
         "subject": report.subject,
         "status": report.status,
         "period": report.period and report.period.to_json(),
-        "skipped": [*report.skipped],
-        "notes": [*report.notes],
+        "skipped": list(report.skipped),
+        "notes": list(report.notes),
     }
     meta = {
         "great_expectations_version": gx.__version__,
@@ -158,17 +212,18 @@ def _validation(
         "validation_time": report.judged_at,
         "batch_spec": asset,
         "active_batch_definition": asset,
-        "batch_parameters": {x: y for x, y in about.items() if y},
+        "batch_parameters": {key: value for key, value in about.items() if value},
     }
     success = statistics.pop("success")
     return ExpectationSuiteValidationResult(
-        success, [*results], name, statistics=statistics, meta=meta, batch_id=BATCH
+        success, list(results), name, statistics=statistics, meta=meta, batch_id=BATCH
     )
 
 
 def _escaped(value: Any) -> Any:  # noqa: ANN401  (whatever a result has)
+    """Escape for HTML every text in a value, however deeply it is nested."""
     if isinstance(value, Mapping):
-        return {x: _escaped(y) for x, y in value.items()}
+        return {key: _escaped(element) for key, element in value.items()}
     if isinstance(value, list | tuple | set):
-        return [*map(_escaped, value)]
+        return [_escaped(element) for element in value]
     return escape(value, quote=False) if isinstance(value, str) else value

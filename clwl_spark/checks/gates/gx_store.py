@@ -43,10 +43,12 @@ def intended_table(suite: GxSuite, tables: Mapping[str, Collection[str]]) -> str
         if similar:
             return similar[0]
 
+    # Otherwise a column that only MQ has gives it away. Choose a table that has all its columns.
     used = _named_columns(suite) | _queried_columns(suite)
     if any(_MQ_COLUMN.search(column) for column in used):
         complete = [table for table in fitting if used.issubset(tables[table])]
-        return next(iter(get_close_matches(name, complete, n=1, cutoff=0)), "")
+        closest = get_close_matches(name, complete, n=1, cutoff=0)
+        return closest[0] if closest else ""
     return ""
 
 
@@ -60,7 +62,8 @@ def other_data_note(names: Collection[str]) -> str:
 
 def _resembles(name: str, columns: Collection[str]) -> bool:
     column = name.partition(".")[0].lower()  # The rest is a field of a struct.
-    return bool(get_close_matches(column, [*map(str.lower, columns)], cutoff=_TYPO_SIMILARITY))
+    candidates = [candidate.lower() for candidate in columns]
+    return bool(get_close_matches(column, candidates, cutoff=_TYPO_SIMILARITY))
 
 
 def _named_columns(suite: GxSuite) -> set[str]:

@@ -16,7 +16,7 @@ META_KEY: Final = "clwl"
 GENERATED: Final = "generated"
 """Marks, in its `meta`, a suite that only describes clwl's gates and cannot be run."""
 _COLUMN_ARGUMENTS: Final = ("column", "column_A", "column_B", "column_list", "column_set")
-_OF_PAST_RUNS: Final = ("batch_id", "result_format", "include_config", "catch_exceptions")
+_REPORTING_ARGUMENTS: Final = ("batch_id", "result_format", "include_config", "catch_exceptions")
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +44,9 @@ class GxSuite:
     def may_be_for_other_data(self) -> bool:
         """Whether the user neither passed this very suite, nor gave it settings for clwl."""
         metas = (self.meta, *(configuration.meta for configuration in self.configurations))
-        return (self.is_shared or self.is_in_store) and not any(map(own_settings, metas))
+        return (self.is_shared or self.is_in_store) and not any(
+            own_settings(meta) for meta in metas
+        )
 
 
 def is_gx_suite(content: object) -> bool:
@@ -61,12 +63,20 @@ def suite_from_object(suite: gx.ExpectationSuite, asset: str = "") -> GxSuite:
         # A configuration leaves out what a subclass has as its default.
         configuration.severity = expectation.severity
         configuration.description = expectation.description
-    contents = (configurations, suite.suite_parameters, suite.meta)
-    return GxSuite(suite.name, suite.id, *contents, f"suite {suite.name!r}", asset, bool(asset))
+    return GxSuite(
+        name=suite.name,
+        id=suite.id,
+        configurations=configurations,
+        parameters=suite.suite_parameters,
+        meta=suite.meta,
+        where=f"suite {suite.name!r}",
+        alias=asset,
+        is_shared=bool(asset),
+    )
 
 
 def suite_from_file(content: Mapping[str, Any], where: str, stem: str) -> GxSuite:
-    """Load a saved suite of Great Expectations 0.x or 1.x.
+    """Load a saved suite of Great Expectations 0.x or 1.x. `stem` is the name of its file.
 
     `ExpectationSuite` would only log an expectation that it does not know, and leave it out.
 
@@ -75,27 +85,40 @@ def suite_from_file(content: Mapping[str, Any], where: str, stem: str) -> GxSuit
     """
     from clwl_spark.checks.gates import library  # noqa: PLC0415  (`clwl lint` rarely needs it)
 
-    def configuration(entry: Mapping[str, Any]) -> ExpectationConfiguration:
-        given = {x: entry.get(x) for x in ("meta", "notes", "description", "id")}
+    def as_configuration(entry: Mapping[str, Any]) -> ExpectationConfiguration:
+        fields = {key: entry.get(key) for key in ("meta", "notes", "description", "id")}
         if entry.get("severity") in ("warning", "info"):
-            given["severity"] = entry["severity"]
-        given |= {"type": entry.get("type") or entry["expectation_type"], "kwargs": entry["kwargs"]}
-        return library.ExpectationConfiguration(**given)  # type: ignore[arg-type]
+            fields["severity"] = entry["severity"]
+        fields["type"] = entry.get("type") or entry["expectation_type"]
+        fields["kwargs"] = entry["kwargs"]
+        return library.ExpectationConfiguration(**fields)  # type: ignore[arg-type]
 
-    name = str(content.get("name") or content.get("expectation_suite_name"))
-    saved = content.get("suite_parameters") or content.get("evaluation_parameters")
+    saved_parameters = content.get("suite_parameters") or content.get("evaluation_parameters") or {}
     try:
-        contents = ([*map(configuration, content["expectations"])], {**(saved or {})})
+        configurations = [as_configuration(entry) for entry in content["expectations"]]
+        parameters = {**saved_parameters}
     except (AttributeError, KeyError, TypeError, library.GreatExpectationsError) as error:
         raise SettingsError(
             f"{where}: expected a list of expectations, each with a type and kwargs ({error})"
         ) from error
-    return GxSuite(name, content.get("id"), *contents, content.get("meta") or {}, where, stem)
+    return GxSuite(
+        name=str(content.get("name") or content.get("expectation_suite_name")),
+        id=content.get("id"),
+        configurations=configurations,
+        parameters=parameters,
+        meta=content.get("meta") or {},
+        where=where,
+        alias=stem,
+    )
 
 
 def arguments_of(configuration: ExpectationConfiguration) -> dict[str, Any]:
     """Return an expectation's arguments, without those that say how to report it."""
-    return {x: y for x, y in configuration.kwargs.items() if x not in _OF_PAST_RUNS}
+    return {
+        name: value
+        for name, value in configuration.kwargs.items()
+        if name not in _REPORTING_ARGUMENTS
+    }
 
 
 def column_arguments(arguments: Mapping[str, Any]) -> list[tuple[str, str]]:

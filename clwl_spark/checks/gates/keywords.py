@@ -12,7 +12,7 @@ from clwl_spark.tables.backlogs import Evidence
 UNLISTED_KEYWORDS: Final = ("cause", "wait_cause", "deciding_rule", "reader_state", "bind")
 """The columns of keywords for which only the values that occur are known."""
 _UNROUTED: Final = ("rejected", "not_routed")
-_OF_RESULTS: Final = {
+_KEYWORDS_IN_RESULTS: Final = {
     "disposition": (*(disposition.value for disposition in Disposition), *_UNROUTED),
     "progress": (
         *("arrived", "arrived_late", "waiting", "failed", "unknown", "no_subscriber"),
@@ -29,9 +29,11 @@ def keywords_of(table: str, column: str) -> set[str]:
     if (table, column) == ("waits", "result"):
         return {"waiting", "sent", "moved", "blocking", "refused"}
     if column == "disposition" or table not in TABLES or table in (HOPS.name, OUTCOMES.name):
-        return set(_OF_RESULTS.get(column, ()))
+        return set(_KEYWORDS_IN_RESULTS.get(column, ()))
 
-    check = next((each.check for each in TABLES[table].columns if each.name == column), None)
+    # A stored column lists its keywords in a CHECK constraint, such as `qtype IN ('QLOCAL', ...)`.
+    checks = {definition.name: definition.check for definition in TABLES[table].columns}
+    check = checks.get(column)
     listed = re.fullmatch(r"(?:\w+ IS NULL OR )?\w+ IN \(([^()]*)\)", check or "")
     return set(re.findall(r"'([^']*)'", listed[1])) if listed else set()
 

@@ -18,7 +18,8 @@ warnings.filterwarnings("ignore", module=r"great_expectations|marshmallow")
 
 # Great Expectations imports Spark Connect. That mistakes a process whose main module has no file
 # (`python -c`, a parallel test worker) for its own doctest run, and exits.
-if _lent_file := not hasattr(sys.modules["__main__"], "__file__"):
+_lent_file = not hasattr(sys.modules["__main__"], "__file__")
+if _lent_file:
     sys.modules["__main__"].__file__ = __file__
 
 _DEFERRED: Final = ("altair", "scipy.sparse", "scipy.stats")
@@ -54,8 +55,9 @@ def _defer_import(name: str) -> None:
 
 def _is_clwl_process() -> bool:
     """Return whether this process is the `clwl` program, run as a script or with `python -m`."""
-    start = getattr(sys.modules["__main__"], "run", None)
-    return getattr(start, "__globals__", {}).get("__package__") == "clwl_spark"
+    # Either way, the main module has the function `run` of `clwl_spark.__main__`.
+    entry_point = getattr(sys.modules["__main__"], "run", None)
+    return getattr(entry_point, "__globals__", {}).get("__package__") == "clwl_spark"
 
 
 # Stand-ins save the command over a second, but must never replace a module in someone's notebook.

@@ -5,12 +5,8 @@ import uuid
 from datetime import UTC, datetime
 
 from clwl_spark.checks.gates.coverage import Coverage
-from clwl_spark.checks.gates.evaluate import (
-    IN_MEMORY_ROWS,
-    ranked_causes,
-    run_rules,
-    snapshot_gate_input,
-)
+from clwl_spark.checks.gates.evaluate import IN_MEMORY_ROWS, run_rules, snapshot_gate_input
+from clwl_spark.checks.gates.findings import ranked_causes
 from clwl_spark.checks.gates.results import GateScope, ValidationReport
 from clwl_spark.checks.gates.suites import Gates
 from clwl_spark.checks.gates.views import read_gate_tables
@@ -23,23 +19,24 @@ def lint_snapshot(lake: Lake, snapshot_id: str | None, gates: Gates) -> Validati
     started = time.monotonic()
     head = snapshot_catalog(lake).whole(snapshot_id)
     rows = read_gate_tables(lake, head.snapshot_id, IN_MEMORY_ROWS)
-    judged = snapshot_gate_input(lake, rows, gates)
+    gate_input = snapshot_gate_input(lake, rows, gates)
     try:
-        results = run_rules(gates.rules, judged)
+        results = run_rules(gates.rules, gate_input)
     finally:
-        judged.close()
-    now, seconds = datetime.now(UTC), round(time.monotonic() - started, 3)
+        gate_input.close()
+
+    seconds = round(time.monotonic() - started, 3)
     report = ValidationReport(
         uuid.uuid4().hex,
         GateScope.TOPOLOGY,
         head.snapshot_id,
-        now,
+        datetime.now(UTC),
         tuple(results),
         seconds=seconds,
         causes=ranked_causes(rows, gates.rules, results),
         notes=gates.notes,
     )
     coverage = Coverage(
-        lake, lake.read_or_empty, paths=judged.user_paths, snapshot_id=head.snapshot_id
+        lake, lake.read_or_empty, paths=gate_input.user_paths, snapshot_id=head.snapshot_id
     )
     return coverage.applied_to(report, gates)

@@ -33,9 +33,9 @@ _IGNORED_NULLS: Final = {
 
 def is_share_of_messages(expectation: Expectation) -> bool:
     """Return whether an expectation's `mostly` is a share of messages, and not of rows."""
-    words = expectation.words
-    has_tolerance = float(words.arguments.get("mostly") or 1) < 1
-    is_per_row = not words.expect.endswith((*_COMPARES_ROWS, *_CHECKS_TYPE))
+    definition = expectation.words
+    has_tolerance = float(definition.arguments.get("mostly") or 1) < 1
+    is_per_row = not definition.expect.endswith((*_COMPARES_ROWS, *_CHECKS_TYPE))
     return has_tolerance and is_per_row and _describes_messages(expectation)
 
 
@@ -46,6 +46,7 @@ def is_unweighted_statistic(expectation: Expectation) -> bool:
 
 
 def _describes_messages(expectation: Expectation) -> bool:
+    """Return whether an expectation is about what a view's messages are, and not about a sum."""
     columns = [column for _, column in expectation.words.columns]
     return expectation.table in _COUNTING_VIEWS and _SUMS.isdisjoint(columns)
 

@@ -41,14 +41,17 @@ def find_new_warnings(
     if not earlier:
         return []
     standing = defaultdict(list)
-    for row in lake.in_memory(GATE_FAILURES.name, _VALIDATION, [*earlier.values()]).to_pylist():
+    for row in lake.in_memory(GATE_FAILURES.name, _VALIDATION, list(earlier.values())).to_pylist():
         standing[row["gate"]].append(_identity(json.loads(row["failing_row"])))
 
     warnings = []
-    for report in (report for report in reports if report.scope in earlier):
+    for report in reports:
+        if report.scope not in earlier:
+            continue
         for result in report.having(GateVerdict.FAILED, Severity.WARN):
             known = set(standing[result.gate])
             rows = [row for row in result.found.rows if _identity(row) not in known]
+            # If the earlier rows were cut off, a row that is not among them need not be new.
             is_comparable = len(standing[result.gate]) < KEPT_ROWS
             if rows and is_comparable and result.gate not in _SHOWN_WITH_THE_VERDICT:
                 warnings.append(NewWarning(result.gate, result.title, rows))

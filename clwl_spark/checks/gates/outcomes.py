@@ -12,30 +12,29 @@
 - `stale_causes`: why some outcomes need a restatement.
 - `period_doubts`: the stored doubts of the account, as text.
 
+In these tables, `way` identifies a route: its queue manager and channel, or '' if it is local.
+
 Source: SEMANTICS 6, P15, P16, P25; CONTRACT, "Messages and outcomes".
 """
 
-from collections.abc import Collection, Mapping
-from dataclasses import dataclass, replace
+from collections.abc import Mapping
+from dataclasses import replace
 from functools import reduce
 from typing import Final
 
-from pyspark.sql import Column, DataFrame, Window
+from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.checks.gates.engines import SqlView
+from clwl_spark.checks.gates.reconcile import Accounts
 from clwl_spark.checks.gates.replanned import IS_TURN, ReplannedHops, lacks_stored_plan
 from clwl_spark.checks.gates.views import ORDERED_WORDS, blank_if_null, count_ordered_messages
-from clwl_spark.mq.algorithm.rules import Semantics
-from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, RejectError, RouteSource, Via
+from clwl_spark.mq.vocabulary import RouteSource, Via
 from clwl_spark.pipeline.account.stored import stored_doubts
 from clwl_spark.pipeline.counts.reading import Counts, counted_puts, read_counts, with_unit_weight
 from clwl_spark.pipeline.counts.recount import bucket_start
-from clwl_spark.pipeline.horizon import horizon
-from clwl_spark.pipeline.intake.pending import count_backlog
 from clwl_spark.pipeline.ledger.staleness import stale_causes
 from clwl_spark.routing.plans.classes import RENAMED
-from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import with_clwlmruc
 from clwl_spark.spark.frames import frame_from_rows, is_known_empty
@@ -52,401 +51,15 @@ from clwl_spark.tables import (
     REJECTED_MESSAGES,
     ROUTE_CANDIDATES,
     ROUTE_PLANS,
-    RUNS,
     SNAPSHOT_RESETS,
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import STEP_NAMES, WEIGHT
 from clwl_spark.tables.hops import AT_QMGR, CLASS_ID, HAPPENS, HOP
-from clwl_spark.tables.loading import LOAD_ID
-from clwl_spark.tables.normalize.by_spark import unpadded
-from clwl_spark.tables.runs import RESTATES
 from clwl_spark.tables.timestamps import DAY, format_timestamp, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import ALL_TIME, TimeSpan
-from clwl_spark.traffic.overlap import has_message_id
 
-KEPT_OFFENCES: Final = 5_005
-"""The most offences of one kind that gates get as rows. The totals count all of them."""
-_OWNER: Final = "owner_hash"
-_MESSAGES: Final = "messages"
-_OUTCOMES: Final = "outcomes"
-_REJECTS: Final = "rejects"
-_DUPLICATES: Final = "duplicates"
-_COUNTED: Final = (_MESSAGES, _OUTCOMES, _REJECTS, _DUPLICATES)
-_COPIES: Final = "copies"
-_ID: Final = "id_hash"
-_CONTENT: Final = "content_hash"
-_DIFFERENT: Final = "different_puts"
-_ROUTED: Final = "routed_puts"
-_OPEN_KEY: Final = "open_key"
-_GROUP_KEY: Final = "group_key"
-_OPTION: Final = "option"
-_DEFAULT: Final = "default_option"
-_ROUTE: Final = "route"
-_BOUND: Final = "bound_rows"
-_LATE: Final = "late_rows"
-_DAY: Final = "day"
-_DETAILS: Final = (_COPIES, _OPEN_KEY, _GROUP_KEY, _OPTION, _DEFAULT, _ROUTE, _BOUND, _LATE, _DAY)
-_KEY: Final = "binding_key"
-_OPEN: Final = 1
-_GROUP: Final = 2
-_NEITHER: Final = 0
-OFFENCE: Final = "offence"
-_OFFENCES: Final = ("lost", "repeated", "orphan", "wrong", "unbound", "partial")
-_OFFENCE_COLUMNS: Final = (
-    "qmgr string, put_seq bigint, messages bigint, outcomes bigint, rejects bigint, copies int, "
-    "offence string"
-)
 _DOUBT_COLUMNS: Final = "kind string, since string, qmgr string, detail string, remedy string"
-_PUTS: Final = "puts"
-_SUSPICIOUS: Final = "suspicious"
-
-
-@dataclass(frozen=True, slots=True)
-class Accounts:
-    """The result of matching messages with their outcomes and rejections.
-
-    Attributes:
-        figures: the totals, such as messages, lost, repeated, orphan, wrong and unbound.
-        offences: (qmgr, put_seq, messages, outcomes, rejects, copies, offence), the first of each
-            kind.
-        bindings: the same columns for the first bound messages that left their binding.
-        offending_days: the days since 1970 on which any message has an offence.
-    """
-
-    figures: dict[str, int]
-    offences: DataFrame
-    bindings: DataFrame
-    offending_days: DataFrame
-
-    @property
-    def is_clean(self) -> bool:
-        """Whether every message has its outcomes, and every outcome its message."""
-        return not any(self.figures[x] for x in _OFFENCES)
-
-
-def reconcile_lake(lake: Lake, part: TableSource | None = None) -> Accounts:
-    """Match stored messages with routing results; return counts of lost or repeated ones.
-
-    Messages that await routing or left their bound route are counted too. Only the messages of
-    the lake's period that retention has not deleted are checked. `part` selects some of them, and
-    must include those that await routing.
-    """
-    period, whole = lake.span, replace(lake, span=ALL_TIME)
-    oldest = horizon(whole) if lake.exists(RUNS.name) else None
-    is_expired = F.unix_micros(c.PUT_TIME) < to_epoch_micros(oldest) if oldest else F.lit(False)
-    is_kept = ~F.coalesce(is_expired, F.lit(False))
-    has_horizon = oldest is not None or bool(period)
-    found = reconcile_messages(
-        part or lake,
-        lake_semantics(lake),
-        is_kept,
-        has_horizon=has_horizon or bool(part),
-        whole=lake,
-    )
-    figures = found.figures
-    figures["has_horizon"] = int(has_horizon)
-    figures["starts_within_day"] = int(bool(period.since and to_epoch_micros(period.since) % DAY))
-    if period and figures["lost"] and count_backlog(whole) != 0:
-        # The backlog is known only for the whole lake, and must not hide a loss in the period.
-        totals = reconcile_lake(whole).figures
-        figures["waiting"] = max(0, figures["lost"] - max(0, totals["lost"] - totals["waiting"]))
-    return found
-
-
-def left_bindings(lake: Lake) -> DataFrame:
-    """Return a sample of messages that left the route their MQOPEN or group was bound to.
-
-    The rows have qmgr and put_seq. A binding whose first message is no longer in the lake is not
-    checked.
-    """
-    return reconcile_messages(lake, lake_semantics(lake), F.lit(True), has_horizon=True).bindings
-
-
-def reconcile_messages(
-    lake: TableSource,
-    semantics: Semantics,
-    is_kept: Column,
-    *,
-    has_horizon: bool,
-    may_lack_copies: bool = False,
-    whole: TableSource | None = None,
-) -> Accounts:
-    """Match messages with routing outcomes, to find lost, repeated or wrongly bound ones.
-
-    It takes one pass, unless something is wrong. `has_horizon` means that earlier messages were
-    routed, but are not among these. With `may_lack_copies`, a publication that lacks some of its
-    outcomes is counted as "partial", which no gate reports. `whole` is the lake, if these are only
-    its newer rows.
-    """
-
-    def match(*, compares: bool) -> tuple[DataFrame, dict[str, int | None]]:
-        rows = _rows_by_message(lake, semantics, is_kept, compares=compares)
-        rows = rows.withColumns(
-            {
-                OFFENCE: _offence(has_horizon=has_horizon, may_lack_copies=may_lack_copies),
-                _KEY: _binding_key(),
-            }
-        )
-        return rows, _offence_totals(rows).collect()[0].asDict()
-
-    each, summed = match(compares=False)
-    if summed["repeated"]:
-        each, summed = match(compares=True)
-    suspicious = summed.pop(_SUSPICIOUS)
-    figures = {name: int(count or 0) for name, count in summed.items()}
-    puts = figures.pop(_PUTS)
-    whole = whole or lake
-    figures["waiting"] = _count_waiting(whole, puts, figures) if isinstance(whole, Lake) else 0
-    figures |= {"has_horizon": int(has_horizon), "starts_within_day": 0}
-    kinds = [_first_offences(each.where(F.col(OFFENCE) == x)) for x in _OFFENCES if figures[x]]
-    bad = strayed = frame_from_rows(lake.spark, [], _OFFENCE_COLUMNS)
-    if kinds:
-        bad = _with_qmgr_names(lake, reduce(DataFrame.unionByName, kinds))
-    if suspicious:
-        off_binding = _messages_off_binding(each, has_horizon=has_horizon)
-        strayed = _with_qmgr_names(lake, _first_offences(off_binding))
-    return Accounts(figures, bad, strayed, each.dropna(subset=[OFFENCE]).select(_DAY).distinct())
-
-
-def _rows_by_message(
-    lake: TableSource, semantics: Semantics, is_kept: Column, *, compares: bool
-) -> DataFrame:
-    """Count how often each (qmgr, put_seq, message_id) is in the messages, outcomes and rejects.
-
-    Different puts share that key if they tie and have no message ID. With `compares`, which is
-    slower, their other columns tell them from copies of one put.
-    """
-    rejected = lake.read_or_empty(REJECTED_MESSAGES.name).where(is_kept)
-    is_duplicate = F.col(c.ERROR).eqNullSafe(F.lit(RejectError.DUPLICATE.value))
-    sides = [
-        _as_counted_rows(
-            _messages_with_binding_keys(lake, semantics, compares=compares).where(is_kept),
-            _MESSAGES,
-        ),
-        _as_counted_rows(_outcomes_with_routes(lake).where(is_kept), _OUTCOMES),
-        _as_counted_rows(rejected.where(~is_duplicate), _REJECTS),
-        _as_counted_rows(rejected.where(is_duplicate), _DUPLICATES),
-    ]
-    united = reduce(DataFrame.unionByName, sides)
-    return united.groupBy(_OWNER, c.PUT_SEQ, _ID).agg(
-        (F.count_distinct(_CONTENT) if compares else F.max(_MESSAGES)).alias(_DIFFERENT),
-        F.sum(F.col(_OUTCOMES) / F.coalesce(_COPIES, F.lit(1))).alias(_ROUTED),
-        *(F.sum(x).alias(x) for x in _COUNTED),
-        *(F.max(x).alias(x) for x in _DETAILS),
-    )
-
-
-def _messages_with_binding_keys(
-    lake: TableSource, semantics: Semantics, *, compares: bool
-) -> DataFrame:
-    """Return a DataFrame of messages with their bind option, and hashed MQOPEN and group IDs."""
-    object_qmgr = F.coalesce(F.col(c.OBJECT_QMGR), F.lit(""))
-    names = (c.QMGR, F.col(c.OBJECT_NAME), object_qmgr)
-    has_open = F.lit(semantics.shares_null_opens) | F.col(c.OPEN_ID).isNotNull()
-    option = (
-        F.when(F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value, _NEITHER)
-        .when(F.col(c.BIND) == Bind.ON_OPEN.value, _OPEN)
-        .when(F.col(c.BIND) == Bind.ON_GROUP.value, _GROUP)
-        .when(F.col(c.BIND) == Bind.NOT_FIXED.value, _NEITHER)
-    )
-    messages, content = lake.read(MESSAGES.name), F.lit("")
-    if compares:
-        content = F.when(has_message_id(), "").otherwise(row_hash(messages, [LOAD_ID]))
-    return messages.select(
-        c.QMGR,
-        c.PUT_SEQ,
-        c.MESSAGE_ID,
-        content.alias(_CONTENT),
-        c.PUT_TIME,
-        F.when(has_open, F.xxhash64(*names, c.OPEN_ID)).alias(_OPEN_KEY),
-        F.when(F.col(c.GROUP_ID).isNotNull(), F.xxhash64(*names, c.GROUP_ID)).alias(_GROUP_KEY),
-        option.alias(_OPTION),
-    )
-
-
-def row_hash(rows: DataFrame, left_out: Collection[str]) -> Column:
-    """Hash each row's columns, whatever their types, except those with these lower-case names."""
-    names = ["`" + x.replace("`", "``") + "`" for x in rows.columns if x.lower() not in left_out]
-    cells = (F.col(x).alias(f"c{at}") for at, x in enumerate(names))
-    return F.md5(F.to_json(F.struct(*cells))) if names else F.lit("")
-
-
-def _outcomes_with_routes(lake: TableSource) -> DataFrame:
-    """Return a DataFrame of routed messages with a route hash, DEFBIND and number of copies."""
-    default = (
-        F.when(F.col(c.BIND_DEFAULT) == DefBind.OPEN.value, _OPEN)
-        .when(F.col(c.BIND_DEFAULT) == DefBind.GROUP.value, _GROUP)
-        .otherwise(_NEITHER)
-    )
-    plans = lake.read_or_empty(ROUTE_PLANS.name).select(
-        c.PLAN_ID,
-        F.greatest(F.coalesce("choices", F.lit(1)), F.lit(1)).alias(_COPIES),
-        default.alias(_DEFAULT),
-    )
-    route = F.xxhash64(c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.IS_LOCAL)
-    return (
-        lake.read_or_empty(OUTCOMES.name)
-        .join(F.broadcast(plans), c.PLAN_ID, "left")
-        .select(
-            c.QMGR,
-            c.PUT_SEQ,
-            c.MESSAGE_ID,
-            c.PUT_TIME,
-            F.coalesce(_COPIES, F.lit(1)).alias(_COPIES),
-            _DEFAULT,
-            F.when(F.col(c.REASON) == 0, route).alias(_ROUTE),
-            F.col(c.BOUND).cast("int").alias(_BOUND),
-            F.col(c.OUT_OF_ORDER).cast("int").alias(_LATE),
-        )
-    )
-
-
-def _has_no_message_key() -> Column:
-    """True for a row whose qmgr or put_seq is missing."""
-    return (F.coalesce(c.QMGR, F.lit("")) == "") | F.col(c.PUT_SEQ).isNull()
-
-
-def _as_counted_rows(frame: DataFrame, name: str) -> DataFrame:
-    """Give input, routed or rejected message rows one schema, so that a union can count them.
-
-    The count column `name` is 1, and the others 0. The queue manager becomes a hash, which groups
-    faster.
-    """
-    counts = {x: F.lit(int(x == name)) for x in _COUNTED}
-    types = dict.fromkeys((_OPEN_KEY, _GROUP_KEY, _ROUTE), "bigint") | {_CONTENT: "string"}
-    if name != _MESSAGES:  # Earlier releases stored a queue manager's name with its padding.
-        frame = frame.withColumn(c.QMGR, unpadded(c.QMGR))
-    frame = frame.withColumn(_DAY, F.floor(F.unix_micros(c.PUT_TIME) / DAY))
-    return frame.where(~_has_no_message_key()).select(
-        F.xxhash64(c.QMGR).alias(_OWNER),
-        c.PUT_SEQ,
-        # Sail fails to hash only constants, which an absent message_id is.
-        F.xxhash64(c.PUT_SEQ, F.coalesce(c.MESSAGE_ID, F.lit("").cast("binary"))).alias(_ID),
-        *(value.alias(x) for x, value in counts.items()),
-        *(
-            (F.col(x) if x in frame.columns else F.lit(None)).cast(types.get(x, "int")).alias(x)
-            for x in (*_DETAILS, _CONTENT)
-        ),
-    )
-
-
-def _offence(*, has_horizon: bool, may_lack_copies: bool) -> Column:
-    """Label a message whose routing outcomes are wrong, such as "lost" or "repeated"; or null.
-
-    A rejected duplicate is not an error. With `has_horizon`, its original may not be here.
-    """
-    puts = F.greatest(F.col(_MESSAGES) - F.col(_DUPLICATES), F.lit(1))
-    answered = F.round(_ROUTED, 6) + F.col(_REJECTS)
-    is_only_copies = (F.col(_MESSAGES) == F.col(_DUPLICATES)) & (answered == 0)
-    return (
-        F.when(F.col(_MESSAGES) == 0, "orphan")
-        .when(is_only_copies & F.lit(has_horizon), F.lit(None).cast("string"))
-        .when(puts > F.col(_DIFFERENT), "repeated")
-        .when(answered <= puts - 1, "lost")
-        .when(answered < puts, "partial" if may_lack_copies else "wrong")
-        .when(answered != puts, "wrong")
-        .when((puts == 1) & (F.col(_BOUND) == 1) & _binding_key().isNull(), "unbound")
-    )
-
-
-def _puts_counted_by_runs() -> Column:
-    """Return a column: how many messages with one key routing should have counted.
-
-    It is at least 1, so it includes messages that were since deleted, but not duplicates that still
-    await routing.
-    """
-    taken = F.col(_OUTCOMES) + F.col(_REJECTS) + F.col(_DUPLICATES)
-    routed = F.least(F.col(_MESSAGES), taken)
-    return F.greatest(F.lit(1), routed)
-
-
-def _binding_key() -> Column:
-    """Return the hash of the MQOPEN or message group that fixes a message's route, or null."""
-    option = F.coalesce(F.col(_OPTION), F.col(_DEFAULT))
-    return F.when(option == _OPEN, F.col(_OPEN_KEY)).when(option == _GROUP, F.col(_GROUP_KEY))
-
-
-def _offence_totals(each: DataFrame) -> DataFrame:
-    """Return totals of the messages, and of each routing error, such as lost or repeated ones.
-
-    It also counts the bound MQOPENs and groups whose messages took several routes.
-
-    Grain: one row. The intermediate result has one per binding, and most lakes have none.
-    """
-    offence, route = F.col(OFFENCE), F.col(_ROUTE)
-    by_key = each.groupBy(_KEY).agg(
-        F.sum(_MESSAGES).alias(_MESSAGES),
-        F.sum(_puts_counted_by_runs()).alias(_PUTS),
-        *(F.sum((offence == x).cast("int")).alias(x) for x in _OFFENCES),
-        F.sum(F.when(route.isNotNull(), F.col(_BOUND))).alias(_BOUND),
-        F.min(route).alias("least"),
-        F.max(route).alias("most"),
-    )
-    suspicious = (F.col(_BOUND) > 0) & (F.col("least") != F.col("most"))
-    return by_key.agg(
-        *(F.sum(x).alias(x) for x in (_MESSAGES, _PUTS, *_OFFENCES)),
-        F.count(F.when(suspicious, F.col(_KEY))).alias(_SUSPICIOUS),
-    )
-
-
-def _messages_off_binding(each: DataFrame, *, has_horizon: bool) -> DataFrame:
-    """Return bound messages that left the route chosen for their MQOPEN or message group.
-
-    An expired binding (binding_ttl) chooses again, so several routes are not always wrong. Bindings
-    with late messages are left out, because their order is not that of put_seq. So are queue
-    managers with a repeated key, whose outcomes cannot be matched. With `has_horizon`, the
-    message that chose may have expired.
-    """
-    of_key = Window.partitionBy(_KEY)
-    within = of_key.orderBy(c.PUT_SEQ, _BOUND)
-    chosen = F.last(F.when(F.col(_BOUND) == 0, F.col(_ROUTE)), ignorenulls=True).over(within)
-    doubled = each.where(F.col(_MESSAGES) > 1).select(_OWNER).distinct()
-    return (
-        each.where(F.col(_KEY).isNotNull() & F.col(_ROUTE).isNotNull())
-        .join(doubled, _OWNER, "left_anti")
-        .withColumn("late_ones", F.max(_LATE).over(of_key))
-        .withColumn("is_split", F.min(_ROUTE).over(of_key) != F.max(_ROUTE).over(of_key))
-        .withColumn("chosen", chosen)
-        .where(F.col("is_split") & (F.col("late_ones") == 0) & (F.col(_BOUND) == 1))
-        .where(~F.col("chosen").eqNullSafe(F.col(_ROUTE)))
-        .where(F.col("chosen").isNotNull() | F.lit(not has_horizon))
-        .withColumn(OFFENCE, F.lit("strayed"))
-    )
-
-
-def _first_offences(bad: DataFrame) -> DataFrame:
-    """Keep only the first `KEPT_OFFENCES` wrongly routed messages, as examples to report."""
-    return bad.orderBy(_OWNER, c.PUT_SEQ).limit(KEPT_OFFENCES)
-
-
-def _with_qmgr_names(lake: TableSource, bad: DataFrame) -> DataFrame:
-    """Replace the queue manager's hash with its name in rows about wrongly routed messages."""
-    names = (
-        lake.read(MESSAGES.name)
-        .select(c.QMGR)
-        .union(lake.read_or_empty(OUTCOMES.name).select(c.QMGR))
-        .distinct()
-        .withColumn(_OWNER, F.xxhash64(c.QMGR))
-    )
-    return bad.join(names, _OWNER).select(
-        c.QMGR, c.PUT_SEQ, _MESSAGES, _OUTCOMES, _REJECTS, _COPIES, OFFENCE
-    )
-
-
-def _count_waiting(lake: Lake, puts: int, figures: Mapping[str, int]) -> int:
-    """Count the messages that have no outcome only because they have not been routed yet."""
-    if lake.span or not figures["lost"] or (backlog := count_backlog(lake)) == 0:
-        return 0
-    rejected = lake.read_or_empty(REJECTED_MESSAGES.name).where(_has_no_message_key()).count()
-    if backlog is None:
-        runs = lake.in_memory(RUNS.name, c.STATUS, ["DONE"], names=[_MESSAGES, RESTATES])
-        taken: int = sum(x[_MESSAGES] for x in runs.to_pylist() if not x[RESTATES])
-        return max(0, puts + rejected - taken)
-    # Waiting rows that repeat a key, or have none, must not hide a lost message.
-    copies = figures[_MESSAGES] + figures["orphan"] - puts
-    nameless = max(0, lake.read(MESSAGES.name).where(_has_no_message_key()).count() - rejected)
-    return min(figures["lost"], max(0, backlog - copies - nameless))
 
 
 def outcome_tables(
@@ -456,42 +69,38 @@ def outcome_tables(
     replanned: ReplannedHops | None = None,
 ) -> dict[str, DataFrame]:
     """Build the summary DataFrames that quality gates on routing outcomes query, by name."""
-    figures = sorted(accounts.figures.items())
-    period = Lake.of(lake).span
-    causes = stale_causes(replace(lake, span=ALL_TIME)) if isinstance(lake, Lake) else []
-    stale = [
-        (format_timestamp(x.since), x.reason)
-        for x in causes
-        if not period.until or x.since < period.until
-    ]
+    stale = _stale_causes_table(lake)
     doubts = [doubt.to_json() for doubt in stored_doubts(lake)] if isinstance(lake, Lake) else []
     counts = counts or Counts.of_detail(Lake.of(lake))
-    wider = _with_adjacent_days(lake)
-    # The order of a period's puts matters at its ends, and only the detail has it.
-    first = counts.outcomes if wider is lake else with_unit_weight(_consecutive_outcomes(lake))
-    later = _later_counts(counts)
-    if wider is lake:
+    later_counts = _later_counts(counts)
+
+    if isinstance(lake, Lake) and lake.span:
+        # The order of a period's puts matters at its ends, and only the detail has it.
+        outcomes = with_unit_weight(_consecutive_outcomes(lake))
+        plans, candidates = _plans_of_period(counts.lake, outcomes, later_counts)
+        forwarded = _forwarded_counts(read_counts(_with_adjacent_days(lake)))
+    else:
+        outcomes = counts.outcomes
         plans = counts.plans
         candidates = counts.candidates
-    else:
-        plans, candidates = _plans_of_period(counts.lake, first, later)
+        forwarded = _forwarded_counts(counts)
+
     if replanned:
-        later = later.union(_outcome_counts(replanned.hops, HOP, IS_TURN))
+        later_counts = later_counts.union(_outcome_counts(replanned.hops, HOP, IS_TURN))
         plans = plans.unionByName(replanned.plans, allowMissingColumns=True)
         candidates = candidates.unionByName(replanned.candidates, allowMissingColumns=True)
+
+    figures = sorted(accounts.figures.items())
+    has_valid_counts = counts.stored is not None and accounts.is_clean
     return {
-        "stale_causes": frame_from_rows(lake.spark, stale, "since string, reason string"),
+        "stale_causes": stale,
         "period_doubts": frame_from_rows(lake.spark, doubts, _DOUBT_COLUMNS),
-        "outcome_counts": _outcome_counts(first),
-        "later_counts": later,
-        "forwarded_counts": _forwarded_counts(
-            counts if wider is lake else read_counts(Lake.of(wider))
-        ),
+        "outcome_counts": _outcome_counts(outcomes),
+        "later_counts": later_counts,
+        "forwarded_counts": forwarded,
         "rejected_counts": _rejected_counts(lake, blank_if_null(c.QMGR)),
         "rejected_days": _rejected_counts(lake, utc_day(F.col(c.PUT_TIME)).alias("day")),
-        "message_words": _message_words(
-            lake, is_counted=counts.stored is not None and accounts.is_clean
-        ),
+        "message_words": _message_counts(lake, uses_stored_counts=has_valid_counts),
         ORDERED_WORDS: count_ordered_messages(lake),
         "plans": _plans_table(lake, plans),
         "candidates": _candidates_table(candidates),
@@ -499,6 +108,19 @@ def outcome_tables(
         "binding_offences": accounts.bindings,
         "accounts": frame_from_rows(lake.spark, figures, "figure string, counted bigint"),
     }
+
+
+def _stale_causes_table(lake: TableSource) -> DataFrame:
+    """List why outcomes up to the end of the lake's period need a restatement."""
+    rows = []
+    if isinstance(lake, Lake):
+        until = lake.span.until
+        rows = [
+            (format_timestamp(cause.since), cause.reason)
+            for cause in stale_causes(replace(lake, span=ALL_TIME))
+            if not until or cause.since < until
+        ]
+    return frame_from_rows(lake.spark, rows, "since string, reason string")
 
 
 def counted_tables(counts: Counts, *, has_hops: bool) -> dict[str, DataFrame]:
@@ -514,64 +136,57 @@ def counted_tables(counts: Counts, *, has_hops: bool) -> dict[str, DataFrame]:
     return tables
 
 
-def _plans_of_period(lake: Lake, first: DataFrame, later: DataFrame) -> list[DataFrame]:
+def _plans_of_period(lake: Lake, outcomes: DataFrame, later_hops: DataFrame) -> list[DataFrame]:
     """Return the plans and candidates of a period's hops, and those of other days' paths.
 
     Earlier plans explain a binding or a changed weight. Their copies for each reply queue add
     nothing to that, and are most of both tables.
     """
     tables = (ROUTE_PLANS, ROUTE_CANDIDATES)
-    if read_mark(lake, COUNT_MARKS).outdated(lake):
+    if read_mark(lake, COUNT_MARKS).outdated(lake):  # Then `paths` does not list every plan.
         return [lake.read_or_empty(table.name) for table in tables]
-    users = (rows.select(c.PLAN_ID) for rows in (first, later, lake.read(PATHS.name)))
-    used = checkpoint(reduce(DataFrame.union, users).distinct())
+    plan_ids = [rows.select(c.PLAN_ID) for rows in (outcomes, later_hops, lake.read(PATHS.name))]
+    used = checkpoint(reduce(DataFrame.union, plan_ids).distinct())
     return [
         read_referenced(lake, table, used, c.PLAN_ID).join(used, c.PLAN_ID, "left_semi")
         for table in tables
     ]
 
 
-def _with_adjacent_days(lake: TableSource) -> TableSource:
-    """Widen a lake's period, if it has one, by a day at each end."""
-    if not isinstance(lake, Lake) or not lake.span:
-        return lake
-    ends = ((lake.span.since, -DAY), (lake.span.until, DAY))
-    wider = (from_epoch_micros(to_epoch_micros(x) + y) if x else None for x, y in ends)
-    return replace(lake, span=TimeSpan(*wider))
+def _with_adjacent_days(lake: Lake) -> Lake:
+    """Widen a lake's period by a day at each end."""
+    since = lake.span.since
+    until = lake.span.until
+    day_before = from_epoch_micros(to_epoch_micros(since) - DAY) if since else None
+    day_after = from_epoch_micros(to_epoch_micros(until) + DAY) if until else None
+    return replace(lake, span=TimeSpan(day_before, day_after))
 
 
-def _consecutive_outcomes(lake: TableSource) -> DataFrame:
+def _consecutive_outcomes(lake: Lake) -> DataFrame:
     """Return the outcomes of a lake's period, and others that fill its gaps in put sequence.
 
     Put times need not follow put_seq, and a round robin with gaps would look unbalanced.
     """
     outcomes = lake.read_or_empty(OUTCOMES.name)
-    if (wider := _with_adjacent_days(lake)) is lake:
-        return outcomes
     ends = (F.min(c.PUT_SEQ).alias("first_seq"), F.max(c.PUT_SEQ).alias("last_seq"))
     ranges = outcomes.groupBy(c.QMGR).agg(*ends)
-    near = wider.read_or_empty(OUTCOMES.name).join(F.broadcast(ranges), c.QMGR)
+    near = _with_adjacent_days(lake).read_or_empty(OUTCOMES.name).join(F.broadcast(ranges), c.QMGR)
     is_between = F.col(c.PUT_SEQ).between(F.col("first_seq"), F.col("last_seq"))
     return near.where(is_between).select(*outcomes.columns)
 
 
-def _message_words(lake: TableSource, *, is_counted: bool) -> DataFrame:
+def _message_counts(lake: TableSource, *, uses_stored_counts: bool) -> DataFrame:
     """Count messages by day, queue manager, object, bind and via. A blank name becomes null."""
-    names = {x: F.nullif(F.col(x), F.lit("")) for x in (c.QMGR, c.OBJECT_NAME)}
-    puts = counted_puts(Lake.of(lake)) if is_counted else None
-    rows = puts.routed if puts else with_unit_weight(lake.read(MESSAGES.name))
-    if puts and puts.others is not None:
-        rows = rows.unionByName(with_unit_weight(puts.others), allowMissingColumns=True)
+    stored = counted_puts(Lake.of(lake)) if uses_stored_counts else None
+    rows = stored.routed if stored else with_unit_weight(lake.read(MESSAGES.name))
+    if stored and stored.others is not None:
+        rows = rows.unionByName(with_unit_weight(stored.others), allowMissingColumns=True)
+
+    blanks_as_null = {name: F.nullif(F.col(name), F.lit("")) for name in (c.QMGR, c.OBJECT_NAME)}
+    day = utc_day(F.col(c.PUT_TIME)).alias("day")
     return (
-        rows.withColumns(names)
-        .groupBy(
-            utc_day(F.col(c.PUT_TIME)).alias("day"),
-            c.QMGR,
-            c.OBJECT_TYPE,
-            c.OBJECT_NAME,
-            c.BIND,
-            c.VIA,
-        )
+        rows.withColumns(blanks_as_null)
+        .groupBy(day, c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.BIND, c.VIA)
         .agg(F.sum(WEIGHT).alias("messages"))
     )
 
@@ -579,13 +194,14 @@ def _message_words(lake: TableSource, *, is_counted: bool) -> DataFrame:
 def _outcome_counts(outcomes: DataFrame, *keys: str) -> DataFrame:
     """Count routed messages, and those out of order, by put, route, reason code and day."""
     is_recorded = F.col(c.ROUTE_SOURCE) == RouteSource.RECORDED.value
+    route = (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.XMITQ)
     return outcomes.groupBy(
         c.PLAN_ID,
         c.SNAPSHOT_ID,
         c.QMGR,
         c.OBJECT_NAME,
         c.REASON,
-        *(blank_if_null(x) for x in (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.XMITQ)),
+        *(blank_if_null(name) for name in route),
         c.IS_LOCAL,
         c.BOUND,
         utc_day(F.col(c.PUT_TIME)).alias("day"),
@@ -598,34 +214,46 @@ def _outcome_counts(outcomes: DataFrame, *keys: str) -> DataFrame:
 
 
 def _later_counts(counts: Counts) -> DataFrame:
-    """Count the later hops that happen in the same way, if the lake has stored their plans.
+    """Count the later hops that have stored plans, as puts on their own queue managers.
 
     Hop 1 is included for the puts of a channel, which show that a gateway was traced.
     """
-    is_wanted = (F.col(HOP) > 1) | (F.col(c.VIA) == Via.CLUSTER.value)
-    hops = counts.hops.where(is_wanted & F.col(HAPPENS) & ~lacks_stored_plan())
-    own = {
+    is_forwarded = (F.col(HOP) > 1) | (F.col(c.VIA) == Via.CLUSTER.value)
+    hops = counts.hops.where(is_forwarded & F.col(HAPPENS) & ~lacks_stored_plan())
+    as_put = {
         c.QMGR: F.col(AT_QMGR),
         c.PLAN_ID: F.coalesce(CLASS_ID, c.PLAN_ID),
         c.OUT_OF_ORDER: F.lit(False),
     }
-    hops = hops.withColumns(own)
+    hops = hops.withColumns(as_put)
     if counts.detail and counts.lake.memory is None:
         # These rows have real names, where the plans have those of their class.
-        hops = hops.withColumn(c.PUT_TIME, F.timestamp_micros(bucket_start(F.col(c.PUT_TIME), DAY)))
-        hops = hops.groupBy(*STEP_NAMES, CLASS_ID, c.PUT_TIME, c.OUT_OF_ORDER).agg(
-            F.sum(WEIGHT).alias(WEIGHT)
-        )
-        common = counts.lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, *RENAMED)
-        hops = hops.join(common.toDF(CLASS_ID, *(f"class_{x}" for x in RENAMED)), CLASS_ID, "left")
-        for name, targets in RENAMED.items():
-            hops = hops.withColumns(
-                {
-                    x: F.coalesce(F.when(F.col(x) == F.col(name), F.col(f"class_{name}")), x)
-                    for x in targets
-                }
-            )
+        hops = _with_class_names(_sum_by_day(hops), counts.lake)
     return _outcome_counts(hops.withColumn(IS_TURN, F.lit(True)), HOP, IS_TURN)
+
+
+def _sum_by_day(hops: DataFrame) -> DataFrame:
+    """Combine the equal hops of each day."""
+    day = F.timestamp_micros(bucket_start(F.col(c.PUT_TIME), DAY))
+    return (
+        hops.withColumn(c.PUT_TIME, day)
+        .groupBy(*STEP_NAMES, CLASS_ID, c.PUT_TIME, c.OUT_OF_ORDER)
+        .agg(F.sum(WEIGHT).alias(WEIGHT))
+    )
+
+
+def _with_class_names(hops: DataFrame, lake: Lake) -> DataFrame:
+    """Replace the names of each put, wherever they recur, with those in the plan of its class."""
+    classes = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, *RENAMED)
+    classes = classes.toDF(CLASS_ID, *(f"class_{name}" for name in RENAMED))
+    hops = hops.join(classes, CLASS_ID, "left")
+    for name, columns in RENAMED.items():
+        renamed = {}
+        for column in columns:
+            class_name = F.when(F.col(column) == F.col(name), F.col(f"class_{name}"))
+            renamed[column] = F.coalesce(class_name, column)
+        hops = hops.withColumns(renamed)
+    return hops
 
 
 def _forwarded_counts(counts: Counts) -> DataFrame:
@@ -633,10 +261,10 @@ def _forwarded_counts(counts: Counts) -> DataFrame:
     chose = (F.col(HOP) > 1) & (F.col(c.REASON) == 0) & ~F.coalesce(c.BOUND, F.lit(False))
     # In an earlier release, a hop that does not happen may have taken one too.
     chose &= F.coalesce(HAPPENS, F.lit(True)) | F.isnull(c.VIA)
-    way = F.when(F.col(c.IS_LOCAL), "").otherwise(F.concat_ws(" ", c.DEST_QMGR, c.CHANNEL))
+    route = F.when(F.col(c.IS_LOCAL), "").otherwise(F.concat_ws(" ", c.DEST_QMGR, c.CHANNEL))
     return (
         counts.hops.where(chose)
-        .select(c.SNAPSHOT_ID, F.col(AT_QMGR).alias(c.QMGR), way.alias("way"), WEIGHT)
+        .select(c.SNAPSHOT_ID, F.col(AT_QMGR).alias(c.QMGR), route.alias("way"), WEIGHT)
         .groupBy(c.SNAPSHOT_ID, c.QMGR, "way")
         .agg(F.sum(WEIGHT).alias("picks"))
     )
@@ -670,7 +298,7 @@ def _plans_table(lake: TableSource, planned: DataFrame) -> DataFrame:
         c.KIND,
         c.BIND_DEFAULT,
         c.REASON,
-        *(blank_if_null(x) for x in (c.RESOLVED_OBJECT, c.RESOLVED_QMGR, c.XMITQ)),
+        *(blank_if_null(name) for name in (c.RESOLVED_OBJECT, c.RESOLVED_QMGR, c.XMITQ)),
         F.greatest(F.coalesce("choices", F.lit(1)), F.lit(1)).alias("choices"),
         c.CLWLMRUC,
         (F.coalesce("resets", F.lit(0)) + 1).cast("int").alias("epochs"),

@@ -1,7 +1,7 @@
 """Check that every routed message is counted once, under one kind of progress."""
 
 from collections.abc import Iterator
-from typing import Final
+from typing import Final, NamedTuple
 
 from pyspark.sql import DataFrame
 
@@ -47,6 +47,15 @@ GROUP BY 1, 2
 """
 
 
+class _Miscount(NamedTuple):
+    """A row of the table `miscounted_messages`."""
+
+    qmgr: str | None
+    day: str | None
+    messages: int
+    counted: int
+
+
 def miscounted_messages(counts: Counts) -> DataFrame:
     """Return each sender and day whose endings do not add up to its messages.
 
@@ -57,7 +66,7 @@ def miscounted_messages(counts: Counts) -> DataFrame:
         views.add("weighted_hops", counts.hops)
         totals = to_arrow(views.query(_TOTALS)).to_pylist()
     by_sender = [
-        (total["qmgr"], str(total["day"]), total["followed"], round(total["ended"]))
+        _Miscount(total["qmgr"], str(total["day"]), total["followed"], round(total["ended"]))
         for total in totals
         if total["differs"]
     ]
@@ -65,7 +74,8 @@ def miscounted_messages(counts: Counts) -> DataFrame:
     return frame_from_rows(counts.lake.spark, [*overall, *by_sender], _SCHEMA)
 
 
-def _compare_with_detail(lake: Lake, counted: int) -> Iterator[tuple[None, None, int, int]]:
+def _compare_with_detail(lake: Lake, counted: int) -> Iterator[_Miscount]:
+    """Yield a row if the table `outcomes` does not have as many rows as were `counted`."""
     stored = lake.count(OUTCOMES.name)
     if counted == stored:
         return
@@ -73,4 +83,4 @@ def _compare_with_detail(lake: Lake, counted: int) -> Iterator[tuple[None, None,
     ((recounted,),) = read_counts(lake).outcomes.agg({WEIGHT: "sum"}).collect()
     counted = recounted or 0
     if counted != stored and lake.count(OUTCOMES.name) == stored:
-        yield None, None, stored, counted
+        yield _Miscount(qmgr=None, day=None, messages=stored, counted=counted)

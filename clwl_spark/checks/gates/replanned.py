@@ -4,9 +4,9 @@ The lake does not store their plans. The new ones get IDs of their own, because 
 same ID can have another plan, and because early releases had a round robin for each hop number.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
@@ -29,6 +29,7 @@ IS_TURN: Final = "is_turn"
 """False if it is not known whether a hop advanced the round robin."""
 _MAX_PLANS: Final = 10_000
 _NEW_ID: Final = "new_id"
+_PUT_KEY: Final = (c.PLAN_ID, HOP, c.VIA, *PUT)
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,56 +49,94 @@ def lacks_stored_plan() -> Column:
 def replan_for_gates(
     counts: Counts, times: TimeRanges, get_rule_set: Callable[[], RuleSet] | None
 ) -> tuple[ReplannedHops | None, list[str]]:
-    """Plan the puts that have such hops in `times`. Also return notes on those left out."""
+    """Plan the hops in `times` that lack a stored plan. Also return notes on those left out."""
     if not times or get_rule_set is None:
         return None, []
-    lake, key = counts.lake, (c.PLAN_ID, HOP, c.VIA, *PUT)
-    hops = counts.hops.where(
-        (F.col(HOP) > 1) & lacks_stored_plan() & F.coalesce(HAPPENS, F.lit(True))
-    ).withColumn(_NEW_ID, F.xxhash64(*key))
-    chosen = hops.where(~_has_no_choice(lake))
-
-    def busiest(rows: DataFrame) -> list[Row]:
-        sums = (F.min(c.IS_LOCAL).alias(c.IS_LOCAL), F.sum(WEIGHT).alias(WEIGHT))
-        ranked = rows.groupBy(_NEW_ID, *key).agg(*sums).orderBy(c.IS_LOCAL, F.desc(WEIGHT), _NEW_ID)
-        return [x.asDict() for x in ranked.take(_MAX_PLANS + 1)]
-
-    puts = busiest(chosen.where(times.condition))
-    if times != ALWAYS and any(x[c.VIA] is None for x in puts):
-        # An earlier release's hop can be bound to a route that was chosen on another day.
-        puts = busiest(chosen.where(times.condition | F.isnull(c.VIA)))
+    lake = counts.lake
+    is_unplanned = (F.col(HOP) > 1) & lacks_stored_plan() & F.coalesce(HAPPENS, F.lit(True))
+    hops = counts.hops.where(is_unplanned).withColumn(_NEW_ID, F.xxhash64(*_PUT_KEY))
+    puts = _puts_to_plan(hops.where(~_has_no_choice(lake)), times)
     if not puts:
         return None, []
-    if not _has_same_exit(lake, rule_set := get_rule_set()):
+    rule_set = get_rule_set()
+    if not _has_same_exit(lake, rule_set):
         return None, [_note("the lake was routed with another workload exit")]
-    found = zip(puts, replan_hops(lake, puts[:_MAX_PLANS], rule_set), strict=False)
-    new = [({c.PLAN_ID: x[_NEW_ID]}, y) for x, y in found if y]
-    why = f"they have over {_MAX_PLANS:,} plans" if puts[_MAX_PLANS:] else "their snapshot is gone"
-    notes = [_note(why)] if len(new) < len(puts) else []
-    if not new:
+
+    planned = _plan_with_new_ids(lake, puts[:_MAX_PLANS], rule_set)
+    notes = []
+    if len(puts) > _MAX_PLANS:
+        notes.append(_note(f"they have over {_MAX_PLANS:,} plans"))
+    elif not planned.is_complete:
+        notes.append(_note("their snapshot is gone"))
+    if not planned.plans:
         return None, notes
-    plans = frame_from_rows(lake.spark, [y.plan | x for x, y in new], ROUTE_PLANS.schema)
-    rows = [z | x for x, y in new for z in y.candidates]
-    candidates = frame_from_rows(lake.spark, rows, ROUTE_CANDIDATES.schema)
+
+    plans = frame_from_rows(lake.spark, planned.plans, ROUTE_PLANS.schema)
+    candidates = frame_from_rows(lake.spark, planned.candidates, ROUTE_CANDIDATES.schema)
     as_puts = _as_puts(counts, hops, plans)
-    can_bind = any(y.plan[c.BIND_DEFAULT] == DefBind.GROUP for _, y in new)
-    if can_bind and (unproven := _count_unproven(as_puts.where(c.BOUND), plans, candidates)):
-        notes.append(
-            f"Not confirmed: hops of an earlier release ({unproven:,}) took a route that none of "
-            "the checked snapshots allows. That is right only if their group was bound before. "
-            "Run `clwl restate --from DATE` to route them again."
-        )
+    if any(plan[c.BIND_DEFAULT] == DefBind.GROUP for plan in planned.plans):
+        unproven = _count_unproven(as_puts.where(c.BOUND), plans, candidates)
+        if unproven:
+            notes.append(
+                f"Not confirmed: hops of an earlier release ({unproven:,}) took a route that none "
+                "of the checked snapshots allows. That is right only if their group was bound "
+                "before. Run `clwl restate --from DATE` to route them again."
+            )
     return ReplannedHops(as_puts.where(~F.col(c.BOUND)), plans, candidates), notes
+
+
+def _puts_to_plan(hops: DataFrame, times: TimeRanges) -> list[Row]:
+    """Return the distinct puts of the hops in `times`, the most important first."""
+    puts = _busiest_puts(hops.where(times.condition))
+    if times != ALWAYS and any(put[c.VIA] is None for put in puts):
+        # An earlier release's hop can be bound to a route that was chosen on another day.
+        return _busiest_puts(hops.where(times.condition | F.isnull(c.VIA)))
+    return puts
+
+
+def _busiest_puts(hops: DataFrame) -> list[Row]:
+    """Collect one put more than can be planned: remote ones first, and then by their messages."""
+    puts = hops.groupBy(_NEW_ID, *_PUT_KEY).agg(
+        F.min(c.IS_LOCAL).alias(c.IS_LOCAL), F.sum(WEIGHT).alias(WEIGHT)
+    )
+    ranked = puts.orderBy(c.IS_LOCAL, F.desc(WEIGHT), _NEW_ID)
+    return [put.asDict() for put in ranked.take(_MAX_PLANS + 1)]
+
+
+class _PlanRows(NamedTuple):
+    """Rows for `route_plans` and `route_candidates`, and whether every put got a plan."""
+
+    plans: list[Row]
+    candidates: list[Row]
+    is_complete: bool
+
+
+def _plan_with_new_ids(lake: Lake, puts: Sequence[Row], rule_set: RuleSet) -> _PlanRows:
+    """Plan each put whose snapshot still exists, under the put's new ID."""
+    plans = []
+    candidates = []
+    for put, planned in zip(puts, replan_hops(lake, puts, rule_set), strict=True):
+        if planned:
+            new_id = {c.PLAN_ID: put[_NEW_ID]}
+            plans.append(planned.plan | new_id)
+            candidates += [candidate | new_id for candidate in planned.candidates]
+    return _PlanRows(plans, candidates, is_complete=len(plans) == len(puts))
 
 
 def _has_no_choice(lake: Lake) -> Column:
     """True for a local delivery of an addressed message, or of a publication to its subscriber."""
     here = F.col(AT_QMGR)
-    hosts = lake.in_memory(TOPICS.name, c.CLROUTE, ["TOPICHOST"], names=[c.QMGR])[0].drop_null()
-    is_last = F.when(_is_publication(), ~here.isin("", *hosts.unique().to_pylist()))
-    is_own = (F.col(c.OBJECT_QMGR) == here) & (F.col(c.DEST_OBJECT) == F.col(c.OBJECT_NAME))
-    stays = F.col(c.IS_LOCAL) & (F.col(c.DEST_QMGR) == here) & (F.col(c.REASON) == 0)
-    return F.coalesce(stays & is_last.otherwise(is_own), F.lit(False))
+    stays_here = F.col(c.IS_LOCAL) & (F.col(c.DEST_QMGR) == here) & (F.col(c.REASON) == 0)
+
+    # A topic host passes a publication on, so it does have a choice.
+    hosted_topics = lake.in_memory(TOPICS.name, c.CLROUTE, ["TOPICHOST"], names=[c.QMGR])
+    topic_hosts = hosted_topics[c.QMGR].drop_null().unique().to_pylist()
+    is_not_topic_host = ~here.isin("", *topic_hosts)
+
+    keeps_its_name = F.col(c.DEST_OBJECT) == F.col(c.OBJECT_NAME)
+    is_addressed_here = (F.col(c.OBJECT_QMGR) == here) & keeps_its_name
+    is_final = F.when(_is_publication(), is_not_topic_host).otherwise(is_addressed_here)
+    return F.coalesce(stays_here & is_final, F.lit(False))
 
 
 def _is_publication() -> Column:
@@ -106,17 +145,22 @@ def _is_publication() -> Column:
 
 def _count_unproven(bound: DataFrame, plans: DataFrame, candidates: DataFrame) -> int:
     """Count the bound hops to a host that no plan of their put, in any snapshot, can choose."""
-    key = [c.QMGR, c.OBJECT_NAME, c.DEST_QMGR]
     routes = candidates.where(F.isnull(c.ELIMINATED_BY)).select(c.PLAN_ID, c.DEST_QMGR)
+    # A plan without candidates leads to the queue manager that it resolves to, or stays local.
     host = F.coalesce(c.DEST_QMGR, F.nullif(F.col(c.RESOLVED_QMGR), F.lit("")), c.QMGR)
-    allowed = plans.join(routes, c.PLAN_ID, "left").select(*key[:2], host.alias(c.DEST_QMGR))
-    others = bound.where(F.col(c.REASON) == 0).join(allowed, key, "left_anti")
-    return int(others.agg(F.sum(WEIGHT)).collect()[0][0] or 0)
+    allowed = plans.join(routes, c.PLAN_ID, "left")
+    allowed = allowed.select(c.QMGR, c.OBJECT_NAME, host.alias(c.DEST_QMGR))
+
+    successful = bound.where(F.col(c.REASON) == 0)
+    unproven = successful.join(allowed, [c.QMGR, c.OBJECT_NAME, c.DEST_QMGR], "left_anti")
+    ((messages,),) = unproven.agg(F.sum(WEIGHT)).collect()
+    return int(messages or 0)
 
 
 def _has_same_exit(lake: Lake, rule_set: RuleSet) -> bool:
+    """Return whether all runs had the same workload exit, and the rules have one if they did."""
     runs = lake.read_or_empty(RUNS.name).select("exit_function").distinct()
-    exits = {x or "" for (x,) in runs.collect()}
+    exits = {name or "" for (name,) in runs.collect()}
     return len(exits) <= 1 and any(exits) == (rule_set.exit_function is not None)
 
 
@@ -125,22 +169,33 @@ def _note(why: str) -> str:
 
 
 def _as_puts(counts: Counts, hops: DataFrame, plans: DataFrame) -> DataFrame:
-    """Select the planned hops. DEFBIND stands in where a release did not store `bound`."""
-    # The hops that a gateway's own trace repeats take no turn.
-    received = counts.plans.where(F.col(c.VIA) == Via.CLUSTER.value).select(c.PLAN_ID)
-    traced = received.join(counts.outcomes, c.PLAN_ID).select(c.SNAPSHOT_ID)
-    default = F.col(c.BIND_DEFAULT)
-    is_turn = F.isnotnull(c.BOUND) | (default == DefBind.NOTFIXED.value)
-    # Without `happens`, a hop is certain only if no message of its snapshot stopped on the way.
-    stops = F.isnull(HAPPENS) & F.isnull(ENDS) & F.col(DISPOSITION).isin([x.value for x in HARMFUL])
-    unsure = traced.union(counts.hops.where(stops).select(c.SNAPSHOT_ID)).distinct()
-    if snapshots := [x for (x,) in unsure.collect()]:
-        is_turn &= ~F.col(c.SNAPSHOT_ID).isin(snapshots)
-    may_be_bound = ~_is_publication() & default.eqNullSafe(DefBind.GROUP.value)
+    """Return the hops that have a new plan, as puts on their own queue managers.
+
+    DEFBIND stands in where a release did not store `bound`.
+    """
+    bind_default = F.col(c.BIND_DEFAULT)
+    is_turn = F.isnotnull(c.BOUND) | (bind_default == DefBind.NOTFIXED.value)
+    uncertain = _snapshots_with_uncertain_turns(counts)
+    if uncertain:
+        is_turn &= ~F.col(c.SNAPSHOT_ID).isin(uncertain)
+    may_be_bound = ~_is_publication() & bind_default.eqNullSafe(DefBind.GROUP.value)
     return (
-        plans.select(F.col(c.PLAN_ID).alias(_NEW_ID), default)
+        plans.select(F.col(c.PLAN_ID).alias(_NEW_ID), bind_default)
         .join(hops, _NEW_ID)
         .withColumn(IS_TURN, F.coalesce(is_turn, F.lit(False)))
         .withColumns({c.QMGR: F.col(AT_QMGR), c.PLAN_ID: F.col(_NEW_ID)})
         .withColumns({c.BOUND: may_be_bound, c.OUT_OF_ORDER: F.lit(False)})
     )
+
+
+def _snapshots_with_uncertain_turns(counts: Counts) -> list[str]:
+    """Return the snapshots in which a later hop need not have advanced the round robin."""
+    # The hops that a gateway's own trace repeats take no turn.
+    channel_plans = counts.plans.where(F.col(c.VIA) == Via.CLUSTER.value).select(c.PLAN_ID)
+    with_trace = channel_plans.join(counts.outcomes, c.PLAN_ID).select(c.SNAPSHOT_ID)
+
+    # Without `happens`, a hop is certain only if no message of its snapshot stopped on the way.
+    is_harmful = F.col(DISPOSITION).isin([disposition.value for disposition in HARMFUL])
+    stops = F.isnull(HAPPENS) & F.isnull(ENDS) & is_harmful
+    with_stops = counts.hops.where(stops).select(c.SNAPSHOT_ID)
+    return [snapshot_id for (snapshot_id,) in with_trace.union(with_stops).distinct().collect()]

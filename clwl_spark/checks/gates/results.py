@@ -153,7 +153,11 @@ class ValidationReport:
 
     def without(self, gate: str, why: str) -> "ValidationReport":
         """Return this report with a gate as not evaluated, if it passed."""
-        kept = tuple(x for x in self.results if (x.gate, x.verdict) != (gate, GateVerdict.PASSED))
+        kept = tuple(
+            result
+            for result in self.results
+            if result.gate != gate or result.verdict != GateVerdict.PASSED
+        )
         if kept == self.results:
             return self
         notes = (*self.notes, f"Not evaluated: {gate}, because {why}.")
@@ -162,9 +166,9 @@ class ValidationReport:
     def having(self, verdict: GateVerdict, *severities: Severity) -> list[GateResult]:
         """Return the quality gate results with this verdict, and these severities if given."""
         return [
-            x
-            for x in self.results
-            if x.verdict == verdict and (not severities or x.severity in severities)
+            result
+            for result in self.results
+            if result.verdict == verdict and (not severities or result.severity in severities)
         ]
 
     @property
@@ -201,22 +205,24 @@ class ValidationReport:
             "period": self.period and self.period.to_json(),
             "arrivals": self.arrivals and asdict(self.arrivals),
             "notes": list(self.notes),
-            "causes": [x.to_json() for x in self.causes],
-            "results": [x.to_json() for x in sort_by_urgency(self.results)],
+            "causes": [cause.to_json() for cause in self.causes],
+            "results": [result.to_json() for result in sort_by_urgency(self.results)],
             "reused_from": self.reused_from,
-            "others": [x.to_json() for x in self.others],
+            "others": [report.to_json() for report in self.others],
         }
 
 
 def sort_by_urgency(results: Sequence[GateResult]) -> list[GateResult]:
     """Sort gate results stably: not evaluated, failed errors, failed warnings, and then passed."""
-    weight = {GateVerdict.ERROR: 0, GateVerdict.FAILED: 1, GateVerdict.PASSED: 3}
-    return sorted(
-        results,
-        key=lambda x: (
-            weight[x.verdict] + (x.verdict == GateVerdict.FAILED and x.severity == Severity.WARN)
-        ),
-    )
+
+    def rank(result: GateResult) -> int:
+        if result.verdict == GateVerdict.ERROR:
+            return 0
+        if result.verdict == GateVerdict.FAILED:
+            return 2 if result.severity == Severity.WARN else 1
+        return 3
+
+    return sorted(results, key=rank)
 
 
 def row_text(row: Row) -> str:
@@ -225,7 +231,9 @@ def row_text(row: Row) -> str:
         f"{name} {value}" for name, value in row.items() if name != "detail" and value is not None
     )
     detail = row.get("detail")
-    return f"{location}: {detail}" if location and detail else location or str(detail)
+    if location and detail:
+        return f"{location}: {detail}"
+    return location or str(detail)
 
 
 def run_hook(command: str, report: ValidationReport, lake: str) -> str:

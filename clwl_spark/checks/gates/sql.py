@@ -55,22 +55,37 @@ def parse_condition(condition: object, *, is_sql: bool) -> Tree | None:
     """Parse a row condition: text for Spark or pandas, or Great Expectations' nested objects."""
     if not isinstance(condition, Mapping):
         return parse(str(condition) if is_sql else _pandas_as_sql(str(condition)))
-    if parts := condition.get("conditions"):
-        join = exp.and_ if condition.get("type") == "and" else exp.or_
-        return join(*(parse_condition(x, is_sql=is_sql) or exp.true() for x in parts))
-    if not isinstance(named := condition.get("column"), Mapping):
+
+    parts = condition.get("conditions")
+    if parts:
+        combine = exp.and_ if condition.get("type") == "and" else exp.or_
+        return combine(*(parse_condition(part, is_sql=is_sql) or exp.true() for part in parts))
+
+    column = condition.get("column")
+    if not isinstance(column, Mapping):
         return parse_condition(condition.get("pass_through_filter", ""), is_sql=is_sql)
-    column, value = exp.column(str(named.get("name"))), condition.get("parameter")
-    values = value if isinstance(value, list | tuple | set) else [value]
-    is_in = column.isin(*(x if isinstance(x, str) else None for x in values))
-    tests = {"==": is_in, "IN": is_in, "!=": is_in.not_(), "NOT_IN": is_in.not_()}
-    return tests.get(str(condition.get("operator")), column)
+    return _column_condition(
+        str(column.get("name")), str(condition.get("operator")), condition.get("parameter")
+    )
+
+
+def _column_condition(name: str, operator: str, parameter: object) -> Tree:
+    """Express a test for equality as IN or NOT IN. Of any other test, only the column matters."""
+    column = exp.column(name)
+    values = parameter if isinstance(parameter, list | tuple | set) else [parameter]
+    is_in = column.isin(*(value if isinstance(value, str) else None for value in values))
+    if operator in ("==", "IN"):
+        return is_in
+    if operator in ("!=", "NOT_IN"):
+        return is_in.not_()
+    return column
 
 
 def _pandas_as_sql(text: str) -> str:
+    """Replace pandas' operators and brackets with those of SQL, except inside quotes."""
     with suppress(SqlglotError):
-        tokens = (text[x.start : x.end + 1] for x in sqlglot.tokenize(text, _DIALECT))
-        return " ".join(_FROM_PANDAS.get(x, x) for x in tokens)
+        tokens = [text[token.start : token.end + 1] for token in sqlglot.tokenize(text, _DIALECT)]
+        return " ".join(_FROM_PANDAS.get(token, token) for token in tokens)
     return text
 
 
@@ -78,13 +93,21 @@ def _pandas_as_sql(text: str) -> str:
 def table_names(sql: str) -> frozenset[str]:
     """Return the unqualified tables that a query reads, without its own WITH clauses."""
     with suppress(SqlglotError):
-        if (tree := parse(sql)) and (scopes := traverse_scope(tree)):
-            tables = (x for y in scopes for x in y.tables if x.name not in y.cte_sources)
-            return frozenset(x.name for x in tables if not x.db)
+        tree = parse(sql)
+        scopes = traverse_scope(tree) if tree else []
+        if scopes:
+            return frozenset(
+                table.name
+                for scope in scopes
+                for table in scope.tables
+                if table.name not in scope.cte_sources and not table.db
+            )
+
+    # The query cannot be parsed, so take each word that follows FROM, JOIN or TABLE.
     with suppress(SqlglotError):
-        starts = (TokenType.FROM, TokenType.JOIN, TokenType.TABLE)
-        tokens = pairwise(sqlglot.tokenize(sql, _DIALECT))
-        return frozenset(y.text for x, y in tokens if x.token_type in starts)
+        keywords = (TokenType.FROM, TokenType.JOIN, TokenType.TABLE)
+        pairs = pairwise(sqlglot.tokenize(sql, _DIALECT))
+        return frozenset(token.text for previous, token in pairs if previous.token_type in keywords)
     return frozenset()
 
 
@@ -103,48 +126,78 @@ def with_lower_case_tables(sql: str) -> str:
 def column_uses(tree: Tree) -> Iterator[Comparison]:
     """Yield each use of a column, with the names that it is directly compared with, if any."""
     for node in tree.dfs():
-        if name := _column_name(node):
-            yield (node.parent and _comparison(node.parent)) or Comparison(name, ())
+        column = _column_name(node)
+        if column:
+            comparison = _comparison(node.parent) if node.parent else None
+            yield comparison or Comparison(column, values=())
 
 
 def comparisons_in(tree: Tree) -> Iterator[Comparison]:
     """Yield the comparisons of columns with literal names, in the order of the text."""
-    return filter(None, map(_comparison, tree.dfs()))
+    for node in tree.dfs():
+        comparison = _comparison(node)
+        if comparison:
+            yield comparison
 
 
 def required_in(tree: Tree) -> dict[str, tuple[str, ...]]:
     """Return the values that a condition, or a query of one table, requires of bare columns."""
     if isinstance(tree, exp.Query):
-        sources = [*tree.find_all(exp.Select, exp.Join, exp.Lateral, exp.Pivot)]
-        if len(sources) != 1 or not (where := tree.args.get("where")):
+        sources = list(tree.find_all(exp.Select, exp.Join, exp.Lateral, exp.Pivot))
+        where = tree.args.get("where")
+        if len(sources) != 1 or not where:
             return {}
         tree = where.this
     tree = tree.unnest()
+
     if isinstance(tree, exp.And):
-        return {x: y for term in tree.flatten() for x, y in required_in(term).items()}
-    found, operands = _comparison(tree), [*tree.iter_expressions()]
-    if not found or found.is_negated or not isinstance(tree, exp.EQ | exp.NullSafeEQ | exp.In):
+        required: dict[str, tuple[str, ...]] = {}
+        for term in tree.flatten():
+            required |= required_in(term)
+        return required
+
+    comparison = _comparison(tree)
+    is_equality = isinstance(tree, exp.EQ | exp.NullSafeEQ | exp.In)
+    if not comparison or comparison.is_negated or not is_equality:
         return {}
-    is_exact = any(map(_column_name, operands)) and len(operands) == len(found.values) + 1
-    return {found.column: found.values} if is_exact else {}
+    # A function around the column, or an operand that is not a literal, admits other values.
+    operands = list(tree.iter_expressions())
+    has_bare_column = any(_column_name(operand) for operand in operands)
+    has_only_literals = len(operands) == len(comparison.values) + 1
+    return {comparison.column: comparison.values} if has_bare_column and has_only_literals else {}
 
 
 def _comparison(node: Tree) -> Comparison | None:
+    """Return the comparison of a column with literal names that a node makes, if it makes one."""
     subject, others = _operands(node)
-    fold = _CASES[exp.Lower] if isinstance(node, exp.ILike) else None
+    ignores_case = isinstance(node, exp.ILike)
+    fold = _CASES[exp.Lower] if ignores_case else None
+
+    # Unwrap the column from functions such as UPPER and COALESCE.
     defaults: set[str] = set()
     while isinstance(subject, _WRAPPERS):
         if isinstance(subject, exp.Trim) and subject.expression:
             return None  # It removes more than blanks.
         fold = fold or _CASES.get(type(subject))
-        defaults |= {x.name.lower() for x in subject.expressions}
+        defaults |= {default.name.lower() for default in subject.expressions}
         subject = subject.this
-    texts = [x for x in map(_text, others) if x is not None and x.lower() not in defaults]
-    if not (subject and texts and (column := _column_name(subject))):
+    column = _column_name(subject) if subject else ""
+
+    # A default of COALESCE is not a value of the column.
+    texts = [_text(other) for other in others]
+    names = [text for text in texts if text is not None and text.lower() not in defaults]
+    if not column or not names:
         return None
+    if ignores_case:
+        names = [name.lower() for name in names]
     template = _PATTERNS.get(type(node), "{}")
-    values = (template.format(x.lower() if isinstance(node, exp.ILike) else x) for x in texts)
-    return Comparison(column, (*values,), _is_negated(node), type(node) in _PATTERNS, fold or str)
+    return Comparison(
+        column,
+        values=tuple(template.format(name) for name in names),
+        is_negated=_is_negated(node),
+        is_pattern=type(node) in _PATTERNS,
+        fold=fold or str,
+    )
 
 
 def _operands(node: Tree) -> tuple[Tree | None, list[Tree]]:
@@ -152,19 +205,22 @@ def _operands(node: Tree) -> tuple[Tree | None, list[Tree]]:
     if isinstance(node, exp.In):
         return node.this, node.expressions
     if isinstance(node, exp.Case):
-        return node.this, [x.this for x in node.args["ifs"]]
+        return node.this, [branch.this for branch in node.args["ifs"]]
     if isinstance(node, exp.ArrayContains) and isinstance(node.this, exp.Array):
         return node.expression, node.this.expressions
     if isinstance(node, _EQUALITIES) and _text(node.this) is not None:
         return node.expression, [node.this]
     if isinstance(node, (*_EQUALITIES, *_PATTERNS)):
         other = node.expression
-        other = other.this if isinstance(other, exp.Any) else other
-        return node.this, other.expressions if isinstance(other, exp.Tuple) else [other]
+        if isinstance(other, exp.Any):  # As in LIKE ANY ('A%', 'B%').
+            other = other.this
+        others = other.expressions if isinstance(other, exp.Tuple) else [other]
+        return node.this, others
     return None, []
 
 
 def _is_negated(node: Tree) -> bool:
+    """Return whether a comparison means "is not", counting each NOT around it."""
     is_negated = isinstance(node, exp.NEQ | exp.NullSafeNEQ) or bool(node.args.get("negate"))
     while isinstance(node.parent, exp.Not | exp.Paren):
         node = node.parent
@@ -183,5 +239,6 @@ def _text(node: Tree) -> str | None:
     """Return the value of a constant string expression."""
     if isinstance(node, exp.Upper | exp.Lower | exp.Paren):
         inner = _text(node.this)
-        return inner and _CASES.get(type(node), str)(inner)
+        change_case = _CASES.get(type(node), str)
+        return None if inner is None else change_case(inner)
     return node.name if node.is_string else None

@@ -1,209 +1,45 @@
-"""Read and validate suites, and select the gates of a validation.
+"""Define gates, validate suites, and select the gates of a validation.
 
 A suite has expectations about one table, and SQL rules that return the failing rows. The built-in
 suites are in `conf/gates`, and users' files can be anywhere.
 """
 
-import re
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, Final, Literal, TypeVar
+from typing import TYPE_CHECKING, Annotated, Any, Final, Literal, NamedTuple, TypeVar
 
-import yaml
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationError
 
-from clwl_spark.checks.gates.gx_store import fits_columns, intended_table, is_store, other_data_note
+from clwl_spark.checks.gates.gx_store import fits_columns, other_data_note
 from clwl_spark.checks.gates.gx_suites import (
-    GENERATED,
     GxSuite,
-    arguments_of,
     column_arguments,
-    is_gx_suite,
-    own_settings,
-    suite_from_file,
 )
 from clwl_spark.checks.gates.results import GateScope, Severity
+from clwl_spark.checks.gates.scopes import (
+    LAKE_VIEWS,
+    SCOPE_OF_TABLE,
+    WITH_OWN_COLUMNS,
+    columns_by_table,
+    require_column,
+)
+from clwl_spark.checks.gates.suite_files import (
+    SuiteDocument,
+    YamlPath,
+    gates_folder,
+    is_table_guessed,
+    read_suites,
+)
 from clwl_spark.errors import SettingsError, did_you_mean
-from clwl_spark.pipeline.views.definitions import all_views
-from clwl_spark.tables import SNAPSHOT_CONTENT, TABLES
-from clwl_spark.text.parsers import YamlError, load_json, load_yaml
-from clwl_spark.text.small_files import read_small_text
+from clwl_spark.tables import TABLES
 
 if TYPE_CHECKING:
     from clwl_spark.checks.gates.library import ExpectationConfiguration
 
-YamlPath = tuple[str | int, ...]
-"""The keys and list positions that lead from the root to a value."""
 
-
-@dataclass(frozen=True, slots=True)
-class SuiteDocument:
-    """The content of the file `name`, with the line (from 1) of each value by its path."""
-
-    name: str
-    content: Any
-    lines: dict[YamlPath, int]
-    gx_suite: GxSuite | None = None
-
-    def where(self, path: YamlPath) -> str:
-        """Return `file:line` of the value at a YAML path, or of its nearest known parent."""
-        if self.gx_suite:
-            return self.name
-        while path and path not in self.lines:
-            path = path[:-1]
-        return f"{self.name}:{self.lines.get(path, 1)}"
-
-
-def read_yaml(text: str, name: str, *, is_own: bool = False) -> SuiteDocument:
-    """Read one YAML document with its line numbers.
-
-    `is_own` marks a built-in file, for libyaml, which is faster but has poorer error messages.
-
-    Raises:
-        SettingsError: it is not valid YAML or has a duplicate key; with file and line.
-    """
-    try:
-        node, content = load_yaml(text, trusted=is_own)
-    except YamlError as error:
-        raise SettingsError(f"{name}:{error.line}: {error}") from error
-    return SuiteDocument(name, content, dict(_value_lines(node, (), name)) if node else {})
-
-
-def _value_lines(node: yaml.Node, path: YamlPath, name: str) -> Iterator[tuple[YamlPath, int]]:
-    """Yield the key path and line of each value under a YAML node; fail on a duplicate key."""
-    yield path, node.start_mark.line + 1
-    if isinstance(node, yaml.SequenceNode):
-        for at, part in enumerate(node.value):
-            yield from _value_lines(part, (*path, at), name)
-    elif isinstance(node, yaml.MappingNode):
-        seen = set()
-        for key, value in node.value:
-            line = key.start_mark.line + 1
-            if key.value in seen:
-                raise SettingsError(f"{name}:{line}: duplicate key {key.value!r}. Remove one")
-            seen.add(key.value)
-            yield from _value_lines(value, (*path, key.value), name)
-            yield (*path, key.value), line
-
-
-def _table_of(suite: GxSuite, default_table: str | None) -> str:
-    """Return the table that a suite's settings, asset or name refer to; blank if none does."""
-    hints = (_table_in_name(name, _SCOPES) for name in (suite.name, suite.alias))
-    asset = suite.alias if suite.is_shared and suite.alias in _SCOPES else ""
-    named = own_settings(suite.meta).get("table")
-    return str(next(filter(None, (named, asset, default_table, *hints)), ""))
-
-
-def _is_table_guessed(suite: GxSuite, table: str) -> bool:
-    """Return whether a suite's name could contain this table's by chance, as `web.traffic` does."""
-    is_exact = table == suite.name or (suite.is_shared and table == suite.alias)
-    return suite.may_be_for_other_data and not is_exact
-
-
-def _is_for_other_data(suite: GxSuite, table: str) -> bool:
-    """Return whether to skip a suite of a project.
-
-    Raises:
-        SettingsError: it seems to be for clwl, but does not name its table.
-    """
-    if own_settings(suite.meta).get("skip") is True:
-        return True
-    if not _is_table_guessed(suite, table) or (table and table not in _SCOPES):
-        return False
-    if not suite.configurations:
-        return True
-
-    tables = _columns_by_table()
-    if table in WITH_OWN_COLUMNS or (table and fits_columns(suite, tables[table])):
-        return False
-    intended = intended_table(suite, tables)
-    if intended:
-        raise SettingsError(
-            f"{suite.where}: the suite {suite.name!r} seems to be for one of clwl's tables, such "
-            f"as {intended!r}. Name the suite after its table. {_HOW_TO_SKIP}"
-        )
-    return True
-
-
-def _as_gates(suite: GxSuite, table: str) -> SuiteDocument:
-    """Give a Great Expectations suite its table, and each expectation a gate's ID and severity.
-
-    Raises:
-        SettingsError: its table is unknown, or it has no expectations.
-    """
-    if table not in _SCOPES:
-        hint = f"; {did_you_mean(table, _SCOPES)}" if table else ""
-        raise SettingsError(
-            f"{suite.where}: cannot determine which table the suite {suite.name!r} checks. Name "
-            f"the suite after the table, or use `clwl validate --suite-table TABLE`{hint}"
-        )
-    if not suite.configurations:
-        raise SettingsError(f"{suite.where}: expected at least one expectation")
-    prefix = re.sub(r"[^\w.-]+", "-", suite.name)
-    gates = [
-        {
-            "id": f"{prefix}.{at}",
-            "title": x.description
-            or f"{x.type}({', '.join(f'{k}={v}' for k, v in arguments_of(x).items())})",
-            **own_settings(x.meta),
-            "severity": "error" if x.severity == "critical" else "warn",
-            "expect": x.type,
-            "with": arguments_of(x),
-        }
-        for at, x in enumerate(suite.configurations, 1)
-    ]
-    content = {"suite": suite.name, "scope": _SCOPES[table].value, "table": table}
-    content["quarantine"] = own_settings(suite.meta).get("quarantine", True)
-    return SuiteDocument(suite.where, {**content, "expectations": gates}, {}, suite)
-
-
-def _table_in_name(name: str, tables: Collection[str]) -> str:
-    """Find the table named in a suite's name, such as `queues_suite`; '' if none or several."""
-    padded = "_" + re.sub(r"\W", "_", name.lower()) + "_"
-    found = [x for x in tables if f"_{x}_" in padded]
-    # `outcomes_of_puts` is about outcomes, but `hop_outcomes` is not.
-    common_words = ("puts", "flows", "findings", "ladder", "paths", "traffic")
-    found = [x for x in found if x not in common_words] or found
-    longest = max(found, key=len, default="")
-    return longest if all(x in longest for x in found) else ""
-
-
-VALIDATION_VIEWS: Final[dict[str, tuple[str, ...]]] = {
-    "message_words": ("day", "qmgr", "object_type", "object_name", "bind", "via", "messages"),
-}
-"""The views that a validation builds and a suite's `table` may name, with their columns."""
-LAKE_VIEWS: Final = {name: tuple(x.columns) for name, x in all_views().items()}
-PATH_TABLE_COLUMNS: Final = {
-    "flows": "qmgr object_type object_name object_qmgr share is_harm disposition end_qmgr "
-    "end_queue reason cause owner object detail fix",
-    "flow_routes": "hop qmgr queue cluster dest_qmgr channel is_local status eliminated_by waits",
-    "findings": "kind impact qmgr object detail fix",
-}
-"""One row per put and ending, per candidate of each choice of a queue, and per finding."""
-PREVIOUS_TABLES: Final = {
-    f"{table.name}_before": table for table in SNAPSHOT_CONTENT if table.name != "queue_status"
-}
-"""The previous snapshot's tables, loaded if a rule names one. `queue_status_before` always is."""
-
-_SUITE_SETTINGS: Final = ("table", "quarantine", "skip")
-WITH_OWN_COLUMNS: Final = ("messages", "outcomes", "hops")
-"""The tables that can have columns of the user's, which are known only when the gates run."""
-_HOW_TO_SKIP: Final = 'If it is for other data, set its meta to {"clwl": {"skip": true}}'
 _BATCH_SUITE: Final = "cw.check"
-_SUFFIXES: Final = (".yml", ".yaml", ".json")
-_SCOPES: Final = {
-    **dict.fromkeys((*TABLES, *VALIDATION_VIEWS, *LAKE_VIEWS), GateScope.OUTCOMES),
-    **{x: GateScope.OBSERVED for x in TABLES if x.startswith("observed_")},
-    **dict.fromkeys(
-        ("snapshots", "ingest_rejects", *PATH_TABLE_COLUMNS, *(x.name for x in SNAPSHOT_CONTENT)),
-        GateScope.TOPOLOGY,
-    ),
-}
-"""The validation that checks each table."""
 _COMMANDS: Final = {
     GateScope.TOPOLOGY: "clwl validate",
     GateScope.OUTCOMES: "clwl validate --outcomes",
@@ -300,6 +136,10 @@ class Expectation:
     parameters: Mapping[str, Any] = field(default_factory=dict)
     unconfirmed: GxSuite | None = field(default=None, compare=False)
 
+    @property
+    def id(self) -> str:
+        return self.words.id
+
 
 @dataclass(frozen=True, slots=True)
 class SqlRule:
@@ -309,6 +149,13 @@ class SqlRule:
     suite: str
     severity: Severity
     where: str
+
+    @property
+    def id(self) -> str:
+        return self.words.id
+
+
+Gate = Expectation | SqlRule
 
 
 @dataclass(frozen=True, slots=True)
@@ -321,42 +168,48 @@ class Gates:
     skipped: tuple[str, ...] = ()
 
     @property
-    def all(self) -> list[Expectation | SqlRule]:
+    def all(self) -> list[Gate]:
         return [*self.expectations, *self.rules]
 
     @property
     def ids(self) -> list[str]:
         """The IDs of all quality gates: expectations first, then SQL rules."""
-        return [x.words.id for x in self.all]
+        return [gate.id for gate in self.all]
 
     def without_other_data(self, columns_of: Callable[[str], Collection[str]]) -> "Gates":
         """Leave out the unconfirmed suites that do not fit their table's real columns."""
-        others = {
+        other_suites = {
             gate.suite
             for gate in self.expectations
             if gate.unconfirmed and not fits_columns(gate.unconfirmed, columns_of(gate.table))
         }
-        if not others:
+        if not other_suites:
             return self
-        kept = (
-            gate for gate in self.expectations if not gate.unconfirmed or gate.suite not in others
+        kept = tuple(
+            gate
+            for gate in self.expectations
+            if not gate.unconfirmed or gate.suite not in other_suites
         )
-        return replace(self, expectations=tuple(kept), notes=(*self.notes, other_data_note(others)))
+        return replace(self, expectations=kept, notes=(*self.notes, other_data_note(other_suites)))
 
     def only_lint(self) -> "Gates":
-        """Return only the design lint rules of these checks, noting the user's checks left out."""
-        rules = tuple(x for x in self.rules if x.words.kind == "lint")
-        others = [x for x in self.user_gates if x not in rules]
-        notes = (*self.notes, *_not_evaluated_notes(others, GateScope.TOPOLOGY))
-        return Gates((), rules, notes, (*self.skipped, *(x.words.id for x in others)))
+        """Return only the lint rules, with a note on the user's gates that are left out."""
+        lint_rules = tuple(rule for rule in self.rules if rule.words.kind == "lint")
+        left_out = [gate for gate in self.user_gates if gate not in lint_rules]
+        return Gates(
+            expectations=(),
+            rules=lint_rules,
+            notes=(*self.notes, *_not_evaluated_notes(left_out, GateScope.TOPOLOGY)),
+            skipped=(*self.skipped, *(gate.id for gate in left_out)),
+        )
 
     @property
-    def user_gates(self) -> list[Expectation | SqlRule]:
+    def user_gates(self) -> list[Gate]:
         """The quality gates from the user's own suite files, as opposed to built-in ones."""
-        return [x for x in self.all if _is_user_gate(x)]
+        return [gate for gate in self.all if _is_user_gate(gate)]
 
 
-def names_read_by_gate(gate: Expectation | SqlRule) -> frozenset[str]:
+def names_read_by_gate(gate: Gate) -> frozenset[str]:
     """Return the tables, views and summaries that a gate reads; none for a built-in SQL rule.
 
     Those rules read only what their validation prepares, so they need not be parsed.
@@ -370,22 +223,21 @@ def names_read_by_gate(gate: Expectation | SqlRule) -> frozenset[str]:
     return table_names(gate.words.sql)
 
 
-def tables_read_by_gate(gate: Expectation | SqlRule) -> list[str]:
+def tables_read_by_gate(gate: Gate) -> list[str]:
     """Return the lake's tables and views, and the tables of flows, among `names_read_by_gate`."""
-    return sorted(names_read_by_gate(gate).intersection(_SCOPES))
+    return sorted(names_read_by_gate(gate).intersection(SCOPE_OF_TABLE))
 
 
-def reads_paths(gate: Expectation | SqlRule) -> bool:
+def reads_paths(gate: Gate) -> bool:
     """Return whether a gate reads flows, hops or one of the lake's views."""
     return not {"flows", "flow_routes", "hops", *LAKE_VIEWS}.isdisjoint(tables_read_by_gate(gate))
 
 
-@cache
-def gates_folder() -> Path:
-    """Return the folder of built-in quality gates: in the package, or a checkout's conf/gates."""
-    package = Path(__file__).parents[2]
-    packaged = package / "gates"
-    return packaged if packaged.is_dir() else package.parent / "conf" / "gates"
+class _Suite(NamedTuple):
+    """A suite's validated definition, and the document that knows its lines."""
+
+    document: SuiteDocument
+    definition: SuiteWords
 
 
 def load_gates(
@@ -407,157 +259,85 @@ def load_gates(
             gates have one name; with file and line.
     """
     notes: list[str] = []
-    documents = [*_read_suites([gates_folder(), *added], suite_table, notes)]
+    documents = list(read_suites([gates_folder(), *added], suite_table, notes))
     if is_daily and scope == GateScope.OUTCOMES:
         notes.clear()  # The snapshot's validation has listed the skipped files and suites.
-    suites = [(document, _validate_suite(document)) for document in documents]
-    severities: dict[str, str] = {}
-    overriding: dict[str, SuiteWords] = {}
-    for document, suite in suites:
-        _check_severities(document, suite, suites)
-        severities |= suite.severities
-        overriding |= dict.fromkeys(suite.severities, suite)
-    by_scope: dict[GateScope, list[Expectation | SqlRule]] = {x: [] for x in GateScope}
-    for document, suite in (x for x in suites if has_batch or x[1].suite != _BATCH_SUITE):
-        gates: list[Expectation | SqlRule] = [
-            *_expectations_in(document, suite),
-            *_rules_in(document, suite),
-        ]
-        for gate in gates:
-            by_scope[_gate_scope(gate, suite, GateScope.OUTCOMES if is_daily else scope)].append(
-                gate
-            )
-    _require_unique_ids(by_scope[scope])
-    enabled = [x for x in by_scope.pop(scope) if _is_enabled(x, severities)]
-    skipped: list[Expectation | SqlRule] = []
-    for other, gates in by_scope.items():
-        if is_daily and other != GateScope.OBSERVED:
+    suites = [_Suite(document, _validate_suite(document)) for document in documents]
+    overrides = _severity_overrides(suites)
+    if not has_batch:
+        suites = [suite for suite in suites if suite.definition.suite != _BATCH_SUITE]
+
+    gates_by_scope = _gates_by_scope(suites, running=GateScope.OUTCOMES if is_daily else scope)
+    in_scope = gates_by_scope.pop(scope)
+    _require_unique_ids(in_scope)
+    enabled = [gate for gate in in_scope if _is_enabled(gate, overrides)]
+
+    # The user is shown which of their gates belong to another validation.
+    skipped: list[Gate] = []
+    for other_scope, gates in gates_by_scope.items():
+        if is_daily and other_scope != GateScope.OBSERVED:
             continue
-        own = [x for x in gates if _is_enabled(x, severities) and _is_user_gate(x)]
-        notes += _not_evaluated_notes(own, other)
-        skipped += own
+        user_gates = [
+            gate for gate in gates if _is_enabled(gate, overrides) and _is_user_gate(gate)
+        ]
+        notes += _not_evaluated_notes(user_gates, other_scope)
+        skipped += user_gates
+
     # A job may pass one folder, or one file with mixed content, to each of its validations.
-    has_many = any(x.is_dir() if isinstance(x, Path) else x.is_shared for x in added)
-    is_shared = severities or any(map(_is_user_gate, enabled)) or has_many
-    if skipped and not is_shared and all(map(reads_paths, skipped)):
+    has_effect = overrides or any(_is_user_gate(gate) for gate in enabled)
+    is_shared = has_effect or any(_has_several_suites(source) for source in added)
+    if skipped and not is_shared and all(reads_paths(gate) for gate in skipped):
         raise SettingsError(f"{skipped[0].where}: none of your gates can run. {'. '.join(notes)}")
+
     return Gates(
-        tuple(_with_severity(x, overriding) for x in enabled if isinstance(x, Expectation)),
-        tuple(_with_severity(x, overriding) for x in enabled if isinstance(x, SqlRule)),
-        tuple(notes),
-        tuple(x.words.id for x in skipped),
+        expectations=tuple(
+            _with_severity(gate, overrides) for gate in enabled if isinstance(gate, Expectation)
+        ),
+        rules=tuple(
+            _with_severity(gate, overrides) for gate in enabled if isinstance(gate, SqlRule)
+        ),
+        notes=tuple(notes),
+        skipped=tuple(gate.id for gate in skipped),
     )
 
 
-def _gate_scope(gate: Expectation | SqlRule, suite: SuiteWords, running: GateScope) -> GateScope:
+def _has_several_suites(source: Path | GxSuite) -> bool:
+    """Return whether a source is a folder, or part of a checkpoint."""
+    return source.is_dir() if isinstance(source, Path) else source.is_shared
+
+
+def _gates_by_scope(suites: Sequence[_Suite], running: GateScope) -> dict[GateScope, list[Gate]]:
+    """Group the gates of all suites by the validation that evaluates them."""
+    gates_by_scope: dict[GateScope, list[Gate]] = {scope: [] for scope in GateScope}
+    for document, suite in suites:
+        gates: list[Gate] = [*_expectations_in(document, suite), *_rules_in(document, suite)]
+        for gate in gates:
+            gates_by_scope[_gate_scope(gate, suite, running)].append(gate)
+    return gates_by_scope
+
+
+def _gate_scope(gate: Gate, suite: SuiteWords, running: GateScope) -> GateScope:
     """Return what a quality gate checks: configuration, routed messages or MQ's own records."""
     if isinstance(gate, Expectation) and gate.table not in TABLES:
-        return _SCOPES[gate.table]  # No other validation has that view.
+        return SCOPE_OF_TABLE[gate.table]  # No other validation has that view.
     if suite.scope:
         return GateScope(suite.scope)
     # Released versions evaluate an expectation without a scope along with the snapshot.
     if running == GateScope.TOPOLOGY and isinstance(gate, Expectation):
         return running
-    scopes = (_SCOPES[x] for x in tables_read_by_gate(gate))
-    return max(scopes, key=[*GateScope].index, default=GateScope.TOPOLOGY)
+    # A gate on several tables runs in the last of their validations, when all of them are filled.
+    scopes = [SCOPE_OF_TABLE[table] for table in tables_read_by_gate(gate)]
+    return max(scopes, key=list(GateScope).index, default=GateScope.TOPOLOGY)
 
 
-def _is_user_gate(gate: Expectation | SqlRule) -> bool:
+def _is_user_gate(gate: Gate) -> bool:
     return Path(gate.where).parent != gates_folder()
 
 
-def _not_evaluated_notes(gates: Sequence[Expectation | SqlRule], scope: GateScope) -> list[str]:
+def _not_evaluated_notes(gates: Sequence[Gate], scope: GateScope) -> list[str]:
     """Return a note that names the command which runs these skipped quality gates, if any."""
-    names = ", ".join(x.words.id for x in gates)
+    names = ", ".join(gate.id for gate in gates)
     return [f"Not evaluated here, but by `{_COMMANDS[scope]}`: {names}"] if gates else []
-
-
-def _read_suites(
-    sources: Sequence[Path | GxSuite], table: str | None, notes: list[str]
-) -> Iterator[SuiteDocument]:
-    """Yield each of clwl's suites once, and list those for other data in `notes`."""
-    paths = [source for source in sources if isinstance(source, Path)]
-    found = [*_read_suite_files(paths, notes), *sources]
-    yield from (suite for suite in found if isinstance(suite, SuiteDocument))
-
-    native = [suite for suite in found if isinstance(suite, GxSuite)]
-    checked: dict[tuple[str, str | None], set[str]] = {}
-    others = set()
-    # The store comes last, because a checkpoint can supply the table of one of its suites.
-    for suite in sorted(native, key=lambda suite: (suite.is_in_store, suite.is_shared)):
-        own_table = _table_of(suite, table)
-        tables = checked.setdefault((suite.name, suite.id), set())
-        if (suite.is_in_store and tables) or (suite.is_shared and own_table in tables):
-            continue
-        if _is_for_other_data(suite, own_table):
-            others.add(suite.name)
-            continue
-        tables.add(own_table)
-        notes += [
-            f"{suite.where}: the setting {key!r} is ignored: {did_you_mean(key, _SUITE_SETTINGS)}"
-            for key in own_settings(suite.meta)
-            if key not in _SUITE_SETTINGS
-        ]
-        yield _as_gates(suite, own_table)
-    if others:
-        notes.append(other_data_note(others))
-
-
-def _read_suite_files(paths: Sequence[Path], notes: list[str]) -> Iterator[SuiteDocument | GxSuite]:
-    """Read quality gate suites from files and folders, and append skipped files to `notes`."""
-    for path in paths:
-        for file in _list_suite_files(path, paths, notes):
-            document = _read_suite_file(file)
-            is_suite = isinstance(document.content, dict) and "suite" in document.content
-            if is_gx_suite(document.content):
-                if GENERATED not in own_settings(document.content.get("meta")):
-                    suite = suite_from_file(document.content, document.name, file.stem)
-                    yield replace(suite, is_in_store=is_store(path))
-            elif is_suite or file == path or file.suffix.lower() != ".json":
-                yield document
-            else:
-                notes.append(f"Not evaluated: {file} is not a suite")
-
-
-def _list_suite_files(path: Path, given: Sequence[Path], notes: list[str]) -> list[Path]:
-    """Return a file, or a folder's YAML and JSON files; append skipped subfolders to `notes`."""
-    if path.is_file():
-        return [path]
-    if not path.is_dir():
-        raise SettingsError(f"{path}: no such file or folder. Check --gates")
-    files = sorted(x for x in path.iterdir() if x.suffix.lower() in _SUFFIXES)
-    nested = [
-        file
-        for file in sorted(path.glob("[!.]*/**/*"))
-        if file.suffix.lower() in _SUFFIXES
-        and not any(part.startswith(".") for part in file.relative_to(path).parts)
-        and {file, file.parent}.isdisjoint(given)
-    ]
-    if is_store(path):
-        # Great Expectations saves the suite `a.b` as `a/b.json`.
-        files += [file for file in nested if file.suffix == ".json"]
-    if not files:
-        raise SettingsError(
-            f"{path}: this folder has no *.yml or *.json files of quality checks. Specify another "
-            "folder with --gates"
-        )
-    below = {file.parent for file in nested if file not in files}
-    notes += [f"Not evaluated: the subfolder {x}. Add it with --gates" for x in sorted(below)]
-    return files
-
-
-def _read_suite_file(path: Path) -> SuiteDocument:
-    """Parse a YAML or JSON file of quality gates; raise SettingsError if it is unreadable."""
-    try:
-        if path.suffix.lower() == ".json":
-            with suppress(ValueError):  # The YAML reader then reports the line.
-                return SuiteDocument(str(path), load_json(read_small_text(path)), {})
-        return read_yaml(read_small_text(path), str(path), is_own=path.parent == gates_folder())
-    except OSError as error:
-        raise SettingsError(
-            f"{path}: cannot read this file of quality checks ({error.strerror}). Check --gates "
-            "and the file's permissions"
-        ) from error
 
 
 def _validate_suite(document: SuiteDocument) -> SuiteWords:
@@ -566,10 +346,10 @@ def _validate_suite(document: SuiteDocument) -> SuiteWords:
         suite = SuiteWords.model_validate(document.content)
     except ValidationError as error:
         raise _suite_error(document, error) from error
-    if suite.table and suite.table not in _columns_by_table():
+    if suite.table and suite.table not in columns_by_table():
         raise SettingsError(
             f"{document.where(('table',))}: unknown table {suite.table!r}: "
-            f"{did_you_mean(suite.table, _columns_by_table())}"
+            f"{did_you_mean(suite.table, columns_by_table())}"
         )
     if suite.expectations and not suite.table:
         raise SettingsError(
@@ -581,55 +361,61 @@ def _validate_suite(document: SuiteDocument) -> SuiteWords:
 
 def _suite_error(document: SuiteDocument, error: ValidationError) -> SettingsError:
     """Convert pydantic's first error in a quality gate file to a SettingsError with its line."""
-    first = min(error.errors(), key=lambda x: x["type"] != "extra_forbidden")
+    # A misspelled key also causes a missing one, so unknown keys are reported first.
+    problems = error.errors()
+    unknown_keys = [problem for problem in problems if problem["type"] == "extra_forbidden"]
+    first = (unknown_keys or problems)[0]
     path: YamlPath = first["loc"]
     where = document.where(path)
-    if first["type"] == "extra_forbidden":
-        names = _allowed_keys(path)
-        return SettingsError(
-            f"{where}: unknown key {path[-1]!r}: {did_you_mean(str(path[-1]), names)}"
-        )
-    dotted = ".".join(str(x) for x in path) or "the file"
+    if unknown_keys:
+        hint = did_you_mean(str(path[-1]), _allowed_keys(path))
+        return SettingsError(f"{where}: unknown key {path[-1]!r}: {hint}")
+    dotted = ".".join(str(part) for part in path) or "the file"
     return SettingsError(f"{where}: {dotted}: {first['msg']}")
 
 
 def _allowed_keys(path: YamlPath) -> list[str]:
     """Return the YAML keys that are valid at a path in a quality gate file, to suggest one."""
-    kinds: Mapping[str, type[BaseModel]] = {"expectations": ExpectationWords, "rules": RuleWords}
-    kind = kinds.get(str(path[0]), SuiteWords) if len(path) > 1 else SuiteWords
-    return [x.alias or name for name, x in kind.model_fields.items()]
+    models: Mapping[str, type[BaseModel]] = {"expectations": ExpectationWords, "rules": RuleWords}
+    model = models.get(str(path[0]), SuiteWords) if len(path) > 1 else SuiteWords
+    return [info.alias or name for name, info in model.model_fields.items()]
 
 
 def _expectations_in(document: SuiteDocument, suite: SuiteWords) -> list[Expectation]:
     """Return a quality gate file's expectations with `file:line`; fail on an unknown column."""
-    columns = _columns_by_table().get(suite.table, ())
+    columns = columns_by_table().get(suite.table, ())
+    may_have_user_columns = suite.table in WITH_OWN_COLUMNS
+    gx_suite = document.gx_suite
     expectations = []
-    for at, gate in enumerate(suite.expectations):
-        path: YamlPath = ("expectations", at)
-        for argument, name in () if suite.table in WITH_OWN_COLUMNS else gate.columns:
-            where = document.where((*path, "with", argument))
-            require_column(f"{where}: {gate.id}", suite.table, name, columns)
-        found = Expectation(
-            gate, suite.suite, suite.table, Severity(gate.severity), document.where(path)
-        )
-        if saved := document.gx_suite:
-            found = replace(found, original=saved.configurations[at], parameters=saved.parameters)
-            if suite.table in WITH_OWN_COLUMNS and _is_table_guessed(saved, suite.table):
-                found = replace(found, unconfirmed=saved)
-        expectations.append(_with_quarantine_of(suite, found))
+    for position, definition in enumerate(suite.expectations):
+        path: YamlPath = ("expectations", position)
+        if not may_have_user_columns:
+            for argument, column in definition.columns:
+                where = document.where((*path, "with", argument))
+                require_column(f"{where}: {definition.id}", suite.table, column, columns)
+
+        severity = Severity(definition.severity)
+        gate = Expectation(definition, suite.suite, suite.table, severity, document.where(path))
+        if gx_suite:
+            original = gx_suite.configurations[position]
+            gate = replace(gate, original=original, parameters=gx_suite.parameters)
+            if may_have_user_columns and is_table_guessed(gx_suite, suite.table):
+                gate = replace(gate, unconfirmed=gx_suite)
+        expectations.append(_with_quarantine_of(suite, gate))
     return expectations
 
 
 def _rules_in(document: SuiteDocument, suite: SuiteWords) -> list[SqlRule]:
     """Return a quality gate file's SQL rules, each with its `file:line`."""
     rules = []
-    for at, words in enumerate(suite.rules):
-        rule = SqlRule(words, suite.suite, Severity(words.severity), document.where(("rules", at)))
+    for position, definition in enumerate(suite.rules):
+        where = document.where(("rules", position))
+        rule = SqlRule(definition, suite.suite, Severity(definition.severity), where)
         if _is_user_gate(rule):
             from clwl_spark.checks.gates.sql import with_lower_case_tables  # noqa: PLC0415
 
-            sql = with_lower_case_tables(words.sql)
-            rule = replace(rule, words=words.model_copy(update={"sql": sql}))
+            sql = with_lower_case_tables(definition.sql)
+            rule = replace(rule, words=definition.model_copy(update={"sql": sql}))
         rules.append(_with_quarantine_of(suite, rule))
     return rules
 
@@ -641,60 +427,51 @@ def _with_quarantine_of(suite: SuiteWords, gate: _AnyGate) -> _AnyGate:
     return replace(gate, words=gate.words.model_copy(update={"quarantine": False}))
 
 
-def require_column(where: str, table: str, name: str, columns: Sequence[str]) -> None:
-    """Raise SettingsError unless a name is one of a table's columns, or a field of one."""
-    if name not in columns and name.partition(".")[0] not in columns:
-        raise SettingsError(
-            f"{where}: table '{table}' has no column {name!r}: {did_you_mean(name, columns)}"
-        )
+def _severity_overrides(suites: Sequence[_Suite]) -> dict[str, SuiteWords]:
+    """Return, by gate, the last suite that lists it under `severities:`.
+
+    Raises:
+        SettingsError: `severities:` names a gate that no suite defines.
+    """
+    known_ids = [gate.id for _, suite in suites for gate in (*suite.expectations, *suite.rules)]
+    overrides = {}
+    for document, suite in suites:
+        for gate_id in suite.severities:
+            if gate_id not in known_ids:
+                where = document.where(("severities", gate_id))
+                hint = did_you_mean(gate_id, known_ids)
+                raise SettingsError(
+                    f"{where}: `severities:` names the unknown gate {gate_id!r}: {hint}"
+                )
+            overrides[gate_id] = suite
+    return overrides
 
 
-def _check_severities(
-    document: SuiteDocument,
-    overriding: SuiteWords,
-    suites: Sequence[tuple[SuiteDocument, SuiteWords]],
-) -> None:
-    """Raise SettingsError if `severities:` names a gate that no suite defines."""
-    ids = [x.id for _, suite in suites for x in (*suite.expectations, *suite.rules)]
-    for name in overriding.severities:
-        if name not in ids:
-            where = document.where(("severities", name))
-            raise SettingsError(
-                f"{where}: `severities:` names the unknown gate {name!r}: {did_you_mean(name, ids)}"
-            )
-
-
-def _require_unique_ids(gates: Sequence[Expectation | SqlRule]) -> None:
+def _require_unique_ids(gates: Sequence[Gate]) -> None:
     """Raise SettingsError if two quality gates have the same ID."""
-    counts = Counter(x.words.id for x in gates)
+    counts = Counter(gate.id for gate in gates)
     for gate in reversed(gates):
-        if counts[gate.words.id] > 1:
-            first = next(x.where for x in gates if x.words.id == gate.words.id)
+        if counts[gate.id] > 1:
+            first = next(other.where for other in gates if other.id == gate.id)
             raise SettingsError(
-                f"{gate.where}: gate {gate.words.id!r} is already defined at {first}. Give your "
+                f"{gate.where}: gate {gate.id!r} is already defined at {first}. Give your "
                 "quality check a different id. To change only the severity of the existing one, "
                 "list it under `severities:`"
             )
 
 
-def _is_enabled(gate: Expectation | SqlRule, severities: Mapping[str, str]) -> bool:
-    """Return whether a quality gate runs: no suite sets it to `off` under `severities:`."""
-    return severities.get(gate.words.id) != "off"
+def _is_enabled(gate: Gate, overrides: Mapping[str, SuiteWords]) -> bool:
+    """Return whether a quality gate runs: it is not set to `off` under `severities:`."""
+    suite = overrides.get(gate.id)
+    return suite is None or suite.severities[gate.id] != "off"
 
 
-def _with_severity(gate: _AnyGate, overriding: Mapping[str, SuiteWords]) -> _AnyGate:
+def _with_severity(gate: _AnyGate, overrides: Mapping[str, SuiteWords]) -> _AnyGate:
     """Apply the `severities:` of the suite that lists a gate, if any does."""
-    suite = overriding.get(gate.words.id)
+    suite = overrides.get(gate.id)
     if suite is None:
         return gate
     # Raising a warning is a policy. A gate on invalid data must keep quarantining.
     if gate.severity == Severity.WARN:
         gate = _with_quarantine_of(suite, gate)
-    return replace(gate, severity=Severity(suite.severities[gate.words.id]))
-
-
-def _columns_by_table() -> dict[str, tuple[str, ...]]:
-    """Return the column names of each table and view that a quality gate can check."""
-    tables = {name: tuple(table.names) for name, table in TABLES.items()}
-    paths = {name: tuple(x.split()) for name, x in PATH_TABLE_COLUMNS.items()}
-    return tables | paths | VALIDATION_VIEWS | LAKE_VIEWS
+    return replace(gate, severity=Severity(suite.severities[gate.id]))

@@ -110,7 +110,7 @@ def _typed_results(rows: object) -> DataFrame:
     types |= {c.ERROR: "string", c.ROUTE_SOURCE: "string"}
 
     # The gates read these rows as a lake's tables, which have more columns than routing returns.
-    # A column with such a name is the user's. It is kept, since it can tell two tied puts apart.
+    # A column with such a name is the user's. It is kept, since it can distinguish two tied puts.
     lake_columns = {*OUTCOMES.names, *HOPS.names} if has_hops else set(OUTCOMES.names)
     reserved = lake_columns - types.keys()
     names = [f"_own_{name}" if name.lower() in reserved else name for name in rows.columns]

@@ -1,6 +1,6 @@
 """The lake's tables and views as gates read them, and the counts of how messages end."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import cache
 from typing import Final
@@ -15,6 +15,7 @@ from clwl_spark.pipeline.counts.reading import Counts
 from clwl_spark.pipeline.views.definitions import required_tables
 from clwl_spark.pipeline.views.frames import open_views, view_frame
 from clwl_spark.planning.plans import RuleSet
+from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_arrow, named_frames, to_arrow
 from clwl_spark.store.lake import Lake
@@ -29,26 +30,29 @@ _KEY: Final = (
 )
 
 
-_WITH_NAMES: Final = {
+_SUMMARIES: Final = {
     "outcome_counts",
     "message_words",
     "plans",
     "candidates",
     "accounts",
-    *(x.name for x in OUTCOME_VIEWS),
+    *(view.name for view in OUTCOME_VIEWS),
 }
 """The summaries that users' gates get with literal names, and for all messages."""
 
 
 def reads_summaries(gates: Gates) -> bool:
     """Return whether a user's gate reads a summary that the stored counts would change."""
-    return any(_WITH_NAMES & names_read_by_gate(x) for x in gates.user_gates)
+    return any(_SUMMARIES & names_read_by_gate(gate) for gate in gates.user_gates)
 
 
 def reads_detail(gates: Gates) -> bool:
     """Return whether a user's gate needs a row for each message."""
-    read = (f"FROM {y}" for x in gates.user_gates for y in tables_read_by_gate(x))
-    return reads_summaries(gates) or not TIMED_TABLES.isdisjoint(required_tables(*read))
+    if reads_summaries(gates):
+        return True
+    names = [name for gate in gates.user_gates for name in tables_read_by_gate(gate)]
+    underlying = required_tables(*(f"FROM {name}" for name in names))
+    return not TIMED_TABLES.isdisjoint(underlying)
 
 
 @contextmanager
@@ -77,17 +81,25 @@ def disposition_counts(
     """
     with open_views(counts, [_ENDINGS], rule_set) as views:
         groups = views.query(_ENDINGS).groupBy(utc_day(F.col("day")).alias("day"), *_KEY)
-        sums = (F.sum("messages").alias("messages"), F.min("detail").alias("detail"))
-        table = to_arrow(groups.agg(*sums))
-    rows = table.to_pylist()
-    arrivals = Arrivals(
-        messages=round(sum(x["messages"] for x in rows), 6),
-        not_arrived=round(sum(x["messages"] for x in rows if x["is_harm"]), 6),
-        unknown=round(sum(x["messages"] for x in rows if x["disposition"] == "unknown"), 6),
-        is_expected=any(x["is_expected"] for x in rows),
-        **{
-            y: round(sum(x["messages"] for x in rows if x["progress"] == y), 6)
-            for y in ("waiting", "arrived_late")
-        },
+        sums = groups.agg(F.sum("messages").alias("messages"), F.min("detail").alias("detail"))
+        table = to_arrow(sums)
+    frame = frame_from_arrow(counts.lake.spark, table.drop_columns("progress"))
+    return frame, _arrivals(table.to_pylist())
+
+
+def _arrivals(rows: Sequence[Row]) -> Arrivals:
+    """Total the messages in rows of `disposition_counts`, by how they end."""
+
+    def total(selected: Iterable[Row]) -> float:
+        # An estimate has fractions of messages, whose sum has rounding errors.
+        messages: float = sum(row["messages"] for row in selected)
+        return round(messages, 6)
+
+    return Arrivals(
+        messages=total(rows),
+        not_arrived=total(row for row in rows if row["is_harm"]),
+        unknown=total(row for row in rows if row["disposition"] == "unknown"),
+        is_expected=any(row["is_expected"] for row in rows),
+        waiting=total(row for row in rows if row["progress"] == "waiting"),
+        arrived_late=total(row for row in rows if row["progress"] == "arrived_late"),
     )
-    return frame_from_arrow(counts.lake.spark, table.drop_columns("progress")), arrivals

@@ -5,29 +5,25 @@ The report of an earlier snapshot with the same content, gates and release is re
 Source: CONTRACT, `clwl validate`; the gates are in `conf/gates`.
 """
 
-import hashlib
-import json
 import time
 import uuid
-from collections.abc import Callable, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
-import pyarrow as pa
-from pyarrow import csv
-from pydantic import TypeAdapter, ValidationError
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.checks.gates.batch import Batch
+from clwl_spark.checks.gates.batch_differences import BatchComparison
 from clwl_spark.checks.gates.coverage import Coverage
 from clwl_spark.checks.gates.evaluate import (
     IN_MEMORY_ROWS,
     GateInput,
-    ranked_causes,
     run_rules,
     snapshot_gate_input,
 )
@@ -39,19 +35,21 @@ from clwl_spark.checks.gates.expectations import (
     selects_no_rows,
     with_parameters,
 )
+from clwl_spark.checks.gates.findings import ranked_causes
 from clwl_spark.checks.gates.gx_project import GxProject
 from clwl_spark.checks.gates.gx_suites import GxSuite
-from clwl_spark.checks.gates.library import gx
 from clwl_spark.checks.gates.new_rows import match_new_rows
-from clwl_spark.checks.gates.outcomes import (
-    OUTCOME_INDEXES,
-    OUTCOME_VIEWS,
-    outcome_tables,
-    reconcile_lake,
-    reconcile_messages,
-)
+from clwl_spark.checks.gates.outcomes import OUTCOME_INDEXES, OUTCOME_VIEWS, outcome_tables
 from clwl_spark.checks.gates.progress import miscounted_messages
+from clwl_spark.checks.gates.reconcile import reconcile_lake, reconcile_messages
 from clwl_spark.checks.gates.replanned import replan_for_gates
+from clwl_spark.checks.gates.report_store import (
+    ValidatedSnapshot,
+    record_report,
+    serialize_reusable_report,
+    stored_report,
+    validation_digest,
+)
 from clwl_spark.checks.gates.results import (
     Arrivals,
     GateResult,
@@ -59,13 +57,8 @@ from clwl_spark.checks.gates.results import (
     GateVerdict,
     ValidationReport,
 )
-from clwl_spark.checks.gates.suites import (
-    PATH_TABLE_COLUMNS,
-    VALIDATION_VIEWS,
-    Gates,
-    load_gates,
-    reads_paths,
-)
+from clwl_spark.checks.gates.scopes import PATH_TABLE_COLUMNS, VALIDATION_VIEWS
+from clwl_spark.checks.gates.suites import Gates, load_gates, reads_paths
 from clwl_spark.checks.gates.traffic import (
     disposition_counts,
     reads_detail,
@@ -87,7 +80,7 @@ from clwl_spark.pipeline.snapshots.listing import (
     unchecked_among,
 )
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.snapshots.catalog import SnapshotHead, lake_semantics, snapshot_catalog
+from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_arrow, is_known_empty
 from clwl_spark.spark.materialize import frame_at_hand
@@ -95,78 +88,36 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.store.sizing import sized_for, sized_for_counts
 from clwl_spark.store.time_ranges import ALWAYS, TimeRanges
 from clwl_spark.tables import (
-    GATE_FAILURES,
-    GATE_RESULTS,
     MESSAGES,
     SNAPSHOTS,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.gates import DIGEST, REPORT
 from clwl_spark.tables.timestamps import DAY
-from clwl_spark.version import __version__
 
 _ARRIVED: Final = "outcomes.arrived"
-_ON_CHOICES: Final = {"outcomes.eliminated", "outcomes.plan", "outcomes.ends", "outcomes.shares"}
-_ENDS: Final = "disposition_counts"
+_GATES_ON_CHOICES: Final = {
+    "outcomes.eliminated",
+    "outcomes.plan",
+    "outcomes.ends",
+    "outcomes.shares",
+}
+_DISPOSITION_COUNTS: Final = "disposition_counts"
 _VIEW_KEYS: Final = (c.QMGR, c.PUT_SEQ, c.OBJECT_NAME, c.DEST_QMGR)
 """The columns that identify a failing row of a view, as far as it has them."""
-_REPORTS: Final = TypeAdapter(ValidationReport)
 
 
-def validation_digest(lake: TableSource, rows: SnapshotRows, gates: Gates) -> str | None:
-    """Hash a snapshot's rows, quality gates and versions, as a cache key for its validation.
+class Subject(NamedTuple):
+    """The kind of data that is validated, and its name, such as the ID of a snapshot."""
 
-    It is None if the rows are not in memory, or if the user has added gates. Those can read the
-    clock, the snapshot's name or other tables, so they always run.
-    """
-    if gates.user_gates or not rows.arrow:
-        return None
-    definitions = [(x.words, x.severity) for x in gates.expectations]
-    rules = [(x.words, x.severity) for x in gates.rules]
-    setup = (__version__, gx.__version__, lake_semantics(lake), definitions, rules)
-    digest = hashlib.sha256(repr(setup).encode())
-    for name, table in sorted(rows.arrow.items()):
-        # Arrow's own buffers can differ for equal values.
-        text = pa.BufferOutputStream()
-        csv.write_csv(table.select([x for x in table.column_names if x != c.SNAPSHOT_ID]), text)
-        digest.update(f"{name} {table.num_rows}\n".encode())
-        digest.update(text.getvalue())
-    return digest.hexdigest()
+    scope: GateScope
+    name: str
 
 
-def stored_report(lake: TableSource, digest: str | None) -> ValidationReport | None:
-    """Return the validation report cached in `gate_results` under a content hash, if any."""
-    if digest is None:
-        return None
-    for text in lake.in_memory(GATE_RESULTS.name, DIGEST, [digest], names=[REPORT])[0].to_pylist():
-        if (report := _parse_report(text or "")) is not None:
-            return report
-    return None
+class _SnapshotReport(NamedTuple):
+    """A snapshot's report, and the key under which it can be cached, if any."""
 
-
-def serialize_reusable_report(report: ValidationReport) -> str | None:
-    """Serialize a validation report for reuse on identical snapshots; None if not reusable."""
-    anonymous = replace(report, subject="", status=None, used=None)
-    text = _REPORTS.dump_json(anonymous).decode()
-    is_named = json.dumps(report.subject, ensure_ascii=False)[1:-1] in text
-    return None if report.broken or is_named or _parse_report(text) != anonymous else text
-
-
-def _parse_report(text: str) -> ValidationReport | None:
-    """Parse a cached validation report from JSON; None if it is not valid."""
-    try:
-        return _REPORTS.validate_json(text)
-    except ValidationError:
-        return None
-
-
-class _Subject(NamedTuple):
-    """What `gate_results` records about a validated snapshot."""
-
-    snapshot_id: str | None = None
-    loaded_at: datetime | None = None
-    digest: str | None = None
-    report: str | None = None
+    report: ValidationReport
+    digest: str | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -197,10 +148,13 @@ class ValidationSettings:
         gates = load_gates(
             scope, self.gates, self.suite_table, has_batch=has_batch, is_daily=self.is_daily
         )
-        own, parameters = gates.user_gates, self.project.parameters
-        ready = [with_parameters(x, parameters) if x in own else x for x in gates.expectations]
-        check_expectation_arguments(ready)
-        return replace(gates, expectations=tuple(ready))
+        user_gates = gates.user_gates
+        expectations = tuple(
+            with_parameters(gate, self.project.parameters) if gate in user_gates else gate
+            for gate in gates.expectations
+        )
+        check_expectation_arguments(expectations)
+        return replace(gates, expectations=expectations)
 
 
 def validate_unchecked(
@@ -212,25 +166,48 @@ def validate_unchecked(
         The newest report that quarantines, or else with a broken gate, or else with a failed
         policy, or else the newest of all. The remaining reports are its `others`.
     """
-    newest, checked = snapshot_catalog(lake).whole(None).snapshot_id, checked_snapshots(lake)
-    derived = automatic_steps(lake)
-    newest, checked = derived.get(newest, newest), checked | derived.keys()
-    reports: dict[str, ValidationReport] = {}
-    # A quarantine can bring a replaced snapshot back, so the list is computed again each time.
-    while waiting := [
-        x for x in (*unchecked_among(snapshot_catalog(lake), checked), newest) if x not in reports
-    ]:
-        reports[waiting[0]] = validate_snapshot(lake, waiting[0], options)
-        checked.add(waiting[0])
+    reports_by_snapshot = _validate_each_unchecked(lake, options)
+
+    # The snapshot that stands in for a quarantined one is known only now that all are checked.
     catalog = snapshot_catalog(lake)
-    heads = [x for x in catalog.ordered if x.snapshot_id in reports]
-    done = [
-        replace(report, used=catalog.fallback_for(x)) if report.quarantines else report
-        for x in heads
-        for report in [reports[x.snapshot_id]]
-    ]
-    worst = max(reversed(done), key=lambda each: (each.quarantines, bool(each.broken), each.failed))
-    return replace(worst, others=tuple(x for x in done if x is not worst))
+    reports = []
+    for head in catalog.ordered:
+        report = reports_by_snapshot.get(head.snapshot_id)
+        if report is None:
+            continue
+        if report.quarantines:
+            report = replace(report, used=catalog.fallback_for(head))
+        reports.append(report)
+
+    worst = max(
+        reversed(reports),
+        key=lambda report: (report.quarantines, bool(report.broken), report.failed),
+    )
+    return replace(worst, others=tuple(report for report in reports if report is not worst))
+
+
+def _validate_each_unchecked(
+    lake: Lake, options: ValidationSettings
+) -> dict[str, ValidationReport]:
+    """Validate the unchecked snapshots and then the newest; return the reports by snapshot."""
+    newest = snapshot_catalog(lake).whole(None).snapshot_id
+    checked = checked_snapshots(lake)
+
+    # A snapshot that events created is covered by the validation of the one that it starts from.
+    origins = automatic_steps(lake)
+    newest = origins.get(newest, newest)
+    checked = checked | origins.keys()
+
+    reports: dict[str, ValidationReport] = {}
+    while True:
+        # A quarantine can bring a replaced snapshot back, so the list is computed again each time.
+        wanted = [*unchecked_among(snapshot_catalog(lake), checked), newest]
+        waiting = [snapshot_id for snapshot_id in wanted if snapshot_id not in reports]
+        if not waiting:
+            return reports
+        snapshot_id = waiting[0]
+        reports[snapshot_id] = validate_snapshot(lake, snapshot_id, options)
+        checked.add(snapshot_id)
 
 
 def validate_snapshot(
@@ -250,35 +227,47 @@ def validate_snapshot(
     # This is read before the rows, so that a concurrent ingest leaves the snapshot unchecked.
     loaded_at = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [name])[0][c.LOADED_AT]
     report, digest = _run_or_reuse_gates(lake, name, options)
-    text = serialize_reusable_report(report) if digest and not report.reused_from else None
+
+    is_cacheable = digest and not report.reused_from
+    serialized = serialize_reusable_report(report) if is_cacheable else None
+    snapshot = ValidatedSnapshot(name, loaded_at, digest if serialized else None, serialized)
+
     report = _publish_or_quarantine(lake, snapshot_catalog(lake).whole(name), report)
-    return record_report(lake, report, _Subject(name, loaded_at, text and digest, text))
+    return record_report(lake, report, snapshot)
 
 
 def run_snapshot_gates(
     source: TableSource, snapshot_id: str | None, options: ValidationSettings
 ) -> ValidationReport:
     """Run the quality gates on a snapshot and return the report, without changing the lake."""
-    return _run_or_reuse_gates(source, snapshot_id, options)[0]
+    return _run_or_reuse_gates(source, snapshot_id, options).report
 
 
 def _run_or_reuse_gates(
     source: TableSource, snapshot_id: str | None, options: ValidationSettings
-) -> tuple[ValidationReport, str | None]:
-    """Run a snapshot's quality gates, or reuse cached results; return the report and cache key."""
+) -> _SnapshotReport:
+    """Run a snapshot's quality gates, or reuse the results for a snapshot with the same content."""
     gates = options.load_gates(GateScope.TOPOLOGY)
     name = snapshot_catalog(source).whole(snapshot_id).snapshot_id
+    subject = Subject(GateScope.TOPOLOGY, name)
     started = time.monotonic()
     rows = read_gate_tables(source, name, options.in_memory_rows)
+
+    # A cached report lacks the results of Great Expectations, which a project wants to store.
     is_reusable = isinstance(source, Lake) and not options.project.wants_results
     digest = validation_digest(source, rows, gates) if is_reusable else None
-    if (earlier := stored_report(source, digest)) is not None:
-        report = build_report(GateScope.TOPOLOGY, name, earlier.results, started, gates.notes)
-        report = replace(report, skipped=gates.skipped, reused_from=earlier.validation_id)
-        return replace(report, causes=earlier.causes), digest
+    earlier = stored_report(source, digest)
+    if earlier is not None:
+        report = build_report(subject, earlier.results, started, gates.notes)
+        report = replace(
+            report, skipped=gates.skipped, reused_from=earlier.validation_id, causes=earlier.causes
+        )
+        return _SnapshotReport(report, digest)
+
     inputs = snapshot_gate_input(source, rows, gates)
-    report = evaluate_gates((GateScope.TOPOLOGY, name), gates, rows, inputs, options, started)
-    return replace(report, causes=ranked_causes(rows, gates.rules, report.results)), digest
+    report = evaluate_gates(subject, gates, rows, inputs, options, started)
+    causes = ranked_causes(rows, gates.rules, report.results)
+    return _SnapshotReport(replace(report, causes=causes), digest)
 
 
 def validate_outcomes(
@@ -294,24 +283,30 @@ def validate_outcomes(
     """
     gates = options.load_gates(GateScope.OUTCOMES)
     started = time.monotonic()
-    is_literal = reads_summaries(gates)
-    new = None if is_literal or lake.span else match_new_rows(lake)
-    with sized_for(lake, [] if new else [MESSAGES], TimeRanges.during(lake.span)):
-        accounts = new.accounts if new else reconcile_lake(lake)
+
+    # Match messages with outcomes. If possible, skip the days that an earlier validation cleared.
+    needs_all_messages = reads_summaries(gates)
+    new_rows = None if needs_all_messages or lake.span else match_new_rows(lake)
+    with sized_for(lake, [] if new_rows else [MESSAGES], TimeRanges.during(lake.span)):
+        accounts = new_rows.accounts if new_rows else reconcile_lake(lake)
+
     # Offences, and the order of a period's puts, are read from the messages themselves.
     has_offences = not (accounts.is_clean and is_known_empty(accounts.bindings))
-    detail = [MESSAGES] if has_offences or lake.span or reads_detail(gates) else []
-    with sized_for_counts(lake, *detail):
-        counts = Counts.of_detail(lake) if is_literal else read_counts(lake, DAY)
-        replanned, notes = replan_for_gates(counts, new.times if new else ALWAYS, options.rule_set)
+    large_tables = [MESSAGES] if has_offences or lake.span or reads_detail(gates) else []
+    with sized_for_counts(lake, *large_tables):
+        counts = Counts.of_detail(lake) if needs_all_messages else read_counts(lake, DAY)
+        times = new_rows.times if new_rows else ALWAYS
+        replanned, notes = replan_for_gates(counts, times, options.rule_set)
         gates = replace(gates, notes=(*gates.notes, *notes))
+
         frames = outcome_tables(lake, accounts, counts, replanned)
         frames["miscounted_messages"] = miscounted_messages(counts)
-        frames[_ENDS], arrivals = disposition_counts(counts, options.rule_set)
+        frames[_DISPOSITION_COUNTS], arrivals = disposition_counts(counts, options.rule_set)
         report = _run_outcome_gates(lake, frames, gates, options, started, arrivals)
-    if new:
-        unmet = {x.gate for x in report.results if x.verdict != GateVerdict.PASSED}
-        new.mark_checked(has_wrong_hops=bool(replanned and unmet & _ON_CHOICES))
+
+    if new_rows:
+        not_passed = {gate.gate for gate in report.results if gate.verdict != GateVerdict.PASSED}
+        new_rows.mark_checked(has_wrong_hops=bool(replanned and not_passed & _GATES_ON_CHOICES))
     return record_report(lake, report)
 
 
@@ -320,33 +315,51 @@ def run_gates_on_batch(batch: Batch, options: ValidationSettings) -> ValidationR
     gates = options.load_gates(GateScope.OUTCOMES, has_batch=True)
     started = time.monotonic()
     batch = batch.as_routed()
-    source, left_out = batch.tables(), batch.left_out()
+    source = batch.tables()
+    left_out = batch.left_out()
     accounts = reconcile_messages(
         source,
         batch.router.semantics,
-        F.lit(True),
+        is_kept=F.lit(True),
         has_horizon=batch.has_history,
         may_lack_copies=batch.may_lack_rows,
     )
-    skipped = {x: left_out[x] for x in gates.ids if left_out.get(x)}
-    notes = [
-        f"Not evaluated: {', '.join(x for x in skipped if skipped[x] == why)}. {why}"
-        for why in dict.fromkeys(skipped.values())
-    ]
-    rules = tuple(x for x in gates.rules if x.words.id not in left_out)
-    gates = replace(gates, rules=rules, notes=(*gates.notes, *notes, *batch.notes()))
-    frames = outcome_tables(source, accounts) | {"differences": batch.differences()}
+
+    # A gate that is left out without a reason does not apply to this batch, and is not reported.
+    skipped = {gate_id: left_out[gate_id] for gate_id in gates.ids if left_out.get(gate_id)}
+    rules = tuple(rule for rule in gates.rules if rule.id not in left_out)
+    comparison = BatchComparison(batch)
+    notes = (*gates.notes, *_notes_on_skipped_gates(skipped), *batch.notes(), *comparison.notes())
+    gates = replace(gates, rules=rules, notes=notes)
+
+    frames = outcome_tables(source, accounts)
+    frames["differences"] = comparison.differences()
     source = batch.with_endings(source)
-    if summaries := batch.summaries(source):
-        frames |= {x: frame_at_hand(source.spark, y) for x, y in summaries.tables.items()}
+    summaries = batch.summaries(source)
+    if summaries:
+        for name, table in summaries.tables.items():
+            frames[name] = frame_at_hand(source.spark, table)
         arrivals = summaries.arrivals
     else:
-        frames[_ENDS], arrivals = disposition_counts(Counts.of_detail(Lake.of(source)), None)
-    if any(map(reads_paths, gates.user_gates)):
+        counts = Counts.of_detail(Lake.of(source))
+        frames[_DISPOSITION_COUNTS], arrivals = disposition_counts(counts, rule_set=None)
+
+    if any(reads_paths(gate) for gate in gates.user_gates):
         source = batch.with_later_plans(source)
     source = batch.with_own_columns(source)
     report = _run_outcome_gates(source, frames, gates, options, started, arrivals)
     return replace(report, skipped=(*skipped, *report.skipped))
+
+
+def _notes_on_skipped_gates(reasons_by_gate: Mapping[str, str]) -> list[str]:
+    """Return one note for each reason, with the gates that it kept from running."""
+    gates_by_reason = defaultdict(list)
+    for gate_id, reason in reasons_by_gate.items():
+        gates_by_reason[reason].append(gate_id)
+    return [
+        f"Not evaluated: {', '.join(gate_ids)}. {reason}"
+        for reason, gate_ids in gates_by_reason.items()
+    ]
 
 
 def _run_outcome_gates(
@@ -360,7 +373,9 @@ def _run_outcome_gates(
     """Run the quality gates on the summaries of routing outcomes, and on how messages end."""
     rows = SnapshotRows(collect_if_small(frames, options.in_memory_rows), frames)
     inputs = GateInput(source, rows.arrow, frames, OUTCOME_VIEWS, OUTCOME_INDEXES)
-    report = evaluate_gates((GateScope.OUTCOMES, "outcomes"), gates, rows, inputs, options, started)
+    subject = Subject(GateScope.OUTCOMES, "outcomes")
+    report = evaluate_gates(subject, gates, rows, inputs, options, started)
+
     if not arrivals.messages:
         report = report.without(_ARRIVED, "there are no routed messages to check")
     elif arrivals.unknown == arrivals.messages:
@@ -370,7 +385,7 @@ def _run_outcome_gates(
 
 
 def evaluate_gates(
-    subject: tuple[GateScope, str],
+    subject: Subject,
     gates: Gates,
     rows: SnapshotRows,
     inputs: GateInput,
@@ -378,36 +393,37 @@ def evaluate_gates(
     started: float,
 ) -> ValidationReport:
     """Run expectations on `rows` and rules on `inputs`; report those that checked nothing."""
-    source, paths = inputs.lake, inputs.user_paths
-    snapshot_id = subject[1] if subject[0] == GateScope.TOPOLOGY else ""
-    with table_reader(source, options.rule_set) as read:
+    source = inputs.lake
+    paths = inputs.user_paths
+    snapshot_id = subject.name if subject.scope == GateScope.TOPOLOGY else ""
+    with table_reader(source, options.rule_set) as read_from_lake:
 
-        def read_any(name: str) -> DataFrame:
+        def read_table(name: str) -> DataFrame:
             if paths and name in PATH_TABLE_COLUMNS:
                 return frame_from_arrow(source.spark, paths.table(name))
-            return read(name)
+            return read_from_lake(name)
 
-        gates = gates.without_other_data(lambda table: read_any(table).columns)
-        tables = tables_for_expectations(read_any, rows, gates)
-        inputs = inputs if snapshot_id else replace(inputs, read_table=read)
+        gates = gates.without_other_data(lambda name: read_table(name).columns)
+        tables = tables_for_expectations(read_table, rows, gates)
         if options.project.wants_results:
-            tables = {x: replace(y, is_published=True) for x, y in tables.items()}
-        native: NativeResults = {}
-        results = run_expectations_and_rules(gates, tables, inputs, native)
-        report = build_report(*subject, results, started, gates.notes)
-        options.project.keep(report.validation_id, gates, native)
-        coverage = Coverage(source, read, partial(selects_no_rows, tables), paths, snapshot_id)
+            tables = {name: replace(table, is_published=True) for name, table in tables.items()}
+        if not snapshot_id:  # The rules on a snapshot must see only that snapshot's rows.
+            inputs = replace(inputs, read_table=read_from_lake)
+
+        gx_results: NativeResults = {}
+        results = run_expectations_and_rules(gates, tables, inputs, gx_results)
+        report = build_report(subject, results, started, gates.notes)
+        options.project.keep(report.validation_id, gates, gx_results)
+
+        has_no_rows = partial(selects_no_rows, tables)
+        coverage = Coverage(source, read_from_lake, has_no_rows, paths, snapshot_id)
         return coverage.applied_to(report, gates)
 
 
 def run_gates_on_rows(lake: TableSource, rows: SnapshotRows, gates: Gates) -> list[GateResult]:
     """Run the expectations and SQL quality rules on a snapshot's tables, and store nothing."""
-    return run_expectations_and_rules(
-        gates,
-        tables_for_expectations(rows.spark.__getitem__, rows, gates),
-        snapshot_gate_input(lake, rows),
-        {},
-    )
+    tables = tables_for_expectations(lambda name: rows.spark[name], rows, gates)
+    return run_expectations_and_rules(gates, tables, snapshot_gate_input(lake, rows), native={})
 
 
 def run_expectations_and_rules(
@@ -415,7 +431,7 @@ def run_expectations_and_rules(
 ) -> list[GateResult]:
     """Run Great Expectations and SQL quality checks, and return the result of each.
 
-    The SQL engines of `gate_input` are closed afterwards.
+    Great Expectations' own results are added to `native`. The SQL engines are closed afterwards.
     """
     try:
         return [
@@ -427,18 +443,14 @@ def run_expectations_and_rules(
 
 
 def build_report(
-    scope: GateScope,
-    subject: str,
-    results: Sequence[GateResult],
-    started: float,
-    notes: Sequence[str] = (),
+    subject: Subject, results: Sequence[GateResult], started: float, notes: Sequence[str] = ()
 ) -> ValidationReport:
     """Build a validation report with a new ID. `started` is a `time.monotonic()` value."""
     seconds = round(time.monotonic() - started, 3)
     return ValidationReport(
         uuid.uuid4().hex,
-        scope,
-        subject,
+        subject.scope,
+        subject.name,
         datetime.now(UTC),
         tuple(results),
         seconds=seconds,
@@ -446,41 +458,42 @@ def build_report(
     )
 
 
-def record_report(
-    lake: Lake, report: ValidationReport, subject: _Subject | None = None
-) -> ValidationReport:
-    """Append a validation report to the tables `gate_results` and `gate_failures`; return it."""
-    subject = subject or _Subject()
-    lake.create([GATE_RESULTS, GATE_FAILURES])
-    lake.append(GATE_RESULTS.name, _gate_result_rows(lake, report, subject))
-    lake.append(GATE_FAILURES.name, _gate_failure_rows(lake, report, subject.snapshot_id))
-    return report
-
-
 def tables_for_expectations(
     read: Callable[[str], DataFrame], rows: SnapshotRows, gates: Gates
 ) -> dict[str, TableRows]:
     """Return the tables that the expectations check, in pandas where they fit in memory."""
-    parsers = {(x.table, x.words.arguments.get("condition_parser")) for x in gates.expectations}
+    parsers_by_table = defaultdict(set)
+    for expectation in gates.expectations:
+        parsers_by_table[expectation.table].add(expectation.words.arguments.get("condition_parser"))
+    return {
+        name: _table_for_expectations(name, parsers, read, rows)
+        for name, parsers in parsers_by_table.items()
+    }
 
-    def on_spark(name: str) -> DataFrame:
+
+def _table_for_expectations(
+    name: str, parsers: Collection[object], read: Callable[[str], DataFrame], rows: SnapshotRows
+) -> TableRows:
+    """Return one table in pandas or Spark.
+
+    `parsers` are the dialects of its row conditions. One in the dialect of pandas or Spark runs
+    only there.
+    """
+
+    def read_frame() -> DataFrame:
         return rows.spark[name] if name in rows.spark else read(name)
 
-    def in_memory(name: str, table: pa.Table, keys: tuple[str, ...]) -> TableRows:
-        return replace(TableRows.in_memory(table, keys), on_spark=partial(on_spark, name))
+    keys = (TABLE_KEYS | VALIDATION_VIEWS).get(name, ())
+    if name in rows.arrow and "spark" not in parsers:
+        return replace(TableRows.in_memory(rows.arrow[name], keys), on_spark=read_frame)
 
-    def table_rows(name: str) -> TableRows:
-        keys = (TABLE_KEYS | VALIDATION_VIEWS).get(name, ())
-        # A row condition in the dialect of one engine runs only there.
-        if name in rows.arrow and (name, "spark") not in parsers:
-            return in_memory(name, rows.arrow[name], keys)
-        frame = on_spark(name)
-        keys = keys or tuple(x for x in _VIEW_KEYS if x in frame.columns)
-        if (name, "pandas") in parsers and (few := collect_if_small({name: frame}, IN_MEMORY_ROWS)):
-            return in_memory(name, few[name], keys)
-        return TableRows(frame, keys, frame.schema)
-
-    return {name: table_rows(name) for name in dict.fromkeys(x.table for x in gates.expectations)}
+    frame = read_frame()
+    keys = keys or tuple(column for column in _VIEW_KEYS if column in frame.columns)
+    if "pandas" in parsers:
+        collected = collect_if_small({name: frame}, IN_MEMORY_ROWS)
+        if collected:
+            return replace(TableRows.in_memory(collected[name], keys), on_spark=read_frame)
+    return TableRows(frame, keys, frame.schema)
 
 
 def _publish_or_quarantine(
@@ -504,51 +517,6 @@ def _set_status(lake: Lake, head: SnapshotHead, status: SnapshotStatus) -> None:
         return
     lake.create([SNAPSHOTS])  # adds the columns that a table of an earlier release lacks
     rows = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [head.snapshot_id])
-    updated = [[*(row | {c.STATUS: status.value}).values()] for row in rows]
-    lake.merge(SNAPSHOTS.name, lake.arrow_rows(SNAPSHOTS.name, updated))
-
-
-def _gate_result_rows(lake: Lake, report: ValidationReport, subject: _Subject) -> pa.Table:
-    """Convert a validation report to rows of the table `gate_results`, one per quality gate."""
-    rows = [
-        (
-            report.validation_id,
-            x.gate,
-            report.scope.value,
-            subject.snapshot_id,
-            x.suite,
-            x.severity.value,
-            x.verdict.value,
-            x.found.checked,
-            x.found.failing,
-            x.title,
-            x.why,
-            x.remedy,
-            x.found.error,
-            x.engine,
-            float(x.seconds),
-            report.judged_at,
-            subject.loaded_at,
-            *((None, None) if at else (subject.digest, subject.report)),
-        )
-        for at, x in enumerate(report.results)
-    ]
-    return lake.arrow_rows(GATE_RESULTS.name, rows)
-
-
-def _gate_failure_rows(lake: Lake, report: ValidationReport, snapshot_id: str | None) -> pa.Table:
-    """Convert a validation report's sample of failing rows to rows of the table `gate_failures`."""
-    rows = [
-        (
-            report.validation_id,
-            x.gate,
-            number,
-            snapshot_id,
-            x.severity.value,
-            str(row.get("detail") or ""),
-            json.dumps(row, ensure_ascii=False, default=str),
-        )
-        for x in report.results
-        for number, row in enumerate(x.found.rows, 1)
-    ]
-    return lake.arrow_rows(GATE_FAILURES.name, rows)
+    updated = [row | {c.STATUS: status.value} for row in rows]
+    values = [list(row.values()) for row in updated]
+    lake.merge(SNAPSHOTS.name, lake.arrow_rows(SNAPSHOTS.name, values))

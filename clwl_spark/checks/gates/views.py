@@ -10,7 +10,7 @@ Source: SEMANTICS S2, P1; CONTRACT, "Topology".
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
-from typing import Any, Final
+from typing import Final
 
 import pandas as pd
 import pyarrow as pa
@@ -21,7 +21,8 @@ from pyspark.sql import functions as F
 from clwl_spark.checks.dead_ends import all_endings
 from clwl_spark.checks.gates.conditions import required_values
 from clwl_spark.checks.gates.engines import SqlView
-from clwl_spark.checks.gates.suites import PATH_TABLE_COLUMNS, Gates, tables_read_by_gate
+from clwl_spark.checks.gates.scopes import PATH_TABLE_COLUMNS
+from clwl_spark.checks.gates.suites import Gates, tables_read_by_gate
 from clwl_spark.checks.snapshot import follow_usage, snapshot_findings
 from clwl_spark.checks.usage import FlowUsage
 from clwl_spark.errors import LakeStateError
@@ -32,6 +33,7 @@ from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.network import open_network
 from clwl_spark.planning import put_authority
 from clwl_spark.planning.plans import RuleSet
+from clwl_spark.rows import Row
 from clwl_spark.snapshots import applications, losses
 from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
 from clwl_spark.snapshots.default_view import SHOWS_IT
@@ -81,9 +83,11 @@ def has_no_ordered_messages(lake: TableSource) -> bool:
         return True
     if not lake.is_local:
         return not lake.exists(MESSAGES.name)
-    flag = c.LOGICAL_ORDER
-    none = lake.few_in_memory(MESSAGES.name, flag, [True], most=0, names=[flag])
-    return none is not None
+    # This returns None if there is any such message, and also if it cannot find out.
+    ordered = lake.few_in_memory(
+        MESSAGES.name, c.LOGICAL_ORDER, [True], most=0, names=[c.LOGICAL_ORDER]
+    )
+    return ordered is not None
 
 
 def count_ordered_messages(lake: TableSource) -> DataFrame:
@@ -152,18 +156,19 @@ class PathTables:
 
     def table(self, name: str) -> pa.Table:
         """Return traced message paths as the Arrow table `flows`, `flow_routes` or `findings`."""
-        usage, names = self._usage, PATH_TABLE_COLUMNS[name].split()
-        schema = pa.schema([(x, _TYPES.get(x, pa.string())) for x in names])
+        columns = PATH_TABLE_COLUMNS[name].split()
+        schema = pa.schema([(column, _TYPES.get(column, pa.string())) for column in columns])
+        return pa.Table.from_pylist(list(self._rows(name)), schema)
+
+    def _rows(self, name: str) -> Iterable[Row]:
+        usage = self._usage
         if isinstance(usage, str):
+            # A failure becomes a harmful flow, so that the gates on flows do not pass.
             failure = {"is_harm": True, "disposition": "unknown", "detail": usage}
-            return pa.Table.from_pylist([failure] if usage and name == "flows" else [], schema)
-        rows = _flow_rows(usage) if name == "flows" else _flow_route_rows(usage)
+            return [failure] if usage and name == "flows" else []
         if name == "findings":
-            rows = (
-                (x.kind, x.impact.name.lower(), x.qmgr, x.object, x.summary, x.fix)
-                for x in self.findings
-            )
-        return pa.Table.from_pylist([dict(zip(names, x, strict=True)) for x in rows], schema)
+            return [_finding_row(finding) for finding in self.findings]
+        return _flow_rows(usage) if name == "flows" else _flow_route_rows(usage)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -176,8 +181,11 @@ class AllSenderTables(PathTables):
     @property
     def missing(self) -> str:
         """Why some flows are missing; blank if none is."""
-        if self.sample.missing or self._usage is not self.sample._usage:  # noqa: SLF001
+        if self.sample.missing:
             return self.sample.missing
+        has_all_senders = self._usage is not self.sample._usage  # noqa: SLF001
+        if has_all_senders:
+            return ""
         return (
             f"there are over {_MAX_PUTS:,} flows, so only one of each kind of sender was checked. "
             "Select by qmgr or object_name in each gate on flows"
@@ -190,50 +198,106 @@ class AllSenderTables(PathTables):
 
     @cached_property
     def _usage(self) -> FlowUsage | str:
-        if isinstance(usage := self.sample._usage, str):  # noqa: SLF001
-            return usage
-        wanted = [
-            required_values(x) if table == "flows" else {}
-            for x in self.gates.user_gates
-            for table in {"flows", "flow_routes"}.intersection(tables_read_by_gate(x))
-        ]
-        chosen: set[tuple[str, ...]] = set()
+        """The sample's paths with those of the other senders; only the sample's if too many."""
+        sample = self.sample._usage  # noqa: SLF001
+        if isinstance(sample, str):
+            return sample
+        filters = self._flow_filters()
+        selected_puts: set[tuple[str, ...]] = set()
 
-        def select(kind: str, name: str, qmgr: str, senders: Iterable[str]) -> list[str]:
-            if len(chosen) > _MAX_PUTS:
+        def select_senders(kind: str, name: str, qmgr: str, senders: Iterable[str]) -> list[str]:
+            if len(selected_puts) > _MAX_PUTS:
                 return []
-            gates = [x for x in wanted if name in x.get(c.OBJECT_NAME, [name])]
-            found = [x for x in senders if any(x in y.get(c.QMGR, [x]) for y in gates)]
-            chosen.update((x, kind, name, qmgr) for x in found)
-            return found
+            for_object = [wanted for wanted in filters if _allows(wanted, c.OBJECT_NAME, name)]
+            selected = [
+                sender
+                for sender in senders
+                if any(_allows(wanted, c.QMGR, sender) for wanted in for_object)
+            ]
+            selected_puts.update((sender, kind, name, qmgr) for sender in selected)
+            return selected
 
-        puts = entry_points(usage.network, select=select)
-        if len(chosen) > _MAX_PUTS:
-            return usage
-        return replace(usage, flows={**usage.flows, **usage.paths.flows(puts)})
+        puts = entry_points(sample.network, select=select_senders)
+        if len(selected_puts) > _MAX_PUTS:
+            return sample
+        return replace(sample, flows={**sample.flows, **sample.paths.flows(puts)})
+
+    def _flow_filters(self) -> list[dict[str, tuple[str, ...]]]:
+        """Return, for each user's gate on flows, the values that it requires of a put's columns."""
+        filters = []
+        for gate in self.gates.user_gates:
+            tables = tables_read_by_gate(gate)
+            if "flows" in tables:
+                filters.append(required_values(gate))
+            if "flow_routes" in tables:  # Its rows are about hops, which any put can lead to.
+                filters.append({})
+        return filters
 
 
-def _flow_rows(usage: FlowUsage) -> Iterator[tuple[Any, ...]]:
-    """Yield a tuple for each put and possible fate of its messages, for the table `flows`."""
-    described = {}
+def _allows(required: Mapping[str, tuple[str, ...]], column: str, value: str) -> bool:
+    """Return whether a gate that requires these values looks at rows with this one."""
+    return column not in required or value in required[column]
+
+
+def _flow_rows(usage: FlowUsage) -> Iterator[Row]:
+    """Yield the rows of the table `flows`: one per put and possible ending of its messages."""
+    columns_by_ending: dict[object, Row] = {}  # Many puts have the same endings.
     for put, flow in usage.flows.items():
-        for x, share in all_endings(flow).items():
-            if x not in described:
-                where = (x.is_harm, x.disposition.value, x.qmgr, x.queue)
-                detail = ": ".join(filter(None, (x.phrase, x.detail)))
-                described[x] = (*where, x.reason, x.cause, x.owner, x.object, detail, x.fix)
-            yield put.qmgr, put.object_type, put.object_name, put.object_qmgr, share, *described[x]
+        for ending, share in all_endings(flow).items():
+            if ending not in columns_by_ending:
+                columns_by_ending[ending] = {
+                    "is_harm": ending.is_harm,
+                    "disposition": ending.disposition.value,
+                    "end_qmgr": ending.qmgr,
+                    "end_queue": ending.queue,
+                    "reason": ending.reason,
+                    "cause": ending.cause,
+                    "owner": ending.owner,
+                    "object": ending.object,
+                    "detail": ": ".join(text for text in (ending.phrase, ending.detail) if text),
+                    "fix": ending.fix,
+                }
+            yield {
+                "qmgr": put.qmgr,
+                "object_type": put.object_type,
+                "object_name": put.object_name,
+                "object_qmgr": put.object_qmgr,
+                "share": share,
+                **columns_by_ending[ending],
+            }
 
 
-def _flow_route_rows(usage: FlowUsage) -> Iterator[tuple[Any, ...]]:
+def _flow_route_rows(usage: FlowUsage) -> Iterator[Row]:
     """Yield the rows of the table `flow_routes`: one per candidate route to a cluster queue."""
-    columns = (c.CHANNEL_CLUSTER, c.DEST_QMGR, c.CHANNEL, c.IS_LOCAL, c.STATUS, c.ELIMINATED_BY)
     for number, (step, _) in enumerate(usage.steps):
         hop = step.hop
-        waiting = {x.wait.channel for x in step.transfers if x.wait}
-        choice = (number, hop.place.qmgr, hop.plan[c.RESOLVED_OBJECT])
-        for row in hop.candidates if hop.plan[c.KIND] == PlanKind.QUEUE else ():
-            yield *choice, *(row[x] for x in columns), row[c.CHANNEL] in waiting
+        if hop.plan[c.KIND] != PlanKind.QUEUE:
+            continue
+        waiting_channels = {transfer.wait.channel for transfer in step.transfers if transfer.wait}
+        for candidate in hop.candidates:
+            yield {
+                "hop": number,
+                "qmgr": hop.place.qmgr,
+                "queue": hop.plan[c.RESOLVED_OBJECT],
+                "cluster": candidate[c.CHANNEL_CLUSTER],
+                "dest_qmgr": candidate[c.DEST_QMGR],
+                "channel": candidate[c.CHANNEL],
+                "is_local": candidate[c.IS_LOCAL],
+                "status": candidate[c.STATUS],
+                "eliminated_by": candidate[c.ELIMINATED_BY],
+                "waits": candidate[c.CHANNEL] in waiting_channels,
+            }
+
+
+def _finding_row(finding: Finding) -> Row:
+    return {
+        "kind": finding.kind,
+        "impact": finding.impact.name.lower(),
+        "qmgr": finding.qmgr,
+        "object": finding.object,
+        "detail": finding.summary,
+        "fix": finding.fix,
+    }
 
 
 SNAPSHOT_TABLES: Final = (*TOPOLOGY, CLUSTER_SENDERS, *ADMINISTRATION, INGEST_REJECTS)
@@ -247,20 +311,20 @@ RAW_TABLE_NAME: Final = "{}_raw"
 class LazyFrames(Mapping[str, DataFrame]):
     """DataFrames by name, each created on first use, because Spark is slow to open a table."""
 
-    def __init__(self, makers: Mapping[str, Callable[[], DataFrame]]) -> None:
-        self.makers = makers
+    def __init__(self, factories: Mapping[str, Callable[[], DataFrame]]) -> None:
+        self.factories = factories
         self._frames: dict[str, DataFrame] = {}
 
     def __getitem__(self, name: str) -> DataFrame:
         if name not in self._frames:
-            self._frames[name] = self.makers[name]()
+            self._frames[name] = self.factories[name]()
         return self._frames[name]
 
     def __iter__(self) -> Iterator[str]:
-        return iter(self.makers)
+        return iter(self.factories)
 
     def __len__(self) -> int:
-        return len(self.makers)
+        return len(self.factories)
 
 
 @dataclass(frozen=True, slots=True)
@@ -278,55 +342,67 @@ class SnapshotRows:
 
 def read_gate_tables(lake: TableSource, snapshot_id: str, max_rows: int) -> SnapshotRows:
     """Read the tables that a snapshot's quality gates query, into memory if all are small."""
+    arrow, frames = _read_snapshot_tables(lake, snapshot_id, max_rows)
+    read_previous = _previous_tables(lake, snapshot_id)
+    read_current = arrow.__getitem__ if arrow else Snapshot.of(lake, snapshot_id).select
+    lost = losses.find_losses(read_previous, read_current)
 
-    def stored(name: str) -> DataFrame:
-        return lake.read_or_empty(name, c.SNAPSHOT_ID, [snapshot_id])
-
-    def frame(name: str) -> DataFrame:
-        if name not in unlisted:
-            return stored(name)
-        rows = pa.Table.from_pylist(unlisted[name], TABLES[name].arrow(TABLES[name].names))
-        return stored(name).unionByName(
-            frame_from_arrow(lake.spark, rows), allowMissingColumns=True
-        )
-
-    names = [x.name for x in SNAPSHOT_TABLES]
-    arrow = _read_snapshot_if_small(
-        lake, snapshot_id, LazyFrames({x: partial(stored, x) for x in names}), max_rows
-    )
-    # Gates see every stored row as it is, and also the objects that a member has through its group.
-    groups = SharingGroups.of(lake, [snapshot_id])
-    unlisted = {x: rows for x in names if (rows := groups.unlisted(x))}
-    for name in unlisted.keys() & arrow:
-        added = pa.Table.from_pylist(unlisted[name], arrow[name].schema)
-        arrow[name] = _sort_rows(pa.concat_tables([arrow[name], added]))
-    frames = LazyFrames({x: partial(frame, x) for x in names})
-    before = partial(_previous_queue_status, lake, snapshot_id, frames)
-    previous = _previous_tables(lake, snapshot_id)
-    current = arrow.__getitem__ if arrow else Snapshot.of(lake, snapshot_id).select
-    lost = losses.find_losses(previous, current)
+    derived = {
+        QUEUE_STATUS_BEFORE: partial(_previous_queue_status, lake, snapshot_id, frames),
+        put_authority.TABLE: partial(_put_authority_frame, lake, frames),
+        ORDERED_WORDS: partial(count_ordered_messages, lake),
+        losses.TABLE: partial(frame_from_arrow, lake.spark, lost),
+        applications.TABLE: partial(_application_findings_frame, lake, frames),
+    }
     if arrow:
         arrow = with_derived_tables(arrow | {losses.TABLE: lost})
         if arrow[QUEUE_STATUS.name].num_rows:
-            arrow[QUEUE_STATUS_BEFORE] = to_arrow(before())
+            arrow[QUEUE_STATUS_BEFORE] = to_arrow(_previous_queue_status(lake, snapshot_id, frames))
         arrow[ORDERED_WORDS] = _ordered_messages_table(lake)
-    puts = partial(_put_authority_frame, lake, frames)
-    in_order = partial(count_ordered_messages, lake)
-    more = {QUEUE_STATUS_BEFORE: before, put_authority.TABLE: puts, ORDERED_WORDS: in_order}
-    more[losses.TABLE] = partial(frame_from_arrow, lake.spark, lost)
-    more[applications.TABLE] = partial(_application_findings_frame, lake, frames)
 
     def open_paths() -> Paths:
         # The path engine holds these rows in the driver's memory.
-        if not arrow and any(
-            frames[x].count() > MAX_ROWS_IN_MEMORY for x in ("queues", "channel_status")
-        ):
+        largest = ("queues", "channel_status")
+        if not arrow and any(frames[name].count() > MAX_ROWS_IN_MEMORY for name in largest):
             raise LakeStateError(f"the snapshot has a table of over {MAX_ROWS_IN_MEMORY:,} rows")
         return Paths(open_network(lake, snapshot_id), RuleSet(lake_semantics(lake)))
 
-    return SnapshotRows(
-        arrow, LazyFrames({**frames.makers, **more}), PathTables(open_paths), previous
-    )
+    all_frames = LazyFrames({**frames.factories, **derived})
+    return SnapshotRows(arrow, all_frames, PathTables(open_paths), read_previous)
+
+
+def _read_snapshot_tables(
+    lake: TableSource, snapshot_id: str, max_rows: int
+) -> tuple[dict[str, pa.Table], LazyFrames]:
+    """Return a snapshot's own tables in Arrow, if all are small, and as DataFrames.
+
+    Gates see every stored row as it is, and also the objects that a queue manager has through its
+    queue sharing group.
+    """
+
+    def read_stored(name: str) -> DataFrame:
+        return lake.read_or_empty(name, c.SNAPSHOT_ID, [snapshot_id])
+
+    names = [table.name for table in SNAPSHOT_TABLES]
+    stored = LazyFrames({name: partial(read_stored, name) for name in names})
+    arrow = _read_snapshot_if_small(lake, snapshot_id, stored, max_rows)
+
+    groups = SharingGroups.of(lake, [snapshot_id])
+    group_rows = {name: groups.unlisted(name) for name in names}
+    for name, rows in group_rows.items():
+        if rows and name in arrow:
+            added = pa.Table.from_pylist(rows, arrow[name].schema)
+            arrow[name] = _sort_rows(pa.concat_tables([arrow[name], added]))
+
+    def read_with_group_rows(name: str) -> DataFrame:
+        if not group_rows[name]:
+            return read_stored(name)
+        table = TABLES[name]
+        rows = pa.Table.from_pylist(group_rows[name], table.arrow(table.names))
+        added = frame_from_arrow(lake.spark, rows)
+        return read_stored(name).unionByName(added, allowMissingColumns=True)
+
+    return arrow, LazyFrames({name: partial(read_with_group_rows, name) for name in names})
 
 
 def _previous_tables(lake: TableSource, snapshot_id: str) -> losses.ReadTable:
@@ -360,20 +436,22 @@ def _ordered_messages_table(lake: TableSource) -> pa.Table:
         return ORDERED_SCHEMA.empty_table()
     with interpreting(lake.spark):  # one job, because the result is small
         table = to_arrow(count_ordered_messages(lake))
-    keys = [(x, "ascending") for x in table.column_names]
+    keys = [(name, "ascending") for name in table.column_names]
     return table.cast(ORDERED_SCHEMA).sort_by(keys)
 
 
 def _put_authority_table(authorities: pa.Table) -> pa.Table:
     """Return who may put to cluster queues, from the authority records."""
     grants = put_authority.put_permissions(authorities.to_pylist())
-    return pa.Table.from_pylist([x._asdict() for x in grants], put_authority.SCHEMA)
+    return pa.Table.from_pylist([grant._asdict() for grant in grants], put_authority.SCHEMA)
 
 
 def _put_authority_frame(lake: TableSource, frames: Mapping[str, DataFrame]) -> DataFrame:
     """Return who may put to cluster queues as a DataFrame. It is computed on the driver."""
     grants = _put_authority_table(to_arrow(frames[AUTHORITIES.name])).to_pylist()
-    return frame_from_rows(lake.spark, [tuple(x.values()) for x in grants], put_authority.DDL)
+    return frame_from_rows(
+        lake.spark, [tuple(grant.values()) for grant in grants], put_authority.DDL
+    )
 
 
 def application_findings_table(table: Callable[[str], pa.Table]) -> pa.Table:
@@ -382,16 +460,18 @@ def application_findings_table(table: Callable[[str], pa.Table]) -> pa.Table:
     `table` returns one of the snapshot's tables by name.
     """
     findings = []
-    if statuses := table(APPLICATION_STATUS.name).to_pylist():
-        channels, qmgrs = (table(x.name).to_pylist() for x in (CLUSTER_CHANNELS, QUEUE_MANAGERS))
+    statuses = table(APPLICATION_STATUS.name).to_pylist()
+    if statuses:
+        channels = table(CLUSTER_CHANNELS.name).to_pylist()
+        qmgrs = table(QUEUE_MANAGERS.name).to_pylist()
         findings = applications.find_unbalanced_applications(statuses, channels, qmgrs)
-    return pa.Table.from_pylist([x._asdict() for x in findings], applications.SCHEMA)
+    return pa.Table.from_pylist([finding._asdict() for finding in findings], applications.SCHEMA)
 
 
 def _application_findings_frame(lake: TableSource, frames: Mapping[str, DataFrame]) -> DataFrame:
     """Return a DataFrame of the applications that DISPLAY APSTATUS shows as unbalanced."""
     rows = application_findings_table(lambda name: to_arrow(frames[name])).to_pylist()
-    return frame_from_rows(lake.spark, [tuple(x.values()) for x in rows], applications.DDL)
+    return frame_from_rows(lake.spark, [tuple(row.values()) for row in rows], applications.DDL)
 
 
 def _previous_queue_status(
@@ -403,45 +483,53 @@ def _previous_queue_status(
 
     Grain: one row per (qmgr, queue).
     """
-    heads = snapshot_catalog(lake)
-    earlier = heads.fallback_for(heads.whole(snapshot_id))
+    catalog = snapshot_catalog(lake)
+    earlier = catalog.fallback_for(catalog.whole(snapshot_id))
     rows = lake.read_or_empty(QUEUE_STATUS.name, c.SNAPSHOT_ID, [earlier or ""])
-    has_base = any(x[c.BASE] for x in lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot_id]))
+    has_base = any(row[c.BASE] for row in lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot_id]))
     if not has_base:
         return rows
-    same = frames[QUEUE_STATUS.name].select(*_SAME_CAPTURE)
-    return rows.join(same, list(_SAME_CAPTURE), "left_anti").select(*QUEUE_STATUS.names)
+    current = frames[QUEUE_STATUS.name].select(*_SAME_CAPTURE)
+    return rows.join(current, list(_SAME_CAPTURE), "left_anti").select(*QUEUE_STATUS.names)
 
 
 def _read_snapshot_if_small(
     lake: TableSource, snapshot_id: str, frames: Mapping[str, DataFrame], max_rows: int
 ) -> dict[str, pa.Table]:
     """Return a snapshot's tables in Arrow; empty if one has more than `max_rows` rows."""
-    tables = {x: lake.few_in_memory(x, c.SNAPSHOT_ID, [snapshot_id], max_rows) for x in frames}
-    unread = {x: frames[x] for x in frames if tables[x] is None}
-    read = collect_if_small(unread, max_rows)
-    if unread and not read:
+    # Reading a table's files directly saves a Spark job, but is not always possible.
+    read_directly = {}
+    for name in frames:
+        table = lake.few_in_memory(name, c.SNAPSHOT_ID, [snapshot_id], max_rows)
+        if table is not None:
+            read_directly[name] = table
+
+    remaining = {name: frames[name] for name in frames if name not in read_directly}
+    collected = collect_if_small(remaining, max_rows)
+    if remaining and not collected:
         return {}
-    return {**read, **{x: _sort_rows(table) for x, table in tables.items() if table is not None}}
+    return collected | {name: _sort_rows(table) for name, table in read_directly.items()}
 
 
 def _sort_rows(table: pa.Table) -> pa.Table:
     """Sort an Arrow table by all columns, so that quality gates report the same rows each time."""
-    return table.sort_by([(x, "ascending") for x in table.column_names])
+    return table.sort_by([(name, "ascending") for name in table.column_names])
 
 
 def collect_if_small(frames: Mapping[str, DataFrame], max_rows: int) -> dict[str, pa.Table]:
     """Collect DataFrames as sorted Arrow tables; empty if one has more than `max_rows` rows."""
 
-    def fetched(name: str) -> pa.Table:
+    def collect(name: str) -> pa.Table:
         rows = rows_at_hand(frames[name])
-        return _sort_rows(to_arrow(frames[name].limit(max_rows + 1)) if rows is None else rows)
+        if rows is None:
+            rows = to_arrow(frames[name].limit(max_rows + 1))
+        return _sort_rows(rows)
 
     if not frames:
         return {}
     spark = next(iter(frames.values())).sparkSession
-    arrow = dict(zip(frames, run_parallel(spark, fetched, frames), strict=True))
-    return arrow if all(x.num_rows <= max_rows for x in arrow.values()) else {}
+    tables = dict(zip(frames, run_parallel(spark, collect, frames), strict=True))
+    return tables if all(table.num_rows <= max_rows for table in tables.values()) else {}
 
 
 def blank_if_null(name: str) -> Column:
@@ -459,16 +547,16 @@ def to_nullable_pandas(table: pa.Table) -> pd.DataFrame:
 def snapshot_views() -> list[SqlView]:
     """Return the SQL views that quality gates on a snapshot can query, in dependency order."""
     views = [view for table in SNAPSHOT_TABLES for view in table_views(table)]
-    views += [
-        SqlView(x, f"SELECT * FROM {RAW_TABLE_NAME.format(x)}")  # noqa: S608  (our names)
-        for x in (
-            QUEUE_STATUS_BEFORE,
-            put_authority.TABLE,
-            ORDERED_WORDS,
-            applications.TABLE,
-            losses.TABLE,
-        )
-    ]
+    computed = (
+        QUEUE_STATUS_BEFORE,
+        put_authority.TABLE,
+        ORDERED_WORDS,
+        applications.TABLE,
+        losses.TABLE,
+    )
+    for name in computed:
+        query = f"SELECT * FROM {RAW_TABLE_NAME.format(name)}"  # noqa: S608  (our names)
+        views.append(SqlView(name, query))
     return [*views, *_DERIVED]
 
 
@@ -487,21 +575,24 @@ def table_views(table: Table, name: str = "") -> list[SqlView]:
 def _select_with_defaults(table: Table, name: str) -> str:
     """Return the SQL for a table's rows with MQ's defaults in place of nulls."""
     defaults = TOPOLOGY_DEFAULTS.get(table.name, {})
-    columns = [
-        f"COALESCE({x.name}, {_sql_literal(defaults[x.name])}) AS {x.name}"
-        if x.name in defaults
-        else f"COALESCE(`{x.name}`, '') AS `{x.name}`"
-        if x.type == "string" and x.name not in (c.SOURCE, c.QMTYPE)
-        else x.name
-        for x in table.columns
-    ]
-    return f"SELECT {', '.join(columns)} FROM {RAW_TABLE_NAME.format(name)}"  # noqa: S608  (our names)
+    expressions = []
+    for column in table.columns:
+        if column.name in defaults:
+            default = _sql_literal(defaults[column.name])
+            expressions.append(f"COALESCE({column.name}, {default}) AS {column.name}")
+        elif column.type == "string" and column.name not in (c.SOURCE, c.QMTYPE):
+            expressions.append(f"COALESCE(`{column.name}`, '') AS `{column.name}`")
+        else:
+            expressions.append(column.name)
+    return f"SELECT {', '.join(expressions)} FROM {RAW_TABLE_NAME.format(name)}"  # noqa: S608
 
 
 def _select_one_row_per_object(table: Table, name: str) -> str:
     """Return SQL that keeps one row per MQ object, preferring its definition to DISPLAY output."""
-    names = [x.name for x in table.columns if x.name not in (c.OBSERVER, c.SNAPSHOT_ID)]
-    keys = [x for x in table.keys if x in names]
+    names = [
+        column.name for column in table.columns if column.name not in (c.OBSERVER, c.SNAPSHOT_ID)
+    ]
+    keys = [key for key in table.keys if key in names]
     columns = ", ".join(names)
     return (
         f"SELECT {columns} FROM (SELECT {columns}, ROW_NUMBER() OVER ("  # noqa: S608
@@ -519,7 +610,7 @@ def _sql_literal(value: bool | float | str) -> str:  # noqa: FBT001  (a default'
 
 _WIDTH: Final = 264
 """The longest CONNAME."""
-_PLACES: Final = " UNION ALL ".join(f"SELECT {x} AS place" for x in range(10))
+_PLACES: Final = " UNION ALL ".join(f"SELECT {place} AS place" for place in range(10))
 
 _DERIVED: Final = (
     SqlView(
@@ -600,6 +691,7 @@ SNAPSHOT_INDEXES: Final = {
 }
 """The columns that rules join on. Without them, SQLite would build an index for each row."""
 TABLE_KEYS: Final = {
-    x.name: tuple(k for k in (x.keys or x.names) if k != c.SNAPSHOT_ID) for x in TABLES.values()
+    table.name: tuple(key for key in (table.keys or table.names) if key != c.SNAPSHOT_ID)
+    for table in TABLES.values()
 }
 """The columns that identify a row of each table within a snapshot."""

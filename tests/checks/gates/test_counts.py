@@ -6,13 +6,13 @@ import pandas as pd
 import pytest
 
 from clwl_spark.checks.gates.counts import (
-    RoutedCounts,
     TimeWindow,
     attributed_counts,
     compare_counts,
     counts_by_plan,
     max_deviation,
 )
+from clwl_spark.checks.gates.routed_counts import RoutedCounts
 
 SECOND = 1_000_000
 HOUR = TimeWindow(0, 3600 * SECOND)

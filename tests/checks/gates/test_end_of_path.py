@@ -11,7 +11,8 @@ import clwl_spark as cw
 from clwl_spark.checks.gates import views
 from clwl_spark.checks.gates.conditions import comparisons, required_values
 from clwl_spark.checks.gates.results import GateScope
-from clwl_spark.checks.gates.suites import LAKE_VIEWS, load_gates
+from clwl_spark.checks.gates.scopes import LAKE_VIEWS
+from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.errors import SettingsError
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]

@@ -2,7 +2,7 @@
 
 import pyarrow as pa
 
-from clwl_spark.checks.gates.evaluate import unexpected_rows
+from clwl_spark.checks.gates.arrow_expectations import unexpected_rows
 from clwl_spark.checks.gates.expectations import TableRows, run_expectations
 from clwl_spark.checks.gates.results import GateScope, Severity
 from clwl_spark.checks.gates.suites import load_gates

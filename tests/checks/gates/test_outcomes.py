@@ -14,7 +14,7 @@ from support.estates.small_worlds import NOON, message, proxy, queue, rcvr, remo
 from support.lakes.waiting_worlds import FIRST, routed_lake
 from support.random_cases.worlds import put_rows
 
-from clwl_spark.checks.gates.outcomes import reconcile_lake
+from clwl_spark.checks.gates.reconcile import reconcile_lake
 from clwl_spark.checks.gates.results import GateScope, GateVerdict
 from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.checks.gates.validate import ValidationSettings, validate_outcomes

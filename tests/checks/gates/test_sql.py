@@ -4,7 +4,8 @@ import pytest
 
 from clwl_spark.checks.gates import sql
 from clwl_spark.checks.gates.results import GateScope
-from clwl_spark.checks.gates.suites import _SCOPES, LAKE_VIEWS, load_gates
+from clwl_spark.checks.gates.scopes import LAKE_VIEWS, SCOPE_OF_TABLE
+from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.tables import TABLES
 
 
@@ -53,6 +54,6 @@ def test_built_in_rules_read_only_what_their_validation_prepares(scope):
     assert all(sql.parse(x.words.sql) for x in rules)
     read = {y for x in rules for y in sql.table_names(x.words.sql)}
     if scope == GateScope.TOPOLOGY:
-        assert {_SCOPES.get(x, scope) for x in read} == {scope}
+        assert {SCOPE_OF_TABLE.get(x, scope) for x in read} == {scope}
     else:
         assert read.isdisjoint({*TABLES, *LAKE_VIEWS})

@@ -4,7 +4,8 @@ import pytest
 
 from clwl_spark.checks.gates.expectations import check_expectation_arguments
 from clwl_spark.checks.gates.results import GateScope, Severity
-from clwl_spark.checks.gates.suites import load_gates, read_yaml
+from clwl_spark.checks.gates.suite_files import read_yaml
+from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.errors import SettingsError
 
 RULE = """\
