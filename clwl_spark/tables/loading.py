@@ -274,6 +274,17 @@ STATUS_EVENTS: Final = Table(
         ),
     ),
 )
+FAILED_STARTS: Final = Table(
+    "failed_starts",
+    "One row per Channel SSL Error event that names its channel. It changes no status",
+    (
+        key(c.QMGR, "Queue manager that reports it"),
+        key(AT, "When the connection failed", "timestamp"),
+        key(c.CHANNEL, "Name of the channel, which can be of any type"),
+        text(c.REASON, "The event's reason qualifier"),
+        text(c.SOURCE, "Source of the record"),
+    ),
+)
 ATTRIBUTES: Final = "attributes"
 CHANGE: Final = "change"
 

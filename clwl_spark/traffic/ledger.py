@@ -17,6 +17,7 @@ from clwl_spark.store.protocol import Transaction
 from clwl_spark.tables import (
     CONFIG_EVENTS,
     COUNTER_READINGS,
+    FAILED_STARTS,
     LOADS,
     MESSAGES,
     OBSERVED_COUNTS,
@@ -37,6 +38,7 @@ _PERIOD_COLUMNS: Final = {
     OBSERVED_ROUTES.name: (c.PUT_TIME, c.PUT_TIME),
     OBSERVED_COUNTS.name: (FROM, TO),
     STATUS_EVENTS.name: (t.AT, t.AT),
+    FAILED_STARTS.name: (t.AT, t.AT),
     CONFIG_EVENTS.name: (t.AT, t.AT),
     COUNTER_READINGS.name: (t.AT, t.AT),
 }

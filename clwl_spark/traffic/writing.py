@@ -23,6 +23,7 @@ from clwl_spark.store.protocol import Transaction
 from clwl_spark.tables import (
     CONFIG_EVENTS,
     COUNTER_READINGS,
+    FAILED_STARTS,
     LOAD_REJECTS,
     LOADS,
     MESSAGES,
@@ -187,7 +188,8 @@ def keep_last_per_key(rows: pa.Table, name: str) -> pa.Table:
 
 LOADED_TABLES: Final = (
     OBSERVED_ROUTES.name, OBSERVED_COUNTS.name, COUNTER_READINGS.name, STATUS_EVENTS.name,
-    CONFIG_EVENTS.name, *OF_UNITS, REPEATED_PUTS.name, SIGHTINGS.name, MESSAGES.name,
+    FAILED_STARTS.name, CONFIG_EVENTS.name, *OF_UNITS, REPEATED_PUTS.name, SIGHTINGS.name,
+    MESSAGES.name,
 )  # fmt: skip
 """The tables that a load writes, in order: counts before the readings that they come from."""
 WITH_LOAD_ID: Final = (
@@ -202,7 +204,8 @@ _LINKED: Final = (*OF_UNITS, REPEATED_PUTS.name, MESSAGES.name)
 _NOT_DERIVED: Final = SyntheticPuts(pa.table({}), {})
 _GONE: Final = "_gone"
 _KEYED: Final = frozenset(
-    {OBSERVED_COUNTS.name, COUNTER_READINGS.name, STATUS_EVENTS.name, CONFIG_EVENTS.name}
+    table.name
+    for table in (OBSERVED_COUNTS, COUNTER_READINGS, STATUS_EVENTS, FAILED_STARTS, CONFIG_EVENTS)
 )
 """Tables that are merged by key, so a record that another file repeats is stored once."""
 

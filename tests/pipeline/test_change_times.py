@@ -42,7 +42,7 @@ class Case(NamedTuple):
     shows_offset: bool = True
     is_dated: bool = True
     platform: str = "UNIX"
-    blocked: str = ""
+    host_mqsc: tuple = ("", "")  # More commands for host A, in each capture.
 
 
 def alias(attributes, hour):
@@ -63,6 +63,12 @@ CREATED = {"first": (alias("", LONG_AGO),), "changes": (alias("TARGET(#.Q)", 8),
 STANDBY = (queue("B", "PUT(DISABLED)", LONG_AGO),)
 SWITCH = (queue("B", "PUT(ENABLED)", 13), queue("A", "PUT(DISABLED)", 13.1))
 MOVED = (queue("A", "", 13, "#.NEW"), alias("TARGET(#.NEW)", 13), queue("A", "PUT(DISABLED)", 13))
+BLOCK = "SET CHLAUTH('*') TYPE(ADDRESSMAP) ADDRESS('*') USERSRC(NOACCESS)\n"
+LISTENER = "DEFINE LISTENER(L) TRPTYPE(TCP) PORT(1414) CONTROL(QMGR)\n"
+USER = "ALTER CHANNEL(@.BA) CHLTYPE(CLUSRCVR) MCAUSER('mca')\n"
+CONNECTS = USER + "SET AUTHREC OBJTYPE(QMGR) PRINCIPAL('mca') AUTHADD(CONNECT,SETALL)\n"
+GRANT = "SET AUTHREC PROFILE(#.Q) OBJTYPE(QUEUE) PRINCIPAL('mca') AUTHADD(PUT,SETALL)\n"
+PUTS = CONNECTS + GRANT
 CASES = {
     "WEST": Case(10, changes=DISABLED, zone=NEW_YORK),
     "EAST": Case(10, changes=DISABLED, zone=TOKYO),
@@ -81,7 +87,16 @@ CASES = {
     "MOVED": Case(0, (), (*MOVED, queue("B", "PUT(DISABLED)", 13)), shows_offset=False),
     "SWITCH": Case(0, (), SWITCH, STANDBY, shows_offset=False),
     "SWITCH_NO_DATE": Case(0, (), SWITCH, STANDBY, is_dated=False),
-    "LOCKED": Case(0, ("INCOMPLETE_CHANGE", 10), blocked="@.A"),
+    "LOCKED": Case(0, ("INCOMPLETE_CHANGE", 10), host_mqsc=("", BLOCK)),
+    "DEAF": Case(0, ("INCOMPLETE_CHANGE", 10), host_mqsc=(LISTENER, "")),
+    "OTHER_PORT": Case(
+        0, ("INCOMPLETE_CHANGE", 10), host_mqsc=(LISTENER, LISTENER.replace("1414", "1415"))
+    ),
+    "RENAMED": Case(0, host_mqsc=(LISTENER, LISTENER.replace("(L)", "(M)"))),
+    "REVOKED": Case(0, ("INCOMPLETE_CHANGE", 10), host_mqsc=(PUTS, CONNECTS)),
+    "USER_LEFT": Case(0, host_mqsc=(PUTS + GRANT.replace("mca", "ann"), PUTS)),
+    "NOT_DUMPED": Case(0, host_mqsc=(PUTS, USER)),
+    "SUSPENDED": Case(0, host_mqsc=("", "SUSPEND QMGR CLUSTER(@.B)\n")),
     "TWICE": Case(0, ("INFERRED_HARM", 6), (SWITCH[1], queue("B", "PUT(ENABLED)", 16)), STANDBY),
     "BOTH_DISABLED": Case(6, (), (SWITCH[1], queue("B", "PUT(DISABLED)", 15))),
 }
@@ -114,8 +129,8 @@ def write_capture(folder, cases, day):
         latest = {each[:2]: each for each in (*usual, *case.first, *case.changes * day)}
         for qmgr, clusters in members.items():
             text = dump_text(case, qmgr, clusters, latest.values(), now)
-            if day and qmgr == case.blocked:
-                text += "SET CHLAUTH('*') TYPE(ADDRESSMAP) ADDRESS('*') USERSRC(NOACCESS)\n"
+            if qmgr == "@.A":
+                text += case.host_mqsc[day]
             own_name = qmgr.replace("@", name)
             (folder / f"{own_name}.mqsc").write_text(text.replace("@", name).replace("#", name[0]))
             if case.shows_offset:

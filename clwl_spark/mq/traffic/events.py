@@ -63,6 +63,7 @@ _QMGR_STATUSES: Final = {2222: "RUNNING", 2223: "STOPPED"}
 _CHANNEL_STARTED: Final = 2282
 _CHANNEL_STOPPED: Final = 2283
 _STOPPED_BY_USER: Final = 2279
+_CHANNEL_SSL_ERROR: Final = 2371
 _STOPPED: Final = frozenset({_CHANNEL_STOPPED, _STOPPED_BY_USER})
 _STARTED: Final[Mapping[int, str]] = {2282: "RUNNING", 2295: "STARTING", 2296: "STARTING"}
 """Reason of a channel event -> status. A channel that waits for an active slot is STARTING."""
@@ -151,12 +152,15 @@ def _failed_put(document: Document, data: Document, reason: int) -> Record:
 
 
 def _channel_event(document: Document, data: Document) -> Iterator[Record]:
-    """Yield a row of `status_events` if a channel event changes the channel's status."""
+    """Yield a row if a channel event changes the channel's status, or shows a failed start."""
     reason, qualifier = _event_reason(document), text_field(data, "reasonQualifier")
     if reason in _STARTED:
         status = _STARTED[reason]
     elif reason in _STOPPED:
         status = _STATUSES.get(qualifier.upper(), "STOPPED")
+    elif reason == _CHANNEL_SSL_ERROR:
+        yield from _failed_start(document, data)
+        return
     elif reason:
         return  # The other events, such as a blocked or refused connection, change no status.
     else:
@@ -176,6 +180,19 @@ def _channel_event(document: Document, data: Document) -> Iterator[Record]:
             "origin": _channel_origin(reason, document, data).value,
         },
     )
+
+
+def _failed_start(document: Document, data: Document) -> Iterator[Record]:
+    """Yield a row of `failed_starts`. An inbound handshake can fail before it names a channel."""
+    channel = text_field(data, "channelName")
+    if channel:
+        values = {
+            "qmgr": _event_qmgr(document, data),
+            "channel": channel,
+            "at": _event_time(document),
+            "reason": text_field(data, "reasonQualifier") or None,
+        }
+        yield Record("failed_starts", values)
 
 
 def _channel_origin(reason: int, document: Document, data: Document) -> Origin:

@@ -29,6 +29,7 @@ from clwl_spark.pipeline.covered_period import period_of
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.tables import (
     DATA_CHANGES,
+    FAILED_STARTS,
     HOP_ENDINGS,
     HOPS,
     LOAD_PROBLEMS,
@@ -83,6 +84,7 @@ _OTHER_TABLES: Final = (
     LOADS,
     LOAD_PROBLEMS,
     STATUS_EVENTS,
+    FAILED_STARTS,
     STORED_DOUBTS,
     TIMELINE_GAPS,
 )

@@ -63,7 +63,9 @@ def needing_uses(
     Args:
         routes: by plan, the channels among which it chooses; None stands for a local queue.
     """
-    if not silence.channel or sum(use.choices for use in uses) >= _MANY_CHOICES:
+    if not silence.channel or silence.has_failed:
+        return list(uses)
+    if sum(use.choices for use in uses) >= _MANY_CHOICES:
         return list(uses)
     needing = []
     for use in uses:
@@ -164,10 +166,18 @@ def _is_silent(time: Column) -> Column:
 
 
 def _describe(met: Sequence[tuple[Silence, Use]]) -> Doubt:
-    qmgr, channel, _, event_time, *_ = min(silence for silence, _ in met)
+    silences = [silence for silence, _ in met]
+    failed = [silence for silence in silences if silence.has_failed]
+    qmgr, channel, _, event_time, *_ = min(failed or silences)
     time = format_timestamp(event_time, "seconds")
     messages = sum(use.messages for _, use in met)
-    if channel:
+    if failed:
+        detail = (
+            f"channel {channel} on {qmgr} failed to start at {time} with a TLS error. Its messages "
+            f"({messages:,}) count as sent, but may have waited or taken another route"
+        )
+        remedy = f"Look for the channel in the error log of {qmgr}, and check its certificates"
+    elif channel:
         detail = (
             f"channel {channel} on {qmgr} ended at {time}, and no event shows that it started for "
             f"the next messages ({messages:,}). They count as sent, but may have waited"

@@ -7,7 +7,7 @@ follows the puts of that time under the new definition too, and compares the res
 import math
 from bisect import bisect_right
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import lru_cache
@@ -35,16 +35,30 @@ from clwl_spark.pipeline.events.differences import (
 )
 from clwl_spark.pipeline.events.gaps import Gap, GapKind
 from clwl_spark.pipeline.events.periods import snapshot_periods
+from clwl_spark.pipeline.events.placing import lowered_depth
 from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.intake.messages import valid_messages
 from clwl_spark.routing.plans.class_counts import by_class
 from clwl_spark.routing.plans.classes import COUNT, GREATEST
 from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog, timeline_starts
 from clwl_spark.snapshots.snapshot import Snapshot
-from clwl_spark.tables import MESSAGES, TIMELINE_GAPS
+from clwl_spark.tables import AUTHORITIES, LISTENERS, MESSAGES, TIMELINE_GAPS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.backlogs import RECORDED_RESULTS, SHOWS_END
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
+from clwl_spark.tables.backlogs import (
+    HELD_COUNTS,
+    HELD_PATH_ID,
+    HELD_PATHS,
+    LEFT_AT,
+    PART,
+    RECORDED_RESULTS,
+    SHOWS_END,
+    WAIT_END,
+    Part,
+    WaitEnd,
+)
+from clwl_spark.tables.counts import FIRST_PUT, LAST_PUT, WEIGHT
+from clwl_spark.tables.hops import AT_QMGR
+from clwl_spark.tables.timestamps import LAST, format_timestamp, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import TimeSpan
 
 
@@ -92,6 +106,15 @@ _MAY_HAVE_ARRIVED: Final = _Wording(
     "count as undelivered would arrive with that change",
     _STATE_THE_ZONE,
 )
+_MAY_BE_SHUT_OUT: Final = _Wording(
+    DoubtKind.INCOMPLETE_CHANGE,
+    "{subject} changed at an unknown time after {time}, and with that change a channel may not "
+    "deliver messages ({count:,}) that count as arrived",
+    "Check when it was made, and look for channel errors in the error logs of {qmgr} and its "
+    "partners",
+)
+_OBSTACLES: Final = {LISTENERS.name: ("LISTENER", "PORT"), AUTHORITIES.name: ("AUTHORITY",)}
+"""By table, the causes of a channel's faults that a change leads to, but that no file can prove."""
 CHANGE_DOUBTS: Final = (
     DoubtKind.INCOMPLETE_CHANGE,
     DoubtKind.INFERRED_HARM,
@@ -107,6 +130,15 @@ class _Finding(NamedTuple):
     since: datetime
     until: datetime
     messages: float
+
+
+class _Backlog(NamedTuple):
+    """The messages that leave a transmission queue together. Times are in microseconds."""
+
+    left_at: int
+    first_put: int
+    last_put: int
+    messages: int
 
 
 def unplaced_changes(inquiry: Inquiry, kind: DoubtKind) -> list[Doubt]:
@@ -135,7 +167,8 @@ def _find_doubts(inquiry: Inquiry) -> Iterator[Doubt]:
         if following:
             before = Network(Snapshot.of(lake, capture))
             after = Network(Snapshot.of(lake, following.snapshot_id))
-            for finding in _compare(inquiry, CapturePair(before, after), gaps):
+            pair = CapturePair(before, after)
+            for finding in (*_compare(inquiry, pair, gaps), *_overflows(inquiry, pair, gaps)):
                 by_gap[finding.gap, finding.wording].append(finding)
     for findings in by_gap.values():
         yield _as_doubt(findings, inquiry.span)
@@ -181,9 +214,9 @@ def _compare(inquiry: Inquiry, pair: CapturePair, gaps: Sequence[Gap]) -> Iterat
             (gap.qmgr, gap.object): gap for gap in gaps if gap.since <= since < (gap.until or until)
         }
         changes = {
-            each: open_gaps[each.qmgr, each.name]
+            each: open_gaps[each.qmgr, each.label]
             for each in pair.differences
-            if (each.qmgr, each.name) in open_gaps
+            if (each.qmgr, each.label) in open_gaps
         }
         puts = [put for put in traffic if any(put in pair.scope(each) for each in changes)]
         if not puts:
@@ -195,7 +228,10 @@ def _compare(inquiry: Inquiry, pair: CapturePair, gaps: Sequence[Gap]) -> Iterat
         for put in puts:
             in_scope = [each for each in changes if put in pair.scope(each)]
             suspects = [changes[each] for each in closest_to(in_scope, counted[put], possible[put])]
-            for gap, wording, share in _dependence(counted[put], possible[put], suspects):
+            dependence = list(_dependence(counted[put], possible[put], suspects))
+            if not dependence:
+                dependence = list(_obstruction(counted[put], possible[put], changes))
+            for gap, wording, share in dependence:
                 yield _Finding(gap, wording, since, until, share * traffic[put])
 
 
@@ -213,6 +249,78 @@ def _dependence(
     timed = [gap for gap in suspects if gap.kind == GapKind.UNKNOWN_ZONE]
     if timed and min(increases) < 0:
         yield _at_fault(counted, timed), _MAY_HAVE_ARRIVED, -min(increases)
+
+
+def _obstruction(
+    counted: Flow, possible: Flow, changes: Mapping[Difference, Gap]
+) -> Iterator[tuple[Gap, _Wording, float]]:
+    """Yield the share of a put's messages whose channel may lose its listener or authority."""
+    known = {(each.link, doubt.cause) for each in counted.crossings for doubt in each.doubts}
+    opened = {hop.place.object_name for hop in possible.hops}
+    shares: dict[Gap, float] = defaultdict(float)
+    for step, visits in zip(possible.steps, possible.visits, strict=True):
+        for transfer in step.transfers:
+            if not transfer.crossing:
+                continue
+            link = transfer.crossing.link
+            causes = {doubt.cause for doubt in transfer.crossing.doubts}
+            new_causes = {cause for cause in causes if (link, cause) not in known}
+            suspects = [
+                each
+                for each in changes
+                if each.qmgr in (link.qmgr, link.dest)
+                and new_causes.intersection(_OBSTACLES.get(each.table, ()))
+            ]
+            if suspects:
+                likeliest = max(
+                    suspects, key=lambda each: (each.qmgr == link.dest, each.name in opened)
+                )
+                shares[changes[likeliest]] += visits * transfer.share
+    for gap, share in shares.items():
+        yield gap, _MAY_BE_SHUT_OUT, min(share, 1.0)
+
+
+def _overflows(inquiry: Inquiry, pair: CapturePair, gaps: Sequence[Gap]) -> Iterator[_Finding]:
+    """Yield the largest backlog's excess over each lowered MAXDEPTH that does not apply yet."""
+    limits = {(each.qmgr, each.label): lowered_depth(each) for each in pair.differences}
+    for gap in gaps:
+        limit = limits.get((gap.qmgr, gap.object))
+        if limit is None:
+            continue
+        backlogs = _backlogs(inquiry, gap)
+        findings = []
+        for own in backlogs:
+            present = (each for each in backlogs if each.first_put <= own.last_put < each.left_at)
+            excess = sum(each.messages for each in present) - limit
+            since = max(from_epoch_micros(own.first_put), gap.since)
+            until = from_epoch_micros(own.last_put + 1)
+            if excess > 0 and since < until and TimeSpan(since, until).overlaps(inquiry.span):
+                wording = _MAY_HAVE_FAILED[GapKind(gap.kind)]
+                findings.append(_Finding(gap, wording, since, until, excess))
+        if findings:
+            yield max(findings, key=lambda finding: finding.messages)
+
+
+def _backlogs(inquiry: Inquiry, gap: Gap) -> list[_Backlog]:
+    """Return the messages that wait during a gap on the transmission queue that it names."""
+    lake = inquiry.whole_lake
+    if not lake.exists(HELD_COUNTS.name):
+        return []
+    end = to_epoch_micros(gap.until) if gap.until else LAST
+    waits = (
+        lake.read(HELD_PATHS.name)
+        .where(
+            (F.col(PART) == Part.WAIT.value) & ~F.col(WAIT_END).eqNullSafe(WaitEnd.REFUSED.value)
+        )
+        .where((F.col(AT_QMGR) == gap.qmgr) & (F.col(c.XMITQ) == gap.object))
+        .select(HELD_PATH_ID, F.coalesce(F.unix_micros(LEFT_AT), F.lit(LAST)).alias(LEFT_AT))
+        .where(F.col(LEFT_AT) > to_epoch_micros(gap.since))
+        .distinct()
+    )
+    counts = lake.read(HELD_COUNTS.name).where(F.unix_micros(FIRST_PUT) < end)
+    times = (F.min(F.unix_micros(FIRST_PUT)), F.max(F.unix_micros(LAST_PUT)))
+    sums = counts.join(waits, HELD_PATH_ID).groupBy(LEFT_AT).agg(*times, F.sum(WEIGHT))
+    return [_Backlog(*row) for row in sums.collect()]
 
 
 def _at_fault(flow: Flow, gaps: Sequence[Gap]) -> Gap:

@@ -48,8 +48,10 @@ class Alterations:
         windows = {}
         gaps = []
         for each in self._pair.differences:
-            # A new member brings the objects that it had before it joined.
-            window = self._window_of(each) or (None if each.old else joined.get(each.qmgr))
+            window = self._window_of(each)
+            if each.can_be_dated and not (window or each.old):
+                # A new member brings the objects that it had before it joined.
+                window = joined.get(each.qmgr)
             reported_at = last_event.get(each.identity)
             if reported_at and (not window or reported_at >= window.earliest - _SAME_CHANGE):
                 reported[each] = reported_at
@@ -72,7 +74,7 @@ class Alterations:
             max(time.replace(second=0, microsecond=0), self._start)
             for time in (window.earliest, window.latest, applied_at)
         )
-        place = (difference.qmgr, difference.name)
+        place = (difference.qmgr, difference.label)
         is_postponed = latest < applied
         if earliest < min(latest, applied):
             yield Gap(
@@ -82,14 +84,14 @@ class Alterations:
             yield Gap(GapKind.POSTPONED_CHANGE, latest, applied_at, *place)
 
     def _undated_gap(self, difference: Difference) -> Gap:
-        place = (self._start, self._end, difference.qmgr, difference.name)
+        place = (self._start, self._end, difference.qmgr, difference.label)
         if self._was_last_instance(difference):
             return Gap(GapKind.DELETED_QUEUE, *place, hop_name=difference.name)
         return Gap(GapKind.UNDATED_CHANGE, *place)
 
     def _window_of(self, difference: Difference) -> Window | None:
-        if difference.table == DEFINITIONS.name:
-            return None  # A timeline's steps cannot change a CHLAUTH rule.
+        if not difference.can_be_dated:
+            return None
         old = list(filter(is_own_row, difference.old))
         new = list(filter(is_own_row, difference.new))
         if _last_altered(old) != _last_altered(new):

@@ -20,15 +20,17 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.comparison import RowComparison, effective_values
 from clwl_spark.snapshots.snapshot import Snapshot, every_row
 from clwl_spark.snapshots.table_source import select_rows
-from clwl_spark.tables import DEFINITIONS, QUEUE_MANAGERS, QUEUES, TABLES
+from clwl_spark.tables import AUTHORITIES, DEFINITIONS, LISTENERS, QUEUE_MANAGERS, QUEUES, TABLES
 from clwl_spark.tables import columns as c
 
 _OBJECTS: Final = {
     **{table: each for table, each in OBJECT_TABLES.items() if c.ALTERED in TABLES[table].names},
     DEFINITIONS.name: ObjectTable(CHLAUTH, c.OBJECT),
+    LISTENERS.name: OBJECT_TABLES[LISTENERS.name],
+    AUTHORITIES.name: ObjectTable("authrec", c.PROFILE),
 }
 """The tables that are compared. Only the CHLAUTH rules in `definitions` are."""
-_NOT_ALTERED: Final = (c.SUSPENDED, c.QMTYPE, c.QMID, c.QUEUES_COMPLETE, "other_qmids")
+_NOT_ALTERED: Final = (c.SUSPENDED, c.STATUS, c.QMTYPE, c.QMID, c.QUEUES_COMPLETE, "other_qmids")
 """The columns that change without the object's ALTDATE."""
 
 
@@ -47,6 +49,18 @@ class Difference:
         """The qmgr, object_type and object_name of its events."""
         name = "" if self.table == QUEUE_MANAGERS.name else self.name
         return self.qmgr, _OBJECTS[self.table].kind.upper(), name
+
+    @property
+    def label(self) -> str:
+        """Its name in gaps and doubts. An authority profile usually has the name of a queue."""
+        if self.table in (AUTHORITIES.name, LISTENERS.name):
+            return f"{_OBJECTS[self.table].kind.upper()}({self.name})"
+        return self.name
+
+    @property
+    def can_be_dated(self) -> bool:
+        """Whether a timeline can apply it before the next capture."""
+        return self.table != DEFINITIONS.name and c.ALTERED in TABLES[self.table].names
 
     @property
     def is_deletion(self) -> bool:
@@ -84,7 +98,7 @@ class CapturePair:
     def differences(self) -> list[Difference]:
         """The objects whose own definition differs in a way that can change a path."""
         found = (each for table in _OBJECTS for each in self._differences(table))
-        return [each for each in found if not each.is_deletion or self._is_listed(each)]
+        return [each for each in found if self._is_real(each)]
 
     @cached_property
     def changed(self) -> Network:
@@ -106,6 +120,24 @@ class CapturePair:
             name = row[_OBJECTS[change.table].name]
             by_object[change.table, row[c.QMGR], name].append(change)
         return by_object
+
+    def _is_real(self, difference: Difference) -> bool:
+        """Return whether a difference is one of the objects, and not of what was captured."""
+        qmgr = difference.qmgr
+        if difference.table == AUTHORITIES.name:
+            # Even a complete dump can be taken without authority records.
+            sides = (self.before.snapshot, self.after.snapshot)
+            has_records = all(side.lookup(AUTHORITIES, c.QMGR, [qmgr]) for side in sides)
+            return has_records and self._is_listed(difference)
+        if difference.table == LISTENERS.name:
+            if not self.before.is_ingested(qmgr):
+                return False
+            # Only LSSTATUS shows a listener that runmqlsr started.
+            was_defined = self.before.is_whole(qmgr, "listener", difference.name)
+            was_running = any(row[c.STATUS] for row in difference.old)
+            if difference.is_deletion and was_running and not was_defined:
+                return bool(self.after.captured(qmgr, "LSSTATUS"))
+        return not difference.is_deletion or self._is_listed(difference)
 
     def _is_listed(self, difference: Difference) -> bool:
         """Return whether the next capture would show an object if it existed."""

@@ -78,7 +78,7 @@ class Placing:
             self._apply([each for each in self._pending(recorded) if recorded[each] <= now], now)
             due = [each for each in self._pending(windows) if windows[each].likeliest <= now]
             guessed = [each for each in due if now < windows[each].latest]
-            guessed = [each for each in guessed if not _limits_a_backlog(each)]
+            guessed = [each for each in guessed if lowered_depth(each) is None]
             self._apply(self._acceptable(guessed, self._more_harmed), now)
             certain = [each for each in due if windows[each].latest <= now]
             if len(self._applied) + len(certain) < len(self._pair.differences):
@@ -204,9 +204,9 @@ def _telling_lengths(difference: Difference) -> list[int]:
     return [0, *(max(limit, 0) + 1 for limit in length_limits([min(old | new)]))]
 
 
-def _limits_a_backlog(difference: Difference) -> bool:
-    """Return whether a transmission queue gets smaller. Only an outage would show that harm."""
+def lowered_depth(difference: Difference) -> int | None:
+    """Return a transmission queue's new MAXDEPTH if it is lower. Only an outage shows that harm."""
     if not any(row.get(c.USAGE) == "XMITQ" for row in difference.new):
-        return False
+        return None
     old, new = _values(difference, c.MAXDEPTH)
-    return bool(old and new and min(new) < min(old))
+    return min(new) if old and new and min(new) < min(old) else None

@@ -3,9 +3,11 @@
 The timeline counts an idle channel as able to send. These times matter only if messages need it.
 """
 
+from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
+from itertools import zip_longest
 from typing import Final, NamedTuple
 
 import pyarrow as pa
@@ -20,7 +22,7 @@ from clwl_spark.pipeline.snapshots.fact_times import FactTimes
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import CLUSTER_CHANNELS, STATUS_EVENTS, STATUS_TABLES
+from clwl_spark.tables import CLUSTER_CHANNELS, FAILED_STARTS, STATUS_EVENTS, STATUS_TABLES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import AT, ORIGIN
 from clwl_spark.tables.timestamps import from_epoch_micros
@@ -29,6 +31,8 @@ from clwl_spark.time_options import TimeSpan
 _RUNNING: Final = "RUNNING"
 _MARGIN: Final = timedelta(minutes=5)
 """For the difference between clocks, and the time that a channel takes to start."""
+_RETRY_INTERVAL: Final = timedelta(minutes=20)
+"""The default LONGTMR. A channel that still cannot start has failed again by then."""
 _FETCH_INTERVAL: Final = timedelta(days=1)
 """A site that collects events is assumed to fetch them at least this often."""
 
@@ -53,7 +57,8 @@ class Silence(NamedTuple):
 
     Attributes:
         channel: blank = it concerns the queue manager.
-        event_time: when the channel stopped, or the queue manager became active.
+        event_time: when the channel stopped or failed to start, or the queue manager became active.
+        has_failed: the channel tried to start, so it was not merely idle.
     """
 
     qmgr: str
@@ -62,6 +67,7 @@ class Silence(NamedTuple):
     event_time: datetime
     since: datetime
     until: datetime
+    has_failed: bool = False
 
 
 def idle_times(
@@ -75,7 +81,7 @@ def idle_times(
             its partner has become active.
         last_event: the latest one of its queue manager. Later events may not be loaded.
     """
-    for stop, following in zip(events, [*events[1:], None], strict=True):
+    for stop, following in zip_longest(events, events[1:]):
         if stop[c.STATUS] != DEFAULT_STATUS:
             continue
         end = following[AT] if following else last_event + _FETCH_INTERVAL
@@ -86,6 +92,65 @@ def idle_times(
         if since < until and (is_start or sender.reports_starts):
             for qmgr in sender.qmgrs:
                 yield Silence(qmgr, stop[c.CHANNEL], sender.hop_name, stop[AT], since, until)
+
+
+def silent_times(
+    sender: Sender,
+    events: Sequence[Row],
+    failures: Sequence[Row],
+    others: Sequence[datetime],
+    last_event: datetime,
+) -> list[Silence]:
+    """Return a sender's `idle_times`, joined with the times in which it failed to start."""
+    idle = idle_times(sender, events, others, last_event)
+    failed = _failed_times(sender, events, failures, others, last_event)
+    return _join_overlapping([*idle, *failed])
+
+
+def _failed_times(
+    sender: Sender,
+    events: Sequence[Row],
+    failures: Sequence[Row],
+    others: Sequence[datetime],
+    last_event: datetime,
+) -> Iterator[Silence]:
+    """Yield the time from just before each failed start until the sender may have run again."""
+    statuses = [(event[AT], event[c.STATUS] == _RUNNING) for event in events]
+    known = sorted([*statuses, *((time, False) for time in others)])
+    for failure in failures:
+        failed_at = failure[AT]
+        # Within one second, a stop precedes the failure, and a start follows it.
+        position = bisect_left(known, (failed_at, True))
+
+        # The message that caused the attempt was put before it.
+        since = failed_at - _MARGIN
+        if position:
+            previous, _ = known[position - 1]
+            since = max(since, previous)
+
+        unseen_end = (last_event + _FETCH_INTERVAL, False)
+        end, is_start = known[position] if position < len(known) else unseen_end
+        until = end - _MARGIN
+        if not (is_start or sender.reports_starts):
+            until = min(until, failed_at + _RETRY_INTERVAL)
+        if failed_at < until:
+            for qmgr in sender.qmgrs:
+                channel = (qmgr, failure[c.CHANNEL], sender.hop_name)
+                yield Silence(*channel, failed_at, since, until, has_failed=True)
+
+
+def _join_overlapping(silences: Iterable[Silence]) -> list[Silence]:
+    """Join a sender's silences, so that no message is in two. The first failure names the whole."""
+    joined: list[Silence] = []
+    for silence in sorted(silences, key=lambda each: (each.qmgr, each.since)):
+        if joined and joined[-1].qmgr == silence.qmgr and silence.since <= joined[-1].until:
+            earlier = joined.pop()
+            named = earlier if earlier.has_failed else silence
+            until = max(earlier.until, silence.until)
+            joined.append(named._replace(since=earlier.since, until=until))
+        else:
+            joined.append(silence)
+    return joined
 
 
 def times_of_lost_events(events: Sequence[Row]) -> Iterator[Silence]:
@@ -110,18 +175,23 @@ def times_of_lost_events(events: Sequence[Row]) -> Iterator[Silence]:
 def find_silences(lake: Lake, span: TimeSpan) -> list[Silence]:
     """Return the silences that overlap a period."""
     events = lake.in_memory(STATUS_EVENTS.name)
+    failures = lake.in_memory(FAILED_STARTS.name)
     is_normal_stop = pc.field(c.STATUS) == DEFAULT_STATUS
-    if not events.filter(is_normal_stop | (pc.field(c.CHANNEL) == "")).num_rows:
+    can_be_silent = events.filter(is_normal_stop | (pc.field(c.CHANNEL) == ""))
+    if not (can_be_silent.num_rows or failures.num_rows):
         return []
     captures = [period for period in snapshot_periods(lake).values() if _overlaps(period, span)]
     if not captures:
         return []
 
+    # START CHANNEL only enables a channel.
+    is_command = (pc.field(ORIGIN) == Origin.COMMAND.value) & (pc.field(c.STATUS) == _RUNNING)
+    events = resolve_starts(events).filter(pc.field(ORIGIN).is_null() | ~is_command)
     by_qmgr: dict[str, list[Row]] = defaultdict(list)
-    for event in _events_around(resolve_starts(events), span):
+    for event in _events_around(events, span):
         by_qmgr[event[c.QMGR]].append(event)
     silences = [silence for own in by_qmgr.values() for silence in times_of_lost_events(own)]
-    silences += _idle_senders(lake, captures, by_qmgr)
+    silences += _silent_senders(lake, captures, by_qmgr, _events_around(failures, span))
     return [each for each in silences if span.overlaps(TimeSpan(each.since, each.until))]
 
 
@@ -133,9 +203,9 @@ def _overlaps(period: Period, span: TimeSpan) -> bool:
 
 def _events_around(events: pa.Table, span: TimeSpan) -> list[Row]:
     """Return a period's events by time, with each channel's last before it and first after it."""
-    # START CHANNEL only enables a channel.
-    is_command = (pc.field(ORIGIN) == Origin.COMMAND.value) & (pc.field(c.STATUS) == _RUNNING)
-    events = events.filter(pc.field(ORIGIN).is_null() | ~is_command).sort_by(AT)
+    if not events.num_rows:
+        return []
+    events = events.sort_by(AT)
     rows = events.select([c.QMGR, c.CHANNEL, AT]).to_pandas()
     times = rows.groupby([c.QMGR, c.CHANNEL])[AT]
     is_needed = rows[AT].notna()
@@ -146,32 +216,40 @@ def _events_around(events: pa.Table, span: TimeSpan) -> list[Row]:
     return list(events.filter(pa.array(is_needed)).to_pylist())
 
 
-def _idle_senders(
-    lake: Lake, captures: Sequence[Period], by_qmgr: dict[str, list[Row]]
+def _silent_senders(
+    lake: Lake, captures: Sequence[Period], by_qmgr: dict[str, list[Row]], failures: Sequence[Row]
 ) -> Iterator[Silence]:
     network = Network(Snapshot.of(lake, captures[-1].head.snapshot_id), {})
-    # Any channel that serves a transmission queue empties it, on any member that shares it.
-    by_sender: dict[Sender, list[Row]] = defaultdict(list)
-    senders: dict[tuple[str, str], Sender | None] = {}
-    for qmgr, events in by_qmgr.items():
-        for event in events:
-            channel = (qmgr, event[c.CHANNEL])
-            if channel not in senders:
-                senders[channel] = _sender(network, *channel)
-            sender = senders[channel]
-            if sender:
-                by_sender[sender].append(event)
+    events_of = _group_by_sender(network, (event for own in by_qmgr.values() for event in own))
+    failures_of = _group_by_sender(network, failures)
 
     captured = _times_not_idle(lake, captures)
-    for sender, events in by_sender.items():
-        channels = {(event[c.QMGR], event[c.CHANNEL]) for event in events}
+    for sender in events_of | failures_of:
+        events = events_of.get(sender, [])
+        own_failures = failures_of.get(sender, [])
+        channels = {(event[c.QMGR], event[c.CHANNEL]) for event in (*events, *own_failures)}
         others = [time for channel in channels for time in captured[channel]]
-        events.sort(key=lambda event: event[AT])
         if not any(event[c.STATUS] == _RUNNING for event in events):
             partner_events = by_qmgr.get(sender.partner, ())
             others += [event[AT] for event in partner_events if not event[c.CHANNEL]]
-        last_event = max(by_qmgr[qmgr][-1][AT] for qmgr, _ in channels)
-        yield from idle_times(sender, events, others, last_event)
+        latest = [by_qmgr[qmgr][-1] for qmgr, _ in channels if qmgr in by_qmgr]
+        last_event = max(event[AT] for event in (*latest, *own_failures))
+        yield from silent_times(sender, events, own_failures, others, last_event)
+
+
+def _group_by_sender(network: Network, events: Iterable[Row]) -> dict[Sender, list[Row]]:
+    """Return each sender's events by time. Those of receivers and clients are left out."""
+    # Any channel that serves a transmission queue empties it, on any member that shares it.
+    by_sender: dict[Sender, list[Row]] = defaultdict(list)
+    senders: dict[tuple[str, str], Sender | None] = {}
+    for event in sorted(events, key=lambda event: event[AT]):
+        channel = (event[c.QMGR], event[c.CHANNEL])
+        if channel not in senders:
+            senders[channel] = _sender(network, *channel)
+        sender = senders[channel]
+        if sender:
+            by_sender[sender].append(event)
+    return by_sender
 
 
 def _sender(network: Network, qmgr: str, channel: str) -> Sender | None:

@@ -76,19 +76,23 @@ def test_an_event_without_its_whose_when_or_why_is_refused(outer, why):
 
 @pytest.mark.parametrize(
     ("kind", "reason"),
-    [(44, 2016), (44, 2411), (45, 2224), (46, 2234), (46, 2371), (46, 2537), (99, 2412)],
+    [(44, 2016), (44, 2411), (45, 2224), (46, 2234), (46, 2552), (46, 2537), (99, 2412)],
     ids=[
         "get inhibited",
         "logger",
         "depth high",
         "auto-definition",
-        "TLS",
+        "TLS warning",
         "client limit",
         "command",
     ],
 )
 def test_an_event_of_neither_a_failed_put_nor_a_status_gives_no_row(kind, reason):
     assert rows(kind, reason, {"queueName": "A", "channelName": "C"}) == []
+
+
+def test_a_tls_error_without_a_channel_name_is_skipped():
+    assert rows(46, 2371, {"connectionName": "scanner.example"}) == []
 
 
 @pytest.mark.parametrize(

@@ -4,11 +4,17 @@ import json
 from collections import Counter
 
 import pytest
-from support.estates.outage_estate import CHANNELS, SCTQ, Capture, at, load, put
+from support.estates.outage_estate import CHANNELS, SCTQ, Capture, at, event_text, load, put
 
 import clwl_spark as cw
 from clwl_spark.pipeline.account.silences import Use, needing_uses
-from clwl_spark.pipeline.events.silences import Sender, Silence, idle_times, times_of_lost_events
+from clwl_spark.pipeline.events.silences import (
+    Sender,
+    Silence,
+    idle_times,
+    silent_times,
+    times_of_lost_events,
+)
 from clwl_spark.tables.timestamps import to_epoch_micros
 
 DAY = 1440
@@ -44,6 +50,31 @@ def test_a_sender_is_idle_from_a_normal_stop_until_it_is_known_to_run(
     events = [event(*status) for status in statuses.items()]
     found = idle_times(sender, events, [at(minute) for minute in running_at], at(100))
     assert periods(found) == [(at(since), at(until)) for since, until in idle]
+
+
+@pytest.mark.parametrize(
+    ("statuses", "failures", "reports_starts", "running_at", "failed"),
+    [
+        ({60: "RUNNING"}, [20], False, [], [(15, 55)]),
+        ({0: "INACTIVE", 60: "RUNNING"}, [20, 21, 40], True, [], [(5, 55)]),
+        ({18: "INACTIVE", 60: "RUNNING"}, [20], True, [], [(18, 55)]),
+        ({20: "INACTIVE", 60: "RUNNING"}, [20], True, [], [(20, 55)]),
+        ({0: "INACTIVE", 21: "RUNNING"}, [20], True, [], []),
+        ({20: "RUNNING"}, [20], True, [], []),
+        ({}, [20], True, [], [(15, 100 + DAY - 5)]),
+        ({}, [20], True, [17, 50], [(17, 45)]),
+        ({}, [20, 40, 90], False, [], [(15, 60), (85, 110)]),
+    ],
+)
+def test_a_failed_start_is_a_silence_until_the_sender_may_have_run(
+    statuses, failures, reports_starts, running_at, failed
+):
+    sender = Sender("TO.B", ("A",), reports_starts=reports_starts)
+    events = [event(*status) for status in statuses.items()]
+    errors = [event(minute, None) for minute in failures]
+    found = silent_times(sender, events, errors, [at(minute) for minute in running_at], at(100))
+    found = [silence for silence in found if silence.has_failed]
+    assert periods(found) == [(at(since), at(until)) for since, until in failed]
 
 
 @pytest.mark.parametrize(
@@ -88,6 +119,7 @@ def test_a_simulated_route_alone_does_not_need_an_idle_channel(
     time = to_epoch_micros(at(30))
     use = Use(7, time, time, time, 500, choices, is_recorded)
     assert needing_uses(own, [use], {7: routes}, [own, *others]) == [use] * is_needed
+    assert needing_uses(own._replace(has_failed=True), [use], {7: routes}, others) == [use]
 
 
 @pytest.fixture
@@ -117,6 +149,7 @@ def test_only_messages_long_before_a_start_are_in_doubt(lake, tmp_path):
     # The channels ended on the evening before the capture.
     trigger = "TRIGGER TRIGTYPE(FIRST) INITQ(SYSTEM.CHANNEL.INITQ) TRIGDATA(SHOP.GATE)"
     more = {"SHOP": f"ALTER QLOCAL(GATE) {trigger}"}
+    more |= dict.fromkeys(("NORTH", "WEST"), "DEFINE QLOCAL(PAIRED) CLUSTER(BANK) DEFBIND(OPEN)")
     Capture(0, dict.fromkeys(CHANNELS, "INACTIVE"), more).ingest(lake, tmp_path)
     starts = {"SHOP.GATE": 200, "FRONT.GATE": 100, "BANK.EAST": 300, "BANK.NORTH": 100}
     events = [(-600, channel, "INACTIVE") for channel in starts]
@@ -127,9 +160,21 @@ def test_only_messages_long_before_a_start_are_in_doubt(lake, tmp_path):
         put(100, "DESK", "ORDERS"),
         # One of these is simulated over NORTH, but WEST can have taken them all.
         *(put(minute, "GATE", "LOANS") for minute in range(50, 55)),
+        # NORTH runs, but WEST fails to start for the handle that is bound to it.
+        *(put(minute, "GATE", "PAIRED", open_id=1) for minute in (500, 520, 540)),
     ]
+    events += [(500.1, "BANK.WEST", "TLS_ERROR"), (600, "BANK.WEST", "RUNNING")]
+    events += [(600, "BANK.WEST", "TLS_ERROR")]
     load(lake, tmp_path, puts, events)
-    assert doubts_of(route(lake)) == {("SHOP", "SHOP.GATE"): 2, ("GATE", "BANK.EAST"): 2}
+    inbound = [("GATE", "SHOP.GATE"), ("GATE", "APP.SVRCONN"), ("EAST", "BANK.EAST"), ("GATE", "")]
+    errors = (event_text(at(305), *channel, "TLS_ERROR") for channel in inbound)
+    (tmp_path / "inbound.json").write_text("".join(errors))
+    lake.load(tmp_path / "inbound.json")
+    assert doubts_of(route(lake)) == {
+        ("SHOP", "SHOP.GATE"): 2,
+        ("GATE", "BANK.EAST"): 2,
+        ("GATE", "BANK.WEST"): 3,
+    }
 
 
 @pytest.mark.full
@@ -177,6 +222,24 @@ def test_a_captured_depth_limits_the_messages_that_still_wait(lake, tmp_path, is
     assert progress(lake) == {("arrived_late", "EAST"): 12}
     assert lake.view("waits").where(f"left_at > '{at(3 * DAY):%F %T}Z'").count() == 0
     assert 12 in {doubt.size for doubt in lake.view("doubts").collect()}
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("max_depth", "doubts"), [(4, {("GATE", SCTQ): 2}), (6, {})])
+def test_a_lower_maxdepth_without_a_date_is_a_doubt_if_a_backlog_exceeds_it(
+    lake, tmp_path, max_depth, doubts
+):
+    # Only dumps are compared, and an ALTDATE marks these files as dumps.
+    more = ONLY_EAST | {
+        "DESK": "DEFINE QLOCAL(OLD) +\n* ALTDATE(2020-01-01) +\n* ALTTIME(01.00.00) +\n REPLACE"
+    }
+    for capture in (Capture(0, more=more), Capture(DAY, more=more, max_depth=max_depth)):
+        capture.ingest(lake, tmp_path)
+    events = [(minute, "BANK.EAST", "RETRYING") for minute in (10, 100)]
+    events += [(minute, "BANK.EAST", "RUNNING") for minute in (50, 150)]
+    puts = [put(minute, "DESK", "ORDERS") for minute in (*range(20, 26), *range(110, 113))]
+    load(lake, tmp_path, puts, events)
+    assert doubts_of(route(lake)) == doubts
 
 
 @pytest.mark.full

@@ -33,12 +33,13 @@ def at(minutes):
 
 
 def event_text(time, qmgr, channel, status):
-    """Return a channel event as amqsevt prints it."""
+    """Return a channel event as amqsevt prints it. TLS_ERROR stands for a Channel SSL Error."""
     qualifier = {"RETRYING": "Retry", "STOPPED": "Disabled", "INACTIVE": "OK"}.get(status)
     data = {"queueMgrName": qmgr, "channelName": channel}
+    reason = {"TLS_ERROR": 2371}.get(status, 2283 if qualifier else 2282)
     document = {
         "eventType": {"name": "Channel Event", "value": 46},
-        "eventReason": {"value": 2283 if qualifier else 2282},
+        "eventReason": {"value": reason},
         "eventCreation": {"epoch": int(time.timestamp())},
         "eventData": data
         | ({"reasonQualifier": f"Channel Stopped {qualifier}"} if qualifier else {}),
