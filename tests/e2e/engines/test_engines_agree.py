@@ -1,42 +1,199 @@
-"""The same worlds and questions on Sail and on Apache Spark: no row differs."""
+"""One history in a catalog on Apache Spark has the rows and answers of the embedded engine."""
 
 import json
-import os
-import subprocess
-import sys
+from collections import Counter
+from datetime import UTC, datetime
+from decimal import Decimal
 from pathlib import Path
+from typing import NamedTuple
 
 import pytest
-from e2e.engines.asked import questions
+from deltalake import DeltaTable
+from e2e.engines.answers import COMMANDS, answer_everything, plan_examples, run_command, run_day
+from e2e.engines.history import DAYS, RETURNS, TRACED_ON_DEPOT2
+from render.questions.asking import duck, rows_of, select_all
+from support.lakes.templates import run_embedded
+from support.platforms.spark_jobs import counting_jobs, temporary_schema
+from support.reference.records import number_of
 
-pytestmark = [pytest.mark.full, pytest.mark.spark, pytest.mark.timeout(1800)]
+import clwl_spark as cw
+from clwl_spark.pipeline.views.definitions import all_views
+from clwl_spark.render.questions.sql import all_questions
+from clwl_spark.spark.conf import with_settings
+from clwl_spark.tables import SNAPSHOT_CONTENT
 
-PROGRAM = Path(__file__).with_name("by_embedded.py")
-TESTS = PROGRAM.parents[2]
-PATHS = str(TESTS)
+pytestmark = [pytest.mark.full, pytest.mark.spark, pytest.mark.timeout(3600)]
+
+FILLED_TABLES = (
+    *("messages", "rejected_messages", "sightings", "observed_routes", "status_events"),
+    *("route_plans", "route_candidates", "outcomes", "hops", "hop_endings", "balance_history"),
+    *("paths", "path_counts", "held_messages", "held_paths", "held_counts"),
+    *("recorded_results", "recorded_counts", "timeline_gaps", "stored_doubts"),
+)
+
+
+class History(NamedTuple):
+    """The lake in the catalog, with each day's answer and the number of its Spark jobs by name."""
+
+    lake: object
+    schema: str
+    folder: Path
+    options: tuple
+    answers: dict
+    jobs: dict
 
 
 @pytest.fixture(scope="module")
-def answered(tmp_path_factory):
-    """The folder with the demo's lake, and what the embedded engine answered."""
-    folder = tmp_path_factory.mktemp("engines")
-    done = subprocess.run(
-        [sys.executable, str(PROGRAM), str(folder)],
-        env={**os.environ, "PYTHONPATH": PATHS},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    assert done.returncode == 0, done.stderr[-4000:]
-    return folder, json.loads((folder / "answers.json").read_text())
+def embedded_folder(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("embedded")
+    run_embedded(None, answer_everything, folder)
+    return folder
+
+
+@pytest.fixture(scope="module")
+def expected(embedded_folder):
+    return json.loads((embedded_folder / "answers.json").read_text())
+
+
+@pytest.fixture(scope="module")
+def history(spark, embedded_folder, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("catalog")
+    settings = {"checkpoints": str(tmp_path_factory.mktemp("checkpoints")), "state_partitions": 2}
+    with temporary_schema(spark, "parcels", folder) as schema:
+        options = (f"--catalog={schema}", *(f"--set={key}={settings[key]}" for key in settings))
+        answers = {}
+        jobs = {}
+        with with_settings(spark, {"spark.sql.adaptive.enabled": "true"}):
+            for day in DAYS:
+                with counting_jobs(spark) as jobs[day]:
+                    answers[day] = run_day(embedded_folder, day, *options)
+        with cw.lake(catalog=schema, spark=spark, settings=settings) as lake:
+            yield History(lake, schema, folder, options, answers, jobs)
+
+
+def stored_table(folder):
+    return DeltaTable(folder).to_pyarrow_dataset().to_table()
+
+
+def stored_rows(folder):
+    if not folder.exists():
+        return Counter()
+    table = stored_table(folder)
+    columns = sorted({*table.column_names} - {"run_id", "found_at"})
+    return Counter(map(repr, table.select(columns).to_pylist()))
+
+
+def comparable(rows):
+    """Count rows in a form that does not depend on an engine's types for numbers and times."""
+
+    def plain(value):
+        if isinstance(value, datetime):
+            return value.replace(tzinfo=value.tzinfo or UTC).timestamp()
+        if isinstance(value, float | Decimal):
+            return round(float(value), 9)
+        return repr(value) if isinstance(value, list | dict) else value
+
+    return Counter(tuple((name, plain(value)) for name, value in row.items()) for row in rows)
+
+
+@pytest.mark.parametrize("day", DAYS)
+def test_the_daily_job_finds_the_same(history, expected, day):
+    assert history.answers[day] == expected[day]
+
+
+def test_the_summary_of_a_day_takes_few_jobs(history):
+    jobs = history.jobs["tuesday"]
+    assert 0 < jobs["clwl daily: summary"] <= 15, jobs
+
+
+def test_the_outage_delays_and_fails_the_tutorials_messages(history):
+    progress = history.answers["tuesday"]["progress"]
+    assert (progress["arrived"], progress["arrived_late"], progress["failed"]) == (1991, 200, 143)
+
+
+def test_unproven_times_and_rejected_puts_are_doubts(history):
+    doubts = stored_table(history.folder / "stored_doubts").to_pylist()
+    assert Counter((doubt["kind"], doubt["subject"]) for doubt in doubts) == {
+        ("REJECTED_PUTS", "NO_SNAPSHOT"): 1,
+        ("INCOMPLETE_CHANGE", "RETURNS.IN"): 1,
+        ("UNPROVEN_OUTAGE", "RETAIL.HUB1"): 2,  # One for each start that no event shows in time.
+    }
+    sizes = {doubt["kind"]: doubt["size"] for doubt in doubts}
+    assert (sizes["REJECTED_PUTS"], sizes["INCOMPLETE_CHANGE"]) == (1, RETURNS)
+
+
+def test_a_partial_trace_moves_messages_but_keeps_the_shares(history):
+    puts = history.lake.view("puts").where("object_name = 'TRACKING'").collect()
+    hosts = {number_of(put): put.final_qmgr for put in puts}
+    assert {hosts[number] for number in TRACED_ON_DEPOT2} == {"DEPOT2"}
+    assert Counter(hosts.values()) == {"DEPOT1": 15, "DEPOT2": 6}  # Their weights are 50 and 20.
+
+
+def test_a_lower_weight_moves_some_of_the_recorded_bindings(expected):
+    """`test_a_command_answers_the_same` compares Spark's answer with this one."""
+    progress = expected["history"]["progress"]
+    assert (progress["before"]["failed"], progress["after"]["failed"]) == (10, 3)
+
+
+@pytest.mark.parametrize("table", [*FILLED_TABLES, *(table.name for table in SNAPSHOT_CONTENT)])
+def test_a_table_has_the_same_rows(history, embedded_folder, table):
+    rows = stored_rows(history.folder / table)
+    assert rows == stored_rows(embedded_folder / "lake" / table)
+    assert rows or table not in FILLED_TABLES
+
+
+def test_every_gate_has_the_same_verdict(history, embedded_folder):
+    def verdicts(lake):
+        results = stored_table(lake / "gate_results")
+        columns = ["gate", "scope", "snapshot_id", "verdict", "failing", "error"]
+        return comparable(results.select(columns).to_pylist())
+
+    assert verdicts(history.folder) == verdicts(embedded_folder / "lake")
+
+
+@pytest.mark.parametrize("name", COMMANDS)
+def test_a_command_answers_the_same(history, expected, name):
+    assert run_command(COMMANDS[name], *history.options) == expected[name]
+
+
+@pytest.fixture(scope="module")
+def duckdb_views(history):
+    """DuckDB on the catalog's tables, with the views that `clwl ask --sql` prints."""
+    folders = (log.parent for log in history.folder.glob("*/_delta_log"))
+    connection = duck({folder.name: stored_table(folder) for folder in folders})
+    return connection.execute(str(history.lake.sql_script()))
+
+
+@pytest.fixture(scope="module")
+def catalog_views(spark, history):
+    """Make the permanent views available by their names. The second call must replace them."""
+    history.lake.create_views()
+    run_command(("ask", "--create-views"), *history.options)
+    spark.sql(f"USE {history.schema}")
+    yield
+    spark.sql("USE default")
+
+
+@pytest.mark.usefixtures("catalog_views")
+@pytest.mark.parametrize("name", all_views())
+def test_a_permanent_view_has_its_comments_and_duckdbs_rows(spark, duckdb_views, name):
+    view = spark.table(name)
+    comments = {field.name: field.metadata.get("comment") for field in view.schema.fields}
+    assert comments == dict(all_views()[name].columns)
+    rows = view.toArrow().to_pylist()
+    assert comparable(rows) == comparable(rows_of(duckdb_views, select_all(name)))
+
+
+@pytest.mark.usefixtures("catalog_views")
+@pytest.mark.parametrize("name", all_questions())
+def test_a_question_has_duckdbs_answer(spark, duckdb_views, name):
+    sql = all_questions()[name].sql
+    rows = spark.sql(sql).toArrow().to_pylist()
+    assert comparable(rows) == comparable(rows_of(duckdb_views, sql))
 
 
 @pytest.mark.usefixtures("two_partitions")
-@pytest.mark.parametrize("name", questions())
-def test_no_row_differs(spark, answered, name):
-    folder, embedded = answered
-    found = questions()[name](spark, folder / "lake", folder / "spark" / name)
-    assert found.keys() == embedded[name].keys()
-    for table, rows in found.items():
-        assert rows == embedded[name][table], table
-    assert any(found.values()), "nothing was compared"
+def test_scenarios_and_random_clusters_have_the_same_plans(spark, expected, tmp_path):
+    planned = plan_examples(spark, tmp_path)
+    assert planned == expected["plans"]
+    assert all(planned.values())
