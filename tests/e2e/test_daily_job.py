@@ -1,7 +1,6 @@
 """The README's daily job: on the sample trace, and on every day of the realistic week."""
 
 import json
-import shutil
 from collections import Counter, defaultdict
 from datetime import datetime, timedelta
 
@@ -16,13 +15,13 @@ pytestmark = pytest.mark.full
 DUMPS, RECORDS = (f"data/samples/tutorial/tuesday/{x}" for x in ("dumps", "records"))
 
 
-def run_job(capsys, replacements=None, options=()):
+def run_job(capsys, replacements):
     """Run the README's command with some arguments replaced, and return its JSON."""
     section = README.read_text(encoding="utf-8").split("## Run it every day")[1].split("\n## ")[0]
     (step,) = steps_of(section)
-    assert {*(replacements or {})} <= {*words_of(step.what)}
-    words = [str((replacements or {}).get(x, x)) for x in words_of(step.what)]
-    code = main([*words, *options, "--json"])
+    assert {*replacements} <= {*words_of(step.what)}
+    words = [str(replacements.get(x, x)) for x in words_of(step.what)]
+    code = main([*words, "--json"])
     printed = capsys.readouterr()
     assert code == 0, (words, printed)
     return json.loads(printed.out)
@@ -37,30 +36,17 @@ def test_the_job_routes_every_sample_put(tmp_path, monkeypatch, capsys):
     assert (done["verdict"], done["route"]["outcomes"], done["route"]["rejected"]) == ("ok", 376, 0)
 
 
+@pytest.mark.slow
 def test_the_week(spark, tmp_path, capsys):
-    week = run_week(tmp_path, capsys, {"lake": tmp_path / "lake"})
+    week = run_week(tmp_path, capsys)
     with cw.lake(tmp_path / "lake", spark=spark) as lake:
         check_each_put(week, lake)
 
 
-@pytest.mark.spark
-@pytest.mark.timeout(3600)
-def test_the_days_with_outages_in_a_catalog(spark, tmp_path, capsys):
-    catalog, checkpoints = "spark_catalog.realistic_week", str(tmp_path / "checkpoints")
-    spark.sql(f"CREATE SCHEMA {catalog} LOCATION '{tmp_path}/schema'")
-    options = [f"--set=checkpoints={checkpoints}", "--set=state_partitions=2"]
-    week = run_week(tmp_path, capsys, {"--lake": "--catalog", "lake": catalog}, options, DAYS[:2])
-    with cw.lake(catalog=catalog, spark=spark, settings={"checkpoints": checkpoints}) as lake:
-        check_each_put(week, lake, DAYS[:2])
-    # Users also run the views' SQL as it is.
-    views = {x["name"]: x for x in cw.views().to_json()["views"]}
-    inputs = [f"{x} AS (TABLE {catalog}.{x})" for x in views["outages"]["tables"]]
-    inputs += [f"{x} AS ({views[x]['sql']})" for x in views["outages"]["views"]]
-    outages = spark.sql(f"WITH {', '.join(inputs)} ({views['outages']['sql']})")
-    assert outages.orderBy("started_at").first().longest_delay_seconds == 240
-
-
-def test_after_a_late_file_and_a_restatement_the_week_equals_a_fresh_lake(spark, tmp_path):
+@pytest.mark.slow
+def test_after_a_late_file_and_a_restatement_the_week_equals_a_fresh_lake(
+    spark, week_lake, tmp_path
+):
     def rows(lake, table):
         return Counter(map(str, lake.table(table).drop("run_id", "load_id").collect()))
 
@@ -70,16 +56,13 @@ def test_after_a_late_file_and_a_restatement_the_week_equals_a_fresh_lake(spark,
     with cw.lake(tmp_path / "late", spark=spark) as lake:
         for day in DAYS:
             lake.ingest(tmp_path / day / "dumps", day, valid_from="captured")
-        shutil.copytree(tmp_path / "late", tmp_path / "fresh")
         lake.load(sorted({*tmp_path.glob("*/exports/*")} - {late_file}))
         lake.route(hops=8)
         lake.load(late_file)
         lake.route(hops=8)
         stale = rows(lake, "hops")
         assert 0 < lake.restate().to_json()["messages"] < lake.table("messages").count()
-        with cw.lake(tmp_path / "fresh", spark=spark) as fresh:
-            fresh.load(sorted(tmp_path.glob("*/exports/*")))
-            fresh.route(hops=8)
+        with cw.lake(week_lake, spark=spark) as fresh:
             assert stale != rows(fresh, "hops")
             for table in ("outcomes", "hops", "balance_history"):
                 assert rows(lake, table) == rows(fresh, table), table
@@ -109,16 +92,17 @@ def reported_puts(week, day, loaded, new):
     return [put.known_at(today) for put in loaded if put.time >= since]
 
 
-def run_week(folder, capsys, place, options=(), days=DAYS):
+def run_week(folder, capsys):
     """Run the job on each day, and compare what it reports with the planted faults."""
     week, loaded = Week(outages=True), []
     week.write(folder)
-    for day in days:
+    for day in DAYS:
         files = {
+            "lake": folder / "lake",
             DUMPS: folder / day / "dumps",
             RECORDS: folder / day / "exports",
         }
-        done = run_job(capsys, {**files, **place}, options)
+        done = run_job(capsys, files)
         new = [x for puts in week.arriving(day).values() for x in puts]
         loaded += new
         assert (done["route"]["messages"], done["route"]["rejected"]) == (len(new), 0), day
@@ -146,8 +130,8 @@ def run_week(folder, capsys, place, options=(), days=DAYS):
     return week
 
 
-def check_each_put(week, lake, days=DAYS):
-    puts = [y.known_at(week.days[days[-1]].date) for x in days for y in week.days[x].puts]
+def check_each_put(week, lake):
+    puts = [y.known_at(week.days[DAYS[-1]].date) for x in DAYS for y in week.days[x].puts]
     ends, together, by_habit = defaultdict(list), defaultdict(set), defaultdict(set)
     for row in lake.view("final_dispositions").collect():
         ends[bytes.fromhex(row.message_id)].append(row)

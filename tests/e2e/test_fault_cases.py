@@ -140,7 +140,9 @@ def begun_by_spark(killed: Killed, tmp_path_factory: pytest.TempPathFactory) -> 
 
 
 @pytest.mark.spark
-@pytest.mark.parametrize("damage", [flip, cut, remove])
+@pytest.mark.parametrize(
+    "damage", [flip, *(pytest.param(each, marks=pytest.mark.soak) for each in (cut, remove))]
+)
 def test_case_06_a_file_of_spark_s_state_is_damaged(
     killed: Killed, begun_by_spark: Begun, tmp_path: Path, damage: Callable[[Path], None]
 ) -> None:
@@ -152,8 +154,15 @@ def test_case_06_a_file_of_spark_s_state_is_damaged(
 
 
 @pytest.mark.spark
-@pytest.mark.parametrize("folder", ["offsets", "commits"])
-@pytest.mark.parametrize("damage", [cut, remove])
+@pytest.mark.parametrize(
+    ("folder", "damage"),
+    [
+        ("commits", remove),
+        pytest.param("commits", cut, marks=pytest.mark.soak),
+        pytest.param("offsets", remove, marks=pytest.mark.soak),
+        pytest.param("offsets", cut, marks=pytest.mark.soak),
+    ],
+)
 def test_case_07_spark_s_offsets_or_commits_are_damaged(
     killed: Killed,
     begun_by_spark: Begun,

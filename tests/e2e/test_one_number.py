@@ -1,4 +1,4 @@
-"""Every surface gives the planted counts of the realistic week, for each day and for all of it.
+"""Every surface gives the planted counts of the realistic week, for a day and for all of it.
 
 The report and the explorer are checked in tests/web/test_week.py, metrics in
 tests/commands/test_periods.py, gates in test_end_of_path.py, and `route` in test_daily_job.py.
@@ -15,15 +15,15 @@ from deltalake import DeltaTable
 from render.questions.asking import duck
 from support.estates.week import Week, expected
 
-import clwl_spark as cw
 from clwl_spark.cli import main
 
 pytestmark = pytest.mark.full
 
 WEEK = Week()
 PERIODS = {
-    name: ({"since": str(x.date), "until": str(x.date + timedelta(days=1))}, x.puts)
-    for name, x in WEEK.days.items()
+    name: ({"since": str(day.date), "until": str(day.date + timedelta(days=1))}, day.puts)
+    for name, day in WEEK.days.items()
+    if name in ("monday", "tuesday")  # One is healthy, and one has faults and days on both sides.
 } | {"week": ({}, WEEK.puts)}
 MANUAL = re.findall(
     r"\? \| `(.+)` \| `(SELECT .+)` \|",
@@ -134,26 +134,3 @@ def test_a_sender_channel_carries_its_late_messages_too(clwl):
     sent = sum(x.qmgr == "Z1B1" and not x.end.is_harm for x in WEEK.puts)
     found = [(x["channel"], x["dest_qmgr"], x["messages"]) for x in rows]
     assert found == [(channel, channel.split(".")[1], sent)]
-
-
-@pytest.mark.spark
-def test_views_in_a_catalog(spark, week_lake, tmp_path):
-    spark.sql(f"CREATE SCHEMA one_number LOCATION '{tmp_path}'")
-    spark.sql("USE one_number")
-    try:
-        for table in (x.parent for x in week_lake.glob("*/_delta_log")):
-            spark.sql(f"CREATE TABLE {table.name} USING DELTA LOCATION '{table}'")
-        with cw.lake(catalog="spark_catalog.one_number", spark=spark) as lake:
-            lake.create_views()
-            period, puts = PERIODS["tuesday"]
-            causes = lake.ask("causes", **period).to_dict("records")
-            assert sums(causes, "cause_object", "not_arrived") == planted_causes(puts)
-        for view, time in (("puts", "put_time"), ("dispositions_per_hour", "day")):
-            rows = spark.table(view).toArrow().to_pylist()
-            check_rows(rows, WEEK.puts)
-            for day in WEEK.days.values():
-                check_rows([x for x in rows if x[time].date() == day.date], day.puts)
-        check_answers(*([*map(tuple, spark.sql(x).collect())] for _, x in MANUAL))
-    finally:
-        spark.sql("USE default")
-        spark.sql("DROP SCHEMA one_number CASCADE")

@@ -90,6 +90,7 @@ def test_the_driver_holds_rows_that_the_workers_store_out_of_its_sight(
     assert [x["log_level"] for x in logs] == ["warning"]
 
 
+@pytest.mark.parametrize("session", ["classic"], indirect=True)
 def test_a_batch_stays_the_same_while_its_tables_are_written(spark, session, tmp_path):
     for name in ("APP", "ONE", "TWO"):
         text = f"DEFINE CHANNEL(TO.{name}) CHLTYPE(CLUSRCVR) CLUSTER(C) CONNAME('{name}')\n"

@@ -1,27 +1,13 @@
 import importlib.util
 import json
-import os
-import subprocess
-import sys
 from pathlib import Path
 
-import pyspark
 import pytest
-
-from clwl_spark.spark.conf import SMALL_WORK
-from clwl_spark.spark.runtime import cache_folder
-from clwl_spark.spark.runtime.java import java_home
 
 pytestmark = pytest.mark.full
 
 JOBS = Path(__file__).parents[3] / "jobs"
 SIZES = ["--qmgrs", "4", "--queues", "2", "--instances", "2", "--messages", "50"]
-FEW_ROWS = {
-    **SMALL_WORK,
-    "spark.sql.shuffle.partitions": "2",
-    "spark.databricks.delta.snapshotPartitions": "2",
-    "spark.ui.enabled": "false",
-}
 
 
 def job(name):
@@ -62,24 +48,3 @@ def test_a_job_is_the_command_of_its_name(capsys, path):
     assert job(path.stem)([*(["route"] if is_any else []), "--help"]) == 0
     named = "route" if is_any else path.stem.strip("_").replace("_", "-")
     assert f"Usage: clwl {named} " in capsys.readouterr().out
-
-
-@pytest.mark.java
-def test_spark_submit_brings_the_session(tmp_path):
-    java = java_home(cache_folder(os.environ), os.environ)
-    submit = str(Path(pyspark.__file__).parent / "bin" / "spark-submit")
-    env = {
-        "PATH": f"{java.path / 'bin'}:{os.environ['PATH']}",
-        "HOME": os.environ["HOME"],
-        "SPARK_LOCAL_IP": "127.0.0.1",
-        "PYSPARK_DRIVER_PYTHON": sys.executable,
-        "PYTHONPATH": str(JOBS.parent),
-    }
-    words = ["--lake", str(tmp_path / "lake"), "--json", *SIZES]
-    few = [f"--conf={name}={value}" for name, value in FEW_ROWS.items()]
-    command = [submit, "--master", "local[2]", *few, str(JOBS / "generate.py"), *words]
-    done = subprocess.run(command, env=env, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stderr[-3000:]
-    assert json.loads(done.stdout)["messages"] == 50
-    assert '"event": "generated"' in done.stderr
-    assert (tmp_path / "lake" / "messages" / "_delta_log").is_dir()

@@ -102,6 +102,7 @@ def generated(tmp_path_factory):
     return lake
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", FAULTS)
 def test_each_message_is_routed_once_whatever_goes_wrong(place, server, proxy, generated, kind):
     copy_files(str(generated), place.removeprefix("s3://"), destination_filesystem=server.files())
@@ -141,6 +142,7 @@ def in_its_batch(place, server, proxy, generated):
         held.over.set()
 
 
+@pytest.mark.slow
 def test_a_second_run_leaves_the_batch_to_the_one_that_lives(place, proxy, in_its_batch, capsys):
     first, go_on = in_its_batch
     proxy.seen.clear()
@@ -153,6 +155,7 @@ def test_a_second_run_leaves_the_batch_to_the_one_that_lives(place, proxy, in_it
     assert not is_file(f"{place}/runs/{HEARTBEAT}")
 
 
+@pytest.mark.slow
 def test_a_run_that_was_killed_is_gone_on_with(place, in_its_batch, monkeypatch):
     monkeypatch.setattr("clwl_spark.pipeline.ledger.lock.SILENT_BEATS", 1)
     first, _ = in_its_batch
@@ -175,6 +178,7 @@ def test_a_row_is_there_once_though_the_answer_to_its_commit_is_lost(place, prox
     assert ids(folder) == ["A-0"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seconds", [1.05, 1.3, 2.5])
 def test_a_commit_whose_time_is_up_is_there_once_whenever_it_arrives(place, proxy, seconds):
     folder = f"{place}/snapshots"
@@ -206,6 +210,7 @@ def test_a_commit_that_arrives_just_after_it_was_looked_for_is_not_made_again(
     assert ids(folder) == ["A-0"]
 
 
+@pytest.mark.slow
 def test_a_commit_that_is_always_late_is_sent_as_often_as_the_settings_say(place, proxy):
     folder = f"{place}/snapshots"
     create_in_folder(folder, SNAPSHOTS)
@@ -269,6 +274,7 @@ def test_a_listing_that_never_has_it_is_an_error(place, proxy, monkeypatch):
         delta_table(folder)
 
 
+@pytest.mark.slow
 def test_a_store_that_does_not_answer_is_no_empty_lake(place, proxy, capsys):
     proxy.faults.append(Fault(lambda _: True, "refused", 10_000))
     words = ["route", "--lake", place, "--set", "storage.retries=1", "--verbose"]
@@ -300,6 +306,7 @@ PLANTED = {
 """What the environment of a command may have, beside the keys of its store."""
 
 
+@pytest.mark.slow
 def test_secrets_are_in_nothing_that_is_said_or_written(place, server, tmp_path):
     said = []
     words = ["--lake", place, "--verbose", "--log", "json"]

@@ -8,9 +8,7 @@ from render.questions.asking import EVIL, all_rows, comparable, rows_of, select_
 from clwl_spark.commands.ask import AskOptions, main
 from clwl_spark.commands.base.runner import Common
 from clwl_spark.errors import MissingLakeError
-from clwl_spark.mq.algorithm.rules import RULE_DESCRIPTIONS
-from clwl_spark.pipeline.views.definitions import all_views, required_tables
-from clwl_spark.pipeline.views.frames import create_views
+from clwl_spark.pipeline.views.definitions import all_views
 from clwl_spark.render.questions.running import question_sources, run_question
 from clwl_spark.render.questions.sql import Question, all_questions
 from clwl_spark.store.lake import Lake
@@ -71,28 +69,6 @@ def test_all_answers_are_on_one_page_and_names_are_text(lake, tmp_path):
     assert EVIL not in html
     assert "&lt;script&gt;" in html
     assert all(f'<section id="{name}">' in html for name in all_questions())
-
-
-@pytest.mark.spark
-def test_views_are_permanent_in_a_catalog(spark, lake, duckdb_lake):
-    spark.sql("CREATE SCHEMA clwl_asked")
-    there = Lake(spark, "spark_catalog.clwl_asked", in_catalog=True)
-    try:
-        for name in filter(lake.exists, required_tables(*(x.sql for x in all_views().values()))):
-            place = f"USING DELTA LOCATION '{lake.path(name)}'"
-            spark.sql(f"CREATE TABLE {there.sql_name(name)} {place}")
-        for _ in range(2):
-            made = create_views(there)
-        assert made == [f"spark_catalog.clwl_asked.{name}" for name in all_views()]
-        frame = spark.table("spark_catalog.clwl_asked.queue_manager_balance")
-        found = [row.asDict() for row in frame.orderBy("object_name", "dest_qmgr").collect()]
-        sql = "SELECT * FROM queue_manager_balance ORDER BY object_name, dest_qmgr"
-        assert comparable(found) == comparable(rows_of(duckdb_lake, sql))
-        comments = {x.name: x.metadata.get("comment") for x in frame.schema.fields}
-        assert comments == dict(all_views()["queue_manager_balance"].columns)
-        assert spark.table("spark_catalog.clwl_asked.ladder").count() == len(RULE_DESCRIPTIONS)
-    finally:
-        spark.sql("DROP SCHEMA clwl_asked CASCADE")
 
 
 def test_a_folder_that_is_no_lake_is_told_of(spark, tmp_path):

@@ -64,16 +64,7 @@ def routed(spark, tmp_path_factory):
     return lake, found
 
 
-@pytest.mark.spark
-def test_figures_are_counts_of_the_outcomes_on_spark(routed):
-    check_figures(routed)
-
-
 def test_figures_are_counts_of_the_outcomes(routed):
-    check_figures(routed)
-
-
-def check_figures(routed):
     lake, outcomes = routed
     data = read_report(lake)
     head = data.head

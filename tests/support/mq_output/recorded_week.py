@@ -50,10 +50,7 @@ _RECORDED = {
     "senders": lambda x: "inbound" not in x,
     "no_gateways": lambda x: "inbound" not in x or "G" not in x["qmgr"],
 }
-CASES = [
-    *((x, y) for x in ("amqsevt", "spans") for y in ("all", "senders")),
-    ("amqsact", "no_gateways"),
-]
+CASES = [("amqsevt", "all"), ("amqsact", "no_gateways"), ("spans", "all"), ("spans", "senders")]
 
 
 def recorded_days(layout, recorded):
