@@ -69,7 +69,7 @@ from clwl_spark.spark.frames import repartition_by_number
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema
 
-STATISTICS: Final = "figures"
+STATISTICS: Final = "statistics"
 _ROUTED: Final = pa.schema(
     [
         (KIND, pa.string()),

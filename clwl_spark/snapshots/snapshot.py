@@ -514,17 +514,22 @@ class _SenderFilters:
 
 
 def _filters_without_topics(senders: _SenderFilters, hosts: set[str]) -> dict[str, Condition]:
-    """Return the row filters for puts that publish nothing, and can reach only these hosts."""
+    """Return the row filters for puts that publish nothing, and can reach only these hosts.
+
+    Each filter is named after its table. All of the senders' own DISPLAY output is kept.
+    """
 
     def queue_managers(col: ColumnByName) -> AnyColumn:
         # A workload exit reads the QMID of each destination.
         return is_in(col(c.QMGR), hosts) | (col(c.QSGNAME) != "")
 
     def cluster_channels(col: ColumnByName) -> AnyColumn:
+        # Besides the hosts' channels, the senders need those of the full repositories.
         is_needed = is_in(col(c.QMGR), hosts) | (col(c.QMTYPE) == QmType.REPOS.value)
         return senders.display(col) | (senders.see(col) & is_needed)
 
     def channel_status(col: ColumnByName) -> AnyColumn:
+        # Only a cluster sender to another queue manager cannot affect these puts.
         is_receiver = col(c.CHLTYPE) != ChannelType.CLUSSDR.value
         return senders.own(col) & (is_in(col(c.REMOTE_QMGR), hosts) | is_receiver)
 

@@ -42,7 +42,12 @@ from clwl_spark.snapshots.snapshot import MAX_ROWS_IN_MEMORY, Snapshot
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER, TOPOLOGY_DEFAULTS
 from clwl_spark.spark.conf import interpreting
-from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_hand, to_arrow
+from clwl_spark.spark.frames import (
+    collect_rows,
+    frame_from_arrow,
+    frame_from_rows,
+    to_arrow,
+)
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
@@ -520,10 +525,7 @@ def collect_if_small(frames: Mapping[str, DataFrame], max_rows: int) -> dict[str
     """Collect DataFrames as sorted Arrow tables; empty if one has more than `max_rows` rows."""
 
     def collect(name: str) -> pa.Table:
-        rows = rows_at_hand(frames[name])
-        if rows is None:
-            rows = to_arrow(frames[name].limit(max_rows + 1))
-        return _sort_rows(rows)
+        return _sort_rows(collect_rows(frames[name], max_rows + 1))
 
     if not frames:
         return {}

@@ -28,7 +28,7 @@ from clwl_spark.routing.transport.window import Payloads, Window, has_tied_neigh
 from clwl_spark.tables import columns as c
 
 KEY: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
-IS_LOOKED_UP: Final = "told"
+IS_LOOKED_UP: Final = "is_looked_up"
 IS_TWICE: Final = "is_twice"
 LOOKUP_SCHEMA: Final = pa.schema(
     [
