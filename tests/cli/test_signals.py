@@ -12,8 +12,7 @@ from pathlib import Path
 import psutil
 import pytest
 from support.estates.small_worlds import messages, queue, rcvr, tables
-from support.kills.killed_lakes import environment
-from support.kills.whole_runs import clwl, complains
+from support.kills.killed_lakes import clwl, complains, environment
 from support.lakes.templates import lake_with
 from support.random_cases.worlds import put_rows
 

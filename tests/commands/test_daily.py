@@ -8,7 +8,7 @@ from contextlib import chdir
 from pathlib import Path
 
 import pytest
-from support.kills.pipeline_lakes import after_each_write
+from support.kills.writes import watching_writes
 
 import clwl_spark as cw
 from clwl_spark.cli import main
@@ -139,11 +139,11 @@ with cw.lake("lake", engine="embedded", settings={"embedded_rows": 1}) as lake:
 
 @pytest.mark.core
 def test_an_internal_error_exits_with_3_and_the_retry_reports_the_day(job):
-    def crash():
+    def crash(_lake, _table):
         raise ZeroDivisionError
 
     write_day(2, "GOOD", "TYPO", "TYPO")
-    with after_each_write(crash):
+    with watching_writes(after=crash):
         assert job(*BOTH) == (3, None)
     code, done = job(*BOTH, "--report=pages")
     assert (code, done["verdict"], done["route"]["messages"]) == (0, "harm", 3)

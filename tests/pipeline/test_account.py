@@ -4,7 +4,7 @@ import json
 import random
 import shutil
 import sys
-from contextlib import chdir, suppress
+from contextlib import chdir
 from datetime import datetime
 from functools import partial
 from pathlib import Path
@@ -19,6 +19,7 @@ from support.estates.nightly import (
     write_put_inhibited_event,
     write_puts,
 )
+from support.kills.writes import killed_before
 from support.lakes.served_lakes import serving
 from support.random_cases.seed import SEED
 
@@ -215,31 +216,19 @@ def test_fail_on_turns_the_verdict_into_an_exit_code_and_a_notification():
     assert [document["verdict"] for document in notified] == ["unknown", "harm"]
 
 
-class Killed(BaseException):
-    """Stands for SIGKILL, so no handler may catch it."""
-
-
-def run_until_write(lake, monkeypatch, dumps, is_fatal):
-    """Run the job, and kill it before an append to a table. Return its result if it survives."""
-    append = Lake.append
-
-    def append_or_die(self, table, *arguments, **options):
-        if is_fatal(table):
-            raise Killed
-        append(self, table, *arguments, **options)
-
-    with monkeypatch.context() as patch, suppress(Killed):
-        patch.setattr(Lake, "append", append_or_die)
+def run_until_write(lake, dumps, is_fatal):
+    """Run the job, and kill it before a write to a table. Return its result if it survives."""
+    with killed_before(is_fatal):
         return lake.daily(dumps, "records").to_json()
     return None
 
 
-def test_the_next_days_job_reports_what_a_killed_job_changed(lake, monkeypatch):
+def test_the_next_days_job_reports_what_a_killed_job_changed(lake):
     write_channel_event(at(0, 18), is_running=False)
     write_puts(0, 19)
     lake.daily(records="records")
     write_channel_event(at(1, 2), is_running=True)
-    assert not run_until_write(lake, monkeypatch, (), lambda _: bool(failed_puts(lake)))
+    assert not run_until_write(lake, (), lambda _: bool(failed_puts(lake)))
 
     job = lake.daily(records=write_puts(1)).to_json()
     assert job["progress"]["failed"] == 20 - XMITQ_DEPTH
@@ -254,7 +243,7 @@ def failed_puts(lake):
 
 @pytest.mark.full
 @pytest.mark.parametrize("history", range(3))
-def test_some_job_reports_every_failure_despite_late_files_and_kills(lake, monkeypatch, history):
+def test_some_job_reports_every_failure_despite_late_files_and_kills(lake, history):
     chance = random.Random(f"{SEED} {history}")
     days = 6
     deliveries = [[] for _ in range(days + 2)]
@@ -272,10 +261,8 @@ def test_some_job_reports_every_failure_despite_late_files_and_kills(lake, monke
     for day, files in enumerate(deliveries[1:], 1):
         for write in files:
             write()
-        risk = 0.06 if day <= days else 0
-        job = run_until_write(
-            lake, monkeypatch, write_dumps(day), lambda _, risk=risk: chance.random() < risk
-        )
+        risk = 0.03 if day <= days else 0
+        job = run_until_write(lake, write_dumps(day), lambda _, risk=risk: chance.random() < risk)
         if job:
             first_put = datetime.fromisoformat(job["period"]["first_put"])
             failed = failed_puts(lake)

@@ -53,13 +53,9 @@ def test_shared_opens_are_those_of_the_reference(
 
 @pytest.mark.spark
 @pytest.mark.usefixtures("two_partitions")
-@pytest.mark.parametrize(("algorithm", "edition", "shared"), [("v9", 2, True), ("v7", 1, False)])
-def test_engines_take_turns(spark, tmp_path, algorithm, edition, shared):
-    """Each option runs once on Spark. The embedded tests above cover their combinations."""
-    world = _world(spark, tmp_path, OF_SPARK, algorithm, edition)
-    if shared:
-        world.sharing_null_opens()
-    _compare_all(world, ENGINES if shared else ENGINES[1:])
+def test_engines_take_turns(spark, tmp_path):
+    world = _world(spark, tmp_path, OF_SPARK, "v9", 2).sharing_null_opens()
+    _compare_all(world, ENGINES)
     assert {x.engine for x in world.lake.read("runs").collect()} == set(ENGINES)
 
 

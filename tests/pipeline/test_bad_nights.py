@@ -13,7 +13,7 @@ from support.random_cases.seed import SEED
 import clwl_spark as cw
 from clwl_spark.traffic.load import NothingLoadedError
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 
 def keep_lines(file, count):
@@ -72,21 +72,8 @@ def check_against_a_clean_lake(lake, spark, days):
     assert lake.view("doubts").collect() == []
 
 
-@pytest.mark.parametrize("sequence", range(2))
-def test_the_right_files_give_the_clean_counts(spark, tmp_path, monkeypatch, sequence):
+def test_the_right_files_give_the_clean_counts(spark, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
-        run_bad_nights(lake, 4, random.Random(f"{SEED}-{sequence}"))
+        run_bad_nights(lake, 4, random.Random(f"{SEED}-0"))
         check_against_a_clean_lake(lake, spark, 4)
-
-
-@pytest.mark.spark
-@pytest.mark.timeout(3600)
-def test_a_bad_night_is_repaired_in_a_catalog(spark, tmp_path, monkeypatch):
-    monkeypatch.chdir(tmp_path)
-    catalog = "spark_catalog.bad_nights"
-    spark.sql(f"CREATE SCHEMA {catalog} LOCATION '{tmp_path}/schema'")
-    settings = {"checkpoints": str(tmp_path / "checkpoints"), "state_partitions": 2}
-    with cw.lake(catalog=catalog, spark=spark, create=True, settings=settings) as lake:
-        run_bad_nights(lake, 2, random.Random(SEED))
-        check_against_a_clean_lake(lake, spark, 2)

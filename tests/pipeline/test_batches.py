@@ -12,6 +12,7 @@ from support.random_cases.worlds import World, put_rows
 
 from clwl_spark.pipeline.ledger import runs
 from clwl_spark.pipeline.run import RouteOptions, route
+from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.embedded import scratch_folder
 
 pytestmark = pytest.mark.full
@@ -67,25 +68,16 @@ def test_many_batches_are_one_batch(
 
 @pytest.mark.fault(16)
 @pytest.mark.spark
-@pytest.mark.parametrize(("partitions", "arrow_rows", "memory_mib"), [(1, 7, 1), (7, 10_000, 512)])
-def test_partitions_arrow_sizes_and_memory_change_nothing(
-    spark: SparkSession,
-    tmp_path: Path,
-    planned: World,
-    partitions: int,
-    arrow_rows: int,
-    memory_mib: int,
-) -> None:
-    before = spark.conf.get("spark.sql.execution.arrow.maxRecordsPerBatch")
-    spark.conf.set("spark.sql.execution.arrow.maxRecordsPerBatch", str(arrow_rows))
-    try:
-        world = World.made(spark, tmp_path, _cases(3), "v9")
-        share_plans(planned.lake, world.lake)
-        world.append("messages", world.batch(0)[::-1], files=5)
-        world.route(state_partitions=partitions, worker_memory_mib=memory_mib)
-        assert _outcomes(world) == _outcomes(planned)
-    finally:
-        spark.conf.set("spark.sql.execution.arrow.maxRecordsPerBatch", str(before))
+def test_partitions_arrow_sizes_and_memory_change_nothing(spark, tmp_path):
+    whole = World.made(spark, tmp_path / "whole", _cases(3), "v9")
+    whole.append("messages", whole.batch(0))
+    whole.route(engine="embedded")
+    world = World.made(spark, tmp_path / "cut", _cases(3), "v9")
+    share_plans(whole.lake, world.lake)
+    world.append("messages", world.batch(0)[::-1], files=5)
+    with with_settings(spark, {"spark.sql.execution.arrow.maxRecordsPerBatch": "7"}):
+        world.route(engine="spark", state_partitions=2, worker_memory_mib=1)
+    assert _outcomes(world) == _outcomes(whole)
 
 
 @pytest.mark.fault(16)

@@ -5,7 +5,8 @@ import uuid
 from unittest import mock
 
 import pytest
-from support.kills.pipeline_lakes import KilledError, Pipeline
+from support.kills.pipeline_lakes import Pipeline
+from support.kills.writes import KilledError, killed_after
 
 from clwl_spark.pipeline import commit
 from clwl_spark.pipeline.ledger.progress import newest_mark
@@ -22,7 +23,7 @@ def route_until(pipeline, function):
         pipeline.route()
 
 
-def test_kills_between_the_claim_and_the_finish(spark, tmp_path):
+def test_kills_between_the_claim_and_the_finish_and_during_a_restatement(spark, tmp_path):
     pipeline = Pipeline(spark, tmp_path, catalog=f"spark_catalog.kills_{uuid.uuid4().hex}")
     spark.sql(f"CREATE SCHEMA {pipeline.lake.root}")
     pipeline.ingest(0)
@@ -53,3 +54,11 @@ def test_kills_between_the_claim_and_the_finish(spark, tmp_path):
     runs = pipeline.lake.in_memory("runs").sort_by("batch_id").to_pylist()
     assert [(x["status"], x["messages"]) for x in runs] == [("DONE", x) for x in (7, 14, 7)]
     assert dict(runs[-1]["stream"])["numInputRows"] == 7
+
+    # Only in a catalog does Spark itself replace and delete a period's rows.
+    pipeline.ingest(3.3)
+    with killed_after("outcomes") as kill:
+        pipeline.api.restate()
+    assert kill.happened
+    pipeline.expire(2)
+    assert pipeline.results() == pipeline.fresh()

@@ -1,4 +1,4 @@
-"""A day with an unchanged cluster is not planned again, and starts few Spark jobs."""
+"""A day with an unchanged cluster is not planned again."""
 
 from collections import Counter
 
@@ -8,15 +8,11 @@ import pytest
 import clwl_spark as cw
 from clwl_spark.planning.plans import Planner
 from clwl_spark.routing.plans import plan_maker
-from clwl_spark.spark.conf import with_settings
 
 pytestmark = pytest.mark.full
 
-MOST_JOBS = 130
-SPARKS_DEFAULTS = {"spark.sql.adaptive.enabled": "true", "spark.sql.shuffle.partitions": "200"}
 
-
-def run_day(lake, folder, day, weight=25, *, validate=False):
+def run_day(lake, folder, day, weight=25):
     folder.mkdir(exist_ok=True)
     for qmgr, own in {"APP": 50, "BIG": 50, "SMALL": weight}.items():
         script = f"DEFINE CHANNEL(TO.{qmgr}) CHLTYPE(CLUSRCVR) CLUSTER(K) CLWLWGHT({own})"
@@ -25,8 +21,6 @@ def run_day(lake, folder, day, weight=25, *, validate=False):
             script += "ALTER QMGR REPOS(K)\nDEFINE QLOCAL(Q) CLUSTER(K) DEFBIND(NOTFIXED)\n"
         (folder / f"{qmgr}.mqsc").write_text(script)
     lake.ingest(folder, f"day{day}", valid_from=f"2026-03-0{day}T06:00:00Z")
-    if validate:
-        lake.validate(f"day{day}").raise_if_failed()
     put = {"qmgr": "APP", "put_time": f"2026-03-0{day}T09:00:00Z", "object_name": "Q"}
     lake.load_frame(pd.DataFrame({**put, "put_seq": range(60 * day, 60 * day + 60)}))
     lake.route()
@@ -50,24 +44,3 @@ def test_only_a_changed_cluster_or_release_is_planned(spark, tmp_path, monkeypat
         monkeypatch.setattr(plan_maker, "__version__", "99")
         run_day(lake, tmp_path / "in", 4, weight=50)
         assert len(calls) == 3
-
-
-@pytest.mark.spark
-def test_a_day_in_a_catalog_starts_few_jobs_and_leaves_the_settings(spark, tmp_path):
-    jobs = spark.sparkContext._jsc.sc().dagScheduler().numTotalJobs
-    place = {"catalog": "spark_catalog.daily", "settings": {"checkpoints": str(tmp_path / "c")}}
-    try:
-        with (
-            with_settings(spark, SPARKS_DEFAULTS),
-            cw.lake(**place, spark=spark, create=True) as lake,
-        ):
-            settings = spark.conf.getAll
-            run_day(lake, tmp_path / "in", 1, validate=True)
-            before = jobs()
-            run_day(lake, tmp_path / "in", 2, validate=True)
-            assert jobs() - before <= MOST_JOBS
-            changed = {name for name, _ in spark.conf.getAll.items() ^ settings.items()}
-            assert changed <= {"spark.databricks.delta.lastCommitVersionInSession"}
-            assert split(lake, 2) == {"BIG": 40, "SMALL": 20}
-    finally:
-        spark.sql("DROP SCHEMA IF EXISTS spark_catalog.daily CASCADE")

@@ -48,6 +48,7 @@ def test_a_kill_after_a_commit_loses_and_doubles_nothing(
     killed.check(world)
 
 
+@pytest.mark.soak
 def test_kills_without_hops_lose_and_double_nothing(spark, tmp_path):
     killed = Killed(spark, tmp_path, random_cases(5, 25), hops=0)
     world = killed.copy(tmp_path / "lake")
@@ -70,41 +71,27 @@ def test_kills_at_random_moments_lose_and_double_nothing(killed: Killed, tmp_pat
 
 @pytest.mark.fault(2)
 @pytest.mark.spark
-@pytest.mark.parametrize(
-    ("kills", "engine"),
-    [
-        ([("embedded", "route_candidates"), ("spark", "outcomes")], "spark"),
-        ([("embedded", "route_plans"), ("spark", "outcomes")], "arrow"),
-        ([("spark", "router_memory")], "embedded"),
-    ],
-)
-def test_another_engine_goes_on_with_what_was_killed(
-    killed: Killed, tmp_path: Path, kills: list[tuple[str, str]], engine: str
-) -> None:
-    """Each kill of an engine of Spark's starts a Java."""
+def test_spark_resumes_what_either_engine_left(killed: Killed, tmp_path: Path) -> None:
+    """Each kill of Spark starts a JVM, so `make soak` has the other combinations."""
     world = killed.copy(tmp_path / "lake")
-    for other, table in kills:
-        killed.kill(world, f"after:{table}", other)
-    world.route(engine=engine)
+    killed.kill(world, "after:route_candidates", "embedded")
+    killed.kill(world, "after:outcomes", "spark")
+    world.route(engine="spark")
     killed.check(world)
 
 
 @pytest.mark.fault(4)
 @pytest.mark.spark
-def test_a_lost_checkpoint_is_begun_anew(killed: Killed, tmp_path: Path) -> None:
+def test_a_lost_checkpoint_is_recreated_and_one_that_is_ahead_is_rejected(
+    killed: Killed, tmp_path: Path
+) -> None:
     world = killed.planned_copy(tmp_path / "lake")
     shutil.rmtree(world.lake.checkpoint_root)
+    older = shutil.copytree(world.lake.root, tmp_path / "older")
     world.route(engine="spark")
     killed.check(world)
 
-
-@pytest.mark.spark
-def test_a_checkpoint_that_is_ahead_is_refused(killed: Killed, tmp_path: Path) -> None:
-    world = killed.planned_copy(tmp_path / "lake")
-    shutil.copytree(world.lake.root, tmp_path / "older")
-    world.route(engine="spark")
-    older = Lake(killed.spark, str(tmp_path / "older"), checkpoints=world.lake.checkpoint_root)
-    world.lake = older
+    world.lake = Lake(killed.spark, str(older), checkpoints=world.lake.checkpoint_root)
     with pytest.raises(LakeStateError, match="checkpoint"):
         world.route(engine="spark")
 

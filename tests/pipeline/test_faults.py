@@ -18,8 +18,7 @@ from deltalake import DeltaTable
 from pyspark.errors import PySparkException
 from pyspark.sql import functions as F
 from support.estates.small_worlds import NOON
-from support.kills.killed_lakes import Killed
-from support.kills.whole_runs import can_mount, clwl, complains, goes_on, route
+from support.kills.killed_lakes import Killed, can_mount, clwl, complains, goes_on, route
 from support.lakes.templates import lake_with
 from support.random_cases.worlds import World, put_rows
 
@@ -28,7 +27,7 @@ from clwl_spark.errors import CannotWriteError, OutOfMemoryError
 from clwl_spark.pipeline.run import explaining_failures
 from clwl_spark.tables import OUTCOMES
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 CELLS = {"string": "A", "bigint": 1, "int": 0, "boolean": False, "binary": b"1", "timestamp": NOON}
 SMALL_FILE = 16 * 1024
@@ -212,11 +211,8 @@ def test_home_and_caches_that_cannot_be_written(killed: Killed, tmp_path: Path) 
     goes_on(killed, world, env=caches, before=read_only)
 
 
-@pytest.mark.parametrize("name", ["a 'b' \"c\" 100%", "ü ß\u2003€𝄞 #?&;", "$HOME`x`"])
-def test_folders_of_any_name_in_any_locale_and_zone(
-    killed: Killed, tmp_path: Path, name: str
-) -> None:
-    world = killed.copy(tmp_path / name)
+def test_folders_of_any_name_in_any_locale_and_zone(killed: Killed, tmp_path: Path) -> None:
+    world = killed.copy(tmp_path / "a 'b' \"c\" 100%" / "ü ß\u2003€𝄞 #?&;" / "$HOME`x`")
     goes_on(killed, world, env={"LANG": "C", "LC_ALL": "C", "TZ": "America/New_York"})
 
 

@@ -8,8 +8,7 @@ from pathlib import Path
 import pyarrow as pa
 import pytest
 from deltalake import DeltaTable, write_deltalake
-from support.kills.killed_lakes import Killed
-from support.kills.whole_runs import clwl, complains, goes_on, route
+from support.kills.killed_lakes import Killed, clwl, complains, goes_on, route
 from support.random_cases.worlds import World
 
 from clwl_spark.errors import LakeStateError
@@ -17,7 +16,7 @@ from clwl_spark.pipeline.engines.choose import count_waiting
 from clwl_spark.pipeline.ledger.progress import newest_mark
 from clwl_spark.pipeline.ledger.runs import begin_run, claim
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 
 def test_messages_are_found_in_newer_files_where_theirs_were_put_together(

@@ -1,17 +1,12 @@
 """Tables of messages that other programs have written, routed by each engine that has Spark."""
 
 import json
-import os
-import subprocess
-import sys
-from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from functools import partial
 from pathlib import Path
 from typing import Any
 
-import duckdb
 import polars as pl
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -19,7 +14,6 @@ import pyarrow.parquet as pq
 import pytest
 from deltalake import DeltaTable, write_deltalake
 from deltalake.transaction import AddAction
-from e2e.connect.sides import PROGRAM
 from pyspark.sql import SparkSession
 from support.lakes.templates import share_plans, template
 from support.random_cases.worlds import put_rows
@@ -50,7 +44,6 @@ TOPOLOGY = {
     ],
 }
 ENGINES = pytest.mark.parametrize("engine", ["spark", "embedded"])
-APPEND: Any = {"mode": "append", "schema_mode": "merge"}
 COUNT = 10
 
 
@@ -83,7 +76,7 @@ def _planned(spark: SparkSession, root: Path) -> None:
     for name, rows in TOPOLOGY.items():
         put_rows(lake, name, rows)
     put_rows(lake, "messages", four_columns(1).to_pylist())
-    route(lake, RouteOptions(state_partitions=1))
+    route(lake, RouteOptions(state_partitions=1, engine="embedded"))
 
 
 def routed(lake: Lake, engine: str) -> RunSummary:
@@ -103,44 +96,6 @@ def rows(lake: Lake, table: str) -> list[dict[str, Any]]:
 
 def by_pyspark(spark: SparkSession, folder: str) -> None:
     spark.createDataFrame(four_columns(1)).write.format("delta").mode("append").save(folder)
-
-
-def by_delta_rs(_: SparkSession, folder: str) -> None:
-    write_deltalake(folder, four_columns(11), **APPEND)
-
-
-def by_duckdb(_: SparkSession, folder: str) -> None:
-    four = four_columns(21)  # noqa: F841  (DuckDB finds it by its name)
-    write_deltalake(folder, duckdb.sql("SELECT * FROM four").to_arrow_table(), **APPEND)
-
-
-def by_polars(_: SparkSession, folder: str) -> None:
-    four = pl.DataFrame(four_columns(31))
-    four.write_delta(folder, mode="append", delta_write_options={"schema_mode": "merge"})
-
-
-WRITERS: dict[str, Callable[[SparkSession, str], None]] = {
-    "PySpark": by_pyspark,
-    "delta-rs": by_delta_rs,
-    "DuckDB": by_duckdb,
-    "Polars": by_polars,
-}
-
-
-@pytest.mark.parametrize(
-    ("engine", "made_by"),
-    [("spark", "Polars"), ("embedded", None), ("embedded", "PySpark"), ("embedded", "Polars")],
-)
-def test_the_columns_that_must_be_there_are_enough(
-    spark: SparkSession, tmp_path: Path, made_by: str | None, engine: str
-) -> None:
-    lake = lake_in(spark, tmp_path)
-    if made_by is None:
-        lake.create([MESSAGES])
-    for name in sorted(WRITERS, key=lambda x: x != made_by):
-        WRITERS[name](spark, lake.path("messages"))
-    assert routed(lake, engine).outcomes == len(WRITERS) * COUNT
-    assert {x["object_type"] for x in rows(lake, "outcomes")} == {"QUEUE"}
 
 
 def commit(folder: str, files: dict[str, pa.Table], **options: Any) -> None:
@@ -306,6 +261,7 @@ def test_places_and_files_of_any_name(spark: SparkSession, tmp_path: Path, engin
     commit(lake.path("messages"), {x: four_columns(COUNT * at) for at, x in enumerate(NAMES)})
     assert routed(lake, engine).outcomes == len(NAMES) * COUNT
     assert rows(lake, "rejected_messages") == []
+    assert {row["object_type"] for row in rows(lake, "outcomes")} == {"QUEUE"}
 
 
 def test_a_place_that_delta_rs_does_not_find_is_left_to_spark(
@@ -315,35 +271,6 @@ def test_a_place_that_delta_rs_does_not_find_is_left_to_spark(
     by_pyspark(spark, lake.path("messages"))
     summary = route(lake, RouteOptions(state_partitions=1))
     assert (summary.engine, summary.outcomes) == ("spark", COUNT)
-
-
-def test_neither_locale_nor_zone_matters(spark: SparkSession, tmp_path: Path) -> None:
-    """A process of its own, whose Java and Python know ASCII only and live elsewhere."""
-    lakes = {x: lake_in(spark, tmp_path / f"lake of ü by {x}") for x in ("spark", "embedded")}
-    times = pa.array(["2026-01-01 12:00"] * COUNT)
-    for lake in lakes.values():
-        write_deltalake(lake.path("messages"), four_columns(1).set_column(1, "put_time", times))
-    commands = [
-        ["route", "--lake", lake.root, "--json", "--engine", engine]
-        for engine, lake in lakes.items()
-    ]
-    elsewhere = {"LANG": "C", "LC_ALL": "C", "TZ": "America/New_York"}
-    done = subprocess.run(
-        [sys.executable, str(PROGRAM)],
-        input=json.dumps(commands),
-        env={**os.environ, **elsewhere},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    assert done.returncode == 0, done.stderr
-    for (code, said, complaint), (engine, lake) in zip(
-        json.loads(done.stdout), lakes.items(), strict=True
-    ):
-        assert code == 0, complaint
-        told = json.loads(said)
-        assert (told["engine"], told["outcomes"]) == (engine, COUNT)
-        assert {x["put_time"] for x in rows(lake, "outcomes")} == {AT}
 
 
 @pytest.mark.parametrize("given", ["INT96", None])

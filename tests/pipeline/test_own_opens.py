@@ -22,21 +22,15 @@ def lake_of_opens(spark, folder):
 
 
 @pytest.mark.spark
-def test_spark_counts_them_too(spark, tmp_path):
-    lake = lake_of_opens(spark, tmp_path / "lake")
-    put_rows(lake, "messages", [message("GATE", "Q", n, bind="ON_OPEN") for n in range(4)])
-    assert route(lake, RouteOptions(state_partitions=2, engine="spark")).own_opens == 4
-    assert [x["own_opens"] for x in lake.rows("runs")] == [4]
-
-
-@pytest.mark.spark
-def test_what_spark_says_of_a_stream_is_in_its_run(spark, tmp_path):
+def test_a_run_on_spark_stores_its_own_opens_and_the_streams_figures(spark, tmp_path):
     lake = lake_of_opens(spark, tmp_path / "lake")
     for first in (0, 4):
-        put_rows(lake, "messages", [message("GATE", "Q", first + n) for n in range(4)])
+        puts = [message("GATE", "Q", first + n, bind="ON_OPEN") for n in range(4)]
+        put_rows(lake, "messages", puts)
         summary = route(lake, RouteOptions(state_partitions=2, engine="spark"))
-        assert summary.messages == 4
+        assert (summary.messages, summary.own_opens) == (4, 4)
     runs = lake.rows("runs")
+    assert [run["own_opens"] for run in runs] == [4, 4]
     told = [dict(x["stream"]) for x in runs]
     assert [x["status"] for x in runs] == ["DONE", "DONE"]
     assert [x["numInputRows"] for x in told] == [4, 4]

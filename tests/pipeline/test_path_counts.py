@@ -6,21 +6,20 @@ from datetime import timedelta
 
 import pytest
 from deltalake import DeltaTable
-from support.kills.pipeline_lakes import DAYS, KilledError, Pipeline, after_each_write, day
+from support.kills.pipeline_lakes import DAYS, Pipeline, day
+from support.kills.writes import killed_after
 from support.random_cases.seed import SEED
 
 from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.counts.recount import recount
 from clwl_spark.pipeline.counts.stored import stored_counts
 from clwl_spark.pipeline.counts.writing import refresh_counts
-from clwl_spark.pipeline.views.frames import create_views
-from clwl_spark.spark.conf import with_settings
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.time_ranges import ALWAYS, TimeRanges
 from clwl_spark.tables.timestamps import DAY, HOUR, to_epoch_micros
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 ROUTE = ("qmgr", "object_name", "snapshot_id", "plan_id", "reason", "dest_qmgr", "channel", "bound")
 KEYS = {
@@ -29,9 +28,9 @@ KEYS = {
 }
 
 
-def pipeline_with_bursts(spark, folder, seed=0, catalog=""):
+def pipeline_with_bursts(spark, folder, seed=0):
     """Return a pipeline whose puts come in bursts, so that periods can cut their buckets."""
-    pipeline, chance = Pipeline(spark, folder, seed, 8, catalog), random.Random(seed)
+    pipeline, chance = Pipeline(spark, folder, seed, 8), random.Random(seed)
     pipeline.puts = [
         x
         | {
@@ -77,18 +76,6 @@ def assert_all_stored(lake):
     assert_equal_to_detail(lake)
 
 
-def kill_after(pipeline, table, operation):
-    """Stop an operation as soon as it has committed to a table."""
-    version = pipeline.lake.version(table)
-
-    def check():
-        if pipeline.lake.version(table) > version:
-            raise KilledError
-
-    with after_each_write(check):
-        operation()
-
-
 @pytest.mark.core
 def test_counts_equal_the_detail_for_any_period_after_any_steps(spark, tmp_path):
     pipeline, chance = pipeline_with_bursts(spark, tmp_path, SEED), random.Random(SEED)
@@ -98,10 +85,12 @@ def test_counts_equal_the_detail_for_any_period_after_any_steps(spark, tmp_path)
 
     def killed_run():
         pipeline.load(4, 1)
-        kill_after(pipeline, chance.choice(commits), pipeline.route)
+        with killed_after(chance.choice(commits)):
+            pipeline.route()
 
     def killed_restatement():
-        kill_after(pipeline, chance.choice(commits), lambda: pipeline.api.restate(since=day(2)))
+        with killed_after(chance.choice(commits)):
+            pipeline.api.restate(since=day(2))
 
     def late_snapshot():
         pipeline.ingest(chance.uniform(2, 3))
@@ -155,34 +144,6 @@ def test_a_recount_gives_the_rows_that_the_walk_stored(spark, tmp_path, monkeypa
     assert [*pipeline.api.ask("arrivals", object_name=f"AMQ.{2:016X}")["messages"]] == [1]
 
 
-@pytest.mark.spark
-def test_counts_in_a_catalog_survive_a_kill_and_a_delete(spark, tmp_path, monkeypatch):
-    monkeypatch.setattr("clwl_spark.pipeline.engines.spark._COLLECTED_COUNTS", 0)
-    schema = "spark_catalog.path_counts"
-    pipeline = pipeline_with_bursts(spark, tmp_path, catalog=schema)
-    lake = pipeline.lake
-    pipeline.load(0, 1)
-    pipeline.route()
-    assert_all_stored(lake)
-    pipeline.load(1, 1)
-    kill_after(pipeline, "hops", pipeline.route)
-    (outdated,) = stored_counts(lake).outdated.spans()
-    assert day(1) <= outdated.since < outdated.until < day(2)
-    assert_equal_to_detail(lake, TimeSpan(pipeline.puts[3]["put_time"]), HOUR)
-    pipeline.route()
-    assert_all_stored(lake)
-    create_views(lake)
-    with with_settings(spark, {"spark.sql.session.timeZone": "Pacific/Auckland"}):
-        second_day = spark.table(f"{schema}.traffic").where("put_date = '2026-03-02'")
-        assert second_day.groupBy().sum("messages").first() == (84,)
-    lake.delete("hops", "put_seq", 9)
-    (outdated,) = stored_counts(lake).outdated.spans()
-    assert day(0) <= outdated.since < outdated.until < day(1)
-    assert_equal_to_detail(lake)
-    refresh_counts(lake)
-    assert_all_stored(lake)
-
-
 @pytest.mark.quick
 def test_time_ranges_are_sets():
     chance = random.Random(SEED)
@@ -208,7 +169,8 @@ def test_a_recount_in_parts_resumes_after_a_kill(spark, tmp_path, monkeypatch):
     pipeline.route()
     lake = pipeline.lake
     DeltaTable(lake.path("paths")).update({"dest_qmgr": "'X'"})
-    kill_after(pipeline, "count_marks", lambda: refresh_counts(lake))
+    with killed_after("count_marks"):
+        refresh_counts(lake)
     assert stored_counts(lake).outdated
     assert_equal_to_detail(lake)
     refresh_counts(lake)

@@ -1,4 +1,4 @@
-"""The tables outside Spark, in a catalog, and as others write them."""
+"""The routed tables as other programs read them, and runs that follow new messages."""
 
 import itertools
 import shutil
@@ -72,38 +72,6 @@ def test_delta_rs_and_duckdb_read_what_was_routed(spark: SparkSession, tmp_path:
     assert routed.column_names == OUTCOMES.names
 
 
-@pytest.mark.spark
-def test_a_catalog_lake_gives_the_same(spark: SparkSession, tmp_path: Path) -> None:
-    spark.sql(f"CREATE SCHEMA IF NOT EXISTS clwl_test LOCATION '{tmp_path / 'schema'}'")
-    lake = Lake(spark, "spark_catalog.clwl_test", True, str(tmp_path / "checkpoints"))
-    try:
-        _fill(lake)
-        assert route(lake, RouteOptions(state_partitions=1)).outcomes == 8
-        comments = spark.sql("DESCRIBE TABLE spark_catalog.clwl_test.outcomes").collect()
-        assert all(row["comment"] for row in comments if row["col_name"] in OUTCOMES.names)
-    finally:
-        spark.sql("DROP SCHEMA clwl_test CASCADE")
-
-
-def test_messages_that_another_writer_made_are_routed(spark: SparkSession, tmp_path: Path) -> None:
-    lake = Lake(spark, str(tmp_path))
-    lake.create([SNAPSHOTS, CLUSTER_CHANNELS, QUEUES])
-    for name, rows in _tables().items():
-        put_rows(lake, name, rows)
-    rows = [{name: row.get(name) for name in MESSAGES.names} for row in _messages(4)]
-    schema = pa.schema(
-        [
-            (x.name, {"string": pa.string(), "bigint": pa.int64(), "int": pa.int64()}.get(x.type)
-             or {"binary": pa.binary(), "boolean": pa.bool_()}.get(x.type)
-             or pa.timestamp("us", tz="UTC"))
-            for x in MESSAGES.columns
-        ]
-    )  # fmt: skip
-    write_deltalake(lake.path("messages"), pa.Table.from_pylist(rows, schema=schema))
-    assert route(lake, RouteOptions(state_partitions=1)).by_reason == {"0": 4}
-
-
-@pytest.mark.spark
 def test_following_takes_what_comes_and_a_snapshot_from_its_moment_on(
     spark: SparkSession, tmp_path: Path
 ) -> None:
@@ -151,6 +119,7 @@ def test_a_run_with_nothing_new_commits_nothing(spark: SparkSession, tmp_path: P
     assert route(lake, RouteOptions(state_partitions=1)).messages == 2
 
 
+@pytest.mark.slow
 def test_messages_that_were_only_moved_are_nothing_new(spark: SparkSession, tmp_path: Path) -> None:
     lake = Lake(spark, str(tmp_path))
     _fill(lake)
@@ -167,6 +136,7 @@ def test_messages_that_were_only_moved_are_nothing_new(spark: SparkSession, tmp_
     assert lake.read("outcomes").count() == 12
 
 
+@pytest.mark.slow
 def test_what_was_planned_is_not_planned_again_while_following(
     spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -229,6 +199,7 @@ def test_following_sees_messages_that_were_made_anew_or_are_gone(
         next(batches)
 
 
+@pytest.mark.slow
 def test_the_files_of_runs_do_not_grow_with_the_batches(
     spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -246,6 +217,7 @@ def test_the_files_of_runs_do_not_grow_with_the_batches(
     assert runs == [(0, "DONE", 8), *((x, "DONE", 1) for x in range(1, 5))]
 
 
+@pytest.mark.slow
 def test_a_run_that_ends_before_the_commit_of_its_compaction_is_not_routed_again(
     spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

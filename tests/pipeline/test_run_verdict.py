@@ -9,7 +9,7 @@ from clwl_spark.cli import main
 from clwl_spark.pipeline import commit
 from clwl_spark.pipeline.route_lake import RouteTotals
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 
 @pytest.fixture
@@ -37,18 +37,9 @@ def counts(document):
 
 @pytest.mark.quick
 def test_a_late_file_has_its_own_verdict(lake, put, capsys):
-    check_late_file("embedded", lake, put, capsys)
-
-
-@pytest.mark.spark
-def test_a_late_file_has_its_own_verdict_on_spark(lake, put, capsys):
-    check_late_file("spark", lake, put, capsys)
-
-
-def check_late_file(engine, lake, put, capsys):
     put("TYPO", 1, 3, 5)
     first = lake.route(hops=2)
-    assert (first.engine, first.verdict) == (engine, "harm")
+    assert (first.engine, first.verdict) == ("embedded", "harm")
     assert first.to_json()["run"]["rejections"] == {"NO_SNAPSHOT": 1}
     put("Q", 2, 3, 4, 6)
     capsys.readouterr()

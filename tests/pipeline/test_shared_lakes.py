@@ -10,9 +10,9 @@ from support.kills.shared_lakes import (
     SPARK_ONLY,
     SharedLake,
     drawn_steps,
-    killed_after,
     play,
 )
+from support.kills.writes import killed_after
 from support.lakes.aged import grow_older
 from support.random_cases.seed import SEED
 
@@ -27,7 +27,7 @@ from clwl_spark.store.commits import why_unwritable
 from clwl_spark.store.retention import TRANSACTION_RETENTION
 from clwl_spark.tables import OUTCOMES
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 
 @pytest.fixture
@@ -78,18 +78,9 @@ def delete_and_restore(shared, name="messages"):
     table.restore(version)
 
 
-@pytest.mark.core
-def test_a_few_random_steps(shared):
-    play(shared, drawn_steps(SEED, 12))
-
-
+@pytest.mark.soak
 def test_many_random_steps(shared):
     play(shared, drawn_steps(SEED + 1, 60))
-
-
-@pytest.mark.spark
-def test_random_steps_with_all_engines(shared):
-    play(shared, drawn_steps(SEED + 2, 15))
 
 
 @pytest.mark.core
@@ -197,8 +188,17 @@ def test_a_killed_batch_by_key_survives_the_compaction_of_its_outcomes(shared):
     play(shared, [])
 
 
-@pytest.mark.parametrize("point", ["runs", "outcomes", "router_memory"])
-@pytest.mark.parametrize("cleans_log", [False, True])
+@pytest.mark.parametrize(
+    ("point", "cleans_log"),
+    [
+        ("runs", False),
+        ("outcomes", True),
+        ("router_memory", False),
+        pytest.param("runs", True, marks=pytest.mark.soak),
+        pytest.param("outcomes", False, marks=pytest.mark.soak),
+        pytest.param("router_memory", True, marks=pytest.mark.soak),
+    ],
+)
 def test_a_killed_batch_survives_the_vacuum_of_its_messages(shared, point, cleans_log):
     shared.append()
     with killed_after(point):
@@ -274,13 +274,6 @@ def test_hops_are_followed_once_after_a_restore_and_after_expiry(shared):
     assert followed(shared) == [x for x in range(12) if x % 4]
     forget_transactions(shared, ["hops"])
     assert followed(shared) == [x for x in range(16) if x % 4]
-
-
-@pytest.mark.spark
-def test_spark_follows_restored_outcomes_once(shared):
-    followed(shared)
-    delete_and_restore(shared, "outcomes")
-    assert followed(shared) == [x for x in range(12) if x % 4]
 
 
 def test_not_null_on_outcomes_is_enforced(shared):

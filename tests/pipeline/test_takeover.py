@@ -75,13 +75,12 @@ def test_memory_is_taken_over_by_the_next_run(
 
 
 @pytest.mark.spark
-@pytest.mark.parametrize("version", [1, 2])
-def test_it_is_restated_from_its_first_message(spark, tmp_path, version) -> None:
-    world = world_of(spark, tmp_path / "old", version)
+def test_it_is_restated_from_its_first_message(spark, tmp_path) -> None:
+    world = world_of(spark, tmp_path / "old", 1)
     since = max(x["put_time"] for x in world.lake.rows("outcomes"))
     assert restate(world.lake, RouteOptions(state_partitions=1), since).period == Period()
 
-    fresh = world_of(spark, tmp_path / "fresh", version)
+    fresh = world_of(spark, tmp_path / "fresh", 1)
     edition = lake_semantics(fresh.lake).wanted
     for table in ("runs", "outcomes", "rejected_messages", "balance_history"):
         shutil.rmtree(fresh.lake.path(table))

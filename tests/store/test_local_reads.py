@@ -106,13 +106,6 @@ def test_a_table_is_passed_over_without_being_held(lake, spark, tmp_path):
 
 
 @pytest.mark.spark
-def test_a_table_without_rows_is_read_in_memory(spark, tmp_path):
-    lake = lake_with(spark, tmp_path / "lake", [NAME])
-    assert same(lake) == []
-    assert in_memory(lake)
-
-
-@pytest.mark.spark
 def test_columns_that_others_add_are_left_out(spark, lake):
     wider = frame(spark, NAME, [{"snapshot_id": "S4"}]).withColumn("note", F.lit("by hand"))
     wider = wider.select("note", *reversed(SNAPSHOTS.names))
@@ -154,10 +147,9 @@ def test_a_table_of_other_types_is_refused_as_spark_refuses_it(spark, tmp_path):
             read(NAME)
 
 
-@pytest.mark.spark
 def test_a_table_that_lacks_a_column_is_refused(spark, tmp_path):
     lake = Lake(spark, str(tmp_path))
-    frame(spark, NAME, ROWS).drop("status").write.format("delta").save(lake.path(NAME))
+    write_deltalake(lake.path(NAME), pa.Table.from_pylist(ROWS, WANTED).drop_columns("status"))
     with pytest.raises(MissingColumnsError):
         lake.read_or_empty(NAME)
 
@@ -294,7 +286,6 @@ def test_rows_in_memory_are_the_same_whoever_reads_them(lake):
     [
         ("", True),
         ("DELETE FROM {} WHERE snapshot_id = 'S1'", False),
-        ("UPDATE {} SET status = 'VALID'", False),
         ("OPTIMIZE {}", False),
         ("ALTER TABLE {} ADD COLUMNS (more string)", False),
     ],

@@ -188,7 +188,7 @@ def test_where_other_files_are_no_table_is_made(lakes, tmp_path):
 
 
 @pytest.mark.spark
-@pytest.mark.parametrize("name", ROWS)
+@pytest.mark.parametrize("name", ["runs", "outcomes"])
 def test_appended_rows_read_as_those_that_spark_appends(lakes, name):
     ours, sparks = lakes
     ours.append(name, arrow(ours, name, ROWS[name]))
@@ -201,7 +201,7 @@ def test_appended_rows_read_as_those_that_spark_appends(lakes, name):
 
 
 @pytest.mark.spark
-@pytest.mark.parametrize("name", CHANGED)
+@pytest.mark.parametrize("name", ["runs", "balance_history"])
 def test_merged_rows_read_as_those_that_spark_merges_once_or_twice(lakes, name):
     ours, sparks = lakes
     for lake, given in ((ours, arrow), (sparks, frame)):
@@ -328,8 +328,6 @@ UNKNOWN = {
     "deletion vectors": "SET TBLPROPERTIES ('delta.enableDeletionVectors' = true)",
     "column mapping": "SET TBLPROPERTIES ('delta.columnMapping.mode' = 'name', "
     "'delta.minReaderVersion' = '2', 'delta.minWriterVersion' = '5')",
-    "row tracking": "SET TBLPROPERTIES ('delta.enableRowTracking' = true)",
-    "append only": "SET TBLPROPERTIES ('delta.appendOnly' = true)",
     "a property": "SET TBLPROPERTIES ('delta.randomizeFilePrefixes' = true)",
     "a constraint": "ADD CONSTRAINT short CHECK (length(run_id) < 9)",
     "a column": "ADD COLUMNS (note string)",

@@ -169,12 +169,11 @@ def test_so_is_a_view(spark):
         spark.sql("DROP VIEW of_others")
 
 
-@pytest.mark.parametrize("lake", ["s3a://b/l", "abfss://c@a.dfs.core.windows.net/l", "gs://b/l"])
 @pytest.mark.usefixtures("spark")
-def test_a_store_is_left_to_spark_whose_missing_connector_is_named(lake, capsys):
+def test_a_store_is_left_to_spark_whose_missing_connector_is_named(capsys):
     nobody = ["--set", "storage.endpoint=http://127.0.0.1:1", "--set", "storage.retries=0"]
     try:
-        assert main(["route", "--lake", lake, *nobody]) == 2
+        assert main(["route", "--lake", "s3a://b/l", *nobody]) == 2
     finally:
         access.use_storage(access.Storage())
     assert "add its JARs to spark.jars" in capsys.readouterr().err

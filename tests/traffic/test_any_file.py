@@ -17,6 +17,7 @@ import pytest
 from deltalake import write_deltalake
 from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
+from support.random_cases.seed import CASES
 from traffic.loading_laws import NOTHING, OPTIONS, check_loading, read
 from traffic.reader_samples import (
     CSV,
@@ -84,7 +85,7 @@ def test_lines_that_a_terminal_has_padded_give_the_same_rows(name):
 
 @pytest.mark.full
 @pytest.mark.parametrize("name", SAMPLES)
-@settings(max_examples=20, deadline=None)
+@settings(max_examples=CASES // 3, deadline=None)
 @given(st.floats(0, 1), st.floats(0, 1))
 def test_a_part_of_a_file_gives_rows_or_rejects(name, begin, end):
     data = SAMPLES[name]
@@ -95,7 +96,7 @@ def test_a_part_of_a_file_gives_rows_or_rejects(name, begin, end):
 
 @pytest.mark.full
 @pytest.mark.parametrize("name", SAMPLES)
-@settings(max_examples=30, deadline=None)
+@settings(max_examples=CASES // 3, deadline=None)
 @given(CHANGES)
 @example([(ALL["dspmqrtj"].index('ORDERS"') / len(ALL["dspmqrtj"]), 0, r"\ud800")])
 def test_an_altered_file_gives_rows_or_rejects(name, changes):
@@ -136,7 +137,7 @@ def altered(document, path, value, *, gone):
 
 @pytest.mark.full
 @pytest.mark.parametrize("name", DOCUMENTS)
-@settings(max_examples=40, deadline=None)
+@settings(max_examples=CASES // 3, deadline=None)
 @given(st.data())
 def test_a_document_with_another_value_or_a_key_missing_gives_rows_or_rejects(name, data):
     documents = DOCUMENTS[name]
@@ -179,6 +180,7 @@ def own_functions(module):
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.full
 def test_every_reader_is_met(tmp_path):
     """A reader that comes along has no sample yet, so that its functions are not entered."""

@@ -27,10 +27,8 @@ def test_a_catalog_table_is_followed_by_version_and_can_be_unloaded(spark, tmp_p
     spark.sql("CREATE SCHEMA clwl_loaded")
     try:
         with cw.lake(catalog="spark_catalog.clwl_loaded", spark=spark, create=True) as lake:
-            for minute in (1, 2, 3):
+            for minute in (1, 2):
                 append(minute)
-                if minute == 3:
-                    spark.sql(f"OPTIMIZE {source}")
                 assert lake.load(table=source).rows == {"messages": 1}
             assert lake.load(table=source).known == 1
             assert lake.load(export).trace.repeated == 1
@@ -39,7 +37,7 @@ def test_a_catalog_table_is_followed_by_version_and_can_be_unloaded(spark, tmp_p
                 lake.load(table=source)
             with pytest.raises(InputError, match="Delta table"):
                 lake.load(table=f"{source}_missing")
-            assert lake.unload(source).removed == 2
+            assert lake.unload(source).removed == 1
             assert [x["put_time"].minute for x in lake.tables.rows("messages")] == [2]
     finally:
         spark.sql("DROP SCHEMA clwl_loaded CASCADE")

@@ -1,15 +1,13 @@
 """Files that are damaged, corrected, written again or late."""
 
 import re
-import shutil
-from itertools import count
 from pathlib import Path
 from types import SimpleNamespace
 
 import pandas as pd
 import pytest
 from support.estates.nightly import at, write_dumps
-from support.kills.killed_loads import killed_after
+from support.kills.writes import killed_copies
 
 import clwl_spark as cw
 from clwl_spark.cli import main
@@ -148,22 +146,16 @@ def test_another_application_does_not_correct_a_damaged_export(lake):
     assert (len(hours(lake)), problems(lake)) == (10, ["INVALID"])
 
 
+@pytest.mark.slow
 @full
 def test_a_killed_repair_leaves_a_doubt_and_its_retry_completes_it(lake, spark):
     load(lake, puts([1], "TYPO") + puts([2, 3, 4]))
     Path("records/puts.csv").write_text(HEADER + puts([1, 2, 3, 4]))
-    for writes in count():
-        with cw.lake(shutil.copytree("lake", f"copy-{writes}"), spark=spark) as copy:
-            try:
-                with killed_after(writes):
-                    copy.load("records")
-                break
-            except KeyboardInterrupt:
-                assert len(hours(copy)) == 4 or problems(copy) == ["REPLACING"]
-            copy.load("records")
-            queues = copy.tables.in_memory("messages")["object_name"].to_pylist()
-            assert (queues, problems(copy)) == (["ORDERS"] * 4, [])
-    assert writes
+    for copy in killed_copies(spark, Path("lake"), "load", "records"):
+        assert len(hours(copy)) == 4 or problems(copy) == ["REPLACING"]
+        copy.load("records")
+        queues = copy.tables.in_memory("messages")["object_name"].to_pylist()
+        assert (queues, problems(copy)) == (["ORDERS"] * 4, [])
 
 
 @full
@@ -238,6 +230,7 @@ def test_markers_and_empty_exports_are_no_problem_even_in_a_retry(lake):
         assert (hours(lake), problems(lake)) == ([1], [])
 
 
+@pytest.mark.slow
 @full
 def test_the_job_routes_despite_an_empty_folder_and_applies_a_correction(lake, capsys):
     load(lake, puts([1, 2], "TYPO"))

@@ -1,6 +1,5 @@
 """A Spark job passes its own DataFrames to a lake, and gets the outcomes back."""
 
-from dataclasses import replace
 from datetime import UTC, datetime
 
 import pandas as pd
@@ -58,8 +57,8 @@ def put_seqs(frame):
     return sorted(row.put_seq for row in frame.collect())
 
 
-def run_job(context):
-    """Ingest, load and route twice, check each run's outcomes, and return the runs."""
+@pytest.mark.core
+def test_a_job_routes_its_own_dataframes(context):
     spark, tables = context.lake.spark, cluster(clwlrank=[None, 1, None])
     tables["queues"] = spark.createDataFrame(tables["queues"])
     assert ingest_frames(context.lake, tables, "monday", START).rows["cluster_channels"] == 3
@@ -73,12 +72,6 @@ def run_job(context):
     assert put_seqs(read_outcomes(context.lake, first)) == [1, 2, 3, 4]
     assert put_seqs(read_outcomes(context.lake, second.run_id)) == [4, 5, 6, 7]
     assert [x.dest_qmgr for x in read_outcomes(context.lake).collect()] == ["QM1"] * 8
-    return first, second
-
-
-@pytest.mark.core
-def test_a_job_routes_its_own_dataframes(context):
-    run_job(context)
     assert read_outcomes(context.lake, route_lake(context).summary).count() == 0
     with pytest.raises(UsageError, match="no run 'other'"):
         read_outcomes(context.lake, "other")
@@ -87,11 +80,11 @@ def test_a_job_routes_its_own_dataframes(context):
 
 
 @pytest.mark.spark
-def test_a_job_routes_its_own_dataframes_on_apache_spark(context, spark):
-    _, second = run_job(context)
-    # Only Spark reads a lake that is given as a URI, as it does one in a catalog.
-    by_uri = replace(context, source=Lake(spark, f"file://{context.lake.root}"))
-    assert put_seqs(read_outcomes(by_uri.lake, second)) == [4, 5, 6, 7]
+def test_spark_identifies_a_dataframe_as_the_embedded_engine_does(context, spark):
+    assert load_frame(context.lake, puts(spark, 1, 4)).load_id == "427e72b1c3f58724"
+    assert load_frame(context.lake, puts(spark, 1, 4).orderBy(F.desc("put_seq"))).already_loaded
+    overlapping = load_frame(context.lake, puts(spark, 4, 7))
+    assert (overlapping.messages, overlapping.reused) == (4, 1)
 
 
 @pytest.mark.parametrize(

@@ -419,6 +419,7 @@ def test_what_is_no_table_is_refused(load, tmp_path, text):
     assert "no usable records in 1 file(s)" in load(file, code=2)
 
 
+@pytest.mark.slow
 def test_the_sample_of_series_gives_the_messages_of_the_demo(lake, load):
     """But for those that routing would set aside: a bind that MQ does not have, no object."""
     sample = samples_folder() / "messages.csv"

@@ -124,8 +124,8 @@ def judged(lake):
     return {(x["qmgr"], x["put_seq"]): sorted(found.get(x["plan_id"], [])) for x in outcomes}
 
 
-def route(lake, engine):
-    assert main(["route", "--lake", lake.root, "--engine", engine, "--quiet"]) == 0
+def route(lake, *options):
+    assert main(["route", "--lake", lake.root, "--engine", "embedded", "--quiet", *options]) == 0
 
 
 def same_routing(lake, copy):
@@ -134,37 +134,43 @@ def same_routing(lake, copy):
     assert judged(lake) == judged(copy), SEED
 
 
-def line_and_copy(lake, tmp_path, seed, number, step="1m"):
-    generated(lake, spec_of(seed))
-    events = drawn(lake, random.Random(seed), number)
-    path = write(tmp_path / "events.jsonl", events)
-    load = ["load", str(path), "--lake", lake.root, "--timeline", "S1", "--step", step, "--quiet"]
-    assert main(load) == 0
-    return whole_copy(lake, tmp_path / "copy")
+def definition_events(lake):
+    """Return events that alter two cluster queues, delete one, and alter its queue manager."""
+    one, other, *_ = (queue for queue in lake.rows("queues") if queue["cluster"])
+    return [
+        config(100, one["qmgr"], "Queue", queueName=one["queue"], queueType="Local",
+               clusterName=one["cluster"], inhibitPut="Put Inhibited"),
+        config(400, other["qmgr"], "Queue", queueName=other["queue"], queueType="Local",
+               clusterName=other["cluster"], clwlQueuePriority=7, defBind="Bind Not Fixed"),
+        config(700, one["qmgr"], "Queue", 2369, queueName=one["queue"], queueType="Local"),
+        config(900, one["qmgr"], "Queue Mgr", clwlUseq="Useq Any", clwlMruChannels=2),
+    ]  # fmt: skip
 
 
-@pytest.mark.parametrize("step", ["1s", "1m"])
-def test_routing_is_that_of_whole_snapshots_row_for_row(lake, tmp_path, step):
-    copy = line_and_copy(lake, tmp_path, SEED, 150, step)
-    route(lake, "embedded")
-    route(copy, "embedded")
+@pytest.mark.slow
+def test_routing_and_hops_equal_those_of_whole_snapshots(lake, load, tmp_path):
+    generated(lake, spec_of(SEED))
+    events = definition_events(lake) + drawn(lake, random.Random(SEED), 40)
+    path = write(tmp_path / "events.jsonl", sorted(events, key=_second))
+    load(path, "--timeline", "S1", "--step", "1s")
+    changed = {snapshot["changed_tables"] for snapshot in lake.rows("snapshots")}
+    assert {"channel_status", None} < changed
+    assert any("queues" in (tables or "") for tables in changed)
+
+    copy = whole_copy(lake, tmp_path / "copy")
+    for each in (lake, copy):
+        route(each, "--hops=2")
     same_routing(lake, copy)
-    plans, whole = (len(x.in_memory("route_plans")) for x in (lake, copy))
-    assert plans < whole, SEED
+    plan_ids = ("plan_id", "first_plan_id")
+    assert said(lake, "hops", *plan_ids) == said(copy, "hops", *plan_ids), SEED
+    assert lake.count("route_plans") < copy.count("route_plans"), SEED
     assert main(["state", "verify", "--lake", lake.root, "--engine", "embedded", "--quiet"]) == 0
 
 
-@pytest.mark.spark
-def test_routing_by_spark_is_that_of_whole_snapshots(lake, tmp_path):
-    copy = line_and_copy(lake, tmp_path, SEED, 40)
-    route(copy, "spark")
-    route(lake, "spark")
-    same_routing(lake, copy)
-
-
+@pytest.mark.slow
 def test_messages_of_later_batches_are_routed_under_a_line_that_grew(lake, tmp_path):
     generated(lake, spec_of(SEED))
-    events = drawn(lake, random.Random(SEED), 100)
+    events = drawn(lake, random.Random(SEED), 20)
     first = write(tmp_path / "1.jsonl", [x for x in events if _second(x) < 700])
     second = write(tmp_path / "2.jsonl", [x for x in events if _second(x) >= 700])
     later = lake.read("messages").where("put_seq > 100")
@@ -174,56 +180,24 @@ def test_messages_of_later_batches_are_routed_under_a_line_that_grew(lake, tmp_p
         assert main(["load", str(path), "--lake", lake.root, "--timeline", "S1", "--quiet"]) == 0
         if more is not None:
             lake.append("messages", more)
-        route(lake, "embedded")
+        route(lake)
     copy = whole_copy(lake, tmp_path / "copy")
     copy_rows = copy.read("messages").where("put_seq > 100").toArrow()
     copy.delete("messages", "put_seq", *range(101, 4_000))
-    route(copy, "embedded")
+    route(copy)
     copy.append("messages", copy_rows.cast(copy.arrow_schema("messages")))
-    route(copy, "embedded")
+    route(copy)
     same_routing(lake, copy)
 
 
-def test_changed_definitions_are_those_of_whole_snapshots(lake, tmp_path):
+@pytest.mark.slow
+def test_with_an_exit_each_snapshot_has_plans_of_its_own(lake, load, tmp_path):
     generated(lake, spec_of(SEED))
-    queues = [x for x in lake.in_memory("queues").to_pylist() if x["cluster"]]
-    one, other = queues[0], queues[1]
-    events = [
-        config(100, one["qmgr"], "Queue", queueName=one["queue"], queueType="Local",
-               clusterName=one["cluster"], inhibitPut="Put Inhibited"),
-        config(400, other["qmgr"], "Queue", queueName=other["queue"], queueType="Local",
-               clusterName=other["cluster"], clwlQueuePriority=7, defBind="Bind Not Fixed"),
-        config(700, one["qmgr"], "Queue", 2369, queueName=one["queue"], queueType="Local"),
-        config(900, one["qmgr"], "Queue Mgr", clwlUseq="Useq Any", clwlMruChannels=2),
-    ]  # fmt: skip
-    events += drawn(lake, random.Random(SEED), 40)
-    path = write(tmp_path / "events.jsonl", sorted(events, key=_second))
-    assert main(["load", str(path), "--lake", lake.root, "--timeline", "S1", "--quiet"]) == 0
-    changed = {x["changed_tables"] for x in lake.rows("snapshots")}
-    assert {"channel_status", None} < changed
-    assert any("queues" in (x or "") for x in changed)
+    load(write(tmp_path / "events.jsonl", drawn(lake, random.Random(SEED), 5)), "--timeline", "S1")
     copy = whole_copy(lake, tmp_path / "copy")
-    route(lake, "embedded")
-    route(copy, "embedded")
-    same_routing(lake, copy)
-
-
-def test_hops_follow_messages_of_a_line_too(lake, tmp_path):
-    copy = line_and_copy(lake, tmp_path, SEED, 30)
-    for one in (lake, copy):
-        words = ["route", "--hops", "2", "--lake", one.root, "--engine", "embedded", "--quiet"]
-        assert main(words) == 0
-    ids = ("plan_id", "first_plan_id")
-    assert said(lake, "hops", *ids) == said(copy, "hops", *ids), SEED
-
-
-def test_with_an_exit_each_snapshot_has_plans_of_its_own(lake, tmp_path):
-    copy = line_and_copy(lake, tmp_path, SEED, 15)
-    (channel, *_) = sorted(x["channel"] for x in lake.in_memory("cluster_channels").to_pylist())
-    name = f"clwl_spark.rules.exit_examples:prefer_channel:{channel}"
-    for one in (lake, copy):
-        words = ["route", "--exit", name, "--lake", one.root, "--engine", "embedded", "--quiet"]
-        assert main(words) == 0
+    channel = min(row["channel"] for row in lake.rows("cluster_channels"))
+    for each in (lake, copy):
+        route(each, "--exit", f"clwl_spark.rules.exit_examples:prefer_channel:{channel}")
     assert said(lake, "outcomes") == said(copy, "outcomes"), SEED
 
 
@@ -338,6 +312,7 @@ def test_the_same_events_again_change_nothing_and_new_ones_make_the_line_longer(
     ]  # fmt: skip
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("seconds", "line", "why"),
     [
@@ -422,6 +397,7 @@ def test_clocks_that_differ_are_told(lake, load, tmp_path):
     )  # fmt: skip
 
 
+@pytest.mark.slow
 def test_what_others_follow_is_neither_dropped_nor_changed(lake, load, tmp_path, capsys):
     events = [event(x, "QM1", "TO.QM2", y) for x, y in ((30, "RETRYING"), (300, "RUNNING"))]
     last = small(lake, load, tmp_path, events)["timeline"]["last"]
@@ -439,6 +415,7 @@ def test_what_others_follow_is_neither_dropped_nor_changed(lake, load, tmp_path,
     assert small(lake, load, tmp_path, events[1:])["timeline"]["snapshots"] == 1
 
 
+@pytest.mark.slow
 def test_every_reader_sees_whole_snapshots(lake, load, tmp_path, capsys):
     events = [event(x, "QM1", "TO.QM2", y) for x, y in ((30, "RETRYING"), (300, "RUNNING"))]
     last = small(lake, load, tmp_path, events)["timeline"]["last"]

@@ -5,14 +5,15 @@ import random
 from collections import Counter
 from functools import reduce
 from operator import or_
+from pathlib import Path
 
 import pandas as pd
 import pytest
+from support.kills.writes import killed_copies
 from support.random_cases.seed import SEED
 
 import clwl_spark as cw
 from clwl_spark.errors import LakeStateError, UsageError
-from clwl_spark.store.lake import Lake
 
 pytestmark = pytest.mark.full
 
@@ -83,6 +84,7 @@ def test_rows_that_only_look_alike_are_kept(lake, write, supply):
     assert len(stored(lake)) == 3 + 6 + 1
 
 
+@pytest.mark.slow
 def test_any_loads_and_unloads_leave_the_union_of_the_files(lake, opened, write):
     draw = random.Random(SEED)
     puts = [[10 + at, *draw.choices(range(4), k=5)] for at in range(4)]
@@ -156,22 +158,18 @@ def test_a_load_of_an_earlier_release_is_not_guessed(lake, opened, write):
     assert minutes(lake) == [1]
 
 
-@pytest.mark.parametrize("step", ["delete", "merge"])
-def test_a_killed_unload_is_run_again(lake, opened, write, monkeypatch, step):
-    def killed(*_):
-        raise KeyboardInterrupt
-
-    opened.load(file := write("a", put(1), put(2), put(2)), write("b", put(2)))
-    with monkeypatch.context() as patch:
-        patch.setattr(Lake, step, killed)
-        with pytest.raises(KeyboardInterrupt):
-            opened.unload(file)
-    opened.unload(file)
-    assert minutes(lake) == [2]
-    opened.load(file)
-    assert sorted(minutes(lake)) == [1, 2, 2]
+@pytest.mark.slow
+def test_a_killed_unload_is_run_again(spark, lake, opened, write):
+    file = write("a", put(1), put(2), put(2))
+    opened.load(file, write("b", put(2)))
+    for copy in killed_copies(spark, Path(lake.root), "unload", file):
+        copy.unload(file)
+        assert minutes(copy.tables) == [2]
+        copy.load(file)
+        assert sorted(minutes(copy.tables)) == [1, 2, 2]
 
 
+@pytest.mark.slow
 def test_reloading_an_earlier_day_and_restating_gives_the_first_outcomes(lake, opened, write):
     def outcomes():
         return sorted((x["put_time"], x["dest_qmgr"]) for x in lake.rows("outcomes"))

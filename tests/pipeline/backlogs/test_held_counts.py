@@ -20,7 +20,6 @@ from clwl_spark.pipeline.backlogs.release import release_backlogs
 from clwl_spark.pipeline.counts.reading import Counts, read_counts
 from clwl_spark.pipeline.route_lake import route_with_hops
 from clwl_spark.routing.options import RouteOptions
-from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.store.marks import current_versions, read_mark, write_mark
 from clwl_spark.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.tables import COUNT_MARKS, PATH_COUNTS
@@ -102,6 +101,7 @@ def test_a_wait_ends_once_although_its_put_was_deleted(lake, folder, tmp_path):
 
 
 @pytest.mark.full
+@pytest.mark.slow
 @pytest.mark.parametrize("names", [("ORDERS", "PINNED"), ("ORDERS", "ORDERS")])
 def test_tied_puts_of_different_lengths_are_each_counted_once(lake, folder, tmp_path, names):
     schema = lake.tables.arrow_schema("messages")
@@ -151,17 +151,7 @@ def test_the_gate_finds_lost_and_repeated_endings(lake, folder, copies, counted)
 
 
 @pytest.mark.full
-@pytest.mark.spark
-def test_spark_counts_cut_periods_and_rejects_a_negative_count(lake, folder):
-    assert miscounted_messages(read_counts(lake.tables.during(TimeSpan(at(11.5), None)))).isEmpty()
-    assert progress_of(lake) == {"arrived": 2, "waiting": 4}
-    double(folder, HELD_COUNTS)
-    mark_as_valid(lake, HELD_MARKS, HELD_COUNTS)
-    with pytest.raises((PySparkException, Py4JJavaError), match="clwl maintain"):
-        lake.view("traffic").collect()
-
-
-@pytest.mark.full
+@pytest.mark.slow
 def test_random_clusters_pass_the_gate(spark, tmp_path):
     world = World.made(spark, tmp_path, random_cases(SEED, 20, 2, paths=True), "v9", 2)
     world.append("messages", [row for batch in world.batches() for row in world.batch(batch)])

@@ -7,13 +7,14 @@ from functools import partial
 import pytest
 from deltalake import write_deltalake
 from support.estates.outage_estate import HOSTS, SCTQ, Capture, at, load, put
-from support.kills.pipeline_lakes import killed_at
+from support.kills.writes import killed_after
+from support.lakes.counted_progress import stored_progress
 
 import clwl_spark as cw
 from clwl_spark.cli import main
 from clwl_spark.pipeline.backlogs import release
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 ALL_DOWN = {f"BANK.{x}": "RETRYING" for x in HOSTS}
 EAST_DOWN = {"BANK.EAST": "RETRYING"}
@@ -62,6 +63,9 @@ def test_released_messages_follow_the_gateways_recorded_handle(lake, day):
     puts = [put(x, "SHOP", "PINNED", recorded_route="GATE>WEST") for x in (1, 2, 3)]
     day(Capture(0, {"SHOP.GATE": "RETRYING"}), Capture(10), puts=puts)
     assert [x.final_qmgr for x in lake.view("puts").collect()] == ["WEST"] * 3
+    # The daily job also names an outage that only delayed messages.
+    (outage,) = lake.daily().to_json()["outages"]
+    assert (outage["outage"], outage["sent"]) == ("GATE", 3)
 
 
 @pytest.mark.core
@@ -116,18 +120,13 @@ def test_a_release_that_is_killed_after_any_write_is_completed(spark, lake, day,
     day(Capture(0, EAST_DOWN), puts=to_east([1, 2]))
     Capture(2880).ingest(lake, tmp_path)
     for write in range(1, 6):
-        with cw.lake(
-            shutil.copytree(tmp_path / "lake", tmp_path / f"copy{write}"), spark=spark
-        ) as copy:
-            with killed_at(write):
-                copy.route(hops=8)
-            copy.route(hops=8)
-            assert [x.progress for x in copy.view("final_dispositions").collect()] == [
-                "arrived_late"
-            ] * 2
-            assert [(x.progress, x.messages) for x in copy.view("traffic").collect()] == [
-                ("arrived_late", 2)
-            ]
+        folder = shutil.copytree(tmp_path / "lake", tmp_path / f"copy{write}")
+        with cw.lake(folder, spark=spark) as copy:
+            with killed_after(write):
+                release.release_backlogs(copy.tables)
+            release.release_backlogs(copy.tables)
+            assert ends(copy) == {("arrived_late", "EAST"): 2}
+            assert stored_progress(folder) == {"arrived_late": 2}
 
 
 @pytest.mark.core
@@ -168,11 +167,6 @@ def test_a_stopped_channel_reallocates_only_as_it_stops(lake, day):
     day(Capture(0), puts=[put(minute, "GATE", "LOANS") for minute in range(11, 21)], events=events)
     assert ends(lake) == {("arrived_late", "WEST"): 4, ("waiting", "GATE"): 6}
     assert {row["stay_reason"] for row in asked(lake, "waiting-channels")} == {"CHANNEL_STOPPED"}
-
-
-def test_the_daily_job_names_an_outage_that_only_delayed_messages(lake, day):
-    day(Capture(0, EAST_DOWN), Capture(10), puts=to_east([1, 2]))
-    assert [(x["outage"], x["sent"]) for x in lake.daily().to_json()["outages"]] == [("EAST", 2)]
 
 
 @pytest.mark.core
@@ -350,10 +344,7 @@ def test_other_dynamic_prefixes_reach_first_hops_and_releases(spark, lake, day, 
 
 
 def test_yesterdays_backlog_stays_in_the_metrics(day, tmp_path, capsys):
-    day(
-        Capture(0, EAST_DOWN),
-        Capture(1440, EAST_DOWN),
-        puts=[*to_east([1, 2]), put(1500, "GATE", "LOANS")],
-    )
+    puts = [*to_east([1, 2]), put(1500, "GATE", "LOANS")]
+    day(Capture(0, EAST_DOWN), Capture(1440, EAST_DOWN), puts=puts)
     assert main(["metrics", "--lake", str(tmp_path / "lake")]) == 0
     assert "clwl_earlier_messages_waiting 2.0" in capsys.readouterr().out

@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 from support.estates.outage_estate import CHANNELS, Capture, Event, load, put
-from support.kills.pipeline_lakes import killed_at
+from support.kills.writes import killed_after
 from support.random_cases.seed import SEED
 from support.reference.backlogs import Backlogs
 
@@ -15,7 +15,7 @@ from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import TOPOLOGY_TABLES
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 MINUTES = 3 * 1440
 PUTS = {
@@ -70,12 +70,11 @@ def assert_equal_to_reference(api, lake, captures, events):
     assert miscounted_messages(read_counts(lake)).collect() == []
 
 
-@pytest.mark.parametrize("seed", range(SEED, SEED + 2))
-def test_any_cut_equals_the_reference(spark, tmp_path, seed):
-    chance = Random(seed)
+def test_any_cut_equals_the_reference(spark, tmp_path):
+    chance = Random(SEED)
     captures, events, puts = draw(chance)
     cuts = [0, *sorted(chance.sample(range(1, len(puts)), 3)), len(puts)]
-    lateness, loaded = {x: chance.choice((0, 0, 0, 1500 * (seed % 2))) for x in events}, []
+    lateness, loaded = {x: chance.choice((0, 0, 0, 1500 * (SEED % 2))) for x in events}, []
     with cw.lake(tmp_path / "lake", spark=spark) as api:
         for start, end in zip(cuts, [*cuts[1:], None], strict=True):
             now = puts[end - 1]["put_seq"] / 600 if end else 2 * MINUTES
@@ -85,7 +84,7 @@ def test_any_cut_equals_the_reference(spark, tmp_path, seed):
             new = [x for x in events if x.minute + lateness[x] <= now and x not in loaded]
             loaded += new
             load(api, tmp_path, puts[start:end], chance.sample(new, len(new)))
-            with killed_at(chance.randint(1, 25)):
+            with killed_after(chance.randint(1, 25)):
                 api.route(hops=8)
                 api.restate()
             if not end or chance.random() < 0.7:

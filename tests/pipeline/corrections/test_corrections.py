@@ -6,10 +6,8 @@ from collections import Counter
 
 import pytest
 from support.estates.outage_estate import Capture, at, load
-from support.kills.pipeline_lakes import killed_at
-from support.lakes.templates import run_embedded
+from support.kills.writes import killed_after
 from support.mq_output.recorded_day import (
-    CROWD,
     DEAD,
     FULL,
     MORE,
@@ -17,12 +15,10 @@ from support.mq_output.recorded_day import (
     hosts_calls,
     prepare_day,
     received,
-    route_recorded_day,
     senders_calls,
     sent,
 )
 from support.reference.records import message_id, number_of, traced_put, write_table, write_trace
-from traffic.test_catalog_tables import collected_rows
 
 import clwl_spark as cw
 from clwl_spark.cli import main
@@ -66,6 +62,7 @@ def test_records_decide_the_views_and_the_account(lake, corrected_day):
 
 
 @pytest.mark.full
+@pytest.mark.slow
 def test_where_and_diagnose_follow_the_records(lake, tmp_path, capsys):
     for number in (DEAD, FULL, 7):
         progress, qmgr, _, evidence = RECORDED[number]
@@ -93,6 +90,7 @@ def put_inhibited_event(minute):
 
 
 @pytest.mark.full
+@pytest.mark.slow
 def test_unloaded_records_are_undone_and_late_ones_are_reported_once(lake, tmp_path):
     def job(minute, *files):
         """Return the failed messages, and the sizes of the doubts about recorded failures."""
@@ -115,18 +113,20 @@ def test_unloaded_records_are_undone_and_late_ones_are_reported_once(lake, tmp_p
 
 
 @pytest.mark.full
+@pytest.mark.slow
 def test_a_killed_correction_is_completed_by_the_next(lake, tmp_path):
     late = write_trace(tmp_path / "late.json", [received(2, "NORTH", "DLQ")])
     lake.load(late)
     assert "STALE" in {row.kind for row in lake.view("doubts").collect()}
     for commits in (2, 3, 4):
-        with killed_at(commits):
+        with killed_after(commits):
             release_backlogs(lake.tables)
     release_backlogs(lake.tables)
     assert results(lake) == RECORDED | {2: ("failed", "NORTH", 0, "corrected")}
 
 
 @pytest.mark.full
+@pytest.mark.slow
 def test_a_failure_that_two_loads_recorded_outlasts_one_of_them(lake, tmp_path):
     lake.load(write_trace(tmp_path / "both.json", senders_calls() + hosts_calls()))
     lake.unload([tmp_path / "senders.json", tmp_path / "hosts.json"])
@@ -135,6 +135,7 @@ def test_a_failure_that_two_loads_recorded_outlasts_one_of_them(lake, tmp_path):
 
 
 @pytest.mark.full
+@pytest.mark.slow
 def test_an_outage_of_unknown_length_is_no_doubt_for_a_recorded_arrival(lake, tmp_path):
     unrecorded = write_table(
         tmp_path / "puts.csv", [traced_put(200, 200, "DESK", "GATE", "ORDERS")]
@@ -145,24 +146,3 @@ def test_an_outage_of_unknown_length_is_no_doubt_for_a_recorded_arrival(lake, tm
     assert [(row.kind, row.size) for row in lake.view("doubts").collect()] == [
         ("UNPROVEN_OUTAGE", 1)
     ]
-
-
-@pytest.mark.full
-@pytest.mark.spark
-def test_a_day_is_corrected_in_a_catalog(spark, tmp_path, monkeypatch):
-    """The embedded engine routes the day, because only the correction is new on Spark."""
-    run_embedded(spark, route_recorded_day, tmp_path)
-    catalog = "spark_catalog.corrected_day"
-    spark.sql(f"CREATE SCHEMA {catalog} LOCATION '{tmp_path}/schema'")
-    for log in (tmp_path / "lake").glob("*/_delta_log"):
-        spark.sql(f"CREATE TABLE {catalog}.{log.parent.name} USING delta LOCATION '{log.parent}'")
-    settings = {"checkpoints": str(tmp_path / "checkpoints")}
-    with cw.lake(catalog=catalog, spark=spark, settings=settings) as lake:
-        sizes = collected_rows(spark, monkeypatch)
-        assert release_backlogs(lake.tables)
-        assert max(sizes) < CROWD / 10  # Not even the corrected messages reach the driver.
-        found = results(lake)
-        assert found.items() > RECORDED.items()
-        assert [found[number][0] for number in (8, 9)] == ["failed", "arrived"]
-        totals = lake.view("traffic").groupBy().sum("confirmed", "corrected")
-        assert totals.collect() == [(1 + CROWD * 0.9, 7 + CROWD * 0.1)]

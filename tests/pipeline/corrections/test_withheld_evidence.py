@@ -11,7 +11,7 @@ from support.reference.records import PlayedMQ, number_of, write_table, write_tr
 import clwl_spark as cw
 from clwl_spark.tables import TOPOLOGY_TABLES
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 DAY = 1440
 SENDERS = (("DESK", "ORDERS"), ("SHOP", "ORDERS"), ("GATE", "LOANS"))

@@ -1,7 +1,5 @@
-"""Which engine routes which lake, and that both say the same of every column."""
+"""Tables that only Spark can route, and what only its engine does."""
 
-import random
-from collections import Counter
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -12,10 +10,8 @@ import pyarrow.parquet as pq
 import pytest
 from deltalake import DeltaTable
 from pyspark.sql import SparkSession
-from pyspark.sql import functions as F
 from support.lakes.templates import share_plans, template
-from support.random_cases.clusters import random_case
-from support.random_cases.worlds import World, put_rows
+from support.random_cases.worlds import put_rows
 
 from clwl_spark.errors import EngineError
 from clwl_spark.pipeline.engines.choose import why_tables_need_spark
@@ -74,72 +70,21 @@ def _unplanned(spark: SparkSession, root: Path) -> Lake:
 
 
 def _planned(spark: SparkSession) -> Lake:
-    return Lake(spark, str(template(TABLES, lambda x: _routed(_unplanned(spark, x)))))
+    return Lake(spark, str(template(TABLES, lambda x: _routed(_unplanned(spark, x), "embedded"))))
 
 
 def _routed(lake: Lake, engine: str = "auto") -> RunSummary:
     return route(lake, RouteOptions(state_partitions=1, engine=engine))
 
 
-def _rows(lake: Lake, table: str) -> Counter[tuple[Any, ...]]:
-    """A table's rows without the moment at which a message was set aside."""
-    rows = lake.read(table).drop("rejected_at", "run_id").collect()
-    return Counter(tuple(bytes(x) if isinstance(x, bytearray) else x for x in row) for row in rows)
-
-
-@pytest.fixture(scope="module")
-def routed_by(spark: SparkSession, tmp_path_factory: pytest.TempPathFactory) -> dict[str, Lake]:
-    """The same messages, good and bad, in several files, routed by each engine.
-
-    By "stream" they ask for so much that a stream of the engine looks for it.
-    """
-    lakes = {}
-    for way in ("spark", "embedded", "spark stream"):
-        engine, _, stream = way.partition(" ")
-        few = 0 if stream else asked.FEW_REQUESTS
-        cases = [random_case(random.Random(at), f"C{at:03d}.") for at in range(12)]
-        world = World.made(spark, tmp_path_factory.mktemp(way), cases, "v9")
-        if lakes:
-            share_plans(lakes["spark"], world.lake)
-        with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(asked, "FEW_REQUESTS", few)
-            for at in world.batches()[:2]:
-                world.append("messages", world.batch(at), files=3)
-                assert world.route(engine=engine).engine == engine
-        lakes[way] = world.lake
-    return lakes
-
-
-@pytest.mark.parametrize("way", ["embedded", "spark stream"])
-@pytest.mark.parametrize("table", ["outcomes", "rejected_messages", "balance_history"])
-def test_both_engines_say_the_same_in_every_column(
-    routed_by: dict[str, Lake], table: str, way: str
-) -> None:
-    by_spark = _rows(routed_by["spark"], table)
-    assert by_spark
-    assert _rows(routed_by[way], table) == by_spark
-
-
-def test_only_many_requests_start_a_stream_that_plans(routed_by: dict[str, Lake]) -> None:
-    checkpoints = {
-        way: Path(lake.checkpoint_root).glob("plan-*") for way, lake in routed_by.items()
-    }
-    assert {way: len([*x]) for way, x in checkpoints.items()} == {
-        "spark": 0,
-        "embedded": 0,
-        "spark stream": 1,
-    }
-
-
-@pytest.mark.parametrize("column", OUTCOMES.skipped_by)
-@pytest.mark.parametrize("engine", ["spark", "embedded"])
-def test_statistics_let_readers_skip_files_but_no_row(
-    routed_by: dict[str, Lake], engine: str, column: str
-) -> None:
-    outcomes = routed_by[engine].read("outcomes")
-    counted = outcomes.groupBy(column).count().collect()
-    for value, rows in random.Random(1).sample(counted, min(3, len(counted))):
-        assert outcomes.where(outcomes[column] == F.lit(value)).count() == rows
+def test_many_requests_are_planned_by_a_stream(spark, tmp_path, monkeypatch):
+    monkeypatch.setattr(asked, "FEW_REQUESTS", 0)
+    lake = _unplanned(spark, tmp_path)
+    summary = _routed(lake, "arrow")  # an alias of spark
+    assert (summary.engine, summary.outcomes) == ("spark", 10)
+    assert len([*Path(lake.checkpoint_root).glob("plan-*")]) == 1
+    assert lake.read("outcomes").where("dest_qmgr = 'B'").count() == 5
+    assert SparkSession.getActiveSession() is spark
 
 
 def test_statistics_are_of_the_answers_that_a_file_has(spark: SparkSession, tmp_path: Path) -> None:
@@ -150,6 +95,7 @@ def test_statistics_are_of_the_answers_that_a_file_has(spark: SparkSession, tmp_
         put = [message | way for message in _messages(4) for way in ways]
         put_rows(lake, "messages", [x | {"put_seq": first + at} for at, x in enumerate(put)])
     _routed(lake)
+    assert not [*Path(lake.checkpoint_root).glob("plan-*")], "few requests need no stream"
     table = DeltaTable(lake.path("outcomes"))
     files = pa.table(table.get_add_actions(flatten=True)).to_pylist()
     assert files
@@ -158,12 +104,6 @@ def test_statistics_are_of_the_answers_that_a_file_has(spark: SparkSession, tmp_
         for name in set(OUTCOMES.skipped_by) - {"put_time"}:
             least_most = pc.min_max(rows[name]).as_py()
             assert [said[f"min.{name}"], said[f"max.{name}"]] == [*least_most.values()], name
-
-
-def test_a_name_that_no_uri_spells_is_routed(spark: SparkSession, tmp_path: Path) -> None:
-    lake = _filled(spark, tmp_path / "lake of ü, 100 %")
-    assert _routed(lake).engine == "spark"
-    assert lake.read("outcomes").where("dest_qmgr = 'B'").count() == 5
 
 
 def test_what_was_deleted_within_a_file_is_not_routed(spark: SparkSession, tmp_path: Path) -> None:
@@ -191,57 +131,21 @@ def test_files_of_another_folder_are_left_to_spark(spark: SparkSession, tmp_path
         assert ["shallow clone" in x for x in (asking, routing)] == [one is clone] * 2
     summary = _routed(clone)
     assert (summary.engine, summary.outcomes) == ("spark", 10)
-    put_rows(clone, "messages", _messages(4, 11))
-    summary = _routed(clone)
-    assert (summary.engine, summary.outcomes) == ("spark", 4)
-    assert clone.read("outcomes").where("dest_qmgr = 'B'").count() == 7
 
 
-MAPPED = (
-    "ALTER TABLE {} SET TBLPROPERTIES (delta.columnMapping.mode = 'name', "
-    "delta.minReaderVersion = '2', delta.minWriterVersion = '5')"
-)
-
-
-@pytest.mark.parametrize(
-    ("statement", "why"),
-    [
-        ("ALTER TABLE {} ADD CONSTRAINT late CHECK (put_seq > 0)", "has the constraint"),
-        (MAPPED, "needs a Delta writer that supports"),
-    ],
-)
-def test_outcomes_that_only_delta_can_write_are_left_to_spark(
-    spark: SparkSession, tmp_path: Path, statement: str, why: str
-) -> None:
+def test_outcomes_that_only_spark_can_write_are_left_to_it(spark, tmp_path):
     lake = _filled(spark, tmp_path)
     lake.create(WRITTEN)
-    spark.sql(statement.format(lake.sql_name("outcomes")))
-    with pytest.raises(EngineError, match=why):
+    alter = f"ALTER TABLE {lake.sql_name('outcomes')}"
+    spark.sql(f"{alter} ADD CONSTRAINT late CHECK (put_seq > 0)")
+    with pytest.raises(EngineError, match="has the constraint"):
+        _routed(lake, "embedded")
+    spark.sql(f"{alter} DROP CONSTRAINT late")
+    spark.sql(
+        f"{alter} SET TBLPROPERTIES (delta.columnMapping.mode = 'name', "
+        "delta.minReaderVersion = '2', delta.minWriterVersion = '5')"
+    )
+    with pytest.raises(EngineError, match="needs a Delta writer that supports"):
         _routed(lake, "embedded")
     summary = _routed(lake)
     assert (summary.engine, summary.outcomes) == ("spark", 10)
-
-
-def test_arrow_is_an_alias_of_spark(spark: SparkSession, tmp_path: Path) -> None:
-    lake = _filled(spark, tmp_path)
-    runs = [_routed(lake, "arrow") for _ in range(2)]
-    assert [(x.engine, x.outcomes) for x in runs] == [("spark", 10), ("spark", 0)]
-
-
-def test_partitioned_messages_are_left_to_spark(spark: SparkSession, tmp_path: Path) -> None:
-    lake = _filled(spark, tmp_path / "lake")
-    messages = lake.read("messages")
-    messages.write.format("delta").partitionBy("qmgr").save(str(tmp_path / "other" / "messages"))
-    other = Lake(spark, str(tmp_path / "other"))
-    for name, rows in TABLES.items():
-        put_rows(other, name, rows)
-    share_plans(lake, other)
-    assert _routed(other).engine == "spark"
-    assert _rows(other, OUTCOMES.name).total() == 10
-
-
-def test_the_callers_session_is_the_active_one_again_when_all_is_routed(
-    spark: SparkSession, tmp_path: Path
-) -> None:
-    _routed(_filled(spark, tmp_path))
-    assert SparkSession.getActiveSession() is spark

@@ -22,7 +22,7 @@ from clwl_spark.pipeline.hops.dispositions import (
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.store.lake import Lake
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 MEMBER = """
 * Queue manager name: {0}
@@ -156,15 +156,6 @@ def test_summaries_use_expected_shares_without_hops(lake, tmp_path, capsys):
     figures = {x["name"]: x["samples"] for x in opened.metrics().to_json()["figures"]}
     samples = figures["clwl_final_dispositions"]
     assert {x["labels"]["disposition"]: x["value"] for x in samples if x["value"]} == TOTALS
-
-
-@pytest.mark.spark
-def test_spark_gives_the_same_dispositions(lake):
-    opened, tables = lake
-    opened.route(hops=3)
-    assert_ends_as_flows(tables, is_expected=False)
-    assert opened.ask("failures")["failed"].sum() == 9
-    assert opened.traffic_shares().value.dispositions.totals == TOTALS
 
 
 @pytest.mark.core

@@ -18,6 +18,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
+from support.random_cases.seed import CASES
 
 from clwl_spark.mq.vocabulary import RejectError
 from clwl_spark.pipeline.intake.by_arrow import (
@@ -170,8 +171,9 @@ def _by_frames(messages: DataFrame) -> tuple[list[tuple[Any, ...]], set[Any]]:
     return _rows(found, "error"), {tuple(x.values()) for x in asked}
 
 
+@pytest.mark.slow
 @given(tables())
-@settings(max_examples=80, deadline=None)
+@settings(max_examples=CASES, deadline=None)
 def test_both_intakes_say_the_same_of_every_row(spark: SparkSession, messages: pa.Table) -> None:
     with tempfile.TemporaryDirectory() as root:
         lake = Lake(spark, root)

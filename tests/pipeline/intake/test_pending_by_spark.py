@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from deltalake import DeltaTable
-from support.lakes.damaged_lakes import compact_and_vacuum, lose_newest_commit, newest_run
+from support.lakes.damaged_lakes import lose_newest_commit, newest_run
 from support.random_cases.worlds import World, comparable, put_rows
 
 from clwl_spark.errors import DamagedMemoryError, LakeStateError
@@ -106,13 +106,6 @@ def by_spark_alone(lake, folder):
     """A copy, with files of this moment, that is read as one in a catalog or a store is."""
     shutil.copytree(lake.root, folder, copy_function=shutil.copy)
     return Lake(lake.spark, f"file:{folder}")
-
-
-def test_messages_whose_files_were_compacted_and_vacuumed_are_routed(world):
-    put_rows(world.lake, "messages", world.parts[1])
-    compact_and_vacuum(world.lake, "messages")
-    world.route(engine="spark")
-    assert is_right(world, 2)
 
 
 def test_spark_alone_tells_tables_that_have_lost_a_commit_from_mere_copies(world, tmp_path):

@@ -10,7 +10,7 @@ from support.kills.pipeline_lakes import Pipeline, day, write_cluster
 import clwl_spark as cw
 from clwl_spark.errors import LakeStateError
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 FUTURE = "2162-01-01T00:00:00Z"
 
@@ -47,23 +47,17 @@ class DailyJob:
         return sorted(self.lake.outcomes().select("put_seq", "put_time", "dest_qmgr").collect())
 
 
-@pytest.mark.parametrize(
-    ("wrong", "since", "numbered"),
-    [
-        ("2000-01-01T00:00:07Z", "2026-03-01T00:00:00Z", False),
-        ("2000-01-01T00:00:07Z", "1990-01-01T00:00:00Z", False),
-        (FUTURE, "2026-03-01T00:00:00Z", False),
-        (FUTURE, "2026-03-01T00:00:00Z", True),
-    ],
-)
-def test_one_wrong_put_time_stops_nothing(spark, tmp_path, wrong, since, numbered):
-    job = DailyJob(spark, tmp_path, since, numbered)
+@pytest.mark.parametrize("since", ["2026-03-01T00:00:00Z", "1990-01-01T00:00:00Z"])
+def test_wrong_put_times_stop_nothing(spark, tmp_path, since):
+    """The put from the past precedes the first snapshot, or only the horizon."""
+    job = DailyJob(spark, tmp_path, since)
     job.day(0)
     job.day(2)
-    job.day(3, wrong)
+    job.day(3, "2000-01-01T00:00:07Z", FUTURE)
     job.day(5)
     before = job.outcomes()
-    assert len(before) == 4 + (wrong == FUTURE)
+    assert [outcome.put_time.year for outcome in before].count(2162) == 1
+    assert len(before) == 5
     assert job.lake.restate(since=day(5)).to_json()["messages"] == 4
     assert job.outcomes() == before
 
@@ -141,7 +135,7 @@ def test_a_copy_that_follows_the_change_data_feed_equals_the_table(pipeline):
     pipeline.load(2, 2)
     pipeline.route()
     pipeline.ingest(0)
-    pipeline.restate()
+    pipeline.api.restate()
     pipeline.ingest(2.5)
     pipeline.restate()
     pipeline.expire(1)
@@ -165,15 +159,21 @@ def test_nothing_is_changed_if_one_table_does_not_allow_it(pipeline):
     assert [*map(pipeline.lake.version, tables)] == versions
 
 
-@pytest.mark.parametrize("table", ["loads", "rejected_messages"])
-def test_messages_stay_unchanged_if_a_later_table_does_not_allow_it(spark, tmp_path, table):
+def test_messages_stay_unchanged_if_a_later_table_does_not_allow_it(spark, tmp_path):
     job = DailyJob(spark, tmp_path)
     job.load(day(2).isoformat())
     job.lake.route()
     job.load(day(1).isoformat())
     tables = job.lake.tables
-    DeltaTable(tables.path(table)).alter.set_table_properties({"delta.appendOnly": "true"})
     before = tables.version("messages")
-    with pytest.raises(cw.ClwlError, match=table):
-        job.lake.unload(tmp_path / "1.csv") if table == "loads" else job.lake.restate()
-    assert tables.version("messages") == before
+    commands = {
+        "rejected_messages": job.lake.restate,
+        "loads": lambda: job.lake.unload(tmp_path / "1.csv"),
+    }
+    for table, command in commands.items():
+        settings = DeltaTable(tables.path(table)).alter
+        settings.set_table_properties({"delta.appendOnly": "true"})
+        with pytest.raises(cw.ClwlError, match=table):
+            command()
+        assert tables.version("messages") == before
+        settings.set_table_properties({"delta.appendOnly": "false"})

@@ -460,6 +460,7 @@ def test_others_who_change_the_table_win(lake, monkeypatch):
     assert [x["put_seq"] for x in rows_of(lake, "outcomes")] == [1, 2]
 
 
+@pytest.mark.slow
 @pytest.mark.fault(12)
 def test_writers_beside_it_lose_nothing(lake):
     """Appends and merges go on while the tables are compacted again and again."""

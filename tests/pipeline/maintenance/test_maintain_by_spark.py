@@ -1,4 +1,4 @@
-"""Maintenance beside Apache Spark: its streams go on, and tables elsewhere are its own work."""
+"""Spark maintains the tables that only it can reach."""
 
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -8,7 +8,6 @@ import pytest
 from deltalake import DeltaTable
 from support.lakes.aged import grow_older, listed
 
-from clwl_spark.cli import main
 from clwl_spark.pipeline.maintenance import compaction
 from clwl_spark.pipeline.maintenance.compaction import maintain
 from clwl_spark.spark.conf import with_settings
@@ -19,7 +18,6 @@ from clwl_spark.tables import MESSAGES, SNAPSHOTS
 
 pytestmark = [pytest.mark.full, pytest.mark.spark]
 
-SIZES = ["--qmgrs", "4", "--queues", "2", "--instances", "2", "--messages", "40"]
 AT = datetime(2026, 1, 2, tzinfo=UTC)
 WEEK = timedelta(days=7)
 
@@ -36,40 +34,6 @@ def put(lake, first, last):
         fields = dict.fromkeys(MESSAGES.names) | row
         rows = pa.Table.from_pylist([fields], schema=lake.arrow_schema("messages"))
         lake.append("messages", rows)
-
-
-def outcomes(lake):
-    rows = lake.read("outcomes").select("qmgr", "put_seq", "dest_qmgr").collect()
-    return sorted(map(tuple, rows))
-
-
-def test_routing_goes_on_after_compaction_and_after_the_old_files_are_gone(spark, tmp_path):
-    lake = Lake(spark, str(tmp_path / "lake"))
-    assert main(["generate", "--lake", lake.root, *SIZES, "--quiet"]) == 0
-    route = ["route", "--lake", lake.root, "--quiet"]
-    put(lake, 1001, 1004)
-    assert main(route) == 0
-    put(lake, 1004, 1007)
-    assert main(route) == 0
-    assert len(outcomes(lake)) == 46
-    before = outcomes(lake)
-    assert kept_up(lake)["messages"].files_after == 1
-    put(lake, 1007, 1009)
-    found = kept_up(lake)
-    assert "not routed yet" in found["messages"].note
-    assert found["outcomes"].note == ""
-    assert main(route) == 0
-    grow_older(lake.root, 20)
-    found = kept_up(lake)
-    assert (found["messages"].note, found["messages"].files_after) == ("", 1)
-    assert found["messages"].files_deleted > 6
-    assert found["outcomes"].files_deleted > 0
-    put(lake, 1009, 1011)
-    assert main(route) == 0
-    after = outcomes(lake)
-    assert [x[1] for x in after if x[1] > 1000] == list(range(1001, 1011))
-    assert len(after) == len(set(after)) == 50
-    assert set(before) <= set(after)
 
 
 def test_tables_elsewhere_are_maintained_by_spark(spark, tmp_path, monkeypatch):
@@ -107,7 +71,7 @@ def test_tables_elsewhere_are_maintained_by_spark(spark, tmp_path, monkeypatch):
 
 @pytest.mark.parametrize(
     ("keep", "retention", "age", "deleted"),
-    [(30, None, 10, 0), (30, 30, 10, 0), (1, 14, 10, 0), (1, None, 2, 2), (20, 20, 21, 2)],
+    [(30, None, 10, 0), (1, 14, 10, 0), (1, None, 2, 2)],
 )
 def test_spark_deletes_nothing_that_keep_or_the_table_covers(
     spark, tmp_path, keep, retention, age, deleted

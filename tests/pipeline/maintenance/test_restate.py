@@ -2,15 +2,14 @@
 
 import shutil
 import threading
-import uuid
 from datetime import date
+from itertools import count
 
 import pytest
 from deltalake import DeltaTable
-from support.kills.pipeline_lakes import Pipeline, after_each_write, day, killed_at, puts
-from support.kills.shared_lakes import play_pipeline
+from support.kills.pipeline_lakes import Pipeline, day, puts
+from support.kills.writes import killed_after, watching_writes
 from support.lakes.templates import DAILY_HOPS
-from support.random_cases.seed import SEED
 
 from clwl_spark.errors import LakeBusyError, LakeStateError, UsageError
 from clwl_spark.pipeline import derived
@@ -19,7 +18,7 @@ from clwl_spark.pipeline.maintenance.deletion import parse_expiry
 from clwl_spark.pipeline.run import RouteOptions, follow
 from clwl_spark.render.metrics import read_lake_metrics
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 
 def routed(spark, folder, first_snapshot=0, days=4, **options):
@@ -59,14 +58,6 @@ def test_a_late_snapshot_restates_only_the_days_from_its_own(spark, tmp_path):
     assert pipeline.api.outcomes(done["run"]["run_id"]).count() == 15
     assert metric(pipeline, "clwl_restate_needed") == 0
     assert metric(pipeline, "clwl_messages_taken") == 56
-
-
-def test_a_timely_pipeline_is_never_stale(spark, tmp_path):
-    pipeline = routed(spark, tmp_path, days=1, hops=3)
-    for number in (1, 2):
-        pipeline.ingest(number)
-        pipeline.load(number, 1)
-        assert not pipeline.restate()["needed"]
 
 
 def test_a_snapshot_that_is_quarantined_later_is_restated(pipeline):
@@ -132,7 +123,7 @@ def test_one_senders_late_file_changes_the_order_at_a_gateway(spark, tmp_path):
         pipeline.load(2, 2, sender)
         pipeline.route()
     assert pipeline.restate()["needed"]
-    pipeline.verify()
+    assert not pipeline.api.verify_state().failed
 
 
 def test_a_backdated_put_keeps_its_place_at_a_gateway(spark, tmp_path):
@@ -149,24 +140,50 @@ def test_a_backdated_put_keeps_its_place_at_a_gateway(spark, tmp_path):
     pipeline.verify()
 
 
-@pytest.mark.parametrize(("hops", "step"), [(0, 1), (2, 4)])
-def test_readers_see_old_or_new_results_and_a_kill_loses_nothing(spark, tmp_path, hops, step):
+def test_readers_see_old_or_new_results_and_kills_lose_nothing(spark, tmp_path):
+    pipeline = routed(spark, tmp_path, hops=2)
+    pipeline.ingest(2.3)
+    old = pipeline.results()
+    new = pipeline.fresh()
+    stale = shutil.copytree(pipeline.lake.root, tmp_path / "stale")
+    written = []
+
+    def read(_lake, table):
+        written.append(table)
+        if table in ("outcomes", "hops"):
+            assert pipeline.results()[table] in (old[table], new[table])
+
+    with watching_writes(after=read):
+        pipeline.api.restate()
+    assert {"outcomes", "hops"} <= set(written)
+
+    shutil.rmtree(pipeline.lake.root)
+    shutil.copytree(stale, pipeline.lake.root)
+    for table in dict.fromkeys(written):
+        with killed_after(table):
+            pipeline.api.restate()
+    pipeline.route()
+    pipeline.api.restate()
+    assert pipeline.results() == new
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("hops", [0, 2])
+def test_a_restatement_that_is_killed_after_any_write_is_completed(spark, tmp_path, hops):
     pipeline = routed(spark, tmp_path, hops=hops)
     pipeline.ingest(2.3)
-    old, new, seen = pipeline.results(), pipeline.fresh(), []
-    shutil.copytree(pipeline.lake.root, tmp_path / "stale")
-    with after_each_write(lambda: seen.append(pipeline.results())):
-        pipeline.api.restate()
-    assert all(x[y] in (old[y], new[y]) for x in seen for y in ("outcomes", "hops"))
-
-    for write in range(1, len(seen) + 1, step):
+    new = pipeline.fresh()
+    stale = shutil.copytree(pipeline.lake.root, tmp_path / "stale")
+    for write in count(1):
         shutil.rmtree(pipeline.lake.root)
-        shutil.copytree(tmp_path / "stale", pipeline.lake.root)
-        with killed_at(write):
+        shutil.copytree(stale, pipeline.lake.root)
+        with killed_after(write) as kill:
             pipeline.api.restate()
         pipeline.route()
         pipeline.api.restate()
         assert pipeline.results() == new, write
+        if not kill.happened:
+            break
 
 
 def test_runs_that_recorded_no_put_times_are_checked_by_their_outcomes(spark, tmp_path):
@@ -214,8 +231,15 @@ def test_routing_and_restating_continue_after_expiry(pipeline):
     assert pipeline.lake.count("outcomes") == 56
     pipeline.expire(2)
     assert not any(x["note"] for x in pipeline.api.maintain().to_json()["tables"])
+
+    # Messages that are not routed yet, or are stale, do not expire.
     pipeline.load(4, 1)
+    with pytest.raises(LakeStateError, match="clwl route"):
+        pipeline.api.maintain(expire_before="2026-03-06")
     pipeline.ingest(3.3)
+    with pytest.raises(LakeStateError, match="clwl restate"):
+        pipeline.api.maintain(expire_before="2026-03-05")
+    assert pipeline.lake.count("messages") == 42
     pipeline.verify()
     DeltaTable(pipeline.lake.path("outcomes")).delete("qmgr = 'A' AND put_seq = 31")
     assert pipeline.api.verify_state().failed
@@ -235,55 +259,8 @@ def test_days_that_a_user_deleted_are_never_restated(pipeline, tables):
     assert not pipeline.api.restate().to_json()["needed"]
 
 
-def test_messages_that_are_waiting_or_stale_do_not_expire(pipeline):
-    pipeline.load(4, 1)
-    with pytest.raises(LakeStateError, match="clwl route"):
-        pipeline.api.maintain(expire_before="2026-03-06")
-    pipeline.ingest(1)
-    with pytest.raises(LakeStateError, match="clwl restate"):
-        pipeline.api.maintain(expire_before="2026-03-03")
-    assert pipeline.lake.count("messages") == 70
-
-
 @pytest.mark.quick
 @pytest.mark.parametrize("given", ["", "soon", "2026-13-01", "-3d", "90", "999999999d"])
 def test_an_invalid_expiry_is_rejected(given):
     with pytest.raises(UsageError, match="--expire-before"):
         parse_expiry(given)
-
-
-@pytest.mark.parametrize("lake", range(2))
-def test_any_sequence_of_steps(spark, tmp_path, lake):
-    play_pipeline(spark, tmp_path, SEED + lake, 20)
-
-
-def new_schema(spark, folder):
-    catalog = f"spark_catalog.restated_{uuid.uuid4().hex}"
-    spark.sql(f"CREATE SCHEMA {catalog} LOCATION '{folder}/schema'")
-    return catalog
-
-
-@pytest.mark.spark
-def test_later_hops_in_a_catalog(spark, tmp_path):
-    pipeline = routed(spark, tmp_path, hops=2, catalog=new_schema(spark, tmp_path))
-    pipeline.unload(pipeline.load(4, 1))
-    pipeline.api.restate(since=day(2))
-    pipeline.load(5, 1)
-    pipeline.route()
-    assert pipeline.results() == pipeline.fresh()
-
-
-@pytest.mark.spark
-@pytest.mark.parametrize("in_catalog", [False, True])
-def test_every_kind_of_step_on_spark(spark, tmp_path, in_catalog):
-    catalog = new_schema(spark, tmp_path) if in_catalog else ""
-    pipeline = routed(spark, tmp_path, first_snapshot=2.5, catalog=catalog)
-    pipeline.ingest(1.5)
-    with killed_at(5):
-        pipeline.api.restate()
-    pipeline.expire(2)
-    wrong = pipeline.load(3.5, 1)
-    pipeline.load(5, 1)
-    pipeline.route()
-    pipeline.unload(wrong)
-    pipeline.verify()

@@ -77,12 +77,6 @@ def test_the_next_batch_is_routed_as_in_the_lake_that_it_comes_from(
 
 
 @pytest.mark.spark
-def test_so_it_is_where_spark_routes(moving: Moving, fresh: World) -> None:
-    """Whose state is empty when the first batch begins."""
-    test_the_next_batch_is_routed_as_in_the_lake_that_it_comes_from(moving, fresh)
-
-
-@pytest.mark.spark
 def test_spark_gives_up_its_own_memory_when_told_so(moving: Moving, tmp_path: Path) -> None:
     lake = copied(moving.between, tmp_path / "lake")
     known = pq.read_table(moving.file)

@@ -42,6 +42,7 @@ def test_the_newest_batch_of_a_table_comes_back(lake: Lake, routed: Routed, tabl
     assert route(lake, RouteOptions()).messages == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lost", [LOST[:1], LOST[2:], LOST])
 def test_several_batches_come_back_in_order(
     lake: Lake, routed: Routed, lost: tuple[str, ...]

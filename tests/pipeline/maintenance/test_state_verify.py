@@ -28,6 +28,7 @@ BATCHES = 3
 FIRST_HOPS = True
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("algorithm", ["v9", "v7"])
 def test_outcomes_of_random_clusters_lead_to_what_is_remembered(
     spark: SparkSession, tmp_path: Path, algorithm: str
@@ -102,6 +103,7 @@ def test_a_memory_that_was_changed_is_told(
     assert all(any(x.what.startswith(y) for x in found) for y in what)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_compacted", [False, True])
 def test_parts_of_the_outcomes_come_to_what_all_come_to(lake: Lake, *, is_compacted: bool) -> None:
     changed(lake, weigh_more)
@@ -165,6 +167,7 @@ def test_plans_that_are_gone_are_told(lake: Lake) -> None:
     assert found.differences == []
 
 
+@pytest.mark.slow
 def test_an_imported_memory_is_where_it_begins(
     routed: Routed, spark: SparkSession, tmp_path: Path
 ) -> None:

@@ -1,1 +1,1 @@
-"""Interrupt or disturb a run, and the programs of `make soak`."""
+"""Kill or disturb a run. `writes` is the mechanism; the rest are lakes and programs that use it."""

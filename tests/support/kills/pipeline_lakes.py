@@ -7,13 +7,10 @@ equal that lake's, from the horizon on. `shared_lakes.py --pipeline` draws the s
 import csv
 import random
 from collections import Counter
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from itertools import count
 from pathlib import Path
 from typing import Any
-from unittest import mock
 
 import pytest
 from pyspark.sql import SparkSession
@@ -24,6 +21,7 @@ from clwl_spark.pipeline.views.frames import view_frame
 from clwl_spark.spark.frames import named_frames
 from clwl_spark.store.lake import Lake
 from support.estates.outage_estate import event_text
+from support.kills.writes import killed_after
 
 START = datetime(2026, 3, 1, tzinfo=UTC)
 DAYS = 6
@@ -33,15 +31,6 @@ WEIGHTS = {
 }  # fmt: skip
 # at_seq numbers the arrivals by batch, and restatements leave gaps in it.
 _VARYING = ("run_id", "load_id", "rejected_at", "at_seq")
-_WRITERS = (
-    "append",
-    "merge",
-    "add_files",
-    "replace",
-    "replace_period",
-    "replace_times",
-    "_delete_where",
-)
 
 
 def day(number: float) -> datetime:
@@ -95,40 +84,6 @@ def counted_traffic(lake: Lake, since: datetime, names: tuple[str, ...]) -> Coun
             if x["put_time"] >= since:
                 sums[str([x[y] for y in ("put_time", "qmgr", *names)])] += x["messages"]
     return sums
-
-
-class KilledError(Exception):
-    pass
-
-
-@contextmanager
-def after_each_write(happens: Callable[[], None]) -> Iterator[None]:
-    """Call a function after each write to a table. A KilledError ends the block."""
-
-    def watched(write: Callable[..., None]) -> Callable[..., None]:
-        def written(*arguments: Any, **keywords: Any) -> None:
-            write(*arguments, **keywords)
-            happens()
-
-        return written
-
-    try:
-        with mock.patch.multiple(Lake, **{x: watched(getattr(Lake, x)) for x in _WRITERS}):
-            yield
-    except Exception as error:
-        if KilledError.__name__ not in repr(error) + str(error):  # Spark wraps it
-            raise
-
-
-def killed_at(write: int) -> Any:
-    """End a block after so many writes."""
-    writes = count(1)
-
-    def kill() -> None:
-        if next(writes) == write:
-            raise KilledError
-
-    return after_each_write(kill)
 
 
 class Pipeline:
@@ -214,7 +169,7 @@ class Pipeline:
         self.api.route(hops=self.hops)
 
     def kill(self) -> None:
-        with killed_at(self.chance.randint(1, 30 if self.hops else 10)):
+        with killed_after(self.chance.randint(1, 30 if self.hops else 10)):
             self.chance.choice((self.route, self.api.restate, self.api.restate))()
 
     def maintain(self) -> None:

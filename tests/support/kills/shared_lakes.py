@@ -18,12 +18,9 @@ import random
 import shutil
 import tempfile
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Sequence
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Any
-from unittest import mock
 
 import pyarrow as pa
 from deltalake import DeltaTable, Field, write_deltalake
@@ -46,7 +43,8 @@ from clwl_spark.spark.local import spark_session
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGES, QUEUES, SNAPSHOTS
 from support.kills import pipeline_lakes
-from support.kills.pipeline_lakes import KilledError, Pipeline
+from support.kills.pipeline_lakes import Pipeline
+from support.kills.writes import killed_after
 from support.lakes.aged import grow_older
 from support.random_cases.worlds import put_rows
 
@@ -81,27 +79,6 @@ def small_lake(spark: SparkSession, folder: Path) -> Lake:
     put_rows(lake, "cluster_channels", [mine | {"qmgr": x, "channel": f"TO.{x}"} for x in "ABC"])
     put_rows(lake, "queues", [mine | {"qmgr": x, "queue": "Q", "qtype": "QLOCAL"} for x in "BC"])
     return lake
-
-
-@contextmanager
-def killed_after(table: str) -> Iterator[None]:
-    """End the block right after its first write to a table."""
-
-    def killing(write: Callable[..., None]) -> Callable[..., None]:
-        def written(lake: Lake, name: str, *rest: Any) -> None:
-            write(lake, name, *rest)
-            if name == table:
-                raise KilledError
-
-        return written
-
-    writers = {x: killing(getattr(Lake, x)) for x in ("append", "merge", "add_files")}
-    try:
-        with mock.patch.multiple(Lake, **writers):
-            yield
-    except Exception as error:
-        if KilledError.__name__ not in repr(error) + str(error):  # Spark wraps it
-            raise
 
 
 class SharedLake:

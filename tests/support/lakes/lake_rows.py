@@ -50,13 +50,19 @@ COUNTED = (
 """Columns of `runs` that are the same whatever routed the lake, and wherever it is."""
 
 
-def differing(left, right):
-    """The tables of two lakes, of other engines or places, that do not have the same rows."""
+def unmatched_tables(left, right):
+    """Return the names of the tables that only one of two lakes has."""
     found = tables_of(left) ^ tables_of(right)
     # In a store, that table exists even without a doubt, for the DuckDB scripts.
     for lake in (left, right):
         if "stored_doubts" in found & tables_of(lake) and not rows_of(lake, "stored_doubts"):
             found.remove("stored_doubts")
+    return found
+
+
+def differing(left, right):
+    """The tables of two lakes, of other engines or places, that do not have the same rows."""
+    found = unmatched_tables(left, right)
     for table in tables_of(left) & tables_of(right):
         one, other = (_comparable(str(x), table) for x in (left, right))
         if not same(one, other):

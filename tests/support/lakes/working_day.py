@@ -24,6 +24,7 @@ from clwl_spark.settings import read_settings
 from clwl_spark.spark.conf import SMALL_WORK
 from clwl_spark.store.sessions import choose_engine, lake_from_settings, session_for
 from clwl_spark.tables import TABLES
+from support.lakes.lake_rows import unmatched_tables
 
 TESTS = Path(__file__).parents[2]
 SAMPLES = TESTS.parent / "data" / "samples"
@@ -100,10 +101,7 @@ def assert_as_on_the_disk(
     for command, one, other in zip(shared, found, wanted, strict=True):
         assert _anywhere(one, place) == _anywhere(other, lake), command
     here, there = (folder / x / "tables" for x in ("here", "there"))
-    # In a store, that table exists even without a doubt, for the DuckDB scripts.
-    only_there = set(tables(there)) - set(tables(here))
-    assert only_there <= {"stored_doubts"}
-    assert not any(rows(there, table) for table in only_there)
+    assert not unmatched_tables(here, there)
     assert rows(there, "outcomes")
     for table in tables(here):
         assert rows(there, table) == rows(here, table), table

@@ -1,8 +1,5 @@
 """A day of `outage_estate` whose traces contradict the capture in every way."""
 
-import clwl_spark as cw
-from clwl_spark.pipeline.counts.writing import refresh_counts
-from clwl_spark.pipeline.run import RouteOptions, route
 from support.estates.outage_estate import Capture
 from support.reference.records import traced_put, write_trace
 
@@ -14,7 +11,6 @@ MORE = {
 }
 DEAD = 3
 FULL = 4
-CROWD = 6_000
 
 
 def sent(number, dest, name="LOANS", **others):
@@ -65,24 +61,3 @@ def prepare_day(lake, folder):
     Capture(0, {"FRONT.GATE": "RETRYING"}, MORE).ingest(lake, folder)
     senders = write_trace(folder / "senders.json", senders_calls())
     return [senders, write_trace(folder / "hosts.json", hosts_calls())]
-
-
-def route_recorded_day(spark, folder):
-    """Route the day, without applying its records.
-
-    CROWD later messages follow, of which a tenth are dead letters. There is also one that a sending
-    channel dead-letters, and one that only the crossing of the next shows to have been sent.
-    """
-    calls = []
-    for number in range(100, 100 + CROWD):
-        queue = "LOANS" if number % 10 else "DLQ"
-        calls.append(traced_put(number, 100 + number / 100, "GATE", "WEST"))
-        calls.append(traced_put(number, 100 + number / 100, "WEST", "WEST", queue, "GATE"))
-    sender = {"inbound": "BANK.WEST", "channel_type": "Clussdr"}
-    calls += [sent(8, "WEST"), traced_put(8, 8, "GATE", "GATE", "DLQ", "DESK", **sender)]
-    calls += [traced_put(number, number, "DESK", "GATE", "ORDERS") for number in (9, 10)]
-    calls.append(traced_put(10, 10, "GATE", "WEST", "ORDERS", "DESK", dest_object="LOANS"))
-    with cw.lake(folder / "lake", spark=spark) as lake:
-        lake.load([*prepare_day(lake, folder), write_trace(folder / "more.json", calls)])
-        route(lake.tables, RouteOptions(hops=8))
-        refresh_counts(lake.tables)

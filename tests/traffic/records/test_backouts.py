@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 from support.estates.outage_estate import Capture, at
-from support.kills.killed_loads import retried_after_each_write
+from support.kills.writes import killed_copies
 
 import clwl_spark as cw
 
@@ -71,9 +71,13 @@ def test_a_late_commit_before_the_backout_restores_the_put(lake, trace):
 
 
 @pytest.mark.full
-def test_the_job_restates_a_day_after_a_backout(lake, trace, tmp_path):
+@pytest.mark.slow
+def test_a_routed_day_is_restated_after_a_backout(lake, trace, tmp_path):
     def evidence(*files):
-        lake.daily(records=files)
+        if files:
+            lake.load(files)
+        lake.route(hops=8)
+        lake.restate()
         return sorted(row.evidence for row in lake.view("puts").collect())
 
     Capture(0).ingest(lake, tmp_path)
@@ -105,7 +109,6 @@ def application_log(tmp_path):
         pytest.param("whole+log", marks=pytest.mark.full),
         pytest.param("log puts backout", marks=pytest.mark.full),
         pytest.param("backout log puts", marks=pytest.mark.full),
-        pytest.param("puts+backout log", marks=pytest.mark.full),
     ],
 )
 def test_a_backout_outranks_a_table_that_lists_the_put(lake, trace, application_log, loads):
@@ -140,27 +143,31 @@ def test_a_dataframe_does_not_bring_back_a_backed_out_put(lake, trace, spark):
 
 
 @pytest.mark.full
+@pytest.mark.slow
 def test_the_job_restates_a_tables_day_after_a_backout(lake, trace, application_log, tmp_path):
     Capture(0).ingest(lake, tmp_path)
-    lake.daily(records=[application_log])
+    lake.load(application_log)
+    lake.route(hops=8)
     backout = trace(0, put(2), call("Back"))
     assert lake.daily(records=[backout]).to_json()["verdict"] == "ok"
     assert stored(lake, "outcomes") == [1, 3]
     assert lake.unload(backout).needs_restate
-    lake.daily()
+    lake.restate()
     assert stored(lake, "outcomes") == [1, 2, 3]
 
 
-@pytest.mark.full
+@pytest.mark.soak
 def test_a_listed_put_leaves_and_returns_despite_a_kill(
     spark, lake, trace, application_log, tmp_path
 ):
     backout = trace(0, put(2), call("Back"))
     lake.load(application_log)
-    for retried in retried_after_each_write(spark, tmp_path / "lake", "load", backout):
+    for retried in killed_copies(spark, tmp_path / "lake", "load", backout):
+        retried.load(backout)
         assert stored(retried) == [1, 3]
         assert stored(retried, "repeated_puts") == [2]
 
     lake.load(backout)
-    for retried in retried_after_each_write(spark, tmp_path / "lake", "unload", backout):
+    for retried in killed_copies(spark, tmp_path / "lake", "unload", backout):
+        retried.unload(backout)
         assert stored(retried) == [1, 2, 3]

@@ -2,18 +2,19 @@
 
 import json
 import re
+import shutil
 from collections import Counter
 from datetime import UTC, datetime, timedelta
 from random import Random
 
 import pyarrow as pa
 import pytest
+from support.kills.writes import killed_before, killed_copies
 from support.mq_output.recorded_week import Tracer
 
 import clwl_spark as cw
-from clwl_spark.store.lake import Lake
 from clwl_spark.tables import SIGHTINGS
-from clwl_spark.traffic import spool, writing
+from clwl_spark.traffic import spool
 from clwl_spark.traffic.linking.matching import link_puts
 
 START = datetime(2026, 9, 14, 23, 59, 50, tzinfo=UTC)
@@ -116,24 +117,21 @@ def routes(lake):
 
 
 @pytest.mark.full
+@pytest.mark.slow
 @pytest.mark.parametrize("layout", ["amqsevt", "amqsact", "spans"])
 def test_any_order_of_files_gives_the_same_lake(spark, lake, load, tmp_path, layout, monkeypatch):
     monkeypatch.setattr(spool, "SLICE", 16)
     files = [*write_files(tmp_path, layout).values()]
-    assert load(*files)["links"] == {
-        "linked": 40,
-        "unlinked": 0,
-        "without_id": 0,
-        "ambiguous": 0,
-        "merged": 0,
-    }
+    links = {"linked": 40, "unlinked": 0, "without_id": 0, "ambiguous": 0, "merged": 0}
+    assert load(*files)["links"] == links
     assert routes(lake) == {"A>G G>H": 20}
     assert len(lake.in_memory("messages")["open_id"].unique()) == 1
-    for name, order in {"reversed": files[::-1], "random": Random(layout).sample(files, 6)}.items():
-        with cw.lake(tmp_path / name, spark=spark, create=True) as other:
-            for file in order:
-                other.load(file)
-        assert contents(Lake(spark, str(tmp_path / name))) == contents(lake), name
+
+    order = files[::-1] if layout == "amqsevt" else Random(layout).sample(files, len(files))
+    with cw.lake(tmp_path / "other", spark=spark, create=True) as other:
+        for file in order:
+            other.load(file)
+        assert contents(other.tables) == contents(lake)
 
 
 def write_estate(folder, more=""):
@@ -195,22 +193,19 @@ def test_a_repeated_sighting_is_stored_once_and_survives_an_unload(spark, lake, 
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("table", ["observed_routes", "sightings", "messages"])
-def test_an_interrupted_load_is_completed(spark, lake, load, tmp_path, monkeypatch, table):
-    def write_rows(target, name, *rest, write=writing.write_rows):
-        if name == table:
-            raise KeyboardInterrupt
-        write(target, name, *rest)
-
+@pytest.mark.slow
+def test_an_interrupted_load_is_completed(spark, lake, load, tmp_path):
     files = write_files(tmp_path, "spans")
     load(files["H0"], files["H1"])
-    later = [files[x] for x in ("A0", "G0", "G1")]
-    with monkeypatch.context() as patch, cw.lake(lake.root, spark=spark) as opened:
-        patch.setattr(writing, "write_rows", write_rows)
-        with pytest.raises(KeyboardInterrupt):
-            opened.load(later)
-    load(*later)
-    assert (routes(lake), lake.count("sightings")) == ({"A>G G>H": 10, "G>H": 10}, 40)
+    later = [files[name] for name in ("A0", "G0", "G1")]
+    for table in ("observed_routes", "sightings", "messages"):
+        with cw.lake(shutil.copytree(lake.root, tmp_path / table), spark=spark) as copy:
+            with killed_before(table) as kill:
+                copy.load(later)
+            assert kill.happened
+            copy.load(later)
+            assert routes(copy.tables) == {"A>G G>H": 10, "G>H": 10}
+            assert copy.tables.count("sightings") == 40
 
 
 @pytest.mark.full
@@ -224,6 +219,7 @@ def test_a_dataframe_supplies_origins(spark, lake, load, tmp_path):
 
 
 @pytest.mark.full
+@pytest.mark.slow
 @pytest.mark.parametrize("hops", [3, None])
 def test_spans_supply_replies_refusals_and_applications(spark, tmp_path, hops):
     calls = [
@@ -255,6 +251,7 @@ def test_spans_supply_replies_refusals_and_applications(spark, tmp_path, hops):
 
 
 @pytest.mark.full
+@pytest.mark.slow
 @pytest.mark.parametrize("value", ["' till '", "7", "named_struct('name', 'till')"])
 def test_a_users_own_application_column_passes_through(spark, tmp_path, value):
     topology = cw.topology(write_estate(tmp_path), spark=spark)
@@ -352,22 +349,15 @@ def test_a_correlation_id_names_the_requester_behind_a_gateway(spark, tmp_path):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("step", ["own_hops", "changing_messages", "link_loads"])
-def test_a_record_replaces_a_tables_put_despite_a_kill(lake, load, tmp_path, monkeypatch, step):
-    def killed(*_):
-        raise KeyboardInterrupt
-
+@pytest.mark.slow
+def test_a_record_replaces_a_tables_put_despite_a_kill(spark, lake, load, tmp_path):
     files = write_files(tmp_path, "spans")
     load(files["A0"], files["G0"])
-    table = write_table(tmp_path, lake)
-    with cw.lake(tmp_path / "other", spark=lake.spark, create=True) as other:
-        other.load([table, files["G0"]])
-        with monkeypatch.context() as patch:
-            patch.setattr(f"clwl_spark.traffic.linking.precedence.{step}", killed)
-            with pytest.raises(KeyboardInterrupt):
-                other.load(files["A0"])
-        other.load(files["A0"])
-        assert contents(other.tables) == contents(lake)
+    with cw.lake(tmp_path / "other", spark=spark, create=True) as other:
+        other.load([write_table(tmp_path, lake), files["G0"]])
+    for copy in killed_copies(spark, tmp_path / "other", "load", files["A0"]):
+        copy.load(files["A0"])
+        assert contents(copy.tables) == contents(lake)
 
 
 @pytest.mark.core

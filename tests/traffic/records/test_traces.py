@@ -12,6 +12,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from support.mq_output import activity_traces as written
+from support.random_cases.seed import CASES
 
 from clwl_spark.cli import main
 from clwl_spark.errors import UsageError
@@ -145,6 +146,7 @@ def test_the_sample_of_records_is_what_the_demo_s_router_says(routed, name):
     assert (RECORDS / name).read_text() == sample_of(puts, name)
 
 
+@pytest.mark.slow
 def test_routing_the_sample_gives_what_it_observed(lake, load):
     topology = samples_folder() / "topology"
     words = ["--snapshot", "demo", "--valid-from", "2026-09-14T06:00:00Z", "--quiet"]
@@ -193,6 +195,7 @@ def messages_of(lake):
     return lake.read("messages").orderBy("qmgr", "put_seq").collect()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", FORMS)
 def test_half_a_record_at_the_end_is_taken_when_the_rest_has_come(lake, load, tmp_path, form):
     text = FORMS[form](written.events_of(puts_of(20), per_event=8))
@@ -223,6 +226,7 @@ def test_half_a_record_at_the_end_is_taken_when_the_rest_has_come(lake, load, tm
     assert {(x.bind, x.open_id) for x in found} == {("NOT_FIXED", found[0].open_id)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", ["json at the left", "amqsact"])
 def test_a_large_file_is_mapped_and_read_in_parts_by_workers(
     lake, load, tmp_path, monkeypatch, form
@@ -539,7 +543,7 @@ def taken(text):
     return derive_traced_puts(table, ["trace"])
 
 
-@settings(deadline=None, max_examples=150)
+@settings(deadline=None, max_examples=CASES)
 @given(st.sampled_from(TEXTS), st.data())
 def test_any_cut_and_any_change_of_a_file_is_read_without_a_crash(text, data):
     start = data.draw(st.integers(0, len(text)))
@@ -550,7 +554,7 @@ def test_any_cut_and_any_change_of_a_file_is_read_without_a_crash(text, data):
     assert len(taken(text).messages) == 3
 
 
-@settings(deadline=None, max_examples=100)
+@settings(deadline=None, max_examples=CASES)
 @given(
     st.recursive(
         st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=8),

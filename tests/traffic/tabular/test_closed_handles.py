@@ -4,7 +4,7 @@ import io
 
 import pandas as pd
 import pytest
-from support.kills.killed_loads import retried_after_each_write
+from support.kills.writes import killed_copies
 from traffic.tables_of_puts import AT, column, table
 
 import clwl_spark as cw
@@ -133,6 +133,7 @@ def test_a_dataframe_of_closes_can_be_retried_and_unloaded(spark, tmp_path, dail
 def test_a_killed_load_does_not_apply_its_closes_twice(spark, tmp_path, daily_files):
     with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
         lake.load(daily_files[0])
-    for lake in retried_after_each_write(spark, tmp_path / "lake", "load", daily_files[1]):
+    for lake in killed_copies(spark, tmp_path / "lake", "load", daily_files[1]):
+        lake.load(daily_files[1])
         lake.load(daily_files[2])
         assert opens(lake) == [0, 1, 2, 2]

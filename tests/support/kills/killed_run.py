@@ -11,10 +11,8 @@ import random
 import signal
 import sys
 import threading
-from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 from clwl_spark.errors import WorkerLostError
 from clwl_spark.pipeline.backlogs.release import release_backlogs
@@ -24,6 +22,7 @@ from clwl_spark.spark.conf import SMALL_WORK
 from clwl_spark.spark.embedded import embedded_session
 from clwl_spark.spark.local import spark_session
 from clwl_spark.store.lake import Lake
+from support.kills.writes import watching_writes
 
 SPARK = {**SMALL_WORK, "spark.master": "local[2]", "spark.sql.shuffle.partitions": "2"}
 NEVER = "never"
@@ -52,19 +51,6 @@ def _group_of(process: int) -> int:
         return 0
 
 
-def do_after(name: str, happens: Callable[[], None]) -> None:
-    """Let something happen when a table was written, before anything else does."""
-    for method in ("append", "merge", "add_files", "replace", "replace_times"):
-        original = getattr(Lake, method)
-
-        def write(lake: Lake, table: str, *rest: Any, _write: Any = original) -> None:
-            _write(lake, table, *rest)
-            if table == name:
-                happens()
-
-        setattr(Lake, method, write)
-
-
 def main(
     root: str, point: str, engine: str, victim: str = "group", workers: str = "", hops: str = "0"
 ) -> None:
@@ -72,10 +58,14 @@ def main(
     if workers:
         embedded.HERE_ROWS = 0
     happens = partial(kill, victim)
-    with embedded_session() if engine == "embedded" else spark_session(SPARK) as spark:
-        if point.startswith("after:"):
-            do_after(point.removeprefix("after:"), happens)
-        elif point != NEVER:
+
+    def after_write(_lake: Lake, table: str) -> None:
+        if point == f"after:{table}":
+            happens()
+
+    session = embedded_session() if engine == "embedded" else spark_session(SPARK)
+    with session as spark, watching_writes(after=after_write):
+        if point != NEVER and not point.startswith("after:"):
             timer = threading.Timer(float(point), happens)
             timer.daemon = True
             timer.start()

@@ -13,7 +13,6 @@ import sys
 import threading
 import time
 from collections.abc import Callable
-from pathlib import Path
 from typing import Any
 
 from deltalake import DeltaTable, write_deltalake
@@ -23,6 +22,7 @@ from clwl_spark.cli import main
 from clwl_spark.pipeline.engines import embedded
 from clwl_spark.pipeline.engines.workers import Workers
 from clwl_spark.store.lake import Lake
+from support.kills.writes import watching_writes
 
 
 def with_workers(happens: Callable[[int], None]) -> None:
@@ -81,28 +81,21 @@ MEANWHILE = {
 }
 
 
-def meanwhile(table: str, name: str) -> None:
-    """Let somebody else write to a table, or to messages, just before it is written."""
-    for method in ("append", "merge", "add_files"):
-        original = getattr(Lake, method)
-
-        def write(lake: Lake, of: str, *rest: Any, _write: Any = original) -> None:
-            if of == table:
-                other = "messages" if name == "appends" else table
-                MEANWHILE[name](str(Path(lake.path(other))))
-            _write(lake, of, *rest)
-
-        setattr(Lake, method, write)
-
-
 def run(fault: str, *words: str) -> int:
     """Prepare the fault, and run the command."""
     kind, _, more = fault.partition(":")
     if kind == "worker":
         with_workers({"killed": kill, "memory": starve}[more])
-    else:
-        meanwhile(*more.split(":"))
-    return main(words)
+        return main(words)
+
+    disturbed_table, action = more.split(":")
+
+    def meanwhile(lake: Lake, table: str) -> None:
+        if table == disturbed_table:
+            MEANWHILE[action](lake.path("messages" if action == "appends" else table))
+
+    with watching_writes(before=meanwhile):
+        return main(words)
 
 
 if __name__ == "__main__":
