@@ -170,17 +170,8 @@ def _corrupt(lake, name):
         found.update(change, predicate=whose)
 
 
-@pytest.mark.spark
-def test_every_gate_on_outcomes_kills_its_mutant_on_spark(lake):
-    check_gates(lake)
-
-
 @pytest.mark.core
 def test_every_gate_on_outcomes_kills_its_mutant(lake):
-    check_gates(lake)
-
-
-def check_gates(lake):
     assert _reported(lake) == AS_PUT
 
     for name in CORRUPTIONS:

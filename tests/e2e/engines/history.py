@@ -3,7 +3,7 @@
 Monday gets what the tutorial lacks, so that the history reaches the queries for these cases:
 
 - A put from before the first snapshot is rejected.
-- SHOP2's channel fails, and ends normally without an event of its start. It starts much later.
+- SHOP2's channel retries, and then ends normally. It starts again long after the next puts.
 - RETURNS.IN is put-disabled at an unknown time before Tuesday's dump.
 - Only DEPOT2 traces the messages to TRACKING.
 - HUB1 traces the bindings to PHOTOS, whose messages are too long for DEPOT2.

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 import pytest
 from deltalake import DeltaTable
+from e2e.connect.in_turn import answer
 from e2e.engines.answers import COMMANDS, answer_everything, plan_examples, run_command, run_day
 from e2e.engines.history import DAYS, RETURNS, TRACED_ON_DEPOT2
 from render.questions.asking import duck, rows_of, select_all
@@ -113,13 +114,11 @@ def test_the_outage_delays_and_fails_the_tutorials_messages(history):
 
 def test_unproven_times_and_rejected_puts_are_doubts(history):
     doubts = stored_table(history.folder / "stored_doubts").to_pylist()
-    assert Counter((doubt["kind"], doubt["subject"]) for doubt in doubts) == {
-        ("REJECTED_PUTS", "NO_SNAPSHOT"): 1,
-        ("INCOMPLETE_CHANGE", "RETURNS.IN"): 1,
-        ("UNPROVEN_OUTAGE", "RETAIL.HUB1"): 2,  # One for each start that no event shows in time.
-    }
-    sizes = {doubt["kind"]: doubt["size"] for doubt in doubts}
-    assert (sizes["REJECTED_PUTS"], sizes["INCOMPLETE_CHANGE"]) == (1, RETURNS)
+    assert sorted((doubt["kind"], doubt["subject"], doubt["size"]) for doubt in doubts) == [
+        ("INCOMPLETE_CHANGE", "RETURNS.IN", RETURNS),
+        ("REJECTED_PUTS", "NO_SNAPSHOT", 1),
+        ("UNPROVEN_OUTAGE", "RETAIL.HUB1", 51),
+    ]
 
 
 def test_a_partial_trace_moves_messages_but_keeps_the_shares(history):
@@ -161,7 +160,8 @@ def duckdb_views(history):
     """DuckDB on the catalog's tables, with the views that `clwl ask --sql` prints."""
     folders = (log.parent for log in history.folder.glob("*/_delta_log"))
     connection = duck({folder.name: stored_table(folder) for folder in folders})
-    return connection.execute(str(history.lake.sql_script()))
+    _, script, _ = answer(["ask", "--sql"])
+    return connection.execute(script)
 
 
 @pytest.fixture(scope="module")
