@@ -41,6 +41,7 @@ class Use(NamedTuple):
         sent_at: when the first of them leaves in that silence.
         choices: how many chose their route then, and were not bound to an earlier choice.
         is_recorded: MQ recorded that one of them took this route.
+        is_bound_elsewhere: only the simulation has bound them to another channel.
     """
 
     plan_id: int
@@ -50,6 +51,7 @@ class Use(NamedTuple):
     messages: int
     choices: int
     is_recorded: bool
+    is_bound_elsewhere: bool = False
 
 
 def needing_uses(
@@ -63,8 +65,15 @@ def needing_uses(
     Args:
         routes: by plan, the channels among which it chooses; None stands for a local queue.
     """
-    if not silence.channel or silence.has_failed:
+    if not silence.channel:
         return list(uses)
+    if silence.has_failed:
+        # Something made the channel start, so any handle that it could serve may be bound to it.
+        return [
+            use
+            for use in uses
+            if not use.is_bound_elsewhere or silence.hop_name in routes.get(use.plan_id, ())
+        ]
     if sum(use.choices for use in uses) >= _MANY_CHOICES:
         return list(uses)
     needing = []
@@ -127,6 +136,7 @@ def _uses(
             _NUMBER: range(len(silences)),
             AT_QMGR: [silence.qmgr for silence in silences],
             "hop_name": [silence.hop_name for silence in silences],
+            "has_failed": [silence.has_failed for silence in silences],
             "since": [to_epoch_micros(silence.since) for silence in silences],
             "until": [to_epoch_micros(silence.until) for silence in silences],
         }
@@ -141,23 +151,28 @@ def _uses(
     is_sent = ~F.col(c.IS_LOCAL) & ~stays
     uses_channel = is_sent & (F.coalesce(c.CHANNEL, c.XMITQ) == F.col("hop_name"))
     is_used = F.when(F.col("hop_name") == "", is_sent | (F.col(HOP) > 1)).otherwise(uses_channel)
+    is_bound = F.coalesce(c.BOUND, F.lit(False))
+    is_recorded = F.coalesce(c.ROUTE_SOURCE, F.lit("")) == RouteSource.RECORDED.value
+    is_bound_elsewhere = F.col("has_failed") & is_sent & is_bound & ~is_recorded & ~uses_channel
 
     # A row has the messages of ten minutes, and only its first and last time are certain.
     first = F.unix_micros(F.coalesce(DELAYED_UNTIL, c.PUT_TIME))
     last = F.unix_micros(F.coalesce(DELAYED_UNTIL, LAST_PUT))
-    is_choice = _is_silent(first) & _is_silent(last) & ~F.coalesce(c.BOUND, F.lit(False))
-    met = rows.where(is_used & (_is_silent(first) | _is_silent(last)))
-    sums = met.groupBy(_NUMBER, F.coalesce(CLASS_ID, c.PLAN_ID).alias("plan")).agg(
+    is_choice = _is_silent(first) & _is_silent(last) & ~is_bound
+    met = rows.where((is_used | is_bound_elsewhere) & (_is_silent(first) | _is_silent(last)))
+    plan = F.coalesce(CLASS_ID, c.PLAN_ID).alias("plan")
+    sums = met.groupBy(_NUMBER, is_bound_elsewhere.alias("is_bound_elsewhere"), plan).agg(
         F.min(F.unix_micros(c.PUT_TIME)),
         F.max(F.unix_micros(LAST_PUT)),
         F.min(F.when(_is_silent(first), first).otherwise(last)),
         F.sum(WEIGHT),
         F.sum(F.when(is_choice, F.col(WEIGHT)).otherwise(0)),
-        F.max(F.coalesce(c.ROUTE_SOURCE, F.lit("")) == RouteSource.RECORDED.value),
+        F.max(is_recorded),
     )
     uses = defaultdict(list)
-    for number, *values in sums.collect():
-        uses[silences[number]].append(Use(*values))
+    for number, elsewhere, *values in sums.collect():
+        use = Use(*values)._replace(is_bound_elsewhere=bool(elsewhere))
+        uses[silences[number]].append(use)
     return uses
 
 
@@ -173,8 +188,9 @@ def _describe(met: Sequence[tuple[Silence, Use]]) -> Doubt:
     messages = sum(use.messages for _, use in met)
     if failed:
         detail = (
-            f"channel {channel} on {qmgr} failed to start at {time} with a TLS error. Its messages "
-            f"({messages:,}) count as sent, but may have waited or taken another route"
+            f"channel {channel} on {qmgr} failed to start at {time} with a TLS error. Messages "
+            f"that may have needed it ({messages:,}) count as sent, but may have waited or taken "
+            "another route"
         )
         remedy = f"Look for the channel in the error log of {qmgr}, and check its certificates"
     elif channel:

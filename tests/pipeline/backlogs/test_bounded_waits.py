@@ -165,6 +165,9 @@ def test_only_messages_long_before_a_start_are_in_doubt(lake, tmp_path):
     ]
     events += [(500.1, "BANK.WEST", "TLS_ERROR"), (600, "BANK.WEST", "RUNNING")]
     events += [(600, "BANK.WEST", "TLS_ERROR")]
+    # Then NORTH fails to start, so the handle may be bound to it instead.
+    puts += [put(minute, "GATE", "PAIRED", open_id=1) for minute in (710, 720)]
+    events += [(700, "BANK.NORTH", "TLS_ERROR"), (800, "BANK.NORTH", "RUNNING")]
     load(lake, tmp_path, puts, events)
     inbound = [("GATE", "SHOP.GATE"), ("GATE", "APP.SVRCONN"), ("EAST", "BANK.EAST"), ("GATE", "")]
     errors = (event_text(at(305), *channel, "TLS_ERROR") for channel in inbound)
@@ -174,6 +177,7 @@ def test_only_messages_long_before_a_start_are_in_doubt(lake, tmp_path):
         ("SHOP", "SHOP.GATE"): 2,
         ("GATE", "BANK.EAST"): 2,
         ("GATE", "BANK.WEST"): 3,
+        ("GATE", "BANK.NORTH"): 2,
     }
 
 
