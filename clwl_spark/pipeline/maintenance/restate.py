@@ -10,7 +10,6 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
-from importlib import import_module
 
 import pyarrow as pa
 import structlog
@@ -279,11 +278,3 @@ def _before_horizon_error(time: int, oldest: datetime, reason: str) -> LakeState
         f"messages from before the lake's horizon, {format_timestamp(oldest)}, which were expired "
         "or deleted. Specify a later time with --from, or load all the messages into a new lake"
     )
-
-
-def __getattr__(name: str) -> object:
-    """Forward the two functions that have moved, until their last importers are updated."""
-    moved = {"restate": "derived", "route_with_hops": "route_lake"}
-    if name not in moved:
-        raise AttributeError(name)
-    return getattr(import_module(f"clwl_spark.pipeline.{moved[name]}"), name)

@@ -38,7 +38,7 @@ from clwl_spark.cli import main
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.rules import SemanticsOptions as WantedSemantics
 from clwl_spark.mq.vocabulary import Edition
-from clwl_spark.pipeline.maintenance.restate import route_with_hops
+from clwl_spark.pipeline.route_lake import route_with_hops
 from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.render.transmission import render_message_hops

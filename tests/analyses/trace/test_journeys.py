@@ -26,11 +26,12 @@ from clwl_spark.errors import LakeStateError, UsageError
 from clwl_spark.mq.algorithm.rules import SemanticsOptions
 from clwl_spark.mq.vocabulary import ChannelHandles, Edition, NullOpenId
 from clwl_spark.pipeline.counts.reading import read_counts
+from clwl_spark.pipeline.derived import restate
 from clwl_spark.pipeline.hops.coverage import count_hops
 from clwl_spark.pipeline.hops.dispositions import sum_dispositions
 from clwl_spark.pipeline.maintenance.repair import repair
-from clwl_spark.pipeline.maintenance.restate import restate, route_with_hops
 from clwl_spark.pipeline.maintenance.verify import verify
+from clwl_spark.pipeline.route_lake import route_with_hops
 from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.store.lake import Lake
