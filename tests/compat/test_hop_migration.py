@@ -12,9 +12,9 @@ from compat.release_hops import clwl
 from deltalake import DeltaTable
 from pyspark.sql import functions as F
 from support.kills.killed_lakes import environment
+from support.kills.writes import killed_after
 
 import clwl_spark as cw
-from clwl_spark.errors import LakeStateError
 from clwl_spark.pipeline.counts.stored import stored_counts
 from clwl_spark.pipeline.hops.migration import migrate_hops, unpack_ticket
 from clwl_spark.pipeline.state import current_state_rows, state_chains, states_in
@@ -167,20 +167,12 @@ def test_a_damaged_state_of_a_later_hop_is_recreated(expected, tmp_path):
 @pytest.mark.parametrize(
     "table", ["hop_saved_states", "saved_states", "balance_history", "router_memory", "hop_batches"]
 )
-def test_a_killed_migration_is_completed_after_a_plain_run(table, spark, tmp_path, monkeypatch):
+def test_a_killed_migration_is_completed_after_a_plain_run(table, spark, tmp_path):
     folder = unpacked("1704febb-busy", tmp_path)
     lake = Lake(spark, str(folder))
-    for method in ("append", "merge", "replace"):
-
-        def killed(self, name, *rest, _write=getattr(Lake, method)):  # noqa: B008
-            _write(self, name, *rest)
-            if name == table:
-                raise LakeStateError("killed")
-
-        monkeypatch.setattr(Lake, method, killed)
-    with pytest.raises(LakeStateError, match="killed"):
+    with killed_after(table) as kill:
         migrate_hops(lake, RouteOptions())
-    monkeypatch.undo()
+    assert kill.happened
     release_hops.load_own(folder, tmp_path, 3)
     clwl(folder, "route")
     migrate_hops(lake, RouteOptions())

@@ -198,6 +198,8 @@ def test_a_header_and_its_status_show_an_offset(tmp_path, stated, minutes_ahead,
     assert zones_of(clocks.zones, "QM0") == tuple(map(parse_zone, expected))
 
 
+@pytest.mark.full
+@pytest.mark.slow
 def test_the_next_job_reports_the_doubt_and_the_zone_settles_it(spark, tmp_path):
     # Read as UTC, the second capture starts at 02:00, and the change is at 13:00.
     cases = {

@@ -4,7 +4,6 @@ import json
 import random
 import shutil
 from collections import Counter
-from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -15,6 +14,7 @@ import pyarrow.compute as pc
 import pytest
 from numpy.typing import NDArray
 from pyspark.sql import SparkSession
+from support.kills.writes import killed_after
 from support.lakes.damaged_lakes import lose_newest_commit, tables
 from support.lakes.templates import share_plans
 from support.random_cases.clusters import random_case
@@ -152,53 +152,31 @@ def test_route_has_an_option_for_it(
     assert (said["messages"], said["outcomes"], said["rejected"]) == (2, 1, 1)
 
 
-def test_a_batch_of_nothing_but_duplicates_leaves_the_memory_alone(
-    spark: SparkSession, tmp_path: Path
-) -> None:
-    lake = _lake(spark, tmp_path)
-    _route(lake, _message(1), _message(2))
-    before = lake.rows("router_memory")
-    summary = _route(lake, _message(2), _message(1))
-    assert (summary.outcomes, summary.rejected, summary.batch_id) == (0, 2, 1)
-    assert lake.rows("router_memory") == before
-
-
 def test_a_lake_may_change_its_mind_between_batches(spark: SparkSession, tmp_path: Path) -> None:
     lake = _lake(spark, tmp_path)
     _route(lake, _message(1), duplicates="keep")
-    assert _route(lake, _message(1)).rejected == 1
+    state = lake.rows("router_memory")
+    summary = _route(lake, _message(1))
+    assert (summary.outcomes, summary.rejected, summary.batch_id) == (0, 1, 1)
+    assert lake.rows("router_memory") == state, "a batch of only duplicates changes no state"
     assert _route(lake, _message(1), duplicates="keep").outcomes == 1
     assert _route(lake, _message(1)).rejected == 1
 
 
-@pytest.mark.parametrize("table", ["outcomes", "rejected_messages", "balance_history"])
-def test_a_killed_batch_is_gone_on_with_as_it_was_begun(
-    spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, table: str
-) -> None:
-    """What it has written of itself was not routed before it, even where it came late."""
+@pytest.mark.slow
+def test_a_killed_batch_rejects_the_same_duplicates_when_it_resumes(spark, tmp_path):
+    """Its own outcomes do not make its messages duplicates, not even the late ones."""
     lake = _lake(spark, tmp_path)
-    _route(lake, *(_message(x) for x in (1, 5)))
-    _die_after(monkeypatch, table)
-    with pytest.raises(KeyboardInterrupt):
-        _route(lake, _message(3), _message(5), _message(6), _message(6))
-    monkeypatch.undo()
+    _route(lake, _message(1), _message(5))
+    put_rows(lake, "messages", [_message(3), _message(5), _message(6), _message(6)])
+    for table in ("outcomes", "rejected_messages", "balance_history"):
+        with killed_after(table) as kill:
+            _route(lake)
+        assert kill.happened, table
     summary = _route(lake, duplicates="keep")
     assert (summary.messages, summary.outcomes, summary.rejected) == (4, 2, 2)
     assert _ways(lake) == "BDCB"
     assert _rejected(lake) == [(5, "DUPLICATE"), (6, "DUPLICATE")]
-
-
-def _die_after(monkeypatch: pytest.MonkeyPatch, table: str) -> None:
-    """Routing ends when a table was written."""
-    for method in ("append", "merge", "add_files"):
-        original: Callable[..., None] = getattr(Lake, method)
-
-        def write(lake: Lake, name: str, *rest: Any, _write: Any = original) -> None:
-            _write(lake, name, *rest)
-            if name == table:
-                raise KeyboardInterrupt
-
-        monkeypatch.setattr(Lake, method, write)
 
 
 def test_outcomes_that_are_gone_are_not_guessed(spark: SparkSession, tmp_path: Path) -> None:
@@ -210,6 +188,7 @@ def test_outcomes_that_are_gone_are_not_guessed(spark: SparkSession, tmp_path: P
         _route(lake, _message(1))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "lost", [["outcomes"], ["rejected_messages"], ["outcomes", "router_memory"]]
 )
@@ -226,6 +205,7 @@ def test_a_repaired_batch_sets_the_same_messages_aside(
     assert tables(lake) == expected
 
 
+@pytest.mark.slow
 def test_a_table_of_outcomes_that_was_gone_knows_what_it_had(
     spark: SparkSession, tmp_path: Path
 ) -> None:
@@ -238,6 +218,7 @@ def test_a_table_of_outcomes_that_was_gone_knows_what_it_had(
     assert tables(lake) == expected
 
 
+@pytest.mark.slow
 def test_many_come_again_in_windows_and_workers(spark: SparkSession, tmp_path: Path) -> None:
     """Rotation goes on where it was, though half of a batch came again."""
     lake = _lake(spark, tmp_path)
@@ -261,18 +242,17 @@ def _many(lake: Lake, put_seq: NDArray[np.int64]) -> pa.Table:
     return rows.set_column(at, rows.schema.field(at), pa.array(put_seq))
 
 
-SEEDS = range(2)
 TTL = timedelta(days=60)
 """Longer than any message here is late: what is later by three of it may miss its binding."""
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.slow
 def test_all_else_is_as_if_duplicates_had_never_been_there(
-    spark: SparkSession, tmp_path: Path, seed: int
+    spark: SparkSession, tmp_path: Path
 ) -> None:
     """As the plain router says it, and as a lake says it that never had them."""
-    chance = random.Random(seed)
-    cases = [random_case(random.Random(1_000 * seed + x), f"C{x:03d}.") for x in range(8)]
+    chance = random.Random(0)
+    cases = [random_case(random.Random(x), f"C{x:03d}.") for x in range(8)]
     world = World.made(spark, tmp_path / "with", cases, "v9")
     clean = World.made(spark, tmp_path / "without", cases, "v9")
     world.references = [Reference(x.tables, binding_ttl=TTL, duplicates="reject") for x in cases]

@@ -33,7 +33,7 @@ from clwl_spark.routing.state import parse_state, serialize_state
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 SHARED = SemanticsOptions(null_open_id=NullOpenId.SHARED)
 OWN = SemanticsOptions(null_open_id=NullOpenId.OWN)

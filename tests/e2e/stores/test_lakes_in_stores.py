@@ -10,7 +10,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 import pytest
 from deltalake import DeltaTable, write_deltalake
-from support.lakes.lake_rows import rows_of, same, tables_of
+from support.lakes.lake_rows import rows_of, same, tables_of, unmatched_tables
 from support.platforms.object_stores import BUCKET
 from support.platforms.store_faults import Fault
 
@@ -63,8 +63,7 @@ def test_its_tables_are_those_of_the_disk_row_for_row(two, proxy):
         append_more(lake)
         do("route", "--lake", lake)
     here, there = two
-    # In a store, that table exists even without a doubt, for the DuckDB scripts.
-    assert tables_of(there) == tables_of(here) | {"stored_doubts"}
+    assert not unmatched_tables(here, there)
     assert {"outcomes", "router_memory", "balance_history", "runs"} <= tables_of(here)
     for table in tables_of(here):
         assert same(rows_of(str(here), table), rows_of(there, table)), table
