@@ -82,16 +82,20 @@ def test_spark_resumes_what_either_engine_left(killed: Killed, tmp_path: Path) -
 
 @pytest.mark.fault(4)
 @pytest.mark.spark
-def test_a_lost_checkpoint_is_recreated_and_one_that_is_ahead_is_rejected(
-    killed: Killed, tmp_path: Path
-) -> None:
+def test_a_lost_checkpoint_is_begun_anew(killed: Killed, tmp_path: Path) -> None:
     world = killed.planned_copy(tmp_path / "lake")
     shutil.rmtree(world.lake.checkpoint_root)
-    older = shutil.copytree(world.lake.root, tmp_path / "older")
     world.route(engine="spark")
     killed.check(world)
 
-    world.lake = Lake(killed.spark, str(older), checkpoints=world.lake.checkpoint_root)
+
+@pytest.mark.spark
+def test_a_checkpoint_that_is_ahead_is_refused(killed: Killed, tmp_path: Path) -> None:
+    world = killed.planned_copy(tmp_path / "lake")
+    shutil.copytree(world.lake.root, tmp_path / "older")
+    world.route(engine="spark")
+    older = Lake(killed.spark, str(tmp_path / "older"), checkpoints=world.lake.checkpoint_root)
+    world.lake = older
     with pytest.raises(LakeStateError, match="checkpoint"):
         world.route(engine="spark")
 
