@@ -63,7 +63,12 @@ def test_each_days_document_has_the_planted_counts(name, week, served):
     counts = {row["disposition"]: row["messages"] for row in traffic["dispositions"]}
     assert counts == planted["dispositions"]
     assert traffic["progress"]["arrived_late"] == planted["arrived_late"]
-    assert traffic["now"]["verdict"] == verdict_now(planted)
+    if name == "monday":
+        # Tuesday's faults have no ALTDATE, so they may already have hit Monday's messages.
+        assert {doubt["kind"] for doubt in traffic["doubts"]} == {"INCOMPLETE_CHANGE"}
+        assert traffic["now"]["verdict"] == "unknown"
+    else:
+        assert traffic["now"]["verdict"] == verdict_now(planted)
 
 
 @pytest.mark.parametrize("name", ["tuesday", "whole"])

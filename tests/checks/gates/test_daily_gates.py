@@ -116,7 +116,11 @@ def test_a_snapshot_that_arrives_during_a_run_is_rejected(lake, spark, tmp_path,
     assert lake.table("hops").where("hop = 1").count() == 12
 
 
-def test_results_are_reused_only_for_the_same_content_and_gates(lake, tmp_path):
+def test_results_are_reused_only_for_the_same_content_and_gates(spark, tmp_path):
+    # Rows name their source files, so both days must be ingested from one folder.
+    lake = cw.lake(tmp_path / "lake", spark=spark, create=True)
+    ingest(lake, tmp_path, "monday")
+    load(lake, tmp_path, "monday")
     status = "CHANNEL(TO.A) CHLTYPE(CLUSSDR) RQMNAME(A) STATUS(RETRYING) XQMSGSA(9)"
     (tmp_path / "LAB/L.txt").write_text(f"AMQ8417I: Display Channel Status details.\n   {status}\n")
     ingest(lake, tmp_path, "monday")
