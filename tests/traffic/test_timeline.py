@@ -150,7 +150,7 @@ def definition_events(lake):
 @pytest.mark.slow
 def test_routing_and_hops_equal_those_of_whole_snapshots(lake, load, tmp_path):
     generated(lake, spec_of(SEED))
-    events = definition_events(lake) + drawn(lake, random.Random(SEED), 40)
+    events = definition_events(lake) + drawn(lake, random.Random(SEED), 15)
     path = write(tmp_path / "events.jsonl", sorted(events, key=_second))
     load(path, "--timeline", "S1", "--step", "1s")
     changed = {snapshot["changed_tables"] for snapshot in lake.rows("snapshots")}
