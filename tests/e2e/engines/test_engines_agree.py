@@ -80,7 +80,7 @@ def stored_rows(folder):
     if not folder.exists():
         return Counter()
     table = stored_table(folder)
-    columns = sorted({*table.column_names} - {"run_id", "found_at"})
+    columns = sorted({*table.column_names} - {"run_id", "found_at", "rejected_at"})
     return Counter(map(repr, table.select(columns).to_pylist()))
 
 
