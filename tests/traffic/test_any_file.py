@@ -373,7 +373,7 @@ def test_statistics_of_the_hour_that_comes_twice_are_each_of_their_own_time(minu
 
 
 def test_of_what_cannot_be_used_only_the_beginning_is_shown():
-    words = {"eventType": {"name": "N" * 300, "value": 46}, "eventReason": {"value": 1}}
+    words = {"eventType": {"name": "N" * 300, "value": 46}, "eventReason": {"value": 2283}}
     event = {"eventSource": {"queueMgr": "QM1"}, **words, "eventCreation": {}, "eventData": {}}
     (reject,) = check_loading(json.dumps(event).encode()).rejects
     assert reject.text == "N" * 200
