@@ -48,7 +48,7 @@ test-setup: $(TOOLS) $(SPARK) $(STORES)
 test: test-setup ## also the daily job's steps, every command, the README and a day on Spark
 	@$(PYTEST) --tier core
 
-test-cheap: test-setup ## the other tests that are not slow and need no JVM; CI runs them after `make test`
+test-cheap: test-setup ## the other tests that are not slow and need no JVM
 	@$(PYTEST) --tier cheap --skip-tier core
 
 test-full: test-setup ## everything except `make platforms` and `make soak`; TESTS="tests/routing" selects some

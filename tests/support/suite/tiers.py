@@ -1,4 +1,4 @@
-"""The tiers of the test suite: `make quick`, `make test`, CI's `make test-cheap`, `make test-full`.
+"""The tiers of the test suite: `make quick`, `make test`, `make test-cheap`, `make test-full`.
 
 A test runs in the tier that its marker names, and in every larger one. The most specific marker
 counts: a parameter's, then the function's, then the module's. The tier `cheap` has no marker of its
