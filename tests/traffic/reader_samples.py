@@ -62,6 +62,7 @@ EVENTS = {
                          "openOptions": {"options": 0x10}}),
     ],
     "performance events": [event(45, 2053, {"baseObjectName": "ORDERS"})],
+    "TLS errors": [event(46, 2371, {"channelName": "TO.QM2"})],
     "configuration events": [
         event(43, 2368, {"objectType": "Queue", "queueType": "Local", "queueName": "ORDERS",
                          "clwlQueueRank": 3, "defBind": "Bind Not Fixed",
