@@ -10,7 +10,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Final, NamedTuple
 
 from pyspark.sql import functions as F
@@ -25,6 +25,7 @@ from clwl_spark.paths.queues import length_limits
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.backlogs.corrections.records import PUT_KEY, has_records
+from clwl_spark.pipeline.backlogs.routes import plan_privately
 from clwl_spark.pipeline.counts.recount import put_key
 from clwl_spark.pipeline.events.differences import (
     CapturePair,
@@ -36,12 +37,14 @@ from clwl_spark.pipeline.events.differences import (
 from clwl_spark.pipeline.events.gaps import Gap, GapKind
 from clwl_spark.pipeline.events.periods import snapshot_periods
 from clwl_spark.pipeline.events.placing import lowered_depth
+from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.intake.messages import valid_messages
 from clwl_spark.routing.plans.class_counts import by_class
 from clwl_spark.routing.plans.classes import COUNT, GREATEST
 from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog, timeline_starts
 from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import AUTHORITIES, LISTENERS, MESSAGES, TIMELINE_GAPS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
@@ -141,6 +144,22 @@ class _Backlog(NamedTuple):
     messages: int
 
 
+class _Interval(NamedTuple):
+    """A time in which the same snapshot is in force, and the same changes are open.
+
+    Attributes:
+        in_scope: the changes that can affect each put; the other puts are left out.
+        traffic: the number of each put's messages.
+    """
+
+    since: datetime
+    until: datetime
+    snapshot_id: str
+    changes: dict[Difference, Gap]
+    in_scope: dict[Put, list[Difference]]
+    traffic: Counter[Put]
+
+
 def unplaced_changes(inquiry: Inquiry, kind: DoubtKind) -> list[Doubt]:
     """Return the doubts of one kind in CHANGE_DOUBTS. An inquiry finds all of them together."""
     if CHANGE_DOUBTS not in inquiry.memo:
@@ -192,7 +211,7 @@ def _as_doubt(findings: Sequence[_Finding], checked: TimeSpan) -> Doubt:
     return Doubt(kind, *texts, span.since, span.until, gap.qmgr, gap.object, count)
 
 
-def _compare(inquiry: Inquiry, pair: CapturePair, gaps: Sequence[Gap]) -> Iterator[_Finding]:
+def _compare(inquiry: Inquiry, pair: CapturePair, gaps: Sequence[Gap]) -> list[_Finding]:
     """Follow the puts between two captures with and without the changes that are open."""
     lake = inquiry.whole_lake
     rule_set = inquiry.context.rule_set()
@@ -202,11 +221,7 @@ def _compare(inquiry: Inquiry, pair: CapturePair, gaps: Sequence[Gap]) -> Iterat
     edges |= {time for time in step_starts if min(edges) < time < max(edges)}
     bounds = sorted(edges)
 
-    @lru_cache(maxsize=4)
-    def paths_with(snapshot_id: str, changes: frozenset[Difference]) -> Paths:
-        snapshot = apply_differences(Snapshot.of(lake, snapshot_id), changes)
-        return Paths(Network(snapshot), rule_set)
-
+    intervals = []
     for index, traffic in sorted(_count_puts(inquiry, pair, bounds).items()):
         since = bounds[index]
         until = bounds[index + 1]
@@ -218,21 +233,40 @@ def _compare(inquiry: Inquiry, pair: CapturePair, gaps: Sequence[Gap]) -> Iterat
             for each in pair.differences
             if (each.qmgr, each.label) in open_gaps
         }
-        puts = [put for put in traffic if any(put in pair.scope(each) for each in changes)]
-        if not puts:
-            continue
+        in_scope = {put: [each for each in changes if put in pair.scope(each)] for put in traffic}
+        in_scope = {put: differences for put, differences in in_scope.items() if differences}
+        if in_scope:
+            step = steps[max(bisect_right(step_starts, since) - 1, 0)]
+            intervals.append(_Interval(since, until, step.snapshot_id, changes, in_scope, traffic))
+    if not intervals:
+        return []
+    return plan_privately(partial(_follow, intervals, rule_set), lake, rule_set)
 
-        step = steps[max(bisect_right(step_starts, since) - 1, 0)]
-        counted = paths_with(step.snapshot_id, frozenset()).flows(puts)
-        possible = paths_with(step.snapshot_id, frozenset(changes)).flows(puts)
+
+def _follow(
+    intervals: Sequence[_Interval], rule_set: RuleSet, source: TableSource
+) -> list[_Finding]:
+    """Plan each interval's puts under both definitions, and compare how they end."""
+
+    @lru_cache(maxsize=4)
+    def paths_with(snapshot_id: str, changes: frozenset[Difference]) -> Paths:
+        snapshot = apply_differences(Snapshot.of(source, snapshot_id), changes)
+        return Paths(Network(snapshot), rule_set)
+
+    findings = []
+    for since, until, snapshot_id, changes, in_scope, traffic in intervals:
+        puts = list(in_scope)
+        counted = paths_with(snapshot_id, frozenset()).flows(puts)
+        possible = paths_with(snapshot_id, frozenset(changes)).flows(puts)
         for put in puts:
-            in_scope = [each for each in changes if put in pair.scope(each)]
-            suspects = [changes[each] for each in closest_to(in_scope, counted[put], possible[put])]
+            closest = closest_to(in_scope[put], counted[put], possible[put])
+            suspects = [changes[each] for each in closest]
             dependence = list(_dependence(counted[put], possible[put], suspects))
             if not dependence:
                 dependence = list(_obstruction(counted[put], possible[put], changes))
             for gap, wording, share in dependence:
-                yield _Finding(gap, wording, since, until, share * traffic[put])
+                findings.append(_Finding(gap, wording, since, until, share * traffic[put]))
+    return findings
 
 
 def _dependence(
