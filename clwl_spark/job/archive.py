@@ -9,6 +9,7 @@ from clwl_spark.job.ingest import Captures, ingest_sources
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.horizon import horizon
 from clwl_spark.pipeline.snapshots.archive_index import ArchiveIndex, SkippedCapture
+from clwl_spark.pipeline.snapshots.capture_files import CaptureFiles
 from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture, read_log
 from clwl_spark.pipeline.snapshots.capture_time import capture_name
 from clwl_spark.pipeline.snapshots.ingest import IngestSettings, IngestSummary
@@ -27,7 +28,7 @@ from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.snapshots.input_files import Sources
 from clwl_spark.snapshots.store_copies import LocalCopies, local_copies
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import CHANNEL_STATUS, SNAPSHOTS
+from clwl_spark.tables import SNAPSHOTS, STATUS_TABLES
 from clwl_spark.tables import columns as c
 from clwl_spark.text.archives import ArchiveError
 
@@ -141,18 +142,23 @@ class _Archive:
             expired_until = horizon(lake) if stored else None
             if expired_until and capture.time.replace(tzinfo=UTC) < expired_until:
                 continue
-            with_status = self._snapshot_with_lost_status(capture, history, stored)
-            if with_status:
-                notes.append(
-                    f"the capture of {capture.time:%Y-%m-%d} has no channel status any more, so "
-                    f"snapshot {with_status} stays as it was stored"
-                )
-                self.index.add((entry.document for entry in capture.own), with_status)
-                continue
 
             settings = replace(self.request.settings, is_archived=True, has_later_capture=True)
             sources = capture_sources(self.sources, capture)
             try:
+                original = self._snapshot_with_lost_status(capture, sources, history, stored)
+                if original:
+                    # A new start would mean dropping the only copy of that status first.
+                    settings = replace(
+                        settings,
+                        valid_from=start_of(original),
+                        from_capture=False,
+                        status_from=original.snapshot_id,
+                    )
+                    notes.append(
+                        f"the capture of {capture.time:%Y-%m-%d} has no channel status any more, "
+                        f"so it keeps the status and the start of snapshot {original.snapshot_id}"
+                    )
                 summary = self._ingest(sources, None, settings, accepted)
             except (ArchiveError, IngestError) as error:
                 # Nightly jobs would have failed on that night only.
@@ -169,31 +175,49 @@ class _Archive:
         return [*summaries, replace(newest, notes=(*notes, *newest.notes))]
 
     def _snapshot_with_lost_status(
-        self, capture: Capture, history: Sequence[Capture], stored: Mapping[str, SnapshotHead]
-    ) -> str:
-        """Return a capture's complete snapshot if only that still has its status; otherwise ''.
-
-        Many sites date their dumps, but overwrite one file of status. If such a day were stored
-        again, its outages would disappear.
-        """
+        self,
+        capture: Capture,
+        sources: Sources,
+        history: Sequence[Capture],
+        stored: Mapping[str, SnapshotHead],
+    ) -> SnapshotHead | None:
+        """Return a capture's snapshot, if that has a status and the files no longer do."""
         entries = (*capture.own, *capture.carried)
         if any(entry.document.kind == Kind.STATUS for entry in entries):
-            return ""
+            return None
         lake = self.context.lake
-        for head in stored.values():
-            if not head.is_valid or head.base or head.is_copy:
+        # Earlier captures of this job may have dropped some of `stored`.
+        for head in reversed(_heads(lake).values()):
+            if head.snapshot_id not in stored or head.replaced_by or head.base or head.is_copy:
                 continue
-            start = start_of(head)
-            distance = abs(self._time_of(capture) - start)
-            if distance > self.context.settings.max_dump_lag:
+            if not self._is_snapshot_of(head, capture, sources, history):
                 continue
-            if any(abs(self._time_of(other) - start) < distance for other in history):
-                continue
-            has_gaps = any(each.is_gap for each in read_log(lake, head.snapshot_id).values())
-            status = lake.in_memory(CHANNEL_STATUS.name, c.SNAPSHOT_ID, [head.snapshot_id])
-            if status.num_rows and not has_gaps:
-                return head.snapshot_id
-        return ""
+            statuses = (
+                lake.in_memory(table, c.SNAPSHOT_ID, [head.snapshot_id]) for table in STATUS_TABLES
+            )
+            if any(rows.num_rows for rows in statuses):
+                return head
+        return None
+
+    def _is_snapshot_of(
+        self, head: SnapshotHead, capture: Capture, sources: Sources, history: Sequence[Capture]
+    ) -> bool:
+        """Return whether a snapshot has a capture's time, or else one of its dumps.
+
+        The times differ after a change of the zone, or if a dump has been added or taken again.
+        """
+        start = start_of(head)
+        distance = abs(self._time_of(capture) - start)
+        if not distance:
+            return True
+        # Several captures can share the dump of a queue manager that has a slower schedule.
+        is_nearest = all(abs(self._time_of(other) - start) >= distance for other in history)
+        if distance > self.context.settings.max_dump_lag or not is_nearest:
+            return False
+        self.copies.fetch(sources.files)
+        digests = {dump.digest for dump in CaptureFiles.of(sources, (), None).main.values()}
+        log = read_log(self.context.lake, head.snapshot_id)
+        return any(each.digest in digests for each in log.values())
 
     def _time_of(self, capture: Capture) -> datetime:
         return capture.time.replace(tzinfo=self.request.settings.zone or UTC).astimezone(UTC)

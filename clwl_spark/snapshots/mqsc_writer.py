@@ -338,7 +338,7 @@ def qmgr_file_contents(qmgr: str, rows: Tables) -> tuple[list[str], list[Omissio
     ]
     output, left_out = display_output(qmgr, {**rows, "subscriptions": other_subscriptions})
 
-    first_file = sorted(_capture_comment(row) for row in rows.get("captures", ()))
+    first_file = sorted(capture_comment(row) for row in rows.get("captures", ()))
     first_file += first_definitions
     first_file += _suspension_and_security_commands(defined)
     if output:
@@ -348,7 +348,7 @@ def qmgr_file_contents(qmgr: str, rows: Tables) -> tuple[list[str], list[Omissio
     return contents, [*defined.left_out, *left_out]
 
 
-def _capture_comment(capture: Row) -> str:
+def capture_comment(capture: Row) -> str:
     """Return the comment that records whether all objects of a kind were listed; `!` = not."""
     negation = "" if capture.get(c.WHOLE) else "!"
     return f"* Captured: {negation}{capture[c.SUBJECT]}"

@@ -114,19 +114,37 @@ def test_a_past_night_is_doubted_until_its_files_are_repaired(lake):
     assert doubts(lake) == []
 
 
+SUSPENDED_HOST = """\
+AMQ8441I: Display Cluster Queue Manager details.
+   CLUSQMGR(WEST)   CHANNEL(K.WEST)
+   CLUSTER(K)   DEFTYPE(CLUSSDRA)
+   SUSPEND(YES)
+"""
+
+
 @pytest.mark.full
-@pytest.mark.slow
 def test_a_day_keeps_its_status_after_that_file_is_overwritten(lake):
     Path("archive").mkdir()
-    for day in range(2):
-        (archive_night(day) / "SHOP.txt").rename("archive/status.txt")
-        lake.daily("archive")
-    snapshots = lake.table("snapshots").count()
+    night = archive_night(0)
+    status = (night / "SHOP.txt").rename("archive/status.txt")
+    status.write_text(status.read_text().replace("RUNNING", "RETRYING") + SUSPENDED_HOST)
+    write_puts(0)
+    assert lake.daily("archive", "records").progress["arrived"] == 0
+    (archive_night(1) / "SHOP.txt").rename("archive/status.txt")
 
-    # Another zone makes the job read all files again.
-    job = lake.daily("archive", time_zone="UTC")
-    assert job.ingest["earlier_snapshots"] == []
-    assert lake.table("snapshots").count() == snapshots
+    # Another zone makes the job read all files again. A corrected dump must reach the day too.
+    for qmgr in ("EAST", "WEST"):
+        dump = night / f"{qmgr}.mqsc"
+        dump.write_text(dump.read_text().replace("(ORDERS)", "(ORDERS) MAXDEPTH(77)"))
+    lake.daily("archive", "records", time_zone="Europe/Berlin")
+
+    hops = lake.table("hops").collect()
+    assert {hop.dest_qmgr for hop in hops} == {"EAST"}
+    (snapshot,) = {hop.snapshot_id for hop in hops}
+    statuses = lake.table("channel_status").where(f"snapshot_id = '{snapshot}'").collect()
+    assert [row.status for row in statuses] == ["RETRYING"] * 3
+    queues = lake.table("queues").where(f"snapshot_id = '{snapshot}'").collect()
+    assert {queue.maxdepth for queue in queues if queue.queue == "ORDERS"} == {77}
 
 
 def write_late_dumps(altered, **options):
@@ -177,7 +195,6 @@ def test_an_older_capture_that_arrives_later_gives_the_result_of_having_had_it(l
 
 
 @pytest.mark.full
-@pytest.mark.slow
 def test_a_damaged_capture_is_doubted_until_it_is_repaired(lake):
     Path("archive").mkdir()
     nights = [archive_night(day) for day in range(3)]

@@ -5,7 +5,6 @@ moment. The copy is derived, so it is dropped as soon as another capture is the 
 """
 
 from dataclasses import replace
-from typing import Final
 
 import pyarrow.compute as pc
 
@@ -15,6 +14,7 @@ from clwl_spark.pipeline.maintenance.deletion import drop_snapshot
 from clwl_spark.pipeline.snapshots.capture_log import read_log, write_log
 from clwl_spark.pipeline.snapshots.fact_times import FactTimes
 from clwl_spark.pipeline.snapshots.ingest import snapshot_tables
+from clwl_spark.pipeline.snapshots.stored_status import MOMENTARY_SUBJECTS, MOMENTARY_TABLES
 from clwl_spark.pipeline.snapshots.whole_capture import inspect_tables
 from clwl_spark.pipeline.snapshots.write import SnapshotRow, commit_snapshots, snapshot_frame
 from clwl_spark.snapshots.catalog import EARLIER, SnapshotHead, snapshot_catalog
@@ -22,27 +22,10 @@ from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.marks import outermost_times
 from clwl_spark.store.time_ranges import TimeRanges
-from clwl_spark.tables import (
-    ACTIONS,
-    APPLICATION_STATUS,
-    CAPTURES,
-    MESSAGES,
-    QUEUE_STATUS,
-    SNAPSHOTS,
-    STATUS_TABLES,
-    VIEWS,
-)
+from clwl_spark.tables import ACTIONS, CAPTURES, MESSAGES, SNAPSHOTS, STATUS_TABLES, VIEWS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import DAY, LAST, WRONG_CLOCK, from_epoch_micros
 from clwl_spark.time_options import TimeSpan
-
-_MOMENTARY_TABLES: Final = (
-    *STATUS_TABLES,
-    QUEUE_STATUS.name,
-    APPLICATION_STATUS.name,
-    ACTIONS.name,
-)
-_MOMENTARY_SUBJECTS: Final = ("CHSTATUS", "QSTATUS", "APSTATUS")
 
 
 def serve_earlier_puts(lake: Lake) -> bool:
@@ -114,9 +97,9 @@ def _is_copy_of(lake: Lake, copy: SnapshotHead, first: SnapshotHead) -> bool:
 
 def _write_copy(lake: Lake, first: str, start: int) -> None:
     tables = snapshot_tables(lake, first, merging=True)
-    for table in _MOMENTARY_TABLES:
+    for table in (*MOMENTARY_TABLES, ACTIONS.name):
         tables[table] = tables[table].slice(0, 0)
-    is_status_capture = pc.field(c.SUBJECT).isin(_MOMENTARY_SUBJECTS)
+    is_status_capture = pc.field(c.SUBJECT).isin(MOMENTARY_SUBJECTS)
     tables[CAPTURES.name] = tables[CAPTURES.name].filter(~is_status_capture)
     tables[VIEWS.name] = tables[VIEWS.name].filter(~pc.field(c.TABLE).isin(STATUS_TABLES))
 

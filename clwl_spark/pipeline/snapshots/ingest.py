@@ -250,6 +250,7 @@ class IngestSettings:
         is_archived: the files are one capture of an archive, so they start at their own time and
             replace any other snapshot of that time.
         has_later_capture: that archive has a later one.
+        status_from: the snapshot that has this capture's status, which the files now lack.
     """
 
     valid_from: datetime | None = None
@@ -264,6 +265,7 @@ class IngestSettings:
     dates_changes: bool = True
     is_archived: bool = False
     has_later_capture: bool = False
+    status_from: str | None = None
 
     def find_sources(self, paths: Sequence[Path]) -> Sources:
         """List the files under some paths, to be read with these settings."""
