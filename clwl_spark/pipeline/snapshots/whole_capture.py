@@ -111,14 +111,23 @@ def ingest_capture(
     stored = _store(revisions, tables, captures, start.time, sources.named, times=times)
     on_progress("writing", 1, 1)
     notes += [start.note, *ingest.replacement_notes(lake, stored.snapshot_id)]
-    for capture in stored.captures:
-        if capture.state != CaptureState.ACCEPTED or capture.qmgr in policy.accepted:
-            notes.append(capture.describe(start.time))
-    for qmgr in sorted(set(policy.accepted) - {capture.qmgr for capture in captures}):
-        notes.append(f"--accept {qmgr} has no effect, because no queue manager has that name")
+    notes += _gap_notes(stored, captures, start.time, policy)
     return replace(
         summary, snapshot_id=stored.snapshot_id, notes=tuple(notes), captures=stored.captures
     )
+
+
+def _gap_notes(
+    stored: StoredCapture, captures: Sequence[QmgrCapture], start: datetime, policy: GapPolicy
+) -> list[str]:
+    """Describe each incomplete capture, and each --accept that matched no queue manager."""
+    notes = []
+    for capture in stored.captures:
+        if capture.state != CaptureState.ACCEPTED or capture.qmgr in policy.accepted:
+            notes.append(capture.describe(start))
+    for qmgr in sorted(set(policy.accepted) - {capture.qmgr for capture in captures}):
+        notes.append(f"--accept {qmgr} has no effect, because no queue manager has that name")
+    return notes
 
 
 def _revisions_at(revisions: Revisions, start: datetime) -> Revisions:
