@@ -121,12 +121,16 @@ def _gap_notes(
     stored: StoredCapture, captures: Sequence[QmgrCapture], start: datetime, policy: GapPolicy
 ) -> list[str]:
     """Describe each incomplete capture, and each --accept that matched no queue manager."""
-    notes = []
-    for capture in stored.captures:
-        if capture.state != CaptureState.ACCEPTED or capture.qmgr in policy.accepted:
-            notes.append(capture.describe(start))
-    for qmgr in sorted(set(policy.accepted) - {capture.qmgr for capture in captures}):
-        notes.append(f"--accept {qmgr} has no effect, because no queue manager has that name")
+    notes = [
+        capture.describe(start)
+        for capture in stored.captures
+        if capture.state != CaptureState.ACCEPTED or capture.qmgr in policy.accepted
+    ]
+    unmatched = set(policy.accepted) - {capture.qmgr for capture in captures}
+    notes.extend(
+        f"--accept {qmgr} has no effect, because no queue manager has that name"
+        for qmgr in sorted(unmatched)
+    )
     return notes
 
 
