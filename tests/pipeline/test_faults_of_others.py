@@ -1,5 +1,6 @@
 """What other programs do to a lake's tables between runs, and during one."""
 
+import json
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
@@ -18,6 +19,18 @@ from clwl_spark.pipeline.ledger.runs import begin_run, claim
 from clwl_spark.store.lake import Lake
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
+
+
+def test_messages_are_found_in_newer_files_where_theirs_were_put_together(
+    killed: Killed, tmp_path: Path
+) -> None:
+    """By whoever cleans up behind a run that was killed; what came later is not of its batch."""
+    world = killed.copy(tmp_path / "lake")
+    killed.kill(world, "after:outcomes")
+    messages = DeltaTable(world.lake.path("messages"))
+    messages.optimize.compact()
+    messages.vacuum(0, dry_run=False, enforce_retention_duration=False)
+    goes_on(killed, world)
 
 
 def made_anew(world: World, old: Path) -> None:
@@ -96,6 +109,59 @@ def test_a_damaged_row_of_the_memory(killed: Killed, tmp_path: Path) -> None:
     complains(route(world), 2, "is damaged (table router_memory). Run `clwl state repair`")
     assert clwl("state", "repair", "--lake", world.lake.root).returncode == 0
     goes_on(killed, world)
+
+
+def commit_nothing(table: DeltaTable) -> None:
+    table.create_write_transaction([], mode="append", schema=table.schema())
+
+
+def change_a_property(table: DeltaTable) -> None:
+    table.alter.set_table_properties({"delta.logRetentionDuration": "interval 9 days"})
+
+
+@pytest.mark.fault(12)
+@pytest.mark.parametrize(
+    ("disturbed", "commit"),
+    [
+        ("outcomes", commit_nothing),
+        ("router_memory", commit_nothing),
+        ("outcomes", change_a_property),
+    ],
+)
+def test_another_writer_commits_during_a_run(
+    killed: Killed, tmp_path: Path, disturbed: str, commit: Callable[[DeltaTable], None]
+) -> None:
+    """The run either finishes, or reports the conflict and the next run finishes."""
+
+    def disturb(lake: Lake, table: str) -> None:
+        if table == disturbed:
+            commit(DeltaTable(lake.path(table)))
+
+    world = killed.copy(tmp_path / "lake")
+    with watching_writes(before=disturb):
+        done = route(world)
+    if done.returncode:
+        complains(done, 3, "another process kept writing to it")
+    goes_on(killed, world)
+
+
+def test_messages_that_arrive_during_a_run_are_in_the_next_batch(
+    killed: Killed, tmp_path: Path
+) -> None:
+    def append_again(lake: Lake, table: str) -> None:
+        if table == "outcomes":
+            messages = DeltaTable(lake.path("messages"))
+            copies = messages.to_pyarrow_dataset().to_table().slice(0, 3)
+            write_deltalake(messages, copies, mode="append")
+
+    world = killed.copy(tmp_path / "lake")
+    rows = world.lake.read("messages").count()
+    with watching_writes(before=append_again):
+        first = json.loads(route(world).stdout)
+    assert world.lake.read("messages").count() == rows + 3
+    killed.check(world)
+    second = json.loads(route(world).stdout)
+    assert (second["messages"], second["batch_id"]) == (3, first["batch_id"] + 1)
 
 
 @pytest.mark.fault(12)

@@ -62,3 +62,14 @@ def test_a_silent_sender_is_found_without_the_daily_job(lake):
     lake.load(write_puts(2, 12))
     assert lake.route(hops=8).verdict == "unknown"
     assert [doubt.qmgr for doubt in lake.view("doubts").collect()] == ["HUB"]
+
+
+def test_a_long_silence_is_not_reported_again_after_it_has_ended(lake):
+    for day in range(24):
+        write_puts(day)
+    for day in (*range(10), *range(21, 24)):
+        write_hub(day)
+    assert nightly_doubts(lake, write_dumps(0)) == [("MISSING_PUTS", "HUB")]
+    write_hub(24)
+    assert nightly_doubts(lake) == []
+    assert lake.view("doubts").toArrow()["since"].to_pylist() == [at(10, 9)]

@@ -13,6 +13,8 @@ from support.random_cases.seed import SEED
 from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.counts.recount import recount
 from clwl_spark.pipeline.counts.stored import stored_counts
+from clwl_spark.pipeline.counts.writing import refresh_counts
+from clwl_spark.store.lake import Lake
 from clwl_spark.store.time_ranges import ALWAYS, TimeRanges
 from clwl_spark.tables.timestamps import DAY, HOUR, to_epoch_micros
 from clwl_spark.time_options import ALL_TIME, TimeSpan
@@ -156,3 +158,19 @@ def test_time_ranges_are_sets():
         assert members(a | b) == members(a) | members(b)
         assert members(a & ~b) == members(a) - members(b)
         assert members(a.rounded(3)) >= {x // 3 * 3 + y for x in members(a) for y in range(3)}
+
+
+@pytest.mark.slow
+def test_a_recount_in_parts_resumes_after_a_kill(spark, tmp_path, monkeypatch):
+    monkeypatch.setattr(Lake, "max_joined_rows", 100)
+    pipeline = pipeline_with_bursts(spark, tmp_path)
+    pipeline.load(0, 1)
+    pipeline.route()
+    lake = pipeline.lake
+    DeltaTable(lake.path("paths")).update({"dest_qmgr": "'X'"})
+    with killed_after("count_marks"):
+        refresh_counts(lake)
+    assert stored_counts(lake).outdated
+    assert_equal_to_detail(lake)
+    refresh_counts(lake)
+    assert_all_stored(lake)

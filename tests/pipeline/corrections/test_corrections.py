@@ -4,13 +4,16 @@ import shutil
 from collections import Counter
 
 import pytest
+from support.kills.writes import killed_after
 from support.mq_output.recorded_day import (
     RECORDED,
     prepare_day,
+    received,
 )
-from support.reference.records import number_of
+from support.reference.records import number_of, write_trace
 
 import clwl_spark as cw
+from clwl_spark.pipeline.backlogs.release import release_backlogs
 
 
 def results(lake):
@@ -47,3 +50,16 @@ def test_records_decide_the_views_and_the_account(lake, corrected_day):
     assert totals.collect() == [(1, 5, 7)]
     predicted = Counter(row.disposition for row in lake.table("hops").collect() if row.disposition)
     assert predicted == {"delivered": 4, "refused": 1, "waiting": 2}
+
+
+@pytest.mark.full
+@pytest.mark.slow
+def test_a_killed_correction_is_completed_by_the_next(lake, tmp_path):
+    late = write_trace(tmp_path / "late.json", [received(2, "NORTH", "DLQ")])
+    lake.load(late)
+    assert "STALE" in {row.kind for row in lake.view("doubts").collect()}
+    for commits in (2, 3, 4):
+        with killed_after(commits):
+            release_backlogs(lake.tables)
+    release_backlogs(lake.tables)
+    assert results(lake) == RECORDED | {2: ("failed", "NORTH", 0, "corrected")}

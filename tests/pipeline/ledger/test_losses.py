@@ -72,6 +72,13 @@ def test_a_table_that_lost_its_newest_commit_is_refused(
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("table", ["outcomes", "rejected_messages", "router_memory"])
+def test_an_older_copy_of_a_table_is_refused(lake: Lake, routed: Routed, table: str) -> None:
+    restore(lake, table, routed.after[0])
+    refused(lake, f"table {table} of .*{REPAIR}")
+
+
+@pytest.mark.slow
 @pytest.mark.fault(5)
 def test_a_table_that_was_deleted_has_lost_all_batches(lake: Lake) -> None:
     shutil.rmtree(lake.path("outcomes"))
@@ -145,6 +152,16 @@ def test_an_older_lake_is_a_lake(lake: Lake, routed: Routed) -> None:
 
 
 @pytest.mark.slow
+def test_a_run_that_was_killed_is_gone_on_with(lake: Lake, routed: Routed) -> None:
+    append(lake, routed.world)
+    run = begin_run(lake)
+    claim(lake, run)
+    assert find_losses(lake).batches == []
+    lose_newest_commit(lake, "outcomes")
+    refused(lake, REPAIR)
+
+
+@pytest.mark.slow
 def test_of_two_runs_one_has_the_batch_though_runs_was_written_between_their_starts(
     lake: Lake,
 ) -> None:
@@ -164,6 +181,12 @@ def test_who_took_a_live_run_for_killed_changes_neither_its_end_nor_its_counts(l
     with pytest.raises(LakeStateError, match="is being routed by another run"):
         write_end(lake, replace(run, upto=replace(run.upto, version=9)))
     assert newest_run(lake) == row
+
+
+@pytest.mark.slow
+def test_maintenance_hides_no_batch(lake: Lake) -> None:
+    maintain(lake, parse_keep("1h"), dry_run=False, on_progress=lambda *_: None)
+    assert find_losses(lake).batches == []
 
 
 def checkpoint(lake: Lake, batches: int, version: int) -> None:

@@ -4,10 +4,12 @@ import json
 from datetime import timedelta
 
 import pytest
-from support.estates.outage_estate import at
+from support.estates.outage_estate import Capture, at
 from support.kills.writes import killed_copies
 
 import clwl_spark as cw
+
+CHANNEL = {"queueMgrName": "WEST", "channelName": "BANK.WEST", "channelType": "Clusrcvr"}
 
 SECOND = int(at(10).timestamp())
 
@@ -68,6 +70,25 @@ def test_a_late_commit_before_the_backout_restores_the_put(lake, trace):
     lake.load([trace(0, put(1)), trace(2, put(3), call("Back"))])
     lake.load(trace(1, call("Cmit"), put(2)))
     assert stored(lake) == [1]
+
+
+@pytest.mark.full
+@pytest.mark.slow
+def test_a_routed_day_is_restated_after_a_backout(lake, trace, tmp_path):
+    def evidence(*files):
+        if files:
+            lake.load(files)
+        lake.route(hops=8)
+        lake.restate()
+        return sorted(row.evidence for row in lake.view("puts").collect())
+
+    Capture(0).ingest(lake, tmp_path)
+    puts = [trace(0, put(1), call("Cmit"), put(2)), trace(0, put(1), **CHANNEL)]
+    assert evidence(*puts) == ["confirmed", "predicted"]
+    backouts = [trace(1, call("Back")), trace(1, call("Back"), **CHANNEL)]
+    assert evidence(*backouts) == ["predicted"]
+    assert lake.unload(backouts).needs_restate
+    assert evidence() == ["confirmed", "predicted"]
 
 
 @pytest.fixture
