@@ -9,6 +9,7 @@ from deltalake import DeltaTable
 
 import clwl_spark as cw
 from clwl_spark.errors import LakeStateError, UsageError
+from clwl_spark.pipeline import route_lake
 from clwl_spark.pipeline.snapshots.listing import unchecked_snapshots
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
@@ -97,6 +98,24 @@ def test_routing_rejects_an_unchecked_snapshot_or_warns(lake, spark, tmp_path):
         assert strict.route().to_json()["messages"] == 12
 
 
+def test_a_snapshot_that_arrives_during_a_run_is_rejected(lake, spark, tmp_path, monkeypatch):
+    def after_an_ingest(*arguments):
+        ingest(lake, tmp_path, "tuesday")
+        original(*arguments)
+
+    lake.validate()
+    original, settings = route_lake.route_with_hops, {"unchecked_snapshots": "reject"}
+    with cw.lake(tmp_path / "lake", spark=spark, settings=settings) as strict:
+        with monkeypatch.context() as patch:
+            patch.setattr(route_lake, "route_with_hops", after_an_ingest)
+            with pytest.raises(LakeStateError, match="tuesday"):
+                strict.route(hops=3)
+        assert (lake.tables.count("outcomes"), lake.tables.count("hops")) == (0, 0)
+        lake.validate()
+        strict.route(hops=3)
+    assert lake.table("hops").where("hop = 1").count() == 12
+
+
 def test_results_are_reused_only_for_the_same_content_and_gates(spark, tmp_path):
     # Rows name their source files, so both days must be ingested from one folder.
     lake = cw.lake(tmp_path / "lake", spark=spark, create=True)
@@ -136,6 +155,12 @@ NO_QUEUES = {"type": "expect_table_row_count_to_equal", "kwargs": {"value": 0}}
 POLICY = {"quarantine": False}
 
 
+def suite_file(folder, content):
+    file = folder / "ours.json"
+    file.write_text(json.dumps(content))
+    return file
+
+
 def test_each_form_of_a_policy_fails_without_a_quarantine(lake, tmp_path):
     """A single gate that is not read as a policy would quarantine the snapshot."""
     suites = [
@@ -153,3 +178,11 @@ def test_each_form_of_a_policy_fails_without_a_quarantine(lake, tmp_path):
     assert set(errors) == {"policy", "dead-end", "queues.1", "queue_managers.1"}
     assert (result.failed, result.value.quarantines, result.status) == (True, False, "VALID")
     assert unchecked_snapshots(lake.tables) == []
+
+
+def test_a_failed_policy_does_not_hide_an_invalid_snapshot(lake, tmp_path):
+    ingest(lake, tmp_path, "tuesday", "LAA")
+    ingest(lake, tmp_path, "wednesday")
+    suite = {"suite": "s", "rules": [NO_ALIASES], "severities": {"channel-of-two": "error"}}
+    report = lake.validate(gates=suite_file(tmp_path, suite | POLICY)).value
+    assert (report.subject, report.quarantines, report.used) == ("tuesday", True, "monday")
