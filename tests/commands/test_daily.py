@@ -10,6 +10,7 @@ from support.kills.writes import watching_writes
 
 import clwl_spark as cw
 from clwl_spark.cli import main
+from clwl_spark.job import daily
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 
@@ -51,6 +52,22 @@ def job(first_day, tmp_path, monkeypatch, capsys):
         return code, json.loads(capsys.readouterr().out or "null")
 
     return run
+
+
+def test_retries_after_each_step_store_the_day_once_and_report_it(job, monkeypatch):
+    write_day(2, "GOOD", "TYPO", "TYPO")
+    step = daily._step
+    for failing in ("validate", "load", "route", "restate", "validate outcomes", "summary"):
+        with monkeypatch.context() as patch:
+            patch.setattr(daily, "_step", lambda x, y, at=failing: 1 / 0 if y == at else step(x, y))
+            assert job(*BOTH) == (3, None)
+    code, done = job(*BOTH, "--report=pages")
+    assert (code, done["verdict"], done["route"]["messages"]) == (0, "harm", 0)
+    assert [(x["cause_object"], x["not_arrived"]) for x in done["causes"]] == [("TYPO", 2)]
+    assert Path(done["report"]).is_file()
+    with cw.lake("lake") as lake:
+        assert [lake.table(x).count() for x in ("snapshots", "outcomes", "hops")] == [2, 4, 4]
+    assert len(job("--since=2026-03-01")[1]["causes"]) == 2
 
 
 @pytest.mark.core

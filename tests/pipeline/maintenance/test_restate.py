@@ -7,7 +7,7 @@ from itertools import count
 import pytest
 from deltalake import DeltaTable
 from support.kills.pipeline_lakes import Pipeline, day, puts
-from support.kills.writes import killed_after
+from support.kills.writes import killed_after, watching_writes
 from support.lakes.templates import DAILY_HOPS
 
 from clwl_spark.errors import LakeStateError, UsageError
@@ -68,6 +68,34 @@ def test_a_backdated_put_keeps_its_place_at_a_gateway(spark, tmp_path):
     pipeline.route()
     pipeline.ingest(2.5)
     pipeline.verify()
+
+
+@pytest.mark.slow
+def test_readers_see_old_or_new_results_and_kills_lose_nothing(spark, tmp_path):
+    pipeline = routed(spark, tmp_path, hops=2)
+    pipeline.ingest(2.3)
+    old = pipeline.results()
+    new = pipeline.fresh()
+    stale = shutil.copytree(pipeline.lake.root, tmp_path / "stale")
+    written = []
+
+    def read(_lake, table):
+        written.append(table)
+        if table in ("outcomes", "hops"):
+            assert pipeline.results()[table] in (old[table], new[table])
+
+    with watching_writes(after=read):
+        pipeline.api.restate()
+    assert {"outcomes", "hops"} <= set(written)
+
+    shutil.rmtree(pipeline.lake.root)
+    shutil.copytree(stale, pipeline.lake.root)
+    for table in dict.fromkeys(written):
+        with killed_after(table):
+            pipeline.api.restate()
+    pipeline.route()
+    pipeline.api.restate()
+    assert pipeline.results() == new
 
 
 @pytest.mark.soak

@@ -11,8 +11,9 @@ from support.lakes.routed import Routed
 
 from clwl_spark.cli import main
 from clwl_spark.errors import LakeStateError
+from clwl_spark.pipeline.ledger.progress import find_losses
 from clwl_spark.pipeline.maintenance.repair import repair
-from clwl_spark.pipeline.run import RouteOptions
+from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.store.lake import Lake
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
@@ -25,6 +26,17 @@ FIRST_HOPS = True
 def repaired(lake: Lake, **options: Any) -> list[tuple[int, tuple[str, ...]]]:
     found = repair(lake, RouteOptions(**options), lambda *_: None)
     return [(x.batch_id, x.tables) for x in found]
+
+
+@pytest.mark.parametrize("table", LOST)
+def test_the_newest_batch_of_a_table_comes_back(lake: Lake, routed: Routed, table: str) -> None:
+    lose_newest_commit(lake, table)
+    assert tables(lake) != routed.expected
+    (batch,) = find_losses(lake).batches
+    assert repaired(lake) == [(batch, (table,))]
+    assert tables(lake) == routed.expected
+    assert find_losses(lake).batches == []
+    assert route(lake, RouteOptions()).messages == 0
 
 
 def test_a_table_that_is_gone_comes_back_whole(lake: Lake, routed: Routed) -> None:

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 import pyarrow as pa
 import pytest
-from support.kills.writes import killed_before
+from support.kills.writes import killed_before, killed_copies
 from support.mq_output.recorded_week import Tracer
 
 import clwl_spark as cw
@@ -216,6 +216,18 @@ def test_a_correlation_id_names_the_requester_behind_a_gateway(spark, tmp_path):
             "Y",
             "X",
         ]
+
+
+@pytest.mark.full
+@pytest.mark.slow
+def test_a_record_replaces_a_tables_put_despite_a_kill(spark, lake, load, tmp_path):
+    files = write_files(tmp_path, "spans")
+    load(files["A0"], files["G0"])
+    with cw.lake(tmp_path / "other", spark=spark, create=True) as other:
+        other.load([write_table(tmp_path, lake), files["G0"]])
+    for copy in killed_copies(spark, tmp_path / "other", "load", files["A0"]):
+        copy.load(files["A0"])
+        assert contents(copy.tables) == contents(lake)
 
 
 @pytest.mark.core
