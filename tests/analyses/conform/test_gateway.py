@@ -50,6 +50,23 @@ def test_a_gateway_that_binds_on_open_gives_no_false_all_clear(spark, tmp_path):
     assert found["verdict"] == "cannot tell"
 
 
+@pytest.mark.parametrize(("fault", "verdict"), [({}, "agrees"), ({"suspended": True}, "differs")])
+def test_the_skew_is_explained_and_does_not_hide_a_fault(spark, tmp_path, fault, verdict):
+    with traced_lake(spark, tmp_path, estate("NOTFIXED"), estate("NOTFIXED", **fault)) as lake:
+        lake.route(hops=4)
+        found = lake.conform()
+        result = lake.diagnose(qmgr="TILL", object_name="ORDER")
+    verdicts = {(x["object_name"], x["at"]): x["verdict"] for x in found.shares}
+    assert verdicts == {("BRAN", "first hop"): verdict, ("ORDER", "end"): verdict}
+    assert result.split["verdict"] == verdict
+    causes = {x["kind"]: x for x in result.causes}
+    assert "BRAN" in causes["shared-channels"]["summary"]
+    assert "bind-on-open" not in causes
+    routed = {x["qmgr"]: x["routed"] for x in result.split["destinations"]}
+    assert routed == pytest.approx({"M1": 1 / 3, "M2": 2 / 3}, abs=0.01)
+    assert [x["after_fix"] for x in result.split["destinations"]] == [0.5, 0.5]
+
+
 def test_a_trace_is_followed_through_a_queue_manager_alias(spark):
     rows = [("BRANCH", "", "ANY", 0, b"1"), ("GATE", "ANY", "M1", 0, b"1")]
     schema = "qmgr string, object_qmgr string, dest_qmgr string, reason int, message_id binary"

@@ -129,3 +129,11 @@ def test_a_ticket(context, name):
     assert result.assessment.verdict == verdict, [x.summary for x in result.concerns]
     assert all(y.file in {f"{z}.mqsc" for z in scripts} for x in result.concerns for y in x.causes)
     assert (result.old_problems, result.back_out.verified) == (0, True), result.back_out
+
+
+def test_a_private_queue_becomes_shared(context):
+    scripts = {
+        "MQZ1.mqsc": "DEFINE QLOCAL(AUDIT) QSGDISP(SHARED) CFSTRUCT(APP1)",
+        "MQZ2.mqsc": "DELETE QLOCAL(AUDIT)",
+    }
+    assert [x.kind for x in review_text(context, scripts).concerns] == ["not_checked"]

@@ -14,6 +14,7 @@ from clwl_spark.analyses.review.review import Criteria, ReviewedChange, review_c
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.entry_points import entry_points
+from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, open_network
 from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
@@ -120,3 +121,14 @@ def test_a_chain_of_dependent_commands_is_reversed(small):
     lines = ["DELETE QLOCAL(Q)", "ALTER QALIAS(IN) TARGET(V2)", "DEFINE QLOCAL(V2)"]
     _, (finding,) = checked(start, [("QM", x) for x in lines])
     assert [x.line for x in finding.safe_order] == [3, 2, 1]
+
+
+def test_a_default_transmission_queue_is_met_by_puts_that_do_not_name_it(small):
+    start = small(
+        "ALTER QMGR DEFXMITQ(OUT)",
+        "DEFINE QLOCAL(OUT) USAGE(XMITQ)",
+        "DEFINE CHANNEL(QM.HUB) CHLTYPE(SDR) CONNAME('hub(1414)') XMITQ(OUT)",
+    )
+    put, lines = Put("QM", "Q", "FAR"), [f"ALTER QL(OUT) PUT({x}ABLED)" for x in ("DIS", "EN")]
+    _, (finding,) = checked(start, [("QM", x) for x in lines], {put: 1})
+    assert [x.put for x in finding.flows] == [put]

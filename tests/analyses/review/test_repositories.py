@@ -270,6 +270,24 @@ def test_a_changed_command_with_variables_has_its_own_finding():
     assert [(x.kind, x.causes[0].line) for x in result.concerns] == [("unreadable", 3)]
 
 
+def test_a_playbook_without_mqsc_is_unrelated():
+    playbook = "- name: stop qmgr if running\n  failed_when: msg != 'AMQ8118E: no such thing'\n"
+    assert reviewed({"a.mqsc": HEADER + SCRIPT}, {"test.yml": playbook}).verdict == "ok"
+
+
+def test_a_new_sender_without_a_transmission_queue_is_rejected():
+    sender = "DEFINE CHANNEL(TO.MILL) CHLTYPE(SDR) CONNAME('mill(1414)') REPLACE\n"
+    files = {"qm.yaml": resource("DAIRY"), "map.yaml": config_map(SCRIPT)}
+    result = reviewed(files, {"map.yaml": config_map(SCRIPT + sender)})
+    assert (result.verdict, result.concerns[0].kind) == ("harm", "rejected")
+
+
+@pytest.mark.parametrize("rest", [SCRIPT, "ALTER QLOCAL(MILK) PROPCTL(ALL)\n"])
+def test_removing_a_command_that_mq_rejects_is_ok(rest):
+    files = {"a.mqsc": f"{HEADER}ALTER QMGR PROPCTL(ALL)\n{rest}"}
+    assert reviewed(files, {"a.mqsc": HEADER + rest}).verdict == "ok"
+
+
 SETUP = """\
 * Queue manager name: MILL
 STOP LISTENER('SYSTEM.DEFAULT.LISTENER.TCP')

@@ -112,6 +112,28 @@ def test_a_channel_switches_only_when_it_starts(context, commands, verdict):
     assert result.assessment.verdict == verdict, result.assessment
 
 
+def test_a_stored_snapshot_has_the_definition_of_a_running_listener(spark, tmp_path):
+    alter = "ALTER LISTENER(TCP) TRPTYPE(TCP)"
+    changes = {
+        "port": (f"{alter} PORT(1415)", "harm"),
+        "control": (f"{alter} CONTROL(MANUAL)", "unknown"),
+        "address": (f"{alter} IPADDR('127.0.0.1')", "unknown"),
+        "deleted": ("DELETE LISTENER(TCP)", "unknown"),
+        "described": (f"{alter} DESCR('main')", "ok"),
+    }
+    with cw.lake(tmp_path / "lake", spark=spark) as lake:
+        lake.ingest(write(tmp_path / "old", ESTATE), "old")
+        for name, (command, verdict) in changes.items():
+            lake.ingest(write(tmp_path / name, ESTATE, {"GATE": command}), name)
+            assert lake.review("old", name).verdict == verdict, name
+        lake.ingest(write(tmp_path / "status"), "later", base="port")
+        assert lake.review("old", "later").verdict == "harm"
+        undo = write(tmp_path / "undo", {"GATE": f"{alter} PORT(1414)"}, status=False)
+        lake.ingest(undo, "undone", base="later")
+        assert lake.review("old", "undone").verdict == "ok"
+        assert lake.review("port", "undone").verdict == "ok"
+
+
 def test_an_added_alter_can_reset_attributes_to_their_defaults(tmp_path):
     queue = "DEFINE QLOCAL(SPARE) PUT(DISABLED) GET(DISABLED) MAXDEPTH(9) DESCR('idle')\n"
     reset = "ALTER QLOCAL(SPARE) PUT(ENABLED) GET(ENABLED) MAXDEPTH(5000) DESCR(' ')\n"

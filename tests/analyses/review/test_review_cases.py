@@ -94,6 +94,13 @@ def test_a_script(qmgr, script, expected):
     assert review.back_out["verified"], review
 
 
+def test_a_chlauth_rule_is_named_as_written_and_is_backed_out():
+    line = "SET CHLAUTH('APP.*') TYPE(QMGRMAP) QMNAME(APP) USERSRC(NOACCESS)"
+    review = cw.review("mq", script=write("change", SRV=line), back_out="undo")
+    assert [y["command"] for x in review.findings for y in x["causes"]] == [line]
+    assert (review.back_out["verified"], review.back_out["limits"]) == (True, [])
+
+
 def test_a_change_that_depends_on_rules_that_were_not_captured_is_unknown():
     line = "ALTER QMGR CHLAUTH(ENABLED)"
     Path(write("shown"), "SRV.txt").write_text(
@@ -233,6 +240,19 @@ def test_a_host_that_was_not_captured_keeps_the_queues_that_others_show():
         file.unlink()
     lake.ingest("in", "b")
     assert lake.what_if(to="b", snapshot="a", puts={("Z1A1", "Q"): 1}).to_json()["new_harm"] == []
+
+
+def test_many_findings_fit_on_a_screen_and_name_every_command(capsys):
+    names = [f"Q{x}" for x in range(8)]
+    write("mq", SRV=FILES["SRV"] + "".join(f"DEFINE QLOCAL({x})\n" for x in names))
+    lines = [f"ALTER QLOCAL({x}) PUT(DISABLED)" for x in names]
+    lines += ["ALTER QALIAS(ORDERS) TARGET(OLD)", "DELETE QLOCAL(BROKEN)", "DEFINE QLOCAL(NOWHERE)"]
+    words = ["review", "mq", "--script", write("change", SRV="\n".join(lines))]
+    for more in ([], ["--limit", "20"]):
+        assert cli.main([*words, *more]) == 1
+        text = capsys.readouterr().out
+        assert all(f"SRV.mqsc:{x + 1}:" in text for x in range(len(lines)))
+        assert (text.count("\n") <= 30) == (not more), text
 
 
 def test_losing_full_repositories():

@@ -143,6 +143,15 @@ def test_the_advice_accepts_each_finding_and_no_other_value(context):
     assert failing(other) == {"not-checked:FUEL@HUB2:MAXDEPTH=1"}
 
 
+def test_a_key_from_an_earlier_change_counts_only_if_it_is_repeated(context, tmp_path):
+    start, key = [{"QM": "DEFINE QLOCAL(Q)\n"}], "not-checked:Q@QM:MAXDEPTH=1\n"
+    (write(tmp_path / "before") / ".clwl-accept").write_text(key)
+    for times in (1, 2):
+        (write(tmp_path / "after") / ".clwl-accept").write_text(key * times)
+        ticket = {"QM": "ALTER QLOCAL(Q) MAXDEPTH(1)"}
+        assert reviewed(context, tmp_path, start, ticket, as_script=False).failed == (times == 1)
+
+
 def test_one_subscriber_gets_the_copies_of_another(context, tmp_path):
     start = "".join(f"DEFINE QLOCAL({x})\nDEFINE SUB({x}) TOPICSTR('t') DEST({x})\n" for x in "AB")
     result = reviewed(context, tmp_path, [{"QM": start}], {"QM": "ALTER SUB(A) DEST(B)"})
@@ -159,6 +168,14 @@ def test_messages_stay_on_the_earlier_transmission_queue(context, tmp_path):
     assert "no-channel:OLD@QM" in failing(
         reviewed(context, tmp_path, [{"QM": start}], {"QM": ticket})
     )
+
+
+def test_a_back_out_without_a_safe_order_is_not_verified(context):
+    scripts = {
+        "HUB1.mqsc": "DEFINE QLOCAL(MAIL2)\nDELETE QLOCAL(MAIL)",
+        "SHIP.mqsc": "ALTER QREMOTE(TO.MAIL) RNAME(MAIL2)",
+    }
+    assert not review_text(context, scripts).back_out.verified
 
 
 def test_a_managed_subscription_has_the_limits_of_its_model(spark, tmp_path):

@@ -270,6 +270,11 @@ def test_a_change_that_can_cause_an_outage_fails(context, line):
     assert all(x.confirm.startswith("DISPLAY ") for x in unchecked)
 
 
+def test_a_new_flow_that_leaves_the_files_takes_nothing_away(context):
+    result = reviewed(context, "DESK DEFINE QREMOTE(PAY) RNAME(PAYMENTS) RQMNAME(BANK)")
+    assert [(x.kind, x.verdict) for x in result.concerns] == [("unconfirmed", "ok")]
+
+
 @pytest.mark.parametrize("ticket", range(len(RISKY_TICKETS)))
 def test_every_risky_line_of_a_ticket_fails(context, ticket):
     lines = RISKY_TICKETS[ticket].splitlines()
@@ -304,6 +309,15 @@ def test_accepting_one_name_leaves_the_others(context):
 def test_two_versions_of_the_files(context, tmp_path, old, new, verdict):
     after = write(tmp_path / "b", {x: text.replace(old, new) for x, text in ESTATE.items()})
     result = review.run(context, ReviewOptions(write(tmp_path / "a", ESTATE), after))
+    assert result.assessment.verdict == verdict, result.assessment
+
+
+@pytest.mark.parametrize(("program", "verdict"), [("stamp", "ok"), ("typo", "unknown")])
+def test_a_script_that_repeats_the_files(context, tmp_path, program, verdict):
+    text = f"DEFINE PROCESS(STAMPER) APPLICID('/opt/{program}') REPLACE\n"
+    text += "DEFINE TOPIC(RATES) TOPICSTR('rates') TYPE(LOCAL) REPLACE"
+    script = [write(tmp_path / "change", {"DESK": text})]
+    result = review.run(context, ReviewOptions(write(tmp_path / "a", ESTATE), script=script))
     assert result.assessment.verdict == verdict, result.assessment
 
 
