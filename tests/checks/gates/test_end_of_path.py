@@ -8,9 +8,12 @@ import pytest
 from support.lakes.templates import template
 
 import clwl_spark as cw
+from clwl_spark.checks.gates import views
 from clwl_spark.checks.gates.conditions import comparisons, required_values
 from clwl_spark.checks.gates.results import GateScope
+from clwl_spark.checks.gates.scopes import LAKE_VIEWS
 from clwl_spark.checks.gates.suites import load_gates
+from clwl_spark.errors import SettingsError
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 
@@ -126,6 +129,67 @@ def test_a_gate_on_paths_that_were_not_followed_is_an_error(spark, tmp_path):
     result = check(lake, 0, gates=write_gates(tmp_path / "few", gates))
     assert verdicts(result, gates) == {"puts": "ERROR", "gx.hops": "ERROR", "first": "PASSED"}
     assert result.failed
+
+
+def test_a_gate_that_can_match_nothing_does_not_pass(spark, tmp_path, monkeypatch):
+    lake = estate(spark, tmp_path, hops=4)
+    typo = ENDS.format("puts").replace("SMALL", "SMAL")
+    nothing = {"row_condition": 'col("put_seq") > 99', "condition_parser": "great_expectations"}
+    cases = {
+        "qmgr": ({"sql": typo, "strict": True}, "ERROR"),
+        "upper": (
+            {"sql": typo.replace("final_qmgr", "upper(final_qmgr)"), "strict": True},
+            "ERROR",
+        ),
+        "lower": (
+            {"sql": "SELECT 1 FROM hops WHERE lower(qmgr) = 'big'", "strict": True},
+            "PASSED",
+        ),
+        "case": ({"sql": "SELECT 1 FROM hops WHERE lower(qmgr) = 'APP3'", "strict": True}, "ERROR"),
+        "forbidden": ("SELECT qmgr FROM hops WHERE final_qmgr LIKE 'TEST%'", "PASSED"),
+        "queue": (
+            {"sql": ENDS.format("puts WHERE object_name LIKE 'INN%'"), "strict": True},
+            "ERROR",
+        ),
+        "word": (
+            {"sql": "SELECT qmgr FROM hops WHERE disposition = 'dead-lettered'", "strict": True},
+            "ERROR",
+        ),
+        "gx": (mostly("hops", "small") | {"strict": True}, "ERROR"),
+        "warning": ({"sql": typo, "severity": "warn", "strict": True}, "SKIPPED"),
+        "idle": (ENDS.format("puts WHERE qmgr = 'APP1'"), "SKIPPED"),
+        "condition": (mostly("hops", **nothing), "SKIPPED"),
+        "first-hop": ("SELECT qmgr FROM outcomes WHERE dest_qmgr = 'SMALL'", "SKIPPED"),
+        "meant": ({"sql": typo, "strict": False}, "PASSED"),
+        "none-there": ("SELECT qmgr FROM hops WHERE final_qmgr = 'APP1'", "PASSED"),
+        "no-rejects": ("SELECT qmgr FROM rejected_messages", "PASSED"),
+        **{x: (f"SELECT * FROM {x} LIMIT 0", "PASSED") for x in LAKE_VIEWS},  # noqa: S608
+        **{name: (sql, "PASSED") for name, sql in ON_DELAYS.items()},
+        # These puts have neither applications nor lengths.
+        "counted_applications": ("SELECT * FROM counted_applications", "SKIPPED"),
+        "counted_lengths": ("SELECT * FROM counted_lengths", "SKIPPED"),
+        # Only a run without hops leaves outcomes uncounted.
+        "uncounted_outcomes": ("SELECT * FROM uncounted_outcomes", "SKIPPED"),
+    }
+    folder = write_gates(tmp_path / "gates", {x: y for x, (y, _) in cases.items()})
+    result = lake.validate(outcomes=True, gates=folder)
+    assert verdicts(result, cases) == {x: y for x, (_, y) in cases.items()}, str(result)
+    assert [x.split()[0] for x in result.value.notes if "TEST%" in x] == ["forbidden"]
+
+    empty = lake.validate(outcomes=True, gates=folder / "none-there.json", since="2026-09-15")
+    assert (empty.failed, {*empty.value.skipped}) == (False, {"none-there", "outcomes.arrived"})
+    with pytest.raises(SettingsError, match="--outcomes"):
+        lake.validate(gates=folder / "qmgr.json")
+
+    gates = {
+        "typo": flow_share("end_qmgr = 'SMAL'", "spark") | {"strict": True},
+        "too-many": FLOWS,
+        "retired": "SELECT qmgr FROM queues WHERE queue = 'OLD'",
+    }
+    monkeypatch.setattr(views, "_MAX_PUTS", 1)
+    result = lake.validate(gates=write_gates(tmp_path / "more", gates))
+    assert [*verdicts(result, gates).values()] == ["ERROR", "SKIPPED", "PASSED"]
+    assert "'OLD'" in str(result)
 
 
 @pytest.mark.quick
