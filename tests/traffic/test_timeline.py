@@ -7,6 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from support.kills.pipeline_lakes import Pipeline, day
 from support.random_cases.seed import SEED
 from support.random_cases.worlds import put_rows
 
@@ -433,3 +434,17 @@ def test_clocks_differ_by_what_their_starts_are_apart(seconds, apart):
     starts = {("A", "C"): mine, ("B", "C"): [x + timedelta(seconds=apart) for x in mine]}
     found = clock_differences(starts, [("A", "B", "C")])
     assert [x.seconds for x in found] == ([apart] if abs(apart) >= 5 else [])
+
+
+@pytest.mark.core
+def test_a_channel_that_an_event_shares_through_a_namelist_is_a_doubt(spark, tmp_path):
+    pipeline = Pipeline(spark, tmp_path, hops=8)
+    pipeline.ingest(0)
+    pipeline.load(0, 1)
+    seconds = (day(0.1) - START).total_seconds()
+    channel = {"channelType": "Clusrcvr", "channelName": "NEW.B", "clusterNamelist": "ALL"}
+    write(tmp_path / "event.json", [config(seconds, "B", "Channel", reason=2367, **channel)])
+
+    job = pipeline.api.daily(records=tmp_path / "event.json")
+    assert job.verdict == "unknown"
+    assert [doubt["kind"] for doubt in job.doubts] == ["INCOMPLETE_CHANGE"]

@@ -55,6 +55,12 @@ def test_each_day_is_matched_once(lake):
 
 
 @pytest.mark.core
+def test_a_validation_totals_how_the_messages_end(lake):
+    arrivals = lake.validate(outcomes=True).to_json()["arrivals"]
+    assert (arrivals["messages"], arrivals["not_arrived"], arrivals["unknown"]) == (28, 0, 0)
+
+
+@pytest.mark.core
 def test_a_loss_on_a_validated_day_fails_until_it_is_restored(lake):
     table = DeltaTable(lake.tables.path("outcomes"))
     table.delete(f"put_seq = 3 AND {FIRST_DAY}")

@@ -2,6 +2,7 @@
 
 import shutil
 from collections import Counter
+from datetime import datetime
 from functools import partial
 
 import pytest
@@ -10,7 +11,11 @@ from support.kills.writes import killed_after
 from support.lakes.counted_progress import stored_progress
 
 import clwl_spark as cw
+from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.account.reading import read_account
 from clwl_spark.pipeline.backlogs import release
+from clwl_spark.pipeline.context import Context
+from clwl_spark.settings import read_settings
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 
@@ -93,6 +98,9 @@ def test_a_queue_overflows_only_with_evidence_and_then_for_all_its_channels(lake
     )
     (outage,) = lake.view("outages").toArrow().to_pylist()
     assert (outage["waiting"], outage["failed"], outage["would_fill_at"]) == (8, 0, at(6))
+    inquiry = Inquiry(Context(lake.tables, read_settings()))
+    basis = read_account(inquiry).to_json()["basis"]
+    assert datetime.fromisoformat(basis["would_fill_at"]) == at(6)
     day(down._replace(minute=1440))
     assert ("failed", "GATE") not in ends(lake)
     assert [doubt.kind for doubt in lake.view("doubts").collect()] == ["UNPROVEN_OUTAGE"]

@@ -1,6 +1,7 @@
 """Which days a restatement routes again, and when it must change nothing."""
 
 import shutil
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -11,6 +12,7 @@ from support.lakes.templates import DAILY_HOPS
 
 import clwl_spark as cw
 from clwl_spark.errors import EngineError, LakeStateError
+from clwl_spark.pipeline.counts.reading import counted_puts
 
 pytestmark = pytest.mark.core
 
@@ -61,6 +63,33 @@ def test_the_earliest_cause_or_requested_time_starts_the_period(lake):
     assert days_to_restate(lake) == 2
     assert days_to_restate(lake, since=day(3)) == 2
     assert days_to_restate(lake, since=day(1.9)) == 3
+
+
+def test_a_start_at_the_earliest_possible_time_restates_everything(lake):
+    assert days_to_restate(lake, since=datetime.min.replace(tzinfo=UTC)) == 4
+
+
+def test_an_earlier_put_with_a_wrong_clock_is_not_restated_with_later_days(spark, tmp_path):
+    pipeline = Pipeline(spark, tmp_path, hops=DAILY_HOPS)
+    pipeline.ingest(0)
+    rows = [put for put in pipeline.puts if put["put_time"] < day(3)]
+    rows[2] = rows[2] | {"put_time": day(20_000)}
+    pipeline.api.load_frame(spark.createDataFrame(rows))
+    pipeline.route()
+    before = sorted(pipeline.api.table("outcomes").select("qmgr", "put_seq", "channel").collect())
+
+    assert pipeline.api.restate(since=day(2)).to_json()["messages"] == PUTS_A_DAY
+    after = pipeline.api.table("outcomes").select("qmgr", "put_seq", "channel").collect()
+    assert sorted(after) == before
+
+
+def test_the_counts_summarize_every_put_including_a_refused_one(spark, lake):
+    refused = {"qmgr": "A", "put_seq": 99, "put_time": day(3.9), "object_name": "UNKNOWN"}
+    lake.load_frame(spark.createDataFrame([refused]))
+    lake.route(hops=DAILY_HOPS)
+    counted = counted_puts(lake.tables).routed.groupBy("qmgr", "object_name").sum("messages")
+    stored = lake.table("messages").groupBy("qmgr", "object_name").count()
+    assert sorted(map(tuple, counted.collect())) == sorted(map(tuple, stored.collect()))
 
 
 def test_a_restatement_replaces_the_counts_of_its_period(lake):

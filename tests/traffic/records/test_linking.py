@@ -63,6 +63,8 @@ CASES = {
     "the host's trace starts later": (["1 A Q>H", "900 A Q>H", "901 *H Q>H"], "- - 1"),
     "more arrive than were put": (["1 A Q>H", "2 *H Q>H", "3 *H Q>H"], "- 0 -?"),
     "a loop": (["1 A Q>G", "2 *G Q>A", "3 *A Q>G", "4 *G Q>A"], "- 0? 0? 0?"),
+    "a loop without its sender": (["1 *G Q>A", "2 *A Q>G"], "1 -?"),
+    "a loop whose sender's clock is ahead": (["1 *G Q>A", "2 *A Q>G", "3 B Q>G"], "2? 2? -"),
 }
 
 
