@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
 from clwl_spark.errors import IngestError
-from clwl_spark.job.ingest import Captures, ingest_sources
+from clwl_spark.job.ingest import KEPT_STATUS, Captures, ingest_sources
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.horizon import horizon
 from clwl_spark.pipeline.snapshots.archive_index import ArchiveIndex, SkippedCapture
@@ -15,7 +15,6 @@ from clwl_spark.pipeline.snapshots.capture_time import capture_name
 from clwl_spark.pipeline.snapshots.ingest import IngestSettings, IngestSummary
 from clwl_spark.pipeline.snapshots.revisions import start_of
 from clwl_spark.pipeline.snapshots.whole_capture import has_puts_of_retired
-from clwl_spark.snapshots.archive.documents import Kind
 from clwl_spark.snapshots.archive.grouping import Capture, Entry, group_captures
 from clwl_spark.snapshots.archive.selection import (
     archive_entries,
@@ -28,8 +27,7 @@ from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.snapshots.input_files import Sources
 from clwl_spark.snapshots.store_copies import LocalCopies, local_copies
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import SNAPSHOTS, STATUS_TABLES
-from clwl_spark.tables import columns as c
+from clwl_spark.tables import SNAPSHOTS
 from clwl_spark.text.archives import ArchiveError
 
 
@@ -146,19 +144,8 @@ class _Archive:
             settings = replace(self.request.settings, is_archived=True, has_later_capture=True)
             sources = capture_sources(self.sources, capture)
             try:
-                original = self._snapshot_with_lost_status(capture, sources, history, stored)
-                if original:
-                    # A new start would mean dropping the only copy of that status first.
-                    settings = replace(
-                        settings,
-                        valid_from=start_of(original),
-                        from_capture=False,
-                        status_from=original.snapshot_id,
-                    )
-                    notes.append(
-                        f"the capture of {capture.time:%Y-%m-%d} has no channel status any more, "
-                        f"so it keeps the status and the start of snapshot {original.snapshot_id}"
-                    )
+                stored_as = self._earlier_snapshot(capture, sources, history, stored)
+                settings = replace(settings, stored_as=stored_as)
                 summary = self._ingest(sources, None, settings, accepted)
             except (ArchiveError, IngestError) as error:
                 # Nightly jobs would have failed on that night only.
@@ -168,43 +155,39 @@ class _Archive:
                 self.index.add_skipped((entry.document for entry in capture.own), skipped)
                 continue
             self.index.add((entry.document for entry in capture.own), summary.snapshot_id)
+            notes += [note for note in summary.notes if note.startswith(KEPT_STATUS)]
             is_new = summary.snapshot_id not in stored
             new_log = read_log(lake, summary.snapshot_id) if is_new else {}
             summaries.append(summary)
         newest = self._ingest_newest(history[-1], stored, new_log)
         return [*summaries, replace(newest, notes=(*notes, *newest.notes))]
 
-    def _snapshot_with_lost_status(
+    def _earlier_snapshot(
         self,
         capture: Capture,
         sources: Sources,
         history: Sequence[Capture],
         stored: Mapping[str, SnapshotHead],
     ) -> SnapshotHead | None:
-        """Return a capture's snapshot, if that has a status and the files no longer do."""
-        entries = (*capture.own, *capture.carried)
-        if any(entry.document.kind == Kind.STATUS for entry in entries):
-            return None
-        lake = self.context.lake
+        """Return the snapshot that an earlier job stored for a capture."""
         # Earlier captures of this job may have dropped some of `stored`.
-        for head in reversed(_heads(lake).values()):
-            if head.snapshot_id not in stored or head.replaced_by or head.base or head.is_copy:
-                continue
-            if not self._is_snapshot_of(head, capture, sources, history):
-                continue
-            statuses = (
-                lake.in_memory(table, c.SNAPSHOT_ID, [head.snapshot_id]) for table in STATUS_TABLES
-            )
-            if any(rows.num_rows for rows in statuses):
-                return head
-        return None
+        heads = _heads(self.context.lake).values() if stored else ()
+        matches = [
+            head
+            for head in reversed(list(heads))
+            if head.snapshot_id in stored
+            and not (head.replaced_by or head.base or head.is_copy)
+            and self._is_snapshot_of(head, capture, sources, history)
+        ]
+        time = self._time_of(capture)
+        return min(matches, key=lambda head: abs(start_of(head) - time), default=None)
 
     def _is_snapshot_of(
         self, head: SnapshotHead, capture: Capture, sources: Sources, history: Sequence[Capture]
     ) -> bool:
         """Return whether a snapshot has a capture's time, or else one of its dumps.
 
-        The times differ after a change of the zone, or if a dump has been added or taken again.
+        The times differ if a dump has been added or taken again, or if its status showed the zone.
         """
         start = start_of(head)
         distance = abs(self._time_of(capture) - start)
@@ -215,9 +198,9 @@ class _Archive:
         if distance > self.context.settings.max_dump_lag or not is_nearest:
             return False
         self.copies.fetch(sources.files)
-        digests = {dump.digest for dump in CaptureFiles.of(sources, (), None).main.values()}
-        log = read_log(self.context.lake, head.snapshot_id)
-        return any(each.digest in digests for each in log.values())
+        dumps = CaptureFiles.of(sources, (), None).main.values()
+        log = read_log(self.context.lake, head.snapshot_id).values()
+        return any(each.is_from(dump) for each in log for dump in dumps)
 
     def _time_of(self, capture: Capture) -> datetime:
         return capture.time.replace(tzinfo=self.request.settings.zone or UTC).astimezone(UTC)

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
+from typing import Final
 
 import structlog
 
@@ -9,12 +10,16 @@ from clwl_spark.filesystem.locations import Location
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.derived import Derived, Inputs, refresh
 from clwl_spark.pipeline.maintenance.earlier_puts import drop_outdated_copy
-from clwl_spark.pipeline.maintenance.redating import drop_misdated
+from clwl_spark.pipeline.maintenance.redating import find_misdated
 from clwl_spark.pipeline.snapshots.ingest import IngestSettings, IngestSummary, ingest
+from clwl_spark.pipeline.snapshots.stored_status import find_lost_status
 from clwl_spark.pipeline.snapshots.whole_capture import GapPolicy, ingest_capture
 from clwl_spark.snapshots.archive.selection import newest_sources
 from clwl_spark.snapshots.input_files import Sources
 from clwl_spark.snapshots.store_copies import local_copies
+
+KEPT_STATUS: Final = "a capture's files have lost DISPLAY output, so"
+"""The start of the note about that."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,11 +68,7 @@ def ingest_sources(
     lake = context.lake
     settings = replace(settings, dates_changes=context.settings.date_changes)
     if keep_missing:
-        accepted = set(accept)
-        if settings.zone and settings.from_capture:
-            accepted |= drop_misdated(lake, sources, settings.zone)
-        policy = GapPolicy(context.settings.max_dump_lag, accepted)
-        summary = ingest_capture(lake, sources, snapshot, settings, policy, context.progress)
+        summary = _ingest_whole_capture(context, sources, snapshot, settings, accept)
     else:
         summary = ingest(lake, sources, snapshot, settings, context.progress)
     if summary.written:
@@ -77,3 +78,36 @@ def ingest_sources(
         "ingested", snapshot_id=summary.snapshot_id, rejects=len(summary.rejects)
     )
     return summary
+
+
+def _ingest_whole_capture(
+    context: Context,
+    sources: Sources,
+    snapshot: str,
+    settings: IngestSettings,
+    accept: Collection[str],
+) -> IngestSummary:
+    """Store a capture instead of its misdated snapshots, and keep a status that only they have."""
+    lake = context.lake
+    zone = settings.zone if settings.from_capture else None
+    misdated = find_misdated(lake, sources, zone) if zone else []
+    accepted = set(accept).union(*(each.accepted for each in misdated))
+    policy = GapPolicy(context.settings.max_dump_lag, accepted)
+
+    # A name that the user gave must be free before the capture gets its new start.
+    is_renamed = bool(misdated) and settings.is_named_by_content
+    original = misdated[-1].head if is_renamed else settings.stored_as
+    kept = find_lost_status(lake, original, sources) if original else None
+    if kept is None:
+        for each in misdated:
+            each.drop(lake)
+        return ingest_capture(lake, sources, snapshot, settings, policy, context.progress)
+
+    # Store first, so that a kill cannot lose the only copy of that status.
+    settings = replace(settings, kept_status=kept)
+    summary = ingest_capture(lake, sources, snapshot, settings, policy, context.progress)
+    for each in misdated:
+        if summary.written and summary.snapshot_id not in each.names:
+            each.drop(lake)
+    note = f"{KEPT_STATUS} snapshot {summary.snapshot_id} takes it from {kept.snapshot_id}"
+    return replace(summary, notes=(*summary.notes, note))

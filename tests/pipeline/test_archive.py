@@ -5,6 +5,7 @@ import re
 import shutil
 from collections import Counter
 from pathlib import Path
+from zoneinfo import ZoneInfo
 
 import pytest
 from support.estates.nightly import at, write_dumps, write_puts
@@ -12,6 +13,7 @@ from support.estates.nightly_dumps import cut, dump_text, write_capture
 
 import clwl_spark as cw
 from clwl_spark.job import archive
+from clwl_spark.pipeline.maintenance import redating
 from clwl_spark.snapshots import input_files
 
 TUTORIAL = Path(__file__).parents[2] / "data/samples/tutorial"
@@ -122,29 +124,103 @@ AMQ8441I: Display Cluster Queue Manager details.
 """
 
 
-@pytest.mark.full
-def test_a_day_keeps_its_status_after_that_file_is_overwritten(lake):
+def route_night_with_one_status_file(lake, text, missing=None):
+    """Route Monday with a status file that Tuesday then overwrites. Return Monday's folder."""
     Path("archive").mkdir()
     night = archive_night(0)
     status = (night / "SHOP.txt").rename("archive/status.txt")
-    status.write_text(status.read_text().replace("RUNNING", "RETRYING") + SUSPENDED_HOST)
+    status.write_text(text.format(retrying=status.read_text().replace("RUNNING", "RETRYING")))
+    if missing:
+        (night / missing).unlink()
     write_puts(0)
-    assert lake.daily("archive", "records").progress["arrived"] == 0
+    lake.daily("archive", "records")
     (archive_night(1) / "SHOP.txt").rename("archive/status.txt")
+    return night
 
-    # Another zone makes the job read all files again. A corrected dump must reach the day too.
-    for qmgr in ("EAST", "WEST"):
-        dump = night / f"{qmgr}.mqsc"
-        dump.write_text(dump.read_text().replace("(ORDERS)", "(ORDERS) MAXDEPTH(77)"))
-    lake.daily("archive", "records", time_zone="Europe/Berlin")
 
-    hops = lake.table("hops").collect()
-    assert {hop.dest_qmgr for hop in hops} == {"EAST"}
-    (snapshot,) = {hop.snapshot_id for hop in hops}
-    statuses = lake.table("channel_status").where(f"snapshot_id = '{snapshot}'").collect()
-    assert [row.status for row in statuses] == ["RETRYING"] * 3
-    queues = lake.table("queues").where(f"snapshot_id = '{snapshot}'").collect()
+def correct_dumps(night):
+    for dump in night.glob("*.mqsc"):
+        text = dump.read_text().replace("(ORDERS)", "(ORDERS) MAXDEPTH(77)")
+        dump.write_text(f"* Corrected\n{text}".replace("CHLEV(", "DESCR('corrected') CHLEV("))
+
+
+def rows_in_use(lake, table):
+    """Return a table's rows in the snapshot that has routed all puts."""
+    (snapshot,) = {hop.snapshot_id for hop in lake.table("hops").collect()}
+    return lake.table(table).where(f"snapshot_id = '{snapshot}'").collect()
+
+
+def assert_monday_is_corrected(lake, statuses):
+    assert {hop.dest_qmgr for hop in lake.table("hops").collect()} == {"EAST"}
+    assert sorted(row.status for row in rows_in_use(lake, "channel_status")) == statuses
+    queues = rows_in_use(lake, "queues")
     assert {queue.maxdepth for queue in queues if queue.queue == "ORDERS"} == {77}
+
+
+@pytest.mark.core
+def test_a_day_keeps_its_status_after_that_file_is_overwritten(lake):
+    night = route_night_with_one_status_file(lake, "{retrying}" + SUSPENDED_HOST)
+    correct_dumps(night)
+    # Another queue manager's status is dated, and so still exists.
+    (night / "EAST.txt").write_text(
+        Path("archive/status.txt").read_text().replace("SHOP", "EAST").partition("AMQ8417I")[0]
+        + "AMQ8420I: Channel Status not found.\n"
+    )
+    assert lake.daily("archive", "records").verdict != "ok"
+    assert_monday_is_corrected(lake, ["RETRYING"] * 3)
+
+
+@pytest.mark.full
+@pytest.mark.slow
+def test_a_day_keeps_its_cluster_view_and_takes_its_corrected_status(lake):
+    night = route_night_with_one_status_file(lake, "{retrying}" + SUSPENDED_HOST)
+    correct_dumps(night)
+    shutil.copy("archive/status.txt", night / "SHOP.txt")
+    lake.daily("archive", "records")
+    assert_monday_is_corrected(lake, ["RUNNING"] * 3)
+
+
+@pytest.mark.full
+@pytest.mark.slow
+def test_a_day_without_channel_status_keeps_its_cluster_view(lake):
+    view = f"Starting MQSC for queue manager SHOP.\n{SUSPENDED_HOST}"
+    correct_dumps(route_night_with_one_status_file(lake, view))
+    lake.daily("archive", "records")
+    assert_monday_is_corrected(lake, [])
+
+
+@pytest.mark.full
+@pytest.mark.slow
+@pytest.mark.parametrize("missing", [None, "EAST.mqsc"])
+def test_a_day_keeps_its_status_if_dumps_are_taken_later(lake, missing):
+    night = route_night_with_one_status_file(lake, "{retrying}" + SUSPENDED_HOST, missing)
+    for qmgr in ["EAST"] if missing else ["HUB", "SHOP", "EAST", "WEST"]:
+        queues = ["ORDERS"] if qmgr in ("EAST", "WEST") else []
+        (night / f"{qmgr}.mqsc").write_text(dump_text(qmgr, at(0, 8), queues))
+    if missing:
+        for dump in (night / "EAST.mqsc", night / "WEST.mqsc"):
+            dump.write_text(dump.read_text().replace("(ORDERS)", "(ORDERS) MAXDEPTH(77)"))
+    else:
+        correct_dumps(night)
+    lake.daily("archive", "records")
+    assert_monday_is_corrected(lake, ["RETRYING"] * 3)
+
+
+@pytest.mark.full
+@pytest.mark.slow
+@pytest.mark.parametrize("zone", ["Europe/Berlin", "America/Noronha", "Pacific/Tongatapu"])
+def test_a_day_keeps_its_status_in_another_zone_even_after_a_kill(lake, monkeypatch, zone):
+    correct_dumps(route_night_with_one_status_file(lake, "{retrying}" + SUSPENDED_HOST))
+    with monkeypatch.context() as patch:
+        patch.setattr(redating, "drop_snapshot", None)
+        with pytest.raises(TypeError, match="not callable"):
+            lake.daily("archive", "records", time_zone=zone)
+    lake.daily("archive", "records", time_zone=zone)
+
+    assert_monday_is_corrected(lake, ["RETRYING"] * 3)
+    starts = lake.table("snapshots").selectExpr("unix_seconds(valid_from)").collect()
+    local_times = [at(day, 6.05).replace(tzinfo=ZoneInfo(zone)) for day in (0, 1)]
+    assert sorted(start for (start,) in starts) == [time.timestamp() for time in local_times]
 
 
 def write_late_dumps(altered, **options):

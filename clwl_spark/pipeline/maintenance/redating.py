@@ -1,8 +1,8 @@
 """Remove a capture that was stored in the wrong time zone, so that it can be stored again."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta, tzinfo
-from typing import Final
+from typing import Final, NamedTuple
 
 from clwl_spark.pipeline.maintenance.deletion import drop_snapshot
 from clwl_spark.pipeline.snapshots.capture_files import CaptureFiles
@@ -22,32 +22,45 @@ _LARGEST_ERROR: Final = timedelta(hours=26)
 """The difference between the easternmost zone and the westernmost."""
 
 
-def drop_misdated(lake: Lake, sources: Sources, zone: tzinfo) -> set[str]:
-    """Drop the snapshots of these very files whose start was read in another zone.
+class Misdated(NamedTuple):
+    """A snapshot with a wrong start.
 
-    Routing has used them, so they cannot be moved. A snapshot that the user has added to or built
-    on stays.
+    Attributes:
+        names: the earlier attempts at its capture, and then its own name.
+        accepted: the queue managers that the user had accepted in them.
+    """
 
-    Returns:
-        The queue managers that the user had accepted in them.
+    head: SnapshotHead
+    names: Sequence[str]
+    accepted: set[str]
+
+    def drop(self, lake: Lake) -> None:
+        """Drop it, because a snapshot that routing has used cannot be moved."""
+        # The earlier attempts go first, or one of them would come back into force.
+        for name in self.names:
+            drop_snapshot(lake, name)
+
+
+def find_misdated(lake: Lake, sources: Sources, zone: tzinfo) -> list[Misdated]:
+    """Return the snapshots of these very files whose start was read in another zone.
+
+    A snapshot that the user has added to or built on is left out.
     """
     captured = files_time(sources, zone) if lake.exists(SNAPSHOTS.name) else None
     if captured is None or not captured.is_stated:
-        return set()
+        return []
 
-    accepted = set()
-    for head in list(_misdated(lake, sources, zone, captured.time)):
+    found = []
+    for head in _misdated(lake, sources, zone, captured.time):
         heads = snapshot_catalog(lake).ordered
-        # The earlier attempts go first, or one of them would come back into force.
         attempts = [each for each in heads if each.replaced_by == head.snapshot_id]
         names = [each.snapshot_id for each in (*attempts, head)]
         steps = automatic_steps(lake)
         if any(each.base in names and each.snapshot_id not in steps for each in heads):
             continue
-        accepted |= Revisions(lake, head.snapshot_id).accepted_at(start_of(head))
-        for name in names:
-            drop_snapshot(lake, name)
-    return accepted
+        accepted = Revisions(lake, head.snapshot_id).accepted_at(start_of(head))
+        found.append(Misdated(head, names, accepted))
+    return found
 
 
 def _misdated(
@@ -70,10 +83,10 @@ def _misdated(
 
 
 def _has_only(lake: Lake, snapshot_id: str, sources: Sources) -> bool:
-    """Return whether a snapshot has the same dumps, and was ingested from one place."""
+    """Return whether a snapshot has the same dumps, maybe corrected, from only one place."""
     (row,) = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot_id])
     is_extended = len(row[c.SOURCE].split("; ")) > len(sources.named.split("; "))
     dumps = CaptureFiles.of(sources, (), None).main
     log = read_log(lake, snapshot_id)
-    is_same = all(qmgr in log and log[qmgr].digest == dump.digest for qmgr, dump in dumps.items())
+    is_same = all(qmgr in log and log[qmgr].is_from(dump) for qmgr, dump in dumps.items())
     return bool(dumps) and is_same and not is_extended

@@ -6,6 +6,7 @@ from datetime import datetime
 from enum import StrEnum
 from typing import Final, Self
 
+from clwl_spark.pipeline.snapshots.capture_files import DefiningFile
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.reading import as_table
 from clwl_spark.snapshots.table_source import TableSource
@@ -65,6 +66,10 @@ class QmgrCapture:
     def is_unknown(self) -> bool:
         """Whether it is a gap that no earlier definitions fill."""
         return self.is_gap and self.captured_at is None
+
+    def is_from(self, file: DefiningFile) -> bool:
+        """Return whether it was read from a file, which may since have been renamed or edited."""
+        return self.digest == file.digest or self.file == file.name
 
     def describe(self, start: datetime) -> str:
         """Say what is wrong, and what the snapshot that begins at `start` has instead."""

@@ -39,7 +39,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import from_epoch_micros, to_epoch_micros
 from clwl_spark.tables.topology import STATUS_TIMES, TIME_ZONE, ZONES
 
-_OTHER_CHANNELS: Final = ""
+OTHER_CHANNELS: Final = ""
 _SAME_ZONE: Final = timedelta(minutes=29)
 
 
@@ -96,7 +96,7 @@ class FactTimes:
     def status_time(self, qmgr: str, channel: str) -> int | None:
         """Return when a channel's status was taken; None = at the start of the snapshot."""
         own = self.statuses.get(qmgr, {})
-        return own.get(channel, own.get(_OTHER_CHANNELS))
+        return own.get(channel, own.get(OTHER_CHANNELS))
 
 
 class _Stamps(NamedTuple):
@@ -126,7 +126,7 @@ def find_fact_times(
     for qmgr, channel, source in statuses:
         time = to_epoch_micros(min(_time_of(source, stamps, status_zone) or start, start))
         own = times.setdefault(qmgr, {})
-        if time != own.get(_OTHER_CHANNELS, to_epoch_micros(start)):
+        if time != own.get(OTHER_CHANNELS, to_epoch_micros(start)):
             own[channel] = time
     earlier = {qmgr: own for qmgr, own in times.items() if own}
 
@@ -164,7 +164,7 @@ def _status_sources(tables: Tables) -> Iterator[tuple[str, str, str]]:
     """Yield (qmgr, channel, source), first of the complete displays and then of each status."""
     is_complete = (pc.field(c.SUBJECT) == "CHSTATUS") & pc.field(c.WHOLE)
     for row in tables[CAPTURES.name].filter(is_complete).to_pylist():
-        yield row[c.QMGR], _OTHER_CHANNELS, row[c.SOURCE] or ""
+        yield row[c.QMGR], OTHER_CHANNELS, row[c.SOURCE] or ""
     for table in STATUS_TABLES:
         for row in tables[table].select([c.QMGR, c.CHANNEL, c.SOURCE]).to_pylist():
             yield row[c.QMGR], row[c.CHANNEL], row[c.SOURCE] or ""

@@ -28,6 +28,7 @@ from clwl_spark.pipeline.snapshots.capture_log import QmgrCapture
 from clwl_spark.pipeline.snapshots.capture_time import Start, captured_start
 from clwl_spark.pipeline.snapshots.fact_times import FactTimes, find_fact_times
 from clwl_spark.pipeline.snapshots.listing import derived_snapshots, has_base_changed
+from clwl_spark.pipeline.snapshots.stored_status import KeptStatus
 from clwl_spark.pipeline.snapshots.write import (
     DROPPED,
     SnapshotRow,
@@ -37,7 +38,7 @@ from clwl_spark.pipeline.snapshots.write import (
     snapshot_frame,
 )
 from clwl_spark.snapshots.archive.selection import newest_sources
-from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.default_view import RepositoryConflict
 from clwl_spark.snapshots.input_files import Sources, find_definition_sources
@@ -250,7 +251,8 @@ class IngestSettings:
         is_archived: the files are one capture of an archive, so they start at their own time and
             replace any other snapshot of that time.
         has_later_capture: that archive has a later one.
-        status_from: the snapshot that has this capture's status, which the files now lack.
+        stored_as: this capture's earlier snapshot, which supplies any status that the files lack.
+        kept_status: that status, once it has been read.
     """
 
     valid_from: datetime | None = None
@@ -265,7 +267,8 @@ class IngestSettings:
     dates_changes: bool = True
     is_archived: bool = False
     has_later_capture: bool = False
-    status_from: str | None = None
+    stored_as: SnapshotHead | None = None
+    kept_status: KeptStatus | None = None
 
     def find_sources(self, paths: Sequence[Path]) -> Sources:
         """List the files under some paths, to be read with these settings."""

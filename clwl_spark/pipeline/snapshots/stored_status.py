@@ -5,53 +5,132 @@ again, because a dump is corrected or arrives late, only the lake still knows it
 """
 
 from collections import defaultdict
-from typing import Final
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+from typing import Final, NamedTuple
 
+from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.texts import FileReading, parse_file
+from clwl_spark.pipeline.snapshots.fact_times import OTHER_CHANNELS, FactTimes
 from clwl_spark.rows import Row
+from clwl_spark.snapshots.catalog import SnapshotHead
+from clwl_spark.snapshots.input_files import Sources, read_with_notes
 from clwl_spark.snapshots.mqsc_writer import capture_comment, display_output
-from clwl_spark.snapshots.qmgr_rows import TABLES_WITH_VIEWS, is_displayed, row_owner
+from clwl_spark.snapshots.qmgr_rows import is_displayed, is_self_display, row_owner
+from clwl_spark.snapshots.reading import Tables, read_snapshot
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
     APPLICATION_STATUS,
     CAPTURES,
+    CLUSTER_CHANNELS,
     LISTENERS,
+    QUEUE_MANAGERS,
     QUEUE_STATUS,
+    QUEUES,
     STATUS_TABLES,
+    TOPICS,
     VIEWS,
 )
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import to_epoch_micros
 
 MOMENTARY_TABLES: Final = (*STATUS_TABLES, QUEUE_STATUS.name, APPLICATION_STATUS.name)
 MOMENTARY_SUBJECTS: Final = ("CHSTATUS", "QSTATUS", "APSTATUS")
-_DISPLAYED_SUBJECTS: Final = (*MOMENTARY_SUBJECTS, "LSSTATUS", "CLUSQMGR", "QCLUSTER", "TCLUSTER")
+_SUBJECT_OF_TABLE: Final = {
+    **dict.fromkeys(STATUS_TABLES, "CHSTATUS"),
+    QUEUE_STATUS.name: "QSTATUS",
+    APPLICATION_STATUS.name: "APSTATUS",
+    LISTENERS.name: "LSSTATUS",
+    QUEUE_MANAGERS.name: "CLUSQMGR",
+    CLUSTER_CHANNELS.name: "CLUSQMGR",
+    QUEUES.name: "QCLUSTER",
+    TOPICS.name: "TCLUSTER",
+}
+_TABLES: Final = (*_SUBJECT_OF_TABLE, VIEWS.name, CAPTURES.name)
 
 
-def read_stored_status(lake: Lake, snapshot_id: str) -> list[FileReading]:
-    """Return what each queue manager displayed in a snapshot, as if it were read from a file."""
-    readings = []
-    for qmgr, tables in sorted(_displayed_rows(lake, snapshot_id).items()):
-        marks = [capture_comment(row) for row in tables.pop(CAPTURES.name, ())]
-        output, _ = display_output(qmgr, tables)
-        text = "\n".join([f"* Queue manager name: {qmgr}", *marks, output])
-        readings.append(parse_file(text, f"status of {qmgr} in snapshot {snapshot_id}"))
-    return readings
+class Display(NamedTuple):
+    """One DISPLAY command on one queue manager."""
+
+    qmgr: str
+    subject: str
 
 
-def _displayed_rows(lake: Lake, snapshot_id: str) -> dict[str, dict[str, list[Row]]]:
-    """Return the rows that are not definitions, by queue manager and table."""
+@dataclass(frozen=True, slots=True)
+class KeptStatus:
+    """The DISPLAY output that a snapshot has, and that the files of its capture no longer have.
+
+    Attributes:
+        readings: that output, as if it were read from a file for each queue manager.
+        channel_times: when the channel statuses were taken, in the form of `FactTimes.statuses`.
+    """
+
+    snapshot_id: str
+    readings: Sequence[FileReading]
+    channel_times: dict[str, dict[str, int]]
+
+    def added_to(self, times: FactTimes, start: datetime) -> FactTimes:
+        """Add the times of these statuses to those of a snapshot that begins at `start`."""
+        latest = to_epoch_micros(start)
+        statuses = dict(times.statuses)
+        for qmgr, own in self.channel_times.items():
+            if min(own.values()) < latest:
+                statuses[qmgr] = {channel: min(time, latest) for channel, time in own.items()}
+        return replace(times, statuses=statuses)
+
+
+def find_lost_status(lake: Lake, head: SnapshotHead, sources: Sources) -> KeptStatus | None:
+    """Return what a snapshot displays and `sources` do not; None if nothing would be lost."""
+    stored = {table: lake.in_memory(table, c.SNAPSHOT_ID, [head.snapshot_id]) for table in _TABLES}
+    lost = _displays(stored)
+    if lost:
+        readings, _ = read_with_notes(sources, ignore_progress)
+        lost -= _displays(read_snapshot(readings).tables)
+    if not lost:
+        return None
+
+    stored_times = FactTimes.read(lake, head.snapshot_id).statuses
+    channel_times = {
+        qmgr: {OTHER_CHANNELS: head.valid_from or 0, **stored_times.get(qmgr, {})}
+        for qmgr, subject in lost
+        if subject == "CHSTATUS"
+    }
+    kept = list(_as_readings(stored, lost, head.snapshot_id))
+    return KeptStatus(head.snapshot_id, kept, channel_times)
+
+
+def _as_readings(tables: Tables, displays: set[Display], snapshot_id: str) -> Iterator[FileReading]:
     by_qmgr: dict[str, dict[str, list[Row]]] = defaultdict(lambda: defaultdict(list))
-    names = (*MOMENTARY_TABLES, *TABLES_WITH_VIEWS, VIEWS.name, LISTENERS.name, CAPTURES.name)
-    for table in names:
-        for row in lake.in_memory(table, c.SNAPSHOT_ID, [snapshot_id]).to_pylist():
-            if _is_from_display(table, row):
-                by_qmgr[row_owner(row)][table].append(row)
-    return by_qmgr
+    for display, table, row in _displayed_rows(tables):
+        if display in displays:
+            by_qmgr[display.qmgr][table].append(row)
+    for qmgr, rows in sorted(by_qmgr.items()):
+        marks = [capture_comment(row) for row in rows.pop(CAPTURES.name, ())]
+        output, _ = display_output(qmgr, rows)
+        text = "\n".join([f"* Queue manager name: {qmgr}", *marks, output])
+        yield parse_file(text, f"status of {qmgr} in snapshot {snapshot_id}")
 
 
-def _is_from_display(table: str, row: Row) -> bool:
+def _displays(tables: Tables) -> set[Display]:
+    # A queue manager's own objects do not show that its view of the cluster was displayed.
+    return {display for display, _, row in _displayed_rows(tables) if not is_self_display(row)}
+
+
+def _displayed_rows(tables: Tables) -> Iterator[tuple[Display, str, Row]]:
+    """Yield the rows that are not definitions, each after its DISPLAY and its table."""
+    for table in _TABLES:
+        for row in tables[table].to_pylist():
+            subject = _subject_of(table, row)
+            if subject in _SUBJECT_OF_TABLE.values():
+                yield Display(row_owner(row), subject), table, row
+
+
+def _subject_of(table: str, row: Row) -> str:
+    """Return the subject of the command that a row comes from; '' for a definition."""
     if table == CAPTURES.name:
-        return row[c.SUBJECT] in _DISPLAYED_SUBJECTS
-    if table == LISTENERS.name:
-        return bool(row[c.STATUS])
-    return table in MOMENTARY_TABLES or is_displayed(row)
+        return str(row[c.SUBJECT])
+    if table == VIEWS.name:
+        return _SUBJECT_OF_TABLE.get(row[c.TABLE], "")
+    has_status = table in MOMENTARY_TABLES or (table == LISTENERS.name and row[c.STATUS])
+    return _SUBJECT_OF_TABLE[table] if has_status or is_displayed(row) else ""

@@ -23,7 +23,6 @@ from clwl_spark.pipeline.snapshots.fact_times import FactTimes
 from clwl_spark.pipeline.snapshots.gaps import GapSearch
 from clwl_spark.pipeline.snapshots.last_known import last_known_rows, last_known_scripts
 from clwl_spark.pipeline.snapshots.revisions import Revisions, start_of
-from clwl_spark.pipeline.snapshots.stored_status import read_stored_status
 from clwl_spark.pipeline.snapshots.write import SnapshotRow, commit_snapshots, snapshot_frame
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.input_files import Sources, read_with_notes
@@ -75,8 +74,8 @@ def ingest_capture(
     readings, notes = read_with_notes(sources, on_progress)
     files = CaptureFiles.of(sources, readings, options.zone)
     start = _choose_start(revisions, sources, files, options, policy)
-    if options.status_from:
-        readings = [*read_stored_status(lake, options.status_from), *readings]
+    if options.kept_status:
+        readings = [*options.kept_status.readings, *readings]
     content = read_snapshot(readings, name)
     search = _search(revisions, content.tables, files, start.time, policy)
     captures = search.captures()
@@ -104,8 +103,8 @@ def ingest_capture(
     on_progress("writing", 0, 1)
     tables = {**content.tables, INGEST_REJECTS.name: reject_rows(name, content.rejects)}
     times = options.fact_times(sources, tables, start.time)
-    if options.status_from:
-        times = replace(times, statuses=FactTimes.read(lake, options.status_from).statuses)
+    if options.kept_status:
+        times = options.kept_status.added_to(times, start.time)
     if options.is_archived and options.is_named_by_content:
         revisions = _revisions_at(revisions, start.time)
     stored = _store(revisions, tables, captures, start.time, sources.named, times=times)
