@@ -14,6 +14,7 @@ from clwl_spark.checks.gates.progress import miscounted_messages
 from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import TOPOLOGY_TABLES
+from clwl_spark.tables.timestamps import DAY
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 
@@ -67,7 +68,7 @@ def assert_equal_to_reference(api, lake, captures, events):
         counted[x.progress, x.final_qmgr] += x.messages
     assert counted == Counter((x.progress, x.final_qmgr) for x in rows)
     assert counted.total() == len(right)
-    assert miscounted_messages(read_counts(lake)).collect() == []
+    assert miscounted_messages(read_counts(lake, DAY)).collect() == []
 
 
 def test_any_cut_equals_the_reference(spark, tmp_path):
