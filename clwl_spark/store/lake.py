@@ -220,6 +220,11 @@ class Lake(WritableSource):
         return self.uses_delta_rs
 
     @property
+    def is_stored(self) -> bool:
+        """Whether the tables are Delta tables, and not only in memory."""
+        return self.memory is None
+
+    @property
     def is_local(self) -> bool:
         """Whether the tables can be read without Spark: from memory, or with delta-rs."""
         return self.uses_delta_rs or self.memory is not None
@@ -617,7 +622,7 @@ class Lake(WritableSource):
 
     def is_known_null(self, table: str, column: str) -> bool:
         """Return whether a table's log shows that a column is null in every row."""
-        delta = self.backend.open_log(table) if self.memory is None else None
+        delta = self.backend.open_log(table)
         if delta is None or unreadable_features(delta):
             return False
         files = add_actions(delta)
@@ -640,7 +645,7 @@ class Lake(WritableSource):
         return self.backend.newest_transaction(table, application)
 
     def _has_mirror(self, table: str) -> bool:
-        return self.memory is None and self.backend.mirror(table) is not None
+        return self.backend.mirror(table) is not None
 
     def _load_cached(
         self, table: str, column: str = "", values: Sequence[str] | Sequence[int] = ()

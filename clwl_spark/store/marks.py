@@ -189,7 +189,7 @@ def _file_times(files: pa.Table) -> TimeRanges:
 
 def outermost_times(lake: Lake, table: str) -> list[TimeRanges]:
     """Return put times that include a table's first and last put, to read only their files."""
-    delta = lake.backend.open_log(table) if lake.memory is None else None
+    delta = lake.backend.open_log(table)
     if delta is None or unreadable_features(delta):
         return [ALWAYS]
     times = _file_times(add_actions(delta))

@@ -255,7 +255,7 @@ def may_read_files(spark: SparkSession, catalog: str = BUILT_IN_CATALOG) -> bool
 def open_mirror(lake: TableNames, table: str) -> Mirror | None:
     """Return a table's newest version; None if it is missing, or only Spark can read it."""
     spark = lake.spark
-    if not has_jvm(spark) or serverless_folder(spark):
+    if not (lake.is_stored and has_jvm(spark)) or serverless_folder(spark):
         return None
     try:
         location = _location(lake, table)

@@ -57,6 +57,10 @@ class TableNames(Protocol):
         """Whether the lake is a `catalog.schema`."""
 
     @property
+    def is_stored(self) -> bool:
+        """Whether its tables are Delta tables, and not only in memory."""
+
+    @property
     def root(self) -> str:
         """The lake's folder, or its `catalog.schema`."""
 

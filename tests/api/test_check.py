@@ -7,6 +7,7 @@ from api.test_transformation import NOON, destinations, puts, write_scripts
 from pyspark.sql import functions as F
 
 import clwl_spark as cw
+from clwl_spark.snapshots import private_source
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import HOP_ENDINGS, HOPS, MESSAGES, OUTCOMES, PATH_COUNTS, ROUTE_PLANS
 from clwl_spark.tables.backlogs import HELD_PATHS
@@ -140,6 +141,17 @@ def test_rejected_messages_and_empty_batches_pass(spark, topology):
     rows = cw.route(messages, topology, hops=4, duplicates="reject", earlier=earlier)
     cw.check(rows, topology, messages=messages, state=None).raise_if_failed()
     assert cw.check(rows.limit(0), topology).findings.empty
+
+
+@pytest.mark.spark
+def test_a_batch_is_checked_without_the_embedded_engine(spark, topology, monkeypatch):
+    messages = puts(spark, 6).withColumn("object_name", F.expr("IF(put_seq = 2, 'NO', 'FAR')"))
+    hops = checkpoint(cw.route(messages, topology, hops=4))
+    monkeypatch.setattr(private_source, "has_helper", lambda: False)
+    result = cw.check(hops, topology, messages=messages, state=None)
+    assert not result.value.broken
+    assert not result.failed
+    assert not result.findings.empty
 
 
 def test_a_sample_passes(days, topology):
