@@ -109,5 +109,5 @@ def _ingest_whole_capture(
     for each in misdated:
         if summary.written and summary.snapshot_id not in each.names:
             each.drop(lake)
-    note = f"{KEPT_STATUS} snapshot {summary.snapshot_id} takes it from {kept.snapshot_id}"
+    note = f"{KEPT_STATUS} it keeps that of snapshot {kept.snapshot_id}"
     return replace(summary, notes=(*summary.notes, note))
