@@ -6,6 +6,7 @@ their own, so a seed gives the same cluster as before with these objects added.
 """
 
 import random
+from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, Final
@@ -86,6 +87,19 @@ class _Paths:
             return shared | (self._streaming() if self.rng.random() < 0.2 else {})
 
         self._set("queues", ("qmgr", "queue", "qtype", "usage"), draw)
+        self._unshare_contradictions()
+
+    def _unshare_contradictions(self) -> None:
+        """Make a queue private if one of its owner's rows is. In MQ, it cannot be both."""
+        by_queue = defaultdict(list)
+        for row in self.tables["queues"]:
+            if row["observer"] in ("*", row["qmgr"]):
+                by_queue[row["snapshot_id"], row["qmgr"], row["queue"]].append(row)
+        for rows in by_queue.values():
+            shared = [row for row in rows if row.get("qsgdisp") == "SHARED"]
+            if len(shared) < len(rows):
+                for row in shared:
+                    row["qsgdisp"] = "QMGR"
 
     def _streaming(self) -> Row:
         quality = self.rng.choice(("MUSTDUP", "MUSTDUP", "BESTEF", None))
