@@ -93,6 +93,12 @@ def read_text(file: str) -> str:
         return bytes(_obstore().get(store, path).bytes()).decode("utf-8")
 
 
+def read_texts(files: Sequence[str]) -> list[str]:
+    """Read small UTF-8 files, several at a time."""
+    with ThreadPoolExecutor(_AT_ONCE) as pool:
+        return list(pool.map(read_text, files))
+
+
 @dataclass(frozen=True, slots=True)
 class FileEntry:
     """A file in a folder: its location, its size in bytes, and when it was last changed."""

@@ -309,17 +309,12 @@ def column_types(table: DeltaTable) -> dict[str, str]:
 
 @cached_per_version
 def arrow_dataset(table: DeltaTable) -> FileSystemDataset:
-    """Return a Delta table as a lazy Arrow dataset, on Arrow's own file systems if possible."""
-    return files_dataset(table)
-
-
-def files_dataset(table: DeltaTable, handled: Container[str] = ()) -> FileSystemDataset:
-    """Return a table's data files, for a caller that applies the reader features in `handled`.
+    """Return a Delta table as a lazy Arrow dataset, on Arrow's own file systems if possible.
 
     delta-rs' own dataset takes milliseconds to convert each file's statistics. It also describes a
     column without statistics as `>= null`, so that a filter on it finds no row.
     """
-    if lacks := [x for x in unreadable_features(table) if x not in handled]:
+    if lacks := unreadable_features(table):
         raise DeltaProtocolError(f"the table needs a reader that supports {', '.join(lacks)}")
     schema, parquet = pa.schema(table.schema().to_arrow()), ParquetFileFormat(INT96_AS_MICROS)
     files, actions = _file_system(table), add_actions(table)

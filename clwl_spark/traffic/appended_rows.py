@@ -32,6 +32,10 @@ _GONE: Final = re.compile(
 )
 
 
+class _UnlistedFilesError(Exception):
+    """A catalog does not reveal which files a table has."""
+
+
 @dataclass
 class CatalogTable:
     """A `SourceTable` in a catalog. `name` is the user's, and `detail` is from DESCRIBE DETAIL."""
@@ -79,6 +83,12 @@ class CatalogTable:
         return rows.where(is_needed)
 
     def written_rows(self, history: History) -> DataFrame | None:
+        try:
+            return self._written_rows(history)
+        except _UnlistedFilesError:
+            return None
+
+    def _written_rows(self, history: History) -> DataFrame | None:
         runs = history.runs
         # A RESTORE can bring rows back in a file that stayed, by dropping its deletion vector.
         if self._was_restored:
@@ -164,7 +174,11 @@ class CatalogTable:
 
 def _files_of(rows: DataFrame) -> set[str]:
     with in_one_task(rows.sparkSession):
-        return set(rows.inputFiles())
+        files = set(rows.inputFiles())
+    # `inputFiles` is only a best effort. Without the files, no row would seem to be new.
+    if not files and not rows.isEmpty():
+        raise _UnlistedFilesError
+    return files
 
 
 def _select_files(rows: DataFrame, files: Collection[str]) -> DataFrame:

@@ -1,6 +1,6 @@
 """Read a Delta table of puts in a local folder or an object store, for `source_tables`."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 from urllib.parse import unquote
@@ -10,24 +10,22 @@ from deltalake import DeltaTable
 from deltalake.exceptions import DeltaError
 
 from clwl_spark.filesystem.access import delta_options
-from clwl_spark.filesystem.files import as_store_error, is_file, read_text
+from clwl_spark.filesystem.files import as_store_error, read_texts
 from clwl_spark.filesystem.locations import Location, StorePath
-from clwl_spark.store.delta_log import parse_commit
+from clwl_spark.store.delta_log import Actions, parse_commit
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.protocol import add_actions, files_dataset, unreadable_features
 from clwl_spark.store.time_ranges import ALWAYS, TimeRanges
 from clwl_spark.tables.timestamps import SECOND
+from clwl_spark.traffic.delta_scan import AddedFile, arrow_schema, scan_files, scan_table
 from clwl_spark.traffic.ledger import LoadedContents, NewPart
 from clwl_spark.traffic.model import FileOptions, LoadFile
 from clwl_spark.traffic.put_tables import add_table_puts
 from clwl_spark.traffic.source_tables import TableReader, hash_versions, with_zone_margin
-from clwl_spark.traffic.spool import TableSpool, spool_tables
-from clwl_spark.traffic.table_history import Change, History
+from clwl_spark.traffic.spool import spool_tables
+from clwl_spark.traffic.table_history import Change, History, Run
 from clwl_spark.traffic.tabular.file_table import FileTable, LoadReject, UnreadableFileError
 
 _LOG: Final = "_delta_log"
-_HANDLED: Final = ("deletionVectors", "variantType")
-"""delta-rs enables both together. A variant is stored as a struct, and holds no column of a put."""
 
 
 def separate_delta_tables(files: Iterable[Path]) -> tuple[list[Path], list[Path]]:
@@ -100,8 +98,7 @@ class FolderTable:
         self.table_id = str(self._table.metadata().id)
         self.version: int = self._table.version()
         self._folder = folder
-        self._schema = self._schema_at(self.version)
-        self._written_files: dict[int, list[str]] = {}
+        self._commits: dict[int, Actions] = {}
 
     def is_gone(self, error: Exception) -> bool:
         if isinstance(error, FileNotFoundError):
@@ -109,90 +106,66 @@ class FolderTable:
         return isinstance(error, DeltaError) and not as_store_error(self.name, error)
 
     def history(self, after: int) -> History | None:
-        changes = {}
-        for version in range(after + 1, self.version + 1):
-            log = str(self._folder / _LOG / f"{version:020}.json")
-            if not is_file(log):
-                return None
-            actions = parse_commit(read_text(log))
-            changes[version] = Change.of_actions(actions)
-            added = (action["add"] for action in actions if "add" in action)
-            self._written_files[version] = [
-                unquote(file["path"]) for file in added if file.get("dataChange", True)
-            ]
-        return History(changes)
+        versions = range(after + 1, self.version + 1)
+        files = [str(self._folder / _LOG / f"{version:020}.json") for version in versions]
+        try:
+            commits = dict(zip(versions, map(parse_commit, read_texts(files)), strict=True))
+        except FileNotFoundError:
+            return None
+        self._commits |= commits
+        return History({version: Change.of_actions(commits[version]) for version in versions})
 
     def written_rows(self, history: History) -> pa.Table | None:
-        spool = TableSpool(self._schema)
+        newest = self._table_at(self.version)
+        schema = arrow_schema(newest)
+        partitions = newest.metadata().partition_columns
+        redefined = [version for version in history.changes if self._actions(version, "metaData")]
+        files: list[AddedFile] = []
         for run in history.runs:
-            # Only an overwrite can rename a column, or change its type.
-            if not all(field in list(self._schema) for field in self._schema_at(run.last)):
-                return None
-            versions = range(run.after + 1, run.last + 1)
-            names = {name for version in versions for name in self._written_files[version]}
-            for rows in _live_rows(self._table, self._schema, names):
-                spool.write(rows)
-        return spool.table()
+            # Opening a version takes many requests, so do that only if its columns can differ.
+            if any(version > run.last for version in redefined):
+                earlier = self._table_at(run.last)
+                if not all(field in list(schema) for field in arrow_schema(earlier)):
+                    return None  # A column was renamed, dropped or given another type.
+                if earlier.metadata().partition_columns != partitions:
+                    return None
+            files += self._files_of(run)
+        return spool_tables(schema, scan_files(self._table_at(self.version), files))
 
     def rows_at(self, version: int, field: str = "", times: TimeRanges = ALWAYS) -> pa.Table:
-        schema = self._schema_at(version)
-        names = self._files_during(field, times) if field else None
-        return spool_tables(schema, _live_rows(self._table, schema, names))
+        table = self._table_at(version)
+        schema = arrow_schema(table)
+        if field in schema.names and pa.types.is_timestamp(schema.field(field).type):
+            return spool_tables(schema, scan_table(table, _is_during(schema.field(field), times)))
+        return spool_tables(schema, scan_table(table))
 
-    def _schema_at(self, version: int) -> pa.Schema:
-        """Move the table to a version, and return its schema."""
+    def _table_at(self, version: int) -> DeltaTable:
         if self._table.version() != version:
             self._table.load_as_version(version)
-        return pa.schema(self._table.schema().to_arrow())
+        return self._table
 
-    def _files_during(self, field: str, times: TimeRanges) -> set[str] | None:
-        """Return the files whose statistics allow one of the times; None = all."""
-        files = add_actions(self._table)
-        bounds = [f"min.{field}", f"max.{field}"]
-        if bounds[0] not in files.column_names or not pa.types.is_timestamp(files[bounds[0]].type):
-            return None
-        zone = files[bounds[0]].type.tz
-        values = with_zone_margin(times, has_zone=bool(zone))
-        firsts, lasts = (
-            files[name].cast(pa.timestamp("us", zone)).cast("int64") for name in bounds
-        )
-        names = set()
-        for name, first, last in zip(
-            files["name"].to_pylist(), firsts.to_pylist(), lasts.to_pylist(), strict=True
-        ):
-            # Statistics truncate timestamps.
-            if None in (first, last) or values & TimeRanges.of([(first, last + SECOND)]):
-                names.add(name)
-        return names
+    def _actions(self, version: int, kind: str) -> list[AddedFile]:
+        return [action[kind] for action in self._commits[version] if kind in action]
+
+    def _files_of(self, run: Run) -> list[AddedFile]:
+        """Return the files that a run wrote and still has, each with its latest deletion vector."""
+        files: dict[str, AddedFile] = {}
+        for version in range(run.after + 1, run.last + 1):
+            # A file gets a deletion vector by being removed and added in one commit.
+            for file in self._actions(version, "remove"):
+                files.pop(unquote(file["path"]), None)
+            for file in self._actions(version, "add"):
+                if file.get("dataChange", True):
+                    files[unquote(file["path"])] = file
+        return list(files.values())
 
 
-def _live_rows(
-    table: DeltaTable, schema: pa.Schema, names: set[str] | None = None
-) -> Iterator[pa.Table]:
-    """Yield the rows of a table's files, or the named ones, that no deletion vector removes."""
-    features = unreadable_features(table)
-    if unknown := [x for x in features if x not in _HANDLED]:
-        raise UnreadableFileError(
-            f"it uses the feature {', '.join(unknown)}, which clwl cannot read from a folder. Read "
-            "the table with Spark and pass it to load_frame, or export it as Parquet"
-        )
-    kept = _rows_kept(table) if features else {}
-    for file in files_dataset(table, _HANDLED).get_fragments():
-        if names is None or _ends_with_any(file.path, names):
-            mask, at = kept.get(Path(unquote(table.table_uri), file.path)), 0
-            for batch in file.to_batches(schema, batch_readahead=1):
-                yield pa.table(batch if mask is None else batch.filter(mask.slice(at, len(batch))))
-                at += len(batch)
-
-
-def _rows_kept(table: DeltaTable) -> dict[Path, pa.Array]:
-    """Map each data file that has a deletion vector to a mask of its remaining rows."""
-    vectors = pa.table(table.deletion_vectors())
-    pairs = zip(vectors["filepath"].to_pylist(), vectors["selection_vector"], strict=True)
-    return {Path(unquote(uri)): mask.values for uri, mask in pairs}
-
-
-def _ends_with_any(path: str, names: set[str]) -> bool:
-    """Return whether a path is, or ends with, one of the relative paths in `names`."""
-    parts = path.split("/")
-    return any("/".join(parts[start:]) in names for start in range(len(parts)))
+def _is_during(field: pa.Field, times: TimeRanges) -> str:
+    """Return a condition that holds for each timestamp that can stand for one of the put times."""
+    column = '"' + field.name.replace('"', '""') + '"'
+    conditions = []
+    for start, end in with_zone_margin(times, has_zone=bool(field.type.tz)).ranges:
+        # The statistics by which files are skipped truncate timestamps.
+        first = f"to_timestamp_micros({start - SECOND})"
+        conditions.append(f"{column} BETWEEN {first} AND to_timestamp_micros({end})")
+    return " OR ".join(conditions) or "false"

@@ -1,8 +1,5 @@
 """A Delta table of puts is loaded as it is, and later what was appended to it."""
 
-import json
-import string
-import struct
 import time
 from datetime import UTC, datetime, timedelta
 
@@ -11,8 +8,11 @@ import pyarrow.parquet as pq
 import pytest
 from deltalake import DeltaTable, write_deltalake
 from deltalake.transaction import AddAction
+from support.lakes.deletion_vectors import delete_by_vector
 
 from clwl_spark.store.protocol import arrow_dataset
+from clwl_spark.store.time_ranges import TimeRanges
+from clwl_spark.tables.timestamps import to_epoch_micros
 from clwl_spark.traffic import delta_tables
 
 pytestmark = pytest.mark.full
@@ -102,28 +102,93 @@ def test_the_rows_of_a_table_are_not_held_in_memory(puts):
     assert pa.total_allocated_bytes() - before < rows.nbytes
 
 
-def delete_by_vector(puts, row):
-    """Delete a row of the first file with a deletion vector, which delta-rs cannot write."""
-    log = puts / "_delta_log"
-    actions = map(json.loads, (log / f"{0:020}.json").read_text().splitlines())
-    file = next(x["add"] for x in actions if "add" in x)
-    bitmap = struct.pack("<IQIIIHHIH", 1681511377, 1, 0, 12346, 1, 0, 0, 16, row)
-    z85 = string.digits + string.ascii_letters + ".-:+=^!/*?&<>()[]{}@%$#"
-    words = struct.unpack(">9I", bitmap + bytes(2))
-    text = "".join(z85[x // 85**y % 85] for x in words for y in range(4, -1, -1))
-    vector = {"storageType": "i", "pathOrInlineDv": text, "sizeInBytes": 34, "cardinality": 1}
-    commit = [
-        {"remove": {"path": file["path"], "dataChange": True}},
-        {"add": {**file, "deletionVector": vector}},
-    ]
-    (log / f"{1:020}.json").write_text("\n".join(map(json.dumps, commit)))
+VECTORS = {"delta.enableDeletionVectors": "true"}
+
+
+def names(rows):
+    return rows["Queue Name"].to_pylist()
+
+
+@pytest.mark.quick
+def test_a_version_and_its_written_files_are_read_without_the_deleted_rows(tmp_path):
+    puts = tmp_path / "my puts"
+    append(puts, 0, "A", "B", configuration=VECTORS)
+    append(puts, 3, "C", "D", "E")
+    delete_by_vector(puts, written_at=1, row=1)
+
+    table = delta_tables.FolderTable(puts)
+    assert sorted(names(table.rows_at(2))) == ["A", "B", "C", "E"]
+    assert names(table.written_rows(table.history(0))) == ["C", "D", "E"]
+    delete_by_vector(puts, written_at=0, row=0, operation="RESTORE")
+    table = delta_tables.FolderTable(puts)
+    written = table.written_rows(table.history(2))
+    assert (names(written), written["qmgr"].to_pylist()) == (["B"], ["QM%0"])
+
+
+@pytest.mark.quick
+def test_deletion_vectors_need_no_statistics_in_json(puts):
+    append(puts, 0, "A", "B", configuration=VECTORS)
+    delete_by_vector(puts, written_at=0, row=0)
+    as_struct = {
+        "delta.checkpoint.writeStatsAsJson": "false",
+        "delta.checkpoint.writeStatsAsStruct": "true",
+    }
+    DeltaTable(puts).alter.set_table_properties(as_struct)
+    DeltaTable(puts).create_checkpoint()
+    (checkpoint,) = (puts / "_delta_log").glob("*.checkpoint.parquet")
+    files = pq.read_table(checkpoint)["add"].drop_null().to_pylist()
+    assert [file.get("stats") for file in files] == [None]
+    assert names(delta_tables.FolderTable(puts).rows_at(2)) == ["B"]
+
+
+@pytest.mark.quick
+def test_written_rows_keep_the_order_of_their_commits_and_files(puts):
+    for start in range(0, 90_000, 30_000):
+        write_deltalake(puts, pa.table({"number": range(start, start + 30_000)}), mode="append")
+    table = delta_tables.FolderTable(puts)
+    assert table.written_rows(table.history(-1))["number"].to_pylist() == list(range(90_000))
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize(("zone", "hours"), [("UTC", [1]), (None, [0, 1, 2])])
+def test_only_the_rows_that_can_have_some_put_times_are_read(puts, zone, hours):
+    field = 'Put "Time"'
+    times = [BEGIN + timedelta(hours=hour, microseconds=999) for hour in (0, 1, 2, 99)]
+    for hour, put_time in enumerate(times):
+        rows = pa.table({field: pa.array([put_time], pa.timestamp("us", zone)), "hour": [hour]})
+        write_deltalake(puts, rows, mode="append")
+    start = to_epoch_micros(times[1])
+    rows = delta_tables.FolderTable(puts).rows_at(3, field, TimeRanges.of([(start, start + 1)]))
+    assert sorted(rows["hour"].to_pylist()) == hours
+
+
+@pytest.mark.quick
+def test_files_are_not_read_with_the_partitions_of_a_later_version(puts):
+    append(puts, 0, "A")
+    append(puts, 2, "B")
+    rows = delta_tables.FolderTable(puts).rows_at(1)
+    write_deltalake(
+        puts, rows, mode="overwrite", schema_mode="overwrite", partition_by=["put_time"]
+    )
+    table = delta_tables.FolderTable(puts)
+    assert table.written_rows(table.history(0)) is None
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("pattern", ["*/*.parquet", "*/*.bin"])
+def test_a_vacuumed_file_or_vector_is_gone(puts, pattern):
+    append(puts, 0, "A", "B", configuration=VECTORS)
+    delete_by_vector(puts, written_at=0, row=0)
+    next(puts.glob(pattern)).unlink()
+    with pytest.raises(FileNotFoundError):
+        delta_tables.FolderTable(puts).rows_at(1)
 
 
 @pytest.mark.slow
 def test_rows_that_a_deletion_vector_removes_are_not_loaded(lake, tmp_path, load):
     puts = tmp_path / "my puts"
-    append(puts, 0, "A", "B", "C", configuration={"delta.enableDeletionVectors": "true"})
-    delete_by_vector(puts, 1)
+    append(puts, 0, "A", "B", "C", configuration=VECTORS)
+    delete_by_vector(puts, written_at=0, row=1)
     load(puts)
     append(puts, 4, "D")
     load(puts)

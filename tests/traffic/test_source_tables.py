@@ -397,3 +397,16 @@ def test_each_put_of_a_catalog_table_is_loaded_once(spark, tmp_path, monkeypatch
         }
         sources = [table.name for table in tables.values()]
         check_scenarios(lake, tables, lambda: lake.load(table=sources))
+
+
+@pytest.mark.spark
+def test_a_catalog_that_lists_no_files_loses_no_put(spark, tmp_path, monkeypatch):
+    monkeypatch.setattr(type(spark.range(1)), "inputFiles", lambda _: [])
+    with (
+        temporary_schema(spark, "unlisted", tmp_path / "in") as schema,
+        cw.lake(tmp_path / "lake", spark=spark, create=True) as lake,
+    ):
+        table = CatalogLanding(spark, f"{schema}.puts", "TILL", {})
+        for day in (1, 2):
+            table.append(puts_of(day))
+            assert lake.load(table=table.name).rows == {"messages": 3}

@@ -8,8 +8,9 @@ from pathlib import Path
 
 import pyarrow as pa
 import pytest
-from deltalake import write_deltalake
+from deltalake import DeltaTable, write_deltalake
 from support.estates.nightly import at, write_dumps, write_puts
+from support.lakes.deletion_vectors import delete_by_vector
 from support.mq_output.activity_traces import as_json, events_of
 from support.platforms.object_stores import BUCKET
 from support.platforms.store_faults import Fault
@@ -184,3 +185,34 @@ def test_a_delta_table_is_followed_by_version(lake, landing, server):
         write_deltalake(table, rows, mode="append", partition_by="qmgr", storage_options=options)
         assert lake.load(path).rows == {"messages": 1}
     assert lake.load(table).known == 1
+
+
+def test_a_delta_table_loads_with_vectors_and_after_a_vacuum(lake, landing, proxy):
+    folder = Path("puts")
+
+    def append(*hours):
+        rows = [{"qmgr": "SHOP", "put_time": at(0, hour), "object_name": "Q"} for hour in hours]
+        vectors = {"delta.enableDeletionVectors": "true"}
+        write_deltalake(folder, pa.Table.from_pylist(rows), mode="append", configuration=vectors)
+
+    def load():
+        landing.upload(*filter(Path.is_file, folder.rglob("*")))
+        proxy.seen.clear()
+        return lake.load(f"{landing.uri}/puts").rows
+
+    append(1)
+    assert load() == {"messages": 1}
+    append(2)
+    append(3)
+    DeltaTable(folder).optimize.compact()
+    DeltaTable(folder).vacuum(0, enforce_retention_duration=False, dry_run=False)
+    assert load() == {"messages": 2}
+
+    append(4, 5)
+    delete_by_vector(folder, DeltaTable(folder).version(), row=0, operation="RESTORE")
+    assert load() == {"messages": 2}
+
+    for hour in range(6, 20):
+        append(hour)
+    assert load() == {"messages": 14}
+    assert sum(request.method == "HEAD" for request in proxy.seen) < 14
