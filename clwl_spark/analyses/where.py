@@ -21,6 +21,15 @@ from pyspark.sql import Column
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses.explain.caveats import OBJECT_CHECKS, channels_serving_put, collect_caveats
+from clwl_spark.analyses.explain.wording import elimination_reasons
+from clwl_spark.analyses.own_values import (
+    MSGID_BYTES,
+    PutKey,
+    own_message_id,
+    puts_with_value,
+    read_kept_values,
+    stored_message_id,
+)
 from clwl_spark.analyses.reallocate.account import GONE_AT, HELD_UNTIL, describe_wait, routed_legs
 from clwl_spark.analyses.reallocate.events import (
     ALL_WAIT,
@@ -103,6 +112,8 @@ from clwl_spark.tables.waiting import WaitingBy
 from clwl_spark.time_options import TimeOption, option_micros, optional_micros
 
 _LAST_PUT_SEQ: Final = 2**63 - 1
+MAX_OWN_MATCHES: Final = 10
+"""A kept value, such as a region, can be on millions of messages. So many are located."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,6 +125,7 @@ class MessageQuery:
         qmgr: the queue manager where it was put; None = any.
         since: messages put after this time are waiting; None = use the channel status.
         backlog: the last N messages are waiting; None = use the channel status.
+        text: the identifier as it was given, which may be the user's own ID or a kept value.
     """
 
     at: int
@@ -122,22 +134,29 @@ class MessageQuery:
     put_seq: int | None = None
     since: int | None = None
     backlog: int | None = None
+    text: str = ""
+
+    @property
+    def is_exact(self) -> bool:
+        """Whether it has the form of `QM:PUT_SEQ` or of a whole MsgId."""
+        return self.put_seq is not None or len(self.message_id or b"") == MSGID_BYTES
 
     @property
     def condition(self) -> Column:
         """A Spark filter on the MsgId, queue manager and put_seq that identify the message."""
         tests = {c.MESSAGE_ID: self.message_id, c.QMGR: self.qmgr, c.PUT_SEQ: self.put_seq}
-        condition = F.lit(True)
+        condition = F.lit(self.message_id is not None or self.put_seq is not None)
         for name, value in tests.items():
             if value is not None:
                 condition = condition & (F.col(name) == F.lit(value))
         return condition
 
     def __str__(self) -> str:
-        """Format the identifier as `QM:PUT_SEQ`, or as a hexadecimal MsgId."""
-        if self.message_id is None:
+        """Format the identifier as `QM:PUT_SEQ`, as it was given, or as a hexadecimal MsgId."""
+        if self.put_seq is not None:
             return f"{self.qmgr}:{self.put_seq}"
-        return self.message_id.hex().upper() + (f" on {self.qmgr}" if self.qmgr else "")
+        name = self.text or (self.message_id or b"").hex().upper()
+        return name + (f" on {self.qmgr}" if self.qmgr else "")
 
 
 def make_message_query(
@@ -153,15 +172,20 @@ def make_message_query(
     check_backlog(backlog)
     timestamp = to_epoch_micros(datetime.now(UTC)) if at is None else option_micros("--at", at)
     parsed = parse_message_identifier(message, timestamp, qmgr)
-    begin = optional_micros("--since", since)
-    return MessageQuery(timestamp, parsed.message_id, parsed.qmgr, parsed.put_seq, begin, backlog)
+    return replace(parsed, since=optional_micros("--since", since), backlog=backlog)
 
 
 def parse_message_identifier(text: str, at: int, qmgr: str | None = None) -> MessageQuery:
-    """Parse `QM:PUT_SEQ`, or a MsgId as applications print it, into a query.
+    """Parse `QM:PUT_SEQ`, a MsgId as applications print it, or a value of the user's own.
 
-    Raises UsageError if the text is neither, or names a queue manager other than `qmgr`.
+    Raises UsageError if the text is blank, or names a queue manager other than `qmgr`.
     """
+    text = text.strip()
+    if not text or re.search("[\ud800-\udfff]", text):
+        raise UsageError(
+            f"{text!r} is not a valid message identifier: use a message ID, a value of a kept "
+            "column, or the queue manager and sequence number (put_seq), such as QM1:17"
+        )
     # JMS writes ID:414d..., amqsbcg X'414D...', and other programs 0x414D...
     printed = re.fullmatch(r"(?i)\s*(?:ID:|0x|X')([0-9a-f]{48})'?\s*", text)
     sequence = re.fullmatch(r"(.*):0*(\d{1,19})", text)
@@ -170,17 +194,8 @@ def parse_message_identifier(text: str, at: int, qmgr: str | None = None) -> Mes
             raise UsageError(
                 f"{text} refers to queue manager {sequence[1]}, but --qmgr is {qmgr}: omit --qmgr"
             )
-        return MessageQuery(at, qmgr=sequence[1], put_seq=int(sequence[2]))
-    try:
-        message_id = bytes.fromhex(printed[1] if printed else text)
-    except ValueError:
-        message_id = b""
-    if not message_id:
-        raise UsageError(
-            f"'{text}' is not a valid message identifier: use the MsgId as 48 hexadecimal digits, "
-            "or the queue manager and sequence number (put_seq), such as QM1:17"
-        )
-    return MessageQuery(at, message_id=message_id, qmgr=qmgr)
+        return MessageQuery(at, qmgr=sequence[1], put_seq=int(sequence[2]), text=text)
+    return MessageQuery(at, message_id=stored_message_id(text), qmgr=qmgr, text=text)
 
 
 class MessageState(StrEnum):
@@ -226,6 +241,7 @@ class MessageHop:
         warnings: reasons why MQ may have treated it differently.
         hosts: the queue managers of all its candidates.
         wait: what the lake's own account says about its wait here.
+        candidates: every destination that it had, each with the rule that removed it, if any.
     """
 
     number: int
@@ -242,6 +258,7 @@ class MessageHop:
     warnings: Sequence[str] = ()
     hosts: Collection[str] = ()
     wait: str = ""
+    candidates: Sequence[Row] = ()
 
     @property
     def topic_string(self) -> str | None:
@@ -469,36 +486,74 @@ def _is_reached_from(
 
 _Key = tuple[str, int, bytes | None]
 _ROUTE_COLUMNS: Final = (c.DEST_QMGR, c.CHANNEL, c.CLWLWGHT)
+_CANDIDATE_COLUMNS: Final = (*_ROUTE_COLUMNS, c.IS_LOCAL, c.STATUS, c.ELIMINATED_BY)
 _PUT_COLUMNS: Final = (c.MESSAGE_ID, c.PUT_TIME, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
 
 
 def locate_messages(
     lake: Lake, wanted: MessageQuery, edition: Edition, rule_set: RuleSet | None = None
 ) -> list[Row]:
-    """Find where each message that matches a MsgId or put_seq is, as JSON with its state and hops.
+    """Find where each message that matches an identifier is, as JSON with its state and hops.
 
-    The `messages` table does not record what was routed, so it is searched only if no routed or
-    rejected message matches. Later hops are planned with the given rules; the default is the
-    lake's, without a workload exit.
+    Later hops are planned with the given rules; the default is the lake's, without a workload exit.
 
     Raises:
         UnknownMessageError: the lake has no such message.
         UnknownEventError: a channel status is needed, and no snapshot is in force yet.
     """
-    routed = _group_by_message(_read_legs(lake, wanted)).values()
     rule_set = rule_set or RuleSet(lake_semantics(lake))
-    documents = [
-        _message_document(_HopLocator(lake, wanted, edition, rule_set), outcomes)
-        for outcomes in routed
-    ]
-    documents += _rejected_documents(lake, wanted)
-    documents = documents or _unrouted_documents(lake, wanted)
+    documents = _locate(lake, wanted, edition, rule_set)
+    not_listed = 0
+    # 1001 can be one message's ID and another's order number, so both are looked for.
+    if wanted.text and not (documents and wanted.is_exact):
+        queries, not_listed = _queries_for_value(lake, wanted)
+        for query in queries:
+            if not any(_is_about(document, query) for document in documents):
+                documents += _locate(lake, query, edition, rule_set)
     if not documents:
         raise UnknownMessageError(
             f"no message {wanted} in {lake.root}, among either the loaded, routed or rejected "
             "messages. Check the identifier, or load and route the message first"
         )
-    return sorted(documents, key=lambda x: (x[c.QMGR] or "", x[c.PUT_SEQ] or 0))
+    documents.sort(key=lambda document: (document[c.QMGR] or "", document[c.PUT_SEQ] or 0))
+    return [document | {"more_matches": not_listed} for document in documents]
+
+
+def _locate(lake: Lake, query: MessageQuery, edition: Edition, rule_set: RuleSet) -> list[Row]:
+    """Locate the messages with a MsgId or put_seq.
+
+    The `messages` table does not record what was routed, so it is searched only if no routed or
+    rejected message matches.
+    """
+    routed = _group_by_message(_read_legs(lake, query)).values()
+    documents = [
+        _message_document(_HopLocator(lake, query, edition, rule_set), legs) for legs in routed
+    ]
+    documents += _rejected_documents(lake, query)
+    return documents or _unrouted_documents(lake, query)
+
+
+def _queries_for_value(lake: Lake, wanted: MessageQuery) -> tuple[list[MessageQuery], int]:
+    """Return a query for each of the latest puts with the user's value, and how many others match.
+
+    A value such as ORD:17 only looks like `QM:PUT_SEQ`, so it names no queue manager.
+    """
+    puts = puts_with_value(lake, wanted.text)
+    if wanted.qmgr and wanted.put_seq is None:
+        puts = puts.where(F.col(c.QMGR) == wanted.qmgr)
+    latest = puts.select(*_KEY, c.PUT_TIME).orderBy(F.desc(c.PUT_TIME), *_KEY)
+    keys = [PutKey.of(row.asDict()) for row in latest.limit(MAX_OWN_MATCHES).collect()]
+    queries = [
+        replace(wanted, qmgr=key.qmgr, put_seq=key.put_seq, message_id=key.message_id)
+        for key in keys
+    ]
+    total = puts.count() if len(keys) == MAX_OWN_MATCHES else len(keys)
+    return queries, total - len(keys)
+
+
+def _is_about(document: Row, query: MessageQuery) -> bool:
+    message_id = query.message_id and query.message_id.hex().upper()
+    return [document[name] for name in _KEY] == [query.qmgr, query.put_seq, message_id]
 
 
 def with_dispositions(lake: Lake, rule_set: RuleSet, found: Iterable[Row]) -> Iterator[Row]:
@@ -579,7 +634,7 @@ def _message_document(locator: "_HopLocator", legs: Sequence[Row]) -> Row:
     record = _value_of(lake, MESSAGES, c.RECORDED_ROUTE, put)
     recorded = [hop._asdict() for hop in parse_record(record or "")]
     return {
-        **_put_fields(put),
+        **_put_fields(lake, put),
         "at": format_timestamp(from_epoch_micros(query.at)),
         "state": _overall_state(hops).value,
         "summary": summarize_hops(hops),
@@ -605,13 +660,16 @@ def _differs_from_record(hops: Sequence[MessageHop], recorded: Sequence[Row]) ->
     return any((x[c.QMGR], x[c.DEST_QMGR]) in others for x in recorded)
 
 
-def _put_fields(row: Mapping[str, Any]) -> Row:
+def _put_fields(lake: Lake, row: Row) -> Row:
     """Return the JSON fields that describe a message's put."""
-    message_id = row[c.MESSAGE_ID]
+    key = PutKey.of(row)
+    (kept,) = read_kept_values(lake, [key])
     return {
         c.QMGR: row[c.QMGR],
         c.PUT_SEQ: row[c.PUT_SEQ],
-        c.MESSAGE_ID: None if message_id is None else bytes(message_id).hex().upper(),
+        c.MESSAGE_ID: None if key.message_id is None else key.message_id.hex().upper(),
+        "own_message_id": own_message_id(key.message_id),
+        "kept": kept,
         c.PUT_TIME: row[c.PUT_TIME] and format_timestamp(row[c.PUT_TIME]),
         c.OBJECT_TYPE: row[c.OBJECT_TYPE],
         c.OBJECT_NAME: row[c.OBJECT_NAME],
@@ -633,6 +691,7 @@ def _hop_document(hop: MessageHop) -> Row:
         "is_simulated": bool(moved and moved.at != hop.row[REACHED_AT]),
         c.ROUTE_SOURCE: hop.row.get(c.ROUTE_SOURCE) or RouteSource.SIMULATED.value,
         "chosen_from": [dict(x) for x in hop.routes],
+        "candidates": list(hop.candidates),
         MOVED_AT: None if moved is None else format_timestamp(from_epoch_micros(moved.at)),
         "moved_from": None
         if moved is None
@@ -687,6 +746,7 @@ class _HopLocator:
         routes = _surviving_routes(candidates, row)
         found = MessageHop(number, row, MessageState.ARRIVED, routes, _last_move(row))
         for plan in plans[:1]:
+            found = replace(found, candidates=self._verdicts(plan, candidates))
             found = self._with_diagnosis(found, plan, candidates)
         if number > 1 and not _is_reached_from(row, before, _DEPARTED):
             return replace(found, state=MessageState.NOT_YET)
@@ -697,6 +757,17 @@ class _HopLocator:
         if row[c.IS_LOCAL]:
             return found
         return self._with_queue_state(found)
+
+    def _verdicts(self, plan: Row, candidates: Sequence[Row]) -> list[Row]:
+        """Return a plan's candidates, the routes first, with the rule that removed each other."""
+        reasons = elimination_reasons(candidates, plan[c.QMGR], plan[c.VIA], self.rules.algorithm)
+        verdicts = [
+            {name: candidate[name] for name in _CANDIDATE_COLUMNS} | {"why": reason}
+            for candidate, reason in zip(candidates, reasons, strict=True)
+        ]
+        return sorted(
+            verdicts, key=lambda row: (bool(row["why"]), row[c.DEST_QMGR], row[c.CHANNEL] or "")
+        )
 
     def _with_queue_state(self, hop: MessageHop) -> MessageHop:
         """Determine the state of a message that is put to a transmission queue."""
@@ -801,7 +872,7 @@ def _rejected_documents(lake: Lake, query: MessageQuery) -> list[Row]:
     rejected = lake.read_or_empty(REJECTED_MESSAGES.name).where(query.condition)
     return [
         _document_without_hops(
-            row.asDict(), MessageState.REJECTED, f"It was rejected: {row[c.ERROR]}."
+            lake, row.asDict(), MessageState.REJECTED, f"It was rejected: {row[c.ERROR]}."
         )
         for row in rejected.orderBy(*_PUT_COLUMNS, c.ERROR).collect()
     ]
@@ -813,9 +884,13 @@ def _unrouted_documents(lake: Lake, query: MessageQuery) -> list[Row]:
     route = shlex.join(["clwl", "route", lake.option, lake.root, "--hops", str(DAILY_HOPS)])
     sentence = f"It is in the messages table but has not been routed yet. Run `{route}`."
     rows = messages.orderBy(*_PUT_COLUMNS).collect()
-    return [_document_without_hops(row.asDict(), MessageState.NOT_ROUTED, sentence) for row in rows]
+    return [
+        _document_without_hops(lake, row.asDict(), MessageState.NOT_ROUTED, sentence)
+        for row in rows
+    ]
 
 
-def _document_without_hops(row: Row, state: MessageState, sentence: str) -> Row:
+def _document_without_hops(lake: Lake, row: Row, state: MessageState, sentence: str) -> Row:
     """Build the `clwl where` JSON of a message that has no route: rejected or not routed yet."""
-    return {**_put_fields(row), "at": None, "state": state.value, "summary": sentence, "hops": []}
+    put = _put_fields(lake, row)
+    return {**put, "at": None, "state": state.value, "summary": sentence, "hops": []}

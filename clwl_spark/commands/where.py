@@ -20,8 +20,8 @@ if TYPE_CHECKING:
 class WhereOptions(Options):
     message: str = flag(
         "MESSAGE",
-        "The message to find: its MsgId in hexadecimal, or its queue manager and sequence number "
-        "(the put_seq column), such as QM1:17.",
+        "The message to find: its MsgId in hexadecimal, your own message ID, a value of a kept "
+        "column, or its queue manager and sequence number (the put_seq column), such as QM1:17.",
         default=REQUIRED,
     )
     qmgr: str | None = flag("--qmgr QM", "Search only messages put on this queue manager.")
@@ -78,6 +78,11 @@ def show(_context: Context, _options: WhereOptions, result: WhereResult) -> Text
     from clwl_spark.render.transmission import render_message_hops
 
     yield from map(render_message_hops, result.messages)
+    if more := result.messages[0]["more_matches"]:
+        yield (
+            f"These are the latest matches, and {more:,} more are not shown. "
+            "clwl ask puts lists all messages with their kept columns."
+        )
     if any(each.get("evidence", "predicted") == "predicted" for each in result.messages):
         yield (
             "Where several routes are valid, this is the simulation's choice. MQ may have taken "
@@ -98,6 +103,8 @@ def main(common: Common, options: WhereOptions) -> int:
     [bold]Examples[/bold]
 
     clwl where --lake build/lake QM1:17
+
+    clwl where --lake build/lake ORD-1002
 
     clwl where 414D5120514D31202020202020202020A1B2C3D4E5F60708 --at 2026-09-14T10:00:00Z
     """

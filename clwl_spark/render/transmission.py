@@ -30,12 +30,16 @@ from clwl_spark.render.wording import counted
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import EVIDENCE, Evidence
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.text.lists import join_names
 
 
 def render_message_hops(message: Mapping[str, Any]) -> RenderableType:
     """Render where one message is, with the state and the reason at each of its hops."""
     put = "{qmgr}:{put_seq}, put {put_time} to {object_name}".format_map(message)
     parts: list[RenderableType] = [Text(f"{put}: {message['summary']}", style="bold")]
+    own = {c.MESSAGE_ID: message.get("own_message_id"), **message.get("kept", {})}
+    if values := [f"{name} {value}" for name, value in own.items() if value is not None]:
+        parts.append(Text(f"  {', '.join(values)}"))
     if recorded := message.get(c.RECORDED_ROUTE):
         route = ", ".join(
             f"put locally on {x[c.QMGR]}"
@@ -51,6 +55,7 @@ def render_message_hops(message: Mapping[str, Any]) -> RenderableType:
         on = f" {word} {hop['object_qmgr']}" if hop["object_qmgr"] else ""
         parts.append(Text(f"  {hop['hop']}  {hop['qmgr']}  {hop['object_name']}{on}: {hop['way']}"))
         parts.append(Text(f"     {hop['state']}: {hop['why']}", style="dim"))
+        parts += [Text(f"     {line}") for line in _candidate_lines(hop.get("candidates", ()))]
         parts += [Text(f"     fix: {x['fix']}") for x in hop["causes"]]
         parts += [Text(f"     {x}", style="dim") for x in hop["notes"]]
         parts += [Text(f"     warning: {x}", style="yellow") for x in hop["warnings"]]
@@ -61,6 +66,18 @@ def render_message_hops(message: Mapping[str, Any]) -> RenderableType:
         text = ": ".join(filter(None, (x["text"], x["detail"])))
         parts.append(Text(f"  {label}, {basis}: {text}"))
     return Group(*parts)
+
+
+def _candidate_lines(candidates: Sequence[Mapping[str, Any]]) -> list[str]:
+    """Return a line for a hop's routes, and one for each reason that removed other candidates."""
+    if not candidates[1:]:
+        return []
+    by_verdict: dict[str, list[str]] = {}
+    for candidate in candidates:
+        way = "(local)" if candidate[c.IS_LOCAL] else f"via {candidate[c.CHANNEL]}"
+        names = by_verdict.setdefault(_candidate_verdict(candidate), [])
+        names.append(f"{candidate[c.DEST_QMGR]} {way}")
+    return [f"candidate {join_names(names)}: {verdict}" for verdict, names in by_verdict.items()]
 
 
 def render_xmitq_channels(

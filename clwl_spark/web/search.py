@@ -7,6 +7,7 @@ from typing import Final
 
 import pyarrow.compute as pc
 
+from clwl_spark.analyses.own_values import puts_with_value
 from clwl_spark.analyses.where import parse_message_identifier
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.evidence import catalog
@@ -16,14 +17,13 @@ from clwl_spark.pipeline.context import Context
 from clwl_spark.render.estate import Document, Inventory
 from clwl_spark.render.report.traffic import first_hop_traffic
 from clwl_spark.rows import Row
-from clwl_spark.tables import MESSAGE_CHANNELS, QUEUES, TOPICS
+from clwl_spark.tables import MESSAGE_CHANNELS, MESSAGES, QUEUES, TOPICS
 from clwl_spark.tables import columns as c
 from clwl_spark.web.objects import snapshot_inventory
 
 _MAX_MATCHES: Final = 20
 _KINDS: Final = (c.QMGR, c.QUEUE, c.TOPIC, c.CLUSTER, c.CHANNEL, "host", "code", "message")
 _LOG_ID: Final = re.compile(r"(AMQ\d{4}|CSQ[A-Z0-9]\d{3})[A-Z]?")
-_MSGID_BYTES: Final = 24
 
 
 @dataclass(frozen=True)
@@ -42,7 +42,6 @@ def search(context: Context, text: str, snapshot: str | None = None, kind: str =
     rows = (
         *_searchable_names(context, objects),
         *({"kind": "code", "name": x} for x in codes.values()),
-        *_match_message(objects, text),
     )
 
     def rank(row: Row) -> tuple[object, ...]:
@@ -51,7 +50,11 @@ def search(context: Context, text: str, snapshot: str | None = None, kind: str =
         order = (not is_object, not name.startswith(upper), _KINDS.index(row["kind"]))
         return not is_exact, *order, row["name"]
 
-    found = (x for x in rows if kind in ("", x["kind"]) and upper in x["name"].upper())
+    found = [x for x in rows if kind in ("", x["kind"]) and upper in x["name"].upper()]
+    # Looking for a value reads the messages, so it is not done while the text is part of a name.
+    has_name = any(row["kind"] != "code" for row in found)
+    if kind in ("", "message") and _is_message(context, objects, text, reads_puts=not has_name):
+        found.append({"kind": "message", "name": text})
     return Matches(sorted(found, key=rank)[:_MAX_MATCHES])
 
 
@@ -84,17 +87,18 @@ def _searchable_names(context: Context, objects: Inventory) -> Iterator[Row]:
     yield from ({"kind": "host", "name": x, key: name} for x, key, name in hosts)
 
 
-def _match_message(objects: Inventory, text: str) -> Iterator[Row]:
-    """Yield a search result if the text has the form of a MsgId or of QM:PUT_SEQ.
-
-    Whether such a message exists is not checked.
-    """
+def _is_message(context: Context, objects: Inventory, text: str, *, reads_puts: bool) -> bool:
+    """Return whether a text has the form of a MsgId or QM:PUT_SEQ, or is a value of some put."""
     try:
         message = parse_message_identifier(text, 0)
     except UsageError:
-        return
-    if message.qmgr in objects.receivers or len(message.message_id or b"") == _MSGID_BYTES:
-        yield {"kind": "message", "name": text}
+        return False
+    if message.is_exact and message.qmgr in (None, *objects.receivers):
+        return True
+    lake = context.for_all_time().lake
+    if not (reads_puts and lake.exists(MESSAGES.name)):
+        return False
+    return not puts_with_value(lake, message.text).isEmpty()
 
 
 @dataclass(frozen=True)

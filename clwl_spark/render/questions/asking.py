@@ -18,10 +18,11 @@ from clwl_spark.pipeline.counts.reading import Counts, read_counts
 from clwl_spark.pipeline.covered_period import covered_period
 from clwl_spark.pipeline.views.definitions import View, required_tables
 from clwl_spark.pipeline.views.frames import view_frame
+from clwl_spark.pipeline.views.kept_columns import read_kept_types
 from clwl_spark.render.questions import running
 from clwl_spark.render.questions.answers import answer_document, questions_document, views_document
 from clwl_spark.render.questions.running import QueryResult
-from clwl_spark.render.questions.sql import Question, find_question
+from clwl_spark.render.questions.sql import Question, find_question, with_kept_columns
 from clwl_spark.spark.frames import NamedFrames
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import TIMED_TABLES
@@ -133,8 +134,9 @@ def _answers(
                 notes.append(running.unconfirmed_note(frames))
             if question.name == running.UNREAD_QUEUES:
                 notes.append(running.readers_note(frames))
-            result = running.run_question(frames, question, limit)
-            yield replace(result, note=" ".join(filter(None, notes)))
+            complete = with_kept_columns(question, lambda: read_kept_types(context.lake))
+            result = running.run_question(frames, complete, limit)
+            yield replace(result, question=question, note=" ".join(filter(None, notes)))
 
 
 def _with_doubts(result: QueryResult, doubts: Sequence[Doubt]) -> QueryResult:

@@ -3,11 +3,12 @@
 A query's file is like a view's, with the keys `question` and `answers` (how to read the result).
 `TRUE /* object: COLUMN */` marks where --object applies. A period applies to the tables of traffic
 when they are read. For other tables, `TRUE /* time: COLUMN */` selects the rows in it, and
-`TRUE /* time: START, END */` the rows that overlap it.
+`TRUE /* time: START, END */` the rows that overlap it. `/* kept columns */` adds the lake's kept
+columns to a query of `puts`.
 """
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import cache
@@ -87,6 +88,7 @@ def find_question(name: str) -> Question:
 
 _OBJECT: Final = re.compile(r"TRUE /\* object: (\w+) \*/")
 _TIME: Final = re.compile(r"TRUE /\* time: ([\w.]+)(?:, ([\w.]+))? \*/")
+_KEPT: Final = "/* kept columns */"
 _PLAIN: Final = re.compile(r"[\w./%-]*", re.ASCII)
 
 
@@ -112,6 +114,17 @@ def with_parameters(question: Question, object_name: str | None, span: TimeSpan)
     return replace(
         question, sql=_OBJECT.sub(_name_condition(object_name), sql), has_literal_name=True
     )
+
+
+def with_kept_columns(question: Question, get_kept: Callable[[], KeptTypes]) -> Question:
+    """Return a built-in SQL query for Spark that also selects the kept columns, as text."""
+    if _KEPT not in question.sql:
+        return question
+    columns = []
+    for name, type_ in get_kept().items():
+        value = f"hex(`{name}`)" if type_ == "binary" else f"CAST(`{name}` AS STRING)"
+        columns.append(f", {value} AS `{name}`")
+    return replace(question, sql=question.sql.replace(_KEPT, "".join(columns)))
 
 
 def _time_condition(span: TimeSpan, start: str, end: str | None = None) -> str:

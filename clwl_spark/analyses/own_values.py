@@ -1,0 +1,150 @@
+"""Find puts by the user's own values, and read those values: message IDs and kept columns."""
+
+import json
+from collections import defaultdict
+from collections.abc import Sequence
+from contextlib import suppress
+from datetime import UTC
+from functools import reduce
+from typing import Final, NamedTuple
+
+import pyarrow as pa
+from pyspark.sql import Column, DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.pipeline.views.kept_columns import read_kept_types
+from clwl_spark.rows import Row
+from clwl_spark.spark.frames import frame_from_rows, to_arrow
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.time_ranges import TimeRanges
+from clwl_spark.tables import MESSAGES, REPEATED_PUTS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.hops import COPIES
+from clwl_spark.tables.normalize.by_arrow import read_column
+from clwl_spark.tables.routing import KEPT_VALUES
+from clwl_spark.tables.timestamps import to_epoch_micros
+
+MSGID_BYTES: Final = 24
+_TIME: Final = "put_micros"
+
+
+class PutKey(NamedTuple):
+    """Identifies a put. `put_time` is in microseconds."""
+
+    qmgr: str | None
+    put_seq: int | None
+    message_id: bytes | None
+    put_time: int | None
+
+    @classmethod
+    def of(cls, row: Row) -> "PutKey":
+        """Return the key of a row of `messages`, `outcomes` or `hops`."""
+        message_id = row[c.MESSAGE_ID]
+        put_time = row[c.PUT_TIME]
+        return cls(
+            row[c.QMGR],
+            row[c.PUT_SEQ],
+            None if message_id is None else bytes(message_id),
+            put_time and to_epoch_micros(put_time.astimezone(UTC)),
+        )
+
+
+def stored_message_id(text: str) -> bytes | None:
+    """Return the bytes that loading stores for a message ID; None for a placeholder."""
+    values, _ = read_column(c.MESSAGE_ID, pa.array([text]), pa.binary())
+    message_id: bytes | None = values[0].as_py()
+    return message_id or None
+
+
+def own_message_id(message_id: bytes | None) -> str | None:
+    """Return a message ID as the user wrote it, such as ORD-3; None unless it is such text."""
+    with suppress(UnicodeDecodeError):
+        text = (message_id or b"").rstrip(b"\0 ").decode()
+        # A few hexadecimal digits, such as 4142, can spell a word by chance.
+        if text.isprintable() and len(text) > 1 and not text.isalpha():
+            is_own = stored_message_id(text) == text.encode()
+            return text if is_own else None
+    return None
+
+
+def puts_with_value(lake: Lake, text: str) -> DataFrame:
+    """Return the period's rows of `messages` whose message ID or any kept value is a text."""
+    matches = F.lit(False)
+    if message_id := stored_message_id(text):
+        # MQ's own records have the ID as it was sent, padded to its full length.
+        for padding in (b"", b"\0", b" "):
+            padded = message_id.ljust(MSGID_BYTES, padding) if padding else message_id
+            matches |= F.col(c.MESSAGE_ID) == F.lit(padded)
+
+    messages = lake.read_or_empty(MESSAGES.name)
+    names = list(read_kept_types(lake))
+    if not names:
+        return messages.where(matches)
+
+    has_value = reduce(Column.__or__, (_kept_value(name) == text for name in names))
+    # If MQ's record or another export has supplied the message, the user's row is a repeat.
+    repeats = _sole_repeats(lake.read_or_empty(REPEATED_PUTS.name)).where(has_value)
+    repeated = [c.QMGR, c.PUT_TIME, c.MESSAGE_ID]
+    marked = repeats.select(*repeated).distinct().withColumn("is_repeated", F.lit(True))
+    rows = marked.join(messages, repeated, "right")
+    return rows.where(matches | has_value | F.col("is_repeated")).select(*messages.columns)
+
+
+def _kept_value(name: str) -> Column:
+    return F.get_json_object(KEPT_VALUES, f"$.{name.lower()}")
+
+
+def _sole_repeats(repeats: DataFrame) -> DataFrame:
+    return repeats.where(F.col(KEPT_VALUES).isNotNull() & (F.col(COPIES) == 1))
+
+
+def read_kept_values(lake: Lake, puts: Sequence[PutKey]) -> list[dict[str, str | None]]:
+    """Return each put's kept columns as text, as the view `puts` pairs them.
+
+    Puts that tie in their key get their rows in turn, so that no value is lost.
+    """
+    names = list(read_kept_types(lake))
+    times = [put.put_time for put in puts if put.put_time is not None]
+    if not (names and times):
+        return [dict.fromkeys(names) for _ in puts]
+
+    period = TimeRanges.of([(min(times), max(times) + 1)])
+    distinct = {(put.qmgr, put.put_time) for put in puts}
+    wanted = frame_from_rows(lake.spark, distinct, f"{c.QMGR} string, {_TIME} bigint")
+    own = _values_by_put(wanted, lake.read_times(MESSAGES.name, period))
+    repeated = {
+        put._replace(put_seq=None): texts[0]
+        for put, texts in _values_by_put(
+            wanted, _sole_repeats(lake.read_or_empty(REPEATED_PUTS.name))
+        ).items()
+        if put.message_id
+    }
+
+    kept = []
+    turns: dict[PutKey, int] = defaultdict(int)
+    for put in puts:
+        texts = own.get(put, [""])
+        values = _parse(repeated.get(put._replace(put_seq=None), ""))
+        values |= _parse(texts[turns[put] % len(texts)])
+        turns[put] += 1
+        kept.append({name: values.get(name.lower()) for name in names})
+    return kept
+
+
+def _values_by_put(wanted: DataFrame, rows: DataFrame) -> dict[PutKey, list[str]]:
+    """Collect `kept_values` of the rows with a wanted queue manager and time."""
+    timed = rows.withColumn(_TIME, F.unix_micros(c.PUT_TIME))
+    columns = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID, _TIME, KEPT_VALUES)
+    found: dict[PutKey, list[str]] = defaultdict(list)
+    for row in to_arrow(wanted.join(timed, [c.QMGR, _TIME]).select(*columns)).to_pylist():
+        *key, text = row.values()
+        found[PutKey(*key)].append(text or "")
+    return {put: sorted(texts) for put, texts in found.items()}
+
+
+def _parse(text: str) -> dict[str, str]:
+    """Read `kept_values`. It has none if another writer has damaged it."""
+    with suppress(ValueError):
+        if isinstance(values := json.loads(text), dict):
+            return {name: str(value) for name, value in values.items() if value is not None}
+    return {}
