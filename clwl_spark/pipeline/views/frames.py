@@ -1,6 +1,6 @@
 """Open the views as DataFrames, and create them in a catalog."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Final
 
@@ -32,6 +32,7 @@ from clwl_spark.pipeline.views.kept_columns import PUTS, read_kept_types, views_
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.links.hops import paths_by_snapshot
 from clwl_spark.spark.frames import NamedFrames, frame_from_rows, named_frames
+from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import put_during
@@ -106,6 +107,33 @@ def open_views(
         completed = complete_hops(counts, paths_by_snapshot(counts.lake, get_rule_set()))
     with named_frames(counts.lake.spark) as sources:
         _register_views(counts, sources, queries, get_rule_set, completed)
+        yield sources
+
+
+@contextmanager
+def open_views_over(
+    lake: Lake,
+    names: Sequence[str],
+    frames: Mapping[str, DataFrame],
+    computed_once: Collection[str] = (),
+) -> Iterator[NamedFrames]:
+    """Register some views within a `with` block, with `frames` in place of tables or other views.
+
+    The embedded engine repeats a view's work wherever it is read, unless it is `computed_once`.
+    """
+    queries = [f"SELECT * FROM {name}" for name in names]  # noqa: S608  (our views)
+    supplied = frames.keys()
+    tables = sorted(set(required_tables(*queries, supplied=supplied)) - supplied)
+    stored = run_parallel(lake.spark, lake.read_or_empty, tables)
+    with named_frames(lake.spark) as sources:
+        for name, frame in (*frames.items(), *zip(tables, stored, strict=True)):
+            sources.add(name, frame)
+        for view in required_views("\n".join(queries), supplied):
+            sql = portable_spark_sql(view.sql)
+            if view.name in computed_once:
+                sources.add(view.name, checkpoint(sources.query(sql)))
+            elif view.name not in supplied:
+                sources.add_query(view.name, sql)
         yield sources
 
 

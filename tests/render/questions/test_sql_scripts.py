@@ -68,7 +68,7 @@ def test_optional_columns_that_a_table_lacks_are_null(lake):
         write_deltalake(str(lake / table.name), pa.Table.from_pylist([put], schema))
     script = question_script(find_question("puts"), str(lake))
     (row,) = duckdb.connect().execute(_without_extension(script)).fetchall()
-    assert row == (AT, "A", 3, "Q", "refused", "A", *[None] * 6)
+    assert row == (AT, "A", 3, "Q", "refused", "A", *[None] * 7)
 
 
 def test_without_a_folder_the_tables_are_the_readers():

@@ -29,17 +29,19 @@
 -- column wait_cause: As in held_paths
 -- column wait_qmgr: As in held_paths
 -- column wait_object: As in held_paths
+-- column is_rerouted: True if the route was chosen after a wait, or corrected by MQ's records
 SELECT DISTINCT
   path_id, step, snapshot_id, qmgr, hop, at_qmgr, via, object_type, object_name, object_qmgr,
   plan_id, reason, dest_qmgr, dest_object, channel, xmitq, is_local, bound, deciding_rule,
   disposition, final_qmgr, reader_state, ends, ending_id, happens,
   CAST(NULL AS TIMESTAMP) AS delayed_until, CAST(NULL AS STRING) AS wait_cause,
-  CAST(NULL AS STRING) AS wait_qmgr, CAST(NULL AS STRING) AS wait_object
+  CAST(NULL AS STRING) AS wait_qmgr, CAST(NULL AS STRING) AS wait_object, false AS is_rerouted
 FROM paths
 UNION ALL
 SELECT
   held_path_id, step, snapshot_id, qmgr, hop, at_qmgr, via, object_type, object_name, object_qmgr,
   plan_id, reason, dest_qmgr, dest_object, channel, xmitq, is_local, bound, deciding_rule,
   disposition, final_qmgr, reader_state, ends, CASE WHEN part <> 'WAIT' THEN ending_id END,
-  part = 'HOP', delayed_until, wait_cause, wait_qmgr, wait_object
+  part = 'HOP', delayed_until, wait_cause, wait_qmgr, wait_object,
+  reached_at IS NOT NULL OR coalesce(route_source, '') = 'recorded'
 FROM held_paths

@@ -37,6 +37,8 @@
 -- column final_reason: The same as reason, under its name in traffic
 -- column failure: Why is_harm is true: the cause, or REFUSED for a failed put that was not followed;
 --   null = no harm is known
+-- column first_plan_id: Plan of the first hop. Join it to plan_id in route_plans, route_candidates
+--   or host_verdicts; null = not routed
 WITH deciding AS (
   SELECT c.plan_id, max_by(l.rule_name, l.place) AS rule_name
   FROM route_candidates AS c
@@ -79,7 +81,8 @@ first_hops AS (
     CASE WHEN min(o.dest_qmgr) = max(o.dest_qmgr) THEN min(o.dest_qmgr) END AS dest_qmgr,
     min(CASE WHEN o.bound THEN 'binding' ELSE d.rule_name END) AS deciding_rule,
     min(o.snapshot_id) AS snapshot_id,
-    min(o.run_id) AS run_id
+    min(o.run_id) AS run_id,
+    min(o.plan_id) AS plan_id
   FROM outcomes AS o
   LEFT JOIN deciding AS d ON d.plan_id = o.plan_id
   GROUP BY o.qmgr, o.put_seq, o.put_time, o.object_name
@@ -147,7 +150,8 @@ SELECT
   coalesce(e.evidence, 'predicted') AS evidence,
   CAST(timezone('UTC', m.put_time) AS DATE) AS put_date,
   e.reason AS final_reason,
-  {failure} AS failure
+  {failure} AS failure,
+  h.plan_id AS first_plan_id
 FROM supplied AS m
 LEFT JOIN first_hops AS h
   ON h.qmgr = m.qmgr AND h.put_seq = m.put_seq AND h.put_time = m.put_time

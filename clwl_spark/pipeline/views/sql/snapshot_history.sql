@@ -14,24 +14,11 @@
 -- column last_put: put_time of the last message under it
 -- column whole_paths: False if later hops are missing for messages of that snapshot (hop_coverage)
 -- column waiting: Those among failed that still wait, and so can arrive later
-WITH ordered AS (
-  SELECT
-    snapshot_id,
-    lead(valid_from) OVER (ORDER BY valid_from, snapshot_id) AS valid_until,
-    lag(snapshot_id) OVER (ORDER BY valid_from, snapshot_id) AS previous_id
-  FROM snapshots
-  WHERE status = 'VALID' AND valid_from IS NOT NULL AND snapshot_id NOT IN (
-    SELECT r.replaces
-    FROM snapshot_replacements AS r
-    JOIN snapshots AS later ON later.snapshot_id = r.snapshot_id
-    WHERE later.status = 'VALID'
-  )
-),
-resets AS (
+WITH resets AS (
   -- Count only pairs that are still consecutive: a snapshot may have been added between them.
   SELECT r.snapshot_id, count(*) AS resets
   FROM snapshot_resets AS r
-  JOIN ordered AS v ON v.snapshot_id = r.snapshot_id AND v.previous_id = r.previous_id
+  JOIN snapshot_periods AS v ON v.snapshot_id = r.snapshot_id AND v.previous_id = r.previous_id
   WHERE r.is_reset
   GROUP BY r.snapshot_id
 ),
@@ -64,7 +51,7 @@ SELECT
   coalesce(f.whole_paths, true) AS whole_paths,
   coalesce(t.waiting, 0) AS waiting
 FROM snapshots AS s
-LEFT JOIN ordered AS v ON v.snapshot_id = s.snapshot_id
+LEFT JOIN snapshot_periods AS v ON v.snapshot_id = s.snapshot_id
 LEFT JOIN resets AS r ON r.snapshot_id = s.snapshot_id
 LEFT JOIN counted AS t ON t.snapshot_id = s.snapshot_id
 LEFT JOIN followed AS f ON f.snapshot_id = s.snapshot_id

@@ -1,0 +1,237 @@
+"""Read the view `host_shares` for some queues and a period: each host's share, and why."""
+
+from collections.abc import Collection, Sequence
+from dataclasses import asdict, dataclass, fields, replace
+from datetime import datetime
+from enum import StrEnum
+from itertools import groupby
+from typing import Final
+
+from pyspark.sql import Column, DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.pipeline.counts.held import held_counts
+from clwl_spark.pipeline.counts.reading import current_tables
+from clwl_spark.pipeline.counts.recount import bucket_start
+from clwl_spark.pipeline.views.frames import open_views_over
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.spark.frames import NamedFrames, distinct_rows, to_arrow
+from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.lookups import read_referenced
+from clwl_spark.tables import PATH_COUNTS, PATHS, ROUTE_CANDIDATES, ROUTE_PLANS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import HELD_PATH_ID, HELD_PATHS
+from clwl_spark.tables.counts import BUCKET, PATH_ID
+from clwl_spark.tables.timestamps import format_timestamp, to_epoch_micros
+from clwl_spark.time_options import TimeSpan
+
+_EARLIER_SNAPSHOTS: Final = 50
+"""So many snapshots before a period are searched for the choice that preceded it."""
+_READ_REPEATEDLY: Final = ("choice_paths", "choice_counts", "plan_hosts", "choice_stretches")
+_CHOOSER: Final = "chooser"
+
+
+class ShareReason(StrEnum):
+    """The values of `host_shares.reason_kind`."""
+
+    ELIMINATED = "eliminated"
+    REFUSED = "refused"
+    ONLY_ROUTE = "only_route"
+    WEIGHTS = "weights"
+    BOUND = "bound"
+    CATCHING_UP = "catching_up"
+    MOVED = "moved"
+    SHARED_CHANNELS = "shared_channels"
+    RECENTLY_USED = "recently_used"
+    UNKNOWN = "unknown"
+
+
+@dataclass(frozen=True, slots=True)
+class Chosen:
+    """Messages for which one put on `qmgr` chose a host. The fields are those of `host_shares`."""
+
+    object_type: str
+    object_name: str
+    object_qmgr: str
+    qmgr: str
+    hop: int
+    via: str
+    at_object_name: str
+    at_object_qmgr: str
+    starts_at: datetime
+    host: str | None
+    messages: int
+    arrived: float
+    waiting: float
+    failed: float
+    unknown: float
+    forwarded: int
+
+    @property
+    def chooser(self) -> tuple[str | int, ...]:
+        """The application's put, and the put that it leads to on `qmgr`."""
+        return tuple(getattr(self, name) for name in _CHOOSER_COLUMNS)
+
+    def to_json(self) -> Row:
+        """Return the fields, with times in ISO 8601."""
+        return {
+            name: format_timestamp(value) if isinstance(value, datetime) else value
+            for name, value in asdict(self).items()
+        }
+
+
+_CHOOSER_COLUMNS: Final = (
+    c.OBJECT_TYPE,
+    c.OBJECT_NAME,
+    c.OBJECT_QMGR,
+    "hop",
+    c.QMGR,
+    c.VIA,
+    "at_object_name",
+    "at_object_qmgr",
+)
+_SUMS: Final = ("messages", "arrived", "waiting", "failed", "unknown", "forwarded")
+
+
+@dataclass(frozen=True, slots=True)
+class HostInterval(Chosen):
+    """A host's messages in one interval of a chart."""
+
+
+@dataclass(frozen=True, slots=True)
+class HostShare(Chosen):
+    """A row of `host_shares`, cut to a period. A change before the period is left out."""
+
+    queue: str | None
+    ends_at: datetime | None
+    snapshot_id: str
+    plan_id: int | None
+    bound: int
+    delayed: int
+    rerouted: int
+    share: float
+    expected_share: float
+    rule: int | None
+    reason_kind: ShareReason
+    reason: str
+    change: str | None
+    has_changed: bool
+    cause: str | None
+    detail: str | None
+    first_put: datetime | None
+    last_put: datetime | None
+
+
+@dataclass(frozen=True, slots=True)
+class HostShares:
+    """The shares of some queues, ordered by chooser, time and host."""
+
+    rows: Sequence[HostShare] = ()
+    intervals: Sequence[HostInterval] = ()
+
+    def stretches(self) -> list[list[HostShare]]:
+        """Group the rows by stretch."""
+        groups = groupby(self.rows, key=lambda row: (row.chooser, row.starts_at, row.snapshot_id))
+        return [list(rows) for _, rows in groups]
+
+
+def read_host_shares(lake: Lake, names: Collection[str], *, width: int | None = None) -> HostShares:
+    """Return the shares in a lake's period, from the stored counts.
+
+    Args:
+        names: match what the application put to, or the queue on the queue manager that chose.
+        width: the length of the intervals in microseconds, which is rounded up to a multiple of
+            ten minutes; None = no intervals are needed.
+    """
+    if not names:
+        return HostShares()
+    current = ("current_paths", "current_counts", "channel_turns")
+    with open_views_over(lake, current, _stored_paths(lake)) as whole:
+        frames = {name: _view(whole, name) for name in current}
+        frames |= _narrowed(lake, frames["current_paths"], names)
+        with open_views_over(lake, ["host_shares"], frames, _READ_REPEATEDLY) as views:
+            named = _view(views, "choice_stretches").where(_is_named(names))
+            choosers = named.select(_CHOOSER, *_CHOOSER_COLUMNS).distinct()
+            shares = _view(views, "host_shares").join(choosers, list(_CHOOSER_COLUMNS), "left_semi")
+            rows = [_cut(_share(row), lake.span) for row in to_arrow(shares).to_pylist()]
+            intervals = _intervals(_view(views, "choice_counts"), choosers, width) if width else []
+    return HostShares(sorted(rows, key=_order), sorted(intervals, key=_order))
+
+
+def _view(views: NamedFrames, name: str) -> DataFrame:
+    return views.query(f"SELECT * FROM {name}")  # noqa: S608  (one of our views)
+
+
+def _stored_paths(lake: Lake) -> dict[str, DataFrame]:
+    """Return the period's counts, with its paths and those just before it."""
+    paths, counts = current_tables(lake)
+    held = held_counts(lake)
+    if earlier := _snapshots_before(lake):
+        paths = paths.unionByName(lake.read_or_empty(PATHS.name, c.SNAPSHOT_ID, earlier))
+    return {
+        PATHS.name: paths,
+        PATH_COUNTS.name: counts,
+        HELD_PATHS.name: read_referenced(lake, HELD_PATHS, held, HELD_PATH_ID),
+        "counted_held": held,
+    }
+
+
+def _snapshots_before(lake: Lake) -> list[str]:
+    if lake.span.since is None:
+        return []
+    since = to_epoch_micros(lake.span.since)
+    earlier = [ref.snapshot_id for ref in snapshot_catalog(lake).refs if ref.valid_from < since]
+    return earlier[-_EARLIER_SNAPSHOTS:]
+
+
+def _narrowed(lake: Lake, paths: DataFrame, names: Collection[str]) -> dict[str, DataFrame]:
+    """Return only the paths that meet one of some names, and only their plans."""
+    plans = lake.read_or_empty(ROUTE_PLANS.name)
+    resolving = plans.where(F.col(c.RESOLVED_OBJECT).isin(*names)).select(c.PLAN_ID)
+    by_plan = paths.join(resolving, c.PLAN_ID, "left_semi").select(PATH_ID)
+    by_name = paths.where(F.col(c.OBJECT_NAME).isin(*names)).select(PATH_ID)
+    own = checkpoint(paths.join(by_name.union(by_plan), PATH_ID, "left_semi"))
+
+    plan_ids = [plan_id for (plan_id,) in distinct_rows(own.dropna(subset=c.PLAN_ID), c.PLAN_ID)]
+    frames = {"current_paths": own}
+    for table in (ROUTE_PLANS, ROUTE_CANDIDATES):
+        frames[table.name] = lake.read_or_empty(table.name, c.PLAN_ID, plan_ids)
+    return frames
+
+
+def _is_named(names: Collection[str]) -> Column:
+    return (
+        F.col(c.OBJECT_NAME).isin(*names)
+        | F.col("at_object_name").isin(*names)
+        | F.col("queue").isin(*names)
+    )
+
+
+def _share(row: Row) -> HostShare:
+    values = {field.name: row[field.name] for field in fields(HostShare)}
+    return HostShare(**values | {"reason_kind": ShareReason(row["reason_kind"])})
+
+
+def _cut(share: HostShare, period: TimeSpan) -> HostShare:
+    if period.until and (share.ends_at is None or share.ends_at > period.until):
+        share = replace(share, ends_at=period.until)
+    if period.since and share.starts_at < period.since:
+        share = replace(share, starts_at=period.since, change=None, has_changed=False)
+    return share
+
+
+def _intervals(counts: DataFrame, choosers: DataFrame, width: int) -> list[HostInterval]:
+    whole_buckets = -(-width // BUCKET) * BUCKET
+    start = F.timestamp_micros(bucket_start(F.col(c.PUT_TIME), whole_buckets))
+    host = F.when(F.col("host") != "", F.col("host"))
+    groups = counts.join(choosers, _CHOOSER).groupBy(
+        *_CHOOSER_COLUMNS, start.alias("starts_at"), host.alias("host")
+    )
+    sums = groups.agg(*(F.sum(name).alias(name) for name in _SUMS))
+    return [HostInterval(**row) for row in to_arrow(sums).to_pylist()]
+
+
+def _order(row: Chosen) -> tuple[object, ...]:
+    return row.chooser, row.starts_at, row.host is None, row.host
