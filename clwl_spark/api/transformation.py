@@ -224,8 +224,9 @@ def stored_topology(lake: TableSource, settings: Settings, since: datetime | Non
 @checked
 @session_unchanged()
 def topology(  # noqa: PLR0913
-    source: Paths | Mapping[str, Frame],
+    source: Paths | Mapping[str, Frame | str],
     *,
+    fields: Mapping[str, str] | None = None,
     spark: SparkSession | None = None,
     name: str | None = None,
     valid_from: TimeOption | None = None,
@@ -242,8 +243,9 @@ def topology(  # noqa: PLR0913
 
     Args:
         source: Files or folders of MQSC, dumps or DISPLAY output that the driver can read. Or
-            a folder of CSV or Parquet tables, such as `queues.csv`. Or DataFrames by table name,
-            as `OpenLake.ingest_frames` takes them.
+            a folder of CSV, Parquet or Delta tables, such as `queues.csv`. Or a dict of
+            DataFrames or catalog tables, by table name.
+        fields: Maps `COLUMN` or `TABLE.COLUMN` to the fields of your tables.
         spark: Spark session to use. Defaults to the active one. If there is none, the embedded
             engine is started, and stopped by `close` or at the end of the `with` block.
         name: The `snapshot_id` in the results. Defaults to a hash of the configuration.
@@ -257,10 +259,10 @@ def topology(  # noqa: PLR0913
 
     Raises:
         IngestError: The files cannot be read, or contain no MQ objects.
-        TopologyError: A DataFrame has an invalid value, or a key twice.
+        TopologyError: A table has invalid values, or a key twice.
     """
     start = None if valid_from is None else parse_time_option("valid_from", valid_from)
-    inputs: Files | Mapping[str, Frame]
+    inputs: Files | Mapping[str, Frame | str]
     if isinstance(source, Mapping):
         inputs = source
         spark = spark or _session_of(source)
@@ -278,14 +280,14 @@ def topology(  # noqa: PLR0913
     session, close = open_topology_session(own_settings, spark)
     with ExitStack() as on_error:
         on_error.callback(close)
-        tables = read_into_memory(session, inputs, name, start, earlier)
+        tables = read_into_memory(session, inputs, name, start, earlier, as_fields(fields))
         snapshots = Snapshots(tables, snapshot_catalog(tables).refs)
         on_error.pop_all()
     return Topology(own_settings, snapshots, close)
 
 
-def _session_of(tables: Mapping[str, Frame]) -> SparkSession | None:
-    """Return the session of the first Spark DataFrame; None if all are pandas DataFrames."""
+def _session_of(tables: Mapping[str, Frame | str]) -> SparkSession | None:
+    """Return the session of the first Spark DataFrame; None if there is none."""
     for frame in tables.values():
         if isinstance(frame, DataFrame):
             return frame.sparkSession

@@ -1,104 +1,208 @@
-"""Read a cluster configuration from CSV or Parquet files that are named after its tables."""
+"""Read a cluster configuration from CSV, Parquet or Delta tables that have clwl's table names."""
 
 import io
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import Final
 from urllib.parse import unquote
 
 import pyarrow as pa
-import pyarrow.compute as pc
 import pyarrow.csv
 import pyarrow.parquet
 
 from clwl_spark.errors import IngestError, did_you_mean
 from clwl_spark.logs import ignore_progress
+from clwl_spark.mq.read.records import FileState
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.input_files import Sources, parse_each_file
-from clwl_spark.tables import TABLES, Table
-from clwl_spark.tables import columns as c
+from clwl_spark.snapshots.table_columns import labels_by_name
+from clwl_spark.tables import TABLES
 from clwl_spark.text.archives import read_members
 from clwl_spark.text.encoding import decode
 
 _PARQUET: Final = ".parquet"
 _SUFFIXES: Final = frozenset({".csv", ".tsv", _PARQUET})
+_DELTA_LOG: Final = "_delta_log"
 _SEPARATORS: Final = ",;\t|"
 _NULL_PARTITION: Final = "__HIVE_DEFAULT_PARTITION__"
-_BLANK_KEYS: Final = frozenset({c.CLUSTER, c.REMOTE_QMGR})
-"""Key columns in which a blank is a value, as for a queue that is in no cluster."""
 
 
-def find_table_files(paths: Sequence[Path], sources: Sources) -> dict[str, list[Path]]:
-    """Return the files of each table under some paths; none if they hold MQ's own output.
+def find_table_files(
+    paths: Sequence[Path],
+    sources: Sources,
+    fetch: Callable[[Iterable[Path]], None] = lambda _files: None,
+) -> dict[str, list[Path]]:
+    """Return the files of each table under some paths; none if they hold MQ's own definitions.
 
     A table is a file such as `queues.csv`, or a folder `queues` with the parts that Spark wrote.
+    A Delta table is returned as its folder.
+
+    Args:
+        fetch: downloads files that are only listed so far.
 
     Raises:
-        IngestError: a CSV or Parquet file next to the tables is not one of them.
+        IngestError: a file is a table but not named after one, or the other way round.
     """
+    delta_tables = {file.parent.parent for file in sources.files if file.parent.name == _DELTA_LOG}
+    plain = [file for file in sources.files if delta_tables.isdisjoint(file.parents)]
+    others = [file for file in plain if not _has_table_suffix(file)]
     files_by_table = defaultdict(list)
-    for file in sources.files:
-        if _SUFFIXES.intersection(suffix.lower() for suffix in file.suffixes):
-            files_by_table[_table_name(file, paths)].append(file)
+    for file in (*sorted(delta_tables), *filter(_has_table_suffix, plain)):
+        files_by_table[_table_name(file, paths)].append(file)
     if files_by_table.keys().isdisjoint(CONTENT):
         return {}
-    if any(reading.states for reading in parse_each_file(_other_files(sources), ignore_progress)):
-        return {}
+    with_status = []
+    for file in others:
+        fetch([file])
+        states = _parse_as_mq_output(file, sources)
+        if any(map(_has_definitions, states)):
+            return {}
+        if states:
+            with_status.append(file)
+    if with_status:
+        raise IngestError(
+            f"{with_status[0]} has MQ's own output, which cannot be combined with tables. Convert "
+            "it to a table such as channel_status.csv, or move it"
+        )
 
     for name, files in files_by_table.items():
-        # If a misspelled table were skipped, its objects would silently be missing.
-        if name not in CONTENT:
-            raise IngestError(
-                f"{files[0]} is not named after a cluster configuration table. Rename or move it; "
-                f"{did_you_mean(name, CONTENT)}"
-            )
-        if any((folder / "_delta_log").is_dir() for folder in files[0].parents):
-            raise IngestError(
-                f"{files[0]} is part of a Delta table, whose files can include deleted rows. Read "
-                "the tables with Spark, and pass the DataFrames by table name"
-            )
+        _require_whole_table(name, files[0])
+    _reject_unread_tables(others, paths, sources)
+    fetch(sources.files)
     return dict(files_by_table)
 
 
-def _other_files(sources: Sources) -> Sources:
-    others = [
-        file
-        for file in sources.files
-        if _SUFFIXES.isdisjoint(suffix.lower() for suffix in file.suffixes)
-    ]
-    return Sources(tuple(others), sources.named, sources.observer, sources.encoding)
+def _has_table_suffix(file: Path) -> bool:
+    return not _SUFFIXES.isdisjoint(suffix.lower() for suffix in file.suffixes)
+
+
+def _parse_as_mq_output(file: Path, sources: Sources) -> list[FileState]:
+    one_file = Sources((file,), sources.named, sources.observer, sources.encoding)
+    readings = parse_each_file(one_file, ignore_progress)
+    return [state for reading in readings for state in reading.states]
+
+
+def _has_definitions(state: FileState) -> bool:
+    is_displayed = any("status" not in view.kind.lower() for view in state.views)
+    return bool(state.objects or state.open) or is_displayed
+
+
+def _stem(path: Path) -> str:
+    return path.name.partition(".")[0].lower()
 
 
 def _table_name(file: Path, paths: Sequence[Path]) -> str:
     """Return the name of a file, or else of the nearest folder that is named after a table."""
     names = []
     for path in (file, *file.parents):
-        names.append(path.name.partition(".")[0].lower())
+        names.append(_stem(path))
         if path in paths:
             break
     return next((name for name in names if name in CONTENT), names[0])
 
 
-def read_table_files(name: str, files: Sequence[Path], encoding: str | None) -> pa.Table:
-    """Read one table's files, with the declared types. Raise `IngestError` if one is invalid."""
+def _require_whole_table(name: str, file: Path) -> None:
+    # If a misspelled table were skipped, its objects would silently be missing.
+    if name not in CONTENT:
+        raise IngestError(
+            f"{file} is not named after a cluster configuration table. Rename or move it; "
+            f"{did_you_mean(name, CONTENT)}"
+        )
+    if any((folder / _DELTA_LOG).is_dir() for folder in file.parents):
+        raise IngestError(
+            f"{file} is part of a Delta table, whose files can include deleted rows. Specify the "
+            "folder of the whole table"
+        )
+
+
+def _reject_unread_tables(others: Sequence[Path], paths: Sequence[Path], sources: Sources) -> None:
+    """If `channel_status.txt` were skipped, a channel that is down would count as available."""
+    reasons = dict.fromkeys(others, "not a CSV, Parquet or Delta table")
+    reasons |= {Path(entry.file): entry.why for entry in sources.passed}
+    for file, why in reasons.items():
+        # The folder of all tables can have any name, such as `definitions`.
+        below = [path for path in file.parents if any(root in path.parents for root in paths)]
+        if any(_stem(path) in CONTENT for path in (file, *below)):
+            raise IngestError(
+                f"{file} is named after a cluster configuration table, but it is {why}. Save it "
+                "as a .csv or .parquet file, or move it"
+            )
+
+
+def read_table_files(files: Sequence[Path], encoding: str | None) -> pa.Table:
+    """Read one table's files, with lower-case names. Raise `IngestError` if one is unreadable."""
     parts = []
     for file in files:
         try:
-            rows = _read_parquet(file) if file.suffix == _PARQUET else _read_csv(file, encoding)
+            if file.is_dir():
+                rows = _read_delta(file)
+            elif file.suffix.lower() == _PARQUET:
+                rows = _read_parquet(file)
+            else:
+                rows = _read_csv(file, encoding)
+            parts.append(pa.table(_columns_by_name(rows, file)))
         except (pa.ArrowException, OSError) as error:
-            raise IngestError(
-                f"{file} cannot be read as a table ({error}). A CSV file needs the column names "
-                "in its first line, and as many values in every other line"
-            ) from error
-        parts.append(_with_declared_types(_columns_by_name(rows, file), TABLES[name], file))
-    return pa.concat_tables(parts, promote_options="permissive")
+            advice = "A CSV file needs the column names in its first line, and as many values in "
+            advice += "every other line"
+            if file.suffix.lower() == _PARQUET:
+                advice = "Export it again"
+            raise IngestError(f"{file} cannot be read as a table ({error}). {advice}") from error
+    return _concatenated(parts)
+
+
+def _concatenated(parts: Sequence[pa.Table]) -> pa.Table:
+    """Join the parts of a table. A column whose type differs between them becomes text."""
+    types = defaultdict(set)
+    for part in parts:
+        for field in part.schema:
+            types[field.name].add(field.type)
+
+    alike = []
+    for part in parts:
+        columns = dict(zip(part.column_names, part.columns, strict=True))
+        for name, cells in columns.items():
+            if len(types[name]) > 1:
+                columns[name] = _as_text(cells)
+        alike.append(pa.table(columns))
+    return pa.concat_tables(alike, promote_options="default")
+
+
+def _as_text(cells: pa.ChunkedArray) -> pa.ChunkedArray:
+    try:
+        return cells.cast(pa.string())
+    except pa.ArrowException:  # Lists and structs, which only the user's other columns can have.
+        texts = [None if value is None else str(value) for value in cells.to_pylist()]
+        return pa.chunked_array([texts], pa.string())
+
+
+def _read_delta(folder: Path) -> pa.Table:
+    # The slim distribution has no deltalake, and reads the other formats without it.
+    from deltalake import DeltaTable, QueryBuilder  # noqa: PLC0415
+    from deltalake.exceptions import DeltaError  # noqa: PLC0415
+
+    try:
+        table = DeltaTable(folder.absolute())  # A colon would make it a URI.
+        # Unlike `to_pyarrow_table`, a query applies deletion vectors and renamed columns.
+        return pa.table(QueryBuilder().register("rows", table).execute("SELECT * FROM rows"))
+    except (DeltaError, pa.ArrowException, OSError) as error:
+        cause = str(error).strip().splitlines()[0]
+        raise IngestError(
+            f"{folder} cannot be read as a Delta table ({cause}). Read it with Spark, and pass "
+            "the DataFrames by table name"
+        ) from error
 
 
 def _read_parquet(file: Path) -> pa.Table:
-    rows = pyarrow.parquet.ParquetFile(file).read()
+    rows = pyarrow.parquet.ParquetFile(file, coerce_int96_timestamp_unit="us").read()
     # pandas stores the index of a filtered DataFrame as a column.
-    return rows.drop_columns([name for name in rows.column_names if name.startswith("__index_")])
+    rows = rows.drop_columns([name for name in rows.column_names if name.startswith("__index_")])
+    # Spark writes an instant as INT96, which Arrow takes for a time without a zone.
+    for column in pyarrow.parquet.read_metadata(file).schema:
+        if column.physical_type == "INT96" and column.path in rows.column_names:
+            instants = rows[column.path].cast(pa.timestamp("us", "UTC"))
+            rows = rows.set_column(rows.column_names.index(column.path), column.path, instants)
+    return rows
 
 
 def _read_csv(file: Path, encoding: str | None) -> pa.Table:
@@ -121,67 +225,25 @@ def _read_csv(file: Path, encoding: str | None) -> pa.Table:
         strings_can_be_null=True,
         quoted_strings_can_be_null=False,
     )
-    return pyarrow.csv.read_csv(io.BytesIO(text.encode()), None, syntax, as_text)
+    return pyarrow.csv.read_csv(io.BytesIO(f"{text}\n".encode()), None, syntax, as_text)
 
 
 def _columns_by_name(rows: pa.Table, file: Path) -> dict[str, pa.ChunkedArray]:
     """Return the columns by lower-case name, with those of folders such as `qmgr=QM1`."""
-    columns = {}
-    for label, cells in zip(rows.column_names, rows.columns, strict=True):
-        name = label.strip().lower()
-        if name in columns:
-            raise IngestError(f"{file} has several columns named {name!r}; keep only one")
-        # A spreadsheet's empty column has no name, and neither has the index of pandas.
-        if name:
-            columns[name] = cells
+    labels = labels_by_name(str(file), rows.column_names)
+    columns = {name: rows[label] for name, label in labels.items()}
 
+    # A folder such as `day=2026-09-14` can be inside a table, or have a part of each table.
+    table = TABLES[_stem(file)] if _stem(file) in CONTENT else None
     for folder in file.parents if columns else ():
         name, is_partition, value = folder.name.partition("=")
-        if not is_partition or file.name.partition(".")[0].lower() in CONTENT:
+        if table is None and _stem(folder) in CONTENT:
+            table = TABLES[_stem(folder)]
+            continue
+        if not is_partition:
             break
+        if table and name.lower() in table.names:  # `target=prod` is not about its queues.
+            continue
         cell = pa.scalar(None if value == _NULL_PARTITION else unquote(value), pa.string())
         columns.setdefault(name.lower(), pa.chunked_array([pa.repeat(cell, rows.num_rows)]))
     return columns
-
-
-def _with_declared_types(
-    columns: Mapping[str, pa.ChunkedArray], table: Table, file: Path
-) -> pa.Table:
-    """Convert a file's columns to the table's types, and drop the rows without any value."""
-    declared = {column.name: column for column in table.columns}
-    typed = {}
-    for name, cells in columns.items():
-        if name not in declared:
-            raise IngestError(
-                f"{file}: table '{table.name}' has no column {name!r}; "
-                f"{did_you_mean(name, table.names)}"
-            )
-        column = declared[name]
-        target = table.arrow([name]).field(name).type
-        is_free_text = target == pa.string() and not (column.check or column.key)
-        try:
-            typed[name] = _convert(cells, target, keeps_blanks=is_free_text)
-        except pa.ArrowException as error:
-            expected = "true or false" if target == pa.bool_() else f"the type {column.type}"
-            raise IngestError(
-                f"{file}: column {name!r} has an invalid value ({error}); it needs {expected}"
-            ) from error
-
-    rows = pa.table(typed)
-    has_value = pc.scalar(False)
-    for name in typed:
-        has_value |= pc.field(name).cast(pa.string()) != ""
-    rows = rows.filter(has_value)
-    for name in _BLANK_KEYS.intersection(typed, table.keys):
-        rows = rows.set_column(rows.column_names.index(name), name, rows[name].fill_null(""))
-    return rows
-
-
-def _convert(cells: pa.ChunkedArray, target: pa.DataType, *, keeps_blanks: bool) -> pa.ChunkedArray:
-    text = pc.utf8_trim_whitespace(cells.cast(pa.string()))
-    if not keeps_blanks:
-        text = pc.if_else(pc.equal(text, ""), None, text)
-    if pa.types.is_integer(target):
-        # pandas writes integers as 50.0 if any of them is missing.
-        return text.cast(pa.float64()).cast(target)
-    return text.cast(target)

@@ -18,12 +18,12 @@ from clwl_spark.snapshots.archive.selection import newest_sources
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.comparison import CONTENT, WRITABLE
 from clwl_spark.snapshots.from_files import Files, parse_sources
-from clwl_spark.snapshots.from_frames import checked_frames
+from clwl_spark.snapshots.from_frames import TableInput, checked_frames
 from clwl_spark.snapshots.from_tables import find_table_files, read_table_files
 from clwl_spark.snapshots.snapshot import MAX_ROWS_IN_MEMORY
+from clwl_spark.snapshots.table_columns import Fields
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.spark.frames import frame_from_arrow, rows_at_hand, to_arrow
-from clwl_spark.spark.user_frames import Frame
 from clwl_spark.tables import SNAPSHOTS, TABLES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
@@ -51,17 +51,18 @@ def check_snapshot_name(name: str) -> None:
 
 def read_into_memory(
     spark: SparkSession,
-    inputs: Files | Mapping[str, Frame],
+    inputs: Files | Mapping[str, TableInput],
     name: str | None,
     valid_from: datetime | None,
     earlier: EarlierSnapshots | None,
+    fields: Fields | None = None,
 ) -> MemoryTables:
     """Read MQ definitions into a new snapshot, and return it with the `earlier` ones."""
     empty = MemoryTables(spark, {}, root="this topology")
     if isinstance(inputs, Files):
-        tables = _read_files(empty, inputs)
+        tables = _read_files(empty, inputs, fields or {})
     else:
-        tables = _read_frames(empty, inputs)
+        tables = _read_frames(empty, inputs, fields or {})
 
     if name is None:
         name = _default_name(tables, valid_from, earlier)
@@ -83,17 +84,17 @@ def read_into_memory(
     return replace(empty, tables=tables)
 
 
-def _read_files(empty: MemoryTables, files: Files) -> Tables:
-    """Read MQ's own output, or else CSV and Parquet files with the tables' rows."""
+def _read_files(empty: MemoryTables, files: Files, fields: Fields) -> Tables:
+    """Read MQ's own output, or else a folder of tables."""
     sources = files.sources()
     table_files = find_table_files(files.paths, sources)
     if table_files:
-        frames = {}
-        for table, parts in table_files.items():
-            rows = read_table_files(table, parts, files.encoding)
-            if rows.num_rows:
-                frames[table] = frame_from_arrow(empty.spark, rows)
-        return _read_frames(empty, frames)
+        rows = {
+            table: read_table_files(parts, files.encoding) for table, parts in table_files.items()
+        }
+        return _read_frames(empty, rows, fields)
+    if fields:
+        raise UsageError(f"fields apply only to tables, and {sources.named} has none")
 
     sources = newest_sources(sources)
     parsed = parse_sources(sources, _UNNAMED)
@@ -105,9 +106,9 @@ def _read_files(empty: MemoryTables, files: Files) -> Tables:
     return {**parsed.tables}
 
 
-def _read_frames(empty: MemoryTables, frames: Mapping[str, Frame]) -> Tables:
+def _read_frames(empty: MemoryTables, frames: Mapping[str, TableInput], fields: Fields) -> Tables:
     """Check a user's DataFrames, and collect the small ones to the driver."""
-    inspection = checked_frames(empty, frames, _UNNAMED)
+    inspection = checked_frames(empty, frames, _UNNAMED, fields)
     tables = Tables()
     for table, frame in inspection.frames.items():
         rows = rows_at_hand(frame)

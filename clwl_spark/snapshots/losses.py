@@ -8,14 +8,24 @@ import pyarrow.compute as pc
 
 from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER
 from clwl_spark.snapshots.default_view import SHOWS_IT
-from clwl_spark.tables import CAPTURES, CLUSTER_CHANNELS, QUEUE_MANAGERS
+from clwl_spark.tables import (
+    CAPTURES,
+    CLUSTER_CHANNELS,
+    MESSAGE_CHANNELS,
+    QUEUE_MANAGERS,
+    QUEUES,
+    TOPICS,
+)
 from clwl_spark.tables import columns as c
 
 ReadTable = Callable[[str], pa.Table]
 """Returns a table of one snapshot by name."""
 
 TABLE: Final = "snapshot_losses"
-SCHEMA: Final = pa.schema([(c.QMGR, pa.string()), (c.KIND, pa.string())])
+SCHEMA: Final = pa.schema([(name, pa.string()) for name in (c.QMGR, c.KIND, c.OBJECT, "detail")])
+
+_STEADY_TABLES: Final = (QUEUE_MANAGERS, CLUSTER_CHANNELS, QUEUES, TOPICS, MESSAGE_CHANNELS)
+"""Statuses and subscriptions are left out, because they come and go with the traffic."""
 
 
 def distinct(rows: pa.Table, column: str, **wanted: object) -> set[str]:
@@ -33,7 +43,7 @@ def defined_qmgrs(table: ReadTable) -> set[str]:
 
 
 def find_losses(before: ReadTable, after: ReadTable) -> pa.Table:
-    """List the queue managers that lost their `definitions`, `receivers` or `status`."""
+    """List who lost `definitions`, `receivers` or `status`, and the tables that lost `rows`."""
     remaining = defined_qmgrs(after)
     lost = {
         "definitions": defined_qmgrs(before) - remaining,
@@ -41,7 +51,21 @@ def find_losses(before: ReadTable, after: ReadTable) -> pa.Table:
         "status": (_with_status(before) - _with_status(after)) & remaining,
     }
     rows = [{c.QMGR: qmgr, c.KIND: kind} for kind in lost for qmgr in sorted(lost[kind])]
+    for table in _STEADY_TABLES:
+        old = _count_definitions(before(table.name))
+        new = _count_definitions(after(table.name)) if old else 0
+        # Deleting a table's only object is an ordinary change.
+        if old > 1 and new < old / 2:
+            detail = f"it has {new:,} of the {old:,} rows that the previous snapshot had"
+            rows.append({c.KIND: "rows", c.OBJECT: table.name, "detail": detail})
     return pa.Table.from_pylist(rows, SCHEMA)
+
+
+def _count_definitions(rows: pa.Table) -> int:
+    """Count a table's rows, without the views of single queue managers, whose caches expire."""
+    if c.OBSERVER in rows.column_names:
+        rows = rows.select([c.OBSERVER]).filter(pc.field(c.OBSERVER) == DEFAULT_OBSERVER)
+    return int(rows.num_rows)
 
 
 def _with_receivers(table: ReadTable) -> set[str]:

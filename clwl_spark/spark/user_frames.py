@@ -9,35 +9,12 @@ from pyspark.errors import PySparkTypeError
 from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F
 
-from clwl_spark.errors import InputError, UsageError
+from clwl_spark.errors import InputError
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.tables import Table
 from clwl_spark.tables.normalize.spellings import OPERATION
 
 Frame = DataFrame | pd.DataFrame
-
-
-def batch_frame(spark: SparkSession, table: Table, data: Frame) -> DataFrame:
-    """Return a user's rows for a table as a Spark batch, giving all-null columns their types."""
-    subject = f"the input for table '{table.name}'"
-    if not isinstance(data, Frame):
-        raise UsageError(f"{subject} is a {type(data).__name__}; pass a Spark or pandas DataFrame")
-    names = [str(label).lower() for label in data.columns]
-    repeated = sorted({name for name in names if names.count(name) > 1})
-    if repeated:
-        raise InputError(f"{subject} has several columns named {repeated[0]!r}; keep only one")
-    if isinstance(data, pd.DataFrame):
-        return from_pandas(spark, table, data)
-    if data.isStreaming:
-        raise UsageError(f"{subject} is a streaming DataFrame; pass each batch with foreachBatch")
-
-    untyped = {name.lower() for name, dtype in data.dtypes if dtype == "void"}
-    typed_nulls = {
-        column.name: F.lit(None).cast(column.type)
-        for column in table.columns
-        if column.name in untyped
-    }
-    return data.withColumns(typed_nulls) if typed_nulls else data
 
 
 def quoted_column(name: str) -> Column:

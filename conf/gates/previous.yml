@@ -28,3 +28,11 @@ rules:
     sql: >
       SELECT qmgr, 'its DISPLAY CHSTATUS is missing or failed' AS detail
       FROM snapshot_losses WHERE kind = 'status'
+  - id: previous.rows
+    severity: warn
+    runs_on: any
+    title: No table of definitions has lost most of its rows.
+    why: If its export was cut short, the puts to the missing objects seem to fail or to go elsewhere.
+    remedy: Unless the objects were deleted, export the table again for the same time.
+    sql: >
+      SELECT object, detail FROM snapshot_losses WHERE kind = 'rows'

@@ -91,7 +91,7 @@ def test_spark_identifies_a_dataframe_as_the_embedded_engine_does(context, spark
     [
         (cluster(clwlwght=100), TopologyError, "clwlwght"),
         (cluster(clwlwght=1.5), InputError, "clwlwght"),
-        (cluster(clwlwght="heavy"), MissingColumnsError, "clwlwght"),
+        (cluster(clwlwght="heavy"), TopologyError, "clwlwght"),
         (cluster(clwlweight=1), InputError, "did you mean 'clwlwght'"),
         (cluster(qmgr="QM1", channel=["TO.QM1"] * 2), TopologyError, "more than once"),
         (cluster(snapshot_id=["a", "a", "b"]), InputError, "several snapshots"),

@@ -2,7 +2,7 @@
 
 import json
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
 
@@ -22,6 +22,7 @@ _NAMES: Final = (
 )  # fmt: skip
 """The columns that identify a failing row. Counts, times and file names change every day."""
 _SHOWN_WITH_THE_VERDICT: Final = ("outcomes.doubts", "outcomes.arrived")
+_LOST_ROWS: Final = "previous.rows"
 
 
 class NewWarning(NamedTuple):
@@ -33,6 +34,23 @@ class NewWarning(NamedTuple):
 
 
 def find_new_warnings(
+    lake: TableSource, reports: Sequence[ValidationReport], last_job: datetime | None
+) -> list[NewWarning]:
+    """Return what to show with the verdict."""
+    return [*_lost_rows(reports), *_compared_with_last_job(lake, reports, last_job)]
+
+
+def _lost_rows(reports: Sequence[ValidationReport]) -> Iterator[NewWarning]:
+    """Only the first snapshot that lacks the rows warns, and a job can have many after it."""
+    for report in reports:
+        for each in (*report.others, report):
+            for result in each.having(GateVerdict.FAILED, Severity.WARN):
+                if result.gate == _LOST_ROWS:
+                    rows = [{"snapshot": each.subject, **row} for row in result.found.rows]
+                    yield NewWarning(result.gate, result.title, rows)
+
+
+def _compared_with_last_job(
     lake: TableSource, reports: Sequence[ValidationReport], last_job: datetime | None
 ) -> list[NewWarning]:
     """Compare each report with the last one of its scope up to `last_job`, if there is one."""
@@ -53,7 +71,7 @@ def find_new_warnings(
             rows = [row for row in result.found.rows if _identity(row) not in known]
             # If the earlier rows were cut off, a row that is not among them need not be new.
             is_comparable = len(standing[result.gate]) < KEPT_ROWS
-            if rows and is_comparable and result.gate not in _SHOWN_WITH_THE_VERDICT:
+            if rows and is_comparable and result.gate not in (*_SHOWN_WITH_THE_VERDICT, _LOST_ROWS):
                 warnings.append(NewWarning(result.gate, result.title, rows))
     return warnings
 

@@ -504,7 +504,7 @@ PREVIOUS: dict[str, Mutant] = {
         [adding(("snapshot_losses", {"qmgr": "QM1", "kind": kind}))],
         {f"previous.{kind}"},
     )
-    for kind in ("definitions", "receivers", "status")
+    for kind in ("definitions", "receivers", "status", "rows")
 }
 MUTANTS = EXPECTATIONS | REFERENCES | LINT | PREVIOUS
 
