@@ -105,19 +105,14 @@ class Capacity(NamedTuple):
 
 
 class CapturedDepth(NamedTuple):
-    """The most messages that can wait for a channel, or on a whole transmission queue.
-
-    Attributes:
-        channel: the link whose XQMSGSA it is; None = it is the queue's CURDEPTH.
-    """
+    """A transmission queue's CURDEPTH, which is the most messages that can wait on it."""
 
     qmgr: str
     xmitq: str
-    channel: Link | None
     messages: int
 
     def covers(self, link: Link) -> bool:
-        return (link.qmgr, link.xmitq) == (self.qmgr, self.xmitq) and self.channel in (None, link)
+        return (link.qmgr, link.xmitq) == (self.qmgr, self.xmitq)
 
 
 def captured_backlogs(source: TableSource, catalog: SnapshotCatalog, after: int) -> list[Row]:
@@ -248,7 +243,7 @@ class ChannelHistory:
                 )
             if self._confirms(link, later, position):
                 lasted = self.times[later]
-            elif self.captured_depths(link, later):
+            elif self.captured_depth(link, later):
                 # The queue has room, so later evidence cannot prove that it was full before.
                 return Outage(self._next_sending(link, later, was_down=was_down), lasted)
         return Outage(None, lasted)
@@ -257,24 +252,19 @@ class ChannelHistory:
         later = self.later(link, position)
         return next((at for at in later if self.can_send(link, at, was_down=was_down)), None)
 
-    def captured_depths(self, link: Link, position: int) -> list[CapturedDepth]:
-        """Return the depths that a capture shows for a link, including zero (P68)."""
-        if self.capture_of(position) != position:
-            return []
-        depths = []
-        state = self.state(link, position)
-        is_known = state.rows and all(row[c.BACKLOG] is not None for row in state.rows)
-        if is_known and self.is_reported(link, position):
-            # XQMSGSA counts only the messages that the channel can still get.
-            messages = state.backlog + state.in_doubt
-            depths.append(CapturedDepth(link.qmgr, link.xmitq, link, messages))
+    def captured_depth(self, link: Link, position: int) -> CapturedDepth | None:
+        """Return the depth that a capture shows for a link's queue, which can be zero (P68).
 
+        XQMSGSA is no upper limit: MQ may cap it, and it depends on channel monitoring.
+        """
+        if self.capture_of(position) != position:
+            return None
         status = self._queue_status(link, position)
         base = self.positions.get(self.catalog.valid[position].base or "")
         is_copied = base is not None and status == self._queue_status(link, base)
-        if status.get(c.CURDEPTH) is not None and not is_copied:
-            depths.append(CapturedDepth(link.qmgr, link.xmitq, None, status[c.CURDEPTH]))
-        return depths
+        if status.get(c.CURDEPTH) is None or is_copied:
+            return None
+        return CapturedDepth(link.qmgr, link.xmitq, status[c.CURDEPTH])
 
     def _queue_status(self, link: Link, position: int) -> Row:
         status = self.network(position).row(QUEUE_STATUS, link.qmgr, c.QUEUE, link.xmitq)

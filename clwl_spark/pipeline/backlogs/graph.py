@@ -194,19 +194,17 @@ class StepPlanner:
         return messages
 
     def _limiting_depths(self, link: Link, position: int) -> dict[CapturedDepth, int]:
-        """Return the depths that can limit a link's backlog, each with when it was taken."""
+        """Map the depth that can limit a link's backlog, if any, to when it was taken."""
         history = self._history
         times = self._period.captures.get(history.names[position])
-        if times is None:
+        depth = history.captured_depth(link, position)
+        if times is None or depth is None:
             return {}
         # MAXDEPTH already limits the backlog on a full queue.
-        limit = history.capacity(link.qmgr, link.xmitq, position).limit
+        if depth.messages >= history.capacity(link.qmgr, link.xmitq, position).limit:
+            return {}
         taken_at = times.status_time(link.qmgr, self._channel_name(link, position))
-        return {
-            depth: taken_at or history.times[position]
-            for depth in history.captured_depths(link, position)
-            if depth.messages < limit
-        }
+        return {depth: taken_at or history.times[position]}
 
     def _stored_steps(
         self, path: int, rows: list[Row], before: Step | None, traits: Traits

@@ -284,8 +284,7 @@ class Simulation:
         for link in links:
             self._reallocate(self._backlogs[link])
         depths = self._plan.depths.get(position, {})
-        # A channel's own depth goes first, since it shows which messages of a shared queue left.
-        for depth in sorted(depths, key=lambda depth: (depth.channel is None, depth)):
+        for depth in sorted(depths):
             self._limit(depth, depths[depth])
         self._position = AT_PUT
 

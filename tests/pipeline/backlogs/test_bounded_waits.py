@@ -206,7 +206,9 @@ def test_a_captured_depth_limits_the_messages_that_still_wait(lake, tmp_path):
     route(lake)
 
     # The earlier messages alone would fit, so the new ones have to displace them.
-    down._replace(minute=2 * DAY, shown={"BANK.EAST": "XQMSGSA(7)"}).ingest(lake, tmp_path)
+    # A smaller XQMSGSA limits nothing.
+    shown = {"BANK.EAST": f"XQMSGSA(3){queue_depth(SCTQ, 7)}"}
+    down._replace(minute=2 * DAY, shown=shown).ingest(lake, tmp_path)
     route(lake)
     assert waiting() == 6
     load(lake, tmp_path, puts(range(DAY + 1, DAY + 7)))
@@ -251,15 +253,14 @@ def test_a_depth_limits_senders_blocked_messages_and_publications(lake, tmp_path
     first.ingest(lake, tmp_path)
     shown = {
         "SHOP.GATE": queue_depth("GATE", 1),
-        "BANK.NORTH": "XQMSGSA(1)",
-        "BANK.EAST": "XQMSGSA(0)",
+        "BANK.NORTH": queue_depth(SCTQ, 1),
     }
     first._replace(minute=DAY, down=down | {"BANK.EAST": "INACTIVE"}, shown=shown).ingest(
         lake, tmp_path
     )
     puts = [
         *(put(minute, "SHOP", "ORDERS") for minute in (1, 2, 3)),
-        *(put(minute, "GATE", "news", object_type="TOPIC") for minute in (4, 5, 6)),
+        *(put(minute, "GATE", "news", object_type="TOPIC") for minute in (14, 15, 16)),
         put(7, "GATE", "MISSING", "EAST"),
         *(put(minute, "GATE", "LOANS", "EAST") for minute in (8, 9)),
     ]
