@@ -370,14 +370,17 @@ def _step_rows(result: DailyResult) -> Iterator[tuple[str, str]]:
 def _notes(result: DailyResult) -> Iterator[str]:
     """Yield the rejected records and the assumptions of the steps, for standard error."""
     from clwl_spark.pipeline.ledger.run_record import own_opens_notes
+    from clwl_spark.render.daily import SHOWN_CAUSES
     from clwl_spark.render.load_notes import load_notes
 
     if result.ingest:
         yield from ingest.problem_notes(result.ingest.to_json())
         # `ingest` takes every name for a queue manager's, and cannot know that it is a queue's.
         yield from (note for note in result.ingest.notes if not note.startswith("--accept "))
-    for name in result.unused_names:
-        yield f"--accept {name} matches no queue manager, and no name whose puts have failed"
+    for value in result.unused_names[:SHOWN_CAUSES]:
+        yield f"--accept {value} has matched no failure or queue manager. Correct or remove it"
+    if others := result.unused_names[SHOWN_CAUSES:]:
+        yield f"other values of --accept that have matched nothing: {len(others):,}"
     if result.load:  # Late puts are restated by now, and known files are normal here.
         links = replace(result.load.summary.links, merged=0)
         yield from load_notes(replace(result.load.summary, late=0, known=0, links=links))

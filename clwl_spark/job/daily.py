@@ -13,7 +13,7 @@ import structlog
 from clwl_spark.checks.gates.new_warnings import find_new_warnings
 from clwl_spark.checks.gates.results import run_failure_command
 from clwl_spark.job.archive import ingest_captures
-from clwl_spark.job.failures import bare_names, queue_managers_among
+from clwl_spark.job.failures import queue_managers_among
 from clwl_spark.job.load import load_records
 from clwl_spark.job.restate import restate_lake
 from clwl_spark.job.result import DailyResult
@@ -151,7 +151,7 @@ def _check_results(context: Context, settings: JobSettings, result: DailyResult)
         causes=summary.causes,
         outages=summary.outages,
         failures=summary.failures,
-        unused_names=_unused_names(context, settings),
+        unused_names=read_tolerance(context.lake).unmatched,
         report=page,
         changes=None if omits_changes else changes,
     )
@@ -160,16 +160,6 @@ def _check_results(context: Context, settings: JobSettings, result: DailyResult)
     explained = {doubt.subject for doubt in account.doubts if doubt.kind == DoubtKind.QUARANTINED}
     failures = [doubt for doubt in _failed_steps(result) if doubt.subject not in explained]
     return replace(result, puts=account.with_doubts(failures))
-
-
-def _unused_names(context: Context, settings: JobSettings) -> list[str]:
-    """Return the bare names of --accept that have never matched anything, and may be typos."""
-    names = bare_names(settings.accept)
-    if not names:
-        return []
-    tolerance = read_tolerance(context.lake)
-    used = {name for _, name in tolerance.first_causes}
-    return [name for name in names if name in tolerance.values and name not in used]
 
 
 def mark_reported(context: Context, result: DailyResult) -> None:

@@ -31,7 +31,7 @@ class DailyResult:
         load_error: why nothing could be loaded. It is raised after the other steps have run.
         new_warnings: the warnings of gates that the previous job did not have.
         failures: the messages that do not arrive, by fault; the new ones first.
-        unused_names: the bare names of --accept that match no queue manager and no failure.
+        unused_names: the values of --accept that have matched no queue manager and no failure.
     """
 
     ingest: IngestSummary | None

@@ -5,6 +5,8 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from clwl_spark.job.failures import Failure, list_failures
+from clwl_spark.paths.model import Put
+from clwl_spark.pipeline.account.doubt import DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.missing_puts import check_volumes
 from clwl_spark.pipeline.account.model import Account
@@ -47,13 +49,21 @@ def summarize(
     with sized_for_counts(inquiry.lake, OBSERVED_ROUTES):
         account = _account_of_job(inquiry, changes, ingested)
         failed = inquiry.failures if account.dispositions else []
-        if failed:
-            store_first_causes(inquiry.lake, failed)
+        store_first_causes(inquiry.lake, failed, _accepted_opens(account))
         if changes.known_causes is not None:
             account = replace(account, new_causes=account.open_causes - set(changes.known_causes))
         answers = _explain(inquiry, account, has_failures=bool(failed))
     failures = list_failures(failed, account)
     return Summary(account, answers.get("causes"), answers.get("outages"), failures)
+
+
+def _accepted_opens(account: Account) -> list[Put]:
+    """Return the opens that MQ has recorded as failed, and that a name accepts."""
+    return [
+        Put(doubt.qmgr, doubt.subject)
+        for doubt in account.tolerated
+        if doubt.kind == DoubtKind.RECORDED_FAILURES
+    ]
 
 
 def _explain(inquiry: Inquiry, account: Account, *, has_failures: bool) -> dict[str, QueryAnswer]:

@@ -51,7 +51,10 @@ class ToleranceKind(StrEnum):
     """What a row of `tolerances` holds."""
 
     ACCEPT = "ACCEPT"
+    DROPPED_NAME = "DROPPED_NAME"
     FIRST_CAUSE = "FIRST_CAUSE"
+    MATCHED = "MATCHED"
+    NEW_NAME = "NEW_NAME"
     REJECTED_SHARE = "REJECTED_SHARE"
 
 
@@ -62,10 +65,12 @@ TOLERANCES: Final = Table(
         text(
             c.KIND,
             "ACCEPT = a key or name of --accept; FIRST_CAUSE = the key of a cause that a name "
-            "accepts; REJECTED_SHARE = the setting max_rejected_share",
+            "accepts; NEW_NAME = a name whose first job has not finished; DROPPED_NAME = a name "
+            "of earlier jobs only; MATCHED = a key or name that has matched a failure; "
+            "REJECTED_SHARE = the setting max_rejected_share",
         ),
         text("value", "The key, name or share"),
-        text(c.QMGR, "If FIRST_CAUSE: the sender of the puts"),
-        text(c.OBJECT_NAME, "If FIRST_CAUSE: the name that they open"),
+        text(c.QMGR, "If FIRST_CAUSE, and stored by 1.6: the sender of the puts"),
+        text(c.OBJECT_NAME, "If FIRST_CAUSE: the name of --accept, or the one that they open"),
     ),
 )

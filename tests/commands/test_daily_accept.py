@@ -65,6 +65,7 @@ def gauges(lake):
 def test_a_new_failure_is_notified_and_alerts_but_an_accepted_one_does_not(lake, capsys):
     write_traffic(1)
     write_puts(1, count=1, queue="PAYROLL")
+    Path("known").write_text("PROBE@SHOP\nPAYROL@SHOP\n")
     Path("notify.py").write_text("open('notified', 'a').write(input())")
     options = ["--records=records", "--accept-file=known", "--fail-on=harm"]
     assert main(["daily", "--lake=lake", *options, f"--on-failure={sys.executable} notify.py"]) == 1
@@ -72,7 +73,8 @@ def test_a_new_failure_is_notified_and_alerts_but_an_accepted_one_does_not(lake,
     job = json.loads(Path("notified").read_text())
     assert statuses(job) == [("new", "PAYROLL"), ("accepted", "PROBE")]
     assert "PAYROLL" in job["verdict_text"]
-    screen = capsys.readouterr().out
+    screen, notes = capsys.readouterr()
+    assert ("PAYROL@SHOP" in notes, "PROBE@SHOP" in notes) == (True, False)
     assert all(failure["key"] in screen for failure in job["failures"])
     metrics = gauges(lake)
     assert metrics["clwl_current_failures"] == {"PAYROLL": 1}

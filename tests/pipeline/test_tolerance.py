@@ -9,7 +9,7 @@ from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.model import Ending, Put, refused_ending
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.model import Account
-from clwl_spark.pipeline.account.tolerance import Tolerance
+from clwl_spark.pipeline.account.tolerance import Tolerance, tolerance_of_rows
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, EndingCount
 
 
@@ -25,6 +25,10 @@ ARRIVED = EndingCount("day", Ending(Disposition.DELIVERED, "PLANT", "WORK"), Non
 PROBE = failure("OLD.PROBE")
 BEHIND_GATEWAY = failure("ORDERS", "WORK", 2051)
 SAME_FAULT = failure("PAYROLL", "WORK", 2051)
+
+
+def first_job(*values):
+    return Tolerance().with_options(values, 0)
 
 
 @pytest.mark.parametrize(
@@ -50,14 +54,54 @@ SAME_FAULT = failure("PAYROLL", "WORK", 2051)
     ],
 )
 def test_a_value_accepts_only_its_own_failures(value, count, is_accepted):
-    assert Tolerance(frozenset([value])).accepts(count) == is_accepted
+    assert first_job(value).accepts(count) == is_accepted
 
 
 def test_a_name_accepts_only_its_first_causes_and_its_removal():
     later = failure("ORDERS", "OTHER", 2051)
-    tolerance = Tolerance(frozenset(["ORDERS"])).remembering([BEHIND_GATEWAY]).remembering([later])
+    tolerance = first_job("ORDERS").remembering([BEHIND_GATEWAY]).remembering([later])
     removed = failure("ORDERS")
     assert tolerance.accepted([BEHIND_GATEWAY, later, removed]) == [BEHIND_GATEWAY, removed]
+
+
+OUTAGE = failure("ORDERS", "OTHER", 2051, sender="DESK")
+SAME_CAUSE = failure("ORDERS", "WORK", 2051, sender="DESK")
+
+
+def test_another_senders_first_failure_is_accepted_only_for_a_known_cause():
+    tolerance = first_job("ORDERS").remembering([BEHIND_GATEWAY]).with_options(["ORDERS"], 0)
+    assert tolerance.accepted([OUTAGE, SAME_CAUSE]) == [SAME_CAUSE]
+
+
+def test_a_name_whose_first_job_had_no_failure_accepts_only_its_removal():
+    tolerance = first_job("OR*").remembering([]).with_options(["OR*"], 0)
+    assert tolerance.accepted([OUTAGE, failure("ORDERS")]) == [failure("ORDERS")]
+
+
+def test_only_a_killed_job_leaves_a_name_new():
+    assert first_job("ORDERS").with_options(["ORDERS"], 0).accepts(OUTAGE)
+    without = first_job("ORDERS").remembering([BEHIND_GATEWAY]).with_options([], 0).remembering([])
+    assert without.with_options(["ORDERS"], 0).accepted([OUTAGE, SAME_CAUSE]) == [SAME_CAUSE]
+
+
+def test_a_name_does_not_inherit_the_causes_of_another():
+    tolerance = first_job("ORDERS").remembering([]).with_options(["ORDERS", "*"], 0)
+    assert not tolerance.remembering([OUTAGE]).with_options(["ORDERS"], 0).accepts(OUTAGE)
+
+
+def test_the_acceptances_of_format_9_continue():
+    cause = {"value": BEHIND_GATEWAY.fault.key, "qmgr": "SHOP", "object_name": "ORDERS"}
+    rows = [{"kind": "ACCEPT", "value": "OR*"}, {"kind": "FIRST_CAUSE", **cause}]
+    tolerance = tolerance_of_rows(rows).with_options(["OR*"], 0)
+    assert tolerance.accepted([BEHIND_GATEWAY, OUTAGE]) == [BEHIND_GATEWAY]
+    assert not tolerance.unmatched
+
+
+def test_a_value_is_unmatched_until_any_job_has_a_failure_for_it():
+    typos = ["--accept ORDERS", "ORDERS@HUB", "ORDRES*", "put-disabled:WORK@HUB:2052"]
+    values = [*typos, "ORDERS", "GONE@*", PROBE.fault.key]
+    tolerance = first_job(*values).remembering([PROBE], [Put("SHOP", "GONE")])
+    assert tolerance.with_options(values, 0).remembering([OUTAGE]).unmatched == typos
 
 
 def account_of(counts, accepted):

@@ -5,10 +5,10 @@ The job stores this in the lake, so that the metrics and the report agree with i
 
 import re
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import Final
+from typing import Final, NamedTuple
 
 import pyarrow as pa
 
@@ -33,53 +33,120 @@ _VALUE: Final = "value"
 _CLASS_OF_NAMES: Final = re.compile(f"{QUEUE_PLACEHOLDER}|{OTHER_QMGR}|{OTHER_LEVEL}")
 
 
+class FirstCause(NamedTuple):
+    """The key of a cause that a name of --accept covers.
+
+    Attributes:
+        sender: set only by format 9. The `name` is then what this sender's puts have opened.
+    """
+
+    name: str
+    key: str
+    sender: str = ""
+
+    def is_of(self, pattern: str) -> bool:
+        if self.sender:
+            return names_put(pattern, Put(self.sender, self.name))
+        return pattern == self.name
+
+
 @dataclass(frozen=True)
 class Tolerance:
     """The rows of the table `tolerances`.
 
     Attributes:
         values: the keys and names of --accept, without the queue managers.
-        first_causes: for a sender and name, the keys of the causes that a name first accepted.
+        new_names: the names whose first job has not yet seen its failures.
+        dropped_names: the names that only earlier jobs had.
+        matched: the values that have matched a failure in any job.
+        first_causes: the causes that each name had in its first job.
     """
 
     values: frozenset[str] = frozenset()
     rejected_share: float = 0.0
-    first_causes: Mapping[tuple[str, str], frozenset[str]] = field(default_factory=dict)
+    new_names: frozenset[str] = frozenset()
+    dropped_names: frozenset[str] = frozenset()
+    matched: frozenset[str] = frozenset()
+    first_causes: frozenset[FirstCause] = frozenset()
 
     def accepts(self, count: EndingCount) -> bool:
         """Return whether some messages fail in a way that the user has accepted."""
-        ending = count.ending
-        put = count.put
-        if not (self.values and ending.is_harm):
+        if not (self.values and count.ending.is_harm):
             return False
-        keys = keys_of(count.fault, put)
-        if not self.values.isdisjoint(keys):
+        if self._keys_for(count):
             return True
+        put = count.put
         if put is None:
             return False
-        if keys and any(key_lists(key, count.fault, opened_name(put)) for key in self._long_keys):
-            return True
-        if not self.names(put):
-            return False
         # A name stays for months, and must not hide the next thing that breaks on its path.
-        causes = self.first_causes.get(_flow(put))
-        return causes is None or count.fault.key in causes or is_name_gone(put, ending)
+        return any(
+            name in self.new_names
+            or is_name_gone(put, count.ending)
+            or any(cause.is_of(name) for cause in self._causes_by_key.get(count.fault.key, ()))
+            for name in self.names(put)
+        )
 
     def accepted(self, counts: Iterable[EndingCount]) -> list[EndingCount]:
         return [count for count in counts if self.accepts(count)]
 
-    def names(self, put: Put) -> bool:
-        """Return whether a name of --accept matches a put."""
-        return any(names_put(pattern, put) for pattern in self._patterns)
+    def names(self, put: Put) -> list[str]:
+        """Return the names of --accept that match a put."""
+        return [pattern for pattern in self._patterns if names_put(pattern, put)]
 
-    def remembering(self, failures: Iterable[EndingCount]) -> "Tolerance":
-        """Add the causes of the named puts that fail for the first time."""
-        causes = defaultdict(set)
+    @property
+    def unmatched(self) -> list[str]:
+        """The values that have never matched a failure, and may be misspelled."""
+        # A lake of format 9 has only its causes to show that a name has matched.
+        return sorted(
+            value
+            for value in self.values - self.matched
+            if not any(cause.is_of(value) for cause in self.first_causes)
+        )
+
+    def with_options(self, values: Collection[str], rejected_share: float) -> "Tolerance":
+        """Begin a job. A name that comes back keeps the causes of its first job."""
+        names = frozenset(value for value in values if not is_key(value))
+        known = self.dropped_names.union(self._patterns) - self.new_names
+        return replace(
+            self,
+            values=frozenset(values),
+            rejected_share=rejected_share,
+            new_names=names - known,
+            dropped_names=known - names,
+        )
+
+    def remembering(
+        self, failures: Iterable[EndingCount], failed_opens: Iterable[Put] = ()
+    ) -> "Tolerance":
+        """End a job: give its new names the causes that their puts have, and no others ever."""
+        matched = set(self.matched)
+        causes = set(self.first_causes)
         for failure in failures:
-            if failure.put and self.names(failure.put):
-                causes[_flow(failure.put)].add(failure.fault.key)
-        found = {flow: frozenset(keys) for flow, keys in causes.items()}
-        return replace(self, first_causes={**found, **self.first_causes})
+            names = self.names(failure.put) if failure.put else []
+            matched.update(names, self._keys_for(failure))
+            for name in self.new_names.intersection(names):
+                causes.add(FirstCause(name, failure.fault.key))
+        for put in failed_opens:
+            matched.update(self.names(put))
+        return replace(
+            self, new_names=frozenset(), matched=frozenset(matched), first_causes=frozenset(causes)
+        )
+
+    def _keys_for(self, count: EndingCount) -> set[str]:
+        """Return the keys of --accept that cover a failure."""
+        own_keys = keys_of(count.fault, count.put)
+        keys = {key for key in own_keys if key in self.values}
+        if own_keys and count.put:
+            name = opened_name(count.put)
+            keys.update(key for key in self._long_keys if key_lists(key, count.fault, name))
+        return keys
+
+    @cached_property
+    def _causes_by_key(self) -> Mapping[str, list[FirstCause]]:
+        causes = defaultdict(list)
+        for cause in self.first_causes:
+            causes[cause.key].append(cause)
+        return causes
 
     @cached_property
     def _patterns(self) -> list[str]:
@@ -102,38 +169,42 @@ def keys_of(fault: Fault, put: Put | None) -> list[str]:
     return [fault_of_names(fault, [opened_name(put)]).key, fault.key]
 
 
-def _flow(put: Put) -> tuple[str, str]:
-    return put.qmgr, opened_name(put)
-
-
 def read_tolerance(lake: Lake) -> Tolerance:
     """Return what the latest daily job has stored."""
     if lake.memory is not None:
         return Tolerance()
-    values = set()
-    rejected_share = 0.0
-    causes = defaultdict(set)
-    for row in lake.in_memory(TOLERANCES.name).to_pylist():
-        match row[c.KIND]:
-            case ToleranceKind.ACCEPT:
-                values.add(row[_VALUE])
-            case ToleranceKind.REJECTED_SHARE:
-                rejected_share = float(row[_VALUE])
-            case ToleranceKind.FIRST_CAUSE:
-                causes[row[c.QMGR], row[c.OBJECT_NAME]].add(row[_VALUE])
-    first_causes = {flow: frozenset(keys) for flow, keys in causes.items()}
-    return Tolerance(frozenset(values), rejected_share, first_causes)
+    return tolerance_of_rows(lake.in_memory(TOLERANCES.name).to_pylist())
+
+
+def tolerance_of_rows(rows: Sequence[Row]) -> Tolerance:
+    def values_of(kind: ToleranceKind) -> frozenset[str]:
+        return frozenset(row[_VALUE] for row in rows if row[c.KIND] == kind)
+
+    return Tolerance(
+        values=values_of(ToleranceKind.ACCEPT),
+        rejected_share=max(map(float, values_of(ToleranceKind.REJECTED_SHARE)), default=0.0),
+        new_names=values_of(ToleranceKind.NEW_NAME),
+        dropped_names=values_of(ToleranceKind.DROPPED_NAME),
+        matched=values_of(ToleranceKind.MATCHED),
+        first_causes=frozenset(
+            FirstCause(row[c.OBJECT_NAME], row[_VALUE], row[c.QMGR] or "")
+            for row in rows
+            if row[c.KIND] == ToleranceKind.FIRST_CAUSE
+        ),
+    )
 
 
 def store_options(lake: Lake, values: Collection[str], rejected_share: float) -> None:
-    """Replace the previous job's options. The first causes stay, in case a name comes back."""
+    """Replace the previous job's options."""
     stored = read_tolerance(lake)
-    _store(lake, stored, Tolerance(frozenset(values), rejected_share, stored.first_causes))
+    _store(lake, stored, stored.with_options(values, rejected_share))
 
 
-def store_first_causes(lake: Lake, failures: Iterable[EndingCount]) -> None:
+def store_first_causes(
+    lake: Lake, failures: Iterable[EndingCount], failed_opens: Iterable[Put]
+) -> None:
     stored = read_tolerance(lake)
-    _store(lake, stored, stored.remembering(failures))
+    _store(lake, stored, stored.remembering(failures, failed_opens))
 
 
 def _store(lake: Lake, stored: Tolerance, wanted: Tolerance) -> None:
@@ -145,11 +216,21 @@ def _store(lake: Lake, stored: Tolerance, wanted: Tolerance) -> None:
 
 
 def _rows(tolerance: Tolerance) -> Iterator[Row]:
-    for value in sorted(tolerance.values):
-        yield {c.KIND: ToleranceKind.ACCEPT.value, _VALUE: value}
+    values_by_kind = {
+        ToleranceKind.ACCEPT: tolerance.values,
+        ToleranceKind.NEW_NAME: tolerance.new_names,
+        ToleranceKind.DROPPED_NAME: tolerance.dropped_names,
+        ToleranceKind.MATCHED: tolerance.matched,
+    }
+    for kind, values in values_by_kind.items():
+        for value in sorted(values):
+            yield {c.KIND: kind.value, _VALUE: value}
     if tolerance.rejected_share:
         yield {c.KIND: ToleranceKind.REJECTED_SHARE.value, _VALUE: str(tolerance.rejected_share)}
-    for (sender, name), keys in sorted(tolerance.first_causes.items()):
-        put = {c.QMGR: sender, c.OBJECT_NAME: name}
-        for key in sorted(keys):
-            yield {c.KIND: ToleranceKind.FIRST_CAUSE.value, _VALUE: key, **put}
+    for cause in sorted(tolerance.first_causes):
+        yield {
+            c.KIND: ToleranceKind.FIRST_CAUSE.value,
+            _VALUE: cause.key,
+            c.QMGR: cause.sender or None,
+            c.OBJECT_NAME: cause.name,
+        }
