@@ -20,7 +20,7 @@ from xdist.remote import Producer
 from xdist.scheduler import LoadScopeScheduling
 
 from clwl_spark.spark.conf import SMALL_WORK, with_settings
-from clwl_spark.spark.embedded import embedded_session
+from clwl_spark.spark.embedded import embedded_session, queries_released
 from clwl_spark.spark.local import spark_session
 
 # What commands show is as wide as a pipe's reader gets it, whatever the terminal.
@@ -105,6 +105,16 @@ def _default_logging() -> None:
     """Keep the log level of an earlier test's command from hiding this test's log lines."""
     structlog.reset_defaults()
     structlog.contextvars.clear_contextvars()
+
+
+@pytest.fixture(autouse=True)
+def _queries_released(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Free a test's own queries, which the embedded engine would keep until its session ends."""
+    if "spark" not in request.fixturenames:
+        yield
+        return
+    with queries_released(request.getfixturevalue("spark")):
+        yield
 
 
 @pytest.fixture

@@ -168,7 +168,7 @@ def _validate_state(state: object) -> DataFrame:
 
     is_other = F.max(~F.col(_VERSION).eqNullSafe(SENDER_STATE_VERSION)).alias("is_other")
     by_key = rows.groupBy(*_KEY).agg(F.count(F.lit(1)).alias("rows"), is_other)
-    unusual = by_key.where(f"rows > 1 OR is_other OR {HOP} > 1").collect()
+    unusual = by_key.where((F.col("rows") > 1) | F.col("is_other") | (F.col(HOP) > 1)).collect()
     for row in unusual:
         if row["is_other"]:
             raise InputError(

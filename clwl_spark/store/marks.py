@@ -256,6 +256,6 @@ def _growth(before: DataFrame, after: DataFrame) -> tuple[int, TimeRanges]:
     time = F.coalesce(F.unix_micros(c.PUT_TIME), F.lit(FIRST))
     second = (time - F.pmod(time, F.lit(SECOND))).alias("second")
     rows = after.select(second, F.lit(1).alias("rows")).union(before.select(second, F.lit(-1)))
-    gains = rows.groupBy("second").agg(F.sum("rows").alias("rows")).where("rows != 0")
+    gains = rows.groupBy("second").agg(F.sum("rows").alias("rows")).where(F.col("rows") != 0)
     ((count, first, last),) = gains.agg(F.sum("rows"), F.min("second"), F.max("second")).collect()
     return (count, TimeRanges.of([(first, last + SECOND)])) if count else (0, NEVER)

@@ -313,7 +313,7 @@ class Batch:
             return None
         duplicates = self.results.where(F.col(c.ERROR) == RejectError.DUPLICATE.value)
         if self.is_partial:  # The original may have been filtered out.
-            originals = self._input.messages.groupBy(*MESSAGE_KEY).count().where("count > 1")
+            originals = self._input.messages.groupBy(*MESSAGE_KEY).count().where(F.col("count") > 1)
         else:
             originals = routed_rows(self.results)
         return rows_not_in(duplicates, originals, MESSAGE_KEY).select(*MESSAGE_KEY)

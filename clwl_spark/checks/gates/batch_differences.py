@@ -187,7 +187,8 @@ class BatchComparison:
             .agg(F.sum("found").alias("copies"), F.sum(1 - F.col("found")).alias("due"))
         )
         detail = F.format_string("hop %s on %s has %s of %s copies", HOP, AT_QMGR, "copies", "due")
-        return arrivals.where("copies > 0 AND copies < due").withColumn(DETAIL, detail)
+        copies = F.col("copies")
+        return arrivals.where((copies > 0) & (copies < F.col("due"))).withColumn(DETAIL, detail)
 
     def _broken_paths(self) -> DataFrame:
         """Return the hops that are not on the queue managers that their message was sent to."""

@@ -61,7 +61,9 @@ def mismatches(
     expected = expected.select(*names)
     if counts_repeats:
         signed = found.withColumn("sign", F.lit(1)).union(expected.withColumn("sign", F.lit(-1)))
-        unexpected = signed.groupBy(*names).agg(F.sum("sign").alias("extra")).where("extra > 0")
+        unexpected = (
+            signed.groupBy(*names).agg(F.sum("sign").alias("extra")).where(F.col("extra") > 0)
+        )
     else:
         unexpected = rows_not_in(found, expected, names)
     return _with_closest_difference(

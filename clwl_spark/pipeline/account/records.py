@@ -309,7 +309,7 @@ def _assumes_binding(records: DataFrame, counts: Counts, paths_of: OpenPaths) ->
         F.max(is_guess | is_addressed).alias("binds"),
     )
     is_assumed = F.coalesce(F.col("binds") & (F.col("known") == 0), F.lit(False))
-    failing = messages.where("fails").join(targets, _TARGET, "left")
+    failing = messages.where(F.col("fails")).join(targets, _TARGET, "left")
     if not failing.agg(F.min(is_assumed)).collect()[0][0]:
         return False
     for snapshot, qmgr, name in failing.select(c.SNAPSHOT_ID, *_TARGET).distinct().collect():

@@ -96,7 +96,7 @@ class PathCounter:
         """Turn the results of `count` into rows for `paths` and `path_counts`."""
         totals = {**TOTALS, _CODES: "min"}
         if isinstance(counted, DataFrame):
-            sums = (F.expr(f"{total}({name})").alias(name) for name, total in totals.items())
+            sums = (F.call_function(total, name).alias(name) for name, total in totals.items())
             counted = checkpoint(counted.groupBy(*COUNT_KEY).agg(*sums))
             codes = counted.groupBy(PATH_ID).agg(F.min(_CODES)).toArrow()[1]
         else:

@@ -94,14 +94,16 @@ def has_current_plans(source: TableSource, snapshot_id: str, prefixes: Sequence[
 def is_same_content(topology: TopologyFrames, one: str, other: str) -> bool:
     """Whether two snapshots have the same topology rows. No key may be repeated in either."""
     # They do if each distinct row occurs exactly twice, once in each snapshot.
+    pair = [one, other]
     unpaired_rows = []
     for table in fields(topology):
         frame = getattr(topology, table.name)
         content = [name for name in frame.columns if name != c.SNAPSHOT_ID]
-        both = where(frame, lambda col: col(c.SNAPSHOT_ID).isin([one, other]))
+        both = where(frame, lambda col: col(c.SNAPSHOT_ID).isin(pair))
         rows = rows_at_hand(both)
         if rows is None:
-            unpaired_rows.append(both.groupBy(*content).count().where("count != 2").select("count"))
+            copies = both.groupBy(*content).count().select("count")
+            unpaired_rows.append(copies.where(F.col("count") != len(pair)))
             continue
         distinct_count = rows.group_by(content).aggregate([]).num_rows
         if rows.num_rows != 2 * distinct_count:
