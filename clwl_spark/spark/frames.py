@@ -328,7 +328,7 @@ class NamedFrames:
         self._names: list[str] = []
         self._arguments: dict[str, Any] = {}
         self._queries: dict[str, str] = {}
-        # Sail keeps the plan of each temporary view, with its inline rows, even after it is dropped.
+        # Sail keeps the plan of each temporary view, with its rows, even after it is dropped.
         self._has_views = not (is_lasting or is_embedded(spark) or may_be_restricted(spark))
 
     def add(self, name: str, frame: DataFrame) -> None:
