@@ -12,7 +12,7 @@ from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.traffic.dataframes import load_frame
 from clwl_spark.traffic.fingerprint import SOURCE
-from clwl_spark.traffic.model import FileOptions
+from clwl_spark.traffic.model import FileOptions, LoadWarning
 from clwl_spark.traffic.record_files import TraceNotes
 from clwl_spark.traffic.record_sources import NothingLoadedError
 from clwl_spark.traffic.summary import LoadSummary
@@ -58,6 +58,7 @@ def load_daily_frame(lake: Lake, messages: Frame, options: FileOptions) -> LoadS
         restarted=0,
         written=not loaded.already_loaded,
         unused={SOURCE: loaded.unused} if loaded.unused else {},
+        warnings=tuple(LoadWarning(SOURCE, 0, message) for message in loaded.warnings),
         reused=loaded.reused,
         renumbered=loaded.renumbered,
         loads={SOURCE: str(loaded.load_id)},

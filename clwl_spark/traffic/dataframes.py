@@ -45,9 +45,12 @@ from clwl_spark.tables import loading as t
 from clwl_spark.tables.normalize.by_spark import is_other_call, normalize
 from clwl_spark.tables.normalize.spellings import OPERATION
 from clwl_spark.tables.require import message_columns, unread_name
+from clwl_spark.tables.timestamps import FIRST, LAST, from_epoch_micros
 from clwl_spark.time_options import ALL_TIME, TimeOption, parse_time_option
+from clwl_spark.traffic.changed_values import note_changed_values
 from clwl_spark.traffic.closed_handles import last_marked_closes, mark_closes, with_separate_opens
 from clwl_spark.traffic.earlier_closes import store_added_closes, store_closes, with_earlier_closes
+from clwl_spark.traffic.equal_puts import note_equal_puts
 from clwl_spark.traffic.fingerprint import (
     HASHES,
     SOURCE,
@@ -68,14 +71,18 @@ from clwl_spark.traffic.kept.columns import (
     with_stored_types,
 )
 from clwl_spark.traffic.ledger import (
+    NewPart,
+    RecordTimes,
     current_loads,
     derive_load_id,
     load_transaction,
     read_loaded_contents,
 )
 from clwl_spark.traffic.linking.link import link_loads
+from clwl_spark.traffic.model import CountedFrame, FileOptions, LoadFile
 from clwl_spark.traffic.numbering import mark_late
 from clwl_spark.traffic.overlap import IDENTITY
+from clwl_spark.traffic.problems import Problems
 from clwl_spark.traffic.writing import write_rows
 
 _EMPTY_LOAD: Final = "empty"
@@ -114,6 +121,7 @@ class FrameLoadResult:
         repeated: rows that were skipped, because an earlier load supplied the same put.
         renumbered: queue managers whose put_seq restarts, and was prefixed with the put's minute.
         late: messages that clwl numbered after a later put of the lake, until it is restated.
+        warnings: about rows that may count twice, or whose kept values have changed.
     """
 
     messages: int
@@ -124,6 +132,7 @@ class FrameLoadResult:
     repeated: int = 0
     renumbered: Sequence[str] = ()
     late: int = 0
+    warnings: Sequence[str] = ()
 
     def to_json(self) -> dict[str, Any]:
         """Return the result of loading a DataFrame of messages as a JSON object."""
@@ -196,7 +205,7 @@ def load_frame(
         messages: it needs qmgr, put_time and object_name. Without put_seq, it is numbered.
         fields: column of `messages` -> the DataFrame's column.
         kept: the DataFrame's own columns to store with the messages.
-        keep_repeated: also load the rows that repeat an earlier load's puts.
+        keep_repeated: also load the rows with a stored message ID, and accept equal rows without.
 
     Raises:
         MissingColumnsError: a required column is missing, or a column has the wrong type.
@@ -225,8 +234,12 @@ def load_frame(
     contents = read_loaded_contents(lake)
     if not contents.has(batch.content, 0):
         store_types(lake, kept, changed_types(lake, kept, [(f"the {SOURCE}", kept_types)]))
-        return replace(_store_batch(lake, batch, keep_repeated=keep_repeated), unused=unused)
+        options = FileOptions(keep_repeated=keep_repeated, kept=kept)
+        return replace(_store_batch(lake, batch, options), unused=unused)
     load_id = contents.ids[batch.content]
+    if keep_repeated:
+        problems = Problems.read(lake)
+        problems.delete(problems.overlaps_of_loads([load_id]))
     # Closes are not part of the puts' fingerprint, which lakes store.
     if batch.closes is not None:
         store_added_closes(lake, load_id, batch.closes)
@@ -252,6 +265,13 @@ class _Batch:
     content: str
     has_calls: bool
     is_numbered: bool
+
+    @property
+    def times(self) -> RecordTimes | None:
+        ends = [time for sender in self.senders for time in (sender.first, sender.last)]
+        # Routing rejects a put whose time is missing or outside the calendar.
+        valid = [min(max(time, FIRST), LAST) for time in ends if time is not None]
+        return RecordTimes(*map(from_epoch_micros, (min(valid), max(valid)))) if valid else None
 
 
 def _read_batch(lake: Lake, data: DataFrame, kept_keys: Sequence[str]) -> _Batch:
@@ -279,14 +299,14 @@ def _read_batch(lake: Lake, data: DataFrame, kept_keys: Sequence[str]) -> _Batch
         content = fingerprint_closes(closes)
     else:
         content = fingerprint(lake, typed, count, sums[len(flags) : -1])
-    if is_numbered and count:
+    if count:
         loaded = (load[t.CONTENT] for load in current_loads(lake))
         content = with_kept_values(content, kept_keys, sums[-1], loaded)
     puts = frame.select(*MESSAGES.names)
     return _Batch(puts, senders, closes, content, OPERATION in given, is_numbered)
 
 
-def _store_batch(lake: Lake, batch: _Batch, *, keep_repeated: bool) -> FrameLoadResult:
+def _store_batch(lake: Lake, batch: _Batch, options: FileOptions) -> FrameLoadResult:
     """Write the puts and closes of a DataFrame that is not loaded yet."""
     load_id = derive_load_id(batch.content)
     count = sum(sender.rows for sender in batch.senders)
@@ -304,10 +324,29 @@ def _store_batch(lake: Lake, batch: _Batch, *, keep_repeated: bool) -> FrameLoad
             puts,
             batch.senders,
             load_id,
-            keep_repeated=keep_repeated,
+            keep_repeated=options.keep_repeated,
             fills_put_seq=batch.is_numbered,
         )
-        return _append_load(lake, new, batch)
+        warnings = _compare_with_lake(lake, batch, new, options)
+        return replace(_append_load(lake, new, batch), warnings=warnings)
+
+
+def _compare_with_lake(
+    lake: Lake, batch: _Batch, new: NewPuts, options: FileOptions
+) -> tuple[str, ...]:
+    """Store the doubts that a file with these rows would have, and return its warnings."""
+    file = LoadFile(SOURCE, NewPart(0, batch.content), 0, times=batch.times)
+    file.load_id = derive_load_id(batch.content)
+    file.frames = {MESSAGES.name: CountedFrame(batch.puts, new.count(MESSAGES.name))}
+    if not options.keep_repeated:
+        note_equal_puts(lake, [file], options.kept_types)
+    if file.overlaps:
+        Problems.read(lake).add_overlaps(file)
+    file.frames = dict(new.tables)
+    warnings = [*file.warnings, *note_changed_values(lake, file, options.kept_types)]
+    for warning in warnings:
+        structlog.get_logger().warning("repeated puts", load_id=file.load_id, why=warning.message)
+    return tuple(warning.message for warning in warnings)
 
 
 def _split_calls(
@@ -345,10 +384,11 @@ def _append_load(lake: Lake, new: NewPuts, batch: _Batch) -> FrameLoadResult:
     for name, rows in new.tables.items():
         write_rows(lake, name, rows, load_transaction(transaction_id))
     link_loads(lake, [load_id])
+    first, last = batch.times or (None, None)
     load = {
         t.CONTENT: content, t.BYTES: 0, t.FILE: SOURCE, t.LOAD_ID: load_id,
         t.TRANSACTION_ID: transaction_id, c.LOADED_AT: datetime.now(UTC),
-        t.NUMBERED: batch.is_numbered,
+        t.NUMBERED: batch.is_numbered, t.FIRST_RECORD: first, t.LAST_RECORD: last,
     }  # fmt: skip
     # A load of only closes needs a row too, so that it can be unloaded.
     written = [name for name in new.tables if new.count(name)] or [MESSAGES.name]

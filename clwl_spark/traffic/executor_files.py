@@ -36,7 +36,7 @@ from clwl_spark.traffic.frames import shared_numbers
 from clwl_spark.traffic.identity import identifying_bytes
 from clwl_spark.traffic.ledger import LoadedContents
 from clwl_spark.traffic.model import CountedFrame, FileOptions, LoadFile, RemotePuts
-from clwl_spark.traffic.overlap import IDENTITY, has_message_id, lacks_message_id
+from clwl_spark.traffic.overlap import MESSAGE, has_message_id, lacks_message_id
 from clwl_spark.traffic.record_sources import SourceFile, on_disk
 from clwl_spark.traffic.records.parts import HEAD_BYTES, read_or_map
 from clwl_spark.traffic.rewrites import may_meet_stored_puts
@@ -110,7 +110,7 @@ def why_driver_is_needed(lake: Lake, files: Sequence[LoadFile]) -> str:
     if len(with_ids) > 1:
         if any(file.part.earlier_loads for file in with_ids):
             return "some of them have grown since they were loaded"
-        same_puts = puts_of(with_ids).where(has_message_id()).groupBy(*IDENTITY)
+        same_puts = puts_of(with_ids).where(has_message_id()).groupBy(*MESSAGE)
         compared = same_puts.agg((F.min(LOAD_ID) != F.max(LOAD_ID)).alias("is_shared"))
         if not compared.where("is_shared").isEmpty():
             return "they repeat each other's puts"

@@ -56,9 +56,9 @@ def kept_hash() -> Column:
 
 
 def with_kept_values(content: str, keys: Iterable[str], total: int, loaded: Iterable[str]) -> str:
-    """Return the fingerprint of messages without a put_seq, given the `total` of `kept_hash`.
+    """Return the fingerprint of messages with kept columns, given the `total` of `kept_hash`.
 
-    Without numbers, two batches can differ only in the kept columns, such as two orders of one
+    Two batches can differ only in the kept columns, such as two orders of one
     second. But a batch that is loaded again with other --keep-columns is still the same. So the
     fingerprint has three parts: the values, the columns' names, and the end of `content`.
     """

@@ -24,9 +24,11 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
 from clwl_spark.tables.loading import LOAD_REJECTS
 from clwl_spark.tables.timestamps import from_epoch_micros
+from clwl_spark.traffic.changed_values import note_changed_values
 from clwl_spark.traffic.completion import Completion
 from clwl_spark.traffic.delta_tables import read_delta_folder
 from clwl_spark.traffic.earlier_closes import apply_earlier_closes, with_earlier_closes
+from clwl_spark.traffic.equal_puts import note_equal_puts
 from clwl_spark.traffic.executor_files import puts_of
 from clwl_spark.traffic.fetched_files import FetchedFiles
 from clwl_spark.traffic.file_reading import read_file
@@ -229,6 +231,8 @@ def _read_and_check(  # noqa: PLR0913
     assign_load_ids(inputs.large)
     for table in inputs.large:
         table.find_times()
+    if not options.keep_repeated:
+        note_equal_puts(lake, [file for file in inputs.files if file.fields], options.kept_types)
     if timeline is not None:
         timeline.reject_unusable_events(inputs.in_memory)
     if options.redact:
@@ -287,6 +291,7 @@ def _store(
     files = inputs.in_memory
     rejects = inputs.rejects
     skipped = [file.name for file in inputs.known]
+    notes = [note for file in files for note in note_changed_values(lake, file, options.kept_types)]
     new = _prepare_rows(lake, files, reading.loaded, options, timeline)
     if not options.dry_run:
         store_types(lake, options.kept, reading.kept_types)
@@ -320,6 +325,7 @@ def _store(
         warnings=(
             *_warn_of_columns_not_kept(reading, options),
             *inputs.warnings,
+            *notes,
             *warn_of_duplicate_put_seq(files, new.messages.restarted),
         ),
         reused=new.messages.reused,
@@ -361,6 +367,11 @@ def _load_large(
         shared = shared_numbers(new.tables[MESSAGES.name].frame)
     _count_by_file(files, new)
     tables = {name: new.tables[name] for file in files for name in file.frames}
+    # The files share one frame of repeats.
+    repeating = [file for file in files if file.repeated][:1]
+    notes = [
+        note for file in repeating for note in note_changed_values(lake, file, options.kept_types)
+    ]
     if not options.dry_run:
         if new.late_times:
             mark_late(lake, new.late_times)
@@ -383,7 +394,7 @@ def _load_large(
         late=summary.late + new.late,
         trace=replace(summary.trace, repeated=summary.trace.repeated + skipped),
         written=not options.dry_run,
-        warnings=(*summary.warnings, *duplicates),
+        warnings=(*summary.warnings, *notes, *duplicates),
         reused=summary.reused + new.reused,
         renumbered=sorted({*summary.renumbered, *new.renumbered}),
         loads={**summary.loads, **{file.name: file.load_id for file in files}},

@@ -84,6 +84,11 @@ class FileOptions:
     replace: bool = False
     kept: Sequence[KeptColumn] = ()
 
+    @property
+    def kept_types(self) -> dict[str, str]:
+        """The lake's type of each kept column; '' if it does not have the column yet."""
+        return {column.name: column.stored_type for column in self.kept}
+
 
 @dataclass(frozen=True, slots=True)
 class LoadWarning:
@@ -164,6 +169,7 @@ class LoadFile:
         has_put_seq: some puts in `frames` have a given put_seq.
         times: of its valid records, including repeated ones; None = unknown.
         replaces: the loads of its earlier versions, which it corrects.
+        versions: the loads that it was found to be a new version of.
         overlaps: the puts that are kept although they may be repeats, or may have been removed.
         doubts: for a source table, what a comparison with the lake could not settle.
         is_rewritten: it is a source table that has lost or changed rows since its first load.
@@ -198,6 +204,7 @@ class LoadFile:
     has_put_seq: bool = False
     times: RecordTimes | None = None
     replaces: Sequence[str] = ()
+    versions: Sequence[str] = ()
     overlaps: Sequence[Overlap] = ()
     doubts: list[Overlap] = field(default_factory=list)
     is_rewritten: bool = False
@@ -219,15 +226,33 @@ class LoadFile:
         tables = filter(None, map(self.rows.get, (MESSAGES.name, REPEATED_PUTS.name)))
         return sorted({name for puts in tables for name in puts[QMGR].unique().to_pylist()})
 
+    @property
+    def related_loads(self) -> set[str]:
+        """The loads that it continues or replaces, or about which it has a doubt already."""
+        doubted = (load_id for overlap in self.overlaps for load_id in overlap.load_ids)
+        return {*self.part.earlier_loads, *self.versions, *self.replaces, *doubted}
+
+    def add_overlap(self, overlap: Overlap) -> None:
+        """Record puts that may count twice, or may have been removed, and warn of them."""
+        problem = f"{overlap.puts:,} puts may repeat those of {overlap.file}, and count twice"
+        if overlap.kind == LoadProblem.DROPPED:
+            problem = f"{overlap.puts:,} puts of its earlier version are missing, and were kept"
+        remedy = (
+            f"If it replaces that input, run `clwl unload {' '.join(overlap.load_ids)}`. If the "
+            "puts of both are real, load it with --keep-repeated"
+        )
+        self.overlaps = [*self.overlaps, overlap]
+        self.warnings.append(LoadWarning(self.name, 0, f"{problem}. {remedy}"))
+
     def find_times(self) -> None:
-        """Set `times`. For a large table that takes a query, so it is done only for its rejects."""
+        """Set `times`. For a large table that takes a query."""
         parts = [
             RecordTimes.of_rows(table, rows)
             for table, rows in self.rows.items()
             if table not in OF_UNITS
         ]
         for rows in self.frames.values():
-            if self.rejects and rows.num_rows:
+            if rows.num_rows:
                 time = F.unix_micros(PUT_TIME)
                 (bounds,) = rows.frame.agg(F.min(time), F.max(time)).collect()
                 parts.append(RecordTimes(*map(from_epoch_micros, bounds)))

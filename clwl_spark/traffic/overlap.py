@@ -1,7 +1,9 @@
 """Find the puts that an earlier load already supplied.
 
-A put is identified by its queue manager, time, object and message ID. `rewrites` compares the rows
-without. Equal rows within one load are separate puts, because an application can reuse an ID, so
+A put is identified by its queue manager, time, object and message ID. If one source has only whole
+seconds, its put takes the other's time. `rewrites` and `equal_puts` compare the rows without an ID.
+
+Equal rows within one load are separate puts, because an application can reuse an ID, so
 copies are counted: if the lake has two and a load has three, one is new. A traced put that was
 backed out counts as a copy, so that a table of puts does not turn it into a message.
 
@@ -10,7 +12,7 @@ process, and a DataFrame is checked on its cluster.
 """
 
 from collections.abc import Iterator, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from functools import reduce
 from typing import Final
 
@@ -27,7 +29,7 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, PENDING_PUTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import COPIES, IS_BACKED_OUT, LINE, LOAD_ID
-from clwl_spark.tables.timestamps import FIRST, to_epoch_micros
+from clwl_spark.tables.timestamps import FIRST, SECOND, to_epoch_micros
 from clwl_spark.traffic.model import LoadFile
 from clwl_spark.traffic.spool import (
     Gatherer,
@@ -38,9 +40,11 @@ from clwl_spark.traffic.spool import (
     scratch_array,
     spool_tables,
     table_slices,
+    with_columns,
 )
 
 IDENTITY: Final = (c.QMGR, c.PUT_TIME, c.MESSAGE_ID, c.OBJECT_NAME)
+MESSAGE: Final = (c.QMGR, c.MESSAGE_ID, c.OBJECT_NAME)
 IS_REPEAT: Final = "is_repeat"
 _NO_ID: Final = r"^[\x00 ]*$"
 """MQMI_NONE, which an export shows when it records the MQMD from before the put."""
@@ -59,15 +63,15 @@ def skip_repeats(lake: Lake, files: Sequence[LoadFile]) -> int:
         return 0
     keys = [x.rows[MESSAGES.name].select(IDENTITY) for x in sources]
     period = pc.min_max(pa.concat_tables(keys)[c.PUT_TIME]).as_py()
+    first = period["min"] - timedelta(seconds=1)
+    last = period["max"] + timedelta(seconds=1)
     # The rows that a file had before it grew are its own, so they are not earlier copies.
     own_loads = pa.array([y for x in sources for y in x.part.earlier_loads], pa.string())
     stored = spool_tables(
         MESSAGES.arrow((*IDENTITY, LOAD_ID)),
-        read_rows_in_period(
-            lake, MESSAGES.name, (*IDENTITY, LOAD_ID), (period["min"], period["max"])
-        ),
+        read_rows_in_period(lake, MESSAGES.name, (*IDENTITY, LOAD_ID), (first, last)),
     )
-    backed_out = _read_backed_out(lake, files, to_epoch_micros(period["min"]))
+    backed_out = _read_backed_out(lake, files, to_epoch_micros(first))
     known = pa.concat_tables([stored.select(IDENTITY), *backed_out])
     if not known.num_rows and len(sources) == 1:
         return 0
@@ -77,12 +81,68 @@ def skip_repeats(lake: Lake, files: Sequence[LoadFile]) -> int:
         for x in sources
     ]
     whole = [pa.concat_tables([x.select(IDENTITY), y]) for x, y in zip(before, keys, strict=True)]
+    for at, times in _aligned_times([known, *whole]).items():
+        file = sources[at - 1]
+        if file.fields:
+            whole[at - 1] = with_columns(whole[at - 1], {c.PUT_TIME: times})
+            new_times = {c.PUT_TIME: times[before[at - 1].num_rows :]}
+            file.rows[MESSAGES.name] = with_columns(file.rows[MESSAGES.name], new_times)
     copies = _copies_of_repeats([known, *whole])[1:]
     return sum(
         file.skip_puts(counts[old.num_rows :])
         for file, counts, old in zip(sources, copies, before, strict=True)
         if file.fields
     )
+
+
+def _aligned_times(sources: Sequence[pa.Table]) -> dict[int, pa.Array]:
+    """Give each put the time that an earlier source has for it, if one of them is a whole second.
+
+    An ID that occurs twice in one source is reused, and its time must match exactly.
+
+    Returns:
+        The put times of the sources that change, by their position.
+    """
+    keys = pa.concat_tables(sources)
+    micros = keys[c.PUT_TIME].cast(pa.int64()).to_numpy()
+    is_whole = micros % SECOND == 0
+    if is_whole.all() or not is_whole.any():
+        return {}
+    coarse_ids = keys[c.MESSAGE_ID].filter(is_whole).drop_null().unique()
+    rows = np.flatnonzero(pc.is_in(keys[c.MESSAGE_ID], coarse_ids).to_numpy())
+    part = keys.take(rows)
+    ends = np.cumsum([source.num_rows for source in sources])
+    codes = {name: pc.index_in(part[name], part[name].unique()).to_numpy() for name in MESSAGE}
+    puts = pd.DataFrame({**codes, "time": micros[rows]})
+    puts["source"] = np.searchsorted(ends, rows, "right")
+    puts["is_reused"] = puts.duplicated([*MESSAGE, "source"]) | lacks_message_id(part)
+
+    same = puts.groupby([*MESSAGE], sort=False)
+    first = same["time"].transform("first")
+    is_near = (puts["time"] - first).abs() < SECOND
+    differs_in_precision = (puts["time"] % SECOND == 0) != (first % SECOND == 0)
+    is_moved = (is_near & differs_in_precision & ~same["is_reused"].transform("any")).to_numpy()
+    micros = micros.copy()
+    micros[rows[is_moved]] = first[is_moved]
+    times = np.split(micros, ends[:-1])
+    kind = keys[c.PUT_TIME].type
+    return {int(at): pa.array(times[at], kind) for at in puts["source"][is_moved].unique()}
+
+
+def _with_aligned_times(puts: DataFrame, stored: DataFrame) -> DataFrame:
+    """Do what `_aligned_times` does, for a DataFrame."""
+    single = stored.groupBy(*MESSAGE).agg(
+        F.min(c.PUT_TIME).alias("stored_time"), F.count(F.lit(1)).alias("stored")
+    )
+    rows = puts.join(single.where(F.col("stored") == 1), [*MESSAGE], "left")
+    time = F.unix_micros(c.PUT_TIME)
+    stored_time = F.unix_micros("stored_time")
+    is_near = F.abs(time - stored_time) < SECOND
+    differs_in_precision = (time % SECOND == 0) != (stored_time % SECOND == 0)
+    is_single = F.count(F.lit(1)).over(Window.partitionBy(*MESSAGE)) == 1
+    is_moved = is_near & differs_in_precision & is_single
+    aligned = F.when(is_moved, F.col("stored_time")).otherwise(F.col(c.PUT_TIME))
+    return rows.withColumn(c.PUT_TIME, aligned).select(*puts.columns)
 
 
 def backed_out_puts(lake: Lake, since: int = FIRST) -> DataFrame:
@@ -129,6 +189,7 @@ def mark_repeats(
         period: the first and last microsecond of the puts that have a message ID.
         earlier_loads: loads of the same source table, whose rows do not count as earlier copies.
     """
+    period = (period[0] - SECOND + 1, period[1] + SECOND - 1)
     known = []
     if lake.exists(MESSAGES.name):
         known.append(lake.read_from(MESSAGES.name, {c.PUT_TIME: period[0]}))
@@ -143,6 +204,7 @@ def mark_repeats(
     if stored.isEmpty():
         return None
     is_own = F.coalesce(F.col(LOAD_ID).isin([*earlier_loads]), F.lit(False))
+    puts = _with_aligned_times(puts, stored.where(~is_own) if earlier_loads else stored)
     own = F.count(F.when(is_own, 1)) if earlier_loads else F.lit(0)
     counted = stored.groupBy(*IDENTITY).agg(F.count(F.lit(1)).alias("stored"), own.alias("own"))
     same = Window.partitionBy(*IDENTITY)

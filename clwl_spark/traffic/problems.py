@@ -119,6 +119,10 @@ class Problems:
             rows += _overlap_rows(file)
         self._store(rows)
 
+    def add_overlaps(self, file: LoadFile) -> None:
+        """Store the puts in doubt of an input that has no other problems."""
+        self._store(list(_overlap_rows(file)))
+
     def note_replacing(self, file: LoadFile) -> None:
         """Record the loads that a file is about to replace. `settle` deletes the record.
 
@@ -142,8 +146,11 @@ class Problems:
 
     def overlaps_of(self, file: LoadFile) -> list[Row]:
         """Return the overlaps that were found when a file, or its start, was loaded."""
+        return self.overlaps_of_loads(file.part.earlier_loads)
+
+    def overlaps_of_loads(self, load_ids: Sequence[str]) -> list[Row]:
         overlaps = (row for row in self.stored if row[c.KIND] in _OVERLAPS)
-        return [row for row in overlaps if row[LOAD_ID] in file.part.earlier_loads]
+        return [row for row in overlaps if row[LOAD_ID] in load_ids]
 
     def pass_on(self, successors: Mapping[str, Sequence[str]]) -> None:
         """Copy the overlaps of leaving loads to the loads that take over their puts."""
@@ -251,7 +258,7 @@ def _overlap_rows(file: LoadFile) -> Iterator[Row]:
     for overlap in (*file.overlaps, *file.doubts):
         period = TimeSpan.including(*map(from_epoch_micros, (overlap.first, overlap.last)))
         problem = {c.KIND: overlap.kind.value, ROWS: overlap.puts, c.REASON: overlap.file}
-        for load_id in overlap.load_ids:
+        for load_id in overlap.load_ids or [file.load_id]:
             yield _row(file, period, problem | {REPEATS: load_id})
 
 

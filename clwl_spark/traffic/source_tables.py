@@ -37,6 +37,7 @@ from clwl_spark.tables import loading as t
 from clwl_spark.tables.loading import LoadProblem
 from clwl_spark.tables.runs import ChangeKind
 from clwl_spark.tables.timestamps import DAY, to_epoch_micros
+from clwl_spark.traffic.changed_values import changed_values_warning
 from clwl_spark.traffic.ledger import LoadedContents, absolute_name, is_same_file
 from clwl_spark.traffic.model import CountedFrame, FileOptions, LoadFile, LoadWarning, Overlap
 from clwl_spark.traffic.record_files import has_microsecond_times
@@ -224,7 +225,7 @@ class TableReader(Generic[Rows]):
         for part in parts.values():  # The newest version may have no value of a kept column.
             types = {name: type_ for name, type_ in part.kept_types.items() if type_}
             file.kept_types = {**file.kept_types, **types}
-        comparison = self._compare(file, parts, times)
+        comparison = self._compare(file, parts, times, history)
         if comparison.stored:
             self._continue_earlier_loads(file)
         has_lost_versions = len(parts) < len(read) or (history is None and file.part.start > 0)
@@ -246,7 +247,11 @@ class TableReader(Generic[Rows]):
         return self._stored(times).isEmpty()
 
     def _compare(
-        self, file: LoadFile, parts: Mapping[int, LoadFile], times: TimeRanges
+        self,
+        file: LoadFile,
+        parts: Mapping[int, LoadFile],
+        times: TimeRanges,
+        history: History | None,
     ) -> Comparison:
         """Compare the puts of some versions with the lake, and give `file` the new ones."""
         # The lake no longer knows which puts it had before its horizon.
@@ -265,9 +270,13 @@ class TableReader(Generic[Rows]):
             without_ids = dict.fromkeys((c.MESSAGE_ID, c.GROUP_ID), F.lit(None).cast("binary"))
             puts = puts.withColumns(without_ids)
             stored = stored.withColumns(without_ids)
-        comparison = compare_puts(puts, stored, self.source.version)
+        # The log counts the rows of a series, and not its puts.
+        inserted = history.inserted if history and COUNT not in file.fields else None
+        comparison = compare_puts(
+            puts, stored, self.source.version, kept_types=self.options.kept_types, inserted=inserted
+        )
 
-        count = comparison.new.puts if comparison.new else 0
+        count = comparison.count
         file.loaded_before += max(file.counts.get(MESSAGES.name, 0) - count, 0)
         if is_large and count:
             new_puts = CountedFrame(comparison.new_puts.drop(VERSION), count)
@@ -337,6 +346,8 @@ class TableReader(Generic[Rows]):
         *,
         may_have_gap: bool,
     ) -> None:
+        if comparison.relabelled:
+            file.warnings.append(changed_values_warning(file.name, comparison.relabelled.puts))
         doubts = {LoadProblem.CHANGED: comparison.changed}
         if not self.options.keep_repeated:
             excess = None if COUNT in file.fields else self._excess(comparison.new, history)

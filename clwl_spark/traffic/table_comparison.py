@@ -1,10 +1,12 @@
 """Compare the puts in some versions of a source table with those that it supplied before.
 
 A put is identified by its queue manager, its time, and its message ID or else its given put_seq.
-Equal puts are counted: if the lake has two and the table has three, one is new. Both engines run
-these queries, and only totals are collected.
+Without an ID, rows that differ in a value are different puts, unless the table's log shows an
+update. Equal puts are counted: if the lake has two and the table has three, one is new. Both
+engines run these queries, and only totals are collected.
 """
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
@@ -16,21 +18,22 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LINE
 from clwl_spark.tables.routing import KEPT_VALUES
 from clwl_spark.tables.timestamps import HOUR
+from clwl_spark.traffic.distinctions import DETAILS, kept_cells, with_shared_values
 from clwl_spark.traffic.numbering import given_put_seq
 from clwl_spark.traffic.overlap import has_message_id
 
 VERSION: Final = "_version"
 """The table version that a put was read from. It is null for a stored put."""
-_VALUES: Final = (
-    c.OBJECT_NAME, c.OBJECT_QMGR, c.APPLICATION, c.BIND, c.GROUP_ID, c.PERSISTENT, c.MSG_LENGTH,
-)  # fmt: skip
+_VALUES: Final = (c.OBJECT_NAME, *DETAILS)
 COMPARED: Final = (c.QMGR, c.PUT_TIME, c.MESSAGE_ID, c.PUT_SEQ, KEPT_VALUES, *_VALUES)
 
 _ID: Final = "_id"
 _NUMBER: Final = "_number"
+_KEPT: Final = "_kept"
 _MATCH: Final = "_match"
-"""_SAME or _CHANGED, once a put has a counterpart on the other side."""
+"""_SAME, _RELABELLED or _CHANGED, once a put has a counterpart on the other side."""
 _SAME: Final = "same"
+_RELABELLED: Final = "relabelled"
 _CHANGED: Final = "changed"
 
 
@@ -51,7 +54,8 @@ class Comparison:
         stored: the puts that the lake has for the period.
         known: the puts of the newest version that are stored, with the same values or others.
         changed: the stored puts that the table now has with other values.
-        moved: the new puts that may be earlier ones with a corrected time, sender or number.
+        relabelled: the stored puts of which only kept values have changed.
+        moved: the new puts that may be earlier ones with a corrected value.
     """
 
     new_puts: DataFrame
@@ -59,48 +63,88 @@ class Comparison:
     stored: Tally | None
     known: Tally | None
     changed: Tally | None
+    relabelled: Tally | None
     moved: Tally | None
 
+    @property
+    def count(self) -> int:
+        """The number of new puts."""
+        return self.new.puts if self.new else 0
 
-def compare_puts(puts: DataFrame, stored: DataFrame, newest_version: int) -> Comparison:
+
+def compare_puts(
+    puts: DataFrame,
+    stored: DataFrame,
+    newest_version: int,
+    *,
+    kept_types: Mapping[str, str],
+    inserted: int | None,
+) -> Comparison:
     """Find the puts that are not stored.
 
     Args:
         puts: all puts of some period in each version, with the columns COMPARED, VERSION and LINE.
         stored: the columns COMPARED of the puts that the table supplied for that period.
+        inserted: the number of new rows according to the table's log; None = unknown.
     """
     # The windows all partition by these columns first, so the rows are shuffled once.
-    rows = puts.unionByName(stored, allowMissingColumns=True).repartition(c.QMGR, c.PUT_TIME)
-    rows = _in_their_newest_version(_with_keys(rows))
-    rows = rows.withColumn(_MATCH, F.lit(None).cast("string"))
+    place = (c.QMGR, c.PUT_TIME)
+    rows = puts.unionByName(stored, allowMissingColumns=True).repartition(*place)
+    rows = with_shared_values(rows, _KEPT, kept_cells(kept_types), place=place, source=VERSION)
+    rows = _with_keys(rows)
+    as_inserts = _compare(rows, newest_version, has_updates=False)
+    if inserted is None or as_inserts.count <= inserted:
+        return as_inserts
+    # More rows are unknown than were inserted, so some were updated.
+    as_updates = _compare(rows, newest_version, has_updates=True)
+    return as_updates if as_updates.count >= inserted else as_inserts
 
+
+def _compare(rows: DataFrame, newest_version: int, *, has_updates: bool) -> Comparison:
+    """Pair the rows. Only with `has_updates` can a put without an ID have changed its values."""
     is_stored = F.isnull(VERSION)
     has_id = F.isnotnull(_ID)
+    can_change = has_id | F.lit(has_updates)
+    rows = _in_their_newest_version(rows, F.when(~can_change, F.col(_KEPT)))
+    rows = rows.withColumn(_MATCH, F.lit(None).cast("string"))
+
     # The lake numbers the puts that come without a put_seq, so theirs cannot be compared.
     may_differ_in_number = is_stored | has_id | F.isnull(_NUMBER)
-    rows = _pair(rows, (_ID, _NUMBER, *_VALUES), _SAME, is_stored | F.isnotnull(_NUMBER))
-    # Kept columns can change, so they only show which of several equal puts is the new one.
-    rows = _pair(rows, (_ID, KEPT_VALUES, *_VALUES), _SAME, may_differ_in_number)
-    rows = _pair(rows, (_ID, *_VALUES), _SAME, may_differ_in_number)
+    rows = _pair(rows, (_ID, _NUMBER, _KEPT, *_VALUES), _SAME, is_stored | F.isnotnull(_NUMBER))
+    rows = _pair(rows, (_ID, _KEPT, *_VALUES), _SAME, may_differ_in_number)
     # A put can gain its ID later, and earlier releases dropped an ID that was not hexadecimal.
-    rows = _pair(rows, _VALUES, _SAME, is_stored != has_id)
+    rows = _pair(rows, (_KEPT, *_VALUES), _SAME, is_stored != has_id)
+    rows = _pair(rows, (_ID, _NUMBER, *_VALUES), _RELABELLED, is_stored | F.isnotnull(_NUMBER))
+    rows = _pair(rows, (_ID, *_VALUES), _RELABELLED, may_differ_in_number)
     rows = _pair(rows, (_ID, _NUMBER), _CHANGED, F.lit(True))
     rows = _pair(rows, (_ID,), _CHANGED, may_differ_in_number)
     rows = checkpoint(rows, on_disk=True)
 
-    is_new = ~is_stored & F.isnull(_MATCH)
+    is_known = F.col(_MATCH).eqNullSafe(_SAME) | (F.isnotnull(_MATCH) & can_change)
+    is_new = ~is_stored & ~is_known
     is_newest = F.col(VERSION) == newest_version
     (totals,) = rows.agg(
         _tally(is_new),
         _tally(is_stored),
-        _tally(is_newest & F.isnotnull(_MATCH)),
-        _tally(is_stored & (F.col(_MATCH) == _CHANGED)),
+        _tally(is_newest & is_known),
+        _tally(is_stored & is_known & (F.col(_MATCH) == _CHANGED)),
+        _tally(is_stored & is_known & (F.col(_MATCH) == _RELABELLED)),
+        _tally(is_new & F.isnotnull(_MATCH)),
         _tally(is_newest),
     ).collect()
-    new, old, known, changed, newest = (Tally(*total) if total[0] else None for total in totals)
+    tallies = (Tally(*total) if total[0] else None for total in totals)
+    new, old, known, changed, relabelled, similar, newest = tallies
     moved = _find_moved(rows, newest_version, newest.first) if new and newest else None
-    new_puts = rows.where(is_new).drop(_ID, _NUMBER, _MATCH)
-    return Comparison(new_puts, new, old, known, changed, moved)
+    new_puts = rows.where(is_new).drop(_ID, _NUMBER, _KEPT, _MATCH)
+    return Comparison(new_puts, new, old, known, changed, relabelled, _sum(similar, moved))
+
+
+def _sum(tally: Tally | None, other: Tally | None) -> Tally | None:
+    if not (tally and other):
+        return tally or other
+    return Tally(
+        tally.puts + other.puts, min(tally.first, other.first), max(tally.last, other.last)
+    )
 
 
 def has_equal_puts(puts: DataFrame) -> bool:
@@ -119,9 +163,10 @@ def _identity() -> list[Column]:
     return [F.col(c.QMGR), F.col(c.PUT_TIME), F.col(_ID), number]
 
 
-def _in_their_newest_version(rows: DataFrame) -> DataFrame:
+def _in_their_newest_version(rows: DataFrame, distinction: Column) -> DataFrame:
     """Keep the stored puts, and each of the table's puts as the last version with it has it."""
-    rows = rows.withColumn("_newest", F.max(VERSION).over(Window.partitionBy(*_identity())))
+    same_put = Window.partitionBy(*_identity(), distinction)
+    rows = rows.withColumn("_newest", F.max(VERSION).over(same_put))
     return rows.where(F.isnull(VERSION) | (F.col(VERSION) == F.col("_newest"))).drop("_newest")
 
 

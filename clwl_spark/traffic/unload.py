@@ -8,11 +8,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime
+from functools import reduce
 from pathlib import Path
 from typing import Any, Final
 
 import pyarrow as pa
-from pyspark.sql import DataFrame, Window
+from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeStateError, UsageError, first_names
@@ -20,6 +21,7 @@ from clwl_spark.pipeline.backlogs.corrections.records import is_on_dead_letter_q
 from clwl_spark.pipeline.backlogs.release import unapplied_records
 from clwl_spark.pipeline.ledger.journal import record_changed
 from clwl_spark.pipeline.ledger.staleness import changing_messages, stale_causes
+from clwl_spark.pipeline.views.kept_columns import read_kept_types
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.input_files import find_sources
 from clwl_spark.spark.frames import frame_from_rows
@@ -43,13 +45,14 @@ from clwl_spark.tables import loading as t
 from clwl_spark.tables.timestamps import DAY, format_timestamp, from_epoch_micros
 from clwl_spark.traffic.backouts import apply_backouts
 from clwl_spark.traffic.delta_tables import separate_delta_tables, version_hashes
+from clwl_spark.traffic.distinctions import kept_cells, with_shared_values
 from clwl_spark.traffic.identity import identifying_bytes
 from clwl_spark.traffic.ledger import current_loads, prefix_hashes
 from clwl_spark.traffic.linking.link import link_loads
 from clwl_spark.traffic.listed_backouts import restore_listed_puts
 from clwl_spark.traffic.model import OF_UNITS
 from clwl_spark.traffic.numbering import PREFIXED
-from clwl_spark.traffic.overlap import IDENTITY
+from clwl_spark.traffic.overlap import IDENTITY, has_message_id
 from clwl_spark.traffic.problems import Problems
 from clwl_spark.traffic.records.parts import read_or_map
 from clwl_spark.traffic.tabular.containers import Unpacker
@@ -57,6 +60,7 @@ from clwl_spark.traffic.tabular.file_table import replace_surrogates
 from clwl_spark.traffic.writing import WITH_LOAD_ID
 
 _MAX_LISTED: Final = 5
+_OWN_VALUES: Final = "own_values"
 _OLD: Final = {c.PUT_SEQ: "old_put_seq", t.LOAD_ID: "old_load_id"}
 
 
@@ -302,6 +306,10 @@ def _supplied_by_others(lake: Lake, leaving: DataFrame, ids: Sequence[str]) -> D
         .join(leaving.select(*same), same, "left_semi")
         for table in (REPEATED_PUTS, MESSAGES)
     )
+    kept = kept_cells(read_kept_types(lake))
+    if kept:
+        leaving, repeats, remaining = _with_own_values([leaving, repeats, remaining], same, kept)
+        same = [*same, _OWN_VALUES]
     loads = lake.read(LOADS.name).groupBy(t.LOAD_ID).agg(F.min(c.LOADED_AT).alias(c.LOADED_AT))
     put = Window.partitionBy(*same)
     order = put.orderBy(F.desc(t.COPIES), c.LOADED_AT, t.LOAD_ID, c.PUT_SEQ)
@@ -321,6 +329,20 @@ def _supplied_by_others(lake: Lake, leaving: DataFrame, ids: Sequence[str]) -> D
     return checkpoint(
         replacements.select(*(x for x in MESSAGES.names if x != c.RECORDED_ROUTE), *_OLD.values())
     )
+
+
+def _with_own_values(
+    parts: Sequence[DataFrame], same: Sequence[str], kept: Sequence[Column]
+) -> list[DataFrame]:
+    """Add the kept values that tell puts without an ID apart: none may stand in for another."""
+    marked = [part.withColumn("part", F.lit(at)) for at, part in enumerate(parts)]
+    rows = reduce(lambda rows, more: rows.unionByName(more, allowMissingColumns=True), marked)
+    cells = [F.when(~F.coalesce(has_message_id(), F.lit(False)), cell) for cell in kept]
+    rows = checkpoint(with_shared_values(rows, _OWN_VALUES, cells, place=same, source="part"))
+    return [
+        rows.where(F.col("part") == at).select(*part.columns, _OWN_VALUES)
+        for at, part in enumerate(parts)
+    ]
 
 
 def _remove_rows(

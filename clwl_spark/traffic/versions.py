@@ -1,14 +1,13 @@
-"""Decide whether a table of puts is a new version of an earlier one, from their rows.
+"""Decide whether a table of puts is a new version of an earlier file of its name.
 
 A name proves nothing, because many sites reuse one. Without message IDs, neither do equal rows: a
 busy application has a put in every second, so it seems to contain all puts of a quiet one. A file
 is a new version only if the two agree in both directions. If they are alike but do not agree, both
-are kept, and the result is an `Overlap`.
+are kept, and the result is an `Overlap`. Rows that differ in a kept column are different puts.
 """
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from enum import IntEnum
 from functools import cached_property
 from typing import Final
 
@@ -19,20 +18,23 @@ import pyarrow.compute as pc
 
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LoadProblem
+from clwl_spark.tables.routing import KEPT_VALUES
 from clwl_spark.tables.timestamps import FIRST
+from clwl_spark.traffic.distinctions import DETAILS
 from clwl_spark.traffic.model import Overlap
 from clwl_spark.traffic.overlap import IDENTITY, lacks_message_id
 from clwl_spark.traffic.spool import Mask
 
-_DETAILS: Final = (c.APPLICATION, c.OBJECT_QMGR, c.BIND, c.GROUP_ID, c.PERSISTENT, c.MSG_LENGTH)
-COMPARED_COLUMNS: Final = (*IDENTITY, *_DETAILS)
+COMPARED_COLUMNS: Final = (*IDENTITY, *DETAILS, KEPT_VALUES)
 
 _TIME: Final = "time"
 _LACKS_ID: Final = "lacks_id"
 _STREAM: Final = "stream"
 """The hash of a put's queue manager and object."""
+_MOMENT: Final = "moment"
+"""The hash of its queue manager, time and message ID."""
 _CALL: Final = "call"
-"""The hash of its queue manager, time and message ID, which a repair does not change."""
+"""That, and the kept values of a put without a message ID. A repair does not change it."""
 _PUT: Final = "put"
 """That, and its object."""
 _ROW: Final = "row"
@@ -46,18 +48,9 @@ _SEVERAL_TIMES: Final = 3
 _MANY_TIMES: Final = 10
 
 
-class Kinship(IntEnum):
-    """How an earlier file is related to the one that is being loaded."""
-
-    SAME_LOAD = 0
-    OTHER_NAME = 1
-    SAME_NAME = 2
-    SAME_PATH = 3
-
-
 @dataclass(frozen=True, eq=False)
 class EarlierLoad:
-    """A load that has puts in a file's period.
+    """A load of a file's name that has puts in its period.
 
     Attributes:
         puts: the messages that it supplied in that period, from `hash_puts`.
@@ -67,7 +60,6 @@ class EarlierLoad:
 
     load_id: str
     file: str
-    kinship: Kinship
     puts: pd.DataFrame
     is_covered: bool = False
     rejected: int = 0
@@ -80,24 +72,38 @@ class Decision:
     Attributes:
         copies: for each put that is to be skipped, how often the file has it; 0 for the others.
         replaces: the loads to unload. The file must then be compared again.
+        versions: the loads that the file is a new version of.
     """
 
     copies: np.ndarray
     replaces: list[str] = field(default_factory=list)
+    versions: list[str] = field(default_factory=list)
     overlaps: list[Overlap] = field(default_factory=list)
 
 
-def hash_puts(puts: pa.Table) -> pd.DataFrame:
+def kept_cell(puts: pa.Table, key: str) -> pa.ChunkedArray:
+    """Return each put's value of a kept column, as it is written in `kept_values`."""
+    # Within a value, each quote follows a backslash.
+    member = rf'[{{,]"{key}":"(?P<value>(?:[^"\\]|\\.)*)"'
+    return pc.struct_field(pc.extract_regex(puts[KEPT_VALUES], member), "value")
+
+
+def hash_puts(puts: pa.Table, kept_keys: Sequence[str] = ()) -> pd.DataFrame:
     """Reduce rows with the `COMPARED_COLUMNS` to the numbers that `decide` needs."""
     lacks_id = lacks_message_id(puts)
-    call = _hash_columns(puts, (c.QMGR, c.PUT_TIME, c.MESSAGE_ID))
+    moment = _hash_columns(puts, (c.QMGR, c.PUT_TIME, c.MESSAGE_ID))
+    call = moment
+    if kept_keys:
+        kept = pa.table({key: kept_cell(puts, key) for key in kept_keys})
+        call = moment ^ np.where(lacks_id, _hash_columns(kept, kept_keys), np.uint64(0))
     stream = _hash_columns(puts, (c.QMGR, c.OBJECT_NAME))
-    details = np.where(lacks_id, _hash_columns(puts, _DETAILS), np.uint64(0))
+    details = np.where(lacks_id, _hash_columns(puts, DETAILS), np.uint64(0))
     return pd.DataFrame(
         {
             _TIME: puts[c.PUT_TIME].cast(pa.int64()).to_numpy(),
             _LACKS_ID: lacks_id,
             _STREAM: stream,
+            _MOMENT: moment,
             _CALL: call,
             _PUT: call ^ stream,
             _ROW: call ^ stream ^ details,
@@ -132,31 +138,25 @@ def _hash_columns(puts: pa.Table, names: Sequence[str]) -> np.ndarray:
 def decide(
     puts: pd.DataFrame, loads: Sequence[EarlierLoad], *, trusts_name: bool = False
 ) -> Decision:
-    """Compare a file's puts with the earlier loads of its period.
+    """Compare a file's puts with the earlier loads of its name and period.
 
     Args:
         puts: from `hash_puts`, with the rows' positions as the index.
         trusts_name: the user says that a similar file of the same name is an earlier version.
     """
     decision = Decision(np.zeros(len(puts), dtype=np.int64))
-    by_file: dict[tuple[Kinship, str], list[EarlierLoad]] = {}
-    for load in sorted(loads, key=lambda load: (-load.kinship, -len(load.puts), load.load_id)):
-        if load.puts[_CALL].isin(puts[_CALL]).any():
-            name = "" if load.kinship == Kinship.SAME_PATH else load.file
-            by_file.setdefault((load.kinship, name), []).append(load)
-
-    for (kinship, _), of_file in by_file.items():
-        is_trusted = trusts_name and kinship >= Kinship.SAME_NAME
-        pool = _find_pool(puts[decision.copies == 0], of_file)
-        groups = [[load] for load in of_file if load not in pool]
-        for group in [pool, *groups] if pool else groups:
-            match = _Match(puts[decision.copies == 0], group)
-            if is_trusted:
-                _take_as_version(decision, puts, match)
-            elif kinship == Kinship.SAME_PATH and group is pool and match.is_version:
-                _accept_version(decision, puts, match)
-            else:
-                _note_overlap(decision, LoadProblem.REPEATED, group, _suspected_repeats(match))
+    loads = [load for load in loads if load.puts[_MOMENT].isin(puts[_MOMENT]).any()]
+    loads.sort(key=lambda load: (-len(load.puts), load.load_id))
+    pool = _find_pool(puts, loads)
+    groups = [[load] for load in loads if load not in pool]
+    for group in [pool, *groups] if pool else groups:
+        match = _Match(puts[decision.copies == 0], group)
+        if trusts_name:
+            _take_as_version(decision, puts, match)
+        elif group is pool and match.is_version:
+            _accept_version(decision, puts, match)
+        else:
+            _note_overlap(decision, LoadProblem.REPEATED, group, _suspected_repeats(match))
     return decision
 
 
@@ -204,6 +204,11 @@ class _Match:
         self.changed = only_stored[has_counterpart]
         self.dropped = only_stored[~has_counterpart]
         self.added = only_new[~_has_copy(only_new, only_stored, _CALL)]
+
+    @property
+    def relabelled(self) -> pd.DataFrame:
+        """The added puts that may be dropped ones with another kept value."""
+        return self.added[_has_copy(self.added, self.dropped, _MOMENT)]
 
     @cached_property
     def _missing(self) -> pd.DataFrame:
@@ -264,6 +269,7 @@ class _Match:
 def _accept_version(decision: Decision, puts: pd.DataFrame, match: _Match) -> None:
     """Skip the puts that a new version repeats, and replace the loads that it has in full."""
     _skip(decision, puts, match.shared)
+    decision.versions += [load.load_id for load in match.loads]
     has_grown = puts[_TIME].max() > match.stored[_TIME].max()
     left = []
     for load in match.loads:
@@ -275,10 +281,12 @@ def _accept_version(decision: Decision, puts: pd.DataFrame, match: _Match) -> No
         elif is_changed or is_dropped:
             left.append(load)
 
-    if not match.changed.empty:
-        _note_overlap(decision, LoadProblem.REPEATED, left, match.changed)
+    _note_overlap(
+        decision, LoadProblem.REPEATED, left, pd.concat([match.changed, match.relabelled])
+    )
     # If many puts are missing, the file is a partial export. A few may have been removed as wrong.
-    if match.is_covered and len(match.dropped) <= _SOME * len(match.stored):
+    lacks_few = len(match.relabelled) < len(match.dropped) <= _SOME * len(match.stored)
+    if match.is_covered and lacks_few:
         _note_overlap(decision, LoadProblem.DROPPED, left, match.dropped)
 
 
@@ -287,21 +295,24 @@ def _take_as_version(decision: Decision, puts: pd.DataFrame, match: _Match) -> N
     is_similar = match.is_version or not _suspected_repeats(match).empty
     if is_similar:
         _skip(decision, puts, match.puts[_has_copy(match.puts, match.stored, _PUT)])
+        decision.versions += [load.load_id for load in match.loads]
     kept = []
     for load in match.loads:
-        has_its_times = _has_copy(load.puts, puts, _CALL).mean() >= _NEARLY_ALL
+        has_its_times = _has_copy(load.puts, puts, _MOMENT).mean() >= _NEARLY_ALL
         if load.is_covered and (is_similar or has_its_times):
             decision.replaces.append(load.load_id)
         else:
             kept.append(load)
     if match.is_version:
         renamed = match.changed[~match.changed[_PUT].isin(puts[_PUT])]
-        _note_overlap(decision, LoadProblem.REPEATED, kept, renamed)
+        _note_overlap(decision, LoadProblem.REPEATED, kept, pd.concat([renamed, match.relabelled]))
 
 
 def _suspected_repeats(match: _Match) -> pd.DataFrame:
-    """Return the puts that may count twice if a file is loaded next to the match's loads."""
-    kinship = match.loads[0].kinship
+    """Return the puts that may count twice if a file is loaded next to similar loads.
+
+    `equal_puts` finds the equal rows of loads that are not similar.
+    """
     # `skip_repeats` settles the puts that have a stored message ID.
     is_settled = _has_copy(match.puts, match.stored, _PUT) & ~match.puts[_LACKS_ID].to_numpy()
     puts = match.puts[~is_settled]
@@ -309,43 +320,34 @@ def _suspected_repeats(match: _Match) -> pd.DataFrame:
     shared: pd.DataFrame = puts[_has_copy(puts, stored, _PUT)]
     times = shared[_TIME].nunique()
 
-    # The less related the files are, the more it takes to suspect them.
-    is_alike = match.is_version and times >= _SEVERAL_TIMES
-    if kinship >= Kinship.OTHER_NAME:
-        is_alike |= match.is_exact
-        is_alike |= _has_similar_stream(shared, puts, stored, _NEARLY_ALL, _MANY_TIMES)
-    if kinship >= Kinship.SAME_NAME:
-        is_alike |= len(shared) == len(match.puts)
-        is_alike |= match.is_covered and len(shared) == len(match.stored)
-        is_alike |= _has_similar_stream(shared, puts, stored, _HALF, _SEVERAL_TIMES)
+    is_alike = match.is_exact or (match.is_version and times >= _SEVERAL_TIMES)
+    is_alike |= len(shared) == len(match.puts)
+    is_alike |= match.is_covered and len(shared) == len(match.stored)
+    is_alike |= _has_similar_stream(shared, puts, stored)
     if is_alike and not shared.empty:
         return shared
-    if kinship < Kinship.SAME_NAME:
-        return shared.head(0)
     if match.is_version:
         return match.changed
 
-    # The same times with other objects are a corrected name, or two applications on one timer.
-    renamed: pd.DataFrame = puts[_has_copy(puts, stored, _CALL)]
+    # The same times with other objects or kept values are a correction, or a second timer.
+    renamed: pd.DataFrame = puts[_has_copy(puts, stored, _MOMENT)]
     is_one_to_one = len(renamed) >= _NEARLY_ALL * max(len(stored), len(during(puts, stored)))
     return renamed if match.is_covered and is_one_to_one else shared.head(0)
 
 
-def _has_similar_stream(
-    shared: pd.DataFrame, puts: pd.DataFrame, stored: pd.DataFrame, share: float, times: int
-) -> bool:
-    """Return whether, for some queue, one side has this `share` of the other's puts."""
+def _has_similar_stream(shared: pd.DataFrame, puts: pd.DataFrame, stored: pd.DataFrame) -> bool:
+    """Return whether, for some queue, one side has half of the other's puts."""
     streams = shared.groupby(_STREAM)[_TIME].agg(["size", "nunique"])
     in_file = during(puts, stored)[_STREAM].value_counts().reindex(streams.index)
     in_lake = stored[_STREAM].value_counts().reindex(streams.index)
-    is_similar = streams["size"] >= share * np.minimum(in_file, in_lake)
-    return bool(streams["nunique"][is_similar].sum() >= times)
+    is_similar = streams["size"] >= _HALF * np.minimum(in_file, in_lake)
+    return bool(streams["nunique"][is_similar].sum() >= _SEVERAL_TIMES)
 
 
 def _skip(decision: Decision, puts: pd.DataFrame, repeats: pd.DataFrame) -> None:
     repeats = repeats[repeats[_LACKS_ID]]  # `skip_repeats` finds those with a message ID.
-    copies = puts[_PUT].value_counts()
-    decision.copies[repeats.index] = copies.reindex(repeats[_PUT]).to_numpy()
+    copies = puts.groupby([_MOMENT, _STREAM], sort=False)[_TIME].transform("size")
+    decision.copies[repeats.index] = copies[repeats.index].to_numpy()
 
 
 def _note_overlap(

@@ -61,6 +61,14 @@ def test_a_file_that_is_written_again_counts_each_put_once(lake, first, second, 
     assert (hours(lake), problems(lake)) == (list(expected), [])
 
 
+@core
+def test_a_corrected_export_replaces_its_earlier_version(lake):
+    load(lake, puts([7], "TYPO") + puts(range(1, 7)))
+    assert load(lake, puts(range(1, 8))).replaced == {"records/puts.csv": 7}
+    queues = lake.tables.in_memory("messages")["object_name"].to_pylist()
+    assert (queues, problems(lake)) == (["ORDERS"] * 7, [])
+
+
 def doubts(lake):
     return list(repeated_puts(SimpleNamespace(lake=lake.tables, span=ALL_TIME)))
 
@@ -109,12 +117,12 @@ def test_a_removed_row_stays_until_the_earlier_version_is_unloaded(lake):
 
 
 @full
-def test_an_equal_relative_path_in_another_folder_is_another_file(lake, monkeypatch):
+def test_a_rolling_file_is_recognized_from_a_new_working_directory(lake, monkeypatch):
     load(lake, puts(range(6)))
     Path("other/records").mkdir(parents=True)
     monkeypatch.chdir("other")
     load(lake, puts(range(1, 7)))
-    assert (len(hours(lake)), problems(lake)) == (12, ["REPEATED"])
+    assert (hours(lake), problems(lake)) == (list(range(7)), [])
 
 
 @pytest.mark.slow

@@ -1,5 +1,6 @@
 """Whether a table of puts without message IDs repeats earlier ones, decided on plain values."""
 
+import json
 import random
 from collections import Counter
 from dataclasses import dataclass, field, replace
@@ -9,13 +10,13 @@ import pandas as pd
 import pyarrow as pa
 import pytest
 from support.random_cases.seed import CASES, SEED
+from traffic.random_exports import random_exports, random_stream
 
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables.timestamps import SECOND
 from clwl_spark.traffic.versions import (
     COMPARED_COLUMNS,
     EarlierLoad,
-    Kinship,
     decide,
     during,
     hash_puts,
@@ -29,11 +30,16 @@ class Put(NamedTuple):
     qmgr: str = "SHOP"
     application: str | None = None
     message_id: bytes | None = None
+    kept_values: str | None = None
+
+
+def order(number):
+    return json.dumps({"note": '"order":"', "order": str(number)}, separators=",:")
 
 
 def hashed(puts):
     rows = [put._asdict() | {"put_time": put.second * SECOND} for put in puts]
-    return hash_puts(pa.Table.from_pylist(rows, MESSAGES.arrow(COMPARED_COLUMNS)))
+    return hash_puts(pa.Table.from_pylist(rows, MESSAGES.arrow(COMPARED_COLUMNS)), ["order"])
 
 
 class Load(NamedTuple):
@@ -46,10 +52,11 @@ class Load(NamedTuple):
 
 @dataclass
 class Store:
-    """Applies the decisions as a lake does."""
+    """Applies the decisions as a lake does. `equal` has the puts that `equal_puts` would doubt."""
 
     loads: dict[str, Load] = field(default_factory=dict)
     overlaps: list = field(default_factory=list)
+    equal: set[Put] = field(default_factory=set)
     loaded: int = 0
 
     @property
@@ -58,16 +65,16 @@ class Store:
 
     def load(self, puts, name="puts.csv", *, trusts_name=False):
         hashes = hashed(puts)
-        first, last = min(puts).second, max(puts).second
+        first, last = min(put.second for put in puts), max(put.second for put in puts)
         earlier = [
             EarlierLoad(
                 load_id,
                 load.name,
-                Kinship.SAME_PATH if load.name == name else Kinship.OTHER_NAME,
                 during(load.hashes, hashes),
                 is_covered=first <= load.first and load.last <= last and first < last,
             )
             for load_id, load in self.loads.items()
+            if load.name == name
         ]
         decision = decide(hashes, earlier, trusts_name=trusts_name)
         if decision.replaces:
@@ -77,12 +84,16 @@ class Store:
             decision = decide(hashes, left, trusts_name=trusts_name)
         is_new = decision.copies == 0
         stored = [put for put, is_kept in zip(puts, is_new, strict=True) if is_kept]
+        for load_id, load in self.loads.items():
+            if load_id not in decision.versions:
+                self.equal |= {*stored} & {*load.stored}
         self.loaded += 1
         self.loads[str(self.loaded)] = Load(name, stored, hashes[is_new], first, last)
         self.overlaps += decision.overlaps
 
     def is_in_doubt(self, put):
-        return any(doubt.first <= put.second * SECOND <= doubt.last for doubt in self.overlaps)
+        time = put.second * SECOND
+        return put in self.equal or any(each.first <= time <= each.last for each in self.overlaps)
 
 
 def steady(start, stop, step=1, each=1, **values):
@@ -99,6 +110,8 @@ OTHER_QUEUE = steady(0, 100, object_name="REFUNDS")
 TYPOS = steady(10, 40, 10, object_name="TYPO")
 DENSE = steady(0, 100, each=3)
 LOG = busy(1, 0, 100, 5)
+ORDERS = [Put(second, kept_values=order(second)) for second in range(100)]
+OTHER_ORDERS = [Put(second, kept_values=order(f"B{second}")) for second in range(100)]
 
 QUIET = {
     "cumulative": ([DAY[:30], DAY[:60], DAY], DAY),
@@ -111,7 +124,8 @@ QUIET = {
     "days exported again together": ([DAY[:50], DAY[50:], DAY], DAY),
     "another queue added": ([DAY, DAY + OTHER_QUEUE], DAY + OTHER_QUEUE),
     "one of two queues again": ([DAY[:50] + OTHER_QUEUE[:50], DAY], DAY + OTHER_QUEUE[:50]),
-    "cut within a second": ([DENSE[:151], DENSE[151:]], DENSE),
+    "a second server's orders": ([ORDERS, OTHER_ORDERS[::5]], ORDERS + OTHER_ORDERS[::5]),
+    "a late order": ([ORDERS, [OTHER_ORDERS[7], *ORDERS]], [OTHER_ORDERS[7], *ORDERS]),
     "another application's queue": ([OTHER_QUEUE[::10], DENSE], OTHER_QUEUE[::10] + DENSE),
     "another host": ([DAY, steady(0, 100, qmgr="HUB")], DAY + steady(0, 100, qmgr="HUB")),
     "two windows in turn": (
@@ -126,7 +140,7 @@ def test_clear_exports_count_each_put_once_without_a_doubt(exports, expected):
     store = Store()
     for puts in exports:
         store.load(puts)
-    assert (store.puts, store.overlaps) == (Counter(expected), [])
+    assert (store.puts, store.overlaps, store.equal) == (Counter(expected), [], set())
 
 
 UNCLEAR = {
@@ -134,6 +148,7 @@ UNCLEAR = {
     "busy, then quiet": (DENSE, DAY[::10]),
     "one put, then busy": ([Put(7)], DENSE),
     "a burst, then steady": (DAY[60:70], DAY),
+    "timers with their own orders": (ORDERS, OTHER_ORDERS),
     "timers on two queues": (DAY, OTHER_QUEUE),
     "timers at two rates": (steady(0, 100, each=9), steady(0, 100, each=10)),
     "timers that name themselves": (steady(0, 50, application="a"), steady(0, 50, application="b")),
@@ -161,6 +176,14 @@ def test_the_few_puts_of_a_rotated_log_are_kept_with_a_doubt(rotated):
     assert [(doubt.kind, doubt.puts) for doubt in store.overlaps] == [("DROPPED", 3)]
 
 
+def test_a_row_with_another_kept_value_replaces_no_put():
+    store = Store()
+    store.load(ORDERS)
+    store.load([*ORDERS[:50], OTHER_ORDERS[50], *ORDERS[51:]])
+    assert store.puts == Counter([*ORDERS, OTHER_ORDERS[50]])
+    assert [(doubt.kind, doubt.puts) for doubt in store.overlaps] == [("REPEATED", 1)]
+
+
 def test_a_repair_outside_the_covered_loads_is_a_doubt():
     store = Store()
     store.load([*DAY[:60], Put(45, "TYPO")])
@@ -185,53 +208,23 @@ def test_a_trusted_name_makes_a_similar_file_a_version(first, second, expected):
     assert (store.puts, store.overlaps) == (Counter(expected), [])
 
 
-class Logged(NamedTuple):
-    serial: int
-    put: Put
-    application: int
-    logged_at: int
-
-
-def random_stream(chance, seconds):
-    """Return the puts of several applications, some of which reach the log late."""
-    stream = []
-    # Two timers with one rate and queue would write the same rows, and nobody could tell.
-    rates = chance.sample([0.25, 0.5, 1, 2, 3, 8], 3)
-    for application, rate in enumerate(rates):
-        place = {"qmgr": chance.choice(["SHOP", "HUB"]), "object_name": chance.choice("AAB")}
-        is_timer = chance.random() < 0.5
-        late_share = chance.choice([0, 0.03])
-        for number in range(int(seconds * rate)):
-            second = int(number / rate) if is_timer else chance.randrange(seconds)
-            delay = chance.randrange(30) if chance.random() < late_share else 0
-            stream.append(Logged(len(stream), Put(second, **place), application, second + delay))
-    return stream
-
-
-def random_exports(chance, stream, seconds):
-    """Yield the name and rows of each export, cut by time and perhaps by host or application."""
-    feed_of = chance.choice([lambda _: 0, lambda row: row.put.qmgr, lambda row: row.application])
-    name = chance.choice(["puts.csv", "puts.csv", "{feed}.csv", "{feed}-{end}.csv"])
-    step = seconds // chance.choice([1, 2, 3])
-    overlap = chance.choice([0, 80, seconds])
-    for end in range(step, seconds + 1, step):
-        start = end - step - overlap
-        logged = [row for row in stream if row.put.second >= start and row.logged_at < end]
-        for feed in sorted({feed_of(row) for row in logged}):
-            yield name.format(feed=feed, end=end), [row for row in logged if feed_of(row) == feed]
-
-
 @pytest.mark.parametrize("case", range(CASES))
-def test_no_put_is_lost_and_none_counts_twice_without_a_doubt(case):
+@pytest.mark.parametrize("has_key", [False, True])
+def test_no_put_is_lost_and_none_counts_twice_without_a_doubt(case, has_key):
     chance = random.Random(f"{SEED} {case}")
     stream = random_stream(chance, seconds=300)
     store = Store()
     exported = set()
+
+    def put_of(row):
+        kept_values = order(row.serial) if has_key else None
+        return Put(row.second, row.object_name, row.qmgr, kept_values=kept_values)
+
     for name, rows in random_exports(chance, stream, seconds=300):
-        store.load([row.put for row in rows], name)
+        store.load([put_of(row) for row in rows], name)
         exported.update(rows)
 
-    real = Counter(row.put for row in exported)
+    real = Counter(put_of(row) for row in exported)
     assert not real - store.puts
     assert [put for put in store.puts - real if not store.is_in_doubt(put)] == []
 
@@ -241,5 +234,5 @@ def test_a_window_with_own_ids_skips_the_puts_that_were_stored_without_them():
     window = [Put(second, message_id=b"ORD-%d" % second) for second in range(5, 30)]
     without_ids = hashed(put._replace(message_id=None) for put in window)
     puts = with_dropped_ids(hashed(window), without_ids, stored)
-    earlier = EarlierLoad("old", "puts.csv", Kinship.SAME_PATH, during(stored, puts))
+    earlier = EarlierLoad("old", "puts.csv", during(stored, puts))
     assert decide(puts, [earlier]).copies.tolist() == [1] * 15 + [0] * 10

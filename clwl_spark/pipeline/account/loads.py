@@ -23,6 +23,7 @@ from clwl_spark.tables.loading import (
 from clwl_spark.time_options import TimeSpan
 
 _OF_TABLES: Final = (LoadProblem.CHANGED, LoadProblem.MOVED, LoadProblem.GAP)
+_DATAFRAME: Final = "DataFrame"
 
 
 def rejected_records(inquiry: Inquiry) -> Iterator[Doubt]:
@@ -76,7 +77,7 @@ def _loaded_rows(inquiry: Inquiry, problems: Sequence[Row]) -> dict[str, int]:
 
 
 def repeated_puts(inquiry: Inquiry) -> Iterator[Doubt]:
-    """Yield a doubt for each file that may replace an earlier one, whose puts were kept."""
+    """Yield a doubt for each input that may repeat an earlier one, whose puts were kept."""
     # A doubt has a row for each of the earlier file's loads.
     by_doubt: dict[tuple[object, ...], list[Row]] = {}
     for problem in _problems(inquiry):
@@ -89,16 +90,19 @@ def repeated_puts(inquiry: Inquiry) -> Iterator[Doubt]:
         puts = "1 put" if problem[ROWS] == 1 else f"{problem[ROWS]:,} puts"
         is_new_version = problem[c.REASON] == problem[FILE]
         earlier = "its earlier version" if is_new_version else problem[c.REASON]
+        if problem[c.REASON] == _DATAFRAME:
+            earlier = "an earlier DataFrame"
         if problem[c.KIND] == LoadProblem.DROPPED:
             detail = f"{_source(problem)} lacks {puts} of {earlier}, which the lake has kept"
         else:
             detail = f"{puts} of {_source(problem)} may repeat {earlier}, and count twice"
         unload = f"run `clwl unload {' '.join(sorted({row[REPEATS] for row in problems}))}`"
-        if not is_new_version:
+        if not is_new_version and problem[c.REASON] != _DATAFRAME:
             unload = f"remove that one and {unload}"
         remedy = (
-            f"If it replaces the earlier file, {unload}. If the puts of both are real, run "
-            f"`clwl unload {problem[PROBLEM_ID]}`, which only dismisses this doubt"
+            f"If it replaces all of the earlier input, {unload}. If the puts of both are real, "
+            f"load with --keep-repeated, or run `clwl unload {problem[PROBLEM_ID]}`, which only "
+            "dismisses this doubt. If a column identifies each put, use --map message_id=COLUMN"
         )
         yield _doubt(DoubtKind.REPEATED_PUTS, problem, detail, remedy, problem[ROWS])
 
@@ -125,8 +129,11 @@ def describe_table_problem(kind: LoadProblem, table: str, count: int) -> tuple[s
         )
     if kind == LoadProblem.MOVED:
         return (
-            f"{puts} of {table} may count twice, if a time, sender or number was corrected",
-            f"If so, delete the earlier rows from the table messages, {restate}",
+            f"{puts} of {table} may count twice, if they are corrections of loaded puts",
+            (
+                f"If so, delete the earlier rows from the table messages, {restate}. If the "
+                "table's rows are never corrected, load it with --keep-repeated"
+            ),
         )
     return (
         f"{table} may have deleted puts before they were loaded, and its old versions are gone",

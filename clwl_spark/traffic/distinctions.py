@@ -1,0 +1,51 @@
+"""The values that tell apart two puts of one queue manager and time, if they have no message ID.
+
+A value that one source lacks proves nothing: an export can gain a column, and a job can start to
+keep one. So only the values that all sources have are compared.
+"""
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from pyspark.sql import Column, DataFrame, Window
+from pyspark.sql import functions as F
+
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.routing import KEPT_VALUES
+
+DETAILS: Final = (c.APPLICATION, c.OBJECT_QMGR, c.BIND, c.GROUP_ID, c.PERSISTENT, c.MSG_LENGTH)
+_SPELLED_TYPES: Final = ("timestamp", "float", "double", "decimal")
+"""Files and DataFrames write the same value of these types as different text."""
+_SEPARATOR: Final = "\x1f"
+
+
+def kept_cells(types: Mapping[str, str]) -> list[Column]:
+    """Return each kept column's value as text, given the columns' names and types in the lake."""
+    cells = []
+    for name, type_ in types.items():
+        text = F.get_json_object(KEPT_VALUES, f"$.{name.lower()}")
+        if type_.startswith(_SPELLED_TYPES):
+            text = F.coalesce(text.try_cast(type_).cast("string"), text)
+        cells.append(text)
+    return cells
+
+
+def with_shared_values(
+    rows: DataFrame, name: str, cells: Sequence[Column], *, place: Sequence[str], source: str
+) -> DataFrame:
+    """Add a column of text with those of a row's `cells` that each source of its place has.
+
+    Args:
+        place: the columns in which the rows to compare are equal.
+        source: the column that shows where a row came from.
+    """
+    if not cells:
+        return rows.withColumn(name, F.lit(""))
+    of_place = Window.partitionBy(*place)
+    of_source = Window.partitionBy(*place, source)
+    counts = {f"_values_{at}": F.count(cell).over(of_source) for at, cell in enumerate(cells)}
+    shared = [
+        F.when((F.min(count).over(of_place) > 0) & cell.isNotNull(), cell).otherwise("")
+        for count, cell in zip(counts, cells, strict=True)
+    ]
+    return rows.withColumns(counts).withColumn(name, F.concat_ws(_SEPARATOR, *shared)).drop(*counts)

@@ -1,0 +1,197 @@
+"""Find the puts without a message ID that two loads have in common, and raise a doubt about them.
+
+Equal rows may be one put that was exported twice, or two puts of one second. Only the user knows,
+so both are kept. This applies to files, tables and DataFrames alike, unless an input is known to
+continue the other load. Only totals are collected, and nothing is read unless periods overlap.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from functools import reduce
+from typing import Final
+
+import pyarrow as pa
+from pyspark.sql import Column, DataFrame, Window
+from pyspark.sql import functions as F
+
+from clwl_spark.rows import Row
+from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.time_ranges import TimeRanges
+from clwl_spark.tables import MESSAGES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.loading import FILE, LOAD_ID, NUMBERED, LoadProblem
+from clwl_spark.tables.routing import KEPT_VALUES
+from clwl_spark.tables.timestamps import to_epoch_micros
+from clwl_spark.traffic.distinctions import DETAILS, kept_cells, with_shared_values
+from clwl_spark.traffic.executor_files import puts_of
+from clwl_spark.traffic.ledger import RecordTimes, current_loads
+from clwl_spark.traffic.model import LoadFile, Overlap
+from clwl_spark.traffic.numbering import given_put_seq
+from clwl_spark.traffic.overlap import has_message_id, lacks_message_id
+
+_PLACE: Final = (c.QMGR, c.PUT_TIME, c.OBJECT_NAME)
+_COLUMNS: Final = (*_PLACE, c.MESSAGE_ID, c.PUT_SEQ, *DETAILS, KEPT_VALUES, LOAD_ID)
+_IS_NEW: Final = "is_new"
+_DISTINCTION: Final = "distinction"
+
+
+def note_equal_puts(lake: Lake, inputs: Sequence[LoadFile], kept_types: Mapping[str, str]) -> None:
+    """Add an overlap to each input for each other load that has some of its puts.
+
+    The inputs need their `times` and `load_id`.
+    """
+    files = [file for file in inputs if file.times and file.counts.get(MESSAGES.name)]
+    own = {file.load_id: file for file in files}
+    loads = current_loads(lake) if files else []
+    loads = [load for load in loads if load[c.TABLE] == MESSAGES.name and load[LOAD_ID] not in own]
+    earlier: dict[str, Row] = {}
+    suspects = {file.load_id: file for file in _overlapping_each_other(files)}
+    for file in files:
+        for load in _loads_of_period(file, loads):
+            earlier[load[LOAD_ID]] = load
+            suspects[file.load_id] = file
+    if not suspects:
+        return
+
+    stored = _read_stored(lake, list(suspects.values()), list(earlier.values()))
+    has_all_ids = not any(map(_may_lack_ids, suspects.values()))
+    if has_all_ids and (not earlier or stored.where(~_has_id()).isEmpty()):
+        return
+    rows = _new_puts(lake, list(suspects.values())).withColumn(_IS_NEW, F.lit(True))
+    if earlier:
+        rows = rows.unionByName(stored.withColumn(_IS_NEW, F.lit(False)))
+
+    names = {load_id: load[FILE] for load_id, load in earlier.items()}
+    names |= {load_id: file.name for load_id, file in own.items()}
+    position = {load_id: at for at, load_id in enumerate(own)}
+    found: dict[tuple[str, str], list[Overlap]] = {}
+    for load_id, other, count, first, last in sorted(count_equal_puts(rows, kept_types).collect()):
+        is_earlier = position.get(other, -1) < position[load_id]
+        if is_earlier and other not in own[load_id].related_loads:
+            overlap = Overlap(LoadProblem.REPEATED, [other], names[other], count, first, last)
+            # DataFrames share one name, so only the loads of a file are one earlier input.
+            source = names[other] if own[load_id].fields else other
+            found.setdefault((load_id, source), []).append(overlap)
+    for (load_id, _), overlaps in found.items():
+        own[load_id].add_overlap(reduce(_combined, overlaps))
+
+
+def count_equal_puts(rows: DataFrame, kept_types: Mapping[str, str]) -> DataFrame:
+    """Return a row for each new load and each other load with which it shares puts.
+
+    Its columns are the two IDs, the number of puts, and the first and last time in microseconds.
+    """
+    details = [
+        F.hex(name) if name == c.GROUP_ID else F.col(name).cast("string") for name in DETAILS
+    ]
+    rows = _with_lasting_numbers(rows)
+    for name, cells in (
+        ("details", details),
+        ("kept", kept_cells(kept_types)),
+        ("number", [F.col("lasting_number").cast("string")]),
+    ):
+        rows = with_shared_values(rows, name, cells, place=_PLACE, source=LOAD_ID)
+    # Rows with one number and time are suspect, even if a kept value has changed.
+    own_key = F.when(F.col("number") == "", F.col("kept")).otherwise(F.col("number"))
+    same = [*_PLACE, _DISTINCTION]
+    copies = (
+        rows.withColumn(_DISTINCTION, F.concat("details", F.lit("/"), own_key))
+        .groupBy(*same, LOAD_ID, _IS_NEW)
+        .agg(F.count(F.lit(1)).alias("puts"), F.count_if(~_has_id()).alias("without_id"))
+    )
+    others = copies.select(
+        *same, *(F.col(name).alias(f"other_{name}") for name in (LOAD_ID, "puts", "without_id"))
+    )
+    # `skip_repeats` settles the puts that have an ID on both sides.
+    without_id = F.col("without_id") + F.col("other_without_id")
+    shared = F.least("puts", "other_puts", without_id)
+    time = F.unix_micros(c.PUT_TIME)
+    return (
+        copies.where(_IS_NEW)
+        .join(others, same)
+        .where((F.col(LOAD_ID) != F.col(f"other_{LOAD_ID}")) & (shared > 0))
+        .groupBy(LOAD_ID, f"other_{LOAD_ID}")
+        .agg(F.sum(shared), F.min(time), F.max(time))
+    )
+
+
+def _with_lasting_numbers(rows: DataFrame) -> DataFrame:
+    """Add each put's given put_seq, unless its sender's exports only number their own lines."""
+    rows = rows.withColumn("given", given_put_seq())
+    of_number = Window.partitionBy(c.QMGR, "given")
+    has_two_times = F.min(c.PUT_TIME).over(of_number) != F.max(c.PUT_TIME).over(of_number)
+    rows = rows.withColumn("is_reused", F.isnotnull("given") & has_two_times)
+    reuses_numbers = F.max("is_reused").over(Window.partitionBy(c.QMGR))
+    return rows.withColumn("lasting_number", F.when(~reuses_numbers, F.col("given")))
+
+
+def _has_id() -> Column:
+    return F.coalesce(has_message_id(), F.lit(False))
+
+
+def _may_lack_ids(file: LoadFile) -> bool:
+    if file.remote:
+        return file.remote.puts_with_id < file.remote.puts
+    if file.frames:
+        return not file.frames[MESSAGES.name].frame.where(~_has_id()).isEmpty()
+    return bool(lacks_message_id(file.rows[MESSAGES.name]).any())
+
+
+def _loads_of_period(file: LoadFile, loads: Sequence[Row]) -> Iterator[Row]:
+    related = file.related_loads
+    for load in loads:
+        times = RecordTimes.of(load)  # Earlier releases stored none.
+        may_overlap = not (times and file.times) or times.overlaps(file.times)
+        # A load without a file has puts that were generated from counts.
+        if may_overlap and load[FILE] and load[LOAD_ID] not in related:
+            yield load
+
+
+def _overlapping_each_other(files: Sequence[LoadFile]) -> Iterator[LoadFile]:
+    """Yield the files that share a sender and a period with another one."""
+    # A large table's senders are unknown.
+    has_all_senders = all(file.remote or not file.frames for file in files)
+    dated = [(file.times, file) for file in files if file.times and len(files) > 1]
+    longest: dict[str, tuple[RecordTimes, LoadFile]] = {}
+    for times, file in sorted(dated, key=lambda pair: pair[0]):
+        for sender in file.senders if has_all_senders else [""]:
+            other_times, other = longest.setdefault(sender, (times, file))
+            if other is not file and other_times.overlaps(times):
+                yield from (other, file)
+            if times.last > other_times.last:
+                longest[sender] = (times, file)
+
+
+def _read_stored(lake: Lake, files: Sequence[LoadFile], loads: Sequence[Row]) -> DataFrame:
+    """Return the puts of some loads in the files' periods, with put_seq only if it was given."""
+    periods = (map(to_epoch_micros, file.times) for file in files if file.times and loads)
+    times = TimeRanges.of((first, last + 1) for first, last in periods).rounded(1)
+    rows = lake.read_times(MESSAGES.name, times)
+    rows = rows.where(F.col(LOAD_ID).isin(["", *(load[LOAD_ID] for load in loads)]))
+    with_numbers = [load[LOAD_ID] for load in loads if load[NUMBERED] is False]
+    number = F.when(F.col(LOAD_ID).isin(["", *with_numbers]), F.col(c.PUT_SEQ))
+    return rows.withColumn(c.PUT_SEQ, number).select(*_COLUMNS)
+
+
+def _new_puts(lake: Lake, files: Sequence[LoadFile]) -> DataFrame:
+    in_memory = [file.rows[MESSAGES.name].select(_COLUMNS) for file in files if not file.frames]
+    remote = [file for file in files if file.remote]
+    frames = [
+        file.frames[MESSAGES.name].frame.withColumn(LOAD_ID, F.lit(file.load_id))
+        for file in files
+        if file.frames and not file.remote
+    ]
+    if in_memory:
+        frames.append(frame_from_arrow(lake.spark, pa.concat_tables(in_memory)))
+    if remote:
+        frames.append(puts_of(remote))
+    return reduce(DataFrame.union, (frame.select(*_COLUMNS) for frame in frames))
+
+
+def _combined(overlap: Overlap, other: Overlap) -> Overlap:
+    return overlap._replace(
+        load_ids=[*overlap.load_ids, *other.load_ids],
+        puts=overlap.puts + other.puts,
+        first=min(overlap.first, other.first),
+        last=max(overlap.last, other.last),
+    )
