@@ -155,7 +155,7 @@ from clwl_spark.render.questions.asking import AnswerPage, open_view, require_la
 from clwl_spark.render.repository import render_repository_view
 from clwl_spark.render.terminal import MAX_DOCUMENT_ROWS
 from clwl_spark.rows import HasJson
-from clwl_spark.settings import Settings
+from clwl_spark.settings import Settings, parse_time_zone
 from clwl_spark.snapshots.comparison import SNAPSHOT_TABLES
 from clwl_spark.snapshots.diff import SnapshotDiff
 from clwl_spark.spark.conf import session_unchanged
@@ -166,7 +166,11 @@ from clwl_spark.tables import LOADS, MESSAGES, REPEATED_PUTS, TABLES
 from clwl_spark.time_options import TimeOption, TimeSpan, parse_time_option
 from clwl_spark.traffic import dataframes
 from clwl_spark.traffic.dataframes import FrameIngestResult, FrameLoadResult
+from clwl_spark.traffic.feeds.frames import FeedLoadResult, load_feed_frame
+from clwl_spark.traffic.feeds.period import FeedPeriod, PeriodOption, parse_feed_period
+from clwl_spark.traffic.feeds.stored import StoredPeriod
 from clwl_spark.traffic.kept.columns import KeptColumn, kept_columns, parse_keep_columns
+from clwl_spark.traffic.model import FileOptions
 from clwl_spark.traffic.summary import LoadSummary
 from clwl_spark.traffic.tabular.mapping import parse_map_options
 from clwl_spark.traffic.unload import UnloadSummary
@@ -712,6 +716,8 @@ class OpenLake:
         keep_repeated: bool = False,
         table: Names = (),
         replace: bool = False,
+        feed: str | None = None,
+        period: PeriodOption | None = None,
     ) -> LoadSummary:
         """Load puts and MQ's traffic records from files, skipping content that is already loaded.
 
@@ -737,6 +743,9 @@ class OpenLake:
             keep_repeated: Also load the rows of a table that repeat an earlier load's puts.
             table: Delta tables of puts in a catalog. This needs Apache Spark.
             replace: Let a table of puts replace any similar one that was loaded under its name.
+            feed: Name of the source. The tables have all its puts for `period`, and replace those
+                that the lake has.
+            period: A day, "START/END" or (start, end), without the end. It is in `time_zone`.
 
         Returns:
             A summary of what was loaded and rejected.
@@ -752,6 +761,7 @@ class OpenLake:
             synthesize=seed is not None, seed=seed or 0, timeline=timeline, step=as_text(step),
             dry_run=dry_run, strict=strict, keep_repeated=keep_repeated,
             table=as_names("table", table), replace=replace, keep_columns=_as_kept(keep_columns),
+            feed=feed, period=period,
         )  # fmt: skip
         result = self._run(load.run, options)
         if result.save_map_error:
@@ -768,6 +778,8 @@ class OpenLake:
         fields: Mapping[str, str] | None = None,
         keep_columns: Names | Mapping[str, str] = (),
         keep_repeated: bool = False,
+        feed: str | None = None,
+        period: PeriodOption | None = None,
     ) -> Result[FrameLoadResult]:
         """Append a Spark or pandas DataFrame of messages, unless exactly these rows were loaded.
 
@@ -779,15 +791,27 @@ class OpenLake:
             fields: Maps those columns to yours; "" leaves a column unset.
             keep_columns: Your own fields to store, for the view `puts`. A dict maps names to them.
             keep_repeated: Also load the rows that repeat an earlier load's puts.
+            feed: Name of the source. The DataFrame has all its puts for `period`, and replaces
+                those that the lake has.
+            period: A day, "START/END" or (start, end), without the end. It is in the zone of the
+                setting `time_zone`, or else in UTC.
 
         Returns:
             The number of `messages` written, whether they were `already_loaded`, and the `load_id`.
+            For a feed, also `feed.added` and `feed.removed`.
 
         Raises:
             InputError: A column is missing, or a timestamp or number is invalid.
         """
         writes = (MESSAGES.name, REPEATED_PUTS.name, LOADS.name)
+        zone = parse_time_zone(self._context.settings.stated_zone(None))
+        delivered = parse_feed_period(feed, period, zone)
         with self._use("load", TableAccess(writes=writes, is_much=True, scans_messages=True)):
+            if delivered:
+                kept = _as_kept(keep_columns)
+                reading = FileOptions(as_fields(fields), keep_repeated=keep_repeated, kept=kept)
+                summary = load_feed_frame(self.tables, messages, delivered, reading)
+                return Result(FeedLoadResult.of(summary))
             loaded = dataframes.load_frame(
                 self.tables,
                 messages,
@@ -946,6 +970,8 @@ class OpenLake:
             raise UsageError("invalid run: pass the result of lake.route(), or its run_id")
         # Not within `_use`, which would delete temporary files that the lazy DataFrame reads.
         found = dataframes.read_outcomes(self.tables.during(TimeSpan.parse(since, until)), run)
+        if delivered := FeedPeriod.of_load(load_id):
+            return StoredPeriod.read(self.tables, delivered).select_results(found)
         return found if load_id is None else dataframes.filter_by_load(self.tables, found, load_id)
 
     @checked

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, execute
@@ -16,6 +16,7 @@ from clwl_spark.filesystem.locations import Location, parse_locations
 if TYPE_CHECKING:
     from clwl_spark.job.load import LoadResult
     from clwl_spark.pipeline.context import Context
+    from clwl_spark.traffic.feeds.period import FeedPeriod
     from clwl_spark.traffic.kept.columns import KeptColumn
     from clwl_spark.traffic.model import FileOptions
 
@@ -141,11 +142,25 @@ class LoadOptions(Options):
         "Store nothing and fail if any record in the files is invalid. By default, invalid "
         "records are reported and skipped.",
     )
+    feed: str | None = flag(
+        "--feed NAME",
+        "Name of the source, such as orders. The tables that you load have all its puts for "
+        "--period, and replace those that the lake has: late rows are added, deleted rows go, and "
+        "corrected rows change.",
+        not_blank=True,
+    )
+    period: Any = flag(
+        "--period DAY|START/END",
+        "Period of --feed: a day such as 2026-09-22, or two dates or timestamps, without END "
+        "itself. It is in the zone of --time-zone or the setting time_zone, or else in UTC.",
+        not_blank=True,
+    )
     has_frame: bool = False
     """The daily job loads a DataFrame, in place of `paths`."""
 
     def __post_init__(self) -> None:
         self.reading()
+        self._check_feed()
         if self.replace and self.keep_repeated:
             raise UsageError("--replace and --keep-repeated contradict each other; specify one")
         if (
@@ -157,6 +172,18 @@ class LoadOptions(Options):
                 "nothing to load; specify a PATH to files or folders of puts, traces, events or "
                 "statistics"
             )
+
+    def _check_feed(self) -> None:
+        if not self.feed_period():
+            return
+        if self.replace or self.synthesize or self.timeline is not None:
+            raise UsageError("--feed cannot be used with --replace, --synthesize or --timeline")
+
+    def feed_period(self) -> FeedPeriod | None:
+        """Parse --feed and --period; None if the input is not a feed's."""
+        from clwl_spark.traffic.feeds.period import parse_feed_period
+
+        return parse_feed_period(self.feed, self.period, self.reading().reading.zone)
 
     def reading(self) -> FileOptions:
         """Return the parsed options for reading files of puts and MQ's traffic records."""
@@ -223,7 +250,9 @@ def run(context: Context, options: LoadOptions) -> LoadResult:
     options = replace(options, time_zone=context.settings.stated_zone(options.time_zone))
     reading = options.reading()
     timeline_options = parse_timeline_options(options.timeline, options.step)
-    summary = load_files(context, options.paths, reading, timeline_options)
+    summary = load_files(
+        context, options.paths, reading, timeline_options, feed=options.feed_period()
+    )
     if options.save_map is None:
         return LoadResult(summary)
     unmapped = [column for column, name in reading.fields.items() if not name]
@@ -232,9 +261,11 @@ def run(context: Context, options: LoadOptions) -> LoadResult:
 
 def show(_context: Context, _options: LoadOptions, result: LoadResult) -> TextParts:
     """Yield terminal text on the files and rows loaded, and the field that filled each column."""
-    from clwl_spark.render.load import load_summary_table, mapping_lines
+    from clwl_spark.render.load import feed_text, load_summary_table, mapping_lines
 
     yield load_summary_table(result.summary)
+    if result.summary.feed:
+        yield feed_text(result.summary.feed)
     yield from mapping_lines(result.summary.mappings)
 
 
@@ -257,6 +288,10 @@ def main(common: Common, options: LoadOptions) -> int:
     command prints the mapping and the unused fields; --map changes it, and --keep-columns stores
     fields of your own. Puts without a put_seq are numbered in time order.
 
+    With --feed and --period, the tables have all puts of that feed for that period. To correct the
+    period, load it again: the lake then has exactly the new rows. The next paragraph applies to
+    input without a feed.
+
     Loading the same content twice changes nothing, even under another file name. If a file has
     grown, only its new lines are loaded. Invalid records go to the load_rejects table with their
     file, line and reason, and the rest is loaded. If a table of puts is written again with some
@@ -274,6 +309,8 @@ def main(common: Common, options: LoadOptions) -> int:
     is routed with the configuration in force when it was put.
 
     [bold]Examples[/bold]
+
+    clwl load orders.csv --lake build/lake --feed orders --period 2026-09-22
 
     clwl load puts.csv --lake build/lake
 

@@ -19,8 +19,9 @@ if TYPE_CHECKING:
 class UnloadOptions(Options):
     loads: Sequence[str] = flag(
         "FILE_OR_ID",
-        "Files or folders that were loaded, or load IDs from the table loads. The ID of a "
-        "problem, which a doubt names, dismisses that problem and removes no put.",
+        "Files or folders that were loaded, or load IDs from the table loads. FEED@PERIOD, such "
+        "as orders@2026-09-22, is a feed's period in UTC. The ID of a problem, "
+        "which a doubt names, dismisses that problem and removes no put.",
         default=REQUIRED,
         kind=list[str],
     )
@@ -49,9 +50,9 @@ class UnloadOptions(Options):
 
 def run(context: Context, options: UnloadOptions) -> UnloadSummary:
     """Delete the messages of the given `clwl load` runs, unless another load supplied them too."""
-    from clwl_spark.traffic.unload import unload
+    from clwl_spark.traffic.feeds.unload import unload_with_feeds
 
-    return unload(context.lake, options.loads, dry_run=options.dry_run)
+    return unload_with_feeds(context.lake, options.loads, dry_run=options.dry_run)
 
 
 def show(_context: Context, _options: UnloadOptions, summary: UnloadSummary) -> Iterator[str]:

@@ -8,7 +8,10 @@ from clwl_spark.filesystem.locations import Location
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.derived import Derived, Inputs, refresh
 from clwl_spark.spark.user_frames import Frame
-from clwl_spark.traffic.daily_frame import load_daily_frame
+from clwl_spark.traffic.daily_frame import _require_zoned_times, load_daily_frame
+from clwl_spark.traffic.feeds.files import load_feed_files
+from clwl_spark.traffic.feeds.frames import load_feed_frame
+from clwl_spark.traffic.feeds.period import FeedPeriod
 from clwl_spark.traffic.load import load
 from clwl_spark.traffic.model import FileOptions
 from clwl_spark.traffic.record_sources import NoRecordFilesError, NothingLoadedError
@@ -22,11 +25,13 @@ class Records:
 
     Attributes:
         frame: a DataFrame of puts, in place of files and tables.
+        feed: the input has all puts of this feed and period.
     """
 
     paths: Sequence[Location]
     reading: FileOptions
     frame: Frame | None = None
+    feed: FeedPeriod | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,11 +58,17 @@ def load_records(
         return None, None
     reading = replace(records.reading, is_daily=True)
     try:
+        if records.frame is not None and records.feed:
+            zone = reading.reading.zone
+            if zone is not None and zone.key not in ("UTC", "Etc/UTC", "GMT"):
+                _require_zoned_times(records.frame, reading, zone.key)
+            summary = load_feed_frame(context.lake, records.frame, records.feed, reading)
+            return LoadResult(summary), None
         if records.frame is not None:
             return LoadResult(load_daily_frame(context.lake, records.frame, reading)), None
-        return LoadResult(load_files(context, records.paths, reading)), None
+        return LoadResult(load_files(context, records.paths, reading, feed=records.feed)), None
     except NothingLoadedError as error:
-        if reading.tables and isinstance(error, NoRecordFilesError):
+        if reading.tables and not records.feed and isinstance(error, NoRecordFilesError):
             # The tables may have new rows, although the folders are empty.
             return LoadResult(load_files(context, (), reading)), error
         return None, error
@@ -68,10 +79,15 @@ def load_files(
     paths: Sequence[Location],
     reading: FileOptions,
     timeline_options: TimelineOptions | None = None,
+    *,
+    feed: FeedPeriod | None = None,
 ) -> LoadSummary:
     """Load what the lake does not have yet, and apply the events among it."""
     timeline = None if timeline_options is None else begin_timeline(context.lake, timeline_options)
-    summary = load(context.lake, paths, reading, context.progress, timeline)
+    if feed:
+        summary = load_feed_files(context.lake, paths, feed, reading, context.progress)
+    else:
+        summary = load(context.lake, paths, reading, context.progress, timeline)
     if reading.dry_run or not context.settings.apply_events:
         return summary
     refreshed = refresh(Inputs.of(context), Derived.TIMELINES)

@@ -13,6 +13,7 @@ from clwl_spark.pipeline.hops.dispositions import format_amount
 from clwl_spark.pipeline.maintenance.restate import Restatement
 from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture
 from clwl_spark.render.gates import explain_failed_gates, gates_summary
+from clwl_spark.render.load import feed_text
 from clwl_spark.render.questions.answers import format_cell
 from clwl_spark.render.questions.running import QueryResult
 from clwl_spark.render.terminal import Listing
@@ -95,10 +96,14 @@ def load_text(load: LoadSummary) -> str:
     """Summarize a load in one line. Rejects of files that were loaded before count too."""
     known = f"; {counted(load.known, 'file')} loaded before" if load.known else ""
     failed = f"; {counted(load.trace.failed, 'failed put')} not routed" if load.trace.failed else ""
-    return (
-        f"{counted(load.rows.get('messages', 0), 'put')} from {counted(load.files, 'new file')}"
-        f"{known}; {counted(len(load.rejects) + load.set_aside, 'record')} rejected{failed}"
-    )
+    puts = load.rows.get("messages", 0)
+    loaded = f"{counted(puts, 'put')} from {counted(load.files, 'new file')}"
+    if load.feed:
+        recorded = puts - load.feed.added
+        loaded = feed_text(load.feed)
+        loaded += f"; {counted(recorded, 'put')} from MQ's records" if recorded > 0 else ""
+    rejected = counted(len(load.rejects) + load.set_aside, "record")
+    return f"{loaded}{known}; {rejected} rejected{failed}"
 
 
 def restatement_text(done: Restatement) -> str:

@@ -4,6 +4,8 @@ from collections.abc import Mapping
 from typing import Final
 
 from clwl_spark.render.terminal import Listing, count_table
+from clwl_spark.render.wording import counted
+from clwl_spark.traffic.feeds.model import FeedChange
 from clwl_spark.traffic.summary import LoadSummary
 
 MAX_LISTED_FILES: Final = 20
@@ -26,6 +28,15 @@ def load_summary_table(summary: LoadSummary) -> Listing:
     document = summary.to_json()
     rows |= {x: document[x] for x in ("from", "to") if document[x]}
     return count_table("Loaded" if summary.written else "Nothing written", rows)
+
+
+def feed_text(change: FeedChange) -> str:
+    """Summarize in one line what a delivery changed."""
+    period = change.period
+    return (
+        f"{period.label} has {counted(change.puts, 'put')} for {period.text}: "
+        f"{change.added:,} added, {change.removed:,} removed"
+    )
 
 
 def mapping_lines(mappings: Mapping[str, Mapping[str, str]]) -> list[str]:

@@ -54,6 +54,7 @@ from clwl_spark.store.local_writes import (
     can_delete_rows,
     change_rows,
     clear_rows,
+    delete_matches,
     delete_rows,
     expire_rows,
     merge_rows,
@@ -93,6 +94,7 @@ from clwl_spark.store.spark_tables import (
     change_frame,
     clear_by_spark,
     delete_by_spark,
+    delete_frame,
     explaining_ddl_errors,
     is_small_size,
     load_if_exists,
@@ -112,6 +114,7 @@ from clwl_spark.store.stored_changes import StoredChange, timeline_steps, with_s
 from clwl_spark.store.time_ranges import ALWAYS, TimeRanges
 from clwl_spark.tables import SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, SNAPSHOTS, TABLES, Table
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.loading import LOAD_ID
 from clwl_spark.tables.require import check_column_types, conform_to_table
 from clwl_spark.tables.timestamps import FIRST, LAST
 from clwl_spark.time_options import ALL_TIME, TimeSpan
@@ -1028,13 +1031,15 @@ class Lake(WritableSource):
         if not self._write_by_delta_rs(table, frame, change, most, gone):
             change_frame(self, TABLES[table], frame, gone, spark_one_of(f"t.{column}", which))
 
-    def update(self, table: str, frame: DataFrame, on: Mapping[str, str]) -> None:
+    def update(
+        self, table: str, frame: DataFrame, on: Mapping[str, str], times: TimeRanges = ALWAYS
+    ) -> None:
         """Update rows in one commit, and add none.
 
         `on` maps columns of the table to the columns of `frame` that they must equal. The new
-        values are in the columns that both have.
+        values are in the columns that both have. Only files with put `times` are read.
         """
-        same = " AND ".join(f"(t.{x} IS NOT DISTINCT FROM s.{y})" for x, y in on.items())
+        same = _matching(on, times)
         stored = self.as_stored(table)
         values = {name: f"s.{name}" for name in stored.names if name in frame.columns}
         # Delta rejects two updates of one row, which equal rows of the table would cause.
@@ -1042,6 +1047,22 @@ class Lake(WritableSource):
         if not self.is_embedded:
             update_frame(self, stored, frame, same, values)
         elif not update_rows(self.path(table), stored, to_arrow(frame), same, values):
+            self._require_spark(table)
+
+    def delete_instants(
+        self, table: str, instants: DataFrame, times: TimeRanges, load_ids: Sequence[str]
+    ) -> None:
+        """Delete some loads' rows that have the qmgr and put_time of one of the `instants`.
+
+        Only files with put `times` are read.
+        """
+        same = _matching({c.QMGR: c.QMGR, c.PUT_TIME: c.PUT_TIME}, times)
+        quote = one_of if self.is_embedded else spark_one_of
+        same += f" AND {quote(f't.{LOAD_ID}', load_ids)}"
+        stored = self.as_stored(table)
+        if not self.is_embedded:
+            delete_frame(self, stored, instants, same)
+        elif not delete_matches(self.path(table), stored, to_arrow(instants), same):
             self._require_spark(table)
 
     def delete(self, table: str, column: str, *values: str | int) -> None:
@@ -1116,6 +1137,14 @@ class Lake(WritableSource):
         if isinstance(rows, pa.Table):
             return frame_from_arrow(self.spark, rows, TABLES[table].schema)
         return rows
+
+
+def _matching(on: Mapping[str, str], times: TimeRanges) -> str:
+    """Return the condition of a MERGE of `s` into `t`, in which null equals null."""
+    conditions = [f"(t.{ours} IS NOT DISTINCT FROM s.{theirs})" for ours, theirs in on.items()]
+    if times != ALWAYS:
+        conditions.append(f"({times.sql.replace(c.PUT_TIME, f't.{c.PUT_TIME}')})")
+    return " AND ".join(conditions)
 
 
 def _as_tuple(transaction: Transaction | None) -> tuple[str, int] | None:

@@ -326,6 +326,16 @@ def update_rows(
     return rows.num_rows == 0 or _commit_if_declared(folder, table, update)
 
 
+def delete_matches(folder: str, table: Table, rows: pa.Table, on: str) -> bool:
+    """Delete matching rows in a delta-rs MERGE of `s` into `t`; False if Spark must write."""
+
+    def delete(delta: DeltaTable, options: CommitOptions) -> None:
+        merging = delta.merge(rows, on, source_alias="s", target_alias="t", **options)
+        merging.when_matched_delete().execute()
+
+    return rows.num_rows == 0 or _commit_if_declared(folder, table, delete)
+
+
 def add_columns(folder: str, table: Table) -> bool:
     """Add a Delta table's missing optional columns with delta-rs; False if Spark must do it."""
     delta = open_table(folder)

@@ -514,6 +514,15 @@ def update_frame(
         )
 
 
+def delete_frame(lake: TableNames, table: Table, frame: DataFrame, on: str) -> None:
+    """Delete a Delta table's rows (`t`) that match a DataFrame's (`s`), with Spark's MERGE."""
+    with _writing(frame, partial(lake.is_small, table.name)), named_frame(frame) as source:
+        frame.sparkSession.sql(
+            f"MERGE INTO {lake.sql_name(table.name)} t USING {source} s ON {on} "
+            "WHEN MATCHED THEN DELETE"
+        )
+
+
 def delete_by_spark(lake: TableNames, table: Table, condition: str) -> None:
     """Delete the rows that meet a Spark SQL condition."""
     with write_settings(lake.spark):

@@ -28,6 +28,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
+from clwl_spark.traffic.feeds.period import FeedPeriod
 from clwl_spark.traffic.records.counters import FROM, TO
 from clwl_spark.traffic.tabular.file_table import replace_surrogates
 
@@ -253,7 +254,8 @@ def read_loaded_contents(lake: Lake) -> LoadedContents:
 
     A killed load counts only for the tables that it wrote.
     """
-    rows = current_loads(lake)
+    # A feed's delivery is compared with the stored puts, and is never skipped for its content.
+    rows = [row for row in current_loads(lake) if not FeedPeriod.of_load(row[t.LOAD_ID])]
     missing = _missing_writes(lake, rows)
     loaded = [x for x in rows if _write_key(x) not in missing]
     broken = {x[t.CONTENT] for x in rows if _write_key(x) in missing}

@@ -42,12 +42,14 @@ class Inputs:
         passed: files that are skipped, or whose only new content is an incomplete record.
         known: files that are already loaded, or equal an earlier file of this load.
         unchanged: the hashes of those that are already loaded.
+        keeps_copies: a file counts although it equals an earlier one of this load.
     """
 
     files: list[LoadFile] = field(default_factory=list)
     passed: list[PassedOver] = field(default_factory=list)
     known: list[PlainFile] = field(default_factory=list)
     unchanged: list[LoadFile] = field(default_factory=list)
+    keeps_copies: bool = False
     _contents: set[str] = field(default_factory=set)
     _series_puts: int = 0
 
@@ -92,7 +94,8 @@ class Inputs:
             self.known.append(source)
         else:
             self.files.append(file)
-            self._contents.add(file.part.content)
+            if not self.keeps_copies:
+                self._contents.add(file.part.content)
             self._series_puts += file.series_puts
         if self._series_puts > limits.SERIES_TOTAL_PUTS:
             raise limits.LimitError(

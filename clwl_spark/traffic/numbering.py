@@ -36,6 +36,7 @@ from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, where_in
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import Period
+from clwl_spark.store.time_ranges import END, TimeRanges
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, ROUTER_MEMORY
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
@@ -393,7 +394,8 @@ def renumber_late(lake: Lake, restated_from: datetime | None) -> None:
             # `messages` goes last, so that a retry after a kill finds the same moves.
             for table in tables:
                 lake.create([table])
-                lake.update(table.name, moved, {name: name for name in _SAME} | {c.PUT_SEQ: _OLD})
+                same = {name: name for name in _SAME} | {c.PUT_SEQ: _OLD}
+                lake.update(table.name, moved, same, TimeRanges.of([(since, END)]))
 
 
 def _exchanged_numbers(puts: DataFrame) -> DataFrame:

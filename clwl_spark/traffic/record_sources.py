@@ -2,6 +2,7 @@
 
 import hashlib
 import re
+import zlib
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -14,11 +15,15 @@ from clwl_spark.filesystem.store_inputs import StoreFile, find_files
 from clwl_spark.mq.read.records import PassedOver
 from clwl_spark.snapshots.input_files import NoFilesError, find_sources
 from clwl_spark.traffic.delta_tables import separate_delta_tables
+from clwl_spark.traffic.identity import identifying_bytes
+from clwl_spark.traffic.records.parts import HEAD_BYTES
 from clwl_spark.traffic.tabular.containers import PlainFile
 from clwl_spark.traffic.tabular.file_table import replace_surrogates
 
 SourceFile = Path | StoreFile
 
+_DETECTED_BYTES: Final = 4 * HEAD_BYTES
+_GZIP: Final = b"\x1f\x8b"
 _DELTA_LOG: Final = "/_delta_log/"
 _PARTITION_FOLDERS: Final = re.compile(r"(/[^/=]+=[^/]*)+$")
 
@@ -107,6 +112,31 @@ def _find_in_store(uri: str) -> RecordSources:
         [file for file in files if not file.uri.startswith(prefixes)],
         [StorePath(root) for root in roots if not root.startswith(prefixes)],
     )
+
+
+def first_bytes(source: SourceFile, length: int) -> bytes:
+    if isinstance(source, StoreFile):
+        return source.read(0, length)
+    with source.open("rb") as file:
+        return file.read(length)
+
+
+def unzipped_head(source: SourceFile) -> bytes | None:
+    """Return enough of a file, which may be gzipped, to detect its format; None if damaged."""
+    head = first_bytes(source, _DETECTED_BYTES)
+    try:
+        is_gzipped = head.startswith(_GZIP)
+        return (
+            zlib.decompressobj(wbits=31).decompress(head, _DETECTED_BYTES) if is_gzipped else head
+        )
+    except zlib.error:
+        return None
+
+
+def is_record_file(source: SourceFile) -> bool:
+    """Return whether a file has MQ's traces, events or statistics."""
+    _, has_records = identifying_bytes(unzipped_head(source) or b"")
+    return has_records
 
 
 def on_disk(source: SourceFile, folder: Path) -> PlainFile:

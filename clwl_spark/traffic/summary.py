@@ -7,6 +7,7 @@ from typing import Any
 
 from clwl_spark.mq.read.records import PassedOver
 from clwl_spark.tables.timestamps import format_timestamp
+from clwl_spark.traffic.feeds.model import FeedChange
 from clwl_spark.traffic.linking.link import LinkCounts
 from clwl_spark.traffic.model import LoadWarning
 from clwl_spark.traffic.record_files import TraceNotes
@@ -46,6 +47,7 @@ class LoadSummary:
         not_synthesized: why no messages were generated from counts, if that was requested.
         replaced: by rewritten file, the messages of its earlier version that were unloaded.
         empty_folders: folders in a store that have no files, which may be misspelled.
+        feed: the puts that were added to a feed's period and removed from it; None = no feed.
     """
 
     files: int
@@ -77,6 +79,7 @@ class LoadSummary:
     not_synthesized: str = ""
     replaced: Mapping[str, int] = field(default_factory=dict)
     empty_folders: Sequence[str] = ()
+    feed: FeedChange | None = None
 
     def to_json(self) -> dict[str, Any]:
         """Return the load's summary as the JSON object that `clwl load --json` prints."""
@@ -114,6 +117,7 @@ class LoadSummary:
             "counters_read_once": self.read_once,
             "counters_restarted": self.restarted,
             "written": self.written,
+            **({"feed": self.feed.to_json()} if self.feed else {}),
             **({"replaced": dict(self.replaced)} if self.replaced else {}),
             **({"event_snapshots": self.event_snapshots} if self.event_snapshots else {}),
             **({"timeline": self.timeline.to_json()} if self.timeline else {}),

@@ -15,14 +15,15 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.pipeline.backlogs.corrections.model import MAX_SKEW
+from clwl_spark.pipeline.backlogs.corrections.model import MAX_SKEW, MAX_TRANSIT
 from clwl_spark.pipeline.backlogs.corrections.records import dead_letter_queues
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.time_ranges import TimeRanges
 from clwl_spark.tables import MESSAGES, SIGHTINGS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
-from clwl_spark.tables.timestamps import DAY, to_epoch_micros
+from clwl_spark.tables.timestamps import DAY, LAST, to_epoch_micros
 from clwl_spark.traffic.linking.matching import (
     EVIDENCE,
     LINK,
@@ -118,6 +119,18 @@ def link_loads(lake: Lake, load_ids: Sequence[str], *, are_leaving: bool = False
     ids = seen.join(puts, c.MESSAGE_ID, "left_semi")
     stored = read_stored(lake, ids, since, load_ids if are_leaving else ())
     Corrections.of(lake, stored, *_link([stored.sightings, stored.origins], since)).write(lake)
+
+
+def link_period(lake: Lake, times: TimeRanges) -> None:
+    """Correct the links after the messages of some put times were replaced."""
+    since = _first_affected_day(times.start)
+    if not lake.exists(SIGHTINGS.name):
+        return
+    latest = F.timestamp_micros(F.lit(min(times.end + MAX_TRANSIT + MAX_SKEW, LAST)))
+    sightings = rows_since(lake, SIGHTINGS, since - MAX_SKEW).where(F.col(c.PUT_TIME) <= latest)
+    if not sightings.isEmpty():
+        stored = read_stored(lake, sightings.select(c.MESSAGE_ID), since, ())
+        Corrections.of(lake, stored, *_link([stored.sightings, stored.origins], since)).write(lake)
 
 
 def _first_affected_day(put_time: int) -> int:

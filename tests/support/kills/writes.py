@@ -27,6 +27,7 @@ _WRITERS = (
     "change",
     "clear",
     "delete",
+    "delete_instants",
     "delete_before",
     "delete_period",
     "merge",

@@ -1,0 +1,214 @@
+"""Read files and tables as a feed's delivery. They are read whole, whatever was loaded before."""
+
+import tempfile
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import reduce
+from pathlib import Path
+from typing import Final
+
+import numpy as np
+import pyarrow as pa
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.errors import UsageError
+from clwl_spark.filesystem.locations import Location, StorePath
+from clwl_spark.filesystem.store_inputs import StoreFile, in_threads
+from clwl_spark.logs import OnProgress
+from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.spark.materialize import checkpoint, releasing
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import MESSAGES
+from clwl_spark.tables.loading import LINE
+from clwl_spark.time_options import TimeSpan
+from clwl_spark.traffic.earlier_closes import apply_earlier_closes, with_earlier_closes
+from clwl_spark.traffic.executor_files import puts_of
+from clwl_spark.traffic.feeds.model import Delivery
+from clwl_spark.traffic.feeds.period import FeedPeriod
+from clwl_spark.traffic.feeds.replace import replace_period
+from clwl_spark.traffic.fetched_files import FetchedFiles
+from clwl_spark.traffic.kept.columns import with_stored_types
+from clwl_spark.traffic.ledger import LoadedContents
+from clwl_spark.traffic.load import _check_kept_columns, _check_strictly, _redact, load
+from clwl_spark.traffic.load_inputs import InputReader, Inputs
+from clwl_spark.traffic.model import FileOptions, LoadFile
+from clwl_spark.traffic.problems import _has_lost_nothing
+from clwl_spark.traffic.put_tables import warn_of_duplicate_put_seq
+from clwl_spark.traffic.record_sources import (
+    NothingLoadedError,
+    RecordSources,
+    SourceFile,
+    find_record_sources,
+    is_record_file,
+)
+from clwl_spark.traffic.spool import releasing_pages
+from clwl_spark.traffic.summary import LoadSummary
+from clwl_spark.traffic.writing import SENT_ROWS
+
+_PART_SHIFT: Final = 54
+"""The column `line` has the position of an input above these bits."""
+
+
+@releasing_pages()
+@releasing()
+def load_feed_files(
+    lake: Lake,
+    paths: Sequence[Location],
+    period: FeedPeriod,
+    options: FileOptions,
+    on_progress: OnProgress,
+) -> LoadSummary:
+    """Replace a feed's period with some tables of puts. MQ's records are loaded as usual.
+
+    Raises:
+        NothingLoadedError: the tables cannot be all puts of the period; the lake is unchanged.
+    """
+    bounds = TimeSpan(options.bounds.since, options.bounds.until)
+    if bounds & period.span != period.span:
+        raise UsageError(
+            "--since and --until leave out part of --period, whose puts would be removed. Make "
+            "them equal"
+        )
+    options = replace(options, kept=with_stored_types(lake, options.kept))
+    sources = find_record_sources(paths) if paths else RecordSources()
+    are_records = in_threads(is_record_file, sources.files)
+    records = [
+        file for file, is_record in zip(sources.files, are_records, strict=True) if is_record
+    ]
+    tables = replace(sources, files=[file for file in sources.files if file not in records])
+    with tempfile.TemporaryDirectory(prefix="clwl-load-") as folder:
+        fetched = FetchedFiles(lake, has_objects=False)
+        inputs = Inputs(keeps_copies=True)
+        reader = InputReader(lake, LoadedContents(), fetched, Path(folder), options, inputs)
+        reader.read(tables, on_progress)
+    delivery = replace(
+        _as_delivery(lake, inputs, period, options), empty_folders=tables.empty_folders
+    )
+
+    on_progress("writing", 0, 1)
+    replaced = replace_period(
+        lake, delivery, keep_repeated=options.keep_repeated, dry_run=options.dry_run
+    )
+    on_progress("writing", 1, 1)
+    duplicates = warn_of_duplicate_put_seq(inputs.in_memory, replaced.renumbered)
+    summary = replace(
+        replaced,
+        files=len(inputs.files),
+        rejects=tuple(delivery.rejects),
+        passed=tuple(inputs.passed),
+        mappings={file.name: file.fields for file in inputs.files if file.fields},
+        outside=sum(file.outside for file in inputs.files),
+        unused={file.name: file.unused for file in inputs.files if file.unused},
+        warnings=(*inputs.warnings, *duplicates),
+        loads={file.name: period.load_id for file in inputs.files},
+        empty_folders=sources.empty_folders,
+    )
+    if not records:
+        return summary
+    of_records = replace(options, tables=(), kept=())
+    return _joined(summary, load(lake, list(map(_location, records)), of_records, on_progress))
+
+
+def _as_delivery(lake: Lake, inputs: Inputs, period: FeedPeriod, options: FileOptions) -> Delivery:
+    if not inputs.files:
+        raise NothingLoadedError(
+            f"{period.label} has no table of puts. MQ's traces, events and statistics belong to no "
+            "feed, so load them without --feed"
+        )
+    for file in inputs.files:
+        if options.redact:
+            _redact(file)
+        _require_whole_table(file, period)
+        file.load_id = period.load_id
+    if options.strict:
+        _check_strictly(inputs)
+    for file in inputs.in_memory:
+        file.apply_bounds(options.bounds)
+        file.find_times()
+    apply_earlier_closes(lake, inputs.in_memory)
+
+    usable = [file for file in inputs.files if file.is_usable]
+    return Delivery(
+        period,
+        _all_puts(lake, inputs),
+        closes=[file.closes for file in usable if file.closes is not None],
+        kept=options.kept,
+        kept_types=_check_kept_columns(lake, usable, options),
+        rejects=[reject for file in usable for reject in file.rejects],
+    )
+
+
+def _require_whole_table(file: LoadFile, period: FeedPeriod) -> None:
+    """Raise for a file whose puts are unknown. The lake's would be removed in their place."""
+    if file.parts or (file.rows and not file.fields):
+        raise UsageError(
+            f"{file.name} has MQ's records, which belong to no feed, so nothing was loaded. Load "
+            "it without --feed"
+        )
+    is_unusable = not (file.is_usable or _has_lost_nothing(file))
+    if file.rejects and (file.is_cut or is_unusable):
+        reject = file.rejects[-1 if file.is_cut else 0]
+        reason = "its last record is incomplete" if file.is_cut else reject.reason
+        raise NothingLoadedError(
+            f"{period.label} is incomplete ({file.name}:{reject.line}: {reason}), so nothing was "
+            "loaded. Correct or remove that file"
+        )
+
+
+def _all_puts(lake: Lake, inputs: Inputs) -> DataFrame:
+    """Return the puts of all inputs, with a `line` that orders them."""
+    parts = [_from_driver(lake, inputs.in_memory)]
+    if inputs.remote:
+        parts.append(puts_of(inputs.remote))
+    for table in inputs.large:
+        puts = table.frames[MESSAGES.name].frame
+        parts.append(with_earlier_closes(lake, puts, table.load_id) if table.has_calls else puts)
+    numbered = (
+        puts.select(*MESSAGES.names, (F.col(LINE) + (position << _PART_SHIFT)).alias(LINE))
+        for position, puts in enumerate(parts)
+    )
+    return reduce(DataFrame.union, numbered)
+
+
+def _from_driver(lake: Lake, files: Sequence[LoadFile]) -> DataFrame:
+    tables = [file.rows[MESSAGES.name] for file in files if MESSAGES.name in file.rows]
+    rows = pa.concat_tables([MESSAGES.arrow(MESSAGES.names).empty_table(), *tables])
+    rows = rows.append_column(LINE, pa.array(np.arange(rows.num_rows)))
+    if not lake.backend.needs_jobs or rows.num_rows <= SENT_ROWS:
+        return frame_from_arrow(lake.spark, rows)
+    # The driver's heap holds all of a frame from Arrow.
+    slices = (rows.slice(start, SENT_ROWS) for start in range(0, rows.num_rows, SENT_ROWS))
+    parts = [checkpoint(frame_from_arrow(lake.spark, part), detached=True) for part in slices]
+    return reduce(DataFrame.union, parts)
+
+
+def _location(file: SourceFile) -> Location:
+    return StorePath(file.uri) if isinstance(file, StoreFile) else file
+
+
+def _joined(feed: LoadSummary, records: LoadSummary) -> LoadSummary:
+    """Return one summary for a feed and the MQ records that came with it."""
+    times = [time for part in (feed, records) for time in (part.first, part.last) if time]
+    messages = feed.rows[MESSAGES.name] + records.rows.get(MESSAGES.name, 0)
+    return replace(
+        records,
+        feed=feed.feed,
+        files=feed.files + records.files,
+        rows={**records.rows, MESSAGES.name: messages},
+        rejects=feed.rejects + records.rejects,
+        passed=feed.passed + records.passed,
+        mappings=feed.mappings,
+        first=min(times, default=None),
+        last=max(times, default=None),
+        guessed=feed.guessed + records.guessed,
+        late=feed.late + records.late,
+        trace=replace(records.trace, repeated=feed.trace.repeated + records.trace.repeated),
+        outside=feed.outside + records.outside,
+        written=feed.written or records.written,
+        unused=feed.unused,
+        warnings=feed.warnings + records.warnings,
+        renumbered=feed.renumbered,
+        loads={**feed.loads, **records.loads},
+        empty_folders=feed.empty_folders,
+    )

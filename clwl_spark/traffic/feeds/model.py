@@ -1,0 +1,62 @@
+"""What a feed delivers for a period, and what that changes."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+import pyarrow as pa
+from pyspark.sql import DataFrame
+
+from clwl_spark.tables.timestamps import format_timestamp
+from clwl_spark.traffic.feeds.period import FeedPeriod
+from clwl_spark.traffic.kept.columns import KeptColumn
+from clwl_spark.traffic.tabular.file_table import LoadReject
+
+
+@dataclass(frozen=True, slots=True)
+class Delivery:
+    """All puts of a feed for a period, from any kind of input.
+
+    Attributes:
+        puts: with the columns of `messages`, and `line` if they have an order. They must be the
+            same each time that they are read.
+        fills_put_seq: number the puts without a put_seq. Otherwise routing rejects them.
+        closes: its rows for `closed_handles`, without load_id.
+        kept_types: the kept columns that it adds to the lake, or widens.
+        rejects: its invalid rows.
+        empty_folders: folders without files, which may be misspelled.
+    """
+
+    period: FeedPeriod
+    puts: DataFrame
+    fills_put_seq: bool = True
+    closes: Sequence[pa.Table | DataFrame] = ()
+    kept: Sequence[KeptColumn] = ()
+    kept_types: Mapping[str, str] = field(default_factory=dict)
+    rejects: Sequence[LoadReject] = ()
+    empty_folders: Sequence[str] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class FeedChange:
+    """How a delivery differs from what the lake had. A corrected put is removed and added.
+
+    Attributes:
+        puts: the number of puts that the feed now has in the period.
+    """
+
+    period: FeedPeriod
+    puts: int
+    added: int
+    removed: int
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the member `feed` of a load's JSON object."""
+        return {
+            "name": self.period.feed,
+            "since": format_timestamp(self.period.start),
+            "until": format_timestamp(self.period.end),
+            "puts": self.puts,
+            "added": self.added,
+            "removed": self.removed,
+        }

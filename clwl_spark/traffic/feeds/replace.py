@@ -1,0 +1,339 @@
+"""Replace a feed's puts of a period with a delivery.
+
+Only the instants that differ are written: a sender's puts with one time leave and return together,
+so that they are in the order that a first load would give them. Nothing is derived from earlier
+deliveries except by comparing with the stored rows, so a killed delivery is simply run again.
+
+Puts are deleted in one commit and appended in another. After a commit that did both, routing on
+Spark would have to search the whole lake for the new ones.
+
+Source: CONTRACT, "Feeds".
+"""
+
+import uuid
+from collections.abc import Sequence
+from contextlib import nullcontext
+from datetime import UTC, datetime
+from typing import NamedTuple
+
+import pyarrow as pa
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.pipeline.ledger.lock import PATIENCE, exclusively
+from clwl_spark.pipeline.ledger.staleness import changing_messages, recorded_changes
+from clwl_spark.spark.conf import ONE_TASK_ROWS, interpreting
+from clwl_spark.spark.frames import count_rows
+from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.time_ranges import TimeRanges
+from clwl_spark.tables import CLOSED_HANDLES, LOADS, MESSAGES, REPEATED_PUTS, TABLES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables import loading as t
+from clwl_spark.tables.loading import LoadProblem
+from clwl_spark.tables.runs import ChangeKind
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.traffic.earlier_closes import store_closes
+from clwl_spark.traffic.feeds.model import Delivery, FeedChange
+from clwl_spark.traffic.feeds.problems import (
+    find_overlaps,
+    interruption,
+    store_problems,
+    store_rejects,
+)
+from clwl_spark.traffic.feeds.stored import PUT_TABLES, Difference, StoredPeriod, compare
+from clwl_spark.traffic.frames import NewPuts, SenderSurvey, prepare_new_puts, survey_senders
+from clwl_spark.traffic.kept.columns import store_types
+from clwl_spark.traffic.ledger import RecordTimes, load_transaction
+from clwl_spark.traffic.linking.link import link_period
+from clwl_spark.traffic.numbering import mark_late
+from clwl_spark.traffic.overlap import IDENTITY
+from clwl_spark.traffic.record_files import TraceNotes
+from clwl_spark.traffic.record_sources import NothingLoadedError
+from clwl_spark.traffic.summary import LoadSummary
+from clwl_spark.traffic.unload import _OLD, _supplied_by_others
+from clwl_spark.traffic.writing import write_rows
+
+
+class _Survey(NamedTuple):
+    """Totals of a delivery.
+
+    Attributes:
+        numbered: puts that have a put_seq.
+        outside: puts that are not in the period.
+        of_channels: puts that a receiving channel made.
+        with_route: puts that have a recorded route.
+    """
+
+    senders: Sequence[SenderSurvey]
+    times: RecordTimes | None
+    puts: int
+    numbered: int
+    outside: int
+    of_channels: int
+    with_route: int
+
+    @property
+    def ignored(self) -> set[str]:
+        """The columns that the lake fills in by itself, unless the delivery does."""
+        is_given = {c.PUT_SEQ: self.numbered == self.puts, c.RECORDED_ROUTE: self.with_route}
+        return {name for name in is_given if not is_given[name]}
+
+
+def replace_period(
+    lake: Lake, delivery: Delivery, *, keep_repeated: bool = False, dry_run: bool = False
+) -> LoadSummary:
+    """Make a delivery's puts the only ones that the lake has for its feed and period.
+
+    Args:
+        keep_repeated: do not compare the puts with those of other sources.
+
+    Raises:
+        NothingLoadedError: the delivery cannot be all puts of the period; the lake is unchanged.
+    """
+    period = delivery.period
+    survey = _survey(delivery)
+    _check_rows(delivery, survey)
+    with (
+        nullcontext() if dry_run else exclusively(lake, PATIENCE),
+        interpreting(lake.spark) if survey.puts <= ONE_TASK_ROWS else nullcontext(),
+    ):
+        stored = StoredPeriod.read(lake, period)
+        change = FeedChange(period, survey.puts, added=survey.puts, removed=0)
+        difference = compare(stored, delivery.puts, survey.ignored) if stored.load_ids else None
+        if difference:
+            change = FeedChange(period, survey.puts, difference.added, difference.removed)
+        _check_change(lake, delivery, change, survey.times)
+        if dry_run:
+            return _summary(change, survey, NewPuts(), is_written=False)
+
+        lake.create([MESSAGES, LOADS])
+        store_types(lake, delivery.kept, delivery.kept_types)
+        _store_load(stored, survey)
+        _store_problems(stored, delivery, change, keep_repeated=keep_repeated)
+        _store_closes(stored, delivery)
+        if difference and difference.times:
+            remove_puts(stored, difference, delivery.puts)
+        new = _add_puts(stored, delivery, survey, difference, keep_repeated=keep_repeated)
+        link_period(lake, period.times)
+        store_problems(lake, period, [], [LoadProblem.REPLACING])
+    return _summary(change, survey, new, is_written=bool(change.added or change.removed))
+
+
+def _summary(change: FeedChange, survey: _Survey, new: NewPuts, *, is_written: bool) -> LoadSummary:
+    """Describe a delivery. `new` also has the equal puts of the instants that changed."""
+    first, last = survey.times or (None, None)
+    repeated = min(new.count(REPEATED_PUTS.name), change.added)
+    return LoadSummary(
+        files=1,
+        known=0,
+        set_aside=0,
+        rows={MESSAGES.name: change.added - repeated},
+        rejects=(),
+        passed=(),
+        mappings={},
+        first=first,
+        last=last,
+        guessed=min(new.guessed, change.added),
+        late=min(new.late, change.added),
+        trace=TraceNotes(repeated=repeated),
+        synthetic=0,
+        outside=0,
+        read_once=0,
+        restarted=0,
+        written=is_written,
+        renumbered=new.renumbered,
+        feed=change,
+    )
+
+
+def _survey(delivery: Delivery) -> _Survey:
+    is_inside = F.coalesce(delivery.period.times.condition, F.lit(False))
+    flags = (~is_inside, F.isnotnull(c.INBOUND_CHANNEL), F.isnotnull(c.RECORDED_ROUTE))
+    senders = survey_senders(delivery.puts, [flag.cast("int") for flag in flags])
+    outside, of_channels, with_route = (
+        sum(sender.sums[position] for sender in senders) for position in range(len(flags))
+    )
+    times = RecordTimes.spanning(
+        RecordTimes(from_epoch_micros(sender.first), from_epoch_micros(sender.last))
+        for sender in senders
+        if sender.first is not None and sender.last is not None
+    )
+    puts = sum(sender.rows for sender in senders)
+    numbered = sum(sender.numbered for sender in senders)
+    return _Survey(senders, times, puts, numbered, outside, of_channels, with_route)
+
+
+def _check_rows(delivery: Delivery, survey: _Survey) -> None:
+    period = delivery.period
+    if survey.outside:
+        found = "no put has a time"
+        if survey.times:
+            first, last = map(format_timestamp, survey.times)
+            found = f"their times run from {first} to {last}"
+        raise NothingLoadedError(
+            f"{period.label} has {survey.outside:,} of {survey.puts:,} puts outside its period, "
+            f"from {format_timestamp(period.start)} until {format_timestamp(period.end)} "
+            f"({found}), so nothing was loaded. Select only the period's rows, or correct "
+            "--period or --time-zone"
+        )
+    if survey.of_channels:
+        raise NothingLoadedError(
+            f"{period.label} has puts with an {c.INBOUND_CHANNEL}, which are later hops of other "
+            "puts, so nothing was loaded. Load them without --feed"
+        )
+
+
+def _check_change(
+    lake: Lake, delivery: Delivery, change: FeedChange, times: RecordTimes | None
+) -> None:
+    """Raise if stored puts may be missing only because the input is damaged."""
+    period = delivery.period
+    lacks = f"{period.label} lacks {change.removed:,} of the lake's puts for {period.text}"
+    if change.removed and delivery.rejects:
+        first = delivery.rejects[0]
+        raise NothingLoadedError(
+            f"{lacks}, and has {len(delivery.rejects):,} invalid row(s) that may be those puts "
+            f"({first.file}:{first.line}: {first.reason}), so nothing was changed. Correct or "
+            "remove the invalid rows"
+        )
+    if change.removed and delivery.empty_folders:
+        raise NothingLoadedError(
+            f"{lacks}, and {delivery.empty_folders[0]} has no files, so nothing was changed. "
+            "Correct that path, or leave it out"
+        )
+    if change.removed and not change.puts:
+        raise NothingLoadedError(
+            f"{period.label} is empty, but the lake has {change.removed:,} put(s) of it for "
+            f"{period.text}, so nothing was changed. Check the export, or remove those puts with "
+            f"`clwl unload {period.load_id}`"
+        )
+    expiries = recorded_changes(lake, ChangeKind.EXPIRED) if times else []
+    horizon = max((expiry.put_time for expiry in expiries), default=None)
+    if times and horizon and times.first < horizon:
+        raise NothingLoadedError(
+            f"{period.label} has puts from before {format_timestamp(horizon)}, where the lake's "
+            "puts have expired, so nothing was loaded. Start the period at that time or later"
+        )
+
+
+def _store_load(stored: StoredPeriod, survey: _Survey) -> None:
+    """List the delivery in `loads`. It comes before the puts, which are found through it."""
+    period = stored.period
+    first, last = survey.times or (None, None)
+    load = {
+        t.CONTENT: period.load_id,
+        c.TABLE: MESSAGES.name,
+        t.BYTES: 0,
+        t.FILE: period.label,
+        t.ROWS: survey.puts,
+        t.LOAD_ID: period.load_id,
+        t.TRANSACTION_ID: period.load_id,
+        t.SINCE: period.start,
+        t.UNTIL: period.end,
+        t.NUMBERED: not survey.numbered,
+        t.FIRST_RECORD: first,
+        t.LAST_RECORD: last,
+    }
+    if not any(load.items() <= earlier.items() for earlier in stored.loads):
+        rows = [{**load, c.LOADED_AT: datetime.now(UTC)}]
+        schema = stored.lake.arrow_schema(LOADS.name)
+        stored.lake.merge(LOADS.name, pa.Table.from_pylist(rows, schema))
+
+
+def _store_problems(
+    stored: StoredPeriod, delivery: Delivery, change: FeedChange, *, keep_repeated: bool
+) -> None:
+    found = store_rejects(stored.lake, delivery)
+    kinds = [LoadProblem.INVALID]
+    has_changed = change.added or change.removed
+    # The same rows must not bring back a doubt that the user has dismissed.
+    if has_changed or keep_repeated:
+        kinds.append(LoadProblem.REPEATED)
+    if has_changed and not keep_repeated:
+        found += find_overlaps(stored, delivery.puts)
+    store_problems(stored.lake, delivery.period, found, kinds)
+
+
+def _store_closes(stored: StoredPeriod, delivery: Delivery) -> None:
+    lake = stored.lake
+    load_id = delivery.period.load_id
+    is_rerun = load_id in stored.load_ids
+    if is_rerun and count_rows(lake.read_or_empty(CLOSED_HANDLES.name, t.LOAD_ID, [load_id]), 1):
+        lake.delete(CLOSED_HANDLES.name, t.LOAD_ID, load_id)
+    store_closes(lake, [(load_id, closes) for closes in delivery.closes])
+
+
+def remove_puts(stored: StoredPeriod, difference: Difference, delivered: DataFrame) -> None:
+    """Delete a feed's puts at the instants that differ, and leave a problem until they return."""
+    lake = stored.lake
+    leaving = {
+        table: difference.select(stored.rows(table, difference.times)) for table in PUT_TABLES
+    }
+    tables = [table for table, rows in leaving.items() if lake.exists(table) and not rows.isEmpty()]
+    if not tables:
+        return
+    lake.create([TABLES[table] for table in tables])
+    lake.check_writable(tables, deletes=True)
+    store_problems(lake, stored.period, [interruption(stored.period)], [LoadProblem.REPLACING])
+    since = from_epoch_micros(difference.times.start)
+    with changing_messages(lake, since, f"{stored.period.label} changed for {stored.period.text}"):
+        if _has_repeats_of_others(stored, difference.times):
+            gone = leaving[MESSAGES.name].join(delivered, list(IDENTITY), "left_anti")
+            _hand_over(stored, checkpoint(gone, on_disk=True))
+        for table in tables:
+            lake.delete_instants(table, difference.instants, difference.times, stored.load_ids)
+
+
+def _hand_over(stored: StoredPeriod, gone: DataFrame) -> None:
+    """Give the puts that another source has supplied too to that source."""
+    lake = stored.lake
+    staying = _supplied_by_others(lake.during(stored.period.span), gone, stored.load_ids)
+    if staying is not None:
+        same = {name: name for name in IDENTITY} | _OLD
+        lake.update(MESSAGES.name, staying, same, stored.period.times)
+
+
+def _has_repeats_of_others(stored: StoredPeriod, times: TimeRanges) -> bool:
+    if not stored.lake.exists(REPEATED_PUTS.name):
+        return False
+    repeats = stored.lake.read_times(REPEATED_PUTS.name, times)
+    return not repeats.where(~F.col(t.LOAD_ID).isin(stored.load_ids)).isEmpty()
+
+
+def _add_puts(
+    stored: StoredPeriod,
+    delivery: Delivery,
+    survey: _Survey,
+    difference: Difference | None,
+    *,
+    keep_repeated: bool,
+) -> NewPuts:
+    """Append the delivered puts of the instants that differ, or all if nothing was stored."""
+    lake = stored.lake
+    puts = delivery.puts
+    senders = survey.senders
+    if difference and not difference.times:
+        return NewPuts()
+    if difference:
+        puts = checkpoint(difference.select(puts), on_disk=True)
+        senders = survey_senders(puts)
+    if not senders:
+        return NewPuts()
+    new = prepare_new_puts(
+        lake,
+        puts,
+        senders,
+        delivery.period.load_id,
+        keep_repeated=keep_repeated,
+        fills_put_seq=delivery.fills_put_seq,
+        earlier_loads=stored.load_ids,
+    )
+    if REPEATED_PUTS.name in new.tables:
+        lake.create([REPEATED_PUTS])
+    if new.late_times:
+        mark_late(lake, new.late_times)
+    transaction = load_transaction(uuid.uuid4().hex)
+    for table, rows in new.tables.items():
+        write_rows(lake, table, rows, transaction)
+    return new

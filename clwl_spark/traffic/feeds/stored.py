@@ -1,0 +1,134 @@
+"""Find a feed's stored puts, and compare them with a delivery.
+
+A put keeps the load ID of the delivery that added it. So a period's puts can belong to any of the
+feed's loads that overlap it.
+"""
+
+from dataclasses import dataclass
+from functools import reduce
+from typing import Final, NamedTuple, Self
+
+from pyspark.sql import Column, DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.errors import UsageError
+from clwl_spark.rows import Row
+from clwl_spark.spark.frames import where_in
+from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.time_ranges import NEVER, TimeRanges
+from clwl_spark.tables import MESSAGES, REPEATED_PUTS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.loading import LOAD_ID
+from clwl_spark.traffic.feeds.period import FeedPeriod
+from clwl_spark.traffic.ledger import current_loads
+from clwl_spark.traffic.numbering import given_put_seq
+from clwl_spark.traffic.overlap import IDENTITY
+
+PUT_TABLES: Final = (REPEATED_PUTS.name, MESSAGES.name)
+"""A put is in `repeated_puts` if another source has supplied it too."""
+_DELIVERED: Final = "delivered"
+_VALUES: Final = "values"
+_SURPLUS: Final = "surplus"
+
+
+@dataclass(frozen=True, slots=True)
+class StoredPeriod:
+    """What the lake has of a feed for a period.
+
+    Attributes:
+        loads: all current rows of the table `loads`.
+        load_ids: the feed's loads that can have puts in the period.
+    """
+
+    lake: Lake
+    period: FeedPeriod
+    loads: list[Row]
+    load_ids: list[str]
+
+    @classmethod
+    def read(cls, lake: Lake, period: FeedPeriod) -> Self:
+        loads = current_loads(lake)
+        load_ids = []
+        for load in loads:
+            other = FeedPeriod.of_load(load[LOAD_ID])
+            if other and other.feed == period.feed and other.span.overlaps(period.span):
+                load_ids.append(load[LOAD_ID])
+        return cls(lake, period, loads, sorted(load_ids))
+
+    def rows(self, table: str, times: TimeRanges | None = None) -> DataFrame:
+        """Return the feed's rows in one of PUT_TABLES, for the period or a part of it."""
+        times = self.period.times if times is None else times
+        rows = self.lake.read_times(table, times if self.load_ids else NEVER)
+        return where_in(rows, LOAD_ID, self.load_ids)
+
+    def select_results(self, routed: DataFrame) -> DataFrame:
+        """Filter outcomes to the feed's puts, including those that another source has too."""
+        if not self.load_ids:
+            raise UsageError(
+                f"'{self.period.load_id}' matches no load of that feed. The table loads lists them"
+            )
+        key = [c.QMGR, c.PUT_SEQ, c.PUT_TIME]
+        of_period = routed.where(self.period.times.condition)
+        shared = of_period.join(self.rows(REPEATED_PUTS.name), list(IDENTITY), "left_semi")
+        keys = self.rows(MESSAGES.name).select(*key).union(shared.select(*key))
+        return of_period.join(keys, key, "left_semi").select(*routed.columns)
+
+
+class Difference(NamedTuple):
+    """Where a delivery differs from the stored puts.
+
+    Attributes:
+        instants: each `qmgr` and `put_time` with a difference.
+        times: from the first of those to the last.
+    """
+
+    added: int
+    removed: int
+    instants: DataFrame
+    times: TimeRanges
+
+    def select(self, puts: DataFrame) -> DataFrame:
+        """Return the puts at the `instants`."""
+        instants = self.instants.toDF("changed_qmgr", "changed_time")
+        is_same = F.col(c.PUT_TIME) == F.col("changed_time")
+        is_same &= F.col(c.QMGR).eqNullSafe(F.col("changed_qmgr"))
+        return puts.where(self.times.condition).join(instants, is_same, "left_semi")
+
+
+def compare(stored: StoredPeriod, puts: DataFrame, ignored: set[str]) -> Difference:
+    """Compare delivered puts with the stored ones, in all columns except the `ignored`."""
+    sides = {_DELIVERED: puts, **{table: stored.rows(table) for table in PUT_TABLES}}
+    values = _hash_of_values(ignored).alias(_VALUES)
+    marked = (
+        rows.select(c.QMGR, c.PUT_TIME, values, F.lit(number).alias("side"))
+        for number, rows in enumerate(sides.values())
+    )
+    counts = [F.count_if(F.col("side") == number).alias(name) for number, name in enumerate(sides)]
+    equal_puts = reduce(DataFrame.union, marked).groupBy(c.QMGR, c.PUT_TIME, _VALUES).agg(*counts)
+    # A repeat becomes a message when the other source is unloaded, and is then in both tables.
+    surplus = F.col(_DELIVERED) - F.greatest(*PUT_TABLES)
+    differing = equal_puts.select(c.QMGR, c.PUT_TIME, surplus.alias(_SURPLUS))
+    differing = checkpoint(differing.where(F.col(_SURPLUS) != 0), on_disk=True)
+
+    time = F.unix_micros(c.PUT_TIME)
+    ((added, removed, first, last),) = differing.agg(
+        F.sum(F.greatest(F.col(_SURPLUS), F.lit(0))),
+        F.sum(F.greatest(-F.col(_SURPLUS), F.lit(0))),
+        F.min(time),
+        F.max(time),
+    ).collect()
+    times = NEVER if first is None else TimeRanges.of([(first, last + 1)])
+    instants = differing.select(c.QMGR, c.PUT_TIME).distinct()
+    return Difference(added or 0, removed or 0, instants, times)
+
+
+def _hash_of_values(ignored: set[str]) -> Column:
+    """Hash a put. Only those of one sender and time are compared, so 64 bits are plenty."""
+    cells = []
+    for name in MESSAGES.names:
+        if name not in {c.QMGR, c.PUT_TIME, LOAD_ID, *ignored}:
+            value = given_put_seq() if name == c.PUT_SEQ else F.col(name)
+            # xxhash64 skips a null, and would not notice a value moving to the next column.
+            cells += [value.isNull(), value]
+    return F.xxhash64(*cells)
