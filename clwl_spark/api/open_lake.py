@@ -258,6 +258,8 @@ class OpenLake:
         member: Names = (),
         replace: bool = False,
         keep_repeated: bool = False,
+        feed: str | None = None,
+        period: PeriodOption | None = None,
         **gx: Unpack[GxOptions],
     ) -> CheckResult[DailyResult]:
         """Run the daily job: ingest, validate, load, route, restate and check the outcomes.
@@ -292,6 +294,9 @@ class OpenLake:
             member: Members of a uniform cluster, as in `ingest`.
             replace: Let a table of puts replace any similar one that was loaded under its name.
             keep_repeated: Also load the rows of a table that repeat an earlier load's puts.
+            feed: Name of the source. The tables or the DataFrame have all its puts for `period`,
+                and replace those that the lake has.
+            period: A day, "START/END" or (start, end), without the end. It is in `time_zone`.
             **gx: Your Great Expectations context, checkpoint, modules and parameters.
 
         Returns:
@@ -308,7 +313,7 @@ class OpenLake:
             since=since, report=None if report is None else as_location(report), fail_on=fail_on,
             accept=as_names("accept", accept), member=as_names("member", member), replace=replace,
             accept_file=None if accept_file is None else Path(accept_file),
-            keep_repeated=keep_repeated, **gx,
+            keep_repeated=keep_repeated, feed=feed, period=period, **gx,
         )  # fmt: skip
         result = self._run(daily.run, options)
         _warn_of_rejects("ingest_rejects", len(result.ingest.rejects) if result.ingest else 0)

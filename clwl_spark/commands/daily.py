@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime, timedelta
+from datetime import date, datetime, timedelta
 from functools import reduce
 from operator import or_
 from pathlib import Path
@@ -120,6 +120,10 @@ class DailyOptions(Options):
     member: Sequence[str] | None = same_flag(ingest.IngestOptions, "member")
     replace: bool = same_flag(load.LoadOptions, "replace")
     keep_repeated: bool = same_flag(load.LoadOptions, "keep_repeated")
+    feed: str | None = same_flag(load.LoadOptions, "feed")
+    period: str | date | tuple[str | date, str | date] | None = same_flag(
+        load.LoadOptions, "period"
+    )
     frame: Frame | None = None
     """From Python, a DataFrame of puts in place of `records`."""
 
@@ -130,6 +134,8 @@ class DailyOptions(Options):
             raise UsageError("--member, --snapshot and --observer need --topology")
         if not self.has_puts and (self.map or self.keep_columns or self.time_format):
             raise UsageError("--keep-columns, --map and --time-format need --records or --table")
+        if not self.has_puts and (self.feed is not None or self.period is not None):
+            raise UsageError("--feed and --period need --records or --table")
         if self.frame is not None and (self.table or self.time_format or self.replace):
             raise UsageError("table, time_format and replace cannot be used with a DataFrame")
         if "-" in map(str, (*self.topology, *self.records)):
@@ -174,7 +180,8 @@ class DailyOptions(Options):
         records = None
         loading = self.loading()
         if loading:
-            records = Records(self.records, replace(loading, time_zone=zone).reading(), self.frame)
+            loading = replace(loading, time_zone=zone)
+            records = Records(self.records, loading.reading(), self.frame, loading.feed_period())
         gates = self.validating(outcomes=False).request()
         return JobSettings(
             captures, records, gates, self.scope(), self.hops, self.report, self.fail_on, accepted
@@ -206,6 +213,8 @@ class DailyOptions(Options):
             keep_repeated=self.keep_repeated,
             replace=self.replace,
             keep_columns=self.keep_columns,
+            feed=self.feed,
+            period=self.period,
             has_frame=self.frame is not None,
         )
 
@@ -419,6 +428,8 @@ def main(common: Common, options: DailyOptions) -> int:
     [bold]Examples[/bold]
 
     clwl daily --topology exports/ --records puts/ --lake build/lake
+
+    clwl daily --records orders.csv --feed orders --period 2026-09-22 --lake build/lake
 
     clwl daily --records puts/ --lake build/lake --since changed --fail-on unknown
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import date, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, execute
@@ -149,7 +149,7 @@ class LoadOptions(Options):
         "corrected rows change.",
         not_blank=True,
     )
-    period: Any = flag(
+    period: str | date | tuple[str | date, str | date] | None = flag(
         "--period DAY|START/END",
         "Period of --feed: a day such as 2026-09-22, or two dates or timestamps, without END "
         "itself. It is in the zone of --time-zone or the setting time_zone, or else in UTC.",
