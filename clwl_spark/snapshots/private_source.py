@@ -75,7 +75,7 @@ def _fetch(source: TableSource, table: str, selection: _Selection | None) -> pa.
     rows = source.few_in_memory(table, column, values, MAX_ROWS_IN_MEMORY, names=names)
     if rows is not None:
         return rows
-    schema = source.arrow_schema(table, names)
+    schema = source.declared_schema(table, names)
     frame = source.read_or_empty(table, column, values).select(*schema.names)
     rows = to_arrow(frame.limit(MAX_ROWS_IN_MEMORY + 1))
     if rows.num_rows > MAX_ROWS_IN_MEMORY:

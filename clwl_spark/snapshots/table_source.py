@@ -80,6 +80,10 @@ class TableSource(ABC):
 
     def arrow_schema(self, table: str, names: Sequence[str] = ()) -> pa.Schema:
         """Return the table's columns, or those in `names`, with Arrow's types."""
+        return self.declared_schema(table, names)
+
+    def declared_schema(self, table: str, names: Sequence[str] = ()) -> pa.Schema:
+        """Return `arrow_schema` with all columns on request, as rows are read."""
         schema = _arrow_schema(table)
         return pa.schema([column for column in schema if column.name in names]) if names else schema
 
@@ -102,7 +106,7 @@ class TableSource(ABC):
             rows = self.few_in_memory(table, column, values, names=names)
             if rows is not None:
                 return rows
-        schema = self.arrow_schema(table, names)
+        schema = self.declared_schema(table, names)
         read = self.read_or_empty if or_empty else self.read
         return to_arrow(read(table, column, values).select(*schema.names)).cast(schema)
 
@@ -125,7 +129,7 @@ class TableSource(ABC):
         else:
             maximum = frame.agg(F.max(column)).collect()[0][0]
             rows = frame.where(F.col(column) == maximum).toArrow()
-        return cast("list[dict[str, Any]]", rows.cast(self.arrow_schema(table)).to_pylist())
+        return cast("list[dict[str, Any]]", rows.cast(self.declared_schema(table)).to_pylist())
 
     def count(self, table: str) -> int:
         """Count the rows of a table."""
@@ -153,7 +157,7 @@ class WritableSource(TableSource):
     def arrow_rows(self, table: str, rows: Iterable[Sequence[Any]]) -> pa.Table:
         """Build an Arrow table with a lake table's schema from tuples in column order."""
         dicts = [dict(zip(TABLES[table].names, row, strict=True)) for row in rows]
-        return pa.Table.from_pylist(dicts, schema=self.arrow_schema(table))
+        return pa.Table.from_pylist(dicts, schema=self.declared_schema(table))
 
 
 @dataclass(frozen=True)
@@ -184,7 +188,7 @@ class MemoryTables(WritableSource):
 
     def add_rows(self, table: str, rows: DataFrame | pa.Table) -> None:
         """Append rows to a table in memory."""
-        schema = self.arrow_schema(table)
+        schema = self.declared_schema(table)
         if isinstance(rows, DataFrame):
             in_memory = rows_at_hand(rows)
             rows = to_arrow(rows.select(*schema.names)) if in_memory is None else in_memory
@@ -222,7 +226,9 @@ class MemoryTables(WritableSource):
         """
         if other := self._delegate(table):
             return other.few_in_memory(table, column, values, most, names=names)
-        rows = self.tables[table] if self.exists(table) else self.arrow_schema(table).empty_table()
+        rows = (
+            self.tables[table] if self.exists(table) else self.declared_schema(table).empty_table()
+        )
         return None if isinstance(rows, DataFrame) else select_rows(rows, column, values, names)
 
     def read_or_empty(self, table: str, column: str = "", values: Values = ()) -> DataFrame:

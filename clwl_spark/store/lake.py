@@ -443,8 +443,10 @@ class Lake(WritableSource):
             return None
         if self.memory is not None:
             return self.memory.few_in_memory(table, column, values, most, names=names)
-        columns = self.arrow_schema(table, names).names
-        wanted = pa.array(values, self.arrow_schema(table).field(column).type) if column else None
+        columns = self.declared_schema(table, names).names
+        wanted = (
+            pa.array(values, self.declared_schema(table).field(column).type) if column else None
+        )
         if not self.uses_delta_rs:
             rows = (
                 None
@@ -477,7 +479,7 @@ class Lake(WritableSource):
             rows = mirror.rows(TABLES[table], mirror.files(column, values))
         elif (rows := self._read_if_was_small(table)) is None:
             if not self.exists(table):
-                return self.arrow_schema(table).empty_table()
+                return self.declared_schema(table).empty_table()
             rows = self._read_small(table)
         if rows is not None or column != c.SNAPSHOT_ID or table not in _CONTENT:
             return rows
@@ -506,7 +508,7 @@ class Lake(WritableSource):
             version: None = the newest.
             without: a transaction whose files are left out, as far as the log still has them.
         """
-        schema = self.arrow_schema(table)
+        schema = self.declared_schema(table)
         if (
             not self.uses_delta_rs
             or self._is_limited(table)
@@ -534,7 +536,7 @@ class Lake(WritableSource):
     def greatest(self, table: str, column: str) -> list[dict[str, Any]]:
         """Return a table's rows that have the greatest number in a column, as dicts."""
         rows = self.backend.greatest_rows(table, column)
-        schema = self.arrow_schema(table)
+        schema = self.declared_schema(table)
         if rows is None or rows.schema.types != schema.types:
             return super().greatest(table, column)
         return cast("list[dict[str, Any]]", rows.to_pylist())
@@ -585,7 +587,7 @@ class Lake(WritableSource):
             else None
         )
         if files is not None:
-            schema = self.arrow_schema(table)
+            schema = self.declared_schema(table)
             added = (x for x in schema if x.name not in files.schema.names)
             files = files.replace_schema(pa.schema([*files.schema, *added]))
             return files.to_table(schema.names).cast(schema)
@@ -722,7 +724,7 @@ class Lake(WritableSource):
         return conform_to_table(load_table(self, table), TABLES[table])
 
     def _as_nullable(self, table: str, rows: pa.Table | None) -> pa.Table | None:
-        schema = pa.schema([x.with_nullable(True) for x in self.arrow_schema(table)])
+        schema = pa.schema([x.with_nullable(True) for x in self.declared_schema(table)])
         return None if rows is None else rows.cast(schema)
 
     def _load(
@@ -891,6 +893,10 @@ class Lake(WritableSource):
         self.look_again()  # The column may be new, and its values must not be dropped.
         return declared.as_stored(self._column_names(table) or ())
 
+    def arrow_schema(self, table: str, names: Sequence[str] = ()) -> pa.Schema:
+        """Return the stored columns, or those in `names`. Any writer can append such rows."""
+        return self.declared_schema(table, names or self.as_stored(table).names)
+
     def add_rows(self, table: str, rows: DataFrame | pa.Table) -> None:
         """Append computed rows to a table, with delta-rs if they are few and else with Spark."""
         is_counted = self.uses_delta_rs and not self.is_embedded
@@ -959,7 +965,7 @@ class Lake(WritableSource):
     ) -> bool:
         """Write rows with delta-rs, via temporary files if many; False if Spark must write."""
         if self.is_embedded and isinstance(rows, DataFrame) and not _are_few(rows, max_rows):
-            with rows_in_files(rows, self.arrow_schema(table)) as staged:
+            with rows_in_files(rows, self.declared_schema(table)) as staged:
                 return self._write_by_delta_rs(table, staged, write)
         return self._write_by_delta_rs(table, rows, write, max_rows)
 
@@ -1124,7 +1130,7 @@ class Lake(WritableSource):
 
     def _collect(self, table: str, frame: DataFrame, extra_columns: Sequence[str]) -> pa.Table:
         """Collect a DataFrame into an Arrow table with a lake table's declared column types."""
-        schema = self.arrow_schema(table)
+        schema = self.declared_schema(table)
         names, at_hand = [*schema.names, *extra_columns], rows_at_hand(frame)
         rows = to_arrow(frame.select(*names)) if at_hand is None else at_hand.select(names)
         types = [*schema.types, *(rows.schema.field(x).type for x in extra_columns)]

@@ -78,7 +78,7 @@ def restore_listed_puts(lake: Lake, unloading: Sequence[str]) -> None:
     taken = taken.distinct().withColumn(_IS_TAKEN, F.lit(True))
     free_number = F.when(F.isnull(_IS_TAKEN), F.col(c.PUT_SEQ))
     listed = listed.join(taken, number, "left").withColumn(c.PUT_SEQ, free_number)
-    puts = to_arrow(listed.select(*MESSAGES.names)).cast(lake.arrow_schema(MESSAGES.name))
+    puts = to_arrow(listed.select(*MESSAGES.names)).cast(lake.declared_schema(MESSAGES.name))
     if not puts.num_rows:
         return
 

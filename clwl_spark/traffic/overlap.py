@@ -230,7 +230,7 @@ def read_rows_in_period(
 
     The loads in `without` are left out.
     """
-    schema = pa.schema([(x, lake.arrow_schema(table).field(x).type) for x in names])
+    schema = pa.schema([(x, lake.declared_schema(table).field(x).type) for x in names])
     if not lake.exists(table):
         return
     start, end = (F.timestamp_micros(F.lit(to_epoch_micros(x))) for x in period)

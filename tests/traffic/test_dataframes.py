@@ -3,7 +3,9 @@
 from datetime import UTC, datetime
 
 import pandas as pd
+import pyarrow as pa
 import pytest
+from deltalake import write_deltalake
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import (
@@ -18,6 +20,7 @@ from clwl_spark.pipeline.route_lake import route_lake
 from clwl_spark.settings import read_settings
 from clwl_spark.store.lake import Lake
 from clwl_spark.traffic.dataframes import ingest_frames, load_frame, read_outcomes
+from clwl_spark.traffic.kept.columns import KeptColumn
 
 pytestmark = pytest.mark.full
 
@@ -144,3 +147,14 @@ def test_messages_that_cannot_be_stored_are_not_loaded(context, spark):
     with pytest.raises(InputError, match=r"put_seq=2 .*put_time"):
         load_frame(context.lake, frame.withColumn("put_time", bad_time))
     assert not context.lake.exists("messages")
+
+
+def test_rows_with_the_lakes_arrow_schema_can_be_appended_by_delta_rs(context):
+    lake = context.lake
+    put = {"qmgr": "APP", "put_time": NOON, "object_name": "ORDERS"}
+    for number, kept in enumerate([[], [KeptColumn("order_id", "order_id")]]):
+        load_frame(lake, pd.DataFrame([put | {"put_seq": number, "order_id": "7"}]), kept=kept)
+        rows = pa.Table.from_pylist([put | {"put_seq": 10 + number}], lake.arrow_schema("messages"))
+        write_deltalake(lake.path("messages"), rows, mode="append")
+    stored = {row["put_seq"]: row["kept_values"] for row in lake.rows("messages")}
+    assert stored == {0: None, 10: None, 1: '{"order_id":"7"}', 11: None}

@@ -416,7 +416,7 @@ def _previous_tables(lake: TableSource, snapshot_id: str) -> losses.ReadTable:
     start = next((head.valid_from for head in heads if head.snapshot_id == snapshot_id), None)
     earlier = None if start is None else snapshot_catalog(lake).in_force(start - 1)
     if earlier is None:
-        return lambda name: lake.arrow_schema(name).empty_table()
+        return lambda name: lake.declared_schema(name).empty_table()
     return Snapshot.of(lake, earlier).select
 
 
