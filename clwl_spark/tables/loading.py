@@ -64,6 +64,7 @@ class LoadProblem(StrEnum):
     CHANGED = "CHANGED"
     MOVED = "MOVED"
     GAP = "GAP"
+    AMBIGUOUS = "AMBIGUOUS"
 
 
 _RECORD_TIMES: Final = (
@@ -122,7 +123,8 @@ LOAD_PROBLEMS: Final = Table(
             "INVALID = some records were rejected; INCOMPLETE = the last one is cut off; UNUSABLE "
             "= none is valid; FAILED = nor was any other of its load; REPEATED = puts may count "
             "twice; DROPPED = it lacks puts of its earlier version, which were kept; REPLACING = "
-            "its load was interrupted while it replaced that version. For a Delta table: CHANGED "
+            "its load was interrupted while it replaced that version; AMBIGUOUS = puts have a "
+            "local time that occurs twice. For a Delta table: CHANGED "
             "= loaded puts have other values now; MOVED = new puts may be corrected ones; GAP = "
             "rows may have been deleted before they were loaded",
         ),

@@ -147,6 +147,7 @@ class _Converter:
         totals: Counter[str] = Counter()
         needless: Counter[str] = Counter()
         warnings: list[LoadWarning] = []
+        repeated_hours: list[tuple[int, int, int]] = []
         line, error = None, ""
         for batch in (x for x in batches if x.num_rows):
             rows = pa.table(batch).rename_columns([*self.sample.column_names, LINES])
@@ -166,6 +167,7 @@ class _Converter:
             totals.update(rows=rows.num_rows, rejects=len(file.rejects))
             totals.update(outside=file.outside, before=file.loaded_before)
             needless += file.needless
+            repeated_hours += [(doubt.puts, doubt.first, doubt.last) for doubt in file.doubts]
             warnings = _merge_warnings([*warnings, *file.warnings])
             # Only the order of the puts matters, so they need not keep their own numbers.
             yield from _as_output_batches(puts.append_column(LINE, rows[LINES][: puts.num_rows]))
@@ -178,6 +180,7 @@ class _Converter:
                 "totals": totals,
                 "needless": needless,
                 "warnings": [asdict(x) for x in warnings],
+                "repeated_hours": repeated_hours,
                 "error": error,
             }
             yield from _as_output_batches(pa.table({_REPORT: [json.dumps(report)]}))
@@ -236,6 +239,9 @@ def _collect_converted(file: LoadFile, converted: DataFrame) -> None:
         [LoadWarning(**located(y)) for x in reports for y in x["warnings"]]
     )
     file.needless += sum((Counter(x["needless"]) for x in reports), Counter[str]())
+    for report in reports:
+        for repeated_hour in report["repeated_hours"]:
+            file.note_repeated_hour(*repeated_hour)
     file.outside, file.loaded_before = totals["outside"], totals["before"]
     puts = converted.where(F.col(LINE).isNotNull()).select(*MESSAGES.names, LINE)
     if totals["closes"]:

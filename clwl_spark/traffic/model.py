@@ -171,7 +171,7 @@ class LoadFile:
         replaces: the loads of its earlier versions, which it corrects.
         versions: the loads that it was found to be a new version of.
         overlaps: the puts that are kept although they may be repeats, or may have been removed.
-        doubts: for a source table, what a comparison with the lake could not settle.
+        doubts: its ambiguous local times, and what a source table's comparison could not settle.
         is_rewritten: it is a source table that has lost or changed rows since its first load.
         is_blank: it has only white space.
         is_cut: its last record is incomplete.
@@ -243,6 +243,17 @@ class LoadFile:
         )
         self.overlaps = [*self.overlaps, overlap]
         self.warnings.append(LoadWarning(self.name, 0, f"{problem}. {remedy}"))
+
+    def note_repeated_hour(self, puts: int, first: int, last: int) -> None:
+        """Record puts with two possible times between `first` and `last`, in microseconds."""
+        for doubt in self.doubts:
+            if doubt.kind == LoadProblem.AMBIGUOUS and doubt.first <= last and first <= doubt.last:
+                self.doubts.remove(doubt)
+                puts += doubt.puts
+                first = min(first, doubt.first)
+                last = max(last, doubt.last)
+                break
+        self.doubts.append(Overlap(LoadProblem.AMBIGUOUS, (), self.name, puts, first, last))
 
     def find_times(self) -> None:
         """Set `times`. For a large table that takes a query."""

@@ -15,6 +15,7 @@ from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.normalize.spellings import OPERATION
 from clwl_spark.tables.routing import KEPT_VALUES
+from clwl_spark.tables.timestamps import DAY
 from clwl_spark.text import limits
 from clwl_spark.traffic.closed_handles import CLOSE, close_mask, last_closes, separate_opens
 from clwl_spark.traffic.kept.by_arrow import KeptFields
@@ -361,7 +362,20 @@ class _PutTable:
                     )
             if cells.other_calls is not None and cells.other_calls.any():
                 self._note_other_calls(lines[cells.other_calls])
+            self._note_repeated_hour(cells)
             yield cells, lines, series
+
+    def _note_repeated_hour(self, cells: ConvertedRows) -> None:
+        """Count the puts whose local time occurs twice, for each night when the clocks go back."""
+        later = cells.later_times
+        if later is None or later.null_count == len(later):
+            return
+        times = pa.table({"first": cells.rows[c.PUT_TIME], "last": later})
+        times = times.cast(pa.schema([("first", pa.int64()), ("last", pa.int64())]))
+        readings = times.filter(cells.usable).drop_null().to_pandas()
+        for _, of_day in readings.groupby(readings["first"] // DAY):
+            first = int(of_day["first"].min())
+            self._file.note_repeated_hour(len(of_day), first, int(of_day["last"].max()))
 
     def _warn(self, key: str, lines: Longs, message: str, *, is_loss: bool = False) -> None:
         """Record a warning about these input lines; warnings with the same `key` are merged."""

@@ -1,13 +1,18 @@
-"""Find the input files that were loaded only in part, or twice."""
+"""Find the input files that were loaded only in part, twice, or with uncertain times."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict
+from datetime import datetime
+from itertools import pairwise
 from typing import Final
 
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind, ToleratedDoubt
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.rows import Row
-from clwl_spark.tables import LOAD_PROBLEMS, LOADS
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.diff import diff_frame
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import LOAD_PROBLEMS, LOADS, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import (
     CONTENT,
@@ -20,6 +25,7 @@ from clwl_spark.tables.loading import (
     UNTIL,
     LoadProblem,
 )
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import TimeSpan
 
 _OF_TABLES: Final = (LoadProblem.CHANGED, LoadProblem.MOVED, LoadProblem.GAP)
@@ -33,7 +39,7 @@ def rejected_records(inquiry: Inquiry) -> Iterator[Doubt]:
     for problem in problems:
         size = None
         match problem[c.KIND]:
-            case LoadProblem.REPEATED | LoadProblem.DROPPED:
+            case LoadProblem.REPEATED | LoadProblem.DROPPED | LoadProblem.AMBIGUOUS:
                 continue
             case kind if kind in _OF_TABLES:
                 continue
@@ -116,6 +122,36 @@ def rewritten_tables(inquiry: Inquiry) -> Iterator[Doubt]:
             remedy += f". `clwl unload {problem[PROBLEM_ID]}` only dismisses this doubt"
             size = None if kind == LoadProblem.GAP else problem[ROWS]
             yield _doubt(DoubtKind.REWRITTEN_TABLE, problem, detail, remedy, size)
+
+
+def repeated_hours(inquiry: Inquiry) -> Iterator[Doubt]:
+    """Yield a doubt for puts with two possible times, if the cluster changed between those."""
+    for problem in _problems(inquiry):
+        if problem[c.KIND] != LoadProblem.AMBIGUOUS:
+            continue
+        change = _first_change(inquiry.whole_lake, problem[SINCE], problem[UNTIL])
+        if change is None:
+            continue
+        puts = "1 put" if problem[ROWS] == 1 else f"{problem[ROWS]:,} puts"
+        detail = (
+            f"{puts} of {_source(problem)} may be an hour later, because the clocks went back, "
+            f"and a definition or status changed at {format_timestamp(change, 'seconds')}"
+        )
+        remedy = (
+            f"Run `clwl unload {problem[LOAD_ID]}`, and load those puts with times in UTC or with "
+            f"their offsets. `clwl unload {problem[PROBLEM_ID]}` only dismisses this doubt"
+        )
+        yield _doubt(DoubtKind.REPEATED_HOUR, problem, detail, remedy, problem[ROWS])
+
+
+def _first_change(lake: Lake, since: datetime, until: datetime) -> datetime | None:
+    """Return when a snapshot that differs from the one before first starts within a period."""
+    refs = snapshot_catalog(lake).refs if lake.exists(SNAPSHOTS.name) else ()
+    for before, after in pairwise(refs):
+        is_within = to_epoch_micros(since) < after.valid_from < to_epoch_micros(until)
+        if is_within and not diff_frame(lake, before.snapshot_id, after.snapshot_id).isEmpty():
+            return from_epoch_micros(after.valid_from)
+    return None
 
 
 def describe_table_problem(kind: LoadProblem, table: str, count: int) -> tuple[str, str]:

@@ -70,6 +70,7 @@ PERIOD_FINDERS: Final[Mapping[DoubtKind, Finder]] = {
     DoubtKind.INCOMPLETE_CHANGE: timing.incomplete_changes,
     DoubtKind.INFERRED_HARM: partial(unplaced_changes, kind=DoubtKind.INFERRED_HARM),
     DoubtKind.ASSUMED_TIME_ZONE: partial(unplaced_changes, kind=DoubtKind.ASSUMED_TIME_ZONE),
+    DoubtKind.REPEATED_HOUR: loads.repeated_hours,
     DoubtKind.BEFORE_FIRST_CAPTURE: first_capture.puts_before_first_capture,
     DoubtKind.ASSUMED_BINDING: records.assumed_binding,
 }

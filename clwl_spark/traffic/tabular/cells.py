@@ -92,6 +92,7 @@ class ConvertedRows:
         remarks: by a key that is the same for the same kind of remark.
         other_calls: the rows that record a call other than a put. They are not usable.
         closes: those of them that record an MQCLOSE.
+        later_times: for a local time that occurs twice, its second occurrence; otherwise null.
     """
 
     rows: pa.Table
@@ -100,6 +101,7 @@ class ConvertedRows:
     remarks: dict[str, Remark] = field(default_factory=dict)
     other_calls: Mask | None = None
     closes: Mask | None = None
+    later_times: pa.Array | None = None
 
     def reject(self, where: pa.Array, why: str | Callable[[int], str]) -> None:
         """Mark the input rows where the mask is true as invalid. A row keeps its first reason."""
@@ -271,6 +273,7 @@ def _parse_put_times(
 ) -> pa.Array:
     """Return put_time in UTC, and reject the rows whose time is invalid or has no zone."""
     column = clock.read(times, dates)
+    cells.later_times = clock.later_readings(times, dates, column)
     if clock.zone and clock.zone.key != "UTC" and clock.is_gmt:
         why = "MQMD's PutDate and PutTime are GMT, so --time-zone does not apply to them"
         cells.remark(c.PUT_TIME, column.is_valid(), lambda _: why)

@@ -7,7 +7,7 @@ computed on arrays. A file has few distinct dates and zones, so each is parsed o
 import re
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 from functools import cached_property, lru_cache
 from typing import Final
@@ -259,6 +259,23 @@ class TimestampReader:
             for x in (texts, self._with_colons(texts))
         )
         return self._parse_any_format(written, spelled)
+
+    def later_readings(self, times: pa.Array, dates: pa.Array | None, read: pa.Array) -> pa.Array:
+        """Return the other time that each cell can mean when the clocks go back; mostly null.
+
+        `read` is the result of the method `read` for these cells.
+        """
+        if self.zone is None or self.zone.key == "UTC":
+            return pa.nulls(len(read), _UTC)
+        local = pc.local_timestamp(read.cast(pa.timestamp("us", self.zone.key)))
+        later = pc.assume_timezone(local, self.zone.key, ambiguous="latest", nonexistent="latest")
+        later = later.cast(_UTC)
+        is_repeated = pc.greater(later, read)
+        if is_repeated.true_count:
+            # A cell that states its offset can be read without a zone.
+            is_local = replace(self, zone=None).read(times, dates).is_null()
+            is_repeated = pc.and_(is_repeated, is_local)
+        return pc.if_else(is_repeated, later, None)
 
     @property
     def is_gmt(self) -> bool:
