@@ -146,8 +146,8 @@ from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.route_lake import follow_lake
 from clwl_spark.pipeline.routed_run import RoutedRun
+from clwl_spark.pipeline.snapshots.gaps import GapPolicy
 from clwl_spark.pipeline.snapshots.ingest import IngestSummary
-from clwl_spark.pipeline.snapshots.whole_capture import GapPolicy
 from clwl_spark.pipeline.views import frames as view_frames
 from clwl_spark.render import shares as insights_text
 from clwl_spark.render.metrics import prometheus_registry
@@ -255,6 +255,7 @@ class OpenLake:
         fail_on: str | None = None,
         accept: Names = (),
         accept_file: str | Path | None = None,
+        retire: Names = (),
         member: Names = (),
         replace: bool = False,
         keep_repeated: bool = False,
@@ -289,8 +290,9 @@ class OpenLake:
             report: Write report.html to this folder.
             fail_on: "harm" or "unknown". This verdict, or a worse one, counts as a failure.
             accept: Known failures to leave out of the verdict, by key or as `NAME[@SENDER]`. Also
-                queue managers that are retired, or whose doubtful dumps are right.
+                queue managers whose doubtful dumps are right, or that are dumped less often.
             accept_file: File with one such key or name on each line.
+            retire: Queue managers that no longer exist.
             member: Members of a uniform cluster, as in `ingest`.
             replace: Let a table of puts replace any similar one that was loaded under its name.
             keep_repeated: Also load the rows of a table that repeat an earlier load's puts.
@@ -313,6 +315,7 @@ class OpenLake:
             since=since, report=None if report is None else as_location(report), fail_on=fail_on,
             accept=as_names("accept", accept), member=as_names("member", member), replace=replace,
             accept_file=None if accept_file is None else Path(accept_file),
+            retire=as_names("retire", retire),
             keep_repeated=keep_repeated, feed=feed, period=period, **gx,
         )  # fmt: skip
         result = self._run(daily.run, options)
@@ -370,6 +373,7 @@ class OpenLake:
         time_zone: str | None = None,
         keep_missing: bool = False,
         accept: Names = (),
+        retire: Names = (),
     ) -> Result[IngestSummary]:
         """Read MQSC files, dumps and DISPLAY output into a snapshot.
 
@@ -389,7 +393,8 @@ class OpenLake:
                 `QM=CONNAME`.
             time_zone: Time zone of the queue managers. Defaults to the setting `time_zone`.
             keep_missing: Keep the last known definitions of missing queue managers.
-            accept: Queue managers that are retired, or whose doubtful dumps are right.
+            accept: Queue managers whose doubtful dumps are right, or that are dumped less often.
+            retire: Queue managers that no longer exist.
 
         Returns:
             The `rows` of each table, and the `rejects` and `warnings`.
@@ -398,6 +403,7 @@ class OpenLake:
             as_locations(paths), snapshot, valid_from=valid_from, observer=observer, base=base,
             encoding=encoding, strict=strict, member=as_names("member", member),
             time_zone=time_zone, keep_missing=keep_missing, accept=as_names("accept", accept),
+            retire=as_names("retire", retire),
         )  # fmt: skip
         summary = self._run(ingest.run, options)
         _warn_of_rejects("ingest_rejects", len(summary.rejects))
@@ -412,6 +418,7 @@ class OpenLake:
         valid_from: TimeOption | None = None,
         keep_missing: bool = False,
         accept: Names = (),
+        retire: Names = (),
     ) -> Result[FrameIngestResult]:
         """Store your own topology tables as a snapshot, replacing any rows that it has.
 
@@ -429,7 +436,8 @@ class OpenLake:
             snapshot: Name of the snapshot.
             valid_from: When the snapshot takes effect. Defaults to now for a new snapshot.
             keep_missing: Keep the last known definitions of missing queue managers.
-            accept: Queue managers that are retired, or whose doubtful dumps are right.
+            accept: Queue managers whose doubtful dumps are right, or that are dumped less often.
+            retire: Queue managers that no longer exist.
 
         Returns:
             The `rows` of each table, and whether the snapshot `changed`.
@@ -443,12 +451,16 @@ class OpenLake:
                 "invalid tables: expected a dict of DataFrames by table name, such as "
                 "{'queues': DataFrame}"
             )
-        if accept and not keep_missing:
-            raise UsageError("accept needs keep_missing=True")
+        if (accept or retire) and not keep_missing:
+            raise UsageError("accept and retire need keep_missing=True")
         with self._use("ingest", TableAccess(writes=SNAPSHOT_TABLES, is_much=True)) as context:
             policy = None
             if keep_missing:
-                policy = GapPolicy(context.settings.max_dump_lag, as_names("accept", accept))
+                policy = GapPolicy(
+                    context.settings.max_dump_lag,
+                    as_names("accept", accept),
+                    as_names("retire", retire),
+                )
             return Result(
                 dataframes.ingest_frames(context.lake, tables, snapshot, valid_from, policy)
             )

@@ -110,13 +110,15 @@ class DailyOptions(Options):
         "Leave a known failure out of the verdict and the alert, by the key that the job prints or "
         "by the name that is put to. An asterisk in a name matches any characters. A queue "
         "manager's name instead takes its files as they are, although its dump seems missing, cut "
-        "short or old; without a dump, it is retired. May be repeated.",
+        "short or old. Without a dump, it keeps its last definitions if it is still in use. May be "
+        "repeated.",
         default=(),
         kind=list[str],
     )
     accept_file: Path | None = flag(
         "--accept-file FILE", "File with one --accept value on each line.", kind=Path
     )
+    retire: Sequence[str] = same_flag(ingest.IngestOptions, "retire")
     member: Sequence[str] | None = same_flag(ingest.IngestOptions, "member")
     replace: bool = same_flag(load.LoadOptions, "replace")
     keep_repeated: bool = same_flag(load.LoadOptions, "keep_repeated")
@@ -132,6 +134,8 @@ class DailyOptions(Options):
             raise UsageError(f"--fail-on must be harm or unknown, got {self.fail_on!r}")
         if not self.topology and (self.snapshot or self.observer or self.member):
             raise UsageError("--member, --snapshot and --observer need --topology")
+        if self.retire and not self.topology:
+            raise UsageError("--retire needs --topology")
         if not self.has_puts and (self.map or self.keep_columns or self.time_format):
             raise UsageError("--keep-columns, --map and --time-format need --records or --table")
         if not self.has_puts and (self.feed is not None or self.period is not None):
@@ -169,7 +173,7 @@ class DailyOptions(Options):
         if self.topology:
             ingesting = replace(self.ingesting(), time_zone=zone)
             captures = Captures(
-                self.topology, ingesting.reading(), self.snapshot, bare_names(accepted)
+                self.topology, ingesting.reading(), self.snapshot, bare_names(accepted), self.retire
             )
         elif qmgrs := queue_managers_among(context.lake, self.accept):
             name = min(qmgrs)

@@ -86,7 +86,15 @@ class IngestOptions(Options):
     accept: Sequence[str] = flag(
         "--accept QM",
         "Take this queue manager's files as they are, although its dump seems missing, cut short "
-        "or old. Without a dump, it is retired. Later runs remember this. May be repeated.",
+        "or old. Without a dump, it keeps its last definitions if it is still in use. Later runs "
+        "remember this. May be repeated.",
+        default=(),
+        kind=list[str],
+    )
+    retire: Sequence[str] = flag(
+        "--retire QM",
+        "This queue manager no longer exists, so drop its definitions. Later runs remember this "
+        "until it has a new dump. May be repeated.",
         default=(),
         kind=list[str],
     )
@@ -97,6 +105,8 @@ class IngestOptions(Options):
         check_snapshot_name(self.snapshot)
         if self.accept and not self.keep_missing:
             raise UsageError("--accept needs --keep-missing")
+        if self.retire and not self.keep_missing:
+            raise UsageError("--retire needs --keep-missing")
         if self.keep_missing and self.base:
             raise UsageError(
                 "--keep-missing cannot be combined with --base, which keeps everything"
@@ -137,16 +147,13 @@ class IngestOptions(Options):
 def run(context: Context, options: IngestOptions) -> IngestSummary:
     """Read MQSC, dumps and DISPLAY output into a snapshot, merging with what it already has."""
     from clwl_spark.job.ingest import ingest_files
+    from clwl_spark.pipeline.snapshots.gaps import GapPolicy
 
     options = replace(options, time_zone=context.settings.stated_zone(options.time_zone))
-    return ingest_files(
-        context,
-        options.paths,
-        options.snapshot,
-        options.reading(),
-        keep_missing=options.keep_missing,
-        accept=options.accept,
-    )
+    policy = None
+    if options.keep_missing:
+        policy = GapPolicy(context.settings.max_dump_lag, options.accept, options.retire)
+    return ingest_files(context, options.paths, options.snapshot, options.reading(), policy=policy)
 
 
 def show(_context: Context, _options: IngestOptions, summary: IngestSummary) -> TextParts:

@@ -1,8 +1,9 @@
 """The daily job's step `ingest`: store each new capture in the user's files as a snapshot."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
+from functools import cached_property
 
 from clwl_spark.errors import IngestError
 from clwl_spark.job.ingest import KEPT_STATUS, Captures, ingest_sources
@@ -12,16 +13,18 @@ from clwl_spark.pipeline.snapshots.archive_index import ArchiveIndex, SkippedCap
 from clwl_spark.pipeline.snapshots.capture_files import CaptureFiles
 from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture, read_log
 from clwl_spark.pipeline.snapshots.capture_time import capture_name
+from clwl_spark.pipeline.snapshots.compressed_days import find_compressed_days
+from clwl_spark.pipeline.snapshots.gaps import GapPolicy
 from clwl_spark.pipeline.snapshots.ingest import IngestSettings, IngestSummary
-from clwl_spark.pipeline.snapshots.revisions import start_of
+from clwl_spark.pipeline.snapshots.revisions import disputed_snapshots, start_of
 from clwl_spark.pipeline.snapshots.whole_capture import has_puts_of_retired
+from clwl_spark.snapshots.archive.documents import Kind
 from clwl_spark.snapshots.archive.grouping import Capture, Entry, group_captures
 from clwl_spark.snapshots.archive.selection import (
     archive_entries,
     capture_sources,
+    merged_dumps,
     newest_among,
-    ungrouped_notes,
-    used_entries,
 )
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.snapshots.input_files import Sources
@@ -76,11 +79,14 @@ def ingest_captures(context: Context, captures: Captures) -> IngestedCaptures:
     with local_copies(captures.paths, index.knows) as copies:
         sources = settings.find_sources(copies.paths)
         entries = archive_entries(sources, index.describe(sources, copies.versions))
+        sources = replace(sources, doubts=merged_dumps(entries))
         archive = _Archive(context, captures, copies, sources, index)
         history = group_captures(entries, context.settings.max_dump_lag)
         if _is_history(history):
             *earlier, newest = archive.ingest_history(history)
-            newest = replace(newest, notes=(*newest.notes, *ungrouped_notes(entries)))
+            notes = [reject.reason for reject in sources.doubts[:1]]
+            newest = replace(newest, notes=(*newest.notes, *notes))
+            archive.skip_compressed_days(entries)
             return IngestedCaptures([*earlier, newest], index)
 
         # Tomorrow these files may turn out to begin an archive, whose undated status is then gone.
@@ -90,6 +96,7 @@ def ingest_captures(context: Context, captures: Captures) -> IngestedCaptures:
         if is_first_night:
             index.add((entry.document for entry in entries), summary.snapshot_id)
         # The files of a skipped capture may have been removed, which settles its doubt.
+        archive.skip_compressed_days(entries)
         is_recorded = is_first_night or index.has_skipped_captures
         return IngestedCaptures([summary], index if is_recorded else None)
 
@@ -101,6 +108,42 @@ def _is_history(captures: Sequence[Capture]) -> bool:
     *earlier, newest = captures
     archived = {subject for capture in earlier for subject in capture.subjects}
     return len(archived) > len(newest.subjects) / 2
+
+
+def _policies(
+    history: Sequence[Capture], request: Captures, max_lag: timedelta
+) -> Iterator[GapPolicy]:
+    """Apply the options since a queue manager's last dump, and --accept between its dumps too.
+
+    Retiring it today must not delete it from an earlier night on which its dump was missing.
+    """
+    lapsed = [_qmgrs_of(capture.lapsed_dumps(max_lag)) for capture in history]
+    last_dumped = {}
+    named = {*request.accept, *request.retire}
+    for position, capture in enumerate(history):
+        # A dump without a header may name its queue manager only in its path.
+        unnamed = [dump for dump in capture.dumps if not dump.document.qmgrs]
+        by_path = {qmgr for qmgr in named for dump in unnamed if dump.is_about(qmgr)}
+        last_dumped |= dict.fromkeys(_qmgrs_of(capture.dumps) | by_path, position)
+    came_back = {qmgr for qmgr, last in last_dumped.items() if last and qmgr in lapsed[last - 1]}
+
+    for position, capture in enumerate(history):
+        dumped_later = {qmgr for qmgr, last in last_dumped.items() if last > position}
+        settled = set(dumped_later)
+        if capture is not history[-1]:
+            # Tonight's options say nothing about a whole dump of the past.
+            settled |= _qmgrs_of(dump for dump in capture.dumps if dump.document.has_footer)
+        yield GapPolicy(
+            max_lag,
+            accepted=set(request.accept) - (settled - lapsed[position]),
+            retired=set(request.retire) - settled,
+            lapsed=lapsed[position],
+            returning=dumped_later | came_back,
+        )
+
+
+def _qmgrs_of(dumps: Iterable[Entry]) -> set[str]:
+    return {qmgr for dump in dumps for qmgr in dump.document.qmgrs}
 
 
 def _heads(lake: Lake) -> dict[str, SnapshotHead]:
@@ -121,19 +164,27 @@ class _Archive:
     def ingest_single_capture(self, entries: Sequence[Entry]) -> IngestSummary:
         sources = newest_among(self.sources, entries, skips_cut_dumps=False)
         request = self.request
-        return self._ingest(sources, request.snapshot, request.settings, set(request.accept))
+        policy = GapPolicy(self.context.settings.max_dump_lag, request.accept, request.retire)
+        return self._ingest(sources, request.snapshot, request.settings, policy)
+
+    def skip_compressed_days(self, entries: Sequence[Entry]) -> None:
+        """Put the days in doubt that exist only in a format which cannot be unpacked."""
+        zone = self.request.settings.zone or UTC
+        for document, skipped in find_compressed_days(self.context.lake, entries, zone):
+            self.index.add_skipped([document], skipped)
 
     def ingest_history(self, history: Sequence[Capture]) -> list[IngestSummary]:
         """Ingest the captures that are new or have changed, in order, as nightly jobs would."""
         lake = self.context.lake
         stored = _heads(lake)
+        policies = list(_policies(history, self.request, self.context.settings.max_dump_lag))
         summaries = []
         notes = []
         new_log: Mapping[str, QmgrCapture] = {}
         for position, capture in enumerate(history[:-1]):
-            accepted = self._accepted_in(capture, history[position + 1 :])
-            known = self._snapshot_of(used_entries(capture), stored)
-            if known and not self._is_affected(known, accepted, new_log):
+            policy = policies[position]
+            known = self._snapshot_of(capture.used, stored)
+            if known and not self._is_affected(known, policy, new_log):
                 new_log = {}
                 continue
             # Expired puts cannot be routed again.
@@ -142,11 +193,11 @@ class _Archive:
                 continue
 
             settings = replace(self.request.settings, is_archived=True, has_later_capture=True)
-            sources = capture_sources(self.sources, capture)
+            sources = self._sources_of(capture, policy)
             try:
                 stored_as = self._earlier_snapshot(capture, sources, history, stored)
                 settings = replace(settings, stored_as=stored_as)
-                summary = self._ingest(sources, None, settings, accepted)
+                summary = self._ingest(sources, None, settings, policy)
             except (ArchiveError, IngestError) as error:
                 # Nightly jobs would have failed on that night only.
                 notes.append(f"the capture of {capture.time:%Y-%m-%d} was skipped: {error}")
@@ -159,7 +210,7 @@ class _Archive:
             is_new = summary.snapshot_id not in stored
             new_log = read_log(lake, summary.snapshot_id) if is_new else {}
             summaries.append(summary)
-        newest = self._ingest_newest(history[-1], stored, new_log)
+        newest = self._ingest_newest(history[-1], policies[-1], stored, new_log)
         return [*summaries, replace(newest, notes=(*notes, *newest.notes))]
 
     def _earlier_snapshot(
@@ -208,12 +259,13 @@ class _Archive:
     def _ingest_newest(
         self,
         capture: Capture,
+        policy: GapPolicy,
         stored: Mapping[str, SnapshotHead],
         new_log: Mapping[str, QmgrCapture],
     ) -> IngestSummary:
         request = self.request
-        entries = [*capture.undated, *used_entries(capture)]
-        sources = capture_sources(self.sources, capture)
+        entries = [*capture.undated, *capture.used]
+        sources = self._sources_of(capture, policy)
         known = self._snapshot_of(entries, stored)
         is_unchanged = bool(known) and not self.index.has_lost_files(known)
         if is_unchanged and not request.snapshot:
@@ -226,7 +278,7 @@ class _Archive:
         dumps = [entry for entry in entries if entry.subjects]
         is_news = not is_unchanged and bool(self._snapshot_of(dumps, stored))
         settings = replace(request.settings, is_archived=not is_news)
-        summary = self._ingest(sources, request.snapshot, settings, set(request.accept))
+        summary = self._ingest(sources, request.snapshot, settings, policy)
         self.index.add((entry.document for entry in entries), summary.snapshot_id)
         return summary
 
@@ -238,40 +290,50 @@ class _Archive:
         return max(names, key=lambda name: stored[name].order)
 
     def _is_affected(
-        self, snapshot_id: str, accepted: set[str], new_log: Mapping[str, QmgrCapture]
+        self, snapshot_id: str, policy: GapPolicy, new_log: Mapping[str, QmgrCapture]
     ) -> bool:
-        """Return whether --accept, or a capture that has just come before it, changes its gaps."""
-        if not (accepted or new_log):
+        """Return whether an option, a removed file or a new capture before it settles a doubt."""
+        lake = self.context.lake
+        if snapshot_id in self._disputed and self.index.has_lost_files(snapshot_id):
+            return True
+        if not (policy.accepted or policy.retired or new_log):
             return False
-        log = read_log(self.context.lake, snapshot_id)
+        log = read_log(lake, snapshot_id)
         gaps = {qmgr for qmgr, each in log.items() if each.is_gap}
         complete = {qmgr for qmgr, each in log.items() if each.state == CaptureState.COMPLETE}
-        return bool(gaps & accepted or new_log.keys() - complete)
+        return bool(gaps & {*policy.accepted, *policy.retired} or new_log.keys() - complete)
 
-    def _accepted_in(self, capture: Capture, later: Sequence[Capture]) -> set[str]:
-        """Apply --accept since a queue manager's last dump, and wherever it has a slower schedule.
+    @cached_property
+    def _disputed(self) -> set[str]:
+        return disputed_snapshots(self.context.lake)
 
-        Retiring it today must not delete it from an earlier night on which its dump was missing.
+    def _sources_of(self, capture: Capture, policy: GapPolicy) -> Sources:
+        """Leave out the lapsed dumps. The search for gaps then keeps what the lake has of them.
+
+        An accepted one is read, in case the lake lacks it. So is a dump of only some objects,
+        whose absence that search could not notice.
         """
-        if not self.request.accept:
-            return set()
-        carried = {subject for entry in capture.carried for subject in entry.subjects}
-        dumps = [dump for each in later for dump in each.dumps]
-        return {
-            qmgr
-            for qmgr in self.request.accept
-            if qmgr in carried or not any(dump.is_about(qmgr) for dump in dumps)
-        }
+        dropped = [
+            dump
+            for dump in capture.lapsed_dumps(policy.max_lag)
+            if dump.document.kind != Kind.FILTERED_DUMP
+            and not (dump.document.stamp and any(map(dump.is_about, policy.accepted)))
+        ]
+        qmgrs = _qmgrs_of(dropped)
+        carried = [
+            entry
+            for entry in capture.carried
+            if entry not in dropped and (entry.subjects or not any(map(entry.is_about, qmgrs)))
+        ]
+        return capture_sources(self.sources, replace(capture, carried=carried))
 
     def _ingest(
-        self, sources: Sources, name: str | None, settings: IngestSettings, accepted: set[str]
+        self, sources: Sources, name: str | None, settings: IngestSettings, policy: GapPolicy
     ) -> IngestSummary:
         self.copies.fetch(sources.files)
         settings = replace(settings, is_named_by_content=not name)
         name = name or capture_name(sources, settings.zone)
-        summary = ingest_sources(
-            self.context, sources, name, settings, keep_missing=True, accept=accepted
-        )
+        summary = ingest_sources(self.context, sources, name, settings, policy)
         if not summary.written:
             raise IngestError(
                 f"{sources.named} contains no MQ configuration. Specify dumps, MQSC or DISPLAY "

@@ -11,9 +11,10 @@ from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.derived import Derived, Inputs, refresh
 from clwl_spark.pipeline.maintenance.earlier_puts import drop_outdated_copy
 from clwl_spark.pipeline.maintenance.redating import find_misdated
+from clwl_spark.pipeline.snapshots.gaps import GapPolicy
 from clwl_spark.pipeline.snapshots.ingest import IngestSettings, IngestSummary, ingest
 from clwl_spark.pipeline.snapshots.stored_status import find_lost_status
-from clwl_spark.pipeline.snapshots.whole_capture import GapPolicy, ingest_capture
+from clwl_spark.pipeline.snapshots.whole_capture import ingest_capture
 from clwl_spark.snapshots.archive.selection import newest_sources
 from clwl_spark.snapshots.input_files import Sources
 from clwl_spark.snapshots.store_copies import local_copies
@@ -29,12 +30,14 @@ class Captures:
     Attributes:
         snapshot: the newest capture's name; None = its time and a hash of its content.
         accept: the queue managers whose files are taken as they are.
+        retire: the queue managers that no longer exist.
     """
 
     paths: Sequence[Location]
     settings: IngestSettings
     snapshot: str | None = None
     accept: Collection[str] = ()
+    retire: Collection[str] = ()
 
 
 def ingest_files(
@@ -43,16 +46,17 @@ def ingest_files(
     snapshot: str,
     settings: IngestSettings,
     *,
-    keep_missing: bool = False,
-    accept: Collection[str] = (),
+    policy: GapPolicy | None = None,
 ) -> IngestSummary:
-    """Read MQSC, dumps and DISPLAY output into a snapshot, merging with what it already has."""
+    """Read MQSC, dumps and DISPLAY output into a snapshot, merging with what it already has.
+
+    Args:
+        policy: given if the files are the whole estate, so that missing dumps are to be found.
+    """
     with local_copies(locations) as copies:
         sources = settings.find_sources(copies.paths)
-        sources = newest_sources(sources, skips_cut_dumps=not keep_missing)
-        return ingest_sources(
-            context, sources, snapshot, settings, keep_missing=keep_missing, accept=accept
-        )
+        sources = newest_sources(sources, skips_cut_dumps=policy is None)
+        return ingest_sources(context, sources, snapshot, settings, policy)
 
 
 def ingest_sources(
@@ -60,15 +64,13 @@ def ingest_sources(
     sources: Sources,
     snapshot: str,
     settings: IngestSettings,
-    *,
-    keep_missing: bool,
-    accept: Collection[str],
+    policy: GapPolicy | None,
 ) -> IngestSummary:
     """Do what `ingest_files` does, for local files that are already chosen."""
     lake = context.lake
     settings = replace(settings, dates_changes=context.settings.date_changes)
-    if keep_missing:
-        summary = _ingest_whole_capture(context, sources, snapshot, settings, accept)
+    if policy:
+        summary = _ingest_whole_capture(context, sources, snapshot, settings, policy)
     else:
         summary = ingest(lake, sources, snapshot, settings, context.progress)
     if summary.written:
@@ -85,14 +87,14 @@ def _ingest_whole_capture(
     sources: Sources,
     snapshot: str,
     settings: IngestSettings,
-    accept: Collection[str],
+    policy: GapPolicy,
 ) -> IngestSummary:
     """Store a capture instead of its misdated snapshots, and keep a status that only they have."""
     lake = context.lake
     zone = settings.zone if settings.from_capture else None
     misdated = find_misdated(lake, sources, zone) if zone else []
-    accepted = set(accept).union(*(each.accepted for each in misdated))
-    policy = GapPolicy(context.settings.max_dump_lag, accepted)
+    for each in misdated:
+        policy = replace(policy, remembered=policy.remembered | each.decisions)
 
     # A name that the user gave must be free before the capture gets its new start.
     is_renamed = bool(misdated) and settings.is_named_by_content

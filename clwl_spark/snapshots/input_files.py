@@ -77,6 +77,7 @@ class Sources:
             positions of its dumps to read; None = all.
         path_time: the local capture time in the files' paths, if their text states none.
         notes: how the files were chosen.
+        doubts: the files that may be two versions of one dump, but have no order.
     """
 
     files: tuple[Path, ...]
@@ -92,6 +93,7 @@ class Sources:
     parts: Mapping[str, Collection[int]] | None = None
     path_time: datetime | None = None
     notes: tuple[str, ...] = ()
+    doubts: tuple[Reject, ...] = ()
 
     @property
     def count(self) -> int:

@@ -222,6 +222,11 @@ CAPTURE_LOG: Final = Table(
         Column("files", "int", "Number of files that describe it"),
         text("digest", "Hash of that file, by which a later ingest recognizes the same capture"),
         boolean("has_footer", "Its last usable dump had the closing comments; null = not a dump"),
+        boolean(
+            "is_accepted",
+            "The job had --accept for it although its dump was complete, so that dump holds",
+            optional=True,
+        ),
     ),
 )
 TIME_ZONE: Final = "time_zone"

@@ -270,6 +270,50 @@ def test_an_older_capture_that_arrives_later_gives_the_result_of_having_had_it(l
         assert results(lake) == results(fresh)
 
 
+@pytest.mark.core
+def test_an_accepted_dump_holds_until_its_queue_manager_is_retired(lake):
+    Path("archive").mkdir()
+    archive_night(0)
+    (archive_night(1) / "WEST.mqsc").unlink()
+    write_puts(1)
+    for options, hosts in (({"accept": "WEST"}, {"EAST", "WEST"}), ({"retire": "WEST"}, {"EAST"})):
+        assert lake.daily("archive", "records", **options).verdict == "ok"
+        assert {queue.qmgr for queue in rows_in_use(lake, "queues")} == hosts
+
+
+@pytest.mark.full
+def test_captures_with_two_readings_are_doubted_until_their_files_are_corrected(lake):
+    Path("archive").mkdir()
+    nights = [archive_night(day) for day in range(4)]
+    # The first day was read before it was compressed, and the third was not.
+    lake.daily(nights[0])
+    for night in (nights[0], nights[2]):
+        night.rename(night.name)
+        night.with_suffix(".tar.zst").write_bytes(b"\x28\xb5\x2f\xfd" + bytes(40))
+    other_status = nights[1] / "SHOP_copy.txt"
+    other_status.write_text((nights[1] / "SHOP.txt").read_text().replace("RUNNING", "RETRYING"))
+    for day in range(4):
+        write_puts(day)
+    job = lake.daily("archive", "records")
+    days = sorted((doubt["kind"], doubt["since"][:10]) for doubt in job.doubts)
+    assert days == [("CAPTURE_GAP", f"{at(day, 0):%F}") for day in (1, 2)]
+
+    other_status.unlink()
+    Path(nights[2].name).rename(nights[2])
+    assert (lake.daily("archive", "records").verdict, doubts(lake)) == ("ok", [])
+
+
+@pytest.mark.core
+def test_undated_dumps_that_are_merged_stay_in_doubt_on_a_retry(lake):
+    folder = write_capture(0)
+    for name, queues in (("EAST.mqsc", ["ORDERS"]), ("EAST_2.mqsc", ["ORDERS", "GONE"])):
+        (folder / name).write_text(dump_text("EAST", at(0, 6), queues).partition("\n")[2])
+    write_puts(0)
+    for _ in range(2):
+        lake.daily(folder, "records")
+        assert doubts(lake) == [("CAPTURE_GAP", str(folder / "EAST.mqsc"))]
+
+
 @pytest.mark.full
 def test_a_damaged_capture_is_doubted_until_it_is_repaired(lake):
     Path("archive").mkdir()

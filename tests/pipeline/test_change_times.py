@@ -70,10 +70,11 @@ CONNECTS = USER + "SET AUTHREC OBJTYPE(QMGR) PRINCIPAL('mca') AUTHADD(CONNECT,SE
 GRANT = "SET AUTHREC PROFILE(#.Q) OBJTYPE(QUEUE) PRINCIPAL('mca') AUTHADD(PUT,SETALL)\n"
 PUTS = CONNECTS + GRANT
 CASES = {
-    "WEST": Case(10, changes=DISABLED, zone=NEW_YORK),
-    "EAST": Case(10, changes=DISABLED, zone=TOKYO),
+    "STATED": Case(10, changes=DISABLED),
+    "WEST": Case(10, ("INCOMPLETE_CHANGE", 8), DISABLED, zone=NEW_YORK),
+    "EAST": Case(0, ("INCOMPLETE_CHANGE", 10), DISABLED, zone=TOKYO),
     "ZOS": Case(10, changes=DISABLED, zone=TOKYO, shows_offset=False, platform="z/OS"),
-    "DST": Case(8, ("INCOMPLETE_CHANGE", 2), DISABLED, zone=BERLIN),
+    "DST": Case(6, ("INCOMPLETE_CHANGE", 4), DISABLED, zone=BERLIN),
     "NO_ZONE": Case(0, ("INCOMPLETE_CHANGE", 20), DISABLED, shows_offset=False),
     "NO_DATE": Case(0, ("INCOMPLETE_CHANGE", 20), DISABLED, is_dated=False),
     "SHORTER": Case(
@@ -151,12 +152,20 @@ def write_puts(path, cases, day=0):
 
 @pytest.fixture(scope="module")
 def results(spark, tmp_path_factory):
-    folder = tmp_path_factory.mktemp("changes")
+    """UTC is stated for the cases that show an offset. The others have no zone at all."""
+    by_offset = {}
+    for shows_offset, zone in ((True, "UTC"), (False, None)):
+        cases = {name: case for name, case in CASES.items() if case.shows_offset == shows_offset}
+        by_offset[shows_offset] = route(spark, tmp_path_factory.mktemp("changes"), cases, zone)
+    return by_offset
+
+
+def route(spark, folder, cases, zone):
     with cw.lake(folder / "lake", spark=spark, create=True) as lake:
         for day in (0, 1):
-            dumps = write_capture(folder / f"dumps{day}", CASES, day)
-            lake.ingest(dumps, f"day{day}", valid_from=at(6 + 24 * day))
-        lake.load(write_puts(folder / "puts.csv", CASES))
+            dumps = write_capture(folder / f"dumps{day}", cases, day)
+            lake.ingest(dumps, f"day{day}", valid_from=at(6 + 24 * day), time_zone=zone)
+        lake.load(write_puts(folder / "puts.csv", cases))
         doubts = defaultdict(Counter)
         for doubt in lake.route(hops=8).to_json()["run"]["doubts"]:
             doubts[doubt["qmgr"][:-2]][doubt["kind"]] += doubt["size"]
@@ -167,8 +176,8 @@ def results(spark, tmp_path_factory):
 @pytest.mark.full
 @pytest.mark.parametrize("name", CASES)
 def test_a_change_adds_failures_only_from_a_known_time(results, name):
-    failed, doubts = results
     case = CASES[name]
+    failed, doubts = results[case.shows_offset]
     assert failed[name] == case.failed
     assert list(doubts[name].items()) == ([case.doubt] if case.doubt else [])
 
@@ -176,16 +185,16 @@ def test_a_change_adds_failures_only_from_a_known_time(results, name):
 @pytest.mark.parametrize(
     ("stated", "minutes_ahead", "expected"),
     [
-        (None, [0], ["UTC"]),
-        (None, [-243], ["UTC-04:00"]),
-        (None, [330], ["UTC+05:30"]),
+        (None, [0], ["UTC", "UTC+14:00", "UTC-12:00"]),
+        (None, [-243], ["UTC-04:00", "UTC+14:00", "UTC-12:00"]),
+        (None, [330], ["UTC+05:30", "UTC+14:00", "UTC-12:00"]),
         (None, [30], ["UTC", "UTC+14:00", "UTC-12:00"]),
         (None, [None, 120], ["UTC+02:00", "UTC+14:00", "UTC-12:00"]),
         (TOKYO, [None], ["Asia/Tokyo"]),
         (TOKYO, [540], ["Asia/Tokyo"]),
         (TOKYO, [570], ["Asia/Tokyo"]),
         (TOKYO, [120], ["Asia/Tokyo", "UTC+02:00"]),
-        (TOKYO, [120, 540], ["UTC+02:00"]),
+        (TOKYO, [120, 540], ["UTC+02:00", "Asia/Tokyo"]),
     ],
 )
 def test_a_header_and_its_status_show_an_offset(tmp_path, stated, minutes_ahead, expected):
@@ -197,6 +206,16 @@ def test_a_header_and_its_status_show_an_offset(tmp_path, stated, minutes_ahead,
             (tmp_path / f"QM{number}.txt").write_text(f"* {at(6):%FT%TZ}\n")
     clocks = find_clocks(find_definition_sources([tmp_path], None), stated)
     assert zones_of(clocks.zones, "QM0") == tuple(map(parse_zone, expected))
+
+
+def test_the_stated_zone_outranks_the_clock_of_a_machine_that_dumps_as_a_client(tmp_path):
+    (tmp_path / "QM.mqsc").write_text(
+        f"* Script generated on {at(6).astimezone(NEW_YORK):%F at %H.%M.%S}\n"
+        "* Queue manager name: QM\n* Command issued: dmpmqcfg -m QM -c default\n"
+    )
+    (tmp_path / "QM.txt").write_text(f"* {at(6):%FT%TZ}\n")
+    clocks = find_clocks(find_definition_sources([tmp_path], None), UTC)
+    assert zones_of(clocks.zones, "QM") == (UTC,)
 
 
 @pytest.mark.full

@@ -11,7 +11,7 @@ from support.random_cases.seed import SEED
 
 from clwl_spark.logs import ignore_progress
 from clwl_spark.pipeline.snapshots.capture_files import CaptureFiles
-from clwl_spark.pipeline.snapshots.gaps import GapSearch, Previous
+from clwl_spark.pipeline.snapshots.gaps import GapPolicy, GapSearch, Previous
 from clwl_spark.snapshots.input_files import find_definition_sources, read_sources
 from clwl_spark.snapshots.reading import read_snapshot
 
@@ -23,12 +23,14 @@ def in_empty_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-def compare(folder, day=0, previous=None):
+def compare(folder, day=0, previous=None, *, still_putting=False, **known):
     sources = find_definition_sources([folder])
     readings = read_sources(sources, ignore_progress)
     tables = read_snapshot(readings).tables
     files = CaptureFiles.of(sources, readings, None)
-    search = GapSearch(tables, files, at(day, 7), previous or Previous(), timedelta(hours=20))
+    senders = set if still_putting else lambda _qmgrs: set()
+    policy = GapPolicy(timedelta(hours=20), **known)
+    search = GapSearch(tables, files, at(day, 7), previous or Previous(), policy, senders)
     log = {capture.qmgr: capture for capture in search.captures()}
     return Previous(f"day-{day}", search.start, tables.__getitem__, log)
 
@@ -56,6 +58,54 @@ def test_planted_gaps_are_found_while_members_and_queues_come_and_go():
         chance.choice(faults)(folder / f"{victim}.mqsc")
         assert gaps(compare(folder, day, previous)) == {victim}, day
         previous = healthy
+
+
+def without_west(day, status):
+    """Write a capture that lacks WEST's dump. SHOP's channel to it has a status, or none."""
+    folder = write_capture(day, HOSTS if status else ["EAST"])
+    (folder / "WEST.mqsc").unlink(missing_ok=True)
+    file = folder / "SHOP.txt"
+    file.write_text(file.read_text().replace("WEST)   STATUS(RUNNING", f"WEST)   STATUS({status}"))
+    return folder
+
+
+def fate_of_west(night):
+    capture = night.log["WEST"]
+    if capture.is_gap:
+        return "doubted"
+    return "kept" if capture.captured_at else "retired"
+
+
+ACCEPT = {"accepted": ["WEST"]}
+
+
+@pytest.mark.parametrize(
+    ("monday", "status", "tuesday", "fate"),
+    [
+        ({}, "RUNNING", ACCEPT, "kept"),
+        ({}, "RETRYING", ACCEPT, "kept"),
+        (ACCEPT, "", ACCEPT, "kept"),
+        ({}, "", ACCEPT | {"returning": ["WEST"]}, "kept"),
+        ({}, "", ACCEPT | {"still_putting": True}, "kept"),
+        ({}, "", ACCEPT, "retired"),
+        ({}, "RUNNING", {"retired": ["WEST"]}, "retired"),
+        (ACCEPT, "RETRYING", ACCEPT | {"retired": ["WEST"]}, "retired"),
+        (ACCEPT, "RUNNING", {}, "doubted"),
+        ({}, "", {"lapsed": ["WEST"]}, "retired"),
+        ({}, "", {"lapsed": ["WEST"], "returning": ["WEST"]}, "doubted"),
+    ],
+)
+def test_accept_keeps_a_queue_manager_that_may_be_in_use(monday, status, tuesday, fate):
+    night = compare(write_capture(0), **monday)
+    assert fate_of_west(compare(without_west(1, status), 1, night, **tuesday)) == fate
+
+
+@pytest.mark.parametrize("known", [{}, ACCEPT])
+def test_an_archive_without_any_status_retires_nobody(known):
+    night = compare(write_capture(0))
+    folder = without_west(1, "")
+    (folder / "SHOP.txt").unlink()
+    assert fate_of_west(compare(folder, 1, night, lapsed=["WEST"], **known)) == "doubted"
 
 
 def test_dumps_that_never_have_a_footer_may_lose_queues_but_not_all_channels():

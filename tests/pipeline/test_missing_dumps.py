@@ -72,10 +72,10 @@ def test_definitions_keep_their_age_over_several_bad_nights(lake):
 
 
 @pytest.mark.core
-def test_an_accepted_retirement_is_remembered(lake):
+def test_a_retirement_is_remembered(lake):
     (write_capture(1) / "WEST.mqsc").unlink()
     assert states(ingest(lake, "tuesday")) == {"WEST": "MISSING"}
-    assert ingest(lake, "tuesday", accept="WEST").snapshot_id == "tuesday.r2"
+    assert ingest(lake, "tuesday", retire="WEST").snapshot_id == "tuesday.r2"
     assert ingest(lake, "tuesday").snapshot_id == "tuesday.r2"
     (write_capture(2) / "WEST.mqsc").unlink()
     ingest(lake, "wednesday")

@@ -9,6 +9,7 @@ from support.estates.nightly import at
 from support.estates.nightly_dumps import dump_text
 
 from clwl_spark.errors import IngestError
+from clwl_spark.mq.read.records import DISPUTED_STATUS
 from clwl_spark.snapshots.archive.documents import describe_text
 from clwl_spark.snapshots.archive.grouping import as_entries, group_captures
 from clwl_spark.snapshots.from_files import Files, parse_files
@@ -64,23 +65,23 @@ def test_each_night_is_a_capture_with_its_status_and_authorities(layout, hours):
             for suffix, text in texts.items():
                 night[layout.format(time=time, qmgr=qmgr, suffix=suffix, day=day)] = text
     found = captures(nights[0] | nights[1] | nights[2])
-    assert [names([*each.own, *each.carried]) for each in found] == [set(each) for each in nights]
+    assert [names(each.own) for each in found] == [set(each) for each in nights]
 
 
 @pytest.mark.parametrize(
     ("schedule", "expected"),
     [
-        ("A0 B0 A12 B12 A24 A36 B36", "AB AB A AB"),
+        ("A0 B0 A12 B12 A24 A36 B36", "AB AB Ab AB"),
         ("A0 B0 A12 A24 B24", "AB Ab AB"),
         ("A0 B0 A24 B24 B29", "AB AB aB"),
-        ("A0 B0 B24 A48 A72 B72", "AB B A AB"),
-        ("A0 B0 A168 B168 A192 A312 A336", "AB AB Ab Ab A"),
-        ("A0 B1272 B1296", "AB B"),
+        ("A0 B0 B24 A48 A72 B72", "AB aB Ab AB"),
+        ("A0 B0 A168 B168 A192 A312 A336", "AB AB Ab Ab Ab"),
+        ("A0 B1272 B1296", "AB aB"),
         ("A0 B1272", ""),
     ],
     ids=["twice a day", "slower", "taken again", "take turns", "weekly", "old", "no history"],
 )
-def test_a_dump_is_carried_until_the_next_is_due(schedule, expected):
+def test_a_dump_is_carried_until_its_queue_manager_has_another(schedule, expected):
     """A dump is a queue manager and an hour. In a capture, a carried one is in lower case."""
     files = {dump: dump_text(dump[0], at(0, int(dump[1:]))) for dump in schedule.split()}
     found = []
@@ -89,6 +90,57 @@ def test_a_dump_is_carried_until_the_next_is_due(schedule, expected):
         letters += [name[0].lower() for name in names(capture.carried)]
         found.append("".join(sorted(letters, key=str.upper)))
     assert " ".join(found) == expected
+
+
+@pytest.mark.parametrize(
+    ("first", "count"),
+    [
+        (dump_text("HUB", at(0, 12), ["BROKEN"]), 2),
+        (dump_text("HUB", at(0, 12)) + "* CURDEPTH(7)\n", 1),
+        (dump_text("HUB", at(0, 12), ["CUT"], has_footer=False), 1),
+    ],
+    ids=["changed", "repeated", "cut short"],
+)
+def test_a_second_dump_starts_a_capture_unless_it_repeats_or_repairs_the_first(first, count):
+    found = captures({"first": first, "second": dump_text("HUB", at(0, 12.1))})
+    assert [names(each.used) for each in found] == [{"first"}, {"second"}][-count:]
+
+
+def test_a_filtered_dump_ends_when_another_command_writes_its_file():
+    files = {
+        f"{at(day, 6):%F}/queues": dump_text("HUB", at(day, 6)).replace(" -a", options)
+        for day, options in enumerate([" -t queue"] * 2 + [" -t queue -a"])
+    }
+    assert [each.carried for each in captures(files)] == [[], [], []]
+
+
+@pytest.mark.parametrize("days", [(0,), (0, 1)])
+def test_each_dated_status_that_differs_starts_a_capture(days):
+    files = {f"HUB_{at(day, 6):%F}.mqsc": dump_text("HUB", at(day, 6)) for day in days}
+    states = {6: "RUNNING", 9: "RUNNING", 12: "RETRYING", 15: "RETRYING", 21: "RUNNING"}
+    for hour, state in states.items():
+        text = f"{STATUS.format('HUB')} CHANNEL(K.EAST) STATUS({state}) MSGS({hour})\n"
+        files[f"status_{at(0, hour):%F_%H%M}.txt"] = text
+    files[f"status_{at(1, 6):%F_%H%M}.txt"] = text
+    found = [each for each in captures(files) if each.time < at(1, 0).replace(tzinfo=None)]
+    assert [each.time.hour for each in found] == [6, 12, 21]
+    for each in found:
+        expected = {f"HUB_{at(0, 6):%F}.mqsc", f"status_{each.time:%F_%H%M}.txt"}
+        assert names([*each.used, *each.carried]) == expected
+
+
+@pytest.mark.parametrize(
+    ("chltype", "other", "is_disputed"),
+    [("CLUSSDR", "RETRYING", True), ("CLUSRCVR", "STOPPED", True), ("CLUSSDR", "BINDING", False)],
+)
+def test_statuses_are_disputed_if_only_one_is_usable(tmp_path, chltype, other, is_disputed):
+    for state in ("RUNNING", other):
+        (tmp_path / state).write_text(
+            f"{STATUS.format('HUB')}AMQ8417I: Display Channel Status details.\n"
+            f"   CHANNEL(K.EAST)   CHLTYPE({chltype})\n   RQMNAME(EAST)   STATUS({state})\n"
+        )
+    rejects = parse_files(Files([tmp_path]), "both").rejects
+    assert any(reject.text == DISPUTED_STATUS for reject in rejects) == is_disputed
 
 
 def test_a_dated_folder_keeps_distant_zones_together():

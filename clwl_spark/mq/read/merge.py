@@ -9,7 +9,7 @@ from typing import Final
 
 from clwl_spark.mq.attributes import ATTRIBUTES, RECEIVING, Role, columns_with_role, effective_value
 from clwl_spark.mq.read import values
-from clwl_spark.mq.read.records import MAX_REJECT_TEXT, Reject, SourcedRow
+from clwl_spark.mq.read.records import DISPUTED_STATUS, MAX_REJECT_TEXT, Reject, SourcedRow
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS
 
 KEYS: Final[dict[str, tuple[str, ...]]] = {
@@ -121,10 +121,24 @@ def _merge_attributes(old: SourcedRow, row: SourcedRow, rejects: list[Reject]) -
     if old.stamp and row.stamp and old.stamp != row.stamp:
         newer, older = (row, old) if row.stamp > old.stamp else (old, row)
         return newer if newer.known() is None else _overlay_stated(newer, older)
-    if "status" in row.values and row.values["chltype"] in RECEIVING:
-        return min(old, row, key=_status_tier)
-    rejects.append(_conflict_reject(old, row, column))
-    return old
+    is_receiver = "status" in row.values and row.values["chltype"] in RECEIVING
+    disputed = _disputed_status(old, row)
+    # One display of a receiver can show several instances.
+    if disputed and not (is_receiver and old.file == row.file):
+        rejects.append(_status_reject(old, row, disputed))
+    elif not is_receiver:
+        rejects.append(_conflict_reject(old, row, column))
+    return min(old, row, key=_status_tier) if is_receiver else old
+
+
+def _disputed_status(old: SourcedRow, new: SourcedRow) -> str:
+    """Return the column of a status in which two rows differ enough to change a route, or ''."""
+    if "status" in new.values and old.values["status"] and new.values["status"]:
+        # A channel that starts or goes idle between two commands is usable either way.
+        tiers = {max(_status_tier(row), STATUS_TIERS["STARTING"]) for row in (old, new)}
+        return "status" if len(tiers) > 1 else ""
+    suspended = {row.values.get("suspended") for row in (old, new) if row.knows("suspended")}
+    return "suspended" if suspended == {True, False} else ""
 
 
 def _merge_definitions(older: SourcedRow, newer: SourcedRow) -> SourcedRow:
@@ -190,6 +204,17 @@ def _overlay_stated(newer: SourcedRow, older: SourcedRow) -> SourcedRow:
 def _status_tier(row: SourcedRow) -> int:
     """Rank a row's channel status as the workload algorithm does; 1 is best (SEMANTICS 3)."""
     return STATUS_TIERS[str(row.values["status"] or DEFAULT_STATUS)]
+
+
+def _status_reject(old: SourcedRow, new: SourcedRow, column: str) -> Reject:
+    """Build the reject for two statuses of one channel, of which either can be the current one."""
+    reason = (
+        f"the files disagree about channel {new.values['channel']} on {new.values['qmgr']}: "
+        f"{column} is {new.values[column]!r} at {new.file}:{new.line} and {old.values[column]!r} "
+        f"at {old.file}:{old.line}. Remove the outdated one, or put the time of each into its "
+        "name, as in status_2026-09-07_0600.txt"
+    )
+    return Reject(new.file, new.line, DISPUTED_STATUS, reason)
 
 
 def _conflict_reject(old: SourcedRow, new: SourcedRow, column: str) -> Reject:

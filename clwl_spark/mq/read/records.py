@@ -5,7 +5,7 @@ frozen instances take several times as long to create and to pickle.
 """
 
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from clwl_spark.errors import InputError
 from clwl_spark.mq.passwords import without_passwords
@@ -53,6 +53,12 @@ def format_attributes(attributes: Attributes) -> str:
 
 class StatementError(InputError):
     """A command or a displayed object cannot be used. It becomes a `Reject`."""
+
+
+DISPUTED_STATUS: Final = "disputed status"
+UNDATED_DUMP: Final = "undated dump"
+DISPUTES: Final = (DISPUTED_STATUS, UNDATED_DUMP)
+"""The texts of the rejects that leave two readings of a capture, and so put it in doubt."""
 
 
 @dataclass(frozen=True, slots=True)

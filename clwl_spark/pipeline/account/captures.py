@@ -1,24 +1,27 @@
-"""Find the periods whose definitions were missing, cut short or old."""
+"""Find the periods whose definitions were missing, cut short, old or disputed."""
 
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
 from itertools import pairwise, zip_longest
+from operator import itemgetter
 from typing import Final
 
 import pyarrow.compute as pc
 
 from clwl_spark.errors import first_names
+from clwl_spark.mq.read.records import DISPUTES
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.snapshots.archive_index import read_skipped_captures
 from clwl_spark.pipeline.snapshots.capture_log import GAPS, CaptureState, QmgrCapture, read_log
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import CAPTURE_LOG, RUNS, SNAPSHOTS
+from clwl_spark.tables import CAPTURE_LOG, INGEST_REJECTS, RUNS, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import NEWEST_PUT_TIME
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.time_options import TimeSpan
 
 _RECENT_CAPTURES: Final = 8
 _CAPTURES_OF_A_ROUTINE: Final = 3
@@ -27,6 +30,25 @@ _CAPTURES_OF_A_ROUTINE: Final = 3
 def capture_gaps(inquiry: Inquiry) -> Iterator[Doubt]:
     yield from _missing_dumps(inquiry)
     yield from _skipped_captures(inquiry)
+    yield from _disputed_captures(inquiry)
+
+
+def _disputed_captures(inquiry: Inquiry) -> Iterator[Doubt]:
+    """Yield a doubt for each snapshot whose files have two readings."""
+    lake = inquiry.whole_lake
+    rejects = lake.in_memory(INGEST_REJECTS.name, "text", DISPUTES).to_pylist()
+    if not rejects:
+        return
+    rejects.sort(key=itemgetter("file", "line"), reverse=True)
+    first_reject = {reject[c.SNAPSHOT_ID]: reject for reject in rejects}
+    heads = [head for head in snapshot_catalog(lake).valid if head.base is None]
+    starts = [from_epoch_micros(head.valid_from or 0) for head in heads]
+    for head, start, end in zip_longest(heads, starts, starts[1:]):
+        reject = first_reject.get(head.snapshot_id)
+        if reject and TimeSpan(start, end).overlaps(inquiry.span):
+            detail, _, remedy = reject[c.REASON].rpartition(". ")
+            remedy += ". Then run the job again"
+            yield Doubt(DoubtKind.CAPTURE_GAP, detail, remedy, start, end, subject=reject["file"])
 
 
 def _skipped_captures(inquiry: Inquiry) -> Iterator[Doubt]:
@@ -113,6 +135,7 @@ def _remedy(gap: QmgrCapture) -> str:
     if gap.state == CaptureState.UNANSWERED:
         return f"Run `clwl collect` again. If {gap.qmgr} is retired, remove it from the inventory"
     return (
-        "Supply the dump and run the job again. If the queue manager is retired or its files are "
-        f"right, run the job once with `--accept {gap.qmgr}`"
+        f"Supply the dump and run the job again. If {gap.qmgr} no longer exists, run the job once "
+        f"with `--retire {gap.qmgr}`. If its files are right, or it is dumped less often, add "
+        f"`--accept {gap.qmgr}`"
     )

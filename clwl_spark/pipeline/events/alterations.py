@@ -117,9 +117,9 @@ class Alterations:
         before = zones_of(self._times_before.zones or {}, qmgr)
         after = zones_of(self._times_after.zones or {}, qmgr)
         # An offset holds only for its own capture. The clocks may have changed in between.
-        are_offsets = all(len(own) == 1 and isinstance(own[0], timezone) for own in (before, after))
-        is_stated = self._times_before.time_zone or self._times_after.time_zone
-        return (*before, *after) if are_offsets and not is_stated else after
+        are_offsets = all(own and isinstance(own[0], timezone) for own in (before, after))
+        is_same_setting = self._times_before.time_zone == self._times_after.time_zone
+        return (*after, *before) if are_offsets and is_same_setting else after
 
     @cached_property
     def _namelists(self) -> dict[str, list[Row]]:

@@ -10,6 +10,7 @@ from clwl_spark.pipeline.snapshots.capture_log import read_log
 from clwl_spark.pipeline.snapshots.capture_time import files_time
 from clwl_spark.pipeline.snapshots.clocks import parse_zone
 from clwl_spark.pipeline.snapshots.fact_times import FactTimes
+from clwl_spark.pipeline.snapshots.gaps import Decisions
 from clwl_spark.pipeline.snapshots.listing import automatic_steps
 from clwl_spark.pipeline.snapshots.revisions import Revisions, start_of
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
@@ -27,12 +28,12 @@ class Misdated(NamedTuple):
 
     Attributes:
         names: the earlier attempts at its capture, and then its own name.
-        accepted: the queue managers that the user had accepted in them.
+        decisions: the queue managers that the user had accepted or retired in them.
     """
 
     head: SnapshotHead
     names: Sequence[str]
-    accepted: set[str]
+    decisions: Decisions
 
     def drop(self, lake: Lake) -> None:
         """Drop it, because a snapshot that routing has used cannot be moved."""
@@ -58,8 +59,8 @@ def find_misdated(lake: Lake, sources: Sources, zone: tzinfo) -> list[Misdated]:
         steps = automatic_steps(lake)
         if any(each.base in names and each.snapshot_id not in steps for each in heads):
             continue
-        accepted = Revisions(lake, head.snapshot_id).accepted_at(start_of(head))
-        found.append(Misdated(head, names, accepted))
+        decisions = Revisions(lake, head.snapshot_id).decisions_at(start_of(head))
+        found.append(Misdated(head, names, decisions))
     return found
 
 

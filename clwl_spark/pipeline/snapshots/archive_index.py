@@ -60,7 +60,7 @@ class ArchiveIndex:
 
     @property
     def has_skipped_captures(self) -> bool:
-        return any(row["problem"] for row in self._stored_rows)
+        return bool(self._skipped) or any(row["problem"] for row in self._stored_rows)
 
     def knows(self, file: str, version: str) -> bool:
         return self._versions.get(file) == version

@@ -51,6 +51,7 @@ class QmgrCapture:
     files: int = 0
     digest: str = ""
     has_footer: bool | None = None
+    is_accepted: bool | None = None
 
     @classmethod
     def of(cls, row: Row) -> Self:
@@ -67,6 +68,10 @@ class QmgrCapture:
         """Whether it is a gap that no earlier definitions fill."""
         return self.is_gap and self.captured_at is None
 
+    @property
+    def is_retired_by_user(self) -> bool:
+        return self.state == CaptureState.ACCEPTED and self.captured_at is None
+
     def is_from(self, file: DefiningFile) -> bool:
         """Return whether it was read from a file, which may since have been renamed or edited."""
         return self.digest == file.digest or self.file == file.name
@@ -75,9 +80,12 @@ class QmgrCapture:
         """Say what is wrong, and what the snapshot that begins at `start` has instead."""
         if self.state == CaptureState.RETIRED:
             return f"{self.qmgr} counts as retired: it has no dump, and nothing names it any more"
-        if not self.is_gap:
+        if self.is_retired_by_user:
+            return f"{self.qmgr} counts as retired or left out, so the snapshot does not define it"
+        problem = GAPS.get(self.state, "{qmgr} has no new dump, and --retire does not name it")
+        problem = problem.format(qmgr=self.qmgr)
+        if not (self.is_gap or self.kept_from):
             return f"the files of {self.qmgr} are accepted as they are"
-        problem = GAPS[self.state].format(qmgr=self.qmgr)
         if self.captured_at is None:
             return f"{problem}, and the lake has no earlier definitions of it"
         hours = round((start - self.captured_at).total_seconds() / 3600)

@@ -48,6 +48,8 @@ _ZOS_DISPLAY: Final = re.compile(
     rf'CSQM(?:201|4\d\d)I|PLATFORM\({_ZOS_NAMES}|"platform":\s*"{_ZOS_NAMES}'
 )
 _OTHER_DISPLAY: Final = "AMQ84"
+_REMOTE_OPTION: Final = re.compile(r"\s-[cr]")
+"""With these options of dmpmqcfg, the header has the time of another machine."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,6 +83,7 @@ def find_clocks(sources: Sources, stated: tzinfo | None) -> Clocks:
     """Compare the local time in each dump's header with the UTC time above its status."""
     headers: dict[str, datetime] = {}
     stamps_by_qmgr: dict[str, list[datetime]] = defaultdict(list)
+    dumped_remotely: set[str] = set()
     clocks = Clocks({})
 
     def search(text: str, name: str, _observer: str | None) -> FileReading:
@@ -88,6 +91,8 @@ def find_clocks(sources: Sources, stated: tzinfo | None) -> Clocks:
         for dump in dumps:
             if _ZOS_DUMP.search(dump.text):
                 clocks.zos_qmgrs.update(dump.qmgrs)
+            if _REMOTE_OPTION.search(dump.command):
+                dumped_remotely.update(dump.qmgrs)
             with suppress(ValueError):
                 header = datetime.fromisoformat(dump.generated)
                 for qmgr in dump.qmgrs:
@@ -105,7 +110,7 @@ def find_clocks(sources: Sources, stated: tzinfo | None) -> Clocks:
     parse_each_file(replace(sources, parse=search), ignore_progress)
     shown = {qmgr: _offsets(header, stamps_by_qmgr[qmgr]) for qmgr, header in headers.items()}
     if stated:
-        return replace(clocks, zones=_with_stated_zone(stated, headers, shown))
+        return replace(clocks, zones=_with_stated_zone(stated, headers, shown, dumped_remotely))
     return replace(clocks, zones=_without_stated_zone(shown))
 
 
@@ -130,16 +135,18 @@ def _offsets(header: datetime, stamps: Collection[datetime]) -> set[timedelta]:
 
 
 def _without_stated_zone(shown: Mapping[str, set[timedelta]]) -> dict[str, Zones]:
-    zones: dict[str, Zones] = {
-        qmgr: (timezone(min(offsets)),) for qmgr, offsets in shown.items() if len(offsets) == 1
-    }
-    distinct = {zone for (zone,) in zones.values()}
-    likeliest = distinct.pop() if len(distinct) == 1 else UTC
-    return {**zones, OTHER_QMGRS: (likeliest, *_EXTREME_ZONES)}
+    """Take a shown offset only for the likeliest: it is that of the machine that took the dump."""
+    own = {qmgr: timezone(min(offsets)) for qmgr, offsets in shown.items() if len(offsets) == 1}
+    distinct = set(own.values())
+    own[OTHER_QMGRS] = distinct.pop() if len(distinct) == 1 else UTC
+    return {qmgr: (likeliest, *_EXTREME_ZONES) for qmgr, likeliest in own.items()}
 
 
 def _with_stated_zone(
-    stated: tzinfo, headers: Mapping[str, datetime], shown: Mapping[str, set[timedelta]]
+    stated: tzinfo,
+    headers: Mapping[str, datetime],
+    shown: Mapping[str, set[timedelta]],
+    dumped_remotely: Collection[str],
 ) -> dict[str, Zones]:
     agreeing = {qmgr for qmgr in shown if stated.utcoffset(headers[qmgr]) in shown[qmgr]}
     zones: dict[str, Zones] = dict.fromkeys([*shown, OTHER_QMGRS], (stated,))
@@ -148,7 +155,11 @@ def _with_stated_zone(
             continue
         (offset,) = offsets
         # A status from half an hour before the dump is far likelier than such a neighbouring zone.
-        if abs(offset - (stated.utcoffset(headers[qmgr]) or timedelta())) >= timedelta(hours=1):
-            # If no other file confirms the stated zone, the status may just be from another hour.
-            zones[qmgr] = (timezone(offset),) if agreeing else (stated, timezone(offset))
+        if abs(offset - (stated.utcoffset(headers[qmgr]) or timedelta())) < timedelta(hours=1):
+            continue
+        if agreeing:
+            zones[qmgr] = (timezone(offset), stated)
+        elif qmgr not in dumped_remotely:
+            # No other file confirms the stated zone, but the status may be from another hour.
+            zones[qmgr] = (stated, timezone(offset))
     return zones

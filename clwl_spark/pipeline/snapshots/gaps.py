@@ -11,6 +11,7 @@ import pyarrow.compute as pc
 
 from clwl_spark.mq.read.captures import SCRIPT
 from clwl_spark.mq.read.rows import TEMPORARY_NAMES
+from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER
 from clwl_spark.pipeline.snapshots.capture_files import CaptureFiles, DefiningFile
 from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture, read_log
 from clwl_spark.snapshots.catalog import SnapshotHead
@@ -30,6 +31,38 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import from_epoch_micros
 
 _MAIN_SUBJECTS: Final = frozenset({"QUEUE", "CHANNEL"})
+
+
+@dataclass(frozen=True, slots=True)
+class Decisions:
+    """The queue managers that the user has accepted, and those that the user has retired."""
+
+    accepted: frozenset[str] = frozenset()
+    retired: frozenset[str] = frozenset()
+
+    def __or__(self, other: "Decisions") -> "Decisions":
+        return Decisions(self.accepted | other.accepted, self.retired | other.retired)
+
+
+@dataclass(frozen=True, slots=True)
+class GapPolicy:
+    """What is known about a capture's queue managers, apart from its files.
+
+    Attributes:
+        max_lag: how much older than the newest dump another may be.
+        accepted: those of --accept, whose files or last dump the user vouches for.
+        retired: those of --retire.
+        remembered: the decisions in other attempts at this capture.
+        lapsed: those whose last dump is in an earlier capture of the archive.
+        returning: those that the archive shows to come back after an absence.
+    """
+
+    max_lag: timedelta
+    accepted: Collection[str] = ()
+    retired: Collection[str] = ()
+    remembered: Decisions = Decisions()
+    lapsed: Collection[str] = ()
+    returning: Collection[str] = ()
 
 
 @dataclass(frozen=True)
@@ -80,8 +113,6 @@ class GapSearch:
     """A new capture, and what it is compared with.
 
     Attributes:
-        max_lag: how much older than the newest dump another may be.
-        accepted: the queue managers whose files the user vouches for.
         still_putting: selects the queue managers that have puts from `start` on.
     """
 
@@ -89,20 +120,18 @@ class GapSearch:
     files: CaptureFiles
     start: datetime
     previous: Previous
-    max_lag: timedelta
-    accepted: Collection[str] = ()
+    policy: GapPolicy
     still_putting: Callable[[Collection[str]], set[str]] = field(default=lambda _qmgrs: set())
 
     def captures(self) -> list[QmgrCapture]:
         """Return the state of every queue manager that the capture has, or should have."""
         states = {qmgr: self._state_of_defined(qmgr) for qmgr in self.defined}
         states |= {qmgr: self._state_of_absent(qmgr) for qmgr in self._expected() - self.defined}
-        for qmgr, state in states.items():
-            if self._is_accepted(qmgr, state):
-                states[qmgr] = CaptureState.ACCEPTED
+        decided = {qmgr: self._decided(qmgr, state) for qmgr, state in states.items()}
+        states |= {qmgr: CaptureState.ACCEPTED for qmgr in states if decided[qmgr]}
         for qmgr in self._not_proven_retired(states):
             states[qmgr] = CaptureState.MISSING
-        return [self._capture(qmgr, state) for qmgr, state in sorted(states.items())]
+        return [decided[qmgr] or self._capture(qmgr, states[qmgr]) for qmgr in sorted(states)]
 
     @cached_property
     def defined(self) -> set[str]:
@@ -135,7 +164,7 @@ class GapSearch:
             return CaptureState.MISSING
         if file and self._is_cut(qmgr, file):
             return CaptureState.CUT
-        if file and file.dumped_at and self._newest_dump - file.dumped_at > self.max_lag:
+        if file and file.dumped_at and self._newest_dump - file.dumped_at > self.policy.max_lag:
             return CaptureState.OLD
         return CaptureState.COMPLETE
 
@@ -188,7 +217,15 @@ class GapSearch:
         receivers = distinct(self.previous.table(CLUSTER_CHANNELS.name), c.CHANNEL, qmgr=qmgr)
         if qmgr in self._named or receivers & self._channels_without_receiver:
             return CaptureState.MISSING
-        return CaptureState.RETIRED
+        is_unproven = qmgr in self.policy.returning or self._is_fate_unknown(qmgr)
+        return CaptureState.MISSING if is_unproven else CaptureState.RETIRED
+
+    def _is_fate_unknown(self, qmgr: str) -> bool:
+        """Return whether an archive has its dump, and no status or view could show it is gone."""
+        has_status = any(self.tables[table].num_rows for table in STATUS_TABLES)
+        observers = distinct(self.tables[CLUSTER_CHANNELS.name], c.OBSERVER) - {DEFAULT_OBSERVER}
+        has_display = "CHSTATUS" in distinct(self.tables[CAPTURES.name], c.SUBJECT)
+        return qmgr in self.policy.lapsed and not (has_status or has_display or observers)
 
     def _useless_file(self, qmgr: str) -> str:
         return self.files.useless_file_of(qmgr, self.previous.capture(qmgr).file)
@@ -209,16 +246,71 @@ class GapSearch:
         channels |= distinct(self.tables[CHANNEL_STATUS.name], c.CHANNEL)
         return channels - distinct(self.tables[CLUSTER_CHANNELS.name], c.CHANNEL)
 
-    def _is_accepted(self, qmgr: str, state: CaptureState) -> bool:
-        if qmgr in self.accepted:
-            return state != CaptureState.COMPLETE
-        earlier = self.previous.capture(qmgr)
-        if earlier.state != CaptureState.ACCEPTED:
+    def _decided(self, qmgr: str, state: CaptureState) -> QmgrCapture | None:
+        """Apply --retire and --accept, of this job or an earlier one; None if neither applies."""
+        keeps = None if state == CaptureState.COMPLETE else self._is_kept(qmgr, state)
+        if keeps is None:
+            return None
+        capture = self._capture(qmgr, CaptureState.ACCEPTED)
+        if not keeps:
+            return replace(capture, captured_at=None, has_footer=None)
+        return capture if self._has_definitions(qmgr, state) else self.previous.fill(capture)
+
+    def _is_kept(self, qmgr: str, state: CaptureState) -> bool | None:
+        """Return whether the user keeps or retires a queue manager; None if that is not stated."""
+        policy = self.policy
+        if qmgr in policy.retired:
             return False
-        # The decision holds while the queue manager stays away, or keeps the same dump.
-        if qmgr not in self.defined:
-            return qmgr not in self.previous.defined
-        return qmgr in self.files.main and self.files.main[qmgr].digest == earlier.digest
+        is_absent = qmgr in policy.lapsed or not self._has_definitions(qmgr, state)
+        if qmgr in policy.accepted and (not is_absent or self._is_in_use(qmgr)):
+            return True
+        remembered = self._was_kept(qmgr, state, is_absent=is_absent)
+        if remembered is not None or qmgr not in policy.accepted:
+            return remembered
+
+        # Jobs from before --retire use --accept for both. Nobody retires one that has a new dump.
+        was_dumped = self.previous.capture(qmgr).is_accepted
+        if was_dumped or qmgr in policy.returning or qmgr in self._known_to_peers:
+            return True
+        return None if self._is_fate_unknown(qmgr) else False
+
+    def _was_kept(self, qmgr: str, state: CaptureState, *, is_absent: bool) -> bool | None:
+        """Return an earlier job's decision, which holds until there is another dump."""
+        policy = self.policy
+        if qmgr in policy.remembered.accepted | policy.remembered.retired:
+            return qmgr in policy.remembered.accepted
+        earlier = self.previous.capture(qmgr)
+        file = self.files.main.get(qmgr)
+        has_same_dump = is_absent or (file is not None and file.digest == earlier.digest)
+        if earlier.state != CaptureState.ACCEPTED or not has_same_dump:
+            return None
+        if earlier.is_retired_by_user:
+            return False
+        has_lost_its_file = is_absent and not (earlier.kept_from or qmgr in policy.lapsed)
+        is_gone = state == CaptureState.RETIRED and qmgr not in policy.accepted
+        return None if has_lost_its_file or is_gone else True
+
+    @cached_property
+    def _known_to_peers(self) -> set[str]:
+        """The queue managers that another one has a channel status or a cached record for."""
+        channels = self.tables[CLUSTER_CHANNELS.name]
+        cached = channels.filter(pc.field(c.OBSERVER) != DEFAULT_OBSERVER)
+        peers = (distinct(self.tables[table], c.REMOTE_QMGR) for table in STATUS_TABLES)
+        return distinct(cached, c.QMGR).union(*peers)
+
+    def _has_definitions(self, qmgr: str, state: CaptureState) -> bool:
+        """Return whether it has a dump or a script, or else all that it had before."""
+        file = self.files.main.get(qmgr)
+        is_addition = file is None or file.is_display or file.has_only_authorities
+        return qmgr in self.defined and not (state == CaptureState.MISSING and is_addition)
+
+    def _is_in_use(self, qmgr: str) -> bool:
+        """Return whether a channel runs to it, it has shown a status, or it has later puts."""
+        for table in STATUS_TABLES:
+            status = self.tables[table]
+            if qmgr in distinct(status, c.QMGR) | distinct(status, c.REMOTE_QMGR, status="RUNNING"):
+                return True
+        return bool(self.still_putting([qmgr]))
 
     def _not_proven_retired(self, states: Mapping[str, CaptureState]) -> set[str]:
         """Select the unnamed queue managers that still put, or whose peers are missing too."""
@@ -252,6 +344,7 @@ class GapSearch:
             files=self.files.counts.get(qmgr, 0),
             digest=file.digest,
             has_footer=file.has_footer if file.dumped_at else None,
+            is_accepted=state == CaptureState.COMPLETE and qmgr in self.policy.accepted,
         )
         if not capture.is_gap:
             return capture

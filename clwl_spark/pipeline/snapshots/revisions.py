@@ -10,19 +10,26 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import cached_property
 
+from clwl_spark.mq.read.records import DISPUTES
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.pipeline.snapshots.capture_files import CaptureFiles
 from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture, read_log
-from clwl_spark.pipeline.snapshots.gaps import Previous
+from clwl_spark.pipeline.snapshots.gaps import Decisions, Previous
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import SNAPSHOTS
+from clwl_spark.tables import INGEST_REJECTS, SNAPSHOTS
+from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import from_epoch_micros
 
 
 def start_of(head: SnapshotHead) -> datetime:
     """Return when a snapshot takes effect."""
     return from_epoch_micros(head.valid_from or 0)
+
+
+def disputed_snapshots(lake: Lake) -> set[str]:
+    """Return the snapshots whose files had two readings."""
+    return set(lake.in_memory(INGEST_REJECTS.name, "text", DISPUTES)[c.SNAPSHOT_ID].to_pylist())
 
 
 @dataclass(frozen=True)
@@ -70,19 +77,27 @@ class Revisions:
         rival = head.replaced_by
         return bool(rival and self.flawed(rival) - self.flawed(head.snapshot_id))
 
-    def accepted_at(self, start: datetime) -> set[str]:
-        """Return the queue managers that the user accepted in other attempts at this capture."""
-        names = (head.snapshot_id for head in self._heads if start_of(head) == start)
-        captures = (each for name in names for each in read_log(self.lake, name).values())
-        return {each.qmgr for each in captures if each.state == CaptureState.ACCEPTED}
+    def decisions_at(self, start: datetime) -> Decisions:
+        """Return what the user decided in other attempts at this capture. The last one counts."""
+        latest = {}
+        for head in self._heads:
+            log = read_log(self.lake, head.snapshot_id) if start_of(head) == start else {}
+            latest |= {
+                qmgr: each for qmgr, each in log.items() if each.state == CaptureState.ACCEPTED
+            }
+        retired = frozenset(qmgr for qmgr, each in latest.items() if each.is_retired_by_user)
+        return Decisions(frozenset(latest) - retired, retired)
 
     def previous(self, start: datetime) -> Previous:
         """Return the snapshot with the last known definitions at a time."""
         for head in reversed(self._heads):
             if head.status != SnapshotStatus.VALID or start_of(head) > start:
                 continue
-            if start_of(head) < start or not self.flawed(head.snapshot_id):
-                return Previous.of(self.lake, head)
+            previous = Previous.of(self.lake, head)
+            # An earlier attempt at this capture must not keep a retirement from being undone.
+            has_retired = any(each.is_retired_by_user for each in previous.log.values())
+            if start_of(head) < start or not (has_retired or self.flawed(head.snapshot_id)):
+                return previous
         return Previous()
 
     def repaired(
@@ -99,7 +114,9 @@ class Revisions:
             # New status or an edited script next to the same dumps is news, and not a correction.
             edited = {qmgr for qmgr, file in files.main.items() if file.dumped_at is None}
             has_more = any(files.counts.get(qmgr, 0) > log[qmgr].files for qmgr in log)
-            return head if log and (late or changed - edited or has_more) else None
+            is_disputed = head.snapshot_id in disputed_snapshots(self.lake)
+            is_correction = late or changed - edited or has_more
+            return head if log and (is_correction or is_disputed) else None
 
         # A dump that was taken again is newer than the rest, which must still be the same files.
         if not changed or files.main.keys() <= changed or captured - start_of(head) > max_lag:

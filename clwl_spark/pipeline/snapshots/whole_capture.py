@@ -2,8 +2,8 @@
 
 from collections.abc import Collection, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
-from datetime import UTC, datetime, timedelta
+from dataclasses import replace
+from datetime import UTC, datetime
 from functools import partial
 from typing import NamedTuple
 
@@ -14,15 +14,16 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import IngestError, LakeStateError, first_names
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.read.captures import DUMP
+from clwl_spark.mq.read.records import DISPUTES
 from clwl_spark.mq.read.texts import FileReading, parse_file
 from clwl_spark.pipeline.snapshots import ingest
 from clwl_spark.pipeline.snapshots.capture_files import CaptureFiles
 from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture, read_log, write_log
 from clwl_spark.pipeline.snapshots.capture_time import Start, files_time, usable_start
 from clwl_spark.pipeline.snapshots.fact_times import FactTimes
-from clwl_spark.pipeline.snapshots.gaps import GapSearch
+from clwl_spark.pipeline.snapshots.gaps import GapPolicy, GapSearch
 from clwl_spark.pipeline.snapshots.last_known import last_known_rows, last_known_scripts
-from clwl_spark.pipeline.snapshots.revisions import Revisions, start_of
+from clwl_spark.pipeline.snapshots.revisions import Revisions, disputed_snapshots, start_of
 from clwl_spark.pipeline.snapshots.write import SnapshotRow, commit_snapshots, snapshot_frame
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.input_files import Sources, read_with_notes
@@ -33,14 +34,6 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import CAPTURES, INGEST_REJECTS, MESSAGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.time_options import TimeSpan
-
-
-@dataclass(frozen=True, slots=True)
-class GapPolicy:
-    """The setting `max_dump_lag`, and the queue managers of --accept."""
-
-    max_lag: timedelta
-    accepted: Collection[str] = ()
 
 
 class StoredCapture(NamedTuple):
@@ -65,7 +58,8 @@ def ingest_capture(
         IngestError: as for `ingest`, or no queue manager was captured at all.
     """
     revisions = Revisions(lake, name)
-    if _may_merge(revisions, options) and sources.text is None:
+    doubts = [reject for reject in sources.doubts if reject.text in DISPUTES]
+    if _may_merge(revisions, options) and sources.text is None and not doubts:
         with suppress(LakeStateError):  # The snapshot is in use and would change, so revise it.
             return ingest.ingest(lake, sources, name, options, on_progress)
     if lake.in_catalog:  # It may reject new tables, so find out before reading all files.
@@ -82,7 +76,7 @@ def ingest_capture(
     if not options.has_later_capture:  # A past night cannot be captured again, so it is a doubt.
         _require_some_capture(search, captures, sources)
     rejects = content.rejects
-    if any(capture.is_gap for capture in captures):
+    if any(each.is_gap or each.state == CaptureState.ACCEPTED for each in captures):
         content = read_snapshot(_with_last_known(readings, search, captures), name)
     content = ingest.with_empty_captures(content, sources)
     ingest.require_usable(replace(content, rejects=rejects), sources, None, strict=options.strict)
@@ -101,7 +95,7 @@ def ingest_capture(
         return summary
 
     on_progress("writing", 0, 1)
-    tables = {**content.tables, INGEST_REJECTS.name: reject_rows(name, content.rejects)}
+    tables = {**content.tables, INGEST_REJECTS.name: reject_rows(name, [*content.rejects, *doubts])}
     times = options.fact_times(sources, tables, start.time)
     if options.kept_status:
         times = options.kept_status.added_to(times, start.time)
@@ -119,17 +113,26 @@ def ingest_capture(
 def _gap_notes(
     stored: StoredCapture, captures: Sequence[QmgrCapture], start: datetime, policy: GapPolicy
 ) -> list[str]:
-    """Describe each incomplete capture, and each --accept that matched no queue manager."""
+    """Describe each incomplete capture, and each option that had no effect."""
     notes = [
         capture.describe(start)
         for capture in stored.captures
-        if capture.state != CaptureState.ACCEPTED or capture.qmgr in policy.accepted
+        if capture.state != CaptureState.ACCEPTED
+        or capture.qmgr in {*policy.accepted, *policy.retired}
     ]
     unmatched = set(policy.accepted) - {capture.qmgr for capture in captures}
     notes.extend(
         f"--accept {qmgr} has no effect, because no queue manager has that name"
         for qmgr in sorted(unmatched)
     )
+    states = {capture.qmgr: capture.state for capture in captures}
+    for qmgr in sorted(policy.retired):
+        if qmgr not in states:
+            notes.append(f"--retire {qmgr} has no effect, because no queue manager has that name")
+        elif states[qmgr] == CaptureState.COMPLETE:
+            notes.append(
+                f"--retire {qmgr} has no effect, because that queue manager has a new dump"
+            )
     return notes
 
 
@@ -164,7 +167,11 @@ def store_tables(
 
 def has_puts_of_retired(lake: Lake, summary: ingest.IngestSummary) -> bool:
     """Return whether puts that were loaded after an ingest disprove one of its retirements."""
-    retired = [each.qmgr for each in summary.captures if each.state == CaptureState.RETIRED]
+    retired = [
+        each.qmgr
+        for each in summary.captures
+        if each.state == CaptureState.RETIRED or each.is_retired_by_user
+    ]
     head = Revisions(lake, summary.snapshot_id).latest if retired else None
     return bool(head and _still_putting(lake, start_of(head), retired))
 
@@ -230,8 +237,7 @@ def _search(
         files,
         start,
         revisions.previous(start),
-        policy.max_lag,
-        accepted={*policy.accepted, *revisions.accepted_at(start)},
+        replace(policy, remembered=policy.remembered | revisions.decisions_at(start)),
         still_putting=partial(_still_putting, revisions.lake, start),
     )
 
@@ -256,12 +262,14 @@ def _with_last_known(
     completed = []
     discarded = set()
     for gap in (capture for capture in captures if capture.kept_from or capture.is_unknown):
-        if gap.state != CaptureState.MISSING:
+        if gap.state not in (CaptureState.MISSING, CaptureState.ACCEPTED):
             discarded.add((gap.file, gap.qmgr))
         if gap.kept_from:
             scripts = last_known_scripts(search.previous, gap.qmgr, search.tables, gap.qmgr)
             completed += [parse_file(text, name) for name, text in scripts.items()]
+    retired = {capture.qmgr for capture in captures if capture.is_retired_by_user}
     for reading in readings:
+        discarded |= {(reading.source, qmgr) for qmgr in retired}
         states = tuple(
             state
             for state in reading.states
@@ -294,7 +302,13 @@ def _store(
     if latest and start_of(latest) == start and not revisions.is_displaced(latest):
         inspection = inspect_tables(lake, latest.snapshot_id, tables)
         logged = read_log(lake, latest.snapshot_id).values()
-        if not inspection.changed_content and _gap_states(logged) == _gap_states(captures):
+        was_disputed = latest.snapshot_id in disputed_snapshots(lake)
+        has_same_gaps = _gap_states(logged) == _gap_states(captures)
+        if (
+            not inspection.changed_content
+            and has_same_gaps
+            and was_disputed == _is_disputed(tables)
+        ):
             times.correct(lake, latest.snapshot_id)
             return StoredCapture(latest.snapshot_id, inspection, incomplete)
 
@@ -304,6 +318,11 @@ def _store(
     times.write(lake, name)
     commit_snapshots(lake, inspection, snapshot_frame(lake, SnapshotRow(name, start, source)))
     return StoredCapture(name, inspection, incomplete)
+
+
+def _is_disputed(tables: Tables) -> bool:
+    rejects = tables.get(INGEST_REJECTS.name)
+    return rejects is not None and not set(DISPUTES).isdisjoint(rejects["text"].to_pylist())
 
 
 def _gap_states(captures: Collection[QmgrCapture]) -> dict[str, CaptureState]:

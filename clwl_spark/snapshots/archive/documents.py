@@ -16,6 +16,9 @@ from clwl_spark.mq.traffic.records import HEADING
 from clwl_spark.snapshots.input_files import read_texts
 from clwl_spark.text.archives import ArchiveError
 
+LIST_OF_QUEUES: Final = "DISPLAY"
+"""The method of DISPLAY output that has all queues."""
+
 _QMGR: Final = re.compile(
     r'(?:Queue manager name:[ \t]*+|Starting MQSC for queue manager |"qmgr":\s*+")([\w./%]*[\w/%])'
 )
@@ -23,6 +26,10 @@ _COMMAND: Final = re.compile(r"\b(?:DEF|DEFINE|ALTER|SET)\s++[A-Z]++\s*+[(\n+]|\
 _RECEIVER: Final = re.compile(r"DEFINE CHANNEL\(([^()]++)\)[\s+]*+CHLTYPE\(CLUSRCVR\)")
 _ALL_QUEUES: Final = re.compile(r"\bDIS(?:PLAY)? +(?:Q|QUEUE|QL|QLOCAL) *\(\*\)(?!.*(?:WHERE|QCL))")
 _STATUS: Final = re.compile(r"STATUS|CLUSQMGR|QCLUSTER")
+_REMARK: Final = re.compile(r"\n[ \t]*+\*(?![ \t]*+ALT(?:DATE|TIME)).*+")
+_STATE: Final = re.compile(
+    r"""\b(?:CHANNEL|CHSTATUS|CLUSQMGR|RQMNAME|STATUS|SUSPEND)(?:\(|":\s*+")[^()"\n]*+"""
+)
 
 
 class Kind(StrEnum):
@@ -46,6 +53,8 @@ class Document(NamedTuple):
         part: its position among the dumps under that name.
         stamp: the latest time that it states, in ISO 8601 without a zone; '' = none.
         method: equal for two documents that list the same objects; '' = that is not known.
+        content: equal for two documents that differ only in their times and counters. It is ''
+            for those that release 1.6 described.
     """
 
     file: str
@@ -57,6 +66,7 @@ class Document(NamedTuple):
     qmgrs: tuple[str, ...] = ()
     method: str = ""
     has_footer: bool = False
+    content: str = ""
 
 
 def describe_file(path: Path, encoding: str | None) -> list[Document]:
@@ -87,6 +97,7 @@ def describe_text(file: str, name: str, text: str) -> Iterator[Document]:
             qmgrs=dump.qmgrs,
             method=dump.command and _digest(dump.command),
             has_footer=dump.has_footer,
+            content=_digest_of_commands(dump.text),
         )
     if dumps:
         return
@@ -101,7 +112,18 @@ def describe_text(file: str, name: str, text: str) -> Iterator[Document]:
         kind = Kind.FAILURE if is_failed_dump(name, text) else Kind.OTHER
     stamp = _latest([*HEADING.findall(text), *COLLECTED.findall(text)])
     qmgrs = tuple(dict.fromkeys(_QMGR.findall(text)))
-    yield Document(file, name, 0, kind, _digest(text), stamp, qmgrs, method)
+    if kind == Kind.STATUS:
+        content = _digest(" ".join(_STATE.findall(upper_case)))
+    else:
+        content = _digest_of_commands(text)
+    yield Document(file, name, 0, kind, _digest(text), stamp, qmgrs, method, content=content)
+
+
+def _digest_of_commands(text: str) -> str:
+    """Hash MQSC without its comments, except for those that date an object's last change."""
+    # The text of a dump starts within a comment line.
+    mark = "\n*" if text.startswith("Script generated") else "\n"
+    return _digest(_REMARK.sub("", mark + text).strip())
 
 
 def _kind_of_dump(dump: Dump) -> Kind:
@@ -116,7 +138,7 @@ def _method_without_header(text: str) -> str:
     A script that joins a cluster looks like such a dump, but the next one names another channel.
     """
     if _ALL_QUEUES.search(text):
-        return "DISPLAY"
+        return LIST_OF_QUEUES
     receiver = _RECEIVER.search(text) if "ALTER QMGR" in text else None
     return receiver[1] if receiver else ""
 

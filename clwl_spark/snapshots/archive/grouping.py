@@ -1,7 +1,8 @@
 """Divide the documents of an archive into captures. Source: SEMANTICS S8.
 
 Between two dumps of one queue manager, a new capture begins at the longest pause. Every other
-document goes with the dump that is closest to it, in time or by its path.
+document goes with the dump that is closest to it, in time or by its path. A dump holds until its
+queue manager has another.
 """
 
 import os
@@ -12,8 +13,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta
 from functools import cached_property
-from itertools import pairwise
-from statistics import median_low
+from itertools import groupby
 from typing import Final
 
 from clwl_spark.snapshots.archive.documents import Document, Kind
@@ -21,8 +21,6 @@ from clwl_spark.snapshots.archive.path_times import PathTime, path_time, without
 
 _ONE_RUN: Final = timedelta(hours=1)
 """A backup script takes at most this long for one queue manager."""
-_DUE: Final = 0.9
-"""The share of its usual interval after which a dump is due, since runs differ in length."""
 _YEAR_OR_MONTH: Final = re.compile(r"(?:^|/)[^/]*20\d\d(?:[-_./]?(?:month=)?\d\d)?$")
 """The folders that the days of one month share, and that are part of their dates."""
 _WORD: Final = re.compile(r"[^\W_]+")
@@ -73,6 +71,11 @@ class Entry:
     def words(self) -> frozenset[str]:
         return frozenset(_WORD.findall(self.path.upper()))
 
+    @cached_property
+    def series(self) -> tuple[object, ...]:
+        """Equal for the files that one command has written at different times."""
+        return without_times(self.path), self.document.qmgrs
+
     def is_about(self, qmgr: str) -> bool:
         """Return whether its text names a queue manager, or else its path does."""
         if self.document.qmgrs:
@@ -104,6 +107,34 @@ class Capture:
     @property
     def subjects(self) -> set[str]:
         return {subject for dump in self.dumps for subject in dump.subjects}
+
+    @property
+    def used(self) -> list[Entry]:
+        """Its own documents, without those that another one repeats or repairs."""
+        unused = {*outdated_dumps(self), *self.spare_statuses}
+        return [entry for entry in self.own if entry not in unused]
+
+    @property
+    def spare_statuses(self) -> list[Entry]:
+        """The files of a status that is saved more often than the dumps, except the closest."""
+        spare = []
+        for series in _status_series(self.companions):
+            spare += sorted(series, key=lambda entry: abs(entry.time - self.time))[1:]
+        return spare
+
+    def lapsed_dumps(self, max_lag: timedelta) -> list[Entry]:
+        """Return the carried dumps that are older than the newest by more than `max_lag`."""
+        dumps = [entry for entry in (*self.dumps, *self.carried) if entry.subjects]
+        newest = max((dump.time for dump in dumps), default=self.time)
+        return [dump for dump in self.carried if dump.subjects and newest - dump.time > max_lag]
+
+
+def _status_series(entries: Iterable[Entry]) -> Iterable[list[Entry]]:
+    series = defaultdict(list)
+    for entry in entries:
+        if entry.document.kind == Kind.STATUS and entry.path_time:
+            series[entry.series].append(entry)
+    return series.values()
 
 
 def as_entries(documents: Iterable[Document]) -> list[Entry]:
@@ -143,17 +174,19 @@ def _mark_series_without_headers(entries: Sequence[Entry]) -> None:
                 entry.subjects = (name,)
 
 
-def group_captures(
-    entries: Sequence[Entry], max_lag: timedelta, *, keeps_all: bool = False
-) -> list[Capture]:
-    """Return the captures, oldest first; none if no queue manager has dumps of several times.
+def group_captures(entries: Sequence[Entry], max_lag: timedelta) -> list[Capture]:
+    """Return the captures, oldest first; none if the documents are all of one time.
 
     Args:
         max_lag: the longest pause within a capture.
-        keeps_all: a dump is current until its queue manager has another, however old it gets.
     """
     captures = _split(entries, max_lag)
-    if not captures or (len(captures) == 1 and not outdated_dumps(captures[0])):
+    if not captures:
+        return []
+    has_new_status = any(
+        len({entry.document.content for entry in series}) > 1 for series in _status_series(entries)
+    )
+    if len(captures) == 1 and not (outdated_dumps(captures[0]) or has_new_status):
         return []
     undated = _add_companions(captures, entries, max_lag)
     captures.sort(key=lambda capture: capture.time)
@@ -165,21 +198,21 @@ def group_captures(
         for capture in captures:
             if capture is newest or (is_lasting and entry.time <= capture.time):
                 capture.undated.append(entry)
-    _carry_current_dumps(captures, max_lag, keeps_all=keeps_all)
-    return captures
+    _carry_dumps(captures, max_lag)
+    return _with_changed_statuses(captures)
 
 
 def _split(entries: Iterable[Entry], max_lag: timedelta) -> list[Capture]:
     """Go through the dumps by time, and end a capture when a queue manager comes again."""
     groups: list[list[Entry]] = []
     current: list[Entry] = []
-    positions: dict[str, int] = {}
+    positions: dict[str, list[int]] = defaultdict(list)
     dumps = sorted((entry for entry in entries if entry.subjects), key=lambda entry: entry.time)
     for dump in dumps:
         current.append(dump)
         last = len(current) - 1
-        earlier = [positions[subject] for subject in dump.subjects if subject in positions]
-        repeated = [at for at in earlier if dump.time - current[at].time > _ONE_RUN]
+        earlier = [at for subject in dump.subjects for at in positions[subject]]
+        repeated = [at for at in earlier if _is_of_next_run(dump, current[at])]
 
         cut = 0
         if repeated:
@@ -191,11 +224,23 @@ def _split(entries: Iterable[Entry], max_lag: timedelta) -> list[Capture]:
         if cut:
             groups.append(current[:cut])
             current = current[cut:]
-            positions = {}
+            positions.clear()
         for at in range(0 if cut else last, len(current)):
             for subject in current[at].subjects:
-                positions.setdefault(subject, at)
+                positions[subject].append(at)
     return [Capture(group[-1].time, group) for group in (*groups, current) if group]
+
+
+def _is_of_next_run(dump: Entry, earlier: Entry) -> bool:
+    """Return whether a queue manager's dump neither adds to an earlier one, nor just repeats it."""
+    if dump.time - earlier.time > _ONE_RUN:
+        return True
+    new = dump.document
+    old = earlier.document
+    is_same_command = bool(new.method) and new.method == old.method
+    is_repair = new.has_footer and not old.has_footer
+    is_changed = new.content != old.content and not is_repair
+    return is_same_command and is_changed and dump.time > earlier.time
 
 
 def _pause(before: Entry, after: Entry) -> tuple[bool, timedelta]:
@@ -297,32 +342,26 @@ class _CaptureFinder:
         return min(neighbours, key=lambda dump: abs(dump.time - time))
 
 
-def _carry_current_dumps(
-    captures: Sequence[Capture], max_lag: timedelta, *, keeps_all: bool
-) -> None:
-    """Let a queue manager that is on another schedule keep its dump until the next one is due."""
-    times: dict[str, list[datetime]] = defaultdict(list)
-    last_capture: dict[str, Capture] = {}
+def _carry_dumps(captures: Sequence[Capture], max_lag: timedelta) -> None:
+    """Give each capture the last dump of the queue managers that it lacks."""
+    last_seen: dict[str, tuple[Entry, Capture]] = {}
     for capture in captures:
         failures = [entry for entry in capture.companions if entry.document.kind == Kind.FAILURE]
-        for subject in last_capture.keys() - capture.subjects:
-            intervals = [later - earlier for earlier, later in pairwise(times[subject])]
-            due = _DUE * median_low(intervals) if intervals else max_lag
-            age = capture.time - times[subject][-1]
-            has_failed = any(failure.is_about(subject) for failure in failures)
-            if keeps_all or (age < due and not has_failed):
-                _carry(subject, last_capture[subject], capture, with_status=age < max_lag)
-
-        newest = {subject: dump.time for dump in capture.dumps for subject in dump.subjects}
-        for subject, time in newest.items():
-            times[subject].append(time)
-            last_capture[subject] = capture
+        renewed = {dump.series for dump in capture.dumps}
+        for subject in sorted(last_seen.keys() - capture.subjects):
+            dump, earlier = last_seen[subject]
+            if dump.series in renewed and dump.document.kind != Kind.DUMP:
+                del last_seen[subject]  # Another command writes its file now.
+            elif not any(failure.is_about(subject) for failure in failures):
+                _carry(subject, earlier, capture, with_status=capture.time - dump.time < max_lag)
+        for dump in capture.dumps:
+            last_seen |= dict.fromkeys(dump.subjects, (dump, capture))
 
 
 def _carry(subject: str, earlier: Capture, capture: Capture, *, with_status: bool) -> None:
     """Add a queue manager's earlier dump to a capture, with the files that it has not renewed."""
-    outdated = outdated_dumps(earlier)
-    dumps = [dump for dump in earlier.dumps if subject in dump.subjects and dump not in outdated]
+    used = earlier.used
+    dumps = [dump for dump in used if subject in dump.subjects]
     capture.carried += dumps
     for qmgr in {qmgr for dump in dumps for qmgr in dump.document.qmgrs}:
         present = (*capture.companions, *capture.undated)
@@ -330,7 +369,31 @@ def _carry(subject: str, earlier: Capture, capture: Capture, *, with_status: boo
         renewed -= {Kind.DEFINITIONS}
         if not with_status:
             renewed.add(Kind.STATUS)
-        for entry in earlier.companions:
+        for entry in used:
             is_only_its_own = entry.is_about(qmgr) and len(entry.document.qmgrs) <= 1
-            if is_only_its_own and entry.document.kind not in renewed:
+            if is_only_its_own and not entry.subjects and entry.document.kind not in renewed:
                 capture.carried.append(entry)
+
+
+def _with_changed_statuses(captures: Sequence[Capture]) -> list[Capture]:
+    """Add a capture for each time at which a spare status differs from the one before it."""
+    owners = {entry: capture for capture in captures for entry in capture.spare_statuses}
+    by_time = groupby(sorted(owners, key=lambda entry: entry.time), lambda entry: entry.time)
+    result = list(captures)
+    for time, statuses in by_time:
+        position = bisect_left(result, time, key=lambda capture: capture.time)
+        if not position:  # No definitions are known for that time.
+            continue
+        before = result[position - 1]
+        in_force = [*before.used, *before.carried]
+        shown = {entry.series: entry.document.content for entry in in_force}
+        new = list(statuses)
+        if all(shown.get(entry.series) == entry.document.content for entry in new):
+            continue
+
+        for entry in new:
+            owners[entry].companions.remove(entry)
+        renewed = {entry.series for entry in new}
+        carried = [entry for entry in in_force if entry.series not in renewed]
+        result.insert(position, Capture(time, [], new, carried, before.undated))
+    return result

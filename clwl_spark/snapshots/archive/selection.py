@@ -4,20 +4,14 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import timedelta
+from pathlib import PurePath
 from typing import Final
 
 from clwl_spark.errors import first_names
 from clwl_spark.filesystem.locations import source_name
-from clwl_spark.mq.read.records import PassedOver
-from clwl_spark.snapshots.archive.documents import Document, Kind, describe_file
-from clwl_spark.snapshots.archive.grouping import (
-    Capture,
-    Entry,
-    as_entries,
-    group_captures,
-    outdated_dumps,
-)
-from clwl_spark.snapshots.archive.path_times import without_times
+from clwl_spark.mq.read.records import UNDATED_DUMP, PassedOver, Reject
+from clwl_spark.snapshots.archive.documents import LIST_OF_QUEUES, Document, Kind, describe_file
+from clwl_spark.snapshots.archive.grouping import Capture, Entry, as_entries, group_captures
 from clwl_spark.snapshots.input_files import Sources, file_environments
 
 _MAX_LAG: Final = timedelta(hours=20)
@@ -39,17 +33,11 @@ def archive_entries(sources: Sources, documents: Iterable[Document]) -> list[Ent
     return entries
 
 
-def used_entries(capture: Capture) -> list[Entry]:
-    """Return a capture's own documents, without those that another one supersedes."""
-    unused = {*outdated_dumps(capture), *_spare_status(capture)}
-    return [entry for entry in capture.own if entry not in unused]
-
-
 def capture_sources(sources: Sources, capture: Capture) -> Sources:
     """Limit an archive's files to those of one capture."""
-    entries = [*used_entries(capture), *capture.carried, *capture.undated]
+    entries = [*capture.used, *capture.carried, *capture.undated]
     why = "the same status was also saved closer to the time of the dumps"
-    skipped = [PassedOver(entry.document.name, why) for entry in _spare_status(capture)]
+    skipped = [PassedOver(entry.document.name, why) for entry in capture.spare_statuses]
 
     notes = []
     statuses = [
@@ -80,18 +68,6 @@ def _limited_to(sources: Sources, entries: Sequence[Entry]) -> Sources:
     return replace(sources, files=files, parts=dict(parts), projects=projects or sources.projects)
 
 
-def _spare_status(capture: Capture) -> list[Entry]:
-    """Return the files of a status that is saved more often than the dumps, except the closest."""
-    series = defaultdict(list)
-    for entry in capture.companions:
-        if entry.document.kind == Kind.STATUS and entry.path_time:
-            series[without_times(entry.path)].append(entry)
-    spare = []
-    for entries in series.values():
-        spare += sorted(entries, key=lambda entry: abs(entry.time - capture.time))[1:]
-    return spare
-
-
 def newest_sources(sources: Sources, *, skips_cut_dumps: bool = True) -> Sources:
     """Limit some files to each queue manager's newest whole dump, and what belongs to it.
 
@@ -110,7 +86,7 @@ def newest_among(sources: Sources, entries: Sequence[Entry], *, skips_cut_dumps:
     """Do what `newest_sources` does, for files that are already described."""
     cut = list(_cut_dumps(entries)) if skips_cut_dumps else []
     whole = [entry for entry in entries if entry not in cut]
-    captures = group_captures(whole, _MAX_LAG, keeps_all=True)
+    captures = group_captures(whole, _MAX_LAG)
     if captures:
         sources = capture_sources(sources, captures[-1])
     elif cut:
@@ -125,10 +101,12 @@ def newest_among(sources: Sources, entries: Sequence[Entry], *, skips_cut_dumps:
         days = sorted({str(dump.time.date()) for dump in dumps})
         period = days[0] if len(days) == 1 else f"{days[0]} to {days[-1]}"
         notes.append(
-            f"{sources.named} has dumps of {len(captures):,} different times, so only each queue "
-            f"manager's newest is used ({period})"
+            f"{sources.named} has captures of {len(captures):,} different times, so only each "
+            f"queue manager's newest is used ({period})"
         )
-    return replace(sources, notes=(*notes, *sources.notes, *ungrouped_notes(entries)))
+    merged = merged_dumps(entries)
+    notes += [*sources.notes, *(reject.reason for reject in merged[:1])]
+    return replace(sources, notes=tuple(notes), doubts=merged)
 
 
 def _cut_dumps(entries: Sequence[Entry]) -> Iterator[Entry]:
@@ -142,14 +120,15 @@ def _cut_dumps(entries: Sequence[Entry]) -> Iterator[Entry]:
         if not whole:
             continue
         last_whole = whole[-1]
-        # Another command may write no footer at all.
         for dump in dumps:
-            is_later = dump.time - last_whole.time > timedelta(hours=1)
+            # Another command of the same run may write no footer at all.
+            run = timedelta() if dump.document.method else timedelta(hours=1)
+            is_later = dump.time - last_whole.time > run
             if is_later and dump.document.method in ("", last_whole.document.method):
                 yield dump
 
 
-def ungrouped_notes(entries: Sequence[Entry]) -> Iterator[str]:
+def merged_dumps(entries: Sequence[Entry]) -> tuple[Reject, ...]:
     """Name the files that look like dumps of one queue manager, but cannot be put in order."""
     versions: dict[tuple[object, ...], dict[str, str]] = defaultdict(dict)
     for entry in entries:
@@ -157,6 +136,7 @@ def ungrouped_notes(entries: Sequence[Entry]) -> Iterator[str]:
         if document.kind == Kind.DEFINITIONS and document.method and not entry.is_dated:
             owner = document.qmgrs or entry.path.rpartition("/")[2]
             versions[owner, document.method][document.digest] = document.name
+    merged = []
     dated = [entry.document for entry in entries if entry.is_dated]
     for (subject, method), names in versions.items():
         # With rotated files, only the older ones have a date. `latest` is a copy of one of them.
@@ -166,9 +146,14 @@ def ungrouped_notes(entries: Sequence[Entry]) -> Iterator[str]:
         if series.keys().isdisjoint(names):
             names.update(series)
         if len(names) > 1:
-            yield (
+            reason = (
                 f"{first_names(sorted(names.values()))} define the same queue manager, and neither "
                 "a header nor a date such as 2026-09-07 in their paths shows which is newer. They "
                 "are merged, so a deleted object remains. Date them, or specify only the newest"
             )
-            return
+            # Two DISPLAY files can also list other queues, or belong to two queue managers.
+            is_one_file = len({PurePath(name).name for name in names.values()}) == 1
+            is_certain = method != LIST_OF_QUEUES or bool(qmgrs and is_one_file)
+            text = UNDATED_DUMP if is_certain else ""
+            merged.append(Reject(min(names.values()), 1, text, reason))
+    return tuple(merged)
