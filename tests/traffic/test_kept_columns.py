@@ -12,13 +12,14 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
-from deltalake import DeltaTable
+from deltalake import DeltaTable, write_deltalake
 from support.kills.writes import killed_before
 
 import clwl_spark as cw
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.traffic.fingerprint import with_kept_values
 from clwl_spark.traffic.kept.by_arrow import KeptFields
+from clwl_spark.traffic.kept.by_spark import accept_with_kept_values
 from clwl_spark.traffic.kept.columns import KeptColumn, common_type, parse_keep_columns
 from clwl_spark.traffic.tabular.file_table import FileTable
 
@@ -154,19 +155,72 @@ def test_types_survive_files_and_dataframes(spark, lake, tmp_path):
         assert rows.schema.types == expected.schema.types
 
 
+LONG = 2**53 + 1
+CHANGING = {
+    "fraction": ([5, 6], [7.0, 7.5], [5.0, 6.0, 7.0, 7.5]),
+    "long_first": ([LONG, 6], [7.0, 7.5], [str(LONG), "6", "7", "7.5"]),
+    "long_later": ([0.5, 1.5], [LONG, 7], ["0.5", "1.5", str(LONG), "7"]),
+    "words": ([5, 6], ["n/a", None], ["5", "6", "n/a", None]),
+    "nested": ([True, False], [[1, 2], None], ["true", "false", "[1,2]", None]),
+}
+"""By column: the values of a first and a second load, and what the view then has."""
+
+
+def check_widening(spark, lake, tmp_path, source):
+    def load(number):
+        rows = puts(number + 1, **{name: values[number] for name, values in CHANGING.items()})
+        if source == "file":
+            lake.load(as_parquet(rows, tmp_path / f"{number}.parquet"), keep_columns=list(CHANGING))
+        elif source == "table":
+            write_deltalake(tmp_path / "table", rows, mode="overwrite", schema_mode="overwrite")
+            lake.load(tmp_path / "table", keep_columns=list(CHANGING))
+        else:
+            frame = rows.to_pandas() if source == "pandas" else spark.createDataFrame(rows)
+            lake.load_frame(frame, keep_columns=list(CHANGING))
+
+    load(0)
+    load(1)
+    rows = lake.view("puts").where("order_id IS NULL").orderBy("put_time").select(*CHANGING)
+    assert rows.toArrow().to_pydict() == {name: values[2] for name, values in CHANGING.items()}
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        pytest.param("file", marks=pytest.mark.core),
+        pytest.param("frame", marks=pytest.mark.core),
+        pytest.param("pandas", marks=[pytest.mark.full, pytest.mark.slow]),
+        pytest.param("table", marks=[pytest.mark.full, pytest.mark.slow]),
+    ],
+)
+def test_a_changed_type_widens_with_a_note_and_loses_no_value(
+    spark, lake, tmp_path, source, capsys
+):
+    check_widening(spark, lake, tmp_path, source)
+    notes = capsys.readouterr().err
+    assert all(name in notes for name in CHANGING)
+
+
+@pytest.mark.full
+def test_python_objects_of_mixed_types_are_kept_as_text(spark):
+    frame = puts(1, 3).to_pandas().assign(own=[1, "two", None])
+    kept = accept_with_kept_values(spark, frame, {}, [KeptColumn("own", "own")])
+    assert kept.types == {"own": "string"}
+    assert [row.kept_values for row in kept.rows.collect()] == [
+        '{"own":"1"}',
+        '{"own":"two"}',
+        None,
+    ]
+
+
 @pytest.mark.full
 @pytest.mark.slow
-def test_a_load_with_a_changed_type_or_an_unknown_field_writes_nothing(lake, tmp_path):
-    numbers = as_parquet(puts(1, order_id=[11, 12], lines=[[1], [2]]), tmp_path / "numbers.parquet")
-    for keep, error, words in (
-        ("order_id", cw.InputError, "bigint.*string"),
-        ("lines", cw.InputError, "array"),
-        ("line", cw.UsageError, "lines"),
-    ):
-        with pytest.raises(error, match=words):
-            lake.load(numbers, keep_columns=keep)
-        with pytest.raises(error, match=words):
-            lake.load_frame(pq.read_table(numbers).to_pandas(), keep_columns=keep)
+def test_an_unknown_field_loads_nothing_and_unloaded_values_bind_no_type(lake, tmp_path):
+    numbers = as_parquet(puts(1, order_id=[11, 12], lines=[1, 2]), tmp_path / "numbers.parquet")
+    with pytest.raises(cw.UsageError, match="lines"):
+        lake.load(numbers, keep_columns="line")
+    with pytest.raises(cw.UsageError, match="lines"):
+        lake.load_frame(pq.read_table(numbers).to_pandas(), keep_columns="line")
     assert column(lake, "order_id") == ["007", "008", "009", "010"]
 
     # Without the first file's values, the column is free to have another type.
@@ -260,6 +314,10 @@ def test_a_catalogs_stored_view_follows_the_kept_columns(spark, scripts, tmp_pat
                 view = spark.table(f"{catalog}.puts").where("order_id IS NULL")
                 rows = view.orderBy("put_time").select(*TYPED).toArrow()
             assert rows.to_pylist() == pa.table(TYPED).to_pylist() * 601
+
+            lake.unload(*{row.load_id for row in lake.table("messages").collect()})
+            check_widening(spark, lake, tmp_path, "frame")
+            assert dict(spark.table(f"{catalog}.puts").dtypes)["fraction"] == "double"
     finally:
         spark.sql(f"DROP SCHEMA {catalog} CASCADE")
 
@@ -278,10 +336,14 @@ def test_an_awkward_or_taken_name_is_an_error(option):
         ("int", "bigint", "bigint"),
         ("double", "float", "double"),
         ("decimal(5,2)", "decimal(7,1)", "decimal(8,2)"),
-        ("decimal(38,0)", "decimal(7,1)", None),
+        ("decimal(38,0)", "decimal(7,1)", "string"),
         ("date", "", "date"),
-        ("bigint", "double", None),
-        ("string", "bigint", None),
+        ("bigint", "double", "double"),
+        ("int", "decimal(5,2)", "decimal(12,2)"),
+        ("float", "decimal(5,2)", "double"),
+        ("double", "decimal(20,2)", "string"),
+        ("date", "timestamp", "string"),
+        ("string", "bigint", "string"),
     ],
 )
 def test_a_type_can_only_widen(first, second, common):
@@ -295,7 +357,9 @@ def test_a_type_can_only_widen(first, second, common):
         (['a"b\\c\nd', "größe"], "string", "string", ['a"b\\c\nd', "größe"]),
         (["7", ""], "bigint", "bigint", ["7", None]),
         (["007"], "bigint", "string", ["007"]),
-        (["1.5"], "bigint", "string", ["1.5"]),
+        (["1.5"], "bigint", "double", ["1.5"]),
+        (["3000000000"], "int", "bigint", ["3000000000"]),
+        ([str(LONG)], "double", "string", [str(LONG)]),
         (["1.555"], "decimal(5,2)", "string", ["1.555"]),
         (["2026-03-02 12:00:00"], "timestamp", "string", ["2026-03-02 12:00:00"]),
         ([""], "date", "", [None]),

@@ -1,6 +1,7 @@
 """Build `kept_values` from the fields of a file or table."""
 
 import json
+import re
 from collections.abc import Mapping, Sequence
 from typing import Final
 
@@ -9,7 +10,20 @@ import pyarrow.compute as pc
 from pyspark.errors import PySparkTypeError
 
 from clwl_spark.tables.declare import from_arrow_schema
-from clwl_spark.traffic.kept.columns import DECIMAL, NO_VALUES, STRING, KeptColumn
+from clwl_spark.traffic.kept.columns import (
+    BIGINT,
+    DECIMAL,
+    DOUBLE,
+    FLOATS,
+    INTEGERS,
+    LONG_BIGINT,
+    LONG_NUMBER,
+    NO_VALUES,
+    STRING,
+    KeptColumn,
+    common_type,
+    kept_type,
+)
 from clwl_spark.traffic.spool import Mask
 from clwl_spark.traffic.tabular.file_table import FileTable
 from clwl_spark.traffic.tabular.values import (
@@ -47,7 +61,6 @@ class KeptFields:
     """
 
     def __init__(self, table: FileTable, columns: Sequence[KeptColumn]) -> None:
-        """Find the columns in an input, or raise `InputError` if one has an unsupported type."""
         self._is_untyped = table.is_untyped
         self.fields: dict[KeptColumn, str] = {}
         self.types: dict[str, str] = {}
@@ -60,7 +73,7 @@ class KeptFields:
             if table.is_untyped or cells.null_count == len(cells):
                 self.types[column.name] = NO_VALUES
             else:
-                self.types[column.name] = column.require_storable(_spark_type(cells.type))
+                self.types[column.name] = _type_of_cells(cells)
 
     def encode(self, rows: pa.Table, is_put: Mask) -> pa.Array:
         """Return a JSON object of each row's kept values, as text; null if the row has none."""
@@ -76,10 +89,29 @@ class KeptFields:
         return _joined("{", members, "}")
 
     def _note_type(self, column: KeptColumn, texts: pa.Array) -> None:
-        """Give a field of text the lake's type while that holds every value, and else string."""
-        if len(texts) and self.types[column.name] != STRING:
-            fits = _can_cast(texts, column.stored_type)
-            self.types[column.name] = column.stored_type if fits else STRING
+        """Give a field of text the lake's type while that holds every value, or else widen it."""
+        so_far = self.types[column.name]
+        if len(texts) and so_far != STRING:
+            self.types[column.name] = common_type(so_far, _type_of_texts(texts, column.stored_type))
+
+
+def _type_of_texts(texts: pa.Array, stored_type: str) -> str:
+    has_long_numbers = bool(cells_matching(texts, LONG_NUMBER).true_count)
+    if has_long_numbers and stored_type in FLOATS:
+        return STRING
+    if _can_cast(texts, stored_type):
+        return LONG_BIGINT if has_long_numbers and stored_type == BIGINT else stored_type
+    if stored_type in INTEGERS and not has_long_numbers:
+        return next((type_ for type_ in (BIGINT, DOUBLE) if _can_cast(texts, type_)), STRING)
+    return STRING
+
+
+def _type_of_cells(cells: pa.ChunkedArray) -> str:
+    if cells.type == pa.int64():
+        extremes = pc.min_max(cells).as_py().values()
+        if any(re.match(LONG_NUMBER, str(number)) for number in extremes):
+            return LONG_BIGINT
+    return kept_type(_spark_type(cells.type))
 
 
 def _spark_type(kind: pa.DataType) -> str:
@@ -135,7 +167,16 @@ def _as_text(cells: pa.Array) -> pa.Array:
         return pa.array(digits, pa.string())
     if pa.types.is_floating(kind) or pa.types.is_decimal(kind):
         return cells.cast(pa.string())
+    if pa.types.is_nested(kind):
+        return pa.array(map(as_json, cells.to_pylist()), pa.string())
     return cells_as_text(cells)
+
+
+def as_json(value: object) -> str | None:
+    """Write a list, map or struct as text."""
+    if value is None:
+        return None
+    return json.dumps(value, ensure_ascii=False, separators=(",", ":"), default=str)
 
 
 def _escaped(texts: pa.Array) -> pa.Array:

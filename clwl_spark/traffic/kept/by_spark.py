@@ -4,7 +4,9 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
+import numpy as np
 import pandas as pd
+import pyarrow as pa
 from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F
 
@@ -13,8 +15,20 @@ from clwl_spark.routing.intake.messages import JSON_OPTIONS
 from clwl_spark.spark.user_frames import Frame, quoted_column
 from clwl_spark.tables.require import to_timestamps
 from clwl_spark.tables.routing import KEPT_VALUES
-from clwl_spark.traffic.kept.columns import FLOATS, INTEGERS, NO_VALUES, KeptColumn
+from clwl_spark.traffic.kept.by_arrow import as_json
+from clwl_spark.traffic.kept.columns import (
+    BIGINT,
+    DOUBLE_DIGITS,
+    FLOATS,
+    INTEGERS,
+    LONG_BIGINT,
+    NO_VALUES,
+    STRING,
+    KeptColumn,
+    kept_type,
+)
 
+_FIRST_LONG_NUMBER: Final = 10**DOUBLE_DIGITS
 _COPY: Final = "clwl_kept_{}"
 """A kept column is copied first, because the mapping can replace a column of its name."""
 
@@ -57,8 +71,9 @@ def accept_with_kept_values(
     for column in found:
         copy = _COPY.format(column.key)
         if copy in copies:
-            types[column.name] = column.require_storable(given_types[copy])
-            members.append(_as_json_value(F.col(copy), given_types[copy]).alias(column.key))
+            types[column.name] = _type_of(rows, copy, column)
+            value = _as_json_value(F.col(copy), given_types[copy], column)
+            members.append(value.alias(column.key))
     if members:
         values = F.nullif(F.to_json(F.struct(*members), JSON_OPTIONS), F.lit("{}"))
         rows = rows.withColumn(KEPT_VALUES, values).drop(*copies)
@@ -74,17 +89,51 @@ def _cells(messages: Frame, position: int, column: KeptColumn) -> Any:  # noqa: 
     cells = messages.iloc[:, position]
     if cells.isna().all():
         return None
+    if not _has_storable_type(cells):
+        return cells.map(_object_as_text, na_action="ignore").astype("string").array
     # In pandas, integers become floats as soon as one is missing.
     if column.stored_type in INTEGERS and pd.api.types.is_float_dtype(cells):
-        with suppress(TypeError):  # There are fractions, so the type has changed.
+        with suppress(TypeError, OverflowError):  # There are fractions, so the type has changed.
             cells = cells.astype("Int64")
     elif column.stored_type in FLOATS and pd.api.types.is_integer_dtype(cells):
-        cells = cells.astype("Float64")
+        is_exact = cells.abs().max() < _FIRST_LONG_NUMBER
+        cells = cells.astype("Float64") if is_exact else cells
     return cells.array
 
 
-def _as_json_value(cells: Column, type_: str) -> Column:
+def _has_storable_type(cells: "pd.Series[Any]") -> bool:
+    """Return whether all values of a pandas column have one simple type that Spark has too."""
+    try:
+        kind = pa.array(cells, from_pandas=True).type
+    except (pa.ArrowException, OverflowError):
+        return False
+    lacking = (pa.types.is_nested, pa.types.is_time, pa.types.is_duration, pa.types.is_float16)
+    if isinstance(kind, pa.BaseExtensionType) or any(is_kind(kind) for is_kind in lacking):
+        return False
+    return kind != pa.uint64() or int(cells.max()) < 2**63
+
+
+def _object_as_text(value: object) -> str | None:
+    if isinstance(value, np.ndarray):
+        value = value.tolist()
+    return as_json(value) if isinstance(value, list | tuple | dict) else str(value)
+
+
+def _type_of(rows: DataFrame, name: str, column: KeptColumn) -> str:
+    type_ = kept_type(dict(rows.dtypes)[name])
+    if type_ == BIGINT and column.stored_type in FLOATS:
+        is_short = F.col(name).between(1 - _FIRST_LONG_NUMBER, _FIRST_LONG_NUMBER - 1)
+        return BIGINT if rows.where(~is_short).isEmpty() else LONG_BIGINT
+    return type_
+
+
+def _as_json_value(cells: Column, type_: str, column: KeptColumn) -> Column:
     """Return cells that `to_json` writes as text, whatever the session's time zone is."""
     if type_.startswith("timestamp"):
         return to_timestamps(cells, type_)
+    if type_.startswith(("array", "map", "struct")):
+        return F.to_json(cells, JSON_OPTIONS)
+    if type_ in FLOATS and column.stored_type in (*INTEGERS, STRING):
+        # A row that comes again as 7.0 must still equal the stored one with 7.
+        return F.regexp_replace(cells.cast("string"), r"\.0$", "")
     return F.hex(cells) if type_ == "binary" else cells.cast("string")

@@ -1,4 +1,4 @@
-"""Parse --keep-columns, and keep one type for each kept column of a lake.
+"""Parse --keep-columns, and keep one type for each kept column of a lake, which can widen.
 
 `pipeline.views.kept_columns` describes how the values are stored.
 """
@@ -6,11 +6,13 @@
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Final
+from functools import reduce
+from typing import Final, NamedTuple
 
+import structlog
 from pyspark.sql import functions as F
 
-from clwl_spark.errors import InputError, LakeStateError, UsageError, did_you_mean
+from clwl_spark.errors import LakeStateError, UsageError, did_you_mean
 from clwl_spark.pipeline.views.definitions import all_views
 from clwl_spark.pipeline.views.frames import update_stored_views
 from clwl_spark.pipeline.views.kept_columns import PUTS, KeptTypes, read_kept_types
@@ -22,11 +24,19 @@ from clwl_spark.tables.routing import KEPT_VALUES
 STRING: Final = "string"
 NO_VALUES: Final = ""
 """The type of a field that is empty in all rows of its input. It fits every other."""
-INTEGERS: Final = ("tinyint", "smallint", "int", "bigint")
-FLOATS: Final = ("float", "double")
+BIGINT: Final = "bigint"
+LONG_BIGINT: Final = "bigint with long numbers"
+"""The type of an input that has integers which a double would round. It is stored as bigint."""
+DOUBLE: Final = "double"
+DOUBLE_DIGITS: Final = 15
+"""A double holds any number of so many digits."""
+LONG_NUMBER: Final = r"^-?\d{16,}$"
+INTEGERS: Final = ("tinyint", "smallint", "int", BIGINT, LONG_BIGINT)
+FLOATS: Final = ("float", DOUBLE)
 DECIMAL: Final = re.compile(r"decimal\((\d+),(\d+)\)")
 _OTHER_TYPES: Final = (STRING, "boolean", "date", "timestamp", "binary")
 _MAX_DIGITS: Final = 38
+_INTEGER_DIGITS: Final = dict(zip(INTEGERS, (3, 5, 10, 19, 19), strict=True))
 _NAME: Final = re.compile(r"[A-Za-z][A-Za-z0-9_]{0,127}")
 """The names that need no escaping in Spark, DuckDB, a catalog or a path into JSON."""
 
@@ -59,16 +69,14 @@ class KeptColumn:
         similar = [field for field in fields if _letters(field) == _letters(self.field)]
         return similar[0] if len(similar) == 1 else None
 
-    def require_storable(self, type_: str) -> str:
-        """Return a type of Spark's if a kept column can have it, or raise `InputError`."""
-        if type_ == "timestamp_ntz":
-            return "timestamp"  # It is taken as UTC, like the put_time of a DataFrame.
-        if type_ in (*INTEGERS, *FLOATS, *_OTHER_TYPES) or DECIMAL.fullmatch(type_):
-            return type_
-        raise InputError(
-            f"cannot keep {self.field!r}, because it has the type {type_}; nothing was loaded. "
-            "Convert it to text, a number, a Boolean, a date, a timestamp or bytes"
-        )
+
+def kept_type(type_: str) -> str:
+    """Return the type under which the values of one of Spark's types are kept."""
+    if type_ == "timestamp_ntz":
+        return "timestamp"  # It is taken as UTC, like the put_time of a DataFrame.
+    if type_ in (*INTEGERS, *FLOATS, *_OTHER_TYPES) or DECIMAL.fullmatch(type_):
+        return type_
+    return STRING
 
 
 def _letters(field: str) -> str:
@@ -153,66 +161,101 @@ def changed_types(
     Args:
         inputs: the name of each input, and the types of the kept columns that it has.
         leaving: the loads that this one replaces.
-
-    Raises:
-        InputError: a column's type differs between two inputs, or from that of the stored values.
     """
     changes = {}
     for column in columns:
         given = {source: types[column.name] for source, types in inputs if column.name in types}
         if not given:
             continue
-        new_type = _type_of_inputs(column, given)
-        # The type of a column whose values were all unloaded binds nobody.
-        common = common_type(column.stored_type, new_type)
-        if common is None and _has_stored_values(lake, column, leaving):
-            source = next(source for source, type_ in given.items() if type_)
-            raise _changed_type(
-                column, f"{source} has {new_type}", f"the lake has {column.stored_type}"
-            )
-        type_ = common or new_type or STRING
+        type_ = _widened(lake, column, given, leaving) or STRING
+        if type_ == LONG_BIGINT:
+            type_ = BIGINT
         if type_ != column.stored_type:
             changes[column.name] = type_
     return changes
 
 
-def _type_of_inputs(column: KeptColumn, given: Mapping[str, str]) -> str:
-    so_far = NO_VALUES
-    previous = ""
-    for source, type_ in given.items():
-        common = common_type(so_far, type_)
-        if common is None:
-            raise _changed_type(column, f"{source} has {type_}", f"{previous} has {so_far}")
-        so_far = common
-        previous = source if type_ else previous
-    return so_far
+def _widened(
+    lake: Lake, column: KeptColumn, given: Mapping[str, str], leaving: Sequence[str]
+) -> str:
+    """Return the type that holds a column's stored and given values, and note a change of kind."""
+    new_type = reduce(common_type, given.values())
+    stored = column.stored_type
+    if stored and new_type and _kind(stored) != _kind(new_type):
+        if not _has_stored_value(lake, column, leaving):
+            stored = NO_VALUES  # The type of a column whose values were all unloaded binds nobody.
+        elif stored == BIGINT and _has_stored_value(lake, column, leaving, LONG_NUMBER):
+            stored = LONG_BIGINT
+
+    type_ = common_type(stored, new_type)
+    earlier = {"the lake": stored} if stored else given
+    if any(old and _kind(old) != _kind(type_) for old in earlier.values()):
+        # One source for each type is enough.
+        sources = {old: source for source, old in ({"the lake": stored} | {**given}).items() if old}
+        reasons = ", and ".join(f"{source} has {old}" for old, source in sources.items())
+        why = (
+            f"the kept column {column.name} now has the type {type_}, because {reasons}. "
+            "No value is lost, but check the queries and gates that use the column"
+        )
+        structlog.get_logger().warning("kept column widened", column=column.name, why=why)
+    return type_
 
 
-def _changed_type(column: KeptColumn, new: str, old: str) -> InputError:
-    return InputError(
-        f"the kept column {column.name} has two types: {new}, but {old}; nothing was loaded. "
-        "CSV, JSON and Excel files have the type string. Convert the field, or keep it under "
-        f"another name with --keep-columns {f'{column.name}_2={column.field}'!r}"
-    )
+def _kind(type_: str) -> str:
+    """Return a name that is equal for the types which differ only in their width."""
+    if type_ in INTEGERS:
+        return BIGINT
+    return DOUBLE if type_ in FLOATS else type_.partition("(")[0]
 
 
-def common_type(first: str, second: str) -> str | None:
-    """Return the type that holds all values of two others; None if they are of different kinds."""
+def common_type(first: str, second: str) -> str:
+    """Return a type that holds all values of two others, which in the end is string."""
     if first == second or NO_VALUES in (first, second):
         return first or second
     for widths in (INTEGERS, FLOATS):
         if first in widths and second in widths:
             return max(first, second, key=widths.index)
-    decimals = [match for match in map(DECIMAL.fullmatch, (first, second)) if match]
-    if len(decimals) == len((first, second)):
-        scale = max(int(match[2]) for match in decimals)
-        digits = scale + max(int(match[1]) - int(match[2]) for match in decimals)
-        return f"decimal({digits},{scale})" if digits <= _MAX_DIGITS else None
-    return None
+    if first in FLOATS or second in FLOATS:
+        return DOUBLE if _fits_double(first) and _fits_double(second) else STRING
+
+    first_digits = _digits(first)
+    second_digits = _digits(second)
+    if first_digits is None or second_digits is None:
+        return STRING
+    whole = max(first_digits.whole, second_digits.whole)
+    scale = max(first_digits.scale, second_digits.scale)
+    return f"decimal({whole + scale},{scale})" if whole + scale <= _MAX_DIGITS else STRING
 
 
-def _has_stored_values(lake: Lake, column: KeptColumn, leaving: Sequence[str]) -> bool:
-    has_value = F.get_json_object(KEPT_VALUES, f"$.{column.key}").isNotNull()
+class _Digits(NamedTuple):
+    """The digits of an exact number, before and after its point."""
+
+    whole: int
+    scale: int
+
+
+def _digits(type_: str) -> _Digits | None:
+    if type_ in INTEGERS:
+        return _Digits(_INTEGER_DIGITS[type_], 0)
+    decimal = DECIMAL.fullmatch(type_)
+    if decimal is None:
+        return None
+    precision, scale = map(int, decimal.groups())
+    return _Digits(precision - scale, scale)
+
+
+def _fits_double(type_: str) -> bool:
+    if type_ in (*FLOATS, BIGINT):
+        return True
+    digits = _digits(type_)
+    return digits is not None and sum(digits) <= DOUBLE_DIGITS
+
+
+def _has_stored_value(
+    lake: Lake, column: KeptColumn, leaving: Sequence[str], pattern: str = ""
+) -> bool:
+    value = F.get_json_object(KEPT_VALUES, f"$.{column.key}")
+    has_value = value.rlike(pattern) if pattern else value.isNotNull()
     if leaving:
         has_value &= ~F.coalesce(LOAD_ID, F.lit("")).isin(*leaving)
     tables = (lake.read_or_empty(table.name) for table in (MESSAGES, REPEATED_PUTS))
