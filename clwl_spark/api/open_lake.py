@@ -166,7 +166,7 @@ from clwl_spark.tables import LOADS, MESSAGES, REPEATED_PUTS, TABLES
 from clwl_spark.time_options import TimeOption, TimeSpan, parse_time_option
 from clwl_spark.traffic import dataframes
 from clwl_spark.traffic.dataframes import FrameIngestResult, FrameLoadResult
-from clwl_spark.traffic.feeds.frames import FeedLoadResult, load_feed_frame
+from clwl_spark.traffic.feeds.frames import as_frame_result, load_feed_frame
 from clwl_spark.traffic.feeds.period import FeedPeriod, PeriodOption, parse_feed_period
 from clwl_spark.traffic.feeds.stored import StoredPeriod
 from clwl_spark.traffic.kept.columns import KeptColumn, kept_columns, parse_keep_columns
@@ -815,7 +815,7 @@ class OpenLake:
 
         Returns:
             The number of `messages` written, whether they were `already_loaded`, and the `load_id`.
-            For a feed, also `feed.added` and `feed.removed`.
+            For a feed, `feed` has the numbers of puts that were "added" and "removed".
 
         Raises:
             InputError: A column is missing, or a timestamp or number is invalid.
@@ -828,7 +828,7 @@ class OpenLake:
                 kept = _as_kept(keep_columns)
                 reading = FileOptions(as_fields(fields), keep_repeated=keep_repeated, kept=kept)
                 summary = load_feed_frame(self.tables, messages, delivered, reading)
-                return Result(FeedLoadResult.of(summary))
+                return Result(as_frame_result(summary))
             loaded = dataframes.load_frame(
                 self.tables,
                 messages,

@@ -8,9 +8,8 @@ from clwl_spark.filesystem.locations import Location
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.derived import Derived, Inputs, refresh
 from clwl_spark.spark.user_frames import Frame
-from clwl_spark.traffic.daily_frame import _require_zoned_times, load_daily_frame
+from clwl_spark.traffic.daily_frame import load_daily_frame
 from clwl_spark.traffic.feeds.files import load_feed_files
-from clwl_spark.traffic.feeds.frames import load_feed_frame
 from clwl_spark.traffic.feeds.period import FeedPeriod
 from clwl_spark.traffic.load import load
 from clwl_spark.traffic.model import FileOptions
@@ -58,14 +57,9 @@ def load_records(
         return None, None
     reading = replace(records.reading, is_daily=True)
     try:
-        if records.frame is not None and records.feed:
-            zone = reading.reading.zone
-            if zone is not None and zone.key not in ("UTC", "Etc/UTC", "GMT"):
-                _require_zoned_times(records.frame, reading, zone.key)
-            summary = load_feed_frame(context.lake, records.frame, records.feed, reading)
-            return LoadResult(summary), None
         if records.frame is not None:
-            return LoadResult(load_daily_frame(context.lake, records.frame, reading)), None
+            loaded = load_daily_frame(context.lake, records.frame, reading, records.feed)
+            return LoadResult(loaded), None
         return LoadResult(load_files(context, records.paths, reading, feed=records.feed)), None
     except NothingLoadedError as error:
         if reading.tables and not records.feed and isinstance(error, NoRecordFilesError):

@@ -49,6 +49,8 @@ PROBLEM_ID: Final = "problem_id"
 REPEATS: Final = "repeats"
 URI: Final = "uri"
 OBJECT_VERSION: Final = "object_version"
+FEED_LABEL: Final = "feed "
+"""With the name of a feed, it stands for the file name of its loads and problems."""
 
 
 class LoadProblem(StrEnum):
@@ -74,7 +76,8 @@ _RECORD_TIMES: Final = (
 
 LOADS: Final = Table(
     "loads",
-    "One row per loaded file content and target table; a file that grew has several rows",
+    "One row per loaded file content and target table; a file that grew has several rows. A feed "
+    "has one for each period, from `since` to `until`, whose content and load_id are FEED@PERIOD",
     (
         key(CONTENT, "SHA-256 of the file's first `bytes` bytes, in hexadecimal"),
         key(c.TABLE, "Table that received the rows; blank = none"),

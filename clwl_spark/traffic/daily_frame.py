@@ -11,6 +11,8 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.traffic.dataframes import load_frame
+from clwl_spark.traffic.feeds.frames import load_feed_frame
+from clwl_spark.traffic.feeds.period import FeedPeriod
 from clwl_spark.traffic.fingerprint import SOURCE
 from clwl_spark.traffic.model import FileOptions, LoadWarning
 from clwl_spark.traffic.record_files import TraceNotes
@@ -20,7 +22,9 @@ from clwl_spark.traffic.summary import LoadSummary
 _OFFSET: Final = r":\d\d(?:\.\d+)? ?(?:Z|[+-]\d\d(?::?\d\d)?)$"
 
 
-def load_daily_frame(lake: Lake, messages: Frame, options: FileOptions) -> LoadSummary:
+def load_daily_frame(
+    lake: Lake, messages: Frame, options: FileOptions, feed: FeedPeriod | None = None
+) -> LoadSummary:
     """Do what `load_frame` does.
 
     Raises:
@@ -30,6 +34,8 @@ def load_daily_frame(lake: Lake, messages: Frame, options: FileOptions) -> LoadS
     zone = options.reading.zone
     if zone is not None and zone.key not in ("UTC", "Etc/UTC", "GMT"):
         _require_zoned_times(messages, options, zone.key)
+    if feed:
+        return load_feed_frame(lake, messages, feed, options)
     loaded = load_frame(
         lake,
         messages,

@@ -9,7 +9,7 @@ from contextlib import nullcontext
 from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
 from itertools import compress
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import pyarrow as pa
 import structlog
@@ -51,6 +51,7 @@ from clwl_spark.traffic.changed_values import note_changed_values
 from clwl_spark.traffic.closed_handles import last_marked_closes, mark_closes, with_separate_opens
 from clwl_spark.traffic.earlier_closes import store_added_closes, store_closes, with_earlier_closes
 from clwl_spark.traffic.equal_puts import note_equal_puts
+from clwl_spark.traffic.feeds.model import FeedChange
 from clwl_spark.traffic.fingerprint import (
     HASHES,
     SOURCE,
@@ -122,6 +123,7 @@ class FrameLoadResult:
         renumbered: queue managers whose put_seq restarts, and was prefixed with the put's minute.
         late: messages that clwl numbered after a later put of the lake, until it is restated.
         warnings: about rows that may count twice, or whose kept values have changed.
+        feed: the puts that were added to a feed's period and removed from it; None = no feed.
     """
 
     messages: int
@@ -133,10 +135,12 @@ class FrameLoadResult:
     renumbered: Sequence[str] = ()
     late: int = 0
     warnings: Sequence[str] = ()
+    feed: FeedChange | None = None
 
     def to_json(self) -> dict[str, Any]:
         """Return the result of loading a DataFrame of messages as a JSON object."""
-        return asdict(self)
+        counts = {name: value for name, value in asdict(self).items() if name != "feed"}
+        return counts | ({"feed": self.feed.to_json()} if self.feed else {})
 
 
 @releasing()
@@ -211,26 +215,8 @@ def load_frame(
         MissingColumnsError: a required column is missing, or a column has the wrong type.
         InputError: a timestamp or number cannot be read, so that storing it would lose its value.
     """
-    fields = fields or {}
     kept = with_stored_types(lake, kept)
-    data, kept_types, kept_fields = accept_with_kept_values(lake.spark, messages, fields, kept)
-    if data.isStreaming:
-        raise UsageError("the messages are a stream; pass each batch with foreachBatch")
-    used = message_columns(data) | {name.lower() for name in (*fields.values(), *kept_fields)}
-    unused = tuple(name for name in data.columns if name.lower() not in used)
-    require_fields(kept, kept_types, unused)
-    # The requested names identify the batch, so that one without some of them is not a repeat.
-    kept_keys = [column.key for column in kept] if kept_types else []
-    batch = _read_batch(lake, data, kept_keys)
-    if unused:
-        why = (
-            "some columns of the DataFrame are not stored. Name those that you want in the view "
-            "puts with keep_columns=[...], or map them to clwl's columns with fields={...}"
-        )
-        structlog.get_logger().warning(
-            "unused columns", table=MESSAGES.name, columns=unused, why=why
-        )
-
+    batch, kept_types, unused = read_frame(lake, messages, fields or {}, kept)
     contents = read_loaded_contents(lake)
     if not contents.has(batch.content, 0):
         store_types(lake, kept, changed_types(lake, kept, [(f"the {SOURCE}", kept_types)]))
@@ -272,6 +258,38 @@ class _Batch:
         # Routing rejects a put whose time is missing or outside the calendar.
         valid = [min(max(time, FIRST), LAST) for time in ends if time is not None]
         return RecordTimes(*map(from_epoch_micros, (min(valid), max(valid)))) if valid else None
+
+
+class FrameInput(NamedTuple):
+    """A user's DataFrame, with the types of its kept columns, and its unused columns."""
+
+    batch: _Batch
+    kept_types: Mapping[str, str]
+    unused: Sequence[str]
+
+
+def read_frame(
+    lake: Lake, messages: Frame, fields: Mapping[str, str], kept: Sequence[KeptColumn]
+) -> FrameInput:
+    """Check and evaluate a DataFrame of messages. Nothing is written."""
+    data, kept_types, kept_fields = accept_with_kept_values(lake.spark, messages, fields, kept)
+    if data.isStreaming:
+        raise UsageError("the messages are a stream; pass each batch with foreachBatch")
+    used = message_columns(data) | {name.lower() for name in (*fields.values(), *kept_fields)}
+    unused = tuple(name for name in data.columns if name.lower() not in used)
+    require_fields(kept, kept_types, unused)
+    # The requested names identify the batch, so that one without some of them is not a repeat.
+    kept_keys = [column.key for column in kept] if kept_types else []
+    batch = _read_batch(lake, data, kept_keys)
+    if unused:
+        why = (
+            "some columns of the DataFrame are not stored. Name those that you want in the view "
+            "puts with keep_columns=[...], or map them to clwl's columns with fields={...}"
+        )
+        structlog.get_logger().warning(
+            "unused columns", table=MESSAGES.name, columns=unused, why=why
+        )
+    return FrameInput(batch, kept_types, unused)
 
 
 def _read_batch(lake: Lake, data: DataFrame, kept_keys: Sequence[str]) -> _Batch:

@@ -35,14 +35,20 @@ _IS_NEW: Final = "is_new"
 _DISTINCTION: Final = "distinction"
 
 
-def note_equal_puts(lake: Lake, inputs: Sequence[LoadFile], kept_types: Mapping[str, str]) -> None:
+def note_equal_puts(
+    lake: Lake,
+    inputs: Sequence[LoadFile],
+    kept_types: Mapping[str, str],
+    loads: Sequence[Row] | None = None,
+) -> None:
     """Add an overlap to each input for each other load that has some of its puts.
 
-    The inputs need their `times` and `load_id`.
+    The inputs need their `times` and `load_id`. `loads` are those to compare with; None = all.
     """
     files = [file for file in inputs if file.times and file.counts.get(MESSAGES.name)]
     own = {file.load_id: file for file in files}
-    loads = current_loads(lake) if files else []
+    if loads is None:
+        loads = current_loads(lake) if files else []
     loads = [load for load in loads if load[c.TABLE] == MESSAGES.name and load[LOAD_ID] not in own]
     earlier: dict[str, Row] = {}
     suspects = {file.load_id: file for file in _overlapping_each_other(files)}

@@ -6,7 +6,6 @@ line and text are the same, which Spark's own CSV and JSON readers could not gua
 
 import pickle
 import tempfile
-import zlib
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from math import ceil
@@ -37,8 +36,8 @@ from clwl_spark.traffic.identity import identifying_bytes
 from clwl_spark.traffic.ledger import LoadedContents
 from clwl_spark.traffic.model import CountedFrame, FileOptions, LoadFile, RemotePuts
 from clwl_spark.traffic.overlap import MESSAGE, has_message_id, lacks_message_id
-from clwl_spark.traffic.record_sources import SourceFile, on_disk
-from clwl_spark.traffic.records.parts import HEAD_BYTES, read_or_map
+from clwl_spark.traffic.record_sources import SourceFile, first_bytes, on_disk, unzipped_head
+from clwl_spark.traffic.records.parts import read_or_map
 from clwl_spark.traffic.rewrites import may_meet_stored_puts
 from clwl_spark.traffic.spool import releasing_pages, repeated_keys, table_slices
 from clwl_spark.traffic.tabular.containers import Unpacker
@@ -47,8 +46,6 @@ from clwl_spark.traffic.writing import assign_load_ids
 
 TASK_BYTES: Final = 8 << 20
 """The least input for a task. The driver reads less than this faster than Spark starts the jobs."""
-_DETECTED_BYTES: Final = 4 * HEAD_BYTES
-_GZIP: Final = b"\x1f\x8b"
 _FILE_SHIFT: Final = 40
 """The column `line` has the file's position above these bits, and the put's within them."""
 _REPORT: Final = "report"
@@ -124,21 +121,11 @@ def _size(source: SourceFile) -> int:
     return source.size if isinstance(source, StoreFile) else source.stat().st_size
 
 
-def _first_bytes(source: SourceFile, length: int) -> bytes:
-    if isinstance(source, StoreFile):
-        return source.read(0, length)
-    with source.open("rb") as file:
-        return file.read(length)
-
-
 def _is_table(source: SourceFile) -> bool:
     """Return whether a file, which may be gzipped, is neither an archive nor MQ's records."""
-    head = _first_bytes(source, _DETECTED_BYTES)
-    if head.startswith(_GZIP):
-        try:
-            head = zlib.decompressobj(wbits=31).decompress(head, _DETECTED_BYTES)
-        except zlib.error:
-            return False
+    head = unzipped_head(source)
+    if head is None:
+        return False
     _, has_records = identifying_bytes(head)
     return not (has_records or detect_container(head))
 
@@ -187,7 +174,7 @@ class _Task:
         """Raise unless this process can read the version that the driver has listed."""
         if self.storage:
             access.use_storage(self.storage)
-        _first_bytes(self.source, 1)
+        first_bytes(self.source, 1)
         if isinstance(self.source, Path) and _size_and_time(self.source) != self.size_and_time:
             raise OSError(f"{self.name} has changed since the load began")
 

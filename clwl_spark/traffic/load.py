@@ -237,7 +237,7 @@ def _read_and_check(  # noqa: PLR0913
         timeline.reject_unusable_events(inputs.in_memory)
     if options.redact:
         for file in inputs.files:
-            _redact(file)
+            redact(file)
 
     usable = [file for file in inputs.files if file.is_usable]
     if inputs.files and not usable:
@@ -250,13 +250,13 @@ def _read_and_check(  # noqa: PLR0913
         inputs.known += [PlainFile(file.name, Path()) for file in inputs.files]
         inputs.files = []
     if options.strict:
-        _check_strictly(inputs)
+        check_strictly(inputs)
     versions += [FileVersion.of(file) for file in usable]
-    kept_types = _check_kept_columns(lake, usable, options)
+    kept_types = check_kept_columns(lake, usable, options)
     return _Reading(loaded, inputs, records, problems, versions, fetched, kept_types)
 
 
-def _check_kept_columns(
+def check_kept_columns(
     lake: Lake, files: Sequence[LoadFile], options: FileOptions
 ) -> dict[str, str]:
     """Return the kept columns that some files add or widen; raise if one cannot be stored."""
@@ -586,7 +586,7 @@ def _files_without_rows(files: Sequence[LoadFile]) -> Iterator[PassedOver]:
             yield PassedOver(file.name, _explain_no_rows(file))
 
 
-def _redact(file: LoadFile) -> None:
+def redact(file: LoadFile) -> None:
     """Remove the text of a file's rejected records, and the values that messages quote."""
     file.rejects = [
         replace(reject, text="", reason=QUOTED_VALUE.sub("'...'", reject.reason))
@@ -631,7 +631,7 @@ def _nothing_usable(inputs: Inputs) -> NothingLoadedError:
     )
 
 
-def _check_strictly(inputs: Inputs) -> None:
+def check_strictly(inputs: Inputs) -> None:
     """Raise if a record or a value was dropped."""
     rejects = inputs.rejects
     if rejects:

@@ -129,7 +129,7 @@ def _aligned_times(sources: Sequence[pa.Table]) -> dict[int, pa.Array]:
     return {int(at): pa.array(times[at], kind) for at in puts["source"][is_moved].unique()}
 
 
-def _with_aligned_times(puts: DataFrame, stored: DataFrame) -> DataFrame:
+def with_aligned_times(puts: DataFrame, stored: DataFrame) -> DataFrame:
     """Do what `_aligned_times` does, for a DataFrame."""
     single = stored.groupBy(*MESSAGE).agg(
         F.min(c.PUT_TIME).alias("stored_time"), F.count(F.lit(1)).alias("stored")
@@ -204,7 +204,7 @@ def mark_repeats(
     if stored.isEmpty():
         return None
     is_own = F.coalesce(F.col(LOAD_ID).isin([*earlier_loads]), F.lit(False))
-    puts = _with_aligned_times(puts, stored.where(~is_own) if earlier_loads else stored)
+    puts = with_aligned_times(puts, stored.where(~is_own) if earlier_loads else stored)
     own = F.count(F.when(is_own, 1)) if earlier_loads else F.lit(0)
     counted = stored.groupBy(*IDENTITY).agg(F.count(F.lit(1)).alias("stored"), own.alias("own"))
     same = Window.partitionBy(*IDENTITY)

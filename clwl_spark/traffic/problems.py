@@ -114,7 +114,7 @@ class Problems:
                 continue
             else:
                 kind = LoadProblem.FAILED if has_failed else LoadProblem.UNUSABLE
-                found = [_rejection(kind, [] if _has_lost_nothing(file) else file.rejects)]
+                found = [_rejection(kind, [] if has_lost_nothing(file) else file.rejects)]
             rows += [_row(file, self._period(file, of_load), problem) for problem in found]
             rows += _overlap_rows(file)
         self._store(rows)
@@ -218,7 +218,7 @@ class Problems:
 
     def _is_left_over(self, file: LoadFile, *, has_known_files: bool) -> bool:
         """Return whether an unusable file is from an earlier night, and not a new failure."""
-        if _has_lost_nothing(file):
+        if has_lost_nothing(file):
             return self._was_tolerated(file)
         if not (has_known_files and self._of_content(file)):
             return False
@@ -241,7 +241,7 @@ class Problems:
         return TimeSpan.including(start_of_day, min(end_of_day, of_load.last))
 
 
-def _has_lost_nothing(unusable: LoadFile) -> bool:
+def has_lost_nothing(unusable: LoadFile) -> bool:
     return unusable.is_empty or bool(_DESCRIPTION.search(unusable.name))
 
 

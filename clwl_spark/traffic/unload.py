@@ -27,7 +27,7 @@ from clwl_spark.snapshots.input_files import find_sources
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.time_ranges import END, TimeRanges
+from clwl_spark.store.time_ranges import ALWAYS, END, TimeRanges
 from clwl_spark.tables import (
     CLOSED_HANDLES,
     LOAD_REJECTS,
@@ -357,11 +357,7 @@ def _remove_rows(
     lake.create([*tables, LOADS])
     _announce_failures(lake, ids)
     if staying is not None:
-        same = {x: x for x in IDENTITY}
-        if OBSERVED_ROUTES in tables:
-            routes = staying.select(*same, *_OLD, *_OLD.values())
-            lake.update(OBSERVED_ROUTES.name, routes, same | {t.LOAD_ID: _OLD[t.LOAD_ID]})
-        lake.update(MESSAGES.name, staying, same | _OLD)
+        _reassign(lake, staying, ALWAYS)
     old = _OLD[t.LOAD_ID]
     inherited = frame_from_rows(lake.spark, heirs.items(), f"{old} string, {t.LOAD_ID} string")
     for table in tables:
@@ -374,6 +370,21 @@ def _remove_rows(
     link_loads(lake, ids, are_leaving=True)
     for table in tables:
         lake.delete(table.name, t.LOAD_ID, *ids)
+
+
+def hand_over(lake: Lake, leaving: DataFrame, ids: Sequence[str], times: TimeRanges) -> None:
+    """Reassign some messages of some loads to the other loads that have supplied them too."""
+    staying = _supplied_by_others(lake.during(times.hull), leaving, ids)
+    if staying is not None:
+        _reassign(lake, staying, times)
+
+
+def _reassign(lake: Lake, staying: DataFrame, times: TimeRanges) -> None:
+    same = {name: name for name in IDENTITY}
+    if lake.exists(OBSERVED_ROUTES.name):
+        routes = staying.select(*same, *_OLD, *_OLD.values())
+        lake.update(OBSERVED_ROUTES.name, routes, same | {t.LOAD_ID: _OLD[t.LOAD_ID]}, times)
+    lake.update(MESSAGES.name, staying, same | _OLD, times)
 
 
 def _announce_failures(lake: Lake, ids: Sequence[str]) -> None:

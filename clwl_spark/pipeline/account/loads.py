@@ -16,6 +16,7 @@ from clwl_spark.tables import LOAD_PROBLEMS, LOADS, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import (
     CONTENT,
+    FEED_LABEL,
     FILE,
     LOAD_ID,
     PROBLEM_ID,
@@ -110,6 +111,8 @@ def repeated_puts(inquiry: Inquiry) -> Iterator[Doubt]:
             f"load with --keep-repeated, or run `clwl unload {problem[PROBLEM_ID]}`, which only "
             "dismisses this doubt. If a column identifies each put, use --map message_id=COLUMN"
         )
+        if not problem[FILE].startswith(FEED_LABEL):
+            remedy += ". To let a rerun replace its day, always load with --feed NAME --period DAY"
         yield _doubt(DoubtKind.REPEATED_PUTS, problem, detail, remedy, problem[ROWS])
 
 

@@ -30,10 +30,10 @@ from clwl_spark.traffic.feeds.replace import replace_period
 from clwl_spark.traffic.fetched_files import FetchedFiles
 from clwl_spark.traffic.kept.columns import with_stored_types
 from clwl_spark.traffic.ledger import LoadedContents
-from clwl_spark.traffic.load import _check_kept_columns, _check_strictly, _redact, load
+from clwl_spark.traffic.load import check_kept_columns, check_strictly, load, redact
 from clwl_spark.traffic.load_inputs import InputReader, Inputs
 from clwl_spark.traffic.model import FileOptions, LoadFile
-from clwl_spark.traffic.problems import _has_lost_nothing
+from clwl_spark.traffic.problems import has_lost_nothing
 from clwl_spark.traffic.put_tables import warn_of_duplicate_put_seq
 from clwl_spark.traffic.record_sources import (
     NothingLoadedError,
@@ -100,7 +100,7 @@ def load_feed_files(
         mappings={file.name: file.fields for file in inputs.files if file.fields},
         outside=sum(file.outside for file in inputs.files),
         unused={file.name: file.unused for file in inputs.files if file.unused},
-        warnings=(*inputs.warnings, *duplicates),
+        warnings=(*inputs.warnings, *replaced.warnings, *duplicates),
         loads={file.name: period.load_id for file in inputs.files},
         empty_folders=sources.empty_folders,
     )
@@ -118,11 +118,11 @@ def _as_delivery(lake: Lake, inputs: Inputs, period: FeedPeriod, options: FileOp
         )
     for file in inputs.files:
         if options.redact:
-            _redact(file)
+            redact(file)
         _require_whole_table(file, period)
         file.load_id = period.load_id
     if options.strict:
-        _check_strictly(inputs)
+        check_strictly(inputs)
     for file in inputs.in_memory:
         file.apply_bounds(options.bounds)
         file.find_times()
@@ -134,7 +134,7 @@ def _as_delivery(lake: Lake, inputs: Inputs, period: FeedPeriod, options: FileOp
         _all_puts(lake, inputs),
         closes=[file.closes for file in usable if file.closes is not None],
         kept=options.kept,
-        kept_types=_check_kept_columns(lake, usable, options),
+        kept_types=check_kept_columns(lake, usable, options),
         rejects=[reject for file in usable for reject in file.rejects],
     )
 
@@ -146,7 +146,7 @@ def _require_whole_table(file: LoadFile, period: FeedPeriod) -> None:
             f"{file.name} has MQ's records, which belong to no feed, so nothing was loaded. Load "
             "it without --feed"
         )
-    is_unusable = not (file.is_usable or _has_lost_nothing(file))
+    is_unusable = not (file.is_usable or has_lost_nothing(file))
     if file.rejects and (file.is_cut or is_unusable):
         reject = file.rejects[-1 if file.is_cut else 0]
         reason = "its last record is incomplete" if file.is_cut else reject.reason

@@ -10,6 +10,7 @@ from typing import Final, Self
 
 from clwl_spark.errors import UsageError
 from clwl_spark.store.time_ranges import TimeRanges
+from clwl_spark.tables.loading import FEED_LABEL
 from clwl_spark.tables.timestamps import format_timestamp
 from clwl_spark.time_options import TimeSpan
 
@@ -49,7 +50,7 @@ class FeedPeriod:
     @property
     def label(self) -> str:
         """Stands for the file name in `loads`, so that no file is taken for a new version of it."""
-        return f"feed {self.feed}"
+        return FEED_LABEL + self.feed
 
     @property
     def text(self) -> str:

@@ -3,32 +3,26 @@
 import hashlib
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from typing import Final
 
 import pyarrow as pa
-from pyspark.sql import DataFrame
-from pyspark.sql import functions as F
 
+from clwl_spark.pipeline.views.kept_columns import read_kept_types
 from clwl_spark.rows import Row
-from clwl_spark.spark.frames import where_in
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.time_ranges import TimeRanges
 from clwl_spark.tables import LOAD_PROBLEMS, LOAD_REJECTS, MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
 from clwl_spark.tables.loading import LoadProblem
-from clwl_spark.tables.routing import KEPT_VALUES
 from clwl_spark.tables.timestamps import from_epoch_micros
 from clwl_spark.time_options import TimeSpan
+from clwl_spark.traffic.equal_puts import note_equal_puts
 from clwl_spark.traffic.feeds.model import Delivery
 from clwl_spark.traffic.feeds.period import FeedPeriod
 from clwl_spark.traffic.feeds.stored import StoredPeriod
-from clwl_spark.traffic.ledger import RecordTimes, derive_load_id, load_transaction
-from clwl_spark.traffic.overlap import has_message_id
+from clwl_spark.traffic.ledger import NewPart, RecordTimes, derive_load_id, load_transaction
+from clwl_spark.traffic.model import CountedFrame, LoadFile, Overlap
 from clwl_spark.traffic.problems import Problems
-
-_PUT: Final = (c.QMGR, c.PUT_TIME, c.OBJECT_NAME)
-_JSON_VALUE: Final = r':"(?:[^"\\]|\\.)*"'
 
 
 def store_problems(
@@ -100,49 +94,24 @@ def store_rejects(lake: Lake, delivery: Delivery) -> list[Row]:
     return [_problem(delivery.period, LoadProblem.INVALID, {t.ROWS: len(rows), c.REASON: reason})]
 
 
-def find_overlaps(stored: StoredPeriod, puts: DataFrame) -> list[Row]:
-    """Return a problem for each load without a feed that seems to have some of a feed's puts."""
+def compare_with_other_loads(
+    stored: StoredPeriod, puts: CountedFrame, times: RecordTimes
+) -> LoadFile:
+    """Return a feed's puts as an input, with its overlaps with the loads that have no feed."""
     period = stored.period
-    files = {}
-    for load in stored.loads:
-        times = RecordTimes.of(load)
-        is_near = times is None or period.span.overlaps(TimeSpan.including(*times))
-        if load[c.TABLE] == MESSAGES.name and is_near and not FeedPeriod.of_load(load[t.LOAD_ID]):
-            files[load[t.LOAD_ID]] = load[t.FILE] or "synthetic puts"
-    if not files:
-        return []
-    others = stored.lake.read_times(MESSAGES.name, period.times)
-    others = where_in(others, t.LOAD_ID, sorted(files))
-    if others.isEmpty():
-        return []
+    file = LoadFile(period.label, NewPart(0, period.load_id), 0, times=times)
+    file.load_id = period.load_id
+    file.frames = {MESSAGES.name: puts}
+    without_feed = [load for load in stored.loads if not FeedPeriod.of_load(load[t.LOAD_ID])]
+    if without_feed:
+        note_equal_puts(stored.lake, [file], read_kept_types(stored.lake), without_feed)
+    return file
 
-    time = F.unix_micros(c.PUT_TIME)
-    by_load = _equal_puts(puts, others).groupBy(t.LOAD_ID)
-    problems = []
-    for load_id, count, first, last in by_load.agg(
-        F.sum("puts"), F.min(time), F.max(time)
-    ).collect():
-        span = TimeSpan.including(from_epoch_micros(first), from_epoch_micros(last))
-        details = {t.ROWS: count, c.REASON: files[load_id], t.REPEATS: load_id}
+
+def overlap_problems(period: FeedPeriod, overlaps: Sequence[Overlap]) -> Iterator[Row]:
+    for overlap in overlaps:
+        span = TimeSpan.including(*map(from_epoch_micros, (overlap.first, overlap.last)))
+        details = {t.ROWS: overlap.puts, c.REASON: overlap.file}
         details |= {t.SINCE: span.since, t.UNTIL: span.until}
-        problems.append(_problem(period, LoadProblem.REPEATED, details))
-    return problems
-
-
-def _equal_puts(puts: DataFrame, others: DataFrame) -> DataFrame:
-    """Count the `puts` that no ID and no kept value distinguishes from one of the `others`."""
-    kept = F.coalesce(KEPT_VALUES, F.lit(""))
-    kept_names = F.regexp_replace(kept, _JSON_VALUE, "")
-    has_id = F.coalesce(has_message_id(), F.lit(False))
-    rows = F.count(F.lit(1))
-    pairs = []
-    # Kept values can only be compared if both sides have kept the same columns.
-    for compared, must_be_equal in ((kept, True), (kept_names, False)):
-        new = puts.groupBy(*_PUT, has_id.alias("new_id"), compared.alias("new_kept"))
-        old = others.groupBy(*_PUT, t.LOAD_ID, has_id.alias("old_id"), compared.alias("old_kept"))
-        joined = new.agg(rows.alias("new")).join(old.agg(rows.alias("old")), list(_PUT))
-        is_equal = F.col("new_kept") == F.col("old_kept")
-        joined = joined.where(is_equal if must_be_equal else ~is_equal)
-        joined = joined.where(~(F.col("new_id") & F.col("old_id")))
-        pairs.append(joined.select(t.LOAD_ID, c.PUT_TIME, F.least("new", "old").alias("puts")))
-    return pairs[0].union(pairs[1])
+        for load_id in overlap.load_ids:
+            yield _problem(period, overlap.kind, details | {t.REPEATS: load_id})

@@ -13,6 +13,7 @@ Source: CONTRACT, "Feeds".
 import uuid
 from collections.abc import Sequence
 from contextlib import nullcontext
+from dataclasses import replace
 from datetime import UTC, datetime
 from typing import NamedTuple
 
@@ -36,8 +37,9 @@ from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 from clwl_spark.traffic.earlier_closes import store_closes
 from clwl_spark.traffic.feeds.model import Delivery, FeedChange
 from clwl_spark.traffic.feeds.problems import (
-    find_overlaps,
+    compare_with_other_loads,
     interruption,
+    overlap_problems,
     store_problems,
     store_rejects,
 )
@@ -46,12 +48,13 @@ from clwl_spark.traffic.frames import NewPuts, SenderSurvey, prepare_new_puts, s
 from clwl_spark.traffic.kept.columns import store_types
 from clwl_spark.traffic.ledger import RecordTimes, load_transaction
 from clwl_spark.traffic.linking.link import link_period
+from clwl_spark.traffic.model import CountedFrame, LoadWarning
 from clwl_spark.traffic.numbering import mark_late
 from clwl_spark.traffic.overlap import IDENTITY
 from clwl_spark.traffic.record_files import TraceNotes
 from clwl_spark.traffic.record_sources import NothingLoadedError
 from clwl_spark.traffic.summary import LoadSummary
-from clwl_spark.traffic.unload import _OLD, _supplied_by_others
+from clwl_spark.traffic.unload import hand_over
 from clwl_spark.traffic.writing import write_rows
 
 
@@ -99,6 +102,7 @@ def replace_period(
         interpreting(lake.spark) if survey.puts <= ONE_TASK_ROWS else nullcontext(),
     ):
         stored = StoredPeriod.read(lake, period)
+        delivery = replace(delivery, puts=stored.with_times_of_repeats(delivery.puts))
         change = FeedChange(period, survey.puts, added=survey.puts, removed=0)
         difference = compare(stored, delivery.puts, survey.ignored) if stored.load_ids else None
         if difference:
@@ -110,14 +114,17 @@ def replace_period(
         lake.create([MESSAGES, LOADS])
         store_types(lake, delivery.kept, delivery.kept_types)
         _store_load(stored, survey)
-        _store_problems(stored, delivery, change, keep_repeated=keep_repeated)
+        warnings = _store_problems(
+            stored, delivery, change, survey.times, keep_repeated=keep_repeated
+        )
         _store_closes(stored, delivery)
         if difference and difference.times:
             remove_puts(stored, difference, delivery.puts)
         new = _add_puts(stored, delivery, survey, difference, keep_repeated=keep_repeated)
         link_period(lake, period.times)
         store_problems(lake, period, [], [LoadProblem.REPLACING])
-    return _summary(change, survey, new, is_written=bool(change.added or change.removed))
+    summary = _summary(change, survey, new, is_written=bool(change.added or change.removed))
+    return replace(summary, warnings=tuple(warnings))
 
 
 def _summary(change: FeedChange, survey: _Survey, new: NewPuts, *, is_written: bool) -> LoadSummary:
@@ -242,17 +249,27 @@ def _store_load(stored: StoredPeriod, survey: _Survey) -> None:
 
 
 def _store_problems(
-    stored: StoredPeriod, delivery: Delivery, change: FeedChange, *, keep_repeated: bool
-) -> None:
+    stored: StoredPeriod,
+    delivery: Delivery,
+    change: FeedChange,
+    times: RecordTimes | None,
+    *,
+    keep_repeated: bool,
+) -> list[LoadWarning]:
+    """Replace the period's doubts about invalid and repeated rows, and return the warnings."""
     found = store_rejects(stored.lake, delivery)
     kinds = [LoadProblem.INVALID]
+    warnings = []
     has_changed = change.added or change.removed
     # The same rows must not bring back a doubt that the user has dismissed.
     if has_changed or keep_repeated:
         kinds.append(LoadProblem.REPEATED)
-    if has_changed and not keep_repeated:
-        found += find_overlaps(stored, delivery.puts)
+    if has_changed and times and not keep_repeated:
+        compared = compare_with_other_loads(stored, CountedFrame(delivery.puts, change.puts), times)
+        found += overlap_problems(delivery.period, compared.overlaps)
+        warnings = compared.warnings
     store_problems(stored.lake, delivery.period, found, kinds)
+    return warnings
 
 
 def _store_closes(stored: StoredPeriod, delivery: Delivery) -> None:
@@ -280,18 +297,9 @@ def remove_puts(stored: StoredPeriod, difference: Difference, delivered: DataFra
     with changing_messages(lake, since, f"{stored.period.label} changed for {stored.period.text}"):
         if _has_repeats_of_others(stored, difference.times):
             gone = leaving[MESSAGES.name].join(delivered, list(IDENTITY), "left_anti")
-            _hand_over(stored, checkpoint(gone, on_disk=True))
+            hand_over(lake, checkpoint(gone, on_disk=True), stored.load_ids, stored.period.times)
         for table in tables:
             lake.delete_instants(table, difference.instants, difference.times, stored.load_ids)
-
-
-def _hand_over(stored: StoredPeriod, gone: DataFrame) -> None:
-    """Give the puts that another source has supplied too to that source."""
-    lake = stored.lake
-    staying = _supplied_by_others(lake.during(stored.period.span), gone, stored.load_ids)
-    if staying is not None:
-        same = {name: name for name in IDENTITY} | _OLD
-        lake.update(MESSAGES.name, staying, same, stored.period.times)
 
 
 def _has_repeats_of_others(stored: StoredPeriod, times: TimeRanges) -> bool:

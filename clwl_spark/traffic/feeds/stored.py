@@ -13,7 +13,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import UsageError
 from clwl_spark.rows import Row
-from clwl_spark.spark.frames import where_in
+from clwl_spark.spark.frames import count_rows, where_in
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.time_ranges import NEVER, TimeRanges
@@ -23,7 +23,7 @@ from clwl_spark.tables.loading import LOAD_ID
 from clwl_spark.traffic.feeds.period import FeedPeriod
 from clwl_spark.traffic.ledger import current_loads
 from clwl_spark.traffic.numbering import given_put_seq
-from clwl_spark.traffic.overlap import IDENTITY
+from clwl_spark.traffic.overlap import IDENTITY, has_message_id, with_aligned_times
 
 PUT_TABLES: Final = (REPEATED_PUTS.name, MESSAGES.name)
 """A put is in `repeated_puts` if another source has supplied it too."""
@@ -61,6 +61,14 @@ class StoredPeriod:
         times = self.period.times if times is None else times
         rows = self.lake.read_times(table, times if self.load_ids else NEVER)
         return where_in(rows, LOAD_ID, self.load_ids)
+
+    def with_times_of_repeats(self, puts: DataFrame) -> DataFrame:
+        """Give delivered puts the time that they took from a source with another precision."""
+        repeats = self.rows(REPEATED_PUTS.name)
+        if not count_rows(repeats, 1):
+            return puts
+        aligned = with_aligned_times(puts, repeats.where(has_message_id()))
+        return checkpoint(aligned, on_disk=True)
 
     def select_results(self, routed: DataFrame) -> DataFrame:
         """Filter outcomes to the feed's puts, including those that another source has too."""
