@@ -129,6 +129,15 @@ def test_each_dated_status_that_differs_starts_a_capture(days):
         assert names([*each.used, *each.carried]) == expected
 
 
+def test_a_time_in_its_text_orders_a_status_among_those_of_the_same_command():
+    files = {"HUB.mqsc": dump_text("HUB", at(0, 6))}
+    for name, hour, state in (("morning", 6, "RUNNING"), ("evening", 18, "RETRYING")):
+        files[name] = f"* {at(0, hour):%FT%TZ}\n{STATUS.format('HUB')} STATUS({state})\n"
+    files["depths"] = files["morning"].replace("CHSTATUS", "QSTATUS")
+    found = [names([*each.used, *each.carried]) for each in captures(files)]
+    assert found == [{"HUB.mqsc", "depths", name} for name in ("morning", "evening")]
+
+
 @pytest.mark.parametrize(
     ("chltype", "other", "is_disputed"),
     [("CLUSSDR", "RETRYING", True), ("CLUSRCVR", "STOPPED", True), ("CLUSSDR", "BINDING", False)],

@@ -302,13 +302,10 @@ def _store(
     if latest and start_of(latest) == start and not revisions.is_displaced(latest):
         inspection = inspect_tables(lake, latest.snapshot_id, tables)
         logged = read_log(lake, latest.snapshot_id).values()
-        was_disputed = latest.snapshot_id in disputed_snapshots(lake)
+        is_disputed = latest.snapshot_id in disputed_snapshots(lake)
         has_same_gaps = _gap_states(logged) == _gap_states(captures)
-        if (
-            not inspection.changed_content
-            and has_same_gaps
-            and was_disputed == _is_disputed(tables)
-        ):
+        has_same_doubts = has_same_gaps and is_disputed == _is_disputed(tables)
+        if has_same_doubts and not inspection.changed_content:
             times.correct(lake, latest.snapshot_id)
             return StoredCapture(latest.snapshot_id, inspection, incomplete)
 

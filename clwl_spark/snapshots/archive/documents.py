@@ -27,6 +27,7 @@ _RECEIVER: Final = re.compile(r"DEFINE CHANNEL\(([^()]++)\)[\s+]*+CHLTYPE\(CLUSR
 _ALL_QUEUES: Final = re.compile(r"\bDIS(?:PLAY)? +(?:Q|QUEUE|QL|QLOCAL) *\(\*\)(?!.*(?:WHERE|QCL))")
 _STATUS: Final = re.compile(r"STATUS|CLUSQMGR|QCLUSTER")
 _REMARK: Final = re.compile(r"\n[ \t]*+\*(?![ \t]*+ALT(?:DATE|TIME)).*+")
+_ECHO: Final = re.compile(r" : DIS(?:PLAY)? (.*)")
 _STATE: Final = re.compile(
     r"""\b(?:CHANNEL|CHSTATUS|CLUSQMGR|RQMNAME|STATUS|SUSPEND)(?:\(|":\s*+")[^()"\n]*+"""
 )
@@ -114,6 +115,8 @@ def describe_text(file: str, name: str, text: str) -> Iterator[Document]:
     qmgrs = tuple(dict.fromkeys(_QMGR.findall(text)))
     if kind == Kind.STATUS:
         content = _digest(" ".join(_STATE.findall(upper_case)))
+        commands = " ".join(sorted({line.strip() for line in _ECHO.findall(upper_case)}))
+        method = commands and _digest(commands)
     else:
         content = _digest_of_commands(text)
     yield Document(file, name, 0, kind, _digest(text), stamp, qmgrs, method, content=content)

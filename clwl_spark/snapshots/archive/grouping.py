@@ -74,7 +74,12 @@ class Entry:
     @cached_property
     def series(self) -> tuple[object, ...]:
         """Equal for the files that one command has written at different times."""
-        return without_times(self.path), self.document.qmgrs
+        document = self.document
+        has_time_in_path = self.path_time is not None and self.path_time.has_clock
+        is_identified = document.stamp and document.qmgrs and document.method
+        if document.kind == Kind.STATUS and is_identified and not has_time_in_path:
+            return document.method, document.qmgrs
+        return without_times(self.path), document.qmgrs
 
     def is_about(self, qmgr: str) -> bool:
         """Return whether its text names a queue manager, or else its path does."""
@@ -132,7 +137,7 @@ class Capture:
 def _status_series(entries: Iterable[Entry]) -> Iterable[list[Entry]]:
     series = defaultdict(list)
     for entry in entries:
-        if entry.document.kind == Kind.STATUS and entry.path_time:
+        if entry.document.kind == Kind.STATUS and entry.is_dated:
             series[entry.series].append(entry)
     return series.values()
 
