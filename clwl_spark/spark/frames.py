@@ -362,8 +362,11 @@ class NamedFrames:
     ) -> DataFrame:
         """Pass the frames as arguments, which Connect sends as part of the query."""
         words = _words_of(sql)
+        # A query can read only earlier ones. A later one's name is a column or a comment there.
+        needed = {}
         for name, definition in reversed(self._queries.items()):
             if name in words:
+                needed[name] = definition
                 words |= _words_of(definition)
         used = sorted(words.intersection(self._arguments))
         frames = {f"frame_{name}": self._arguments[name] for name in used}
@@ -372,11 +375,7 @@ class NamedFrames:
             return text.replace("{", "{{").replace("}", "}}") if frames else text
 
         clauses = [f"`{name}` AS (TABLE {{frame_{name}}})" for name in used]
-        clauses += [
-            f"`{name}` AS (\n{escaped(definition)}\n)"
-            for name, definition in self._queries.items()
-            if name in words
-        ]
+        clauses += [f"`{name}` AS (\n{escaped(needed[name])}\n)" for name in reversed(needed)]
         text = f"WITH {', '.join(clauses)} (\n{escaped(sql)}\n)" if clauses else sql
         return self._spark.sql(text, parameters, **frames)
 
