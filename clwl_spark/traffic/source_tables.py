@@ -38,6 +38,7 @@ from clwl_spark.tables.loading import LoadProblem
 from clwl_spark.tables.runs import ChangeKind
 from clwl_spark.tables.timestamps import DAY, to_epoch_micros
 from clwl_spark.traffic.changed_values import changed_values_warning
+from clwl_spark.traffic.kept.columns import NO_VALUES, common_type
 from clwl_spark.traffic.ledger import LoadedContents, absolute_name, is_same_file
 from clwl_spark.traffic.model import CountedFrame, FileOptions, LoadFile, LoadWarning, Overlap
 from clwl_spark.traffic.record_files import has_microsecond_times
@@ -222,9 +223,12 @@ class TableReader(Generic[Rows]):
             read = {version: self._read_version(version, field, times) for version in versions}
 
         parts = {version: part for version, part in read.items() if part}
-        for part in parts.values():  # The newest version may have no value of a kept column.
-            types = {name: type_ for name, type_ in part.kept_types.items() if type_}
-            file.kept_types = {**file.kept_types, **types}
+        # The versions can have other types, or no value, in a kept column.
+        types = dict(file.kept_types)
+        for part in parts.values():
+            for name, type_ in part.kept_types.items():
+                types[name] = common_type(types.get(name, NO_VALUES), type_)
+        file.kept_types = types
         comparison = self._compare(file, parts, times, history)
         if comparison.stored:
             self._continue_earlier_loads(file)
